@@ -309,6 +309,17 @@ void connection_kill(struct connection *c)
     list_push_back(&c->set->dead, &c->link);
 }
 
+void connection_break(struct connection *c)
+{
+    if (c->state != CONNECTION_OPEN || !c->begun) {
+        connection_kill(c);
+        return;
+    }
+    c->broken = true;
+    connection_forget_output(c);
+    read_again(c);
+}
+
 static void connection_free(struct connection *c)
 {
     assert(c->state == CONNECTION_DEAD && c->session == NULL);
@@ -372,6 +383,11 @@ void connections_resume(struct connections *cs)
         struct connection *c = first(&now);
         list_remove(&c->link);
         cs->busy = true;
+        if (c->broken) {
+            session_hear_out(c->session);
+            connection_kill(c);
+            continue;
+        }
         if (c->resumed) {
             c->resumed = false;
             if (!session_is_let_in(c->session)) {
@@ -395,7 +411,7 @@ static void end_closing(struct connections *cs)
         struct connection *c = first(&cs->closing);
         end_session(c);
         connection_forget_kept(c);
-        if (c->out.bytes == 0 && !c->ended) {
+        if (c->broken || (c->out.bytes == 0 && !c->ended)) {
             connection_kill(c); /* nothing that a reset could destroy */
             continue;
         }

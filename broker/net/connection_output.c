@@ -67,19 +67,23 @@ static void write_own(struct connection *c)
         return;
     }
     if (c->stream.ops->write(&c->stream, NULL, 0) == STREAM_FAILED) {
-        connection_kill(c);
+        connection_break(c);
     } else {
         connection_heed_stream(c);
     }
 }
 
+static bool is_gone(const struct connection *c)
+{
+    return c->state == CONNECTION_DEAD || c->broken;
+}
+
 void connection_write(struct connection *c)
 {
-    if (c->stream.ops->wants != NULL && !c->blocked &&
-        c->state != CONNECTION_DEAD) {
+    if (c->stream.ops->wants != NULL && !c->blocked && !is_gone(c)) {
         write_own(c);
     }
-    if (c->state == CONNECTION_DEAD) {
+    if (is_gone(c)) {
         connection_forget_output(c); /* bounded, whatever is still added */
         return;
     }
@@ -88,7 +92,7 @@ void connection_write(struct connection *c)
         int count = outbox_iov(&c->out, iov, STREAM_IOV_MAX);
         ssize_t n = c->stream.ops->write(&c->stream, iov, count);
         if (n == STREAM_FAILED) {
-            connection_kill(c);
+            connection_break(c);
             return;
         }
         size_t offered = iov_size(iov, count);
@@ -124,7 +128,7 @@ void connection_flush(struct connection *c)
     size_t limit = c->set->host->limits.outbox_bytes_max;
     bool was_full = c->writing || c->out.bytes > limit;
     connection_write(c);
-    if (c->state == CONNECTION_DEAD) {
+    if (is_gone(c)) {
         return;
     }
     if (c->out.bytes == 0 && !c->blocked) {

@@ -55,6 +55,7 @@ struct connection {
     bool deaf : 1;      /* STREAM_DEAF */
     bool mute : 1;      /* STREAM_MUTE */
     bool blocked : 1;   /* waits until the peer reads, or can write */
+    bool broken : 1;    /* a write has failed: it is heard out and ends */
     bool away : 1;      /* the opener has its stream */
     bool reading : 1;   /* waits for input */
     bool writing : 1;   /* waits until the descriptor is writable */
@@ -72,6 +73,9 @@ void connection_close(struct connection *c);
 void connection_not_beginner(struct connection *c);
 /* Any -> DEAD. */
 void connection_kill(struct connection *c);
+/* A write has failed. Any -> DEAD; a client that was let in has the next turn
+ * for what it sent before it went. */
+void connection_break(struct connection *c);
 /* OPENING -> OPEN. */
 void connection_begin_session(struct connection *c, const char *listener_name,
                               const struct stream_peer *peer);

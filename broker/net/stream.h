@@ -70,7 +70,7 @@ struct stream_ops {
     ssize_t (*read)(struct stream *s, const struct iovec *iov, int n);
     /* May write less than asked for. After AGAIN, or less, the next call begins
      * with the same bytes, and offers no fewer. With n 0 it writes what it has
-     * itself. */
+     * itself. After FAILED, what had come before can still be read. */
     ssize_t (*write)(struct stream *s, const struct iovec *iov, int n);
     /* To be asked after each read and write; NULL: nothing, ever. */
     unsigned (*wants)(const struct stream *s);

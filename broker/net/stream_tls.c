@@ -25,6 +25,7 @@ struct tls_stream {
     uint16_t record; /* size of the record that waits to be written, or 0 */
     bool open;       /* the handshake is done */
     bool broken;     /* OpenSSL must not be asked for anything any more */
+    bool reset;      /* the socket takes nothing more; what came is read */
     bool more;       /* input is left that no descriptor tells of */
     bool deaf, mute;
 };
@@ -208,6 +209,9 @@ static ssize_t write_record(struct tls_stream *t, const uint8_t *p, size_t len)
         break;
     case SSL_ERROR_WANT_WRITE:
         break;
+    case SSL_ERROR_SYSCALL:
+        t->reset = true;
+        return STREAM_FAILED;
     default:
         t->broken = true;
         return STREAM_FAILED;
@@ -220,7 +224,7 @@ static ssize_t tls_write(struct stream *s, const struct iovec *iov, int n)
 {
     struct tls_stream *t = s->state;
     uint8_t scratch[RECORD_MAX];
-    if (t->broken) {
+    if (t->broken || t->reset) {
         return STREAM_FAILED;
     }
     t->mute = false;
@@ -258,7 +262,7 @@ static unsigned tls_wants(const struct stream *s)
 /* Says so once, if that can be done now. */
 static void notify_close(struct tls_stream *t)
 {
-    if (t->open && !t->broken &&
+    if (t->open && !t->broken && !t->reset &&
         (SSL_get_shutdown(t->ssl) & SSL_SENT_SHUTDOWN) == 0) {
         ERR_clear_error();
         if (SSL_shutdown(t->ssl) < 0) {

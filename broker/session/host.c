@@ -190,11 +190,7 @@ static void take_close(struct session_host *h, const struct exchange_close *c)
     if (s->id == 0) {
         s->id = c->session; /* what CLOSED has to name */
     }
-    /* What the client sent before it went elsewhere counts: above all a
-     * DISCONNECT, which takes its will back. */
-    if (s->state == SESSION_CONNECTED && s->hold == HOLD_NONE) {
-        h->drain(s->connection);
-    }
+    session_hear_out(s);
     session_end(s, c->reason);
 }
 

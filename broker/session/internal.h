@@ -82,6 +82,7 @@ enum session_state {
     SESSION_AUTHENTICATING, /* CONNECT came; who it is from is not settled */
     SESSION_OPENING,        /* OPEN is on its way */
     SESSION_CONNECTED,      /* CONNACK 0x00 was sent */
+    SESSION_PARTING,        /* within session_hear_out(): DISCONNECT only */
     SESSION_CLOSING,        /* nothing more is read or sent */
 };
 

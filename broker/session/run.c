@@ -196,7 +196,7 @@ static void forward(const struct run *r, uint64_t workers)
 
 size_t run_take(struct session *s, struct bytes in, int *taken)
 {
-    if (!route_is_simple(s)) {
+    if (!route_is_simple(s) || s->state != SESSION_CONNECTED) {
         return 0;
     }
     struct session_host *h = s->host;

@@ -127,6 +127,10 @@ static int take_packet(struct session *s, const struct packet_header *h,
     if (s->state == SESSION_NEW) {
         return connect_take(s, h, body);
     }
+    if (s->state == SESSION_PARTING) {
+        return h->type == PACKET_DISCONNECT ? take_disconnect(s, h, body)
+                                            : TAKEN;
+    }
     assert(s->state == SESSION_AUTHENTICATING);
     return authenticate_take(s, h, body);
 }
@@ -319,6 +323,22 @@ void session_end(struct session *s, uint8_t reason)
     s->reason = reason;
     session_closing(s);
     s->host->close(s->connection, reason);
+}
+
+void session_hear_out(struct session *s)
+{
+    if (s->state == SESSION_CONNECTED && s->hold == HOLD_NONE) {
+        s->host->drain(s->connection);
+    }
+    if (s->state != SESSION_CONNECTED || s->hold == HOLD_NONE) {
+        return;
+    }
+    s->state = SESSION_PARTING;
+    hold_release(s);
+    s->host->drain(s->connection);
+    if (s->state == SESSION_PARTING) {
+        s->state = SESSION_CONNECTED; /* it may be told why it ends */
+    }
 }
 
 void session_disconnect(struct session *s, uint8_t reason)

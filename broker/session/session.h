@@ -298,6 +298,11 @@ uint64_t session_idle_limit_ms(const struct session *s);
 /* The keep alive or connect timeout passed: DISCONNECT 0x8D goes to the outbox;
  * the connection closes after the flush. */
 void session_idle_expired(struct session *s);
+/* The connection is ended right after this: what the client has sent counts,
+ * above all a DISCONNECT, which takes its will back [MQTT-3.14.4-3]. From a
+ * packet on that would have to wait, only that is looked for. Not from within
+ * a session's call. */
+void session_hear_out(struct session *s);
 /* Server-side close wanted (shutdown, kick): DISCONNECT with reason. */
 void session_disconnect(struct session *s, uint8_t reason);
 /* The transport is gone: releases everything; frees the session. */

@@ -490,5 +490,50 @@ class Guessing(Transports):
         self.assertFalse(differ(), quickest)
 
 
+class LastWords(Transports):
+    """A client is not read, since it sends too fast, when its connection ends.
+    Whether its will is due stands behind all that."""
+    lines = ("client_message_rate 500",)
+
+    def streams(self):
+        yield "tcp", transport.SocketStream(raw(self.port))
+        yield "tls", transport.SocketStream(self.secure(self.tls))
+        yield "ws", transport.WebSocketStream(
+            transport.SocketStream(raw(self.ws)))
+
+    def hurry(self, stream, name, last):
+        stream.send(mqtt.packet(1, 0, b"".join((
+            mqtt.text("MQTT"), b"\x04\x06\x00\x3c", mqtt.text(name),
+            mqtt.text("wills"), mqtt.text(name)))))
+        self.assertEqual(stream.receive(10), CONNACK_OK)
+        stream.send(mqtt.packet(8, 2, b"\0\1" + mqtt.text("t") + b"\0"))
+        self.assertEqual(stream.receive(10), b"\x90\x03\0\1\0")
+        stream.send(mqtt.packet(3, 0, mqtt.text("t")) * 4000)
+        self.assertTrue(stream.receive(10))
+        stream.send(last)
+
+    def wills(self, end):
+        watcher = self.client("watcher")
+        watcher.subscribe("wills")
+        for said, last in (("left", b"\xe0\0"), ("died", b"\xc0\0")):
+            for kind, stream in self.streams():
+                self.addCleanup(stream.close)
+                self.hurry(stream, said + kind, last)
+                end(stream, said + kind)
+        self.assertEqual({watcher.message().payload for _ in range(3)},
+                         {b"diedtcp", b"diedtls", b"diedws"})
+
+    def test_disconnect_counts_though_a_write_fails(self):
+        def hang_up(stream, name):
+            stream.close()
+            wait_until(
+                lambda: self.node.api("/api/v5/clients/" + name)[0] == 404, 10,
+                "its connection ends")
+        self.wills(hang_up)
+
+    def test_disconnect_counts_at_a_takeover(self):
+        self.wills(lambda stream, name: self.client(name))
+
+
 if __name__ == "__main__":
     unittest.main(verbosity=2)

@@ -96,6 +96,11 @@ enum session_verdict session_input(struct session *s, const uint8_t *p,
     return SESSION_MORE;
 }
 
+void session_hear_out(struct session *s)
+{
+    s->host->drain(s->peer.connection);
+}
+
 void session_writable(struct session *s)
 {
     s->writable++;
