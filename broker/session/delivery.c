@@ -342,6 +342,14 @@ static inline uint8_t lower(uint8_t a, uint8_t b)
     return a < b ? a : b;
 }
 
+/* What still comes past the log for a subscription that was raised is of a
+ * publisher who knew it at QoS 0 [MQTT-3.8.4-4]. */
+static inline uint8_t qos_for(const struct publication *p,
+                              const struct router_receiver *r)
+{
+    return r->raised && !p->logged ? 0 : lower(p->qos, r->qos);
+}
+
 /* [MQTT-3.8.3-3] */
 static inline bool is_own(const struct publication *p,
                           const struct router_receiver *r)
@@ -438,7 +446,7 @@ static void fanout_one(struct publication *p, const struct router_entry *e)
         const struct router_receiver *r = &v[i];
         uint8_t qos = lower(p->qos, r->qos);
         if (!takes_as_is(p, r, qos)) {
-            give_carefully(p, r, qos);
+            give_carefully(p, r, qos_for(p, r));
             continue;
         }
         struct delivery d = delivery_of(p, r, qos);
@@ -492,7 +500,7 @@ static void merge(struct host_state *st, const struct publication *p,
         const struct router_receiver *v = router_receivers(e);
         for (uint32_t k = 0; k < e->receiver_count; k++) {
             const struct router_receiver *r = &v[k];
-            uint8_t qos = lower(p->qos, r->qos);
+            uint8_t qos = qos_for(p, r);
             if (passed_over(p, r, qos)) {
                 count_passed_over(p, r);
                 if (p->logged && r->durable && r->settled && qos > 0 &&
@@ -527,8 +535,7 @@ static void merge_ids(struct host_state *st, const struct publication *p,
         const struct router_receiver *v = router_receivers(e);
         for (uint32_t k = 0; k < e->receiver_count; k++) {
             const struct router_receiver *r = &v[k];
-            if (r->subscription_id == 0 ||
-                passed_over(p, r, lower(p->qos, r->qos))) {
+            if (r->subscription_id == 0 || passed_over(p, r, qos_for(p, r))) {
                 continue;
             }
             struct fanout_target *t = target_of(st, session_of(r));

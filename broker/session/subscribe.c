@@ -47,6 +47,8 @@ static void set(struct session *s, uint32_t number, struct exchange_filter *f,
         .retain_as_published = f->retain_as_published,
         .durable = s->durable,
         .settled = settled,
+        .raised = is_raised(s, number, f) ||
+                  (number != ROUTER_NONE && present(s, number)->raised),
     };
     if (number == ROUTER_NONE) {
         f->turns =
@@ -293,7 +295,9 @@ static uint8_t judge(const struct session *s, const struct topic_filter *f,
                      bool existed, uint8_t qos, bool denied)
 {
     uint32_t limit = s->host->limits.subscriptions_max;
-    uint32_t max = limit != 0 ? limit : ROUTER_SUBSCRIPTIONS_MAX;
+    uint32_t max = limit != 0 && limit < ROUTER_SUBSCRIPTIONS_MAX
+                       ? limit
+                       : ROUTER_SUBSCRIPTIONS_MAX;
     struct bytes own = bytes_of(f->filter.p + mount_of(s).len,
                                 f->filter.len - mount_of(s).len);
     if (topic_over_limits(s, own)) {

@@ -172,6 +172,24 @@ Test(delivery, an_overlap_takes_nothing_away_before_its_suback)
     expect_nothing(s);
 }
 
+Test(delivery, a_raised_subscription_gets_what_comes_late_past_the_log)
+{
+    struct client *raised = connected_durable(MQTT_5_0, "raised");
+    struct client *fresh = connected_durable(MQTT_5_0, "fresh");
+    struct message *late = message_made("t", "late", 1);
+    subscribe(raised, "t", 0);
+    subscribe(raised, "t", 1);
+    for (int overlap = 0; overlap < 2; overlap++) {
+        subscribe(fresh, overlap ? "+" : "t", 1);
+        cr_assert(session_mesh_received(&rig.host, late, 0, 0, 0));
+        expect_publish(raised, "t", "late", 0);
+        give_publish("t", "the machine's", 1, false);
+        expect_nothing(raised);
+        expect_nothing(fresh);
+    }
+    message_unref(late);
+}
+
 Test(delivery, retained_copies_say_so_and_carry_the_subscription_id)
 {
     struct client *s = connected(MQTT_5_0, "s");

@@ -31,9 +31,9 @@ Test(subscribe, one_of_qos_0_serves_until_that_in_its_place_does)
     rig_turn();
     uint8_t granted = 1;
     expect_reasons(c, PACKET_SUBACK, 3, &granted, 1);
-    cr_assert(session_mesh_received(&rig.host, m, 0, 0, 0));
+    give_delivery(&(struct exchange_delivery){
+        .kind = EXCHANGE_PUBLISH, .message = m, .index = 5});
     expect_nothing(c);
-    message_unref(m);
 }
 
 /* Before the first is answered. */
