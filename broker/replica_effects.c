@@ -6,8 +6,13 @@
 #include <assert.h>
 
 #define REPLICA_DELIVERIES_CHUNK 512u
-#define BACKLOG_MAX              (1u << 20)
-#define BACKLOG_FULL             (8 * BACKLOG_MAX)
+
+/* Bytes that wait for one worker. Beyond the first, this node's publishers wait
+ * for it. Those of other nodes cannot be held without holding up the log: what
+ * the machine does not keep is dropped beyond the others, QoS 0 first. */
+#define BACKLOG_MAX       (1u << 20)
+#define BACKLOG_FULL_QOS0 (8u << 20)
+#define BACKLOG_FULL      (256u << 20)
 
 static void link_item(struct replica_chain *c, struct inbox_item *item)
 {
@@ -39,6 +44,19 @@ static void close_chunk(struct replica_outgoing *o)
 static size_t backlog_of(const struct replica *r, unsigned worker)
 {
     return atomic_load_explicit(&r->out[worker].backlog, memory_order_relaxed);
+}
+
+/* Is there no room at the worker for a message that nobody keeps? Counted. */
+static bool is_shed(const struct replica *r, unsigned worker,
+                    const struct message *m)
+{
+    size_t max = m->qos == 0 ? BACKLOG_FULL_QOS0 : BACKLOG_FULL;
+    if (backlog_of(r, worker) <= max) {
+        return false;
+    }
+    counter_add(COUNTER_DELIVERY_DROPPED, 1);
+    counter_add(COUNTER_DELIVERY_DROPPED_QUEUE_FULL, 1);
+    return true;
 }
 
 void replica_post(struct replica *r, unsigned worker, struct inbox_item *item)
@@ -265,11 +283,11 @@ static void on_group_deliver(void *ctx, const struct group_member *m,
                              uint64_t entry, struct message *msg, bool dup)
 {
     struct replica *r = ctx;
-    if (!is_ours(r, m->node)) {
+    unsigned worker = EXCHANGE_CONN_WORKER(m->conn);
+    if (!is_ours(r, m->node) || (entry == 0 && is_shed(r, worker, msg))) {
         return;
     }
-    struct exchange_delivery *d =
-        replica_delivery(r, EXCHANGE_CONN_WORKER(m->conn));
+    struct exchange_delivery *d = replica_delivery(r, worker);
     d->kind = EXCHANGE_MEMBER;
     d->qos = m->qos;
     d->dup = dup;
@@ -294,9 +312,7 @@ static bool on_publish(void *ctx, struct message *msg, uint64_t index)
     while (workers != 0) {
         unsigned w = (unsigned)__builtin_ctzll(workers);
         workers &= workers - 1;
-        if (msg->qos == 0 && backlog_of(r, w) > BACKLOG_FULL) {
-            counter_add(COUNTER_DELIVERY_DROPPED, 1);
-            counter_add(COUNTER_DELIVERY_DROPPED_QUEUE_FULL, 1);
+        if (is_shed(r, w, msg)) {
             continue;
         }
         struct exchange_delivery *d = replica_delivery(r, w);
