@@ -247,6 +247,16 @@ static void warn_of_changes(const struct config *running,
     free(text);
 }
 
+/* TLS that `fresh` gets from `running`, not from the file, is marked so. */
+static void align(struct config *fresh, const struct config *running)
+{
+    struct config marked = *running; /* owns nothing */
+    for (size_t i = 0; i < marked.listener_count; i++) {
+        marked.listeners[i].tls.left_over = true;
+    }
+    config_align(fresh, &marked);
+}
+
 /* Makes broker and interface take over *out, made from the file as it is now.
  */
 static int load_again(const struct serving *s, const char *path,
@@ -264,7 +274,7 @@ static int load_again(const struct serving *s, const char *path,
         return rc;
     }
     warn_of_changes(running, out);
-    config_align(out, running);
+    align(out, running);
     rc = open_tls(out, &tls, error);
     rc = rc != 0 ? rc : broker_reload(s->broker, out, error);
     if (rc != 0) {

@@ -90,8 +90,35 @@ static int open_peers(struct settings *s, char *error)
     return channel_context_open(&s->peers, &opt, error);
 }
 
+/* Files of TLS that is left over count while they last: a certificate may be
+ * renewed or revoked in them. */
+static int open_tls(struct settings *s, unsigned i,
+                    const struct settings *before, char *error)
+{
+    const struct listener_options *l = &s->config->listeners[i];
+    struct tls_psk psk = access_psk(s->access);
+    int rc = tls_context_open(&s->tls[i], &l->tls, i, &psk, error);
+    if (rc == 0 || !l->tls.left_over) {
+        return rc;
+    }
+    assert(before != NULL && before->tls[i] != NULL);
+    log_warning("config", "listener %s goes on without its files: %s", l->name,
+                error);
+    if (l->tls.psk_hint == NULL) {
+        s->tls[i] = tls_context_ref(before->tls[i]);
+        return 0;
+    }
+    /* The old context would ask the old access for keys. It has no certificate,
+     * and needs no file. */
+    struct tls_settings bare = l->tls;
+    bare.dhparamfile = NULL;
+    bare.crlfile = NULL;
+    return tls_context_open(&s->tls[i], &bare, i, &psk, error);
+}
+
+/* `before`: those in force, NULL at the start. */
 static int settings_open(struct settings **out, const struct config *cfg,
-                         char *error)
+                         const struct settings *before, char *error)
 {
     struct settings *s = mem_zalloc(1, sizeof(*s));
     s->config = cfg;
@@ -101,9 +128,7 @@ static int settings_open(struct settings **out, const struct config *cfg,
         const struct listener_options *l = &cfg->listeners[i];
         s->policies[i] = l->policy;
         if (l->tls.enabled) {
-            struct tls_psk psk = access_psk(s->access);
-            rc =
-                tls_context_open(&s->tls[i], &l->tls, (unsigned)i, &psk, error);
+            rc = open_tls(s, (unsigned)i, before, error);
         }
     }
     rc = rc != 0 ? rc : open_peers(s, error);
@@ -314,7 +339,7 @@ int broker_check(const struct config *cfg, char *error)
 {
     struct settings *s = NULL;
     hash_init();
-    int rc = settings_open(&s, cfg, error);
+    int rc = settings_open(&s, cfg, NULL, error);
     settings_close(s);
     return rc;
 }
@@ -334,7 +359,7 @@ int broker_open(struct broker **out, const struct config *cfg, char *error)
     b->started_ms = clock_boot_ms();
     b->shared = (struct dictionary)DICTIONARY_EMPTY;
     b->admission = admission_create();
-    int rc = settings_open(&b->settings, cfg, error);
+    int rc = settings_open(&b->settings, cfg, NULL, error);
     if (rc == 0) {
         rc = open_replica(b, error);
     }
@@ -525,7 +550,7 @@ int broker_reload(struct broker *b, const struct config *cfg, char *error)
         return ERR_INVALID;
     }
     struct settings *fresh = NULL;
-    int rc = settings_open(&fresh, cfg, error);
+    int rc = settings_open(&fresh, cfg, b->settings, error);
     if (rc != 0) {
         return rc;
     }

@@ -26,6 +26,7 @@ struct tls_name {
  * configuration. */
 struct tls_settings {
     bool enabled;
+    bool left_over; /* from before a reload: its files need not be there */
     char *cafile, *capath;
     char *certfile, *keyfile;
     char *crlfile;

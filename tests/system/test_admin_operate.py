@@ -2,6 +2,7 @@
 work: set options, add listeners, empty a node."""
 import json
 import os
+import pathlib
 import signal
 import socket
 import subprocess
@@ -418,6 +419,49 @@ class SecureTest(unittest.TestCase):
             self.assertIn("--cafile", control(
                 node, "--cafile", certificates.path("stranger.pem"), "bench",
                 "mqtts://localhost:%d" % second, code=1))
+
+    def test_tls_that_the_file_has_no_longer_goes_on_without_its_files(self):
+        cluster = Cluster(1)
+        node = cluster.nodes[0]
+        gone, off, keyed = free_ports(3)
+        certificates = Certificates(cluster.dir)
+        trust = ["-CAfile", certificates.path("ca.pem")]
+        keys = pathlib.Path(cluster.dir, "keys")
+        keys.write_text("device:00\n")
+        stays = ["psk_file %s" % keys, "listener %d 127.0.0.1" % off]
+        certificates.openssl("genpkey", "-genparam", "-algorithm", "DH",
+                             "-pkeyopt", "group:ffdhe2048",
+                             "-out", certificates.path("dh.pem"))
+        cluster.options = [
+            *stays, *certificates.listener(),
+            "listener %d 127.0.0.1" % gone, *certificates.listener(),
+            "listener %d 127.0.0.1" % keyed, "psk_hint node",
+            "dhparamfile " + certificates.path("dh.pem")]
+        node.write_config(cluster.nodes)
+
+        def shakes_hands(port, *words):
+            return subprocess.run(
+                ["openssl", "s_client", "-verify_return_error", "-connect",
+                 "127.0.0.1:%d" % port, *words], input=b"",
+                capture_output=True, timeout=30).returncode == 0
+
+        with cluster:
+            cluster.options = stays
+            node.write_config(cluster.nodes)
+            for name in ("server.pem", "server.key", "dh.pem"):
+                os.remove(certificates.path(name))
+            for n in (1, 2):
+                keys.write_text("device:%02d\n" % n)
+                node.process.send_signal(signal.SIGHUP)
+                wait_until(lambda: pathlib.Path(node.log).read_text().count(
+                    "configuration reloaded") == n, 10, "a reload")
+                self.assertTrue(shakes_hands(gone, *trust))
+                self.assertTrue(shakes_hands(off, *trust))
+                for key in (n - 1, n):
+                    self.assertEqual(shakes_hands(
+                        keyed, "-psk_identity", "device", "-psk", "%02d" % key),
+                        key == n)
+            self.assertEqual(node.terminate(), 0)
 
 
 class GuestsTest(unittest.TestCase):
