@@ -42,7 +42,7 @@ static int split(const char *text, char host[HOST_MAX], char port[PORT_MAX])
     return 0;
 }
 
-static int resolve(const char *text, int flags, struct endpoint *out)
+static int resolve(const char *text, int flags, struct endpoints *out)
 {
     char host[HOST_MAX];
     char port[PORT_MAX];
@@ -57,22 +57,32 @@ static int resolve(const char *text, int flags, struct endpoint *out)
     if (getaddrinfo(host[0] == '\0' ? NULL : host, port, &hints, &found) != 0) {
         return ERR_NOTFOUND;
     }
-    assert(found->ai_addrlen <= sizeof out->addr);
     memset(out, 0, sizeof *out);
-    memcpy(&out->addr, found->ai_addr, found->ai_addrlen);
-    out->len = found->ai_addrlen;
+    for (const struct addrinfo *a = found;
+         a != NULL && out->count < ENDPOINTS_MAX; a = a->ai_next) {
+        struct endpoint *e = &out->v[out->count++];
+        assert(a->ai_addrlen <= sizeof e->addr);
+        memcpy(&e->addr, a->ai_addr, a->ai_addrlen);
+        e->len = a->ai_addrlen;
+    }
+    assert(out->count > 0);
     freeaddrinfo(found);
     return 0;
 }
 
-int endpoint_resolve(const char *text, struct endpoint *out)
+int endpoint_resolve(const char *text, struct endpoints *out)
 {
     return resolve(text, 0, out);
 }
 
 int endpoint_numeric(const char *text, struct endpoint *out)
 {
-    return resolve(text, AI_NUMERICHOST, out) == 0 ? 0 : ERR_INVALID;
+    struct endpoints all;
+    if (resolve(text, AI_NUMERICHOST, &all) != 0) {
+        return ERR_INVALID;
+    }
+    *out = all.v[0];
+    return 0;
 }
 
 bool endpoint_is_loopback(const struct endpoint *e)
@@ -167,6 +177,7 @@ struct endpoint_lookup {
 
 struct lookup_job { /* the thread's */
     char *text;
+    unsigned turn;
     int fd;
 };
 
@@ -180,7 +191,11 @@ static void *lookup_run(void *arg)
     struct lookup_job *job = arg;
     struct lookup_answer answer;
     memset(&answer, 0, sizeof answer);
-    answer.rc = endpoint_resolve(job->text, &answer.endpoint);
+    struct endpoints all;
+    answer.rc = endpoint_resolve(job->text, &all);
+    if (answer.rc == 0) {
+        answer.endpoint = all.v[job->turn % all.count];
+    }
     /* Fails when the lookup was cancelled. */
     (void)send(job->fd, &answer, sizeof answer, MSG_NOSIGNAL);
     (void)close(job->fd);
@@ -228,7 +243,7 @@ static void on_answer(evutil_socket_t fd, short what, void *ctx)
 }
 
 struct endpoint_lookup *endpoint_lookup_start(struct event_base *base,
-                                              const char *text,
+                                              const char *text, unsigned turn,
                                               endpoint_lookup_fn *done,
                                               void *ctx)
 {
@@ -249,6 +264,7 @@ struct endpoint_lookup *endpoint_lookup_start(struct event_base *base,
     }
     struct lookup_job *job = mem_zalloc(1, sizeof *job);
     job->text = mem_strdup(text);
+    job->turn = turn;
     job->fd = fds[1];
     lookup_start_thread(job);
     return l;

@@ -15,8 +15,16 @@ struct endpoint {
     socklen_t len;
 };
 
-/* Blocks on name service: at start only. ERR_INVALID or ERR_NOTFOUND. */
-int endpoint_resolve(const char *text, struct endpoint *out);
+/* The addresses of a name, the preferred one first. */
+#define ENDPOINTS_MAX 8u
+struct endpoints {
+    struct endpoint v[ENDPOINTS_MAX];
+    size_t count;
+};
+
+/* Blocks on name service: at start only. At least one, or ERR_INVALID or
+ * ERR_NOTFOUND. */
+int endpoint_resolve(const char *text, struct endpoints *out);
 /* Numeric addresses only, never blocks; ERR_INVALID when it is a name. */
 int endpoint_numeric(const char *text, struct endpoint *out);
 bool endpoint_is_loopback(const struct endpoint *e);
@@ -30,12 +38,14 @@ int endpoint_dial(const struct endpoint *e);
 void endpoint_tune(int fd, unsigned dead_ms);
 
 /* Resolves without blocking: `done` is called from the base's loop, once,
- * unless the lookup was cancelled. `rc` as endpoint_resolve(). */
+ * unless the lookup was cancelled. `rc` as endpoint_resolve(). Of several
+ * addresses each has its `turn`, round and round: who counts its failures there
+ * tries them all. */
 typedef void endpoint_lookup_fn(void *ctx, int rc, const struct endpoint *e);
 struct endpoint_lookup;
 /* NULL when descriptors have run out. */
 struct endpoint_lookup *endpoint_lookup_start(struct event_base *base,
-                                              const char *text,
+                                              const char *text, unsigned turn,
                                               endpoint_lookup_fn *done,
                                               void *ctx);
 /* Also frees a lookup that is done; accepts NULL. Also from `done`. */

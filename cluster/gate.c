@@ -358,7 +358,7 @@ void gate_arrival_free(struct gate_arrival *a)
 
 static int bind_listener(const struct gate_options *opt, char *error)
 {
-    struct endpoint at;
+    struct endpoints at;
     int rc = endpoint_resolve(opt->listen, &at);
     if (rc != 0) {
         (void)snprintf(error, 256,
@@ -368,7 +368,7 @@ static int bind_listener(const struct gate_options *opt, char *error)
         return rc;
     }
     if (opt->tls == NULL && opt->self->secret == NULL &&
-        !endpoint_is_loopback(&at)) {
+        !endpoint_is_loopback(&at.v[0])) {
         (void)snprintf(error, 256,
                        "the cluster listener '%s' is not on loopback: give the "
                        "nodes certificates (cluster_certfile), or a secret on "
@@ -377,13 +377,13 @@ static int bind_listener(const struct gate_options *opt, char *error)
                        opt->listen);
         return ERR_DENIED;
     }
-    int fd = endpoint_listen(&at);
+    int fd = endpoint_listen(&at.v[0]);
     if (fd < 0) {
         (void)snprintf(error, 256, "cannot listen on '%s': %s", opt->listen,
                        strerror(errno));
         return ERR_IO;
     }
-    if (opt->tls == NULL && !endpoint_is_loopback(&at)) {
+    if (opt->tls == NULL && !endpoint_is_loopback(&at.v[0])) {
         log_warning("cluster",
                     "what the nodes say on %s is not encrypted: see "
                     "cluster_certfile",

@@ -34,8 +34,10 @@ struct link {
     bool member;
     char address[sizeof((struct cluster_member *)0)->address];
     enum link_state state;
-    bool broken;     /* while up: to be reset at the next flush */
-    uint64_t logged; /* hash of why it does not come up; 0: was not said */
+    bool broken;       /* while up: to be reset at the next flush */
+    unsigned failures; /* whose turn it is, of several addresses */
+    uint64_t reasons[ENDPOINTS_MAX]; /* hashes of the last that were logged */
+    unsigned logged;                 /* reasons why it does not come up */
     struct channel channel;
     struct event *readable;
     struct event *writable;
@@ -127,12 +129,24 @@ static void link_schedule(struct link *k)
     }
 }
 
+/* Each address of a name may fail for a reason of its own. */
+static bool was_logged(const struct link *k, uint64_t reason)
+{
+    for (unsigned i = 0; i < k->logged && i < ENDPOINTS_MAX; i++) {
+        if (k->reasons[i] == reason) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* The attempt to come up failed: each reason once in the log. */
 static void link_failed(struct link *k, const char *why)
 {
-    uint64_t reason = hash_bytes(why, strlen(why)) | 1;
-    if (k->logged != reason) {
-        k->logged = reason;
+    uint64_t reason = hash_bytes(why, strlen(why));
+    k->failures++;
+    if (!was_logged(k, reason)) {
+        k->reasons[k->logged++ % ENDPOINTS_MAX] = reason;
         log_warning("cluster", "cannot reach node=%llu address=%s: %s",
                     (unsigned long long)k->node,
                     LOG_TEXT(k->address, strlen(k->address)), why);
@@ -510,8 +524,8 @@ static void link_dial(struct link *k)
         return;
     }
     k->state = LINK_RESOLVING;
-    k->lookup =
-        endpoint_lookup_start(k->links->opt.base, k->address, on_resolved, k);
+    k->lookup = endpoint_lookup_start(k->links->opt.base, k->address,
+                                      k->failures, on_resolved, k);
     if (k->lookup == NULL) {
         link_failed(k, strerror(errno));
     }

@@ -188,10 +188,9 @@ static bool keeps_origin(const struct found *f, bool alone)
     return origin != 0 && (alone || f->at.origin != origin);
 }
 
-static bool answers(const char *address)
+static bool answers_at(const struct endpoint *e)
 {
-    struct endpoint e;
-    int fd = endpoint_resolve(address, &e) == 0 ? endpoint_dial(&e) : -1;
+    int fd = endpoint_dial(e);
     if (fd < 0) {
         return false;
     }
@@ -203,6 +202,20 @@ static bool answers(const char *address)
                  error == 0;
     (void)close(fd); /* nothing was written to it */
     return there;
+}
+
+static bool answers(const char *address)
+{
+    struct endpoints all;
+    if (endpoint_resolve(address, &all) != 0) {
+        return false;
+    }
+    for (size_t i = 0; i < all.count; i++) {
+        if (answers_at(&all.v[i])) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* A majority that lives would stop when it meets the cluster that replaces it,

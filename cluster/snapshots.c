@@ -29,7 +29,8 @@ struct sending {
     uint64_t at_least;
     uint64_t due;
     char address[sizeof((struct cluster_member *)0)->address];
-    int fd; /* of an export, until its stream has it; else -1 */
+    int fd;            /* of an export, until its stream has it; else -1 */
+    unsigned failures; /* of streams: whose turn it is, of several addresses */
     struct endpoint_lookup *lookup;
     struct snapshot_stream *stream;
 };
@@ -176,7 +177,7 @@ static void sending_resolve(struct sending *to)
     to->state = SENDING_RESOLVES;
     to->due = clock_mono_ms() + HELLO_TIMEOUT_MS;
     to->lookup = endpoint_lookup_start(to->snapshots->opt.base, to->address,
-                                       on_resolved, to);
+                                       to->failures, on_resolved, to);
     if (to->lookup == NULL) {
         sending_failed(to, "no descriptor is left");
     }
@@ -294,6 +295,7 @@ static void sending_ended(struct snapshots *s, struct snapshot_stream *stream)
                    (unsigned long long)stream->index,
                    (unsigned long long)stream->bytes);
     } else {
+        to->failures++;
         log_warning("cluster", "snapshot not sent node=%llu: %s",
                     (unsigned long long)to->node, stream->why);
     }

@@ -63,6 +63,8 @@ void mesh_dial_again(struct mesh_link *l)
     if (l->state == MESH_LINK_UP) {
         complain(l, "link is lost");
         l->complained = false;
+    } else {
+        l->mesh->failures[l->node]++;
     }
     give_up(l);
     l->state = MESH_LINK_WAITING;
@@ -220,6 +222,20 @@ static bool split(const char *text, char host[HOST_MAX], const char **port)
     return true;
 }
 
+static const struct evutil_addrinfo *
+in_turn(const struct evutil_addrinfo *found, unsigned turn)
+{
+    unsigned count = 1;
+    for (const struct evutil_addrinfo *a = found->ai_next; a != NULL;
+         a = a->ai_next) {
+        count++;
+    }
+    for (turn %= count; turn > 0; turn--) {
+        found = found->ai_next;
+    }
+    return found;
+}
+
 static void on_resolved(int rc, struct evutil_addrinfo *found, void *arg)
 {
     struct mesh_resolve *r = arg;
@@ -229,7 +245,7 @@ static void on_resolved(int rc, struct evutil_addrinfo *found, void *arg)
     if (l != NULL) {
         l->resolve = NULL;
         if (rc == 0 && found != NULL) {
-            dial_address(l, found);
+            dial_address(l, in_turn(found, l->mesh->failures[l->node]));
         } else {
             complain(l, evutil_gai_strerror(rc));
             mesh_dial_again(l);

@@ -102,6 +102,9 @@ struct mesh {
     struct mesh_lost *lost;      /* to be told, in order */
     size_t lost_count, lost_cap;
     struct event *tick;
+    /* Of dialing, by node: whose turn it is, of several addresses. Not the
+     * link's: one silent address may take all of its life. */
+    unsigned failures[MESH_NODES_MAX];
     struct list resolves;
     struct evdns_base *dns; /* made when the first name is to be resolved */
 };

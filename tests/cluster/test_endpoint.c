@@ -84,7 +84,7 @@ Test(endpoint, a_name_is_looked_up_beside_the_loop, .timeout = 60)
     struct event_base *base = event_base_new();
     struct outcome o = {0};
     struct endpoint_lookup *l =
-        endpoint_lookup_start(base, "localhost:4000", on_resolved, &o);
+        endpoint_lookup_start(base, "localhost:4000", 0, on_resolved, &o);
     cr_assert_not_null(l);
     while (o.count == 0) {
         event_base_loop(base, EVLOOP_ONCE);
@@ -101,7 +101,7 @@ Test(endpoint, a_malformed_name_is_reported, .timeout = 60)
     struct event_base *base = event_base_new();
     struct outcome o = {0};
     struct endpoint_lookup *l =
-        endpoint_lookup_start(base, "no port", on_resolved, &o);
+        endpoint_lookup_start(base, "no port", 0, on_resolved, &o);
     while (o.count == 0) {
         event_base_loop(base, EVLOOP_ONCE);
     }
@@ -115,7 +115,7 @@ Test(endpoint, a_cancelled_lookup_is_not_heard_of)
     struct event_base *base = event_base_new();
     struct outcome o = {0};
     struct endpoint_lookup *l =
-        endpoint_lookup_start(base, "localhost:1", on_resolved, &o);
+        endpoint_lookup_start(base, "localhost:1", 0, on_resolved, &o);
     endpoint_lookup_cancel(l);
     event_base_loop(base, EVLOOP_NONBLOCK);
     cr_assert_eq(o.count, 0);
