@@ -101,6 +101,23 @@ static bool read_reply(const struct buf *in, struct api_reply *out)
     return true;
 }
 
+/* Its body is shorter than its head says. */
+static bool is_cut_off(const struct buf *in)
+{
+    static const char name[] = "\r\nContent-Length:";
+    const char *text = (const char *)in->data;
+    const char *end = memmem(text, in->len, "\r\n\r\n", 4);
+    if (end == NULL) {
+        return true;
+    }
+    char *head = mem_strndup(text, (size_t)(end - text));
+    const char *line = strcasestr(head, name);
+    uint64_t promised =
+        line == NULL ? 0 : strtoull(line + strlen(name), NULL, 10);
+    mem_free(head);
+    return in->len - (size_t)(end + 4 - text) < promised;
+}
+
 int api_call(const struct api *api, const char *method, const char *path,
              json_t *body, struct api_reply *out, char *error)
 {
@@ -126,6 +143,12 @@ int api_call(const struct api *api, const char *method, const char *path,
         if (!read) {
             (void)snprintf(error, API_ERROR_SIZE,
                            "%s does not answer as an Avocet node", api->url);
+        } else if (is_cut_off(&reply)) {
+            (void)snprintf(error, API_ERROR_SIZE, "%s: the answer is cut off",
+                           api->url);
+            api_reply_close(out);
+            *out = (struct api_reply){0};
+            rc = -1;
         }
         node_socket_close(s);
     }

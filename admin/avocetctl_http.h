@@ -26,7 +26,8 @@ struct api_reply {
 bool api_address(const char *url, struct node_address *out);
 
 /* `path` below /api/v5, encoded. Takes the body, which may be NULL. Returns 0,
- * or -1 with a sentence in error (API_ERROR_SIZE) when there was no answer. */
+ * or -1 with a sentence in error (API_ERROR_SIZE) when there was no whole
+ * answer. */
 int api_call(const struct api *api, const char *method, const char *path,
              json_t *body, struct api_reply *out, char *error);
 void api_reply_close(struct api_reply *r);

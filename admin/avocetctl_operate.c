@@ -7,8 +7,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#define PROGRESS_MS 500
-#define LEAVE_MS    15000 /* the leader gives up long before */
+#define PROGRESS_MS  500
+#define LEAVE_MS     15000 /* the leader gives up long before */
+#define SILENCES_MAX 20    /* answers in a row without word of a node */
 
 json_t *operate_words(char *const *words, int count)
 {
@@ -249,6 +250,19 @@ static const json_t *find_node(const json_t *all, const char *node)
     return NULL;
 }
 
+static bool is_silent(const json_t *all, const char *node)
+{
+    size_t i;
+    const json_t *name;
+    json_array_foreach(json_object_get(all, "unanswered"), i, name)
+    {
+        if (bytes_equal_str(bytes_str(json_string_value(name)), node)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static long long number(const json_t *row, const char *name)
 {
     const json_t *stats = json_object_get(row, "stats");
@@ -260,13 +274,16 @@ static int follow(const struct control *c, const char *node)
 {
     const struct timespec pause = {.tv_nsec = PROGRESS_MS * 1000000L};
     bool shows = isatty(STDERR_FILENO) == 1;
-    for (;;) {
+    int silences = 0;
+    while (silences < SILENCES_MAX) {
         struct api_reply r;
         int rc =
             control_call(c, "GET", "/load_rebalance/global_status", NULL, &r);
         const json_t *row = find_node(r.body, node);
         const char *state = json_string_value(json_object_get(row, "state"));
-        bool over = state == NULL || strcmp(state, "prohibiting") == 0;
+        silences = is_silent(r.body, node) ? silences + 1 : 0;
+        bool over =
+            state == NULL ? silences == 0 : strcmp(state, "prohibiting") == 0;
         if (shows && row != NULL) {
             fprintf(stderr, "\r%lld of %lld clients are left   ",
                     number(row, "current_connected"),
@@ -286,6 +303,11 @@ static int follow(const struct control *c, const char *node)
         }
         (void)nanosleep(&pause, NULL);
     }
+    fprintf(
+        stderr,
+        "%savocetctl: %s does not answer: if it runs, its evacuation goes on\n",
+        shows ? "\n" : "", node);
+    return UNREACHABLE;
 }
 
 int evacuation_start(const struct control *c)

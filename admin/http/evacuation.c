@@ -120,6 +120,19 @@ static void add_node(struct http *h, json_t *rows, uint64_t node,
     }
 }
 
+/* Names of the members that are not among these bits. */
+static json_t *others_json(struct http *h, uint64_t nodes)
+{
+    json_t *names = json_array();
+    for (size_t i = 0; i < h->status.member_count; i++) {
+        uint64_t id = h->status.members[i].id;
+        if ((nodes & CLUSTER_NODE_BIT(id)) == 0) {
+            json_array_append_new(names, node_name_json(h, id));
+        }
+    }
+    return names;
+}
+
 static void reply_all(struct request *q)
 {
     const struct peers *p = q->state;
@@ -127,14 +140,17 @@ static void reply_all(struct request *q)
     json_t *own = status_json(q->http);
     add_node(q->http, rows, http_self(q->http), own);
     json_decref(own);
+    uint64_t answered = CLUSTER_NODE_BIT(http_self(q->http));
     for (size_t i = 0; i < p->count; i++) {
         if (p->v[i].ok) {
+            answered |= CLUSTER_NODE_BIT(p->v[i].node);
             add_node(q->http, rows, p->v[i].node, p->v[i].body);
         }
     }
     request_reply(q, 200,
-                  json_pack("{s:o,s:[],s:[]}", "evacuations", rows, "purges",
-                            "rebalances"));
+                  json_pack("{s:o,s:o,s:[],s:[]}", "evacuations", rows,
+                            "unanswered", others_json(q->http, answered),
+                            "purges", "rebalances"));
 }
 
 static void all_told(struct request *q, struct peers *p)

@@ -284,6 +284,9 @@ class OperateTest(unittest.TestCase):
         wait_until(lambda: self.expect(200, a, "GET", "/load_rebalance/status")
                    ["state"] == "prohibiting", 5, "nobody is left")
         a.terminate()
+        self.assertEqual(self.expect(
+            200, b, "GET", "/load_rebalance/global_status")["unanswered"],
+            [name])
         over.set()
         thread.join()
         for i, reader in enumerate(readers):
@@ -400,6 +403,48 @@ class BusyTest(unittest.TestCase):
         self.assertIn("busy", control(node, "groups", "set", "$share/g/t",
                                       "strategy=sticky", code=1))
         self.assertEqual([r.method for r in node.seen], ["GET"])
+
+
+class IncompleteTest(unittest.TestCase):
+    def serve(self, answer):
+        node = WebServer(answer)
+        self.addCleanup(node.stop)
+        node.host, node.http = "127.0.0.1", node.port
+        return node
+
+    def sends(self, data):
+        def answer(request):
+            request.wfile.write(data)
+            raise ConnectionAbortedError
+        return self.serve(answer)
+
+    def test_an_answer_that_is_cut_off_is_none(self):
+        head = b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\n"
+        control(self.sends(head + b"[]"), "nodes")
+        for body in (b"", b"["):
+            self.assertIn("cut off",
+                          control(self.sends(head + body), "nodes", code=3))
+
+    def test_a_backup_that_is_cut_off_is_none(self):
+        with Cluster(1) as c:
+            file = pathlib.Path(c.dir, "backup")
+            control(c.nodes[0], "backup", file)
+            whole = file.read_bytes()
+            for size in (0, len(whole) // 2, len(whole) - 1):
+                node = self.sends(b"HTTP/1.0 200 OK\r\n\r\n" + whole[:size])
+                self.assertIn("the end is missing",
+                              control(node, "backup", file, code=1))
+                self.assertEqual(file.read_bytes(), whole)
+
+    def test_an_evacuation_is_not_stopped_by_silence(self):
+        for rows, told, code in (
+                ([{"node": "n", "state": "prohibiting"}], "nobody is left", 0),
+                ([], "it was stopped", 1)):
+            answers = [{}, {"evacuations": [], "unanswered": ["n"]},
+                       {"evacuations": rows, "unanswered": ["other"]}]
+            node = self.serve(lambda request: (200, answers.pop(0)))
+            self.assertIn(told,
+                          control(node, "evacuation", "start", "n", code=code))
 
 
 class SecureTest(unittest.TestCase):
