@@ -14,11 +14,11 @@
  * Limits: a connection keeps no more than one incomplete packet (and, while
  * held, one read); until it is let in no more than connect_size_max. Of such
  * beginners there are at most CONNECTION_BEGINNERS_MAX, or the worker's part of
- * unauthenticated_max, which together keep at most CONNECTION_BEGINNERS_BYTES
- * (handshakes by estimate, CONNECTs whose password is checked too): one more
- * drops the oldest, of those that keep much. A client that sends more than
- * client_bytes_rate is not read until it is within.
- * Owner: the worker. */
+ * unauthenticated_max, which together count at most CONNECTION_BEGINNERS_BYTES
+ * (CONNECTs whose password is checked too): one more drops the oldest, of those
+ * that keep much. TLS handshakes take up to ten times what they count
+ * (stream_tls.c). A client that sends more than client_bytes_rate is not read
+ * until it is within. Owner: the worker. */
 #ifndef BROKER_NET_CONNECTION_H
 #define BROKER_NET_CONNECTION_H
 

@@ -78,7 +78,7 @@ struct stream_ops {
     void (*finish)(struct stream *s);
     /* Releases descriptor and state. */
     void (*close)(struct stream *s);
-    /* KiB that it takes, about, while it is opened; NULL: none. */
+    /* KiB that it counts as while it is opened; NULL: none. */
     unsigned (*weight_kib)(const struct stream *s);
 };
 

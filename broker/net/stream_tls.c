@@ -16,7 +16,10 @@
 
 #define RECORD_MAX 16384u /* RFC 8446 5.1 */
 
-/* Of a handshake with a client's certificate, by measurement. */
+/* What a handshake counts as, so that a worker has 2048 at most. It takes next
+ * to nothing until its turn comes, 40 to 75 KiB when it is half done, and about
+ * 150 with the longest hello. Counting that would drop clients that merely wait
+ * when all come back at once. */
 #define HANDSHAKE_KIB 16
 
 struct tls_stream {
