@@ -257,7 +257,8 @@ int groups_enqueue(struct groups *gs, struct group *g, uint64_t entry_id,
  * unknown (in this group). */
 int groups_done(struct groups *gs, struct group *g, uint64_t entry_id);
 /* The member of this session has the entry, and no right to it: another one
- * gets it, or it waits for one. */
+ * gets it, or it waits for one. An ordered group drops it: the member may have
+ * got later ones of its key by now. */
 void groups_refuse(struct groups *gs, struct group_entry *e, uint64_t session);
 /* Drops the oldest waiting messages, at most `max`; returns how many. Frees the
  * group if nothing is left. */

@@ -350,6 +350,23 @@ Test(group_queue, what_a_member_has_no_right_to_goes_to_another)
     cr_assert_eq(group()->entry_count, 0);
 }
 
+/* Another member would get it behind the next one of its key. */
+Test(group_queue, an_ordered_group_passes_nothing_refused_on)
+{
+    (void)fixture_setting(f, "shared_group",
+                          "strategy=hash_clientid ordered=true");
+    uint64_t a = member("a", 1, 60, 1);
+    publish("secret");
+    uint64_t seq = effect_at(f, EFFECT_DELIVER, 0)->seq;
+    (void)member("b", 1, 60, 1);
+    publish("open");
+    cr_assert_eq(effect_at(f, EFFECT_DELIVER, 0)->session, a);
+    refuse("a", seq);
+    cr_assert_eq(effects_of(f, EFFECT_DELIVER), 0);
+    cr_assert_eq(dropped_of(f, COUNTER_SHARED_NO_MEMBER), 1);
+    cr_assert_eq(group()->entry_count, 1);
+}
+
 Test(group_queue, each_message_finds_the_member_that_may_have_it)
 {
     (void)member("no", 1, 60, 1);
