@@ -83,8 +83,10 @@ INLINED void send_transient(struct session *s, struct publication *p,
         shared;
 }
 
-/* Has another message the packet id that follows from the number? One of a
- * group that another member had no right to may. */
+/* Has another message the packet id that follows from the number? None should:
+ * a durable session's groups are durable, and what is left of their transient
+ * time is numbered too (COMMAND_PASS). The window does not count on that, or
+ * send_durable() would take the other message for this one. */
 static bool id_is_taken(const struct session *s, uint64_t seq)
 {
     const struct inflight_entry *e = window_find(s, command_delivery_id(seq));

@@ -220,8 +220,9 @@ Test(shared, what_a_dead_node_did_not_take_goes_to_another_member)
     forget();
 }
 
-/* Packet ids of a durable session follow from the machine's numbers. What is
- * left of a time when its group was none of the machine's has one too. */
+/* Packet ids of a durable session follow from the machine's numbers. The window
+ * does not count on it: here the router is not told that the group is durable,
+ * as a node's would be. */
 Test(shared, a_delivery_waits_while_a_message_of_a_group_has_its_packet_id)
 {
     struct client *d = connected_durable(MQTT_5_0, "d");
