@@ -248,6 +248,9 @@ struct group_origin {
     uint32_t publisher; /* hash of that one's client id */
 };
 
+/* Would its limits reject the message, if that had to wait? Counted as dropped
+ * then. If not, groups_enqueue() takes it. */
+bool groups_reject(struct group *g, const struct message *msg);
 /* A durable group takes a message: queued, and assigned if somebody has room.
  * ERR_FULL when the policy's limits reject it. */
 int groups_enqueue(struct groups *gs, struct group *g, uint64_t entry_id,

@@ -359,11 +359,24 @@ void groups_serve(struct groups *gs, struct group *g)
 
 /* ---- its limits */
 
+static bool exceeds(const struct share_policy *p, size_t count, uint64_t bytes)
+{
+    return (p->max_messages != 0 && count > p->max_messages) ||
+           (p->max_bytes != 0 && bytes > p->max_bytes);
+}
+
 static bool is_over(const struct group *g)
 {
-    const struct share_policy *p = &g->policy;
-    return (p->max_messages != 0 && g->waiting.count > p->max_messages) ||
-           (p->max_bytes != 0 && g->waiting_bytes > p->max_bytes);
+    return exceeds(&g->policy, g->waiting.count, g->waiting_bytes);
+}
+
+bool groups_reject(struct group *g, const struct message *msg)
+{
+    bool rejects = g->durable && g->policy.overflow == SHARE_REJECT &&
+                   exceeds(&g->policy, g->waiting.count + 1,
+                           g->waiting_bytes + message_size(msg));
+    g->counts.dropped[GROUP_DROP_FULL] += rejects;
+    return rejects;
 }
 
 static void drop_waiting(struct groups *gs, struct group_entry *e,

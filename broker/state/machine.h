@@ -149,8 +149,7 @@ uint64_t machine_hash(struct machine *m);
  * one code per filter. */
 struct machine_result {
     uint8_t reason; /* 0x00, 0x10, 0x90, 0x92 (unknown id), 0x97 (over a limit:
-                       a delayed one was refused, any other routed all the
-                       same) */
+                       refused, or `routed` all the same) */
     bool routed;    /* PUBLISH: whatever the reason, receivers got it */
     bool ignored;   /* not the owner at this log position, unknown …; an OPEN
                        that was refused (0x89, 0x97) */

@@ -49,9 +49,10 @@ struct message *machine_restamp(const struct machine *m,
 
 /* At a limit the message is routed all the same, but the publisher hears that
  * it is not kept. A topic that has one already may change it. */
-static bool retained_full(const struct machine *m, const struct message *msg,
-                          const struct retained_item *old)
+static bool retained_full(const struct machine *m, const struct message *msg)
 {
+    const struct retained_item *old =
+        retained_get(m->retained, message_topic(msg));
     const struct machine_limits *l = &m->limits;
     if (l->retained_max != 0 && old == NULL &&
         retained_count(m->retained) >= l->retained_max) {
@@ -74,7 +75,7 @@ static void route_retained(struct routing *r)
         (void)retained_clear(m->retained, topic); /* [MQTT-3.3.1-6] */
         return;
     }
-    if (retained_full(m, r->msg, retained_get(m->retained, topic))) {
+    if (retained_full(m, r->msg)) {
         machine_dropped(m, COUNTER_DROPPED_QUOTA, 1);
         r->reason = REASON_QUOTA_EXCEEDED;
         return;
@@ -276,11 +277,11 @@ static bool anyone_interested(const struct machine *m)
     return false;
 }
 
-uint8_t machine_route(struct machine *m, struct message *msg, uint64_t id)
+/* m->matches are the message's, here and in meets_limit(). */
+static uint8_t route(struct machine *m, struct message *msg, uint64_t id)
 {
     struct routing r = {.m = m, .msg = msg, .id = id};
     route_retained(&r);
-    filter_index_match(m->subs.index, message_topic(msg), &m->matches);
     r.matched = anyone_interested(m);
     route_sessions(&r);
     route_groups(&r);
@@ -294,10 +295,32 @@ uint8_t machine_route(struct machine *m, struct message *msg, uint64_t id)
     return r.reason;
 }
 
+uint8_t machine_route(struct machine *m, struct message *msg, uint64_t id)
+{
+    filter_index_match(m->subs.index, message_topic(msg), &m->matches);
+    return route(m, msg, id);
+}
+
 /* ---- PUBLISH */
 
+/* Might route() tell the publisher of a limit? Counted if so. */
+static bool meets_limit(struct machine *m, const struct message *msg)
+{
+    bool met = msg->retain && msg->payload_len > 0 && retained_full(m, msg);
+    size_t n = groups_collect(m);
+    for (size_t i = 0; i < n && !met; i++) {
+        struct group *g = groups_get(m->groups, m->group_ids[i]);
+        met = g != NULL && groups_reject(g, msg);
+    }
+    if (met) {
+        machine_dropped(m, COUNTER_DROPPED_QUOTA, 1);
+    }
+    return met;
+}
+
+/* `whole`: at a limit it goes to nobody. */
 static uint8_t publish(struct machine *m, const struct command_publish *p,
-                       struct machine_result *result)
+                       bool whole, struct machine_result *result)
 {
     result->id = machine_new_id(m);
     if (p->delayed && machine_publish_later(m, p, result)) {
@@ -309,8 +332,10 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
     parts.expires_ms = machine_expires(m, p->expiry_s);
     struct message *msg = message_create(&parts);
     m->publisher = p->client_id;
-    uint8_t reason = machine_route(m, msg, result->id);
-    result->routed = true;
+    filter_index_match(m->subs.index, message_topic(msg), &m->matches);
+    result->routed = !whole || !meets_limit(m, msg);
+    uint8_t reason =
+        result->routed ? route(m, msg, result->id) : REASON_QUOTA_EXCEEDED;
     m->publisher = (struct bytes){0};
     message_unref(msg);
     return reason;
@@ -336,7 +361,7 @@ void machine_do_publish(struct machine *m, const struct command_publish *p,
         return;
     }
     if (p->packet_id == 0) {
-        result->reason = publish(m, p, result);
+        result->reason = publish(m, p, false, result);
         return;
     }
     struct session *s = publisher(m, p->session, p->conn);
@@ -347,9 +372,10 @@ void machine_do_publish(struct machine *m, const struct command_publish *p,
     if (session_received(s, p->packet_id)) {
         return; /* [MQTT-4.3.3-10] */
     }
-    result->reason = publish(m, p, result);
-    /* After a PUBREC with an error the id is free [MQTT-4.3.3-9]; 3.x has no
-     * such PUBREC. */
+    /* After a PUBREC with an error the id is free [MQTT-4.3.3-9]. If that is
+     * lost, the message comes again as a new one: nobody may have got it. 3.x
+     * has no such PUBREC. */
+    result->reason = publish(m, p, s->version == MQTT_5_0, result);
     if (result->reason < REASON_UNSPECIFIED ||
         (result->routed && s->version != MQTT_5_0)) {
         session_received_add(m, s, p->packet_id);

@@ -383,6 +383,28 @@ Test(publish, a_full_group_says_so)
     cr_assert_eq(dropped_of(f, COUNTER_DELIVERY_DROPPED_QUEUE_FULL), 1);
 }
 
+/* Its PUBREC may be lost, and the client repeats it. */
+Test(publish, qos_2_that_is_refused_goes_to_nobody)
+{
+    (void)fixture_setting(f, "shared_group/full/t",
+                          "declared=true max_messages=1");
+    (void)PUBLISH(f, .topic = "t", .payload = "1", .qos = 1);
+    member("a", 1, 0, 2);
+    (void)receiver("r", "t", 2);
+    uint64_t s = OPEN(f, .node = 1, .conn = 1, .client = "c", .expiry_s = 60);
+    cr_assert_eq(publish2(s, 5).reason, REASON_QUOTA_EXCEEDED);
+    cr_assert_eq(dropped_of(f, COUNTER_DROPPED_QUOTA), 1);
+    cr_assert_eq(effects_of(f, EFFECT_DELIVER), 0);
+    cr_assert_eq(effects_of(f, EFFECT_PUBLISH), 0);
+    cr_assert_eq(effects_of(f, EFFECT_GROUP_DELIVER), 0);
+    (void)fixture_setting(f, "shared_group/full/t",
+                          "declared=true max_messages=2");
+    cr_assert_eq(publish2(s, 5).reason, 0);
+    cr_assert_eq(effects_of(f, EFFECT_DELIVER), 1);
+    cr_assert_eq(effects_of(f, EFFECT_PUBLISH), 1);
+    cr_assert_eq(effects_of(f, EFFECT_GROUP_DELIVER), 1);
+}
+
 Test(publish, a_group_and_a_plain_subscription_give_two_copies)
 {
     member("a", 1, 60, 1);

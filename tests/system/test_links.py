@@ -313,8 +313,6 @@ def with_hosts(file, command):
 
 class NamesTest(unittest.TestCase):
     def test_every_address_of_a_name_is_tried(self):
-        if subprocess.run(with_hosts("/etc/hosts", ["true"])).returncode != 0:
-            self.skipTest("no mount namespace")
         with NamedCluster(2) as c:
             new = c.add_blank()
             new.start()
