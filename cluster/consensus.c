@@ -373,6 +373,16 @@ static void append_pieces(struct consensus *c, uint64_t node,
     append_step(c, node, m, from, m->count - from);
 }
 
+/* The core decodes a configuration as soon as it has it, and trusts it. */
+static bool record_valid(const struct consensus_record *r)
+{
+    if (r->type == RAFT_CHANGE) {
+        struct consensus_config config;
+        return consensus_config_decode(r->payload, &config) == 0;
+    }
+    return r->type == RAFT_COMMAND || r->type == RAFT_BARRIER;
+}
+
 static int append_receive(struct consensus *c, uint64_t node,
                           struct consensus_message *m, struct reader *in)
 {
@@ -400,7 +410,7 @@ static int append_receive(struct consensus *c, uint64_t node,
                                 .type = (enum raft_entry_type)r.type,
                                 .buf = {.base = (void *)(uintptr_t)r.payload.p,
                                         .len = r.payload.len}};
-        if (r.type < RAFT_COMMAND || r.type > RAFT_CHANGE) {
+        if (!record_valid(&r)) {
             body.failed = true;
         }
     }

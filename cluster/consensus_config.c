@@ -60,12 +60,39 @@ uint32_t consensus_origin(struct bytes encoded)
     return hash == 0 ? 1 : hash;
 }
 
+/* libraft's numbers are little-endian. */
+static bool take_node_number(struct reader *r, uint64_t *out)
+{
+    *out = __builtin_bswap64(reader_u64(r));
+    return *out >= 1 && *out <= CLUSTER_NODES_MAX;
+}
+
+/* libraft's decoder reads beyond the end, and asserts that no id is 0. Its
+ * format: u8 version, u64 count, servers of {u64 id, C string, u8 role}. */
+static bool config_in_bounds(struct bytes encoded)
+{
+    struct reader r = reader_of(encoded);
+    uint64_t count = 0;
+    (void)reader_u8(&r);
+    bool ok = take_node_number(&r, &count);
+    for (uint64_t i = 0; i < count && ok; i++) {
+        struct consensus_server s;
+        ok = take_node_number(&r, &s.id);
+        for (size_t len = 1; ok && reader_u8(&r) != 0; len++) {
+            ok = len < sizeof(s.address);
+        }
+        (void)reader_u8(&r);
+    }
+    return ok && !r.failed;
+}
+
 int consensus_raft_config(struct bytes encoded, struct raft_configuration *out)
 {
     struct raft_buffer in = {.base = (void *)(uintptr_t)encoded.p,
                              .len = encoded.len};
     raft_configuration_init(out);
-    if (encoded.len == 0 || raft_configuration_decode(&in, out) != 0) {
+    if (!config_in_bounds(encoded) ||
+        raft_configuration_decode(&in, out) != 0) {
         return ERR_CORRUPT;
     }
     return 0;
@@ -78,13 +105,9 @@ int consensus_config_decode(struct bytes encoded,
     if (consensus_raft_config(encoded, &conf) != 0) {
         return ERR_CORRUPT;
     }
-    bool ok = conf.n <= CLUSTER_NODES_MAX;
-    for (unsigned i = 0; i < conf.n && ok; i++) {
-        ok = conf.servers[i].id >= 1 && conf.servers[i].id <= CLUSTER_NODES_MAX;
-    }
     config_of_raft(&conf, config);
     raft_configuration_close(&conf);
-    return ok ? 0 : ERR_CORRUPT;
+    return 0;
 }
 
 /* ---- membership */

@@ -403,3 +403,40 @@ Test(consensus, garbage_is_dropped)
     cr_assert(elect(1, 5000));
     all_destroy();
 }
+
+Test(consensus, a_configuration_is_not_read_beyond_its_end)
+{
+    struct consensus_config config;
+    struct buf b = config_encoded(3);
+    cr_assert_eq(consensus_config_decode(buf_bytes(&b), &config), 0);
+    for (size_t cut = 0; cut < b.len - 7; cut++) { /* but for padding */
+        cr_assert_neq(consensus_config_decode(bytes_of(b.data, cut), &config),
+                      0, "%zu bytes", cut);
+    }
+    buf_close(&b);
+}
+
+Test(consensus, an_append_with_a_malformed_configuration_is_dropped)
+{
+    all_create(3);
+    const struct consensus_message m = {.type = CONSENSUS_APPEND,
+                                        .term = 2,
+                                        .index = 1,
+                                        .index_term = 1,
+                                        .count = 1};
+    const uint8_t ids[] = {0, CLUSTER_NODES_MAX + 1, 1};
+    for (size_t i = 0; i < sizeof(ids); i++) {
+        struct buf config = config_encoded(3);
+        config.data[9] = ids[i]; /* of the first server */
+        const struct consensus_record r = {2, CONSENSUS_CHANGE,
+                                           buf_bytes(&config)};
+        struct buf frame = {0};
+        consensus_message_encode(&frame, &m);
+        consensus_record_encode(&frame, &r);
+        consensus_receive(peers[2].raft, 1, buf_bytes(&frame));
+        cr_assert_eq(consensus_last(peers[2].raft), ids[i] == 1 ? 2 : 1);
+        buf_close(&frame);
+        buf_close(&config);
+    }
+    all_destroy();
+}
