@@ -8,6 +8,16 @@
 /* An ask may lie this many D back to count as lately. */
 enum { LATELY = 2 };
 
+/* No clock says more: times are reckoned with as signed microseconds. */
+#define CLOCK_MAX_MS (UINT64_C(1) << 50)
+
+static uint64_t take_time(struct reader *in)
+{
+    uint64_t ms = reader_u64(in);
+    in->failed = in->failed || ms > CLOCK_MAX_MS;
+    return ms;
+}
+
 void lease_ask_encode(const struct lease_ask *a, struct buf *out)
 {
     buf_add_u64(out, a->boot);
@@ -32,8 +42,8 @@ int lease_ask_decode(struct lease_ask *a, struct reader *in)
     a->wanted = reader_u64(in);
     a->sent = reader_u64(in);
     a->unlinked = reader_u64(in);
-    a->wall = reader_u64(in);
-    a->time = reader_u64(in);
+    a->wall = take_time(in);
+    a->time = take_time(in);
     a->level = reader_u32(in);
     a->parted = reader_u64(in);
     return in->failed ? ERR_CORRUPT : 0;
@@ -64,7 +74,7 @@ int lease_answer_decode(struct lease_answer *a, struct reader *in)
     a->next = reader_u64(in);
     a->sent = reader_u64(in);
     a->commit = reader_u64(in);
-    a->time = reader_u64(in);
+    a->time = take_time(in);
     a->config_index = reader_u64(in);
     a->member = reader_u8(in) != 0;
     return in->failed ? ERR_CORRUPT : 0;

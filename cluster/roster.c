@@ -89,7 +89,8 @@ int roster_decode(struct roster *r, struct reader *in)
         n.live = reader_u8(in) != 0;
         n.incarnation = reader_u64(in);
         n.last_number = reader_u64(in);
-        if (in->failed || id < 1 || id > CLUSTER_NODES_MAX) {
+        if (in->failed || id < 1 || id > CLUSTER_NODES_MAX ||
+            n.incarnation == 0 || r->nodes[id].incarnation != 0) {
             return ERR_CORRUPT;
         }
         r->nodes[id] = n;

@@ -223,3 +223,21 @@ Test(lease, frames_survive_encoding)
     cr_assert(b2.member && b2.grant == 5 && reader_done(&in));
     buf_close(&out);
 }
+
+Test(lease, a_time_that_overflows_as_microseconds_is_refused)
+{
+    const uint64_t far = INT64_MAX / 1000 + 1;
+    struct lease_ask asks[] = {{.wall = far}, {.time = far}};
+    struct buf out = {0};
+    for (size_t i = 0; i < 2; i++) {
+        lease_ask_encode(&asks[i], &out);
+        struct reader in = reader_of(buf_bytes(&out));
+        cr_assert_neq(lease_ask_decode(&asks[i], &in), 0);
+        buf_clear(&out);
+    }
+    struct lease_answer answer = {.time = far};
+    lease_answer_encode(&answer, &out);
+    struct reader in = reader_of(buf_bytes(&out));
+    cr_assert_neq(lease_answer_decode(&answer, &in), 0);
+    buf_close(&out);
+}

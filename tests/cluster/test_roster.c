@@ -82,3 +82,21 @@ Test(roster, survives_encoding)
     }
     buf_close(&b);
 }
+
+Test(roster, a_node_twice_or_without_an_incarnation_is_refused)
+{
+    struct roster r = {0};
+    uint64_t closed = 0;
+    (void)roster_up(&r, 1, 1, &closed);
+    (void)roster_up(&r, 2, 1, &closed);
+    const size_t places[] = {14, 23}; /* first incarnation, second id */
+    for (size_t i = 0; i < 2; i++) {
+        struct buf b = {0};
+        roster_encode(&r, &b);
+        b.data[places[i]]--;
+        struct roster copy;
+        struct reader in = reader_of(buf_bytes(&b));
+        cr_assert_neq(roster_decode(&copy, &in), 0);
+        buf_close(&b);
+    }
+}
