@@ -510,7 +510,7 @@ int entry_load(struct machine *m, uint64_t id, struct bytes value)
     uint8_t flags = reader_u8(&r);
     n.subscription_id_count = (size_t)reader_uvarint(&r);
     if (r.failed || s == NULL || s->durable == NULL || n.body == NULL ||
-        n.subscription_id_count > reader_left(&r)) {
+        n.qos < 1 || n.qos > 2 || n.subscription_id_count > reader_left(&r)) {
         return ERR_CORRUPT;
     }
     uint32_t *ids = mem_zalloc(n.subscription_id_count + 1, sizeof *ids);

@@ -618,7 +618,10 @@ static void pending_take(struct reader *r, struct session *s)
     struct bytes command = reader_blob(r);
     buf_add(&p->command, command.p, command.len);
     s->pending = p;
-    r->failed = r->failed || p->node >= MACHINE_NODES;
+    struct reader open = reader_of(command);
+    struct command c;
+    r->failed = r->failed || p->node >= MACHINE_NODES ||
+                command_next(&open, &c) != 1 || c.type != COMMAND_OPEN;
 }
 
 static void texts_take(struct reader *r, struct session *s)
@@ -677,13 +680,12 @@ static int session_link(struct machine *m, struct session *s, unsigned flags)
     }
     if (s->node != 0) {
         m->sessions.online++;
+    } else if (s->durable == NULL) {
+        return ERR_CORRUPT; /* a transient one is always attached */
     } else if (s->ended) {
-        if (s->durable == NULL) {
-            return ERR_CORRUPT;
-        }
         wheel_add(m->garbage, &s->durable->timer, s->row.key, 0);
         s->durable->wheel = SESSION_IN_GARBAGE;
-    } else if (s->durable != NULL) {
+    } else {
         session_schedule(m, s);
     }
     return 0;

@@ -360,6 +360,9 @@ static int subscription_take(struct machine *m, struct subscription *sub,
         .retain_handling = flags >> SUB_HANDLING_SHIFT & 3u,
         .subscription_id = sub->subscription_id,
     };
+    if (options.qos > 2 || options.retain_handling > 2) {
+        return ERR_CORRUPT;
+    }
     options_set(sub, &options);
     return 0;
 }

@@ -1,5 +1,7 @@
 #include "tests/state/machine_fixture.h"
 
+#include "broker/state/machine_internal.h"
+
 static struct fixture *f;
 
 static void setup(void)
@@ -218,6 +220,57 @@ Test(machine, a_damaged_row_is_refused_with_a_sentence)
     tables_view_close(v);
     tables_close(t);
     fixture_remove(dir);
+}
+
+/* What loading says to a checkpoint of the first machine as it is. */
+static int load_status(void)
+{
+    char dir[] = "/tmp/machine-XXXXXX";
+    struct tables *t = fixture_tables(dir);
+    fixture_checkpoint(f->m[0], t);
+    struct tables_view *v = NULL;
+    cr_assert_eq(tables_view_open(t, &v), 0);
+    struct machine *m = fixture_machine(f, 1);
+    char error[256] = "";
+    int status = machine_load(m, v, error);
+    machine_destroy(m);
+    tables_view_close(v);
+    tables_close(t);
+    fixture_remove(dir);
+    return status;
+}
+
+Test(machine, a_row_with_a_value_that_cannot_be_is_refused)
+{
+    for (size_t i = 0; i < 6; i++) {
+        uint64_t id =
+            OPEN(f, .node = 1, .conn = 1, .client = "c", .expiry_s = 9);
+        uint64_t transient = OPEN(f, .node = 1, .conn = 2, .client = "t");
+        (void)SUBSCRIBE(f, .node = 1, .conn = 1, .session = id, .filter = "a",
+                        .qos = 1);
+        (void)PUBLISH(f, .topic = "a", .payload = "x", .qos = 1);
+        (void)OPEN(f, .node = 2, .conn = 1, .client = "c");
+        struct session *s = session_by_id(f->m[0], id);
+        struct subscription *sub = container_of(s->durable->subscriptions.next,
+                                                struct subscription, link);
+        const struct {
+            uint8_t *place;
+            uint8_t value;
+        } wrong[] = {
+            {&sub->qos, 2}, /* this one can be */
+            {&sub->qos, 3},
+            {&sub->retain_handling, 3},
+            {&s->durable->queue.ring[1]->qos, 0},
+            {&s->pending->command.data[0], COMMAND_KICK},
+            {&session_by_id(f->m[0], transient)->node, 0},
+        };
+        uint8_t right = *wrong[i].place;
+        *wrong[i].place = wrong[i].value;
+        cr_expect_eq(load_status(), i == 0 ? 0 : ERR_CORRUPT, "case %zu", i);
+        *wrong[i].place = right;
+        teardown();
+        setup();
+    }
 }
 
 /* ---- a cluster of one: what is not in the log */
