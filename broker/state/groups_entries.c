@@ -202,15 +202,16 @@ static void entry_assign(struct groups *gs, struct group_entry *e,
         groups_key_settle(e);
     }
     groups_served(gs, e->group, m, e->node);
-    if (e->group->policy.ack_timeout_s != 0) {
-        groups_member_arm(gs, m);
-    }
     bool again = e->deliveries > 1;
     e->group->counts.delivered++;
     e->group->counts.redelivered += again;
     m->delivered++;
     m->redelivered += again;
     gs->events.assign(gs->events.ctx, e, m, remembers(e->seen, m->session));
+    /* Only now: QoS 2 that was handed to nobody has a deadline after all. */
+    if (m->group->policy.ack_timeout_s != 0) {
+        groups_member_arm(gs, m);
+    }
 }
 
 /* ---- what comes back */

@@ -526,3 +526,17 @@ Test(group_queue, a_member_of_a_lost_node_is_no_try)
     (void)fixture_work(f);
     cr_assert_eq(group_waiting(group()), 1);
 }
+
+/* A machine that loads the rows has this deadline: so must one that lived. */
+Test(group_queue, qos_2_for_a_member_of_a_lost_node_has_a_deadline)
+{
+    (void)fixture_setting(f, "shared_group/g/t",
+                          "ack_timeout_s=2 declared=true");
+    (void)member("lost", 2, 0, 2);
+    fixture_down(f, 2, 1);
+    (void)PUBLISH(f, .topic = "t", .payload = "x", .qos = 2);
+    fixture_reload(f, 1);
+    f->at.stamp_ms += 3000;
+    fixture_expire(f);
+    cr_assert_eq(machine_hash(f->m[0]), machine_hash(f->m[1]));
+}
