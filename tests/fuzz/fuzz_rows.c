@@ -1,13 +1,17 @@
-/* Stored rows of bodies, retained, delayed and groups: whatever a disk may
- * hold, loading says 0 or ERR_CORRUPT, and what was taken in can be written,
- * loaded again, searched and removed.
+/* Stored rows: whatever a disk may hold, loading takes it or refuses it. A
+ * machine that was loaded can be read. Bodies, retained, delayed and groups
+ * that were taken in can be written, loaded again, searched and removed.
  *
- * Input: rows of {table u8, key u8, length u8, value}. */
+ * Input: a byte; if it is even, rows of {table u8, key u8, length u8, value}
+ * for those four; else changes to the checkpoint of a whole machine, {row u8,
+ * what u8, damage (damage.h)}. */
 #include "broker/base/error.h"
 #include "broker/base/hash.h"
 #include "broker/state/delayed.h"
 #include "broker/state/groups.h"
 #include "broker/state/retained.h"
+#include "tests/fuzz/damage.h"
+#include "tests/fuzz/scene.h"
 
 #include <assert.h>
 
@@ -168,17 +172,92 @@ static void empty_state(struct state *s)
     assert(bodies_count(s->bodies) == retained_count(s->retained));
 }
 
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+static void parts(struct bytes input)
 {
-    hash_init();
     struct copy c;
     state_open(&c.from);
     state_open(&c.to);
-    load_all(&c.from, bytes_of(data, size));
+    load_all(&c.from, input);
     copy_all(&c);
     assert(bodies_count(c.from.bodies) == bodies_count(c.to.bodies));
     empty_state(&c.to);
     state_close(&c.from);
     state_close(&c.to);
+}
+
+/* ---- a whole machine */
+
+#define CHANGES_MAX 4u /* with more hardly anything loads */
+
+/* Made once; it has rows of every table. */
+static const struct tables_view *sound_disk(void)
+{
+    static struct tables_view disk;
+    if (disk.n == 0) {
+        struct machine_at at;
+        struct machine *m = scene_create(&at);
+        scene_checkpoint(&disk, m);
+        machine_destroy(m);
+        unsigned tables = 0;
+        for (size_t i = 0; i < disk.n; i++) {
+            tables |= 1u << disk.rows[i].table;
+        }
+        assert(tables == (1u << ROW_TABLES) - 1);
+    }
+    return &disk;
+}
+
+/* A row is damaged, or lost, or has a damaged copy under another key. */
+static void change(struct tables_view *disk, struct reader *in)
+{
+    const struct scene_row *row = &disk->rows[reader_u8(in) % disk->n];
+    unsigned what = reader_u8(in);
+    struct buf value = {0};
+    buf_add(&value, row->value.data, row->value.len);
+    damage(&value, in);
+    uint64_t other = what % 4 == 2 ? UINT64_C(1) << what / 4 : 0;
+    scene_write(disk, &(struct table_write){.table = row->table,
+                                            .key = row->key ^ other,
+                                            .remove = what % 4 == 3,
+                                            .value = buf_bytes(&value)});
+    buf_close(&value);
+}
+
+static void whole(struct bytes input)
+{
+    const struct tables_view *sound = sound_disk();
+    struct tables_view disk = {0};
+    for (size_t i = 0; i < sound->n; i++) {
+        const struct scene_row *row = &sound->rows[i];
+        scene_write(&disk,
+                    &(struct table_write){.table = row->table,
+                                          .key = row->key,
+                                          .value = buf_bytes(&row->value)});
+    }
+    struct reader in = reader_of(input);
+    for (size_t i = 0; i < CHANGES_MAX && !in.failed && reader_left(&in) > 0;
+         i++) {
+        change(&disk, &in);
+    }
+    struct machine *m = scene_load(&disk);
+    scene_close(&disk); /* nothing may point into it */
+    if (m != NULL) {
+        scene_inspect(m);
+        (void)machine_hash(m);
+        machine_destroy(m);
+    }
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    if (size == 0) {
+        return 0;
+    }
+    hash_init();
+    if (data[0] % 2 == 0) {
+        parts(bytes_of(data + 1, size - 1));
+    } else {
+        whole(bytes_of(data + 1, size - 1));
+    }
     return 0;
 }

@@ -1,0 +1,400 @@
+#include "tests/fuzz/scene.h"
+
+#include "broker/base/error.h"
+#include "broker/state/machine_internal.h"
+#include "tests/fuzz/damage.h"
+#include "tests/support/silent_events.h"
+
+#include <assert.h>
+
+#define COUNT(array)   (sizeof(array) / sizeof *(array))
+#define PICK(texts, n) bytes_str((texts)[(n) % COUNT(texts)])
+
+/* ---- commands */
+
+static const char *const clients[] = {"a", "b", "c", "d"};
+static const char *const topics[] = {"t", "t/u", "q", "dead"};
+static const char *const filters[] = {"t/#", "$share/g/t", "$queue/q", "+",
+                                      "$share/g/#"};
+static const char *const settings[] = {
+    SHARE_SETTING,  SHARE_SETTING "/g",   SHARE_SETTING "/g/t", "delayed_max",
+    "retained_max", "retained_bytes_max", "shared_queue_max",   "clients_max"};
+static const char *const values[] = {
+    "",
+    "ack_timeout_s=2 dead_letter=dead max_deliveries=2",
+    "declared=true max_age_s=3 strategy=random",
+    "grace_s=2 strategy=sticky",
+    "key=k ordered=true strategy=hash_topic",
+    "ordered=true strategy=hash_clientid",
+    "max_messages=1 overflow=drop_oldest strategy=local",
+    "max_bytes=9 overflow=drop_newest strategy=least_inflight",
+    "2"};
+
+/* What a step is about. */
+struct cue {
+    struct bytes client;
+    struct machine_session session; /* zeros: it has none */
+    unsigned which;
+    uint8_t how;
+    struct buf list; /* that the command points to */
+};
+
+static bool bit(const struct cue *c, unsigned n)
+{
+    return (c->how >> n & 1) != 0;
+}
+
+static uint8_t qos_of(const struct cue *c)
+{
+    return (uint8_t)((c->how & 3u) % 3);
+}
+
+static struct command_open open_of(const struct cue *c)
+{
+    return (struct command_open){.client_id = c->client,
+                                 .conn = c->session.conn + 1,
+                                 .expiry_s = bit(c, 2) ? 9 : 0,
+                                 .clean_start = bit(c, 6),
+                                 .receive_max = 1 + c->which,
+                                 .queue_max = bit(c, 7) ? 2 : 0,
+                                 .version = 5,
+                                 .will = {.present = bit(c, 3),
+                                          .qos = qos_of(c),
+                                          .delay_s = bit(c, 4) ? 3 : 0,
+                                          .expiry_s = UINT32_MAX,
+                                          .topic = PICK(topics, c->which)}};
+}
+
+static struct command_publish publish_of(const struct cue *c)
+{
+    return (struct command_publish){
+        .session = c->session.id,
+        .conn = c->session.conn,
+        .packet_id = (uint16_t)(qos_of(c) == 2 ? c->which : 0),
+        .delayed = bit(c, 3),
+        .delay = 2000,
+        .delayed_id = bytes_str(bit(c, 4) ? "name" : ""),
+        .every_s = bit(c, 5),
+        .expiry_s = bit(c, 6) ? 3 : UINT32_MAX,
+        .client_id = c->client,
+        .message = {.qos = qos_of(c),
+                    .retain = bit(c, 2),
+                    .topic = PICK(topics, c->which),
+                    .properties = bytes_of("\x26\0\1k\0\1v", 7),
+                    .payload = bytes_str(bit(c, 7) ? "" : "payload")}};
+}
+
+static struct command_subscribe subscribe_of(struct cue *c)
+{
+    const struct command_filter f = {.full = PICK(filters, c->which),
+                                     .qos = qos_of(c),
+                                     .no_local = bit(c, 2),
+                                     .subscription_id = c->how >> 3};
+    command_filter_put(&c->list, &f);
+    return (struct command_subscribe){.session = c->session.id,
+                                      .conn = c->session.conn,
+                                      .client_id = c->client,
+                                      .filters = buf_bytes(&c->list),
+                                      .count = 1};
+}
+
+static void note_oldest_entry(void *ctx, const struct row *row)
+{
+    uint64_t *oldest = ctx;
+    if (row->table == ROW_GROUP_ENTRY && row->key < *oldest) {
+        *oldest = row->key;
+    }
+}
+
+static struct command_ack ack_of(struct machine *m, struct cue *c)
+{
+    struct command_ack_range r = {
+        .kind = (enum command_ack_kind)((c->how & 7u) % 5),
+        .session = c->session.id,
+        .first = c->which,
+        .count = 1u + (c->how >> 3)};
+    if (r.kind == COMMAND_ACK_GROUP || r.kind == COMMAND_ACK_GROUP_REFUSED) {
+        r.count = c->session.id;
+        r.first = UINT64_MAX;
+        groups_rows(machine_groups(m), note_oldest_entry, &r.first);
+    }
+    command_ack_put(&c->list, &r);
+    return (struct command_ack){.ranges = buf_bytes(&c->list), .count = 1};
+}
+
+static uint64_t first_delayed(struct machine *m)
+{
+    struct delayed_view v;
+    return delayed_first(machine_delayed(m), UINT64_MAX, &v) ? v.id : 0;
+}
+
+static void command_fill(struct machine *m, struct cue *c, struct command *out)
+{
+    const struct machine_session *s = &c->session;
+    struct bytes filter = PICK(filters, c->which);
+    switch (out->type) {
+    case COMMAND_OPEN:
+        out->open = open_of(c);
+        break;
+    case COMMAND_CLOSED:
+        out->closed = (struct command_closed){.session = s->id,
+                                              .conn = s->conn,
+                                              .discard_will = bit(c, 0),
+                                              .expiry_set = bit(c, 1),
+                                              .unsent_from = c->which};
+        break;
+    case COMMAND_SUBSCRIBE:
+        out->subscribe = subscribe_of(c);
+        break;
+    case COMMAND_UNSUBSCRIBE:
+        buf_add_blob(&c->list, filter);
+        out->unsubscribe = (struct command_unsubscribe){s->id, s->conn,
+                                                        buf_bytes(&c->list), 1};
+        break;
+    case COMMAND_INTEREST:
+        buf_add_u8(&c->list, bit(c, 0));
+        buf_add_blob(&c->list, filter);
+        out->interest = (struct command_interest){buf_bytes(&c->list), 1};
+        break;
+    case COMMAND_PUBLISH:
+        out->publish = publish_of(c);
+        break;
+    case COMMAND_RELEASE:
+        out->release =
+            (struct command_release){s->id, s->conn, (uint16_t)c->which};
+        break;
+    case COMMAND_ACK:
+        out->ack = ack_of(m, c);
+        break;
+    case COMMAND_FIRE:
+        out->fire =
+            (struct command_fire){.until_ms = c->how * 1000u, .max = c->which};
+        break;
+    case COMMAND_CANCEL:
+        out->cancel.id = first_delayed(m);
+        break;
+    case COMMAND_EXPIRE:
+        out->expire = (struct command_expire){.max = c->which};
+        break;
+    case COMMAND_SETTLE:
+        out->settle = (struct command_settle){
+            .node = s->node, .incarnation = c->how, .max = c->which};
+        break;
+    case COMMAND_REPLAY:
+        out->replay_max = c->which;
+        break;
+    case COMMAND_KICK:
+        out->kick = (struct command_kick){c->client, bit(c, 0)};
+        break;
+    case COMMAND_SETTING:
+        out->setting = (struct command_setting){PICK(settings, c->which),
+                                                PICK(values, c->how)};
+        break;
+    case COMMAND_MOVE:
+        out->move = (struct command_move){first_delayed(m), c->how * 1000u};
+        break;
+    case COMMAND_DRAIN:
+        out->drain = (struct command_drain){filter, c->how};
+        break;
+    case COMMAND_PASS:
+        out->pass = (struct command_pass){filter, publish_of(c).message};
+        break;
+    }
+}
+
+uint64_t scene_command(struct machine *m, struct scene_step step,
+                       struct buf *out)
+{
+    struct cue c = {.client = PICK(clients, step.who),
+                    .which = step.who >> 2,
+                    .how = step.how};
+    (void)machine_session_get(m, c.client, &c.session);
+    bool known = step.type >= COMMAND_OPEN && step.type <= COMMAND_PASS;
+    struct command command = {.type = known ? (enum command_type)step.type
+                                            : COMMAND_PUBLISH};
+    command_fill(m, &c, &command);
+    command_encode(out, &command);
+    buf_close(&c.list);
+    bool second = step.type == COMMAND_OPEN ? bit(&c, 5) : c.session.node == 2;
+    return second ? 2 : 1;
+}
+
+/* ---- the machine */
+
+static void on_deliver(void *ctx, const struct machine_delivery *d)
+{
+    assert(d->seq > 0 && (d->qos == 1 || d->qos == 2) && d->message != NULL);
+}
+
+static struct machine *empty_machine(void)
+{
+    static struct machine_events events;
+    events = silent_events;
+    events.deliver = on_deliver;
+    return machine_create(
+        &(struct machine_options){.self = 1, .events = &events});
+}
+
+struct machine *scene_create(struct machine_at *at)
+{
+    static const struct scene_step past[] = {
+        {COMMAND_SETTING, 0, 1}, /* groups take back what is not answered */
+        {COMMAND_OPEN, 0, 0x04}, /* a: durable */
+        {COMMAND_OPEN, 1, 0x3d}, /* b: the same on node 2, with a will */
+        {COMMAND_OPEN, 2, 0x00}, /* c: transient */
+        {COMMAND_SUBSCRIBE, 0, 0x0a}, /* a: t/# */
+        {COMMAND_SUBSCRIBE, 1, 0x01}, /* b too */
+        {COMMAND_SUBSCRIBE, 4, 0x01}, /* a: $share/g/t */
+        {COMMAND_SUBSCRIBE, 6, 0x02}, /* c too */
+        {COMMAND_INTEREST, 2, 0x01},
+        {COMMAND_CLOSED, 1, 0x00},
+        {COMMAND_PUBLISH, 0, 0x45},  /* retained */
+        {COMMAND_PUBLISH, 16, 0x02}, /* waits for PUBREL */
+        {COMMAND_PUBLISH, 0, 0x01},  /* waits in the group */
+        {COMMAND_PUBLISH, 0, 0x19},  /* delayed */
+        {COMMAND_OPEN, 3, 0x00},
+        {COMMAND_OPEN, 3, 0x24}, /* d is being taken over */
+    };
+    struct machine *m = empty_machine();
+    *at = (struct machine_at){.index = 1, .stamp_ms = 1000, .incarnation = 1};
+    machine_node_up(m, at, 1, 1);
+    machine_node_up(m, at, 2, 1);
+    struct buf batch = {0};
+    for (size_t i = 0; i < COUNT(past); i++) {
+        buf_clear(&batch);
+        at->node = scene_command(m, past[i], &batch);
+        at->index++;
+        struct machine_result result;
+        int n = machine_apply(m, at, buf_bytes(&batch), &result, 1);
+        assert(n == 1 && !result.ignored);
+    }
+    buf_close(&batch);
+    return m;
+}
+
+static bool on_subscription(void *ctx, const struct machine_subscription *s)
+{
+    assert(s->qos <= 2 && s->retain_handling <= 2 && s->full.len > 0);
+    return true;
+}
+
+static bool on_queued(void *ctx, const struct machine_queued *q)
+{
+    uint64_t *count = ctx;
+    assert(q->seq > 0 && (q->qos == 1 || q->qos == 2) && q->message != NULL);
+    (*count)++;
+    return true;
+}
+
+static bool on_session(void *ctx, const struct machine_session *s)
+{
+    uint64_t count = 0;
+    const struct session *inner = session_by_id(ctx, s->id);
+    assert(s->durable || inner->node != 0); /* KICK counts on it */
+    if (inner->pending != NULL) {           /* and CLOSED on this */
+        struct reader r = reader_of(buf_bytes(&inner->pending->command));
+        struct command c;
+        int status = command_next(&r, &c);
+        assert(status == 1 && c.type == COMMAND_OPEN);
+    }
+    machine_subscriptions_list(ctx, s->id, on_subscription, NULL);
+    machine_queue_list(ctx, s->id, 0, on_queued, &count);
+    assert(count <= s->queued + s->inflight);
+    return true;
+}
+
+void scene_inspect(struct machine *m)
+{
+    machine_announce(m);
+    machine_sessions_list(m, 0, on_session, m);
+}
+
+/* ---- the disk */
+
+static bool is_before(const struct scene_row *r, const struct table_write *w)
+{
+    return r->table != w->table ? r->table < w->table : r->key < w->key;
+}
+
+void scene_write(struct tables_view *disk, const struct table_write *w)
+{
+    disk->rows =
+        mem_grow(disk->rows, &disk->cap, disk->n + 1, sizeof *disk->rows);
+    size_t i = disk->n;
+    while (i > 0 && !is_before(&disk->rows[i - 1], w)) {
+        i--;
+    }
+    struct scene_row *r = &disk->rows[i];
+    if (i < disk->n && r->table == w->table && r->key == w->key) {
+        buf_close(&r->value);
+        memmove(r, r + 1, (--disk->n - i) * sizeof *r);
+    }
+    if (!w->remove) {
+        memmove(r + 1, r, (disk->n++ - i) * sizeof *r);
+        *r = (struct scene_row){.table = w->table, .key = w->key};
+        buf_add(&r->value, w->value.p, w->value.len);
+        damage_fit(&r->value);
+    }
+}
+
+void scene_checkpoint(struct tables_view *disk, struct machine *m)
+{
+    struct rows *rows = machine_rows(m);
+    bool frozen = rows_freeze(rows);
+    assert(frozen);
+    (void)rows_encode_slice(rows, SIZE_MAX);
+    size_t n = 0;
+    const struct table_write *writes = rows_frozen_writes(rows, &n);
+    for (size_t i = 0; i < n; i++) {
+        scene_write(disk, &writes[i]);
+    }
+    rows_frozen_done(rows);
+}
+
+/* A session that says it has millions of messages is believed, and gets more
+ * memory for them than a fuzzer may take. */
+static bool has_long_queue(const struct machine *m)
+{
+    LIST_FOREACH_LINK (it, &m->sessions.all) {
+        const struct session *s = container_of(it, struct session, all);
+        if (s->durable != NULL && s->durable->queue.next > 1u << 17) {
+            return true;
+        }
+    }
+    return false;
+}
+
+int tables_view_foreach(struct tables_view *v, uint8_t table,
+                        int (*fn)(void *ctx, uint64_t key, struct bytes value),
+                        void *ctx)
+{
+    int rc = table == ROW_ENTRY && has_long_queue(v->loading) ? ERR_CORRUPT : 0;
+    for (size_t i = 0; i < v->n && rc == 0; i++) {
+        if (v->rows[i].table == table) {
+            rc = fn(ctx, v->rows[i].key, buf_bytes(&v->rows[i].value));
+        }
+    }
+    return rc;
+}
+
+struct machine *scene_load(struct tables_view *disk)
+{
+    char error[256] = "";
+    struct machine *m = empty_machine();
+    disk->loading = m;
+    int rc = machine_load(m, disk, error);
+    if (rc != 0) {
+        assert((rc == ERR_CORRUPT || rc == ERR_VERSION) && error[0] != '\0');
+        machine_destroy(m);
+        return NULL;
+    }
+    return m;
+}
+
+void scene_close(struct tables_view *disk)
+{
+    for (size_t i = 0; i < disk->n; i++) {
+        buf_close(&disk->rows[i].value);
+    }
+    mem_free(disk->rows);
+}
