@@ -25,6 +25,13 @@ static void link_item(struct replica_chain *c, struct inbox_item *item)
     c->last = item;
 }
 
+/* Is its message in memory whether or not it waits for the worker? */
+static bool is_kept(const struct exchange_delivery *d)
+{
+    return d->kind != EXCHANGE_PUBLISH &&
+           (d->kind != EXCHANGE_MEMBER || d->seq != 0);
+}
+
 static void close_chunk(struct replica_outgoing *o)
 {
     struct exchange_deliveries *d = o->deliveries;
@@ -33,7 +40,11 @@ static void close_chunk(struct replica_outgoing *o)
     }
     for (size_t i = 0; i < d->count; i++) {
         const struct message *m = d->v[i].message;
-        d->bytes += sizeof d->v[i] + (m == NULL ? 0 : message_size(m));
+        d->bytes += sizeof d->v[i];
+        if (!is_kept(&d->v[i]) && m != o->counted) {
+            d->bytes += message_size(m);
+            o->counted = m;
+        }
     }
     d->backlog = &o->backlog;
     atomic_fetch_add_explicit(&o->backlog, d->bytes, memory_order_relaxed);
@@ -145,6 +156,7 @@ void replica_effects_flush(struct replica *r)
     for (unsigned w = 0; w < r->workers; w++) {
         struct replica_outgoing *o = &r->out[w];
         close_chunk(o);
+        o->counted = NULL;
         if (!apart) {
             join_chains(o);
         }

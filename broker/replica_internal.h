@@ -93,7 +93,9 @@ struct replica_outgoing {
         struct inbox_item *first, *last;
     } items, answers;                       /* see replica_answer() */
     struct exchange_deliveries *deliveries; /* open chunk, not linked yet */
-    _Atomic size_t backlog; /* bytes of messages that the worker has not done */
+    _Atomic size_t backlog; /* memory that waits for the worker, bytes */
+    const struct message
+        *counted; /* last of `items` in that: its deliveries share it */
     struct exchange_routes *routes; /* open chunk */
 };
 

@@ -49,6 +49,17 @@ class ManyReaders(Base):
             s.close()
         self.assertLess(peak, 120)
 
+    def test_one_large_message_for_many_is_no_backlog(self):
+        member = self.client("member")
+        member.subscribe(["$share/g%d/large" % i for i in range(600)], 1)
+        # Some of them are on the member's worker.
+        readers = [self.client("reader%d" % i) for i in range(12)]
+        for s in readers:
+            s.subscribe("large", 1)
+        self.client().publish("large", bytes(600000), 1, retain=True)
+        for s in readers:
+            self.assertEqual(len(s.message().payload), 600000)
+
 
 class Resources(Base):
     options = ("max_queued_messages 100", "max_output_bytes 1000000",
