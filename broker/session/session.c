@@ -55,6 +55,20 @@ static int take_disconnect(struct session *s, const struct packet_header *h,
     return TAKEN_CLOSE;
 }
 
+/* Passes over all but DISCONNECT. Not over a retained message: clients say by
+ * one that they go, and where that is lost their will has to say it. */
+static int take_parting(struct session *s, const struct packet_header *h,
+                        struct bytes body)
+{
+    if (h->type != PACKET_PUBLISH) {
+        return h->type == PACKET_DISCONNECT ? take_disconnect(s, h, body)
+                                            : TAKEN;
+    }
+    counter_add(COUNTER_MESSAGES_DROPPED, 1);
+    bool retain = (h->flags & 1u) != 0;
+    return retain ? hold_session(s, HOLD_LOG, TAKEN_NOT) : TAKEN;
+}
+
 static packet_handler *const handlers[16] = {
     [PACKET_CONNECT] = take_again,
     [PACKET_PUBLISH] = publish_take,
@@ -128,8 +142,7 @@ static int take_packet(struct session *s, const struct packet_header *h,
         return connect_take(s, h, body);
     }
     if (s->state == SESSION_PARTING) {
-        return h->type == PACKET_DISCONNECT ? take_disconnect(s, h, body)
-                                            : TAKEN;
+        return take_parting(s, h, body);
     }
     assert(s->state == SESSION_AUTHENTICATING);
     return authenticate_take(s, h, body);

@@ -300,8 +300,8 @@ uint64_t session_idle_limit_ms(const struct session *s);
 void session_idle_expired(struct session *s);
 /* The connection is ended right after this: what the client has sent counts,
  * above all a DISCONNECT, which takes its will back [MQTT-3.14.4-3]. From a
- * packet on that would have to wait, only that is looked for. Not from within
- * a session's call. */
+ * packet on that would have to wait, only that is looked for, and nothing is
+ * read beyond client_bytes_rate. Not from within a session's call. */
 void session_hear_out(struct session *s);
 /* Server-side close wanted (shutdown, kick): DISCONNECT with reason. */
 void session_disconnect(struct session *s, uint8_t reason);

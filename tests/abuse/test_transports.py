@@ -515,13 +515,16 @@ class LastWords(Transports):
     def wills(self, end):
         watcher = self.client("watcher")
         watcher.subscribe("wills")
-        for said, last in (("left", b"\xe0\0"), ("died", b"\xc0\0")):
+        status = mqtt.packet(3, 1, mqtt.text("status"))
+        for said, last in (("left", b"\xe0\0"), ("died", b"\xc0\0"),
+                           ("unheard", status + b"\xe0\0")):
             for kind, stream in self.streams():
                 self.addCleanup(stream.close)
                 self.hurry(stream, said + kind, last)
                 end(stream, said + kind)
-        self.assertEqual({watcher.message().payload for _ in range(3)},
-                         {b"diedtcp", b"diedtls", b"diedws"})
+        self.assertEqual({watcher.message().payload for _ in range(6)},
+                         {said + kind for said in (b"died", b"unheard")
+                          for kind in (b"tcp", b"tls", b"ws")})
 
     def test_disconnect_counts_though_a_write_fails(self):
         def hang_up(stream, name):
