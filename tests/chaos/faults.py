@@ -8,6 +8,8 @@ import os
 import resource
 import signal
 
+from nodes import wait_until
+
 FAULTS = {}  # name -> (number in README.md, function, nodes needed)
 
 
@@ -128,6 +130,15 @@ def detour(c, r):
     c.wires.straighten()
 
 
+@fault("N16")
+def lossy(c, r):
+    """5 to 30 % of the packets are lost."""
+    nodes = some(c, r, most=len(c.nodes))
+    c.wires.detour([n.number for n in nodes], 0, r.uniform(0.05, 0.3))
+    yield 1, 5
+    c.wires.straighten()
+
+
 # ---- processes
 @fault("N7")
 def kill_leader(c, r):
@@ -168,6 +179,15 @@ def restart(c, r):
 @fault("N9")
 def pause_leader(c, r):
     yield from pause(c, r, [leader_or_any(c, r, 1)])
+
+
+@fault("N9")
+def long_pause(c, r):
+    """The leader wakes up when its clients and its links are long gone."""
+    node = leader_or_any(c, r, 1)
+    node.pause()
+    yield 6, 20
+    node.resume()
 
 
 @fault("N9")
@@ -223,9 +243,18 @@ def disk_error(c, r):
     node = leader_or_any(c, r)
     node.break_disk(error=errno.EIO)
     yield 0.5, 2
-    if node.alive():
-        node.kill()
+    wait_until(lambda: not node.alive(), 30,
+               "node %d stops when its disk fails" % node.number)
     node.break_disk()
+
+
+@fault("N12")
+def disk_stall_of_follower(c, r):
+    node = hit(c, [r.choice(c.followers())])[0]
+    node.break_disk(delay_ms=5000)
+    yield 4, 5
+    node.break_disk()
+    yield 1, 1  # its first sync is over
 
 
 @fault("N12")
@@ -348,7 +377,7 @@ def backup(c, r):
 
 
 # ---- two at once
-@fault("N5 N10")
+@fault("N1 N10")
 def cut_and_full(c, r):
     """The nodes are in halves, and there is no room on a disk."""
     yield from both(c, r, halves, disk_full)

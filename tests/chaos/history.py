@@ -31,6 +31,8 @@ answered; one without the second has an unknown result. MESSAGE is
     ! SENTENCE                     the client itself saw what must not be
 
 Faults are in `faults`, what the run itself saw in `observed`, both JSON."""
+import gzip
+import os
 import time
 
 
@@ -56,7 +58,9 @@ class History:
 
 
 def read(path):
-    with open(path) as f:
+    """That of a round which was judged is compressed."""
+    with open(path) if os.path.exists(path) else gzip.open(path + ".gz",
+                                                           "rt") as f:
         for line in f:
             if not line.endswith("\n"):
                 return  # its writer was killed

@@ -13,7 +13,7 @@ import history
 from judge_delivery import Delivery
 from judge_failover import Failover
 from judge_latency import Latency
-from judge_rest import Delayed, Passing, Registers, Rights, Sessions
+from judge_rest import Delayed, Minority, Passing, Registers, Rights, Sessions
 
 EXAMPLES = 5  # sentences kept of each invariant
 # Of what each workload is there for, a round must have seen so much: else its
@@ -92,8 +92,8 @@ class Clients:
 def judge(directory):
     run = Run(directory)
     judges = [run.delivery] + [J(run) for J in (
-        Sessions, Passing, Rights, Delayed, Registers, Failover, Latency,
-        Clients)]
+        Sessions, Passing, Minority, Rights, Delayed, Registers, Failover,
+        Latency, Clients)]
     table = collections.defaultdict(list)
     for j in judges:
         for name in dir(j):

@@ -137,10 +137,10 @@ class Delivery:
             acked = [i for i, t in enumerate(p.acked) if t > 0]
             self.run.counts["published"] += len(p.sent) - 1
             self.run.counts["acknowledged"] += len(acked)
-            self.run.counts["refused"] += sum(t < 0 for t in p.acked)
             self.run.counts["unknown"] += sum(t == 0 for t in p.acked) - 1
             for r in p.receivers.values():
                 self.find_missing(p, r, acked)
+        self.run.counts["refused"] = len(self.refusals)
         self.find_void()
         self.find_idle()
         self.find_refused()

@@ -1,10 +1,14 @@
-"""How long clients wait for the answers to what they publish, by kind of fault:
-no invariant, but figures."""
+"""How long clients wait for the answers to what they publish, by kind of fault.
+I13: what befalls one node or one reader does not hold the others up for long."""
 import bisect
 import collections
 import math
 
 AFTER_US = 500000  # a fault is felt for so long after all nodes serve again
+# Within so many seconds 99 % of the others' messages are answered.
+BOUNDS = {"slow readers": 2, "disk_slow_of_follower": 2,
+          "disk_stall_of_follower": 2, "pause_leader": 5, "long_pause": 5,
+          "lose_leader": 5, "leader_alone": 5}
 
 
 def bucket(us):
@@ -52,6 +56,7 @@ class Latency:
         self.clients = collections.defaultdict(Client)
         self.asleep = []  # [from, to]: W10's readers did not read
         self.ends = [f["to"] for f in run.faults]
+        self.late = collections.Counter()  # by kind: answers beyond BOUNDS
 
     def on_c(self, when, words):
         self.clients[words[0]].connects(when, words[1], words[2])
@@ -96,6 +101,18 @@ class Latency:
             of["all"][bucket(took)] += 1
             if not hit or not client.met(hit, sent, answered):
                 of["others"][bucket(took)] += 1
+                if took > BOUNDS.get(kind, math.inf) * 1e6:
+                    self.late[kind] += self.had_time(sent, BOUNDS[kind])
+        for kind, late in self.late.items():
+            total = self.run.answers[kind]["others"].total()
+            if late * 100 > total:
+                self.run.wrong("I13", "%s: %d of %d answers to others took more "
+                               "than %d s" % (kind, late, total, BOUNDS[kind]))
+
+    def had_time(self, sent, seconds):
+        """Before the next fault began."""
+        return not any(sent < f["from"] < sent + seconds * 1e6
+                       for f in self.run.faults)
 
     def count_second(self, at, took_ms):
         seconds = self.run.seconds

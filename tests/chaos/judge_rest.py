@@ -7,6 +7,7 @@ SLACK_US = 500000  # of the cluster's time when another node takes over
 # When no node runs, only wall clocks tell how long that was. Cluster time may
 # have been behind them by what an answer took when a leader was new.
 STOPPED_US = 100000
+LATE_MS = 5000  # of a delayed message, where there was no fault
 
 
 class Sessions:
@@ -96,6 +97,33 @@ class Passing:
                                        "its SUBACK" % (client, p.name, i))
 
 
+class Minority:
+    """I11: nodes that are cut off acknowledge nothing that has to be kept."""
+    DURABLE = ("w1-", "w2-", "w4-", "w5-")
+
+    def __init__(self, run):
+        self.run = run
+        self.cuts = [f for f in run.faults
+                     if f["kind"] in ("halves", "leader_alone")]
+        self.nodes = {}  # client -> where it connected last
+
+    def on_c(self, when, words):
+        self.nodes[words[0]] = words[2]
+
+    def on_a(self, when, words):
+        cut = next((f for f in self.cuts if f["done"] < when < f["undone"]), None)
+        if cut is None or not words[0].startswith(self.DURABLE):
+            return
+        p, i = self.run.delivery.of(words[0])
+        node = self.nodes[p.client]
+        if p.acked[i] > 0 and p.sent[i] > cut["done"] and node in cut["hit"]:
+            self.run.wrong("I11", "%s acknowledged %s in a minority" %
+                           (node, words[0]))
+
+    def end(self):
+        pass
+
+
 class Rights:
     """I10: a right that is taken away ends deliveries."""
     MARGIN_US = 1500000
@@ -118,7 +146,7 @@ class Rights:
 
 
 class Delayed:
-    """I7: never early, and in order of due time."""
+    """I7: never early, not very late, and in order of due time."""
 
     def __init__(self, run):
         self.run = run
@@ -159,6 +187,9 @@ class Delayed:
                 if self.run.calm(due - 5000000, when):
                     self.run.counts["late_ms"] = max(
                         self.run.counts["late_ms"], (when - due) // 1000)
+        if self.run.counts["late_ms"] > LATE_MS:
+            self.run.wrong("I7", "one came %d ms late" %
+                           self.run.counts["late_ms"])
 
 
 class Registers:

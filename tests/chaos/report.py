@@ -80,6 +80,8 @@ def rows(runs):
     yield "largest node, MB", max(
         (max(o["rss_kb"]) // 1024 for o in observed if "rss_kb" in o),
         default=0)
+    yield "latest delayed message without a fault, ms", max(
+        r["counts"].get("late_ms", 0) for r in rounds)
     if any(run["profile"] == "steady" for run in runs):
         yield "memory, MB a minute", "%.2f" % memory_slope(runs)
     for key, name in WAITS:

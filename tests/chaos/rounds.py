@@ -43,6 +43,7 @@ class Round:
         self.kinds = [k for k in kinds if FAULTS[k][2] <= len(cluster.nodes)]
         if kinds and not self.kinds:
             sys.exit("These faults need more nodes.")
+        self.dealer = random.Random(str(seed))  # whatever faults draw
         self.hand = []
         self.observed = {"violations": [], "memory": [],
                          "workloads": list(workloads)}
@@ -98,13 +99,15 @@ class Round:
         if not self.kinds:
             return
         if not self.hand:
-            self.hand = self.random.sample(self.kinds, len(self.kinds))
+            self.hand = self.dealer.sample(self.kinds, len(self.kinds))
         kind = self.hand.pop()
         begin = undone = now()
+        done = None
         self.cluster.deaths.clear()
         self.cluster.hit.clear()
         print("  %s" % kind, end="", flush=True)
         for least, most in FAULTS[kind][1](self.cluster, self.random):
+            done = done or now()
             time.sleep(self.random.uniform(least, most))
             undone = now()
         for n in self.cluster.nodes:
@@ -114,9 +117,9 @@ class Round:
         self.cluster.recover()
         print(" %.1f s" % ((now() - begin) / 1e6), end="", flush=True)
         self.faults.write(json.dumps({
-            "kind": kind, "from": begin, "undone": undone, "to": now(),
-            "deaths": self.cluster.deaths, "hit": sorted(self.cluster.hit),
-            "stopped": stopped}) + "\n")
+            "kind": kind, "from": begin, "done": done, "undone": undone,
+            "to": now(), "deaths": self.cluster.deaths,
+            "hit": sorted(self.cluster.hit), "stopped": stopped}) + "\n")
         self.faults.flush()
 
     # ---- after them

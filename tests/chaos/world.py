@@ -92,11 +92,12 @@ class Wires:
         for a, b in sorted(self.cuts):
             self.mend(a, b)
 
-    def detour(self, nodes, most_ms):
-        """What these send to other nodes takes up to so long."""
+    def detour(self, nodes, most_ms, loss=0):
+        """What these send to other nodes takes up to so long, and this share
+        of it is lost."""
         self.relay = subprocess.Popen(
             [sys.executable, os.path.join(HERE, "detour.py"), "detour",
-             str(most_ms)], stdout=subprocess.PIPE, text=True)
+             str(most_ms), str(loss)], stdout=subprocess.PIPE, text=True)
         self.relay.stdout.readline()
         command("ip", "link", "set", "detour", "up")
         command("ip", "route", "add", "default", "dev", "detour", "table", "9")
