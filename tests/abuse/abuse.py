@@ -19,13 +19,12 @@ sys.path[1:1] = [os.path.join(HERE, "..", "system"),
                  os.path.join(HERE, "..", "conformance")]
 
 import mqtt  # noqa: E402
-from harness import AVOCETD, Cluster, wait_until  # noqa: E402
+from harness import AVOCETD, Cluster, is_sanitized, wait_until  # noqa: E402
 
 SECONDS = float(os.environ.get("ABUSE_SECONDS", "6"))
 SEED = int(os.environ.get("ABUSE_SEED", "1"))
 VECTORS = os.path.join(HERE, "..", "vectors")
-with open(AVOCETD, "rb") as program:
-    SANITIZED = b"__asan_init" in program.read()
+SANITIZED = is_sanitized()
 # What a sanitizer makes slow, and what it never gives back.
 SLACK = 8 if SANITIZED else 1
 V4 = mqtt.packet(1, 0, mqtt.text("MQTT") + b"\x04\x02\x00\x3c" + mqtt.text(""))

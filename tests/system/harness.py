@@ -4,6 +4,7 @@ import base64
 import json
 import os
 import random
+import re
 import shutil
 import signal
 import socket
@@ -36,6 +37,12 @@ def free_ports(n):
     for s in socks:
         s.close()
     return ports
+
+
+def is_sanitized():
+    """Then most of a node's memory is the sanitizer's."""
+    with open(AVOCETD, "rb") as program:
+        return re.search(b"__[at]san_init", program.read()) is not None
 
 
 def wait_until(condition, seconds, what):
@@ -182,6 +189,15 @@ class Node:
         with open(self.log, errors="replace") as f:
             return "".join(f.readlines()[-15:])
 
+    def findings(self):
+        """What a sanitizer has said. A node goes on after a data race."""
+        if not os.path.exists(self.log):
+            return ""
+        with open(self.log, errors="replace") as f:
+            said = f.read()
+        found = re.search(r"(ERROR|WARNING): \w+Sanitizer|runtime error:", said)
+        return said[found.start():][:8000] if found else ""
+
     def rss_kb(self, field="VmRSS"):
         with open("/proc/%d/status" % self.process.pid) as f:
             for line in f:
@@ -266,7 +282,9 @@ class Cluster:
         if kind is not None:
             for node in self.nodes:
                 print("---- node %d\n%s" % (node.number, node.tail()))
+        findings = "".join(node.findings() for node in self.nodes)
         if self.keep:
             print("kept: " + self.dir)
         else:
             shutil.rmtree(self.dir, ignore_errors=True)
+        assert not findings, findings

@@ -12,7 +12,8 @@ import unittest
 
 import mqtt
 from certificates import Certificates
-from harness import AVOCETD, Cluster, PASSWORD, free_ports, wait_until
+from harness import (AVOCETD, Cluster, PASSWORD, free_ports, is_sanitized,
+                     wait_until)
 from webserver import WebServer
 
 API = "/api/v5"
@@ -586,7 +587,8 @@ class StrangersTest(unittest.TestCase):
                     s.sendall(head + bytes(2000000))
                 except OSError:
                     pass  # it had to go
-            self.assertLess(node.rss_kb("VmHWM") - before, 120 << 10)
+            shadow = 5 if is_sanitized() else 1  # ThreadSanitizer: 4 bytes each
+            self.assertLess(node.rss_kb("VmHWM") - before, shadow * 120 << 10)
             status, answer = node.api(API + "/publish", "POST", {
                 "topic": "a", "payload": "x" * 1900000})
             self.assertEqual(status, 202, answer)

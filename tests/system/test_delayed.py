@@ -130,6 +130,7 @@ class ClusterTest(Case):
 
     def test_a_reminder_is_put_off_by_its_name(self):
         s = self.reader(1)
+        self.assertEqual(self.rows(), [])  # the first call checks a password
         began = time.monotonic()
         name = self.base
         self.client(0).publish("$delayed/1;id=%s/%s/a" % (name, name), "1", 1)
