@@ -39,3 +39,8 @@ install(TARGETS avocetd RUNTIME DESTINATION ${CMAKE_INSTALL_SBINDIR})
 add_executable(avocetctl avocetctl.c)
 target_link_libraries(avocetctl PRIVATE admin_client)
 install(TARGETS avocetctl RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
+# The way from the one to the other, under any prefix.
+file(RELATIVE_PATH installed_daemon ${CMAKE_INSTALL_FULL_BINDIR}
+  ${CMAKE_INSTALL_FULL_SBINDIR}/avocetd)
+set_source_files_properties(avocetctl_offline.c PROPERTIES
+  COMPILE_DEFINITIONS INSTALLED_DAEMON="${installed_daemon}")

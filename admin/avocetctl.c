@@ -7,6 +7,7 @@
 #include "admin/avocetctl_delayed.h"
 #include "admin/avocetctl_groups.h"
 #include "admin/avocetctl_logins.h"
+#include "admin/avocetctl_offline.h"
 #include "admin/avocetctl_operate.h"
 #include "admin/avocetctl_passwd.h"
 #include "admin/avocetctl_people.h"
@@ -40,6 +41,8 @@ static void usage(FILE *out)
         "  cluster join ID HOST:PORT      add a node that runs and waits\n"
         "  cluster leave ID               remove a node\n"
         "  cluster transfer [ID]          hand leadership over\n"
+        "  cluster recover                the majority is lost for good: the\n"
+        "                                 stopped node here goes on alone\n"
         "  evacuation start NODE [rate=N] [redirect_to=HOST:PORT]\n"
         "                                 empty a node, N clients a second, "
         "and\n"
@@ -79,8 +82,9 @@ static void usage(FILE *out)
         "  retained show TOPIC\n"
         "  retained delete FILTER         all that fit\n"
         "  backup FILE                    what the cluster keeps, secrets "
-        "too;\n"
-        "                                 avocetd --restore reads it\n"
+        "too\n"
+        "  restore FILE                   the stopped node here begins a new\n"
+        "                                 cluster with it; -: standard input\n"
         "  publish TOPIC PAYLOAD          PAYLOAD -: standard input\n"
         "  bench [HOST:PORT [HOST:PORT]] [username=NAME]\n"
         "                                 does it carry messages, and how "
@@ -140,11 +144,16 @@ static void usage(FILE *out)
         "      --name HOST        for certs: a name or address of the nodes;\n"
         "                         may be repeated\n"
         "      --nodes N          for certs: how many nodes the cluster has\n"
+        "      --config FILE      for cluster recover and restore: the "
+        "node's;\n"
+        "                         default " OFFLINE_CONFIG_DEFAULT "\n"
+        "      --yes              for cluster recover: do not ask before\n"
         "  -h, --help\n"
         "      --version\n"
         "\n"
         "Exit status: 0 done, 1 refused or failed, 2 wrong usage, 3 the node\n"
-        "cannot be reached.\n",
+        "cannot be reached (cluster recover, restore: its configuration has\n"
+        "errors).\n",
         out);
 }
 
@@ -444,6 +453,7 @@ static const struct {
     {"cluster", "join", do_cluster_join},
     {"cluster", "leave", do_cluster_leave},
     {"cluster", "transfer", do_cluster_transfer},
+    {"cluster", "recover", offline_exec_recover},
     {"evacuation", "start", evacuation_start},
     {"evacuation", "status", evacuation_status},
     {"evacuation", "stop", evacuation_stop},
@@ -503,6 +513,7 @@ static const struct {
     {"passwd", NULL, do_passwd},
     {"certs", NULL, do_certs},
     {"backup", NULL, backup_make},
+    {"restore", NULL, offline_exec_restore},
     {"bench", NULL, bench_run},
     {"call", NULL, do_call},
 };
@@ -565,6 +576,8 @@ enum {
     OPT_NAME,
     OPT_NODES,
     OPT_CAFILE,
+    OPT_CONFIG,
+    OPT_YES,
     OPT_VERSION
 };
 
@@ -574,6 +587,7 @@ static int take_option(struct control *c, int option, char *password)
     switch (option) {
     case 'u':
         c->api.url = optarg;
+        c->url_given = true;
         return -1;
     case OPT_USER:
         c->api.user = optarg;
@@ -635,6 +649,12 @@ static int take_option(struct control *c, int option, char *password)
     case OPT_CAFILE:
         c->api.cafile = optarg;
         return -1;
+    case OPT_CONFIG:
+        c->config = optarg;
+        return -1;
+    case OPT_YES:
+        c->yes = true;
+        return -1;
     case OPT_VERSION:
         puts("avocetctl " AVOCET_VERSION);
         return DONE;
@@ -669,6 +689,8 @@ int main(int argc, char **argv)
         {"name", required_argument, NULL, OPT_NAME},
         {"nodes", required_argument, NULL, OPT_NODES},
         {"cafile", required_argument, NULL, OPT_CAFILE},
+        {"config", required_argument, NULL, OPT_CONFIG},
+        {"yes", no_argument, NULL, OPT_YES},
         {"version", no_argument, NULL, OPT_VERSION},
         {"help", no_argument, NULL, 'h'},
         {NULL, 0, NULL, 0}};

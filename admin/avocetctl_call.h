@@ -24,6 +24,8 @@ struct control {
     const char *names[CERTS_NAMES_MAX];     /* of certificates */
     const char *nodes;                      /* how many get one */
     size_t name_count;
+    const char *config; /* of a stopped node */
+    bool yes, url_given;
     char **words; /* of the command, behind its name */
     int count;
 };

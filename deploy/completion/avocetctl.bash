@@ -6,7 +6,7 @@ _avocetctl()
     _init_completion -n = || return
 
     case $prev in
-    --password-file | --cafile)
+    --password-file | --cafile | --config)
         _filedir
         return
         ;;
@@ -23,7 +23,7 @@ _avocetctl()
         mapfile -t COMPREPLY < <(compgen -W "--url --user --password-file
             --json --page --limit --qos --retain --base64 --create --delete
             --scram --once --name --nodes --cafile --topic --client --from --to
-            --help --version" -- "$cur")
+            --config --yes --help --version" -- "$cur")
         return
     fi
 
@@ -32,7 +32,8 @@ _avocetctl()
     for ((i = 1; i < cword; i++)); do
         case ${words[i]} in
         -u | --url | --user | --password-file | --page | --limit | --qos | \
-            --name | --nodes | --cafile | --topic | --client | --from | --to)
+            --name | --nodes | --cafile | --topic | --client | --from | \
+            --to | --config)
             ((i++))
             ;;
         -*) ;;
@@ -44,14 +45,14 @@ _avocetctl()
     "") next="status nodes top alarms metrics audit cluster evacuation config
             listeners clients slow ban subscriptions topics groups delayed
             retained publish bench traces call users keys logins rules passwd
-            certs backup" ;;
+            certs backup restore" ;;
     keys) next="list add remove" ;;
     traces) next="list start show stop remove" ;;
     retained) next="list show delete" ;;
     evacuation) next="start status stop" ;;
     config) next="get set reset" ;;
     listeners) next="list add remove start stop" ;;
-    cluster) next="status join leave transfer" ;;
+    cluster) next="status join leave transfer recover" ;;
     clients) next="list show kick end queue subscribe unsubscribe" ;;
     ban) next="list add remove" ;;
     users) next="list add passwd remove" ;;
@@ -60,7 +61,7 @@ _avocetctl()
     groups) next="list show set unset drain" ;;
     delayed) next="list show cancel move" ;;
     subscriptions | topics) next=list ;;
-    passwd | backup) _filedir ;;
+    passwd | backup | restore) _filedir ;;
     certs) _filedir -d ;;
     esac
     if [[ -n $next ]]; then

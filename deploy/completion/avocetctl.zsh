@@ -3,7 +3,7 @@
 
 _avocetctl_verb() {
     case $words[1] in
-    cluster) _values 'what' status join leave transfer ;;
+    cluster) _values 'what' status join leave transfer recover ;;
     evacuation) _values 'what' start status stop ;;
     config) _values 'what' get set reset ;;
     listeners) _values 'what' list add remove start stop ;;
@@ -19,7 +19,7 @@ _avocetctl_verb() {
     groups) _values 'what' list show set unset drain ;;
     delayed) _values 'what' list show cancel move ;;
     subscriptions | topics) _values 'what' list ;;
-    passwd | backup) _files ;;
+    passwd | backup | restore) _files ;;
     certs) _files -/ ;;
     *) _message 'argument' ;;
     esac
@@ -48,6 +48,8 @@ _avocetctl() {
         '--to[of delayed messages: due then or sooner]:time:' \
         '*--name[name or address of the nodes]:host:_hosts' \
         '--nodes[certificates for so many nodes]:number:' \
+        '--config[configuration of the stopped node]:file:_files' \
+        '--yes[cluster recover: do not ask before]' \
         '(-h --help)'{-h,--help}'[print a summary]' \
         '--version[print the version]' \
         '1:command:((
@@ -55,7 +57,7 @@ _avocetctl() {
             nodes\:"all nodes"
             top\:"rates, nodes, alarms, clients that are behind"
             alarms\:"what is wrong, or was"
-            cluster\:"leader, members; join, leave, transfer"
+            cluster\:"leader, members; join, leave, transfer, recover"
             evacuation\:"empty a node before it is shut down: start, status, stop"
             config\:"options in force: get, set, reset"
             listeners\:"where a node listens: list, add, remove, start, stop"
@@ -79,7 +81,8 @@ _avocetctl() {
             rules\:"what MQTT clients may do: list, set, remove"
             passwd\:"set a password in a file"
             certs\:"make an authority and certificates"
-            backup\:"write all that the cluster keeps to a file"))' \
+            backup\:"write all that the cluster keeps to a file"
+            restore\:"begin a new cluster with a backup"))' \
         '*::argument:_avocetctl_verb'
 }
 

@@ -32,6 +32,13 @@ def control(node, *words, stderr=subprocess.PIPE):
                           stderr=stderr, text=True, timeout=60, env=env)
 
 
+def offline(node, *words):
+    """avocetctl for a stopped node: no address, no password."""
+    return subprocess.run([AVOCETCTL, *words, "--config", node.config],
+                          stdin=subprocess.DEVNULL, capture_output=True,
+                          text=True, timeout=30)
+
+
 def data(node, name=""):
     return os.path.join(node.dir, "data", name)
 
@@ -186,8 +193,10 @@ class BackupTest(Storage):
             self.assertIn("answers", done.stderr)  # the majority lives
             for n in c.nodes[:2]:
                 n.kill()
-            self.assertEqual(daemon(survivor, "--recover").returncode, 1)
-            self.succeeds(daemon(survivor, "--recover", "--yes"))
+            done = offline(survivor, "cluster", "recover")
+            self.assertEqual(done.returncode, 1)
+            self.assertIn("add --yes", done.stderr)
+            self.succeeds(offline(survivor, "cluster", "recover", "--yes"))
             # What is meant for the others does not delete the last copy.
             said = self.succeeds(daemon(survivor, "--rejoin", "--yes"))
             self.assertIn("only-copy", said)
@@ -250,7 +259,7 @@ class BackupTest(Storage):
                 done = daemon(node, "--restore", file + ".wrong")
                 self.assertEqual(done.returncode, 1)
                 self.assertIn("the backup cannot be used", done.stderr)
-            self.succeeds(daemon(node, "--restore", file))
+            self.succeeds(offline(node, "restore", file))
             node.start()
             node.wait_serving()
             self.assertEqual(kept(node), set(range(30)))
