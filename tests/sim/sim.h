@@ -73,6 +73,7 @@ struct sim_options {
     unsigned nodes;   /* 3 or 5 */
     unsigned seconds; /* of faults, simulated */
     bool disks;       /* disks hang and fail, too */
+    bool damage;      /* with `disks`: records are torn and corrupt, too */
     bool verbose;
     const struct sim_machine *machine;
 };
@@ -86,7 +87,8 @@ extern uint64_t sim_digest;
 struct sim_totals {
     uint64_t events, commits, elections, crashes, installs, changes, transfers,
         downs, barriers, lost, acked, resets, truncations, hangs, failures,
-        losses; /* of disks */
+        losses;             /* of disks */
+    uint64_t torn, corrupt; /* records */
     /* MQTT messages; `past`: answered, and not in the log. */
     uint64_t answered, past, delivered;
 };

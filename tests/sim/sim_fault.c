@@ -256,6 +256,31 @@ void sim_fault(struct sim *s)
                  (struct sim_event){.kind = SIM_FAULT});
 }
 
+/* A voter, also the leader, goes down and finds its log damaged; its operator
+ * runs avocetd --rejoin. One at a time: the others have what it promised. */
+static void damage(struct sim *s, struct sim_node *n)
+{
+    struct sim_node *leader = sim_leader(s);
+    if (leader == NULL) {
+        return;
+    }
+    struct cluster_status st;
+    core_status(leader->core, &st);
+    if (st.commit_index != st.last_index || !may_lose(s, &st, n)) {
+        return;
+    }
+    if (n->alive) {
+        sim_node_crash(n, false);
+        restart_later(s, n);
+    }
+    if (n->disk.n > 0) { /* its last write may have emptied it */
+        sim_damage(n);
+        /* As offline_forget(): a term, and the configuration as it was. */
+        sim_node_wipe(n, n->wiped);
+        n->disk.term = 1;
+    }
+}
+
 /* A disk hangs, or a sync on it fails: then its node stops, and nobody knows
  * which of the writes under way took place. */
 void sim_disk_fault(struct sim *s)
@@ -265,7 +290,9 @@ void sim_disk_fault(struct sim *s)
     }
     struct rand *r = &s->disk_random;
     struct sim_node *n = &s->nodes[1 + rand_below(r, s->opt.nodes)];
-    if (rand_below(r, 3) != 0) {
+    if (s->opt.damage && rand_below(r, 2) == 0) {
+        damage(s, n);
+    } else if (rand_below(r, 3) != 0) {
         n->disk_hangs_until = s->now + rand_below(r, 6000 * SIM_MS);
         sim_totals.hangs++;
     } else if (n->alive && n->disk_busy) {

@@ -1,12 +1,13 @@
 /* sim [--first N] [--seeds N] [--seconds S] [--nodes 3|5]
- *     [--machine append|mqtt] [--disks] [--verbose]
+ *     [--machine append|mqtt] [--disks] [--damage] [--verbose]
  * sim --file FILE     runs what FILE lists, see tests/sim/seeds.txt
  * sim --minutes M     goes on with new seeds until then
  * sim --twice         runs each seed again: it must be the same run
  *
  * What is not said is drawn from the seed: two of five run whole MQTT nodes,
- * every third five nodes, every fourth has disks that hang and fail. A run that
- * fails is printed as a line for the file. */
+ * every third five nodes, every fourth has disks that hang and fail, every
+ * eighth torn and corrupt records as well. A run that fails is printed as a
+ * line for the file. */
 #include "tests/sim/sim.h"
 
 #include "broker/base/clock.h"
@@ -27,6 +28,7 @@ static const struct option long_options[] = {
     {"nodes", required_argument, NULL, 'k'},
     {"machine", required_argument, NULL, 'm'},
     {"disks", no_argument, NULL, 'd'},
+    {"damage", no_argument, NULL, 'c'},
     {"verbose", no_argument, NULL, 'v'},
     {"file", required_argument, NULL, 'l'},
     {"minutes", required_argument, NULL, 'e'},
@@ -65,7 +67,9 @@ static void run(const struct sim_options *opt, bool twice)
     char error[256] = "";
     (void)snprintf(line, sizeof line, "%-6s %u %" PRIu64 " %u %-5s ",
                    opt->machine->name, opt->nodes, opt->seed, opt->seconds,
-                   opt->disks ? "disks" : "-");
+                   opt->damage  ? "damage"
+                   : opt->disks ? "disks"
+                                : "-");
     bool good = sim_run(opt, error);
     uint64_t digest = sim_digest;
     if (good && twice) {
@@ -91,7 +95,8 @@ static void run_seed(const struct wish *w, uint64_t seed)
     if (opt.nodes == 0) {
         opt.nodes = seed % 3 == 0 ? 5 : 3;
     }
-    opt.disks = opt.disks || seed % 4 == 0;
+    opt.damage = opt.damage || seed % 8 == 0;
+    opt.disks = opt.disks || opt.damage || seed % 4 == 0;
     run(&opt, w->twice);
 }
 
@@ -114,7 +119,8 @@ static int run_file(const char *path, bool verbose)
             continue;
         }
         opt.machine = machine_named(machine);
-        opt.disks = strcmp(disks, "disks") == 0;
+        opt.damage = strcmp(disks, "damage") == 0;
+        opt.disks = opt.damage || strcmp(disks, "disks") == 0;
         if (n != 5 || opt.machine == NULL) {
             (void)fprintf(stderr, "%s: not a run: %s", path, text);
             status = 2;
@@ -140,6 +146,8 @@ static void totals_print(void)
         {"disks lost", t->losses},
         {"disks hanging", t->hangs},
         {"failed syncs", t->failures},
+        {"torn records", t->torn},
+        {"corrupt records", t->corrupt},
         {"installs", t->installs},
         {"truncations", t->truncations},
         {"changes", t->changes},
@@ -185,6 +193,9 @@ static bool parse(int argc, char **argv, struct wish *w)
             break;
         case 'd':
             w->opt.disks = true;
+            break;
+        case 'c':
+            w->opt.damage = true;
             break;
         case 'v':
             w->opt.verbose = true;

@@ -335,7 +335,7 @@ const struct cluster_events sim_events = {
 
 /* ---- life and death */
 
-static struct core_record *records_view(const struct sim_disk *d)
+struct core_record *sim_disk_records(const struct sim_disk *d)
 {
     struct core_record *view = mem_zalloc(d->n, sizeof(*view));
     for (size_t i = 0; i < d->n; i++) {
@@ -396,7 +396,7 @@ void sim_node_start(struct sim_node *n)
     assert(!n->alive);
     struct sim_disk *d = &n->disk;
     struct core_options opt = core_options_of(n);
-    struct core_record *records = records_view(d);
+    struct core_record *records = sim_disk_records(d);
     struct core_start start = {.term = d->term,
                                .voted_for = d->voted_for,
                                .incarnation = d->incarnation,

@@ -219,6 +219,8 @@ void sim_node_crash(struct sim_node *n, bool silent);
 void sim_node_checkpoint(struct sim_node *n);
 void sim_node_wipe(struct sim_node *n, bool joins);
 void sim_node_close(struct sim_node *n);
+/* The caller frees the array; the payloads are the disk's. */
+struct core_record *sim_disk_records(const struct sim_disk *d);
 void sim_disk_done(struct sim_node *n);
 void sim_checkpoint_done(struct sim_node *n);
 void sim_node_install(struct sim_node *n);
@@ -228,6 +230,11 @@ extern const struct cluster_events sim_events;
 void sim_fault(struct sim *s);
 void sim_disk_fault(struct sim *s);
 void sim_heal(struct sim *s);
+
+/* ---- sim_damage.c */
+/* Damages a copy of the node's log, which has entries. The run fails unless the
+ * product refuses to start with it. */
+void sim_damage(struct sim_node *n);
 
 /* ---- sim_check.c */
 void sim_check_role(struct sim_node *n, enum cluster_role role, uint64_t term);
