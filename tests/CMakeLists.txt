@@ -225,20 +225,22 @@ if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/bench/mqttload.c)
 endif()
 
 # Fuzz targets: with FUZZ (clang) each is fuzzed for a moment; else it is fed
-# with the vectors by the same entry point.
+# with the vectors and its seeds by the same entry point.
 file(GLOB fuzz_sources CONFIGURE_DEPENDS fuzz/fuzz_*.c)
 foreach(file ${fuzz_sources})
   get_filename_component(name ${file} NAME_WE)
+  string(REPLACE "fuzz_" "" decoder ${name})
   if(FUZZ)
     add_executable(${name} ${file})
     target_link_options(${name} PRIVATE -fsanitize=fuzzer)
-    string(REPLACE "fuzz_" "" decoder ${name})
     add_test(NAME ${name}
       COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/fuzz/run --seconds 3
         ${decoder})
   else()
     add_executable(${name} ${file} fuzz/replay_main.c)
-    add_test(NAME ${name} COMMAND ${name} ${PROJECT_SOURCE_DIR}/tests/vectors)
+    file(GLOB seeds CONFIGURE_DEPENDS fuzz/seeds/${decoder})
+    add_test(NAME ${name}
+      COMMAND ${name} ${PROJECT_SOURCE_DIR}/tests/vectors ${seeds})
   endif()
   set_tests_properties(${name} PROPERTIES TIMEOUT 120 LABELS fuzz
     FAIL_REGULAR_EXPRESSION "ERROR: [A-Za-z]+Sanitizer|runtime error:")
