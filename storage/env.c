@@ -93,8 +93,8 @@ static uint32_t named_crc(const char *name, struct bytes v)
     return hash_crc32c(hash_crc32c(0, name, strlen(name)), v.p, v.len);
 }
 
-int env_get_checked(MDB_txn *txn, MDB_dbi db, const char *name,
-                    struct bytes *out)
+static int get_named(MDB_txn *txn, MDB_dbi db, const char *name,
+                     struct bytes *out)
 {
     MDB_val key = env_val(name, strlen(name));
     MDB_val val;
@@ -114,6 +114,32 @@ int env_get_checked(MDB_txn *txn, MDB_dbi db, const char *name,
     return 0;
 }
 
+static int check_names(MDB_txn *txn, MDB_dbi db)
+{
+    MDB_cursor *cursor = NULL;
+    MDB_val key;
+    size_t sound = 0;
+    int rc = mdb_cursor_open(txn, db, &cursor);
+    while (rc == 0 &&
+           (rc = mdb_cursor_get(cursor, &key, NULL, MDB_NEXT)) == 0) {
+        struct bytes v;
+        char *name = mem_strndup(key.mv_data, key.mv_size);
+        sound += get_named(txn, db, name, &v) == 0;
+        mem_free(name);
+    }
+    mdb_cursor_close(cursor);
+    return rc == MDB_NOTFOUND ? env_check_count(txn, db, sound) : env_error(rc);
+}
+
+int env_get_checked(MDB_txn *txn, MDB_dbi db, const char *name,
+                    struct bytes *out)
+{
+    int rc = get_named(txn, db, name, out);
+    /* One of the others may be this one, with a damaged name. */
+    int others = rc == ERR_NOTFOUND ? check_names(txn, db) : 0;
+    return others != 0 ? others : rc;
+}
+
 int env_put_checked(MDB_txn *txn, MDB_dbi db, const char *name, struct bytes v)
 {
     struct buf b = {0};
@@ -124,6 +150,20 @@ int env_put_checked(MDB_txn *txn, MDB_dbi db, const char *name, struct bytes v)
     int rc = env_error(mdb_put(txn, db, &key, &val, 0));
     buf_close(&b);
     return rc;
+}
+
+int env_check_count(MDB_txn *txn, MDB_dbi db, size_t found)
+{
+    MDB_stat stat;
+    int rc = env_error(mdb_stat(txn, db, &stat));
+    return rc == 0 && stat.ms_entries != found ? ERR_CORRUPT : rc;
+}
+
+int env_check_databases(MDB_txn *txn, size_t count)
+{
+    MDB_dbi main_db = 0;
+    int rc = env_db(txn, NULL, 0, &main_db);
+    return rc != 0 ? rc : env_check_count(txn, main_db, 1 + count);
 }
 
 /* ---- opening */

@@ -23,11 +23,19 @@ int env_commit(MDB_txn *txn);
 void env_write_ahead(struct env *e);
 
 /* Named values that end with the CRC-32C of name and value. What get returns
- * is without it and valid as long as the transaction; ERR_NOTFOUND or
- * ERR_CORRUPT. */
+ * is without it and valid as long as the transaction; ERR_CORRUPT, or
+ * ERR_NOTFOUND if all others are sound. */
 int env_get_checked(MDB_txn *txn, MDB_dbi db, const char *name,
                     struct bytes *out);
 int env_put_checked(MDB_txn *txn, MDB_dbi db, const char *name, struct bytes v);
+
+/* LMDB has no checksums on its own structure: what damage there hides would
+ * read as never written. ERR_CORRUPT unless ... */
+/* the database has as many records as a walk has found; */
+int env_check_count(MDB_txn *txn, MDB_dbi db, size_t found);
+/* there are no databases but the stamp and the `count` that were opened or
+ * made. */
+int env_check_databases(MDB_txn *txn, size_t count);
 
 /* Writes into `error` what failed (code `rc`), where, and what to do. */
 void env_explain(char *error, const struct env_options *opt, int rc,

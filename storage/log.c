@@ -122,6 +122,7 @@ static int open_dbs(struct entry_log *l)
     rc = env_db(txn, "entries", MDB_CREATE | MDB_INTEGERKEY, &l->entries);
     rc = rc != 0 ? rc : env_db(txn, "raft", MDB_CREATE, &l->raft);
     rc = rc != 0 ? rc : env_db(txn, "meta", MDB_CREATE, &l->meta);
+    rc = rc != 0 ? rc : env_check_databases(txn, 3);
     rc = rc != 0 ? rc : read_bounds(l, txn);
     if (rc != 0) {
         mdb_txn_abort(txn);

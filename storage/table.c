@@ -101,6 +101,7 @@ static int open_dbs(struct tables *t)
     for (unsigned table = 0; rc == 0 && table < TABLE_MAX; table++) {
         rc = open_table(t, txn, table);
     }
+    rc = rc != 0 ? rc : env_check_databases(txn, 1 + TABLE_MAX);
     if (rc != 0) {
         mdb_txn_abort(txn);
         return rc;
@@ -315,6 +316,7 @@ struct tables_cursor {
     const struct tables_view *view;
     uint8_t table;
     MDB_cursor *cursor; /* NULL between two tables */
+    size_t found;       /* rows of this table */
 };
 
 struct tables_cursor *tables_cursor_open(struct tables_view *v)
@@ -340,8 +342,8 @@ static int next_of_table(struct tables_cursor *c, struct table_row *out)
 {
     MDB_val key = {0};
     MDB_val val = {0};
+    MDB_dbi db = c->view->t->dbs[c->table];
     if (c->cursor == NULL) {
-        MDB_dbi db = c->view->t->dbs[c->table];
         int rc = mdb_cursor_open(c->view->txn, db, &c->cursor);
         if (rc != 0) {
             c->cursor = NULL;
@@ -351,8 +353,9 @@ static int next_of_table(struct tables_cursor *c, struct table_row *out)
     /* On a fresh cursor this is the first one. */
     int rc = mdb_cursor_get(c->cursor, &key, &val, MDB_NEXT);
     if (rc == MDB_NOTFOUND) {
-        return 0;
+        return env_check_count(c->view->txn, db, c->found);
     }
+    c->found++;
     rc = rc != 0 ? env_error(rc) : key_decode(key, &out->key);
     out->table = c->table;
     rc = rc != 0 ? rc : row_decode(c->table, out->key, val, &out->value);
@@ -366,6 +369,7 @@ static void leave_table(struct tables_cursor *c)
         c->cursor = NULL;
     }
     c->table++;
+    c->found = 0;
 }
 
 int tables_cursor_next(struct tables_cursor *c, struct table_row *out)

@@ -93,9 +93,7 @@ static int spoil_record(struct rand *r, MDB_txn *txn, const char *database)
         rc = mdb_cursor_get(cursor, &key, &value, MDB_PREV);
     }
     if (rc == 0) {
-        /* No names: a value under another name reads as never written. */
-        bool index = strcmp(database, "entries") == 0 && rand_below(r, 4) == 0;
-        spoil(r, index ? key : value);
+        spoil(r, rand_below(r, 4) == 0 ? key : value);
     }
     mdb_cursor_close(cursor);
     return rc;

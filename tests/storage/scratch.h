@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -118,6 +119,29 @@ static inline bool poke_flip(struct poke *p, const void *key, size_t len,
     cr_assert_eq(mdb_put(p->txn, p->db, &k, &v, 0), 0);
     free(copy);
     return true;
+}
+
+/* Calls `fn` wherever `text` stands in the data file, which is mapped. */
+static inline void poke_file(const char *path, const char *text,
+                             void (*fn)(uint8_t *at))
+{
+    char file[256];
+    (void)snprintf(file, sizeof file, "%s/data.mdb", path);
+    int fd = open(file, O_RDWR);
+    size_t size = (size_t)lseek(fd, 0, SEEK_END);
+    uint8_t *map = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+    cr_assert_neq(map, MAP_FAILED);
+    for (size_t i = 0; i + strlen(text) <= size; i++) {
+        if (memcmp(map + i, text, strlen(text)) == 0) {
+            fn(map + i);
+        }
+    }
+    cr_assert(munmap(map, size) == 0 && close(fd) == 0);
+}
+
+static inline void poke_misspell(uint8_t *at)
+{
+    at[2] ^= 0x10;
 }
 
 #endif

@@ -401,6 +401,21 @@ Test(entry_log, a_damaged_vote_is_found)
     cr_assert_eq(entry_log_vote(lg, &term, &vote), ERR_CORRUPT);
 }
 
+Test(entry_log, what_has_a_damaged_name_does_not_pass_for_never_written)
+{
+    uint64_t term = 0;
+    uint64_t vote = 0;
+    struct entry_log_batch b = {.vote_set = true, .term = 7, .voted_for = 3};
+    cr_assert_eq(entry_log_commit(lg, &b), 0);
+    entry_log_close(lg);
+    poke_file(opt.path, "vote", poke_misspell);
+    open_log();
+    cr_assert_eq(entry_log_vote(lg, &term, &vote), ERR_CORRUPT);
+    entry_log_close(lg);
+    poke_file(opt.path, "entries", poke_misspell);
+    cr_assert_eq(entry_log_open(&lg, &opt, error_line), ERR_CORRUPT);
+}
+
 static off_t file_size(void)
 {
     struct stat st;

@@ -320,6 +320,45 @@ Test(tables, a_row_in_the_wrong_place_is_found)
     cr_assert_eq(get(4, 2, text), ERR_CORRUPT);
 }
 
+Test(tables, a_table_whose_name_is_damaged_is_not_empty)
+{
+    commit((struct table_write[]){put(4, 1, "a")}, 1, "m");
+    tables_close(tb);
+    poke_file(opt.path, "t04", poke_misspell);
+    cr_assert_eq(tables_open(&tb, &opt, error_line), ERR_CORRUPT);
+}
+
+Test(tables, a_meta_record_whose_name_is_damaged_is_not_missing)
+{
+    struct tables_view *v = NULL;
+    commit(NULL, 0, "-index");
+    tables_close(tb);
+    poke_file(opt.path, "state-index", poke_misspell);
+    open_tables();
+    cr_assert_eq(tables_view_open(tb, &v), ERR_CORRUPT);
+}
+
+/* A page's header says where its list of records ends, 2 bytes for each. */
+static void hide_last_row(uint8_t *at)
+{
+    uint8_t *page = at - (uintptr_t)at % (uintptr_t)sysconf(_SC_PAGESIZE);
+    *(uint16_t *)(void *)(page + sizeof(size_t) + 4) -= 2;
+}
+
+Test(tables, a_row_that_its_page_has_lost_is_missed)
+{
+    struct tables_view *v = NULL;
+    struct walk w = {.stop_at = UINT64_MAX};
+    commit((struct table_write[]){put(4, 1, "a"), put(4, 2, "last")}, 2, "m");
+    tables_close(tb);
+    poke_file(opt.path, "last", hide_last_row);
+    open_tables();
+    cr_assert_eq(tables_view_open(tb, &v), 0);
+    cr_assert_eq(tables_view_foreach(v, 4, note, &w), ERR_CORRUPT);
+    cr_assert_str_eq(w.text, "1=a ");
+    tables_view_close(v);
+}
+
 Test(tables, a_damaged_meta_record_is_found)
 {
     struct buf meta = {0};
