@@ -57,6 +57,8 @@ static int decode(struct mq_packet *out, const struct packet_header *h,
         rc = packet_disconnect_decode(&p.disconnect, MQTT_5_0, body, false);
         out->reason = p.disconnect.reason;
         return rc;
+    case PACKET_PINGRESP:
+        return body.len == 0 ? 0 : -1;
     default:
         return -1;
     }
