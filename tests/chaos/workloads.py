@@ -87,6 +87,40 @@ class Producer(Restless):
             self.load.ledger.acknowledged(message)
 
 
+class Hesitant(Producer):
+    """At QoS 2. Acts as if the first PUBREC of each message were lost, so that
+    nodes have to know its packet id for long, and it comes again."""
+
+    def __init__(self, *args):
+        super().__init__(*args)
+        self.heard = set()  # packet ids, as they are sent
+
+    def answered(self, wire, when, kind, body):
+        id = body[:2]
+        entry = self.inflight.get(int.from_bytes(id))
+        if id in self.heard:
+            self.release(id)
+            return
+        is_first = entry is not None and entry[2] == 0
+        super().answered(wire, when, kind, body)
+        if is_first and entry[2] == 1:
+            wire.out.pop()  # PUBREL
+            entry[2] = 0
+            self.heard.add(id)
+
+    def release(self, id):
+        self.heard.remove(id)
+        self.inflight[int.from_bytes(id)][2] = 1
+        self.wire.out.append(b"\x62\x02" + id)
+
+    def tick(self, when):
+        super().tick(when)
+        if self.load.stopping and self.wire is not None:
+            for id in list(self.heard):
+                self.release(id)
+            self.wire.flush()
+
+
 class Subscriber(Restless):
     """Subscribes once; its session keeps that."""
 
@@ -106,8 +140,9 @@ async def pairs(load, name, qos, count=16, rate=1000):
     subscribers = [Subscriber(load, "%s-s%d" % (name, i), "%s/%d" % (name, i),
                               qos) for i in range(count)]
     await load.start(subscribers)
-    producers = [Producer(load, "%s-p%d" % (name, i), "%s/%d" % (name, i), qos,
-                          rate / count) for i in range(count)]
+    producers = [(Hesitant if qos == 2 and i < 2 else Producer)(
+        load, "%s-p%d" % (name, i), "%s/%d" % (name, i), qos, rate / count)
+        for i in range(count)]
     for p, s in zip(producers, subscribers):
         load.expect(p.name, s.name, qos, "in-order")
     await load.start(producers)
