@@ -210,8 +210,13 @@ class Registers:
 
     def on_a(self, when, words):
         op = self.writes.get(words[0])
-        if op is not None:
-            self.keys[op["key"]].append((when, True, op))
+        if op is None:
+            return
+        events = self.keys[op["key"]]
+        if int(words[1], 16) < 0x80:
+            events.append((when, True, op))
+        else:  # refused: nobody may read it
+            events[:] = [e for e in events if e[2] is not op]
 
     def on_g(self, when, words):
         self.reads[words[0]] = (when, words[1])
