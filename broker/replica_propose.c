@@ -62,8 +62,11 @@ static bool is_full(const struct replica *r)
 }
 
 /* The disk is full: who publishes hears so, and is not kept waiting. `rest`
- * gets the other commands, which wait; returns how many. */
-static uint32_t refuse_publishes(struct exchange_batch *b, struct buf *rest)
+ * gets the other commands, which wait; returns how many. A repeat of QoS 2 is
+ * among them: refused, its packet id would be free for the client and not for
+ * the machine, which would swallow the next message that has it. */
+static uint32_t refuse_publishes(const struct replica *r,
+                                 struct exchange_batch *b, struct buf *rest)
 {
     struct reader reader = reader_of(buf_bytes(&b->commands));
     struct command c;
@@ -73,7 +76,8 @@ static uint32_t refuse_publishes(struct exchange_batch *b, struct buf *rest)
         const uint8_t *start = reader.p;
         int rc = command_next(&reader, &c);
         assert(rc == 1);
-        if (c.type == COMMAND_PUBLISH) {
+        if (c.type == COMMAND_PUBLISH &&
+            !machine_is_repeat(r->machine, &c.publish)) {
             b->results[i].reason = REASON_QUOTA_EXCEEDED;
             counter_add(COUNTER_MESSAGES_DROPPED, 1);
             counter_add(COUNTER_DROPPED_STORAGE_FULL, 1);
@@ -88,7 +92,7 @@ static uint32_t refuse_publishes(struct exchange_batch *b, struct buf *rest)
 static void take_batch_when_full(struct replica *r, struct exchange_batch *b)
 {
     struct buf rest = {0};
-    uint32_t kept = refuse_publishes(b, &rest);
+    uint32_t kept = refuse_publishes(r, b, &rest);
     if (kept > 0) {
         replica_propose_part(r, REPLICA_PART_BATCH, buf_bytes(&rest), kept, b,
                              NULL);

@@ -225,6 +225,9 @@ void machine_judge_open(const struct machine *m, struct machine_judge *judge,
 /* Would an OPEN of this client id be refused for clients_max? For a cluster of
  * one, where apply cannot count the sessions that are not in the log. */
 bool machine_is_full(const struct machine *m, struct bytes client_id);
+/* Is this a message of QoS 2 that was accepted before, and not released? */
+bool machine_is_repeat(const struct machine *m,
+                       const struct command_publish *p);
 
 /* ---- reading (same thread) */
 struct machine_session {

@@ -352,6 +352,12 @@ static struct session *publisher(const struct machine *m, uint64_t session,
                : NULL;
 }
 
+bool machine_is_repeat(const struct machine *m, const struct command_publish *p)
+{
+    const struct session *s = session_by_id(m, p->session);
+    return s != NULL && s->durable != NULL && session_received(s, p->packet_id);
+}
+
 void machine_do_publish(struct machine *m, const struct command_publish *p,
                         struct machine_result *result)
 {

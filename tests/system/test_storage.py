@@ -277,6 +277,11 @@ class FullTest(Storage):
             fill(node, 10)
             new = mqtt.Client(node.mqtt, "new", version=5)
             old = mqtt.Client(node.mqtt, "old")
+            # Its PUBREC is as good as lost: it connects again to repeat it.
+            again = mqtt.Client(node.mqtt, "again", False, 5, expiry=60)
+            again.publish("once", "x", 2, wait=False, id=7)
+            again.expect(mqtt.PUBREC)
+            again = mqtt.Client(node.mqtt, "again", False, 5, expiry=60)
             balloon = data(node, "balloon")
             with open(balloon, "wb", buffering=0) as f, \
                     contextlib.suppress(OSError):
@@ -292,7 +297,10 @@ class FullTest(Storage):
                 old.expect(mqtt.PUBACK)
             _, metrics = node.api("/api/v5/metrics?aggregate=true")
             self.assertEqual(metrics["messages.dropped.storage_full"], 2)
+            again.publish("once", "x", 2, wait=False, id=7, dup=True)
+            answer = again.receive(0.3)
             os.unlink(balloon)
+            self.assertEqual((answer or again.expect(mqtt.PUBREC)).reason, 0)
             wait_until(lambda: "disk is full" not in node.api("/status")[1], 5,
                        "/status tells")
             new.publish("kept/10", "10:", 1, retain=True)
