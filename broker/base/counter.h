@@ -157,6 +157,7 @@
     X(CLUSTER_REFUSED_CROWDED, "cluster.refused.crowded")                      \
     X(CLUSTER_REFUSED_BY_PEER, "cluster.refused_by_peer")                      \
     X(PACKETS_TOO_LARGE, "packets.too_large")                                  \
+    X(CLIENT_REFUSED_LOGIN_FAILURES, "client.refused.login_failures")          \
     X(ADMIN_REFUSED_CONNECTIONS, "admin.refused.connections")
 /* clang-format on */
 
@@ -202,8 +203,8 @@ static inline void counter_add(enum counter c, uint64_t n)
 
 /* Sum over all threads. Any thread. */
 uint64_t counter_sum(enum counter c);
-/* Clients that are connected. Of two sums that are taken one after the other the
- * second may be ahead: that is none, not 2^64. */
+/* Clients that are connected. Of two sums that are taken one after the other
+ * the second may be ahead: that is none, not 2^64. */
 uint64_t counter_connected(void);
 const char *counter_name(enum counter c);
 

@@ -1,18 +1,18 @@
 #include "broker/net/admission.h"
 
-#include "broker/base/hash.h"
+#include "broker/base/address.h"
+#include "broker/base/guesses.h"
 #include "broker/base/mem.h"
 #include "broker/base/tally.h"
 
-#include <arpa/inet.h>
 #include <assert.h>
-#include <netinet/in.h>
 #include <stdatomic.h>
 
 struct admission {
     _Atomic uint32_t count;
     struct tally *addresses;
     struct tally *banned;
+    struct guesses *guesses;
 };
 
 struct admission *admission_create(void)
@@ -20,6 +20,7 @@ struct admission *admission_create(void)
     struct admission *a = mem_zalloc(1, sizeof *a);
     a->addresses = tally_create();
     a->banned = tally_create();
+    a->guesses = guesses_create();
     return a;
 }
 
@@ -31,6 +32,7 @@ void admission_destroy(struct admission *a)
     assert(tally_keys(a->addresses) == 0);
     tally_destroy(a->addresses);
     tally_destroy(a->banned);
+    guesses_destroy(a->guesses);
     mem_free(a);
 }
 
@@ -57,28 +59,11 @@ uint32_t admission_count(const struct admission *a)
     return atomic_load_explicit(&a->count, memory_order_relaxed);
 }
 
-/* 0: no internet address. Keyed, so that nobody chooses what collides. Of IPv6
- * the first `v6_bytes` count. */
-static uint64_t key_of(const char *address, size_t v6_bytes)
-{
-    struct in_addr v4;
-    struct in6_addr v6;
-    uint64_t key = 0;
-    if (inet_pton(AF_INET, address, &v4) == 1) {
-        key = hash_bytes(&v4, sizeof v4);
-    } else if (inet_pton(AF_INET6, address, &v6) == 1) {
-        key = hash_bytes(&v6, v6_bytes);
-    } else {
-        return 0;
-    }
-    return key != 0 ? key : 1;
-}
-
 bool admission_enter_address(struct admission *a, const char *address,
                              uint32_t max, uint64_t *ticket)
 {
     *ticket = 0;
-    uint64_t key = max == 0 ? 0 : key_of(address, 8);
+    uint64_t key = max == 0 ? 0 : address_key(address, ADDRESS_NETWORK);
     if (key == 0) {
         return true;
     }
@@ -98,7 +83,7 @@ void admission_leave_address(struct admission *a, uint64_t ticket)
 
 void admission_set_banned(struct admission *a, const char *address, bool banned)
 {
-    uint64_t key = key_of(address, 16);
+    uint64_t key = address_key(address, ADDRESS_WHOLE);
     if (key == 0 || banned == (tally_count(a->banned, key) > 0)) {
         return;
     }
@@ -111,6 +96,11 @@ void admission_set_banned(struct admission *a, const char *address, bool banned)
 
 bool admission_is_banned(const struct admission *a, const char *address)
 {
-    uint64_t key = key_of(address, 16);
+    uint64_t key = address_key(address, ADDRESS_WHOLE);
     return key != 0 && tally_count(a->banned, key) > 0;
+}
+
+struct guesses *admission_guesses(struct admission *a)
+{
+    return a->guesses;
 }

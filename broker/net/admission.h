@@ -33,4 +33,7 @@ void admission_set_banned(struct admission *a, const char *address,
                           bool banned);
 bool admission_is_banned(const struct admission *a, const char *address);
 
+/* The node's failed logins; they live as long as `a`. */
+struct guesses *admission_guesses(struct admission *a);
+
 #endif

@@ -314,6 +314,7 @@ static void open_host(struct worker *w)
     w->connections.opener = w->opener;
     w->connections.inbox = w->inbox;
     w->connections.policies = w->like;
+    h->guesses = admission_guesses(w->opt.admission);
     h->mesh = opt->alone ? NULL : new_mesh(w);
     session_host_init(h);
 }

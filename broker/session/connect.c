@@ -455,9 +455,28 @@ static int admit(struct session *s, struct packet_connect *p, struct bytes body)
     return hold_session(s, HOLD_OPEN, TAKEN_HOLD);
 }
 
+/* Asked before a password is checked, to spare the work, and again after: of
+ * guesses made all at once, too, only so many are told right or wrong. */
+static bool within_guesses(const struct session *s, bool failed)
+{
+    const struct session_host *h = s->host;
+    struct guess guess = {s->address, session_username(s), failed};
+    if ((s->extra != NULL && s->extra->proved != NULL) ||
+        guesses_admit(h->guesses, &h->limits.guesses, &guess, h->now_ms)) {
+        return true;
+    }
+    counter_add(COUNTER_CLIENT_REFUSED_LOGIN_FAILURES, 1);
+    return false;
+}
+
 static int answered(struct session *s, struct packet_connect *p,
                     struct bytes body, uint8_t answer)
 {
+    bool failed = answer == REASON_BAD_USER_OR_PASSWORD ||
+                  answer == REASON_NOT_AUTHORIZED;
+    if ((answer == 0 || failed) && !within_guesses(s, failed)) {
+        return connect_refuse(s, p->version, REASON_CONNECTION_RATE_EXCEEDED);
+    }
     if (answer == 0) {
         return admit(s, p, body);
     }
@@ -535,6 +554,9 @@ int connect_take(struct session *s, const struct packet_header *h,
     take_identity(s, &p);
     take_limits(s, &p);
     s->state = SESSION_AUTHENTICATING;
+    if (!within_guesses(s, false)) {
+        return connect_refuse(s, p.version, REASON_CONNECTION_RATE_EXCEEDED);
+    }
     return answered(s, &p, body, authenticate_begin(s, &p));
 }
 

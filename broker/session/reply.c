@@ -50,7 +50,7 @@ static const struct sentence sentences[] = {
     {PACKET_CONNACK, REASON_QOS_NOT_SUPPORTED,
      "the will's QoS is above the maximum"},
     {PACKET_CONNACK, REASON_CONNECTION_RATE_EXCEEDED,
-     "too many connections a second"},
+     "too many connections a second, or failed logins"},
     {PACKET_PUBACK, REASON_NOT_AUTHORIZED,
      "the client may not publish to this topic"},
     {PACKET_PUBACK, REASON_TOPIC_NAME_INVALID,

@@ -8,6 +8,7 @@
 #ifndef BROKER_SESSION_SESSION_H
 #define BROKER_SESSION_SESSION_H
 
+#include "broker/base/guesses.h"
 #include "broker/base/hashmap.h"
 #include "broker/base/rand.h"
 #include "broker/mqtt/packet.h"
@@ -49,6 +50,7 @@ struct session_limits {
     uint64_t client_bytes_rate;    /* bytes of one client */
     uint32_t connect_rate;         /* CONNECTs of the node */
     uint32_t takeover_rate;        /* of one client id */
+    struct guesses_limits guesses;
     /* Connections, 0: no limit. */
     uint32_t connections_max;         /* of the node */
     uint32_t address_connections_max; /* of one peer address */
@@ -208,6 +210,7 @@ struct session_host {
     struct session_limits limits;
     const struct session_listener *listeners; /* by index, see session_peer */
     struct session_access access;
+    struct guesses *guesses;            /* of the node */
     uint32_t access_generation;         /* raised when rights may have changed:
                                            decisions are cached per session */
     const _Atomic uint64_t *lease;      /* cluster_lease() */

@@ -395,6 +395,11 @@ class WebSocket(Transports):
             self.assertEqual(self.close_code(w), 1009)
 
 
+def login(user, password):
+    return mqtt.packet(1, 0, mqtt.text("MQTT") + b"\5\xc2\0\x3c\0" +
+                       mqtt.text("") + mqtt.text(user) + mqtt.text(password))
+
+
 class Guessing(Transports):
     @classmethod
     def setUpClass(cls):
@@ -442,13 +447,9 @@ class Guessing(Transports):
         for secret in ("my wrong one", PASSWORD, "$7$"):
             self.assertNotIn(secret, seen)
 
-    def connect(self, user, password, version=5):
-        c = mqtt.Client(self.port, connect=False, version=version, timeout=30)
-        flags = 2 | 128 | 64
-        body = mqtt.text("MQTT") + bytes([version, flags]) + b"\x00\x3c"
-        body += b"\x00" if version == 5 else b""
-        c.send(mqtt.packet(1, 0, body + mqtt.text("") + mqtt.text(user) +
-                           mqtt.text(password)))
+    def connect(self, user, password):
+        c = mqtt.Client(self.port, connect=False, version=5, timeout=30)
+        c.send(login(user, password))
         answer = c.expect(mqtt.CONNACK)
         c.close()
         return answer.reason
@@ -472,6 +473,31 @@ class Guessing(Transports):
         self.assertEqual(len(reasons), 300)
         self.assertEqual(self.connect("known", "right"), 0)
         self.assertRise("authentication.failure", 300)
+
+    def test_guesses_beyond_the_limit_learn_nothing(self):
+        cluster = Cluster(1, options=[
+            *self.lines, "max_login_failures_per_address 2",
+            "max_login_failures_per_user 3"])
+        self.addCleanup(cluster.stop)
+        cluster.start()
+        node = cluster.nodes[0]
+
+        def at_once(address, password, count):
+            sockets = [socket.create_connection(("127.0.0.1", node.mqtt), 30,
+                                                (address, 0))
+                       for _ in range(count)]
+            for s in sockets:
+                self.addCleanup(s.close)
+                s.sendall(login("known", password))
+            return sorted(s.recv(4)[3] for s in sockets)
+        self.assertEqual(at_once("127.0.0.2", "wrong", 20),
+                         [0x86] * 2 + [0x9F] * 18)
+        self.assertEqual(at_once("127.0.0.2", "right", 1), [0x9F])
+        self.assertEqual(at_once("127.0.0.3", "right", 5), [0] * 5)
+        self.assertEqual(at_once("127.0.0.3", "wrong", 2), [0x86, 0x9F])
+        self.assertEqual(at_once("127.0.0.4", "right", 1), [0x9F])
+        metrics = node.api("/api/v5/metrics")[1][0]
+        self.assertEqual(metrics["client.refused.login_failures"], 21)
 
     def test_an_unknown_user_takes_as_long_as_a_known_one(self):
         # The quickest answers, for what else runs here only slows them down:

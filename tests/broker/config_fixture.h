@@ -202,6 +202,9 @@ static const struct number {
     NUMBER("receive_maximum", limits.receive_max, 1, 65535),
     NUMBER("storage_map_size", map_bytes, 16u << 20, UINT64_C(1) << 44),
     NUMBER("sys_interval", sys_interval_s, 0, 65535),
+    NUMBER("max_login_failures_per_address", limits.guesses.address_max, 0,
+           60000),
+    NUMBER("max_login_failures_per_user", limits.guesses.user_max, 0, 60000),
     NUMBER("takeover_rate", limits.takeover_rate, 0, UINT32_MAX),
     NUMBER("worker_threads", worker_threads, 0, EXCHANGE_WORKERS_MAX),
 };
