@@ -219,6 +219,8 @@ const struct config_option config_options[] = {
             "is away"},
     {"receive_maximum", CONFIG_U16, CONFIG_CLUSTER,
      OF_CONFIG(limits.receive_max), .min = 1, .max = 65535},
+    {"refuse_without_quorum", CONFIG_BOOL, CONFIG_CLUSTER,
+     OF_CONFIG(limits.refuse_without_quorum)},
     {"remote_*", CONFIG_REST, 0, .take = config_take_bridge},
     {"require_certificate", CONFIG_BOOL, CONFIG_TLS,
      OF_LISTENER(tls.require_certificate)},

@@ -158,6 +158,7 @@
     X(CLUSTER_REFUSED_BY_PEER, "cluster.refused_by_peer")                      \
     X(PACKETS_TOO_LARGE, "packets.too_large")                                  \
     X(CLIENT_REFUSED_LOGIN_FAILURES, "client.refused.login_failures")          \
+    X(DROPPED_NO_QUORUM, "messages.dropped.no_quorum")                         \
     X(ADMIN_REFUSED_CONNECTIONS, "admin.refused.connections")
 /* clang-format on */
 

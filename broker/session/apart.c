@@ -10,6 +10,7 @@
 static bool may_stay(const struct session *s, bool closed)
 {
     bool waits = s->hold == HOLD_LEASE &&
+                 !s->host->limits.refuse_without_quorum &&
                  (closed || s->host->now_ms >= s->publisher->hold_until_ms);
     bool has_will = s->extra != NULL && s->extra->will != NULL;
     bool is_owed = s->publisher != NULL && acks_open(s) > 0;
@@ -32,6 +33,29 @@ bool apart_now(const struct session_host *h)
     return host_state(h)->apart.told && !host_has_lease(h);
 }
 
+bool apart_refuses(const struct session_host *h)
+{
+    return h->limits.refuse_without_quorum && apart_now(h);
+}
+
+uint8_t apart_reason(const struct session *s)
+{
+    if (!s->host->limits.refuse_without_quorum) {
+        return REASON_USE_ANOTHER_SERVER;
+    }
+    return s->state == SESSION_CONNECTED ? REASON_SERVER_BUSY
+                                         : REASON_SERVER_UNAVAILABLE;
+}
+
+int apart_publish(struct session *s)
+{
+    if (s->stayed || apart_refuses(s->host)) {
+        return -apart_reason(s);
+    }
+    s->publisher->hold_until_ms = s->host->now_ms + FENCE_GRACE_MS;
+    return hold_session(s, HOLD_LEASE, TAKEN_NOT);
+}
+
 bool apart_takes(const struct session *s, bool clean_start, bool has_will)
 {
     return host_state(s->host)->apart.takes && clean_start && !has_will &&
@@ -52,7 +76,7 @@ static void send_away(struct session_host *h, bool all, bool closed)
             continue; /* it is about to be let in */
         }
         if (all || s->state == SESSION_OPENING || !may_stay(s, closed)) {
-            session_end(s, REASON_USE_ANOTHER_SERVER);
+            session_end(s, all ? REASON_USE_ANOTHER_SERVER : apart_reason(s));
             gone++;
             continue;
         }
@@ -70,6 +94,9 @@ static void send_away(struct session_host *h, bool all, bool closed)
                     "worker=%u is out of touch with the quorum: %zu clients "
                     "are sent away, %zu stay and have QoS 0",
                     h->worker, gone, stay);
+    }
+    if (h->limits.refuse_without_quorum) {
+        hold_release_all(h, HOLD_LEASE);
     }
 }
 

@@ -14,6 +14,10 @@
  * may have been elsewhere meanwhile, and what it sent here before, and gave up,
  * would come behind what it said there. It is sent away when it tries.
  *
+ * With limits.refuse_without_quorum a member tells nobody to use another server
+ * for that, and once clients were sent away no publish is held: it is refused,
+ * and who can be told so stays.
+ *
  * Private to broker/session. Owner: the worker. */
 #ifndef BROKER_SESSION_APART_H
 #define BROKER_SESSION_APART_H
@@ -39,7 +43,13 @@ void apart_look(struct session_host *h);
 void apart_incarnation(struct session_host *h, const struct exchange_node *n);
 /* Is the node out of touch, and has sent clients away for it? */
 bool apart_now(const struct session_host *h);
-/* May one that connects then be let in? */
+/* Is it so, and does it refuse what it would otherwise hold? */
+bool apart_refuses(const struct session_host *h);
+/* For the CONNACK or DISCONNECT of one whom the node cannot serve. */
+uint8_t apart_reason(const struct session *s);
+/* It publishes what cannot be promised: TAKEN_NOT (held), or minus a reason. */
+int apart_publish(struct session *s);
+/* May one that connects meanwhile be let in? */
 bool apart_takes(const struct session *s, bool clean_start, bool has_will);
 /* connect.c: OPEN once more, for a session that stayed; its input waits. */
 void connect_open_again(struct session *s);

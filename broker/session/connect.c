@@ -445,7 +445,7 @@ static int admit(struct session *s, struct packet_connect *p, struct bytes body)
                 1);
     s->stayed = apart_now(s->host);
     if (s->stayed && !apart_takes(s, p->clean_start, p->has_will)) {
-        return connect_refuse(s, p->version, REASON_USE_ANOTHER_SERVER);
+        return connect_refuse(s, p->version, apart_reason(s));
     }
     s->state = SESSION_OPENING;
     s->connecting->deadline_ms =

@@ -191,7 +191,9 @@ static void take_close(struct session_host *h, const struct exchange_close *c)
         s->id = c->session; /* what CLOSED has to name */
     }
     session_hear_out(s);
-    session_end(s, c->reason);
+    bool apart = c->reason == REASON_USE_ANOTHER_SERVER &&
+                 s->state == SESSION_OPENING && s->stayed;
+    session_end(s, apart ? apart_reason(s) : c->reason);
 }
 
 void host_give_all(struct session_host *h, struct message *m, bool logged)

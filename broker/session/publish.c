@@ -285,16 +285,10 @@ static int admit_one_more(struct publishing *w)
 /* May this node promise anything? */
 static int admit_promise(struct session *s)
 {
-    if (s->stayed) {
-        return -REASON_USE_ANOTHER_SERVER;
-    }
     /* A fresh clock, after the packet was read: what a stopped process finds
      * in its socket must not be judged by the time before the stop. */
-    if (s->host->alone || host_has_lease(s->host)) {
-        return TAKEN;
-    }
-    s->publisher->hold_until_ms = s->host->now_ms + FENCE_GRACE_MS;
-    return hold_session(s, HOLD_LEASE, TAKEN_NOT);
+    bool may = !s->stayed && (s->host->alone || host_has_lease(s->host));
+    return may ? TAKEN : apart_publish(s);
 }
 
 /* What must hold before a message of QoS >= 1 is taken. */
@@ -302,6 +296,19 @@ static int admit(struct publishing *w)
 {
     int taken = admit_one_more(w);
     return taken == TAKEN ? admit_promise(w->session) : taken;
+}
+
+/* Who can be told that its message is refused need not go. But of a durable
+ * session the log may have accepted this very message before. */
+static int not_admitted(struct publishing *w, int taken)
+{
+    const struct session *s = w->session;
+    if (taken != -REASON_SERVER_BUSY || s->version != MQTT_5_0 || s->durable ||
+        !apart_refuses(s->host)) {
+        return taken;
+    }
+    counter_add(COUNTER_DROPPED_NO_QUORUM, 1);
+    return reject(w, REASON_QUOTA_EXCEEDED);
 }
 
 /* ---- routes */
@@ -737,7 +744,7 @@ static int take(struct session *s, const struct packet_header *h,
         }
         rc = admit(&w);
         if (rc != TAKEN) {
-            return rc;
+            return not_admitted(&w, rc);
         }
     }
     if (hooked(s, SESSION_HOOK_PUBLISH)) {

@@ -217,6 +217,7 @@ static const struct {
 } switches[] = {
     {"allow_system_publish", "", &config.limits.system_publish, false},
     {"allow_zero_length_clientid", "", &config.limits.empty_client_id, false},
+    {"refuse_without_quorum", "", &config.limits.refuse_without_quorum, false},
     {"connection_messages", "", &config.limits.log_connections, false},
     {"enforce_receive_maximum", "", &config.limits.receive_max_lenient, true},
     {"log_timestamp", "", &config.log_timestamp, false},

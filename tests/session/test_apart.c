@@ -248,3 +248,52 @@ Test(apart, one_let_in_too_late_is_opened_at_once)
     cr_assert_eq(count_proposed(COMMAND_OPEN), 2);
     cr_assert(!c->held);
 }
+
+Test(apart, by_policy_a_publish_is_refused_and_its_client_stays)
+{
+    rig.host.limits.refuse_without_quorum = true;
+    struct client *c = connected(MQTT_5_0, "c");
+    subscribe(c, "t", 0);
+    atomic_store(&rig.lease, 0);
+    publish(c, "t", "held", 1, 1);
+    expect_nothing(c); /* it may be an election */
+    lose_quorum();
+    expect_ack(c, PACKET_PUBACK, 1, REASON_QUOTA_EXCEEDED);
+    publish(c, "t", "refused", 2, 2);
+    expect_ack(c, PACKET_PUBREC, 2, REASON_QUOTA_EXCEEDED);
+    publish(c, "t", "x", 0, 0);
+    expect_publish(c, "t", "x", 0);
+    atomic_store(&rig.lease, UINT64_MAX);
+    publish(c, "other", "taken", 2, 2);
+    expect_ack(c, PACKET_PUBREC, 2, REASON_NO_MATCHING_SUBSCRIBERS);
+}
+
+Test(apart, by_policy_nobody_is_sent_to_another_server)
+{
+    rig.host.limits.refuse_without_quorum = true;
+    struct client *durable = connected_durable(MQTT_5_0, "durable");
+    struct client *old = connected(MQTT_3_1_1, "old");
+    lose_quorum();
+    expect_closed(durable, REASON_SERVER_BUSY);
+    publish(old, "t", "x", 1, 1);
+    expect_closed(old, REASON_SERVER_BUSY); /* and not acknowledged */
+    struct client *c = client_new(MQTT_5_0);
+    struct packet_connect p = connect_of(MQTT_5_0, "c");
+    p.clean_start = false;
+    client_connect(c, &p);
+    expect_connack(c, REASON_SERVER_UNAVAILABLE, NULL);
+}
+
+Test(apart, refusals_end_when_the_node_is_back)
+{
+    rig.host.limits.refuse_without_quorum = true;
+    struct client *c = connected(MQTT_5_0, "c");
+    lose_quorum();
+    give_incarnation(SELF_NODE, 0);
+    publish(c, "t", "x", 1, 1);
+    expect_ack(c, PACKET_PUBACK, 1, REASON_QUOTA_EXCEEDED);
+    atomic_store(&rig.lease, UINT64_MAX);
+    give_incarnation(SELF_NODE, 7);
+    publish(c, "t", "x", 1, 2);
+    expect_closed(c, REASON_SERVER_BUSY); /* a new connection may */
+}

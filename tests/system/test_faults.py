@@ -486,6 +486,24 @@ class CutTest(Faults):
         self.assertIsNotNone(p)
         self.assertEqual((p.kind, p.reason), (mqtt.DISCONNECT, 0x9C))
 
+    def test_a_minority_refuses_by_policy(self):
+        alone = self.cluster.followers()[0]
+        self.assertEqual(alone.api("/api/v5/configs", "PUT",
+                                   {"refuse_without_quorum": True})[0], 200)
+        a = mqtt.Client(alone.mqtt, "away", version=5, clean=False, expiry=60)
+        c = mqtt.Client(alone.mqtt, "stays", version=5)
+        c.subscribe("here", 0)
+        self.network.isolate(alone.number)
+        self.assertEqual(a.expect(mqtt.DISCONNECT, 8).reason, 0x89)
+        self.assertEqual(c.publish("here", "refused", 1).reason, 0x97)
+        c.publish("here", "goes on", 0)
+        self.assertEqual(c.message().payload, b"goes on")
+        for clean in (False, True):
+            again = mqtt.Client(alone.mqtt, "away", version=5, clean=clean)
+            self.assertEqual(again.connack.reason, 0x88)
+        metrics = alone.api("/api/v5/metrics?aggregate=false")[1]
+        self.assertIn(1, [m["messages.dropped.no_quorum"] for m in metrics])
+
     def fill(self, port, count, size, first=0):
         """Retained messages, many on the way; those acknowledged."""
         acked = set()
