@@ -5,6 +5,7 @@
 #include "admin/daemon_password.h"
 #include "admin/daemon_user.h"
 #include "admin/http/http.h"
+#include "broker/base/counter.h"
 #include "broker/base/error.h"
 #include "broker/base/log.h"
 #include "broker/base/mem.h"
@@ -320,6 +321,7 @@ static void reload(const struct serving *s, const char *path,
     const struct config *running =
         *last != NULL ? *last : broker_config(s->broker);
     if (load_again(s, path, running, fresh) != 0) {
+        counter_add(COUNTER_RELOAD_FAILED, 1);
         log_error("config", "the old configuration stays");
         drop(fresh);
         return;

@@ -344,6 +344,7 @@ static void receiving_ended(struct snapshots *s)
         s->staged = true;
         s->opt.events->staged(s->opt.ctx, buf_bytes(&r->meta));
     } else {
+        counter_add(COUNTER_CLUSTER_SNAPSHOTS_FAILED, 1);
         log_warning("cluster", "snapshot not received node=%llu: %s",
                     (unsigned long long)r->node, r->why);
     }

@@ -2,6 +2,7 @@
 
 #include "admin/http/server.h"
 #include "broker/base/clock.h"
+#include "broker/base/counter.h"
 #include "broker/base/error.h"
 #include "broker/base/log.h"
 #include "broker/base/mem.h"
@@ -204,6 +205,7 @@ static void send_http(struct request *q, int status, const char *type,
                      evhttp_connection_get_bufferevent(
                          evhttp_request_get_connection(q->client)),
                      0);
+    counter_add(COUNTER_ADMIN_BAD_REQUESTS, status == 400 ? 1 : 0);
     evhttp_send_reply(q->client, status, status_text(status),
                       q->head ? NULL : body);
 }

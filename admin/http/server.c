@@ -7,6 +7,7 @@
 #include "admin/http/openapi.h"
 #include "admin/http/origin.h"
 #include "broker/base/clock.h"
+#include "broker/base/counter.h"
 #include "broker/base/error.h"
 #include "broker/base/log.h"
 #include "broker/base/mem.h"
@@ -300,6 +301,7 @@ static bool is_welcome(struct http *h, struct evhttp_request *client)
     (void)gethostname(own, sizeof own - 1);
     const char *wrong = origin_wrong(&o);
     if (wrong != NULL) {
+        counter_add(COUNTER_ADMIN_REFUSED_ORIGIN, 1);
         evhttp_send_error(client, 403, wrong);
     }
     return wrong == NULL;

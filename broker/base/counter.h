@@ -159,6 +159,13 @@
     X(PACKETS_TOO_LARGE, "packets.too_large")                                  \
     X(CLIENT_REFUSED_LOGIN_FAILURES, "client.refused.login_failures")          \
     X(DROPPED_NO_QUORUM, "messages.dropped.no_quorum")                         \
+    X(LISTENER_PAUSED, "listener.paused")                                      \
+    X(RELOAD_FAILED, "config.reload.failed")                                   \
+    X(ACKS_MISSED, "packets.ack.missed")                                       \
+    X(WEBSOCKET_MALFORMED, "websocket.frames.refused")                         \
+    X(CLUSTER_SNAPSHOTS_FAILED, "cluster.snapshots.not_received")              \
+    X(ADMIN_BAD_REQUESTS, "admin.refused.bad_request")                         \
+    X(ADMIN_REFUSED_ORIGIN, "admin.refused.origin")                            \
     X(ADMIN_REFUSED_CONNECTIONS, "admin.refused.connections")
 /* clang-format on */
 

@@ -431,6 +431,7 @@ static void refuse(int fd)
  * peer learns at once, then pauses: accepting on would only spin. */
 static void pause_accepting(struct listener *l, int cause)
 {
+    counter_add(COUNTER_LISTENER_PAUSED, 1);
     log_warning("net", "listener=%s accepting pauses for 1 s: %s", l->name,
                 strerror(cause));
     if (l->spare >= 0) {

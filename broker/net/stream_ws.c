@@ -3,6 +3,7 @@
  * parses frames; its state is there only while a frame is incomplete. */
 #include "broker/net/stream.h"
 
+#include "broker/base/counter.h"
 #include "broker/base/log.h"
 #include "broker/base/mem.h"
 #include "broker/net/ws_request.h"
@@ -287,10 +288,16 @@ static ssize_t give_raw(uint8_t *out, size_t len, int flags, void *arg)
     return (ssize_t)n;
 }
 
-static void violate(struct ws_stream *ws, unsigned code)
+static void end_with(struct ws_stream *ws, unsigned code)
 {
     ws->over = true;
     set_close(ws, code);
+}
+
+static void violate(struct ws_stream *ws, unsigned code)
+{
+    counter_add(COUNTER_WEBSOCKET_MALFORMED, 1);
+    end_with(ws, code);
 }
 
 static bool is_data(uint8_t opcode)
@@ -336,8 +343,11 @@ static void take_close(struct ws_stream *ws)
     unsigned code = ws->control_len < 2
                         ? WSLAY_CODE_NORMAL_CLOSURE
                         : (unsigned)ws->control[0] << 8 | ws->control[1];
-    bool wrong = ws->control_len == 1 || !is_close_code(code);
-    violate(ws, wrong ? WSLAY_CODE_PROTOCOL_ERROR : code);
+    if (ws->control_len == 1 || !is_close_code(code)) {
+        violate(ws, WSLAY_CODE_PROTOCOL_ERROR);
+    } else {
+        end_with(ws, code);
+    }
 }
 
 static void take_control(struct ws_stream *ws, const struct wslay_frame_iocb *f)

@@ -163,6 +163,7 @@ int returns_take_puback(struct session *s, const struct packet_header *h,
     }
     struct inflight_entry *e = window_find(s, id);
     if (e == NULL) {
+        counter_add(COUNTER_ACKS_MISSED, 1);
         return TAKEN;
     }
     if (e->state != INFLIGHT_PUBACK) {
@@ -229,6 +230,7 @@ int returns_take_qos2(struct session *s, const struct packet_header *h,
         return rc;
     }
     struct inflight_entry *e = window_find(s, p.id);
+    counter_add(COUNTER_ACKS_MISSED, e == NULL ? 1 : 0);
     return pubrec ? take_pubrec(s, &p, e) : take_pubcomp(s, e);
 }
 

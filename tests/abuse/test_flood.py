@@ -126,6 +126,7 @@ class Resources(Base):
                 while c.receive(30).kind != mqtt.PINGRESP:
                     c.ping_count += 1
                 c.disconnect()
+        self.assertRise("packets.ack.missed", 6 * 19999)
         self.assertLess(self.grown_mb(), 40)
 
     def flood(self, qos, publishers, seconds):
@@ -399,6 +400,8 @@ class Descriptors(unittest.TestCase):
         for s in sockets:
             s.close()
         wait_until(node.serving, 10, "the API answers again")
+        metrics = node.api("/api/v5/metrics")[1][0]
+        self.assertGreater(metrics["listener.paused"], 0)
         for i in range(20):
             c = mqtt.Client(node.mqtt, "after%d" % i)
             c.publish("after", "x", 1)
@@ -543,6 +546,7 @@ class Http(Base):
                              body[:60])
         self.assertEqual(self.ask("POST", "/api/v5/publish/bulk", b"{}"), 400)
         self.assertEqual(self.ask("POST", "/api/v5/publish", b""), 400)
+        self.assertRise("admin.refused.bad_request", 29)
 
     def test_bodies_too_large(self):
         for path in ("/api/v5/login", "/api/v5/publish", "/api/v5/api_key"):

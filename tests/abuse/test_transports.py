@@ -224,6 +224,7 @@ class Tls(Transports):
         self.node.process.send_signal(signal.SIGHUP)
         wait_until(lambda: "certfile" in self.log() or
                    "certificate" in self.log(), 10, "it is said")
+        self.assertRise("config.reload.failed", 1)
         self.connected(self.secure(self.tls))
         self.certificates.issue("server", "localhost",
                                 "subjectAltName=DNS:localhost\n")
@@ -346,6 +347,7 @@ class WebSocket(Transports):
                 w = self.upgrade()
                 act(w)
                 self.assertEqual(self.close_code(w), code)
+        self.assertRise("websocket.frames.refused", len(rows))
 
     def test_packets_and_frames_need_not_meet(self):
         w = self.upgrade()

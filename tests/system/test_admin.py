@@ -268,6 +268,8 @@ class AdminTest(unittest.TestCase):
             with self.subTest(name + ": " + value):
                 self.assertEqual(call(node, "POST", "/clients/x/subscribe",
                                       headers=[(name, value)])[0], status)
+        metrics = node.api("/api/v5/metrics")[1][0]
+        self.assertGreaterEqual(metrics["admin.refused.origin"], 2)
 
     # ---- alarms
     def alarms(self, node, **query):
