@@ -46,10 +46,14 @@ static void on_session_resume(void *connection)
  * here. */
 #define DRAIN_READS 16
 
-static void on_session_drain(void *connection)
+static void on_session_drain(void *connection, bool parting)
 {
     struct connection *c = connection;
     bool busy = c->set->busy;
+    if (parting) {
+        c->parting = true;
+        connection_forget_bucket(c);
+    }
     connection_feed_kept(c); /* it may have been held until now */
     for (int i = 0; i < DRAIN_READS && c->state == CONNECTION_OPEN; i++) {
         c->set->busy = false;

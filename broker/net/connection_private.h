@@ -49,6 +49,7 @@ struct connection {
     bool resumed : 1;   /* it does again: to be fed what is kept */
     bool stalled : 1;   /* no input while the peer does not read */
     bool throttled : 1; /* no input beyond client_bytes_rate */
+    bool parting : 1;   /* that rate does not hold any more */
     bool finished : 1;  /* the stream's finish() was called */
     bool ended : 1;     /* the stream has said its last word */
     bool again : 1;     /* STREAM_WANTS_TURN */

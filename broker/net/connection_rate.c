@@ -14,7 +14,7 @@
 
 static uint64_t rate_of(const struct connection *c)
 {
-    uint64_t rate = c->set->host->limits.client_bytes_rate;
+    uint64_t rate = c->parting ? 0 : c->set->host->limits.client_bytes_rate;
     return rate < RATE_MAX ? rate : RATE_MAX;
 }
 

@@ -341,14 +341,14 @@ void session_end(struct session *s, uint8_t reason)
 void session_hear_out(struct session *s)
 {
     if (s->state == SESSION_CONNECTED && s->hold == HOLD_NONE) {
-        s->host->drain(s->connection);
+        s->host->drain(s->connection, false);
     }
-    if (s->state != SESSION_CONNECTED || s->hold == HOLD_NONE) {
+    if (s->state != SESSION_CONNECTED) {
         return;
     }
     s->state = SESSION_PARTING;
     hold_release(s);
-    s->host->drain(s->connection);
+    s->host->drain(s->connection, true);
     if (s->state == SESSION_PARTING) {
         s->state = SESSION_CONNECTED; /* it may be told why it ends */
     }

@@ -235,8 +235,9 @@ struct session_host {
 
     /* the connection's side (net); called by sessions */
     void (*close)(void *connection, uint8_t reason); /* after the flush */
-    /* Feeds what the socket holds already (bounded). */
-    void (*drain)(void *connection);
+    /* Feeds what the socket holds already (bounded). `parting`: it is only
+     * searched for a DISCONNECT, and no rate holds it back. */
+    void (*drain)(void *connection, bool parting);
     void (*hold)(void *connection);   /* stop reading */
     void (*resume)(void *connection); /* read on; input kept is fed again, but
                                          not from within this call */

@@ -211,5 +211,21 @@ class Rates(Base):
             c.close()
 
 
+class Trickle(Base):
+    options = ("client_byte_rate 10000",)
+
+    def test_a_disconnect_is_found_behind_what_the_rate_holds_back(self):
+        watcher = self.client("watcher")
+        watcher.subscribe("trickle/#", 0)
+        c = self.client("slow", will={"topic": "trickle/will", "payload": "x"})
+        for _ in range(50):
+            c.publish("nowhere", b"x" * 1000, wait=False)
+        c.publish("trickle/held", "beyond its rate", wait=False)
+        c.send(b"\xe0\0")
+        self.assertRise("client.throttled.bytes_rate", 1)
+        self.client("slow")
+        self.assertIsNone(watcher.message(1))
+
+
 if __name__ == "__main__":
     unittest.main(verbosity=2, warnings="ignore")

@@ -98,7 +98,7 @@ enum session_verdict session_input(struct session *s, const uint8_t *p,
 
 void session_hear_out(struct session *s)
 {
-    s->host->drain(s->peer.connection);
+    s->host->drain(s->peer.connection, false);
 }
 
 void session_writable(struct session *s)

@@ -550,10 +550,10 @@ Test(connection, what_was_held_back_counts_too_when_it_is_drained)
     turn();
     cr_assert_eq(newest->packets, 1);
     host.resume(newest->peer.connection);
-    host.drain(newest->peer.connection);
+    host.drain(newest->peer.connection, false);
     cr_assert_eq(newest->packets, 2);
     put_packet(fd, 'E', 7);
-    host.drain(newest->peer.connection);
+    host.drain(newest->peer.connection, false);
     cr_assert_eq(newest->packets, 3);
     buf_close(&b);
     close(fd);

@@ -237,7 +237,7 @@ static void go_on(struct storm *s)
     if (c->held && once_in(s, 3)) {
         host.resume(c);
         if (once_in(s, 3)) {
-            host.drain(c);
+            host.drain(c, false);
         }
     }
 }

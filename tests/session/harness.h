@@ -133,7 +133,7 @@ static void on_resume(void *connection)
     c->held = false;
     c->resumed = true;
 }
-static void on_drain(void *connection)
+static void on_drain(void *connection, bool parting)
 {
     ((struct client *)connection)->drained = true;
 }

@@ -84,7 +84,7 @@ static bool is_readable(const struct mq_conn *c)
     return c->session != NULL && !c->closing && !c->held && !stalled;
 }
 
-static void on_drain(void *connection)
+static void on_drain(void *connection, bool parting)
 {
     struct mq_conn *c = connection;
     while (is_readable(c) && c->up.len > 0 && feed(c, c->up.len)) {
