@@ -717,7 +717,8 @@ static int route(struct publishing *w)
     const struct router_match *match = find_route(w);
     rc = takes_log(w, match) ? publish_log(w, match)
                              : publish_transient(w, match);
-    if (rc != TAKEN_NOT && hooked(w->session, SESSION_HOOK_PUBLISHED)) {
+    if (rc >= 0 && rc != TAKEN_NOT &&
+        hooked(w->session, SESSION_HOOK_PUBLISHED)) {
         hooks_published(w->session, &w->packet);
     }
     return rc;

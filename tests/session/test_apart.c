@@ -297,3 +297,28 @@ Test(apart, refusals_end_when_the_node_is_back)
     publish(c, "t", "x", 1, 2);
     expect_closed(c, REASON_SERVER_BUSY); /* a new connection may */
 }
+
+static unsigned told_published;
+
+static uint8_t wants_published(void *ctx, unsigned listener)
+{
+    return 1u << SESSION_HOOK_PUBLISHED;
+}
+
+static void on_published(void *ctx, const struct session_identity *who,
+                         const struct session_message *m)
+{
+    told_published++;
+}
+
+Test(apart, plugins_are_not_told_of_what_was_not_taken)
+{
+    rig.host.access.hooks = wants_published;
+    rig.host.access.published = on_published;
+    struct client *c = connected(MQTT_5_0, "c");
+    give_incarnation(SELF_NODE, 0);
+    publish(c, "t", "x", 0, 0);
+    publish_with(c, "t", "retained", 0, 0, true, NULL);
+    expect_closed(c, REASON_USE_ANOTHER_SERVER);
+    cr_assert_eq(told_published, 1);
+}
