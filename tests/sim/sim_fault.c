@@ -174,23 +174,32 @@ static bool may_lose(const struct sim *s, const struct cluster_status *st,
     return own && voters >= 3;
 }
 
-/* A voter's disk is replaced by an empty one; its configuration may still name
- * the first members. */
-static void lose(struct sim *s)
+/* False: the others cannot do without its disk now. */
+static bool stop_if_spare(struct sim *s, struct sim_node *n)
 {
     struct sim_node *leader = sim_leader(s);
-    struct sim_node *n = any_node(s);
-    if (leader == NULL || leader == n) {
-        return;
+    if (leader == NULL) {
+        return false;
     }
     struct cluster_status st;
     core_status(leader->core, &st);
     if (st.commit_index != st.last_index || !may_lose(s, &st, n)) {
-        return;
+        return false;
     }
     if (n->alive) {
         sim_node_crash(n, false);
         restart_later(s, n);
+    }
+    return true;
+}
+
+/* A voter's disk is replaced by an empty one; its configuration may still name
+ * the first members. */
+static void lose(struct sim *s)
+{
+    struct sim_node *n = any_node(s);
+    if (n == sim_leader(s) || !stop_if_spare(s, n)) {
+        return;
     }
     /* Who began the cluster alone would begin another one. */
     sim_node_wipe(n, sim_below(s, 2) == 0 || s->bootstrap_n == 1);
@@ -260,18 +269,8 @@ void sim_fault(struct sim *s)
  * runs avocetd --rejoin. One at a time: the others have what it promised. */
 static void damage(struct sim *s, struct sim_node *n)
 {
-    struct sim_node *leader = sim_leader(s);
-    if (leader == NULL) {
+    if (!stop_if_spare(s, n)) {
         return;
-    }
-    struct cluster_status st;
-    core_status(leader->core, &st);
-    if (st.commit_index != st.last_index || !may_lose(s, &st, n)) {
-        return;
-    }
-    if (n->alive) {
-        sim_node_crash(n, false);
-        restart_later(s, n);
     }
     if (n->disk.n > 0) { /* its last write may have emptied it */
         sim_damage(n);
