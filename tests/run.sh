@@ -70,8 +70,11 @@ say "unit tests, simulation, whole-process and cluster tests"
 if [ "$mode" = quick ]; then
     test_counted dev
 else
+    # Much of their time these tests wait: the compiler has what they leave.
+    (chrt --idle --pid 0 "$BASHPID" && build asan) >/dev/null 2>&1 &
     test_counted dev -E '^chaos$'
-    # Faults are no less true while others work: they go on beside the compiler.
+    wait # what failed fails again below, and is shown
+    # Faults are no less true while others work.
     ctest --preset dev -R '^chaos$' >"$out/chaos" 2>&1 &
     run "build (address and undefined behaviour sanitizers)" build asan
     say "unit tests under the sanitizers"
