@@ -188,10 +188,11 @@ static uint8_t reason_of_exchange(int answer, struct bytes username,
     if (proved.len == 0) {
         return REASON_SUCCESS;
     }
-    /* Nobody comes in under one name with the proof of another. */
+    /* Nobody comes in under one name with the proof of another, nor learns
+     * that the proof was right. */
     bool same = username.len == 0 || bytes_equal(username, proved);
     return same && name_is_sane(proved) ? REASON_SUCCESS
-                                        : REASON_BAD_USER_OR_PASSWORD;
+                                        : REASON_NOT_AUTHORIZED;
 }
 
 /* ---- late answers */

@@ -98,6 +98,10 @@ uint8_t authenticate_begin(struct session *s, const struct packet_connect *p)
     if (!property_has(&p->properties, PROPERTY_AUTHENTICATION_METHOD)) {
         return ask_credentials(s, p);
     }
+    /* Whom an exchange was about is known only when it has succeeded. */
+    if (s->host->limits.guesses.user_max != 0 && s->username_len == 0) {
+        return REASON_BAD_USER_OR_PASSWORD;
+    }
     struct bytes method = p->properties.authentication_method;
     struct authentication *a = mem_zalloc(1, sizeof(*a));
     buf_add(&a->method, method.p, method.len);

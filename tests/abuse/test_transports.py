@@ -500,6 +500,11 @@ class Guessing(Transports):
         self.assertEqual(at_once("127.0.0.4", "right", 1), [0x9F])
         metrics = node.api("/api/v5/metrics")[1][0]
         self.assertEqual(metrics["client.refused.login_failures"], 21)
+        nameless = mqtt.Client(
+            node.mqtt, version=5,
+            properties=b"\x15" + mqtt.text("SCRAM-SHA-256") +
+            b"\x16" + mqtt.text("n,,n=known,r=abcdefghijklmnop"))
+        self.assertEqual(nameless.connack.reason, 0x86)
 
     def test_an_unknown_user_takes_as_long_as_a_known_one(self):
         # The quickest answers, for what else runs here only slows them down:

@@ -627,12 +627,12 @@ Test(access, an_exchange_proves_who_the_client_is)
     cr_assert_eq(scripted->ended, 1);
     cr_assert_eq(step("M", "u"), REASON_SUCCESS);
     /* not under one name with the proof of another */
-    cr_assert_eq(step("M", "v"), REASON_BAD_USER_OR_PASSWORD);
+    cr_assert_eq(step("M", "v"), REASON_NOT_AUTHORIZED);
     cr_assert_eq(username.len, 0);
     cr_assert_null(state);
     /* nor under one that is none */
     name_to_prove = "u\n";
-    cr_assert_eq(step("M", NULL), REASON_BAD_USER_OR_PASSWORD);
+    cr_assert_eq(step("M", NULL), REASON_NOT_AUTHORIZED);
     buf_close(&reply);
 }
 
@@ -680,7 +680,7 @@ Test(access, a_late_step_holds_what_it_would_have_returned)
     state = NULL;
     cr_assert_eq(step("M", "v"), SESSION_ACCESS_LATER);
     h->answer(h, request, AVOCET_ALLOW, &r);
-    cr_assert_eq(await_answer()->reason, REASON_BAD_USER_OR_PASSWORD);
+    cr_assert_eq(await_answer()->reason, REASON_NOT_AUTHORIZED);
 }
 
 Test(access, an_exchange_that_began_before_a_reload_begins_anew)
