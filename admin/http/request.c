@@ -331,7 +331,8 @@ void request_failed(struct request *q, int err)
         return;
     case ERR_BUSY:
         request_error(q, 409, "CONFLICT",
-                      "another change is under way: try again");
+                      "another change is under way, or too few of the members "
+                      "are in touch: try again");
         return;
     case ERR_EXISTS:
         request_error(q, 409, "ALREADY_EXISTS", "it is there already");

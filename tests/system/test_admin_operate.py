@@ -52,10 +52,11 @@ class LeaveTest(unittest.TestCase):
 
     def test_who_stays_a_member_is_not_said_to_have_left(self):
         with Cluster(3) as c:
+            leader = c.leader()  # a stopped node is slow to say that it is not
             stays, other = c.followers()
             os.kill(other.process.pid, signal.SIGSTOP)
             try:
-                told = control(c.leader(), "cluster", "leave",
+                told = control(leader, "cluster", "leave",
                                str(stays.number), code=1)
             finally:
                 os.kill(other.process.pid, signal.SIGCONT)
