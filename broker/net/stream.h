@@ -19,7 +19,7 @@ struct stream_ops;
 struct stream {
     const struct stream_ops *ops;
     void *state; /* the transport's own */
-    int fd;
+    int fd;      /* open() does not write it: the worker reads it meanwhile */
     uint32_t own_bytes; /* that the last read took and did not give */
 };
 

@@ -56,7 +56,8 @@ static enum stream_opened take_header(struct stream *s,
         memcpy(peer->address, h->address, sizeof h->address);
         peer->port = h->port;
     }
-    *s = p->next;
+    s->ops = p->next.ops;
+    s->state = p->next.state;
     buf_close(&p->header);
     mem_free(p);
     return s->ops->open == NULL ? STREAM_OPEN_DONE : s->ops->open(s, peer);

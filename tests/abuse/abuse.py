@@ -211,7 +211,7 @@ class Base(unittest.TestCase):
                 log = f.read()
             if code != 0 or "runtime error:" in log or "Sanitizer" in log:
                 raise AssertionError("avocetd ended with %d\n%s"
-                                     % (code, log[-4000:]))
+                                     % (code, cls.node.findings() or log[-4000:]))
         cls.cluster.__exit__(None, None, None)
 
     def setUp(self):
