@@ -155,6 +155,10 @@ static void mqtt_destroy(void *m)
     struct mq_node *n = m;
     for (unsigned w = 0; w < MQ_WORKERS; w++) {
         sim_run_as(n->node, w + 1);
+        mq_worker_stop(&n->workers[w]);
+    }
+    for (unsigned w = 0; w < MQ_WORKERS; w++) {
+        sim_run_as(n->node, w + 1);
         mq_worker_close(&n->workers[w]);
     }
     lose_clients(n);

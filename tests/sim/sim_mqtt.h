@@ -240,6 +240,8 @@ void mq_submit(struct mq_node *n, const struct command *c);
 
 /* ---- sim_mqtt_worker.c */
 void mq_worker_open(struct mq_worker *w, struct mq_node *n, unsigned number);
+/* All stop before one is closed: sessions that end post to other workers. */
+void mq_worker_stop(struct mq_worker *w);
 void mq_worker_close(struct mq_worker *w);
 void mq_worker_turn(struct mq_worker *w);
 /* A client connects. */

@@ -352,13 +352,17 @@ void mq_worker_open(struct mq_worker *w, struct mq_node *n, unsigned number)
     sim_rest();
 }
 
-void mq_worker_close(struct mq_worker *w)
+void mq_worker_stop(struct mq_worker *w)
 {
     for (size_t i = 0; i < w->conn_n; i++) {
         end_session(w->conns[i]);
         outbox_close(&w->conns[i]->out);
     }
     w->ended = true;
+}
+
+void mq_worker_close(struct mq_worker *w)
+{
     inbox_destroy(w->inbox);
     session_host_close(&w->host);
     mesh_destroy(w->host.mesh);
