@@ -88,6 +88,19 @@ static void append_send(struct consensus *c, uint64_t node,
     c->told[node] = m->other < end ? m->other : end;
 }
 
+/* Two whose timers end together grant each other the pre-vote (Raft 9.6), split
+ * the vote, and wait for another timeout. So the higher id yields: for a moment
+ * answers to its own pre-vote are lost, as any message may be. */
+static void break_tie(struct consensus *c, uint64_t to,
+                      const struct consensus_message *m)
+{
+    const unsigned granted = CONSENSUS_FLAG_YES | CONSENSUS_FLAG_PRE_VOTE;
+    if (m->type == CONSENSUS_VOTE_RESULT && m->flags == granted &&
+        to < c->opt.id && c->raft.state == RAFT_CANDIDATE) {
+        c->yields_until = c->now + c->opt.heartbeat_ms;
+    }
+}
+
 static void message_send(struct consensus *c, const struct raft_message *in)
 {
     uint64_t node = in->server_id;
@@ -101,6 +114,7 @@ static void message_send(struct consensus *c, const struct raft_message *in)
     }
     struct consensus_message m;
     consensus_message_of(in, &m);
+    break_tie(c, in->server_id, &m);
     if (m.type == CONSENSUS_VOTE_RESULT &&
         (m.flags & CONSENSUS_FLAG_YES) == 0) {
         /* The core answers a pre-vote with the term that was asked for. Who is
@@ -220,7 +234,9 @@ static bool result_filter(struct consensus *c, uint64_t node,
 {
     enum raft_state state = raft_state(&c->raft);
     if (m->type == CONSENSUS_VOTE_RESULT) {
-        return state == RAFT_CANDIDATE;
+        bool yields = (m->flags & CONSENSUS_FLAG_PRE_VOTE) != 0 &&
+                      c->now < c->yields_until;
+        return state == RAFT_CANDIDATE && !yields;
     }
     if (m->type != CONSENSUS_APPEND_RESULT || state != RAFT_LEADER) {
         return true;

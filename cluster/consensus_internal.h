@@ -61,6 +61,7 @@ struct consensus {
     struct raft_snapshot_metadata install;
     uint64_t timeout_at;   /* of the last TIMEOUT event */
     uint64_t leader_heard; /* an append of the current term, or a later one */
+    uint64_t yields_until; /* to another candidate, see break_tie() */
     bool stepping;
     struct log_block *incoming; /* holds the entries of the event at work */
     struct buf scratch;

@@ -440,3 +440,35 @@ Test(consensus, an_append_with_a_malformed_configuration_is_dropped)
     }
     all_destroy();
 }
+
+/* Node 1 is gone, and the timers of nodes 2 and 3 end in the same moment. */
+static void stand_together(void)
+{
+    isolate(1);
+    pump(2 * ELECTION);
+    peers[2].timer = true;
+    peers[3].timer = true;
+    pump(20);
+}
+
+Test(consensus, two_that_stand_together_do_not_split_the_vote)
+{
+    all_create(3);
+    cr_assert(elect(1, 5000));
+    pump(200);
+    stand_together();
+    cr_assert_eq(consensus_role(peers[2].raft), CLUSTER_LEADER);
+    all_destroy();
+}
+
+Test(consensus, nobody_yields_to_a_log_that_cannot_win)
+{
+    all_create(3);
+    cr_assert(elect(1, 5000));
+    link_set(1, 2, false);
+    cr_assert(submit(1, "more"));
+    pump(200);
+    stand_together();
+    cr_assert_eq(consensus_role(peers[3].raft), CLUSTER_LEADER);
+    all_destroy();
+}
