@@ -83,8 +83,8 @@ else
     wait || true
     cat "$out/chaos"
     count "$out/chaos"
-    say "conformance and hostile clients under the sanitizers"
-    test_counted asan -R '^(conformance_(tcp|wss)|system_rights|abuse_transports)$'
+    say "conformance, hostile clients and known seeds under the sanitizers"
+    test_counted asan -R '^(conformance_(tcp|wss)|system_rights|abuse_transports|sim_again)$'
 fi
 
 echo
