@@ -480,9 +480,7 @@ class Guessing(Transports):
         cluster = Cluster(1, options=[
             *self.lines, "max_login_failures_per_address 2",
             "max_login_failures_per_user 3"])
-        self.addCleanup(cluster.stop)
-        cluster.start()
-        node = cluster.nodes[0]
+        node = self.enterContext(cluster).nodes[0]
 
         def at_once(address, password, count):
             sockets = [socket.create_connection(("127.0.0.1", node.mqtt), 30,
