@@ -1,5 +1,6 @@
 /* What nodes send one another: frames, both sides of the hello, the bodies of
  * frames alone and at a running core, and snapshot streams, as backups are.
+ * And the records in which they keep it.
  *
  * Input: a byte that chooses among these; see each for the rest. */
 #include "broker/base/error.h"
@@ -12,6 +13,7 @@
 #include "storage/snapshot.h"
 #include "tests/fuzz/damage.h"
 #include "tests/fuzz/peers.h"
+#include "tests/fuzz/records.h"
 
 #include <assert.h>
 
@@ -269,7 +271,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static void (*const parts[])(struct reader *) = {
         hellos,   raft_body, entry_body, configuration,
-        position, snapshot,  cores};
+        position, snapshot,  cores,      records_run};
     if (size < 2) {
         return 0;
     }
