@@ -1,10 +1,12 @@
 #include "cluster/snapshot_stream.h"
 
 #include "broker/base/clock.h"
+#include "broker/base/counter.h"
 #include "broker/base/mem.h"
 #include "cluster/gate.h"
 #include "cluster/message.h"
 #include "cluster/snapshot_receive.h"
+#include "cluster/snapshots.h"
 #include "cluster/wire.h"
 #include "storage/snapshot.h"
 #include "tests/storage/scratch.h"
@@ -301,4 +303,28 @@ Test(snapshot_stream, what_is_cut_or_damaged_is_refused)
     cr_assert_not(receives(buf_bytes(&frames)), "an end too early");
     cr_assert_not(scratch_exists("staging"));
     buf_close(&frames);
+}
+
+Test(snapshot_stream, a_snapshot_that_breaks_off_is_counted)
+{
+    struct env_options staging = scratch_options("staging", "state");
+    struct snapshots_options opt = {.base = base,
+                                    .done = inbox,
+                                    .staging = staging.path,
+                                    .map_bytes = staging.map_bytes};
+    struct snapshots *s = snapshots_create(&opt);
+    snapshots_state(s, state);
+    for (uint64_t n = 1; n <= 2; n++) { /* one does not keep the next out */
+        int fds[2];
+        socket_pair(fds);
+        received = NULL;
+        snapshots_receive(s, &(struct channel){.fd = fds[1]}, 1,
+                          (struct bytes){0});
+        close(fds[0]);
+        run_until(receiver_ended);
+        snapshots_message(s, &received->item);
+        cr_assert_eq(counter_sum(COUNTER_CLUSTER_SNAPSHOTS_FAILED), n);
+    }
+    snapshots_stop(s);
+    snapshots_destroy(s);
 }
