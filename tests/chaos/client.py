@@ -35,6 +35,7 @@ class Wire(asyncio.Protocol):
         self.heard = self.asked = now()
         self.reason = "-"
         self.closed = False
+        self.left = None  # since when its client tries to take it over
         self.over = asyncio.get_running_loop().create_future()
 
     def connection_made(self, transport):
@@ -73,6 +74,9 @@ class Wire(asyncio.Protocol):
     def connection_lost(self, _):
         self.closed = True
         self.client.gone = now()
+        if self.left is not None:
+            self.client.write("%d y %s %d %s %d" % (
+                now(), self.client.name, self.number, self.reason, self.left))
         if not self.over.done():
             self.over.set_result(None)
 
@@ -185,7 +189,8 @@ class Client:
         """Connects anew though the connection stands: the next one takes the
         session over."""
         if self.wire is not None and not self.wire.over.done():
-            self.load.left_behind.append((now(), self.wire))
+            self.wire.left = now()
+            self.load.left_behind.append(self.wire)
             self.wire.over.set_result(None)
 
     def drop(self):

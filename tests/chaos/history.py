@@ -21,6 +21,8 @@ answered; one without the second has an unknown result. MESSAGE is
     k CLIENT CONNECTION REASON PRESENT FOREKNOWN
                                    CONNACK; FOREKNOWN: what PRESENT must be, or ?
     x CLIENT CONNECTION REASON     connection over (DISCONNECT's reason, or -)
+    y CLIENT CONNECTION REASON SINCE
+                                   the end of one that was left to be taken over
     d MESSAGE MS                   it is delayed by so much
     u CLIENT CONNECTION ~|+|?|-    SUBSCRIBE, its answer; UNSUBSCRIBE, its answer
     w MESSAGE KEY set|delete       the message writes a retained one

@@ -33,6 +33,14 @@ class Sessions:
     def on_x(self, when, words):
         self.gone[words[0]] = when
 
+    def on_y(self, when, words):
+        client, connection, reason, since = words
+        if reason == "8e":
+            self.run.counts["taken_over"] += 1
+        elif self.run.calm(int(since) - 2000000, when):
+            self.run.wrong("I8", "connection %s of %s was taken over and told "
+                           "%s, not 8e" % (connection, client, reason))
+
     def on_o(self, when, words):
         client, connection, message = words
         if self.run.delivery.sent(message) > self.since[client]:

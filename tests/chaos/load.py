@@ -43,7 +43,7 @@ class Load:
         self.nodes = nodes
         self.clients = []
         self.tasks = set()
-        self.left_behind = []  # (since, connection that was taken over)
+        self.left_behind = []  # connections that are taken over
         self.ledger = workloads.Ledger()
         self.stopping = False
 
@@ -111,9 +111,9 @@ class Load:
         for c in self.clients:
             if c.wire is not None:
                 c.wire.watch(when)
-        self.left_behind = [(t, w) for t, w in self.left_behind if not w.closed]
-        for since, wire in self.left_behind:
-            if when - since > 30e6:
+        self.left_behind = [w for w in self.left_behind if not w.closed]
+        for wire in self.left_behind:
+            if when - wire.left > 30e6:
                 self.history.write("%d ! connection %d of %s was taken over "
                                    "30 s ago and stands" % (
                                        when, wire.number, wire.client.name))

@@ -20,6 +20,7 @@ COUNTS = (
     ("routed", "acknowledged after a SUBACK, and arrived"),
     ("reads", "retained messages read"),
     ("connects", "connects"),
+    ("taken_over", "taken over, and told so"),
 )
 # When a leader died, ms: half of the clients, 99 %, and all waited no longer.
 WAITS = (
@@ -127,7 +128,8 @@ def answers(runs):
 
 
 def percentiles(waits, whose):
-    """Upper ends of the buckets (judge_latency.py) that hold 50 and 99 %."""
+    """Upper ends of the buckets (judge_latency.py) that hold 50 and 99 %, but
+    no more than the longest wait."""
     total = collections.Counter()
     for w in waits:
         total.update({int(b): n for b, n in w[whose].items()})
@@ -136,7 +138,8 @@ def percentiles(waits, whose):
         for b in sorted(total):
             left -= total[b]
             if left <= 0:
-                ms = 10 ** ((b + 1) / 20) / 1000
+                ms = min(10 ** ((b + 1) / 20) / 1000,
+                         max(w["longest_ms"] for w in waits))
                 yield "%.*f" % (ms < 10, ms)
                 break
         else:
