@@ -162,7 +162,9 @@ class Member(Subscriber):
     async def come_and_go(self, wire):
         if not self.subscribed.is_set():
             if await self.subscribe(self.topic, qos=2) != [2]:
-                return wire.transport.abort()
+                if wire.left is None:  # else it is for the node to end it
+                    wire.transport.abort()
+                return
             self.subscribed.set()
         pause = self.load.random.expovariate(1 / 8)
         if self.stays or not await self.stay(wire, pause) or self.load.stopping:
