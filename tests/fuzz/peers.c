@@ -178,7 +178,11 @@ static void receive_damaged(struct peer *p, uint64_t from, struct bytes frame,
 
 void peers_run(struct reader *in)
 {
-    log_configure(LOG_MASK(LOG_LEVEL_ERROR), 2, false, NULL);
+    static bool quiet; /* the log keeps every setting that it ever had */
+    if (!quiet) {
+        log_configure(LOG_MASK(LOG_LEVEL_ERROR), 2, false, NULL);
+        quiet = true;
+    }
     uint64_t now = 1000;
     struct peer peers[3]; /* by id */
     peer_init(&peers[1], 1, now);
