@@ -108,10 +108,11 @@ class LinksTest(unittest.TestCase):
 
     def impersonate(self, node, directory, name):
         """Listens where a node that is down did, with this certificate; returns
-        what the first peer that trusts it says."""
+        what the first peer that ends the handshake says."""
         context = self.context(directory, name, server=True)
         context.load_verify_locations(os.path.join(self.tls, "ca.crt"))
         context.verify_mode = ssl.CERT_REQUIRED
+        context.num_tickets = 0  # unread, they would turn a close into a reset
         end = time.monotonic() + 10
         with socket.create_server(("127.0.0.1", node.peer)) as listener:
             listener.settimeout(5)
@@ -121,10 +122,8 @@ class LinksTest(unittest.TestCase):
                 try:
                     with context.wrap_socket(s, server_side=True) as t:
                         return t.recv(1000)
-                except TimeoutError:
-                    continue  # of a machine that is busy: the next one
-                except (ssl.SSLError, ConnectionError):
-                    return b""
+                except OSError:
+                    continue  # it gave up before it saw the certificate
         return None
 
     def test_1_strangers_are_refused_and_disturb_nothing(self):
