@@ -13,7 +13,7 @@ set(SANITIZE "" CACHE STRING "Sanitizers, e.g. address,undefined or thread")
 option(FUZZ "Build the fuzz targets (clang)" OFF)
 option(COVERAGE "Instrument for gcov" OFF)
 option(WERROR "Warnings are errors" OFF)
-option(PLANTED_BUGS "Bugs that tests/chaos must find (broker/base/planted.h)" OFF)
+option(PLANTED_BUGS "Bugs that tests/chaos must find (base/planted.h)" OFF)
 option(HARDEN "Hardening flags" ON)
 option(TESTS "Build the tests" ON)
 
@@ -78,7 +78,7 @@ endif()
 if(FUZZ) # or the fuzzer would not see what its input reaches
   target_compile_options(flags INTERFACE -fsanitize=fuzzer-no-link)
   # "did you mean" would take nearly all of the time
-  set_source_files_properties(broker/config_refused.c PROPERTIES
+  set_source_files_properties(broker/config/refused.c PROPERTIES
     COMPILE_OPTIONS -fno-sanitize=fuzzer-no-link)
 endif()
 if(SANITIZE)
@@ -117,20 +117,29 @@ function(room name dirs)
   endif()
 endfunction()
 
-room(base broker/base PkgConfig::EVENT)
-room(mqtt broker/mqtt base)
+room(base base PkgConfig::EVENT)
+room(tls base/tls base OpenSSL::SSL)
 room(storage storage base ${LMDB_LIBRARY})
-room(tls broker/tls base OpenSSL::SSL)
-room(cluster cluster storage tls base PkgConfig::RAFT PkgConfig::EVENT OpenSSL::Crypto)
-room(state broker/state mqtt storage base)
-room(route broker/route mqtt tls base PkgConfig::EVENT)
-room(session broker/session route state mqtt base)
-room(net broker/net session tls PkgConfig::EVENT OpenSSL::SSL ${WSLAY_LIBRARY})
-room(plugins "plugins;plugins/passwd;plugins/acl;plugins/database;plugins/psk;plugins/subscribe"
+room(cluster "cluster;cluster/raft;cluster/core;cluster/net;cluster/log;cluster/snapshot"
+  storage tls base PkgConfig::RAFT PkgConfig::EVENT OpenSSL::Crypto)
+room(plugins "plugins/host;plugins/passwd;plugins/acl;plugins/database;plugins/psk;plugins/subscribe"
   base ${ARGON2_LIBRARY} OpenSSL::Crypto ${CMAKE_DL_LIBS})
-target_sources(plugins PRIVATE plugins/kit/filter.c plugins/kit/rights.c)
-room(broker broker net session route state cluster storage plugins mqtt tls
-  base PkgConfig::PCRE2 m)
+target_sources(plugins PRIVATE plugins/kit/filter.c plugins/kit/lines.c
+  plugins/kit/rights.c)
+room(mqtt broker/mqtt base)
+room(filter broker/filter mqtt base)
+room(limits broker/limits mqtt base)
+room(state "broker/state;broker/state/groups;broker/state/store"
+  filter mqtt storage base)
+room(route broker/route filter mqtt tls base PkgConfig::EVENT)
+room(mesh broker/mesh route)
+room(session broker/session mesh route state limits mqtt base)
+room(trace broker/trace session)
+room(transport broker/transport limits mqtt tls PkgConfig::EVENT OpenSSL::SSL
+  ${WSLAY_LIBRARY})
+room(net broker/net transport trace session PkgConfig::EVENT)
+room(broker "broker;broker/auth;broker/config;broker/replica"
+  net session route state cluster storage plugins mqtt tls base PkgConfig::PCRE2 m)
 
 add_subdirectory(plugins)
 add_subdirectory(admin)

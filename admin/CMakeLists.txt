@@ -1,15 +1,10 @@
 # avocetd and avocetctl
-file(GLOB http_sources CONFIGURE_DEPENDS http/*.c)
-file(GLOB daemon_sources CONFIGURE_DEPENDS avocetd.c daemon*.c)
-file(GLOB client_sources CONFIGURE_DEPENDS avocetctl_*.c)
+file(GLOB_RECURSE http_sources CONFIGURE_DEPENDS http/*.c)
+file(GLOB daemon_sources CONFIGURE_DEPENDS avocetd/*.c)
+file(GLOB client_sources CONFIGURE_DEPENDS avocetctl/*.c json/*.c)
 
 # What the server and its client share, and the client.
-list(APPEND client_sources
-  ${CMAKE_CURRENT_SOURCE_DIR}/http/text.c
-  ${CMAKE_CURRENT_SOURCE_DIR}/http/reply.c)
-list(REMOVE_ITEM http_sources
-  ${CMAKE_CURRENT_SOURCE_DIR}/http/text.c
-  ${CMAKE_CURRENT_SOURCE_DIR}/http/reply.c)
+list(REMOVE_ITEM client_sources ${CMAKE_CURRENT_SOURCE_DIR}/avocetctl/avocetctl.c)
 add_library(admin_client STATIC ${client_sources})
 target_link_libraries(admin_client PUBLIC plugins storage base PkgConfig::JANSSON
   OpenSSL::SSL)
@@ -22,11 +17,11 @@ include(dashboard/embed.cmake)
 embed_dashboard()
 # Files that are part of the program.
 file(GLOB docs CONFIGURE_DEPENDS api-docs/*)
-set_source_files_properties(http/openapi.c http/api_docs.c PROPERTIES
+set_source_files_properties(http/assets/openapi.c http/assets/api_docs.c PROPERTIES
   OBJECT_DEPENDS "${docs}"
   COMPILE_DEFINITIONS API_DOCS="${CMAKE_CURRENT_SOURCE_DIR}/api-docs")
 set(example ${PROJECT_SOURCE_DIR}/deploy/avocet.conf)
-set_source_files_properties(http/config_text.c PROPERTIES
+set_source_files_properties(http/operations/config_text.c PROPERTIES
   OBJECT_DEPENDS ${example} COMPILE_DEFINITIONS EXAMPLE="${example}")
 
 add_executable(avocetd ${daemon_sources})
@@ -36,11 +31,11 @@ if(NOT SANITIZE)
 endif()
 install(TARGETS avocetd RUNTIME DESTINATION ${CMAKE_INSTALL_SBINDIR})
 
-add_executable(avocetctl avocetctl.c)
+add_executable(avocetctl avocetctl/avocetctl.c)
 target_link_libraries(avocetctl PRIVATE admin_client)
 install(TARGETS avocetctl RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
 # The way from the one to the other, under any prefix.
 file(RELATIVE_PATH installed_daemon ${CMAKE_INSTALL_FULL_BINDIR}
   ${CMAKE_INSTALL_FULL_SBINDIR}/avocetd)
-set_source_files_properties(avocetctl_offline.c PROPERTIES
+set_source_files_properties(avocetctl/offline.c PROPERTIES
   COMPILE_DEFINITIONS INSTALLED_DAEMON="${installed_daemon}")

@@ -3,8 +3,8 @@
 #ifndef BROKER_BROKER_H
 #define BROKER_BROKER_H
 
-#include "broker/config.h"
-#include "broker/replica.h"
+#include "broker/config/config.h"
+#include "broker/replica/replica.h"
 
 struct broker;
 

@@ -1,9 +1,9 @@
 #include "broker/certificates.h"
 
-#include "broker/base/clock.h"
-#include "broker/base/expiry.h"
-#include "broker/base/log.h"
-#include "broker/base/mem.h"
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "broker/expiry.h"
 
 #include <openssl/err.h>
 #include <openssl/pem.h>

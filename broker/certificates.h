@@ -4,12 +4,12 @@
 #ifndef BROKER_CERTIFICATES_H
 #define BROKER_CERTIFICATES_H
 
-#include "broker/config.h"
+#include "broker/config/config.h"
 
 /* From so many days on the log reminds of it. */
 #define CERTIFICATES_REMIND_DAYS 21
 
-/* After a start or reload: reads the dates, for broker/base/expiry.h, and
+/* After a start or reload: reads the dates, for broker/expiry.h, and
  * reminds at once. */
 void certificates_read(const struct config *cfg);
 /* Writes to the log what is out of date, or soon will be; at most once a day,

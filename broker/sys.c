@@ -1,9 +1,9 @@
 #include "broker/sys.h"
 
-#include "broker/base/clock.h"
-#include "broker/base/counter.h"
-#include "broker/base/mem.h"
-#include "broker/base/thread.h"
+#include "base/clock.h"
+#include "base/counter.h"
+#include "base/mem.h"
+#include "base/thread.h"
 #include "broker/net/worker.h"
 #include "broker/session/system.h"
 

@@ -6,7 +6,7 @@
 #ifndef BROKER_SYS_H
 #define BROKER_SYS_H
 
-#include "broker/replica.h"
+#include "broker/replica/replica.h"
 
 struct sys;
 

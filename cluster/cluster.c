@@ -1,9 +1,9 @@
-#include "broker/base/clock.h"
-#include "broker/base/counter.h"
-#include "broker/base/log.h"
-#include "broker/base/thread.h"
-#include "cluster/cluster_internal.h"
-#include "cluster/time.h"
+#include "base/clock.h"
+#include "base/counter.h"
+#include "base/log.h"
+#include "base/thread.h"
+#include "cluster/core/time.h"
+#include "cluster/internal.h"
 
 #include <assert.h>
 #include <event2/event.h>

@@ -7,7 +7,7 @@
 #ifndef CLUSTER_CLUSTER_H
 #define CLUSTER_CLUSTER_H
 
-#include "cluster/types.h"
+#include "cluster/common/types.h"
 #include "storage/table.h"
 
 #include <stdatomic.h>
@@ -112,7 +112,7 @@ const _Atomic uint64_t *cluster_lease(const struct cluster *c);
 /* Cluster time = clock_boot_ms() + this. */
 const _Atomic int64_t *cluster_time_offset(const struct cluster *c);
 
-/* ---- peer connections of the mesh (used by broker/route/mesh.c) */
+/* ---- peer connections of the mesh (used by broker/mesh/mesh.c) */
 /* The hello that a worker's connection to a peer starts with; the peer answers
  * a challenge when a secret is set. These are pure byte exchanges:
  * cluster_hello_* keep no thread and may be used on a worker. */

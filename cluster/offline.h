@@ -6,7 +6,7 @@
 #ifndef CLUSTER_OFFLINE_H
 #define CLUSTER_OFFLINE_H
 
-#include "broker/base/bytes.h"
+#include "base/bytes.h"
 
 struct offline_options {
     const char *data_dir;

@@ -1,6 +1,6 @@
 #include "cluster/options.h"
 
-#include "broker/base/error.h"
+#include "base/error.h"
 
 #include <stdio.h>
 

@@ -3,7 +3,7 @@
 #define CLUSTER_OPTIONS_H
 
 #include "cluster/cluster.h"
-#include "cluster/core.h"
+#include "cluster/core/core.h"
 
 /* ERR_INVALID with a sentence in error (256 bytes). */
 int options_check(const struct cluster_options *opt, char *error);

@@ -21,7 +21,7 @@ install(FILES completion/avocetctl.zsh RENAME _avocetctl
 
 # ---- what plugins are built with, one to begin with, every option, and programs
 # that use a node
-install(FILES ${PROJECT_SOURCE_DIR}/plugins/avocet_plugin.h
+install(FILES ${PROJECT_SOURCE_DIR}/plugins/api/avocet_plugin.h
   DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/avocet)
 install(FILES ${PROJECT_SOURCE_DIR}/plugins/README.md
   DESTINATION ${CMAKE_INSTALL_DOCDIR} RENAME plugins.md)

@@ -1,17 +1,18 @@
 # Plugins that need libraries of their own: shared objects, which a node loads if
 # its configuration names them. They lie where the programs look for them
-# (plugins/load.c): ../lib/avocet from there, here as on a system.
-file(GLOB base_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/broker/base/*.c)
+# (plugins/host/load.c): ../lib/avocet from there, here as on a system.
+file(GLOB base_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/base/*.c)
 add_library(base_shared STATIC ${base_sources})
 target_link_libraries(base_shared PUBLIC flags PkgConfig::EVENT)
 set_target_properties(base_shared PROPERTIES POSITION_INDEPENDENT_CODE ON
   C_VISIBILITY_PRESET hidden)
 
 # `parts`: of kit/, what the plugin needs. Its tests link the same objects.
-function(shared_plugin name parts)
+function(shared_plugin folder parts)
+  get_filename_component(name ${folder} NAME)
   list(TRANSFORM parts PREPEND kit/)
   list(TRANSFORM parts APPEND .c)
-  file(GLOB sources CONFIGURE_DEPENDS ${name}/*.c)
+  file(GLOB sources CONFIGURE_DEPENDS ${folder}/*.c)
   add_library(${name}_objects OBJECT ${sources} ${parts})
   target_link_libraries(${name}_objects PUBLIC flags PkgConfig::EVENT ${ARGN})
   add_library(${name}_plugin MODULE)
@@ -40,5 +41,5 @@ add_library(mqtt_shared STATIC ${mqtt_sources})
 target_link_libraries(mqtt_shared PUBLIC base_shared)
 set_target_properties(mqtt_shared PROPERTIES POSITION_INDEPENDENT_CODE ON
   C_VISIBILITY_PRESET hidden)
-shared_plugin(bridge "options" OpenSSL::SSL)
+shared_plugin(${PROJECT_SOURCE_DIR}/broker/bridge "options" OpenSSL::SSL)
 target_link_libraries(bridge_plugin PRIVATE mqtt_shared)

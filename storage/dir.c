@@ -1,7 +1,7 @@
 #include "storage/dir.h"
 
-#include "broker/base/error.h"
-#include "broker/base/mem.h"
+#include "base/error.h"
+#include "base/mem.h"
 
 #include <dirent.h>
 #include <errno.h>

@@ -1,10 +1,10 @@
 #include "storage/env_lmdb.h"
 
-#include "broker/base/error.h"
-#include "broker/base/hash.h"
-#include "broker/base/log.h"
-#include "broker/base/mem.h"
-#include "broker/base/planted.h"
+#include "base/error.h"
+#include "base/hash.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "base/planted.h"
 #include "storage/dir.h"
 
 #include <assert.h>

@@ -7,7 +7,7 @@
 #ifndef STORAGE_ENV_H
 #define STORAGE_ENV_H
 
-#include "broker/base/bytes.h"
+#include "base/bytes.h"
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,8 +1,8 @@
 #include "storage/table.h"
 
-#include "broker/base/error.h"
-#include "broker/base/hash.h"
-#include "broker/base/mem.h"
+#include "base/error.h"
+#include "base/hash.h"
+#include "base/mem.h"
 #include "storage/env_lmdb.h"
 
 #include <assert.h>

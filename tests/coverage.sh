@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Line coverage of the codec (broker/mqtt) by its own unit tests and vectors;
+# Line coverage of the codec (broker/mqtt, broker/filter) by its own unit tests and vectors;
 # fails when a file is below 95 %.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -7,17 +7,17 @@ cd "$(dirname "$0")/.."
 limit=95
 build=build/coverage
 cmake --preset coverage >/dev/null
-mapfile -t targets < <(cd tests/mqtt && for f in test_*.c; do echo "mqtt_${f%.c}"; done)
+mapfile -t targets < <(cd tests && printf '%s\n' broker/{mqtt,filter}/test_*.c | sed 's#/#_#g; s#\.c$##')
 cmake --build "$build" -j "$(nproc)" --target "${targets[@]}" -- -s >/dev/null
 find "$build" -name '*.gcda' -delete
-ctest --test-dir "$build" -R '^mqtt_' -j "$(nproc)" >/dev/null || {
-    echo "the tests of the codec fail: ctest --test-dir $build -R '^mqtt_'"
+ctest --test-dir "$build" -R '^broker_(mqtt|filter)_' -j "$(nproc)" >/dev/null || {
+    echo "the tests of the codec fail: ctest --test-dir $build -R '^broker_(mqtt|filter)_'"
     exit 1
 }
 
 bad=0
-for source in broker/mqtt/*.c; do
-    notes=$build/CMakeFiles/mqtt.dir/$source.gcno
+for source in broker/{mqtt,filter}/*.c; do
+    notes=$build/CMakeFiles/$(basename "$(dirname "$source")").dir/$source.gcno
     percent=$(gcov -n -o "$notes" "$source" 2>/dev/null |
         grep -F -A1 "/$source'" | sed -n 's/^Lines executed:\([0-9]*\).*/\1/p' | head -n 1)
     printf '%3s %%  %s\n' "${percent:-?}" "$source"

@@ -20,48 +20,61 @@ includes() {
     complain "$room may include only: $allowed" "$(grep -HnE '^#include "' "$room"/*.[ch] 2>/dev/null |
         grep -vE "#include \"($room|$allowed)/[a-z_0-9]+\.h\"")"
 }
-base=broker/base
-includes broker/base broker/base
-includes broker/mqtt "$base"
-includes storage "$base"
-includes broker/tls "$base"
-includes cluster "storage|broker/tls|$base"
-includes broker/state "broker/mqtt|storage|$base"
-includes broker/route "broker/mqtt|broker/tls|$base"
-includes broker/session "broker/route|broker/state|broker/mqtt|$base"
-includes broker/net "broker/session|broker/route|broker/mqtt|broker/tls|$base"
-includes plugins "$base"
-for plugin in passwd acl psk subscribe kit; do
-    includes "plugins/$plugin" "plugins|$base"
+includes base base
+includes base/tls base
+includes storage base
+for folder in cluster cluster/*/; do
+    includes "${folder%/}" "cluster|cluster/[a-z]+|storage|base/tls|base"
 done
-for plugin in http jwt rewrite webhook; do # shared objects: what they share is in kit
-    includes "plugins/$plugin" "plugins/kit|plugins|$base"
+includes plugins/api base
+for plugin in host kit; do
+    includes "plugins/$plugin" "plugins/api|base"
 done
-includes plugins/database "plugins/passwd|plugins/kit|plugins|$base"
-includes plugins/bridge "plugins/kit|plugins|broker/mqtt|$base"
+for plugin in passwd acl psk subscribe http jwt rewrite webhook; do
+    includes "plugins/$plugin" "plugins/kit|plugins/api|base"
+done
+includes plugins/database "plugins/passwd|plugins/kit|plugins/api|base"
+mqtt="broker/mqtt|base"
+includes broker/mqtt base
+includes broker/filter "$mqtt"
+includes broker/limits "$mqtt"
+includes broker/state/store "storage|$mqtt"
+includes broker/state/groups "broker/state/store|$mqtt"
+includes broker/state "broker/state/(groups|store)|broker/filter|storage|$mqtt"
+includes broker/route "broker/filter|base/tls|$mqtt"
+includes broker/mesh "broker/route|base/tls|$mqtt"
+includes broker/session "broker/(mesh|route|state|limits)|$mqtt"
+includes broker/trace "broker/session|$mqtt"
+includes broker/transport "broker/limits|base/tls|$mqtt"
+includes broker/net "broker/(transport|trace|session|mesh|route|limits)|base/tls|$mqtt"
+includes broker/config "broker/net|cluster/common|plugins/api|$mqtt"
+includes broker/auth "broker/(config|state)|plugins/(host|api)|$mqtt"
+includes broker/replica "broker/(auth|config|route|state|limits|filter)|cluster|plugins/(api|database)|storage|$mqtt"
+includes broker/bridge "plugins/(kit|api)|$mqtt"
+includes broker "broker/[a-z]+|cluster|storage|base/tls|base"
 
 # What authors of plugins get stands alone.
 complain "avocet_plugin.h includes nothing of ours, the example only that" \
-    "$(grep -nE '^#include "' plugins/avocet_plugin.h plugins/example/* | grep -v '#include "avocet_plugin.h"')"
-complain "plugins are asked by broker/access.c only" \
-    "$(grep -rnE '#include "plugins/(host|load|shipped|acl/|psk/)' --include='*.[ch]' broker cluster storage admin | grep -v '^broker/access.c:')"
+    "$(grep -nE '^#include "' plugins/api/avocet_plugin.h plugins/example/* | grep -v '#include "avocet_plugin.h"')"
+complain "plugins are asked by broker/auth/access.c only" \
+    "$(grep -rnE '#include "plugins/(host/(host|load)|api/shipped|acl/|psk/)' --include='*.[ch]' base broker cluster storage admin | grep -v '^broker/auth/access.c:')"
 
 complain "lmdb.h is for storage/ only" \
-    "$(grep -rln '#include <lmdb.h>' --include='*.[ch]' broker cluster plugins admin)"
-complain "raft.h is for cluster/consensus* only" \
-    "$(grep -rln '#include <raft.h>' --include='*.[ch]' broker storage plugins admin cluster | grep -v '^cluster/consensus')"
+    "$(grep -rln '#include <lmdb.h>' --include='*.[ch]' base broker cluster plugins admin)"
+complain "raft.h is for cluster/raft/ only" \
+    "$(grep -rln '#include <raft.h>' --include='*.[ch]' base broker storage plugins admin cluster | grep -v '^cluster/raft/')"
 complain "banned calls" \
-    "$(grep -rnE '\b(strcpy|strcat|sprintf|strtok|atoi|atol|gets|system)\(' --include='*.[ch]' broker cluster storage plugins admin)"
-complain "locks are for broker/base only" \
-    "$(grep -rn 'pthread_mutex\|pthread_cond\|pthread_rwlock' --include='*.[ch]' broker cluster storage plugins admin | grep -v '^broker/base/')"
+    "$(grep -rnE '\b(strcpy|strcat|sprintf|strtok|atoi|atol|gets|system)\(' --include='*.[ch]' base broker cluster storage plugins admin)"
+complain "locks are for base only" \
+    "$(grep -rn 'pthread_mutex\|pthread_cond\|pthread_rwlock' --include='*.[ch]' base broker cluster storage plugins admin | grep -v '^base/')"
 complain "files over 800 lines" \
     "$(files '*.c' '*.h' '*.py' | grep -v tests/bench/mqttload.c | xargs wc -l | awk '$1 > 800 && $2 != "total"')"
 # Tests, with their folder; options; counters; constants.
 names() {
     git grep --untracked -oE '^ *def test_\w+|^Test\(\w+, \w+' -- tests |
         sed -E 's#^tests/(.*/)?[^/]*:( *def test_|Test\(\w+, )#\1#; s#^abuse/##'
-    sed -nE 's/^    \{"(\w+)".*/\1/p' broker/config_options.c
-    sed -nE 's/^    X\(\w+, "([^"]+)".*/\1/p' broker/base/counter.h
+    sed -nE 's/^    \{"(\w+)".*/\1/p' broker/config/options.c
+    sed -nE 's/^    X\(\w+, "([^"]+)".*/\1/p' base/counter.h
     git grep --untracked -hoE '^#define [A-Z]\w+' -- '*.[ch]' | cut -d' ' -f2
 }
 complain "tests/abuse/README.md names what there is not" \
@@ -70,7 +83,7 @@ complain "tests/abuse/README.md names what there is not" \
 complain "unfinished work" \
     "$(git grep --untracked -nIE '\b(TODO|FIXME|XXX|HACK)\b' -- '*.c' '*.h' '*.py' '*.sh' ':!tests/tidy.sh')"
 
-for header in $(files 'broker/*.h' 'cluster/*.h' 'storage/*.h' 'plugins/*.h' 'admin/*.h'); do
+for header in $(files 'base/*.h' 'broker/*.h' 'cluster/*.h' 'storage/*.h' 'plugins/*.h' 'admin/*.h'); do
     out=$(gcc -std=c17 -D_GNU_SOURCE -I. -fsyntax-only -x c "$header" 2>&1 | grep -m1 error)
     complain "$header does not compile alone" "$out"
 done

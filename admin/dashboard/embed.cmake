@@ -1,4 +1,4 @@
-# Makes the dashboard's files part of http/dashboard.c, as they are and
+# Makes the dashboard's files part of http/assets/dashboard.c, as they are and
 # compressed. Pages are found by their place: each pages/*.js is one.
 find_program(GZIP gzip REQUIRED)
 
@@ -33,7 +33,7 @@ function(embed_dashboard)
   endforeach()
   file(CONFIGURE OUTPUT ${to}/dashboard_files.inc CONTENT "${rows}")
 
-  set_source_files_properties(${CMAKE_CURRENT_SOURCE_DIR}/http/dashboard.c
+  set_source_files_properties(${CMAKE_CURRENT_SOURCE_DIR}/http/assets/dashboard.c
     PROPERTIES OBJECT_DEPENDS "${inputs};${to}/dashboard_files.inc"
     INCLUDE_DIRECTORIES ${to})
 endfunction()

@@ -3,13 +3,13 @@
 #ifndef ADMIN_HTTP_SERVER_H
 #define ADMIN_HTTP_SERVER_H
 
-#include "admin/http/accounts.h"
+#include "admin/http/auth/accounts.h"
+#include "admin/http/core/job.h"
+#include "admin/http/core/request.h"
 #include "admin/http/http.h"
-#include "admin/http/job.h"
-#include "admin/http/publish.h"
-#include "admin/http/request.h"
-#include "broker/base/counter.h"
-#include "broker/base/list.h"
+#include "admin/http/messages/publish.h"
+#include "base/counter.h"
+#include "base/list.h"
 #include "broker/broker.h"
 #include "cluster/cluster.h"
 

@@ -1,7 +1,7 @@
 #include "broker/mqtt/message.h"
 
-#include "broker/base/error.h"
-#include "broker/base/mem.h"
+#include "base/error.h"
+#include "base/mem.h"
 #include "broker/mqtt/wire.h"
 
 #include <assert.h>

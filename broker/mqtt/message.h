@@ -11,7 +11,7 @@
 #ifndef BROKER_MQTT_MESSAGE_H
 #define BROKER_MQTT_MESSAGE_H
 
-#include "broker/base/bytes.h"
+#include "base/bytes.h"
 #include "broker/mqtt/packet.h"
 
 #include <stdatomic.h>

@@ -8,7 +8,7 @@
 #ifndef BROKER_MQTT_PACKET_H
 #define BROKER_MQTT_PACKET_H
 
-#include "broker/base/bytes.h"
+#include "base/bytes.h"
 #include "broker/mqtt/property.h"
 #include "broker/mqtt/reason.h"
 

@@ -1,6 +1,6 @@
 #include "broker/mqtt/share.h"
 
-#include "broker/base/error.h"
+#include "base/error.h"
 #include "broker/mqtt/topic.h"
 
 #include <stdio.h>

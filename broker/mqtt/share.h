@@ -3,7 +3,7 @@
 #ifndef BROKER_MQTT_SHARE_H
 #define BROKER_MQTT_SHARE_H
 
-#include "broker/base/bytes.h"
+#include "base/bytes.h"
 
 #include <stdbool.h>
 #include <stdint.h>

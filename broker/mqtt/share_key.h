@@ -3,8 +3,8 @@
 #ifndef BROKER_MQTT_SHARE_KEY_H
 #define BROKER_MQTT_SHARE_KEY_H
 
-#include "broker/base/bytes.h"
-#include "broker/base/hash.h"
+#include "base/bytes.h"
+#include "base/hash.h"
 
 #include <stdint.h>
 

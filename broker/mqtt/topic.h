@@ -4,7 +4,7 @@
 #ifndef BROKER_MQTT_TOPIC_H
 #define BROKER_MQTT_TOPIC_H
 
-#include "broker/base/bytes.h"
+#include "base/bytes.h"
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -4,7 +4,7 @@
 #ifndef BROKER_MQTT_WIRE_H
 #define BROKER_MQTT_WIRE_H
 
-#include "broker/base/bytes.h"
+#include "base/bytes.h"
 #include "broker/mqtt/packet.h"
 #include "broker/mqtt/reason.h"
 

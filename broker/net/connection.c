@@ -1,9 +1,9 @@
 #include "broker/net/connection.h"
 
-#include "broker/base/clock.h"
-#include "broker/base/counter.h"
-#include "broker/base/log.h"
-#include "broker/base/mem.h"
+#include "base/clock.h"
+#include "base/counter.h"
+#include "base/log.h"
+#include "base/mem.h"
 #include "broker/net/connection_private.h"
 
 #include <assert.h>

@@ -23,9 +23,9 @@
 #define BROKER_NET_CONNECTION_H
 
 #include "broker/net/keepalive.h"
-#include "broker/net/stream.h"
-#include "broker/net/trace.h"
 #include "broker/session/session.h"
+#include "broker/trace/trace.h"
+#include "broker/transport/stream.h"
 
 struct event_base;
 struct connection;

@@ -1,6 +1,6 @@
 #include "broker/net/connection_private.h"
 
-#include "broker/base/mem.h"
+#include "base/mem.h"
 #include "broker/net/opener.h"
 
 #include <assert.h>

@@ -1,6 +1,6 @@
 #include "broker/net/connection_private.h"
 
-#include "broker/base/counter.h"
+#include "base/counter.h"
 
 #include <assert.h>
 

@@ -3,8 +3,8 @@
  * is. An empty one is not read until it holds a tenth again. */
 #include "broker/net/connection_private.h"
 
-#include "broker/base/counter.h"
-#include "broker/base/log.h"
+#include "base/counter.h"
+#include "base/log.h"
 
 #include <assert.h>
 

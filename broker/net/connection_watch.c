@@ -4,7 +4,7 @@
  * for a moment only. */
 #include "broker/net/connection_private.h"
 
-#include "broker/base/log.h"
+#include "base/log.h"
 
 #include <errno.h>
 #include <stdio.h>

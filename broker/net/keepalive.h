@@ -5,7 +5,7 @@
 #ifndef BROKER_NET_KEEPALIVE_H
 #define BROKER_NET_KEEPALIVE_H
 
-#include "broker/base/list.h"
+#include "base/list.h"
 
 #include <stdint.h>
 

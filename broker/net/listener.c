@@ -1,9 +1,9 @@
 #include "broker/net/listener.h"
 
-#include "broker/base/counter.h"
-#include "broker/base/error.h"
-#include "broker/base/log.h"
-#include "broker/base/mem.h"
+#include "base/counter.h"
+#include "base/error.h"
+#include "base/log.h"
+#include "base/mem.h"
 
 #include <arpa/inet.h>
 #include <assert.h>

@@ -4,8 +4,8 @@
 #ifndef BROKER_NET_LISTENER_H
 #define BROKER_NET_LISTENER_H
 
-#include "broker/net/stream.h"
 #include "broker/net/worker.h"
+#include "broker/transport/stream.h"
 
 #include <sys/socket.h>
 

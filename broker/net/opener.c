@@ -1,8 +1,8 @@
 #include "broker/net/opener.h"
 
-#include "broker/base/list.h"
-#include "broker/base/mem.h"
-#include "broker/base/thread.h"
+#include "base/list.h"
+#include "base/mem.h"
+#include "base/thread.h"
 
 #include <stdio.h>
 

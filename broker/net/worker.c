@@ -1,11 +1,11 @@
 #include "broker/net/worker_private.h"
 
-#include "broker/base/clock.h"
-#include "broker/base/counter.h"
-#include "broker/base/error.h"
-#include "broker/base/log.h"
-#include "broker/base/mem.h"
-#include "broker/base/thread.h"
+#include "base/clock.h"
+#include "base/counter.h"
+#include "base/error.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "base/thread.h"
 
 #include <assert.h>
 #include <errno.h>

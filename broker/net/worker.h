@@ -6,9 +6,9 @@
 #ifndef BROKER_NET_WORKER_H
 #define BROKER_NET_WORKER_H
 
-#include "broker/net/admission.h"
-#include "broker/net/tls.h"
+#include "broker/limits/admission.h"
 #include "broker/session/session.h"
+#include "broker/transport/tls.h"
 
 struct worker;
 struct trace;

@@ -1,7 +1,7 @@
 #include "broker/net/worker_private.h"
 
-#include "broker/base/counter.h"
-#include "broker/base/mem.h"
+#include "base/counter.h"
+#include "base/mem.h"
 
 #include <assert.h>
 #include <stdio.h>

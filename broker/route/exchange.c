@@ -1,6 +1,6 @@
 #include "broker/route/exchange.h"
 
-#include "broker/base/mem.h"
+#include "base/mem.h"
 
 #include <assert.h>
 #include <unistd.h>

@@ -7,10 +7,10 @@
 #ifndef BROKER_ROUTE_EXCHANGE_H
 #define BROKER_ROUTE_EXCHANGE_H
 
-#include "broker/base/bytes.h"
-#include "broker/base/inbox.h"
+#include "base/bytes.h"
+#include "base/inbox.h"
+#include "base/tls/channel.h"
 #include "broker/mqtt/message.h"
-#include "broker/tls/channel.h"
 
 #include <stdatomic.h>
 #include <stdbool.h>

@@ -1,7 +1,7 @@
 #include "broker/route/router.h"
 
-#include "broker/base/hashmap.h"
-#include "broker/base/mem.h"
+#include "base/hashmap.h"
+#include "base/mem.h"
 #include "broker/mqtt/share.h"
 #include "broker/mqtt/topic.h"
 #include "broker/route/exchange.h"

@@ -10,9 +10,9 @@
 #ifndef BROKER_ROUTE_ROUTER_H
 #define BROKER_ROUTE_ROUTER_H
 
-#include "broker/base/bytes.h"
-#include "broker/base/list.h"
-#include "broker/mqtt/filter_index.h"
+#include "base/bytes.h"
+#include "base/list.h"
+#include "broker/filter/index.h"
 
 #include <stdbool.h>
 #include <stdint.h>

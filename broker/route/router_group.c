@@ -1,6 +1,6 @@
 #include "broker/route/router_group.h"
 
-#include "broker/base/mem.h"
+#include "base/mem.h"
 #include "broker/mqtt/share.h"
 #include "broker/route/exchange.h"
 

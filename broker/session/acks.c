@@ -1,4 +1,4 @@
-#include "broker/base/mem.h"
+#include "base/mem.h"
 #include "broker/session/internal.h"
 
 #include <assert.h>

@@ -1,6 +1,6 @@
 #include "broker/session/alias.h"
 
-#include "broker/base/mem.h"
+#include "base/mem.h"
 
 #include <assert.h>
 

@@ -4,7 +4,7 @@
 #ifndef BROKER_SESSION_ALIAS_H
 #define BROKER_SESSION_ALIAS_H
 
-#include "broker/base/bytes.h"
+#include "base/bytes.h"
 
 #include <stdint.h>
 

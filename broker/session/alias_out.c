@@ -1,8 +1,8 @@
 #include "broker/session/alias_out.h"
 
-#include "broker/base/hashmap.h"
-#include "broker/base/list.h"
-#include "broker/base/mem.h"
+#include "base/hashmap.h"
+#include "base/list.h"
+#include "base/mem.h"
 
 #include <assert.h>
 

@@ -7,7 +7,7 @@
 #ifndef BROKER_SESSION_ALIAS_OUT_H
 #define BROKER_SESSION_ALIAS_OUT_H
 
-#include "broker/base/bytes.h"
+#include "base/bytes.h"
 
 #include <stdint.h>
 

@@ -1,6 +1,6 @@
 #include "broker/session/apart.h"
 
-#include "broker/base/log.h"
+#include "base/log.h"
 #include "broker/session/internal.h"
 
 /* Nobody else has anything of it: no session, will or membership that others

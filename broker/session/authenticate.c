@@ -6,7 +6,7 @@
  *                     CONNACK     >= 0x80: CONNACK with it
  *   CONNECTED --AUTH 0x19--> step … 0: AUTH 0x00    >= 0x80: DISCONNECT 0x87
  */
-#include "broker/base/mem.h"
+#include "base/mem.h"
 #include "broker/session/internal.h"
 
 #include <assert.h>

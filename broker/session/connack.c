@@ -1,5 +1,5 @@
-#include "broker/base/log.h"
-#include "broker/base/mem.h"
+#include "base/log.h"
+#include "base/mem.h"
 #include "broker/session/hooks.h"
 #include "broker/session/system_internal.h"
 

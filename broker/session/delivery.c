@@ -1,6 +1,6 @@
-#include "broker/base/hash.h"
-#include "broker/base/mem.h"
-#include "broker/base/planted.h"
+#include "base/hash.h"
+#include "base/mem.h"
+#include "base/planted.h"
 #include "broker/session/internal.h"
 
 #include <assert.h>

@@ -13,8 +13,8 @@
  * What other nodes send counts as one publisher of the worker that has received
  * it, whose links then wait; but not for lagging receivers: they would hold up
  * everybody on those nodes. */
+#include "base/mem.h"
 #include "broker/session/forward.h"
-#include "broker/base/mem.h"
 
 #include <assert.h>
 

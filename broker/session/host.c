@@ -1,6 +1,6 @@
-#include "broker/base/clock.h"
-#include "broker/base/mem.h"
-#include "broker/base/planted.h"
+#include "base/clock.h"
+#include "base/mem.h"
+#include "base/planted.h"
 #include "broker/session/forward.h"
 #include "broker/session/system_internal.h"
 

@@ -1,6 +1,6 @@
 #include "broker/session/inflight.h"
 
-#include "broker/base/mem.h"
+#include "base/mem.h"
 #include "broker/mqtt/message.h"
 
 #include <assert.h>

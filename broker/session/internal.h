@@ -25,10 +25,10 @@
 #ifndef BROKER_SESSION_INTERNAL_H
 #define BROKER_SESSION_INTERNAL_H
 
-#include "broker/base/counter.h"
-#include "broker/base/error.h"
-#include "broker/base/list.h"
-#include "broker/base/wheel.h"
+#include "base/counter.h"
+#include "base/error.h"
+#include "base/list.h"
+#include "base/wheel.h"
 #include "broker/mqtt/message.h"
 #include "broker/mqtt/topic.h"
 #include "broker/session/alias.h"

@@ -1,7 +1,7 @@
 /* A listener's mount point stands before every topic of its clients: they see
  * and reach nothing else. Prefixes with a meaning ($share/g/, $delayed/5/) stay
  * in front of it. */
-#include "broker/base/mem.h"
+#include "base/mem.h"
 #include "broker/session/internal.h"
 
 void mount_learn(struct session *s)

@@ -11,7 +11,7 @@
 #ifndef BROKER_SESSION_OUTBOX_H
 #define BROKER_SESSION_OUTBOX_H
 
-#include "broker/base/list.h"
+#include "base/list.h"
 #include "broker/mqtt/message.h"
 
 #include <stdbool.h>

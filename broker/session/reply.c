@@ -1,6 +1,6 @@
 /* Small packets to a client. Errors carry a sentence where the client did not
  * ask to be spared it and where it fits. */
-#include "broker/base/mem.h"
+#include "base/mem.h"
 #include "broker/session/internal.h"
 
 bool session_send(struct session *s, struct bytes packet)

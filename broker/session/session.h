@@ -8,12 +8,12 @@
 #ifndef BROKER_SESSION_SESSION_H
 #define BROKER_SESSION_SESSION_H
 
-#include "broker/base/guesses.h"
-#include "broker/base/hashmap.h"
-#include "broker/base/rand.h"
+#include "base/hashmap.h"
+#include "base/rand.h"
+#include "broker/limits/guesses.h"
+#include "broker/mesh/mesh.h"
 #include "broker/mqtt/packet.h"
 #include "broker/route/exchange.h"
-#include "broker/route/mesh.h"
 #include "broker/route/router.h"
 #include "broker/session/outbox.h"
 
@@ -153,7 +153,7 @@ enum session_hook {
     SESSION_HOOK_DELIVER,
 };
 enum session_event { SESSION_EVENT_CONNECTED, SESSION_EVENT_DISCONNECTED };
-/* The one right-to-act decision (broker/access.c); asked at entry and at each
+/* The one right-to-act decision (broker/auth/access.c); asked at entry and at each
  * late delivery. Any thread. */
 struct session_access {
     /* 0, SESSION_ACCESS_LATER, or a CONNACK reason code >= 0x80. */

@@ -1,4 +1,4 @@
-#include "broker/base/mem.h"
+#include "base/mem.h"
 #include "broker/mqtt/share.h"
 #include "broker/mqtt/share_key.h"
 #include "broker/session/forward.h"

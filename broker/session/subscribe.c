@@ -1,5 +1,5 @@
-#include "broker/base/hash.h"
-#include "broker/base/mem.h"
+#include "base/hash.h"
+#include "base/mem.h"
 #include "broker/session/hooks.h"
 #include "broker/session/system_internal.h"
 

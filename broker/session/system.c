@@ -1,8 +1,8 @@
-#include "broker/session/system.h"
 #include "broker/session/forward.h"
+#include "broker/session/system.h"
 
-#include "broker/base/hash.h"
-#include "broker/base/mem.h"
+#include "base/hash.h"
+#include "base/mem.h"
 #include "broker/session/system_internal.h"
 
 #include <stdio.h>

@@ -1,12 +1,12 @@
 #include "broker/state/checkpoint.h"
 
-#include "broker/base/clock.h"
-#include "broker/base/counter.h"
-#include "broker/base/error.h"
-#include "broker/base/inbox.h"
-#include "broker/base/log.h"
-#include "broker/base/mem.h"
-#include "broker/base/thread.h"
+#include "base/clock.h"
+#include "base/counter.h"
+#include "base/error.h"
+#include "base/inbox.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "base/thread.h"
 #include "storage/snapshot.h"
 
 #include <assert.h>

@@ -1,6 +1,6 @@
 #include "broker/state/command.h"
 
-#include "broker/base/error.h"
+#include "base/error.h"
 
 #include <assert.h>
 

@@ -8,7 +8,7 @@
 #ifndef BROKER_STATE_COMMAND_H
 #define BROKER_STATE_COMMAND_H
 
-#include "broker/base/bytes.h"
+#include "base/bytes.h"
 #include "broker/mqtt/message.h"
 
 #include <stdbool.h>

@@ -1,11 +1,11 @@
 #include "broker/state/delayed.h"
 
-#include "broker/base/error.h"
-#include "broker/base/hash.h"
-#include "broker/base/hashmap.h"
-#include "broker/base/log.h"
-#include "broker/base/mem.h"
-#include "broker/base/wheel.h"
+#include "base/error.h"
+#include "base/hash.h"
+#include "base/hashmap.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "base/wheel.h"
 
 #include <assert.h>
 

@@ -14,8 +14,8 @@
 #define BROKER_STATE_DELAYED_H
 
 #include "broker/mqtt/message.h"
-#include "broker/state/pairs.h"
-#include "broker/state/rows.h"
+#include "broker/state/store/pairs.h"
+#include "broker/state/store/rows.h"
 
 #define DELAYED_NEAR_MS 10000u
 

@@ -2,8 +2,8 @@
  * when they are due. */
 #include "broker/state/machine_internal.h"
 
-#include "broker/base/counter.h"
-#include "broker/base/planted.h"
+#include "base/counter.h"
+#include "base/planted.h"
 
 /* Longer delays are cut here: no sum with a stamp overflows. */
 #define DELAY_MAX_MS (UINT64_C(1) << 60)

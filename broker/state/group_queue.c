@@ -4,8 +4,8 @@
  * groups are not entered twice. */
 #include "broker/state/machine_internal.h"
 
-#include "broker/base/counter.h"
-#include "broker/base/mem.h"
+#include "base/counter.h"
+#include "base/mem.h"
 #include "broker/mqtt/property.h"
 
 #include <stdio.h>

@@ -19,9 +19,9 @@
 
 #include "broker/state/command.h"
 #include "broker/state/delayed.h"
-#include "broker/state/groups.h"
+#include "broker/state/groups/groups.h"
 #include "broker/state/retained.h"
-#include "broker/state/rows.h"
+#include "broker/state/store/rows.h"
 
 struct machine;
 

@@ -24,11 +24,11 @@
 #ifndef BROKER_STATE_MACHINE_INTERNAL_H
 #define BROKER_STATE_MACHINE_INTERNAL_H
 
-#include "broker/base/hash.h"
-#include "broker/base/hashmap.h"
-#include "broker/base/list.h"
-#include "broker/base/wheel.h"
-#include "broker/mqtt/filter_index.h"
+#include "base/hash.h"
+#include "base/hashmap.h"
+#include "base/list.h"
+#include "base/wheel.h"
+#include "broker/filter/index.h"
 #include "broker/mqtt/reason.h"
 #include "broker/mqtt/share_key.h"
 #include "broker/mqtt/topic.h"

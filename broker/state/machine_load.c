@@ -1,9 +1,9 @@
 /* Rows back into a machine, and the hash over them. */
 #include "broker/state/machine_internal.h"
 
-#include "broker/base/error.h"
-#include "broker/base/hash.h"
-#include "broker/base/mem.h"
+#include "base/error.h"
+#include "base/hash.h"
+#include "base/mem.h"
 
 #include <stdio.h>
 #include <stdlib.h>

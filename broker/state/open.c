@@ -5,9 +5,9 @@
  * or with the end of its node. Until then the old owner's commands count. */
 #include "broker/state/machine_internal.h"
 
-#include "broker/base/counter.h"
-#include "broker/base/mem.h"
-#include "broker/base/planted.h"
+#include "base/counter.h"
+#include "base/mem.h"
+#include "base/planted.h"
 
 #include <assert.h>
 

@@ -3,10 +3,10 @@
  * take an apply beyond 1,000 rows. */
 #include "broker/state/machine_internal.h"
 
-#include "broker/base/counter.h"
-#include "broker/base/hash.h"
-#include "broker/base/mem.h"
-#include "broker/base/planted.h"
+#include "base/counter.h"
+#include "base/hash.h"
+#include "base/mem.h"
+#include "base/planted.h"
 
 #include <stdlib.h>
 

@@ -1,9 +1,9 @@
 #include "broker/state/queue.h"
 
-#include "broker/base/counter.h"
-#include "broker/base/error.h"
-#include "broker/base/mem.h"
-#include "broker/base/planted.h"
+#include "base/counter.h"
+#include "base/error.h"
+#include "base/mem.h"
+#include "base/planted.h"
 #include "broker/state/machine_internal.h"
 
 #include <assert.h>

@@ -12,9 +12,9 @@
 #ifndef BROKER_STATE_QUEUE_H
 #define BROKER_STATE_QUEUE_H
 
-#include "broker/state/bodies.h"
-#include "broker/state/groups.h"
-#include "broker/state/rows.h"
+#include "broker/state/groups/groups.h"
+#include "broker/state/store/bodies.h"
+#include "broker/state/store/rows.h"
 
 struct machine;
 struct session;

@@ -1,9 +1,9 @@
 #include "broker/state/retained.h"
 
-#include "broker/base/error.h"
-#include "broker/base/hash.h"
-#include "broker/base/mem.h"
-#include "broker/state/ordered.h"
+#include "base/error.h"
+#include "base/hash.h"
+#include "base/mem.h"
+#include "broker/state/store/ordered.h"
 
 #include <assert.h>
 

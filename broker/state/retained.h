@@ -5,7 +5,7 @@
 #ifndef BROKER_STATE_RETAINED_H
 #define BROKER_STATE_RETAINED_H
 
-#include "broker/state/bodies.h"
+#include "broker/state/store/bodies.h"
 
 struct retained;
 

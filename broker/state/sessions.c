@@ -1,10 +1,10 @@
 #include "broker/state/sessions.h"
 
-#include "broker/base/counter.h"
-#include "broker/base/error.h"
-#include "broker/base/hash.h"
-#include "broker/base/mem.h"
-#include "broker/base/planted.h"
+#include "base/counter.h"
+#include "base/error.h"
+#include "base/hash.h"
+#include "base/mem.h"
+#include "base/planted.h"
 #include "broker/state/machine_internal.h"
 
 #include <assert.h>

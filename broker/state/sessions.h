@@ -8,12 +8,12 @@
 #ifndef BROKER_STATE_SESSIONS_H
 #define BROKER_STATE_SESSIONS_H
 
-#include "broker/base/hashmap.h"
-#include "broker/base/list.h"
-#include "broker/base/wheel.h"
+#include "base/hashmap.h"
+#include "base/list.h"
+#include "base/wheel.h"
 #include "broker/state/command.h"
 #include "broker/state/queue.h"
-#include "broker/state/rows.h"
+#include "broker/state/store/rows.h"
 
 struct machine;
 struct machine_owner;

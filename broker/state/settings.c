@@ -2,8 +2,8 @@
  * looks at. Kept in order of name. */
 #include "broker/state/machine_internal.h"
 
-#include "broker/base/error.h"
-#include "broker/base/mem.h"
+#include "base/error.h"
+#include "base/mem.h"
 
 #include <stdlib.h>
 

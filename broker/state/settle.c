@@ -3,7 +3,7 @@
  * the same one at the same log position. */
 #include "broker/state/machine_internal.h"
 
-#include "broker/base/mem.h"
+#include "base/mem.h"
 
 static size_t slice(uint32_t max)
 {

@@ -1,7 +1,7 @@
 #include "broker/state/subs.h"
 
-#include "broker/base/error.h"
-#include "broker/base/mem.h"
+#include "base/error.h"
+#include "base/mem.h"
 #include "broker/state/machine_internal.h"
 
 #include <assert.h>

@@ -4,11 +4,11 @@
 #ifndef BROKER_STATE_SUBS_H
 #define BROKER_STATE_SUBS_H
 
-#include "broker/base/list.h"
-#include "broker/mqtt/filter_index.h"
+#include "base/list.h"
+#include "broker/filter/index.h"
 #include "broker/state/command.h"
 #include "broker/state/retained.h"
-#include "broker/state/rows.h"
+#include "broker/state/store/rows.h"
 
 struct group;
 struct machine;

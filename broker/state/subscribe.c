@@ -2,7 +2,7 @@
  * subscription. */
 #include "broker/state/machine_internal.h"
 
-#include "broker/base/mem.h"
+#include "base/mem.h"
 
 #define REPLAY_STEP 256u /* retained messages queued at once */
 /* Topics that may be looked at for the price of a message that is queued. */

@@ -1,8 +1,8 @@
 /* Wills: a message kept with the session, published when its time comes. */
 #include "broker/state/machine_internal.h"
 
-#include "broker/base/counter.h"
-#include "broker/base/planted.h"
+#include "base/counter.h"
+#include "base/planted.h"
 
 void will_set(struct machine *m, struct session *s,
               const struct command_will *w, uint64_t id)

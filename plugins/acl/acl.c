@@ -1,7 +1,7 @@
 /* The plugin "acl-file": rights from a file, see rules.h. Immutable. */
-#include "broker/base/mem.h"
+#include "base/mem.h"
 #include "plugins/acl/rules.h"
-#include "plugins/shipped.h"
+#include "plugins/api/shipped.h"
 
 #include <string.h>
 

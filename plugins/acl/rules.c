@@ -1,10 +1,10 @@
 #include "plugins/acl/rules.h"
 
-#include "broker/base/hash.h"
-#include "broker/base/hashmap.h"
-#include "broker/base/list.h"
-#include "broker/base/log.h"
-#include "broker/base/mem.h"
+#include "base/hash.h"
+#include "base/hashmap.h"
+#include "base/list.h"
+#include "base/log.h"
+#include "base/mem.h"
 
 #include <assert.h>
 #include <stddef.h>

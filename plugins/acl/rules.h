@@ -17,8 +17,8 @@
 #ifndef PLUGINS_ACL_RULES_H
 #define PLUGINS_ACL_RULES_H
 
-#include "broker/base/bytes.h"
-#include "plugins/lines.h"
+#include "base/bytes.h"
+#include "plugins/kit/lines.h"
 
 #define RULES_LEVELS_MAX 200u
 

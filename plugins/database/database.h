@@ -11,7 +11,7 @@
 #ifndef PLUGINS_DATABASE_DATABASE_H
 #define PLUGINS_DATABASE_DATABASE_H
 
-#include "broker/base/bytes.h"
+#include "base/bytes.h"
 
 #define DATABASE_SETTING "mqtt_" /* what all their names begin with */
 

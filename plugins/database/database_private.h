@@ -2,7 +2,7 @@
 #ifndef PLUGINS_DATABASE_DATABASE_PRIVATE_H
 #define PLUGINS_DATABASE_DATABASE_PRIVATE_H
 
-#include "broker/base/dictionary.h"
+#include "base/dictionary.h"
 #include "plugins/database/database.h"
 
 /* By kind. */

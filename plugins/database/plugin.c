@@ -2,11 +2,11 @@
  * it (database.h). What it knows nothing of is left to the next plugin.
  *
  * A user who does not exist costs the same work as one who does. */
-#include "broker/base/mem.h"
+#include "base/mem.h"
+#include "plugins/api/shipped.h"
 #include "plugins/database/database_private.h"
 #include "plugins/kit/rights.h"
 #include "plugins/passwd/check.h"
-#include "plugins/shipped.h"
 
 #include <stdio.h>
 

@@ -1,6 +1,6 @@
 #include "plugins/http/cache.h"
 
-#include "broker/base/mem.h"
+#include "base/mem.h"
 
 #include <string.h>
 

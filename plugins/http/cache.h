@@ -4,8 +4,8 @@
 #ifndef PLUGINS_HTTP_CACHE_H
 #define PLUGINS_HTTP_CACHE_H
 
-#include "broker/base/hashmap.h"
-#include "broker/base/list.h"
+#include "base/hashmap.h"
+#include "base/list.h"
 #include "plugins/http/verdict.h"
 
 #define CACHE_KEY_SIZE 32u

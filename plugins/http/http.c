@@ -1,10 +1,10 @@
 /* The plugin "http": asks a server who may come in and what clients may do.
  *
  * Workers compose requests; the web's thread asks, remembers and answers. */
-#include "broker/base/clock.h"
-#include "broker/base/hash.h"
-#include "broker/base/mem.h"
-#include "broker/base/rand.h"
+#include "base/clock.h"
+#include "base/hash.h"
+#include "base/mem.h"
+#include "base/rand.h"
 #include "plugins/http/cache.h"
 #include "plugins/kit/options.h"
 #include "plugins/kit/template.h"

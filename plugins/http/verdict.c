@@ -1,6 +1,6 @@
 #include "plugins/http/verdict.h"
 
-#include "plugins/avocet_plugin.h"
+#include "plugins/api/avocet_plugin.h"
 
 #include <jansson.h>
 #include <strings.h>

@@ -1,8 +1,8 @@
 /* The plugin "jwt": who has a token that one of the keys signed comes in, and
  * may do what the token says, until it is over. Signatures are verified by the
  * host's threads. */
-#include "broker/base/clock.h"
-#include "broker/base/mem.h"
+#include "base/clock.h"
+#include "base/mem.h"
 #include "plugins/jwt/token.h"
 #include "plugins/kit/options.h"
 #include "plugins/kit/rights_json.h"

@@ -1,6 +1,6 @@
 #include "plugins/jwt/token.h"
 
-#include "broker/base/mem.h"
+#include "base/mem.h"
 
 #include <ctype.h>
 #include <errno.h>

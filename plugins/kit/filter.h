@@ -2,7 +2,7 @@
 #ifndef PLUGINS_KIT_FILTER_H
 #define PLUGINS_KIT_FILTER_H
 
-#include "broker/base/bytes.h"
+#include "base/bytes.h"
 
 /* Does the filter match everything that `wanted`, a topic or filter, does? */
 bool filter_covers(struct bytes filter, struct bytes wanted);

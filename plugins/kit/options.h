@@ -3,7 +3,7 @@
 #ifndef PLUGINS_KIT_OPTIONS_H
 #define PLUGINS_KIT_OPTIONS_H
 
-#include "plugins/avocet_plugin.h"
+#include "plugins/api/avocet_plugin.h"
 
 #include <stdbool.h>
 

@@ -11,8 +11,8 @@
 #ifndef PLUGINS_KIT_RIGHTS_H
 #define PLUGINS_KIT_RIGHTS_H
 
-#include "broker/base/bytes.h"
-#include "plugins/avocet_plugin.h"
+#include "base/bytes.h"
+#include "plugins/api/avocet_plugin.h"
 
 struct rights_names {
     struct bytes client_id, username;

@@ -1,6 +1,6 @@
 #include "plugins/kit/template.h"
 
-#include "broker/base/mem.h"
+#include "base/mem.h"
 
 #include <assert.h>
 #include <ctype.h>

@@ -4,7 +4,7 @@
 #ifndef PLUGINS_KIT_TEMPLATE_H
 #define PLUGINS_KIT_TEMPLATE_H
 
-#include "broker/base/bytes.h"
+#include "base/bytes.h"
 
 enum template_form {
     TEMPLATE_URL,    /* percent-encoded, "/" too; never "." or ".." */

@@ -1,8 +1,8 @@
 #include "plugins/kit/web.h"
 
-#include "broker/base/clock.h"
-#include "broker/base/mem.h"
-#include "broker/base/thread.h"
+#include "base/clock.h"
+#include "base/mem.h"
+#include "base/thread.h"
 
 #include <assert.h>
 #include <curl/curl.h>

@@ -7,9 +7,9 @@
 #ifndef PLUGINS_KIT_WEB_H
 #define PLUGINS_KIT_WEB_H
 
-#include "broker/base/bytes.h"
-#include "broker/base/inbox.h"
-#include "broker/base/list.h"
+#include "base/bytes.h"
+#include "base/inbox.h"
+#include "base/list.h"
 
 #define WEB_REPLY_MAX 65536u
 

@@ -2,7 +2,7 @@
 #ifndef PLUGINS_PASSWD_B64_H
 #define PLUGINS_PASSWD_B64_H
 
-#include "broker/base/bytes.h"
+#include "base/bytes.h"
 
 #include <sys/types.h>
 

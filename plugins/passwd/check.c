@@ -1,6 +1,6 @@
 #include "plugins/passwd/check.h"
 
-#include "broker/base/mem.h"
+#include "base/mem.h"
 
 /* A check that waits for one of the host's threads. */
 struct check {

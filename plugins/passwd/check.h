@@ -3,7 +3,7 @@
 #ifndef PLUGINS_PASSWD_CHECK_H
 #define PLUGINS_PASSWD_CHECK_H
 
-#include "plugins/avocet_plugin.h"
+#include "plugins/api/avocet_plugin.h"
 #include "plugins/passwd/record.h"
 
 struct check_answers {

@@ -3,11 +3,11 @@
  *
  * A user who does not exist costs the same work as one who does, and is told
  * the same. */
-#include "broker/base/mem.h"
+#include "base/mem.h"
+#include "plugins/api/shipped.h"
 #include "plugins/passwd/check.h"
 #include "plugins/passwd/scram.h"
 #include "plugins/passwd/users.h"
-#include "plugins/shipped.h"
 
 #include <stdio.h>
 

@@ -1,7 +1,7 @@
 #include "plugins/passwd/record.h"
 
-#include "broker/base/error.h"
-#include "broker/base/rand.h"
+#include "base/error.h"
+#include "base/rand.h"
 #include "plugins/passwd/b64.h"
 
 #include <argon2.h>

@@ -11,7 +11,7 @@
 #ifndef PLUGINS_PASSWD_RECORD_H
 #define PLUGINS_PASSWD_RECORD_H
 
-#include "broker/base/bytes.h"
+#include "base/bytes.h"
 
 #define RECORD_SALT_MAX       64u
 #define RECORD_HASH_MAX       64u

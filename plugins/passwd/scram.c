@@ -1,6 +1,6 @@
 #include "plugins/passwd/scram.h"
 
-#include "broker/base/error.h"
+#include "base/error.h"
 #include "plugins/passwd/b64.h"
 
 #include <assert.h>

@@ -2,7 +2,7 @@
 #ifndef PLUGINS_PASSWD_USERS_H
 #define PLUGINS_PASSWD_USERS_H
 
-#include "plugins/lines.h"
+#include "plugins/kit/lines.h"
 #include "plugins/passwd/record.h"
 
 struct users;

@@ -1,12 +1,12 @@
 /* The plugin "psk-file": keys of TLS-PSK, a line "IDENTITY:HEXKEY" each.
  * State: immutable. Limits: PSK_KEY_MAX bytes a key. */
-#include "broker/base/hash.h"
-#include "broker/base/hashmap.h"
-#include "broker/base/list.h"
-#include "broker/base/log.h"
-#include "broker/base/mem.h"
-#include "plugins/lines.h"
-#include "plugins/shipped.h"
+#include "base/hash.h"
+#include "base/hashmap.h"
+#include "base/list.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "plugins/api/shipped.h"
+#include "plugins/kit/lines.h"
 
 #include <stdio.h>
 

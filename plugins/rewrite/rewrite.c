@@ -1,5 +1,5 @@
 /* The plugin "rewrite": topics and filters get other names by rules. */
-#include "broker/base/mem.h"
+#include "base/mem.h"
 #include "plugins/kit/options.h"
 #include "plugins/rewrite/rules.h"
 

@@ -1,6 +1,6 @@
 #include "plugins/rewrite/rules.h"
 
-#include "broker/base/mem.h"
+#include "base/mem.h"
 #include "plugins/kit/filter.h"
 
 #define PCRE2_CODE_UNIT_WIDTH 8

@@ -7,7 +7,7 @@
 #ifndef PLUGINS_REWRITE_RULES_H
 #define PLUGINS_REWRITE_RULES_H
 
-#include "broker/base/bytes.h"
+#include "base/bytes.h"
 
 #define RULES_MAX 32u
 

@@ -1,7 +1,7 @@
 /* The plugin "auto-subscribe": clients are subscribed when they come in. */
-#include "broker/base/bytes.h"
-#include "broker/base/mem.h"
-#include "plugins/shipped.h"
+#include "base/bytes.h"
+#include "base/mem.h"
+#include "plugins/api/shipped.h"
 
 #include <stdio.h>
 

@@ -1,6 +1,6 @@
 #include "plugins/webhook/event.h"
 
-#include "broker/base/mem.h"
+#include "base/mem.h"
 
 #include <jansson.h>
 #include <openssl/evp.h>

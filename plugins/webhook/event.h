@@ -2,10 +2,10 @@
 #ifndef PLUGINS_WEBHOOK_EVENT_H
 #define PLUGINS_WEBHOOK_EVENT_H
 
-#include "broker/base/bytes.h"
-#include "broker/base/inbox.h"
-#include "broker/base/list.h"
-#include "plugins/avocet_plugin.h"
+#include "base/bytes.h"
+#include "base/inbox.h"
+#include "base/list.h"
+#include "plugins/api/avocet_plugin.h"
 
 enum event_kind {
     EVENT_CONNECTED,

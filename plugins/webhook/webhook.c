@@ -1,7 +1,7 @@
 /* The plugin "webhook": tells a server who came, who went, and what was
  * published. */
-#include "broker/base/clock.h"
-#include "broker/base/mem.h"
+#include "base/clock.h"
+#include "base/mem.h"
 #include "plugins/kit/filter.h"
 #include "plugins/kit/template.h"
 #include "plugins/webhook/sender.h"

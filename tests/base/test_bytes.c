@@ -1,5 +1,5 @@
-#include "broker/base/bytes.h"
-#include "broker/base/rand.h"
+#include "base/bytes.h"
+#include "base/rand.h"
 
 #include <criterion/criterion.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
-#include "broker/base/counter.h"
-#include "broker/base/thread.h"
+#include "base/counter.h"
+#include "base/thread.h"
 
 #include <criterion/criterion.h>
 #include <string.h>

@@ -1,7 +1,7 @@
-#include "broker/base/dictionary.h"
+#include "base/dictionary.h"
 
-#include "broker/base/hash.h"
-#include "broker/base/thread.h"
+#include "base/hash.h"
+#include "base/thread.h"
 
 #include <criterion/criterion.h>
 #include <stdatomic.h>

@@ -1,5 +1,5 @@
-#include "broker/base/hash.h"
-#include "broker/base/rand.h"
+#include "base/hash.h"
+#include "base/rand.h"
 
 #include <criterion/criterion.h>
 #include <stdio.h>

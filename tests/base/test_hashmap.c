@@ -1,7 +1,7 @@
-#include "broker/base/hash.h"
-#include "broker/base/hashmap.h"
-#include "broker/base/list.h"
-#include "broker/base/rand.h"
+#include "base/hash.h"
+#include "base/hashmap.h"
+#include "base/list.h"
+#include "base/rand.h"
 
 #include <criterion/criterion.h>
 #include <stdlib.h>

@@ -1,6 +1,6 @@
-#include "broker/base/inbox.h"
-#include "broker/base/mem.h"
-#include "broker/base/thread.h"
+#include "base/inbox.h"
+#include "base/mem.h"
+#include "base/thread.h"
 
 #include <criterion/criterion.h>
 #include <event2/event.h>

@@ -1,4 +1,4 @@
-#include "broker/base/list.h"
+#include "base/list.h"
 
 #include <criterion/criterion.h>
 

@@ -1,7 +1,7 @@
-#include "broker/base/log.h"
+#include "base/log.h"
 
-#include "broker/base/error.h"
-#include "broker/base/log_syslog.h"
+#include "base/error.h"
+#include "base/log_syslog.h"
 
 #include <criterion/criterion.h>
 #include <errno.h>

@@ -1,4 +1,4 @@
-#include "broker/base/pages.h"
+#include "base/pages.h"
 
 #include <criterion/criterion.h>
 #include <string.h>

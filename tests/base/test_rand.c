@@ -1,4 +1,4 @@
-#include "broker/base/rand.h"
+#include "base/rand.h"
 
 #include <criterion/criterion.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-#include "broker/base/thread.h"
+#include "base/thread.h"
 
 #include <criterion/criterion.h>
 #include <pthread.h>

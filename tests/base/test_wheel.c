@@ -1,6 +1,6 @@
-#include "broker/base/mem.h"
-#include "broker/base/rand.h"
-#include "broker/base/wheel.h"
+#include "base/mem.h"
+#include "base/rand.h"
+#include "base/wheel.h"
 
 #include <criterion/criterion.h>
 #include <signal.h>

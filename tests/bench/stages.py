@@ -12,13 +12,13 @@ import loads
 # By source file, or by the library's name; the first that fits. What is called
 # in the C library is its caller's.
 STAGES = [
-    ("read", r"broker/net/(?!connection_output)|libevent"),
+    ("read", r"broker/net/(?!connection_output)|broker/transport/|libevent"),
     ("decode", r"broker/session/session\.c|broker/mqtt/(packet|property)"),
     ("route", r"broker/session/(publish|run|rights|shared|subscribe)\.c|"
-              r"broker/(route|mqtt|access)|plugins/"),
+              r"broker/(route|mesh|mqtt|filter|auth)|plugins/"),
     ("encode", r"broker/session/(delivery|reply|alias_out)\.c"),
     ("write", r"broker/session/outbox\.c|broker/net/connection_output"),
-    ("queue", r"broker/session/|broker/state/|broker/replica|broker/base/|"
+    ("queue", r"broker/session/|broker/state/|broker/replica|base/|"
               r"cluster/|storage/|liblmdb|libraft"),
     ("TLS", r"libssl|libcrypto"),
 ]

@@ -3,10 +3,10 @@
 #ifndef TESTS_BROKER_BROKER_FIXTURE_H
 #define TESTS_BROKER_BROKER_FIXTURE_H
 
-#include "broker/base/clock.h"
-#include "broker/base/error.h"
-#include "broker/base/log.h"
-#include "broker/base/mem.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/log.h"
+#include "base/mem.h"
 #include "broker/broker.h"
 #include "tests/support/mqtt_client.h"
 

@@ -1,9 +1,9 @@
 #include "broker/certificates.h"
 
-#include "broker/base/clock.h"
-#include "broker/base/expiry.h"
-#include "tests/broker/config_fixture.h"
-#include "tests/tls/tls_fixture.h"
+#include "base/clock.h"
+#include "broker/expiry.h"
+#include "tests/base/tls/tls_fixture.h"
+#include "tests/broker/config/config_fixture.h"
 
 TestSuite(certificates, .init = config_setup, .fini = config_teardown,
           .timeout = 60);

@@ -1,5 +1,5 @@
 """The judge judged: bugs that are planted in a build of their own
-(broker/base/planted.h), one at a time; each must be found."""
+(base/planted.h), one at a time; each must be found."""
 import os
 import subprocess
 import sys

@@ -5,12 +5,12 @@
 #ifndef TESTS_CLUSTER_NODE_H
 #define TESTS_CLUSTER_NODE_H
 
-#include "broker/base/clock.h"
-#include "broker/base/error.h"
-#include "broker/base/hash.h"
-#include "broker/base/inbox.h"
-#include "broker/base/mem.h"
-#include "broker/base/thread.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/hash.h"
+#include "base/inbox.h"
+#include "base/mem.h"
+#include "base/thread.h"
 #include "cluster/cluster.h"
 #include "storage/snapshot.h"
 #include "storage/table.h"

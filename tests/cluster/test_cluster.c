@@ -1,7 +1,7 @@
 #include "tests/cluster/node.h"
 
-#include "cluster/core.h"
-#include "cluster/endpoint.h"
+#include "cluster/core/core.h"
+#include "cluster/net/endpoint.h"
 
 #include <criterion/criterion.h>
 #include <poll.h>

@@ -1,7 +1,7 @@
 /* What is done to the data of a node that does not run. */
 #include "cluster/offline.h"
 
-#include "cluster/log_start.h"
+#include "cluster/log/start.h"
 #include "tests/cluster/node.h"
 
 #include <criterion/criterion.h>

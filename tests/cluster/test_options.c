@@ -1,6 +1,6 @@
 #include "cluster/options.h"
 
-#include "broker/base/error.h"
+#include "base/error.h"
 
 #include <criterion/criterion.h>
 
@@ -41,7 +41,7 @@ Test(options, the_shortest_lease_lasts_for_some_asks)
 {
     struct cluster_options opt = alone();
     struct cluster_member self;
-    opt.lease_ms = 300; /* see broker/config_options.c */
+    opt.lease_ms = 300; /* see broker/config/options.c */
     struct core_options core = options_core(&opt, &self);
     cr_assert_leq(core.lease_ask_ms, core.lease_ms / 4);
     cr_assert_gt(core.lease_ask_ms, 0);

@@ -38,7 +38,7 @@ def long_options(path):
 
 def commands():
     """For example "cluster join", "publish"."""
-    rows = table("admin/avocetctl.c",
+    rows = table("admin/avocetctl/avocetctl.c",
                  r'\{"([a-z]+)", (?:NULL|"([a-z]+)"), \w+\}')
     return [" ".join(filter(None, row)) for row in rows]
 
@@ -175,7 +175,7 @@ class ManualTest(Files):
     def test_every_line_of_the_configuration_is_there(self):
         manual = (BUILD / "deploy/avocet.conf.5").read_text()
         shown = re.findall(r"^\.B ([a-z0-9_.]+)", manual, re.M)
-        for name in table("broker/config_options.c", r'\{"([a-z0-9_.]+)\*?",'):
+        for name in table("broker/config/options.c", r'\{"([a-z0-9_.]+)\*?",'):
             with self.subTest(name):
                 self.assertTrue([s for s in shown if s.startswith(name)])
 
@@ -207,7 +207,7 @@ class CompletionTest(Files):
 
     def test_bash_knows_every_option_and_command(self):
         self.assertEqual(sorted(self.offered("--")),
-                         sorted(long_options("admin/avocetctl.c")))
+                         sorted(long_options("admin/avocetctl/avocetctl.c")))
         wanted = {}
         for command in commands():
             noun, _, verb = command.partition(" ")
@@ -220,7 +220,7 @@ class CompletionTest(Files):
 
     def test_zsh_knows_every_option_and_command(self):
         text = (DEPLOY / "completion/avocetctl.zsh").read_text()
-        for option in long_options("admin/avocetctl.c"):
+        for option in long_options("admin/avocetctl/avocetctl.c"):
             self.assertIn(option, text)
         for command in commands():
             noun, _, verb = command.partition(" ")
@@ -327,7 +327,7 @@ class OthersTest(Files):
         (scratch / "passwd").touch(0o600)
         options = re.compile("|".join(
             name.replace("*", ".*") for name in
-            table("broker/config_options.c", r'\{"([a-z0-9_.]+\*?)",')))
+            table("broker/config/options.c", r'\{"([a-z0-9_.]+\*?)",')))
         tested = []
         for name in ("README.md", "deploy/README.md", "plugins/README.md"):
             text = (ROOT / name).read_text()

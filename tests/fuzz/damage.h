@@ -3,8 +3,8 @@
 #ifndef TESTS_FUZZ_DAMAGE_H
 #define TESTS_FUZZ_DAMAGE_H
 
-#include "broker/base/bytes.h"
-#include "broker/base/mem.h"
+#include "base/bytes.h"
+#include "base/mem.h"
 
 /* No room is left behind the bytes, so that a sanitizer sees who reads there.
  */

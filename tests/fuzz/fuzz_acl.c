@@ -1,7 +1,7 @@
 /* ACL files: the tree of levels against reading the file line by line. The
  * input's first line is "user TAB client id TAB topic", the rest is the file.
  */
-#include "broker/base/mem.h"
+#include "base/mem.h"
 #include "broker/mqtt/topic.h"
 #include "plugins/acl/rules.h"
 

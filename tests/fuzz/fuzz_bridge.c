@@ -1,9 +1,9 @@
 /* The lines that say which topics a bridge carries: the input's first line is a
  * topic, the others are lines. What is carried there and back is what it was.
  */
-#include "broker/base/mem.h"
+#include "base/mem.h"
+#include "broker/bridge/topics.h"
 #include "broker/mqtt/topic.h"
-#include "plugins/bridge/topics.h"
 
 #include <assert.h>
 

@@ -6,7 +6,7 @@
  * Input: a batch of the log; and the same bytes as steps of {what u8, who u8,
  * how u8}. The low 5 bits of `what` are a command (scene.h) or a STEP_…; with
  * 0x80 a damage to the command follows (damage.h). */
-#include "broker/base/hash.h"
+#include "base/hash.h"
 #include "tests/fuzz/damage.h"
 #include "tests/fuzz/scene.h"
 

@@ -2,7 +2,7 @@
  * has a realm, none that asks for TLS is plain, and a configuration that is
  * accepted is equal to itself on a reload. (deploy/avocet.conf is a good seed;
  * include_dir reads what is there.) */
-#include "broker/config.h"
+#include "broker/config/config.h"
 
 #include <assert.h>
 #include <stdlib.h>

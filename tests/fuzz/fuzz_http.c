@@ -1,7 +1,7 @@
 /* What a server answers about rights, and what clients' names do to requests.
  * The input's first line is a name, the rest an answer's body. */
-#include "broker/base/mem.h"
-#include "plugins/avocet_plugin.h"
+#include "base/mem.h"
+#include "plugins/api/avocet_plugin.h"
 #include "plugins/http/verdict.h"
 #include "plugins/kit/template.h"
 

@@ -1,5 +1,5 @@
 /* Frames of the mesh as they come off a socket. */
-#include "broker/route/mesh_frame.h"
+#include "broker/mesh/frame.h"
 
 #include <assert.h>
 #include <stddef.h>

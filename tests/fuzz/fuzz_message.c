@@ -1,6 +1,6 @@
 /* The flat form of a message, as it comes from the log, a link or a row; what
  * is accepted is delivered in every version. */
-#include "broker/base/error.h"
+#include "base/error.h"
 #include "broker/mqtt/message.h"
 
 #include <assert.h>

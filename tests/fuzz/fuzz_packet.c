@@ -2,8 +2,8 @@
  * decoded as each version's and either side's. What is accepted must survive
  * encoding and decoding again, and of what clients send in 3.1.1 and 5.0 a
  * second decoder must say the same. */
+#include "tests/broker/mqtt/any_packet.h"
 #include "tests/fuzz/reference.h"
-#include "tests/mqtt/any_packet.h"
 
 #include <assert.h>
 

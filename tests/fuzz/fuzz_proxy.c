@@ -1,6 +1,6 @@
 /* Headers of the PROXY protocol: the input, as one of each version. */
-#include "broker/net/identity.h"
-#include "broker/net/proxy.h"
+#include "broker/transport/identity.h"
+#include "broker/transport/proxy.h"
 
 #include <arpa/inet.h>
 #include <assert.h>

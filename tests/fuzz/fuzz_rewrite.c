@@ -1,5 +1,5 @@
 /* Rules for topics: the input's first line is a topic, the others are rules. */
-#include "broker/base/mem.h"
+#include "base/mem.h"
 #include "broker/mqtt/topic.h"
 #include "plugins/rewrite/rules.h"
 

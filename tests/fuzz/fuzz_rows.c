@@ -5,10 +5,10 @@
  * Input: a byte; if it is even, rows of {table u8, key u8, length u8, value}
  * for those four; else changes to the checkpoint of a whole machine, {row u8,
  * what u8, damage (damage.h)}. */
-#include "broker/base/error.h"
-#include "broker/base/hash.h"
+#include "base/error.h"
+#include "base/hash.h"
 #include "broker/state/delayed.h"
-#include "broker/state/groups.h"
+#include "broker/state/groups/groups.h"
 #include "broker/state/retained.h"
 #include "tests/fuzz/damage.h"
 #include "tests/fuzz/scene.h"

@@ -10,10 +10,10 @@
  *   3  hangs up */
 #include "tests/sim/sim_mqtt.h"
 
-#include "broker/access.h"
-#include "broker/base/clock.h"
-#include "broker/base/log.h"
-#include "broker/base/mem.h"
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "broker/auth/access.h"
 
 #include <assert.h>
 #include <signal.h>
@@ -172,7 +172,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     return 0;
 }
 
-/* ---- nobody decides about rights: takes the place of broker/access.c */
+/* ---- nobody decides about rights: takes the place of broker/auth/access.c */
 
 const char *mq_listener(const struct mq_role *role)
 {

@@ -1,8 +1,8 @@
 /* Topics and filters: the parsers, and the filter index against the naive
  * matcher. The input is lines; each is added to the index as a filter, if it
  * is one, removed if it is there already, and matched as a topic. */
-#include "broker/base/mem.h"
-#include "broker/mqtt/filter_index.h"
+#include "base/mem.h"
+#include "broker/filter/index.h"
 #include "broker/mqtt/packet.h"
 #include "broker/mqtt/schedule.h"
 

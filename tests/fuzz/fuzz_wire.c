@@ -3,13 +3,13 @@
  * And the records in which they keep it.
  *
  * Input: a byte that chooses among these; see each for the rest. */
-#include "broker/base/error.h"
-#include "broker/base/hash.h"
+#include "base/error.h"
+#include "base/hash.h"
 #include "cluster/cluster.h"
-#include "cluster/consensus_internal.h"
-#include "cluster/entry.h"
-#include "cluster/hello.h"
-#include "cluster/wire.h"
+#include "cluster/core/entry.h"
+#include "cluster/net/hello.h"
+#include "cluster/net/wire.h"
+#include "cluster/raft/internal.h"
 #include "storage/snapshot.h"
 #include "tests/fuzz/damage.h"
 #include "tests/fuzz/peers.h"

@@ -1,8 +1,8 @@
 /* WebSocket: the input is a request for it, and again what follows one: frames,
  * that come at once, and byte by byte, which has to be the same. */
-#include "broker/base/mem.h"
-#include "broker/net/stream.h"
-#include "broker/net/ws_request.h"
+#include "base/mem.h"
+#include "broker/transport/stream.h"
+#include "broker/transport/ws_request.h"
 
 #include <assert.h>
 

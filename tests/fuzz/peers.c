@@ -1,8 +1,8 @@
 #include "tests/fuzz/peers.h"
 
-#include "broker/base/log.h"
-#include "cluster/consensus_wire.h"
-#include "cluster/core_internal.h"
+#include "base/log.h"
+#include "cluster/core/internal.h"
+#include "cluster/raft/wire.h"
 #include "tests/fuzz/damage.h"
 
 #include <assert.h>

@@ -6,7 +6,7 @@
 #ifndef TESTS_FUZZ_PEERS_H
 #define TESTS_FUZZ_PEERS_H
 
-#include "broker/base/bytes.h"
+#include "base/bytes.h"
 
 /* Input: {frames that pass before u8, damage (damage.h)}. */
 void peers_run(struct reader *in);

@@ -1,6 +1,6 @@
 #include "tests/fuzz/records.h"
 
-#include "broker/base/error.h"
+#include "base/error.h"
 #include "storage/dir.h"
 #include "storage/env_lmdb.h"
 #include "storage/log.h"

@@ -4,7 +4,7 @@
 #ifndef TESTS_FUZZ_RECORDS_H
 #define TESTS_FUZZ_RECORDS_H
 
-#include "broker/base/bytes.h"
+#include "base/bytes.h"
 
 /* Input: {kind u8, term u8, length u8, value, damage (damage.h)}. */
 void records_run(struct reader *in);

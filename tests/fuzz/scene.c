@@ -1,6 +1,6 @@
 #include "tests/fuzz/scene.h"
 
-#include "broker/base/error.h"
+#include "base/error.h"
 #include "broker/state/machine_internal.h"
 #include "tests/fuzz/damage.h"
 #include "tests/support/silent_events.h"

@@ -4,7 +4,7 @@
 #ifndef TESTS_PLUGINS_SCRIPTED_H
 #define TESTS_PLUGINS_SCRIPTED_H
 
-#include "plugins/avocet_plugin.h"
+#include "plugins/api/avocet_plugin.h"
 
 #include <stdatomic.h>
 

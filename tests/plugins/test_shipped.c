@@ -1,7 +1,7 @@
 /* The plugins that ship, through the host. */
-#include "tests/plugins/host_fixture.h"
+#include "tests/plugins/host/host_fixture.h"
 
-#include "broker/base/error.h"
+#include "base/error.h"
 #include "plugins/passwd/b64.h"
 #include "plugins/passwd/record.h"
 

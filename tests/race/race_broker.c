@@ -1,8 +1,8 @@
 /* A whole broker with three workers, and threads of clients that publish and
  * subscribe across them: retained, delayed, shared and kept ones too; clients
  * that come and go, reloads, ends under traffic. For ThreadSanitizer. */
-#include "broker/base/log.h"
-#include "broker/base/mem.h"
+#include "base/log.h"
+#include "base/mem.h"
 #include "broker/broker.h"
 #include "tests/support/mqtt_client.h"
 

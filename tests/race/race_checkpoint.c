@@ -1,7 +1,7 @@
 /* The checkpoint thread beside a machine that goes on: writes, an install, a
  * stop in the middle of a write. For ThreadSanitizer. */
-#include "broker/base/hash.h"
-#include "broker/base/mem.h"
+#include "base/hash.h"
+#include "base/mem.h"
 #include "broker/state/checkpoint.h"
 #include "storage/snapshot.h"
 #include "tests/support/silent_events.h"

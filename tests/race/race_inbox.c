@@ -1,9 +1,9 @@
 /* Several producers and one consumer on an inbox, in each way in which an owner
  * can sleep: nothing is lost, each producer's items stay in order, and a post
  * that happened after another through a third thread stays behind it. */
-#include "broker/base/inbox.h"
-#include "broker/base/mem.h"
-#include "broker/base/thread.h"
+#include "base/inbox.h"
+#include "base/mem.h"
+#include "base/thread.h"
 
 #include <event2/event.h>
 #include <stdatomic.h>

@@ -1,9 +1,9 @@
 /* Two workers that share listeners, one with TLS, and limits; clients that come
  * and go on both, fewer of them let in than try; reloads that replace contexts
  * meanwhile. For ThreadSanitizer. */
-#include "broker/base/hash.h"
-#include "broker/base/log.h"
-#include "broker/base/mem.h"
+#include "base/hash.h"
+#include "base/log.h"
+#include "base/mem.h"
 #include "broker/net/worker.h"
 
 #include <arpa/inet.h>

@@ -1,9 +1,9 @@
 /* Many threads ask plugins that answer at once, late, early, from their own
  * thread or the host's, while exchanges are ended under their steps; then the
  * host is closed with questions in flight. Every question is answered once. */
-#include "broker/base/mem.h"
-#include "broker/base/thread.h"
-#include "plugins/host.h"
+#include "base/mem.h"
+#include "base/thread.h"
+#include "plugins/host/host.h"
 #include "tests/plugins/scripted.h"
 
 #include <dlfcn.h>

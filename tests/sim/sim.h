@@ -5,8 +5,8 @@
 #ifndef SIM_SIM_H
 #define SIM_SIM_H
 
-#include "broker/base/rand.h"
-#include "cluster/core.h"
+#include "base/rand.h"
+#include "cluster/core/core.h"
 
 struct sim_node;
 

@@ -2,9 +2,9 @@
  * over all lives which were acknowledged, and that none came twice. */
 #include "tests/sim/sim.h"
 
-#include "broker/base/hash.h"
-#include "broker/base/hashmap.h"
-#include "broker/base/mem.h"
+#include "base/hash.h"
+#include "base/hashmap.h"
+#include "base/mem.h"
 
 enum { PENDING_MAX = 64 };
 

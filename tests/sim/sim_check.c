@@ -1,8 +1,8 @@
 /* What must never be seen, whatever fails. */
 #include "tests/sim/sim_world.h"
 
-#include "broker/base/hash.h"
-#include "broker/base/mem.h"
+#include "base/hash.h"
+#include "base/mem.h"
 
 struct sim_barrier {
     uint64_t cookie, index;

@@ -3,7 +3,7 @@
  */
 #include "tests/sim/sim_world.h"
 
-#include "broker/base/mem.h"
+#include "base/mem.h"
 #include "cluster/cluster.h"
 
 struct cluster {

@@ -4,11 +4,11 @@
  * short is no damage, it did not take place: see sim_node_crash(). */
 #include "tests/sim/sim_world.h"
 
-#include "broker/base/error.h"
-#include "broker/base/mem.h"
-#include "cluster/log_batch.h"
-#include "cluster/log_start.h"
-#include "cluster/log_writer.h"
+#include "base/error.h"
+#include "base/mem.h"
+#include "cluster/log/batch.h"
+#include "cluster/log/start.h"
+#include "cluster/log/writer.h"
 #include "storage/dir.h"
 #include "storage/env_lmdb.h"
 

@@ -1,7 +1,7 @@
 /* What goes wrong, and its repair. */
 #include "tests/sim/sim_world.h"
 
-#include "broker/base/error.h"
+#include "base/error.h"
 
 #include <stdio.h>
 

@@ -1,11 +1,11 @@
 /* What the product stands on, in simulated time: clocks, random numbers,
- * inboxes, threads and events. Takes the place of broker/base/inbox.c and
+ * inboxes, threads and events. Takes the place of base/inbox.c and
  * thread.c, of libevent's events, and of two calls of the system. */
 #include "tests/sim/sim_world.h"
 
-#include "broker/base/inbox.h"
-#include "broker/base/mem.h"
-#include "broker/base/thread.h"
+#include "base/inbox.h"
+#include "base/mem.h"
+#include "base/thread.h"
 
 #include <event2/event.h>
 #include <sys/random.h>

@@ -10,8 +10,8 @@
  * line for the file. */
 #include "tests/sim/sim.h"
 
-#include "broker/base/clock.h"
-#include "broker/base/log.h"
+#include "base/clock.h"
+#include "base/log.h"
 
 #include <getopt.h>
 #include <inttypes.h>

@@ -1,9 +1,9 @@
 /* A node as a struct sim_machine: its replica, and its workers. */
 #include "tests/sim/sim_mqtt.h"
 
-#include "broker/base/clock.h"
-#include "broker/base/log.h"
-#include "broker/base/mem.h"
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/mem.h"
 #include "broker/mqtt/topic.h"
 
 enum { PROBE_MS = 500 };

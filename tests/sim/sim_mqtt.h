@@ -15,8 +15,8 @@
 #ifndef SIM_SIM_MQTT_H
 #define SIM_SIM_MQTT_H
 
-#include "broker/base/hashmap.h"
-#include "broker/replica.h"
+#include "base/hashmap.h"
+#include "broker/replica/replica.h"
 #include "broker/session/session.h"
 #include "broker/state/machine.h"
 #include "tests/sim/sim_world.h"

@@ -3,7 +3,7 @@
  * at once; what they never saw, at the end. */
 #include "tests/sim/sim_mqtt.h"
 
-#include "broker/base/mem.h"
+#include "base/mem.h"
 #include "broker/mqtt/reason.h"
 
 enum {

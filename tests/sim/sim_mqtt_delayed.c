@@ -2,7 +2,7 @@
  * taken back, moved or comes again. */
 #include "tests/sim/sim_mqtt.h"
 
-#include "broker/base/mem.h"
+#include "base/mem.h"
 #include "broker/mqtt/reason.h"
 
 enum { FIRE_MAX = 256 };

@@ -2,7 +2,7 @@
  * must hold under each of them. */
 #include "tests/sim/sim_mqtt.h"
 
-#include "broker/base/counter.h"
+#include "base/counter.h"
 #include "broker/mqtt/share.h"
 
 typedef unsigned long long ull;

@@ -3,9 +3,9 @@
  * its own makes of it; all nodes' must be in the same state. */
 #include "tests/sim/sim_mqtt.h"
 
-#include "broker/base/counter.h"
-#include "broker/base/error.h"
-#include "broker/base/mem.h"
+#include "base/counter.h"
+#include "base/error.h"
+#include "base/mem.h"
 #include "broker/mqtt/reason.h"
 #include "tests/support/silent_events.h"
 

@@ -1,7 +1,7 @@
 /* What clients receive: in order, once, and all that they were promised. */
 #include "tests/sim/sim_mqtt.h"
 
-#include "broker/base/mem.h"
+#include "base/mem.h"
 
 typedef unsigned long long ull;
 

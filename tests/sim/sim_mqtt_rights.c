@@ -1,9 +1,9 @@
 /* Who may publish late: by chance, and otherwise when asked again. Some nodes
- * have nobody that decides. Takes the place of broker/access.c. */
+ * have nobody that decides. Takes the place of broker/auth/access.c. */
 #include "tests/sim/sim_mqtt.h"
 
-#include "broker/access.h"
-#include "broker/base/hash.h"
+#include "base/hash.h"
+#include "broker/auth/access.h"
 
 enum { REFUSED_OF = 6, FREE_OF = 4 };
 

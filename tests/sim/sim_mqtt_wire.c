@@ -1,7 +1,7 @@
 /* What a client writes to its connection, and reads from it. */
 #include "tests/sim/sim_mqtt.h"
 
-#include "broker/base/mem.h"
+#include "base/mem.h"
 
 /* ---- reading */
 

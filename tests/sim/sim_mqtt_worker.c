@@ -2,8 +2,8 @@
  * with buffers that its clients write and read. */
 #include "tests/sim/sim_mqtt.h"
 
-#include "broker/base/clock.h"
-#include "broker/base/mem.h"
+#include "base/clock.h"
+#include "base/mem.h"
 
 #include <event2/event.h>
 

@@ -1,8 +1,8 @@
 /* One node: its process, its disk, and what the core says to both. */
 #include "tests/sim/sim_world.h"
 
-#include "broker/base/hash.h"
-#include "broker/base/mem.h"
+#include "base/hash.h"
+#include "base/mem.h"
 
 #include <assert.h>
 #include <stdio.h>

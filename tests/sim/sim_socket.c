@@ -1,9 +1,9 @@
 /* Connections between the workers of nodes: sockets whose bytes come late, but
  * all and in order. Takes the place of the system's sockets, of names, and of
- * broker/tls/channel.c. */
+ * base/tls/channel.c. */
 #include "tests/sim/sim_world.h"
 
-#include "broker/base/mem.h"
+#include "base/mem.h"
 
 #include <errno.h>
 #include <event2/event.h>

@@ -3,7 +3,7 @@
  * Takes the place of storage/ and of broker/state/checkpoint.c. */
 #include "tests/sim/sim_world.h"
 
-#include "broker/base/mem.h"
+#include "base/mem.h"
 #include "broker/state/checkpoint.h"
 #include "storage/snapshot.h"
 

@@ -1,8 +1,8 @@
 /* The queue of events, clocks, links, and a run from begin to end. */
 #include "tests/sim/sim_world.h"
 
-#include "broker/base/hash.h"
-#include "broker/base/mem.h"
+#include "base/hash.h"
+#include "base/mem.h"
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -3,8 +3,8 @@
 #ifndef SIM_SIM_WORLD_H
 #define SIM_SIM_WORLD_H
 
-#include "broker/base/hashmap.h"
-#include "broker/base/list.h"
+#include "base/hashmap.h"
+#include "base/list.h"
 #include "tests/sim/sim.h"
 
 enum {

@@ -1,4 +1,4 @@
-#include "broker/base/error.h"
+#include "base/error.h"
 #include "storage/dir.h"
 #include "tests/storage/scratch.h"
 

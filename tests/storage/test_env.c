@@ -1,4 +1,4 @@
-#include "broker/base/error.h"
+#include "base/error.h"
 #include "storage/env_lmdb.h"
 #include "tests/storage/scratch.h"
 

@@ -1,6 +1,6 @@
-#include "broker/base/error.h"
-#include "broker/base/mem.h"
-#include "broker/base/rand.h"
+#include "base/error.h"
+#include "base/mem.h"
+#include "base/rand.h"
 #include "storage/table.h"
 #include "tests/storage/scratch.h"
 

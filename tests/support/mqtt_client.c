@@ -1,7 +1,7 @@
 #include "tests/support/mqtt_client.h"
 
-#include "broker/base/clock.h"
-#include "broker/base/mem.h"
+#include "base/clock.h"
+#include "base/mem.h"
 
 #include <arpa/inet.h>
 #include <netinet/in.h>

@@ -5,7 +5,7 @@
 #ifndef TESTS_SUPPORT_MQTT_CLIENT_H
 #define TESTS_SUPPORT_MQTT_CLIENT_H
 
-#include "broker/base/bytes.h"
+#include "base/bytes.h"
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -19,8 +19,8 @@ import mqtt
 from harness import (AVOCETD, PASSWORD, Cluster, Node, make_certificates,
                      wait_until)
 
-HELLO, REFUSE = 1, 5  # cluster/wire.h
-BAD_FORM, OTHER_CERTIFICATE = 1, 8  # cluster/hello.h
+HELLO, REFUSE = 1, 5  # cluster/net/wire.h
+BAD_FORM, OTHER_CERTIFICATE = 1, 8  # cluster/net/hello.h
 NODES = 3
 
 

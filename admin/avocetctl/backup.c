@@ -1,0 +1,122 @@
+#include "admin/avocetctl/backup.h"
+
+#include "admin/avocetctl/call.h"
+#include "base/error.h"
+#include "base/mem.h"
+#include "storage/snapshot.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define PROGRESS_BYTES (16u << 20)
+
+struct backup {
+    const char *file;
+    int fd;
+    bool shows;
+    uint64_t bytes, shown;
+    struct snapshot_writer *checker;
+    char why[API_ERROR_SIZE]; /* "": nothing is wrong */
+};
+
+static bool fail(struct backup *b, const char *why)
+{
+    (void)snprintf(b->why, sizeof b->why, "%s: %s", b->file, why);
+    return false;
+}
+
+static bool on_bytes(void *ctx, struct bytes piece)
+{
+    struct backup *b = ctx;
+    int rc = snapshot_writer_feed(b->checker, piece);
+    if (rc != 0) {
+        return fail(b, "what the node sends is damaged");
+    }
+    while (piece.len > 0) {
+        ssize_t n = write(b->fd, piece.p, piece.len);
+        if (n < 0 && errno != EINTR) {
+            return fail(b, strerror(errno));
+        }
+        size_t done = n > 0 ? (size_t)n : 0;
+        piece = bytes_of(piece.p + done, piece.len - done);
+        b->bytes += done;
+    }
+    if (b->shows && b->bytes - b->shown >= PROGRESS_BYTES) {
+        b->shown = b->bytes;
+        fprintf(stderr, "\r%llu MiB", (unsigned long long)(b->bytes >> 20));
+    }
+    return true;
+}
+
+/* Into b->fd; a sentence in b->why when it is not whole and on the disk. */
+static int download(const struct control *c, struct backup *b)
+{
+    char error[API_ERROR_SIZE] = "";
+    int rc = api_download(&c->api, "/data/export", on_bytes, b, error);
+    if (b->shown > 0) {
+        fputc('\n', stderr);
+    }
+    if (rc != 0 && b->why[0] == '\0') {
+        (void)snprintf(b->why, sizeof b->why, "%s", error);
+    } else if (rc == 0 && snapshot_writer_finish(b->checker) != 0) {
+        (void)fail(b, "the end is missing: the node broke the backup off");
+    } else if (rc == 0 && fsync(b->fd) != 0 && errno != EINVAL) {
+        (void)fail(b, strerror(errno));
+    }
+    if (b->why[0] == '\0') {
+        return DONE;
+    }
+    return rc == API_UNREACHABLE ? UNREACHABLE : FAILED;
+}
+
+/* The file takes the place of what has its name: never that of /dev/null. */
+static bool can_replace(const char *file)
+{
+    struct stat st;
+    return strcmp(file, "-") != 0 &&
+           (stat(file, &st) != 0 || S_ISREG(st.st_mode));
+}
+
+int backup_make(const struct control *c)
+{
+    if (c->count != 1) {
+        return control_usage("backup needs one FILE");
+    }
+    if (!can_replace(c->words[0])) {
+        return control_usage("backup needs an ordinary FILE: it is there when "
+                             "it is whole");
+    }
+    struct backup b = {.file = c->words[0],
+                       .shows = isatty(STDERR_FILENO) == 1};
+    char *part = mem_printf("%s.part", b.file);
+    /* It holds what clients sent, and the hashes of passwords: nothing that
+     * somebody else may have put there is written to. */
+    (void)unlink(part);
+    b.fd = open(part, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (b.fd < 0) {
+        fprintf(stderr, "avocetctl: %s: %s\n", part, strerror(errno));
+        mem_free(part);
+        return FAILED;
+    }
+    b.checker = snapshot_checker_open();
+    int rc = download(c, &b);
+    snapshot_writer_close(b.checker);
+    if (close(b.fd) != 0 && rc == DONE) {
+        rc = fail(&b, strerror(errno)) ? DONE : FAILED;
+    }
+    if (rc == DONE && rename(part, b.file) != 0) {
+        rc = fail(&b, strerror(errno)) ? DONE : FAILED;
+    }
+    if (rc != DONE) {
+        (void)unlink(part);
+        fprintf(stderr, "avocetctl: %s\n", b.why);
+    } else {
+        printf("%s: %llu bytes, whole\n", b.file, (unsigned long long)b.bytes);
+    }
+    mem_free(part);
+    return rc;
+}

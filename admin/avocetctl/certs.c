@@ -1,0 +1,347 @@
+#include "admin/avocetctl/certs.h"
+
+#include "base/bytes.h"
+#include "base/mem.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <openssl/ec.h>
+#include <openssl/pem.h>
+#include <openssl/rand.h>
+#include <openssl/x509v3.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+enum { DONE = 0, FAILED = 1, USAGE = 2 };
+
+#define AUTHORITY_DAYS 3650
+#define DAYS           825 /* longer ones some clients refuse */
+#define HOST_MAX       256
+
+/* A certificate with its key. */
+struct pair {
+    const char *name; /* of the files, before .crt and .key */
+    const char *subject;
+    int days;
+    X509 *cert;
+    EVP_PKEY *key;
+};
+
+static void pair_close(struct pair *p)
+{
+    X509_free(p->cert);
+    EVP_PKEY_free(p->key);
+}
+
+static char *path_of(const char *dir, const struct pair *p, const char *end)
+{
+    return mem_printf("%s/%s.%s", dir, p->name, end);
+}
+
+/* ---- names */
+
+static bool is_address(const char *name)
+{
+    unsigned char address[sizeof(struct in6_addr)];
+    return inet_pton(AF_INET, name, address) == 1 ||
+           inet_pton(AF_INET6, name, address) == 1;
+}
+
+static bool is_host(const char *name)
+{
+    static const char letters[] = "abcdefghijklmnopqrstuvwxyz"
+                                  "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.";
+    const char *rest = strncmp(name, "*.", 2) == 0 ? name + 2 : name;
+    return rest[0] != '\0' && rest[strspn(rest, letters)] == '\0' &&
+           strlen(name) < HOST_MAX;
+}
+
+/* What a node is known by to the others, see base/tls/channel.h. */
+#define NODE_URI "URI:avocet:node:"
+
+/* "DNS:a,IP:b": the names, and those by which the node's own machine knows it.
+ * The caller frees it; NULL after a sentence when a name is none. */
+static char *alternative_names(const struct certs *c)
+{
+    char host[HOST_MAX] = {0};
+    struct buf out = {0};
+    buf_add_str(&out, "DNS:localhost,IP:127.0.0.1,IP:::1");
+    for (size_t i = 0; i < c->count; i++) {
+        bool address = is_address(c->names[i]);
+        if (!address && !is_host(c->names[i])) {
+            fprintf(stderr, "avocetctl: '%s' is no host name and no address\n",
+                    c->names[i]);
+            buf_close(&out);
+            return NULL;
+        }
+        buf_printf(&out, ",%s:%s", address ? "IP" : "DNS", c->names[i]);
+    }
+    if (c->count == 0 && gethostname(host, sizeof host - 1) == 0 &&
+        is_host(host)) {
+        buf_printf(&out, ",DNS:%s", host);
+    }
+    buf_add_u8(&out, 0);
+    return (char *)out.data;
+}
+
+/* ---- certificates */
+
+static bool add(X509 *cert, X509 *issuer, int kind, const char *value)
+{
+    X509V3_CTX ctx;
+    X509V3_set_ctx_nodb(&ctx);
+    X509V3_set_ctx(&ctx, issuer, cert, NULL, NULL, 0);
+    X509_EXTENSION *e = X509V3_EXT_conf_nid(NULL, &ctx, kind, value);
+    bool added = e != NULL && X509_add_ext(cert, e, -1) == 1;
+    X509_EXTENSION_free(e);
+    return added;
+}
+
+/* A number that no other certificate has: 127 random bits. */
+static bool set_serial(X509 *cert)
+{
+    unsigned char random[16];
+    if (RAND_bytes(random, sizeof random) != 1) {
+        return false;
+    }
+    random[0] = (unsigned char)((random[0] & 0x7F) | 0x40);
+    BIGNUM *n = BN_bin2bn(random, sizeof random, NULL);
+    bool set =
+        n != NULL && BN_to_ASN1_INTEGER(n, X509_get_serialNumber(cert)) != NULL;
+    BN_free(n);
+    return set;
+}
+
+static bool set_subject(X509 *cert, const char *subject)
+{
+    return X509_NAME_add_entry_by_txt(
+               X509_get_subject_name(cert), "CN", MBSTRING_UTF8,
+               (const unsigned char *)subject, -1, -1, 0) == 1;
+}
+
+/* All but what it is for, and the signature. */
+static bool begin(struct pair *p, const struct pair *issuer)
+{
+    p->key = EVP_EC_gen("P-256");
+    p->cert = X509_new();
+    if (p->key == NULL || p->cert == NULL) {
+        return false;
+    }
+    X509 *cert = p->cert;
+    X509 *by = issuer->cert;
+    /* Valid from an hour ago: clocks differ. */
+    return X509_set_version(cert, X509_VERSION_3) == 1 && set_serial(cert) &&
+           X509_gmtime_adj(X509_getm_notBefore(cert), -3600) != NULL &&
+           X509_time_adj_ex(X509_getm_notAfter(cert), p->days, 0, NULL) !=
+               NULL &&
+           set_subject(cert, p->subject) &&
+           X509_set_issuer_name(cert, X509_get_subject_name(by)) == 1 &&
+           X509_set_pubkey(cert, p->key) == 1 &&
+           add(cert, by, NID_subject_key_identifier, "hash") &&
+           add(cert, by, NID_authority_key_identifier, "keyid:always");
+}
+
+static bool sign(struct pair *p, const struct pair *issuer)
+{
+    return X509_sign(p->cert, issuer->key, EVP_sha256()) > 0;
+}
+
+static bool issue_authority(struct pair *ca)
+{
+    return begin(ca, ca) &&
+           add(ca->cert, ca->cert, NID_basic_constraints, "critical,CA:TRUE") &&
+           add(ca->cert, ca->cert, NID_key_usage,
+               "critical,keyCertSign,cRLSign") &&
+           sign(ca, ca);
+}
+
+static const char *usage_of(const char *names)
+{
+    if (names == NULL) {
+        return "clientAuth";
+    }
+    return strstr(names, NODE_URI) != NULL ? "serverAuth,clientAuth"
+                                           : "serverAuth";
+}
+
+/* `names` NULL: a client's. Nodes connect to one another, so that theirs are
+ * good for either side. */
+static bool issue(struct pair *p, const struct pair *ca, const char *names)
+{
+    return begin(p, ca) &&
+           add(p->cert, ca->cert, NID_basic_constraints, "critical,CA:FALSE") &&
+           add(p->cert, ca->cert, NID_key_usage, "critical,digitalSignature") &&
+           add(p->cert, ca->cert, NID_ext_key_usage, usage_of(names)) &&
+           (names == NULL ||
+            add(p->cert, ca->cert, NID_subject_alt_name, names)) &&
+           sign(p, ca);
+}
+
+/* ---- files */
+
+static int complain(const char *path, const char *what)
+{
+    fprintf(stderr, "avocetctl: %s %s: %s\n", path, what, strerror(errno));
+    return FAILED;
+}
+
+/* A new file, or none. */
+static int write_pem(const char *path, const struct pair *p, bool key)
+{
+    int fd =
+        open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, key ? 0600 : 0644);
+    if (fd < 0) {
+        return complain(path, "cannot be made");
+    }
+    FILE *f = fdopen(fd, "w");
+    if (f == NULL) {
+        (void)close(fd); /* nothing was written to it */
+        (void)unlink(path);
+        return complain(path, "cannot be written");
+    }
+    int written =
+        key ? PEM_write_PKCS8PrivateKey(f, p->key, NULL, NULL, 0, NULL, NULL)
+            : PEM_write_X509(f, p->cert);
+    bool synced = fflush(f) == 0 && fsync(fd) == 0;
+    if (fclose(f) != 0 || !synced || written != 1) {
+        int rc = complain(path, "cannot be written");
+        (void)unlink(path);
+        return rc;
+    }
+    return DONE;
+}
+
+/* Both files of the pair, or none. */
+static int store(const char *dir, const struct pair *p)
+{
+    char *key = path_of(dir, p, "key");
+    char *cert = path_of(dir, p, "crt");
+    int rc = write_pem(key, p, true);
+    if (rc == DONE) {
+        rc = write_pem(cert, p, false);
+        if (rc != DONE) {
+            (void)unlink(key);
+        }
+    }
+    if (rc == DONE) {
+        printf("made %s and %s, good for %d days\n", cert, key, p->days);
+    }
+    mem_free(key);
+    mem_free(cert);
+    return rc;
+}
+
+static int load_authority(const char *dir, struct pair *ca)
+{
+    char *key = path_of(dir, ca, "key");
+    char *cert = path_of(dir, ca, "crt");
+    FILE *f = fopen(cert, "re");
+    ca->cert = f == NULL ? NULL : PEM_read_X509(f, NULL, NULL, NULL);
+    if (f != NULL) {
+        (void)fclose(f); /* read only */
+    }
+    f = fopen(key, "re");
+    ca->key = f == NULL ? NULL : PEM_read_PrivateKey(f, NULL, NULL, NULL);
+    if (f != NULL) {
+        (void)fclose(f); /* read only */
+    }
+    bool good = ca->cert != NULL && ca->key != NULL &&
+                X509_check_private_key(ca->cert, ca->key) == 1;
+    if (!good) {
+        fprintf(stderr,
+                "avocetctl: %s and %s are needed to sign, and do not hold a "
+                "certificate and its key\n",
+                cert, key);
+    }
+    mem_free(key);
+    mem_free(cert);
+    return good ? DONE : FAILED;
+}
+
+/* Either file counts: what is there is never replaced. */
+static bool is_there(const char *dir, const struct pair *p)
+{
+    struct stat st;
+    char *key = path_of(dir, p, "key");
+    char *cert = path_of(dir, p, "crt");
+    bool there = lstat(key, &st) == 0 || lstat(cert, &st) == 0;
+    mem_free(key);
+    mem_free(cert);
+    return there;
+}
+
+/* ---- the command */
+
+static int finish(const char *dir, const struct pair *p, bool issued)
+{
+    if (!issued) {
+        fprintf(stderr, "avocetctl: the %s certificate could not be made\n",
+                p->name);
+        return FAILED;
+    }
+    return store(dir, p);
+}
+
+static int make_signed(const char *dir, struct pair *p, const struct pair *ca,
+                       const char *names)
+{
+    if (is_there(dir, p)) {
+        printf("%s/%s.* is there and stays\n", dir, p->name);
+        return DONE;
+    }
+    return finish(dir, p, issue(p, ca, names));
+}
+
+/* Node `id` of a cluster; 0: the one certificate of all. */
+static int make_node(const struct certs *c, const struct pair *ca,
+                     const char *names, unsigned id)
+{
+    char name[16] = "node";
+    char subject[32] = "avocet";
+    char *all = NULL;
+    if (id != 0) {
+        (void)snprintf(name, sizeof name, "node%u", id);
+        (void)snprintf(subject, sizeof subject, "avocet node %u", id);
+        all = mem_printf("%s," NODE_URI "%u", names, id);
+    }
+    struct pair node = {name, subject, DAYS, NULL, NULL};
+    int rc = make_signed(c->dir, &node, ca, all != NULL ? all : names);
+    pair_close(&node);
+    mem_free(all);
+    return rc;
+}
+
+int certs_make(const struct certs *c)
+{
+    struct pair ca = {"ca", "Avocet authority", AUTHORITY_DAYS, NULL, NULL};
+    struct pair client = {"client", "client", DAYS, NULL, NULL};
+    char *names = alternative_names(c);
+    if (names == NULL) {
+        return USAGE;
+    }
+    int rc = DONE;
+    if (mkdir(c->dir, 0755) != 0 && errno != EEXIST) {
+        rc = complain(c->dir, "cannot be made");
+    } else if (is_there(c->dir, &ca)) {
+        rc = load_authority(c->dir, &ca);
+    } else {
+        rc = finish(c->dir, &ca, issue_authority(&ca));
+    }
+    if (rc == DONE && c->nodes == 0) {
+        rc = make_node(c, &ca, names, 0);
+    }
+    for (unsigned id = 1; rc == DONE && id <= c->nodes; id++) {
+        rc = make_node(c, &ca, names, id);
+    }
+    if (rc == DONE) {
+        rc = make_signed(c->dir, &client, &ca, NULL);
+    }
+    mem_free(names);
+    pair_close(&ca);
+    pair_close(&client);
+    return rc;
+}

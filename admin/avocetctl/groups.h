@@ -1,0 +1,20 @@
+/* avocetctl groups: shared groups and their policies. */
+#ifndef ADMIN_AVOCETCTL_GROUPS_H
+#define ADMIN_AVOCETCTL_GROUPS_H
+
+#include "admin/avocetctl/call.h"
+
+#include <stdio.h>
+
+int groups_list(const struct control *c);
+int groups_show(const struct control *c);
+int groups_set(const struct control *c);
+int groups_unset(const struct control *c);
+int groups_drain(const struct control *c);
+
+/* The group's numbers, its policy, its members. */
+void groups_print(FILE *out, const json_t *group);
+/* Puts words "NAME=VALUE" into a policy; false when one is none. */
+bool groups_set_words(json_t *policy, char *const *words, int count);
+
+#endif

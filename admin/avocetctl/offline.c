@@ -1,0 +1,79 @@
+#include "admin/avocetctl/offline.h"
+
+#include "admin/avocetctl/call.h"
+#include "base/mem.h"
+
+#include <errno.h>
+#include <libgen.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+/* Beside this program, as it is built, or where it is installed. Not by PATH,
+ * which may lack sbin or lead to another version. The caller frees it. */
+static char *find_daemon(void)
+{
+    static const char *const places[] = {"avocetd", INSTALLED_DAEMON};
+    char self[PATH_MAX];
+    if (realpath("/proc/self/exe", self) == NULL) {
+        perror("avocetctl: avocetd cannot be found: /proc/self/exe");
+        return NULL;
+    }
+    const char *dir = dirname(self);
+    for (size_t i = 0; i < COUNT(places); i++) {
+        char *path = mem_printf("%s/%s", dir, places[i]);
+        if (access(path, F_OK) == 0) {
+            return path;
+        }
+        mem_free(path);
+    }
+    fprintf(stderr, "avocetctl: avocetd is neither in %s nor at %s/%s\n", dir,
+            dir, INSTALLED_DAEMON);
+    return NULL;
+}
+
+static int exec_daemon(const struct control *c, const char *order)
+{
+    const char *config = c->config != NULL ? c->config : OFFLINE_CONFIG_DEFAULT;
+    if (c->url_given) { /* another node may be meant than would be changed */
+        return control_usage("this works on the files of a node on this "
+                             "machine: name it by --config, not --url");
+    }
+    if (access(config, R_OK) != 0) {
+        fprintf(stderr,
+                "avocetctl: the node's configuration (--config) %s cannot be "
+                "read: %s\n",
+                config, strerror(errno));
+        return FAILED;
+    }
+    char *path = find_daemon();
+    if (path != NULL) {
+        execl(path, path, "--config", config, order, c->yes ? "--yes" : NULL,
+              (char *)NULL);
+        fprintf(stderr, "avocetctl: %s cannot be run: %s\n", path,
+                strerror(errno));
+        mem_free(path);
+    }
+    return FAILED;
+}
+
+int offline_exec_recover(const struct control *c)
+{
+    if (c->count != 0) {
+        return control_usage("cluster recover takes only --config and --yes");
+    }
+    return exec_daemon(c, "--recover");
+}
+
+int offline_exec_restore(const struct control *c)
+{
+    if (c->count != 1) {
+        return control_usage("restore needs one FILE");
+    }
+    char *order = mem_printf("--restore=%s", c->words[0]);
+    int rc = exec_daemon(c, order);
+    mem_free(order);
+    return rc;
+}

@@ -1,0 +1,29 @@
+/* Commands of avocetctl that are one call each: its answer as a table, or
+ * nothing. */
+#ifndef ADMIN_AVOCETCTL_SIMPLE_H
+#define ADMIN_AVOCETCTL_SIMPLE_H
+
+#include "admin/avocetctl/call.h"
+
+int topics_list(const struct control *c);
+int slow_list(const struct control *c);
+int audit_list(const struct control *c);
+int metrics_show(const struct control *c);
+
+int clients_queue(const struct control *c);
+int clients_subscribe(const struct control *c);
+int clients_unsubscribe(const struct control *c);
+int retained_show(const struct control *c);
+int retained_delete(const struct control *c);
+
+int keys_list(const struct control *c);
+int keys_add(const struct control *c);
+int keys_remove(const struct control *c);
+
+int traces_list(const struct control *c);
+int traces_start(const struct control *c);
+int traces_stop(const struct control *c);
+int traces_show(const struct control *c);
+int traces_remove(const struct control *c);
+
+#endif

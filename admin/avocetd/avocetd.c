@@ -1,0 +1,484 @@
+/* avocetd: reads the configuration, starts the broker and the administration
+ * server, waits for signals. */
+#include "admin/avocetd/notify.h"
+#include "admin/avocetd/offline.h"
+#include "admin/avocetd/password.h"
+#include "admin/avocetd/user.h"
+#include "admin/http/http.h"
+#include "base/counter.h"
+#include "base/error.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "broker/broker.h"
+#include "broker/certificates.h"
+
+#include <errno.h>
+#include <getopt.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+/* Read by jemalloc: what was freed goes back to the system on a thread of its
+ * own, so that no worker spends its time on that, and within a second: blocks
+ * that one thread makes and another one frees would else pile up in a flood.
+ * Large blocks (to hash passwords in) not at once either. */
+extern const char *malloc_conf;
+const char *malloc_conf = "background_thread:true,max_background_threads:1,"
+                          "oversize_threshold:0,dirty_decay_ms:1000";
+
+struct arguments {
+    const char *config;
+    bool test;
+    struct offline_order offline;
+};
+
+static void usage(FILE *out)
+{
+    fputs("usage: avocetd [--config FILE] [--test-config | --rejoin |\n"
+          "               --recover | --restore FILE] [--yes] [--version]\n"
+          "\n"
+          "  -c, --config FILE   configuration in mosquitto.conf's syntax\n"
+          "      --test-config   check the configuration and exit\n"
+          "      --version       print the version and exit\n"
+          "\n"
+          "While the node does not run:\n"
+          "      --rejoin        delete its data; the other nodes send theirs\n"
+          "      --recover       the majority is lost for good: go on alone\n"
+          "      --restore FILE  begin a new cluster with a backup\n"
+          "      --yes           do not ask before\n"
+          "\n"
+          "SIGTERM and SIGINT stop it gracefully, SIGHUP reads the\n"
+          "configuration again, SIGUSR1 and SIGRTMIN open the log file\n"
+          "again. It stays in the foreground.\n",
+          out);
+}
+
+/* Returns -1 to go on, else the exit status. */
+static int parse_arguments(int argc, char **argv, struct arguments *out)
+{
+    static const struct option options[] = {
+        {"config", required_argument, NULL, 'c'},
+        {"test-config", no_argument, NULL, 't'},
+        {"rejoin", no_argument, NULL, 'j'},
+        {"recover", no_argument, NULL, 'r'},
+        {"restore", required_argument, NULL, 'b'},
+        {"yes", no_argument, NULL, 'y'},
+        {"version", no_argument, NULL, 'v'},
+        {"help", no_argument, NULL, 'h'},
+        {NULL, 0, NULL, 0}};
+    int c;
+    while ((c = getopt_long(argc, argv, "c:h", options, NULL)) != -1) {
+        switch (c) {
+        case 'c':
+            out->config = optarg;
+            break;
+        case 't':
+            out->test = true;
+            break;
+        case 'j':
+            out->offline.task = OFFLINE_REJOIN;
+            break;
+        case 'r':
+            out->offline.task = OFFLINE_RECOVER;
+            break;
+        case 'b':
+            out->offline.task = OFFLINE_RESTORE;
+            out->offline.file = optarg;
+            break;
+        case 'y':
+            out->offline.yes = true;
+            break;
+        case 'v':
+            puts("avocetd " AVOCET_VERSION);
+            return 0;
+        case 'h':
+            usage(stdout);
+            return 0;
+        default:
+            usage(stderr);
+            return 2;
+        }
+    }
+    if (optind < argc) {
+        fprintf(stderr, "avocetd: unexpected argument '%s'\n", argv[optind]);
+        return 2;
+    }
+    return -1;
+}
+
+/* The stores are mapped: this is how a page that cannot be read shows. Then the
+ * signal ends the process, as it would have. */
+static void on_bus_error(int sig)
+{
+    static const char text[] =
+        "avocetd: the data cannot be read: the disk fails, or a store is "
+        "damaged. Check the disk, and run avocetd --rejoin to get everything "
+        "from the other nodes, or restore a backup\n";
+    ssize_t ignored = write(STDERR_FILENO, text, sizeof text - 1);
+    (void)ignored;
+    (void)raise(sig);
+}
+
+static void explain_bus_errors(void)
+{
+    struct sigaction action = {.sa_handler = on_bus_error,
+                               .sa_flags = (int)SA_RESETHAND};
+    (void)sigaction(SIGBUS, &action, NULL); /* cannot fail */
+}
+
+#define STATUS_CONFIG 3 /* the configuration has errors, as in Mosquitto */
+
+/* Reads the configuration; *text is what there is to say about it, one sentence
+ * a line, freed by the caller. */
+static int load(const char *path, struct config *out, char **text)
+{
+    size_t len = 0;
+    *text = NULL;
+    FILE *errors = open_memstream(text, &len);
+    if (errors == NULL) {
+        return ERR_IO;
+    }
+    int rc = config_load(out, path == NULL ? "/dev/null" : path, errors);
+    (void)fclose(errors); /* is memory */
+    return rc;
+}
+
+/* The sentences go to the log. */
+static void log_sentences(char *text, enum log_level otherwise)
+{
+    char *save = NULL;
+    char *line = text == NULL ? NULL : strtok_r(text, "\n", &save);
+    for (; line != NULL; line = strtok_r(NULL, "\n", &save)) {
+        bool warning = strstr(line, ": warning: ") != NULL;
+        log_write(warning ? LOG_LEVEL_WARNING : otherwise, "config", "%s",
+                  line);
+    }
+}
+
+static int open_log(const struct config *cfg)
+{
+    struct log_options opt = {.mask = cfg->log_mask,
+                              .timestamp = cfg->log_timestamp,
+                              .format = cfg->log_timestamp_format,
+                              .node = cfg->node_name,
+                              .to_stderr = cfg->log_stderr,
+                              .to_stdout = cfg->log_stdout,
+                              .file = cfg->log_file,
+                              .to_syslog = cfg->log_syslog,
+                              .facility = cfg->log_facility};
+    return log_open(&opt);
+}
+
+static void raise_descriptor_limit(void)
+{
+    struct rlimit limit;
+    if (getrlimit(RLIMIT_NOFILE, &limit) == 0 &&
+        limit.rlim_cur < limit.rlim_max) {
+        limit.rlim_cur = limit.rlim_max;
+        (void)setrlimit(RLIMIT_NOFILE, &limit);
+    }
+}
+
+static int write_pid_file(const char *path)
+{
+    FILE *f = path == NULL ? NULL : fopen(path, "we");
+    if (path == NULL) {
+        return 0;
+    }
+    if (f == NULL || fprintf(f, "%ld\n", (long)getpid()) < 0 ||
+        fclose(f) != 0) {
+        fprintf(stderr, "avocetd: pid_file %s cannot be written: %s\n", path,
+                strerror(errno));
+        return ERR_IO;
+    }
+    return 0;
+}
+
+static int open_tls(const struct config *cfg, struct ssl_ctx_st **out,
+                    char *error)
+{
+    return http_tls_open(out, cfg->admin_certfile, cfg->admin_keyfile, error);
+}
+
+static int start_admin(struct broker *b, const struct config *cfg,
+                       struct http **out)
+{
+    if (cfg->admin_listener == NULL) {
+        return 0;
+    }
+    char password[DAEMON_PASSWORD_SIZE] = {0};
+    char error[256] = {0};
+    bool made = false;
+    int rc = daemon_find_password(cfg, password, &made);
+    if (rc == 0) {
+        struct http_options opt = {.broker = b,
+                                   .listen = cfg->admin_listener,
+                                   .password = password,
+                                   .one_time = made};
+        rc = open_tls(cfg, &opt.tls, error);
+        rc = rc != 0 ? rc : http_start(out, &opt, error);
+        if (rc != 0) {
+            log_error("admin", "%s", error);
+        }
+    }
+    explicit_bzero(password, sizeof(password));
+    return rc;
+}
+
+/* ---- reload */
+struct serving {
+    struct broker *broker;
+    struct http *http; /* NULL: none */
+};
+
+static void warn_of_changes(const struct config *running,
+                            const struct config *fresh)
+{
+    char *text = NULL;
+    size_t len = 0;
+    FILE *warnings = open_memstream(&text, &len);
+    if (warnings == NULL) {
+        return;
+    }
+    (void)config_compare(running, fresh, warnings);
+    (void)fclose(warnings); /* is memory */
+    log_sentences(text, LOG_LEVEL_WARNING);
+    free(text);
+}
+
+/* TLS that `fresh` gets from `running`, not from the file, is marked so. */
+static void align(struct config *fresh, const struct config *running)
+{
+    struct config marked = *running; /* owns nothing */
+    for (size_t i = 0; i < marked.listener_count; i++) {
+        marked.listeners[i].tls.left_over = true;
+    }
+    config_align(fresh, &marked);
+}
+
+/* Makes broker and interface take over *out, made from the file as it is now.
+ */
+static int load_again(const struct serving *s, const char *path,
+                      const struct config *running, struct config *out)
+{
+    struct ssl_ctx_st *tls = NULL;
+    char *text = NULL;
+    char error[256] = {0};
+    config_init(out);
+    out->reload = true;
+    int rc = load(path, out, &text);
+    log_sentences(text, LOG_LEVEL_ERROR);
+    free(text);
+    if (rc != 0) {
+        return rc;
+    }
+    warn_of_changes(running, out);
+    align(out, running);
+    rc = open_tls(out, &tls, error);
+    rc = rc != 0 ? rc : broker_reload(s->broker, out, error);
+    if (rc != 0) {
+        log_error("config", "%s", error);
+    }
+    if (rc == 0 && s->http != NULL && tls != NULL) {
+        http_set_tls(s->http, tls);
+    } else {
+        http_tls_close(tls);
+    }
+    return rc;
+}
+
+static void drop(struct config *cfg)
+{
+    if (cfg != NULL) {
+        config_close(cfg);
+        mem_free(cfg);
+    }
+}
+
+/* What is not the broker's goes by what is in force, too. `file` is the node's
+ * own configuration. */
+static void follow(const struct serving *s, const struct config *file)
+{
+    if (s->http != NULL) {
+        http_set_config(s->http, file);
+    }
+    if (open_log(broker_config_now(s->broker)) != 0) {
+        log_error("config",
+                  "log_dest file cannot be opened, the log stays where it "
+                  "was: %s",
+                  strerror(errno));
+    }
+}
+
+/* All of it or nothing. The broker points into *last, the configuration of the
+ * reload before. */
+static void reload(const struct serving *s, const char *path,
+                   struct config **last)
+{
+    struct config *fresh = mem_zalloc(1, sizeof(*fresh));
+    const struct config *running =
+        *last != NULL ? *last : broker_config(s->broker);
+    if (load_again(s, path, running, fresh) != 0) {
+        counter_add(COUNTER_RELOAD_FAILED, 1);
+        log_error("config", "the old configuration stays");
+        drop(fresh);
+        return;
+    }
+    drop(*last);
+    *last = fresh;
+    certificates_read(fresh);
+    follow(s, fresh);
+}
+
+static void take_shared(const struct serving *s, const struct config *last)
+{
+    broker_take_shared(s->broker);
+    follow(s, last != NULL ? last : broker_config(s->broker));
+}
+
+/* Of nobody else's: the main thread waits for signals. */
+#define SIGNAL_SHARED SIGUSR2
+
+static void on_shared(void)
+{
+    (void)kill(getpid(), SIGNAL_SHARED); /* cannot fail */
+}
+
+static void reopen_log(void)
+{
+    if (log_reopen() != 0) {
+        log_error("config", "the log file cannot be opened again: %s",
+                  strerror(errno));
+    }
+}
+
+static void wait_for_end(const struct serving *s, const char *path,
+                         const sigset_t *signals, struct watchdog *watchdog,
+                         struct config **last)
+{
+    for (;;) {
+        int sig = watchdog_sigwait(watchdog, signals);
+        if (sig == 0) {
+            certificates_remind();
+            continue;
+        }
+        if (sig == SIGTERM || sig == SIGINT) {
+            log_notice("avocetd", "stopping (signal %d)", sig);
+            return;
+        }
+        if (sig == SIGNAL_SHARED) {
+            take_shared(s, *last);
+            continue;
+        }
+        reopen_log();
+        if (sig == SIGHUP) {
+            daemon_notify_reloading();
+            reload(s, path, last);
+            daemon_notify("READY=1");
+        }
+    }
+}
+
+static int serve(const struct config *cfg, const char *path)
+{
+    sigset_t signals;
+    sigemptyset(&signals);
+    sigaddset(&signals, SIGTERM);
+    sigaddset(&signals, SIGINT);
+    sigaddset(&signals, SIGHUP);
+    sigaddset(&signals, SIGUSR1);
+    sigaddset(&signals, SIGNAL_SHARED);
+    sigaddset(&signals, SIGRTMIN);
+    /* Blocked before any thread starts, so that only sigwait sees them. */
+    (void)pthread_sigmask(SIG_BLOCK, &signals, NULL);
+    (void)signal(SIGPIPE, SIG_IGN);
+    raise_descriptor_limit();
+
+    char error[256] = {0};
+    struct broker *b = NULL;
+    struct http *http = NULL;
+    struct config *last = NULL;
+    struct watchdog *watchdog = NULL;
+    if (broker_open(&b, cfg, error) != 0) {
+        log_error("avocetd", "%s", error);
+        return 1;
+    }
+    int rc = daemon_become_user(cfg->user, cfg->data_dir, cfg->log_file);
+    if (rc == 0) {
+        broker_on_shared(b, on_shared);
+        broker_start(b);
+        rc = start_admin(b, cfg, &http);
+    }
+    if (rc == 0) {
+        rc = write_pid_file(cfg->pid_file);
+    }
+    if (rc == 0) {
+        log_notice("avocetd", "version " AVOCET_VERSION " started");
+        daemon_notify("READY=1");
+        watchdog = watchdog_create(b);
+        struct serving serving = {b, http};
+        certificates_read(cfg);
+        wait_for_end(&serving, path, &signals, watchdog, &last);
+        daemon_notify("STOPPING=1");
+    }
+    if (http != NULL) {
+        http_stop(http);
+    }
+    broker_stop(b, true);
+    broker_close(b);
+    watchdog_destroy(watchdog);
+    drop(last);
+    if (cfg->pid_file != NULL) {
+        (void)unlink(cfg->pid_file);
+    }
+    return rc == 0 ? 0 : 1;
+}
+
+/* What reading the file could not find. */
+static int test(const struct config *cfg)
+{
+    char error[256] = {0};
+    struct ssl_ctx_st *tls = NULL;
+    int rc = open_tls(cfg, &tls, error);
+    http_tls_close(tls);
+    if (rc != 0 || broker_check(cfg, error) != 0) {
+        fprintf(stderr, "%s\n", error);
+        return STATUS_CONFIG;
+    }
+    puts("the configuration is valid");
+    return 0;
+}
+
+int main(int argc, char **argv)
+{
+    struct arguments args = {0};
+    int status = parse_arguments(argc, argv, &args);
+    if (status >= 0) {
+        return status;
+    }
+    explain_bus_errors();
+    struct config cfg;
+    config_init(&cfg);
+    char *text = NULL;
+    status = load(args.config, &cfg, &text) == 0 ? 0 : STATUS_CONFIG;
+    if (status != 0 || args.test) {
+        fputs(text == NULL ? "" : text, stderr);
+    }
+    if (status == 0 && args.test) {
+        status = test(&cfg);
+    } else if (status == 0 && args.offline.task != OFFLINE_NONE) {
+        status = daemon_offline(&cfg, &args.offline);
+    } else if (status == 0 && open_log(&cfg) != 0) {
+        fprintf(stderr, "avocetd: log_dest file cannot be opened: %s\n",
+                strerror(errno));
+        status = 1;
+    } else if (status == 0) {
+        log_sentences(text, LOG_LEVEL_WARNING);
+        status = serve(&cfg, args.config);
+    }
+    free(text);
+    config_close(&cfg);
+    return status;
+}

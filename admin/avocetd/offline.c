@@ -1,0 +1,166 @@
+#include "admin/avocetd/offline.h"
+
+#include "admin/avocetd/user.h"
+#include "base/error.h"
+#include "base/hash.h"
+#include "broker/config/config.h"
+#include "broker/state/checkpoint.h"
+#include "cluster/offline.h"
+#include "cluster/options.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#define PIECE_BYTES (1u << 20)
+
+static struct offline_options options_of(const struct config *cfg)
+{
+    struct cluster_options cluster = {.id = cfg->node_id,
+                                      .bootstrap = cfg->members,
+                                      .bootstrap_n = cfg->member_count,
+                                      .listen = cfg->cluster_listener,
+                                      .advertise = cfg->cluster_advertise};
+    return (struct offline_options){
+        .data_dir = cfg->data_dir,
+        .id = cfg->node_id,
+        .name = cfg->cluster_listener != NULL ? cfg->cluster_name : NULL,
+        .address = options_address(&cluster),
+        .map_bytes = cfg->map_bytes,
+        .state_format = CHECKPOINT_FORMAT,
+    };
+}
+
+/* Only a terminal can be asked. */
+static bool confirmed(const struct offline_order *order, const char *what)
+{
+    char answer[8] = "";
+    if (order->yes) {
+        return true;
+    }
+    fprintf(stderr, "%s\n", what);
+    if (!isatty(STDIN_FILENO)) {
+        fputs("avocetd: add --yes to do it\n", stderr);
+        return false;
+    }
+    fputs("Go on? Type yes: ", stderr);
+    return fgets(answer, sizeof answer, stdin) != NULL &&
+           strcmp(answer, "yes\n") == 0;
+}
+
+static int rejoin(const struct config *cfg, const struct offline_order *order,
+                  char *error)
+{
+    struct offline_options opt = options_of(cfg);
+    if (cfg->cluster_listener == NULL) {
+        (void)snprintf(error, 256,
+                       "this node has no cluster_listener: there is nobody to "
+                       "get its data from");
+        return ERR_INVALID;
+    }
+    if (!confirmed(order,
+                   "This deletes the data of this node. The other nodes must "
+                   "have a majority without it: they send it theirs.")) {
+        return ERR_DENIED;
+    }
+    bool only = false;
+    int rc = offline_forget(&opt, &only, error);
+    if (rc == 0 && only) {
+        printf("this node was the only member of its cluster, or what it has "
+               "does not tell: perhaps nobody else has that data. It is in "
+               "%s/" OFFLINE_ONLY_COPY
+               " now; delete it when it is not wanted\n",
+               cfg->data_dir);
+    }
+    if (rc == 0) {
+        puts("this node has no data now: start it, and the others send it "
+             "theirs");
+    }
+    return rc;
+}
+
+static void print_recovered(const struct config *cfg,
+                            const struct offline_report *report)
+{
+    printf("node %u is a cluster of its own now, with everything up to log "
+           "entry %llu\n",
+           (unsigned)cfg->node_id, (unsigned long long)report->index);
+    for (unsigned id = 1; id <= CLUSTER_NODES_MAX; id++) {
+        if ((report->others & CLUSTER_NODE_BIT(id)) != 0) {
+            printf("node %u is no member any more: run avocetd --rejoin there, "
+                   "start it, and avocetctl cluster join %u ADDRESS here\n",
+                   id, id);
+        }
+    }
+}
+
+static int recover(const struct config *cfg, const struct offline_order *order,
+                   char *error)
+{
+    struct offline_options opt = options_of(cfg);
+    struct offline_report report;
+    if (!confirmed(
+            order,
+            "This makes a new cluster out of this node alone. What the "
+            "other nodes acknowledged and this one had not yet stored "
+            "is lost. Do it only when the majority is gone for good, on "
+            "one node only, and see to it that the others do not run.")) {
+        return ERR_DENIED;
+    }
+    int rc = offline_recover(&opt, &report, error);
+    if (rc == 0) {
+        print_recovered(cfg, &report);
+    }
+    return rc;
+}
+
+static int next_piece(void *ctx, struct buf *out)
+{
+    FILE *in = ctx;
+    size_t n = fread(buf_reserve(out, PIECE_BYTES), 1, PIECE_BYTES, in);
+    out->len += n;
+    if (n == PIECE_BYTES) {
+        return 1;
+    }
+    return ferror(in) ? ERR_IO : 0;
+}
+
+static int restore(const struct config *cfg, const struct offline_order *order,
+                   char *error)
+{
+    struct offline_options opt = options_of(cfg);
+    bool piped = strcmp(order->file, "-") == 0;
+    FILE *in = piped ? stdin : fopen(order->file, "re");
+    if (in == NULL) {
+        (void)snprintf(error, 256, "%.160s cannot be read: %s", order->file,
+                       strerror(errno));
+        return ERR_IO;
+    }
+    int rc = offline_restore(&opt, next_piece, in, error);
+    if (!piped) {
+        (void)fclose(in); /* read only */
+    }
+    if (rc == 0) {
+        puts("the backup is in place: this node begins a new cluster with it");
+    }
+    return rc;
+}
+
+int daemon_offline(const struct config *cfg, const struct offline_order *order)
+{
+    static int (*const tasks[])(const struct config *,
+                                const struct offline_order *, char *) = {
+        [OFFLINE_REJOIN] = rejoin,
+        [OFFLINE_RECOVER] = recover,
+        [OFFLINE_RESTORE] = restore,
+    };
+    char error[256] = "";
+    hash_init();
+    int rc = tasks[order->task](cfg, order, error);
+    if (rc != 0 && error[0] != '\0') {
+        fprintf(stderr, "avocetd: %s\n", error);
+    }
+    rc = rc != 0 ? rc : daemon_become_user(cfg->user, cfg->data_dir, NULL);
+    return rc == 0 ? 0 : 1;
+}

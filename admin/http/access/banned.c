@@ -1,0 +1,321 @@
+/* Who may not connect, see broker/auth/ban.h. Bans that are over are not shown; the
+ * next change takes them away. */
+#include "admin/http/core/records.h"
+#include "admin/http/server.h"
+
+#include "base/clock.h"
+#include "base/mem.h"
+#include "broker/auth/ban.h"
+
+#define GONE_MAX 1000u /* settings removed by one request at a time */
+
+struct banned_job {
+    struct job job;
+    struct page page;
+    uint64_t now_ms;
+    uint64_t matched; /* of the filter */
+    struct buf rows;  /* blobs: name, value */
+    size_t count, patterns;
+    struct buf gone; /* blobs: names of those that are over, or of all */
+    size_t gone_count;
+    bool all;
+    enum ban_as as; /* of one: */
+    struct bytes who;
+    bool found;
+};
+
+static void banned_drop(struct job *j)
+{
+    struct banned_job *b = (struct banned_job *)j;
+    buf_close(&b->rows);
+    buf_close(&b->gone);
+}
+
+static struct banned_job *banned_create(void)
+{
+    struct banned_job *b = mem_zalloc(1, sizeof *b);
+    b->job.drop = banned_drop;
+    return b;
+}
+
+/* ---- showing */
+static json_t *ban_json(const struct ban *b)
+{
+    json_t *o = json_object();
+    json_object_set_new(o, "as", json_string(ban_as_name(b->as)));
+    json_object_set_new(o, "who", json_bytes(b->who));
+    json_object_set_new(o, "by", json_bytes(b->by));
+    json_object_set_new(o, "reason", json_bytes(b->reason));
+    json_object_set_new(o, "at", json_time(b->at_ms));
+    json_object_set_new(o, "until",
+                        b->until_ms == 0 ? json_string("infinity")
+                                         : json_time(b->until_ms));
+    return o;
+}
+
+/* ?clientid=, ?username=, … name one; ?like_clientid= … a part of it. */
+static bool fits(const struct query *q, const struct ban *b)
+{
+    const char *as = ban_as_name(b->as);
+    for (size_t i = 0; i < q->count; i++) {
+        struct bytes name = q->v[i].name;
+        struct bytes value = q->v[i].value;
+        bool like = name.len > 5 && memcmp(name.p, "like_", 5) == 0;
+        struct bytes kind = like ? bytes_of(name.p + 5, name.len - 5) : name;
+        if (ban_as_parse(kind) == BAN_KINDS) {
+            continue;
+        }
+        if (!bytes_equal_str(kind, as) ||
+            !(like ? value.len == 0 || memmem(b->who.p, b->who.len, value.p,
+                                              value.len) != NULL
+                   : bytes_equal(b->who, value))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool list_one(void *ctx, struct bytes name, struct bytes value)
+{
+    struct banned_job *b = ctx;
+    struct ban ban;
+    if (!ban_read(name, value, &ban) || ban_is_over(&ban, b->now_ms) ||
+        !fits(&b->job.request->query, &ban)) {
+        return true;
+    }
+    if (b->matched >= b->page.skip &&
+        b->matched < b->page.skip + b->page.limit) {
+        buf_add_blob(&b->rows, name);
+        buf_add_blob(&b->rows, value);
+    }
+    b->matched++;
+    return true;
+}
+
+static void list_run(void *owner, struct job *j)
+{
+    struct banned_job *b = (struct banned_job *)j;
+    b->now_ms = replica_now_ms(owner);
+    machine_settings_list(replica_machine(owner), bytes_str(BAN_SETTING),
+                          list_one, b);
+}
+
+static void listed(struct request *q, struct job *j)
+{
+    const struct banned_job *b = (struct banned_job *)j;
+    struct reader r = reader_of(buf_bytes(&b->rows));
+    json_t *rows = json_array();
+    while (reader_left(&r) > 0) {
+        struct ban ban;
+        struct bytes name = reader_blob(&r);
+        (void)ban_read(name, reader_blob(&r), &ban);
+        json_array_append_new(rows, ban_json(&ban));
+    }
+    request_reply(q, 200,
+                  page_render(&b->page, rows, b->matched,
+                              b->matched > b->page.skip + b->page.limit));
+}
+
+void api_banned_list(struct request *q)
+{
+    struct page page;
+    if (request_page(q, &page)) {
+        struct banned_job *b = banned_create();
+        b->page = page;
+        job_cluster(q->http, q, &b->job, list_run, listed);
+    }
+}
+
+/* ---- changing: on the leader, one after the other */
+static void remove_gone(struct request *q, const struct banned_job *b,
+                        job_done_fn *done)
+{
+    struct reader r = reader_of(buf_bytes(&b->gone));
+    while (reader_left(&r) > 0) {
+        setting_set(q, reader_blob(&r), (struct bytes){0}, done);
+    }
+}
+
+/* Counts them, gathers those that are over, and looks for one. */
+static bool count_one(void *ctx, struct bytes name, struct bytes value)
+{
+    struct banned_job *b = ctx;
+    struct ban ban;
+    if (!ban_read(name, value, &ban)) {
+        return true;
+    }
+    bool over = ban_is_over(&ban, b->now_ms);
+    bool same = ban.as == b->as && bytes_equal(ban.who, b->who);
+    if (same) {
+        b->found = !over;
+    } else if ((over || b->all) && b->gone_count < GONE_MAX) {
+        buf_add_blob(&b->gone, name);
+        b->gone_count++;
+    } else {
+        b->count++;
+        b->patterns += ban_is_pattern(ban.as);
+    }
+    return true;
+}
+
+static void count_run(void *owner, struct job *j)
+{
+    struct banned_job *b = (struct banned_job *)j;
+    struct buf name = {0};
+    struct ban one;
+    b->now_ms = replica_now_ms(owner);
+    if (!b->all) {
+        ban_add_name(&name, b->as, b->who);
+        (void)ban_read(buf_bytes(&name), (struct bytes){0}, &one);
+        b->who = one.who; /* as it is written there */
+    }
+    machine_settings_list(replica_machine(owner), bytes_str(BAN_SETTING),
+                          count_one, b);
+    b->who = (struct bytes){0};
+    buf_close(&name);
+}
+
+/* NULL, or what is wrong. */
+static const char *take_ban(const json_t *body, struct ban *b)
+{
+    *b = (struct ban){.as = ban_as_parse(json_get_bytes(body, "as")),
+                      .who = json_get_bytes(body, "who"),
+                      .by = json_get_bytes(body, "by"),
+                      .reason = json_get_bytes(body, "reason"),
+                      .at_ms = clock_wall_ms()};
+    if (b->as == BAN_KINDS) {
+        return "as must be clientid, username, peerhost, clientid_re, "
+               "username_re or peerhost_net";
+    }
+    if (b->by.p == NULL) {
+        b->by = bytes_str("mgmt_api");
+    }
+    if (!json_get_time(body, "at", &b->at_ms) ||
+        !json_get_time(body, "until", &b->until_ms)) {
+        return "at and until are RFC 3339 times, UNIX seconds, or infinity";
+    }
+    if (b->until_ms != 0 && b->until_ms <= clock_wall_ms()) {
+        return "until has passed";
+    }
+    return ban_wrong(b);
+}
+
+static void store(struct request *q, const struct ban *ban)
+{
+    struct buf name = {0};
+    struct buf value = {0};
+    record_answer(q, ban_json(ban));
+    ban_add_name(&name, ban->as, ban->who);
+    ban_add_value(&value, ban);
+    setting_set(q, buf_bytes(&name), buf_bytes(&value), record_changed);
+    buf_close(&name);
+    buf_close(&value);
+}
+
+static void create_read(struct request *q, struct job *j)
+{
+    const struct banned_job *b = (struct banned_job *)j;
+    struct ban ban;
+    (void)take_ban(q->body, &ban);
+    if (b->found) {
+        request_error(q, 400, "ALREADY_EXISTS", "there is such a ban");
+    } else if (b->count >= BANS_MAX ||
+               (ban_is_pattern(ban.as) && b->patterns >= BAN_PATTERNS_MAX)) {
+        request_error(q, 400, "EXCEED_LIMIT",
+                      "at most %u bans, of them %u patterns and networks",
+                      BANS_MAX, BAN_PATTERNS_MAX);
+    } else {
+        remove_gone(q, b, record_changed);
+        store(q, &ban);
+    }
+}
+
+static void create_turn(struct request *q)
+{
+    struct banned_job *b = banned_create();
+    struct ban ban;
+    (void)take_ban(q->body, &ban);
+    b->as = ban.as;
+    b->who = ban.who;
+    job_cluster(q->http, q, &b->job, count_run, create_read);
+}
+
+void api_banned_create(struct request *q)
+{
+    struct ban ban;
+    if (!request_wants_object(q)) {
+        return;
+    }
+    const char *wrong = take_ban(q->body, &ban);
+    if (wrong != NULL) {
+        request_error(q, 400, "BAD_REQUEST", "%s", wrong);
+    } else {
+        turn_take(q, create_turn);
+    }
+}
+
+/* ---- DELETE /banned/{as}/{who} */
+static void delete_read(struct request *q, struct job *j)
+{
+    const struct banned_job *b = (struct banned_job *)j;
+    struct buf name = {0};
+    if (!b->found) {
+        request_error(q, 404, "NOT_FOUND", "there is no such ban");
+        return;
+    }
+    ban_add_name(&name, b->as, request_parameter(q, 1));
+    setting_set(q, buf_bytes(&name), (struct bytes){0}, record_changed);
+    buf_close(&name);
+}
+
+static void delete_turn(struct request *q)
+{
+    struct banned_job *b = banned_create();
+    b->as = ban_as_parse(request_parameter(q, 0));
+    b->who = request_parameter(q, 1);
+    job_cluster(q->http, q, &b->job, count_run, delete_read);
+}
+
+void api_banned_delete(struct request *q)
+{
+    if (ban_as_parse(request_parameter(q, 0)) == BAN_KINDS) {
+        request_error(q, 404, "NOT_FOUND", "there is no such kind of bans");
+    } else {
+        turn_take(q, delete_turn);
+    }
+}
+
+/* ---- DELETE /banned */
+static void clear_turn(struct request *q);
+
+static void cleared(struct request *q, struct job *j)
+{
+    if (((struct submit *)j)->status != 0) {
+        request_unconfirmed(q);
+    } else if (q->jobs == 0) {
+        clear_turn(q); /* until there is none */
+    }
+}
+
+static void clear_read(struct request *q, struct job *j)
+{
+    const struct banned_job *b = (struct banned_job *)j;
+    if (b->gone_count == 0) {
+        request_no_content(q);
+    } else {
+        remove_gone(q, b, cleared);
+    }
+}
+
+static void clear_turn(struct request *q)
+{
+    struct banned_job *b = banned_create();
+    b->all = true;
+    b->as = BAN_KINDS;
+    job_cluster(q->http, q, &b->job, count_run, clear_read);
+}
+
+void api_banned_clear(struct request *q)
+{
+    turn_take(q, clear_turn);
+}

@@ -1,0 +1,52 @@
+#include "admin/http/access/database.h"
+
+#include "admin/http/server.h"
+
+/* ---- reading */
+void database_read(struct request *q, enum database_kind kind,
+                   struct bytes name, job_done_fn *done)
+{
+    struct buf begin = {0};
+    database_setting(&begin, kind, (struct bytes){0});
+    settings_read(q->http, q, buf_bytes(&begin), name, done);
+    buf_close(&begin);
+}
+
+void database_list(struct request *q, enum database_kind kind, const char *like,
+                   job_done_fn *done)
+{
+    struct buf begin = {0};
+    database_setting(&begin, kind, (struct bytes){0});
+    settings_page(q, buf_bytes(&begin), like, done);
+    buf_close(&begin);
+}
+
+void database_reply(struct request *q, const struct setting_rows *r,
+                    json_t *rows)
+{
+    request_reply(q, 200,
+                  page_render(&r->page, rows, r->matched,
+                              r->matched > r->page.skip + r->page.limit));
+}
+
+/* ---- changing */
+void database_set(struct request *q, enum database_kind kind, struct bytes name,
+                  struct bytes value, job_done_fn *done)
+{
+    struct buf setting = {0};
+    database_setting(&setting, kind, name);
+    setting_set(q, buf_bytes(&setting), value, done);
+    buf_close(&setting);
+}
+
+const char *database_name_wrong(struct bytes name)
+{
+    for (size_t i = 0; i < name.len; i++) {
+        if (name.p[i] < 0x20 || name.p[i] == 0x7F) {
+            return "a name has no control characters";
+        }
+    }
+    return name.len > 0 && name.len <= DATABASE_NAME_MAX
+               ? NULL
+               : "a name of 1 to 1024 bytes is needed";
+}

@@ -1,0 +1,224 @@
+#include "admin/http/assets/openapi.h"
+
+#include "admin/http/assets/embed.h"
+#include "admin/json/reply.h"
+#include "base/log.h"
+#include "base/mem.h"
+
+#include <ctype.h>
+
+EMBED(api_json, API_DOCS "/api.json");
+
+json_t *openapi_source(void)
+{
+    json_error_t error;
+    struct bytes text = EMBEDDED(api_json);
+    json_t *source = json_loadb((const char *)text.p, text.len, 0, &error);
+    if (source == NULL) {
+        fatal("admin", "api.json:%d: %s", error.line, error.text);
+    }
+    return source;
+}
+
+static const char *text_of(const json_t *o, const char *name)
+{
+    const char *text = json_string_value(json_object_get(o, name));
+    return text == NULL ? "" : text;
+}
+
+/* ---- types: "Node", "[Node]", "page Node", "text" */
+static json_t *ref(const char *name, size_t len)
+{
+    char *path = mem_printf("#/components/schemas/%.*s", (int)len, name);
+    json_t *o = json_pack("{s:s}", "$ref", path);
+    mem_free(path);
+    return o;
+}
+
+static json_t *array_of(json_t *items)
+{
+    return json_pack("{s:s,s:o}", "type", "array", "items", items);
+}
+
+static json_t *schema_of(const char *type)
+{
+    size_t len = strlen(type);
+    if (type[0] == '[') {
+        return array_of(ref(type + 1, len - 2));
+    }
+    if (strncmp(type, "page ", 5) != 0) {
+        return ref(type, len);
+    }
+    return json_pack("{s:s,s:[s,s],s:{s:o,s:o}}", "type", "object", "required",
+                     "data", "meta", "properties", "data",
+                     array_of(ref(type + 5, len - 5)), "meta", ref("Meta", 4));
+}
+
+static json_t *content_of(const char *type)
+{
+    if (strcmp(type, "text") == 0) {
+        return json_pack("{s:{s:{s:s}}}", "text/plain", "schema", "type",
+                         "string");
+    }
+    return json_pack("{s:{s:o}}", "application/json", "schema",
+                     schema_of(type));
+}
+
+/* ---- parameters */
+static json_t *parameter(const json_t *known, const char *name, size_t len,
+                         const char *in)
+{
+    json_t *o = json_pack("{s:s%,s:s}", "name", name, len, "in", in);
+    const json_t *more =
+        json_object_get(known, text_of(o, "name")); /* terminated there */
+    if (strcmp(in, "path") == 0) {
+        json_object_set_new(o, "required", json_true());
+    }
+    json_object_set_new(o, "schema", json_pack("{s:s}", "type", "string"));
+    (void)json_object_update(o, (json_t *)(uintptr_t)more);
+    return o;
+}
+
+static json_t *parameters_of(const json_t *known, const char *pattern,
+                             const char *query)
+{
+    json_t *all = json_array();
+    const char *at = pattern;
+    while ((at = strchr(at, '{')) != NULL) {
+        size_t len = strcspn(++at, "}");
+        json_array_append_new(all, parameter(known, at, len, "path"));
+    }
+    for (size_t len; *query != '\0'; query += len) {
+        query += strspn(query, " ");
+        len = strcspn(query, " ");
+        json_array_append_new(all, parameter(known, query, len, "query"));
+    }
+    return all;
+}
+
+/* ---- operations */
+static json_t *operation_id(const struct route *r)
+{
+    struct buf id = {0};
+    const char *method = http_method_name(r->method);
+    for (const char *c = method; *c != '\0'; c++) {
+        buf_add_u8(&id, (uint8_t)tolower(*c));
+    }
+    for (const char *c = r->pattern; *c != '\0'; c++) {
+        if (isalnum((unsigned char)*c)) {
+            buf_add_u8(&id, (uint8_t)*c);
+        } else if (*c != '}') {
+            buf_add_u8(&id, '_');
+        }
+    }
+    json_t *text = json_bytes(buf_bytes(&id));
+    buf_close(&id);
+    return text;
+}
+
+static json_t *answers_of(const json_t *what)
+{
+    const char *answer = text_of(what, "answer");
+    json_int_t status = json_integer_value(json_object_get(what, "status"));
+    char code[8];
+    if (status == 0) {
+        status = answer[0] == '\0' ? 204 : 200;
+    }
+    (void)snprintf(code, sizeof code, "%d", (int)status);
+    json_t *good = json_pack("{s:s}", "description", "Done");
+    if (answer[0] != '\0') {
+        json_object_set_new(good, "content", content_of(answer));
+    }
+    return json_pack("{s:o,s:{s:s,s:o}}", code, good, "default", "description",
+                     "Refused or failed", "content", content_of("Error"));
+}
+
+static const char *who_may(const struct route *r)
+{
+    switch (r->role) {
+    case ROLE_NONE:
+        return "Everybody";
+    case ROLE_VIEWER:
+        return "Viewers and administrators";
+    case ROLE_PUBLISHER:
+        return "Publishers and administrators";
+    case ROLE_ANY:
+        return "Every user";
+    case ROLE_ADMINISTRATOR:
+    case ROLE_PEER:
+        break;
+    }
+    return "Administrators";
+}
+
+static json_t *operation(const struct route *r, const json_t *what,
+                         const json_t *known)
+{
+    const char *body = text_of(what, "body");
+    bool users = (r->flags & ROUTE_USER_ONLY) != 0;
+    char *who = mem_printf("%s%s.", who_may(r), users ? ", no API keys" : "");
+    json_t *o = json_object();
+    json_object_set_new(o, "operationId", operation_id(r));
+    json_object_set_new(o, "tags", json_pack("[s]", text_of(what, "tag")));
+    json_object_set(o, "summary", json_object_get(what, "summary"));
+    json_object_set_new(o, "description", json_string(who));
+    json_object_set_new(
+        o, "parameters",
+        parameters_of(known, r->pattern, text_of(what, "query")));
+    if (body[0] != '\0') {
+        json_object_set_new(
+            o, "requestBody",
+            json_pack("{s:b,s:o}", "required", 1, "content", content_of(body)));
+    }
+    json_object_set_new(o, "responses", answers_of(what));
+    if (r->role == ROLE_NONE) {
+        json_object_set_new(o, "security", json_array());
+    }
+    mem_free(who);
+    return o;
+}
+
+static void add_operation(json_t *paths, const struct route *r, json_t *o)
+{
+    json_t *path = json_object_get(paths, r->pattern);
+    char method[8];
+    size_t i = 0;
+    for (const char *c = http_method_name(r->method); *c != '\0'; c++) {
+        method[i++] = (char)tolower(*c);
+    }
+    method[i] = '\0';
+    if (path == NULL) {
+        path = json_object();
+        json_object_set_new(paths, r->pattern, path);
+    }
+    json_object_set_new(path, method, o);
+}
+
+json_t *openapi_document(const struct route *routes, size_t count)
+{
+    json_t *source = openapi_source();
+    json_t *paths = json_object();
+    const json_t *operations = json_object_get(source, "operations");
+    for (size_t i = 0; i < count; i++) {
+        const struct route *r = &routes[i];
+        char *name =
+            mem_printf("%s %s", http_method_name(r->method), r->pattern);
+        const json_t *what = json_object_get(operations, name);
+        mem_free(name);
+        if (what != NULL && r->role != ROLE_PEER) {
+            add_operation(
+                paths, r,
+                operation(r, what, json_object_get(source, "parameters")));
+        }
+    }
+    json_t *document = json_pack(
+        "{s:s,s:{s:s,s:s},s:[{s:s}],s:o,s:{s:O,s:{s:{s:s,s:s},s:{s:s,s:s}}},"
+        "s:[{s:[]},{s:[]}]}",
+        "openapi", "3.1.0", "info", "title", "Avocet", "version",
+        AVOCET_VERSION, "servers", "url", "/api/v5", "paths", paths,
+        "components", "schemas", json_object_get(source, "schemas"),
+        "securitySchemes", "basic", "type", "http", "scheme", "basic", "bearer",
+        "type", "http", "scheme", "bearer", "security", "basic", "bearer");
+    json_decref(source);
+    return document;
+}

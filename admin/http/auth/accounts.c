@@ -1,0 +1,302 @@
+#include "admin/http/auth/accounts.h"
+
+#include "admin/http/core/records.h"
+#include "admin/http/server.h"
+#include "base/clock.h"
+#include "base/counter.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "plugins/passwd/record.h"
+
+/* ---- what the cluster knows of a name, and what was asked */
+struct check {
+    struct job job;
+    struct account_question what;
+    struct buf name, secret;
+    struct buf user, password, key; /* the records' texts */
+    struct buf hash;                /* $argon2id$… to compare with */
+    struct account account;
+    bool right;
+};
+
+static void wipe(struct buf *b)
+{
+    if (b->data != NULL) {
+        explicit_bzero(b->data, b->len);
+    }
+    buf_close(b);
+}
+
+static void check_drop(struct job *j)
+{
+    struct check *c = (struct check *)j;
+    buf_close(&c->name);
+    wipe(&c->secret);
+    buf_close(&c->user);
+    wipe(&c->password);
+    wipe(&c->key);
+    wipe(&c->hash);
+}
+
+static void read_record(const struct machine *m, const char *kind,
+                        struct bytes name, struct buf *out)
+{
+    struct buf setting = {0};
+    record_setting(&setting, kind, name);
+    struct bytes value = machine_setting(m, buf_bytes(&setting));
+    buf_add(out, value.p, value.len);
+    buf_close(&setting);
+}
+
+static void check_run(void *owner, struct job *j)
+{
+    struct check *c = (struct check *)j;
+    const struct machine *m = replica_machine(owner);
+    read_record(m, "user", buf_bytes(&c->name), &c->user);
+    read_record(m, "password", buf_bytes(&c->name), &c->password);
+    read_record(m, "api_key", buf_bytes(&c->name), &c->key);
+}
+
+static json_t *parse(const struct buf *text)
+{
+    return text->len == 0
+               ? NULL
+               : json_loadb((const char *)text->data, text->len, 0, NULL);
+}
+
+/* The node's own account stands in for the cluster's. */
+static bool is_own(const struct http *h, const struct check *c)
+{
+    return bytes_equal_str(buf_bytes(&c->name), ACCOUNT_ADMIN) &&
+           (!h->own.one_time || c->password.len == 0);
+}
+
+/* Fills in the account; of a name that nobody has, the role is none and the
+ * hash the node's own: it takes as long to be compared. */
+static void take_user(const struct http *h, struct check *c)
+{
+    json_t *user = parse(&c->user);
+    json_t *password = parse(&c->password);
+    struct account *a = &c->account;
+    struct bytes hash = json_get_bytes(password, "hash");
+    *a = (struct account){.name = buf_bytes(&c->name)};
+    if (is_own(h, c)) {
+        a->role = ROLE_ADMINISTRATOR;
+        a->must_change = h->own.one_time;
+        hash = buf_bytes(&h->own.record);
+    } else if (hash.len > 0) {
+        bool admin = bytes_equal_str(a->name, ACCOUNT_ADMIN);
+        a->role = admin ? ROLE_ADMINISTRATOR
+                        : role_parse(json_get_bytes(user, "role"));
+        a->changed_ms = (uint64_t)json_integer_value(
+            json_object_get(password, "changed_at"));
+    } else {
+        hash = buf_bytes(&h->own.record);
+    }
+    buf_clear(&c->hash);
+    buf_add(&c->hash, hash.p, hash.len);
+    json_decref(user);
+    json_decref(password);
+}
+
+static struct check *check_create(struct bytes name)
+{
+    struct check *c = mem_zalloc(1, sizeof *c);
+    c->job.drop = check_drop;
+    buf_add(&c->name, name.p, name.len);
+    return c;
+}
+
+/* ---- without a password */
+static void looked_up(struct request *q, struct job *j)
+{
+    struct check *c = (struct check *)j;
+    take_user(q->http, c);
+    c->what.then(q, &c->account);
+}
+
+void account_find(struct request *q, struct bytes name, account_fn *then)
+{
+    struct check *c = check_create(name);
+    c->what.then = then;
+    job_cluster(q->http, q, &c->job, check_run, looked_up);
+}
+
+/* ---- with one */
+static void refuse(struct request *q, const struct check *c)
+{
+    if (c->what.changing) {
+        request_error(q, 400, "ERROR_PWD_NOT_MATCH", "wrong old password");
+    } else if (c->what.keys) {
+        request_error(q, 401, "BAD_API_KEY_OR_SECRET",
+                      "wrong user name or password, or unknown, disabled or "
+                      "outdated API key, or wrong secret");
+    } else {
+        request_error(q, 401, "BAD_USERNAME_OR_PWD",
+                      "wrong user name or password");
+    }
+}
+
+/* True when it was answered: too many wrong passwords. */
+static bool must_wait(struct request *q, struct bytes name)
+{
+    uint64_t wait =
+        auth_wait_ms(q->http->auth, request_address(q), name, clock_boot_ms());
+    if (wait == 0) {
+        return false;
+    }
+    counter_add(COUNTER_ADMIN_LOCKED, 1);
+    request_error(q, 403, "LOGIN_LOCKED",
+                  "too many wrong passwords: try again in %llu s",
+                  (unsigned long long)(wait + 999) / 1000);
+    return true;
+}
+
+static void hashed(struct request *q, struct job *j)
+{
+    struct check *c = (struct check *)j;
+    struct auth *auth = q->http->auth;
+    struct bytes name = buf_bytes(&c->name);
+    struct bytes address = request_address(q);
+    if (must_wait(q, name)) {
+        return; /* others came to an end meanwhile */
+    }
+    if (!c->right || c->account.role == ROLE_NONE) {
+        auth_note_wrong(auth, address, name, clock_boot_ms());
+        counter_add(COUNTER_ADMIN_REFUSED, 1);
+        q->wrong_password = true;
+        buf_clear(&q->who);
+        buf_add(&q->who, name.p, name.len);
+        refuse(q, c);
+        return;
+    }
+    auth_note_right(auth, address, name);
+    auth_know(auth, buf_bytes(&c->hash), buf_bytes(&c->secret));
+    c->what.then(q, &c->account);
+}
+
+static void hash_run(void *owner, struct job *j)
+{
+    struct check *c = (struct check *)j;
+    struct record r;
+    if (record_parse(&r, buf_bytes(&c->hash)) != NULL ||
+        record_verify(&r, buf_bytes(&c->secret), &c->right) != 0) {
+        c->right = false;
+    }
+}
+
+/* False when it was answered: too many wait. */
+static bool may_hash(struct request *q)
+{
+    if (q->http->hashing < ACCOUNT_CHECKS) {
+        return true;
+    }
+    request_error(q, 503, "SERVICE_UNAVAILABLE",
+                  "too many passwords are being checked: try again");
+    return false;
+}
+
+static void catch_up(struct request *q)
+{
+    fresh_wait(q, q->again);
+}
+
+static bool takes_key(struct request *q, struct check *c)
+{
+    json_t *key = c->what.keys ? parse(&c->key) : NULL;
+    bool fits = key != NULL && key_fits(key, buf_bytes(&c->secret));
+    if (fits) {
+        struct account a = {.name = buf_bytes(&c->name),
+                            .role = role_parse(json_get_bytes(key, "role")),
+                            .by_key = true};
+        c->what.then(q, &a);
+    }
+    json_decref(key);
+    return fits;
+}
+
+static void found(struct request *q, struct job *j)
+{
+    struct check *c = (struct check *)j;
+    struct http *h = q->http;
+    /* A secret of 256 random bits cannot be guessed: who has it never waits. */
+    if (takes_key(q, c) || must_wait(q, buf_bytes(&c->name))) {
+        return;
+    }
+    take_user(h, c);
+    if (c->account.role != ROLE_NONE &&
+        auth_is_known(h->auth, buf_bytes(&c->hash), buf_bytes(&c->secret))) {
+        c->what.then(q, &c->account);
+    } else if (q->again == NULL) {
+        /* It may have been made on another node a moment ago. */
+        q->again = c->what.again;
+        nodes_refresh(q, catch_up);
+    } else if (may_hash(q)) {
+        job_hasher(h, q, j, hash_run, hashed);
+    }
+}
+
+void account_check(struct request *q, const struct account_question *what)
+{
+    if (what->name.len > AUTH_NAME_MAX || what->secret.len > PASSWORD_LEN_MAX) {
+        request_error(q, 401, "BAD_USERNAME_OR_PWD",
+                      "the name or the password is too long");
+        return;
+    }
+    struct check *c = check_create(what->name);
+    c->what = *what;
+    buf_add(&c->secret, what->secret.p, what->secret.len);
+    job_cluster(q->http, q, &c->job, check_run, found);
+}
+
+/* ---- a new password */
+struct hashing {
+    struct job job;
+    struct buf name, password, hash;
+    job_done_fn *then;
+};
+
+static void hashing_drop(struct job *j)
+{
+    struct hashing *n = (struct hashing *)j;
+    buf_close(&n->name);
+    wipe(&n->password);
+    wipe(&n->hash);
+}
+
+static void make_hash(void *owner, struct job *j)
+{
+    struct hashing *n = (struct hashing *)j;
+    if (record_add_argon2id(&n->hash, buf_bytes(&n->password)) != 0) {
+        fatal("admin", "argon2id is not available");
+    }
+}
+
+static void made_hash(struct request *q, struct job *j)
+{
+    struct hashing *n = (struct hashing *)j;
+    json_t *password =
+        json_pack("{s:s%,s:I}", "hash", n->hash.data, n->hash.len, "changed_at",
+                  (json_int_t)clock_wall_ms());
+    record_set(q, "password", buf_bytes(&n->name), password, n->then);
+    json_decref(password);
+}
+
+void account_set_password(struct request *q, struct bytes name,
+                          struct bytes password, job_done_fn *done)
+{
+    struct hashing *n = mem_zalloc(1, sizeof *n);
+    n->job.drop = hashing_drop;
+    n->then = done;
+    buf_add(&n->name, name.p, name.len);
+    buf_add(&n->password, password.p, password.len);
+    job_hasher(q->http, q, &n->job, make_hash, made_hash);
+}
+
+const char *password_wrong(struct bytes password)
+{
+    if (password.len < PASSWORD_LEN_MIN) {
+        return "a password has at least 8 characters";
+    }
+    return password.len > PASSWORD_LEN_MAX ? "the password is too long" : NULL;
+}

@@ -1,0 +1,127 @@
+/* Who changed what, when and from where: a line in the log, and the last ones
+ * of each node for GET /audit. Passwords that were wrong are among them, and
+ * cannot push the rest out; what was sent is not. */
+#include "admin/http/server.h"
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/mem.h"
+
+#define KEPT       500u
+#define PATH_SHOWN 256u
+
+struct ring {
+    json_t *rows[KEPT];
+    size_t count; /* ever noted */
+};
+
+struct audit {
+    struct ring changes, wrong_passwords;
+};
+
+struct audit *audit_create(void)
+{
+    return mem_zalloc(1, sizeof(struct audit));
+}
+
+void audit_destroy(struct audit *a)
+{
+    for (size_t i = 0; i < KEPT; i++) {
+        json_decref(a->changes.rows[i]);
+        json_decref(a->wrong_passwords.rows[i]);
+    }
+    mem_free(a);
+}
+
+static json_t *row_json(const struct request *q, int status, struct bytes path)
+{
+    json_t *o = json_object();
+    json_object_set_new(o, "created_at", json_time(clock_wall_ms()));
+    json_object_set_new(o, "node", node_name_json(q->http, http_self(q->http)));
+    json_object_set_new(o, "from",
+                        json_string(q->by_key ? "rest_api" : "dashboard"));
+    json_object_set_new(o, "source", json_bytes(buf_bytes(&q->who)));
+    json_object_set_new(o, "source_ip", json_bytes(request_address(q)));
+    json_object_set_new(o, "http_method",
+                        json_string(http_method_name(q->method)));
+    json_object_set_new(o, "http_request",
+                        json_pack("{s:o}", "path", json_bytes(path)));
+    json_object_set_new(o, "http_status_code", json_integer(status));
+    json_object_set_new(o, "operation_result",
+                        json_string(status < 400 ? "success" : "failure"));
+    return o;
+}
+
+/* Publishing changes nothing of the node. Neither do strangers, who could fill
+ * the log and push out what others did. */
+static bool is_change(const struct request *q)
+{
+    return q->method != HTTP_GET && q->route != NULL && q->who.len > 0 &&
+           (q->route->flags & ROUTE_LARGE) == 0;
+}
+
+void audit_note(struct request *q, int status)
+{
+    struct audit *a = q->http->audit;
+    if (q->client == NULL || !(q->wrong_password || is_change(q))) {
+        return;
+    }
+    struct bytes from = request_address(q);
+    struct bytes path = buf_bytes(&q->path);
+    if (path.len > PATH_SHOWN) {
+        path.len = PATH_SHOWN;
+    }
+    log_write(q->wrong_password ? LOG_LEVEL_WARNING : LOG_LEVEL_INFO, "audit",
+              "%s%s %s status=%d %s=\"%s\" from=%s",
+              q->wrong_password ? "wrong password: " : "",
+              http_method_name(q->method), LOG_TEXT(path.p, path.len), status,
+              q->by_key ? "api_key" : "user", LOG_TEXT(q->who.data, q->who.len),
+              LOG_TEXT(from.p, from.len));
+    struct ring *ring = q->wrong_password ? &a->wrong_passwords : &a->changes;
+    json_t **place = &ring->rows[ring->count++ % KEPT];
+    json_decref(*place);
+    *place = row_json(q, status, path);
+}
+
+/* ---- GET /audit: of all nodes, the last one first */
+static void add_rows(json_t *rows, const struct ring *r)
+{
+    size_t kept = r->count < KEPT ? r->count : KEPT;
+    for (size_t i = 1; i <= kept; i++) {
+        json_array_append(rows, r->rows[(r->count - i) % KEPT]);
+    }
+}
+
+static json_t *own_rows(const struct audit *a)
+{
+    json_t *rows = json_array();
+    add_rows(rows, &a->changes);
+    add_rows(rows, &a->wrong_passwords);
+    return rows;
+}
+
+void api_audit_internal(struct request *q)
+{
+    request_reply(q, 200, own_rows(q->http->audit));
+}
+
+static void told(struct request *q, struct peers *p)
+{
+    struct page page;
+    json_t *all = own_rows(q->http->audit);
+    for (size_t i = 0; i < p->count; i++) {
+        if (p->v[i].ok && json_is_array(p->v[i].body)) {
+            (void)json_array_extend(all, p->v[i].body);
+        }
+    }
+    if (request_page(q, &page)) {
+        request_reply(q, 200, page_latest_first(&page, all, "created_at"));
+    } else {
+        json_decref(all);
+    }
+}
+
+void api_audit_list(struct request *q)
+{
+    peers_ask(q, peers_live(q->http), "/internal/audit", told);
+}

@@ -1,0 +1,258 @@
+/* API keys: records "api_key/<name>", {"hash": SHA-256 of the secret, "role",
+ * "created_at" and "expired_at" in UNIX ms (0: never), "enable", "desc"}. */
+#include "admin/http/server.h"
+
+#include "admin/http/core/records.h"
+#include "base/clock.h"
+#include "base/mem.h"
+#include "base/rand.h"
+
+#define KEYS_MAX     1000u
+#define KEY_DESC_MAX 256u
+
+/* ---- checking one */
+
+static bool is_expired(const json_t *key)
+{
+    json_int_t at = json_integer_value(json_object_get(key, "expired_at"));
+    return at != 0 && clock_wall_ms() >= (uint64_t)at;
+}
+
+bool key_fits(const json_t *key, struct bytes secret)
+{
+    uint8_t hash[AUTH_HASH_SIZE];
+    struct buf text = {0};
+    auth_hash(secret, hash);
+    hex_encode(&text, bytes_of(hash, sizeof hash));
+    bool fits =
+        bytes_equal_secret(buf_bytes(&text), json_get_bytes(key, "hash"));
+    buf_close(&text);
+    return fits && json_is_true(json_object_get(key, "enable")) &&
+           !is_expired(key);
+}
+
+/* ---- showing */
+
+static json_t *key_json(struct bytes name, const json_t *key)
+{
+    json_t *o = json_object();
+    json_int_t expires = json_integer_value(json_object_get(key, "expired_at"));
+    json_int_t created = json_integer_value(json_object_get(key, "created_at"));
+    json_object_set_new(o, "name", json_bytes(name));
+    json_object_set_new(o, "api_key", json_bytes(name));
+    json_object_set_new(o, "role", json_bytes(json_get_bytes(key, "role")));
+    json_object_set_new(o, "desc", json_bytes(json_get_bytes(key, "desc")));
+    json_object_set(o, "enable", json_object_get(key, "enable"));
+    json_object_set_new(o, "created_at", json_time((uint64_t)created));
+    json_object_set_new(o, "expired_at",
+                        expires == 0 ? json_string("infinity")
+                                     : json_time((uint64_t)expires));
+    json_object_set_new(o, "expired", json_boolean(is_expired(key)));
+    return o;
+}
+
+static void listed(struct request *q, struct job *j)
+{
+    struct reader r = reader_of(buf_bytes(&((struct setting_rows *)j)->rows));
+    struct bytes name;
+    json_t *key;
+    json_t *rows = json_array();
+    while ((key = record_next(&r, &name)) != NULL) {
+        json_array_append_new(rows, key_json(name, key));
+        json_decref(key);
+    }
+    request_reply(q, 200, rows);
+}
+
+void api_keys_list(struct request *q)
+{
+    records_list(q, "api_key", listed);
+}
+
+static void not_found(struct request *q)
+{
+    request_error(q, 404, "NOT_FOUND", "there is no such API key");
+}
+
+static void got(struct request *q, struct job *j)
+{
+    json_t *key = record_only((struct setting_rows *)j);
+    if (key == NULL) {
+        not_found(q);
+    } else {
+        request_reply(q, 200, key_json(request_parameter(q, 0), key));
+    }
+    json_decref(key);
+}
+
+void api_keys_get(struct request *q)
+{
+    records_read(q, "api_key", request_parameter(q, 0), got);
+}
+
+/* ---- changing: on the leader, one after the other */
+/* Answers with it when it is confirmed. */
+static json_t *store(struct request *q, struct bytes name, const json_t *key)
+{
+    json_t *answer = key_json(name, key);
+    record_answer(q, answer);
+    record_set(q, "api_key", name, key, record_changed);
+    return answer;
+}
+
+/* Takes over what the body says; NULL, or what is wrong. */
+static const char *take_options(json_t *key, const json_t *body)
+{
+    static const char *const texts[] = {"role", "desc"};
+    const json_t *enable = json_object_get(body, "enable");
+    struct bytes role = json_get_bytes(body, "role");
+    struct bytes desc = json_get_bytes(body, "desc");
+    uint64_t expires_ms = 0;
+    if (!json_are_texts(body, texts, 2)) {
+        return "role and desc must be strings";
+    }
+    if (role.p != NULL && role_parse(role) == ROLE_NONE) {
+        return "role must be administrator, viewer or publisher";
+    }
+    if (desc.len > KEY_DESC_MAX) {
+        return "desc is too long";
+    }
+    if (!json_get_time(body, "expired_at", &expires_ms)) {
+        return "expired_at must be an RFC 3339 time, UNIX seconds, or infinity";
+    }
+    if (enable != NULL && !json_is_boolean(enable)) {
+        return "enable must be true or false";
+    }
+    if (role.p != NULL) {
+        json_object_set_new(key, "role", json_bytes(role));
+    }
+    if (desc.p != NULL) {
+        json_object_set_new(key, "desc", json_bytes(desc));
+    }
+    if (json_object_get(body, "expired_at") != NULL) {
+        json_object_set_new(key, "expired_at", json_uint(expires_ms));
+    }
+    if (enable != NULL) {
+        json_object_set_new(key, "enable", json_boolean(json_is_true(enable)));
+    }
+    return NULL;
+}
+
+static json_t *new_key(struct buf *secret)
+{
+    uint8_t random[32];
+    uint8_t hash[AUTH_HASH_SIZE];
+    struct buf hex = {0};
+    rand_secret(random, sizeof random);
+    hex_encode(secret, bytes_of(random, sizeof random));
+    auth_hash(buf_bytes(secret), hash);
+    hex_encode(&hex, bytes_of(hash, sizeof hash));
+    json_t *key = json_object();
+    json_object_set_new(key, "hash", json_bytes(buf_bytes(&hex)));
+    json_object_set_new(key, "role",
+                        json_string(role_name(ROLE_ADMINISTRATOR)));
+    json_object_set_new(key, "created_at", json_uint(clock_wall_ms()));
+    json_object_set_new(key, "expired_at", json_uint(0));
+    json_object_set_new(key, "enable", json_true());
+    json_object_set_new(key, "desc", json_string(""));
+    buf_close(&hex);
+    return key;
+}
+
+static void create(struct request *q)
+{
+    struct buf secret = {0};
+    json_t *key = new_key(&secret);
+    const char *wrong = take_options(key, q->body);
+    if (wrong != NULL) {
+        request_error(q, 400, "BAD_REQUEST", "%s", wrong);
+    } else {
+        json_t *answer = store(q, json_get_bytes(q->body, "name"), key);
+        json_object_set_new(answer, "api_secret",
+                            json_bytes(buf_bytes(&secret)));
+    }
+    json_decref(key);
+    explicit_bzero(secret.data, secret.len);
+    buf_close(&secret);
+}
+
+static void create_read(struct request *q, struct job *j)
+{
+    struct bytes wanted = json_get_bytes(q->body, "name");
+    bool exists = false;
+    size_t count = records_count((struct setting_rows *)j, wanted, &exists);
+    if (exists) {
+        request_error(q, 409, "ALREADY_EXISTS",
+                      "there is an API key of this name");
+    } else if (count >= KEYS_MAX) {
+        request_error(q, 400, "EXCEED_LIMIT", "too many API keys");
+    } else {
+        create(q);
+    }
+}
+
+static void create_turn(struct request *q)
+{
+    records_list(q, "api_key", create_read);
+}
+
+void api_keys_create(struct request *q)
+{
+    if (!request_wants_object(q)) {
+        return;
+    }
+    if (!record_name_valid(json_get_bytes(q->body, "name"), AUTH_NAME_MAX)) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "name must be 1 to 64 letters, digits, '-', '_', '.' or "
+                      "'@'");
+    } else {
+        turn_take(q, create_turn);
+    }
+}
+
+static void update_read(struct request *q, struct job *j)
+{
+    json_t *key = record_only((struct setting_rows *)j);
+    const char *wrong = key == NULL ? NULL : take_options(key, q->body);
+    if (key == NULL) {
+        not_found(q);
+    } else if (wrong != NULL) {
+        request_error(q, 400, "BAD_REQUEST", "%s", wrong);
+    } else {
+        (void)store(q, request_parameter(q, 0), key);
+    }
+    json_decref(key);
+}
+
+static void update_turn(struct request *q)
+{
+    records_read(q, "api_key", request_parameter(q, 0), update_read);
+}
+
+void api_keys_update(struct request *q)
+{
+    if (request_wants_object(q)) {
+        turn_take(q, update_turn);
+    }
+}
+
+static void delete_read(struct request *q, struct job *j)
+{
+    json_t *key = record_only((struct setting_rows *)j);
+    if (key == NULL) {
+        not_found(q);
+    } else {
+        record_set(q, "api_key", request_parameter(q, 0), NULL, record_changed);
+    }
+    json_decref(key);
+}
+
+static void delete_turn(struct request *q)
+{
+    records_read(q, "api_key", request_parameter(q, 0), delete_read);
+}
+
+void api_keys_delete(struct request *q)
+{
+    turn_take(q, delete_turn);
+}

@@ -1,0 +1,282 @@
+/* Users of the API and the dashboard, see accounts.h. */
+#include "admin/http/server.h"
+
+#include "admin/http/core/records.h"
+#include "base/clock.h"
+#include "base/mem.h"
+
+#define USERS_MAX       1000u
+#define DESCRIPTION_MAX 256u
+
+static bool is_admin(struct bytes name)
+{
+    return bytes_equal_str(name, ACCOUNT_ADMIN);
+}
+
+/* ---- showing; `user` NULL: the administrator, of whom nothing is kept */
+static json_t *user_json(struct bytes name, const json_t *user)
+{
+    struct bytes role = json_get_bytes(user, "role");
+    struct bytes description = json_get_bytes(user, "description");
+    if (is_admin(name)) {
+        role = bytes_str(role_name(ROLE_ADMINISTRATOR));
+    }
+    json_t *o = json_object();
+    json_object_set_new(o, "username", json_bytes(name));
+    json_object_set_new(o, "role", json_bytes(role));
+    json_object_set_new(o, "description", json_bytes(description));
+    json_object_set_new(o, "backend", json_string("local"));
+    return o;
+}
+
+static void listed(struct request *q, struct job *j)
+{
+    struct reader r = reader_of(buf_bytes(&((struct setting_rows *)j)->rows));
+    struct bytes name;
+    json_t *user;
+    json_t *rows = json_array();
+    bool admin = false;
+    while ((user = record_next(&r, &name)) != NULL) {
+        admin |= is_admin(name);
+        json_array_append_new(rows, user_json(name, user));
+        json_decref(user);
+    }
+    if (!admin) {
+        json_array_insert_new(rows, 0,
+                              user_json(bytes_str(ACCOUNT_ADMIN), NULL));
+    }
+    request_reply(q, 200, rows);
+}
+
+void api_users_list(struct request *q)
+{
+    records_list(q, "user", listed);
+}
+
+static void not_found(struct request *q)
+{
+    request_error(q, 404, "USER_NOT_FOUND", "there is no such user");
+}
+
+static void got(struct request *q, struct job *j)
+{
+    json_t *user = record_only((struct setting_rows *)j);
+    struct bytes name = request_parameter(q, 0);
+    if (user == NULL && !is_admin(name)) {
+        not_found(q);
+    } else {
+        request_reply(q, 200, user_json(name, user));
+    }
+    json_decref(user);
+}
+
+void api_users_get(struct request *q)
+{
+    records_read(q, "user", request_parameter(q, 0), got);
+}
+
+/* ---- changing: on the leader, one after the other */
+struct change {
+    json_t *user; /* as it will be */
+    struct buf name;
+};
+
+static void change_close(void *state)
+{
+    struct change *c = state;
+    json_decref(c->user);
+    buf_close(&c->name);
+}
+
+/* Takes over what the body says; NULL, or what is wrong. */
+static const char *take_options(json_t *user, struct bytes name,
+                                const json_t *body)
+{
+    static const char *const texts[] = {"role", "description", "password"};
+    struct bytes role = json_get_bytes(body, "role");
+    struct bytes description = json_get_bytes(body, "description");
+    struct bytes password = json_get_bytes(body, "password");
+    if (!json_are_texts(body, texts, 3)) {
+        return "role, description and password must be strings";
+    }
+    if (role.p != NULL && role_parse(role) == ROLE_NONE) {
+        return "role must be administrator, viewer or publisher";
+    }
+    if (role.p != NULL && is_admin(name) &&
+        role_parse(role) != ROLE_ADMINISTRATOR) {
+        return "admin stays an administrator";
+    }
+    if (description.len > DESCRIPTION_MAX) {
+        return "description is too long";
+    }
+    if (role.p != NULL) {
+        json_object_set_new(user, "role", json_bytes(role));
+    }
+    if (description.p != NULL) {
+        json_object_set_new(user, "description", json_bytes(description));
+    }
+    return password.p == NULL ? NULL : password_wrong(password);
+}
+
+static void changed(struct request *q, struct job *j)
+{
+    struct change *c = q->state;
+    if (record_is_set(q, j)) {
+        request_reply(q, 200, user_json(buf_bytes(&c->name), c->user));
+    }
+}
+
+/* Stores what the body makes of `user`. */
+static void change(struct request *q, json_t *user, struct bytes name)
+{
+    struct change *c = request_state(q, sizeof *c, change_close);
+    const char *wrong = take_options(user, name, q->body);
+    struct bytes password = json_get_bytes(q->body, "password");
+    c->user = json_incref(user);
+    buf_add(&c->name, name.p, name.len);
+    if (wrong != NULL) {
+        request_error(q, 400, "BAD_REQUEST", "%s", wrong);
+        return;
+    }
+    if (password.p != NULL) {
+        account_set_password(q, name, password, changed);
+    }
+    record_set(q, "user", name, user, changed);
+}
+
+static void create_read(struct request *q, struct job *j)
+{
+    struct bytes wanted = json_get_bytes(q->body, "username");
+    bool exists = is_admin(wanted);
+    size_t count = records_count((struct setting_rows *)j, wanted, &exists);
+    if (exists) {
+        request_error(q, 400, "ALREADY_EXISTS", "there is a user of this name");
+    } else if (count >= USERS_MAX) {
+        request_error(q, 400, "EXCEED_LIMIT", "too many users");
+    } else {
+        json_t *user = json_pack("{s:s,s:s,s:I}", "role",
+                                 role_name(ROLE_VIEWER), "description", "",
+                                 "created_at", (json_int_t)clock_wall_ms());
+        change(q, user, wanted);
+        json_decref(user);
+    }
+}
+
+static void create_turn(struct request *q)
+{
+    records_list(q, "user", create_read);
+}
+
+void api_users_create(struct request *q)
+{
+    if (!request_wants_object(q)) {
+        return;
+    }
+    if (!record_name_valid(json_get_bytes(q->body, "username"),
+                           AUTH_NAME_MAX)) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "username must be 1 to 64 letters, digits, '-', '_', "
+                      "'.' or '@'");
+    } else if (json_get_bytes(q->body, "password").p == NULL) {
+        request_error(q, 400, "BAD_REQUEST", "a password is needed");
+    } else {
+        turn_take(q, create_turn);
+    }
+}
+
+static void update_read(struct request *q, struct job *j)
+{
+    json_t *user = record_only((struct setting_rows *)j);
+    struct bytes name = request_parameter(q, 0);
+    if (user == NULL && is_admin(name)) {
+        user = json_object();
+    }
+    if (user == NULL) {
+        not_found(q);
+    } else {
+        change(q, user, name);
+    }
+    json_decref(user);
+}
+
+static void update_turn(struct request *q)
+{
+    records_read(q, "user", request_parameter(q, 0), update_read);
+}
+
+void api_users_update(struct request *q)
+{
+    if (request_wants_object(q)) {
+        turn_take(q, update_turn);
+    }
+}
+
+static void deleted(struct request *q, struct job *j)
+{
+    if (record_is_set(q, j)) {
+        request_no_content(q);
+    }
+}
+
+static void delete_read(struct request *q, struct job *j)
+{
+    json_t *user = record_only((struct setting_rows *)j);
+    struct bytes name = request_parameter(q, 0);
+    if (user == NULL) {
+        not_found(q);
+    } else {
+        record_set(q, "password", name, NULL, deleted);
+        record_set(q, "user", name, NULL, deleted);
+    }
+    json_decref(user);
+}
+
+static void delete_turn(struct request *q)
+{
+    records_read(q, "user", request_parameter(q, 0), delete_read);
+}
+
+void api_users_delete(struct request *q)
+{
+    if (is_admin(request_parameter(q, 0))) {
+        request_error(q, 400, "BAD_REQUEST", "admin cannot be deleted");
+    } else {
+        turn_take(q, delete_turn);
+    }
+}
+
+/* ---- POST /users/{username}/change_pwd: on this node, whose own account may
+ * be the one */
+static void old_was_right(struct request *q, const struct account *a)
+{
+    account_set_password(q, a->name, json_get_bytes(q->body, "new_pwd"),
+                         deleted);
+}
+
+void api_users_change_password(struct request *q)
+{
+    if (!request_wants_object(q)) {
+        return;
+    }
+    struct account_question what = {.name = request_parameter(q, 0),
+                                    .secret =
+                                        json_get_bytes(q->body, "old_pwd"),
+                                    .changing = true,
+                                    .again = api_users_change_password,
+                                    .then = old_was_right};
+    struct bytes password = json_get_bytes(q->body, "new_pwd");
+    const char *wrong = password_wrong(password);
+    if (what.secret.p == NULL || password.p == NULL) {
+        wrong = "old_pwd and new_pwd are needed";
+    } else if (bytes_equal(what.secret, password)) {
+        wrong = "the new password is the old one";
+    } else if (is_admin(what.name) && !q->http->own.one_time) {
+        wrong = "the password of admin is in this node's configuration "
+                "(admin_password_file, AVOCET_ADMIN_PASSWORD): change it there";
+    }
+    if (wrong != NULL) {
+        request_error(q, 400, "BAD_REQUEST", "%s", wrong);
+        return;
+    }
+    account_check(q, &what);
+}

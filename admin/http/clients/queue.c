@@ -1,0 +1,176 @@
+/* GET /clients/{clientid}/mqueue_messages, …/inflight_messages: what waits for
+ * a client with a durable session, and what it has not acknowledged. Messages
+ * for transient clients pass by their worker and cannot be listed. */
+#include "admin/http/messages/message_row.h"
+#include "admin/http/server.h"
+
+#include "base/mem.h"
+
+/* Copied in one turn of the cluster thread; limits beyond are cut. */
+#define MESSAGES_MAX      100u
+#define PAYLOAD_MAX       (1u << 20)
+#define PAYLOAD_SHOWN_MAX 16384u
+#define DEFAULT_LIMIT     20u
+
+enum payload { PAYLOAD_BASE64, PAYLOAD_PLAIN, PAYLOAD_NONE };
+
+struct queue_job {
+    struct job job;
+    bool inflight;  /* or else those that wait */
+    uint64_t after; /* number in the queue */
+    uint64_t limit, payload_max;
+    enum payload payload;
+    bool found;
+    const struct machine *machine; /* on the cluster thread */
+    uint64_t start, last, count;
+    struct buf rows;
+};
+
+static void queue_drop(struct job *j)
+{
+    buf_close(&((struct queue_job *)j)->rows);
+}
+
+/* ---- on the cluster thread */
+
+static bool look_at(void *ctx, const struct machine_queued *m)
+{
+    struct queue_job *w = ctx;
+    if (m->inflight != w->inflight) {
+        return m->inflight; /* those in flight come first */
+    }
+    if (w->count == w->limit || w->rows.len > PAYLOAD_MAX) {
+        return false;
+    }
+    struct machine_session from = {0};
+    (void)machine_session_by_id(w->machine, m->message->origin, &from);
+    struct bytes payload = message_payload(m->message);
+    bool shown = w->payload != PAYLOAD_NONE && payload.len <= w->payload_max;
+    const struct message_row row = {
+        .id = m->id,
+        .published_ms = m->message->published_ms,
+        .qos = m->qos,
+        .topic = message_topic(m->message),
+        .client_id = from.client_id,
+        .username = from.username,
+        .payload = shown ? payload : bytes_of(NULL, 0),
+    };
+    message_row_put(&w->rows, &row);
+    buf_add_u8(&w->rows, shown);
+    w->start = w->count++ == 0 ? m->seq : w->start;
+    w->last = m->seq;
+    return true;
+}
+
+static void queue_run(void *owner, struct job *j)
+{
+    struct queue_job *w = (struct queue_job *)j;
+    struct machine_session s;
+    w->machine = replica_machine(owner);
+    w->found =
+        machine_session_get(w->machine, request_parameter(j->request, 0), &s);
+    if (w->found) {
+        machine_queue_list(w->machine, s.id, w->after, look_at, w);
+    }
+}
+
+/* ---- the answer */
+
+static json_t *payload_json(const struct queue_job *w, struct bytes payload)
+{
+    return w->payload == PAYLOAD_PLAIN ? json_bytes(payload)
+                                       : json_base64(payload);
+}
+
+static json_t *rows_json(const struct queue_job *w)
+{
+    struct reader r = reader_of(buf_bytes(&w->rows));
+    struct message_row row;
+    json_t *rows = json_array();
+    while (message_row_next(&r, &row)) {
+        json_t *o = message_row_json(&row);
+        /* EMQX tells times as numbers here. */
+        json_object_set_new(o, "publish_at", json_uint(row.published_ms));
+        json_object_set_new(o, "inserted_at", json_uint(row.published_ms));
+        if (reader_u8(&r) != 0) {
+            json_object_set_new(o, "payload", payload_json(w, row.payload));
+        }
+        json_array_append_new(rows, o);
+    }
+    return rows;
+}
+
+static void queue_done(struct request *q, struct job *j)
+{
+    const struct queue_job *w = (struct queue_job *)j;
+    if (!w->found) {
+        request_error(q, 404, "CLIENTID_NOT_FOUND", "Client ID not found");
+        return;
+    }
+    json_t *meta = json_object();
+    json_object_set_new(meta, "start",
+                        json_sprintf("%llu", (unsigned long long)w->start));
+    json_object_set_new(
+        meta, "position",
+        json_sprintf("%llu",
+                     (unsigned long long)(w->count == 0 ? w->after : w->last)));
+    request_reply(q, 200,
+                  json_pack("{s:o,s:o}", "data", rows_json(w), "meta", meta));
+}
+
+/* ---- the question */
+
+static bool take_number(const struct query *q, const char *name, uint64_t max,
+                        uint64_t *out)
+{
+    struct bytes text = query_get(q, name);
+    if (text.p != NULL && !text_number(text, out)) {
+        return false;
+    }
+    *out = *out > max ? max : *out;
+    return true;
+}
+
+static bool take_payload(const struct query *q, enum payload *out)
+{
+    static const char *const forms[] = {"base64", "plain", "none"};
+    struct bytes text = query_get(q, "payload");
+    for (unsigned i = 0; i < sizeof forms / sizeof *forms; i++) {
+        if (text.p == NULL || bytes_equal_str(text, forms[i])) {
+            *out = (enum payload)i;
+            return true;
+        }
+    }
+    return false;
+}
+
+static void list(struct request *q, bool inflight)
+{
+    struct queue_job *w = mem_zalloc(1, sizeof *w);
+    w->job.drop = queue_drop;
+    w->inflight = inflight;
+    w->limit = DEFAULT_LIMIT;
+    w->payload_max = PAYLOAD_SHOWN_MAX;
+    if (take_number(&q->query, "position", UINT64_MAX, &w->after) &&
+        take_number(&q->query, "limit", MESSAGES_MAX, &w->limit) &&
+        take_number(&q->query, "max_payload_bytes", PAYLOAD_MAX,
+                    &w->payload_max) &&
+        take_payload(&q->query, &w->payload)) {
+        job_cluster(q->http, q, &w->job, queue_run, queue_done);
+        return;
+    }
+    mem_free(w);
+    request_error(q, 400, "BAD_REQUEST",
+                  "position, limit and max_payload_bytes are numbers; payload "
+                  "is base64, plain or none");
+}
+
+void api_clients_queue(struct request *q)
+{
+    list(q, false);
+}
+
+void api_clients_inflight(struct request *q)
+{
+    list(q, true);
+}

@@ -1,0 +1,371 @@
+#include "admin/http/clients/subs.h"
+
+#include "admin/http/server.h"
+#include "base/mem.h"
+#include "broker/mqtt/topic.h"
+
+/* Sessions of a worker per turn. */
+#define WORKER_SLICE 500u
+
+/* ---- one row */
+
+void sub_put(struct buf *out, const struct sub *s)
+{
+    buf_add_blob(out, s->client_id);
+    buf_add_blob(out, s->topic);
+    buf_add_uvarint(out, s->node);
+    buf_add_u8(out, s->qos);
+    buf_add_u8(out, s->retain_handling);
+    buf_add_u8(out, s->no_local);
+    buf_add_u8(out, s->retain_as_published);
+    buf_add_u8(out, s->durable);
+}
+
+bool sub_next(struct reader *r, struct sub *out)
+{
+    if (reader_left(r) == 0) {
+        return false;
+    }
+    out->client_id = reader_blob(r);
+    out->topic = reader_blob(r);
+    out->node = reader_uvarint(r);
+    out->qos = reader_u8(r);
+    out->retain_handling = reader_u8(r);
+    out->no_local = reader_u8(r) != 0;
+    out->retain_as_published = reader_u8(r) != 0;
+    out->durable = reader_u8(r) != 0;
+    return !r->failed;
+}
+
+json_t *sub_json(struct http *h, const struct sub *s)
+{
+    json_t *o = json_object();
+    json_object_set_new(
+        o, "node", s->node == 0 ? json_null() : node_name_json(h, s->node));
+    json_object_set_new(o, "topic", json_bytes(s->topic));
+    json_object_set_new(o, "clientid", json_bytes(s->client_id));
+    json_object_set_new(o, "qos", json_uint(s->qos));
+    json_object_set_new(o, "nl", json_uint(s->no_local));
+    json_object_set_new(o, "rap", json_uint(s->retain_as_published));
+    json_object_set_new(o, "rh", json_uint(s->retain_handling));
+    json_object_set_new(o, "durable", json_boolean(s->durable));
+    return o;
+}
+
+static uint8_t small(const json_t *o, const char *name)
+{
+    return (uint8_t)json_integer_value(json_object_get(o, name));
+}
+
+void sub_of_json(struct http *h, const json_t *o, struct sub *out)
+{
+    struct bytes node = json_get_bytes(o, "node");
+    *out = (struct sub){
+        .client_id = json_get_bytes(o, "clientid"),
+        .topic = json_get_bytes(o, "topic"),
+        .node = node.p == NULL ? 0 : node_by_name(h, node),
+        .qos = small(o, "qos"),
+        .retain_handling = small(o, "rh"),
+        .no_local = small(o, "nl") != 0,
+        .retain_as_published = small(o, "rap") != 0,
+        .durable = json_is_true(json_object_get(o, "durable")),
+    };
+}
+
+/* ---- filters */
+
+const char *sub_filter_parse(struct sub_filter *out, struct http *h,
+                             const struct query *q)
+{
+    struct bytes qos = query_get(q, "qos");
+    struct bytes durable = query_get(q, "durable");
+    struct bytes node = query_get(q, "node");
+    *out = (struct sub_filter){
+        .topic = query_get(q, "topic"),
+        .match_topic = query_get(q, "match_topic"),
+        .share_group = query_get(q, "share_group"),
+    };
+    if (qos.p != NULL) {
+        if (qos.len != 1 || qos.p[0] < '0' || qos.p[0] > '2') {
+            return "qos must be 0, 1 or 2";
+        }
+        out->by_qos = true;
+        out->qos = (uint8_t)(qos.p[0] - '0');
+    }
+    if (durable.p != NULL) {
+        out->by_durable = true;
+        out->durable = bytes_equal_str(durable, "true");
+        if (!out->durable && !bytes_equal_str(durable, "false")) {
+            return "durable must be true or false";
+        }
+    }
+    if (node.p != NULL) {
+        out->by_node = true;
+        out->node = node_by_name(h, node);
+    }
+    return NULL;
+}
+
+bool sub_filter_any(const struct sub_filter *f)
+{
+    return f->by_qos || f->by_durable || f->by_node || f->topic.p != NULL ||
+           f->match_topic.p != NULL || f->share_group.p != NULL;
+}
+
+static bool topics_fit(const struct sub_filter *f, const struct sub *s)
+{
+    struct topic_filter t;
+    if (f->match_topic.p == NULL && f->share_group.p == NULL) {
+        return true;
+    }
+    if (topic_filter_parse(&t, s->topic) != 0) {
+        return false;
+    }
+    if (f->share_group.p != NULL && !bytes_equal(f->share_group, t.group)) {
+        return false;
+    }
+    return f->match_topic.p == NULL ||
+           topic_matches(f->match_topic, t.filter) ||
+           topic_matches(t.filter, f->match_topic);
+}
+
+bool sub_filter_fits(const struct sub_filter *f, const struct sub *s)
+{
+    if ((f->by_qos && f->qos != s->qos) ||
+        (f->by_durable && f->durable != s->durable)) {
+        return false;
+    }
+    if (f->by_node && (f->node == 0 || f->node != s->node)) {
+        return false;
+    }
+    if (f->topic.p != NULL && !bytes_equal(f->topic, s->topic)) {
+        return false;
+    }
+    return topics_fit(f, s);
+}
+
+bool sub_window_offer(struct sub_window *w)
+{
+    w->matched++;
+    if (w->matched > w->skip + w->limit) {
+        w->hasnext = true;
+        return false;
+    }
+    return w->matched > w->skip;
+}
+
+/* ---- in the machine: on the cluster thread */
+
+static struct sub of_machine(const struct machine_session *s,
+                             const struct machine_subscription *sub)
+{
+    return (struct sub){
+        .client_id = s->client_id,
+        .topic = sub->full,
+        .node = s->node,
+        .qos = sub->qos,
+        .retain_handling = sub->retain_handling,
+        .no_local = sub->no_local,
+        .retain_as_published = sub->retain_as_published,
+        .durable = s->durable,
+    };
+}
+
+struct slice {
+    struct sub_scan *scan;
+    const struct machine *machine;
+    const struct machine_session *session;
+    uint64_t at; /* in the session */
+    unsigned budget;
+};
+
+static bool spent(struct slice *slice)
+{
+    if (slice->budget == 0 || sub_window_over(&slice->scan->window)) {
+        return true;
+    }
+    slice->budget--;
+    return false;
+}
+
+static bool look_at_subscription(void *ctx,
+                                 const struct machine_subscription *sub)
+{
+    struct slice *slice = ctx;
+    struct sub_scan *scan = slice->scan;
+    if (slice->at++ < scan->inside) {
+        return true;
+    }
+    if (spent(slice)) {
+        return false;
+    }
+    scan->inside++;
+    struct sub s = of_machine(slice->session, sub);
+    if (sub_filter_fits(&scan->filter, &s) && sub_window_offer(&scan->window)) {
+        sub_put(&scan->rows, &s);
+    }
+    return true;
+}
+
+static bool look_at_session(void *ctx, const struct machine_session *s)
+{
+    struct slice *slice = ctx;
+    struct sub_scan *scan = slice->scan;
+    if (spent(slice)) {
+        scan->end = sub_window_over(&scan->window);
+        return false;
+    }
+    if (scan->inside_of != s->id) {
+        scan->inside_of = s->id; /* the one before has ended meanwhile */
+        scan->inside = 0;
+    }
+    slice->session = s;
+    slice->at = 0;
+    machine_subscriptions_list(slice->machine, s->id, look_at_subscription,
+                               slice);
+    if (slice->budget == 0) {
+        scan->end = false; /* perhaps not through with this session */
+        return false;
+    }
+    scan->after = s->id;
+    scan->inside = 0;
+    return true;
+}
+
+static void machine_run(void *owner, struct job *j)
+{
+    struct sub_scan *scan = (struct sub_scan *)j;
+    struct slice slice = {
+        .scan = scan, .machine = replica_machine(owner), .budget = HTTP_SLICE};
+    scan->end = true;
+    machine_sessions_list(slice.machine, scan->after, look_at_session, &slice);
+}
+
+static bool collect(void *ctx, const struct machine_subscription *sub)
+{
+    struct slice *slice = ctx;
+    struct sub s = of_machine(slice->session, sub);
+    sub_put(&slice->scan->rows, &s);
+    return true;
+}
+
+void sub_collect(const struct machine *m, const struct machine_session *s,
+                 struct buf *rows)
+{
+    struct sub_scan scan = {.rows = *rows};
+    struct slice slice = {.scan = &scan, .machine = m, .session = s};
+    machine_subscriptions_list(m, s->id, collect, &slice);
+    *rows = scan.rows;
+}
+
+/* ---- in a worker */
+struct plain {
+    struct sub_scan *scan;
+    struct bytes client_id;
+};
+
+static void look_at_plain(void *ctx, const struct exchange_filter *f)
+{
+    const struct plain *p = ctx;
+    struct topic_filter t;
+    if (topic_filter_parse(&t, f->full) != 0 || t.group.len > 0) {
+        return; /* members of groups are in the machine */
+    }
+    struct sub s = {
+        .client_id = p->client_id,
+        .topic = f->full,
+        .node = p->scan->self,
+        .qos = f->qos,
+        .retain_handling = f->retain_handling,
+        .no_local = f->no_local,
+        .retain_as_published = f->retain_as_published,
+    };
+    struct sub_window *w = &p->scan->window;
+    if (!sub_filter_fits(&p->scan->filter, &s) || !sub_window_offer(w)) {
+        return;
+    }
+    sub_put(&p->scan->rows, &s);
+    w->bytes += s.topic.len + s.client_id.len;
+    if (w->bytes_max != 0 && w->bytes > w->bytes_max) {
+        w->limit = w->matched - w->skip; /* the next one lies behind it */
+    }
+}
+
+static void worker_run(void *owner, struct job *j)
+{
+    struct sub_scan *scan = (struct sub_scan *)j;
+    const struct session_host *host = worker_sessions(owner);
+    unsigned budget = WORKER_SLICE;
+    while (budget-- > 0 && !sub_window_over(&scan->window)) {
+        struct session_info info;
+        uint64_t conn;
+        const struct session *s =
+            u64map_next(&host->by_conn, &scan->cursor, &conn);
+        if (s == NULL) {
+            scan->end = true;
+            return;
+        }
+        session_info(s, &info);
+        struct plain p = {.scan = scan, .client_id = info.client_id};
+        if (info.connected && !info.durable) {
+            session_subscriptions(s, look_at_plain, &p);
+        }
+    }
+    scan->end = sub_window_over(&scan->window);
+}
+
+void sub_collect_plain(const struct session *s, uint64_t self, struct buf *rows)
+{
+    struct session_info info;
+    session_info(s, &info);
+    struct sub_scan scan = {
+        .rows = *rows, .self = self, .window = {.limit = UINT64_MAX}};
+    struct plain p = {.scan = &scan, .client_id = info.client_id};
+    session_subscriptions(s, look_at_plain, &p);
+    *rows = scan.rows;
+}
+
+/* ---- starting them */
+
+static void scan_drop(struct job *j)
+{
+    buf_close(&((struct sub_scan *)j)->rows);
+}
+
+static struct sub_scan *scan_create(struct request *q,
+                                    const struct sub_filter *f,
+                                    const struct sub_window *w)
+{
+    struct sub_scan *s = mem_zalloc(1, sizeof *s);
+    s->filter = *f;
+    s->window = *w;
+    s->self = http_self(q->http);
+    s->job.drop = scan_drop;
+    return s;
+}
+
+void sub_scan_machine(struct request *q, const struct sub_filter *f,
+                      const struct sub_window *w, job_done_fn *done)
+{
+    struct sub_scan *s = scan_create(q, f, w);
+    job_cluster(q->http, q, &s->job, machine_run, done);
+}
+
+void sub_scan_worker(struct request *q, unsigned worker,
+                     const struct sub_filter *f, const struct sub_window *w,
+                     job_done_fn *done)
+{
+    struct sub_scan *s = scan_create(q, f, w);
+    s->worker = worker;
+    job_worker(q->http, q, worker, &s->job, worker_run, done);
+}
+
+void sub_scan_again(struct sub_scan *s)
+{
+    buf_clear(&s->rows);
+    if (s->job.run == machine_run) {
+        job_cluster_again(&s->job);
+    } else {
+        job_worker_again(&s->job, s->worker);
+    }
+}

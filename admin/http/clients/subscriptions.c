@@ -1,0 +1,526 @@
+/* GET /subscriptions, /topics, /clients/{clientid}/subscriptions: the machine
+ * first, then the workers of this node, then the other nodes, one by one. */
+#include "admin/http/server.h"
+
+#include "admin/http/clients/sessions.h"
+#include "admin/http/clients/subs.h"
+#include "base/mem.h"
+
+/* Rows asked of another node at once. */
+#define ASK_ROWS 5000u
+/* Of texts in an answer to another node, which holds 16 MiB: JSON may make six
+ * bytes of one. */
+#define LOCAL_BYTES_MAX (2u << 20)
+/* /topics keeps the topics seen in memory. */
+#define TOPICS_MAX 200000u
+
+/* ---- the walk over all places */
+struct walk {
+    struct sub_filter filter;
+    struct sub_window window;
+    json_t *rows;
+    bool local; /* the workers of this node alone: another node asks */
+    bool topics;
+    json_t *seen; /* topics: a set */
+    struct page page;
+    unsigned worker;
+    uint64_t peers; /* still to be asked, bits */
+    uint64_t asked, asked_rows, asked_total;
+    bool asked_on; /* a further part of the same node's rows */
+};
+
+static void walk_close(void *state)
+{
+    struct walk *w = state;
+    json_decref(w->rows);
+    json_decref(w->seen);
+}
+
+static void walk_workers(struct request *q);
+static void walk_peers(struct request *q);
+
+/* A topic counts once per node, or per offline session. */
+static void take_topic(struct request *q, struct walk *w, const struct sub *s)
+{
+    struct buf key = {0};
+    buf_printf(&key, "%llu ", (unsigned long long)s->node);
+    if (s->node == 0) {
+        buf_add(&key, s->client_id.p, s->client_id.len);
+        buf_add_u8(&key, ' ');
+    }
+    buf_add(&key, s->topic.p, s->topic.len);
+    buf_add_u8(&key, 0);
+    const char *text = (const char *)key.data;
+    if (json_object_get(w->seen, text) == NULL &&
+        json_object_set_new(w->seen, text, json_true()) == 0 &&
+        sub_window_offer(&w->window)) {
+        json_t *row = json_object();
+        json_object_set_new(row, "topic", json_bytes(s->topic));
+        if (s->node == 0) {
+            json_object_set_new(row, "session", json_bytes(s->client_id));
+        } else {
+            json_object_set_new(row, "node", node_name_json(q->http, s->node));
+        }
+        json_array_append_new(w->rows, row);
+    }
+    buf_close(&key);
+}
+
+static void take_rows(struct request *q, const struct sub_scan *scan)
+{
+    struct walk *w = q->state;
+    struct reader r = reader_of(buf_bytes(&scan->rows));
+    struct sub s;
+    while (sub_next(&r, &s)) {
+        if (w->topics) {
+            take_topic(q, w, &s);
+        } else {
+            json_array_append_new(w->rows, sub_json(q->http, &s));
+        }
+    }
+    if (!w->topics) {
+        w->window = scan->window;
+    }
+}
+
+static bool too_many(const struct walk *w)
+{
+    return w->topics && json_object_size(w->seen) > TOPICS_MAX;
+}
+
+static void finish(struct request *q)
+{
+    struct walk *w = q->state;
+    if (w->local) {
+        json_t *o = json_object();
+        json_object_set(o, "rows", w->rows);
+        json_object_set_new(o, "matched", json_uint(w->window.matched));
+        json_object_set_new(o, "hasnext", json_boolean(w->window.hasnext));
+        request_reply(q, 200, o);
+        return;
+    }
+    if (too_many(w)) {
+        request_error(q, 400, "EXCEED_LIMIT",
+                      "more than %u topics: name one with ?topic=", TOPICS_MAX);
+        return;
+    }
+    if (w->topics && q->parameters.count > 0) {
+        if (json_array_size(w->rows) == 0) {
+            request_error(q, 404, "TOPIC_NOT_FOUND",
+                          "nobody is subscribed with this filter");
+        } else {
+            request_reply(q, 200, json_incref(w->rows));
+        }
+        return;
+    }
+    uint64_t count =
+        w->window.count_all ? w->window.matched : PAGE_COUNT_UNKNOWN;
+    request_reply(
+        q, 200,
+        page_render(&w->page, json_incref(w->rows), count, w->window.hasnext));
+}
+
+/* Topics are windowed here, when those seen before are known. */
+static struct sub_window scan_window(const struct walk *w)
+{
+    struct sub_window all = {.limit = UINT64_MAX};
+    return w->topics ? all : w->window;
+}
+
+static bool is_over(const struct walk *w)
+{
+    return sub_window_over(&w->window) || too_many(w);
+}
+
+static void scanned_worker(struct request *q, struct job *j)
+{
+    struct sub_scan *scan = (struct sub_scan *)j;
+    struct walk *w = q->state;
+    take_rows(q, scan);
+    if (is_over(w)) {
+        finish(q);
+    } else if (!scan->end) {
+        sub_scan_again(scan);
+    } else {
+        w->worker++;
+        walk_workers(q);
+    }
+}
+
+static void walk_workers(struct request *q)
+{
+    struct walk *w = q->state;
+    struct sub_window window = scan_window(w);
+    if (w->worker < broker_worker_count(q->http->broker)) {
+        sub_scan_worker(q, w->worker, &w->filter, &window, scanned_worker);
+    } else if (w->local) {
+        finish(q);
+    } else {
+        w->peers = peers_live(q->http);
+        walk_peers(q);
+    }
+}
+
+static void scanned_machine(struct request *q, struct job *j)
+{
+    struct sub_scan *scan = (struct sub_scan *)j;
+    take_rows(q, scan);
+    if (is_over(q->state)) {
+        finish(q);
+    } else if (!scan->end) {
+        sub_scan_again(scan);
+    } else {
+        walk_workers(q);
+    }
+}
+
+/* ---- other nodes */
+
+static uint64_t left_to_skip(const struct walk *w)
+{
+    return w->window.matched < w->window.skip
+               ? w->window.skip - w->window.matched
+               : 0;
+}
+
+/* Rows that the window still has room for. */
+static uint64_t room(const struct walk *w)
+{
+    uint64_t end = w->window.skip + w->window.limit;
+    uint64_t from =
+        w->window.matched > w->window.skip ? w->window.matched : w->window.skip;
+    return from < end ? end - from : 0;
+}
+
+static void add_text(struct buf *path, const char *name, struct bytes value)
+{
+    if (value.p != NULL) {
+        buf_printf(path, "&%s=", name);
+        text_encode(path, value);
+    }
+}
+
+static void ask_path(struct request *q, const struct walk *w, struct buf *path)
+{
+    uint64_t wanted = w->topics ? ASK_ROWS : room(w) - w->asked_rows;
+    uint64_t skip = (w->topics ? 0 : left_to_skip(w)) + w->asked_rows;
+    buf_printf(path, "/internal/subscriptions?skip=%llu&limit=%llu",
+               (unsigned long long)skip,
+               (unsigned long long)(wanted < ASK_ROWS ? wanted : ASK_ROWS));
+    if (w->window.count_all && !w->asked_on && !w->topics) {
+        buf_add_str(path, "&all=true");
+    }
+    static const char *const names[] = {"qos", "durable", "topic",
+                                        "match_topic", "share_group"};
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        add_text(path, names[i], query_get(&q->query, names[i]));
+    }
+}
+
+/* Takes the rows of one answer; false when the node has no more of them. */
+static bool take_answer(struct request *q, struct walk *w, const json_t *body)
+{
+    const json_t *rows = json_object_get(body, "rows");
+    bool more = json_is_true(json_object_get(body, "hasnext"));
+    size_t i;
+    json_t *row;
+    uint64_t matched =
+        (uint64_t)json_integer_value(json_object_get(body, "matched"));
+    if (matched > w->asked_total) {
+        w->asked_total = matched;
+    }
+    json_array_foreach(rows, i, row)
+    {
+        struct sub s;
+        if (w->topics) {
+            sub_of_json(q->http, row, &s);
+            take_topic(q, w, &s);
+        } else {
+            json_array_append(w->rows, row);
+        }
+    }
+    w->asked_rows += json_array_size(rows);
+    w->asked_on = true;
+    return more && json_array_size(rows) > 0;
+}
+
+static void told(struct request *q, struct job *j)
+{
+    struct ask *a = (struct ask *)j;
+    struct walk *w = q->state;
+    if (!a->ok || a->status != 200) {
+        char scratch[32];
+        request_error(q, 503, "SERVICE_UNAVAILABLE", "node %s does not answer",
+                      node_name(q->http, a->node, scratch));
+        return;
+    }
+    bool more = take_answer(q, w, a->body);
+    bool wants = w->topics ? !too_many(w) : room(w) > w->asked_rows;
+    if (!more || !wants) {
+        /* Through with this node: what it counted, or at least has. */
+        if (!w->topics) {
+            w->window.matched += w->asked_total;
+            w->window.hasnext |=
+                w->window.matched > w->window.skip + w->window.limit;
+        }
+        w->peers &= ~CLUSTER_NODE_BIT(w->asked);
+        w->asked = 0;
+    }
+    walk_peers(q);
+}
+
+static void walk_peers(struct request *q)
+{
+    struct walk *w = q->state;
+    struct buf path = {0};
+    if (w->asked == 0) {
+        w->asked_rows = w->asked_total = 0;
+        w->asked_on = false;
+        for (uint64_t id = 1; id <= CLUSTER_NODES_MAX && w->asked == 0; id++) {
+            bool wanted = !w->filter.by_node || w->filter.node == id;
+            if ((w->peers & CLUSTER_NODE_BIT(id)) != 0 && wanted) {
+                w->asked = id;
+            }
+        }
+    }
+    if (w->asked == 0 || is_over(w)) {
+        finish(q);
+        return;
+    }
+    ask_path(q, w, &path);
+    struct ask_what what = {
+        .node = w->asked, .method = HTTP_GET, .path = buf_bytes(&path)};
+    job_ask(q->http, q, &what, told);
+    buf_close(&path);
+}
+
+/* ---- GET /subscriptions and /topics */
+
+static struct walk *walk_begin(struct request *q)
+{
+    struct walk *w = request_state(q, sizeof *w, walk_close);
+    w->rows = json_array();
+    w->seen = json_object();
+    const char *wrong = sub_filter_parse(&w->filter, q->http, &q->query);
+    if (wrong != NULL) {
+        request_error(q, 400, "BAD_REQUEST", "%s", wrong);
+        return NULL;
+    }
+    return w;
+}
+
+static void walk_all(struct request *q, bool topics)
+{
+    struct page page;
+    if (!request_page(q, &page)) {
+        return;
+    }
+    struct walk *w = walk_begin(q);
+    if (w == NULL) {
+        return;
+    }
+    w->page = page;
+    w->topics = topics;
+    w->window.skip = page.skip;
+    w->window.limit = page.limit;
+    w->window.count_all = !sub_filter_any(&w->filter);
+    struct sub_window window = scan_window(w);
+    sub_scan_machine(q, &w->filter, &window, scanned_machine);
+}
+
+static void client_subscriptions(struct request *q, struct bytes client_id);
+
+void api_subscriptions_list(struct request *q)
+{
+    struct bytes client_id = query_get(&q->query, "clientid");
+    if (client_id.p != NULL) {
+        client_subscriptions(q, client_id);
+    } else {
+        walk_all(q, false);
+    }
+}
+
+void api_topics_list(struct request *q)
+{
+    walk_all(q, true);
+}
+
+/* The path says what ?topic= would. */
+void api_topics_get(struct request *q)
+{
+    if (q->query.count == QUERY_PARAMETERS_MAX) {
+        request_error(q, 400, "BAD_REQUEST", "too many parameters");
+        return;
+    }
+    q->query.v[q->query.count++] = (struct query_parameter){
+        .name = bytes_str("topic"), .value = request_parameter(q, 0)};
+    walk_all(q, true);
+}
+
+void api_subscriptions_local(struct request *q)
+{
+    struct walk *w = walk_begin(q);
+    if (w == NULL) {
+        return;
+    }
+    w->local = true;
+    w->window.bytes_max = LOCAL_BYTES_MAX;
+    w->window.count_all = bytes_equal_str(query_get(&q->query, "all"), "true");
+    if (!text_number(query_get(&q->query, "skip"), &w->window.skip) ||
+        !text_number(query_get(&q->query, "limit"), &w->window.limit)) {
+        request_error(q, 400, "BAD_REQUEST", "skip and limit are needed");
+        return;
+    }
+    walk_workers(q);
+}
+
+/* ---- of one client */
+struct client_subs {
+    struct client_job found; /* first; row is the session */
+    struct buf rows;
+    bool plain; /* those on its worker are missing */
+};
+
+static void client_subs_drop(struct job *j)
+{
+    struct client_subs *c = (struct client_subs *)j;
+    buf_close(&c->found.client_id);
+    buf_close(&c->found.row);
+    buf_close(&c->rows);
+}
+
+/* Answers with these rows (taken): as they are for /clients/{id}/…, filtered
+ * and paged for /subscriptions. */
+static void reply_rows(struct request *q, json_t *rows)
+{
+    struct sub_filter filter;
+    struct page page;
+    if (q->parameters.count > 0) {
+        request_reply(q, 200, rows);
+        return;
+    }
+    const char *wrong = sub_filter_parse(&filter, q->http, &q->query);
+    if (wrong != NULL) {
+        request_error(q, 400, "BAD_REQUEST", "%s", wrong);
+    } else if (request_page(q, &page)) {
+        struct sub_window window = {.skip = page.skip, .limit = page.limit};
+        json_t *out = json_array();
+        size_t i;
+        json_t *row;
+        json_array_foreach(rows, i, row)
+        {
+            struct sub s;
+            sub_of_json(q->http, row, &s);
+            if (sub_filter_fits(&filter, &s) && sub_window_offer(&window)) {
+                json_array_append(out, row);
+            }
+        }
+        request_reply(q, 200,
+                      page_render(&page, out, window.matched, window.hasnext));
+    }
+    json_decref(rows);
+}
+
+static void client_subs_run(void *owner, struct job *j)
+{
+    struct client_subs *c = (struct client_subs *)j;
+    const struct machine *m = replica_machine(owner);
+    struct machine_session s;
+    if (machine_session_get(m, buf_bytes(&c->found.client_id), &s)) {
+        c->found.found = true;
+        client_put(&c->found.row, &s);
+        sub_collect(m, &s, &c->rows);
+    }
+}
+
+static void plain_run(void *owner, struct job *j)
+{
+    struct client_subs *c = (struct client_subs *)j;
+    struct machine_session s;
+    const struct session_host *host = worker_sessions(owner);
+    if (client_row(&c->found, &s)) {
+        const struct session *session = u64map_get(&host->by_conn, s.conn);
+        if (session != NULL) {
+            sub_collect_plain(session, s.node, &c->rows);
+        }
+    }
+}
+
+static void client_subs_done(struct request *q, struct job *j);
+
+static void ask_plain(struct request *q, const struct client_subs *done,
+                      const struct machine_session *s)
+{
+    struct client_subs *c = mem_zalloc(1, sizeof *c);
+    c->found.job.drop = client_subs_drop;
+    c->found.found = true;
+    client_put(&c->found.row, s);
+    buf_add(&c->rows, done->rows.data, done->rows.len);
+    c->plain = true;
+    job_worker(q->http, q, EXCHANGE_CONN_WORKER(s->conn), &c->found.job,
+               plain_run, client_subs_done);
+}
+
+static void elsewhere_told(struct request *q, struct job *j)
+{
+    struct ask *a = (struct ask *)j;
+    if (a->ok && a->status == 200 && json_is_array(a->body)) {
+        reply_rows(q, json_incref(a->body));
+    } else {
+        request_error(q, 503, "SERVICE_UNAVAILABLE",
+                      "the client's node does not answer");
+    }
+}
+
+static void ask_elsewhere(struct request *q, const struct machine_session *s)
+{
+    struct buf path = {0};
+    buf_add_str(&path, "/clients/");
+    text_encode(&path, s->client_id);
+    buf_add_str(&path, "/subscriptions");
+    struct ask_what what = {
+        .node = s->node, .method = HTTP_GET, .path = buf_bytes(&path)};
+    job_ask(q->http, q, &what, elsewhere_told);
+    buf_close(&path);
+}
+
+static void client_subs_done(struct request *q, struct job *j)
+{
+    struct client_subs *c = (struct client_subs *)j;
+    struct machine_session s;
+    if (!client_row(&c->found, &s)) {
+        if (q->parameters.count > 0) {
+            client_not_found(q);
+        } else {
+            reply_rows(q, json_array());
+        }
+        return;
+    }
+    bool elsewhere = s.online && s.node != http_self(q->http);
+    if (!s.durable && !c->plain && client_is_here(q->http, &s)) {
+        ask_plain(q, c, &s);
+    } else if (!s.durable && elsewhere && q->client != NULL) {
+        ask_elsewhere(q, &s);
+    } else {
+        struct reader r = reader_of(buf_bytes(&c->rows));
+        struct sub row;
+        json_t *rows = json_array();
+        while (sub_next(&r, &row)) {
+            json_array_append_new(rows, sub_json(q->http, &row));
+        }
+        reply_rows(q, rows);
+    }
+}
+
+static void client_subscriptions(struct request *q, struct bytes client_id)
+{
+    struct client_subs *c = mem_zalloc(1, sizeof *c);
+    buf_add(&c->found.client_id, client_id.p, client_id.len);
+    c->found.job.drop = client_subs_drop;
+    job_cluster(q->http, q, &c->found.job, client_subs_run, client_subs_done);
+}
+
+void api_clients_subscriptions(struct request *q)
+{
+    client_subscriptions(q, request_parameter(q, 0));
+}

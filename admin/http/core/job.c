@@ -1,0 +1,399 @@
+#include "admin/http/core/job.h"
+
+#include "admin/http/server.h"
+#include "base/error.h"
+#include "base/mem.h"
+#include "broker/net/worker.h"
+
+#include <assert.h>
+#include <event2/event.h>
+
+/* Commands that wait for a quorum at most. */
+#define SUBMITS_MAX      4096u
+#define SUBMIT_BYTES_MAX (32u << 20)
+
+/* Lives on the cluster thread. */
+struct agent {
+    struct inbox *inbox; /* the server's; not looked at once closed */
+    unsigned submits;    /* commands under way */
+    bool closed;
+};
+
+static void job_free(struct job *j)
+{
+    if (j->drop != NULL) {
+        j->drop(j);
+    }
+    mem_free(j);
+}
+
+static void run_there(void *owner, struct exchange_call *call)
+{
+    struct job *j = (struct job *)call;
+    j->run(owner, j);
+}
+
+static void mark_out(struct job *j)
+{
+    assert(!j->out);
+    j->out = true;
+    if (j->bounded) {
+        j->http->calls++;
+    }
+    if (j->request != NULL) {
+        j->request->jobs++;
+        j->request->calls += j->bounded;
+    }
+}
+
+/* Without reply_to, whoever runs it sends it back by itself. */
+static void send_to(struct job *j, struct inbox *to, struct inbox *reply_to)
+{
+    mark_out(j);
+    j->call = (struct exchange_call){
+        .item = {.type = EXCHANGE_CALL}, .fn = run_there, .reply_to = reply_to};
+    inbox_post(to, &j->call.item);
+}
+
+static void set_up(struct http *h, struct request *q, struct job *j,
+                   job_run_fn *run, job_done_fn *done)
+{
+    j->http = h;
+    j->request = q;
+    j->run = run;
+    j->done = done;
+    j->bounded = true;
+}
+
+void job_cluster(struct http *h, struct request *q, struct job *j,
+                 job_run_fn *run, job_done_fn *done)
+{
+    set_up(h, q, j, run, done);
+    send_to(j, replica_inbox(h->replica), h->inbox);
+}
+
+void job_cluster_on(struct http *h, struct request *q, struct job *j,
+                    job_run_fn *run, job_done_fn *done)
+{
+    set_up(h, q, j, run, done);
+    send_to(j, replica_inbox(h->replica), NULL);
+}
+
+void job_back(struct job *j)
+{
+    inbox_post(j->http->inbox, &j->call.item);
+}
+
+void job_worker(struct http *h, struct request *q, unsigned worker,
+                struct job *j, job_run_fn *run, job_done_fn *done)
+{
+    set_up(h, q, j, run, done);
+    send_to(j, worker_inbox(broker_worker(h->broker, worker)), h->inbox);
+}
+
+void job_hasher(struct http *h, struct request *q, struct job *j,
+                job_run_fn *run, job_done_fn *done)
+{
+    set_up(h, q, j, run, done);
+    j->hashing = true;
+    h->hashing++;
+    send_to(j, hasher_inbox(h->hasher), h->inbox);
+}
+
+void job_cluster_again(struct job *j)
+{
+    send_to(j, replica_inbox(j->http->replica), j->http->inbox);
+}
+
+void job_worker_again(struct job *j, unsigned worker)
+{
+    send_to(j, worker_inbox(broker_worker(j->http->broker, worker)),
+            j->http->inbox);
+}
+
+void job_local(struct job *j, job_done_fn *done)
+{
+    j->done = done;
+    mark_out(j);
+}
+
+static void pause_over(evutil_socket_t fd, short what, void *arg)
+{
+    job_returned(&((struct job *)arg)->call.item);
+}
+
+void job_pause(struct job *j, unsigned ms, job_done_fn *done)
+{
+    struct timeval wait = {.tv_usec = (suseconds_t)ms * 1000};
+    job_local(j, done);
+    (void)event_base_once(j->http->base, -1, EV_TIMEOUT, pause_over, j, &wait);
+}
+
+void job_returned(struct inbox_item *item)
+{
+    struct job *j = (struct job *)(void *)item;
+    struct request *q = j->request;
+    if (j->bounded) {
+        j->http->calls--;
+    }
+    if (q != NULL) {
+        q->jobs--;
+        q->calls -= j->bounded;
+    }
+    if (j->hashing) {
+        j->hashing = false;
+        j->http->hashing--;
+    }
+    j->out = false;
+    if (q == NULL || !q->answered) {
+        j->done(q, j);
+    }
+    if (!j->out) {
+        job_free(j);
+    }
+    if (q != NULL) {
+        request_review(q);
+    }
+}
+
+/* ---- commands */
+
+static void submit_drop(struct job *j)
+{
+    struct submit *s = (struct submit *)j;
+    j->http->submits--;
+    j->http->submit_bytes -= s->command.len;
+    buf_close(&s->command);
+}
+
+static void agent_review(struct agent *a)
+{
+    if (a->closed && a->submits == 0) {
+        mem_free(a);
+    }
+}
+
+static void submit_applied(void *ctx, int status,
+                           const struct machine_result *result)
+{
+    struct submit *s = ctx;
+    struct agent *a = s->agent;
+    a->submits--;
+    s->status = status;
+    if (result != NULL) {
+        s->reason = result->reason;
+        s->ignored = result->ignored;
+        s->id = result->id;
+    }
+    if (a->closed) {
+        /* The server is gone. */
+        buf_close(&s->command);
+        mem_free(s);
+        agent_review(a);
+    } else {
+        inbox_post(a->inbox, &s->job.call.item);
+    }
+}
+
+static void submit_run(void *owner, struct job *j)
+{
+    struct submit *s = (struct submit *)j;
+    s->agent->submits++;
+    replica_submit(owner, buf_bytes(&s->command), submit_applied, s);
+}
+
+bool job_may_submit(const struct http *h, size_t n, size_t bytes)
+{
+    return h->submits + n <= SUBMITS_MAX &&
+           h->submit_bytes + bytes <= SUBMIT_BYTES_MAX;
+}
+
+void job_submit(struct request *q, const struct command *c, size_t number,
+                job_done_fn *done)
+{
+    struct http *h = q->http;
+    struct submit *s = mem_zalloc(1, sizeof *s);
+    s->number = number;
+    s->agent = h->agent;
+    s->job.drop = submit_drop;
+    command_encode(&s->command, c);
+    h->submits++;
+    h->submit_bytes += s->command.len;
+    set_up(h, q, &s->job, submit_run, done);
+    s->job.bounded = false; /* a quorum may be long in coming */
+    send_to(&s->job, replica_inbox(h->replica), NULL);
+}
+
+/* ---- questions to other nodes */
+
+static void ask_drop(struct job *j)
+{
+    struct ask *a = (struct ask *)j;
+    buf_close(&a->question);
+    buf_close(&a->text);
+    json_decref(a->body);
+}
+
+static void ask_answered(void *ctx, bool ok, struct bytes body)
+{
+    struct ask *a = ctx;
+    a->ok = ok;
+    buf_add(&a->text, body.p, body.len);
+    inbox_post(a->job.http->inbox, &a->job.call.item);
+}
+
+static void ask_run(void *owner, struct job *j)
+{
+    struct ask *a = (struct ask *)j;
+    replica_request(owner, a->node, buf_bytes(&a->question), a->timeout_ms,
+                    ask_answered, a);
+}
+
+static void ask_done(struct request *q, struct job *j)
+{
+    struct ask *a = (struct ask *)j;
+    json_t *answer = NULL;
+    if (a->ok) {
+        answer = json_loadb((const char *)a->text.data, a->text.len,
+                            JSON_ALLOW_NUL, NULL);
+    }
+    a->ok = json_is_object(answer);
+    if (a->ok) {
+        a->status = (int)json_integer_value(json_object_get(answer, "status"));
+        a->body = json_incref(json_object_get(answer, "body"));
+    }
+    json_decref(answer);
+    a->then(q, j);
+}
+
+static int add_text(const char *p, size_t len, void *out)
+{
+    buf_add(out, p, len);
+    return 0;
+}
+
+/* Takes the object. */
+static void dump(struct buf *out, json_t *object)
+{
+    (void)json_dump_callback(object, add_text, out, JSON_COMPACT);
+    json_decref(object);
+}
+
+void job_ask(struct http *h, struct request *q, const struct ask_what *what,
+             job_done_fn *done)
+{
+    struct ask *a = mem_zalloc(1, sizeof *a);
+    json_t *question = json_object();
+    json_object_set_new(question, "method",
+                        json_string(http_method_name(what->method)));
+    json_object_set_new(question, "path", json_bytes(what->path));
+    if (what->body != NULL) {
+        json_object_set_new(question, "body", what->body);
+    }
+    dump(&a->question, question);
+    a->node = what->node;
+    a->timeout_ms = what->timeout_ms != 0 ? what->timeout_ms : ASK_TIMEOUT_MS;
+    a->then = done;
+    a->job.drop = ask_drop;
+    set_up(h, q, &a->job, ask_run, ask_done);
+    send_to(&a->job, replica_inbox(h->replica), NULL);
+}
+
+/* ---- answers to other nodes */
+
+struct peer_reply {
+    struct exchange_call call; /* first */
+    uint64_t node, request;
+    struct buf text;
+};
+
+static void reply_there(void *owner, struct exchange_call *call)
+{
+    struct peer_reply *p = (struct peer_reply *)call;
+    cluster_answer(replica_cluster(owner), p->node, p->request,
+                   buf_bytes(&p->text));
+    buf_close(&p->text);
+    mem_free(p);
+}
+
+void job_answer_peer(struct http *h, uint64_t node, uint64_t request,
+                     int status, json_t *body)
+{
+    struct peer_reply *p = mem_zalloc(1, sizeof *p);
+    json_t *answer = json_object();
+    json_object_set_new(answer, "status", json_integer(status));
+    if (body != NULL) {
+        json_object_set_new(answer, "body", body);
+    }
+    dump(&p->text, answer);
+    p->node = node;
+    p->request = request;
+    p->call = (struct exchange_call){.item = {.type = EXCHANGE_CALL},
+                                     .fn = reply_there};
+    inbox_post(replica_inbox(h->replica), &p->call.item);
+}
+
+void question_free(struct question *question)
+{
+    buf_close(&question->body);
+    mem_free(question);
+}
+
+/* ---- the agent */
+
+static void asked(void *ctx, struct replica *r, uint64_t node,
+                  uint64_t request_id, struct bytes body)
+{
+    struct agent *a = ctx;
+    struct question *question = mem_zalloc(1, sizeof *question);
+    question->item.type = HTTP_QUESTION;
+    question->node = node;
+    question->request = request_id;
+    buf_add(&question->body, body.p, body.len);
+    inbox_post(a->inbox, &question->item);
+}
+
+struct agent *agent_create(struct http *h)
+{
+    struct agent *a = mem_zalloc(1, sizeof *a);
+    a->inbox = h->inbox;
+    return a;
+}
+
+struct agent_job {
+    struct job job;
+    struct agent *agent;
+};
+
+static void open_run(void *owner, struct job *j)
+{
+    replica_on_request(owner, asked, ((struct agent_job *)j)->agent);
+}
+
+static void open_done(struct request *q, struct job *j)
+{
+    /* Questions come from now on. */
+}
+
+void agent_open(struct http *h)
+{
+    struct agent_job *j = mem_zalloc(1, sizeof *j);
+    j->agent = h->agent;
+    job_cluster(h, NULL, &j->job, open_run, open_done);
+}
+
+static void close_run(void *owner, struct job *j)
+{
+    struct agent *a = ((struct agent_job *)j)->agent;
+    replica_on_request(owner, NULL, NULL);
+    a->closed = true;
+    agent_review(a);
+}
+
+void agent_close(struct http *h, job_done_fn *done)
+{
+    struct agent_job *j = mem_zalloc(1, sizeof *j);
+    j->agent = h->agent;
+    h->agent = NULL;
+    job_cluster(h, NULL, &j->job, close_run, done);
+}

@@ -1,0 +1,385 @@
+/* Nodes: who they are, what they are called, how they are. */
+#include "admin/http/server.h"
+
+#include "base/clock.h"
+#include "base/mem.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#define NAME_TIMEOUT_MS   500u
+#define NAME_FRESH_MS     30000u /* asked again after */
+#define NAME_RETRY_MS     2000u  /* … when it did not answer */
+#define NAME_FAILURES_MAX 5u     /* no request waits for it any more */
+
+/* ---- names */
+
+const char *node_name(struct http *h, uint64_t node, char *scratch)
+{
+    if (node == http_self(h)) {
+        return broker_config(h->broker)->node_name;
+    }
+    if (node <= CLUSTER_NODES_MAX && h->nodes[node].name[0] != '\0') {
+        return h->nodes[node].name;
+    }
+    (void)snprintf(scratch, 32, "node%llu", (unsigned long long)node);
+    return scratch;
+}
+
+json_t *node_name_json(struct http *h, uint64_t node)
+{
+    char scratch[32];
+    return json_bytes(bytes_str(node_name(h, node, scratch)));
+}
+
+uint64_t node_by_name(struct http *h, struct bytes name)
+{
+    char scratch[32];
+    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
+        if (bytes_equal_str(name, node_name(h, id, scratch))) {
+            return id;
+        }
+    }
+    return 0;
+}
+
+const struct cluster_member *node_member(const struct http *h, uint64_t node)
+{
+    for (size_t i = 0; i < h->status.member_count; i++) {
+        if (h->status.members[i].id == node) {
+            return &h->status.members[i];
+        }
+    }
+    return NULL;
+}
+
+static void learn(struct http *h, uint64_t node, const json_t *info)
+{
+    struct node_known *known = &h->nodes[node];
+    struct bytes name = json_get_bytes(info, "node");
+    if (name.len == 0 || name.len >= sizeof known->name) {
+        known->failures++;
+        return;
+    }
+    memcpy(known->name, name.p, name.len);
+    known->name[name.len] = '\0';
+    known->failures = 0;
+}
+
+static void name_told(struct request *q, struct job *j)
+{
+    struct ask *a = (struct ask *)j;
+    learn(j->http, a->node, a->ok && a->status == 200 ? a->body : NULL);
+    if (q != NULL && q->jobs == 0) {
+        q->next(q);
+    }
+}
+
+static void ask_name(struct http *h, struct request *q, uint64_t node)
+{
+    struct ask_what what = {.node = node,
+                            .method = HTTP_GET,
+                            .path = bytes_str("/internal/info"),
+                            .timeout_ms = NAME_TIMEOUT_MS};
+    h->nodes[node].asked_ms = clock_boot_ms();
+    job_ask(h, q, &what, name_told);
+}
+
+/* ---- members */
+struct status_job {
+    struct job job;
+    struct cluster_status status;
+};
+
+static void status_run(void *owner, struct job *j)
+{
+    replica_status(owner, &((struct status_job *)j)->status);
+}
+
+static void refreshed(struct request *q, struct job *j)
+{
+    struct http *h = q->http;
+    h->status = ((struct status_job *)j)->status;
+    uint64_t peers = peers_live(h);
+    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
+        const struct node_known *known = &h->nodes[id];
+        if ((peers & CLUSTER_NODE_BIT(id)) != 0 && known->name[0] == '\0' &&
+            known->failures < NAME_FAILURES_MAX) {
+            ask_name(h, q, id);
+        }
+    }
+    if (q->jobs == 0) {
+        q->next(q);
+    }
+}
+
+void nodes_refresh(struct request *q, void (*then)(struct request *q))
+{
+    struct status_job *j = mem_zalloc(1, sizeof *j);
+    q->next = then;
+    job_cluster(q->http, q, &j->job, status_run, refreshed);
+}
+
+static void sampled(struct request *q, struct job *j)
+{
+    struct http *h = j->http;
+    uint64_t now = clock_boot_ms();
+    h->status = ((struct status_job *)j)->status;
+    uint64_t peers = peers_live(h);
+    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX && !h->stopping; id++) {
+        const struct node_known *known = &h->nodes[id];
+        uint64_t wait = known->name[0] != '\0' && known->failures == 0
+                            ? NAME_FRESH_MS
+                            : NAME_RETRY_MS;
+        if ((peers & CLUSTER_NODE_BIT(id)) != 0 &&
+            (known->asked_ms == 0 || now - known->asked_ms >= wait)) {
+            ask_name(h, NULL, id);
+        }
+    }
+}
+
+void nodes_sample(struct http *h)
+{
+    struct status_job *j = mem_zalloc(1, sizeof *j);
+    job_cluster(h, NULL, &j->job, status_run, sampled);
+}
+
+/* ---- GET /status: open, for load balancers */
+
+static void status_told(struct request *q, struct job *j)
+{
+    const struct cluster_status *s = &((struct status_job *)j)->status;
+    const struct config *cfg = broker_config(q->http->broker);
+    bool serves = s->lease && s->incarnation != 0 && !q->http->stopping;
+    int status = serves ? 200 : 503;
+    if (bytes_equal_str(query_get(&q->query, "format"), "json")) {
+        request_reply(
+            q, status,
+            json_pack("{s:s,s:s,s:s,s:s,s:s,s:s}", "node_name", cfg->node_name,
+                      "storage", s->full ? "full" : "ok", "cluster",
+                      cfg->cluster_name == NULL ? "" : cfg->cluster_name,
+                      "broker_status", serves ? "started" : "no_quorum",
+                      "app_status", serves ? "running" : "not_running",
+                      "rel_vsn", AVOCET_VERSION));
+        return;
+    }
+    struct buf text = {0};
+    buf_printf(&text, "Node %s is started\navocet is %s\n", cfg->node_name,
+               serves ? "running" : "not running: no quorum");
+    if (s->full) {
+        buf_add_str(&text, "the disk is full, or the store as large as "
+                           "storage_map_size allows: messages that have to be "
+                           "stored are refused\n");
+    }
+    request_text(q, status, "text/plain; charset=utf-8", buf_bytes(&text));
+    buf_close(&text);
+}
+
+void api_status_get(struct request *q)
+{
+    struct status_job *j = mem_zalloc(1, sizeof *j);
+    request_hurry(q, 1000);
+    job_cluster(q->http, q, &j->job, status_run, status_told);
+}
+
+/* ---- one node */
+
+uint64_t nodes_memory_used(void)
+{
+    unsigned long total = 0;
+    unsigned long resident = 0;
+    FILE *f = fopen("/proc/self/statm", "re");
+    if (f == NULL) {
+        return 0;
+    }
+    if (fscanf(f, "%lu %lu", &total, &resident) != 2) {
+        resident = 0;
+    }
+    (void)fclose(f);
+    return (uint64_t)resident * (uint64_t)sysconf(_SC_PAGESIZE);
+}
+
+static void set(json_t *o, const char *name, json_t *value)
+{
+    json_object_set_new(o, name, value);
+}
+
+static json_t *info_json(struct http *h)
+{
+    const struct config *cfg = broker_config(h->broker);
+    struct rlimit files = {0};
+    double load[3] = {0};
+    json_t *o = json_object();
+    (void)getloadavg(load, 3);
+    (void)getrlimit(RLIMIT_NOFILE, &files);
+    set(o, "node", json_bytes(bytes_str(cfg->node_name)));
+    set(o, "node_id", json_uint(http_self(h)));
+    set(o, "node_status", json_string("running"));
+    set(o, "role", json_string("core"));
+    set(o, "version", json_string(AVOCET_VERSION));
+    set(o, "edition", json_string("Opensource"));
+    set(o, "uptime", json_uint(clock_boot_ms() - broker_started_ms(h->broker)));
+    set(o, "connections", json_uint(h->now.connections));
+    set(o, "live_connections", json_uint(h->now.connections));
+    set(o, "cluster_sessions", json_uint(h->now.cluster_sessions));
+    set(o, "load1", json_real(load[0]));
+    set(o, "load5", json_real(load[1]));
+    set(o, "load15", json_real(load[2]));
+    set(o, "max_fds", json_uint(files.rlim_cur));
+    set(o, "memory_total",
+        json_uint((uint64_t)sysconf(_SC_PHYS_PAGES) *
+                  (uint64_t)sysconf(_SC_PAGESIZE)));
+    set(o, "memory_used", json_uint(nodes_memory_used()));
+    set(o, "workers", json_uint(broker_worker_count(h->broker)));
+    set(o, "raft_role", json_string(cluster_role_name(h->status.role)));
+    set(o, "term", json_uint(h->status.term));
+    set(o, "commit_index", json_uint(h->status.commit_index));
+    set(o, "applied_index", json_uint(h->status.applied_index));
+    return o;
+}
+
+static json_t *stopped_json(struct http *h, uint64_t node)
+{
+    json_t *o = json_object();
+    set(o, "node", node_name_json(h, node));
+    set(o, "node_id", json_uint(node));
+    set(o, "node_status", json_string("stopped"));
+    set(o, "role", json_string("core"));
+    return o;
+}
+
+static void reply_info(struct request *q)
+{
+    request_reply(q, 200, info_json(q->http));
+}
+
+void api_nodes_info(struct request *q)
+{
+    metrics_refresh(q, reply_info);
+}
+
+/* Node {0} of the path; 0 when it was answered (404). */
+static uint64_t wanted_node(struct request *q)
+{
+    struct bytes name = request_parameter(q, 0);
+    uint64_t node = node_by_name(q->http, name);
+    if (node == 0 || node_member(q->http, node) == NULL) {
+        request_error(q, 404, "NOT_FOUND", "there is no node %.*s",
+                      (int)name.len, (const char *)name.p);
+        return 0;
+    }
+    return node;
+}
+
+void node_answer(struct request *q, void (*here)(struct request *q))
+{
+    uint64_t node = wanted_node(q);
+    if (node == 0) {
+        return;
+    }
+    if (node == http_self(q->http)) {
+        metrics_refresh(q, here);
+    } else if ((peers_live(q->http) & CLUSTER_NODE_BIT(node)) != 0 &&
+               q->client != NULL) {
+        peers_forward(q, node);
+    } else {
+        request_error(q, 503, "NODE_DOWN", "the node is not running");
+    }
+}
+
+void api_nodes_get(struct request *q)
+{
+    uint64_t node = wanted_node(q);
+    if (node == 0) {
+        return;
+    }
+    bool running = node == http_self(q->http) ||
+                   (peers_live(q->http) & CLUSTER_NODE_BIT(node)) != 0;
+    if (running) {
+        node_answer(q, reply_info);
+    } else {
+        request_reply(q, 200, stopped_json(q->http, node));
+    }
+}
+
+static void reply_stats(struct request *q)
+{
+    request_reply(q, 200, metrics_stats_json(q->http));
+}
+
+void api_nodes_stats(struct request *q)
+{
+    node_answer(q, reply_stats);
+}
+
+static void reply_counters(struct request *q)
+{
+    request_reply(q, 200, metrics_counters_json());
+}
+
+void api_nodes_metrics(struct request *q)
+{
+    node_answer(q, reply_counters);
+}
+
+static void reply_monitor(struct request *q)
+{
+    request_reply(q, 200, metrics_monitor_json(q->http));
+}
+
+void api_monitor_of_node(struct request *q)
+{
+    node_answer(q, reply_monitor);
+}
+
+void api_history_of_node(struct request *q)
+{
+    node_answer(q, api_history_internal);
+}
+
+/* ---- all nodes */
+
+static const struct peer_answer *find_answer(const struct peers *p,
+                                             uint64_t node)
+{
+    for (size_t i = 0; i < p->count; i++) {
+        if (p->v[i].node == node && p->v[i].ok) {
+            return &p->v[i];
+        }
+    }
+    return NULL;
+}
+
+static void reply_list(struct request *q)
+{
+    struct http *h = q->http;
+    const struct peers *p = q->state;
+    json_t *rows = json_array();
+    for (size_t i = 0; i < h->status.member_count; i++) {
+        uint64_t id = h->status.members[i].id;
+        const struct peer_answer *a = find_answer(p, id);
+        json_t *row = NULL;
+        if (id == http_self(h)) {
+            row = info_json(h);
+        } else if (a != NULL) {
+            learn(h, id, a->body);
+            row = json_incref(a->body);
+        } else {
+            row = stopped_json(h, id);
+        }
+        json_array_append_new(rows, row);
+    }
+    request_reply(q, 200, rows);
+}
+
+static void told_list(struct request *q, struct peers *p)
+{
+    metrics_refresh(q, reply_list);
+}
+
+void api_nodes_list(struct request *q)
+{
+    peers_ask(q, peers_live(q->http), "/internal/info", told_list);
+}

@@ -1,0 +1,72 @@
+#include "admin/http/core/origin.h"
+
+#include "base/bytes.h"
+
+#include <arpa/inet.h>
+#include <strings.h>
+
+/* Without port and brackets. */
+static struct bytes name_of(const char *host)
+{
+    if (host[0] == '[') {
+        return bytes_of(host + 1, strcspn(host + 1, "]"));
+    }
+    return bytes_of(host, strcspn(host, ":"));
+}
+
+static bool same(struct bytes name, const char *other, size_t len)
+{
+    return name.len == len && len > 0 &&
+           strncasecmp((const char *)name.p, other, len) == 0;
+}
+
+static bool is_address(struct bytes name)
+{
+    char text[INET6_ADDRSTRLEN];
+    struct in6_addr any;
+    if (name.len == 0 || name.len >= sizeof text) {
+        return false;
+    }
+    memcpy(text, name.p, name.len);
+    text[name.len] = '\0';
+    return inet_pton(AF_INET, text, &any) == 1 ||
+           inet_pton(AF_INET6, text, &any) == 1;
+}
+
+static bool is_listed(struct bytes name, const char *names)
+{
+    for (size_t len; names != NULL && *names != '\0'; names += len) {
+        names += strspn(names, " \t");
+        len = strcspn(names, " \t");
+        if (same(name, names, len)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_ours(const struct origin *o)
+{
+    struct bytes name = name_of(o->host);
+    return is_address(name) || same(name, "localhost", 9) ||
+           same(name, o->own, strlen(o->own)) || is_listed(name, o->names);
+}
+
+/* "https://host:port" without what belongs to the scheme. */
+static bool is_same_origin(const char *origin, const char *host)
+{
+    const char *authority = strstr(origin, "://");
+    return authority != NULL && host != NULL &&
+           strcasecmp(authority + 3, host) == 0;
+}
+
+const char *origin_wrong(const struct origin *o)
+{
+    if (o->host != NULL && (o->loopback || o->names != NULL) && !is_ours(o)) {
+        return "this server is not known by that name: see admin_host";
+    }
+    if (o->origin != NULL && !is_same_origin(o->origin, o->host)) {
+        return "a page of another server sent this";
+    }
+    return NULL;
+}

@@ -1,0 +1,379 @@
+#include "admin/http/core/request.h"
+
+#include "admin/http/server.h"
+#include "base/clock.h"
+#include "base/counter.h"
+#include "base/error.h"
+#include "base/log.h"
+#include "base/mem.h"
+
+#include <assert.h>
+#include <event2/buffer.h>
+#include <event2/http.h>
+#include <event2/keyvalq_struct.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+/* ---- life */
+
+/* Keeps the list in order of deadline; nearly all have the same wait. */
+static void insert_by_deadline(struct http *h, struct request *q)
+{
+    struct list *before = h->requests.prev;
+    while (before != &h->requests &&
+           container_of(before, struct request, link)->deadline_ms >
+               q->deadline_ms) {
+        before = before->prev;
+    }
+    list_insert_between(before, before->next, &q->link);
+}
+
+struct request *request_create(struct http *h)
+{
+    struct request *q = mem_zalloc(1, sizeof *q);
+    q->http = h;
+    q->deadline_ms = clock_boot_ms() + REQUEST_TIMEOUT_MS;
+    insert_by_deadline(h, q);
+    h->request_count++;
+    return q;
+}
+
+void request_hurry(struct request *q, unsigned timeout_ms)
+{
+    list_remove(&q->link);
+    q->deadline_ms = clock_boot_ms() + timeout_ms;
+    insert_by_deadline(q->http, q);
+}
+
+/* ---- turns: the first of the list has it. Who waits has a job under way, as
+ * it were. */
+static void turn_begin(struct request *q)
+{
+    q->jobs--;
+    if (!q->answered) {
+        q->on_turn(q);
+    }
+    request_review(q);
+}
+
+void turn_take(struct request *q, void (*then)(struct request *q))
+{
+    struct http *h = q->http;
+    bool free = list_empty(&h->turns);
+    assert(q->on_turn == NULL);
+    q->on_turn = then;
+    list_push_back(&h->turns, &q->turn);
+    if (free) {
+        then(q);
+    } else {
+        q->jobs++;
+    }
+}
+
+static void turn_pass(struct request *q)
+{
+    struct http *h = q->http;
+    if (q->on_turn == NULL) {
+        return;
+    }
+    bool had = h->turns.next == &q->turn;
+    list_remove(&q->turn);
+    if (had && !h->stopping && !list_empty(&h->turns)) {
+        turn_begin(container_of(h->turns.next, struct request, turn));
+    }
+}
+
+void request_destroy(struct request *q)
+{
+    list_remove(&q->link);
+    q->http->request_count--;
+    q->http->late_count -= q->late;
+    turn_pass(q);
+    if (q->state != NULL) {
+        if (q->state_free != NULL) {
+            q->state_free(q->state);
+        }
+        mem_free(q->state);
+    }
+    json_decref(q->body);
+    query_close(&q->query);
+    buf_close(&q->path);
+    buf_close(&q->who);
+    buf_close(&q->query_text);
+    buf_close(&q->parameters.text);
+    mem_free(q);
+}
+
+void request_review(struct request *q)
+{
+    assert(q->answered || q->jobs > 0);
+    if (q->answered && q->jobs == 0) {
+        request_destroy(q);
+    } else if (q->answered && q->calls == 0) {
+        json_decref(q->body);
+        q->body = NULL;
+    }
+}
+
+void *request_state(struct request *q, size_t size, void (*close)(void *state))
+{
+    assert(q->state == NULL);
+    q->state = mem_zalloc(1, size);
+    q->state_free = close;
+    return q->state;
+}
+
+/* ---- reading it */
+
+/* What other nodes ask, and /status, stand without the prefix. */
+struct bytes request_path(const struct request *q)
+{
+    static const char prefix[] = "/api/v5";
+    struct bytes path = buf_bytes(&q->path);
+    size_t skip = sizeof prefix - 1;
+    if (q->client == NULL || bytes_equal_str(path, "/status")) {
+        return path;
+    }
+    if (path.len > skip && memcmp(path.p, prefix, skip) == 0) {
+        return bytes_of(path.p + skip, path.len - skip);
+    }
+    return bytes_of(path.p, 0);
+}
+
+/* ---- answers */
+
+static const char *status_text(int status)
+{
+    switch (status) {
+    case 200:
+        return "OK";
+    case 201:
+        return "Created";
+    case 202:
+        return "Accepted";
+    case 204:
+        return "No Content";
+    case 400:
+        return "Bad Request";
+    case 401:
+        return "Unauthorized";
+    case 403:
+        return "Forbidden";
+    case 404:
+        return "Not Found";
+    case 405:
+        return "Method Not Allowed";
+    case 409:
+        return "Conflict";
+    case 413:
+        return "Content Too Large";
+    case 415:
+        return "Unsupported Media Type";
+    case 503:
+        return "Service Unavailable";
+    default:
+        return status >= 500 ? "Internal Server Error" : "Error";
+    }
+}
+
+static void add_header(struct request *q, const char *name, const char *value)
+{
+    (void)evhttp_add_header(evhttp_request_get_output_headers(q->client), name,
+                            value);
+}
+
+static bool asked_with_bearer(const struct request *q)
+{
+    const char *with = evhttp_find_header(
+        evhttp_request_get_input_headers(q->client), "Authorization");
+    return with != NULL && strncmp(with, "Bearer ", 7) == 0;
+}
+
+/* Takes the body's content. */
+static void send_http(struct request *q, int status, const char *type,
+                      struct evbuffer *body)
+{
+    add_header(q, "X-Content-Type-Options", "nosniff");
+    add_header(q, "Cache-Control", "no-store");
+    if (type != NULL) {
+        add_header(q, "Content-Type", type);
+    }
+    if (status == 401 && !asked_with_bearer(q)) {
+        add_header(q, "WWW-Authenticate", "Basic realm=\"avocet\"");
+    }
+    connections_hold(q->http->connections,
+                     evhttp_connection_get_bufferevent(
+                         evhttp_request_get_connection(q->client)),
+                     0);
+    counter_add(COUNTER_ADMIN_BAD_REQUESTS, status == 400 ? 1 : 0);
+    evhttp_send_reply(q->client, status, status_text(status),
+                      q->head ? NULL : body);
+}
+
+static int add_text(const char *p, size_t len, void *body)
+{
+    return evbuffer_add(body, p, len);
+}
+
+void request_reply(struct request *q, int status, json_t *body)
+{
+    assert(!q->answered);
+    q->answered = true;
+    audit_note(q, status);
+    if (q->client == NULL) {
+        job_answer_peer(q->http, q->peer, q->peer_request, status, body);
+        return;
+    }
+    struct evbuffer *out = evbuffer_new();
+    if (body != NULL) {
+        (void)json_dump_callback(body, add_text, out,
+                                 JSON_COMPACT | JSON_ENCODE_ANY);
+        json_decref(body);
+    }
+    send_http(q, status, body != NULL ? "application/json" : NULL, out);
+    evbuffer_free(out);
+}
+
+static json_t *all_rows(json_t *(*next)(void *ctx), void *ctx)
+{
+    json_t *rows = json_array();
+    json_t *row;
+    while ((row = next(ctx)) != NULL) {
+        json_array_append_new(rows, row);
+    }
+    return rows;
+}
+
+void request_rows(struct request *q, json_t *meta, json_t *(*next)(void *ctx),
+                  void *ctx)
+{
+    if (q->client == NULL) {
+        request_reply(
+            q, 200,
+            json_pack("{s:o,s:o}", "data", all_rows(next, ctx), "meta", meta));
+        return;
+    }
+    assert(!q->answered);
+    q->answered = true;
+    struct evbuffer *out = evbuffer_new();
+    const char *before = "{\"data\":[";
+    json_t *row;
+    while ((row = next(ctx)) != NULL) {
+        (void)evbuffer_add(out, before, strlen(before));
+        (void)json_dump_callback(row, add_text, out, JSON_COMPACT);
+        json_decref(row);
+        before = ",";
+    }
+    (void)evbuffer_add_printf(out,
+                              "%s],\"meta\":", before[0] == ',' ? "" : before);
+    (void)json_dump_callback(meta, add_text, out, JSON_COMPACT);
+    (void)evbuffer_add(out, "}", 1);
+    json_decref(meta);
+    send_http(q, 200, "application/json", out);
+    evbuffer_free(out);
+}
+
+void request_text(struct request *q, int status, const char *type,
+                  struct bytes text)
+{
+    if (q->client == NULL) {
+        request_reply(q, status, json_bytes(text));
+        return;
+    }
+    assert(!q->answered);
+    q->answered = true;
+    struct evbuffer *out = evbuffer_new();
+    (void)evbuffer_add(out, text.p, text.len);
+    send_http(q, status, type, out);
+    evbuffer_free(out);
+}
+
+struct evhttp_request *request_stream(struct request *q, const char *type)
+{
+    assert(!q->answered && q->client != NULL);
+    q->answered = true;
+    audit_note(q, 200);
+    add_header(q, "X-Content-Type-Options", "nosniff");
+    add_header(q, "Cache-Control", "no-store");
+    add_header(q, "Content-Type", type);
+    evhttp_send_reply_start(q->client, 200, status_text(200));
+    return q->client;
+}
+
+void request_no_content(struct request *q)
+{
+    request_reply(q, 204, NULL);
+}
+
+void request_unconfirmed(struct request *q)
+{
+    request_error(q, 503, "SERVICE_UNAVAILABLE",
+                  "the outcome is unknown: no quorum");
+}
+
+void request_error(struct request *q, int status, const char *code,
+                   const char *fmt, ...)
+{
+    char message[512];
+    va_list args;
+    va_start(args, fmt);
+    (void)vsnprintf(message, sizeof message, fmt, args);
+    va_end(args);
+    request_reply(q, status, json_error(code, message));
+}
+
+void request_failed(struct request *q, int err)
+{
+    switch (err) {
+    case ERR_NOTLEADER:
+        request_error(q, 503, "SERVICE_UNAVAILABLE",
+                      "the leader has changed: try again");
+        return;
+    case ERR_BUSY:
+        request_error(q, 409, "CONFLICT",
+                      "another change is under way, or too few of the members "
+                      "are in touch: try again");
+        return;
+    case ERR_EXISTS:
+        request_error(q, 409, "ALREADY_EXISTS", "it is there already");
+        return;
+    case ERR_NOTFOUND:
+        request_error(q, 404, "NOT_FOUND", "there is no such member");
+        return;
+    case ERR_INVALID:
+        request_error(q, 400, "BAD_REQUEST",
+                      "that is not possible for this member");
+        return;
+    default:
+        request_error(q, 503, "SERVICE_UNAVAILABLE", "%s", error_text(err));
+    }
+}
+
+/* ---- what handlers check first */
+
+bool request_wants_object(struct request *q)
+{
+    if (json_is_object(q->body)) {
+        return true;
+    }
+    request_error(q, 400, "BAD_REQUEST", "the body must be a JSON object");
+    return false;
+}
+
+bool request_wants_array(struct request *q)
+{
+    if (json_is_array(q->body)) {
+        return true;
+    }
+    request_error(q, 400, "BAD_REQUEST", "the body must be a JSON array");
+    return false;
+}
+
+bool request_page(struct request *q, struct page *out)
+{
+    const char *wrong = page_parse(out, &q->query);
+    if (wrong != NULL) {
+        request_error(q, 400, "BAD_REQUEST", "%s", wrong);
+    }
+    return wrong == NULL;
+}

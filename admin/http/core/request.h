@@ -1,0 +1,107 @@
+/* One request to the API, from a client over HTTP or from another node, until
+ * its answer. Handlers look at it, start jobs (job.h) and answer once.
+ *
+ * A request lives until it is answered and its last job is back; what comes
+ * back after the answer (the time was over) is dropped.
+ * Owner: the admin thread. */
+#ifndef ADMIN_HTTP_REQUEST_H
+#define ADMIN_HTTP_REQUEST_H
+
+#include "admin/http/core/router.h"
+#include "admin/json/reply.h"
+#include "base/list.h"
+
+struct evhttp_request;
+struct http;
+
+#define REQUEST_TIMEOUT_MS 5000u
+#define REQUEST_BODY_MAX   (1u << 20)
+
+struct request {
+    struct list link; /* http->requests, by deadline */
+    struct http *http;
+    struct evhttp_request *client; /* NULL: another node asks */
+    uint64_t peer, peer_request;   /* that node, and its question's number */
+    enum http_method method;
+    bool head;       /* HEAD: the answer's body stays away */
+    struct buf path; /* as received: encoded, without query */
+    struct buf query_text;
+    struct query query;
+    struct route_parameters parameters;
+    const struct route *route;
+    json_t *body; /* NULL: none */
+    /* Who asks: the name of a user or, `by_key`, of an API key. */
+    struct buf who;
+    enum role role;
+    bool by_key;
+    bool must_change;    /* its password, before anything else */
+    bool wrong_password; /* `who` is who it says to be */
+    uint64_t token_ms;   /* when the password was set that a token stands for */
+    /* Begins anew after this node has caught up; once. */
+    void (*again)(struct request *q);
+    uint64_t deadline_ms;
+    unsigned jobs;  /* under way */
+    unsigned calls; /* of them those that come back in bounded time */
+    bool answered;
+    bool late; /* … because its time was over */
+    /* What comes after the present step (nodes_refresh, metrics_refresh). */
+    void (*next)(struct request *q);
+    struct list turn; /* of those that change records, see turn_take() */
+    void (*on_turn)(struct request *q);
+    /* The handler's own, freed with the request. */
+    void *state;
+    void (*state_free)(void *state);
+};
+
+struct request *request_create(struct http *h);
+/* After a call that may have answered it or brought back a job: frees it if it
+ * is over, and before that its body when only commands are under way. */
+void request_review(struct request *q);
+/* Less time than the usual one. */
+void request_hurry(struct request *q, unsigned timeout_ms);
+/* Frees it whatever is under way. */
+void request_destroy(struct request *q);
+
+/* Whoever changes what must stay consistent (users, API keys, bans) does so on
+ * the leader, one after the other: calls `then` when those before are freed. */
+void turn_take(struct request *q, void (*then)(struct request *q));
+
+/* Attaches zeroed state of this size, freed with the request (after `close`, if
+ * not NULL). */
+void *request_state(struct request *q, size_t size, void (*close)(void *state));
+/* The path as received, below /api/v5; empty when it is another one. */
+struct bytes request_path(const struct request *q);
+/* Parameter i of the route. */
+static inline struct bytes request_parameter(const struct request *q, size_t i)
+{
+    return q->parameters.v[i];
+}
+
+/* ---- the answer: one of these, once. They take the json. */
+void request_reply(struct request *q, int status, json_t *body);
+/* 200 with {"data": […], "meta": meta}. The rows are made, written and freed
+ * one after the other, until next() returns NULL: thousands of them together
+ * would take ten times the memory of their text. */
+void request_rows(struct request *q, json_t *meta, json_t *(*next)(void *ctx),
+                  void *ctx);
+void request_text(struct request *q, int status, const char *type,
+                  struct bytes text);
+void request_no_content(struct request *q); /* 204 */
+/* 200 with a body that comes by and by: the caller goes on with what is
+ * returned (evhttp_send_reply_chunk() …), which outlives the request. */
+struct evhttp_request *request_stream(struct request *q, const char *type);
+void request_error(struct request *q, int status, const char *code,
+                   const char *fmt, ...) __attribute__((format(printf, 4, 5)));
+/* 503: a command's outcome is not known. */
+void request_unconfirmed(struct request *q);
+/* The reason of an ERR_* of the cluster. */
+void request_failed(struct request *q, int err);
+
+/* Handlers that need a body begin with this: answers 400 and returns false when
+ * it is not an object (array with `array`). */
+bool request_wants_object(struct request *q);
+bool request_wants_array(struct request *q);
+/* Parses page and limit; answers 400 and returns false when they are wrong. */
+bool request_page(struct request *q, struct page *out);
+
+#endif

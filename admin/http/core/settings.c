@@ -1,0 +1,120 @@
+#include "admin/http/core/settings.h"
+
+#include "admin/http/server.h"
+#include "base/mem.h"
+
+static void rows_drop(struct job *j)
+{
+    struct setting_rows *r = (struct setting_rows *)j;
+    buf_close(&r->begin);
+    buf_close(&r->name);
+    if (r->rows.data != NULL) {
+        explicit_bzero(r->rows.data, r->rows.len); /* hashes of passwords */
+    }
+    buf_close(&r->rows);
+}
+
+static bool is_on_page(const struct setting_rows *r)
+{
+    return r->page.limit == 0 || (r->matched >= r->page.skip &&
+                                  r->matched < r->page.skip + r->page.limit);
+}
+
+static bool add_row(void *ctx, struct bytes setting, struct bytes value)
+{
+    struct setting_rows *r = ctx;
+    struct bytes name =
+        bytes_of(setting.p + r->begin.len, setting.len - r->begin.len);
+    if (r->like.len > 0 &&
+        memmem(name.p, name.len, r->like.p, r->like.len) == NULL) {
+        return true;
+    }
+    if (is_on_page(r)) {
+        buf_add_blob(&r->rows, name);
+        buf_add_blob(&r->rows, value);
+    }
+    r->matched++;
+    return true;
+}
+
+static void rows_run(void *owner, struct job *j)
+{
+    struct setting_rows *r = (struct setting_rows *)j;
+    const struct machine *m = replica_machine(owner);
+    if (r->all) {
+        machine_settings_list(m, buf_bytes(&r->begin), add_row, r);
+        return;
+    }
+    struct buf setting = {0};
+    buf_add(&setting, r->begin.data, r->begin.len);
+    buf_add(&setting, r->name.data, r->name.len);
+    struct bytes value = machine_setting(m, buf_bytes(&setting));
+    if (value.len > 0) {
+        (void)add_row(r, buf_bytes(&setting), value);
+    }
+    buf_close(&setting);
+}
+
+static struct setting_rows *new_rows(struct bytes begin)
+{
+    struct setting_rows *r = mem_zalloc(1, sizeof *r);
+    r->job.drop = rows_drop;
+    buf_add(&r->begin, begin.p, begin.len);
+    return r;
+}
+
+void settings_read(struct http *h, struct request *q, struct bytes begin,
+                   struct bytes name, job_done_fn *done)
+{
+    struct setting_rows *r = new_rows(begin);
+    buf_add(&r->name, name.p, name.len);
+    job_cluster(h, q, &r->job, rows_run, done);
+}
+
+void settings_list(struct http *h, struct request *q, struct bytes begin,
+                   job_done_fn *done)
+{
+    struct setting_rows *r = new_rows(begin);
+    r->all = true;
+    job_cluster(h, q, &r->job, rows_run, done);
+}
+
+void settings_page(struct request *q, struct bytes begin, const char *like,
+                   job_done_fn *done)
+{
+    struct page page;
+    if (request_page(q, &page)) {
+        struct setting_rows *r = new_rows(begin);
+        r->all = true;
+        r->page = page;
+        r->like = query_get(&q->query, like);
+        job_cluster(q->http, q, &r->job, rows_run, done);
+    }
+}
+
+bool setting_next(struct reader *r, struct bytes *name, struct bytes *value)
+{
+    if (reader_left(r) == 0) {
+        return false;
+    }
+    *name = reader_blob(r);
+    *value = reader_blob(r);
+    return true;
+}
+
+struct bytes setting_only(const struct setting_rows *r)
+{
+    struct reader in = reader_of(buf_bytes(&r->rows));
+    struct bytes name;
+    struct bytes value = {0};
+    (void)setting_next(&in, &name, &value);
+    return value;
+}
+
+void setting_set(struct request *q, struct bytes name, struct bytes value,
+                 job_done_fn *done)
+{
+    struct command c = {.type = COMMAND_SETTING,
+                        .setting = {.name = name, .value = value}};
+    job_submit(q, &c, 0, done);
+}

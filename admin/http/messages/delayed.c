@@ -1,0 +1,289 @@
+/* Delayed messages are listed and shown, and their limit is set; `node` in a
+ * row is the one that answers. */
+#include "admin/http/messages/delayed.h"
+
+#include "admin/http/messages/message_row.h"
+#include "base/mem.h"
+
+#include <stdio.h>
+
+#define PAYLOAD_SHOWN_MAX 2048u
+#define SETTING_MAX       "delayed_max"
+
+/* ---- rows: a message, and when it comes again */
+struct delayed_row {
+    struct message_row message;
+    struct bytes name;
+    uint32_t every_s, left;
+    uint64_t until_ms;
+};
+
+static void row_put(struct buf *out, const struct delayed_view *v, bool payload)
+{
+    const struct message_row row = {
+        .id = v->id,
+        .published_ms = v->message.published_ms,
+        .due_ms = v->due_ms,
+        .qos = v->message.qos,
+        .topic = v->message.topic,
+        .client_id = v->client_id,
+        .username = v->username,
+        .payload = payload ? v->message.payload : bytes_of(NULL, 0),
+    };
+    message_row_put(out, &row);
+    buf_add_blob(out, v->name);
+    buf_add_u32(out, v->every_s);
+    buf_add_u32(out, v->left);
+    buf_add_u64(out, v->until_ms);
+}
+
+static bool row_next(struct reader *r, struct delayed_row *out)
+{
+    if (!message_row_next(r, &out->message)) {
+        return false;
+    }
+    out->name = reader_blob(r);
+    out->every_s = reader_u32(r);
+    out->left = reader_u32(r);
+    out->until_ms = reader_u64(r);
+    return !r->failed;
+}
+
+static void set(json_t *o, const char *name, json_t *value)
+{
+    json_object_set_new(o, name, value);
+}
+
+static json_t *number_or_null(uint64_t n)
+{
+    return n == 0 ? json_null() : json_uint(n);
+}
+
+static json_t *row_json(struct http *h, const struct delayed_row *row,
+                        uint64_t now_ms)
+{
+    const struct message_row *m = &row->message;
+    uint64_t interval =
+        m->due_ms > m->published_ms ? m->due_ms - m->published_ms : 0;
+    uint64_t remaining = m->due_ms > now_ms ? m->due_ms - now_ms : 0;
+    json_t *o = message_row_json(m);
+    set(o, "node", node_name_json(h, http_self(h)));
+    set(o, "delayed_interval", json_uint((interval + 500) / 1000));
+    set(o, "delayed_remaining", json_uint((remaining + 999) / 1000));
+    set(o, "expected_at", json_time(m->due_ms));
+    set(o, "delayed_id",
+        row->name.len == 0 ? json_null() : json_bytes(row->name));
+    set(o, "delayed_every", number_or_null(row->every_s));
+    set(o, "delayed_times", number_or_null(row->left));
+    set(o, "delayed_until", json_time(row->until_ms));
+    return o;
+}
+
+/* ---- listing */
+struct delayed_job {
+    struct job job;
+    struct delayed_walk walk;
+    struct page page;
+    uint64_t seen, total, now_ms;
+    bool hasnext;
+    struct pair last; /* of the page */
+    struct buf rows;
+    uint64_t id; /* only this one */
+    size_t payload_len;
+};
+
+static void delayed_drop(struct job *j)
+{
+    buf_close(&((struct delayed_job *)j)->rows);
+}
+
+static struct delayed_job *delayed_job_create(void)
+{
+    struct delayed_job *d = mem_zalloc(1, sizeof *d);
+    d->job.drop = delayed_drop;
+    return d;
+}
+
+static bool look_at(void *ctx, const struct delayed_view *v)
+{
+    struct delayed_job *d = ctx;
+    d->seen++;
+    if (d->seen > d->page.skip + d->page.limit) {
+        d->hasnext = true;
+        return false;
+    }
+    d->last = (struct pair){.high = v->due_ms, .low = v->id};
+    if (d->seen > d->page.skip) {
+        row_put(&d->rows, v, false);
+    }
+    return true;
+}
+
+static void list_run(void *owner, struct job *j)
+{
+    struct delayed_job *d = (struct delayed_job *)j;
+    const struct delayed *all = machine_delayed(replica_machine(owner));
+    d->total = delayed_count(all);
+    d->now_ms = replica_now_ms(owner);
+    delayed_walk_on(&d->walk, all);
+}
+
+/* Where the next answer begins; NULL at the end. */
+static json_t *cursor_of(const struct delayed_job *d)
+{
+    if (d->hasnext) {
+        return delayed_cursor_json(d->last, 0);
+    }
+    uint64_t skip = d->page.skip > d->seen ? d->page.skip - d->seen : 0;
+    return d->walk.more ? delayed_cursor_json(d->walk.after, skip) : NULL;
+}
+
+static void list_done(struct request *q, struct job *j)
+{
+    struct delayed_job *d = (struct delayed_job *)j;
+    if (d->walk.more && !d->hasnext && !delayed_late(q)) {
+        job_cluster_again(j);
+        return;
+    }
+    struct reader r = reader_of(buf_bytes(&d->rows));
+    struct delayed_row row;
+    json_t *rows = json_array();
+    while (row_next(&r, &row)) {
+        json_array_append_new(rows, row_json(q->http, &row, d->now_ms));
+    }
+    uint64_t count =
+        delayed_filter_any(&d->walk.filter) ? PAGE_COUNT_UNKNOWN : d->total;
+    json_t *page = page_render(&d->page, rows, count, d->walk.more);
+    json_t *cursor = cursor_of(d);
+    if (cursor != NULL) {
+        set(json_object_get(page, "meta"), "cursor", cursor);
+    }
+    request_reply(q, 200, page);
+}
+
+void api_delayed_list_messages(struct request *q)
+{
+    struct page page;
+    struct delayed_filter filter;
+    if (request_page(q, &page) && delayed_filter_parse(q, &filter)) {
+        struct delayed_job *d = delayed_job_create();
+        d->page = page;
+        if (filter.cursor.set) {
+            d->page.skip = filter.cursor.skip;
+        }
+        delayed_walk_init(&d->walk, &filter);
+        d->walk.visit = look_at;
+        d->walk.ctx = d;
+        job_cluster(q->http, q, &d->job, list_run, list_done);
+    }
+}
+
+/* ---- one message */
+
+static void get_run(void *owner, struct job *j)
+{
+    struct delayed_job *d = (struct delayed_job *)j;
+    struct delayed_view v;
+    d->now_ms = replica_now_ms(owner);
+    if (delayed_get(machine_delayed(replica_machine(owner)), d->id, &v)) {
+        d->payload_len = v.message.payload.len;
+        row_put(&d->rows, &v, d->payload_len <= PAYLOAD_SHOWN_MAX);
+    }
+}
+
+static void get_done(struct request *q, struct job *j)
+{
+    struct delayed_job *d = (struct delayed_job *)j;
+    struct reader r = reader_of(buf_bytes(&d->rows));
+    struct delayed_row row;
+    if (!row_next(&r, &row)) {
+        delayed_not_found(q);
+        return;
+    }
+    json_t *o = row_json(q->http, &row, d->now_ms);
+    set(o, "payload",
+        d->payload_len > PAYLOAD_SHOWN_MAX ? json_string("PAYLOAD_TOO_LARGE")
+                                           : json_base64(row.message.payload));
+    request_reply(q, 200, o);
+}
+
+void api_delayed_get_message(struct request *q)
+{
+    uint64_t id;
+    if (delayed_take_id(q, &id)) {
+        struct delayed_job *d = delayed_job_create();
+        d->id = id;
+        job_cluster(q->http, q, &d->job, get_run, get_done);
+    }
+}
+
+/* ---- how many there are, and the limit: a setting of the cluster */
+struct config_job {
+    struct job job;
+    uint64_t max, count, next_ms;
+};
+
+static void config_run(void *owner, struct job *j)
+{
+    struct config_job *c = (struct config_job *)j;
+    struct machine *m = replica_machine(owner);
+    const struct delayed *all = machine_delayed(m);
+    if (!text_number(machine_setting(m, bytes_str(SETTING_MAX)), &c->max)) {
+        c->max = 0;
+    }
+    c->count = delayed_count(all);
+    c->next_ms = c->count == 0 ? 0 : delayed_next(all);
+}
+
+static void config_done(struct request *q, struct job *j)
+{
+    const struct config_job *c = (struct config_job *)j;
+    bool publish = q->http->limits.delayed_expiry_from_publish;
+    json_t *o = json_object();
+    set(o, "enable", json_true());
+    set(o, "max_delayed_messages", json_uint(c->max));
+    set(o, "delayed_expiry", json_string(publish ? "publish" : "fire"));
+    set(o, "count", json_uint(c->count));
+    set(o, "next_expected_at", json_time(c->next_ms));
+    request_reply(q, 200, o);
+}
+
+void api_delayed_config(struct request *q)
+{
+    struct config_job *c = mem_zalloc(1, sizeof *c);
+    job_cluster(q->http, q, &c->job, config_run, config_done);
+}
+
+static void configured(struct request *q, struct job *j)
+{
+    if (((struct submit *)j)->status != 0) {
+        request_unconfirmed(q);
+    } else {
+        api_delayed_config(q);
+    }
+}
+
+void api_delayed_configure(struct request *q)
+{
+    if (!request_wants_object(q)) {
+        return;
+    }
+    const json_t *enable = json_object_get(q->body, "enable");
+    const json_t *max = json_object_get(q->body, "max_delayed_messages");
+    if (enable != NULL && !json_is_true(enable)) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "delayed publishing cannot be switched off");
+    } else if (!json_is_integer(max) || json_integer_value(max) < 0) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "max_delayed_messages must be a number, 0 for no "
+                      "limit");
+    } else {
+        char text[24];
+        (void)snprintf(text, sizeof text, "%lld",
+                       (long long)json_integer_value(max));
+        struct command c = {.type = COMMAND_SETTING,
+                            .setting = {.name = bytes_str(SETTING_MAX),
+                                        .value = bytes_str(text)}};
+        job_submit(q, &c, 0, configured);
+    }
+}

@@ -1,0 +1,230 @@
+/* Delayed messages are taken back, or moved to another time. */
+#include "admin/http/messages/delayed.h"
+
+#include "base/mem.h"
+#include "broker/mqtt/topic.h"
+
+/* Cancelled per round. */
+#define CANCEL_ROUND 1000u
+
+/* ---- one */
+
+static void changed(struct request *q, struct job *j)
+{
+    const struct submit *s = (struct submit *)j;
+    if (s->status != 0) {
+        request_unconfirmed(q);
+    } else if (s->ignored) {
+        delayed_not_found(q);
+    } else {
+        request_no_content(q);
+    }
+}
+
+static void cancel(struct request *q, uint64_t id, job_done_fn *done)
+{
+    struct command c = {.type = COMMAND_CANCEL, .cancel = {.id = id}};
+    job_submit(q, &c, 0, done);
+}
+
+void api_delayed_cancel(struct request *q)
+{
+    uint64_t id;
+    if (!delayed_take_id(q, &id)) {
+        return;
+    }
+    if (!job_may_submit(q->http, 1, 0)) {
+        request_unconfirmed(q);
+        return;
+    }
+    cancel(q, id, changed);
+}
+
+/* The body's new time, under the names that a row has it by. */
+static bool take_due(struct request *q, uint64_t *due_ms)
+{
+    const json_t *at = json_object_get(q->body, "expected_at");
+    const json_t *in = json_object_get(q->body, "delayed_remaining");
+    json_int_t ms = json_integer_value(at);
+    json_int_t seconds = json_integer_value(in);
+    if (json_is_integer(at)) {
+        *due_ms = (uint64_t)ms;
+        return ms >= 0 && in == NULL;
+    }
+    if (json_is_integer(in)) {
+        *due_ms = replica_now_ms(q->http->replica) + (uint64_t)seconds * 1000;
+        return seconds >= 0 && at == NULL &&
+               (uint64_t)seconds <= TOPIC_DELAY_MAX_MS / 1000;
+    }
+    return in == NULL &&
+           delayed_time(q, json_get_bytes(q->body, "expected_at"), due_ms);
+}
+
+void api_delayed_move(struct request *q)
+{
+    struct command c = {.type = COMMAND_MOVE};
+    if (!request_wants_object(q) || !delayed_take_id(q, &c.move.id)) {
+        return;
+    }
+    if (!take_due(q, &c.move.due_ms)) {
+        request_error(
+            q, 400, "BAD_REQUEST",
+            "expected_at (RFC 3339, UNIX milliseconds or +SECONDS) or "
+            "delayed_remaining (seconds) is needed");
+    } else if (!job_may_submit(q->http, 1, 0)) {
+        request_unconfirmed(q);
+    } else {
+        job_submit(q, &c, 0, changed);
+    }
+}
+
+/* ---- all that fit: found and cancelled in rounds */
+struct sweep {
+    struct delayed_walk walk;
+    uint64_t begun_ms; /* what is published meanwhile stays */
+    bool by_path;      /* EMQX's form: by topic in the path */
+    uint64_t cancelled;
+};
+struct sweep_job {
+    struct job job;
+    struct delayed_walk walk;
+    uint64_t begun_ms;
+    size_t found;
+    uint64_t ids[CANCEL_ROUND];
+};
+
+static bool find(void *ctx, const struct delayed_view *v)
+{
+    struct sweep_job *s = ctx;
+    if (v->message.published_ms <= s->begun_ms) {
+        s->ids[s->found++] = v->id;
+    }
+    return s->found < CANCEL_ROUND;
+}
+
+static void find_run(void *owner, struct job *j)
+{
+    struct sweep_job *s = (struct sweep_job *)j;
+    delayed_walk_on(&s->walk, machine_delayed(replica_machine(owner)));
+}
+
+static void sweep_on(struct request *q);
+
+static void swept(struct request *q, struct job *j)
+{
+    struct sweep *sweep = q->state;
+    const struct submit *s = (struct submit *)j;
+    if (s->status != 0) {
+        request_unconfirmed(q);
+        return;
+    }
+    sweep->cancelled += !s->ignored;
+    if (q->jobs == 0) {
+        sweep_on(q);
+    }
+}
+
+static void found(struct request *q, struct job *j)
+{
+    struct sweep_job *s = (struct sweep_job *)j;
+    struct sweep *sweep = q->state;
+    if (s->walk.more && s->found < CANCEL_ROUND && !delayed_late(q)) {
+        job_cluster_again(j);
+        return;
+    }
+    sweep->walk = s->walk;
+    if (!job_may_submit(q->http, s->found, 0)) {
+        request_unconfirmed(q);
+        return;
+    }
+    for (size_t i = 0; i < s->found; i++) {
+        cancel(q, s->ids[i], swept);
+    }
+    if (s->found == 0) {
+        sweep_on(q);
+    }
+}
+
+static void sweep_end(struct request *q, const struct sweep *sweep)
+{
+    if (!sweep->by_path || sweep->walk.more) {
+        json_t *o = json_object();
+        json_object_set_new(o, "cancelled", json_uint(sweep->cancelled));
+        if (sweep->walk.more) {
+            json_object_set_new(o, "cursor",
+                                delayed_cursor_json(sweep->walk.after, 0));
+        }
+        request_reply(q, 200, o);
+    } else if (sweep->cancelled == 0) {
+        request_error(q, 404, "MESSAGE_NOT_FOUND",
+                      "there is no delayed message of this topic");
+    } else {
+        request_no_content(q);
+    }
+}
+
+static void sweep_on(struct request *q)
+{
+    struct sweep *sweep = q->state;
+    if (!sweep->walk.more || delayed_late(q)) {
+        sweep_end(q, sweep);
+        return;
+    }
+    struct sweep_job *s = mem_zalloc(1, sizeof *s);
+    s->walk = sweep->walk;
+    s->walk.visit = find;
+    s->walk.ctx = s;
+    s->begun_ms = sweep->begun_ms;
+    job_cluster(q->http, q, &s->job, find_run, found);
+}
+
+static void sweep_begin(struct request *q, const struct delayed_filter *filter,
+                        bool by_path)
+{
+    struct sweep *sweep = request_state(q, sizeof *sweep, NULL);
+    delayed_walk_init(&sweep->walk, filter);
+    sweep->by_path = by_path;
+    sweep->begun_ms = replica_now_ms(q->http->replica);
+    sweep_on(q);
+}
+
+void api_delayed_cancel_topic(struct request *q)
+{
+    struct delayed_filter filter;
+    if (!topic_filter_valid(request_parameter(q, 0))) {
+        request_error(q, 400, "INVALID_TOPIC_NAME", "not a valid topic filter");
+    } else if (delayed_filter_parse(q, &filter)) {
+        filter.topic = request_parameter(q, 0);
+        sweep_begin(q, &filter, true);
+    }
+}
+
+/* A filter that is misspelt must not cancel everything. */
+static bool names_known(const struct query *query)
+{
+    static const char *const names[] = {"topic",    "clientid", "username",
+                                        "due_from", "due_to",   "cursor"};
+    for (size_t i = 0; i < query->count; i++) {
+        size_t n = 0;
+        while (n < sizeof names / sizeof *names &&
+               !bytes_equal_str(query->v[i].name, names[n])) {
+            n++;
+        }
+        if (n == sizeof names / sizeof *names) {
+            return false;
+        }
+    }
+    return true;
+}
+
+void api_delayed_cancel_all(struct request *q)
+{
+    struct delayed_filter filter;
+    if (!names_known(&q->query)) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "filters are topic, clientid, username, due_from and "
+                      "due_to");
+    } else if (delayed_filter_parse(q, &filter)) {
+        sweep_begin(q, &filter, false);
+    }
+}

@@ -1,0 +1,229 @@
+#include "admin/http/messages/group_row.h"
+
+#include <string.h>
+
+/* ---- there */
+
+static void put_policy(struct buf *out, const struct share_policy *p)
+{
+    buf_add_u8(out, p->declared);
+    buf_add_u8(out, p->strategy);
+    buf_add_u8(out, p->overflow);
+    buf_add_u8(out, p->ordered);
+    buf_add_uvarint(out, p->max_deliveries);
+    buf_add_uvarint(out, p->grace_s);
+    buf_add_uvarint(out, p->ack_timeout_s);
+    buf_add_uvarint(out, p->max_age_s);
+    buf_add_uvarint(out, p->max_messages);
+    buf_add_uvarint(out, p->max_bytes);
+    buf_add_blob(out, p->key);
+    buf_add_blob(out, p->dead_letter);
+}
+
+static void put_counts(struct buf *out, const struct group_counts *c)
+{
+    buf_add_uvarint(out, c->delivered);
+    buf_add_uvarint(out, c->redelivered);
+    buf_add_uvarint(out, c->dead_letters);
+    for (unsigned i = 0; i < GROUP_DROPS; i++) {
+        buf_add_uvarint(out, c->dropped[i]);
+    }
+}
+
+void group_row_put(struct buf *out, const struct group *g)
+{
+    uint64_t online = 0;
+    LIST_FOREACH_LINK (it, &g->members) {
+        online += container_of(it, struct group_member, link)->node != 0;
+    }
+    buf_add_blob(out, g->name);
+    buf_add_blob(out, g->filter);
+    buf_add_u8(out, g->durable);
+    buf_add_uvarint(out, g->member_count);
+    buf_add_uvarint(out, online);
+    buf_add_uvarint(out, group_waiting(g));
+    buf_add_uvarint(out, g->waiting_bytes);
+    buf_add_uvarint(out, g->entry_count - group_waiting(g));
+    buf_add_uvarint(out, group_oldest_ms(g));
+    put_policy(out, &g->policy);
+    put_counts(out, &g->counts);
+}
+
+/* ---- here */
+
+static void take_policy(struct reader *r, struct share_policy *p)
+{
+    p->declared = reader_u8(r) != 0;
+    p->strategy = reader_u8(r);
+    p->overflow = reader_u8(r);
+    p->ordered = reader_u8(r) != 0;
+    p->max_deliveries = (uint32_t)reader_uvarint(r);
+    p->grace_s = (uint32_t)reader_uvarint(r);
+    p->ack_timeout_s = (uint32_t)reader_uvarint(r);
+    p->max_age_s = (uint32_t)reader_uvarint(r);
+    p->max_messages = reader_uvarint(r);
+    p->max_bytes = reader_uvarint(r);
+    p->key = reader_blob(r);
+    p->dead_letter = reader_blob(r);
+}
+
+static void take_counts(struct reader *r, struct group_counts *c)
+{
+    c->delivered = reader_uvarint(r);
+    c->redelivered = reader_uvarint(r);
+    c->dead_letters = reader_uvarint(r);
+    for (unsigned i = 0; i < GROUP_DROPS; i++) {
+        c->dropped[i] = reader_uvarint(r);
+    }
+}
+
+bool group_row_next(struct reader *r, struct group_row *out)
+{
+    if (reader_left(r) == 0) {
+        return false;
+    }
+    out->name = reader_blob(r);
+    out->filter = reader_blob(r);
+    out->durable = reader_u8(r) != 0;
+    out->members = reader_uvarint(r);
+    out->online = reader_uvarint(r);
+    out->waiting = reader_uvarint(r);
+    out->bytes = reader_uvarint(r);
+    out->inflight = reader_uvarint(r);
+    out->oldest_ms = reader_uvarint(r);
+    take_policy(r, &out->policy);
+    take_counts(r, &out->counts);
+    return true;
+}
+
+void group_row_subscription(struct buf *out, const struct group_row *row)
+{
+    if (!bytes_equal_str(row->name, "$queue")) {
+        buf_add_str(out, "$share/");
+    }
+    buf_add(out, row->name.p, row->name.len);
+    buf_add_u8(out, '/');
+    buf_add(out, row->filter.p, row->filter.len);
+}
+
+static void set(json_t *o, const char *name, json_t *value)
+{
+    json_object_set_new(o, name, value);
+}
+
+json_t *group_row_json(const struct group_row *row, uint64_t now_ms)
+{
+    struct buf subscription = {0};
+    group_row_subscription(&subscription, row);
+    uint64_t age_ms = row->oldest_ms != 0 && now_ms > row->oldest_ms
+                          ? now_ms - row->oldest_ms
+                          : 0;
+    json_t *dropped = json_object();
+    for (unsigned i = 0; i < GROUP_DROPS; i++) {
+        set(dropped, group_drop_name(i), json_uint(row->counts.dropped[i]));
+    }
+    json_t *o = json_object();
+    set(o, "subscription", json_bytes(buf_bytes(&subscription)));
+    set(o, "group", json_bytes(row->name));
+    set(o, "topic", json_bytes(row->filter));
+    set(o, "strategy", json_string(share_strategy_name(row->policy.strategy)));
+    set(o, "durable", json_boolean(row->durable));
+    set(o, "member_count", json_uint(row->members));
+    set(o, "online", json_uint(row->online));
+    set(o, "depth", json_uint(row->waiting));
+    set(o, "bytes", json_uint(row->bytes));
+    set(o, "oldest_age", json_uint(age_ms / 1000));
+    set(o, "inflight", json_uint(row->inflight));
+    set(o, "delivered", json_uint(row->counts.delivered));
+    set(o, "redelivered", json_uint(row->counts.redelivered));
+    set(o, "dead_letters", json_uint(row->counts.dead_letters));
+    set(o, "dropped", dropped);
+    set(o, "policy", group_policy_json(&row->policy));
+    buf_close(&subscription);
+    return o;
+}
+
+/* ---- policies */
+
+json_t *group_policy_json(const struct share_policy *p)
+{
+    static const char *const overflows[] = {
+        [SHARE_REJECT] = "reject",
+        [SHARE_DROP_OLDEST] = "drop_oldest",
+        [SHARE_DROP_NEWEST] = "drop_newest",
+    };
+    json_t *o = json_object();
+    set(o, "declared", json_boolean(p->declared));
+    set(o, "strategy", json_string(share_strategy_name(p->strategy)));
+    set(o, "key", json_bytes(p->key));
+    set(o, "ordered", json_boolean(p->ordered));
+    set(o, "max_messages", json_uint(p->max_messages));
+    set(o, "max_bytes", json_uint(p->max_bytes));
+    set(o, "overflow", json_string(overflows[p->overflow]));
+    set(o, "max_age_s", json_uint(p->max_age_s));
+    set(o, "max_deliveries", json_uint(p->max_deliveries));
+    set(o, "dead_letter", json_bytes(p->dead_letter));
+    set(o, "ack_timeout_s", json_uint(p->ack_timeout_s));
+    set(o, "grace_s", json_uint(p->grace_s));
+    return o;
+}
+
+static json_t *value_json(struct bytes name, struct bytes value)
+{
+    uint64_t n;
+    bool text =
+        bytes_equal_str(name, "key") || bytes_equal_str(name, "dead_letter");
+    if (!text && text_number(value, &n)) {
+        return json_uint(n);
+    }
+    if (!text && bytes_equal_str(value, "true")) {
+        return json_true();
+    }
+    return !text && bytes_equal_str(value, "false") ? json_false()
+                                                    : json_bytes(value);
+}
+
+json_t *group_words_json(struct bytes words)
+{
+    json_t *o = json_object();
+    size_t at = 0;
+    while (at < words.len) {
+        size_t equals = at;
+        while (equals < words.len && words.p[equals] != '=') {
+            equals++;
+        }
+        size_t end = equals;
+        while (end < words.len && words.p[end] != ' ') {
+            end++;
+        }
+        struct bytes name = bytes_of(words.p + at, equals - at);
+        struct bytes value =
+            end > equals ? bytes_of(words.p + equals + 1, end - equals - 1)
+                         : (struct bytes){0};
+        json_object_setn_new_nocheck(o, (const char *)name.p, name.len,
+                                     value_json(name, value));
+        at = end + 1;
+    }
+    return o;
+}
+
+const char *group_words_of_json(struct buf *out, const json_t *object)
+{
+    const char *name;
+    json_t *value;
+    json_object_foreach((json_t *)(uintptr_t)object, name, value)
+    {
+        buf_printf(out, "%s%s=", out->len > 0 ? " " : "", name);
+        if (json_is_integer(value)) {
+            buf_printf(out, "%lld", (long long)json_integer_value(value));
+        } else if (json_is_boolean(value)) {
+            buf_add_str(out, json_is_true(value) ? "true" : "false");
+        } else if (json_is_string(value) &&
+                   strpbrk(json_string_value(value), " \t") == NULL) {
+            buf_add_str(out, json_string_value(value));
+        } else {
+            return name;
+        }
+    }
+    return NULL;
+}

@@ -1,0 +1,36 @@
+/* Shared groups on their way from the cluster thread: copied there into a
+ * buffer, shown as JSON here. */
+#ifndef ADMIN_HTTP_GROUP_ROW_H
+#define ADMIN_HTTP_GROUP_ROW_H
+
+#include "admin/json/reply.h"
+#include "broker/state/groups/groups.h"
+
+/* Texts point into the reader's input. */
+struct group_row {
+    struct bytes name, filter;
+    bool durable;
+    struct share_policy policy;
+    uint64_t members, online;
+    uint64_t waiting, bytes, inflight;
+    uint64_t oldest_ms; /* cluster time of the oldest that waits; 0: none */
+    struct group_counts counts;
+};
+
+/* Appends the group's numbers and texts. */
+void group_row_put(struct buf *out, const struct group *g);
+/* False at the end. */
+bool group_row_next(struct reader *r, struct group_row *out);
+
+/* "$share/name/filter" or "$queue/filter". */
+void group_row_subscription(struct buf *out, const struct group_row *row);
+json_t *group_row_json(const struct group_row *row, uint64_t now_ms);
+
+/* The words of share.h as an object, numbers and booleans as such; and back:
+ * NULL, or the name of a member that is neither text, number nor boolean, or
+ * holds a blank. */
+json_t *group_policy_json(const struct share_policy *p);
+json_t *group_words_json(struct bytes words);
+const char *group_words_of_json(struct buf *out, const json_t *object);
+
+#endif

@@ -1,0 +1,425 @@
+/* Shared groups: every node has all of them, with the members and, of durable
+ * ones, the queue. What members of transient groups have in their hands only
+ * their own node knows. Policies are settings of the cluster. */
+#include "admin/http/messages/group_row.h"
+#include "admin/http/server.h"
+
+#include "base/mem.h"
+#include "broker/mqtt/topic.h"
+
+#include <stdlib.h>
+
+/* Dropped per command of a drain. */
+#define DRAIN_ROUND 1000u
+
+struct groups_job {
+    struct job job;
+    struct page page;
+    uint64_t total, now_ms;
+    struct buf rows;     /* group_row_put() */
+    struct buf members;  /* of one group */
+    struct bytes wanted; /* one subscription; points into the request */
+    struct buf setting;  /* its name; then its value */
+    uint64_t id, left;   /* of the group; what waits in it */
+};
+
+static void groups_drop(struct job *j)
+{
+    struct groups_job *g = (struct groups_job *)j;
+    buf_close(&g->rows);
+    buf_close(&g->members);
+    buf_close(&g->setting);
+}
+
+static struct groups_job *groups_job_create(void)
+{
+    struct groups_job *g = mem_zalloc(1, sizeof *g);
+    g->job.drop = groups_drop;
+    return g;
+}
+
+/* ---- listing */
+
+static int text_compare(struct bytes a, struct bytes b)
+{
+    size_t len = a.len < b.len ? a.len : b.len;
+    int order = len == 0 ? 0 : memcmp(a.p, b.p, len);
+    return order != 0 ? order : (a.len > b.len) - (a.len < b.len);
+}
+
+static int group_compare(const void *a, const void *b)
+{
+    const struct group *x = *(const struct group *const *)a;
+    const struct group *y = *(const struct group *const *)b;
+    int order = text_compare(x->name, y->name);
+    return order != 0 ? order : text_compare(x->filter, y->filter);
+}
+
+static void list_run(void *owner, struct job *j)
+{
+    struct groups_job *g = (struct groups_job *)j;
+    const struct groups *groups = machine_groups(replica_machine(owner));
+    const struct group **all =
+        mem_alloc((groups_count(groups) + 1) * sizeof *all);
+    const struct group *one = NULL;
+    size_t cursor = 0;
+    while ((one = groups_next(groups, &cursor)) != NULL) {
+        all[g->total++] = one;
+    }
+    qsort(all, g->total, sizeof *all, group_compare);
+    for (uint64_t i = 0; i < g->page.limit; i++) {
+        if (g->page.skip + i < g->total) {
+            group_row_put(&g->rows, all[g->page.skip + i]);
+        }
+    }
+    mem_free(all);
+    g->now_ms = replica_now_ms(owner);
+}
+
+static void list_done(struct request *q, struct job *j)
+{
+    const struct groups_job *g = (struct groups_job *)j;
+    struct reader r = reader_of(buf_bytes(&g->rows));
+    struct group_row row;
+    json_t *rows = json_array();
+    while (group_row_next(&r, &row)) {
+        json_array_append_new(rows, group_row_json(&row, g->now_ms));
+    }
+    bool more = g->page.skip + g->page.limit < g->total;
+    request_reply(q, 200, page_render(&g->page, rows, g->total, more));
+}
+
+void api_groups_list(struct request *q)
+{
+    struct page page;
+    if (request_page(q, &page)) {
+        struct groups_job *g = groups_job_create();
+        g->page = page;
+        job_cluster(q->http, q, &g->job, list_run, list_done);
+    }
+}
+
+/* ---- one group: the machine, then the workers of its members here */
+
+static void member_put(struct buf *out, const struct machine *m,
+                       const struct group_member *gm)
+{
+    struct machine_session s = {0};
+    (void)machine_session_by_id(m, gm->session, &s);
+    buf_add_blob(out, s.client_id);
+    buf_add_uvarint(out, gm->node);
+    buf_add_uvarint(out, gm->conn);
+    buf_add_u8(out, gm->durable);
+    buf_add_u8(out, gm->qos);
+    buf_add_uvarint(out, gm->assigned);
+    buf_add_uvarint(out, gm->delivered);
+    buf_add_uvarint(out, gm->redelivered);
+}
+
+static void get_run(void *owner, struct job *j)
+{
+    struct groups_job *g = (struct groups_job *)j;
+    const struct machine *m = replica_machine(owner);
+    struct bytes value = machine_setting(m, buf_bytes(&g->setting));
+    buf_clear(&g->setting);
+    buf_add(&g->setting, value.p, value.len);
+    g->now_ms = replica_now_ms(owner);
+    const struct group *group =
+        groups_named(machine_groups(replica_machine(owner)), g->wanted);
+    if (group == NULL) {
+        return;
+    }
+    g->id = group->row.key;
+    g->left = group_waiting(group);
+    group_row_put(&g->rows, group);
+    LIST_FOREACH_LINK (it, &group->members) {
+        member_put(&g->members, m, container_of(it, struct group_member, link));
+    }
+}
+
+struct show {
+    json_t *group;    /* the answer */
+    json_t *members;  /* of it, borrowed */
+    struct buf conns; /* of each member: here, or 0 */
+};
+
+static void show_close(void *state)
+{
+    struct show *s = state;
+    json_decref(s->group);
+    buf_close(&s->conns);
+}
+
+static void show_done(struct request *q)
+{
+    struct show *s = q->state;
+    if (q->jobs == 0) {
+        request_reply(q, 200, json_incref(s->group));
+    }
+}
+
+/* What clients of one worker have in their hands. */
+struct hands_job {
+    struct job job;
+    unsigned worker;
+    struct buf asked; /* place in `members`, connection */
+    struct buf found; /* place, messages */
+};
+
+static void hands_drop(struct job *j)
+{
+    buf_close(&((struct hands_job *)j)->asked);
+    buf_close(&((struct hands_job *)j)->found);
+}
+
+static void hands_run(void *owner, struct job *j)
+{
+    struct hands_job *h = (struct hands_job *)j;
+    struct reader r = reader_of(buf_bytes(&h->asked));
+    while (reader_left(&r) > 0) {
+        uint64_t place = reader_u64(&r);
+        const struct session *s =
+            u64map_get(&worker_sessions(owner)->by_conn, reader_u64(&r));
+        if (s != NULL) {
+            struct session_info info;
+            session_info(s, &info);
+            buf_add_u64(&h->found, place);
+            buf_add_u64(&h->found, (uint64_t)info.inflight + info.queued);
+        }
+    }
+}
+
+static void hands_done(struct request *q, struct job *j)
+{
+    struct show *s = q->state;
+    struct reader r = reader_of(buf_bytes(&((struct hands_job *)j)->found));
+    while (reader_left(&r) > 0) {
+        uint64_t place = reader_u64(&r);
+        json_object_set_new(json_array_get(s->members, place), "inflight",
+                            json_uint(reader_u64(&r)));
+    }
+    show_done(q);
+}
+
+static void ask_workers(struct request *q)
+{
+    const struct show *s = q->state;
+    unsigned workers = broker_worker_count(q->http->broker);
+    for (unsigned w = 0; w < workers; w++) {
+        struct hands_job *h = mem_zalloc(1, sizeof *h);
+        struct reader r = reader_of(buf_bytes(&s->conns));
+        h->job.drop = hands_drop;
+        for (uint64_t place = 0; reader_left(&r) > 0; place++) {
+            uint64_t conn = reader_u64(&r);
+            if (conn != 0 && EXCHANGE_CONN_WORKER(conn) == w) {
+                buf_add_u64(&h->asked, place);
+                buf_add_u64(&h->asked, conn);
+            }
+        }
+        job_worker(q->http, q, w, &h->job, hands_run, hands_done);
+    }
+}
+
+static void set(json_t *o, const char *name, json_t *value)
+{
+    json_object_set_new(o, name, value);
+}
+
+static void take_members(struct request *q, struct show *s, struct bytes rows,
+                         bool durable)
+{
+    struct reader r = reader_of(rows);
+    while (reader_left(&r) > 0) {
+        json_t *o = json_object();
+        set(o, "clientid", json_bytes(reader_blob(&r)));
+        uint64_t node = reader_uvarint(&r);
+        uint64_t conn = reader_uvarint(&r);
+        bool here = !durable && node == http_self(q->http);
+        buf_add_u64(&s->conns, here ? conn : 0);
+        set(o, "node", node == 0 ? json_null() : node_name_json(q->http, node));
+        set(o, "durable", json_boolean(reader_u8(&r)));
+        set(o, "qos", json_uint(reader_u8(&r)));
+        static const char *const counts[] = {"inflight", "delivered",
+                                             "redelivered"};
+        for (size_t i = 0; i < 3; i++) {
+            uint64_t n = reader_uvarint(&r);
+            set(o, counts[i], durable ? json_uint(n) : json_null());
+        }
+        json_array_append_new(s->members, o);
+    }
+}
+
+static void group_not_found(struct request *q)
+{
+    request_error(q, 404, "NOT_FOUND",
+                  "there is no such group, nor a policy for it");
+}
+
+static void get_done(struct request *q, struct job *j)
+{
+    const struct groups_job *g = (struct groups_job *)j;
+    struct reader r = reader_of(buf_bytes(&g->rows));
+    struct group_row row;
+    bool there = group_row_next(&r, &row);
+    if (!there && g->setting.len == 0) {
+        group_not_found(q);
+        return;
+    }
+    struct show *s = request_state(q, sizeof *s, show_close);
+    s->group = there ? group_row_json(&row, g->now_ms) : json_object();
+    set(s->group, "subscription", json_bytes(request_parameter(q, 0)));
+    set(s->group, "setting",
+        g->setting.len == 0 ? json_null()
+                            : group_words_json(buf_bytes(&g->setting)));
+    if (!there) {
+        show_done(q);
+        return;
+    }
+    s->members = json_array();
+    set(s->group, "members", s->members);
+    take_members(q, s, buf_bytes(&g->members), row.durable);
+    if (row.durable) {
+        show_done(q);
+    } else {
+        ask_workers(q);
+    }
+}
+
+/* Looks up parameter 0 of the path. */
+static void look_up(struct request *q, job_done_fn *done)
+{
+    struct bytes subscription = request_parameter(q, 0);
+    struct groups_job *g = groups_job_create();
+    if (share_setting_name(&g->setting, subscription) != 0) {
+        groups_drop(&g->job);
+        mem_free(g);
+        request_error(q, 400, "BAD_REQUEST",
+                      "a shared subscription is needed: $share/NAME/FILTER or "
+                      "$queue/FILTER; for policies $share and $share/NAME too");
+        return;
+    }
+    g->wanted = subscription;
+    job_cluster(q->http, q, &g->job, get_run, done);
+}
+
+void api_groups_get(struct request *q)
+{
+    look_up(q, get_done);
+}
+
+/* ---- policies */
+
+static void changed(struct request *q, struct job *j)
+{
+    const struct submit *s = (struct submit *)j;
+    if (s->status != 0) {
+        request_unconfirmed(q);
+    } else if (q->method == HTTP_PUT) {
+        api_groups_get(q);
+    } else if (s->ignored) {
+        group_not_found(q);
+    } else {
+        request_no_content(q);
+    }
+}
+
+static void change(struct request *q, struct bytes value)
+{
+    struct buf name = {0};
+    if (share_setting_name(&name, request_parameter(q, 0)) != 0) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "policies are for $share, $share/NAME, "
+                      "$share/NAME/FILTER or $queue/FILTER");
+    } else if (!job_may_submit(q->http, 1, value.len)) {
+        request_unconfirmed(q);
+    } else {
+        struct command c = {
+            .type = COMMAND_SETTING,
+            .setting = {.name = buf_bytes(&name), .value = value}};
+        job_submit(q, &c, 0, changed);
+    }
+    buf_close(&name);
+}
+
+void api_groups_configure(struct request *q)
+{
+    if (!request_wants_object(q)) {
+        return;
+    }
+    char error[256];
+    struct buf words = {0};
+    struct buf value = {0};
+    const char *wrong = group_words_of_json(&words, q->body);
+    if (wrong != NULL) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "'%.100s' must be a number, true, false, or a text "
+                      "without blanks",
+                      wrong);
+    } else if (share_setting_value(&value, request_parameter(q, 0),
+                                   buf_bytes(&words), error) != 0) {
+        request_error(q, 400, "BAD_REQUEST", "%s", error);
+    } else if (value.len == 0) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "a policy has at least one word: DELETE takes it back");
+    } else {
+        change(q, buf_bytes(&value));
+    }
+    buf_close(&words);
+    buf_close(&value);
+}
+
+void api_groups_unset(struct request *q)
+{
+    change(q, (struct bytes){0});
+}
+
+/* ---- draining: what waits now, in rounds */
+struct drain {
+    uint64_t left;
+};
+
+static void drain_on(struct request *q);
+
+static void drained(struct request *q, struct job *j)
+{
+    const struct submit *s = (struct submit *)j;
+    struct drain *d = q->state;
+    if (s->status != 0) {
+        request_unconfirmed(q);
+        return;
+    }
+    d->left -= d->left < DRAIN_ROUND ? d->left : DRAIN_ROUND;
+    d->left = s->ignored || s->id == 0 ? 0 : d->left;
+    drain_on(q);
+}
+
+static void drain_on(struct request *q)
+{
+    const struct drain *d = q->state;
+    if (d->left == 0) {
+        request_no_content(q);
+        return;
+    }
+    uint64_t max = d->left < DRAIN_ROUND ? d->left : DRAIN_ROUND;
+    struct command c = {
+        .type = COMMAND_DRAIN,
+        .drain = {.group = request_parameter(q, 0), .max = (uint32_t)max}};
+    job_submit(q, &c, 0, drained);
+}
+
+static void drain_found(struct request *q, struct job *j)
+{
+    const struct groups_job *g = (struct groups_job *)j;
+    if (g->id == 0) {
+        group_not_found(q);
+        return;
+    }
+    struct drain *d = request_state(q, sizeof *d, NULL);
+    d->left = g->left;
+    drain_on(q);
+}
+
+void api_groups_drain(struct request *q)
+{
+    look_up(q, drain_found);
+}

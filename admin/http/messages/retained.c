@@ -1,0 +1,259 @@
+/* Retained messages. */
+#include "admin/http/messages/message_row.h"
+#include "admin/http/server.h"
+
+#include "base/mem.h"
+#include "broker/mqtt/topic.h"
+
+#define PAYLOAD_SHOWN_MAX (1u << 20)
+#define ROUND             1000u
+
+/* ---- rows */
+static void row_put(struct buf *out, const struct machine *m,
+                    const struct retained_item *item, bool payload)
+{
+    const struct message *msg = item->body->message;
+    struct machine_session s = {0};
+    (void)machine_session_by_id(m, msg->origin, &s);
+    struct message_row row = {
+        .id = item->body->row.key,
+        .published_ms = msg->published_ms,
+        .qos = msg->qos,
+        .topic = message_topic(msg),
+        .client_id = s.client_id,
+        .username = s.username,
+        .payload = payload ? message_payload(msg) : bytes_of(NULL, 0),
+    };
+    message_row_put(out, &row);
+}
+
+/* ---- a look-up in slices */
+struct retained_job {
+    struct job job;
+    const struct machine *machine; /* on the cluster thread */
+    struct buf filter;
+    struct retained_cursor cursor;
+    struct page page;
+    uint64_t seen, total;
+    bool hasnext;
+    struct buf rows;
+    uint64_t found; /* rows, without page */
+};
+
+static void retained_drop(struct job *j)
+{
+    struct retained_job *r = (struct retained_job *)j;
+    buf_close(&r->filter);
+    buf_close(&r->rows);
+    retained_cursor_close(&r->cursor);
+}
+
+static struct retained_job *retained_job_create(struct bytes filter)
+{
+    struct retained_job *r = mem_zalloc(1, sizeof *r);
+    r->job.drop = retained_drop;
+    buf_add(&r->filter, filter.p, filter.len);
+    return r;
+}
+
+static void look_at(void *ctx, const struct retained_item *item)
+{
+    struct retained_job *r = ctx;
+    r->seen++;
+    if (r->seen > r->page.skip + r->page.limit) {
+        r->hasnext = true;
+    } else if (r->seen > r->page.skip) {
+        row_put(&r->rows, r->machine, item, false);
+    }
+}
+
+static void list_run(void *owner, struct job *j)
+{
+    struct retained_job *r = (struct retained_job *)j;
+    r->machine = replica_machine(owner);
+    const struct retained *all = machine_retained(replica_machine(owner));
+    r->total = retained_count(all);
+    retained_scan(all, buf_bytes(&r->filter), &r->cursor, HTTP_SLICE / 8,
+                  replica_now_ms(owner), look_at, r);
+}
+
+static void list_done(struct request *q, struct job *j)
+{
+    struct retained_job *r = (struct retained_job *)j;
+    if (!r->cursor.done && !r->hasnext) {
+        job_cluster_again(j);
+        return;
+    }
+    struct reader reader = reader_of(buf_bytes(&r->rows));
+    struct message_row row;
+    json_t *rows = json_array();
+    while (message_row_next(&reader, &row)) {
+        json_array_append_new(rows, message_row_json(&row));
+    }
+    bool filtered = query_has(&q->query, "topic");
+    request_reply(q, 200,
+                  page_render(&r->page, rows,
+                              filtered ? PAGE_COUNT_UNKNOWN : r->total,
+                              r->hasnext));
+}
+
+void api_retained_list_messages(struct request *q)
+{
+    struct page page;
+    struct bytes filter = query_get(&q->query, "topic");
+    if (!request_page(q, &page)) {
+        return;
+    }
+    if (filter.p == NULL) {
+        filter = bytes_str("#");
+    }
+    if (!topic_filter_valid(filter)) {
+        request_error(q, 400, "BAD_REQUEST", "topic is no valid filter");
+        return;
+    }
+    struct retained_job *r = retained_job_create(filter);
+    r->page = page;
+    job_cluster(q->http, q, &r->job, list_run, list_done);
+}
+
+/* ---- one message */
+
+static void not_found(struct request *q)
+{
+    request_error(q, 404, "NOT_FOUND",
+                  "there is no retained message of this topic");
+}
+
+static void get_run(void *owner, struct job *j)
+{
+    struct retained_job *r = (struct retained_job *)j;
+    struct machine *m = replica_machine(owner);
+    const struct retained_item *item =
+        retained_get(machine_retained(m), buf_bytes(&r->filter));
+    if (item == NULL) {
+        return;
+    }
+    const struct message *msg = item->body->message;
+    bool expired =
+        msg->expires_ms != 0 && msg->expires_ms <= replica_now_ms(owner);
+    if (!expired) {
+        r->found = msg->payload_len;
+        row_put(&r->rows, m, item, msg->payload_len <= PAYLOAD_SHOWN_MAX);
+    }
+}
+
+static void get_done(struct request *q, struct job *j)
+{
+    struct retained_job *r = (struct retained_job *)j;
+    struct reader reader = reader_of(buf_bytes(&r->rows));
+    struct message_row row;
+    if (!message_row_next(&reader, &row)) {
+        not_found(q);
+        return;
+    }
+    json_t *o = message_row_json(&row);
+    if (r->found <= PAYLOAD_SHOWN_MAX) {
+        json_object_set_new(o, "payload", json_base64(row.payload));
+    }
+    request_reply(q, 200, o);
+}
+
+void api_retained_get_message(struct request *q)
+{
+    struct retained_job *r = retained_job_create(request_parameter(q, 0));
+    job_cluster(q->http, q, &r->job, get_run, get_done);
+}
+
+/* ---- DELETE: a retained message without payload clears the topic, as MQTT
+ * has it [MQTT-3.3.1-6]; subscribers see it. */
+struct clearing {
+    struct bytes filter;
+    uint64_t cleared;
+};
+
+static void find_topic(void *ctx, const struct retained_item *item)
+{
+    struct retained_job *r = ctx;
+    buf_add_blob(&r->rows, message_topic(item->body->message));
+    r->found++;
+}
+
+static void find_run(void *owner, struct job *j)
+{
+    struct retained_job *r = (struct retained_job *)j;
+    retained_scan(machine_retained(replica_machine(owner)),
+                  buf_bytes(&r->filter), &r->cursor, HTTP_SLICE / 8, 0,
+                  find_topic, r);
+}
+
+static void clear_on(struct request *q);
+
+static void cleared(struct request *q, struct job *j)
+{
+    if (((struct submit *)j)->status != 0) {
+        request_unconfirmed(q);
+    } else if (q->jobs == 0) {
+        clear_on(q);
+    }
+}
+
+static void clear(struct request *q, struct bytes topic)
+{
+    struct command c = {
+        .type = COMMAND_PUBLISH,
+        .publish = {.expiry_s = UINT32_MAX,
+                    .message = {.topic = topic, .retain = true}}};
+    job_submit(q, &c, 0, cleared);
+}
+
+static void found(struct request *q, struct job *j)
+{
+    struct retained_job *r = (struct retained_job *)j;
+    struct clearing *c = q->state;
+    if (!r->cursor.done && r->found < ROUND) {
+        job_cluster_again(j);
+        return;
+    }
+    if (r->found == 0 && c->cleared == 0 && q->parameters.count > 0) {
+        not_found(q);
+    } else if (r->found == 0) {
+        request_no_content(q);
+    } else if (!job_may_submit(q->http, r->found, 0)) {
+        request_unconfirmed(q);
+    } else {
+        struct reader reader = reader_of(buf_bytes(&r->rows));
+        while (reader_left(&reader) > 0) {
+            clear(q, reader_blob(&reader));
+        }
+        c->cleared += r->found;
+    }
+}
+
+/* Those that were cleared are not found again: each round begins anew. */
+static void clear_on(struct request *q)
+{
+    const struct clearing *c = q->state;
+    struct retained_job *r = retained_job_create(c->filter);
+    job_cluster(q->http, q, &r->job, find_run, found);
+}
+
+static void clear_begin(struct request *q, struct bytes filter)
+{
+    struct clearing *c = request_state(q, sizeof *c, NULL);
+    c->filter = filter;
+    clear_on(q);
+}
+
+void api_retained_delete(struct request *q)
+{
+    if (!topic_filter_valid(request_parameter(q, 0))) {
+        request_error(q, 400, "BAD_REQUEST", "not a valid topic");
+        return;
+    }
+    clear_begin(q, request_parameter(q, 0));
+}
+
+void api_retained_delete_all(struct request *q)
+{
+    clear_begin(q, bytes_str("#"));
+}

@@ -1,0 +1,69 @@
+/* What is wrong with this node: which alarms are active, and which were. States
+ * and time come from outside: whoever looks says alarms_see() for each thing
+ * that is wrong now, then alarms_settle(). What is seen at ALARM_LOOKS looks in
+ * a row becomes active, what is not seen at as many is over: nothing flickers.
+ * Owner: the admin thread. */
+#ifndef ADMIN_HTTP_ALARMS_H
+#define ADMIN_HTTP_ALARMS_H
+
+#include "base/list.h"
+
+#include <jansson.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#define ALARM_LOOKS       3u
+#define ALARMS_MAX        256u /* at one time; more are not noted */
+#define ALARMS_MAX_BEFORE 500u /* that are over; the oldest goes first */
+
+enum alarm_kind {
+    ALARM_NO_QUORUM,
+    ALARM_NODE_DOWN,
+    ALARM_DISK_LOW,
+    ALARM_DISK_FULL,
+    ALARM_CERTIFICATE,
+    ALARM_MEMORY,
+    ALARM_FILES,
+    ALARM_DROPS,
+    ALARM_CLOCK,
+    ALARM_KINDS
+};
+/* "no_quorum" … */
+const char *alarm_kind_name(enum alarm_kind kind);
+
+struct alarm {
+    struct list link;
+    enum alarm_kind kind;
+    char *name;       /* the kind's, or "kind/subject" */
+    char *message;    /* for people; as of the last look */
+    uint64_t from_ms; /* UNIX time when it was seen first */
+    uint64_t to_ms;   /* … when it was over; 0: it is not */
+    bool active;
+    bool seen;        /* since the last look was over */
+    unsigned against; /* looks in a row that found it otherwise than `active` */
+};
+
+/* Called when an alarm has become active, and when it is over. */
+typedef void alarm_told_fn(void *ctx, const struct alarm *a);
+
+struct alarms;
+struct alarms *alarms_create(alarm_told_fn *told, void *ctx);
+void alarms_destroy(struct alarms *all);
+
+/* `subject` tells several of a kind apart; NULL: there is one. */
+void alarms_see(struct alarms *all, enum alarm_kind kind, const char *subject,
+                const char *fmt, ...) __attribute__((format(printf, 4, 5)));
+void alarms_settle(struct alarms *all, uint64_t now_ms);
+
+/* How many of a kind are active. */
+size_t alarms_active(const struct alarms *all, enum alarm_kind kind);
+/* Those that are active, or those that are over; the latest first. In EMQX's
+ * names, without the node's. */
+json_t *alarms_json(const struct alarms *all, bool active, uint64_t now_ms);
+/* One of them. */
+json_t *alarm_json(const struct alarm *a, uint64_t now_ms);
+/* Forgets those that are over. */
+void alarms_forget(struct alarms *all);
+
+#endif

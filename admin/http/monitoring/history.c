@@ -1,0 +1,193 @@
+/* GET /monitor: what monitor.h keeps, of one node or added up. */
+#include "admin/http/server.h"
+
+#include "admin/http/monitoring/monitor.h"
+#include "base/mem.h"
+
+#include <stdio.h>
+
+#define LATEST_DEFAULT_S 3600u
+
+static const char *const names[MONITORED_COUNT] = {
+    [MONITORED_RECEIVED] = "received",
+    [MONITORED_SENT] = "sent",
+    [MONITORED_DROPPED] = "dropped",
+    [MONITORED_PERSISTED] = "persisted",
+    [MONITORED_CONNECTIONS] = "connections",
+    [MONITORED_SUBSCRIPTIONS] = "subscriptions",
+    [MONITORED_DURABLE_SUBSCRIPTIONS] = "subscriptions_durable",
+    [MONITORED_TOPICS] = "topics",
+    [MONITORED_SESSIONS] = "cluster_sessions",
+    [MONITORED_RETAINED] = "retained",
+    [MONITORED_DELAYED] = "delayed",
+};
+
+/* Counters and gauges of the samples are those of metrics.c, which are counted
+ * anew when a span is over: so a sample is taken a second later. */
+struct history {
+    struct monitor *monitor;
+    uint64_t span;                        /* that runs; 0: none yet */
+    uint64_t counted[MONITORED_HAPPENED]; /* up to the last sample */
+    bool due;                             /* the span before has no sample */
+};
+
+/* ---- taking samples */
+
+/* Of the counters, as metrics_sample() has taken them. */
+static const uint64_t *totals(const struct http *h)
+{
+    _Static_assert((int)SAMPLED_COUNT == (int)MONITORED_HAPPENED, "alike");
+    return h->samples[(h->sample_count - 1) % SAMPLES];
+}
+
+static void take_sample(const struct http *h, struct history *y)
+{
+    const struct gauges *g = &h->now;
+    uint64_t v[MONITORED_COUNT] = {
+        [MONITORED_CONNECTIONS] = g->connections,
+        [MONITORED_SUBSCRIPTIONS] = g->local_subscriptions + g->subscriptions,
+        [MONITORED_DURABLE_SUBSCRIPTIONS] = g->subscriptions,
+        [MONITORED_TOPICS] = g->topics,
+        [MONITORED_SESSIONS] = g->cluster_sessions,
+        [MONITORED_RETAINED] = g->retained,
+        [MONITORED_DELAYED] = g->delayed,
+    };
+    for (unsigned i = 0; i < MONITORED_HAPPENED; i++) {
+        v[i] = totals(h)[i] - y->counted[i];
+    }
+    memcpy(y->counted, totals(h), sizeof y->counted);
+    monitor_add(y->monitor, (y->span - 1) * MONITOR_FINE_S, v);
+}
+
+void history_tick(struct http *h)
+{
+    struct history *y = h->history;
+    uint64_t span = replica_now_ms(h->replica) / 1000 / MONITOR_FINE_S;
+    if (y->span == 0) {
+        memcpy(y->counted, totals(h), sizeof y->counted);
+    } else if (span != y->span) {
+        metrics_count(h, NULL);
+        y->due = true;
+    } else if (y->due) {
+        take_sample(h, y);
+        y->due = false;
+    }
+    y->span = span;
+}
+
+struct history *history_create(void)
+{
+    struct history *y = mem_zalloc(1, sizeof *y);
+    y->monitor = monitor_create();
+    return y;
+}
+
+void history_destroy(struct history *y)
+{
+    monitor_destroy(y->monitor);
+    mem_free(y);
+}
+
+/* ---- GET /monitor */
+
+/* ?latest=SECONDS; false when it was answered. */
+static bool take_latest(struct request *q, uint64_t *latest_s)
+{
+    struct bytes text = query_get(&q->query, "latest");
+    *latest_s = LATEST_DEFAULT_S;
+    if (text.p == NULL || (text_number(text, latest_s) && *latest_s > 0)) {
+        return true;
+    }
+    request_error(q, 400, "BAD_REQUEST", "latest must be a number of seconds");
+    return false;
+}
+
+static json_t *own_points(struct http *h, uint64_t latest_s)
+{
+    struct monitor_point *points =
+        mem_alloc(MONITOR_POINTS_MAX * sizeof *points);
+    uint64_t width_s = 0;
+    size_t n =
+        monitor_read(h->history->monitor, replica_now_ms(h->replica) / 1000,
+                     latest_s, points, &width_s);
+    json_t *rows = json_array();
+    for (size_t i = 0; i < n; i++) {
+        json_t *row = json_object();
+        for (unsigned k = 0; k < MONITORED_COUNT; k++) {
+            json_object_set_new(row, names[k], json_uint(points[i].v[k]));
+        }
+        json_object_set_new(row, "live_connections",
+                            json_uint(points[i].v[MONITORED_CONNECTIONS]));
+        json_object_set_new(row, "time_stamp",
+                            json_uint(points[i].unix_s * 1000));
+        json_object_set_new(row, "interval", json_uint(width_s));
+        json_array_append_new(rows, row);
+    }
+    mem_free(points);
+    return rows;
+}
+
+void api_history_internal(struct request *q)
+{
+    uint64_t latest_s;
+    if (take_latest(q, &latest_s)) {
+        request_reply(q, 200, own_points(q->http, latest_s));
+    }
+}
+
+static json_int_t stamp_of(const json_t *row)
+{
+    return json_integer_value(json_object_get(row, "time_stamp"));
+}
+
+/* Both are in the order of time; takes `sum`, returns its successor. */
+static json_t *add_points(json_t *sum, const json_t *part)
+{
+    json_t *out = json_array();
+    size_t i = 0;
+    size_t k = 0;
+    while (i < json_array_size(sum) || k < json_array_size(part)) {
+        json_t *a = json_array_get(sum, i);
+        json_t *b = json_array_get(part, k);
+        bool take_a = b == NULL || (a != NULL && stamp_of(a) <= stamp_of(b));
+        bool take_b = a == NULL || (b != NULL && stamp_of(b) <= stamp_of(a));
+        json_t *row = json_copy(take_a ? a : b);
+        if (take_a && take_b) {
+            metrics_add(row, b, false);
+            json_object_set(row, "time_stamp",
+                            json_object_get(a, "time_stamp"));
+            json_object_set(row, "interval", json_object_get(a, "interval"));
+        }
+        json_array_append_new(out, row);
+        i += take_a;
+        k += take_b;
+    }
+    json_decref(sum);
+    return out;
+}
+
+static void told(struct request *q, struct peers *p)
+{
+    uint64_t latest_s;
+    if (!take_latest(q, &latest_s)) {
+        return;
+    }
+    json_t *sum = own_points(q->http, latest_s);
+    for (size_t i = 0; i < p->count; i++) {
+        if (p->v[i].ok) {
+            sum = add_points(sum, p->v[i].body);
+        }
+    }
+    request_reply(q, 200, sum);
+}
+
+void api_history_get(struct request *q)
+{
+    uint64_t latest_s;
+    if (take_latest(q, &latest_s)) {
+        char path[64];
+        (void)snprintf(path, sizeof path, "/internal/history?latest=%llu",
+                       (unsigned long long)latest_s);
+        peers_ask(q, peers_live(q->http), path, told);
+    }
+}

@@ -1,0 +1,227 @@
+/* The cluster: what Raft says of itself, who belongs to it. */
+#include "admin/http/server.h"
+
+#include "base/mem.h"
+
+#include <stdio.h>
+
+static void set(json_t *o, const char *name, json_t *value)
+{
+    json_object_set_new(o, name, value);
+}
+
+static json_t *member_json(struct http *h, const struct cluster_member *m)
+{
+    json_t *o = json_object();
+    bool self = m->id == http_self(h);
+    set(o, "id", json_uint(m->id));
+    set(o, "node", node_name_json(h, m->id));
+    set(o, "address", json_bytes(bytes_str(m->address)));
+    set(o, "voter", json_boolean(m->voter));
+    set(o, "live", json_boolean(m->live));
+    set(o, "linked", json_boolean(m->linked || self));
+    set(o, "incarnation", json_uint(m->incarnation));
+    if (h->status.role == CLUSTER_LEADER) {
+        set(o, "match_index", json_uint(m->match_index));
+    }
+    return o;
+}
+
+const char *cluster_role_name(enum cluster_role role)
+{
+    static const char *const roles[] = {"follower", "candidate", "leader"};
+    return roles[role];
+}
+
+void api_cluster_get(struct request *q)
+{
+    struct http *h = q->http;
+    const struct cluster_status *s = &h->status;
+    const struct config *cfg = broker_config(h->broker);
+    json_t *o = json_object();
+    json_t *nodes = json_array();
+    json_t *members = json_array();
+    for (size_t i = 0; i < s->member_count; i++) {
+        json_array_append_new(nodes, node_name_json(h, s->members[i].id));
+        json_array_append_new(members, member_json(h, &s->members[i]));
+    }
+    set(o, "name", json_bytes(bytes_str(cfg->cluster_name)));
+    set(o, "description", json_string(""));
+    set(o, "nodes", nodes);
+    set(o, "self", json_bytes(bytes_str(cfg->node_name)));
+    set(o, "self_id", json_uint(http_self(h)));
+    set(o, "role", json_string(cluster_role_name(s->role)));
+    set(o, "leader", json_uint(s->leader));
+    set(o, "leader_node",
+        s->leader == 0 ? json_null() : node_name_json(h, s->leader));
+    set(o, "term", json_uint(s->term));
+    set(o, "last_index", json_uint(s->last_index));
+    set(o, "commit_index", json_uint(s->commit_index));
+    set(o, "applied_index", json_uint(s->applied_index));
+    set(o, "checkpoint_index", json_uint(s->checkpoint_index));
+    set(o, "level", json_uint(s->level));
+    set(o, "lease", json_boolean(s->lease));
+    set(o, "removed", json_boolean(s->removed));
+    set(o, "members", members);
+    request_reply(q, 200, o);
+}
+
+/* ---- changes: on the leader */
+struct change_job {
+    struct job job;
+    enum { CHANGE_ADD, CHANGE_REMOVE, CHANGE_TRANSFER } what;
+    uint64_t id;
+    char address[64];
+    int rc;
+};
+
+static void change_run(void *owner, struct job *j)
+{
+    struct change_job *c = (struct change_job *)j;
+    struct cluster *cluster = replica_cluster(owner);
+    switch (c->what) {
+    case CHANGE_ADD:
+        c->rc = cluster_member_add(cluster, c->id, c->address);
+        return;
+    case CHANGE_REMOVE:
+        c->rc = cluster_member_remove(cluster, c->id);
+        return;
+    case CHANGE_TRANSFER:
+        c->rc = cluster_transfer(cluster, c->id);
+        return;
+    }
+}
+
+static void change_done(struct request *q, struct job *j)
+{
+    const struct change_job *c = (struct change_job *)j;
+    if (c->rc != 0) {
+        request_failed(q, c->rc);
+    } else {
+        /* It is begun; GET /cluster shows how it goes on. */
+        json_t *o = json_pack("{s:s}", "status", "started");
+        if (c->id != 0) {
+            set(o, "id", json_uint(c->id));
+        }
+        request_reply(q, 202, o);
+    }
+}
+
+static void change(struct request *q, const struct change_job *what)
+{
+    if (broker_config(q->http->broker)->cluster_listener == NULL) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "this node is a cluster of one: it has no "
+                      "cluster_listener");
+        return;
+    }
+    struct change_job *c = mem_zalloc(1, sizeof *c);
+    *c = *what;
+    job_cluster(q->http, q, &c->job, change_run, change_done);
+}
+
+/* Of a JSON number; 0 when it is none that a node can have. */
+static uint64_t node_id(const json_t *number)
+{
+    json_int_t id = json_integer_value(number);
+    return id > 0 && id <= CLUSTER_NODES_MAX ? (uint64_t)id : 0;
+}
+
+void api_cluster_join(struct request *q)
+{
+    if (!request_wants_object(q)) {
+        return;
+    }
+    struct change_job c = {.what = CHANGE_ADD,
+                           .id = node_id(json_object_get(q->body, "id"))};
+    struct bytes address = json_get_bytes(q->body, "address");
+    if (c.id == 0) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "id must be a number from 1 to "
+                      "63");
+        return;
+    }
+    if (address.len == 0 || address.len >= sizeof c.address ||
+        memchr(address.p, ':', address.len) == NULL) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "address must be the node's cluster_listener, "
+                      "host:port");
+        return;
+    }
+    memcpy(c.address, address.p, address.len);
+    change(q, &c);
+}
+
+void api_cluster_leave(struct request *q)
+{
+    struct change_job c = {.what = CHANGE_REMOVE};
+    if (!text_number(request_parameter(q, 0), &c.id) || c.id == 0 ||
+        c.id > CLUSTER_NODES_MAX) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "a member's id is a number from "
+                      "1 to 63");
+        return;
+    }
+    change(q, &c);
+}
+
+void api_cluster_hand_over(struct request *q)
+{
+    struct change_job c = {.what = CHANGE_TRANSFER};
+    const json_t *id = json_object_get(q->body, "id");
+    if (id != NULL) {
+        c.id = node_id(id);
+        if (c.id == 0) {
+            request_error(q, 400, "BAD_REQUEST",
+                          "id must be a number from 1 to 63");
+            return;
+        }
+    }
+    change(q, &c);
+}
+
+/* ---- is this replica's state the others'? */
+
+/* Rows that are read at once: they stop the cluster thread, for about 0.1 s. */
+#define STATE_ROWS_MAX 200000u
+
+struct state_job {
+    struct job job;
+    uint64_t rows, applied, hash;
+};
+
+static void state_run(void *owner, struct job *j)
+{
+    struct state_job *s = (struct state_job *)j;
+    struct machine *m = replica_machine(owner);
+    struct machine_counts n;
+    machine_counts(m, &n);
+    s->rows = n.sessions + n.subscriptions + n.routes + n.retained + n.delayed +
+              n.bodies + n.queued;
+    s->applied = cluster_applied(replica_cluster(owner));
+    s->hash = s->rows <= STATE_ROWS_MAX ? machine_hash(m) : 0;
+}
+
+static void state_done(struct request *q, struct job *j)
+{
+    const struct state_job *s = (struct state_job *)j;
+    if (s->rows > STATE_ROWS_MAX) {
+        request_error(q, 503, "SERVICE_UNAVAILABLE",
+                      "the state is too large to be read while the node "
+                      "serves");
+        return;
+    }
+    char hash[17];
+    (void)snprintf(hash, sizeof hash, "%016llx", (unsigned long long)s->hash);
+    json_t *o = json_object();
+    set(o, "applied_index", json_uint(s->applied));
+    set(o, "hash", json_string(hash));
+    request_reply(q, 200, o);
+}
+
+/* Nodes that say the same applied_index say the same hash. */
+void api_cluster_state(struct request *q)
+{
+    struct state_job *s = mem_zalloc(1, sizeof *s);
+    job_cluster(q->http, q, &s->job, state_run, state_done);
+}

@@ -1,0 +1,148 @@
+/* A backup: the state as one stream (storage/snapshot.h). The cluster's thread
+ * for it writes to one end of a socket pair, this one passes on what comes out
+ * of the other, no faster than the client takes it. */
+#include "admin/http/server.h"
+
+#include "base/error.h"
+#include "base/log.h"
+#include "base/mem.h"
+
+#include <errno.h>
+#include <event2/buffer.h>
+#include <event2/event.h>
+#include <event2/http.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#define PIECE_BYTES (256 << 10)
+
+struct export
+{
+    struct http *http;
+    struct evhttp_request *client;
+    struct event *readable;
+    int fd;
+};
+
+struct export_job {
+    struct job job;
+    int here, there; /* the pair; -1: given away */
+    int rc;
+};
+
+static void export_free(struct export *x)
+{
+    x->http->exporting = NULL;
+    event_free(x->readable);
+    (void)close(x->fd); /* read only; the writer notices */
+    mem_free(x);
+}
+
+void export_stop(struct http *h)
+{
+    struct export *x = h->exporting;
+    if (x != NULL) {
+        evhttp_connection_set_closecb(evhttp_request_get_connection(x->client),
+                                      NULL, NULL);
+        export_free(x);
+    }
+}
+
+static void on_client_gone(struct evhttp_connection *connection, void *arg)
+{
+    struct export *x = arg;
+    struct evhttp_request *client = x->client;
+    log_notice("admin", "the client broke the backup off");
+    export_free(x);
+    /* Cut off from its connection it is ours to free, which this does. */
+    if (evhttp_request_get_connection(client) == NULL) {
+        evhttp_send_reply_end(client);
+    }
+}
+
+static void on_taken(struct evhttp_connection *connection, void *arg)
+{
+    const struct export *x = arg;
+    (void)event_add(x->readable, NULL);
+}
+
+static void on_readable(evutil_socket_t fd, short what, void *arg)
+{
+    struct export *x = arg;
+    struct evbuffer *piece = evbuffer_new();
+    int n = evbuffer_read(piece, fd, PIECE_BYTES);
+    if (n > 0) {
+        (void)event_del(x->readable);
+        evhttp_send_reply_chunk_with_cb(x->client, piece, on_taken, x);
+    } else if (n == 0 || errno != EAGAIN) {
+        struct evhttp_request *client = x->client;
+        evhttp_connection_set_closecb(evhttp_request_get_connection(client),
+                                      NULL, NULL);
+        export_free(x);
+        evhttp_send_reply_end(client);
+    }
+    evbuffer_free(piece);
+}
+
+static void begin(struct request *q, int fd)
+{
+    struct export *x = mem_zalloc(1, sizeof *x);
+    x->http = q->http;
+    x->fd = fd;
+    x->client = request_stream(q, "application/octet-stream");
+    x->readable =
+        event_new(q->http->base, fd, EV_READ | EV_PERSIST, on_readable, x);
+    q->http->exporting = x;
+    evhttp_connection_set_closecb(evhttp_request_get_connection(x->client),
+                                  on_client_gone, x);
+    (void)event_add(x->readable, NULL);
+}
+
+static void export_run(void *owner, struct job *j)
+{
+    struct export_job *e = (struct export_job *)j;
+    e->rc = cluster_export(replica_cluster(owner), e->there);
+    e->there = -1;
+}
+
+static void export_done(struct request *q, struct job *j)
+{
+    struct export_job *e = (struct export_job *)j;
+    if (e->rc != 0 || q->http->exporting != NULL) {
+        request_error(q, 409, "CONFLICT", "another backup is under way");
+        return;
+    }
+    begin(q, e->here);
+    e->here = -1;
+}
+
+static void export_drop(struct job *j)
+{
+    struct export_job *e = (struct export_job *)j;
+    if (e->here >= 0) {
+        (void)close(e->here); /* unused */
+    }
+    if (e->there >= 0) {
+        (void)close(e->there);
+    }
+}
+
+void api_data_export(struct request *q)
+{
+    int pair[2];
+    if (q->client == NULL || q->head) {
+        request_error(q, 400, "BAD_REQUEST", "a backup is a download");
+        return;
+    }
+    if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0,
+                   pair) != 0) {
+        request_error(q, 503, "SERVICE_UNAVAILABLE", "%s", strerror(errno));
+        return;
+    }
+    struct export_job *e = mem_zalloc(1, sizeof *e);
+    e->here = pair[0];
+    e->there = pair[1];
+    e->job.drop = export_drop;
+    job_cluster(q->http, q, &e->job, export_run, export_done);
+}

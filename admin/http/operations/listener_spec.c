@@ -1,0 +1,126 @@
+#include "admin/http/operations/listener_spec.h"
+
+#include "admin/http/core/records.h"
+
+#include <arpa/inet.h>
+#include <stdio.h>
+#include <string.h>
+
+/* "1884", ":1884", "192.0.2.1:1884", "[::1]:1884" */
+static bool take_bind(struct listener_spec *a, struct bytes bind)
+{
+    char text[INET6_ADDRSTRLEN + 8] = {0};
+    uint8_t binary[sizeof(struct in6_addr)];
+    uint64_t port = 0;
+    if (bind.len == 0 || bind.len >= sizeof text) {
+        return false;
+    }
+    memcpy(text, bind.p, bind.len);
+    char *colon = strrchr(text, ':');
+    char *address = text;
+    if (colon != NULL) {
+        *colon = '\0';
+    }
+    size_t len = strlen(address);
+    if (colon == NULL) {
+        address = text + len;
+    } else if (len > 2 && address[0] == '[' && address[len - 1] == ']') {
+        address[len - 1] = '\0';
+        address++;
+    }
+    if (!text_number(bytes_str(colon == NULL ? text : colon + 1), &port) ||
+        port == 0 || port > UINT16_MAX ||
+        strlen(address) >= sizeof a->address ||
+        (address[0] != '\0' && inet_pton(AF_INET, address, binary) != 1 &&
+         inet_pton(AF_INET6, address, binary) != 1)) {
+        return false;
+    }
+    memcpy(a->address, address, strlen(address) + 1);
+    a->port = (uint16_t)port;
+    return true;
+}
+
+/* The first listener of the file with a port, and with TLS or without: what is
+ * not said of the new one is as there. */
+static bool take_like(const struct config *cfg, struct listener_spec *a,
+                      bool tls)
+{
+    for (a->like = 0; a->like < cfg->listener_count; a->like++) {
+        const struct listener_options *l = &cfg->listeners[a->like];
+        if (l->address[0] != '/' && l->tls.enabled == tls) {
+            a->connections_max = l->connections_max;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Clients of a listener that only this machine reaches need no name: would they
+ * come from elsewhere now? */
+static bool opens_door(const struct config *cfg, const struct listener_spec *a)
+{
+    const struct listener_options *like = &cfg->listeners[a->like];
+    struct listener_options own = {.port = a->port, .proxy = like->proxy};
+    memcpy(own.address, a->address, sizeof a->address);
+    return like->policy.anonymous && config_listener_is_local(like) &&
+           !config_listener_is_local(&own);
+}
+
+static bool take_max(struct listener_spec *a, const json_t *max)
+{
+    json_int_t n = json_integer_value(max);
+    if (max == NULL) {
+        return true;
+    }
+    if (json_is_string(max) &&
+        strcmp(json_string_value(max), "infinity") == 0) {
+        a->connections_max = 0;
+        return true;
+    }
+    a->connections_max = (uint32_t)n;
+    return n > 0 && n <= UINT32_MAX;
+}
+
+const char *listener_spec_take(struct listener_spec *a,
+                               const struct config *cfg, const json_t *body)
+{
+    static const char *const types[] = {"tcp", "ws", "ssl", "wss"};
+    struct bytes type = json_get_bytes(body, "type");
+    struct bytes name = json_get_bytes(body, "name");
+    const json_t *bind = json_object_get(body, "bind");
+    struct buf port = {0};
+    size_t kind = 0;
+    *a = (struct listener_spec){0};
+    while (kind < 4 && !bytes_equal_str(type, types[kind])) {
+        kind++;
+    }
+    if (kind == 4 || !record_name_valid(name, 24)) {
+        return "type must be tcp, ssl, ws or wss, and name up to 24 letters, "
+               "digits, -, _, . or @";
+    }
+    a->protocol = kind % 2 == 1 ? LISTENER_WEBSOCKETS : LISTENER_MQTT;
+    (void)snprintf(a->name, sizeof a->name, "%s:%.*s", types[kind],
+                   (int)name.len, (const char *)name.p);
+    buf_printf(&port, "%lld", (long long)json_integer_value(bind));
+    bool bound =
+        take_bind(a, json_is_integer(bind) ? buf_bytes(&port)
+                                           : json_get_bytes(body, "bind"));
+    buf_close(&port);
+    if (!bound) {
+        return "bind must be a port, or ADDRESS:PORT with an address in "
+               "numbers";
+    }
+    if (!take_like(cfg, a, kind >= 2)) {
+        return "the node's file has no listener of this kind, with TLS or "
+               "without, whose settings it could have";
+    }
+    if (opens_door(cfg, a)) {
+        return "the listener of the file whose settings it would have lets "
+               "clients in without a name, since only this machine reaches "
+               "it: bind an address of this machine, or give that one "
+               "allow_anonymous false";
+    }
+    return take_max(a, json_object_get(body, "max_connections"))
+               ? NULL
+               : "max_connections must be a number from 1 on, or infinity";
+}

@@ -1,0 +1,249 @@
+#include "admin/json/reply.h"
+
+#include "base/clock.h"
+#include "base/mem.h"
+#include "base/utf8.h"
+
+#include <openssl/evp.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+json_t *json_bytes(struct bytes b)
+{
+    json_t *s = json_stringn(b.p == NULL ? "" : (const char *)b.p, b.len);
+    if (s != NULL) {
+        return s;
+    }
+    uint8_t *copy = mem_dup(b.p, b.len);
+    for (size_t i = 0, n = 0; i < b.len; i += n) {
+        n = utf8_character(copy + i, b.len - i);
+        if (n == 0) {
+            copy[i] = '?';
+            n = 1;
+        }
+    }
+    s = json_stringn((const char *)copy, b.len);
+    mem_free(copy);
+    return s;
+}
+
+json_t *json_uint(uint64_t n)
+{
+    return json_integer(n > INT64_MAX ? INT64_MAX : (json_int_t)n);
+}
+
+json_t *json_time(uint64_t unix_ms)
+{
+    char text[32];
+    return unix_ms == 0 ? json_null()
+                        : json_string(clock_rfc3339(unix_ms, text));
+}
+
+json_t *json_id(uint64_t id)
+{
+    char text[17];
+    (void)snprintf(text, sizeof text, "%016llX", (unsigned long long)id);
+    return json_string(text);
+}
+
+json_t *json_base64(struct bytes b)
+{
+    size_t size = (b.len + 2) / 3 * 4;
+    uint8_t *text = mem_alloc(size + 1);
+    (void)EVP_EncodeBlock(text, b.p, (int)b.len);
+    json_t *s = json_stringn_nocheck((const char *)text, size);
+    mem_free(text);
+    return s;
+}
+
+static bool is_base64(struct bytes text, size_t *padding)
+{
+    *padding = 0;
+    if (text.len % 4 != 0) {
+        return false;
+    }
+    for (size_t i = 0; i < text.len; i++) {
+        uint8_t c = text.p[i];
+        bool letter = (c >= 'A' && c <= 'Z') || (c >= 'a' && c <= 'z');
+        bool other = (c >= '0' && c <= '9') || c == '+' || c == '/';
+        if (c == '=' && i + 2 >= text.len) {
+            ++*padding;
+        } else if ((!letter && !other) || *padding > 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool base64_decode(struct buf *out, struct bytes text)
+{
+    size_t padding;
+    if (!is_base64(text, &padding) || text.len > INT32_MAX) {
+        return false;
+    }
+    if (text.len == 0) {
+        return true;
+    }
+    uint8_t *to = buf_reserve(out, text.len / 4 * 3);
+    int n = EVP_DecodeBlock(to, text.p, (int)text.len);
+    if (n < (int)padding) {
+        return false;
+    }
+    out->len += (size_t)n - padding;
+    return true;
+}
+
+void hex_encode(struct buf *out, struct bytes b)
+{
+    for (size_t i = 0; i < b.len; i++) {
+        buf_printf(out, "%02x", b.p[i]);
+    }
+}
+
+struct bytes json_get_bytes(const json_t *object, const char *name)
+{
+    const json_t *s = json_object_get(object, name);
+    if (!json_is_string(s)) {
+        return (struct bytes){0};
+    }
+    return bytes_of(json_string_value(s), json_string_length(s));
+}
+
+bool json_are_texts(const json_t *object, const char *const *names,
+                    size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        const json_t *value = json_object_get(object, names[i]);
+        if (value != NULL && !json_is_string(value)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* A time as EMQX takes it: RFC 3339, "infinity", or UNIX seconds. */
+bool json_get_time(const json_t *body, const char *name, uint64_t *out)
+{
+    const json_t *value = json_object_get(body, name);
+    struct bytes text = json_get_bytes(body, name);
+    if (json_is_integer(value)) {
+        json_int_t seconds = json_integer_value(value);
+        *out = (uint64_t)seconds * 1000;
+        return seconds > 0 && seconds < 100000000000;
+    }
+    if (value == NULL || bytes_equal_str(text, "infinity")) {
+        return true;
+    }
+    return text.len >= 20 && text_time(text, out) && *out > 0;
+}
+
+size_t json_count(struct bytes text)
+{
+    size_t count = 1;
+    bool in_string = false;
+    for (size_t i = 0; i < text.len; i++) {
+        uint8_t c = text.p[i];
+        if (c == '"') {
+            in_string = !in_string;
+        } else if (in_string) {
+            i += c == '\\' ? 1 : 0;
+        } else {
+            count += c == ',' || c == '[' || c == '{' ? 1 : 0;
+        }
+    }
+    return count;
+}
+
+json_t *json_error(const char *code, const char *message)
+{
+    json_t *o = json_object();
+    json_object_set_new(o, "code", json_string(code));
+    json_object_set_new(o, "message", json_bytes(bytes_str(message)));
+    return o;
+}
+
+static bool page_number(const struct query *q, const char *name,
+                        uint64_t *value)
+{
+    return !query_has(q, name) || text_number(query_get(q, name), value);
+}
+
+const char *page_parse(struct page *out, const struct query *q)
+{
+    out->page = 1;
+    out->limit = PAGE_LIMIT_DEFAULT;
+    if (!page_number(q, "page", &out->page) || out->page == 0 ||
+        out->page > UINT32_MAX) {
+        return "page must be a number from 1 on";
+    }
+    if (!page_number(q, "limit", &out->limit) || out->limit == 0 ||
+        out->limit > PAGE_LIMIT_MAX) {
+        return "limit must be a number from 1 to 10000";
+    }
+    out->skip = (out->page - 1) * out->limit;
+    return NULL;
+}
+
+json_t *page_meta(const struct page *p, uint64_t count, bool hasnext)
+{
+    json_t *meta = json_object();
+    json_object_set_new(meta, "page", json_uint(p->page));
+    json_object_set_new(meta, "limit", json_uint(p->limit));
+    if (count != PAGE_COUNT_UNKNOWN) {
+        json_object_set_new(meta, "count", json_uint(count));
+    }
+    json_object_set_new(meta, "hasnext", json_boolean(hasnext));
+    return meta;
+}
+
+json_t *page_render(const struct page *p, json_t *rows, uint64_t count,
+                    bool hasnext)
+{
+    json_t *o = json_object();
+    json_object_set_new(o, "data", rows);
+    json_object_set_new(o, "meta", page_meta(p, count, hasnext));
+    return o;
+}
+
+struct stamped {
+    const char *time;
+    json_t *row;
+};
+
+/* Times are written so that they sort as texts. */
+static int later_first(const void *a, const void *b)
+{
+    return strcmp(((const struct stamped *)b)->time,
+                  ((const struct stamped *)a)->time);
+}
+
+json_t *page_cut(const struct page *p, json_t *rows)
+{
+    size_t n = json_array_size(rows);
+    json_t *shown = json_array();
+    for (uint64_t i = p->skip; i < n && i < p->skip + p->limit; i++) {
+        json_array_append(shown, json_array_get(rows, i));
+    }
+    json_decref(rows);
+    return page_render(p, shown, n, n > p->skip + p->limit);
+}
+
+json_t *page_latest_first(const struct page *p, json_t *rows, const char *time)
+{
+    size_t n = json_array_size(rows);
+    struct stamped *v = mem_alloc((n + 1) * sizeof *v);
+    json_t *sorted = json_array();
+    for (size_t i = 0; i < n; i++) {
+        json_t *row = json_array_get(rows, i);
+        const char *text = json_string_value(json_object_get(row, time));
+        v[i] = (struct stamped){.time = text == NULL ? "" : text, .row = row};
+    }
+    qsort(v, n, sizeof *v, later_first);
+    for (size_t i = 0; i < n; i++) {
+        json_array_append(sorted, v[i].row);
+    }
+    mem_free(v);
+    json_decref(rows);
+    return page_cut(p, sorted);
+}

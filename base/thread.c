@@ -1,0 +1,90 @@
+#include "base/thread.h"
+
+#include "base/log.h"
+#include "base/mem.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <string.h>
+#include <sys/resource.h>
+
+#define NAME_MAX_BYTES 15u /* what the kernel keeps */
+
+/* On a full machine messages come first: a thread that sleeps most of the time
+ * waits for one that computes for as long as that one may run. */
+#define NICENESS 10 /* more than the process has */
+
+struct thread {
+    pthread_t id;
+    char name[NAME_MAX_BYTES + 1];
+    void (*fn)(void *arg);
+    void *arg;
+};
+
+static void *run(void *arg)
+{
+    struct thread *t = arg;
+    /* The allocator makes a thread's arena at its first allocation, and crashes
+     * when there is no memory for it: so it is made now, not when it is late.
+     */
+    mem_free(mem_alloc(1));
+    t->fn(t->arg);
+    return NULL;
+}
+
+struct thread *thread_start(const char *name, void (*fn)(void *arg), void *arg)
+{
+    size_t len = strlen(name);
+    assert(len > 0 && len <= NAME_MAX_BYTES);
+    assert(fn != NULL);
+
+    struct thread *t = mem_zalloc(1, sizeof *t);
+    memcpy(t->name, name, len);
+    t->fn = fn;
+    t->arg = arg;
+
+    sigset_t all;
+    sigset_t before;
+    sigfillset(&all);
+    int rc = pthread_sigmask(SIG_SETMASK, &all, &before);
+    assert(rc == 0);
+    rc = pthread_create(&t->id, NULL, run, t);
+    if (rc != 0) {
+        errno = rc;
+        fatal("thread", "cannot start thread=%s: %m", name);
+    }
+    /* From here and not from the thread, so that the name is there when this
+     * returns; only decoration, a failure is of no consequence. */
+    (void)pthread_setname_np(t->id, t->name);
+    rc = pthread_sigmask(SIG_SETMASK, &before, NULL);
+    assert(rc == 0);
+    return t;
+}
+
+void thread_join(struct thread *t)
+{
+    int rc = pthread_join(t->id, NULL);
+    assert(rc == 0);
+    mem_free(t);
+}
+
+void thread_step_back(void)
+{
+    /* 0: this thread, on Linux. The kernel cuts what is too much. */
+    int now = getpriority(PRIO_PROCESS, 0);
+    (void)setpriority(PRIO_PROCESS, 0, now + NICENESS);
+}
+
+unsigned thread_self(void)
+{
+    static atomic_uint last;
+    static _Thread_local unsigned mine;
+    if (mine == 0) {
+        mine = atomic_fetch_add_explicit(&last, 1, memory_order_relaxed) + 1;
+        assert(mine != 0);
+    }
+    return mine;
+}

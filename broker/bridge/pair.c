@@ -1,0 +1,372 @@
+#include "broker/bridge/pair.h"
+
+#include "base/clock.h"
+#include "base/mem.h"
+#include "base/rand.h"
+#include "base/thread.h"
+#include "broker/bridge/peer.h"
+#include "broker/mqtt/reason.h"
+
+#include <openssl/ssl.h>
+#include <poll.h>
+#include <stdatomic.h>
+#include <stdio.h>
+
+#define LOOK_MS        100 /* for the end, and who leads */
+#define LOCAL_RETRY_MS 200u
+
+/* How the other broker is greeted: one that refuses the first way is asked in
+ * the next. */
+enum manner {
+    MANNER_BRIDGE,   /* as Mosquitto's bridges: own messages do not come back */
+    MANNER_NO_STATE, /* without telling it our state on $SYS */
+    MANNER_CLIENT,   /* as any client */
+    MANNER_COUNT,
+};
+
+enum metric { TO_REMOTE, TO_LOCAL, DROPPED, CONNECTS, METRIC_COUNT };
+
+struct pair {
+    const struct avocet_host *host;
+    const struct pair_local *local;
+    struct settings *settings;
+    int metrics[METRIC_COUNT];
+    SSL_CTX *tls;
+    struct thread *thread;
+    atomic_bool stopping;
+    /* the thread's own */
+    struct peer peers[2]; /* by enum side */
+    uint64_t retry_at_ms[2];
+    unsigned delay_ms; /* before the next try */
+    size_t address;
+    unsigned choice, choices; /* of the addresses that its name has */
+    enum manner manner;
+    bool was_up; /* the other broker took us, since the last try */
+    struct rand rand;
+    struct buf topic;         /* scratch */
+    struct buf properties[2]; /* of hellos */
+    char *local_id, *state_topic;
+    bool told_down;
+};
+
+static struct pair *pair_of(struct peer *peer, enum side *side)
+{
+    *side = peer->side;
+    return container_of(peer - peer->side, struct pair, peers[0]);
+}
+
+static void count(const struct pair *p, enum metric m)
+{
+    p->host->count(p->host, p->metrics[m], 1);
+}
+
+static void say(const struct pair *p, int level, enum side side,
+                const char *what)
+{
+    char line[256];
+    (void)snprintf(line, sizeof line, "connection=%.64s %s: %s",
+                   p->settings->name,
+                   side == SIDE_LOCAL ? "this node"
+                                      : p->settings->addresses[p->address].host,
+                   what);
+    p->host->log(p->host, level, line);
+}
+
+/* ---- what the peers say */
+static void on_up(struct peer *peer)
+{
+    struct packet_filter filters[TOPICS_MAX];
+    enum side side;
+    struct pair *p = pair_of(peer, &side);
+    const struct topics *t = &p->settings->topics;
+    size_t filter_count = 0;
+    for (size_t i = 0; i < t->count; i++) {
+        if (t->v[i].from[side]) {
+            filters[filter_count++] = (struct packet_filter){
+                .filter = bytes_str(t->v[i].filter[side]),
+                .qos = t->v[i].qos,
+                .no_local = true,
+                .retain_as_published = true,
+                .retain_handling = 1};
+        }
+    }
+    peer_subscribe(peer, filters, filter_count);
+    if (side == SIDE_REMOTE) {
+        say(p, AVOCET_LOG_NOTICE, side, "connected");
+        count(p, CONNECTS);
+        p->delay_ms = 0;
+        p->told_down = false;
+        p->was_up = true;
+        if (peer->hello.has_will) {
+            const struct packet_publish state = {.retain = true,
+                                                 .topic =
+                                                     peer->hello.will_topic,
+                                                 .payload = bytes_str("1")};
+            (void)peer_publish(peer, &state, 0);
+        }
+    }
+}
+
+static void on_message(struct peer *peer, const struct packet_publish *m)
+{
+    enum side side;
+    struct pair *p = pair_of(peer, &side);
+    struct peer *other =
+        &p->peers[side == SIDE_LOCAL ? SIDE_REMOTE : SIDE_LOCAL];
+    struct packet_publish one = *m;
+    buf_clear(&p->topic);
+    const struct topic_rule *rule =
+        topics_carry(&p->settings->topics, side, m->topic, &p->topic);
+    one.topic = buf_bytes(&p->topic);
+    one.dup = false;
+    one.qos = m->qos > 0 ? 1 : 0;
+    one.retain =
+        m->retain && (side == SIDE_REMOTE || p->settings->outgoing_retain);
+    if (rule == NULL || !peer_publish(other, &one, peer_source(m))) {
+        count(p, DROPPED);
+        if (m->qos > 0) {
+            peer_ack(peer, peer_source(m));
+        }
+        return;
+    }
+    count(p, side == SIDE_LOCAL ? TO_REMOTE : TO_LOCAL);
+}
+
+static void on_acked(struct peer *peer, uint32_t source, bool refused)
+{
+    enum side side;
+    struct pair *p = pair_of(peer, &side);
+    if (refused) {
+        count(p, DROPPED);
+    }
+    peer_ack(&p->peers[side == SIDE_LOCAL ? SIDE_REMOTE : SIDE_LOCAL], source);
+}
+
+/* Later and later, by chance, so that many bridges do not come at once. */
+static void put_off(struct pair *p)
+{
+    const struct settings *s = p->settings;
+    unsigned top = p->delay_ms == 0 ? s->restart_min_ms : p->delay_ms * 3;
+    top = top < s->restart_max_ms ? top : s->restart_max_ms;
+    p->delay_ms = s->restart_min_ms;
+    if (top > s->restart_min_ms) {
+        p->delay_ms +=
+            (unsigned)rand_below(&p->rand, top - s->restart_min_ms + 1);
+    }
+    p->retry_at_ms[SIDE_REMOTE] = clock_mono_ms() + p->delay_ms;
+    p->address = s->round_robin || p->address + 1 < s->address_count
+                     ? (p->address + 1) % s->address_count
+                     : 0;
+}
+
+static void on_down(struct peer *peer, const char *why, uint8_t refused)
+{
+    enum side side;
+    struct pair *p = pair_of(peer, &side);
+    /* What came from there comes again. */
+    peer_forget(&p->peers[side == SIDE_LOCAL ? SIDE_REMOTE : SIDE_LOCAL]);
+    if (side == SIDE_LOCAL) {
+        p->retry_at_ms[side] = clock_mono_ms() + LOCAL_RETRY_MS;
+        say(p, AVOCET_LOG_DEBUG, side, why);
+        return;
+    }
+    bool manner = refused != REASON_BAD_USER_OR_PASSWORD &&
+                  refused != REASON_SERVER_UNAVAILABLE;
+    if (peer->greeted && !p->was_up && manner && p->manner + 1 < MANNER_COUNT) {
+        p->manner++; /* at once */
+        return;
+    }
+    if (!peer->greeted && ++p->choice < p->choices) {
+        return; /* the name's next address, at once */
+    }
+    p->choice = 0;
+    if (!p->told_down) {
+        say(p, AVOCET_LOG_WARNING, side, why);
+        p->told_down = true;
+    }
+    p->manner = p->was_up ? p->manner : MANNER_BRIDGE;
+    put_off(p);
+}
+
+/* ---- connecting */
+static void greet_local(const struct pair *p, struct packet_connect *hello,
+                        struct buf *properties)
+{
+    if (!p->settings->clean) {
+        property_put_u32(properties, PROPERTY_SESSION_EXPIRY, UINT32_MAX);
+    }
+    *hello = (struct packet_connect){.version = MQTT_5_0,
+                                     .clean_start = p->settings->clean,
+                                     .keep_alive = 60,
+                                     .client_id = bytes_str(p->local_id),
+                                     .has_username = true,
+                                     .has_password = true,
+                                     .username = bytes_str(p->local->username),
+                                     .password = bytes_str(p->local->password)};
+}
+
+static void greet_remote(const struct pair *p, struct packet_connect *hello,
+                         struct buf *properties)
+{
+    const struct settings *s = p->settings;
+    bool v5 = s->version == MQTT_5_0;
+    if (v5 && !s->clean) {
+        property_put_u32(properties, PROPERTY_SESSION_EXPIRY, UINT32_MAX);
+    }
+    *hello = (struct packet_connect){
+        .version = (uint8_t)s->version,
+        .bridge = !v5 && s->try_private && p->manner != MANNER_CLIENT,
+        .clean_start = s->clean,
+        .has_will = s->notifications && p->manner == MANNER_BRIDGE,
+        .will_qos = 1,
+        .will_retain = true,
+        .will_topic = bytes_str(p->state_topic),
+        .will_payload = bytes_str("0"),
+        .keep_alive = (uint16_t)s->keep_alive_s,
+        .client_id = bytes_str(s->client_id),
+        .has_username = s->username != NULL,
+        .has_password = s->password != NULL,
+        .username = bytes_str(s->username),
+        .password = bytes_str(s->password)};
+}
+
+static void start(struct pair *p, enum side side)
+{
+    const struct settings *s = p->settings;
+    const struct address *a = &s->addresses[p->address];
+    struct peer *peer = &p->peers[side];
+    struct buf *properties = &p->properties[side];
+    struct link link;
+    buf_clear(properties);
+    const char *why = NULL;
+    if (side == SIDE_LOCAL) {
+        greet_local(p, &peer->hello, properties);
+        const struct link_target to = {.host = p->local->path};
+        why = link_open(&link, &to);
+    } else {
+        greet_remote(p, &peer->hello, properties);
+        const struct link_target to = {.host = a->host,
+                                       .port = a->port,
+                                       .choice = p->choice,
+                                       .context = p->tls,
+                                       .check_name = !s->tls.insecure};
+        why = link_open(&link, &to);
+        p->choices = link.choices;
+        p->was_up = false;
+        peer->greeted = false;
+    }
+    peer->hello.properties.raw = buf_bytes(properties);
+    if (why != NULL) {
+        on_down(peer, why, 0);
+        return;
+    }
+    peer_begin(peer, link, clock_mono_ms());
+}
+
+/* ---- the thread */
+/* Connects what is down and due; without the lead nothing is connected. */
+static void look(struct pair *p)
+{
+    bool leads = p->host->leads(p->host) != 0;
+    for (unsigned side = 0; side < 2; side++) {
+        struct peer *peer = &p->peers[side];
+        if (!leads) {
+            if (peer->state != PEER_DOWN) {
+                peer_disconnect(peer);
+            }
+            peer_forget(peer); /* who leads now gets it again */
+        } else if (peer->state == PEER_DOWN &&
+                   clock_mono_ms() >= p->retry_at_ms[side]) {
+            start(p, (enum side)side);
+        }
+    }
+}
+
+static void run(void *arg)
+{
+    struct pair *p = arg;
+    while (!atomic_load(&p->stopping)) {
+        struct pollfd fds[2];
+        bool pending = false;
+        look(p);
+        for (unsigned side = 0; side < 2; side++) {
+            const struct peer *peer = &p->peers[side];
+            bool reads = peer_reads(peer, &p->peers[1 - side]);
+            pending |= reads && link_pending(&peer->link);
+            fds[side] = (struct pollfd){.fd = peer->link.fd,
+                                        .events = peer_wants(peer, reads)};
+        }
+        (void)poll(fds, 2, pending ? 0 : LOOK_MS);
+        for (unsigned side = 0; side < 2; side++) {
+            if (p->peers[side].state != PEER_DOWN) {
+                peer_step(&p->peers[side], &p->peers[1 - side],
+                          clock_mono_ms());
+            }
+        }
+    }
+    peer_close(&p->peers[SIDE_REMOTE]);
+    peer_close(&p->peers[SIDE_LOCAL]);
+}
+
+/* ---- life */
+static void release(struct pair *p)
+{
+    for (unsigned side = 0; side < 2; side++) {
+        buf_close(&p->properties[side]);
+    }
+    buf_close(&p->topic);
+    mem_free(p->local_id);
+    mem_free(p->state_topic);
+    SSL_CTX_free(p->tls);
+    settings_destroy(p->settings);
+    mem_free(p);
+}
+
+struct pair *pair_create(const struct avocet_host *host,
+                         const struct pair_local *local,
+                         struct settings *settings, char *error,
+                         size_t error_size)
+{
+    static const struct peer_events events = {
+        .up = on_up, .message = on_message, .acked = on_acked, .down = on_down};
+    static const char *const names[] = {"messages.out", "messages.in",
+                                        "messages.dropped", "connected"};
+    struct pair *p = mem_zalloc(1, sizeof *p);
+    p->host = host;
+    p->local = local;
+    p->settings = settings;
+    if (settings->has_tls) {
+        p->tls = link_context(&settings->tls, error, error_size);
+        if (p->tls == NULL) {
+            release(p);
+            return NULL;
+        }
+    }
+    for (unsigned i = 0; i < METRIC_COUNT; i++) {
+        p->metrics[i] = host->metric(host, names[i]);
+    }
+    uint64_t seed;
+    rand_secret(&seed, sizeof seed);
+    rand_seed(&p->rand, seed);
+    p->local_id = mem_printf("local.%s", settings->client_id);
+    p->state_topic = settings->notification_topic != NULL
+                         ? mem_strdup(settings->notification_topic)
+                         : mem_printf("$SYS/broker/connection/%s/state",
+                                      settings->client_id);
+    peer_init(&p->peers[SIDE_LOCAL], SIDE_LOCAL, &events);
+    peer_init(&p->peers[SIDE_REMOTE], SIDE_REMOTE, &events);
+    p->thread = thread_start("bridge", run, p);
+    return p;
+}
+
+void pair_stop(struct pair *p)
+{
+    atomic_store(&p->stopping, true);
+}
+
+void pair_destroy(struct pair *p)
+{
+    pair_stop(p);
+    thread_join(p->thread);
+    release(p);
+}

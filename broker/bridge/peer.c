@@ -1,0 +1,499 @@
+#include "broker/bridge/peer.h"
+
+#include "base/mem.h"
+#include "broker/mqtt/reason.h"
+
+#include <poll.h>
+
+#define READ_SIZE   65536u
+#define READS_MAX   16u /* of a step, so that the other side has its turn */
+#define GREETING_MS 10000u
+#define DUP         0x08u
+#define ROOM_MS     1000u /* before a broker that had no room is asked again */
+#define ROOM_TRIES  10u
+
+/* A message that is not acknowledged, as it is sent. */
+struct parcel {
+    struct list link;
+    uint16_t id;
+    uint32_t source;
+    bool sent;
+    uint64_t rests_until_ms; /* there was no room for it */
+    uint64_t taken;          /* peer.taken at that time */
+    unsigned tries;          /* that failed while there was room for others */
+    struct buf packet;
+};
+
+/* ---- life */
+void peer_init(struct peer *p, enum side side, const struct peer_events *events)
+{
+    *p = (struct peer){.events = events, .side = side, .link.fd = -1};
+    list_init(&p->parcels);
+}
+
+static void drop_parcel(struct peer *p, struct parcel *parcel)
+{
+    list_remove(&parcel->link);
+    p->flying -= parcel->sent ? 1 : 0;
+    p->parcel_count--;
+    p->parcel_bytes -= parcel->packet.len;
+    buf_close(&parcel->packet);
+    mem_free(parcel);
+}
+
+void peer_forget(struct peer *p)
+{
+    while (!list_empty(&p->parcels)) {
+        drop_parcel(p, container_of(p->parcels.next, struct parcel, link));
+    }
+}
+
+static void hang_up(struct peer *p)
+{
+    link_close(&p->link);
+    buf_close(&p->in);
+    buf_close(&p->out);
+    p->state = PEER_DOWN;
+}
+
+void peer_disconnect(struct peer *p)
+{
+    /* With a will there is no goodbye: the will says it. */
+    if (p->state == PEER_UP && !p->hello.has_will) {
+        packet_disconnect_encode(&p->out, p->hello.version, REASON_SUCCESS,
+                                 (struct bytes){0});
+        (void)link_write(&p->link, p->out.data, p->out.len);
+    }
+    hang_up(p);
+}
+
+void peer_close(struct peer *p)
+{
+    peer_disconnect(p);
+    peer_forget(p);
+}
+
+static void fail(struct peer *p, const char *why, uint8_t refused)
+{
+    hang_up(p);
+    p->events->down(p, why, refused);
+}
+
+void peer_begin(struct peer *p, struct link link, uint64_t now_ms)
+{
+    p->link = link;
+    p->state = PEER_CONNECTING;
+    p->greeted = false;
+    p->heard_ms = now_ms;
+    p->spoke_ms = now_ms;
+}
+
+/* ---- sending */
+void peer_subscribe(struct peer *p, const struct packet_filter *filters,
+                    size_t count)
+{
+    if (count > 0) {
+        p->last_id = p->last_id == UINT16_MAX ? 1 : (uint16_t)(p->last_id + 1);
+        packet_subscribe_encode(&p->out, p->hello.version, p->last_id, filters,
+                                count, (struct bytes){0});
+    }
+}
+
+static bool has_id(const struct peer *p, uint16_t id)
+{
+    LIST_FOREACH_LINK (it, &p->parcels) {
+        if (container_of(it, struct parcel, link)->id == id) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static uint16_t new_id(struct peer *p)
+{
+    do {
+        p->last_id = p->last_id == UINT16_MAX ? 1 : (uint16_t)(p->last_id + 1);
+    } while (has_id(p, p->last_id));
+    return p->last_id;
+}
+
+/* It does not take what it is sent. */
+static bool is_behind(const struct peer *p)
+{
+    return p->out.len >= PEER_OUT_MAX;
+}
+
+static bool is_full(const struct peer *p)
+{
+    return p->parcel_count >= PEER_PARCELS_MAX ||
+           p->parcel_bytes >= PEER_KEPT_MAX || is_behind(p);
+}
+
+/* Room comes of acknowledgements, which have to be read: where both are full
+ * those of this node, which sends no more than its window. */
+bool peer_reads(const struct peer *p, const struct peer *other)
+{
+    bool first = p->side == SIDE_LOCAL && is_full(p);
+    return p->state != PEER_UP ||
+           ((!is_full(other) || first) && p->out.len < PEER_ANSWERED_MAX);
+}
+
+/* As many as the broker takes at a time [MQTT-3.3.4-9]. */
+static void send_parcels(struct peer *p)
+{
+    LIST_FOREACH_LINK (it, &p->parcels) {
+        struct parcel *parcel = container_of(it, struct parcel, link);
+        if (p->state != PEER_UP || p->flying >= p->flying_max) {
+            return;
+        }
+        if (!parcel->sent && parcel->rests_until_ms <= p->now_ms) {
+            buf_add(&p->out, parcel->packet.data, parcel->packet.len);
+            parcel->packet.data[0] |= DUP; /* the next time */
+            parcel->sent = true;
+            p->flying++;
+        }
+    }
+}
+
+static bool publish_once(struct peer *p, const struct packet_publish *m)
+{
+    size_t before = p->out.len;
+    if (p->state != PEER_UP || is_behind(p)) {
+        return false;
+    }
+    packet_publish_encode(&p->out, p->hello.version, m, m->properties.raw);
+    if (p->out.len - before > p->packet_max) {
+        p->out.len = before;
+        return false;
+    }
+    return true;
+}
+
+bool peer_publish(struct peer *p, const struct packet_publish *m,
+                  uint32_t source)
+{
+    struct packet_publish one = *m;
+    if (m->qos == 0) {
+        return publish_once(p, m);
+    }
+    struct parcel *parcel = mem_zalloc(1, sizeof *parcel);
+    one.id = new_id(p);
+    parcel->id = one.id;
+    parcel->source = source;
+    packet_publish_encode(&parcel->packet, p->hello.version, &one,
+                          m->properties.raw);
+    list_push_back(&p->parcels, &parcel->link);
+    p->parcel_count++;
+    p->parcel_bytes += parcel->packet.len;
+    if (p->state == PEER_UP && parcel->packet.len > p->packet_max) {
+        drop_parcel(p, parcel);
+        return false;
+    }
+    send_parcels(p);
+    return true;
+}
+
+/* QoS 2 is nothing that is asked for, but a session that was another bridge's
+ * may still bring it. */
+#define SOURCE_QOS2 0x10000u
+
+uint32_t peer_source(const struct packet_publish *m)
+{
+    return m->id | (m->qos == 2 ? SOURCE_QOS2 : 0);
+}
+
+static void send_ack(struct peer *p, uint8_t type, uint16_t id)
+{
+    packet_ack_encode(&p->out, p->hello.version, type, id, REASON_SUCCESS,
+                      (struct bytes){0});
+}
+
+void peer_ack(struct peer *p, uint32_t source)
+{
+    if (p->state == PEER_UP) {
+        send_ack(p, (source & SOURCE_QOS2) != 0 ? PACKET_PUBREC : PACKET_PUBACK,
+                 (uint16_t)source);
+    }
+}
+
+/* [MQTT-4.4.0-1] */
+static void send_again(struct peer *p)
+{
+    LIST_FOREACH_SAFE (it, &p->parcels) {
+        struct parcel *parcel = container_of(it, struct parcel, link);
+        parcel->sent = false;
+        if (parcel->packet.len > p->packet_max) {
+            uint32_t source = parcel->source;
+            drop_parcel(p, parcel);
+            p->events->acked(p, source, true);
+        }
+    }
+    send_parcels(p);
+}
+
+/* ---- packets: NULL, or why the connection ends */
+static const char *take_connack(struct peer *p, struct bytes body,
+                                uint8_t *refused)
+{
+    struct packet_connack c;
+    struct properties props;
+    if (packet_connack_decode(&c, &props, p->hello.version, body) != 0) {
+        return "CONNACK is malformed";
+    }
+    if (c.reason != REASON_SUCCESS) {
+        *refused = c.reason;
+        return reason_text(c.reason);
+    }
+    if (p->hello.version == MQTT_5_0 &&
+        property_has(&props, PROPERTY_SERVER_KEEP_ALIVE) &&
+        props.server_keep_alive != 0) { /* or it could be gone unnoticed */
+        p->hello.keep_alive = props.server_keep_alive;
+    }
+    p->flying = 0;
+    p->flying_max = p->hello.version == MQTT_5_0 &&
+                            property_has(&props, PROPERTY_RECEIVE_MAXIMUM)
+                        ? props.receive_maximum
+                        : UINT16_MAX;
+    p->packet_max = p->hello.version == MQTT_5_0 &&
+                            property_has(&props, PROPERTY_MAXIMUM_PACKET_SIZE)
+                        ? props.maximum_packet_size
+                        : PEER_PACKET_MAX;
+    p->state = PEER_UP;
+    p->events->up(p);
+    send_again(p);
+    return NULL;
+}
+
+/* A disk or a queue that is full has room later. One that is refused again and
+ * again, while others are taken, is at fault itself: too large, say. */
+static bool waits_for_room(struct peer *p, struct parcel *parcel,
+                           uint8_t reason)
+{
+    parcel->tries += parcel->taken != p->taken ? 1 : 0;
+    parcel->taken = p->taken;
+    if (reason != REASON_QUOTA_EXCEEDED || parcel->tries >= ROOM_TRIES) {
+        return false;
+    }
+    parcel->rests_until_ms = p->now_ms + ROOM_MS;
+    parcel->packet.data[0] &= (uint8_t)~DUP; /* it was not taken */
+    parcel->sent = false;
+    p->flying--;
+    return true;
+}
+
+static const char *take_puback(struct peer *p, struct bytes body)
+{
+    struct packet_ack a;
+    if (packet_ack_decode(&a, PACKET_PUBACK, p->hello.version, body, false) !=
+        0) {
+        return "PUBACK is malformed";
+    }
+    LIST_FOREACH_LINK (it, &p->parcels) {
+        struct parcel *parcel = container_of(it, struct parcel, link);
+        if (parcel->id != a.id || !parcel->sent) {
+            continue;
+        }
+        p->taken += a.reason < 0x80 ? 1 : 0;
+        if (a.reason < 0x80 || !waits_for_room(p, parcel, a.reason)) {
+            uint32_t source = parcel->source;
+            drop_parcel(p, parcel);
+            p->events->acked(p, source, a.reason >= 0x80);
+        }
+        break;
+    }
+    send_parcels(p);
+    return NULL;
+}
+
+static const char *take_publish(struct peer *p, const struct packet_header *h,
+                                struct bytes body)
+{
+    struct packet_publish m;
+    if (packet_publish_decode(&m, h, p->hello.version, body, false) != 0 ||
+        m.topic.len == 0) {
+        return "PUBLISH is malformed";
+    }
+    p->events->message(p, &m);
+    return NULL;
+}
+
+static const char *take_pubrel(struct peer *p, struct bytes body)
+{
+    struct packet_ack a;
+    if (packet_ack_decode(&a, PACKET_PUBREL, p->hello.version, body, false) !=
+        0) {
+        return "PUBREL is malformed";
+    }
+    send_ack(p, PACKET_PUBCOMP, a.id);
+    return NULL;
+}
+
+static const char *take_suback(struct peer *p, struct bytes body)
+{
+    struct packet_suback s;
+    if (packet_suback_decode(&s, PACKET_SUBACK, p->hello.version, body) != 0) {
+        return "SUBACK is malformed";
+    }
+    for (size_t i = 0; i < s.reasons.len; i++) {
+        if (s.reasons.p[i] >= 0x80) {
+            return "a topic was refused: who connects may not subscribe to it";
+        }
+    }
+    return NULL;
+}
+
+static const char *take_disconnect(struct bytes body)
+{
+    struct packet_disconnect d;
+    return packet_disconnect_decode(&d, MQTT_5_0, body, false) == 0
+               ? reason_text(d.reason)
+               : "DISCONNECT is malformed";
+}
+
+static const char *take(struct peer *p, const struct packet_header *h,
+                        struct bytes body, uint8_t *refused)
+{
+    if (p->state == PEER_GREETING) {
+        return h->type == PACKET_CONNACK ? take_connack(p, body, refused)
+                                         : "the first packet is no CONNACK";
+    }
+    switch (h->type) {
+    case PACKET_PUBLISH:
+        return take_publish(p, h, body);
+    case PACKET_PUBACK:
+        return take_puback(p, body);
+    case PACKET_PUBREL:
+        return take_pubrel(p, body);
+    case PACKET_SUBACK:
+        return take_suback(p, body);
+    case PACKET_PINGRESP:
+        return NULL;
+    case PACKET_DISCONNECT:
+        return take_disconnect(body);
+    default:
+        return "a packet came that nobody asked for";
+    }
+}
+
+/* All complete packets of the input; false when that was the end. */
+static bool take_all(struct peer *p)
+{
+    size_t at = 0;
+    while (p->state != PEER_DOWN) {
+        struct packet_header h;
+        const char *why = NULL;
+        uint8_t refused = 0;
+        ssize_t size =
+            packet_header_decode(&h, p->in.data + at, p->in.len - at, NULL);
+        if (size < 0 || (size > 0 && h.remaining > PEER_PACKET_MAX)) {
+            why = "a packet is malformed or too large";
+        } else if (size == 0 || p->in.len - at - h.size < h.remaining) {
+            buf_consume(&p->in, at);
+            return true;
+        } else {
+            struct bytes body = bytes_of(p->in.data + at + h.size, h.remaining);
+            why = take(p, &h, body, &refused);
+            at += h.size + h.remaining;
+        }
+        if (why != NULL) {
+            fail(p, why, refused);
+        }
+    }
+    return false;
+}
+
+/* ---- steps */
+static void step_in(struct peer *p, const struct peer *other, uint64_t now_ms)
+{
+    for (unsigned i = 0;
+         i < READS_MAX && p->state >= PEER_GREETING && peer_reads(p, other);
+         i++) {
+        uint8_t *to = buf_reserve(&p->in, READ_SIZE);
+        ssize_t n = link_read(&p->link, to, READ_SIZE);
+        if (n < 0) {
+            fail(p, "the connection was closed", 0);
+        }
+        if (n <= 0) {
+            return;
+        }
+        p->in.len += (size_t)n;
+        p->heard_ms = now_ms;
+        if (!take_all(p)) {
+            return;
+        }
+    }
+}
+
+static void step_out(struct peer *p, uint64_t now_ms)
+{
+    size_t sent = 0;
+    ssize_t n = 0;
+    while (p->state >= PEER_GREETING && sent < p->out.len &&
+           (n = link_write(&p->link, p->out.data + sent, p->out.len - sent)) >
+               0) {
+        sent += (size_t)n;
+        p->spoke_ms = now_ms;
+    }
+    if (n < 0) {
+        fail(p, "the connection was closed", 0);
+        return;
+    }
+    buf_consume(&p->out, sent);
+}
+
+static void step_time(struct peer *p, uint64_t now_ms)
+{
+    uint64_t keep_ms = p->hello.keep_alive * UINT64_C(1000);
+    if (p->state != PEER_UP) {
+        if (now_ms - p->heard_ms > GREETING_MS) {
+            p->greeted = false; /* silence refuses no way of greeting */
+            fail(p, "there was no answer in time", 0);
+        }
+        return;
+    }
+    if (keep_ms > 0 && now_ms - p->heard_ms > keep_ms * 2) {
+        fail(p, "nothing was heard for too long", 0);
+    } else if (is_behind(p)) {
+        if (keep_ms > 0 && now_ms - p->spoke_ms > keep_ms * 2) {
+            fail(p, "it took nothing for too long", 0);
+        }
+    } else if (keep_ms > 0 && now_ms - p->spoke_ms >= keep_ms) {
+        packet_ping_encode(&p->out, PACKET_PINGREQ);
+        p->spoke_ms = now_ms;
+    }
+}
+
+void peer_step(struct peer *p, const struct peer *other, uint64_t now_ms)
+{
+    p->now_ms = now_ms;
+    if (p->state == PEER_CONNECTING) {
+        int ready = link_step(&p->link);
+        if (ready < 0) {
+            fail(p, "it cannot be connected to", 0);
+            return;
+        }
+        if (ready > 0) {
+            p->state = PEER_GREETING;
+            p->greeted = true;
+            packet_connect_encode(&p->out, &p->hello);
+        }
+    }
+    if (p->state != PEER_DOWN) {
+        step_time(p, now_ms);
+    }
+    if (p->state == PEER_UP && is_full(other)) {
+        p->heard_ms = now_ms; /* its silence says nothing */
+    }
+    step_in(p, other, now_ms);
+    send_parcels(p); /* those that rested */
+    step_out(p, now_ms);
+}
+
+short peer_wants(const struct peer *p, bool reads)
+{
+    if (p->state == PEER_CONNECTING) {
+        return p->link.wants;
+    }
+    return (short)((reads ? POLLIN : 0) | (p->out.len > 0 ? POLLOUT : 0) |
+                   (p->link.ssl != NULL ? p->link.wants & POLLOUT : 0));
+}

@@ -1,0 +1,117 @@
+#include "broker/bridge/topics.h"
+
+#include "base/mem.h"
+#include "broker/mqtt/topic.h"
+
+#include <stdio.h>
+
+#define WORDS_MAX 5u
+
+/* The next word, or a text in quotes; NULL: there is none. */
+static char *take_word(const char **line)
+{
+    const char *c = *line + strspn(*line, " \t");
+    if (*c == '\0') {
+        return NULL;
+    }
+    bool quoted = *c == '"';
+    c += quoted ? 1 : 0;
+    size_t size = strcspn(c, quoted ? "\"" : " \t");
+    *line = c + size + (quoted && c[size] == '"' ? 1 : 0);
+    return mem_strndup(c, size);
+}
+
+static bool take_direction(struct topic_rule *r, const char *word)
+{
+    bool both = word != NULL && strcmp(word, "both") == 0;
+    bool in = word != NULL && strcmp(word, "in") == 0;
+    r->from[SIDE_LOCAL] = !in;
+    r->from[SIDE_REMOTE] = both || in;
+    return word == NULL || both || in || strcmp(word, "out") == 0;
+}
+
+static bool take_qos(struct topic_rule *r, const char *word)
+{
+    bool good =
+        word == NULL || (word[0] >= '0' && word[0] <= '2' && word[1] == '\0');
+    /* Messages are acknowledged on one side when they are on the other. */
+    r->qos = word == NULL || word[0] == '0' ? 0 : 1;
+    return good;
+}
+
+static bool take_filter(struct topic_rule *r, enum side side,
+                        const char *pattern, const char *prefix)
+{
+    prefix = prefix != NULL ? prefix : "";
+    r->prefix[side] = strlen(prefix);
+    r->filter[side] = mem_printf("%s%s", prefix, pattern);
+    return topic_filter_valid(bytes_str(r->filter[side])) &&
+           strpbrk(prefix, "+#") == NULL;
+}
+
+int topics_add(struct topics *t, const char *line, char *error,
+               size_t error_size)
+{
+    char *words[WORDS_MAX] = {NULL};
+    const char *rest = line;
+    bool good = t->count < TOPICS_MAX;
+    for (size_t i = 0; i < WORDS_MAX; i++) {
+        words[i] = take_word(&rest);
+    }
+    good = good && words[0] != NULL && rest[strspn(rest, " \t")] == '\0';
+    if (good) {
+        struct topic_rule *r = &t->v[t->count++];
+        good = take_direction(r, words[1]) && take_qos(r, words[2]);
+        good = take_filter(r, SIDE_LOCAL, words[0], words[3]) && good;
+        good = take_filter(r, SIDE_REMOTE, words[0], words[4]) && good;
+    }
+    for (size_t i = 0; i < WORDS_MAX; i++) {
+        mem_free(words[i]);
+    }
+    if (!good) {
+        (void)snprintf(error, error_size,
+                       "topic wants PATTERN [out|in|both [QOS [LOCAL-PREFIX "
+                       "[REMOTE-PREFIX]]]], at most %u times, not '%.80s'",
+                       TOPICS_MAX, line);
+    }
+    return good ? 0 : -1;
+}
+
+void topics_close(struct topics *t)
+{
+    for (size_t i = 0; i < t->count; i++) {
+        mem_free(t->v[i].filter[SIDE_LOCAL]);
+        mem_free(t->v[i].filter[SIDE_REMOTE]);
+    }
+    t->count = 0;
+}
+
+/* False when it has no name there: "a/#" matches "a" too, which is without the
+ * prefix "a/"; and what is left may begin with a '$', which a wildcard does not
+ * stand for [MQTT-4.7.2-1]. */
+static bool rename_topic(const struct topic_rule *r, enum side side,
+                         struct bytes topic, struct buf *out)
+{
+    enum side to = side == SIDE_LOCAL ? SIDE_REMOTE : SIDE_LOCAL;
+    size_t before = r->prefix[side];
+    if (topic.len < before) {
+        return false;
+    }
+    buf_clear(out);
+    buf_add(out, r->filter[to], r->prefix[to]);
+    buf_add(out, topic.p + before, topic.len - before);
+    return topic_matches(bytes_str(r->filter[to]), buf_bytes(out));
+}
+
+const struct topic_rule *topics_carry(const struct topics *t, enum side side,
+                                      struct bytes topic, struct buf *out)
+{
+    for (size_t i = 0; i < t->count; i++) {
+        const struct topic_rule *r = &t->v[i];
+        if (r->from[side] && topic_matches(bytes_str(r->filter[side]), topic) &&
+            rename_topic(r, side, topic, out)) {
+            return r;
+        }
+    }
+    return NULL;
+}

@@ -1,0 +1,195 @@
+/* Values of options: variables, numbers, durations, addresses, files. */
+#include "broker/config/parser.h"
+
+#include "base/mem.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* ---- variables */
+
+/* The name between the braces at `text`; 0 when it is none. */
+static size_t name_length(const char *text)
+{
+    static const char letters[] =
+        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz_0123456789";
+    size_t len = strspn(text, letters);
+    bool digit = text[0] >= '0' && text[0] <= '9';
+    return len > 0 && !digit && text[len] == '}' ? len : 0;
+}
+
+static bool append(struct config_parser *p, size_t *at, const char *text,
+                   size_t len)
+{
+    if (len > sizeof(p->value) - 2 - *at) {
+        config_complain(p,
+                        "%s: with its variables the value is longer than %d "
+                        "characters",
+                        p->option, CONFIG_LINE_MAX - 2);
+        return false;
+    }
+    memcpy(p->value + *at, text, len);
+    *at += len;
+    return true;
+}
+
+static bool append_variable(struct config_parser *p, size_t *at,
+                            const char *name, size_t len)
+{
+    char *key = mem_strndup(name, len);
+    const char *found = getenv(key);
+    bool ok = false;
+    if (found == NULL) {
+        config_complain(p, "%s: the environment has no variable %s", p->option,
+                        key);
+    } else if (strpbrk(found, "\r\n") != NULL) {
+        config_complain(p, "%s: the variable %s has more than one line",
+                        p->option, key);
+    } else {
+        p->expanded = true;
+        ok = append(p, at, found, strlen(found));
+    }
+    mem_free(key);
+    return ok;
+}
+
+bool config_expand(struct config_parser *p)
+{
+    const char *from = p->written;
+    size_t at = 0;
+    while (*from != '\0') {
+        size_t name;
+        if (strncmp(from, "$${", 3) == 0) {
+            if (!append(p, &at, "${", 2)) {
+                return false;
+            }
+            from += 3;
+        } else if (strncmp(from, "${", 2) != 0) {
+            if (!append(p, &at, from, 1)) {
+                return false;
+            }
+            from++;
+        } else if ((name = name_length(from + 2)) == 0) {
+            config_complain(p,
+                            "%s: ${ wants the name of an environment variable "
+                            "and }; $${ stands for ${",
+                            p->option);
+            return false;
+        } else {
+            if (!append_variable(p, &at, from + 2, name)) {
+                return false;
+            }
+            from += 2 + name + 1;
+        }
+    }
+    p->value[at] = '\0';
+    return true;
+}
+
+/* ---- values */
+static bool is_digit(char c)
+{
+    return c >= '0' && c <= '9';
+}
+
+bool config_parse_number(struct config_parser *p, const char *text,
+                         uint64_t min, uint64_t max, uint64_t *out)
+{
+    char *end = NULL;
+    errno = 0;
+    unsigned long long v = strtoull(text, &end, 10);
+    if (errno != 0 || !is_digit(text[0]) || *end != '\0' || v < min ||
+        v > max) {
+        config_complain(p,
+                        "%s wants a whole number from %llu to %llu, not '%s'",
+                        p->option, (unsigned long long)min,
+                        (unsigned long long)max, config_show(p, text));
+        return false;
+    }
+    *out = v;
+    return true;
+}
+
+bool config_parse_bool(struct config_parser *p, const char *text, bool *out)
+{
+    if (strcmp(text, "true") == 0 || strcmp(text, "false") == 0) {
+        *out = text[0] == 't';
+        return true;
+    }
+    config_complain(p, "%s wants true or false, not '%s'", p->option,
+                    config_show(p, text));
+    return false;
+}
+
+bool config_parse_duration(struct config_parser *p, const char *text,
+                           uint32_t *out)
+{
+    static const struct {
+        char unit;
+        uint64_t seconds;
+    } units[] = {{'s', 1},
+                 {'h', 3600},
+                 {'d', 86400},
+                 {'w', UINT64_C(7) * 86400},
+                 {'m', UINT64_C(30) * 86400},
+                 {'y', UINT64_C(365) * 86400}};
+    char *end = NULL;
+    errno = 0;
+    unsigned long long n = strtoull(text, &end, 10);
+    for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++) {
+        if (errno == 0 && is_digit(text[0]) && end[0] == units[i].unit &&
+            end[1] == '\0' && n > 0 && n <= UINT32_MAX / units[i].seconds) {
+            *out = (uint32_t)(n * units[i].seconds);
+            return true;
+        }
+    }
+    config_complain(p,
+                    "%s wants a number followed by s, h, d, w, m or y, not "
+                    "'%s'",
+                    p->option, config_show(p, text));
+    return false;
+}
+
+bool config_address_ok(const char *text)
+{
+    const char *colon = strrchr(text, ':');
+    unsigned long port = colon == NULL ? 0 : strtoul(colon + 1, NULL, 10);
+    return colon != NULL && colon != text && strlen(text) < 64 &&
+           strspn(colon + 1, "0123456789") == strlen(colon + 1) && port >= 1 &&
+           port <= 65535;
+}
+
+void config_set_text(char **out, const char *text)
+{
+    mem_free(*out);
+    *out = mem_strdup(text);
+}
+
+/* ---- files */
+static struct config_file *file_of(struct config *c, const void *slot)
+{
+    for (size_t i = 0; i < c->file_count; i++) {
+        if (c->files[i].slot == slot) {
+            return &c->files[i];
+        }
+    }
+    c->files =
+        mem_grow(c->files, &c->file_cap, c->file_count + 1, sizeof(*c->files));
+    struct config_file *f = &c->files[c->file_count++];
+    *f = (struct config_file){.slot = slot};
+    return f;
+}
+
+void config_note_file(struct config_parser *p, const void *slot,
+                      const char *path, const struct config_option *o)
+{
+    struct config_file *f = file_of(p->config, slot);
+    f->option = o->name;
+    config_set_text(&f->path, path);
+    config_set_text(&f->shown, config_show(p, path));
+    f->at = p->at;
+    f->directory = o->kind == CONFIG_DIR;
+    f->secret = (o->flags & CONFIG_PRIVATE) != 0;
+    f->at_start = (o->flags & CONFIG_RESTART) != 0;
+}

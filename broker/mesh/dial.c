@@ -1,0 +1,310 @@
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "broker/mesh/private.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <event2/dns.h>
+#include <event2/util.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#define BACKOFF_MIN_MS 20u
+#define BACKOFF_MAX_MS 500u
+#define HOST_MAX       64u
+
+/* Once until the link is up. */
+static void complain(struct mesh_link *l, const char *what)
+{
+    if (!l->complained) {
+        l->complained = true;
+        log_warning("mesh", "worker=%u node=%llu address=%s %s",
+                    l->mesh->opt.worker, (unsigned long long)l->node,
+                    LOG_TEXT(l->address, strlen(l->address)), what);
+    }
+}
+
+static void on_retry(evutil_socket_t fd, short what, void *arg)
+{
+    mesh_dial(arg);
+}
+
+static void give_up(struct mesh_link *l)
+{
+    mesh_wire_close(&l->wire);
+    if (l->hello != NULL) {
+        l->mesh->opt.dialer.end(l->hello);
+        l->hello = NULL;
+    }
+    if (l->resolve != NULL) {
+        struct mesh_resolve *r = l->resolve;
+        l->resolve = NULL;
+        r->asker = NULL;
+        evdns_getaddrinfo_cancel(r->request);
+    }
+    l->next = l->first; /* all of it, on the next connection */
+}
+
+void mesh_dial_close(struct mesh_link *l)
+{
+    give_up(l);
+    if (l->retry != NULL) {
+        event_free(l->retry);
+        l->retry = NULL;
+    }
+}
+
+void mesh_dial_again(struct mesh_link *l)
+{
+    if (l->state == MESH_LINK_UP) {
+        complain(l, "link is lost");
+        l->complained = false;
+    } else {
+        l->mesh->failures[l->node]++;
+    }
+    give_up(l);
+    l->state = MESH_LINK_WAITING;
+    l->backoff_ms = l->backoff_ms == 0 ? BACKOFF_MIN_MS : l->backoff_ms * 2;
+    if (l->backoff_ms > BACKOFF_MAX_MS) {
+        l->backoff_ms = BACKOFF_MAX_MS;
+    }
+    if (l->retry == NULL) {
+        l->retry = event_new(l->mesh->opt.base, -1, 0, on_retry, l);
+    }
+    struct timeval wait = {.tv_usec = (int)l->backoff_ms * 1000};
+    if (l->retry == NULL || event_add(l->retry, &wait) != 0) {
+        fatal("mesh", "cannot add an event to the event base");
+    }
+}
+
+/* ---- hello */
+
+static void step(struct mesh_link *l)
+{
+    struct mesh_wire *w = &l->wire;
+    int rc = l->mesh->opt.dialer.step(l->hello, &w->in, &w->out);
+    if (rc < 0) {
+        complain(l, "hello was refused");
+        mesh_dial_again(l);
+        return;
+    }
+    if (rc == 0) {
+        mesh_link_flush(l);
+        return;
+    }
+    l->mesh->opt.dialer.end(l->hello);
+    l->hello = NULL;
+    mesh_link_start(l);
+}
+
+/* ---- connecting */
+
+/* The peer is to prove which node it is, before anything is said to it. */
+static void secure(struct mesh_link *l)
+{
+    const struct mesh_dialer *d = &l->mesh->opt.dialer;
+    int rc = mesh_wire_handshake(&l->wire);
+    if (rc < 0) {
+        complain(l, channel_why(&l->wire.channel));
+        mesh_dial_again(l);
+    }
+    if (rc != 1) {
+        return;
+    }
+    l->hello = d->begin(d->ctx, l->node, l->mesh->opt.worker);
+    if (l->hello == NULL) {
+        mesh_dial_again(l);
+        return;
+    }
+    l->state = MESH_LINK_HELLO;
+    step(l);
+}
+
+static void connected(struct mesh_link *l)
+{
+    int cause = 0;
+    socklen_t len = sizeof cause;
+    if (getsockopt(l->wire.channel.fd, SOL_SOCKET, SO_ERROR, &cause, &len) !=
+            0 ||
+        cause != 0) {
+        mesh_dial_again(l);
+        return;
+    }
+    l->state = MESH_LINK_SECURING;
+    secure(l);
+}
+
+static void on_writable(evutil_socket_t fd, short what, void *arg)
+{
+    struct mesh_link *l = arg;
+    if (l->state == MESH_LINK_CONNECTING) {
+        connected(l);
+    } else {
+        mesh_link_flush(l);
+    }
+}
+
+static void on_readable(evutil_socket_t fd, short what, void *arg)
+{
+    struct mesh_link *l = arg;
+    if (l->state == MESH_LINK_CONNECTING) {
+        connected(l); /* a refusal is readable too */
+        return;
+    }
+    if (l->state == MESH_LINK_SECURING) {
+        secure(l);
+        return;
+    }
+    int rc = mesh_wire_read(&l->wire);
+    if (rc < 0) {
+        mesh_dial_again(l);
+        return;
+    }
+    if (rc > 0 && l->state == MESH_LINK_HELLO) {
+        step(l);
+    }
+    /* Behind the hello there may be frames already. */
+    if (rc > 0 && l->state > MESH_LINK_HELLO) {
+        mesh_link_readable(l);
+    }
+}
+
+static void tune(int fd, unsigned dead_ms)
+{
+    int on = 1;
+    /* Neither fails on a TCP socket. */
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &dead_ms,
+                     sizeof dead_ms);
+}
+
+static void dial_address(struct mesh_link *l, const struct evutil_addrinfo *a)
+{
+    int fd =
+        socket(a->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (fd < 0) {
+        mesh_dial_again(l);
+        return;
+    }
+    tune(fd, l->mesh->opt.unreachable_ms);
+    if (connect(fd, a->ai_addr, a->ai_addrlen) != 0 && errno != EINPROGRESS) {
+        (void)close(fd); /* never used */
+        mesh_dial_again(l);
+        return;
+    }
+    struct mesh_wire_events events = {
+        .readable = on_readable, .writable = on_writable, .arg = l};
+    struct channel channel = channel_dial(fd, l->mesh->opt.tls, l->node);
+    l->state = MESH_LINK_CONNECTING;
+    mesh_wire_open(&l->wire, l->mesh->opt.base, &channel, true, &events);
+}
+
+/* ---- the address: "host:port", "[ipv6]:port" */
+
+static bool split(const char *text, char host[HOST_MAX], const char **port)
+{
+    const char *colon = strrchr(text, ':');
+    size_t len = colon == NULL ? 0 : (size_t)(colon - text);
+    if (len == 0 || len >= HOST_MAX || colon[1] == '\0') {
+        return false;
+    }
+    if (text[0] == '[' && text[len - 1] == ']' && len > 2) {
+        text++;
+        len -= 2;
+    }
+    memcpy(host, text, len);
+    host[len] = '\0';
+    *port = colon + 1;
+    return true;
+}
+
+static const struct evutil_addrinfo *
+in_turn(const struct evutil_addrinfo *found, unsigned turn)
+{
+    unsigned count = 1;
+    for (const struct evutil_addrinfo *a = found->ai_next; a != NULL;
+         a = a->ai_next) {
+        count++;
+    }
+    for (turn %= count; turn > 0; turn--) {
+        found = found->ai_next;
+    }
+    return found;
+}
+
+static void on_resolved(int rc, struct evutil_addrinfo *found, void *arg)
+{
+    struct mesh_resolve *r = arg;
+    struct mesh_link *l = r->asker;
+    list_remove(&r->link);
+    mem_free(r);
+    if (l != NULL) {
+        l->resolve = NULL;
+        if (rc == 0 && found != NULL) {
+            dial_address(l, in_turn(found, l->mesh->failures[l->node]));
+        } else {
+            complain(l, evutil_gai_strerror(rc));
+            mesh_dial_again(l);
+        }
+    }
+    if (found != NULL) {
+        evutil_freeaddrinfo(found);
+    }
+}
+
+static void resolve(struct mesh_link *l, const char *host, const char *port)
+{
+    struct mesh *m = l->mesh;
+    if (m->dns == NULL) {
+        m->dns = evdns_base_new(m->opt.base, 0);
+        if (m->dns == NULL) {
+            complain(l, "names cannot be resolved now");
+            mesh_dial_again(l);
+            return;
+        }
+        /* Without that file there still is the one of hosts. */
+        (void)evdns_base_resolv_conf_parse(m->dns, DNS_OPTIONS_ALL,
+                                           "/etc/resolv.conf");
+    }
+    struct mesh_resolve *r = mem_alloc(sizeof *r);
+    *r = (struct mesh_resolve){.asker = l};
+    list_init(&r->link);
+    list_push_back(&m->resolves, &r->link);
+    struct evutil_addrinfo hints = {.ai_family = AF_UNSPEC,
+                                    .ai_socktype = SOCK_STREAM,
+                                    .ai_flags = EVUTIL_AI_NUMERICSERV};
+    struct evdns_getaddrinfo_request *request =
+        evdns_getaddrinfo(m->dns, host, port, &hints, on_resolved, r);
+    if (request != NULL) { /* else it was answered within the call */
+        r->request = request;
+        l->resolve = r;
+    }
+}
+
+void mesh_dial(struct mesh_link *l)
+{
+    l->began_ms = clock_boot_ms();
+    l->state = MESH_LINK_RESOLVING;
+    char host[HOST_MAX];
+    const char *port = NULL;
+    if (!split(l->address, host, &port)) {
+        complain(l, "is no address");
+        mesh_dial_again(l);
+        return;
+    }
+    struct evutil_addrinfo hints = {.ai_family = AF_UNSPEC,
+                                    .ai_socktype = SOCK_STREAM,
+                                    .ai_flags = EVUTIL_AI_NUMERICHOST |
+                                                EVUTIL_AI_NUMERICSERV};
+    struct evutil_addrinfo *found = NULL;
+    if (evutil_getaddrinfo(host, port, &hints, &found) == 0) {
+        dial_address(l, found);
+        evutil_freeaddrinfo(found);
+        return;
+    }
+    resolve(l, host, port);
+}

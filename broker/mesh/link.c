@@ -1,0 +1,233 @@
+#include "base/clock.h"
+#include "base/counter.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "broker/mesh/private.h"
+
+#include <assert.h>
+#include <string.h>
+
+/* Encoded ahead of what the socket has taken. */
+#define FILL_SIZE (256u * 1024)
+/* Somebody who was refused is told when so much of the limit is free. */
+#define ROOM_DIVISOR 4u
+
+struct mesh_link *mesh_link_create(struct mesh *m,
+                                   const struct exchange_peer *to)
+{
+    struct mesh_link *l = mem_zalloc(1, sizeof *l);
+    l->mesh = m;
+    l->node = to->id;
+    l->incarnation = to->incarnation;
+    memcpy(l->address, to->address, sizeof l->address);
+    l->next_seq = 1;
+    l->heard_ms = clock_boot_ms();
+    l->told_ms = l->heard_ms;
+    mesh_wire_init(&l->wire);
+    mesh_dial(l);
+    return l;
+}
+
+static size_t out_size(const struct mesh_out *out)
+{
+    return sizeof *out + message_size(out->message);
+}
+
+static void pop(struct mesh_link *l)
+{
+    struct mesh_out *out = l->first;
+    l->first = out->next;
+    if (l->first == NULL) {
+        l->last = NULL;
+    }
+    if (l->next == out) {
+        l->next = out->next;
+    }
+    l->bytes -= out_size(out);
+    mesh_ticket_answer(l->mesh, out->ticket);
+    message_unref(out->message);
+    mem_free(out);
+}
+
+static void keep_lost(struct mesh *m, const struct mesh_out *out)
+{
+    m->lost =
+        mem_grow(m->lost, &m->lost_cap, m->lost_count + 1, sizeof *m->lost);
+    m->lost[m->lost_count++] =
+        (struct mesh_lost){.message = message_ref(out->message),
+                           .group = out->data.group,
+                           .member = out->data.member,
+                           .sent = out->sent};
+}
+
+void mesh_link_destroy(struct mesh_link *l, bool left)
+{
+    mesh_dial_close(l);
+    while (l->first != NULL) {
+        if (left && l->first->data.group != 0) {
+            keep_lost(l->mesh, l->first);
+        } else {
+            counter_add(COUNTER_MESH_DROPPED, 1);
+        }
+        pop(l);
+    }
+    mem_free(l);
+}
+
+bool mesh_link_has_room(const struct mesh_link *l, size_t size)
+{
+    size_t limit = l->mesh->opt.link_bytes_max;
+    return l->bytes == 0 || l->bytes + size <= limit;
+}
+
+void mesh_link_add(struct mesh_link *l, struct message *msg,
+                   const struct mesh_data *data, struct mesh_ticket *ticket)
+{
+    struct mesh_out *out = mem_alloc(sizeof *out);
+    *out = (struct mesh_out){
+        .message = message_ref(msg), .ticket = ticket, .data = *data};
+    out->data.seq = l->next_seq++;
+    if (l->last == NULL) {
+        l->first = out;
+    } else {
+        l->last->next = out;
+    }
+    l->last = out;
+    if (l->next == NULL) {
+        l->next = out;
+    }
+    l->bytes += out_size(out);
+}
+
+/* ---- writing */
+
+static void fill(struct mesh_link *l)
+{
+    struct buf *to = &l->wire.out;
+    while (l->next != NULL && mesh_wire_unwritten(&l->wire) < FILL_SIZE) {
+        struct mesh_out *out = l->next;
+        counter_add(out->sent ? COUNTER_MESH_RESENT : COUNTER_MESH_SENT, 1);
+        out->sent = true;
+        mesh_frame_data(to, &out->data, out->message);
+        l->next = out->next;
+    }
+}
+
+void mesh_link_flush(struct mesh_link *l)
+{
+    if (l->state < MESH_LINK_HELLO) {
+        return;
+    }
+    do {
+        if (l->state == MESH_LINK_UP) {
+            fill(l);
+        }
+        if (mesh_wire_write(&l->wire) != 0) {
+            mesh_dial_again(l);
+            return;
+        }
+    } while (l->state == MESH_LINK_UP && l->next != NULL &&
+             mesh_wire_unwritten(&l->wire) == 0);
+}
+
+void mesh_link_start(struct mesh_link *l)
+{
+    struct mesh_start start = {.sender = l->mesh->incarnation,
+                               .receiver = l->incarnation,
+                               .base = l->first == NULL ? l->next_seq
+                                                        : l->first->data.seq};
+    l->state = MESH_LINK_STARTING;
+    mesh_frame_start(&l->wire.out, &start);
+    mesh_link_flush(l);
+}
+
+/* ---- acknowledgements */
+
+static void acked(struct mesh_link *l, uint64_t seq)
+{
+    while (l->first != NULL && l->first->data.seq <= seq) {
+        pop(l);
+    }
+    if (l->state != MESH_LINK_STARTING) {
+        return;
+    }
+    /* The peer has everything up to seq: on with what is left. */
+    l->state = MESH_LINK_UP;
+    l->backoff_ms = 0;
+    l->complained = false;
+    l->next = l->first;
+    log_info("mesh", "worker=%u node=%llu link is up", l->mesh->opt.worker,
+             (unsigned long long)l->node);
+}
+
+/* False when the peer breaks the rules. */
+static bool take_frames(struct mesh_link *l)
+{
+    size_t used = 0;
+    for (;;) {
+        struct mesh_frame f;
+        ssize_t n = mesh_frame_decode(&f, l->wire.in.data + used,
+                                      l->wire.in.len - used);
+        if (n < 0 || (n > 0 && f.kind != MESH_FRAME_ACK)) {
+            return false;
+        }
+        if (n == 0) {
+            break;
+        }
+        if (f.data.seq >= l->next_seq) {
+            return false; /* what was never sent */
+        }
+        acked(l, f.data.seq);
+        used += (size_t)n;
+    }
+    mesh_wire_used(&l->wire, used);
+    return true;
+}
+
+static void tell_room(struct mesh_link *l)
+{
+    struct mesh *m = l->mesh;
+    size_t limit = m->opt.link_bytes_max;
+    if (l->was_full && l->bytes <= limit - limit / ROOM_DIVISOR) {
+        l->was_full = false;
+        m->opt.events.room(m->opt.events.ctx);
+    }
+}
+
+void mesh_link_readable(struct mesh_link *l)
+{
+    l->heard_ms = clock_boot_ms();
+    if (!take_frames(l)) {
+        log_warning("mesh", "worker=%u node=%llu frame is not valid",
+                    l->mesh->opt.worker, (unsigned long long)l->node);
+        mesh_dial_again(l);
+        return;
+    }
+    if (l->next != NULL) {
+        mesh_link_flush(l);
+    }
+    struct mesh *m = l->mesh;
+    tell_room(l);
+    mesh_tell_settled(m);
+}
+
+/* ---- time */
+
+void mesh_link_tick(struct mesh_link *l, uint64_t now_ms)
+{
+    struct mesh *m = l->mesh;
+    uint64_t limit = m->opt.unreachable_ms;
+    bool silent = now_ms - l->heard_ms >= limit;
+    bool stuck = l->state != MESH_LINK_WAITING && now_ms - l->began_ms >= limit;
+    if (l->state == MESH_LINK_UP ? silent : stuck) {
+        mesh_dial_again(l);
+    } else if (l->state == MESH_LINK_UP) {
+        /* Answered by an ACK: a sign of life both ways. */
+        mesh_frame_ping(&l->wire.out);
+        mesh_link_flush(l);
+    }
+    if (silent && now_ms - l->told_ms >= limit) {
+        l->told_ms = now_ms;
+        m->opt.events.unreachable(m->opt.events.ctx, l->node, l->incarnation);
+    }
+}

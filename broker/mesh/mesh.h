@@ -1,0 +1,93 @@
+/* The mesh: messages for transient receivers on other nodes. Each worker has
+ * one connection to each other live node (to one of its workers), so that bulk
+ * traffic never passes the cluster thread and one publisher's messages keep
+ * their order.
+ *
+ * Frames are numbered per (sender incarnation, worker, receiver incarnation),
+ * kept until acknowledged cumulatively, resent after a reconnect, and given up
+ * only when the receiver leaves the live set. QoS 0 frames are numbered too
+ * but may be shed (counted) when a link is full.
+ * Owner: the worker. */
+#ifndef BROKER_ROUTE_MESH_H
+#define BROKER_ROUTE_MESH_H
+
+#include "base/bytes.h"
+#include "broker/mqtt/message.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct channel_context;
+struct event_base;
+struct mesh;
+struct exchange_nodes;
+struct exchange_mesh;
+
+/* The byte exchange that opens a connection (cluster_hello_*), as callbacks, so
+ * that this room does not know the cluster. */
+struct mesh_dialer {
+    void *(*begin)(void *ctx, uint64_t to_node, uint32_t worker);
+    /* 1 accepted, 0 more, < 0 refused */
+    int (*step)(void *hello, struct buf *in, struct buf *out);
+    void (*end)(void *hello);
+    void *ctx;
+};
+
+struct mesh_events {
+    /* A frame arrived, in order, once: give the message to the subscriptions
+     * of this node (conn 0) or to a member of a group. `after`: the receiver
+     * holds this and everything behind it on the link until its node has
+     * applied that log index; return false to be called again after
+     * mesh_resume(). */
+    bool (*received)(void *ctx, struct message *m, uint64_t group,
+                     uint64_t member, uint64_t after);
+    /* All nodes that a frame with this ticket went to have it, or left. */
+    void (*acked)(void *ctx, uint64_t ticket);
+    /* A node left before it acknowledged a message for a member of a group:
+     * another may have it. `sent`: that member perhaps has it as well. Comes
+     * before `acked`. */
+    void (*lost)(void *ctx, struct message *m, uint64_t group, uint64_t member,
+                 bool sent);
+    /* A link that was full has room again. */
+    void (*room)(void *ctx);
+    /* No link to a live node for D ms. */
+    void (*unreachable)(void *ctx, uint64_t node, uint64_t incarnation);
+    void *ctx;
+};
+
+struct mesh_options {
+    struct event_base *base;
+    unsigned worker;
+    size_t link_bytes_max;       /* unacknowledged per link; beyond: full */
+    unsigned unreachable_ms;     /* D */
+    struct channel_context *tls; /* for what is dialled; NULL: none */
+    struct mesh_dialer dialer;
+    struct mesh_events events;
+};
+
+struct mesh *mesh_create(const struct mesh_options *opt);
+void mesh_destroy(struct mesh *m);
+/* For connections that are dialled from now on. */
+void mesh_set_tls(struct mesh *m, struct channel_context *tls);
+
+/* The live set changed: dial, drop, forget. The same news twice changes
+ * nothing. While no incarnation of our own is open (0) there are no links. */
+void mesh_nodes(struct mesh *m, const struct exchange_nodes *nodes);
+/* An accepted connection from a peer's worker. */
+void mesh_accept(struct mesh *m, const struct exchange_mesh *conn);
+
+/* Sends to all nodes in `nodes` (bits). `ticket` 0: nobody waits (QoS 0);
+ * else events.acked(ticket) once. `group`, `member` 0: every subscription.
+ * Returns false (nothing sent) when a needed link is full: the caller stops
+ * reading that publisher until events.room; at QoS 0 the message is shed for
+ * full links, counted, and true is returned. */
+bool mesh_send(struct mesh *m, uint64_t nodes, struct message *msg,
+               uint64_t group, uint64_t member, uint64_t after,
+               uint64_t ticket);
+/* Retries what events.received refused. */
+void mesh_resume(struct mesh *m);
+/* Writes what gathered: once per turn, when other workers have what was
+ * received for them. */
+void mesh_flush(struct mesh *m);
+
+#endif

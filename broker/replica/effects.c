@@ -1,0 +1,455 @@
+#include "base/counter.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "broker/replica/internal.h"
+
+#include <assert.h>
+
+#define REPLICA_DELIVERIES_CHUNK 512u
+
+/* Bytes that wait for one worker. Beyond the first, this node's publishers wait
+ * for it. Those of other nodes cannot be held without holding up the log: what
+ * the machine does not keep is dropped beyond the others, QoS 0 first. */
+#define BACKLOG_MAX       (1u << 20)
+#define BACKLOG_FULL_QOS0 (8u << 20)
+#define BACKLOG_FULL      (256u << 20)
+
+static void link_item(struct replica_chain *c, struct inbox_item *item)
+{
+    item->next = NULL;
+    if (c->last != NULL) {
+        c->last->next = item;
+    } else {
+        c->first = item;
+    }
+    c->last = item;
+}
+
+/* Is its message in memory whether or not it waits for the worker? */
+static bool is_kept(const struct exchange_delivery *d)
+{
+    return d->kind != EXCHANGE_PUBLISH &&
+           (d->kind != EXCHANGE_MEMBER || d->seq != 0);
+}
+
+static void close_chunk(struct replica_outgoing *o)
+{
+    struct exchange_deliveries *d = o->deliveries;
+    if (d == NULL) {
+        return;
+    }
+    for (size_t i = 0; i < d->count; i++) {
+        const struct message *m = d->v[i].message;
+        d->bytes += sizeof d->v[i];
+        if (!is_kept(&d->v[i]) && m != o->counted) {
+            d->bytes += message_size(m);
+            o->counted = m;
+        }
+    }
+    d->backlog = &o->backlog;
+    atomic_fetch_add_explicit(&o->backlog, d->bytes, memory_order_relaxed);
+    link_item(&o->items, &d->item);
+    o->deliveries = NULL;
+}
+
+static size_t backlog_of(const struct replica *r, unsigned worker)
+{
+    return atomic_load_explicit(&r->out[worker].backlog, memory_order_relaxed);
+}
+
+/* Is there no room at the worker for a message that nobody keeps? Counted. */
+static bool is_shed(const struct replica *r, unsigned worker,
+                    const struct message *m)
+{
+    size_t max = m->qos == 0 ? BACKLOG_FULL_QOS0 : BACKLOG_FULL;
+    if (backlog_of(r, worker) <= max) {
+        return false;
+    }
+    counter_add(COUNTER_DELIVERY_DROPPED, 1);
+    counter_add(COUNTER_DELIVERY_DROPPED_QUEUE_FULL, 1);
+    return true;
+}
+
+void replica_post(struct replica *r, unsigned worker, struct inbox_item *item)
+{
+    assert(worker < r->workers);
+    close_chunk(&r->out[worker]);
+    link_item(&r->out[worker].items, item);
+}
+
+void replica_answer(struct replica *r, unsigned worker, struct inbox_item *item)
+{
+    assert(worker < r->workers);
+    link_item(&r->out[worker].answers, item);
+    r->answers = true;
+}
+
+void replica_answer_batch(struct replica *r, struct exchange_batch *b)
+{
+    unsigned way = b->worker;
+    size_t most = BACKLOG_MAX;
+    for (unsigned w = 0; b->waiters != NULL && w < r->workers; w++) {
+        size_t backlog = backlog_of(r, w);
+        if (backlog > most) {
+            most = backlog;
+            way = w;
+        }
+    }
+    replica_answer(r, way, &b->item);
+}
+
+struct exchange_delivery *replica_delivery(struct replica *r, unsigned worker)
+{
+    assert(worker < r->workers);
+    struct replica_outgoing *o = &r->out[worker];
+    if (o->deliveries != NULL &&
+        o->deliveries->count >= REPLICA_DELIVERIES_CHUNK) {
+        close_chunk(o);
+    }
+    if (o->deliveries == NULL) {
+        o->deliveries = mem_zalloc(1, sizeof(*o->deliveries));
+        o->deliveries->item.type = EXCHANGE_DELIVERIES;
+    }
+    return exchange_deliveries_add(o->deliveries);
+}
+
+/* The filters of an OPENED were noted as offsets while its text grew. */
+static void finish_opening(struct replica *r)
+{
+    struct exchange_opened *x = r->opening;
+    if (x == NULL) {
+        return;
+    }
+    r->opening = NULL;
+    for (uint32_t i = 0; i < x->count; i++) {
+        x->filters[i].full.p = x->text.data + (uintptr_t)x->filters[i].full.p;
+    }
+}
+
+static void post_chain(struct inbox *to, struct replica_chain *c)
+{
+    if (c->first != NULL) {
+        inbox_post_chain(to, c->first, c->last);
+        *c = (struct replica_chain){0};
+    }
+}
+
+/* One post instead of two, where nobody can be overtaken. */
+static void join_chains(struct replica_outgoing *o)
+{
+    if (o->answers.first == NULL) {
+        return;
+    }
+    if (o->items.first == NULL) {
+        o->items = o->answers;
+    } else {
+        o->items.last->next = o->answers.first;
+        o->items.last = o->answers.last;
+    }
+    o->answers = (struct replica_chain){0};
+}
+
+void replica_effects_flush(struct replica *r)
+{
+    bool apart = r->answers && r->publishes && r->workers > 1;
+    finish_opening(r);
+    for (unsigned w = 0; w < r->workers; w++) {
+        struct replica_outgoing *o = &r->out[w];
+        close_chunk(o);
+        o->counted = NULL;
+        if (!apart) {
+            join_chains(o);
+        }
+        post_chain(o->inbox, &o->items);
+    }
+    for (unsigned w = 0; apart && w < r->workers; w++) {
+        post_chain(r->out[w].inbox, &r->out[w].answers);
+    }
+    r->publishes = false;
+    r->answers = false;
+}
+
+/* ---- the machine's effects */
+
+/* For a connection of this process? What is replayed from the log after a
+ * start concerns connections of an earlier one, with the same numbers. */
+static bool is_ours(const struct replica *r, uint64_t node)
+{
+    return node == r->self && r->incarnation != 0;
+}
+
+static void on_opened(void *ctx, const struct machine_opened *o)
+{
+    struct replica *r = ctx;
+    finish_opening(r);
+    if (!is_ours(r, o->node)) {
+        return;
+    }
+    if (r->publishes) {
+        /* What the client says now comes behind its will, on all workers. */
+        replica_effects_flush(r);
+    }
+    unsigned worker = EXCHANGE_CONN_WORKER(o->conn);
+    struct exchange_opened *x = mem_zalloc(1, sizeof(*x));
+    x->item.type = EXCHANGE_OPENED;
+    x->index = o->index;
+    x->conn = o->conn;
+    x->session = o->session;
+    x->present = o->present;
+    x->durable = o->durable;
+    x->expiry_s = o->expiry_s;
+    replica_post(r, worker, &x->item);
+    r->opening = x;
+    replica_bans_opened(r, o->session);
+}
+
+static void on_subscription(void *ctx, uint64_t node, uint64_t conn,
+                            const struct machine_subscription *s)
+{
+    struct replica *r = ctx;
+    struct exchange_opened *x = r->opening;
+    if (x == NULL || x->conn != conn || !is_ours(r, node)) {
+        return;
+    }
+    if ((x->count & (x->count - 1)) == 0) {
+        size_t cap = x->count == 0 ? 1 : (size_t)x->count * 2;
+        x->filters = mem_realloc(x->filters, cap * sizeof(*x->filters));
+    }
+    x->filters[x->count++] = (struct exchange_filter){
+        .full = {.p = (const uint8_t *)(uintptr_t)x->text.len,
+                 .len = s->full.len},
+        .qos = s->qos,
+        .no_local = s->no_local,
+        .retain_as_published = s->retain_as_published,
+        .retain_handling = s->retain_handling,
+        .subscription_id = s->subscription_id,
+        .existed = true,
+    };
+    buf_add(&x->text, s->full.p, s->full.len);
+}
+
+static void on_close_connection(void *ctx, uint64_t node, uint64_t conn,
+                                uint64_t session, uint8_t reason)
+{
+    struct replica *r = ctx;
+    if (!is_ours(r, node)) {
+        return;
+    }
+    if (r->answers) {
+        replica_effects_flush(r); /* what it is still to be told goes before */
+    }
+    struct exchange_close *x = mem_zalloc(1, sizeof(*x));
+    x->item.type = EXCHANGE_CLOSE;
+    x->conn = conn;
+    x->session = session;
+    x->reason = reason;
+    replica_post(r, EXCHANGE_CONN_WORKER(conn), &x->item);
+}
+
+static void set_subscription_ids(struct exchange_delivery *d,
+                                 const uint32_t *ids, size_t n)
+{
+    d->subscription_id_count = (uint32_t)n;
+    if (n == 1) {
+        d->subscription_id = ids[0];
+    } else if (n > 1) {
+        d->subscription_ids = mem_dup(ids, n * sizeof(*ids));
+    }
+}
+
+static void on_deliver(void *ctx, const struct machine_delivery *m)
+{
+    struct replica *r = ctx;
+    if (!is_ours(r, m->node)) {
+        return;
+    }
+    struct exchange_delivery *d =
+        replica_delivery(r, EXCHANGE_CONN_WORKER(m->conn));
+    d->kind = EXCHANGE_DELIVER;
+    d->qos = m->qos;
+    d->dup = m->dup;
+    d->retain = m->retain;
+    d->conn = m->conn;
+    d->session = m->session;
+    d->seq = m->seq;
+    set_subscription_ids(d, m->subscription_ids, m->subscription_id_count);
+    d->message = message_ref(m->message);
+}
+
+static void on_pubrel(void *ctx, uint64_t node, uint64_t conn, uint64_t session,
+                      uint64_t seq)
+{
+    struct replica *r = ctx;
+    if (!is_ours(r, node)) {
+        return;
+    }
+    struct exchange_delivery *d =
+        replica_delivery(r, EXCHANGE_CONN_WORKER(conn));
+    d->kind = EXCHANGE_PUBREL;
+    d->conn = conn;
+    d->session = session;
+    d->seq = seq;
+}
+
+static void on_group_deliver(void *ctx, const struct group_member *m,
+                             uint64_t entry, struct message *msg, bool dup)
+{
+    struct replica *r = ctx;
+    unsigned worker = EXCHANGE_CONN_WORKER(m->conn);
+    if (!is_ours(r, m->node) || (entry == 0 && is_shed(r, worker, msg))) {
+        return;
+    }
+    struct exchange_delivery *d = replica_delivery(r, worker);
+    d->kind = EXCHANGE_MEMBER;
+    d->qos = m->qos;
+    d->dup = dup;
+    d->retain_as_published = m->retain_as_published;
+    if (m->subscription_id != 0) {
+        d->subscription_id = m->subscription_id;
+        d->subscription_id_count = 1;
+    }
+    d->conn = m->conn;
+    d->session = m->session;
+    d->seq = entry;
+    d->group = m->group->row.key;
+    d->message = message_ref(msg);
+}
+
+static bool on_publish(void *ctx, struct message *msg, uint64_t index)
+{
+    struct replica *r = ctx;
+    uint64_t workers = replica_workers_for(r, message_topic(msg));
+    bool found = workers != 0;
+    r->publishes |= found;
+    while (workers != 0) {
+        unsigned w = (unsigned)__builtin_ctzll(workers);
+        workers &= workers - 1;
+        if (is_shed(r, w, msg)) {
+            continue;
+        }
+        struct exchange_delivery *d = replica_delivery(r, w);
+        d->kind = EXCHANGE_PUBLISH;
+        d->index = index;
+        d->message = message_ref(msg);
+    }
+    return found;
+}
+
+static void on_route(void *ctx, struct bytes filter, uint64_t nodes,
+                     bool durable)
+{
+    replica_route_changed(ctx, filter, nodes, durable);
+}
+
+static void on_group_changed(void *ctx, const struct group *g,
+                             const struct group_member *m, bool joined)
+{
+    replica_group_changed(ctx, g, m, joined);
+}
+
+/* Every replica applies: the leader counts and tells for all. A replay after a
+ * start is told to nobody. */
+static bool tells_all(const struct replica *r)
+{
+    return r->incarnation != 0 && cluster_is_leader(r->cluster);
+}
+
+static void on_counted(void *ctx, int counter, uint64_t n)
+{
+    if (tells_all(ctx)) {
+        counter_add((enum counter)counter, n);
+    }
+}
+
+static bool is_delivery(int counter)
+{
+    return counter > COUNTER_DELIVERY_DROPPED &&
+           counter <= COUNTER_DELIVERY_DROPPED_NODE_LOST;
+}
+
+static void on_dropped(void *ctx, int counter, uint64_t n)
+{
+    on_counted(ctx, counter, n);
+    /* And the sum of them. */
+    if (is_delivery(counter)) {
+        on_counted(ctx, COUNTER_DELIVERY_DROPPED, n);
+    } else if (counter == COUNTER_DROPPED_QUOTA) {
+        on_counted(ctx, COUNTER_MESSAGES_DROPPED, n);
+    }
+}
+
+static void on_session_ended(void *ctx, const struct machine_client *who)
+{
+    const struct replica *r = ctx;
+    if (r->access != NULL && tells_all(r)) {
+        access_session_ended(r->access, who->client_id, who->username,
+                             who->peer, who->listener);
+    }
+}
+
+static void on_setting(void *ctx, struct bytes name, struct bytes value)
+{
+    replica_bans_changed(ctx, name, value);
+    replica_database_changed(ctx, name, value);
+    replica_config_changed(ctx, name, value);
+}
+
+const struct machine_events replica_machine_events = {
+    .opened = on_opened,
+    .subscription = on_subscription,
+    .close_connection = on_close_connection,
+    .deliver = on_deliver,
+    .pubrel = on_pubrel,
+    .group_deliver = on_group_deliver,
+    .publish = on_publish,
+    .route = on_route,
+    .group_changed = on_group_changed,
+    .dropped = on_dropped,
+    .counted = on_counted,
+    .session_ended = on_session_ended,
+    .setting = on_setting,
+};
+
+/* ---- the live set */
+static struct exchange_nodes *nodes_item(struct replica *r,
+                                         const struct cluster_status *s)
+{
+    struct exchange_nodes *x = mem_zalloc(1, sizeof(*x));
+    x->item.type = EXCHANGE_NODES;
+    x->self = r->self;
+    x->live = cluster_live(r->cluster);
+    x->incarnation = r->incarnation;
+    x->v = mem_zalloc(s->member_count + 1, sizeof(*x->v));
+    for (size_t i = 0; i < s->member_count; i++) {
+        const struct cluster_member *m = &s->members[i];
+        if (!m->live || m->id == r->self) {
+            continue;
+        }
+        struct exchange_peer *p = &x->v[x->count++];
+        p->id = m->id;
+        p->incarnation = m->incarnation;
+        memcpy(p->address, m->address, sizeof(p->address));
+    }
+    return x;
+}
+
+void replica_send_nodes(struct replica *r)
+{
+    struct cluster_status status;
+    cluster_status(r->cluster, &status);
+    for (unsigned w = 0; w < r->workers; w++) {
+        replica_post(r, w, &nodes_item(r, &status)->item);
+    }
+}
+
+void replica_send_incarnation(struct replica *r, uint64_t node,
+                              uint64_t incarnation)
+{
+    for (unsigned w = 0; w < r->workers; w++) {
+        struct exchange_node *x = mem_zalloc(1, sizeof(*x));
+        x->item.type = EXCHANGE_INCARNATION;
+        x->node = node;
+        x->incarnation = incarnation;
+        replica_post(r, w, &x->item);
+    }
+}

@@ -1,0 +1,122 @@
+/* Clients that connect while this node is out of touch with the quorum, and ask
+ * for nothing that others would have to keep. The registry learns of them when
+ * it is back; until then a client id has one connection among them. */
+#include "base/clock.h"
+#include "base/hash.h"
+#include "base/mem.h"
+#include "broker/replica/internal.h"
+
+/* Of their session ids, which the machine never gives. */
+#define GUEST_BIT (UINT64_C(1) << 62)
+
+struct guest {
+    struct hashmap_node node; /* by client id */
+    uint64_t conn;
+    uint64_t since_ms; /* cluster time */
+    size_t len;
+    uint8_t client_id[];
+};
+
+static struct guest *guest_of(struct hashmap_node *node)
+{
+    return node == NULL ? NULL : container_of(node, struct guest, node);
+}
+
+static bool is_client(const struct hashmap_node *node, const void *key)
+{
+    const struct guest *g = container_of(node, const struct guest, node);
+    return bytes_equal(bytes_of(g->client_id, g->len),
+                       *(const struct bytes *)key);
+}
+
+uint64_t replica_guest_gone(struct replica *r, uint64_t conn)
+{
+    struct guest *g = u64map_remove(&r->guests_by_conn, conn);
+    if (g == NULL) {
+        return 0;
+    }
+    uint64_t since_ms = g->since_ms;
+    hashmap_remove(&r->guests, &g->node);
+    mem_free(g);
+    return since_ms;
+}
+
+static void tell_opened(struct replica *r, uint64_t conn)
+{
+    struct exchange_opened *x = mem_zalloc(1, sizeof(*x));
+    x->item.type = EXCHANGE_OPENED;
+    x->index = cluster_applied(r->cluster);
+    x->conn = conn;
+    x->session = GUEST_BIT | conn;
+    x->guest = true;
+    replica_post(r, EXCHANGE_CONN_WORKER(conn), &x->item);
+}
+
+static bool is_in_touch(const struct replica *r)
+{
+    return r->incarnation != 0 &&
+           atomic_load(cluster_lease(r->cluster)) > clock_boot_ms();
+}
+
+/* Why it cannot be let in, or 0. */
+static uint8_t refusal(const struct replica *r,
+                       const struct machine_session *before)
+{
+    /* It is to begin anew, and nobody can end what there is. */
+    if (before != NULL && before->durable) {
+        return REASON_USE_ANOTHER_SERVER;
+    }
+    /* What they subscribe to waits for the log, and that takes no more. */
+    bool full = r->incarnation != 0 && r->queue_first != NULL;
+    return full ? REASON_SERVER_UNAVAILABLE : 0;
+}
+
+static void add(struct replica *r, uint64_t conn, struct bytes client_id,
+                uint64_t hash)
+{
+    struct guest *g = mem_zalloc(1, sizeof(*g) + client_id.len);
+    g->conn = conn;
+    g->since_ms = replica_now_ms(r);
+    g->len = client_id.len;
+    memcpy(g->client_id, client_id.p, client_id.len);
+    hashmap_add(&r->guests, &g->node, hash);
+    (void)u64map_put(&r->guests_by_conn, conn, g);
+}
+
+bool replica_guest_comes(struct replica *r, uint64_t conn,
+                         struct bytes client_id)
+{
+    if (is_in_touch(r)) {
+        return false;
+    }
+    struct machine_session s;
+    bool known = machine_session_get(r->machine, client_id, &s);
+    uint8_t reason = refusal(r, known ? &s : NULL);
+    if (reason != 0) {
+        replica_refuse(r, conn, reason);
+        return true;
+    }
+    uint64_t hash = hash_bytes(client_id.p, client_id.len);
+    const struct guest *before =
+        guest_of(hashmap_get(&r->guests, hash, is_client, &client_id));
+    if (before != NULL) {
+        replica_refuse(r, before->conn, REASON_SESSION_TAKEN_OVER);
+        (void)replica_guest_gone(r, before->conn);
+    } else if (known && s.online && s.node == r->self) {
+        replica_refuse(r, s.conn, REASON_SESSION_TAKEN_OVER);
+    }
+    add(r, conn, client_id, hash);
+    tell_opened(r, conn);
+    return true;
+}
+
+void replica_guests_close(struct replica *r)
+{
+    size_t cursor = 0;
+    struct hashmap_node *node = NULL;
+    while ((node = hashmap_next(&r->guests, &cursor)) != NULL) {
+        mem_free(guest_of(node));
+    }
+    hashmap_close(&r->guests);
+    u64map_close(&r->guests_by_conn);
+}

@@ -1,0 +1,239 @@
+#include "base/log.h"
+#include "base/mem.h"
+#include "broker/config/config.h"
+#include "broker/replica/internal.h"
+
+/* ---- rights: access decides, apply is told */
+void replica_set_access(struct replica *r, struct access *access)
+{
+    struct access *old = r->access;
+    r->access = access == NULL ? NULL : access_ref(access);
+    if (old != NULL) {
+        access_lead(old, false);
+    }
+    if (access != NULL) {
+        access_serve(access, replica_publish, r);
+        access_lead(access, cluster_is_leader(r->cluster));
+    }
+    access_unref(old);
+}
+
+struct access *replica_access(const struct replica *r)
+{
+    return r->access;
+}
+
+static bool allow(void *ctx, const struct machine_late *late)
+{
+    const struct replica *r = ctx;
+    return access_allow_late(r->access, late);
+}
+
+/* NULL when nobody decides: then a million messages that are due are not a
+ * million questions. */
+static struct machine_judge *
+judge_of(struct replica *r, struct machine_judge *judge, uint32_t questions)
+{
+    *judge =
+        (struct machine_judge){.allow = allow, .ctx = r, .left = questions};
+    return r->access != NULL && access_decides(r->access) ? judge : NULL;
+}
+
+bool replica_judge_open(struct replica *r, struct bytes command,
+                        struct buf *out)
+{
+    struct machine_judge judge;
+    struct reader reader = reader_of(command);
+    struct command c;
+    if (judge_of(r, &judge, 1) == NULL || command_next(&reader, &c) != 1 ||
+        c.type != COMMAND_OPEN) {
+        return false;
+    }
+    struct buf list = {0};
+    machine_judge_open(r->machine, &judge, &c.open, &list);
+    command_encode(out, &c);
+    buf_close(&list);
+    return true;
+}
+
+/* ---- settings: limits that apply uses live in the state, where all nodes
+ * agree on them */
+static void keep_setting(struct replica *r, const char *name, char *value)
+{
+    r->settings = mem_grow(r->settings, &r->setting_cap, r->setting_count + 1,
+                           sizeof(*r->settings));
+    r->settings[r->setting_count++] =
+        (struct replica_setting){.name = mem_strdup(name), .value = value};
+}
+
+/* 0 is as good as none. */
+static void keep_limit(struct replica *r, const char *name, uint64_t value)
+{
+    char *text = value == 0 ? mem_strdup("")
+                            : mem_printf("%llu", (unsigned long long)value);
+    keep_setting(r, name, text);
+}
+
+void replica_settings_init(struct replica *r, const struct replica_options *opt)
+{
+    r->on_config = opt->on_config;
+    r->on_config_ctx = opt->on_config_ctx;
+    keep_limit(r, "retained_max", opt->retained_max);
+    keep_limit(r, "retained_bytes_max", opt->retained_bytes_max);
+    keep_limit(r, "delayed_max", opt->delayed_max);
+    keep_limit(r, "shared_queue_max", opt->shared_queue_max);
+    keep_limit(r, "clients_max", opt->clients_max);
+    for (size_t i = 0; i < opt->group_count; i++) {
+        keep_setting(r, opt->groups[i].setting,
+                     mem_strdup(opt->groups[i].value));
+    }
+}
+
+void replica_config_changed(const struct replica *r, struct bytes name,
+                            struct bytes value)
+{
+    const size_t prefix = sizeof CONFIG_SETTING - 1;
+    if (r->on_config != NULL && name.len > prefix &&
+        memcmp(name.p, CONFIG_SETTING, prefix) == 0) {
+        r->on_config(r->on_config_ctx,
+                     bytes_of(name.p + prefix, name.len - prefix), value);
+    }
+}
+
+void replica_config_reset(const struct replica *r)
+{
+    if (r->on_config != NULL) {
+        r->on_config(r->on_config_ctx, (struct bytes){0}, (struct bytes){0});
+    }
+}
+
+void replica_settings_close(struct replica *r)
+{
+    for (size_t i = 0; i < r->setting_count; i++) {
+        mem_free(r->settings[i].name);
+        mem_free(r->settings[i].value);
+    }
+    mem_free(r->settings);
+}
+
+static void propose_setting(struct replica *r, const struct replica_setting *s)
+{
+    struct bytes name = bytes_str(s->name);
+    struct bytes have = machine_setting(r->machine, name);
+    const char *value = s->value[0] == '\0' ? "0" : s->value;
+    if (bytes_equal_str(have, s->value) || bytes_equal_str(have, value)) {
+        return;
+    }
+    if (have.len > 0) {
+        log_warning("config",
+                    "%s is '%.*s' in the cluster and '%s' in this node's file: "
+                    "the cluster's value holds",
+                    s->name, (int)have.len, (const char *)have.p, s->value);
+        return;
+    }
+    struct command c = {
+        .type = COMMAND_SETTING,
+        .setting = {.name = name, .value = bytes_str(s->value)}};
+    struct buf out = {0};
+    command_encode(&out, &c);
+    replica_submit(r, buf_bytes(&out), NULL, NULL);
+    buf_close(&out);
+}
+
+static void propose_settings(struct replica *r)
+{
+    if (r->settings_proposed) {
+        return;
+    }
+    r->settings_proposed = true;
+    for (size_t i = 0; i < r->setting_count; i++) {
+        propose_setting(r, &r->settings[i]);
+    }
+}
+
+/* ---- duties */
+static uint32_t count_commands(struct bytes batch)
+{
+    struct reader reader = reader_of(batch);
+    struct command c;
+    uint32_t n = 0;
+    while (command_next(&reader, &c) == 1) {
+        n++;
+    }
+    return n;
+}
+
+/* Proposes what `out` holds, if anything, and empties it. */
+static void duty(struct replica *r, struct buf *out, unsigned *in_flight)
+{
+    uint32_t n = count_commands(buf_bytes(out));
+    if (n > 0) {
+        ++*in_flight;
+        replica_propose_part(r, REPLICA_PART_DUTY, buf_bytes(out), n, in_flight,
+                             NULL);
+    }
+    buf_clear(out);
+}
+
+/* One that asks knows only what is due next: it waits for the one before. */
+static void fire(struct replica *r, uint64_t now, struct machine_judge *judge,
+                 struct buf *out)
+{
+    unsigned max = judge == NULL ? REPLICA_FIRES_IN_FLIGHT : 1;
+    if (r->fires_in_flight < max) {
+        (void)machine_propose_fire(r->machine, now, REPLICA_FIRE_MAX, judge,
+                                   out);
+        duty(r, out, &r->fires_in_flight);
+    }
+}
+
+static void expire(struct replica *r, uint64_t now, struct machine_judge *judge,
+                   struct buf *out)
+{
+    if (r->expires_in_flight == 0) {
+        (void)machine_propose_expire(r->machine, now, REPLICA_FIRE_MAX, judge,
+                                     out);
+        duty(r, out, &r->expires_in_flight);
+    }
+}
+
+static void work(struct replica *r, struct machine_judge *judge,
+                 struct buf *out)
+{
+    if (r->works_in_flight == 0) {
+        (void)machine_work(r->machine, judge, out);
+        duty(r, out, &r->works_in_flight);
+    }
+}
+
+static void arm_timer(struct replica *r, uint64_t now_ms)
+{
+    uint64_t fires = machine_next_fire(r->machine);
+    uint64_t expires = machine_next_expire(r->machine);
+    uint64_t due_ms = fires < expires ? fires : expires;
+    uint64_t wait = due_ms <= now_ms ? 1 : due_ms - now_ms;
+    if (wait > 1000) {
+        wait = 1000;
+    }
+    struct timeval tv = {.tv_sec = (time_t)(wait / 1000),
+                         .tv_usec = (suseconds_t)(wait % 1000 * 1000)};
+    event_add(r->timer, &tv);
+}
+
+void replica_lead(struct replica *r)
+{
+    if (r->incarnation == 0 || r->installing ||
+        !cluster_is_leader(r->cluster)) {
+        return;
+    }
+    uint64_t now = replica_now_ms(r);
+    struct machine_judge room;
+    struct machine_judge *judge = judge_of(r, &room, REPLICA_QUESTIONS);
+    struct buf out = {0};
+    fire(r, now, judge, &out);
+    expire(r, now, judge, &out);
+    propose_settings(r);
+    work(r, judge, &out);
+    buf_close(&out);
+    arm_timer(r, now);
+}

@@ -1,0 +1,397 @@
+#include "base/counter.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "broker/replica/internal.h"
+
+#include <assert.h>
+
+static struct replica_proposal *proposal_building(struct replica *r)
+{
+    if (r->building == NULL) {
+        r->building = mem_zalloc(1, sizeof(*r->building));
+    }
+    return r->building;
+}
+
+static void proposal_free(struct replica_proposal *p)
+{
+    buf_close(&p->commands);
+    mem_free(p->parts);
+    mem_free(p);
+}
+
+static void proposal_enqueue(struct replica *r)
+{
+    struct replica_proposal *p = r->building;
+    if (p == NULL) {
+        return;
+    }
+    r->building = NULL;
+    p->next = NULL;
+    if (r->queue_last != NULL) {
+        r->queue_last->next = p;
+    } else {
+        r->queue_first = p;
+    }
+    r->queue_last = p;
+}
+
+void replica_propose_part(struct replica *r, enum replica_part_kind kind,
+                          struct bytes commands, uint32_t count, void *owner,
+                          replica_done_fn *done)
+{
+    struct replica_proposal *p = proposal_building(r);
+    if (p->count > 0 &&
+        (p->commands.len + commands.len > REPLICA_PROPOSAL_BYTES ||
+         p->count + count > REPLICA_PROPOSAL_COMMANDS)) {
+        proposal_enqueue(r);
+        p = proposal_building(r);
+    }
+    buf_add(&p->commands, commands.p, commands.len);
+    p->count += count;
+    p->parts =
+        mem_grow(p->parts, &p->part_cap, p->part_count + 1, sizeof(*p->parts));
+    p->parts[p->part_count++] = (struct replica_part){
+        .kind = kind, .count = count, .owner = owner, .done = done};
+}
+
+/* Its disk, or its state outgrows the store. */
+static bool is_full(const struct replica *r)
+{
+    return cluster_full(r->cluster) || checkpoint_full(r->checkpoint);
+}
+
+/* The disk is full: who publishes hears so, and is not kept waiting. `rest`
+ * gets the other commands, which wait; returns how many. A repeat of QoS 2 is
+ * among them: refused, its packet id would be free for the client and not for
+ * the machine, which would swallow the next message that has it. */
+static uint32_t refuse_publishes(const struct replica *r,
+                                 struct exchange_batch *b, struct buf *rest)
+{
+    struct reader reader = reader_of(buf_bytes(&b->commands));
+    struct command c;
+    uint32_t kept = 0;
+    b->results = mem_zalloc(b->count, sizeof(*b->results));
+    for (uint32_t i = 0; i < b->count; i++) {
+        const uint8_t *start = reader.p;
+        int rc = command_next(&reader, &c);
+        assert(rc == 1);
+        if (c.type == COMMAND_PUBLISH &&
+            !machine_is_repeat(r->machine, &c.publish)) {
+            b->results[i].reason = REASON_QUOTA_EXCEEDED;
+            counter_add(COUNTER_MESSAGES_DROPPED, 1);
+            counter_add(COUNTER_DROPPED_STORAGE_FULL, 1);
+        } else {
+            buf_add(rest, start, (size_t)(reader.p - start));
+            kept++;
+        }
+    }
+    return kept;
+}
+
+static void take_batch_when_full(struct replica *r, struct exchange_batch *b)
+{
+    struct buf rest = {0};
+    uint32_t kept = refuse_publishes(r, b, &rest);
+    if (kept > 0) {
+        replica_propose_part(r, REPLICA_PART_BATCH, buf_bytes(&rest), kept, b,
+                             NULL);
+    } else {
+        b->status = 0;
+        replica_post(r, b->worker, &b->item);
+    }
+    buf_close(&rest);
+}
+
+void replica_take_batch(struct replica *r, struct exchange_batch *b)
+{
+    if (b->incarnation != 0 && b->incarnation != r->incarnation) {
+        /* Of clients that are being closed: what they sent before is lost. */
+        b->status = ERR_UNKNOWN;
+        replica_post(r, b->worker, &b->item);
+        return;
+    }
+    if (is_full(r)) {
+        take_batch_when_full(r, b);
+        return;
+    }
+    replica_propose_part(r, REPLICA_PART_BATCH, buf_bytes(&b->commands),
+                         b->count, b, NULL);
+}
+
+/* OPEN and CLOSED of a transient client need no log on a cluster of one, once
+ * its incarnation is open: before, they wait for it with what is logged. They
+ * may overtake commands of the same client that wait for the disk: those stand
+ * for themselves (nothing in them refers to a transient session's state). */
+static bool command_is_volatile(struct replica *r, struct bytes command)
+{
+    if (!r->alone || r->incarnation == 0) {
+        return false;
+    }
+    struct reader reader = reader_of(command);
+    struct command c;
+    return command_next(&reader, &c) == 1 && !machine_needs_log(r->machine, &c);
+}
+
+/* On a cluster of one sessions that are not in the log count here, since they
+ * cannot where it is applied. */
+static bool is_beyond_limit(struct replica *r, struct bytes command)
+{
+    struct reader reader = reader_of(command);
+    struct command c;
+    return r->alone && command_next(&reader, &c) == 1 &&
+           c.type == COMMAND_OPEN &&
+           machine_is_full(r->machine, c.open.client_id);
+}
+
+static bool is_open(struct bytes command)
+{
+    struct reader reader = reader_of(command);
+    struct command c;
+    return command_next(&reader, &c) == 1 && c.type == COMMAND_OPEN;
+}
+
+void replica_refuse(struct replica *r, uint64_t conn, uint8_t reason)
+{
+    struct exchange_close *x = mem_zalloc(1, sizeof(*x));
+    x->item.type = EXCHANGE_CLOSE;
+    x->conn = conn;
+    x->reason = reason;
+    replica_post(r, EXCHANGE_CONN_WORKER(conn), &x->item);
+}
+
+static void propose_command(struct replica *r, struct bytes command)
+{
+    struct buf judged = {0};
+    if (replica_judge_open(r, command, &judged)) {
+        command = buf_bytes(&judged);
+    }
+    replica_propose_part(r, REPLICA_PART_COMMAND, command, 1, NULL, NULL);
+    buf_close(&judged);
+}
+
+/* A client that was here while this node was out of touch: has it been
+ * connected anew since? What is left of it here goes. */
+static bool has_moved(const struct replica *r, struct bytes client_id,
+                      uint64_t since_ms)
+{
+    struct machine_session s;
+    return machine_session_get(r->machine, client_id, &s) &&
+           (s.durable || (s.online && s.connected_ms > since_ms));
+}
+
+/* What depends on whether the node is, or was, out of touch; true if there is
+ * nothing more to do. */
+static bool take_apart(struct replica *r, const struct exchange_command *x)
+{
+    uint64_t since_ms = replica_guest_gone(r, x->conn);
+    if (!x->again && !x->guest) {
+        return since_ms != 0; /* its end, and nobody else knew of it */
+    }
+    struct reader reader = reader_of(buf_bytes(&x->command));
+    struct command c;
+    int rc = command_next(&reader, &c);
+    assert(rc == 1 && c.type == COMMAND_OPEN);
+    (void)rc;
+    if (x->guest) {
+        return replica_guest_comes(r, x->conn, c.open.client_id);
+    }
+    if (has_moved(r, c.open.client_id, since_ms)) {
+        replica_refuse(r, x->conn, REASON_SESSION_TAKEN_OVER);
+        return true;
+    }
+    return false;
+}
+
+void replica_take_command(struct replica *r, struct exchange_command *c)
+{
+    struct bytes command = buf_bytes(&c->command);
+    if (replica_bans_open(r, command)) {
+        counter_add(COUNTER_CLIENT_REFUSED_BANNED, 1);
+        replica_refuse(r, c->conn,
+                       c->again ? REASON_ADMINISTRATIVE_ACTION : REASON_BANNED);
+    } else if (take_apart(r, c)) {
+        /* done */
+    } else if (command_is_volatile(r, command)) {
+        struct machine_result result;
+        (void)replica_apply_volatile(r, command, &result, 1);
+    } else if (is_beyond_limit(r, command) ||
+               (is_full(r) && is_open(command))) {
+        counter_add(COUNTER_CLIENT_REFUSED_LIMIT, 1);
+        replica_refuse(r, c->conn, REASON_QUOTA_EXCEEDED);
+    } else {
+        propose_command(r, command);
+    }
+    exchange_free(&c->item);
+}
+
+int replica_apply_volatile(struct replica *r, struct bytes batch,
+                           struct machine_result *results, size_t max)
+{
+    struct machine_at at = {.index = cluster_applied(r->cluster),
+                            .stamp_ms = replica_now_ms(r),
+                            .node = r->self,
+                            .incarnation = r->incarnation};
+    int n = machine_apply_volatile(r->machine, &at, batch, results, max);
+    if (n < 0) {
+        fatal("replica", "a command of this node cannot be decoded: %s",
+              error_text(n));
+    }
+    return n;
+}
+
+void replica_submit(struct replica *r, struct bytes command,
+                    replica_done_fn *done, void *ctx)
+{
+    replica_propose_part(r, REPLICA_PART_SUBMIT, command, 1, ctx, done);
+}
+
+void replica_propose_flush(struct replica *r)
+{
+    proposal_enqueue(r);
+    while (r->queue_first != NULL) {
+        struct replica_proposal *p = r->queue_first;
+        int rc = cluster_propose(r->cluster, buf_bytes(&p->commands),
+                                 (uint64_t)(uintptr_t)p);
+        if (rc == ERR_FULL || rc == ERR_CLOSED) {
+            /* Admission, or no open incarnation: waits for a later turn. The
+             * workers bound what gathers here. */
+            counter_add(COUNTER_CLUSTER_HELD, 1);
+            return;
+        }
+        r->queue_first = p->next;
+        if (r->queue_first == NULL) {
+            r->queue_last = NULL;
+        }
+        list_push_back(&r->flying, &p->link);
+        if (rc != 0) {
+            log_error("replica", "a proposal of %zu bytes was refused: %s",
+                      p->commands.len, error_text(rc));
+            replica_proposal_lost(r, p);
+            continue;
+        }
+        /* The cluster copied it. */
+        buf_close(&p->commands);
+    }
+}
+
+static void batch_applied(struct replica *r, struct exchange_batch *b,
+                          const struct machine_result *results, size_t n,
+                          uint64_t index)
+{
+    b->status = 0;
+    b->index = index;
+    bool refused = b->results != NULL; /* some were */
+    if (!refused) {
+        b->results = mem_zalloc(b->count, sizeof(*b->results));
+    }
+    size_t at = 0;
+    for (size_t i = 0; i < b->count; i++) {
+        if (refused && b->results[i].reason != REASON_SUCCESS) {
+            continue;
+        }
+        assert(at < n);
+        b->results[i].reason = results[at].reason;
+        b->results[i].routed = results[at].routed;
+        b->results[i].ignored = results[at].ignored;
+        b->results[i].id = results[at].id;
+        at++;
+    }
+    assert(at == n);
+    replica_answer_batch(r, b);
+}
+
+static void count_ignored(const struct machine_result *results, size_t count)
+{
+    uint64_t ignored = 0;
+    for (size_t i = 0; i < count; i++) {
+        ignored += results[i].ignored;
+    }
+    counter_add(COUNTER_CLUSTER_COMMANDS_IGNORED, ignored);
+}
+
+void replica_proposal_applied(struct replica *r, struct replica_proposal *p,
+                              uint64_t index, size_t results)
+{
+    assert(results == p->count);
+    count_ignored(r->results, results);
+    list_remove(&p->link);
+    size_t at = 0;
+    for (size_t i = 0; i < p->part_count; i++) {
+        struct replica_part *part = &p->parts[i];
+        const struct machine_result *first = r->results + at;
+        switch (part->kind) {
+        case REPLICA_PART_BATCH:
+            batch_applied(r, part->owner, first, part->count, index);
+            break;
+        case REPLICA_PART_COMMAND:
+            break;
+        case REPLICA_PART_SUBSCRIBE:
+            replica_subscribe_applied(r, part->owner, index, first,
+                                      part->count);
+            break;
+        case REPLICA_PART_SUBMIT:
+            if (part->done != NULL) {
+                part->done(part->owner, 0, first);
+            }
+            break;
+        case REPLICA_PART_DUTY:
+            --*(unsigned *)part->owner;
+            break;
+        }
+        at += part->count;
+    }
+    proposal_free(p);
+}
+
+void replica_proposal_lost(struct replica *r, struct replica_proposal *p)
+{
+    list_remove(&p->link);
+    for (size_t i = 0; i < p->part_count; i++) {
+        struct replica_part *part = &p->parts[i];
+        struct exchange_batch *b = part->owner;
+        switch (part->kind) {
+        case REPLICA_PART_BATCH:
+            b->status = ERR_UNKNOWN;
+            replica_post(r, b->worker, &b->item);
+            break;
+        case REPLICA_PART_COMMAND:
+            break;
+        case REPLICA_PART_SUBSCRIBE:
+            replica_subscribe_lost(r, part->owner);
+            break;
+        case REPLICA_PART_SUBMIT:
+            if (part->done != NULL) {
+                part->done(part->owner, ERR_UNKNOWN, NULL);
+            }
+            break;
+        case REPLICA_PART_DUTY:
+            --*(unsigned *)part->owner;
+            break;
+        }
+    }
+    proposal_free(p);
+}
+
+void replica_proposals_drop(struct replica *r)
+{
+    if (r->building != NULL) {
+        list_push_back(&r->flying, &r->building->link);
+        r->building = NULL;
+    }
+    for (struct replica_proposal *p = r->queue_first; p != NULL; p = p->next) {
+        list_push_back(&r->flying, &p->link);
+    }
+    r->queue_first = NULL;
+    r->queue_last = NULL;
+    while (!list_empty(&r->flying)) {
+        replica_proposal_lost(
+            r, container_of(r->flying.next, struct replica_proposal, link));
+    }
+}
+
+bool replica_proposals_pending(const struct replica *r)
+{
+    return r->building != NULL || r->queue_first != NULL ||
+           !list_empty(&r->flying);
+}

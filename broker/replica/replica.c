@@ -1,0 +1,695 @@
+#include "broker/replica/replica.h"
+
+#include "base/clock.h"
+#include "base/counter.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "base/planted.h"
+#include "broker/replica/internal.h"
+#include "storage/snapshot.h"
+
+#include <assert.h>
+
+/* Ending gracefully: this long for pending commands, before leadership goes. */
+#define REPLICA_STOP_MS 3000u
+
+/* ---- rows that the machine has forgotten (machine_options.read) */
+static int read_row(void *ctx, uint8_t table, uint64_t key, struct bytes *out)
+{
+    struct replica *r = ctx;
+    if (r->installing) {
+        return ERR_CLOSED;
+    }
+    if (r->view == NULL) {
+        int rc = tables_view_open(r->tables, &r->view);
+        if (rc != 0) {
+            return rc;
+        }
+    }
+    int rc = tables_view_get(r->view, table, key, out);
+    if (rc == ERR_CORRUPT) {
+        fatal("replica",
+              "%s is damaged: run avocetd --rejoin to get everything from the "
+              "other nodes, or restore a backup",
+              r->state_env.path);
+    }
+    return rc;
+}
+
+/* At the end of a turn, and when there is something newer to read. */
+static void forget_view(struct replica *r)
+{
+    tables_view_close(r->view);
+    r->view = NULL;
+}
+
+/* ---- what the cluster tells (struct cluster_events) */
+static void apply(void *ctx, const struct cluster_entry *e)
+{
+    struct replica *r = ctx;
+    struct replica_proposal *p =
+        e->mine ? (struct replica_proposal *)(uintptr_t)e->cookie : NULL;
+    struct machine_at at = {.index = e->index,
+                            .stamp_ms = e->stamp_ms,
+                            .node = e->node,
+                            .incarnation = e->incarnation};
+    if (p != NULL && p->count > r->results_cap) {
+        r->results = mem_grow(r->results, &r->results_cap, p->count,
+                              sizeof(*r->results));
+    }
+    int n =
+        machine_apply(r->machine, &at, e->payload,
+                      p != NULL ? r->results : NULL, p != NULL ? p->count : 0);
+    if (n < 0) {
+        fatal("replica",
+              "log entry %llu cannot be applied (%s): this program is older "
+              "than the cluster's, or its log is damaged",
+              (unsigned long long)e->index, error_text(n));
+    }
+    r->log_bytes += e->payload.len;
+    counter_add(COUNTER_CLUSTER_APPLIED, (uint64_t)n);
+    if (p != NULL) {
+        replica_proposal_applied(r, p, e->index, (size_t)n);
+    }
+}
+
+static void node_up(void *ctx, const struct cluster_entry *e, uint64_t node,
+                    uint64_t incarnation)
+{
+    struct replica *r = ctx;
+    struct machine_at at = {e->index, e->stamp_ms, node, incarnation};
+    machine_node_up(r->machine, &at, node, incarnation);
+    log_notice("cluster", "node %llu is up, incarnation %llu",
+               (unsigned long long)node, (unsigned long long)incarnation);
+    replica_send_nodes(r);
+}
+
+static void node_down(void *ctx, const struct cluster_entry *e, uint64_t node,
+                      uint64_t incarnation)
+{
+    struct replica *r = ctx;
+    struct machine_at at = {e->index, e->stamp_ms, node, incarnation};
+    machine_node_down(r->machine, &at, node, incarnation);
+    log_notice("cluster", "node %llu is down, incarnation %llu",
+               (unsigned long long)node, (unsigned long long)incarnation);
+    replica_send_nodes(r);
+}
+
+static void level(void *ctx, const struct cluster_entry *at, uint32_t n)
+{
+    log_notice("cluster", "machine level is %u", n);
+}
+
+static void incarnation_open(void *ctx, uint64_t incarnation)
+{
+    struct replica *r = ctx;
+    r->incarnation = incarnation;
+    replica_database_opened(r);
+    replica_interest_announce(r);
+    replica_subscribe_again(r);
+    replica_send_nodes(r);
+    replica_send_incarnation(r, r->self, incarnation);
+}
+
+static void incarnation_closed(void *ctx, uint64_t incarnation)
+{
+    struct replica *r = ctx;
+    r->incarnation = 0;
+    /* Behind those that are lost nothing may go out under the next one. */
+    replica_proposals_drop(r);
+    replica_subscribe_closed(r);
+    log_warning("cluster",
+                "this node was declared down (incarnation %llu): clients of "
+                "whom others have something are sent to other nodes",
+                (unsigned long long)incarnation);
+    replica_send_incarnation(r, r->self, 0);
+}
+
+static void proposal_lost(void *ctx, uint64_t cookie)
+{
+    replica_proposal_lost(ctx, (struct replica_proposal *)(uintptr_t)cookie);
+}
+
+static void role_changed(void *ctx, enum cluster_role role, uint64_t leader,
+                         uint64_t term)
+{
+    static const char *const names[] = {"follower", "candidate", "leader"};
+    log_info("cluster", "role=%s leader=%llu term=%llu", names[role],
+             (unsigned long long)leader, (unsigned long long)term);
+    assert(!PLANTED(end_as_candidate) || role != CLUSTER_CANDIDATE ||
+           term != 4);
+    const struct replica *r = ctx;
+    if (r->access != NULL) {
+        access_lead(r->access, role == CLUSTER_LEADER);
+    }
+}
+
+static void barrier_done(void *ctx, uint64_t cookie, bool ok)
+{
+    replica_subscribe_barrier(ctx, cookie, ok);
+}
+
+static void checkpoint_wanted(void *ctx)
+{
+    struct replica *r = ctx;
+    checkpoint_ask(r->checkpoint);
+}
+
+static void install(void *ctx, const char *staging, struct bytes meta)
+{
+    struct replica *r = ctx;
+    r->installing = true;
+    forget_view(r);
+    log_notice("cluster", "a snapshot arrived and is being loaded");
+    checkpoint_load_staged(r->checkpoint, staging, &r->state_env,
+                           &r->machine_options);
+}
+
+static void mesh_accept_peer(void *ctx, const struct channel *channel,
+                             uint64_t node, uint64_t incarnation,
+                             uint32_t worker, struct bytes rest)
+{
+    struct replica *r = ctx;
+    struct exchange_mesh *x = mem_zalloc(1, sizeof(*x));
+    x->item.type = EXCHANGE_MESH;
+    x->channel = *channel;
+    x->node = node;
+    x->incarnation = incarnation;
+    x->worker = worker;
+    buf_add(&x->rest, rest.p, rest.len);
+    replica_post(r, worker % r->workers, &x->item);
+}
+
+/* ---- questions between nodes */
+struct asking {
+    replica_answer_fn *done;
+    void *ctx;
+};
+
+static void request(void *ctx, uint64_t node, uint64_t request_id,
+                    struct bytes body)
+{
+    struct replica *r = ctx;
+    if (r->on_request != NULL) {
+        r->on_request(r->on_request_ctx, r, node, request_id, body);
+    }
+}
+
+static void answer(void *ctx, uint64_t cookie, bool ok, struct bytes body)
+{
+    struct asking *a = (struct asking *)(uintptr_t)cookie;
+    a->done(a->ctx, ok, body);
+    mem_free(a);
+}
+
+void replica_on_request(struct replica *r, replica_request_fn *fn, void *ctx)
+{
+    r->on_request = fn;
+    r->on_request_ctx = ctx;
+}
+
+void replica_request(struct replica *r, uint64_t node, struct bytes body,
+                     unsigned timeout_ms, replica_answer_fn *done, void *ctx)
+{
+    struct asking *a = mem_zalloc(1, sizeof(*a));
+    *a = (struct asking){.done = done, .ctx = ctx};
+    cluster_request(r->cluster, node, body, (uint64_t)(uintptr_t)a, timeout_ms);
+}
+
+static void removed(void *ctx)
+{
+    log_notice("cluster", "this node was removed from the cluster: its clients "
+                          "are disconnected");
+    replica_send_incarnation(ctx, 0, 0);
+}
+
+/* ---- checkpoints */
+static void checkpoint_position(void *ctx, struct buf *out)
+{
+    struct replica *r = ctx;
+    cluster_position(r->cluster, out);
+    r->log_bytes = 0;
+}
+
+static void checkpoint_done(void *ctx, struct bytes position)
+{
+    struct replica *r = ctx;
+    forget_view(r);
+    cluster_checkpointed(r->cluster, position);
+}
+
+static void checkpoint_loaded(void *ctx, struct machine *m, struct tables *t,
+                              const char *error)
+{
+    struct replica *r = ctx;
+    if (m == NULL) {
+        fatal("replica", "the snapshot cannot be used: %s", error);
+    }
+    replica_routes_reset(r);
+    replica_bans_reset(r);
+    replica_config_reset(r);
+    replica_database_replace(r, m);
+    machine_destroy(r->machine);
+    r->machine = m;
+    r->tables = t;
+    machine_announce(m);
+    r->installing = false;
+    log_notice("cluster", "the snapshot is in use");
+    cluster_installed(r->cluster, t);
+    replica_send_nodes(r);
+}
+
+static const struct checkpoint_events checkpoint_event_table = {
+    .position = checkpoint_position,
+    .done = checkpoint_done,
+    .loaded = checkpoint_loaded,
+};
+
+/* ---- the inbox */
+static void take_applied(struct replica *r, struct exchange_applied *x)
+{
+    r->applied_wait =
+        mem_grow(r->applied_wait, &r->applied_wait_cap,
+                 r->applied_wait_count + 1, sizeof(struct exchange_applied *));
+    r->applied_wait[r->applied_wait_count++] = x;
+}
+
+static void answer_applied(struct replica *r)
+{
+    uint64_t applied = cluster_applied(r->cluster);
+    size_t kept = 0;
+    for (size_t i = 0; i < r->applied_wait_count; i++) {
+        struct exchange_applied *x = r->applied_wait[i];
+        if (x->index <= applied) {
+            replica_answer(r, x->worker, &x->item);
+        } else {
+            r->applied_wait[kept++] = x;
+        }
+    }
+    r->applied_wait_count = kept;
+}
+
+static void take_call(struct replica *r, struct exchange_call *c)
+{
+    struct inbox *reply_to = c->reply_to;
+    c->fn(r, c);
+    if (reply_to != NULL) {
+        inbox_post(reply_to, &c->item);
+    }
+}
+
+/* Publishers wait for that node: the leader may have to declare one down. */
+static void take_link_down(struct replica *r, struct exchange_node *x)
+{
+    log_warning("mesh", "no connection to live node %llu",
+                (unsigned long long)x->node);
+    if (r->incarnation != 0 && !r->alone) {
+        cluster_unreachable(r->cluster, x->node);
+    }
+    exchange_free(&x->item);
+}
+
+static void receive(void *ctx, struct inbox_item *item)
+{
+    struct replica *r = ctx;
+    switch ((enum exchange_type)item->type) {
+    case EXCHANGE_BATCH:
+        replica_take_batch(r, (struct exchange_batch *)item);
+        break;
+    case EXCHANGE_COMMAND:
+        replica_take_command(r, (struct exchange_command *)item);
+        break;
+    case EXCHANGE_SUBSCRIBE:
+        replica_take_subscribe(r, (struct exchange_subscribe *)item);
+        break;
+    case EXCHANGE_APPLIED:
+        take_applied(r, (struct exchange_applied *)item);
+        break;
+    case EXCHANGE_ROUTES:
+        replica_routes_answered(r, (struct exchange_routes *)item);
+        break;
+    case EXCHANGE_CALL:
+        take_call(r, (struct exchange_call *)item);
+        break;
+    case EXCHANGE_LINK_DOWN:
+        take_link_down(r, (struct exchange_node *)item);
+        break;
+    case EXCHANGE_OPENED:
+    case EXCHANGE_CLOSE:
+    case EXCHANGE_DELIVERIES:
+    case EXCHANGE_NODES:
+    case EXCHANGE_INCARNATION:
+    case EXCHANGE_RIGHTS:
+    case EXCHANGE_MESH:
+    case EXCHANGE_FORWARD:
+    case EXCHANGE_SOCKET:
+    case EXCHANGE_ACCESS:
+        fatal("replica",
+              "an item of type %u came to the cluster thread, which "
+              "is one for workers",
+              (unsigned)item->type);
+    }
+}
+
+/* ---- the turn */
+static void stop_step(struct replica *r)
+{
+    if (!r->stopping) {
+        return;
+    }
+    bool waiting = r->stop_graceful && replica_proposals_pending(r) &&
+                   clock_mono_ms() < r->stop_deadline_ms;
+    if (!waiting) {
+        r->stopping = false;
+        cluster_stop(r->cluster, r->stop_graceful);
+    }
+}
+
+/* Behind what the cluster did in this turn. What is proposed here goes out at
+ * the start of the next one, so the loop does not block then. */
+static bool before_sleep(void *ctx)
+{
+    struct replica *r = ctx;
+    replica_lead(r);
+    replica_routes_flush(r);
+    bool more = replica_subscribe_step(r);
+    more |= replica_bans_step(r);
+    replica_database_step(r);
+    answer_applied(r);
+    replica_effects_flush(r);
+    if (!r->installing) {
+        more |= checkpoint_step(r->checkpoint, clock_boot_ms(), r->log_bytes,
+                                cluster_streaming(r->cluster));
+        more |= delayed_step(machine_delayed(r->machine), replica_now_ms(r),
+                             DELAYED_NEAR_MS);
+    }
+    forget_view(r);
+    atomic_store_explicit(&r->retained,
+                          retained_count(machine_retained(r->machine)),
+                          memory_order_relaxed);
+    stop_step(r);
+    more |= r->building != NULL;
+    return more || !inbox_sleep(r->inbox);
+}
+
+/* Before the cluster's part of a turn: takes what the workers sent. */
+static void after_sleep(void *ctx)
+{
+    struct replica *r = ctx;
+    inbox_awake(r->inbox);
+    (void)inbox_drain(r->inbox);
+    replica_propose_flush(r);
+}
+
+static void on_timer(evutil_socket_t fd, short what, void *ctx)
+{
+    /* The turn that this wakes up does the work. */
+}
+
+static void thread_main(void *arg)
+{
+    struct replica *r = arg;
+    cluster_run(r->cluster, before_sleep, after_sleep, r);
+}
+
+/* ---- life */
+static const struct cluster_events event_table = {
+    .apply = apply,
+    .node_up = node_up,
+    .node_down = node_down,
+    .level = level,
+    .incarnation_open = incarnation_open,
+    .incarnation_closed = incarnation_closed,
+    .proposal_lost = proposal_lost,
+    .role = role_changed,
+    .barrier_done = barrier_done,
+    .checkpoint_wanted = checkpoint_wanted,
+    .install = install,
+    .mesh_accept = mesh_accept_peer,
+    .request = request,
+    .answer = answer,
+    .removed = removed,
+};
+
+static int load_state(struct replica *r, struct tables_view *view,
+                      struct bytes meta, struct buf *position, char *error)
+{
+    struct bytes blob;
+    int rc = checkpoint_meta(meta, &blob);
+    if (rc != 0) {
+        snprintf(error, 256, "the state in %s cannot be used: %s", r->data_dir,
+                 rc == ERR_VERSION ? "another version of the program wrote it"
+                                   : "its meta record is damaged");
+        return rc;
+    }
+    buf_add(position, blob.p, blob.len);
+    char why[512] = {0};
+    rc = machine_load(r->machine, view, why);
+    if (rc != 0) {
+        snprintf(error, 256,
+                 "%.60s: %.100s; run avocetd --rejoin to get everything from "
+                 "the other nodes, or restore a backup",
+                 r->data_dir, why);
+    }
+    return rc;
+}
+
+static int open_state(struct replica *r, const struct replica_options *opt,
+                      struct buf *position, char *error)
+{
+    char *path = mem_printf("%s/state", opt->data_dir);
+    r->staging = mem_printf("%s/staging", opt->data_dir);
+    int rc = snapshot_recover(r->staging, path);
+    if (rc != 0) {
+        snprintf(error, 256,
+                 "%.120s cannot be changed: %s; check the disk, and that the "
+                 "user that avocetd runs as owns the directory",
+                 opt->data_dir, error_text(rc));
+        mem_free(path);
+        return rc;
+    }
+    r->state_env = (struct env_options){.path = path,
+                                        .kind = "state",
+                                        .version = CHECKPOINT_FORMAT,
+                                        .version_min = CHECKPOINT_FORMAT,
+                                        .map_bytes = opt->cluster.map_bytes,
+                                        .sync = true};
+    rc = tables_open(&r->tables, &r->state_env, error);
+    if (rc != 0) {
+        return rc;
+    }
+    struct tables_view *view;
+    rc = tables_view_open(r->tables, &view);
+    if (rc != 0) {
+        snprintf(error, 256, "%s: cannot be read", path);
+        return rc;
+    }
+    struct bytes meta = tables_view_meta(view);
+    if (meta.len > 0) {
+        rc = load_state(r, view, meta, position, error);
+    }
+    tables_view_close(view);
+    return rc;
+}
+
+int replica_open(struct replica **out, const struct replica_options *opt,
+                 char *error)
+{
+    struct replica *r = mem_zalloc(1, sizeof(*r));
+    struct buf position = {0};
+    r->workers = opt->workers;
+    r->self = opt->cluster.id;
+    r->data_dir = mem_strdup(opt->data_dir);
+    replica_settings_init(r, opt);
+    r->access = opt->access == NULL ? NULL : access_ref(opt->access);
+    list_init(&r->flying);
+    list_init(&r->waiting);
+    list_init(&r->postponed);
+    list_init(&r->routing);
+    list_init(&r->scans);
+    r->routes = filter_index_create(sizeof(struct replica_route));
+    r->bans = bans_create();
+    r->users_gone = (struct dictionary)DICTIONARY_EMPTY;
+    r->admission = opt->admission;
+    r->machine_options =
+        (struct machine_options){.self = r->self,
+                                 .events = &replica_machine_events,
+                                 .ctx = r,
+                                 .read = read_row};
+    r->machine = machine_create(&r->machine_options);
+    int rc = open_state(r, opt, &position, error);
+    if (rc == 0) {
+        struct cluster_options co = opt->cluster;
+        co.data_dir = opt->data_dir;
+        co.state = r->tables;
+        co.position = buf_bytes(&position);
+        co.events = &event_table;
+        co.events_ctx = r;
+        rc = cluster_open(&r->cluster, &co, error);
+    }
+    buf_close(&position);
+    if (rc != 0) {
+        replica_destroy(r);
+        return rc;
+    }
+    r->alone = cluster_alone(r->cluster);
+    struct event_base *base = cluster_base(r->cluster);
+    r->inbox = inbox_create(base, receive, r);
+    r->timer = event_new(base, -1, 0, on_timer, r);
+    struct checkpoint_events ce = checkpoint_event_table;
+    ce.ctx = r;
+    r->checkpoint = checkpoint_start(base, r->machine, r->tables, &ce);
+    *out = r;
+    return 0;
+}
+
+void replica_connect(struct replica *r, struct inbox *const *workers,
+                     unsigned n)
+{
+    assert(n == r->workers);
+    for (unsigned w = 0; w < n; w++) {
+        r->out[w].inbox = workers[w];
+    }
+}
+
+struct inbox *replica_inbox(struct replica *r)
+{
+    return r->inbox;
+}
+
+void replica_start(struct replica *r)
+{
+    machine_announce(r->machine);
+    if (r->access != NULL) {
+        access_serve(r->access, replica_publish, r);
+    }
+    r->thread = thread_start("cluster", thread_main, r);
+}
+
+static void stop_call(void *owner, struct exchange_call *call)
+{
+    struct replica *r = owner;
+    r->stopping = true;
+    r->stop_graceful = call->arg != NULL;
+    r->stop_deadline_ms = clock_mono_ms() + REPLICA_STOP_MS;
+    mem_free(call);
+}
+
+void replica_stop(struct replica *r, bool graceful)
+{
+    if (r->thread == NULL) {
+        return;
+    }
+    struct exchange_call *call = mem_zalloc(1, sizeof(*call));
+    call->item.type = EXCHANGE_CALL;
+    call->fn = stop_call;
+    call->arg = graceful ? r : NULL;
+    inbox_post(r->inbox, &call->item);
+    thread_join(r->thread);
+    r->thread = NULL;
+    if (graceful && !r->installing) {
+        checkpoint_final(r->checkpoint);
+    }
+}
+
+static void drop_chain(struct replica_chain *c)
+{
+    while (c->first != NULL) {
+        struct inbox_item *next = c->first->next;
+        exchange_free(c->first);
+        c->first = next;
+    }
+}
+
+static void drop_outgoing(struct replica *r)
+{
+    for (unsigned w = 0; w < r->workers; w++) {
+        struct replica_outgoing *o = &r->out[w];
+        if (o->deliveries != NULL) {
+            exchange_free(&o->deliveries->item);
+        }
+        if (o->routes != NULL) {
+            exchange_free(&o->routes->item);
+        }
+        drop_chain(&o->items);
+        drop_chain(&o->answers);
+    }
+}
+
+void replica_destroy(struct replica *r)
+{
+    if (r == NULL) {
+        return;
+    }
+    assert(r->thread == NULL);
+    if (r->checkpoint != NULL) {
+        checkpoint_stop(r->checkpoint);
+    }
+    if (r->cluster != NULL) {
+        event_free(r->timer);
+        inbox_destroy(r->inbox); /* what was in it is proposed … */
+        replica_proposals_drop(r);
+        cluster_close(r->cluster);
+    }
+    drop_outgoing(r);
+    replica_subscribe_close(r);
+    replica_guests_close(r);
+    replica_routes_close(r);
+    machine_destroy(r->machine);
+    tables_view_close(r->view);
+    access_unref(r->access);
+    bans_destroy(r->bans);
+    dictionary_clear(&r->users_gone);
+    if (r->tables != NULL) {
+        tables_close(r->tables);
+    }
+    for (size_t i = 0; i < r->applied_wait_count; i++) {
+        exchange_free(&r->applied_wait[i]->item);
+    }
+    mem_free(r->applied_wait);
+    mem_free(r->results);
+    mem_free((char *)(uintptr_t)r->state_env.path);
+    mem_free(r->staging);
+    mem_free(r->data_dir);
+    replica_settings_close(r);
+    mem_free(r);
+}
+
+/* ---- reading */
+const _Atomic uint64_t *replica_lease(const struct replica *r)
+{
+    return cluster_lease(r->cluster);
+}
+
+const _Atomic int64_t *replica_time_offset(const struct replica *r)
+{
+    return cluster_time_offset(r->cluster);
+}
+
+const _Atomic uint64_t *replica_retained(const struct replica *r)
+{
+    return &r->retained;
+}
+
+struct machine *replica_machine(struct replica *r)
+{
+    return r->machine;
+}
+
+struct cluster *replica_cluster(struct replica *r)
+{
+    return r->cluster;
+}
+
+void replica_status(const struct replica *r, struct cluster_status *out)
+{
+    cluster_status(r->cluster, out);
+    out->full = out->full || checkpoint_full(r->checkpoint);
+}
+
+uint64_t replica_now_ms(const struct replica *r)
+{
+    int64_t offset = atomic_load_explicit(cluster_time_offset(r->cluster),
+                                          memory_order_relaxed);
+    return (uint64_t)((int64_t)clock_boot_ms() + offset);
+}

@@ -1,0 +1,404 @@
+#include "base/mem.h"
+#include "base/planted.h"
+#include "broker/replica/internal.h"
+
+#include <assert.h>
+
+/* Refused by the worker, or nothing to do (0x11 no subscription existed). */
+static bool filter_skipped(const struct exchange_filter *f)
+{
+    return f->reason >= 0x80 || f->reason == REASON_NO_SUBSCRIPTION_EXISTED;
+}
+
+static bool filter_shared(struct bytes full, struct topic_filter *parsed)
+{
+    int rc = topic_filter_parse(parsed, full);
+    assert(rc == 0);
+    (void)rc;
+    return parsed->group.len > 0;
+}
+
+/* Some filters change what this node's publishers and others must know. */
+static uint32_t collect_interest(struct replica *r,
+                                 const struct exchange_subscribe *x,
+                                 struct buf *changes)
+{
+    uint32_t n = 0;
+    for (uint32_t i = 0; i < x->count; i++) {
+        const struct exchange_filter *f = &x->filters[i];
+        if (f->turns) {
+            n += replica_interest(r, x->worker, f->full, !x->remove, changes);
+        }
+    }
+    return n;
+}
+
+/* The machine holds a durable session's subscriptions, and shared ones of
+ * every session. */
+static void collect_logged(struct subscribing *s, struct buf *list)
+{
+    const struct exchange_subscribe *x = s->x;
+    mem_free(s->logged); /* of an incarnation before */
+    s->logged = mem_zalloc(x->count + 1, sizeof(*s->logged));
+    for (uint32_t i = 0; i < x->count; i++) {
+        const struct exchange_filter *f = &x->filters[i];
+        struct topic_filter parsed;
+        if (f->reason >= 0x80 ||
+            !(x->durable || filter_shared(f->full, &parsed))) {
+            continue;
+        }
+        s->logged[s->logged_count++] = i;
+        if (x->remove) {
+            buf_add_blob(list, f->full);
+            continue;
+        }
+        struct command_filter cf = {
+            .full = f->full,
+            .qos = f->qos,
+            .no_local = f->no_local,
+            .retain_as_published = f->retain_as_published,
+            .retain_handling = f->retain_handling,
+            .subscription_id = f->subscription_id,
+        };
+        command_filter_put(list, &cf);
+    }
+}
+
+static uint32_t encode_interest(struct replica *r,
+                                const struct exchange_subscribe *x,
+                                struct buf *out)
+{
+    struct buf changes = {0};
+    uint32_t n = collect_interest(r, x, &changes);
+    if (n > 0) {
+        struct command c = {
+            .type = COMMAND_INTEREST,
+            .interest = {.changes = buf_bytes(&changes), .count = n}};
+        command_encode(out, &c);
+    }
+    buf_close(&changes);
+    return n > 0;
+}
+
+static struct bytes client_id_of(const struct replica *r, uint64_t session)
+{
+    struct machine_session found;
+    return machine_session_by_id(r->machine, session, &found)
+               ? found.client_id
+               : (struct bytes){0};
+}
+
+/* `*needs_log`: on a cluster of one, may the command be applied past the
+ * log? */
+static uint32_t encode_logged(struct replica *r, struct subscribing *s,
+                              struct buf *out, bool *needs_log)
+{
+    struct buf list = {0};
+    collect_logged(s, &list);
+    if (s->logged_count > 0) {
+        struct command c;
+        if (s->x->remove) {
+            c.type = COMMAND_UNSUBSCRIBE;
+            c.unsubscribe =
+                (struct command_unsubscribe){.session = s->x->session,
+                                             .conn = s->x->conn,
+                                             .filters = buf_bytes(&list),
+                                             .count = s->logged_count};
+        } else {
+            c.type = COMMAND_SUBSCRIBE;
+            c.subscribe = (struct command_subscribe){
+                .session = s->x->session,
+                .conn = s->x->conn,
+                .client_id = client_id_of(r, s->x->session),
+                .filters = buf_bytes(&list),
+                .count = s->logged_count};
+        }
+        *needs_log = machine_needs_log(r->machine, &c);
+        if (*needs_log && c.type == COMMAND_SUBSCRIBE) {
+            machine_subscribe_proposed(r->machine, s->x->session);
+        }
+        command_encode(out, &c);
+    }
+    buf_close(&list);
+    return s->logged_count > 0;
+}
+
+static void subscribing_free(struct subscribing *s)
+{
+    mem_free(s->logged);
+    mem_free(s->filters);
+    buf_close(&s->text);
+    retained_cursor_close(&s->cursor);
+    mem_free(s);
+}
+
+static void take_quiet(struct replica *r, struct exchange_subscribe *x)
+{
+    struct buf out = {0};
+    uint32_t n = encode_interest(r, x, &out);
+    if (n > 0) {
+        replica_propose_part(r, REPLICA_PART_SUBMIT, buf_bytes(&out), n, NULL,
+                             NULL);
+    }
+    buf_close(&out);
+    x->status = 0;
+    replica_post(r, x->worker, &x->item);
+}
+
+/* `out` has n commands on the interest. */
+static void propose(struct replica *r, struct subscribing *s, struct buf *out,
+                    uint32_t n)
+{
+    s->taken = cluster_applied(r->cluster);
+    list_push_back(&r->waiting, &s->link);
+    bool needs_log = s->x->durable;
+    n += encode_logged(r, s, out, &needs_log);
+    if (r->alone && !needs_log) {
+        struct machine_result results[2];
+        int applied =
+            n == 0 ? 0 : replica_apply_volatile(r, buf_bytes(out), results, 2);
+        replica_subscribe_applied(r, s, s->taken, results, (uint32_t)applied);
+    } else if (n == 0 && !replica_proposals_pending(r)) {
+        replica_subscribe_applied(r, s, s->taken, NULL, 0);
+    } else {
+        /* With nothing to say it still follows what others on this node said
+         * of the same filter. */
+        replica_propose_part(r, REPLICA_PART_SUBSCRIBE, buf_bytes(out), n, s,
+                             NULL);
+    }
+}
+
+void replica_take_subscribe(struct replica *r, struct exchange_subscribe *x)
+{
+    if (x->quiet) {
+        take_quiet(r, x);
+        return;
+    }
+    struct subscribing *s = mem_zalloc(1, sizeof(*s));
+    s->x = x;
+    list_init(&s->link);
+    struct buf out = {0};
+    uint32_t n = encode_interest(r, x, &out);
+    if (r->incarnation == 0 && !r->alone) {
+        list_push_back(&r->postponed, &s->link);
+    } else {
+        propose(r, s, &out, n);
+    }
+    buf_close(&out);
+}
+
+/* The incarnation was closed. What only said whom messages are for is said
+ * again in the next one; of other commands nobody knows whether they count. */
+static void subscribing_fail(struct replica *r, struct subscribing *s)
+{
+    list_remove(&s->link);
+    if (s->logged_count == 0) {
+        list_push_back(&r->postponed, &s->link);
+        return;
+    }
+    s->x->status = ERR_UNKNOWN;
+    replica_post(r, s->x->worker, &s->x->item);
+    subscribing_free(s);
+}
+
+void replica_subscribe_closed(struct replica *r)
+{
+    while (!list_empty(&r->routing)) {
+        subscribing_fail(
+            r, container_of(r->routing.next, struct subscribing, link));
+    }
+}
+
+void replica_subscribe_again(struct replica *r)
+{
+    while (!list_empty(&r->postponed)) {
+        struct subscribing *s =
+            container_of(r->postponed.next, struct subscribing, link);
+        struct buf out = {0};
+        list_remove(&s->link);
+        propose(r, s, &out, 0);
+        buf_close(&out);
+    }
+}
+
+/* Applied, and every other live node routes: the own workers are left. */
+static void subscribing_known(struct replica *r, struct subscribing *s)
+{
+    list_remove(&s->link);
+    list_push_back(&r->routing, &s->link);
+}
+
+void replica_subscribe_applied(struct replica *r, struct subscribing *s,
+                               uint64_t index,
+                               const struct machine_result *results,
+                               uint32_t count)
+{
+    /* The SUBSCRIBE command, if any, is the last one. */
+    if (s->logged_count > 0 && count > 0) {
+        const struct machine_result *res = &results[count - 1];
+        for (uint32_t i = 0; i < s->logged_count; i++) {
+            struct exchange_filter *f = &s->x->filters[s->logged[i]];
+            if (res->ignored) {
+                s->x->status = ERR_UNKNOWN;
+            } else if (i < res->reason_count) {
+                f->reason = res->reasons[i];
+            }
+        }
+    }
+    /* What changed for the routers goes out at the end of this turn. */
+    s->epoch = r->epoch + 1;
+    if (r->alone || PLANTED(suback_early)) {
+        subscribing_known(r, s);
+        return;
+    }
+    uint64_t cookie = ++r->barrier_cookie;
+    (void)u64map_put(&r->barriers, cookie, s);
+    cluster_barrier(r->cluster, index, cookie);
+}
+
+void replica_subscribe_lost(struct replica *r, struct subscribing *s)
+{
+    subscribing_fail(r, s);
+}
+
+void replica_subscribe_barrier(struct replica *r, uint64_t cookie, bool ok)
+{
+    struct subscribing *s = u64map_remove(&r->barriers, cookie);
+    if (s == NULL) {
+        return;
+    }
+    if (ok) {
+        subscribing_known(r, s);
+    } else {
+        subscribing_fail(r, s);
+    }
+}
+
+/* ---- the retained messages of new subscriptions */
+static bool filter_wants_retained(const struct exchange_filter *f)
+{
+    if (filter_skipped(f) || f->retain_handling == 2 ||
+        (f->retain_handling == 1 && f->existed)) {
+        return false;
+    }
+    struct topic_filter parsed;
+    return !filter_shared(f->full, &parsed);
+}
+
+static bool scan_begin(struct replica *r, struct subscribing *s)
+{
+    const struct exchange_subscribe *x = s->x;
+    if (x->remove || !x->send_retained || x->status != 0 ||
+        retained_count(machine_retained(r->machine)) == 0) {
+        return false;
+    }
+    s->conn = x->conn;
+    s->durable = x->durable;
+    buf_add(&s->text, x->text.data, x->text.len);
+    s->filters = mem_zalloc(x->count, sizeof(*s->filters));
+    for (uint32_t i = 0; i < x->count; i++) {
+        if (filter_wants_retained(&x->filters[i])) {
+            struct exchange_filter *f = &s->filters[s->count++];
+            *f = x->filters[i];
+            f->full.p = s->text.data + (f->full.p - x->text.data);
+        }
+    }
+    return s->count > 0;
+}
+
+struct scan {
+    struct replica *replica;
+    struct subscribing *s;
+};
+
+static void scan_item(void *ctx, const struct retained_item *item)
+{
+    struct scan *scan = ctx;
+    struct subscribing *s = scan->s;
+    const struct exchange_filter *f = &s->filters[s->position];
+    struct message *m = item->body->message;
+    uint8_t qos = m->qos < f->qos ? m->qos : f->qos;
+    /* What was set later was delivered live; a durable session's QoS >= 1
+     * copies come from the machine, with a sequence number. */
+    if (item->set_index > s->taken || (s->durable && qos > 0)) {
+        return;
+    }
+    struct exchange_delivery *d =
+        replica_delivery(scan->replica, EXCHANGE_CONN_WORKER(s->conn));
+    d->kind = EXCHANGE_RETAINED;
+    d->qos = qos;
+    d->retain = true;
+    d->conn = s->conn;
+    if (f->subscription_id != 0) {
+        d->subscription_id = f->subscription_id;
+        d->subscription_id_count = 1;
+    }
+    d->message = message_ref(m);
+}
+
+static void scan_slice(struct replica *r, struct subscribing *s)
+{
+    struct scan scan = {.replica = r, .s = s};
+    retained_scan(machine_retained(r->machine), s->filters[s->position].full,
+                  &s->cursor, REPLICA_RETAINED_SLICE, replica_now_ms(r),
+                  scan_item, &scan);
+    if (!s->cursor.done) {
+        return;
+    }
+    retained_cursor_close(&s->cursor);
+    s->cursor = (struct retained_cursor){0};
+    if (++s->position == s->count) {
+        list_remove(&s->link);
+        subscribing_free(s);
+    }
+}
+
+/* Every live node routes: the client may know. */
+static void subscribing_answer(struct replica *r, struct subscribing *s)
+{
+    list_remove(&s->link);
+    bool scan = scan_begin(r, s);
+    replica_post(r, s->x->worker, &s->x->item);
+    s->x = NULL;
+    if (scan) {
+        list_push_back(&r->scans, &s->link);
+    } else {
+        subscribing_free(s);
+    }
+}
+
+static bool is_routed(const struct replica *r, const struct subscribing *s)
+{
+    return r->epoch_done >= (s->epoch < r->epoch ? s->epoch : r->epoch);
+}
+
+bool replica_subscribe_step(struct replica *r)
+{
+    while (!list_empty(&r->routing)) {
+        struct subscribing *s =
+            container_of(r->routing.next, struct subscribing, link);
+        if (!is_routed(r, s)) {
+            break; /* those behind came later */
+        }
+        subscribing_answer(r, s);
+    }
+    LIST_FOREACH_SAFE (it, &r->scans) {
+        scan_slice(r, container_of(it, struct subscribing, link));
+    }
+    return !list_empty(&r->scans);
+}
+
+void replica_subscribe_close(struct replica *r)
+{
+    list_splice_back(&r->waiting, &r->routing);
+    list_splice_back(&r->waiting, &r->postponed);
+    LIST_FOREACH_SAFE (it, &r->waiting) {
+        struct subscribing *s = container_of(it, struct subscribing, link);
+        exchange_free(&s->x->item);
+        subscribing_free(s);
+    }
+    LIST_FOREACH_SAFE (it, &r->scans) {
+        subscribing_free(container_of(it, struct subscribing, link));
+    }
+    u64map_close(&r->barriers);
+}

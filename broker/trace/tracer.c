@@ -1,0 +1,260 @@
+#include "broker/trace/trace.h"
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/mem.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* What is kept of a packet that goes out in pieces. */
+#define BEGINNING_MAX 4096u
+
+/* What is known of one connection. */
+struct trace_stream {
+    struct buf client_id;
+    char address[64];
+    uint8_t version;
+    bool whole;             /* what goes out next is the start of a packet */
+    struct buf beginning;   /* of the packet that goes out */
+    uint32_t left;          /* of that packet, behind its beginning */
+    struct packet_header h; /* its header; size 0: not complete */
+};
+
+struct tracer {
+    struct trace *traces[TRACES_MAX];
+    size_t count;
+    struct u64map streams; /* by connection */
+    struct buf line;
+};
+
+/* ---- life */
+
+static void drop_traces(struct tracer *t)
+{
+    for (size_t i = 0; i < t->count; i++) {
+        trace_unref(t->traces[i]);
+    }
+    t->count = 0;
+}
+
+void tracer_set(struct tracer *t, struct trace *const *traces, size_t count)
+{
+    drop_traces(t);
+    for (size_t i = 0; i < count; i++) {
+        t->traces[t->count++] = trace_ref(traces[i]);
+    }
+}
+
+struct tracer *tracer_create(struct trace *const *traces, size_t count)
+{
+    struct tracer *t = mem_zalloc(1, sizeof *t);
+    tracer_set(t, traces, count);
+    return t;
+}
+
+static void stream_free(struct trace_stream *s)
+{
+    if (s != NULL) {
+        buf_close(&s->client_id);
+        buf_close(&s->beginning);
+        mem_free(s);
+    }
+}
+
+void tracer_destroy(struct tracer *t)
+{
+    if (t == NULL) {
+        return;
+    }
+    size_t cursor = 0;
+    uint64_t key;
+    struct trace_stream *s;
+    while ((s = u64map_next(&t->streams, &cursor, &key)) != NULL) {
+        stream_free(s);
+    }
+    u64map_close(&t->streams);
+    drop_traces(t);
+    buf_close(&t->line);
+    mem_free(t);
+}
+
+void tracer_forget(struct tracer *t, const void *connection)
+{
+    stream_free(u64map_remove(&t->streams, (uintptr_t)connection));
+}
+
+/* ---- whose it is */
+
+static void learn(struct trace_stream *s, const struct session *session)
+{
+    struct session_info info;
+    session_info(session, &info);
+    if (s->client_id.len == 0) {
+        buf_add(&s->client_id, info.client_id.p, info.client_id.len);
+    }
+    s->version = info.version;
+    (void)snprintf(s->address, sizeof s->address, "%s", info.address);
+}
+
+/* NULL when the session was over before anything was known. */
+static struct trace_stream *stream_of(struct tracer *t,
+                                      const struct trace_end *end, bool whole)
+{
+    uint64_t key = (uintptr_t)end->connection;
+    struct trace_stream *s = u64map_get(&t->streams, key);
+    if (s == NULL && end->session != NULL) {
+        s = mem_zalloc(1, sizeof *s);
+        s->whole = whole;
+        (void)u64map_put(&t->streams, key, s);
+    }
+    if (s != NULL && end->session != NULL &&
+        (s->client_id.len == 0 || s->version == 0)) {
+        learn(s, end->session);
+    }
+    return s;
+}
+
+/* ---- lines */
+
+static bool is_wanted(const struct trace *t, const struct trace_stream *s,
+                      const struct trace_packet *p)
+{
+    switch (t->by) {
+    case TRACE_CLIENT:
+        return bytes_equal(buf_bytes(&t->subject), buf_bytes(&s->client_id));
+    case TRACE_ADDRESS:
+        return bytes_equal_str(buf_bytes(&t->subject), s->address);
+    case TRACE_TOPIC:
+        return trace_packet_is_about(p, buf_bytes(&t->subject));
+    }
+    return false;
+}
+
+static void note(struct tracer *t, const struct trace_stream *s,
+                 struct trace_packet *p)
+{
+    char now[32];
+    p->version = s->version;
+    for (size_t i = 0; i < t->count; i++) {
+        if (!is_wanted(t->traces[i], s, p)) {
+            continue;
+        }
+        buf_clear(&t->line);
+        buf_printf(&t->line, "%s \"%s\"@%s ",
+                   clock_rfc3339(clock_wall_ms(), now),
+                   LOG_TEXT(s->client_id.data, s->client_id.len), s->address);
+        trace_packet_text(p, t->traces[i]->payload, &t->line);
+        buf_add_u8(&t->line, '\n');
+        trace_write(t->traces[i], buf_bytes(&t->line));
+    }
+}
+
+/* Who is refused is known by what it said. */
+static void learn_connect(struct trace_stream *s, const struct trace_packet *p)
+{
+    struct packet_connect c;
+    if (s->client_id.len == 0 && packet_connect_decode(&c, p->body) == 0) {
+        buf_add(&s->client_id, c.client_id.p, c.client_id.len);
+        s->version = c.version;
+    }
+}
+
+void tracer_received(struct tracer *t, const struct trace_end *from,
+                     struct bytes packets, bool unwritten)
+{
+    struct trace_stream *s = stream_of(t, from, !unwritten);
+    size_t at = 0;
+    while (s != NULL && at < packets.len) {
+        struct packet_header h;
+        ssize_t size =
+            packet_header_decode(&h, packets.p + at, packets.len - at, NULL);
+        if (size <= 0 || h.remaining > packets.len - at - (size_t)size) {
+            return;
+        }
+        struct trace_packet p = {
+            .received = true,
+            .type = h.type,
+            .flags = h.flags,
+            .remaining = h.remaining,
+            .body = bytes_of(packets.p + at + size, h.remaining)};
+        if (h.type == PACKET_CONNECT) {
+            learn_connect(s, &p);
+        }
+        note(t, s, &p);
+        at += (size_t)size + h.remaining;
+    }
+}
+
+/* ---- what goes out: in pieces that end anywhere */
+
+static size_t least(size_t a, size_t b)
+{
+    return a < b ? a : b;
+}
+
+/* Adds the bytes that make the header complete; returns how many. */
+static size_t take_header(struct trace_stream *s, struct bytes b)
+{
+    size_t n = 0;
+    while (s->h.size == 0 && n < b.len) {
+        buf_add_u8(&s->beginning, b.p[n++]);
+        if (packet_header_decode(&s->h, s->beginning.data, s->beginning.len,
+                                 NULL) <= 0) {
+            s->h.size = 0;
+        }
+    }
+    if (s->h.size != 0) {
+        buf_clear(&s->beginning);
+        s->left = s->h.remaining;
+    }
+    return n;
+}
+
+static void end_packet(struct tracer *t, struct trace_stream *s)
+{
+    struct trace_packet p = {.type = s->h.type,
+                             .flags = s->h.flags,
+                             .remaining = s->h.remaining,
+                             .body = buf_bytes(&s->beginning)};
+    note(t, s, &p);
+    buf_clear(&s->beginning);
+    s->h = (struct packet_header){0};
+}
+
+static void sent(struct tracer *t, struct trace_stream *s, struct bytes b)
+{
+    while (b.len > 0) {
+        size_t n = 0;
+        if (s->h.size == 0) {
+            n = take_header(s, b);
+        } else {
+            n = least(b.len, s->left);
+            buf_add(&s->beginning, b.p,
+                    least(n, BEGINNING_MAX - s->beginning.len));
+            s->left -= (uint32_t)n;
+        }
+        if (s->h.size != 0 && s->left == 0) {
+            end_packet(t, s);
+        }
+        b = bytes_of(b.p + n, b.len - n);
+    }
+}
+
+void tracer_sent(struct tracer *t, const struct trace_end *to,
+                 const struct iovec *iov, size_t n, size_t left)
+{
+    struct trace_stream *s = stream_of(t, to, false);
+    if (s == NULL) {
+        return;
+    }
+    if (!s->whole) {
+        s->whole = left == 0;
+        return;
+    }
+    for (; n > 0; iov++) {
+        size_t len = least(n, iov->iov_len);
+        sent(t, s, bytes_of(iov->iov_base, len));
+        n -= len;
+    }
+}

@@ -1,0 +1,131 @@
+/* Words that the whole cluster room and its users share. */
+#ifndef CLUSTER_TYPES_H
+#define CLUSTER_TYPES_H
+
+#include "base/bytes.h"
+#include "base/tls/channel.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* Node ids are 1..CLUSTER_NODES_MAX, so that sets of nodes fit in 64 bits. */
+#define CLUSTER_NODES_MAX    63u
+#define CLUSTER_NODE_BIT(id) (UINT64_C(1) << (id))
+
+/* Of a node that nobody dials: a cluster of one. */
+#define CLUSTER_NO_ADDRESS "127.0.0.1:0"
+
+enum cluster_role {
+    CLUSTER_FOLLOWER,
+    CLUSTER_CANDIDATE,
+    CLUSTER_LEADER,
+};
+
+/* One committed command, handed to the state machine. Borrowed for the call. */
+struct cluster_entry {
+    uint64_t index; /* Raft log index */
+    uint64_t term;
+    uint64_t stamp_ms;    /* cluster time put on by the leader; never goes
+                             back from one entry to the next */
+    uint64_t node;        /* proposer */
+    uint64_t incarnation; /* of the proposer */
+    uint64_t number;      /* of the proposal within that incarnation */
+    struct bytes payload; /* what was given to cluster_propose() */
+    bool mine;            /* proposed by this incarnation of this node */
+    uint64_t cookie;      /* of cluster_propose() when mine */
+};
+
+/* What the cluster tells its user. All calls on the cluster thread, from
+ * within a turn; the user may call cluster_* functions from them except
+ * cluster_stop(). */
+struct cluster_events {
+    /* A command is committed: apply it. In index order, each index once per
+     * life of the state object. Duplicates, gaps and commands of closed
+     * incarnations have been filtered out. */
+    void (*apply)(void *ctx, const struct cluster_entry *e);
+
+    /* Live set, by log position (index, stamp): a node's incarnation went live
+     * or was closed. A node that comes up again without having been declared
+     * down gets its `down` first. */
+    void (*node_up)(void *ctx, const struct cluster_entry *at, uint64_t node,
+                    uint64_t incarnation);
+    void (*node_down)(void *ctx, const struct cluster_entry *at, uint64_t node,
+                      uint64_t incarnation);
+
+    /* The machine level was raised (see PROTOCOLS: level). */
+    void (*level)(void *ctx, const struct cluster_entry *at, uint32_t level);
+
+    /* This node's own incarnation is open (its `up` was applied here): commands
+     * may be proposed. Or closed (declared down, or a snapshot is about to be
+     * installed): every client that has a record must be closed; all cookies
+     * not yet applied are lost (outcome unknown): proposal_lost is called for
+     * each before incarnation_closed. */
+    void (*incarnation_open)(void *ctx, uint64_t incarnation);
+    void (*incarnation_closed)(void *ctx, uint64_t incarnation);
+    void (*proposal_lost)(void *ctx, uint64_t cookie);
+
+    /* Role or known leader changed; leader 0: unknown. */
+    void (*role)(void *ctx, enum cluster_role role, uint64_t leader,
+                 uint64_t term);
+
+    /* cluster_barrier(cookie) is reached: every live node has published a
+     * route table that includes its index, and this node has applied whatever
+     * they had applied. Called also (ok false) when the incarnation closes. */
+    void (*barrier_done)(void *ctx, uint64_t cookie, bool ok);
+
+    /* Cut a checkpoint soon; answered by cluster_checkpointed(). */
+    void (*checkpoint_wanted)(void *ctx);
+
+    /* A whole, verified snapshot lies in the staging directory; its meta
+     * record is `meta`. Load it (off this thread), swap, then call
+     * cluster_installed(). Nothing is applied in between. */
+    void (*install)(void *ctx, const char *staging, struct bytes meta);
+
+    /* A connection from a peer's worker arrived (hello read and accepted): the
+     * user owns the channel from now on. `rest` are bytes already read behind
+     * the hello. */
+    void (*mesh_accept)(void *ctx, const struct channel *channel, uint64_t node,
+                        uint64_t incarnation, uint32_t worker,
+                        struct bytes rest);
+
+    /* Another node asks (cluster_request); answer once with cluster_answer().*/
+    void (*request)(void *ctx, uint64_t node, uint64_t request_id,
+                    struct bytes body);
+    /* The answer to cluster_request(cookie); ok false: no answer in time or the
+     * link broke. */
+    void (*answer)(void *ctx, uint64_t cookie, bool ok, struct bytes body);
+
+    /* The node leaves for good: it was removed from the configuration. */
+    void (*removed)(void *ctx);
+};
+
+/* One member of the Raft configuration with what is known of it here. */
+struct cluster_member {
+    uint64_t id;
+    char address[64]; /* host:port of the cluster listener */
+    bool voter;
+    bool live;            /* in the live set as applied here */
+    uint64_t incarnation; /* last one known */
+    bool linked;          /* control link is up */
+    uint64_t match_index; /* leader only */
+};
+
+struct cluster_status {
+    uint64_t id;
+    enum cluster_role role;
+    uint64_t leader; /* 0: unknown */
+    uint64_t term;
+    uint64_t first_index, last_index, commit_index, applied_index;
+    uint64_t checkpoint_index;
+    uint64_t incarnation; /* 0: not open */
+    uint32_t level;
+    bool lease;   /* this node may acknowledge */
+    bool full;    /* nothing can be stored: see cluster_full() */
+    bool removed; /* this node was; it may still know itself as a member */
+    uint64_t proposals_pending, proposals_pending_bytes;
+    uint64_t log_cache_bytes;
+    struct cluster_member members[CLUSTER_NODES_MAX];
+    size_t member_count;
+};
+
+#endif

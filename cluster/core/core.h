@@ -1,0 +1,171 @@
+/* The cluster node without input or output: Raft (consensus.h), the live set
+ * (roster.h), numbered proposals (proposer.h), leases (lease.h), barriers
+ * (barrier.h) and cluster time (time.h) put together. Pure: time, disk and
+ * network are the caller's, which makes the same code run in cluster.c (real)
+ * and in tests/sim (fake).
+ *
+ * Owner: one thread. Every call belongs to a *turn*: core_turn() first gives
+ * the clocks, then any of the calls below, and at the end of the turn
+ * core_apply() until it says that nothing is left or the budget is spent. */
+#ifndef CLUSTER_CORE_H
+#define CLUSTER_CORE_H
+
+#include "cluster/common/types.h"
+
+struct core;
+
+/* What is to be made durable, as one transaction, in the order of the calls.
+ * `op` numbers rise; after it is durable call core_written(op) (several may be
+ * covered by one call with the highest). Pointers stay valid until then. */
+struct core_write {
+    uint64_t op;
+    bool vote_set;
+    uint64_t term, voted_for;
+    bool wipe; /* forget the log; it continues at wipe_next */
+    uint64_t wipe_next;
+    uint64_t truncate_from; /* 0: nothing */
+    const struct core_record {
+        uint64_t index, term;
+        uint8_t type;
+        struct bytes payload;
+    } * records;
+    size_t n;
+    uint64_t trim_to; /* delete everything <= this; 0: nothing */
+};
+
+/* Effects on the world. Called from within core_* calls. */
+struct core_world {
+    void (*write)(void *ctx, const struct core_write *w);
+    /* Best effort, in order per peer while its link is up. Frame borrowed. */
+    void (*send)(void *ctx, uint64_t node, struct bytes frame);
+    /* Bytes sent to this peer that its link has not taken yet. */
+    uint64_t (*waiting)(void *ctx, uint64_t node);
+    /* Leader: stream a snapshot of a checkpoint >= at_least to this peer; one
+     * stream per peer at a time; ended by core_snapshot_sent(). */
+    void (*stream_snapshot)(void *ctx, uint64_t node, uint64_t at_least);
+    /* Durable small write of the next incarnation number, before it is used:
+     * answered by core_incarnation_stored(). */
+    void (*store_incarnation)(void *ctx, uint64_t incarnation);
+    void *ctx;
+};
+
+struct core_options {
+    uint64_t id;               /* 1..CLUSTER_NODES_MAX */
+    uint64_t seed;             /* per node, random */
+    uint64_t name_hash;        /* of the cluster's name: frames of others are
+                                  dropped */
+    unsigned election_ms;      /* 500 */
+    unsigned heartbeat_ms;     /* 50 */
+    unsigned lease_ms;         /* D: 1200, longer than an election */
+    unsigned lease_ask_ms;     /* 200 */
+    size_t proposal_bytes_max; /* unapplied, per node: 16 MiB */
+    size_t proposal_count_max; /* 16384 */
+    size_t entry_bytes_max;    /* largest proposal */
+    size_t cache_bytes_max;    /* log cache beyond what peers need: 64 MiB */
+    uint32_t level;            /* highest machine level this program offers */
+    /* Members for the very first start of a cluster (bootstrap); a node that
+     * has a log or a checkpoint ignores them. n 0: blank node that waits to be
+     * added. */
+    const struct cluster_member *bootstrap;
+    size_t bootstrap_n;
+    /* Of this node, for the others; "": none. Put into the configuration where
+     * that has none, because the node was a cluster of one. */
+    char address[sizeof((struct cluster_member *)0)->address];
+    const struct cluster_events *events;
+    void *events_ctx;
+    struct core_world world;
+};
+
+/* What the disk holds at start. */
+struct core_start {
+    uint64_t term, voted_for;
+    uint64_t incarnation;  /* last one used, 0: none */
+    uint32_t origin;       /* of a cluster that was recovered, else 0 … */
+    uint32_t replaces;     /* … and the one that it goes on from */
+    struct bytes position; /* core_position() of the checkpoint; empty */
+    const struct core_record
+        *records; /* the log from checkpoint+1 or earlier */
+    size_t n;
+    uint64_t boot_ms, wall_ms;
+};
+
+/* Returns 0, or ERR_CORRUPT / ERR_INVALID with a sentence in error (256). */
+int core_create(struct core **out, const struct core_options *opt,
+                const struct core_start *start, char *error);
+void core_destroy(struct core *c);
+
+/* ---- a turn */
+/* boot_ms: CLOCK_BOOTTIME (never back); wall_ms: CLOCK_REALTIME. */
+void core_turn(struct core *c, uint64_t boot_ms, uint64_t wall_ms);
+/* Applies committed entries, at most `max`; true when more are waiting. */
+bool core_apply(struct core *c, unsigned max);
+/* When core_timeout() wants to be called, in boot_ms; at least now + 1. */
+uint64_t core_next_timeout(const struct core *c);
+void core_timeout(struct core *c);
+
+/* ---- the world answers */
+void core_written(struct core *c, uint64_t op);
+void core_incarnation_stored(struct core *c, uint64_t incarnation);
+void core_receive(struct core *c, uint64_t node, struct bytes frame);
+void core_link(struct core *c, uint64_t node, bool up);
+/* The users' own connections to a live node do not come about; said about every
+ * lease_ms while that lasts. Said for lease_ms, the pair counts as one without
+ * a link, and the leader declares one of the two down. */
+void core_unreachable(struct core *c, uint64_t node);
+/* A stream of world.stream_snapshot() ended. */
+void core_snapshot_sent(struct core *c, uint64_t node, bool ok);
+
+/* ---- commands */
+/* Numbers and sends a command; applied later with mine = true and this cookie
+ * (> 0), or proposal_lost. Returns ERR_FULL (admission), ERR_CLOSED (no open
+ * incarnation), ERR_TOOBIG. The payload is copied. */
+int core_propose(struct core *c, struct bytes payload, uint64_t cookie);
+/* See cluster_events.barrier_done. */
+void core_barrier(struct core *c, uint64_t index, uint64_t cookie);
+/* The workers' route tables include everything up to index. */
+void core_published(struct core *c, uint64_t index);
+
+/* ---- checkpoints and snapshots */
+/* The blob that a checkpoint at the applied index must carry (index, term,
+ * configuration, roster, cluster time). Appended to out; call between two
+ * applies. */
+void core_position(struct core *c, struct buf *out);
+/* Index inside such a blob; 0 if it is none. */
+uint64_t core_position_index(struct bytes position);
+/* A checkpoint with this position is durable: the log may be trimmed. For those
+ * who load a snapshot, as much of it is kept as there is state. */
+void core_checkpointed(struct core *c, struct bytes position,
+                       uint64_t state_bytes);
+/* Another one is due, whatever it costs: the log has grown too long. */
+bool core_checkpoint_overdue(const struct core *c);
+/* A staged snapshot is whole: true when it is wanted: then events.install is
+ * the caller's duty, and core_installed() ends it; nothing is applied between.
+ * Closes the own incarnation first. */
+bool core_install(struct core *c, struct bytes position);
+void core_installed(struct core *c);
+
+/* ---- membership and leadership: leader only, else ERR_NOTLEADER; ERR_BUSY
+ * while another change runs. Progress shows in core_status(). */
+int core_member_add(struct core *c, uint64_t id, const char *address);
+/* 0: it is begun. A live node stays a member, without a vote, until its lease
+ * is over. */
+int core_member_remove(struct core *c, uint64_t id);
+/* 0: to whoever is most caught up. Stops taking proposals until it is over. */
+int core_transfer(struct core *c, uint64_t id);
+
+/* ---- reading */
+void core_status(const struct core *c, struct cluster_status *out);
+enum cluster_role core_role(const struct core *c);
+uint64_t core_applied(const struct core *c);
+/* Own proposals that are not applied. */
+uint64_t core_pending(const struct core *c);
+/* Until when (boot_ms) this node may acknowledge; 0: not. */
+uint64_t core_lease_until(const struct core *c);
+/* Cluster time - boot_ms, in ms. Leader: exact; others: an estimate. */
+int64_t core_time_offset(const struct core *c);
+/* By how much this node's wall clock is ahead of cluster time, in ms. */
+int64_t core_clock_ahead(const struct core *c);
+/* Nodes of the live set as applied here, bit per id. */
+uint64_t core_live(const struct core *c);
+
+#endif

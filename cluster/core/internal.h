@@ -1,0 +1,175 @@
+/* What the files of core share: core.c (a turn), core_apply.c (committed
+ * entries), core_lead.c (the leader's duties), core_follow.c (what a node
+ * asks of the leader and of its peers), core_meet.c (whom Raft may pass to),
+ * core_change.c (members come and go). */
+#ifndef CLUSTER_CORE_INTERNAL_H
+#define CLUSTER_CORE_INTERNAL_H
+
+#include "cluster/core/barrier.h"
+#include "cluster/core/core.h"
+#include "cluster/core/entry.h"
+#include "cluster/core/lease.h"
+#include "cluster/core/proposer.h"
+#include "cluster/core/roster.h"
+#include "cluster/core/time.h"
+#include "cluster/raft/consensus.h"
+
+/* The first bytes of each frame: cluster name, origin, kind. */
+#define CORE_HEAD_BYTES 9u
+
+enum core_frame {
+    CORE_FRAME_RAFT = 1,
+    CORE_FRAME_SUBMIT = 2, /* commands for the leader */
+    CORE_FRAME_ASK = 3,    /* lease.h */
+    CORE_FRAME_ANSWER = 4,
+    CORE_FRAME_WANT = 5, /* barrier.h */
+    CORE_FRAME_REACHED = 6,
+    CORE_FRAME_MEET = 7, /* first on each link: core_meet.c */
+};
+
+struct core {
+    struct core_options opt;
+    const struct cluster_events *events;
+    void *ctx;
+    uint64_t now, wall;
+    bool turned; /* a first turn gave the clocks */
+
+    struct consensus *raft;
+    uint8_t raft_prefix[CORE_HEAD_BYTES];
+    struct buf frame; /* scratch */
+
+    /* The place in the log. */
+    uint64_t applied, applied_term;
+    uint64_t published;
+    uint64_t checkpoint_index;
+    bool checkpoint_asked;
+    uint64_t config_index;
+    struct buf config;
+    uint32_t origin;
+    struct roster roster;
+    bool installing;
+    struct buf install; /* position of the snapshot at work */
+
+    /* This node's life. */
+    uint64_t stored;  /* last incarnation number made durable */
+    uint64_t storing; /* being made durable, or 0 */
+    uint64_t wanted;  /* to be opened, or 0 */
+    uint64_t claimed; /* the last that others may know of: found on the disk, or
+                         asked for since */
+    struct proposer proposer;
+    uint64_t contact;     /* when this node last heard a leader, or was one */
+    uint64_t parted;      /* the same, before this term */
+    uint64_t submit_term; /* leader's term that named a number to go on from */
+    uint64_t leader_commit; /* as told in leader_commit_term */
+    uint64_t leader_commit_term;
+    uint64_t moved; /* when an ask last found it further on, or up to date, … */
+    uint64_t moved_to; /* … and where it was */
+    struct lease lease;
+    struct barrier barrier;
+    struct barrier_debts debts;
+    uint64_t next_reask;
+    bool removed_told;
+    struct cluster_time time;
+
+    /* Links. */
+    uint64_t linked;
+    uint64_t unlinked_since[CLUSTER_NODES_MAX + 1];
+    uint64_t welcome; /* those whose greeting was accepted */
+    uint64_t met;     /* and to whom Raft passes, bit per node */
+    uint64_t blank;   /* those who came without log and state */
+    uint32_t replaces;
+    struct core_unreached { /* see core_unreachable() */
+        uint64_t since, last;
+    } unreached[CLUSTER_NODES_MAX + 1];
+
+    /* As last told by events.role. */
+    enum cluster_role role;
+    uint64_t leader, term;
+
+    /* The leader's. */
+    struct lessor lessor;
+    struct intake intake;
+    bool ready;           /* own term's first entry applied, time known */
+    uint64_t ready_index; /* that entry */
+    uint64_t lead_since;  /* now, when it began to lead */
+    uint64_t downs;       /* nodes whose `down` is in the log */
+    uint32_t level_proposed;
+    uint64_t barrier_index; /* somebody waits for entries up to here */
+    uint64_t push;          /* nodes to tell the commit index at once: whoever
+                               waits for a command or owns its receivers */
+    uint64_t transfer_to, transfer_deadline;
+    uint64_t removing;       /* a voter, when the others have confirmed … */
+    uint64_t removing_index; /* … this entry; 0: none */
+    uint64_t removing_deadline;
+    uint64_t next_tick;
+};
+
+/* ---- core.c */
+/* Starts a frame in the scratch buffer. */
+struct buf *core_frame_begin(struct core *c, enum core_frame kind);
+void core_frame_send(struct core *c, uint64_t node);
+void core_origin_set(struct core *c, uint32_t origin);
+bool core_linked(const struct core *c, uint64_t node);
+bool core_is_leader(const struct core *c);
+/* Ends the own incarnation and tells the user what was lost. */
+void core_close_own(struct core *c);
+/* Does a member have it already? */
+bool core_address_taken(const struct consensus_config *config,
+                        const char *address);
+
+/* ---- core_change.c */
+/* Goes on with the removal of a voter, or gives it up. */
+void core_change_settle(struct core *c);
+/* The leader's, now and then: the same, and for those who are leaving. */
+void core_change_tick(struct core *c);
+
+/* ---- core_apply.c */
+void core_apply_one(struct core *c);
+
+/* ---- core_lead.c */
+void core_lead_begin(struct core *c);
+/* Adds an entry that says nothing but the time; returns its index, 0 when none
+ * can be added. */
+uint64_t core_lead_mark(struct core *c);
+/* Becomes ready when it may; proposes the own `up`. */
+void core_lead_settle(struct core *c);
+void core_lead_tick(struct core *c);
+void core_lead_receive_ask(struct core *c, uint64_t node, struct reader *in);
+void core_lead_receive_submit(struct core *c, uint64_t node, struct reader *in);
+/* Puts the own proposals into the log. */
+void core_lead_submit_own(struct core *c);
+/* Tells a node where the leader stands (unasked). */
+void core_lead_tell(struct core *c, uint64_t node, bool gap);
+
+/* ---- core_meet.c: a node whose disk has lost some of its past must not vote
+ * again. Both ends of a new link say first what they know of each other, and
+ * Raft's frames pass when that agrees. */
+void core_meet_link(struct core *c, uint64_t node, bool up);
+/* This node has a log now, or none any more. */
+void core_meet_again(struct core *c);
+/* It asks to go live as this one: others may know of it from now on. */
+void core_meet_claim(struct core *c, uint64_t incarnation);
+/* May end the process with a sentence: this node's disk is too old. */
+void core_meet_receive(struct core *c, uint64_t node, uint32_t origin,
+                       struct reader *in);
+/* The leader's: gives nodes without a past a new beginning. */
+void core_meet_tick(struct core *c);
+
+/* ---- core_follow.c */
+void core_follow_tick(struct core *c);
+/* Live nodes that this one has had no link to for lease_ms. */
+uint64_t core_follow_unlinked(const struct core *c);
+void core_follow_settle(struct core *c);
+void core_follow_receive_answer(struct core *c, uint64_t node,
+                                struct reader *in);
+void core_follow_receive_want(struct core *c, uint64_t node, struct reader *in);
+void core_follow_receive_reached(struct core *c, uint64_t node,
+                                 struct reader *in);
+/* Sends own proposals to the leader. */
+void core_follow_submit(struct core *c);
+/* Begins, answers and ends barriers. */
+void core_follow_barriers(struct core *c);
+/* Asks again for rounds that the node has not answered (0: any node). */
+void core_follow_reask(struct core *c, uint64_t node);
+
+#endif

@@ -1,0 +1,443 @@
+#include "base/error.h"
+#include "base/mem.h"
+#include "cluster/core/internal.h"
+
+#include <assert.h>
+
+enum {
+    SUBMIT_BYTES = 1 << 20, /* own proposals per Raft event */
+    CLOCKS_WAIT = 5000,     /* ms for those that are not there yet */
+    CLOCKS_READ = 500,      /* ms until others' clocks are known well */
+};
+
+static bool taking(const struct core *c)
+{
+    return core_is_leader(c) && c->transfer_to == 0 &&
+           !consensus_transferring(c->raft);
+}
+
+/* One entry of the core's own. */
+static bool submit_entry(struct core *c, struct entry *e)
+{
+    e->stamp_ms = time_stamp(&c->time, c->now);
+    struct log_block *block = log_block_create(ENTRY_HEAD_BYTES);
+    entry_encode(e, block->data);
+    struct bytes payload = bytes_of(block->data, ENTRY_HEAD_BYTES);
+    bool ok = consensus_submit(c->raft, block, &payload, 1);
+    log_block_unref(block);
+    return ok;
+}
+
+uint64_t core_lead_mark(struct core *c)
+{
+    struct entry e = {.kind = ENTRY_TIME};
+    return submit_entry(c, &e) ? consensus_last(c->raft) : 0;
+}
+
+void core_lead_begin(struct core *c)
+{
+    lessor_init(&c->lessor, c->opt.lease_ms, c->now);
+    c->lessor.nodes[c->opt.id].parted = c->parted;
+    c->intake = (struct intake){0};
+    c->ready = false;
+    c->lead_since = c->now;
+    c->downs = 0;
+    c->level_proposed = 0;
+    c->transfer_to = 0;
+    c->removing = 0;
+    c->next_tick = c->now;
+    /* libraft adds an entry of its own term only if others are uncommitted;
+     * this one shows in any case that all earlier ones were applied. */
+    uint64_t index = core_lead_mark(c);
+    if (index != 0) {
+        c->ready_index = index;
+    }
+}
+
+/* ---- becoming ready */
+
+static int64_t own_wall_offset(const struct core *c)
+{
+    return (int64_t)(c->wall - c->now);
+}
+
+/* Of two clocks that disagree nobody can say which is wrong: the others are
+ * waited for, but not for ever. */
+static bool clocks_suffice(const struct core *c, uint64_t voters,
+                           const struct time_samples *walls)
+{
+    bool all = walls->n == (size_t)__builtin_popcountll(voters);
+    return !time_apart(walls) ||
+           c->now - c->lead_since >= (all ? CLOCKS_READ : CLOCKS_WAIT);
+}
+
+/* A leader that never heard of cluster time (it just started) takes it from a
+ * majority, which has it unless all were stopped. */
+static bool time_found(struct core *c)
+{
+    if (c->time.known) {
+        return true;
+    }
+    uint64_t voters = consensus_voters(c->raft);
+    struct time_samples walls;
+    if (!lessor_walls(&c->lessor, voters, c->opt.id, own_wall_offset(c), c->now,
+                      &walls)) {
+        return false;
+    }
+    bool found = false;
+    int64_t best = 0;
+    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
+        const struct lessee *n = &c->lessor.nodes[id];
+        if (n->asked != 0 && n->time_known &&
+            (!found || n->time_offset > best)) {
+            found = true;
+            best = n->time_offset;
+        }
+    }
+    if (found) {
+        time_adopt(&c->time, best);
+    } else if (clocks_suffice(c, voters, &walls)) {
+        time_restart(&c->time, &walls, c->now);
+    }
+    return c->time.known;
+}
+
+static void become_ready(struct core *c)
+{
+    c->ready = true;
+    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
+        uint64_t incarnation = roster_open(&c->roster, id);
+        if (incarnation == 0) {
+            continue;
+        }
+        intake_set(&c->intake, id, incarnation,
+                   c->roster.nodes[id].last_number);
+        if (id != c->opt.id) {
+            core_lead_tell(c, id, false);
+        }
+    }
+}
+
+static void propose_up(struct core *c, uint64_t node, uint64_t incarnation)
+{
+    struct lessee *n = &c->lessor.nodes[node];
+    /* One of two that cannot meet stays out until they can. */
+    bool apart = (n->unlinked & c->roster.live & ~CLUSTER_NODE_BIT(node)) != 0;
+    if (apart || !c->ready || !taking(c) || incarnation == n->up_proposed ||
+        incarnation <= c->roster.nodes[node].incarnation ||
+        (consensus_voters(c->raft) & CLUSTER_NODE_BIT(node)) == 0) {
+        return;
+    }
+    struct entry e = {
+        .kind = ENTRY_UP, .node = node, .incarnation = incarnation};
+    if (submit_entry(c, &e)) {
+        n->up_proposed = incarnation;
+    }
+}
+
+void core_lead_settle(struct core *c)
+{
+    if (!core_is_leader(c)) {
+        return;
+    }
+    if (!c->ready && c->applied >= c->ready_index && time_found(c)) {
+        become_ready(c);
+    }
+    if (c->wanted != 0) {
+        core_meet_claim(c, c->wanted);
+        propose_up(c, c->opt.id, c->wanted);
+    }
+}
+
+/* ---- now and then */
+
+static void propose_down(struct core *c, uint64_t node)
+{
+    /* From here on nothing is renewed, whatever becomes of the entry. */
+    lessor_condemn(&c->lessor, node);
+    struct entry e = {.kind = ENTRY_DOWN,
+                      .node = node,
+                      .incarnation = roster_open(&c->roster, node)};
+    if (taking(c) && submit_entry(c, &e)) {
+        c->downs |= CLUSTER_NODE_BIT(node);
+    }
+}
+
+/* Without a link, and never heard of since the election: it probably ended with
+ * the leader before, or is that. Who can still be heard is given time to ask.
+ */
+static bool is_gone(const struct core *c, uint64_t node)
+{
+    return !core_linked(c, node) && c->lessor.nodes[node].granted == 0 &&
+           lessor_succeeded(&c->lessor, consensus_voters(c->raft), c->now);
+}
+
+static void tick_live(struct core *c)
+{
+    uint64_t others = c->roster.live & ~CLUSTER_NODE_BIT(c->opt.id);
+    c->lessor.nodes[c->opt.id].unlinked = core_follow_unlinked(c);
+    uint64_t outcast = lessor_outcast(&c->lessor, others, c->opt.id, c->now);
+    if (outcast != 0) {
+        lessor_condemn(&c->lessor, outcast);
+    }
+    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
+        bool judged = (others & ~c->downs & CLUSTER_NODE_BIT(id)) != 0;
+        if (judged &&
+            (lessor_expired(&c->lessor, id, c->now) || is_gone(c, id))) {
+            propose_down(c, id);
+        }
+    }
+}
+
+/* Raised when every voter and every live node has offered it. */
+static void tick_level(struct core *c)
+{
+    uint32_t level = c->opt.level;
+    uint64_t all = consensus_voters(c->raft) | c->roster.live;
+    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
+        const struct lessee *n = &c->lessor.nodes[id];
+        if (id == c->opt.id || (all & CLUSTER_NODE_BIT(id)) == 0) {
+            continue;
+        }
+        if (n->asked == 0) {
+            return;
+        }
+        level = n->level < level ? n->level : level;
+    }
+    if (level <= c->roster.level || level <= c->level_proposed) {
+        return;
+    }
+    struct entry e = {.kind = ENTRY_LEVEL, .number = level};
+    if (taking(c) && submit_entry(c, &e)) {
+        c->level_proposed = level;
+    }
+}
+
+static void tick_time(struct core *c)
+{
+    struct time_samples walls;
+    if (c->time.known &&
+        lessor_walls(&c->lessor, consensus_voters(c->raft), c->opt.id,
+                     own_wall_offset(c), c->now, &walls)) {
+        time_slew(&c->time, &walls, c->now);
+    }
+}
+
+static void tick_transfer(struct core *c)
+{
+    if (c->transfer_to == 0) {
+        return;
+    }
+    int rc = ERR_BUSY;
+    if (!consensus_transferring(c->raft)) {
+        rc = consensus_transfer(c->raft, c->transfer_to);
+    }
+    if ((rc != 0 && rc != ERR_BUSY) || c->now >= c->transfer_deadline) {
+        c->transfer_to = 0;
+    }
+}
+
+/* The others commit without this node's disk, and nothing bounds what waits for
+ * it; to a follower no more is sent than it confirms. A slow sync is no reason:
+ * what comes meanwhile is less. */
+static void tick_disk(struct core *c)
+{
+    uint64_t waits = consensus_bytes_after(c->raft, consensus_durable(c->raft));
+    if (c->transfer_to == 0 && waits > 2 * c->opt.cache_bytes_max) {
+        (void)core_transfer(c, 0); /* without others nothing is committed */
+    }
+}
+
+/* A node that was a cluster of one is in the configuration without an address
+ * that others could dial. */
+static void tick_address(struct core *c)
+{
+    struct consensus_config config;
+    if (c->opt.address[0] == '\0' || !consensus_settled(c->raft)) {
+        return;
+    }
+    consensus_configuration(c->raft, &config);
+    for (size_t i = 0; i < config.n; i++) {
+        struct consensus_server *s = &config.servers[i];
+        if (s->id == c->opt.id && strcmp(s->address, CLUSTER_NO_ADDRESS) == 0) {
+            memcpy(s->address, c->opt.address, sizeof(s->address));
+            (void)consensus_change(c->raft, &config);
+        }
+    }
+}
+
+void core_lead_tick(struct core *c)
+{
+    tick_disk(c);
+    tick_transfer(c);
+    core_lead_settle(c);
+    if (c->ready) {
+        core_change_tick(c);
+        tick_time(c);
+        tick_live(c);
+        tick_level(c);
+        core_meet_tick(c);
+        tick_address(c);
+    }
+    if (c->transfer_to == 0) {
+        consensus_promote(c->raft);
+    }
+}
+
+/* ---- asks */
+
+static void answer_fill(struct core *c, uint64_t node, struct lease_answer *a)
+{
+    a->term = consensus_term(c->raft);
+    a->clock = c->now;
+    a->incarnation = roster_open(&c->roster, node);
+    const struct intake_node *in = &c->intake.nodes[node];
+    bool takes = c->ready && c->transfer_to == 0 && a->incarnation != 0 &&
+                 in->incarnation == a->incarnation;
+    a->next = takes ? in->last + 1 : 0;
+    a->commit = consensus_commit(c->raft);
+    a->time = c->time.known ? time_now(&c->time, c->now) : 0;
+    a->config_index = c->config_index;
+    a->member = (consensus_members(c->raft) & CLUSTER_NODE_BIT(node)) != 0;
+}
+
+static void answer_send(struct core *c, uint64_t node,
+                        const struct lease_answer *a)
+{
+    lease_answer_encode(a, core_frame_begin(c, CORE_FRAME_ANSWER));
+    core_frame_send(c, node);
+}
+
+void core_lead_tell(struct core *c, uint64_t node, bool gap)
+{
+    struct lease_answer a = {.sent = gap ? UINT64_MAX : 0};
+    answer_fill(c, node, &a);
+    answer_send(c, node, &a);
+}
+
+static uint64_t grant_for(struct core *c, uint64_t node, uint64_t incarnation)
+{
+    uint64_t voters = consensus_voters(c->raft);
+    bool entitled = c->ready && incarnation != 0 &&
+                    incarnation == roster_open(&c->roster, node) &&
+                    (voters & CLUSTER_NODE_BIT(node)) != 0;
+    if (!entitled) {
+        return 0;
+    }
+    uint64_t horizon = lessor_horizon(&c->lessor, voters, c->opt.id, c->now);
+    return lessor_grant(&c->lessor, node, horizon, c->now);
+}
+
+void core_lead_receive_ask(struct core *c, uint64_t node, struct reader *in)
+{
+    struct lease_ask ask;
+    if (lease_ask_decode(&ask, in) != 0 || !core_is_leader(c)) {
+        return;
+    }
+    struct lease_answer a = {.boot = ask.boot, .sent = ask.sent};
+    if (ask.term <= consensus_term(c->raft)) {
+        lessor_asked(&c->lessor, node, &ask, consensus_term(c->raft), c->now);
+        c->intake.nodes[node].gap_told = false;
+        core_lead_settle(c);
+        if (ask.wanted != 0) {
+            propose_up(c, node, ask.wanted);
+        }
+        a.grant = grant_for(c, node, ask.incarnation);
+    }
+    answer_fill(c, node, &a);
+    answer_send(c, node, &a);
+}
+
+/* ---- commands */
+
+/* Commands of one node, numbered from `first`, as entries of one block. */
+static void submit_batch(struct core *c, uint64_t node, uint64_t incarnation,
+                         uint64_t first, const struct bytes *commands, size_t n)
+{
+    size_t size = 0;
+    for (size_t i = 0; i < n; i++) {
+        size += ENTRY_HEAD_BYTES + commands[i].len;
+    }
+    struct log_block *block = log_block_create(size);
+    struct bytes *payloads = mem_alloc(n * sizeof(*payloads));
+    struct entry e = {.kind = ENTRY_COMMAND,
+                      .node = node,
+                      .incarnation = incarnation,
+                      .stamp_ms = time_stamp(&c->time, c->now)};
+    uint8_t *to = block->data;
+    for (size_t i = 0; i < n; i++) {
+        e.number = first + i;
+        e.payload = commands[i];
+        entry_encode(&e, to);
+        payloads[i] = bytes_of(to, ENTRY_HEAD_BYTES + commands[i].len);
+        to += payloads[i].len;
+    }
+    if (consensus_submit(c->raft, block, payloads, n)) {
+        for (size_t i = 0; i < n; i++) {
+            intake_took(&c->intake, node, first + i);
+        }
+    }
+    mem_free(payloads);
+    log_block_unref(block);
+}
+
+void core_lead_receive_submit(struct core *c, uint64_t node, struct reader *in)
+{
+    uint64_t incarnation = reader_u64(in);
+    uint64_t number = reader_u64(in);
+    uint32_t count = reader_u32(in);
+    bool whole = !in->failed && count <= reader_left(in);
+    if (!whole || !c->ready || !taking(c)) {
+        return;
+    }
+    struct bytes *commands = mem_alloc((count + 1) * sizeof(*commands));
+    size_t n = 0;
+    uint64_t first = number;
+    bool gap = false;
+    for (uint32_t i = 0; i < count && !in->failed; i++, number++) {
+        struct bytes command = reader_blob(in);
+        uint64_t expected = first + n;
+        enum intake_verdict v =
+            n > 0 && number == expected
+                ? INTAKE_TAKE
+                : intake_judge(&c->intake, node, incarnation, number);
+        if (v == INTAKE_TAKE) {
+            first = n == 0 ? number : first;
+            commands[n++] = command;
+        }
+        gap = gap || v == INTAKE_GAP;
+    }
+    if (n > 0 && !in->failed) {
+        submit_batch(c, node, incarnation, first, commands, n);
+    }
+    mem_free(commands);
+    struct intake_node *from = &c->intake.nodes[node];
+    if (gap && !from->gap_told) {
+        from->gap_told = true;
+        core_lead_tell(c, node, true);
+    }
+}
+
+void core_lead_submit_own(struct core *c)
+{
+    struct proposer *p = &c->proposer;
+    const struct intake_node *in = &c->intake.nodes[c->opt.id];
+    if (!c->ready || !taking(c) || p->incarnation == 0 ||
+        in->incarnation != p->incarnation) {
+        return;
+    }
+    proposer_rewind(p, in->last + 1);
+    size_t n = proposer_batch(p, SUBMIT_BYTES);
+    while (n > 0) {
+        struct bytes *commands = mem_alloc(n * sizeof(*commands));
+        for (size_t i = 0; i < n; i++) {
+            const struct proposal *one = proposer_get(p, p->cursor + i);
+            commands[i] = bytes_of(one->data, one->len);
+        }
+        submit_batch(c, c->opt.id, p->incarnation, p->cursor, commands, n);
+        mem_free(commands);
+        bool taken = in->last + 1 > p->cursor;
+        proposer_rewind(p, in->last + 1);
+        n = taken ? proposer_batch(p, SUBMIT_BYTES) : 0;
+    }
+}

@@ -1,0 +1,126 @@
+#include "cluster/core/time.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+enum {
+    SLEW_PPM = 100,
+    SLEW_EVERY = 100,
+};
+
+void time_init(struct cluster_time *t, uint64_t last)
+{
+    *t = (struct cluster_time){.last = last};
+}
+
+void time_seen(struct cluster_time *t, uint64_t stamp)
+{
+    if (stamp > t->last) {
+        t->last = stamp;
+    }
+}
+
+void time_heard(struct cluster_time *t, uint64_t term, uint64_t now,
+                uint64_t boot, uint64_t round_trip)
+{
+    /* It was said at some moment of the round trip: the offset is no less than
+     * if that was right now, no more than if it was when we asked. What was
+     * known better of this leader is kept; else every new one would lose what
+     * an answer took, and time would jump forward when all start again. */
+    int64_t least = ((int64_t)now - (int64_t)boot) * 1000;
+    int64_t most = least + (int64_t)round_trip * 1000;
+    if (!t->known || t->term != term || t->offset_us < least) {
+        t->offset_us = least;
+    } else if (t->offset_us > most) {
+        t->offset_us = most;
+    }
+    t->known = true;
+    t->term = term;
+}
+
+void time_adopt(struct cluster_time *t, int64_t offset_ms)
+{
+    t->offset_us = offset_ms * 1000;
+    t->known = true;
+}
+
+static int compare_offsets(const void *a, const void *b)
+{
+    int64_t x = *(const int64_t *)a;
+    int64_t y = *(const int64_t *)b;
+    return (x > y) - (x < y);
+}
+
+static int64_t lower_median_us(struct time_samples *s)
+{
+    assert(s->n > 0);
+    qsort(s->wall_offset_ms, s->n, sizeof(s->wall_offset_ms[0]),
+          compare_offsets);
+    int64_t median = s->wall_offset_ms[(s->n - 1) / 2];
+    bool own = s->own_ms >= median && s->own_ms - median <= TIME_LINK_MS;
+    return (own ? s->own_ms : median) * 1000;
+}
+
+bool time_apart(const struct time_samples *s)
+{
+    assert(s->n > 0);
+    int64_t first = s->wall_offset_ms[0];
+    int64_t last = first;
+    for (size_t i = 1; i < s->n; i++) {
+        int64_t one = s->wall_offset_ms[i];
+        first = one < first ? one : first;
+        last = one > last ? one : last;
+    }
+    return last - first > (int64_t)TIME_APART_MS;
+}
+
+void time_restart(struct cluster_time *t, struct time_samples *s, uint64_t boot)
+{
+    int64_t last_us = ((int64_t)t->last - (int64_t)boot) * 1000;
+    t->offset_us = lower_median_us(s);
+    if (t->offset_us < last_us) {
+        t->offset_us = last_us;
+    }
+    t->known = true;
+    t->slewed = boot;
+}
+
+void time_slew(struct cluster_time *t, struct time_samples *s, uint64_t boot)
+{
+    if (boot - t->slewed < SLEW_EVERY) {
+        return;
+    }
+    /* A pause is no reason to catch up in one go. */
+    uint64_t elapsed = boot - t->slewed;
+    if (elapsed > 10u * SLEW_EVERY) {
+        elapsed = 10u * SLEW_EVERY;
+    }
+    t->slewed = boot;
+    int64_t most = (int64_t)(elapsed * SLEW_PPM / 1000);
+    int64_t off = lower_median_us(s) - t->offset_us;
+    if (off > most) {
+        off = most;
+    }
+    if (off < -most) {
+        off = -most;
+    }
+    t->offset_us += off;
+}
+
+uint64_t time_now(const struct cluster_time *t, uint64_t boot)
+{
+    int64_t now = (int64_t)boot + time_offset(t);
+    return t->known && now > (int64_t)t->last ? (uint64_t)now : t->last;
+}
+
+uint64_t time_stamp(struct cluster_time *t, uint64_t boot)
+{
+    t->last = time_now(t, boot);
+    return t->last;
+}
+
+int64_t time_offset(const struct cluster_time *t)
+{
+    int64_t us = t->offset_us;
+    return us >= 0 ? us / 1000 : -((-us + 999) / 1000);
+}

@@ -1,0 +1,80 @@
+/* The cluster thread's object, for the three files that make it up:
+ * cluster_open.c (opening, closing), cluster_world.c (what its parts call) and
+ * cluster.c (the loop and the commands). */
+#ifndef CLUSTER_CLUSTER_INTERNAL_H
+#define CLUSTER_CLUSTER_INTERNAL_H
+
+#include "base/inbox.h"
+#include "cluster/cluster.h"
+#include "cluster/core/core.h"
+#include "cluster/log/writer.h"
+#include "cluster/net/gate.h"
+#include "cluster/net/link.h"
+#include "cluster/net/requests.h"
+#include "cluster/snapshot/snapshots.h"
+
+struct event;
+
+struct cluster {
+    /* immutable after cluster_open() */
+    struct hello_self self;
+    char *name, *secret, *staging;
+    bool alone;
+    unsigned election_ms;
+    const struct cluster_events *events;
+    void *events_ctx;
+
+    struct event_base *base;
+    struct event *timer;
+    struct inbox *inbox; /* enum cluster_message */
+    struct entry_log *log;
+    struct log_writer *writer;
+    struct core *core;
+    struct gate *gate; /* NULL: cluster of one */
+    struct links *links;
+    struct snapshots *snapshots;
+    struct requests *requests;
+
+    unsigned owner; /* thread_self() of the loop, 0 before */
+    bool in_turn;
+    bool closing;
+    uint64_t timeout_ms;          /* when core_timeout() is due, boot ms */
+    uint64_t members_ms;          /* of the last look at the membership */
+    bool sole;                    /* the only member, as of then */
+    uint64_t applied, applied_ms; /* when that index was last seen to rise */
+
+    bool led, leased; /* at the end of the last turn */
+    bool clock_apart; /* and it was said */
+
+    bool stop, graceful, transferring;
+    uint64_t stop_ms; /* boot ms: when to stop even as leader */
+
+    enum { INSTALL_NONE, INSTALL_WAITS, INSTALL_RUNS } install;
+    struct buf install_meta;
+    struct buf to_self; /* frames of requests to this node itself */
+
+    _Atomic uint64_t lease;
+    _Atomic int64_t time_offset;
+    _Atomic uint64_t incarnation; /* the last one stored: open, or next */
+};
+
+/* Every way into the core begins here: the first one after the loop slept
+ * begins a turn with fresh clocks. */
+void cluster_enter(struct cluster *c);
+/* The same with the present time. What is stamped must not seem older than it
+ * is: a delay would end early. */
+void cluster_enter_now(struct cluster *c);
+
+/* ---- cluster_world.c */
+struct core_world cluster_world(struct cluster *c);
+extern const struct links_events cluster_link_events;
+extern const struct snapshots_events cluster_snapshot_events;
+/* The inbox's: enum cluster_message. */
+void cluster_on_message(void *ctx, struct inbox_item *item);
+/* End of a turn: hands a staged snapshot to the user once nothing streams. */
+void cluster_install_step(struct cluster *c);
+/* End of a turn: frames of this node to itself; those that come meanwhile wait
+ * for the next turn. True when there are such. */
+bool cluster_deliver_to_self(struct cluster *c);
+
+#endif

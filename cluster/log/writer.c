@@ -1,0 +1,327 @@
+#include "cluster/log/writer.h"
+
+#include "base/clock.h"
+#include "base/counter.h"
+#include "base/error.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "base/thread.h"
+#include "cluster/common/message.h"
+#include "cluster/log/batch.h"
+
+#include <assert.h>
+#include <stdatomic.h>
+#include <sys/statvfs.h>
+
+#define RETRY_MIN_MS   50u
+#define RETRY_MAX_MS   2000u
+#define SLOW_COMMIT_MS 1000u
+#define SPACE_LOOK_MS  1000
+/* Entries deleted by one transaction, behind a checkpoint: those that come
+ * meanwhile wait for it, well below a millisecond. */
+#define TRIM_SLICE 500u
+
+enum job_type { JOB_WRITE, JOB_INCARNATION, JOB_STOP };
+
+struct job {
+    struct inbox_item item;
+    struct core_write write;
+    uint64_t incarnation;
+};
+
+struct log_writer {
+    struct entry_log *log;
+    struct inbox *done;
+    struct inbox *in;
+    struct thread *thread;
+    _Atomic bool full;
+    /* below: the log thread's */
+    struct inbox_item *first; /* waiting jobs, oldest first */
+    struct inbox_item **last; /* where the next one is linked */
+    struct log_batch batch;
+    uint64_t looked_ms; /* at the free space */
+    uint64_t trim_to;   /* asked for, done in slices; 0: nothing */
+    bool stop;
+};
+
+static struct job *job_of(struct inbox_item *item)
+{
+    return (struct job *)(void *)item; /* its first member */
+}
+
+static void on_job(void *ctx, struct inbox_item *item)
+{
+    struct log_writer *w = ctx;
+    if (item->type == JOB_STOP) {
+        w->stop = true;
+        mem_free(item);
+        return;
+    }
+    *w->last = item;
+    w->last = &item->next;
+}
+
+static struct job *first_job(struct log_writer *w)
+{
+    return w->first == NULL ? NULL : job_of(w->first);
+}
+
+static void drop_first(struct log_writer *w)
+{
+    struct inbox_item *item = w->first;
+    w->first = item->next;
+    if (w->first == NULL) {
+        w->last = &w->first;
+    }
+    mem_free(job_of(item));
+}
+
+static void report(struct log_writer *w, uint64_t op, uint64_t incarnation)
+{
+    struct log_done *d = mem_zalloc(1, sizeof *d);
+    d->item.type = CLUSTER_LOG_DONE;
+    d->op = op;
+    d->incarnation = incarnation;
+    inbox_post(w->done, &d->item);
+}
+
+static void set_full(struct log_writer *w, bool full)
+{
+    if (full == atomic_exchange(&w->full, full)) {
+        return;
+    }
+    const char *path = env_path(entry_log_env(w->log));
+    if (full) {
+        log_error("cluster",
+                  "the disk of %s is full (less than %u MiB are free): make "
+                  "room; until then messages that have to be stored are "
+                  "refused",
+                  path, LOG_SPACE_MIN >> 20);
+    } else {
+        log_notice("cluster", "the disk of %s has space again", path);
+    }
+}
+
+static void look_at_space(struct log_writer *w)
+{
+    uint64_t now = clock_mono_ms();
+    struct statvfs fs;
+    if (now < w->looked_ms + SPACE_LOOK_MS) {
+        return;
+    }
+    w->looked_ms = now;
+    if (statvfs(env_path(entry_log_env(w->log)), &fs) == 0) {
+        set_full(w, (uint64_t)fs.f_bavail * fs.f_frsize < LOG_SPACE_MIN);
+    }
+}
+
+/* One attempt to make durable what `batch` holds, or this incarnation. */
+static int commit_once(struct log_writer *w, uint64_t incarnation)
+{
+    if (incarnation == 0) {
+        return entry_log_commit(w->log, &w->batch.commit);
+    }
+    struct buf v = {0};
+    buf_add_u64(&v, incarnation);
+    int rc = entry_log_meta_put(w->log, LOG_INCARNATION, buf_bytes(&v));
+    buf_close(&v);
+    return rc;
+}
+
+/* What waits behind a commit without space may be what makes some: entries that
+ * the state has by now. Trimming them twice does no harm. In two steps, since
+ * what one transaction frees is not for the next one, but for those after. */
+static void make_room(struct log_writer *w)
+{
+    struct entry_log_batch cut = {.trim_to = w->trim_to};
+    for (struct inbox_item *i = w->first; i != NULL; i = i->next) {
+        uint64_t to = job_of(i)->write.trim_to;
+        cut.trim_to = to > cut.trim_to ? to : cut.trim_to;
+    }
+    if (cut.trim_to > 0) {
+        cut.trim_to--;
+        (void)entry_log_commit(w->log, &cut); /* the next attempt will tell */
+        cut.trim_to++;
+        (void)entry_log_commit(w->log, &cut);
+    }
+}
+
+/* False: the disk is full and the thread is to stop. */
+static bool commit(struct log_writer *w, uint64_t incarnation)
+{
+    int wait_ms = RETRY_MIN_MS;
+    for (bool waited = false;; waited = true) {
+        uint64_t start_ms = clock_mono_ms();
+        int rc = commit_once(w, incarnation);
+        uint64_t took_ms = clock_mono_ms() - start_ms;
+        if (took_ms > SLOW_COMMIT_MS) {
+            log_warning("cluster", "slow disk: log commit took ms=%llu",
+                        (unsigned long long)took_ms);
+        }
+        if (rc == 0) {
+            if (waited) {
+                log_notice("cluster", "log commit succeeded again");
+            }
+            return true;
+        }
+        if (rc != ERR_NOSPACE) {
+            /* Never tried again: what a failed sync has dropped is not found by
+             * the next one. */
+            fatal(
+                "cluster",
+                "%s cannot be written (%s): what is on the disk is uncertain, "
+                "so this node stops; check the disk, then start it, or run "
+                "avocetd --rejoin before",
+                env_path(entry_log_env(w->log)), error_text(rc));
+        }
+        set_full(w, true);
+        if (!waited) {
+            log_error("cluster", "log commit: no space left; this node "
+                                 "confirms nothing until there is");
+        }
+        if (w->stop) {
+            return false;
+        }
+        (void)inbox_wait(w->in, wait_ms); /* jobs just queue up */
+        make_room(w);
+        wait_ms =
+            wait_ms * 2 > (int)RETRY_MAX_MS ? (int)RETRY_MAX_MS : wait_ms * 2;
+    }
+}
+
+/* Moves as many writes as go together into the batch; returns the last one's
+ * number. */
+static uint64_t gather(struct log_writer *w)
+{
+    uint64_t op = 0;
+    for (;;) {
+        struct job *job = first_job(w);
+        if (job == NULL || job->item.type != JOB_WRITE ||
+            !log_batch_add(&w->batch, &job->write)) {
+            return op;
+        }
+        assert(job->write.op > op);
+        op = job->write.op;
+        drop_first(w);
+    }
+}
+
+/* Where the next slice of what is to be deleted ends; 0: there is none. */
+static uint64_t next_trim(const struct log_writer *w)
+{
+    uint64_t first = 0;
+    uint64_t last = 0;
+    entry_log_bounds(w->log, &first, &last);
+    if (w->trim_to < first || last < first) {
+        return 0;
+    }
+    uint64_t to = first + TRIM_SLICE - 1;
+    return to < w->trim_to ? to : w->trim_to;
+}
+
+static void slice_trim(struct log_writer *w)
+{
+    struct entry_log_batch *c = &w->batch.commit;
+    if (c->wipe) {
+        w->trim_to = 0; /* was about the log before */
+        return;
+    }
+    if (c->trim_to > w->trim_to) {
+        w->trim_to = c->trim_to;
+    }
+    c->trim_to = next_trim(w);
+}
+
+/* The first job with all that go together with it; or, when there is none, what
+ * is left to delete. */
+static bool commit_first(struct log_writer *w)
+{
+    const struct job *job = first_job(w);
+    uint64_t incarnation = job == NULL ? 0 : job->incarnation;
+    uint64_t op = 0;
+    if (incarnation != 0) {
+        drop_first(w);
+    } else {
+        op = gather(w);
+        slice_trim(w);
+    }
+    if (!commit(w, incarnation)) {
+        return false;
+    }
+    counter_add(COUNTER_LOG_COMMITS, 1);
+    counter_add(COUNTER_LOG_BYTES, w->batch.bytes);
+    log_batch_clear(&w->batch);
+    if (op != 0 || incarnation != 0) {
+        report(w, op, incarnation);
+    }
+    return true;
+}
+
+static void run(void *arg)
+{
+    struct log_writer *w = arg;
+    while (!w->stop || w->first != NULL) {
+        bool busy = w->stop || w->first != NULL || next_trim(w) != 0;
+        (void)inbox_wait(w->in, busy ? 0 : SPACE_LOOK_MS);
+        look_at_space(w);
+        busy = w->first != NULL || (!w->stop && next_trim(w) != 0);
+        if (busy && !commit_first(w)) {
+            break;
+        }
+    }
+    while (w->first != NULL) {
+        drop_first(w);
+    }
+}
+
+struct log_writer *log_writer_start(struct entry_log *log, struct inbox *done)
+{
+    struct log_writer *w = mem_zalloc(1, sizeof *w);
+    w->log = log;
+    w->done = done;
+    w->last = &w->first;
+    w->in = inbox_create(NULL, on_job, w);
+    w->thread = thread_start("log", run, w);
+    return w;
+}
+
+static void post(struct log_writer *w, enum job_type type,
+                 const struct core_write *write, uint64_t incarnation)
+{
+    struct job *job = mem_zalloc(1, sizeof *job);
+    job->item.type = (int)type;
+    if (write != NULL) {
+        job->write = *write;
+    }
+    job->incarnation = incarnation;
+    inbox_post(w->in, &job->item);
+}
+
+void log_writer_write(struct log_writer *w, const struct core_write *write)
+{
+    assert(write->op != 0);
+    post(w, JOB_WRITE, write, 0);
+}
+
+bool log_writer_full(const struct log_writer *w)
+{
+    return atomic_load_explicit(&w->full, memory_order_relaxed);
+}
+
+void log_writer_incarnation(struct log_writer *w, uint64_t incarnation)
+{
+    assert(incarnation != 0);
+    post(w, JOB_INCARNATION, NULL, incarnation);
+}
+
+void log_writer_stop(struct log_writer *w)
+{
+    if (w == NULL) {
+        return;
+    }
+    post(w, JOB_STOP, NULL, 0);
+    thread_join(w->thread);
+    inbox_destroy(w->in);
+    log_batch_close(&w->batch);
+    mem_free(w);
+}

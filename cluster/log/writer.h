@@ -1,0 +1,43 @@
+/* The log thread: makes the core's writes durable. What arrives while one
+ * transaction is synced becomes the next (group commit); completions are
+ * posted in order.
+ *
+ * A full disk is waited out: nothing is reported until it is durable. That the
+ * disk is nearly full is known before (log_writer_full()), so that nothing more
+ * need be begun. Any other failure of a commit stops the process, for what the
+ * disk holds is then unknown.
+ *
+ * Owner: the functions below are the cluster thread's; the log is the log
+ * thread's from start to stop. */
+#ifndef CLUSTER_LOG_WRITER_H
+#define CLUSTER_LOG_WRITER_H
+
+#include "base/inbox.h"
+#include "cluster/core/core.h"
+#include "storage/log.h"
+
+/* Name of the incarnation among the log's small values: u64. */
+#define LOG_INCARNATION "incarnation"
+
+/* Posted as CLUSTER_LOG_DONE (message.h); freed by the receiver. */
+struct log_done {
+    struct inbox_item item;
+    uint64_t op;          /* all writes up to this one are durable; 0: none */
+    uint64_t incarnation; /* stored; 0: none */
+};
+
+struct log_writer;
+
+/* `done` gets the completions and outlives the writer. */
+struct log_writer *log_writer_start(struct entry_log *log, struct inbox *done);
+/* Copies the struct, borrows records and payloads until it is reported. */
+void log_writer_write(struct log_writer *w, const struct core_write *write);
+/* Less than LOG_SPACE_MIN is free, as of a second ago, or a commit waits for
+ * space. Any thread. */
+#define LOG_SPACE_MIN (16u << 20)
+bool log_writer_full(const struct log_writer *w);
+void log_writer_incarnation(struct log_writer *w, uint64_t incarnation);
+/* Everything given is durable (unless the disk is full) when it returns. */
+void log_writer_stop(struct log_writer *w);
+
+#endif

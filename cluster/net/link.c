@@ -1,0 +1,709 @@
+#include "cluster/net/link.h"
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/hash.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "base/rand.h"
+#include "cluster/cluster.h"
+#include "cluster/net/endpoint.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <event2/event.h>
+#include <string.h>
+#include <unistd.h>
+
+#define LINK_SCRATCH_LEN (256u << 10)
+/* An idle link's buffers above this are given back. */
+#define LINK_KEEP_BYTES (1u << 20)
+
+enum link_state {
+    LINK_IDLE,       /* no connection; due: when to dial, UINT64_MAX never */
+    LINK_RESOLVING,  /* due: give up */
+    LINK_CONNECTING, /* due: give up */
+    LINK_SECURING,   /* due: give up */
+    LINK_HELLO,      /* due: give up */
+    LINK_UP,         /* due: next look at silence on either side */
+};
+
+struct link {
+    struct links *links;
+    uint64_t node;
+    bool member;
+    char address[sizeof((struct cluster_member *)0)->address];
+    enum link_state state;
+    bool broken;       /* while up: to be reset at the next flush */
+    unsigned failures; /* whose turn it is, of several addresses */
+    uint64_t reasons[ENDPOINTS_MAX]; /* hashes of the last that were logged */
+    unsigned logged;                 /* reasons why it does not come up */
+    struct channel channel;
+    struct event *readable;
+    struct event *writable;
+    bool writing; /* waits for writable */
+    struct endpoint_lookup *lookup;
+    struct cluster_hello *hello;
+    struct buf in;  /* the beginning of a frame */
+    struct buf out; /* from out_at on: not yet written */
+    size_t out_at;
+    uint64_t due;
+    uint64_t heard_ms, spoke_ms;
+    unsigned backoff_ms;
+};
+
+struct links {
+    struct links_options opt;
+    struct rand rand;
+    struct link *link[CLUSTER_NODES_MAX + 1]; /* by id; NULL: never seen */
+    uint8_t *scratch;
+};
+
+struct links *links_create(const struct links_options *opt)
+{
+    assert(opt->dead_ms >= 4);
+    struct links *l = mem_zalloc(1, sizeof *l);
+    l->opt = *opt;
+    l->opt.tls = channel_context_ref(opt->tls);
+    uint64_t seed = 0;
+    rand_secret(&seed, sizeof seed);
+    rand_seed(&l->rand, seed);
+    l->scratch = mem_alloc(LINK_SCRATCH_LEN);
+    return l;
+}
+
+void links_set_tls(struct links *l, struct channel_context *tls)
+{
+    channel_context_unref(l->opt.tls);
+    l->opt.tls = channel_context_ref(tls);
+}
+
+/* ---- one link's states */
+
+/* Frees the connection, whatever there is of it. */
+static void link_release(struct link *k)
+{
+    endpoint_lookup_cancel(k->lookup);
+    k->lookup = NULL;
+    cluster_hello_end(k->hello);
+    k->hello = NULL;
+    if (k->readable != NULL) {
+        event_free(k->readable);
+        event_free(k->writable);
+        k->readable = NULL;
+        k->writable = NULL;
+    }
+    channel_close(&k->channel);
+    k->writing = false;
+    k->broken = false;
+    buf_close(&k->in);
+    buf_close(&k->out);
+    k->out_at = 0;
+    k->state = LINK_IDLE;
+    k->due = UINT64_MAX;
+}
+
+static bool dials_first(const struct link *k)
+{
+    return k->links->opt.self->id < k->node;
+}
+
+/* Sets when to dial next; with jitter, so that the nodes of a cluster that
+ * starts at once do not dial in step. */
+static void link_schedule(struct link *k)
+{
+    assert(k->state == LINK_IDLE);
+    if (!k->member) {
+        k->due = UINT64_MAX;
+        return;
+    }
+    uint64_t wait =
+        k->backoff_ms / 2 + rand_below(&k->links->rand, k->backoff_ms / 2 + 1);
+    if (!dials_first(k)) {
+        wait += LINK_YIELD_MS;
+    }
+    k->due = clock_mono_ms() + wait;
+    k->backoff_ms *= 2;
+    if (k->backoff_ms > LINK_BACKOFF_MAX_MS) {
+        k->backoff_ms = LINK_BACKOFF_MAX_MS;
+    }
+}
+
+/* Each address of a name may fail for a reason of its own. */
+static bool was_logged(const struct link *k, uint64_t reason)
+{
+    for (unsigned i = 0; i < k->logged && i < ENDPOINTS_MAX; i++) {
+        if (k->reasons[i] == reason) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The attempt to come up failed: each reason once in the log. */
+static void link_failed(struct link *k, const char *why)
+{
+    uint64_t reason = hash_bytes(why, strlen(why));
+    k->failures++;
+    if (!was_logged(k, reason)) {
+        k->reasons[k->logged++ % ENDPOINTS_MAX] = reason;
+        log_warning("cluster", "cannot reach node=%llu address=%s: %s",
+                    (unsigned long long)k->node,
+                    LOG_TEXT(k->address, strlen(k->address)), why);
+    }
+    link_release(k);
+    link_schedule(k);
+}
+
+/* Ends a link that was up. */
+static void link_down(struct link *k, const char *why)
+{
+    assert(k->state == LINK_UP);
+    log_notice("cluster", "link down node=%llu reason=\"%s\"",
+               (unsigned long long)k->node, why);
+    link_release(k);
+    k->backoff_ms = LINK_BACKOFF_MIN_MS;
+    link_schedule(k);
+    k->links->opt.events->down(k->links->opt.ctx, k->node);
+}
+
+static void link_came_up(struct link *k)
+{
+    k->state = LINK_UP;
+    k->logged = 0;
+    k->backoff_ms = LINK_BACKOFF_MIN_MS;
+    k->heard_ms = clock_mono_ms();
+    k->spoke_ms = k->heard_ms;
+    k->due = k->heard_ms + k->links->opt.dead_ms / 4;
+    log_notice("cluster", "link up node=%llu", (unsigned long long)k->node);
+    k->links->opt.events->up(k->links->opt.ctx, k->node);
+}
+
+/* ---- output */
+
+/* Writes as much as the socket takes; false when the connection is gone. */
+static bool link_write(struct link *k)
+{
+    while (k->out_at < k->out.len) {
+        ssize_t n = channel_send(&k->channel, k->out.data + k->out_at,
+                                 k->out.len - k->out_at);
+        if (n < 0 && errno == EINTR) {
+            continue;
+        }
+        if (n < 0 && errno == EAGAIN) {
+            break;
+        }
+        if (n < 0) {
+            return false;
+        }
+        k->out_at += (size_t)n;
+        k->spoke_ms = clock_mono_ms();
+    }
+    bool all = k->out_at == k->out.len;
+    if (all && k->out.cap > LINK_KEEP_BYTES) {
+        buf_close(&k->out);
+        k->out_at = 0;
+    } else if (all || k->out_at > k->out.len / 2) {
+        buf_consume(&k->out, k->out_at); /* moves less than was written */
+        k->out_at = 0;
+    }
+    if (all == k->writing) {
+        int rc = all ? event_del(k->writable) : event_add(k->writable, NULL);
+        assert(rc == 0);
+        k->writing = !all;
+    }
+    return true;
+}
+
+/* The link of a node if a frame of `len` may be queued on it, else NULL. */
+static struct link *link_for(struct links *l, uint64_t node, size_t len)
+{
+    assert(node != 0 && node <= CLUSTER_NODES_MAX);
+    struct link *k = l->link[node];
+    if (k == NULL || k->state != LINK_UP || k->broken) {
+        return NULL;
+    }
+    if (len >= WIRE_FRAME_MAX || k->out.len - k->out_at + len > LINK_OUT_MAX) {
+        k->broken = true; /* not here: the caller may be in mid-turn */
+        return NULL;
+    }
+    return k;
+}
+
+void links_send(struct links *l, uint64_t node, enum wire_kind kind,
+                struct bytes body)
+{
+    struct link *k = link_for(l, node, WIRE_HEADER_LEN + body.len);
+    if (k != NULL) {
+        wire_encode(&k->out, kind, body);
+    }
+}
+
+void links_send_numbered(struct links *l, uint64_t node, enum wire_kind kind,
+                         uint64_t number, struct bytes body)
+{
+    struct link *k =
+        link_for(l, node, WIRE_HEADER_LEN + sizeof number + body.len);
+    if (k != NULL) {
+        wire_encode_numbered(&k->out, kind, number, body);
+    }
+}
+
+size_t links_waiting(const struct links *l, uint64_t node)
+{
+    const struct link *k = l->link[node];
+    return k == NULL ? 0 : k->out.len - k->out_at;
+}
+
+/* True when a link went down, which may have made the user send more. */
+static bool flush_all(struct links *l)
+{
+    bool lost = false;
+    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
+        struct link *k = l->link[id];
+        if (k == NULL || k->state != LINK_UP) {
+            continue;
+        }
+        if (k->broken) {
+            link_down(k, "more waits than the limit allows");
+            lost = true;
+        } else if (k->out.len > k->out_at && !k->writing && !link_write(k)) {
+            link_down(k, channel_why(&k->channel));
+            lost = true;
+        }
+    }
+    return lost;
+}
+
+void links_flush(struct links *l)
+{
+    while (flush_all(l)) {
+    }
+}
+
+/* ---- input */
+
+/* Handles whole frames; returns the bytes used or an error. */
+static long link_frames(struct link *k, struct bytes in)
+{
+    size_t used = 0;
+    while (!k->broken) {
+        struct wire_frame f;
+        long n = wire_decode(&f, bytes_of(in.p + used, in.len - used),
+                             WIRE_FRAME_MAX);
+        if (n < 0) {
+            return n;
+        }
+        if (n == 0) {
+            break;
+        }
+        used += (size_t)n;
+        if (f.kind != WIRE_PING &&
+            !k->links->opt.events->frame(k->links->opt.ctx, k->node, &f)) {
+            return ERR_CORRUPT;
+        }
+    }
+    return (long)used;
+}
+
+/* The common case never copies: frames are handled in the scratch buffer and
+ * only the beginning of one that is not whole is kept. */
+static bool link_take(struct link *k, ssize_t n)
+{
+    bool scratch = k->in.len == 0;
+    if (!scratch) {
+        k->in.len += (size_t)n;
+    }
+    struct bytes in =
+        scratch ? bytes_of(k->links->scratch, (size_t)n) : buf_bytes(&k->in);
+    long used = link_frames(k, in);
+    if (used < 0) {
+        return false;
+    }
+    if (scratch) {
+        buf_add(&k->in, in.p + used, in.len - (size_t)used);
+    } else {
+        buf_consume(&k->in, (size_t)used);
+    }
+    if (k->in.len == 0 && k->in.cap > LINK_KEEP_BYTES) {
+        buf_close(&k->in);
+    }
+    return true;
+}
+
+/* Reads once. Returns what channel_recv() did. */
+static ssize_t link_read(struct link *k)
+{
+    if (k->in.len == 0) {
+        return channel_recv(&k->channel, k->links->scratch, LINK_SCRATCH_LEN);
+    }
+    size_t room = wire_missing(buf_bytes(&k->in));
+    room = room < LINK_SCRATCH_LEN ? LINK_SCRATCH_LEN : room;
+    return channel_recv(&k->channel, buf_reserve(&k->in, room), room);
+}
+
+static void hello_step(struct link *k)
+{
+    int rc = cluster_hello_step(k->hello, &k->in, &k->out);
+    if (rc < 0) {
+        enum hello_refusal r = hello_dial_refusal(k->hello);
+        link_failed(k, r == HELLO_OK ? "it could not prove the cluster secret"
+                                     : hello_refusal_text(r));
+        return;
+    }
+    if (!link_write(k)) {
+        link_failed(k, channel_why(&k->channel));
+        return;
+    }
+    if (rc == 0) {
+        return;
+    }
+    cluster_hello_end(k->hello);
+    k->hello = NULL;
+    struct buf rest = k->in;
+    k->in = (struct buf){0};
+    link_came_up(k);
+    long used = link_frames(k, buf_bytes(&rest));
+    if (used < 0) {
+        link_down(k, "protocol error");
+    } else {
+        buf_add(&k->in, rest.data + used, rest.len - (size_t)used);
+    }
+    buf_close(&rest);
+}
+
+static void hello_read(struct link *k)
+{
+    ssize_t n = channel_recv(&k->channel, buf_reserve(&k->in, WIRE_HELLO_MAX),
+                             WIRE_HELLO_MAX);
+    if (n < 0 && (errno == EAGAIN || errno == EINTR)) {
+        return;
+    }
+    if (n <= 0) {
+        link_failed(k, n < 0 ? channel_why(&k->channel)
+                             : "it closed the connection");
+        return;
+    }
+    k->in.len += (size_t)n;
+    hello_step(k);
+}
+
+/* The peer is to prove which node it is, before anything is said to it. */
+static void secure(struct link *k)
+{
+    int rc = channel_handshake(&k->channel);
+    if (rc < 0) {
+        link_failed(k, channel_why(&k->channel));
+    }
+    if (rc != 1) {
+        return;
+    }
+    struct hello_intro intro = {
+        .from = k->links->opt.self->id,
+        .to = k->node,
+        .incarnation = atomic_load(k->links->opt.incarnation),
+        .purpose = HELLO_CONTROL,
+    };
+    k->hello = hello_dial(k->links->opt.self, &intro);
+    k->state = LINK_HELLO;
+    hello_step(k);
+}
+
+static void frames_read(struct link *k)
+{
+    ssize_t n = link_read(k);
+    if (n < 0 && (errno == EAGAIN || errno == EINTR)) {
+        return;
+    }
+    if (n <= 0) {
+        link_down(k, n < 0 ? channel_why(&k->channel) : "closed by the peer");
+        return;
+    }
+    k->heard_ms = clock_mono_ms();
+    if (!link_take(k, n)) {
+        link_down(k, "protocol error");
+    }
+}
+
+/* Reads once, so that a link that has much to say does not hold up the turn. */
+static void on_readable(evutil_socket_t fd, short what, void *ctx)
+{
+    struct link *k = ctx;
+    if (k->state == LINK_SECURING) {
+        secure(k);
+    } else if (k->state == LINK_HELLO) {
+        hello_read(k);
+    } else if (k->state == LINK_UP) {
+        frames_read(k);
+    } /* else connecting: on_writable() learns the outcome */
+}
+
+/* ---- dialing */
+
+static void on_connected(struct link *k)
+{
+    int why = 0;
+    socklen_t len = sizeof why;
+    if (getsockopt(k->channel.fd, SOL_SOCKET, SO_ERROR, &why, &len) != 0) {
+        why = errno;
+    }
+    if (why != 0) {
+        link_failed(k, strerror(why));
+        return;
+    }
+    int rc = event_del(k->writable);
+    assert(rc == 0);
+    k->writing = false;
+    rc = event_add(k->readable, NULL);
+    assert(rc == 0);
+    k->state = LINK_SECURING;
+    secure(k);
+}
+
+static void on_writable(evutil_socket_t fd, short what, void *ctx)
+{
+    struct link *k = ctx;
+    if (k->state == LINK_CONNECTING) {
+        on_connected(k);
+    } else if (!link_write(k)) {
+        if (k->state == LINK_UP) {
+            link_down(k, channel_why(&k->channel));
+        } else {
+            link_failed(k, channel_why(&k->channel));
+        }
+    }
+}
+
+/* Takes the channel. */
+static void link_set_channel(struct link *k, const struct channel *channel)
+{
+    k->channel = *channel;
+    int fd = channel->fd;
+    struct event_base *base = k->links->opt.base;
+    k->readable = event_new(base, fd, EV_READ | EV_PERSIST, on_readable, k);
+    k->writable = event_new(base, fd, EV_WRITE | EV_PERSIST, on_writable, k);
+    if (k->readable == NULL || k->writable == NULL) {
+        fatal("cluster", "cannot add an event to the event base");
+    }
+}
+
+static void link_connect(struct link *k, const struct endpoint *to)
+{
+    int fd = endpoint_dial(to);
+    if (fd < 0) {
+        link_failed(k, strerror(errno));
+        return;
+    }
+    endpoint_tune(fd, k->links->opt.dead_ms);
+    struct channel channel = channel_dial(fd, k->links->opt.tls, k->node);
+    link_set_channel(k, &channel);
+    k->state = LINK_CONNECTING;
+    int rc = event_add(k->writable, NULL);
+    assert(rc == 0);
+    k->writing = true;
+}
+
+static void on_resolved(void *ctx, int rc, const struct endpoint *to)
+{
+    struct link *k = ctx;
+    assert(k->state == LINK_RESOLVING);
+    if (rc != 0) {
+        link_failed(k, "its address cannot be resolved");
+        return;
+    }
+    link_connect(k, to);
+}
+
+static void link_dial(struct link *k)
+{
+    assert(k->state == LINK_IDLE && k->member);
+    k->due = clock_mono_ms() + HELLO_TIMEOUT_MS;
+    struct endpoint to;
+    if (endpoint_numeric(k->address, &to) == 0) {
+        link_connect(k, &to);
+        return;
+    }
+    k->state = LINK_RESOLVING;
+    k->lookup = endpoint_lookup_start(k->links->opt.base, k->address,
+                                      k->failures, on_resolved, k);
+    if (k->lookup == NULL) {
+        link_failed(k, strerror(errno));
+    }
+}
+
+/* ---- the set */
+
+static struct link *link_get(struct links *l, uint64_t node)
+{
+    assert(node != 0 && node <= CLUSTER_NODES_MAX);
+    if (l->link[node] == NULL) {
+        struct link *k = mem_zalloc(1, sizeof *k);
+        k->links = l;
+        k->node = node;
+        k->channel.fd = -1;
+        k->due = UINT64_MAX;
+        k->backoff_ms = LINK_BACKOFF_MIN_MS;
+        l->link[node] = k;
+    }
+    return l->link[node];
+}
+
+static void link_forget_member(struct link *k)
+{
+    k->member = false;
+    if (k->state != LINK_UP) {
+        link_release(k);
+    }
+}
+
+static void link_set_member(struct link *k, const char *address)
+{
+    bool moved = strncmp(k->address, address, sizeof k->address) != 0;
+    if (k->member && !moved) {
+        return;
+    }
+    size_t len = strnlen(address, sizeof k->address - 1);
+    memcpy(k->address, address, len);
+    k->address[len] = '\0';
+    k->member = true;
+    if (k->state != LINK_UP) {
+        k->backoff_ms = LINK_BACKOFF_MIN_MS;
+        k->logged = 0;
+        link_release(k);
+        link_schedule(k);
+    }
+}
+
+void links_members(struct links *l, const struct cluster_member *m, size_t n)
+{
+    uint64_t members = 0;
+    for (size_t i = 0; i < n; i++) {
+        if (m[i].id == l->opt.self->id) {
+            continue;
+        }
+        members |= CLUSTER_NODE_BIT(m[i].id);
+        link_set_member(link_get(l, m[i].id), m[i].address);
+    }
+    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
+        struct link *k = l->link[id];
+        if (k != NULL && k->member && (members & CLUSTER_NODE_BIT(id)) == 0) {
+            link_forget_member(k);
+        }
+    }
+}
+
+void links_adopt(struct links *l, struct channel *channel, uint64_t node,
+                 struct bytes rest)
+{
+    struct link *k = link_get(l, node);
+    if ((k->state == LINK_SECURING || k->state == LINK_HELLO) &&
+        dials_first(k)) {
+        /* Both dialed, and the peer is answering mine: it will do. */
+        channel_close(channel);
+        return;
+    }
+    if (k->state == LINK_UP) {
+        link_down(k, "replaced by a new connection");
+    }
+    link_release(k);
+    link_set_channel(k, channel);
+    *channel = (struct channel){.fd = -1};
+    int rc = event_add(k->readable, NULL);
+    assert(rc == 0);
+    link_came_up(k);
+    if (k->state == LINK_UP && rest.len > 0) {
+        long used = link_frames(k, rest);
+        if (used < 0) {
+            link_down(k, "protocol error");
+            return;
+        }
+        buf_add(&k->in, rest.p + used, rest.len - (size_t)used);
+    }
+}
+
+bool links_up(const struct links *l, uint64_t node)
+{
+    return node <= CLUSTER_NODES_MAX && l->link[node] != NULL &&
+           l->link[node]->state == LINK_UP;
+}
+
+const char *links_address(const struct links *l, uint64_t node)
+{
+    assert(node <= CLUSTER_NODES_MAX);
+    const struct link *k = l->link[node];
+    return k != NULL && k->address[0] != '\0' ? k->address : NULL;
+}
+
+uint64_t links_next(const struct links *l)
+{
+    uint64_t next = UINT64_MAX;
+    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
+        const struct link *k = l->link[id];
+        if (k != NULL && channel_more(&k->channel)) {
+            return 0;
+        }
+        if (k != NULL && k->due < next) {
+            next = k->due;
+        }
+    }
+    return next;
+}
+
+/* A quarter of dead_ms passed: say something, or give up. */
+static void link_look(struct link *k, uint64_t now_ms)
+{
+    unsigned dead_ms = k->links->opt.dead_ms;
+    if (now_ms >= k->heard_ms + dead_ms) {
+        link_down(k, "silent for too long");
+        return;
+    }
+    k->due = now_ms + dead_ms / 4;
+    if (now_ms >= k->spoke_ms + dead_ms / 4 && k->out.len == k->out_at) {
+        links_send(k->links, k->node, WIRE_PING, (struct bytes){0});
+    }
+}
+
+void links_tick(struct links *l, uint64_t now_ms)
+{
+    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
+        struct link *k = l->link[id];
+        if (k != NULL && channel_more(&k->channel)) {
+            on_readable(k->channel.fd, EV_READ, k);
+        }
+        if (k == NULL || k->due > now_ms) {
+            continue;
+        }
+        switch (k->state) {
+        case LINK_IDLE:
+            link_dial(k);
+            break;
+        case LINK_RESOLVING:
+            link_failed(k, "name service does not answer");
+            break;
+        case LINK_CONNECTING:
+        case LINK_SECURING:
+        case LINK_HELLO:
+            link_failed(k, "no answer in time");
+            break;
+        case LINK_UP:
+            link_look(k, now_ms);
+            break;
+        }
+    }
+}
+
+void links_destroy(struct links *l)
+{
+    if (l == NULL) {
+        return;
+    }
+    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
+        if (l->link[id] != NULL) {
+            link_release(l->link[id]);
+            mem_free(l->link[id]);
+        }
+    }
+    channel_context_unref(l->opt.tls);
+    mem_free(l->scratch);
+    mem_free(l);
+}

@@ -1,0 +1,267 @@
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/hash.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "base/rand.h"
+#include "cluster/internal.h"
+#include "cluster/log/start.h"
+#include "cluster/options.h"
+#include "storage/log.h"
+
+#include <event2/event.h>
+#include <stdio.h>
+#include <string.h>
+
+#define LINK_DEAD_MIN_MS 2000u
+
+static void on_timer(evutil_socket_t fd, short what, void *ctx)
+{
+    /* Only wakes the loop; the end of the turn looks at all clocks. */
+}
+
+static void open_base(struct cluster *c)
+{
+    struct event_config *config = event_config_new();
+    /* Loop, log thread and workers meet in inboxes only. */
+    if (config == NULL ||
+        event_config_set_flag(config, EVENT_BASE_FLAG_NOLOCK) != 0) {
+        fatal("cluster", "cannot configure an event base");
+    }
+    c->base = event_base_new_with_config(config);
+    event_config_free(config);
+    if (c->base == NULL) {
+        fatal("cluster", "cannot create an event base");
+    }
+    c->timer = event_new(c->base, -1, 0, on_timer, c);
+    if (c->timer == NULL) {
+        fatal("cluster", "cannot create a timer");
+    }
+    c->inbox = inbox_create(c->base, cluster_on_message, c);
+}
+
+static int open_log(struct cluster *c, const struct cluster_options *opt,
+                    struct log_start *start, char *error)
+{
+    char *path = mem_printf("%s/log", opt->data_dir);
+    struct env_options env = {.path = path,
+                              .kind = "log",
+                              .version = LOG_VERSION,
+                              .map_bytes = opt->map_bytes,
+                              .sync = true};
+    int rc = entry_log_open(&c->log, &env, error);
+    mem_free(path);
+    if (rc == 0 && opt->position.len > 0 && log_start_blank(c->log)) {
+        (void)snprintf(error, 256,
+                       "%.60s/log is gone, with the latest data: run avocetd "
+                       "--rejoin to get everything from the other nodes; if "
+                       "there are none, restore a backup, or run avocetd "
+                       "--recover to go on with what is left",
+                       opt->data_dir);
+        return ERR_CORRUPT;
+    }
+    rc = rc != 0 ? rc
+                 : log_start_read(start, c->log, opt->id,
+                                  c->alone ? 0 : c->self.name_hash, error);
+    if (rc == 0) {
+        atomic_store(&c->incarnation, start->incarnation);
+        c->writer = log_writer_start(c->log, c->inbox);
+    }
+    return rc;
+}
+
+static unsigned link_dead_ms(const struct cluster *c)
+{
+    unsigned dead_ms = 4 * c->election_ms;
+    return dead_ms < LINK_DEAD_MIN_MS ? LINK_DEAD_MIN_MS : dead_ms;
+}
+
+static void open_parts(struct cluster *c, const struct cluster_options *opt)
+{
+    uint64_t seed = 0;
+    rand_secret(&seed, sizeof seed);
+    c->requests = requests_create(seed, c->events->answer, c->events_ctx);
+    struct links_options links = {
+        .base = c->base,
+        .self = &c->self,
+        .incarnation = &c->incarnation,
+        .tls = opt->tls,
+        .dead_ms = link_dead_ms(c),
+        .events = &cluster_link_events,
+        .ctx = c,
+    };
+    c->links = links_create(&links);
+    struct snapshots_options snapshots = {
+        .base = c->base,
+        .done = c->inbox,
+        .self = &c->self,
+        .incarnation = &c->incarnation,
+        .tls = opt->tls,
+        .staging = c->staging,
+        .map_bytes = opt->map_bytes,
+        .events = &cluster_snapshot_events,
+        .ctx = c,
+    };
+    c->snapshots = snapshots_create(&snapshots);
+    snapshots_state(c->snapshots, opt->state);
+}
+
+/* Lines of the first members count when there is no data yet, and never after:
+ * whoever wrote them later would wait in vain. */
+static void warn_of_strangers(const struct cluster_options *opt,
+                              const struct cluster_status *status)
+{
+    for (size_t i = 0; i < opt->bootstrap_n; i++) {
+        const struct cluster_member *m = &opt->bootstrap[i];
+        const struct cluster_member *known = NULL;
+        for (size_t k = 0; k < status->member_count; k++) {
+            if (status->members[k].id == m->id) {
+                known = &status->members[k];
+            }
+        }
+        if (known != NULL && strcmp(known->address, m->address) != 0 &&
+            strcmp(known->address, CLUSTER_NO_ADDRESS) != 0) {
+            log_warning(
+                "cluster",
+                "cluster_node %llu %s has no effect: the cluster looks "
+                "for that node at %s; when it has moved, run at another "
+                "one: avocetctl cluster leave %llu, then avocetctl "
+                "cluster join %llu %s",
+                (unsigned long long)m->id, m->address, known->address,
+                (unsigned long long)m->id, (unsigned long long)m->id,
+                m->address);
+        }
+        if (known == NULL) {
+            log_warning("cluster",
+                        "cluster_node %llu has no effect: this node's data is "
+                        "of a cluster without it; to take it in, run avocetd "
+                        "--rejoin there, start it, and run here: avocetctl "
+                        "cluster join %llu %s",
+                        (unsigned long long)m->id, (unsigned long long)m->id,
+                        m->address);
+        }
+    }
+}
+
+static int open_core(struct cluster *c, const struct cluster_options *opt,
+                     const struct log_start *start, char *error)
+{
+    struct cluster_member self;
+    struct core_options core = options_core(opt, &self);
+    core.name_hash = c->self.name_hash;
+    core.world = cluster_world(c);
+    rand_secret(&core.seed, sizeof core.seed);
+    struct core_start core_start = {
+        .term = start->term,
+        .voted_for = start->voted_for,
+        .incarnation = start->incarnation,
+        .origin = start->origin,
+        .replaces = start->replaces,
+        .position = opt->position,
+        .records = start->records,
+        .n = start->n,
+        .boot_ms = clock_boot_ms(),
+        .wall_ms = clock_wall_ms(),
+    };
+    int rc = core_create(&c->core, &core, &core_start, error);
+    if (rc != 0) {
+        return rc;
+    }
+    c->timeout_ms = core_next_timeout(c->core);
+    struct cluster_status status;
+    core_status(c->core, &status);
+    if (status.member_count > 0) {
+        warn_of_strangers(opt, &status);
+    }
+    if (c->alone && status.member_count > 1) {
+        (void)snprintf(error, 256,
+                       "the data directory belongs to a cluster of several "
+                       "nodes: configure the cluster listener");
+        return ERR_INVALID;
+    }
+    return 0;
+}
+
+static int open_gate(struct cluster *c, const struct cluster_options *opt,
+                     char *error)
+{
+    if (c->alone) {
+        return 0;
+    }
+    struct gate_options gate = {
+        .listen = opt->listen,
+        .self = &c->self,
+        .incarnation = &c->incarnation,
+        .dead_ms = link_dead_ms(c),
+        .tls = opt->tls,
+        .arrived = c->inbox,
+    };
+    return gate_open(&c->gate, &gate, error);
+}
+
+int cluster_open(struct cluster **out, const struct cluster_options *opt,
+                 char *error)
+{
+    *out = NULL;
+    int rc = options_check(opt, error);
+    if (rc != 0) {
+        return rc;
+    }
+    struct cluster *c = mem_zalloc(1, sizeof *c);
+    const char *name = opt->name == NULL ? "" : opt->name;
+    c->name = mem_strdup(name);
+    c->secret = opt->secret == NULL ? NULL : mem_strdup(opt->secret);
+    c->staging = mem_printf("%s/staging", opt->data_dir);
+    c->self =
+        (struct hello_self){.id = opt->id,
+                            .name_hash = hash_stable(0, name, strlen(name)),
+                            .secret = c->secret};
+    c->alone = opt->listen == NULL;
+    c->election_ms = options_election_ms(opt);
+    c->events = opt->events;
+    c->events_ctx = opt->events_ctx;
+    struct log_start start = {0};
+    open_base(c);
+    rc = open_log(c, opt, &start, error);
+    if (rc == 0) {
+        open_parts(c, opt);
+        rc = open_core(c, opt, &start, error);
+    }
+    log_start_close(&start);
+    rc = rc != 0 ? rc : open_gate(c, opt, error);
+    if (rc != 0) {
+        cluster_close(c);
+        return rc;
+    }
+    *out = c;
+    return 0;
+}
+
+void cluster_close(struct cluster *c)
+{
+    if (c == NULL) {
+        return;
+    }
+    c->closing = true;
+    gate_close(c->gate);
+    if (c->snapshots != NULL) {
+        snapshots_stop(c->snapshots);
+    }
+    log_writer_stop(c->writer);
+    inbox_destroy(c->inbox); /* hands over what those two posted last */
+    snapshots_destroy(c->snapshots);
+    links_destroy(c->links);
+    requests_destroy(c->requests);
+    if (c->core != NULL) {
+        core_destroy(c->core); /* its writes were borrowed until here */
+    }
+    entry_log_close(c->log);
+    event_free(c->timer);
+    event_base_free(c->base);
+    buf_close(&c->install_meta);
+    buf_close(&c->to_self);
+    mem_free(c->name);
+    mem_free(c->secret);
+    mem_free(c->staging);
+    mem_free(c);
+}

@@ -1,0 +1,269 @@
+#include "base/error.h"
+#include "base/hash.h"
+#include "base/log.h"
+#include "cluster/raft/internal.h"
+
+#include <stdio.h>
+
+/* ---- configurations */
+
+static int role_of(const struct consensus_server *s)
+{
+    return s->voter ? RAFT_VOTER : s->leaving ? RAFT_SPARE : RAFT_STANDBY;
+}
+
+static void config_to_raft(const struct consensus_config *in,
+                           struct raft_configuration *out)
+{
+    raft_configuration_init(out);
+    for (size_t i = 0; i < in->n; i++) {
+        const struct consensus_server *s = &in->servers[i];
+        int rv = raft_configuration_add(out, s->id, s->address, role_of(s));
+        if (rv != 0) {
+            fatal("consensus", "bad configuration, error=%s",
+                  raft_strerror(rv));
+        }
+    }
+}
+
+static void config_of_raft(const struct raft_configuration *in,
+                           struct consensus_config *out)
+{
+    out->n = 0;
+    for (unsigned i = 0; i < in->n && out->n < CLUSTER_NODES_MAX; i++) {
+        struct consensus_server *s = &out->servers[out->n++];
+        s->id = in->servers[i].id;
+        s->voter = in->servers[i].role == RAFT_VOTER;
+        s->leaving = in->servers[i].role == RAFT_SPARE;
+        (void)snprintf(s->address, sizeof(s->address), "%s",
+                       in->servers[i].address);
+    }
+}
+
+void consensus_config_encode(const struct consensus_config *config,
+                             struct buf *out)
+{
+    struct raft_configuration conf;
+    struct raft_buffer encoded;
+    config_to_raft(config, &conf);
+    if (raft_configuration_encode(&conf, &encoded) != 0) {
+        fatal("consensus", "cannot encode a configuration");
+    }
+    buf_add(out, encoded.base, encoded.len);
+    raft_free(encoded.base);
+    raft_configuration_close(&conf);
+}
+
+uint32_t consensus_origin(struct bytes encoded)
+{
+    uint32_t hash = (uint32_t)hash_stable(1, encoded.p, encoded.len);
+    return hash == 0 ? 1 : hash;
+}
+
+/* libraft's numbers are little-endian. */
+static bool take_node_number(struct reader *r, uint64_t *out)
+{
+    *out = __builtin_bswap64(reader_u64(r));
+    return *out >= 1 && *out <= CLUSTER_NODES_MAX;
+}
+
+/* libraft's decoder reads beyond the end, and asserts that no id is 0. Its
+ * format: u8 version, u64 count, servers of {u64 id, C string, u8 role}. */
+static bool config_in_bounds(struct bytes encoded)
+{
+    struct reader r = reader_of(encoded);
+    uint64_t count = 0;
+    (void)reader_u8(&r);
+    bool ok = take_node_number(&r, &count);
+    for (uint64_t i = 0; i < count && ok; i++) {
+        struct consensus_server s;
+        ok = take_node_number(&r, &s.id);
+        for (size_t len = 1; ok && reader_u8(&r) != 0; len++) {
+            ok = len < sizeof(s.address);
+        }
+        (void)reader_u8(&r);
+    }
+    return ok && !r.failed;
+}
+
+int consensus_raft_config(struct bytes encoded, struct raft_configuration *out)
+{
+    struct raft_buffer in = {.base = (void *)(uintptr_t)encoded.p,
+                             .len = encoded.len};
+    raft_configuration_init(out);
+    if (!config_in_bounds(encoded) ||
+        raft_configuration_decode(&in, out) != 0) {
+        return ERR_CORRUPT;
+    }
+    return 0;
+}
+
+int consensus_config_decode(struct bytes encoded,
+                            struct consensus_config *config)
+{
+    struct raft_configuration conf;
+    if (consensus_raft_config(encoded, &conf) != 0) {
+        return ERR_CORRUPT;
+    }
+    config_of_raft(&conf, config);
+    raft_configuration_close(&conf);
+    return 0;
+}
+
+/* ---- membership */
+
+bool consensus_settled(const struct consensus *c)
+{
+    return c->raft.configuration_uncommitted_index == 0 &&
+           raft_transferee(&c->raft) == 0;
+}
+
+/* Raft 4.2.1: what was the end of the log arrived sooner than an election would
+ * take. libraft could judge that too, but of one stand-by at a time, and
+ * refuses every change meanwhile. */
+static bool has_caught_up(struct consensus *c, uint64_t id)
+{
+    struct round *r = &c->rounds[id];
+    uint64_t match = consensus_match(c, id);
+    if (match < r->end) {
+        return false;
+    }
+    bool fast = r->end != 0 && c->now - r->since < c->opt.election_ms;
+    *r = (struct round){.end = consensus_last(c), .since = c->now};
+    return fast || match == r->end;
+}
+
+void consensus_promote(struct consensus *c)
+{
+    if (c->raft.state != RAFT_LEADER || !consensus_settled(c)) {
+        return;
+    }
+    struct consensus_config config;
+    config_of_raft(&c->raft.configuration, &config);
+    for (size_t i = 0; i < config.n; i++) {
+        struct consensus_server *s = &config.servers[i];
+        if (s->voter || s->leaving ||
+            (c->linked & CLUSTER_NODE_BIT(s->id)) == 0 ||
+            !has_caught_up(c, s->id)) {
+            continue;
+        }
+        s->voter = true;
+        (void)consensus_change(c, &config);
+        return;
+    }
+}
+
+int consensus_transfer(struct consensus *c, uint64_t id)
+{
+    if (c->raft.state != RAFT_LEADER) {
+        return ERR_NOTLEADER;
+    }
+    /* A vote handed to a log that is behind would be ignored (Raft 3.10). */
+    if (consensus_match(c, id) != consensus_last(c) ||
+        raft_transferee(&c->raft) != 0) {
+        return ERR_BUSY;
+    }
+    struct raft_event e = {.type = RAFT_TRANSFER};
+    e.transfer.server_id = id;
+    return consensus_step(c, &e, NULL) == 0 ? 0 : ERR_INVALID;
+}
+
+bool consensus_transferring(const struct consensus *c)
+{
+    return c->raft.state == RAFT_LEADER && raft_transferee(&c->raft) != 0;
+}
+
+/* ---- reading */
+
+enum cluster_role consensus_role(const struct consensus *c)
+{
+    switch (c->raft.state) {
+    case RAFT_LEADER:
+        return CLUSTER_LEADER;
+    case RAFT_CANDIDATE:
+        return CLUSTER_CANDIDATE;
+    default:
+        return CLUSTER_FOLLOWER;
+    }
+}
+
+uint64_t consensus_leader(const struct consensus *c)
+{
+    if (c->raft.state == RAFT_LEADER) {
+        return c->opt.id;
+    }
+    if (c->raft.state != RAFT_FOLLOWER) {
+        return 0;
+    }
+    return c->raft.follower_state.current_leader.id;
+}
+
+uint64_t consensus_term(const struct consensus *c)
+{
+    return raft_current_term(&c->raft);
+}
+
+uint64_t consensus_commit(const struct consensus *c)
+{
+    return raft_commit_index(&c->raft);
+}
+
+uint64_t consensus_first(const struct consensus *c)
+{
+    return c->cache.first;
+}
+
+uint64_t consensus_last(const struct consensus *c)
+{
+    return c->cache.next - 1;
+}
+
+uint64_t consensus_match(const struct consensus *c, uint64_t node)
+{
+    raft_index match = 0;
+    if (c->raft.state != RAFT_LEADER ||
+        raft_match_index(&c->raft, node, &match) != 0) {
+        return 0;
+    }
+    return match;
+}
+
+uint64_t consensus_durable(const struct consensus *c)
+{
+    return c->raft.snapshot.installing ? UINT64_MAX : c->raft.last_stored;
+}
+
+uint64_t consensus_cache_bytes(const struct consensus *c)
+{
+    return log_cache_bytes(&c->cache);
+}
+
+uint64_t consensus_bytes_after(const struct consensus *c, uint64_t after)
+{
+    return log_cache_bytes_after(&c->cache, after, c->cache.next - 1);
+}
+
+uint64_t consensus_voters(const struct consensus *c)
+{
+    uint64_t mask = 0;
+    for (unsigned i = 0; i < c->raft.configuration.n; i++) {
+        const struct raft_server *s = &c->raft.configuration.servers[i];
+        mask |= s->role == RAFT_VOTER ? CLUSTER_NODE_BIT(s->id) : 0;
+    }
+    return mask;
+}
+
+uint64_t consensus_members(const struct consensus *c)
+{
+    uint64_t mask = 0;
+    for (unsigned i = 0; i < c->raft.configuration.n; i++) {
+        mask |= CLUSTER_NODE_BIT(c->raft.configuration.servers[i].id);
+    }
+    return mask;
+}
+
+void consensus_configuration(const struct consensus *c,
+                             struct consensus_config *out)
+{
+    config_of_raft(&c->raft.configuration, out);
+}

@@ -1,0 +1,100 @@
+/* What the files of consensus share: libraft's header is included here and
+ * nowhere else. */
+#ifndef CLUSTER_CONSENSUS_INTERNAL_H
+#define CLUSTER_CONSENSUS_INTERNAL_H
+
+#include "cluster/raft/consensus.h"
+#include "cluster/raft/frames.h"
+#include "cluster/raft/wire.h"
+
+#include <raft.h>
+
+/* 0.22 frees and hands over as this file expects; later versions do not. */
+_Static_assert(RAFT_VERSION_NUMBER >= 2200 && RAFT_VERSION_NUMBER < 2300,
+               "libraft 0.22 is needed");
+_Static_assert((int)CONSENSUS_COMMAND == (int)RAFT_COMMAND &&
+                   (int)CONSENSUS_BARRIER == (int)RAFT_BARRIER &&
+                   (int)CONSENSUS_CHANGE == (int)RAFT_CHANGE,
+               "entry types are libraft's");
+#ifdef RAFT__LEGACY_no
+#error "RAFT__LEGACY_no changes struct raft: the library was built without it"
+#endif
+
+/* A snapshot that a peer was given. It has a connection of its own, so that it
+ * does not end with the link. */
+struct stream {
+    uint64_t at_least; /* its index; 0: none, or the peer has caught up since */
+    bool sent;
+    uint64_t deadline; /* when sent: nothing came of it */
+    uint64_t received; /* `at_least` of the first that the peer got whole: it
+                          may go on from there, however often another one is
+                          begun; 0: none, or it has caught up since */
+    uint64_t received_deadline; /* the log is not kept for it any longer */
+};
+
+/* How fast a stand-by catches up: the log ended at `end` then. */
+struct round {
+    uint64_t end, since;
+};
+
+/* A checkpoint that Raft has not been told of yet. */
+struct checkpoint {
+    uint64_t index, term, config_index;
+    struct buf config;
+};
+
+struct consensus {
+    struct raft raft;
+    struct consensus_options opt;
+    uint64_t now;
+    struct log_cache cache;
+
+    struct frames outbox;
+    bool first_wipe; /* the log on disk is void: its entries go first */
+
+    uint64_t linked;
+    uint64_t told[CLUSTER_NODES_MAX + 1]; /* commit index, by appends */
+    struct stream streams[CLUSTER_NODES_MAX + 1];
+    struct round rounds[CLUSTER_NODES_MAX + 1];
+    struct checkpoint checkpoint;
+    uint64_t state_bytes; /* what a snapshot holds, about */
+    struct raft_snapshot_metadata install;
+    uint64_t timeout_at;   /* of the last TIMEOUT event */
+    uint64_t leader_heard; /* an append of the current term, or a later one */
+    uint64_t yields_until; /* to another candidate, see break_tie() */
+    bool stepping;
+    struct log_block *incoming; /* holds the entries of the event at work */
+    struct buf scratch;
+    struct raft_entry *entries; /* scratch */
+    size_t entries_cap;
+};
+
+/* A constant is enough: libraft only compares it. */
+#define CONSENSUS_PEER_ADDRESS "peer"
+
+/* One event. Returns libraft's code; only SUBMIT and TRANSFER may fail, all
+ * else is fatal. `flags` (may be NULL) tells what the update held. */
+int consensus_step(struct consensus *c, struct raft_event *e, unsigned *flags);
+
+/* A write; carries what the disk still has to forget. */
+struct frames_write_op *consensus_write_begin(struct consensus *c);
+
+/* Scratch space for n entries, valid until the next call. */
+struct raft_entry *consensus_entries(struct consensus *c, size_t n);
+
+/* 0 or ERR_CORRUPT; on 0 the configuration is the caller's. */
+int consensus_raft_config(struct bytes encoded, struct raft_configuration *out);
+
+/* consensus_snapshot.c: tells libraft of a checkpoint as soon as it may. */
+void consensus_checkpoint_step(struct consensus *c);
+/* Asks for a stream to a peer, unless there is one. */
+void consensus_stream(struct consensus *c, uint64_t node, uint64_t index);
+
+/* consensus_message.c: of all types but RAFT_INSTALL_SNAPSHOT, which has no
+ * frame, and to all but RAFT_APPEND_ENTRIES, which has entries. */
+void consensus_message_of(const struct raft_message *in,
+                          struct consensus_message *m);
+void consensus_message_to(const struct consensus_message *m, uint64_t node,
+                          struct raft_message *out);
+
+#endif

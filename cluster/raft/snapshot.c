@@ -1,0 +1,213 @@
+/* Checkpoints of this node, and snapshots from and for others. */
+#include "cluster/raft/internal.h"
+
+#include "base/log.h"
+
+#include <assert.h>
+
+#define LOG_BYTES_MAX (1ull << 30) /* behind a snapshot that is on its way */
+
+/* The peer receives a snapshot, or loads it. */
+static bool stream_runs(const struct consensus *c, uint64_t node)
+{
+    const struct stream *s = &c->streams[node];
+    bool linked = (c->linked & CLUSTER_NODE_BIT(node)) != 0;
+    bool loaded = linked && consensus_match(c, node) >= s->at_least;
+    bool quiet = s->sent && c->now >= s->deadline;
+    return s->at_least != 0 && !loaded && !quiet;
+}
+
+static bool streaming(const struct consensus *c)
+{
+    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
+        if (stream_runs(c, id)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A peer that loads a snapshot needs all that was logged since. More than a
+ * snapshot holds is no use: another one is shorter. And the log is held in
+ * memory, while most of the state may be on disk only. */
+uint64_t consensus_log_bytes_max(const struct consensus *c)
+{
+    uint64_t least = 4 * c->opt.cache_bytes_max;
+    uint64_t most =
+        c->state_bytes < LOG_BYTES_MAX ? c->state_bytes : LOG_BYTES_MAX;
+    return most > least ? most : least;
+}
+
+/* The snapshot that this member begins with, or has begun with and not caught
+ * up since; 0: none. */
+static uint64_t begins_at(const struct consensus *c, uint64_t id)
+{
+    const struct stream *s = &c->streams[id];
+    if (s->received != 0 && c->now < s->received_deadline) {
+        return s->received;
+    }
+    return stream_runs(c, id) ? s->at_least : 0;
+}
+
+/* The first entry to be kept for this member behind a checkpoint at `index`:
+ * the last one that it has, whose term libraft needs to go on from there. Who
+ * was sent a snapshot has no link while it loads it, and may lag further than
+ * others until it has caught up, or it would need the next one at once. */
+static uint64_t log_keep_for(struct consensus *c, uint64_t id, uint64_t index)
+{
+    bool linked = (c->linked & CLUSTER_NODE_BIT(id)) != 0;
+    uint64_t from = consensus_match(c, id);
+    uint64_t limit = log_cache_within(&c->cache, index, c->opt.cache_bytes_max);
+    if (linked && from >= limit && !stream_runs(c, id)) {
+        c->streams[id] = (struct stream){0};
+    }
+    uint64_t begin = begins_at(c, id);
+    if (begin != 0) {
+        from = from > begin ? from : begin;
+        limit = log_cache_within(&c->cache, index, consensus_log_bytes_max(c));
+    } else if (!linked) {
+        return index;
+    }
+    return from > limit ? from : limit;
+}
+
+/* How far back the log is kept behind a checkpoint: what members still lack,
+ * and a quarter of the cache in any case; for nobody by the only member. */
+static uint64_t log_keep_from(struct consensus *c, uint64_t index)
+{
+    if (c->raft.configuration.n == 1) {
+        return index;
+    }
+    uint64_t keep =
+        log_cache_within(&c->cache, index, c->opt.cache_bytes_max / 4);
+    if (c->raft.state != RAFT_LEADER) {
+        return keep;
+    }
+    for (unsigned i = 0; i < c->raft.configuration.n; i++) {
+        uint64_t id = c->raft.configuration.servers[i].id;
+        uint64_t from = id == c->opt.id ? index : log_keep_for(c, id, index);
+        keep = from < keep ? from : keep;
+    }
+    return keep;
+}
+
+/* libraft may know of a checkpoint once the log is durable up to it, and not
+ * while a peer loads an older one whose successors it will need. */
+static bool checkpoint_ready(const struct consensus *c)
+{
+    const struct checkpoint *k = &c->checkpoint;
+    bool overdue = log_cache_bytes(&c->cache) > consensus_log_bytes_max(c);
+    return k->index != 0 && !c->raft.snapshot.installing &&
+           c->raft.last_stored >= k->index && (!streaming(c) || overdue);
+}
+
+void consensus_checkpoint_step(struct consensus *c)
+{
+    struct checkpoint *k = &c->checkpoint;
+    if (!checkpoint_ready(c)) {
+        return;
+    }
+    uint64_t index = k->index;
+    k->index = 0;
+    if (index <= c->raft.trail.snapshot.index ||
+        log_cache_get(&c->cache, index) == NULL) {
+        return;
+    }
+    struct raft_event e = {.type = RAFT_SNAPSHOT};
+    e.snapshot.metadata.index = index;
+    e.snapshot.metadata.term = k->term;
+    e.snapshot.metadata.configuration_index = k->config_index;
+    if (consensus_raft_config(buf_bytes(&k->config),
+                              &e.snapshot.metadata.configuration) != 0) {
+        fatal("consensus", "malformed configuration in a checkpoint");
+    }
+    e.snapshot.trailing = (unsigned)(index + 1 - log_keep_from(c, index));
+    (void)consensus_step(c, &e, NULL);
+    uint64_t cut = c->raft.trail.offset;
+    if (cut >= c->cache.first) {
+        log_cache_trim(&c->cache, cut);
+        struct frames_write_op *w = consensus_write_begin(c);
+        w->w.trim_to = cut;
+        frames_write(&c->outbox, w);
+    }
+}
+
+void consensus_checkpointed(struct consensus *c, uint64_t index, uint64_t term,
+                            struct bytes config, uint64_t config_index,
+                            uint64_t state_bytes)
+{
+    struct checkpoint *k = &c->checkpoint;
+    c->state_bytes = state_bytes;
+    k->index = index;
+    k->term = term;
+    k->config_index = config_index;
+    buf_clear(&k->config);
+    buf_add(&k->config, config.p, config.len);
+    consensus_checkpoint_step(c);
+}
+
+/* ---- snapshots */
+
+void consensus_stream(struct consensus *c, uint64_t node, uint64_t index)
+{
+    /* H3: the core asks again at each heartbeat. */
+    if (!stream_runs(c, node)) {
+        c->streams[node].at_least = index;
+        c->streams[node].sent = false;
+        c->opt.world->stream_snapshot(c->opt.world->ctx, node, index);
+    }
+}
+
+/* The stream came from some leader; libraft is told that it came from the one
+ * it follows now. The state is committed either way, and so is the answer
+ * true: this node has everything up to index. */
+bool consensus_install(struct consensus *c, uint64_t index, uint64_t term,
+                       struct bytes config, uint64_t config_index)
+{
+    uint64_t leader = consensus_leader(c);
+    /* One without a log has heard of no leader yet: any other node will do. */
+    bool blank = c->cache.next == 1 && c->raft.configuration.n == 0;
+    if (leader == 0 && blank) {
+        leader = c->opt.id == 1 ? 2 : 1;
+    }
+    if (c->raft.state != RAFT_FOLLOWER || leader == 0 ||
+        c->raft.snapshot.installing) {
+        return false;
+    }
+    struct raft_message msg = {.type = RAFT_INSTALL_SNAPSHOT,
+                               .server_id = leader,
+                               .server_address = CONSENSUS_PEER_ADDRESS};
+    struct raft_install_snapshot *in = &msg.install_snapshot;
+    in->term = raft_current_term(&c->raft);
+    in->term = in->term > term ? in->term : term;
+    in->last_index = index;
+    in->last_term = term;
+    in->conf_index = config_index;
+    if (consensus_raft_config(config, &in->conf) != 0) {
+        return false;
+    }
+    in->data.len = 8; /* a token: the state itself is staged on disk */
+    in->data.base = raft_calloc(1, in->data.len);
+    struct raft_event e = {.type = RAFT_RECEIVE};
+    e.receive.message = &msg;
+    unsigned flags = 0;
+    (void)consensus_step(c, &e, &flags);
+    return (flags & (RAFT_UPDATE_SNAPSHOT)) != 0;
+}
+
+void consensus_send_snapshot(struct consensus *c, uint64_t node, uint64_t index)
+{
+    if (c->raft.state == RAFT_LEADER) {
+        consensus_stream(c, node, index);
+    }
+}
+
+void consensus_installed(struct consensus *c)
+{
+    assert(c->raft.snapshot.installing);
+    struct frames_write_op *w = consensus_write_begin(c);
+    w->w.wipe = true;
+    w->w.wipe_next = c->install.index + 1;
+    w->install = true;
+    frames_write(&c->outbox, w);
+}

@@ -1,0 +1,420 @@
+#include "cluster/snapshot/snapshots.h"
+
+#include "base/clock.h"
+#include "base/counter.h"
+#include "base/error.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "cluster/common/message.h"
+#include "cluster/common/types.h"
+#include "cluster/snapshot/receive.h"
+#include "cluster/snapshot/stream.h"
+
+#include <assert.h>
+#include <unistd.h>
+
+enum sending_state {
+    SENDING_NONE,
+    SENDING_ASKED,    /* asks for a checkpoint at the next tick */
+    SENDING_WAITS,    /* for a checkpoint; `due` */
+    SENDING_RESOLVES, /* the address; `due` */
+    SENDING_STREAMS,
+    SENDING_FAILED, /* `sent` is called at the next tick */
+};
+
+struct sending {
+    struct snapshots *snapshots;
+    uint64_t node;
+    enum sending_state state;
+    uint64_t at_least;
+    uint64_t due;
+    char address[sizeof((struct cluster_member *)0)->address];
+    int fd;            /* of an export, until its stream has it; else -1 */
+    unsigned failures; /* of streams: whose turn it is, of several addresses */
+    struct endpoint_lookup *lookup;
+    struct snapshot_stream *stream;
+};
+
+struct snapshots {
+    struct snapshots_options opt;
+    struct tables *state;
+    struct sending sending[CLUSTER_NODES_MAX + 1]; /* by node; 0: the export */
+    struct snapshot_receive *receiving;
+    bool stopped; /* no events any more */
+    bool staged;  /* the staging directory is in use by what was received */
+};
+
+struct snapshots *snapshots_create(const struct snapshots_options *opt)
+{
+    struct snapshots *s = mem_zalloc(1, sizeof *s);
+    s->opt = *opt;
+    s->opt.tls = channel_context_ref(opt->tls);
+    for (uint64_t node = 0; node <= CLUSTER_NODES_MAX; node++) {
+        s->sending[node].snapshots = s;
+        s->sending[node].node = node;
+        s->sending[node].fd = -1;
+    }
+    return s;
+}
+
+void snapshots_stop(struct snapshots *s)
+{
+    s->stopped = true;
+    for (uint64_t node = 0; node <= CLUSTER_NODES_MAX; node++) {
+        struct sending *to = &s->sending[node];
+        endpoint_lookup_cancel(to->lookup);
+        to->lookup = NULL;
+        if (to->stream != NULL) {
+            snapshot_stream_interrupt(to->stream);
+        }
+    }
+    if (s->receiving != NULL) {
+        snapshot_receive_interrupt(s->receiving);
+        snapshot_receive_join(s->receiving);
+    }
+    for (uint64_t node = 0; node <= CLUSTER_NODES_MAX; node++) {
+        if (s->sending[node].stream != NULL) {
+            snapshot_stream_join(s->sending[node].stream);
+        }
+    }
+}
+
+/* Whoever reads it sees that the end is missing. */
+static void close_export(struct sending *to)
+{
+    if (to->fd >= 0) {
+        (void)close(to->fd);
+        to->fd = -1;
+    }
+}
+
+void snapshots_destroy(struct snapshots *s)
+{
+    if (s == NULL) {
+        return;
+    }
+    for (uint64_t node = 0; node <= CLUSTER_NODES_MAX; node++) {
+        assert(s->sending[node].stream == NULL);
+        assert(s->sending[node].lookup == NULL);
+        close_export(&s->sending[node]);
+    }
+    assert(s->receiving == NULL);
+    channel_context_unref(s->opt.tls);
+    mem_free(s);
+}
+
+void snapshots_set_tls(struct snapshots *s, struct channel_context *tls)
+{
+    channel_context_unref(s->opt.tls);
+    s->opt.tls = channel_context_ref(tls);
+}
+
+/* ---- out */
+
+static void sending_failed(struct sending *to, const char *why)
+{
+    log_warning("cluster", "snapshot not sent node=%llu: %s",
+                (unsigned long long)to->node, why);
+    endpoint_lookup_cancel(to->lookup);
+    to->lookup = NULL;
+    close_export(to);
+    to->state = SENDING_FAILED;
+    to->due = 0; /* at the next tick: the caller may be in mid-turn */
+}
+
+/* `at` NULL: the export. */
+static void sending_stream(struct sending *to, const struct endpoint *at)
+{
+    struct snapshots *s = to->snapshots;
+    struct snapshot_stream_options opt = {
+        .self = s->opt.self,
+        .node = to->node,
+        .fd = to->fd,
+        .incarnation = atomic_load(s->opt.incarnation),
+        .tls = s->opt.tls,
+        .state = s->state,
+        .at_least = to->at_least,
+        .done = s->opt.done,
+    };
+    if (at != NULL) {
+        opt.to = *at;
+    }
+    to->fd = -1;
+    to->state = SENDING_STREAMS;
+    to->due = UINT64_MAX;
+    to->stream = snapshot_stream_start(&opt);
+    if (to->node == 0) {
+        log_notice("cluster", "backup begins");
+        return;
+    }
+    log_notice("cluster", "snapshot stream begins node=%llu index>=%llu",
+               (unsigned long long)to->node, (unsigned long long)to->at_least);
+}
+
+static void on_resolved(void *ctx, int rc, const struct endpoint *at)
+{
+    struct sending *to = ctx;
+    if (rc != 0) {
+        sending_failed(to, "its address cannot be resolved");
+        return;
+    }
+    endpoint_lookup_cancel(to->lookup);
+    to->lookup = NULL;
+    sending_stream(to, at);
+}
+
+static void sending_resolve(struct sending *to)
+{
+    struct endpoint at;
+    if (to->node == 0) {
+        sending_stream(to, NULL);
+        return;
+    }
+    if (endpoint_numeric(to->address, &at) == 0) {
+        sending_stream(to, &at);
+        return;
+    }
+    to->state = SENDING_RESOLVES;
+    to->due = clock_mono_ms() + HELLO_TIMEOUT_MS;
+    to->lookup = endpoint_lookup_start(to->snapshots->opt.base, to->address,
+                                       to->failures, on_resolved, to);
+    if (to->lookup == NULL) {
+        sending_failed(to, "no descriptor is left");
+    }
+}
+
+void snapshots_state(struct snapshots *s, struct tables *state)
+{
+    s->state = state;
+}
+
+uint64_t snapshots_bytes(const struct snapshots *s)
+{
+    return s->state == NULL ? 0 : tables_bytes(s->state);
+}
+
+void snapshots_checkpointed(struct snapshots *s, uint64_t index)
+{
+    for (uint64_t node = 0; node <= CLUSTER_NODES_MAX; node++) {
+        struct sending *to = &s->sending[node];
+        if (to->state == SENDING_WAITS && index >= to->at_least) {
+            sending_resolve(to);
+        }
+    }
+}
+
+void snapshots_send(struct snapshots *s, uint64_t node, const char *address,
+                    uint64_t at_least)
+{
+    assert(node != 0 && node <= CLUSTER_NODES_MAX);
+    struct sending *to = &s->sending[node];
+    if (to->state != SENDING_NONE) {
+        return;
+    }
+    to->at_least = at_least;
+    if (address == NULL || s->state == NULL) {
+        sending_failed(to, "its address is not known");
+        return;
+    }
+    size_t len = strnlen(address, sizeof to->address - 1);
+    memcpy(to->address, address, len);
+    to->address[len] = '\0';
+    /* A fresh one even if an old one would do: then what follows it in the log
+     * is short. Asked for at the next tick: the caller may be in mid-turn. */
+    to->state = SENDING_ASKED;
+    to->due = 0;
+}
+
+int snapshots_export(struct snapshots *s, int fd, uint64_t at_least)
+{
+    struct sending *to = &s->sending[0];
+    if (to->state != SENDING_NONE || s->state == NULL) {
+        (void)close(fd);
+        return ERR_BUSY;
+    }
+    *to = (struct sending){
+        .snapshots = s, .fd = fd, .at_least = at_least, .state = SENDING_ASKED};
+    return 0;
+}
+
+static bool any_sending(const struct snapshots *s, enum sending_state state)
+{
+    for (uint64_t node = 0; node <= CLUSTER_NODES_MAX; node++) {
+        if (s->sending[node].state == state) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool snapshots_sending(const struct snapshots *s)
+{
+    return any_sending(s, SENDING_STREAMS);
+}
+
+bool snapshots_waiting(const struct snapshots *s)
+{
+    return any_sending(s, SENDING_WAITS);
+}
+
+void snapshots_interrupt(struct snapshots *s)
+{
+    for (uint64_t node = 0; node <= CLUSTER_NODES_MAX; node++) {
+        struct sending *to = &s->sending[node];
+        switch (to->state) {
+        case SENDING_ASKED:
+        case SENDING_WAITS:
+        case SENDING_RESOLVES:
+            sending_failed(to, "interrupted");
+            break;
+        case SENDING_STREAMS:
+            snapshot_stream_interrupt(to->stream);
+            break;
+        case SENDING_NONE:
+        case SENDING_FAILED:
+            break;
+        }
+    }
+}
+
+static void sending_ended(struct snapshots *s, struct snapshot_stream *stream)
+{
+    struct sending *to = &s->sending[stream->node];
+    assert(to->stream == stream);
+    bool ok = stream->ok;
+    to->stream = NULL;
+    to->state = SENDING_NONE;
+    if (s->stopped) {
+        snapshot_stream_finish(stream);
+        return;
+    }
+    if (ok) {
+        counter_add(COUNTER_CLUSTER_SNAPSHOTS_SENT, 1);
+        log_notice("cluster", "snapshot sent node=%llu index=%llu bytes=%llu",
+                   (unsigned long long)to->node,
+                   (unsigned long long)stream->index,
+                   (unsigned long long)stream->bytes);
+    } else {
+        to->failures++;
+        log_warning("cluster", "snapshot not sent node=%llu: %s",
+                    (unsigned long long)to->node, stream->why);
+    }
+    snapshot_stream_finish(stream);
+    if (to->node != 0) {
+        s->opt.events->sent(s->opt.ctx, to->node, ok);
+    }
+}
+
+/* ---- in */
+
+void snapshots_receive(struct snapshots *s, struct channel *channel,
+                       uint64_t node, struct bytes rest)
+{
+    if (s->receiving != NULL || s->staged || s->state == NULL) {
+        log_notice("cluster", "snapshot refused node=%llu: not now",
+                   (unsigned long long)node);
+        channel_close(channel); /* the sender tries again later */
+        return;
+    }
+    uint32_t format = env_version(tables_env(s->state));
+    struct snapshot_receive_options opt = {
+        .node = node,
+        .staging = {.path = s->opt.staging,
+                    .kind = "state",
+                    .version = format,
+                    .version_min = format,
+                    .map_bytes = s->opt.map_bytes,
+                    .sync = true},
+        .done = s->opt.done,
+    };
+    s->receiving = snapshot_receive_start(&opt, channel, rest);
+}
+
+static void receiving_ended(struct snapshots *s)
+{
+    struct snapshot_receive *r = s->receiving;
+    s->receiving = NULL;
+    if (s->stopped) {
+        snapshot_receive_finish(r);
+        return;
+    }
+    if (r->ok) {
+        log_notice("cluster", "snapshot received node=%llu bytes=%llu",
+                   (unsigned long long)r->node, (unsigned long long)r->bytes);
+        s->staged = true;
+        s->opt.events->staged(s->opt.ctx, buf_bytes(&r->meta));
+    } else {
+        counter_add(COUNTER_CLUSTER_SNAPSHOTS_FAILED, 1);
+        log_warning("cluster", "snapshot not received node=%llu: %s",
+                    (unsigned long long)r->node, r->why);
+    }
+    snapshot_receive_finish(r);
+}
+
+void snapshots_unstage(struct snapshots *s)
+{
+    assert(s->staged);
+    s->staged = false; /* the directory is emptied before its next use */
+}
+
+void snapshots_message(struct snapshots *s, struct inbox_item *item)
+{
+    if (item->type == CLUSTER_STREAM_ENDED) {
+        sending_ended(s, (struct snapshot_stream *)(void *)item);
+        return;
+    }
+    assert(item->type == CLUSTER_RECEIVE_ENDED);
+    assert(item == &s->receiving->item);
+    receiving_ended(s);
+}
+
+/* ---- time */
+
+uint64_t snapshots_next(const struct snapshots *s)
+{
+    uint64_t next = UINT64_MAX;
+    for (uint64_t node = 0; node <= CLUSTER_NODES_MAX; node++) {
+        const struct sending *to = &s->sending[node];
+        if (to->state != SENDING_NONE && to->due < next) {
+            next = to->due;
+        }
+    }
+    return next;
+}
+
+static void sending_tick(struct sending *to, uint64_t now_ms)
+{
+    const struct snapshots_options *opt = &to->snapshots->opt;
+    switch (to->state) {
+    case SENDING_ASKED:
+        to->state = SENDING_WAITS;
+        to->due = now_ms + SNAPSHOT_CHECKPOINT_MS;
+        opt->events->checkpoint_wanted(opt->ctx);
+        break;
+    case SENDING_WAITS:
+        sending_failed(to, "no checkpoint came in time");
+        break;
+    case SENDING_RESOLVES:
+        sending_failed(to, "name service does not answer");
+        break;
+    case SENDING_FAILED:
+        to->state = SENDING_NONE;
+        if (to->node != 0) {
+            opt->events->sent(opt->ctx, to->node, false);
+        }
+        break;
+    case SENDING_NONE:
+    case SENDING_STREAMS:
+        break;
+    }
+}
+
+void snapshots_tick(struct snapshots *s, uint64_t now_ms)
+{
+    for (uint64_t node = 0; node <= CLUSTER_NODES_MAX; node++) {
+        struct sending *to = &s->sending[node];
+        if (to->state != SENDING_NONE && to->due <= now_ms) {
+            sending_tick(to, now_ms);
+        }
+    }
+}

@@ -1,0 +1,213 @@
+#include "cluster/snapshot/stream.h"
+
+#include "base/error.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "base/thread.h"
+#include "cluster/cluster.h"
+#include "cluster/common/message.h"
+#include "cluster/core/core.h"
+#include "cluster/snapshot/stream_io.h"
+#include "storage/snapshot.h"
+
+#include <assert.h>
+#include <stdio.h>
+
+#define CHUNK_BYTES (WIRE_SNAPSHOT_MAX - 1u)
+
+struct snapshot_stream_run {
+    struct snapshot_stream_options opt;
+    struct stream_io io;
+    struct thread *thread;
+};
+
+static int fail(struct snapshot_stream *s, const char *what, int rc)
+{
+    (void)snprintf(s->why, sizeof s->why, "%s: %s", what, error_text(rc));
+    return rc;
+}
+
+/* Sends what the hello wants to say, feeds it what comes. */
+static int say_hello(struct stream_io *io, struct cluster_hello *h)
+{
+    for (;;) {
+        struct buf out = {0};
+        int said = cluster_hello_step(h, &io->in, &out);
+        int rc = stream_io_send(io, buf_bytes(&out));
+        buf_close(&out);
+        if (said != 0 || rc != 0) {
+            return said == 1 ? rc : said < 0 ? said : rc;
+        }
+        rc = stream_io_receive(io, WIRE_HELLO_MAX);
+        if (rc != 0) {
+            return rc;
+        }
+    }
+}
+
+static int begin(struct snapshot_stream *s)
+{
+    struct snapshot_stream_run *run = s->run;
+    int rc =
+        stream_io_connect(&run->io, &run->opt.to, run->opt.tls, run->opt.node);
+    if (rc == ERR_DENIED) {
+        (void)snprintf(s->why, sizeof s->why, "%s",
+                       channel_why(&run->io.channel));
+        return rc;
+    }
+    if (rc != 0) {
+        return fail(s, "connect", rc);
+    }
+    struct hello_intro intro = {
+        .from = run->opt.self->id,
+        .to = run->opt.node,
+        .incarnation = run->opt.incarnation,
+        .purpose = HELLO_SNAPSHOT,
+    };
+    struct cluster_hello *h = hello_dial(run->opt.self, &intro);
+    rc = say_hello(&run->io, h);
+    cluster_hello_end(h);
+    return rc == 0 ? 0 : fail(s, "hello", rc);
+}
+
+/* Sends the bytes of `b` in frames. */
+static int send_chunks(struct snapshot_stream *s, struct bytes b)
+{
+    if (s->node == 0) {
+        int rc = stream_io_send(&s->run->io, b);
+        s->bytes += b.len;
+        return rc == 0 ? 0 : fail(s, "send", rc);
+    }
+    while (b.len > 0) {
+        size_t n = b.len < CHUNK_BYTES ? b.len : CHUNK_BYTES;
+        struct buf frame = {0};
+        wire_encode(&frame, WIRE_SNAPSHOT_DATA, bytes_of(b.p, n));
+        int rc = stream_io_send(&s->run->io, buf_bytes(&frame));
+        buf_close(&frame);
+        if (rc != 0) {
+            return fail(s, "send", rc);
+        }
+        s->bytes += n;
+        b = bytes_of(b.p + n, b.len - n);
+    }
+    return 0;
+}
+
+/* The index of the checkpoint in the state's meta record. */
+static uint64_t meta_index(struct bytes meta)
+{
+    struct reader r = reader_of(meta);
+    struct bytes position = reader_blob(&r);
+    return r.failed ? 0 : core_position_index(position);
+}
+
+/* What this node has is damaged, and it must not go on serving from it. */
+static int read_failed(struct snapshot_stream *s, int rc)
+{
+    if (rc == ERR_CORRUPT) {
+        fatal("cluster",
+              "%s is damaged: run avocetd --rejoin to get everything from the "
+              "other nodes, or restore a backup",
+              env_path(tables_env(s->run->opt.state)));
+    }
+    return fail(s, "read the state", rc);
+}
+
+static int send_rows(struct snapshot_stream *s, struct snapshot_reader *reader)
+{
+    struct buf chunk = {0};
+    int more = 1;
+    int rc = 0;
+    while (rc == 0 && more == 1) {
+        buf_clear(&chunk);
+        more = snapshot_reader_next(reader, &chunk, CHUNK_BYTES);
+        rc =
+            more < 0 ? read_failed(s, more) : send_chunks(s, buf_bytes(&chunk));
+    }
+    buf_close(&chunk);
+    return rc;
+}
+
+static int send_state(struct snapshot_stream *s)
+{
+    struct snapshot_reader *reader = NULL;
+    int rc = snapshot_reader_open(&reader, s->run->opt.state);
+    if (rc != 0) {
+        return fail(s, "open the state", rc);
+    }
+    s->index = meta_index(snapshot_reader_meta(reader));
+    rc = s->index < s->run->opt.at_least
+             ? fail(s, "the state is too old", ERR_INVALID)
+             : send_rows(s, reader);
+    snapshot_reader_close(reader);
+    return rc;
+}
+
+static int await_result(struct snapshot_stream *s)
+{
+    struct stream_io *io = &s->run->io;
+    struct buf end = {0};
+    wire_encode(&end, WIRE_SNAPSHOT_END, (struct bytes){0});
+    int rc = stream_io_send(io, buf_bytes(&end));
+    buf_close(&end);
+    struct wire_frame f = {0};
+    size_t used = 0;
+    io->timeout_ms = STREAM_RESULT_MS;
+    rc = rc != 0 ? rc : stream_io_frame(io, WIRE_HELLO_MAX, &f, &used);
+    if (rc != 0) {
+        return fail(s, "wait for the result", rc);
+    }
+    if (f.kind != WIRE_SNAPSHOT_RESULT || f.body.len != 1 || f.body.p[0] != 1) {
+        return fail(s, "the receiver refused", ERR_DENIED);
+    }
+    return 0;
+}
+
+static void run_stream(void *arg)
+{
+    struct snapshot_stream *s = arg;
+    bool peer = s->node != 0;
+    int rc = peer ? begin(s) : 0;
+    rc = rc != 0 ? rc : send_state(s);
+    rc = rc != 0 || !peer ? rc : await_result(s);
+    s->ok = rc == 0;
+    stream_io_end(&s->run->io);
+    inbox_post(s->run->opt.done, &s->item);
+}
+
+struct snapshot_stream *
+snapshot_stream_start(const struct snapshot_stream_options *opt)
+{
+    struct snapshot_stream *s = mem_zalloc(1, sizeof *s);
+    s->item.type = CLUSTER_STREAM_ENDED;
+    s->node = opt->node;
+    s->run = mem_zalloc(1, sizeof *s->run);
+    s->run->opt = *opt;
+    s->run->opt.tls = channel_context_ref(opt->tls);
+    struct channel plain = {.fd = opt->node == 0 ? opt->fd : -1};
+    stream_io_init(&s->run->io, &plain, STREAM_STALL_MS);
+    s->run->thread = thread_start("snapshot-send", run_stream, s);
+    return s;
+}
+
+void snapshot_stream_interrupt(struct snapshot_stream *s)
+{
+    stream_io_interrupt(&s->run->io);
+}
+
+void snapshot_stream_join(struct snapshot_stream *s)
+{
+    if (s->run->thread != NULL) {
+        thread_join(s->run->thread);
+        s->run->thread = NULL;
+    }
+}
+
+void snapshot_stream_finish(struct snapshot_stream *s)
+{
+    snapshot_stream_join(s);
+    stream_io_close(&s->run->io);
+    channel_context_unref(s->run->opt.tls);
+    mem_free(s->run);
+    mem_free(s);
+}

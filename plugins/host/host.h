@@ -1,0 +1,162 @@
+/* Loads, opens and asks plugins. A realm is a chain of them, asked in the order
+ * of the configuration until one has an answer.
+ *
+ * Fails closed: an error of a plugin is never an ALLOW. What plugins answer
+ * late comes through the function given to host_open(), on any thread.
+ *
+ * Owner: any thread may ask; one opens, stops and closes. Limits: SLOTS_MAX
+ * questions that wait and SLOTS_MAX exchanges; beyond clients are refused as
+ * busy. */
+#ifndef PLUGINS_HOST_H
+#define PLUGINS_HOST_H
+
+#include "base/bytes.h"
+#include "plugins/api/avocet_plugin.h"
+#include "plugins/api/spec.h"
+
+#include <stdbool.h>
+
+struct host;
+
+enum host_ask { HOST_AUTHENTICATE, HOST_AUTHORISE, HOST_EXCHANGE };
+#define HOST_ASKS 3u
+
+/* The asker's own words, handed back with the late answer. */
+struct host_question {
+    void *to;
+    uint64_t conn, key;
+    uint32_t ticket, flags;
+};
+
+struct host_answer {
+    enum host_ask what;
+    int answer; /* enum avocet_answer, not LATER; IGNORE: nobody had one */
+    const struct avocet_client *client;
+    struct bytes data, username; /* of an exchange */
+    struct bytes grant;          /* of a login: see struct host_login */
+    uint32_t valid_s;            /* 0: for ever */
+};
+
+/* Everything is borrowed for the call. Any thread, several at once. */
+typedef void host_answered_fn(void *ctx, const struct host_question *question,
+                              const struct host_answer *answer);
+
+/* Opens all plugins of all realms. 0, or an ERR_* with a sentence in error (256
+ * bytes). The specifications must outlive the host. */
+int host_open(struct host **out, const struct plugin_realm *realms,
+              size_t realm_count, host_answered_fn *answered, void *ctx,
+              char *error);
+/* Answers what is under way, as busy if need be, and ends all exchanges. When
+ * it returns no answer comes any more; questions are answered BUSY. Nobody asks
+ * meanwhile. Idempotent. */
+void host_stop(struct host *h);
+/* Stops, if that was not done, and frees. Accepts NULL. */
+void host_close(struct host *h);
+
+/* Is there a plugin in the realm that answers such questions? */
+bool host_asks(const struct host *h, unsigned realm, enum host_ask what);
+/* Is there one that has an answer to what authorise() would be asked? Only
+ * `action` and `due` matter. */
+bool host_judges(const struct host *h, unsigned realm,
+                 const struct avocet_act *act);
+/* Is there one that has keys? */
+bool host_has_keys(const struct host *h, unsigned realm);
+/* Failures of plugins so far. */
+uint64_t host_errors(const struct host *h);
+
+/* What a plugin gave with its ALLOW: kept for the connection by the asker, who
+ * hands it back as avocet_client.grant (it says whose it is). */
+struct host_login {
+    struct buf *grant; /* is appended to */
+    uint32_t valid_s;  /* set; 0: for ever */
+};
+/* An enum avocet_answer: LATER only when `question` is not NULL, IGNORE when
+ * no plugin had an answer. `login` may be NULL. */
+int host_authenticate(struct host *h, unsigned realm,
+                      const struct avocet_client *client,
+                      const struct avocet_credentials *credentials,
+                      const struct host_question *question,
+                      struct host_login *login);
+/* ALLOW also where no plugin had an answer, but one gives rights that is not
+ * asked about this act (AVOCET_PLUGIN_NOT_…). */
+int host_authorise(struct host *h, unsigned realm,
+                   const struct avocet_client *client,
+                   const struct avocet_act *act,
+                   const struct host_question *question);
+/* One step of an enhanced authentication. */
+struct host_step {
+    const struct avocet_step *from_client;
+    uint64_t exchange;           /* 0 before the first step; see below */
+    struct buf *data, *username; /* what the plugin gives is appended */
+};
+/* The exchange's number is set at once, and not known any more after a final
+ * answer (not CONTINUE, LATER), also one that comes late. One that is not known
+ * is answered BUSY: it began with another host. */
+int host_exchange(struct host *h, unsigned realm,
+                  const struct avocet_client *client, struct host_step *step,
+                  const struct host_question *question);
+/* Harmless for one that is not known. */
+void host_exchange_end(struct host *h, uint64_t exchange);
+/* Whose key is wanted. */
+struct host_identity {
+    unsigned listener;
+    const char *hint, *identity; /* hint NULL: none was given */
+};
+/* Size of the key, at most `size`; 0: none. */
+size_t host_psk_key(struct host *h, unsigned realm,
+                    const struct host_identity *id, uint8_t *key, size_t size);
+/* ---- hooks (host_hooks.c) */
+
+/* Which ones the realm's plugins have, as bits. */
+enum host_hook {
+    HOST_HOOK_PUBLISH,
+    HOST_HOOK_PUBLISHED,
+    HOST_HOOK_FILTER,
+    HOST_HOOK_WELCOME,
+    HOST_HOOK_DELIVER,
+};
+uint8_t host_hooks(const struct host *h, unsigned realm);
+/* Parts that were replaced are in `parts` (by enum avocet_part, 3) afterwards,
+ * and *message points there. False: the message is refused. */
+bool host_publish(struct host *h, unsigned realm,
+                  const struct avocet_client *client,
+                  struct avocet_message *message, struct buf *parts);
+void host_published(struct host *h, unsigned realm,
+                    const struct avocet_client *client,
+                    const struct avocet_message *message);
+/* False: it does not go out to this client. */
+bool host_deliver(struct host *h, unsigned realm,
+                  const struct avocet_client *client,
+                  const struct avocet_message *message);
+/* *filter points to `part` when it was replaced. */
+void host_filter(struct host *h, unsigned realm,
+                 const struct avocet_client *client, bool remove,
+                 struct avocet_text *filter, struct buf *part);
+/* Appends what the client is subscribed to, as SUBSCRIBE's payload has it. */
+void host_welcome(struct host *h, unsigned realm,
+                  const struct avocet_client *client, struct buf *filters);
+
+/* ---- routes of plugins in the HTTP API (host_http.c) */
+
+/* On a thread that may block. `json`: as the plugin wrote it; may be empty. */
+typedef void host_http_done(void *ctx, int status, struct bytes json);
+/* Has the plugin of that name answer; `request` must live until `done` was
+ * called, which then is certain. ERR_NOTFOUND: there is none that has routes;
+ * ERR_BUSY: too much waits. */
+int host_http(struct host *h, struct bytes plugin,
+              const struct avocet_http_request *request, host_http_done *done,
+              void *ctx);
+
+/* Publishes for plugins; any thread. NULL: nobody does. */
+typedef bool host_publisher(void *ctx, const struct avocet_message *message);
+void host_serve(struct host *h, host_publisher *publish, void *ctx);
+/* This node is the one that does what only one may do, or is it no longer. */
+void host_lead(struct host *h, bool leads);
+
+void host_event(struct host *h, unsigned realm,
+                const struct avocet_client *client, int client_event,
+                uint8_t reason);
+void host_session_ended(struct host *h, unsigned realm,
+                        const struct avocet_client *client);
+
+#endif

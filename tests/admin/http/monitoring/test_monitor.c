@@ -1,0 +1,88 @@
+#include "admin/http/monitoring/monitor.h"
+
+#include <criterion/criterion.h>
+
+#define DAY_S 86400u
+#define BEGIN (20000u * DAY_S)
+
+static struct monitor *m;
+static struct monitor_point points[MONITOR_POINTS_MAX];
+static uint64_t width;
+
+static void set_up(void)
+{
+    m = monitor_create();
+}
+
+static void tear_down(void)
+{
+    monitor_destroy(m);
+}
+
+TestSuite(monitor, .init = set_up, .fini = tear_down);
+
+/* One message a second, and as many connections as hours have passed. */
+static void live(uint64_t seconds)
+{
+    for (uint64_t at = 0; at < seconds; at += MONITOR_FINE_S) {
+        const uint64_t v[MONITORED_COUNT] = {
+            [MONITORED_RECEIVED] = MONITOR_FINE_S,
+            [MONITORED_CONNECTIONS] = at / 3600,
+        };
+        monitor_add(m, BEGIN + at, v);
+    }
+}
+
+static size_t read_latest(uint64_t lived, uint64_t latest)
+{
+    return monitor_read(m, BEGIN + lived, latest, points, &width);
+}
+
+Test(monitor, is_empty_at_first)
+{
+    cr_assert_eq(read_latest(0, 3600), 0);
+}
+
+Test(monitor, an_hour_is_told_as_it_was_taken)
+{
+    live(7200);
+    cr_assert_eq(read_latest(7200, 3600), 359);
+    cr_assert_eq(width, MONITOR_FINE_S);
+    cr_assert_eq(points[0].unix_s, BEGIN + 3610);
+    cr_assert_eq(points[358].unix_s, BEGIN + 7190);
+    cr_assert_eq(points[358].v[MONITORED_RECEIVED], 10);
+}
+
+Test(monitor, longer_spans_have_wider_points)
+{
+    live(8 * DAY_S);
+    const uint64_t spans[] = {6 * 3600, DAY_S, 7 * DAY_S};
+    for (size_t i = 0; i < 3; i++) {
+        size_t n = read_latest(8 * DAY_S, spans[i]);
+        cr_assert_geq(n, MONITOR_POINTS_MAX - 30);
+        cr_assert_leq(n, MONITOR_POINTS_MAX);
+        for (size_t k = 0; k < n; k++) {
+            cr_assert_eq(points[k].v[MONITORED_RECEIVED], width);
+            cr_assert_eq(points[k].unix_s % width, 0);
+        }
+        cr_assert_eq(points[n - 1].v[MONITORED_CONNECTIONS], 8 * 24 - 1);
+    }
+}
+
+Test(monitor, what_is_too_old_is_gone)
+{
+    live(30 * DAY_S);
+    size_t n = read_latest(30 * DAY_S, 100 * DAY_S);
+    cr_assert_geq(points[0].unix_s, BEGIN + 23 * DAY_S);
+    cr_assert_gt(n, 300);
+}
+
+Test(monitor, a_time_without_the_node_is_a_gap)
+{
+    live(100);
+    const uint64_t v[MONITORED_COUNT] = {[MONITORED_SENT] = 5};
+    monitor_add(m, BEGIN + 1000, v);
+    cr_assert_eq(read_latest(1010, 3600), 11);
+    cr_assert_eq(points[10].unix_s, BEGIN + 1000);
+    cr_assert_eq(points[10].v[MONITORED_SENT], 5);
+}

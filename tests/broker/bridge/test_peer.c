@@ -1,0 +1,146 @@
+/* A bridge's connection to a broker that does not keep to the rules: the test
+ * is the broker, at the other end of a pair of sockets. */
+#include "broker/bridge/peer.h"
+
+#include <criterion/criterion.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+static struct peer from, to; /* what comes in by `from` goes out by `to` */
+static int broker = -1, other_broker = -1;
+static const char *end; /* why `from` went down */
+
+static void on_up(struct peer *p)
+{
+}
+
+static void on_message(struct peer *p, const struct packet_publish *m)
+{
+    (void)peer_publish(&to, m, peer_source(m));
+}
+
+static void on_acked(struct peer *p, uint32_t source, bool refused)
+{
+}
+
+static void on_down(struct peer *p, const char *why, uint8_t refused)
+{
+    end = why;
+}
+
+static const struct peer_events events = {
+    .up = on_up, .message = on_message, .acked = on_acked, .down = on_down};
+
+static void step(uint64_t now_ms)
+{
+    peer_step(&from, &to, now_ms);
+}
+
+/* The flood, from *at on and again and again, as far as the socket takes it. */
+static size_t pour(const struct buf *flood, size_t *at)
+{
+    ssize_t n = send(broker, flood->data + *at, flood->len - *at,
+                     MSG_DONTWAIT | MSG_NOSIGNAL);
+    *at = (*at + (size_t)(n > 0 ? n : 0)) % flood->len;
+    return n > 0 ? (size_t)n : 0;
+}
+
+/* Returns the broker's end. */
+static int connect_peer(struct peer *p, const struct peer *other)
+{
+    int pair[2];
+    int large = 1 << 20;
+    static const uint8_t connack[] = {0x20, 2, 0, 0};
+    cr_assert_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, pair), 0);
+    (void)setsockopt(pair[1], SOL_SOCKET, SO_SNDBUF, &large, sizeof large);
+    peer_begin(p, (struct link){.fd = pair[0]}, 0);
+    cr_assert_eq(write(pair[1], connack, sizeof connack), 4);
+    peer_step(p, other, 0);
+    cr_assert_eq(p->state, PEER_UP);
+    return pair[1];
+}
+
+static void setup(void)
+{
+    peer_init(&from, SIDE_LOCAL, &events);
+    peer_init(&to, SIDE_REMOTE, &events);
+    from.hello = (struct packet_connect){.version = MQTT_3_1_1,
+                                         .keep_alive = 60,
+                                         .client_id = bytes_str("bridge")};
+    to.hello = from.hello;
+    broker = connect_peer(&from, &to);
+}
+
+static void teardown(void)
+{
+    peer_close(&from);
+    peer_close(&to);
+    (void)close(broker);
+    if (other_broker >= 0) {
+        (void)close(other_broker);
+    }
+}
+
+TestSuite(peer, .init = setup, .fini = teardown, .timeout = 20);
+
+/* There are 65535 packet ids. */
+Test(peer, is_not_read_while_what_it_sends_finds_no_room)
+{
+    struct buf flood = {0};
+    const struct packet_publish m = {
+        .qos = 1, .id = 1, .topic = bytes_str("a")};
+    for (unsigned i = 0; i < 100000; i++) {
+        packet_publish_encode(&flood, MQTT_3_1_1, &m, (struct bytes){0});
+    }
+    for (size_t at = 0; pour(&flood, &at) > 0;) {
+        step(1);
+    }
+    cr_assert_not(peer_reads(&from, &to));
+    cr_assert_lt(to.parcel_count, 20000);
+    cr_assert_eq(from.state, PEER_UP);
+    buf_close(&flood);
+}
+
+Test(peer, is_not_read_while_it_takes_no_answers)
+{
+    struct buf flood = {0};
+    for (unsigned i = 0; i < 65536; i++) {
+        packet_ack_encode(&flood, MQTT_3_1_1, PACKET_PUBREL, 1, REASON_SUCCESS,
+                          (struct bytes){0});
+    }
+    size_t at = 0;
+    for (unsigned i = 0; i < 2000; i++) {
+        (void)pour(&flood, &at);
+        step(1);
+    }
+    cr_assert_lt(from.out.len, 2 * PEER_ANSWERED_MAX);
+    /* And not waited for for ever. */
+    step(100000);
+    cr_assert_null(end);
+    step(200000);
+    cr_assert_not_null(end);
+    buf_close(&flood);
+}
+
+/* Both brokers have acknowledged everything: one has to be read first. */
+Test(peer, two_that_are_full_get_room_again)
+{
+    const struct packet_publish m = {.qos = 1, .topic = bytes_str("a")};
+    const struct bytes none = {0};
+    struct buf acks = {0};
+    other_broker = connect_peer(&to, &from);
+    for (uint16_t id = 1; id <= PEER_PARCELS_MAX; id++) {
+        (void)peer_publish(&from, &m, id);
+        (void)peer_publish(&to, &m, id);
+        packet_ack_encode(&acks, MQTT_3_1_1, PACKET_PUBACK, id, 0, none);
+    }
+    cr_assert_eq(write(broker, acks.data, acks.len), (ssize_t)acks.len);
+    cr_assert_eq(write(other_broker, acks.data, acks.len), (ssize_t)acks.len);
+    for (int i = 0; i < 10; i++) {
+        peer_step(&from, &to, 1);
+        peer_step(&to, &from, 1);
+    }
+    cr_assert_eq(from.parcel_count, 0);
+    cr_assert_eq(to.parcel_count, 0);
+    buf_close(&acks);
+}

@@ -1,0 +1,761 @@
+/* Random command streams: replicas stay equal, loaded ones too, and what is
+ * handed over obeys the rules of a session. */
+#include "tests/broker/state/machine_fixture.h"
+
+#include "base/rand.h"
+
+#define CLIENTS 6u
+#define CONNS   400u
+#define SEQS    4096u
+#define KNOWN   512u /* sessions; the oldest are over */
+
+struct conn {
+    bool used, open, closing;
+    uint64_t node, incarnation, session;
+    unsigned client;
+};
+
+/* What a session's client would know. */
+struct known {
+    uint64_t session;
+    uint64_t last; /* highest number seen */
+    uint64_t sent; /* the highest that an earlier owner may have sent */
+    uint64_t got;  /* the highest with a PUBREC */
+    uint64_t packet_id;
+    struct {
+        bool handed, received, shared;
+        uint8_t qos;
+    } seqs[SEQS];
+};
+
+struct world {
+    struct fixture *f;
+    struct rand rand;
+    struct conn conns[CONNS];
+    uint64_t conn_count;
+    struct known known[KNOWN];
+    size_t known_count;
+    uint64_t incarnation[3]; /* by node, 0: down */
+    uint64_t next_incarnation;
+    struct buf batch;
+    size_t batch_commands;
+    uint64_t batch_node;
+    uint64_t delayed[64];
+    size_t delayed_count;
+    size_t delivered, repeated;
+    struct {
+        uint64_t group, entry, node;
+    } shared[256];
+    size_t shared_count;
+};
+
+static struct world *w;
+
+static uint64_t below(uint64_t n)
+{
+    return rand_below(&w->rand, n);
+}
+
+static struct known *known_of(uint64_t session)
+{
+    for (size_t i = 0; i < w->known_count && i < KNOWN; i++) {
+        if (w->known[i].session == session) {
+            return &w->known[i];
+        }
+    }
+    struct known *k = &w->known[w->known_count++ % KNOWN];
+    *k = (struct known){.session = session};
+    return k;
+}
+
+/* ---- effects against what is known */
+
+static void check_deliver(const struct effect *e)
+{
+    struct known *k = known_of(e->session);
+    const struct conn *c = &w->conns[e->conn];
+    cr_assert(c->open && c->session == e->session && c->node == e->node,
+              "to its owner");
+    cr_assert(e->qos == 1 || e->qos == 2);
+    cr_assert_lt(e->seq, SEQS);
+    if (e->dup && e->seq <= k->last) {
+        cr_assert(k->seqs[e->seq].handed && !k->seqs[e->seq].received,
+                  "only what is in flight is repeated");
+        w->repeated++;
+        return;
+    }
+    cr_assert(!e->dup || (e->topic[0] == 's' && e->qos == 1),
+              "a group may give it the same message again");
+    cr_assert_gt(e->seq, k->last, "in order, each once");
+    k->last = e->seq;
+    k->seqs[e->seq].handed = true;
+    k->seqs[e->seq].qos = e->qos;
+    k->seqs[e->seq].shared = e->topic[0] == 's';
+    w->delivered++;
+    size_t handed = 0;
+    for (uint64_t seq = 1; seq <= k->last; seq++) {
+        handed += k->seqs[seq].handed;
+    }
+    cr_assert_leq(handed, 256u, "within the window");
+}
+
+/* After opened(): everything in flight comes again, in order. */
+static void check_resume(size_t from)
+{
+    const struct effect *opened = &w->f->effects[from];
+    struct known *k = known_of(opened->session);
+    uint64_t seq = 0;
+    for (size_t i = from + 1; i < w->f->count; i++) {
+        const struct effect *e = &w->f->effects[i];
+        bool repeat =
+            (e->kind == EFFECT_DELIVER && e->dup && e->seq <= k->last) ||
+            e->kind == EFFECT_PUBREL;
+        if (e->session != opened->session || !repeat) {
+            continue;
+        }
+        for (seq++; seq < e->seq; seq++) {
+            cr_assert(!k->seqs[seq].handed || k->seqs[seq].shared,
+                      "nothing in flight is forgotten");
+            k->seqs[seq].handed = false; /* went to another member */
+        }
+        cr_assert_eq(seq, e->seq);
+        cr_assert(k->seqs[seq].handed);
+        cr_assert_eq(e->kind == EFFECT_PUBREL, k->seqs[seq].received);
+    }
+    for (seq++; seq < SEQS; seq++) {
+        cr_assert(!k->seqs[seq].handed || k->seqs[seq].shared);
+        k->seqs[seq].handed = false;
+    }
+}
+
+static void check_opened(size_t at)
+{
+    const struct effect *e = &w->f->effects[at];
+    struct conn *c = &w->conns[e->conn];
+    cr_assert(!c->open && c->used);
+    c->open = true;
+    c->session = e->session;
+    for (size_t i = 0; i < CONNS; i++) {
+        if (i != e->conn && w->conns[i].open &&
+            w->conns[i].client == c->client) {
+            cr_assert_neq(w->conns[i].incarnation,
+                          w->incarnation[w->conns[i].node],
+                          "one live owner per client");
+            w->conns[i].open = false;
+        }
+    }
+    if (e->present) {
+        check_resume(at);
+    }
+}
+
+static void check_effects(void)
+{
+    for (size_t i = 0; i < w->f->count; i++) {
+        const struct effect *e = &w->f->effects[i];
+        if (e->kind == EFFECT_OPENED) {
+            check_opened(i);
+        } else if (e->kind == EFFECT_DELIVER) {
+            check_deliver(e);
+        } else if (e->kind == EFFECT_PUBREL) {
+            cr_assert(known_of(e->session)->seqs[e->seq].handed);
+            known_of(e->session)->seqs[e->seq].received = true;
+        } else if (e->kind == EFFECT_CLOSE) {
+            w->conns[e->conn].closing = true;
+        } else if (e->kind == EFFECT_GROUP_DELIVER && e->n != 0) {
+            w->shared[w->shared_count % 256].entry = e->n;
+            w->shared[w->shared_count++ % 256].node = e->node;
+        }
+    }
+}
+
+/* ---- commands */
+
+static void flush(void)
+{
+    if (w->batch_commands == 0) {
+        return;
+    }
+    w->f->at.incarnation = w->incarnation[w->batch_node];
+    (void)fixture_batch(w->f, w->batch_node, buf_bytes(&w->batch));
+    buf_clear(&w->batch);
+    w->batch_commands = 0;
+    check_effects();
+}
+
+static void put(uint64_t node, const struct command *c)
+{
+    if (w->incarnation[node] == 0) {
+        return;
+    }
+    if (node != w->batch_node) {
+        flush();
+    }
+    w->batch_node = node;
+    command_encode(&w->batch, c);
+    w->batch_commands++;
+    if (below(3) == 0) {
+        flush();
+    }
+}
+
+static struct conn *any_open(void)
+{
+    size_t start = below(CONNS);
+    for (size_t i = 0; i < CONNS; i++) {
+        struct conn *c = &w->conns[(start + i) % CONNS];
+        if (c->open && c->incarnation == w->incarnation[c->node]) {
+            return c;
+        }
+    }
+    return NULL;
+}
+
+static uint64_t number_of(const struct conn *c)
+{
+    return (uint64_t)(c - w->conns);
+}
+
+static bool allow(void *ctx, const struct machine_late *late)
+{
+    cr_assert(late->client_id.len > 0 && late->message.topic.len > 0);
+    return below(3) != 0;
+}
+
+static void do_open(void)
+{
+    static const uint32_t expiries[] = {0, 60, 60, NEVER, NEVER};
+    if (w->conn_count == CONNS) {
+        return;
+    }
+    flush();
+    uint64_t number = w->conn_count++;
+    struct conn *c = &w->conns[number];
+    uint64_t node = 1 + below(2);
+    *c = (struct conn){.used = true,
+                       .node = node,
+                       .incarnation = w->incarnation[node],
+                       .client = (unsigned)below(CLIENTS)};
+    char name[8];
+    (void)snprintf(name, sizeof name, "c%u", c->client);
+    struct command o = open_command(
+        &(struct open_options){.node = node,
+                               .conn = number,
+                               .client = name,
+                               .expiry_s = expiries[below(5)],
+                               .clean = below(8) == 0,
+                               .receive_max = 1 + (uint32_t)below(40),
+                               .queue_max = below(4) == 0 ? 5 : 0,
+                               .will = below(3) == 0 ? "p/w" : NULL,
+                               .will_qos = (uint8_t)below(3),
+                               .will_delay_s = (uint32_t)below(3) * 20});
+    struct machine_judge judge = {.allow = allow, .left = 1};
+    struct buf list = {0};
+    machine_judge_open(w->f->m[0], below(2) == 0 ? &judge : NULL, &o.open,
+                       &list);
+    put(node, &o);
+    flush();
+    buf_close(&list);
+}
+
+/* The owner tells what it has not sent, or does not. */
+static uint64_t leave_unsent(struct known *k)
+{
+    uint64_t unsent_from = below(k->last + 2);
+    if (unsent_from != 0 && unsent_from <= k->got) {
+        unsent_from = k->got + 1;
+    }
+    uint64_t cut = unsent_from == 0 ? k->last : unsent_from - 1;
+    k->sent = cut > k->sent ? cut : k->sent;
+    for (; k->last > k->sent; k->last--) {
+        k->seqs[k->last].handed = false;
+    }
+    return unsent_from;
+}
+
+static void do_close(struct conn *c)
+{
+    flush();
+    const struct command cmd = {
+        .type = COMMAND_CLOSED,
+        .closed = {.session = c->session,
+                   .conn = number_of(c),
+                   .discard_will = below(2) == 0,
+                   .expiry_set = below(6) == 0,
+                   .expiry_s = 30,
+                   .unsent_from = leave_unsent(known_of(c->session))}};
+    c->open = false;
+    put(c->node, &cmd);
+    flush();
+}
+
+static void do_close_some(void)
+{
+    for (size_t i = 0; i < CONNS; i++) {
+        struct conn *c = &w->conns[i];
+        if (c->open && c->closing &&
+            c->incarnation == w->incarnation[c->node]) {
+            do_close(c);
+            return;
+        }
+    }
+    struct conn *c = any_open();
+    if (c != NULL && below(3) == 0) {
+        do_close(c);
+    }
+}
+
+static const char *const filters[] = {
+    "p/#", "p/a", "p/+", "p/b", "$share/g/s/#", "$share/h/s/a", "$queue/s/+"};
+
+static void do_subscribe(void)
+{
+    struct conn *c = any_open();
+    if (c == NULL) {
+        return;
+    }
+    struct buf list = {0};
+    const struct command_filter filter = {.full = bytes_str(filters[below(7)]),
+                                          .qos = (uint8_t)below(3),
+                                          .no_local = below(4) == 0,
+                                          .retain_as_published = below(2) == 0,
+                                          .retain_handling = (uint8_t)below(3),
+                                          .subscription_id =
+                                              (uint32_t)below(3)};
+    command_filter_put(&list, &filter);
+    struct buf names = {0};
+    buf_add_blob(&names, bytes_str(filters[below(7)]));
+    const struct command sub = {.type = COMMAND_SUBSCRIBE,
+                                .subscribe = {.session = c->session,
+                                              .conn = number_of(c),
+                                              .filters = buf_bytes(&list),
+                                              .count = 1}};
+    const struct command unsub = {.type = COMMAND_UNSUBSCRIBE,
+                                  .unsubscribe = {.session = c->session,
+                                                  .conn = number_of(c),
+                                                  .filters = buf_bytes(&names),
+                                                  .count = 1}};
+    put(c->node, below(4) == 0 ? &unsub : &sub);
+    buf_close(&list);
+    buf_close(&names);
+}
+
+static void do_publish(void)
+{
+    static const char *const topics[] = {"p/a", "p/b", "p/w", "s/a", "s/b"};
+    static const char *const listeners[] = {"", "tcp:default", "ssl:8883"};
+    static const char *const names[8] = {"a", "b", "c"}; /* others: none */
+    const struct conn *c = any_open();
+    bool two = c != NULL && below(3) == 0;
+    const struct command cmd = {
+        .type = COMMAND_PUBLISH,
+        .publish = {.session = c == NULL ? 0 : c->session,
+                    .conn = c == NULL ? 0 : number_of(c),
+                    .packet_id = two ? (uint16_t)(1 + below(20)) : 0,
+                    .delayed = below(6) == 0,
+                    .delay = below(20000),
+                    .delayed_id = bytes_str(names[below(8)]),
+                    .every_s = (uint32_t)(below(4) == 0 ? below(20) : 0),
+                    .times = (uint32_t)(1 + below(4)),
+                    .until_ms =
+                        below(8) == 0 ? w->f->at.stamp_ms + below(30000) : 0,
+                    .expiry_from_publish = below(2) == 0,
+                    .expiry_s = below(3) == 0 ? (uint32_t)below(60) : NEVER,
+                    .client_id = bytes_str("p"),
+                    .listener = bytes_str(listeners[below(3)]),
+                    .message = {.topic = bytes_str(topics[below(5)]),
+                                .payload = below(5) == 0 ? bytes_str("")
+                                                         : bytes_str("x"),
+                                .qos = two ? 2 : (uint8_t)below(3),
+                                .retain = below(4) == 0}}};
+    put(c == NULL ? 1 : c->node, &cmd);
+}
+
+static void ack_one(struct conn *c, struct known *k, uint64_t seq)
+{
+    bool done = k->seqs[seq].qos == 1 || k->seqs[seq].received || below(8) == 0;
+    struct buf list = {0};
+    const struct command_ack_range range = {.session = c->session,
+                                            .first = seq,
+                                            .count = 1,
+                                            .kind = !done ? COMMAND_ACK_RECEIVED
+                                                    : below(8) == 0
+                                                        ? COMMAND_ACK_REFUSED
+                                                        : COMMAND_ACK_DONE};
+    command_ack_put(&list, &range);
+    const struct command cmd = {
+        .type = COMMAND_ACK, .ack = {.ranges = buf_bytes(&list), .count = 1}};
+    if (done) {
+        k->seqs[seq].handed = false;
+    } else {
+        k->got = seq > k->got ? seq : k->got;
+    }
+    put(c->node, &cmd);
+    flush();
+    buf_close(&list);
+}
+
+static void do_ack(void)
+{
+    flush();
+    struct conn *c = any_open();
+    if (c == NULL) {
+        return;
+    }
+    struct known *k = known_of(c->session);
+    for (uint64_t seq = 1; seq <= k->last; seq++) {
+        if (k->seqs[seq].handed && below(2) == 0) {
+            ack_one(c, k, seq);
+        }
+    }
+}
+
+static void do_ack_group(void)
+{
+    if (w->shared_count == 0) {
+        return;
+    }
+    flush();
+    size_t at = below(w->shared_count < 256 ? w->shared_count : 256);
+    const struct group_entry *e =
+        groups_entry(machine_groups(w->f->m[0]), w->shared[at].entry);
+    bool refused = e != NULL && e->member != NULL && below(4) == 0 &&
+                   !(e->member->durable && e->handed > 0);
+    struct buf list = {0};
+    const struct command_ack_range range = {
+        .session = w->shared[at].group,
+        .first = w->shared[at].entry,
+        .count = refused ? e->member->session : 1,
+        .kind = refused ? COMMAND_ACK_GROUP_REFUSED : COMMAND_ACK_GROUP};
+    command_ack_put(&list, &range);
+    const struct command cmd = {
+        .type = COMMAND_ACK, .ack = {.ranges = buf_bytes(&list), .count = 1}};
+    put(w->shared[at].node, &cmd);
+    buf_close(&list);
+}
+
+static void do_setting(void)
+{
+    static const char *const names[] = {"shared_group", "shared_group/g",
+                                        "shared_group/h/s/a",
+                                        "shared_group/$queue/s/+"};
+    static const char *const texts[] = {
+        "",
+        "strategy=hash_topic ordered=true ack_timeout_s=3",
+        "strategy=sticky grace_s=5",
+        "strategy=local max_messages=4 overflow=drop_oldest",
+        "strategy=hash_clientid declared=true max_age_s=20",
+        "strategy=least_inflight max_deliveries=2 dead_letter=p/a",
+        "max_deliveries=1 ack_timeout_s=1 dead_letter=s/a"};
+    const struct command cmd = {
+        .type = COMMAND_SETTING,
+        .setting = {.name = bytes_str(names[below(4)]),
+                    .value = bytes_str(texts[below(7)])}};
+    put(1 + below(2), &cmd);
+}
+
+static void do_group(void)
+{
+    static const char *const names[] = {"$share/g/s/#", "$share/h/s/a",
+                                        "$queue/s/+"};
+    const struct command pass = {
+        .type = COMMAND_PASS,
+        .pass = {.group = bytes_str(names[below(3)]),
+                 .message = {.topic = bytes_str("s/a"),
+                             .payload = bytes_str("x"),
+                             .published_ms = w->f->at.stamp_ms - below(15000),
+                             .qos = (uint8_t)(1 + below(2))}}};
+    const struct command drain = {.type = COMMAND_DRAIN,
+                                  .drain = {.group = bytes_str(names[below(3)]),
+                                            .max = (uint32_t)below(3)}};
+    put(1 + below(2), below(2) == 0 ? &pass : &drain);
+}
+
+static void do_kick(void)
+{
+    char name[8];
+    (void)snprintf(name, sizeof name, "c%u", (unsigned)below(CLIENTS));
+    const struct command cmd = {
+        .type = COMMAND_KICK,
+        .kick = {.client_id = bytes_str(name), .session = below(2) == 0}};
+    put(1 + below(2), &cmd);
+}
+
+static void do_release(void)
+{
+    const struct conn *c = any_open();
+    if (c == NULL) {
+        return;
+    }
+    const struct command cmd = {
+        .type = COMMAND_RELEASE,
+        .release = {.session = c->session,
+                    .conn = number_of(c),
+                    .packet_id = (uint16_t)(1 + below(20))}};
+    put(c->node, &cmd);
+}
+
+static void do_interest(void)
+{
+    struct buf list = {0};
+    buf_add_u8(&list, (uint8_t)below(2));
+    buf_add_blob(&list, bytes_str(filters[below(4)]));
+    const struct command cmd = {
+        .type = COMMAND_INTEREST,
+        .interest = {.changes = buf_bytes(&list), .count = 1}};
+    put(1 + below(2), &cmd);
+    buf_close(&list);
+}
+
+/* As a leader that asks, sometimes one whose questions are old. */
+static void do_asking_leader(void)
+{
+    struct machine_judge judge = {.allow = allow, .left = (uint32_t)below(6)};
+    struct buf batch = {0};
+    uint64_t now = w->f->at.stamp_ms;
+    flush();
+    bool some =
+        below(2) == 0
+            ? machine_propose_fire(w->f->m[0], now, 1 + (uint32_t)below(5),
+                                   &judge, &batch)
+            : machine_propose_expire(w->f->m[0], now, 1 + (uint32_t)below(3),
+                                     &judge, &batch);
+    some |= machine_work(w->f->m[0], &judge, &batch);
+    if (below(3) == 0) {
+        do_publish();
+        do_close_some();
+        flush();
+        w->f->at.stamp_ms += below(5000);
+    }
+    uint64_t node = w->incarnation[1] != 0 ? 1 : 2;
+    if (some && w->incarnation[node] != 0) {
+        w->f->at.incarnation = w->incarnation[node];
+        (void)fixture_batch(w->f, node, buf_bytes(&batch));
+        check_effects();
+    }
+    buf_close(&batch);
+}
+
+static void do_leader(void)
+{
+    struct command c = {0};
+    switch (below(7)) {
+    case 0:
+        c = (struct command){.type = COMMAND_FIRE,
+                             .fire = {.until_ms = w->f->at.stamp_ms,
+                                      .max = 1 + (uint32_t)below(5)}};
+        break;
+    case 1:
+        c = (struct command){.type = COMMAND_EXPIRE,
+                             .expire = {.max = 1 + (uint32_t)below(3)}};
+        break;
+    case 2:
+        c = (struct command){.type = COMMAND_REPLAY,
+                             .replay_max = (uint32_t)below(4)};
+        break;
+    case 3:
+        c = (struct command){.type = COMMAND_SETTLE,
+                             .settle = {.node = 1 + below(2),
+                                        .incarnation = w->next_incarnation,
+                                        .max = 1 + (uint32_t)below(3)}};
+        break;
+    case 4:
+    case 5:
+        do_asking_leader();
+        return;
+    default:
+        flush();
+        w->f->at.stamp_ms += below(5000);
+        return;
+    }
+    put(1 + below(2), &c);
+}
+
+static void lose_connections(uint64_t node)
+{
+    for (size_t i = 0; i < CONNS; i++) {
+        const struct conn *c = &w->conns[i];
+        if (c->open && c->node == node &&
+            c->incarnation == w->incarnation[node]) {
+            struct known *k = known_of(c->session);
+            k->sent = k->last;
+        }
+    }
+}
+
+static void do_node(void)
+{
+    flush();
+    uint64_t node = 1 + below(2);
+    if (w->incarnation[node] == 0) {
+        w->incarnation[node] = ++w->next_incarnation;
+        fixture_up(w->f, node, w->incarnation[node]);
+    } else if (below(4) == 0) {
+        fixture_down(w->f, node, w->incarnation[node]);
+        lose_connections(node);
+        w->incarnation[node] = 0;
+    }
+}
+
+static void step(void)
+{
+    uint64_t what = below(100);
+    if (what < 8) {
+        do_open();
+    } else if (what < 16) {
+        do_close_some();
+    } else if (what < 28) {
+        do_subscribe();
+    } else if (what < 62) {
+        do_publish();
+    } else if (what < 64) {
+        do_group();
+    } else if (what < 65) {
+        do_kick();
+    } else if (what < 80) {
+        do_ack();
+    } else if (what < 84) {
+        do_ack_group();
+    } else if (what < 88) {
+        do_release();
+    } else if (what < 91) {
+        do_interest();
+    } else if (what < 96) {
+        do_leader();
+    } else if (what < 97) {
+        do_setting();
+    } else {
+        do_node();
+    }
+}
+
+static void begin(uint64_t seed)
+{
+    w = mem_zalloc(1, sizeof *w);
+    w->f = fixture_open();
+    rand_seed(&w->rand, seed);
+    w->incarnation[1] = 1;
+    w->incarnation[2] = 1;
+    w->next_incarnation = 1;
+    w->conn_count = 1;
+}
+
+static void end(void)
+{
+    flush();
+    fixture_close(w->f);
+    buf_close(&w->batch);
+    mem_free(w);
+}
+
+/* Everybody is cut off, everything runs out: nothing may be left. */
+static void wind_down(void)
+{
+    flush();
+    struct fixture *f = w->f;
+    for (uint64_t node = 1; node <= 2; node++) {
+        if (w->incarnation[node] != 0) {
+            fixture_down(f, node, w->incarnation[node]);
+        }
+        fixture_up(f, node, 1000);
+    }
+    f->at.incarnation = 1000;
+    (void)fixture_work(f);
+    for (unsigned client = 0; client < CLIENTS; client++) {
+        char name[8];
+        (void)snprintf(name, sizeof name, "c%u", client);
+        uint64_t s =
+            OPEN(f, .node = 1, .conn = 1, .client = name, .clean = true);
+        (void)CLOSE(f, .node = 1, .conn = 1, .session = s);
+    }
+    f->at.stamp_ms += 100000000;
+    while (machine_next_fire(f->m[0]) != UINT64_MAX) {
+        f->at.stamp_ms += 1000;
+        fixture_fire(f, f->at.stamp_ms);
+    }
+    static const char *const topics[] = {"p/a", "p/b", "p/w", "s/a", "s/b"};
+    for (size_t i = 0; i < 5; i++) {
+        (void)PUBLISH(f, .topic = topics[i], .payload = "", .retain = true);
+    }
+    (void)fixture_work(f);
+    static const char *const names[] = {"shared_group", "shared_group/g",
+                                        "shared_group/h/s/a",
+                                        "shared_group/$queue/s/+"};
+    for (size_t i = 0; i < 4; i++) {
+        (void)fixture_setting(f, names[i], "");
+    }
+    struct machine_counts counts;
+    machine_counts(f->m[0], &counts);
+    cr_assert_eq(counts.sessions, 0);
+    cr_assert_eq(counts.queued, 0);
+    cr_assert_eq(counts.groups, counts.bodies == 0 ? 0 : counts.groups);
+    cr_assert_eq(counts.subscriptions, 0);
+    cr_assert_eq(counts.routes, 0);
+}
+
+/* `again`: how often another machine is loaded, that goes on beside; 0: never.
+ */
+static void run(uint64_t seed, size_t steps, size_t again)
+{
+    uint64_t frozen = 0;
+    begin(seed);
+    for (size_t i = 0; i < steps; i++) {
+        step();
+        if (again != 0 && i % again == 0) {
+            flush();
+            fixture_again(w->f);
+        }
+        if (i % 50 == 24) {
+            flush();
+            fixture_freeze(w->f, 1);
+            frozen = machine_hash(w->f->m[1]);
+        }
+        if (i % 50 == 49) {
+            flush();
+            fixture_forget_frozen(w->f, frozen);
+        }
+        if (i % 500 == 499) {
+            flush();
+            fixture_check(w->f);
+        }
+    }
+    cr_assert_gt(w->delivered, 50u, "the stream is about something");
+    wind_down();
+    end();
+}
+
+Test(random, streams_leave_replicas_and_loaded_states_equal)
+{
+    for (uint64_t seed = 1; seed <= 12; seed++) {
+        run(seed, 2500, 0);
+    }
+}
+
+static void run_again(uint64_t seed)
+{
+    if (getenv("SEEDS") != NULL) {
+        (void)fprintf(stderr, "seed %llu\n", (unsigned long long)seed);
+    }
+    run(seed, 2500, 10 + seed % 50);
+}
+
+Test(random, a_loaded_machine_goes_on_as_the_one_that_lived)
+{
+    /* The last ones have found something. */
+    static const uint64_t seeds[] = {1, 2, 3, 4, 5, 6, 222, 245, 381};
+    for (size_t i = 0; i < sizeof seeds / sizeof seeds[0]; i++) {
+        run_again(seeds[i]);
+    }
+}
+
+/* The seed can be given, to search longer or to repeat. */
+Test(random, a_stream_of_the_given_seed)
+{
+    const char *text = getenv("SEED");
+    uint64_t seed = text == NULL ? 4711 : strtoull(text, NULL, 10);
+    const char *count = getenv("SEEDS");
+    uint64_t seeds = count == NULL ? 1 : strtoull(count, NULL, 10);
+    for (uint64_t i = 0; i < seeds; i++) {
+        run_again(seed + i);
+    }
+}
