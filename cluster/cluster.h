@@ -8,6 +8,7 @@
 #define CLUSTER_CLUSTER_H
 
 #include "cluster/common/types.h"
+#include "cluster/net/hello.h"
 #include "storage/table.h"
 
 #include <stdatomic.h>
@@ -119,12 +120,5 @@ const _Atomic int64_t *cluster_time_offset(const struct cluster *c);
 struct cluster_hello;
 struct cluster_hello *cluster_hello_begin(const struct cluster *c,
                                           uint64_t to_node, uint32_t worker);
-/* Feeds received bytes, appends bytes to send; the first call is made with `in`
- * empty and says the hello. Returns 1 when the peer accepted (unconsumed input
- * stays in `in`; not called again), 0 for more, ERR_DENIED when refused. The
- * time limit (5 s) is the caller's. */
-int cluster_hello_step(struct cluster_hello *h, struct buf *in,
-                       struct buf *out);
-void cluster_hello_end(struct cluster_hello *h);
 
 #endif

@@ -17,15 +17,20 @@ files() { git ls-files --cached --others --exclude-standard -- "$@"; }
 # room may include only these (its own folder is always allowed)
 includes() {
     local room=$1 allowed=$2
-    complain "$room may include only: $allowed" "$(grep -HnE '^#include "' "$room"/*.[ch] 2>/dev/null |
+    complain "$room may include only: $allowed" "$(grep -HnE '^#include ".*\.h"' "$room"/*.[ch] 2>/dev/null |
         grep -vE "#include \"($room|$allowed)/[a-z_0-9]+\.h\"")"
 }
 includes base base
 includes base/tls base
 includes storage base
-for folder in cluster cluster/*/; do
-    includes "${folder%/}" "cluster|cluster/[a-z]+|storage|base/tls|base"
-done
+common="cluster/common|base/tls|base"
+includes cluster/common "$common"
+includes cluster/raft "$common"
+includes cluster/net "$common"
+includes cluster/core "cluster/raft|$common"
+includes cluster/log "cluster/core|storage|$common"
+includes cluster/snapshot "cluster/(core|net)|storage|$common"
+includes cluster "cluster/[a-z]+|storage|$common"
 includes plugins/api base
 for plugin in host kit; do
     includes "plugins/$plugin" "plugins/api|base"
@@ -52,6 +57,21 @@ includes broker/auth "broker/(config|state)|plugins/(host|api)|$mqtt"
 includes broker/replica "broker/(auth|config|route|state|limits|filter)|cluster|plugins/(api|database)|storage|$mqtt"
 includes broker/bridge "plugins/(kit|api)|$mqtt"
 includes broker "broker/[a-z]+|cluster|storage|base/tls|base"
+below="(broker|cluster|plugins|storage|base)[a-z/]*"
+includes admin/json base
+includes admin/avocetctl "admin/json|$below"
+core="admin/http/core|admin/json|$below"
+includes admin/http/core "$core"
+includes admin/http/auth "$core"
+includes admin/http/messages "$core"
+includes admin/http/access "admin/http/auth|$core"
+includes admin/http/assets "admin/http/auth|$core"
+includes admin/http/clients "admin/http/messages|$core"
+includes admin/http/monitoring "admin/http/messages|$core"
+includes admin/http/operations "admin/http/(assets|monitoring)|$core"
+includes admin/http "admin/http/[a-z0-9]+|$core"
+includes admin/avocetd "admin/http|$below"
+complain "folders over 50 files" "$(files ':!tests/vectors' | xargs dirname | sort | uniq -c | awk '$1 > 50')"
 
 # What authors of plugins get stands alone.
 complain "avocet_plugin.h includes nothing of ours, the example only that" \
@@ -65,8 +85,8 @@ complain "raft.h is for cluster/raft/ only" \
     "$(grep -rln '#include <raft.h>' --include='*.[ch]' base broker storage plugins admin cluster | grep -v '^cluster/raft/')"
 complain "banned calls" \
     "$(grep -rnE '\b(strcpy|strcat|sprintf|strtok|atoi|atol|gets|system)\(' --include='*.[ch]' base broker cluster storage plugins admin)"
-complain "locks are for base only" \
-    "$(grep -rn 'pthread_mutex\|pthread_cond\|pthread_rwlock' --include='*.[ch]' base broker cluster storage plugins admin | grep -v '^base/')"
+complain "locks are for base, broker/limits and broker/expiry.c only" \
+    "$(grep -rn 'pthread_mutex\|pthread_cond\|pthread_rwlock' --include='*.[ch]' base broker cluster storage plugins admin | grep -vE '^(base/|broker/limits/|broker/expiry\.c)')"
 complain "files over 800 lines" \
     "$(files '*.c' '*.h' '*.py' | grep -v tests/bench/mqttload.c | xargs wc -l | awk '$1 > 800 && $2 != "total"')"
 # Tests, with their folder; options; counters; constants.

@@ -5,16 +5,10 @@
 #ifndef ADMIN_HTTP_HTTP_H
 #define ADMIN_HTTP_HTTP_H
 
+#include "admin/http/core/tls.h"
 #include "broker/broker.h"
 
 struct http;
-struct ssl_ctx_st; /* OpenSSL's SSL_CTX */
-
-/* What HTTPS needs, from PEM files. *out is NULL when there is no certfile. 0
- * or an ERR_* with a sentence (256 bytes). */
-int http_tls_open(struct ssl_ctx_st **out, const char *certfile,
-                  const char *keyfile, char *error);
-void http_tls_close(struct ssl_ctx_st *tls); /* accepts NULL */
 
 struct http_options {
     struct broker *broker;

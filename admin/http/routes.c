@@ -1,5 +1,14 @@
 /* The table of what there is. */
-#include "admin/http/server.h"
+#include "admin/http/routes.h"
+
+#include "admin/http/access/handlers.h"
+#include "admin/http/auth/handlers.h"
+#include "admin/http/clients/handlers.h"
+#include "admin/http/core/context.h"
+#include "admin/http/core/fresh.h"
+#include "admin/http/messages/handlers.h"
+#include "admin/http/monitoring/handlers.h"
+#include "admin/http/operations/handlers.h"
 
 #define READ(pattern, flags, handler)                                          \
     {                                                                          \

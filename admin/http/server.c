@@ -1,11 +1,23 @@
-/* The server: thread, listener, the way of a request to its handler. */
-#include "admin/http/server.h"
-
-#include "admin/http/assets/dashboard.h"
+/* The server: thread, listener, start and stop. */
 #include "admin/http/assets/openapi.h"
-#include "admin/http/core/origin.h"
+#include "admin/http/auth/audit.h"
+#include "admin/http/auth/auth.h"
+#include "admin/http/core/connections.h"
+#include "admin/http/core/context.h"
+#include "admin/http/core/hasher.h"
+#include "admin/http/core/node_names.h"
+#include "admin/http/core/tls.h"
+#include "admin/http/http.h"
+#include "admin/http/intake.h"
+#include "admin/http/messages/publish.h"
+#include "admin/http/monitoring/history.h"
+#include "admin/http/monitoring/metrics.h"
+#include "admin/http/monitoring/traces.h"
+#include "admin/http/monitoring/watch.h"
 #include "admin/http/operations/evacuation.h"
+#include "admin/http/operations/export.h"
 #include "admin/http/operations/listeners.h"
+#include "admin/http/routes.h"
 #include "base/clock.h"
 #include "base/counter.h"
 #include "base/error.h"
@@ -30,352 +42,9 @@
 
 #define HEADERS_MAX     16384
 #define IDLE_S          30
-#define OPEN_BODY_MAX   4096u       /* before authentication */
-#define LARGE_BODY_MAX  (24u << 20) /* 16 MiB in Base64, and some */
-#define BODY_VALUES_MAX 65536u
 #define STOP_GRACE_MS   1500u
 #define STOP_FLUSH_MS   100
 #define STOP_STEP_MS    20
-
-/* ---- deadlines */
-
-static void arm_deadline(struct http *h)
-{
-    LIST_FOREACH_LINK (it, &h->requests) {
-        const struct request *q = container_of(it, struct request, link);
-        if (q->answered) {
-            continue; /* only its jobs are still out */
-        }
-        uint64_t now = clock_boot_ms();
-        uint64_t wait = q->deadline_ms > now ? q->deadline_ms - now : 1;
-        struct timeval tv = {.tv_sec = (time_t)(wait / 1000),
-                             .tv_usec = (suseconds_t)(wait % 1000 * 1000)};
-        (void)event_add(h->deadline, &tv);
-        return;
-    }
-    (void)event_del(h->deadline);
-}
-
-/* A publisher hears it in the form that it knows. What was asked for may go on
- * for as long as there is no quorum: it keeps nobody else out. */
-static void answer_one_late(struct request *q)
-{
-    int http = 503;
-    q->late = true;
-    q->http->late_count++;
-    if (q->route != NULL && (q->route->flags & ROUTE_LARGE) != 0) {
-        json_t *answer = api_message_answer(ERR_UNKNOWN, 0, 0, &http);
-        request_reply(q, http, answer);
-    } else {
-        request_error(q, 503, "SERVICE_UNAVAILABLE",
-                      "no answer in time: the outcome is unknown");
-    }
-    request_review(q);
-}
-
-static void answer_late(struct http *h, uint64_t now_ms)
-{
-    LIST_FOREACH_SAFE (it, &h->requests) {
-        struct request *q = container_of(it, struct request, link);
-        if (q->deadline_ms > now_ms) {
-            return;
-        }
-        if (!q->answered) {
-            answer_one_late(q);
-        }
-    }
-}
-
-static void on_deadline(evutil_socket_t fd, short what, void *arg)
-{
-    struct http *h = arg;
-    answer_late(h, clock_boot_ms());
-    arm_deadline(h);
-}
-
-/* ---- from the request line to the handler */
-
-static bool is_json(const struct request *q)
-{
-    const char *type = evhttp_find_header(
-        evhttp_request_get_input_headers(q->client), "Content-Type");
-    return type != NULL && strncasecmp(type, "application/json", 16) == 0;
-}
-
-static size_t body_max(const struct request *q)
-{
-    if (q->route->role == ROLE_NONE) {
-        return OPEN_BODY_MAX;
-    }
-    return q->route->flags & ROUTE_LARGE ? LARGE_BODY_MAX : REQUEST_BODY_MAX;
-}
-
-/* Reads the body; false when it was answered. Only JSON is taken: a form of a
- * foreign web page cannot send that. */
-static bool take_body(struct request *q)
-{
-    if (q->client == NULL) {
-        return true;
-    }
-    struct evbuffer *in = evhttp_request_get_input_buffer(q->client);
-    size_t len = evbuffer_get_length(in);
-    json_error_t error;
-    if (len == 0) {
-        return true;
-    }
-    if (len > body_max(q)) {
-        request_error(q, 413, "BAD_REQUEST", "the body is too large");
-        return false;
-    }
-    if (!is_json(q)) {
-        request_error(q, 415, "UNSUPPORTED_MEDIA_TYPE",
-                      "Content-Type must be application/json");
-        return false;
-    }
-    const char *text = (const char *)evbuffer_pullup(in, -1);
-    if (json_count(bytes_of((const uint8_t *)text, len)) > BODY_VALUES_MAX) {
-        request_error(q, 400, "BAD_REQUEST", "the body has too many values");
-        return false;
-    }
-    q->body = json_loadb(text, len, JSON_ALLOW_NUL | JSON_DECODE_ANY, &error);
-    if (q->body == NULL) {
-        request_error(q, 400, "BAD_REQUEST", "the body is no JSON: %s",
-                      error.text);
-    }
-    return q->body != NULL;
-}
-
-static void to_leader(struct request *q)
-{
-    struct http *h = q->http;
-    uint64_t leader = h->status.leader;
-    if (leader == http_self(h)) {
-        q->route->handler(q);
-    } else if (leader == 0) {
-        request_error(q, 503, "SERVICE_UNAVAILABLE",
-                      "the cluster has no leader at the moment");
-    } else if (q->client == NULL) {
-        char scratch[32];
-        request_error(q, 409, "CONFLICT", "the leader is %s",
-                      node_name(h, leader, scratch));
-    } else {
-        peers_forward(q, leader);
-    }
-}
-
-/* What was waited for may have changed the members. */
-static void caught_up(struct request *q)
-{
-    nodes_refresh(q, q->route->handler);
-}
-
-static void to_fresh(struct request *q)
-{
-    fresh_wait(q, caught_up);
-}
-
-void request_route(struct request *q)
-{
-    const struct route *route = q->route;
-    if (!role_allows(q->role, route->role)) {
-        request_error(q, 403, "UNAUTHORIZED_ROLE",
-                      "the role %s may not do that", role_name(q->role));
-        return;
-    }
-    if (q->by_key && (route->flags & ROUTE_USER_ONLY) != 0) {
-        request_error(q, 401, "API_KEY_NOT_ALLOW",
-                      "This API Key don't have permission to access this "
-                      "resource");
-        return;
-    }
-    if (q->must_change && (route->flags & ROUTE_FIRST) == 0) {
-        request_error(q, 403, "PASSWORD_MUST_BE_CHANGED",
-                      "this password is good for one thing only: POST "
-                      "/api/v5/users/admin/change_pwd, or avocetctl users "
-                      "passwd admin");
-        return;
-    }
-    if (!take_body(q)) {
-        return;
-    }
-    if ((route->flags & ROUTE_LEADER) != 0) {
-        nodes_refresh(q, to_leader);
-    } else if ((route->flags & ROUTE_FRESH) != 0) {
-        nodes_refresh(q, to_fresh);
-    } else if ((route->flags & ROUTE_MEMBERS) != 0) {
-        nodes_refresh(q, route->handler);
-    } else {
-        route->handler(q);
-    }
-}
-
-static void method_not_allowed(struct request *q, unsigned allowed)
-{
-    struct buf text = {0};
-    for (unsigned m = 1; m <= HTTP_DELETE; m <<= 1) {
-        if ((allowed & m) != 0) {
-            buf_printf(&text, "%s%s", text.len > 0 ? ", " : "",
-                       http_method_name((enum http_method)m));
-        }
-    }
-    buf_add_u8(&text, 0);
-    if (q->client != NULL) {
-        (void)evhttp_add_header(evhttp_request_get_output_headers(q->client),
-                                "Allow", (const char *)text.data);
-    }
-    request_error(q, 405, "METHOD_NOT_ALLOWED", "this path knows %s",
-                  (const char *)text.data);
-    buf_close(&text);
-}
-
-void request_begin(struct request *q)
-{
-    unsigned allowed;
-    q->route = route_find(http_routes, http_route_count, q->method,
-                          request_path(q), &q->parameters, &allowed);
-    if (!query_parse(&q->query, buf_bytes(&q->query_text))) {
-        request_error(q, 400, "BAD_REQUEST", "malformed query string");
-    } else if (q->route == NULL && allowed != 0) {
-        method_not_allowed(q, allowed);
-    } else if (q->route == NULL) {
-        request_error(q, 404, "NOT_FOUND", "there is nothing at this path");
-    } else if (q->client == NULL || q->route->role == ROLE_NONE) {
-        request_route(q);
-    } else {
-        login_check(q);
-    }
-}
-
-static bool is_busy(const struct http *h)
-{
-    return h->stopping || h->late_count >= HTTP_LATE_MAX ||
-           h->request_count - h->late_count >= HTTP_REQUESTS_MAX;
-}
-
-/* ---- from a client */
-
-static void take_uri(struct request *q)
-{
-    const struct evhttp_uri *uri = evhttp_request_get_evhttp_uri(q->client);
-    const char *path = uri == NULL ? NULL : evhttp_uri_get_path(uri);
-    const char *query = uri == NULL ? NULL : evhttp_uri_get_query(uri);
-    buf_add_str(&q->path, path == NULL ? "/" : path);
-    buf_add_str(&q->query_text, query == NULL ? "" : query);
-}
-
-static enum http_method method_of(enum evhttp_cmd_type type)
-{
-    switch ((unsigned)type) {
-    case EVHTTP_REQ_POST:
-        return HTTP_POST;
-    case EVHTTP_REQ_PUT:
-        return HTTP_PUT;
-    case EVHTTP_REQ_DELETE:
-        return HTTP_DELETE;
-    default:
-        return HTTP_GET; /* and HEAD: no others are allowed */
-    }
-}
-
-/* Was it sent to an address that only this machine has? */
-static bool is_loopback(struct evhttp_request *client)
-{
-    struct endpoint to = {.len = sizeof to.addr};
-    struct bufferevent *b = evhttp_connection_get_bufferevent(
-        evhttp_request_get_connection(client));
-    return getsockname(bufferevent_getfd(b), (struct sockaddr *)&to.addr,
-                       &to.len) == 0 &&
-           endpoint_is_loopback(&to);
-}
-
-/* False when it was answered. */
-static bool is_welcome(struct http *h, struct evhttp_request *client)
-{
-    char own[256] = "";
-    struct evkeyvalq *in = evhttp_request_get_input_headers(client);
-    struct origin o = {.host = evhttp_find_header(in, "Host"),
-                       .origin = evhttp_find_header(in, "Origin"),
-                       .loopback = is_loopback(client),
-                       .names = broker_config(h->broker)->admin_host,
-                       .own = own};
-    (void)gethostname(own, sizeof own - 1);
-    const char *wrong = origin_wrong(&o);
-    if (wrong != NULL) {
-        counter_add(COUNTER_ADMIN_REFUSED_ORIGIN, 1);
-        evhttp_send_error(client, 403, wrong);
-    }
-    return wrong == NULL;
-}
-
-static void on_request(struct evhttp_request *client, void *arg)
-{
-    struct http *h = arg;
-    connections_hold(
-        h->connections,
-        evhttp_connection_get_bufferevent(
-            evhttp_request_get_connection(client)),
-        evbuffer_get_length(evhttp_request_get_input_buffer(client)));
-    if (is_busy(h)) {
-        evhttp_send_error(client, 503, "Service Unavailable");
-        return;
-    }
-    if (!is_welcome(h, client)) {
-        return;
-    }
-    if (dashboard_answer(client) ||
-        openapi_answer(client, buf_bytes(&h->description))) {
-        return;
-    }
-    struct request *q = request_create(h);
-    q->client = client;
-    q->method = method_of(evhttp_request_get_command(client));
-    q->head = evhttp_request_get_command(client) == EVHTTP_REQ_HEAD;
-    take_uri(q);
-    request_begin(q);
-    request_review(q);
-    arm_deadline(h);
-}
-
-/* ---- from another node */
-
-static bool take_question(struct request *q, json_t *asked)
-{
-    struct bytes path = json_get_bytes(asked, "path");
-    const uint8_t *mark = path.len == 0 ? NULL : memchr(path.p, '?', path.len);
-    size_t len = mark == NULL ? path.len : (size_t)(mark - path.p);
-    q->role = ROLE_PEER;
-    q->method = http_method_parse(json_get_bytes(asked, "method"));
-    buf_add(&q->path, path.p, len);
-    if (mark != NULL) {
-        buf_add(&q->query_text, mark + 1, path.len - len - 1);
-    }
-    if (!json_is_null(json_object_get(asked, "body"))) {
-        q->body = json_incref(json_object_get(asked, "body"));
-    }
-    return q->method != 0 && len > 0;
-}
-
-static void on_question(struct http *h, struct question *question)
-{
-    json_t *asked = json_loadb((const char *)question->body.data,
-                               question->body.len, JSON_ALLOW_NUL, NULL);
-    if (is_busy(h)) {
-        job_answer_peer(h, question->node, question->request, 503, NULL);
-    } else {
-        struct request *q = request_create(h);
-        q->peer = question->node;
-        q->peer_request = question->request;
-        if (take_question(q, asked)) {
-            request_begin(q);
-        } else {
-            request_error(q, 400, "BAD_REQUEST", "malformed question");
-        }
-        request_review(q);
-        arm_deadline(h);
-    }
-    json_decref(asked);
-    question_free(question);
-}
 
 /* ---- connections */
 
@@ -414,7 +83,7 @@ static void on_stop_step(evutil_socket_t fd, short what, void *arg)
         LIST_FOREACH_SAFE (it, &h->requests) {
             container_of(it, struct request, link)->deadline_ms = 0;
         }
-        answer_late(h, now);
+        intake_expire(h, now);
     }
     bool waiting = now < h->stop_at_ms && is_waited_for(h);
     if (!waiting && h->calls == 0 && !h->closing) {
@@ -477,7 +146,7 @@ static void on_item(void *ctx, struct inbox_item *item)
     struct http *h = ctx;
     switch (item->type) {
     case HTTP_QUESTION:
-        on_question(h, (struct question *)(void *)item);
+        intake_on_question(h, (struct question *)(void *)item);
         return;
     case HTTP_TLS:
         take_tls(h, container_of(item, struct tls_item, item));
@@ -598,9 +267,9 @@ static void open_base(struct http *h)
                                               EVHTTP_REQ_POST | EVHTTP_REQ_PUT |
                                               EVHTTP_REQ_DELETE);
     evhttp_set_bevcb(h->evhttp, http_connection, h);
-    evhttp_set_gencb(h->evhttp, on_request, h);
+    evhttp_set_gencb(h->evhttp, intake_on_request, h);
     h->tick = event_new(h->base, -1, EV_PERSIST, on_tick, h);
-    h->deadline = event_new(h->base, -1, 0, on_deadline, h);
+    h->deadline = event_new(h->base, -1, 0, intake_on_deadline, h);
     h->stop = event_new(h->base, -1, EV_PERSIST, on_stop_step, h);
     h->inbox = inbox_create(h->base, on_item, h);
     h->evacuation = evacuation_create(h);
@@ -658,6 +327,7 @@ int http_start(struct http **out, const struct http_options *opt, char *error)
     h->limits = api_limits_of(broker_config_now(opt->broker));
     list_init(&h->turns);
     h->audit = audit_create();
+    h->on_answer = audit_note;
     open_base(h);
     int rc = bind_listener(h, opt->listen, error);
     if (rc != 0) {

@@ -5,7 +5,7 @@
 #ifndef CLUSTER_LOG_BATCH_H
 #define CLUSTER_LOG_BATCH_H
 
-#include "cluster/core/core.h"
+#include "cluster/common/io.h"
 #include "storage/log.h"
 
 /* Zero-initialised is empty and valid. */

@@ -13,7 +13,7 @@
 #define CLUSTER_LOG_WRITER_H
 
 #include "base/inbox.h"
-#include "cluster/core/core.h"
+#include "cluster/common/io.h"
 #include "storage/log.h"
 
 /* Name of the incarnation among the log's small values: u64. */

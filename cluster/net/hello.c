@@ -4,7 +4,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/rand.h"
-#include "cluster/cluster.h"
+#include "cluster/common/types.h"
 #include "cluster/net/wire.h"
 
 #include <assert.h>

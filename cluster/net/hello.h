@@ -73,10 +73,17 @@ struct hello_intro {
     uint32_t worker; /* HELLO_MESH */
 };
 
-/* ---- dialer: struct cluster_hello of cluster.h */
+/* ---- dialer */
 struct cluster_hello;
 struct cluster_hello *hello_dial(const struct hello_self *self,
                                  const struct hello_intro *intro);
+/* Feeds received bytes, appends bytes to send; the first call is made with `in`
+ * empty and says the hello. Returns 1 when the peer accepted (unconsumed input
+ * stays in `in`; not called again), 0 for more, ERR_DENIED when refused. The
+ * time limit (5 s) is the caller's. */
+int cluster_hello_step(struct cluster_hello *h, struct buf *in,
+                       struct buf *out);
+void cluster_hello_end(struct cluster_hello *h);
 /* After cluster_hello_step() returned ERR_DENIED: the peer's reason or
  * HELLO_OK when it was this side that refused. */
 enum hello_refusal hello_dial_refusal(const struct cluster_hello *h);

@@ -6,7 +6,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/rand.h"
-#include "cluster/cluster.h"
+#include "cluster/common/types.h"
 #include "cluster/net/endpoint.h"
 
 #include <assert.h>

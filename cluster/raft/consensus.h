@@ -9,7 +9,7 @@
 #ifndef CLUSTER_CONSENSUS_H
 #define CLUSTER_CONSENSUS_H
 
-#include "cluster/core/core.h"
+#include "cluster/common/io.h"
 #include "cluster/raft/log_cache.h"
 
 struct consensus;

@@ -7,7 +7,7 @@
 #define CLUSTER_FRAMES_H
 
 #include "base/list.h"
-#include "cluster/core/core.h"
+#include "cluster/common/io.h"
 #include "cluster/raft/log_cache.h"
 
 struct frames_write_op {

@@ -4,7 +4,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/thread.h"
-#include "cluster/cluster.h"
+#include "cluster/common/types.h"
 #include "cluster/common/message.h"
 #include "cluster/core/core.h"
 #include "cluster/snapshot/stream_io.h"

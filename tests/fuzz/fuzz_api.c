@@ -1,11 +1,12 @@
 /* Requests to the HTTP interface: which route they take, and what their bodies
  * say. The input's first line is "/path?query", the rest a JSON body, or a JSON
  * body alone. */
+#include "admin/http/core/context.h"
 #include "admin/http/messages/group_row.h"
 #include "admin/http/messages/publish.h"
 #include "admin/http/monitoring/traces.h"
 #include "admin/http/operations/listener_spec.h"
-#include "admin/http/server.h"
+#include "admin/http/routes.h"
 #include "broker/mqtt/topic.h"
 
 #include <assert.h>

@@ -1,7 +1,8 @@
 /* Who may not connect, see broker/auth/ban.h. Bans that are over are not shown; the
  * next change takes them away. */
+#include "admin/http/access/handlers.h"
+#include "admin/http/core/context.h"
 #include "admin/http/core/records.h"
-#include "admin/http/server.h"
 
 #include "base/clock.h"
 #include "base/mem.h"

@@ -1,6 +1,6 @@
 #include "admin/http/access/database.h"
 
-#include "admin/http/server.h"
+#include "admin/http/core/context.h"
 
 /* ---- reading */
 void database_read(struct request *q, enum database_kind kind,

@@ -1,7 +1,8 @@
 /* Who may connect with MQTT: EMQX's built-in database. */
-#include "admin/http/server.h"
-
 #include "admin/http/access/database.h"
+#include "admin/http/access/handlers.h"
+#include "admin/http/auth/accounts.h"
+#include "admin/http/core/context.h"
 #include "admin/http/core/records.h"
 #include "base/log.h"
 #include "base/mem.h"

@@ -1,8 +1,8 @@
 /* What MQTT users and clients may do: EMQX's built-in database. {kind} is
  * users, clients, or all, which has one list without a name. */
-#include "admin/http/server.h"
-
 #include "admin/http/access/database.h"
+#include "admin/http/access/handlers.h"
+#include "admin/http/core/context.h"
 #include "admin/http/core/records.h"
 #include "base/log.h"
 #include "broker/mqtt/topic.h"

@@ -1,7 +1,12 @@
 #include "admin/http/auth/accounts.h"
 
+#include "admin/http/auth/auth.h"
+#include "admin/http/auth/keys.h"
+#include "admin/http/auth/login.h"
+#include "admin/http/core/context.h"
+#include "admin/http/core/fresh.h"
+#include "admin/http/core/node_names.h"
 #include "admin/http/core/records.h"
-#include "admin/http/server.h"
 #include "base/clock.h"
 #include "base/counter.h"
 #include "base/log.h"

@@ -50,17 +50,4 @@ void account_set_password(struct request *q, struct bytes name,
 /* NULL, or what is wrong with a new password. */
 const char *password_wrong(struct bytes password);
 
-/* ---- the thread that hashes */
-struct hasher;
-struct hasher *hasher_start(void);
-/* Takes an exchange_call; see job_hasher(). */
-struct inbox *hasher_inbox(struct hasher *h);
-void hasher_stop(struct hasher *h); /* what was begun comes back before */
-
-/* The account that the node was started with. */
-struct own_account {
-    struct buf record; /* $argon2id$… */
-    bool one_time;     /* made: only until the cluster has another */
-};
-
 #endif

@@ -1,8 +1,12 @@
 /* Who changed what, when and from where: a line in the log, and the last ones
  * of each node for GET /audit. Passwords that were wrong are among them, and
  * cannot push the rest out; what was sent is not. */
-#include "admin/http/server.h"
+#include "admin/http/auth/audit.h"
 
+#include "admin/http/auth/handlers.h"
+#include "admin/http/auth/login.h"
+#include "admin/http/core/node_names.h"
+#include "admin/http/core/peers.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"

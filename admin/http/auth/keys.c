@@ -1,7 +1,9 @@
 /* API keys: records "api_key/<name>", {"hash": SHA-256 of the secret, "role",
  * "created_at" and "expired_at" in UNIX ms (0: never), "enable", "desc"}. */
-#include "admin/http/server.h"
+#include "admin/http/auth/keys.h"
 
+#include "admin/http/auth/auth.h"
+#include "admin/http/auth/handlers.h"
 #include "admin/http/core/records.h"
 #include "base/clock.h"
 #include "base/mem.h"

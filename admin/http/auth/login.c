@@ -1,8 +1,13 @@
 /* Who asks: Bearer tokens, Basic with the name and password of a user or of an
  * API key; POST /login and /logout. A token is kept by the node that made it;
  * the others ask that one. */
-#include "admin/http/server.h"
+#include "admin/http/auth/login.h"
 
+#include "admin/http/auth/accounts.h"
+#include "admin/http/auth/auth.h"
+#include "admin/http/auth/handlers.h"
+#include "admin/http/core/connections.h"
+#include "admin/http/core/dispatch.h"
 #include "base/clock.h"
 #include "base/mem.h"
 

@@ -1,6 +1,8 @@
 /* Users of the API and the dashboard, see accounts.h. */
-#include "admin/http/server.h"
-
+#include "admin/http/auth/accounts.h"
+#include "admin/http/auth/auth.h"
+#include "admin/http/auth/handlers.h"
+#include "admin/http/core/context.h"
 #include "admin/http/core/records.h"
 #include "base/clock.h"
 #include "base/mem.h"

@@ -1,7 +1,7 @@
 /* Clients: the registry of the machine, with what their worker knows. */
-#include "admin/http/server.h"
-
+#include "admin/http/clients/handlers.h"
 #include "admin/http/clients/sessions.h"
+#include "admin/http/core/context.h"
 #include "base/mem.h"
 
 #define KICKS_MAX 1000u

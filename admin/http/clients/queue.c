@@ -1,8 +1,9 @@
 /* GET /clients/{clientid}/mqueue_messages, …/inflight_messages: what waits for
  * a client with a durable session, and what it has not acknowledged. Messages
  * for transient clients pass by their worker and cannot be listed. */
+#include "admin/http/clients/handlers.h"
+#include "admin/http/core/context.h"
 #include "admin/http/messages/message_row.h"
-#include "admin/http/server.h"
 
 #include "base/mem.h"
 

@@ -1,6 +1,7 @@
 #include "admin/http/clients/sessions.h"
 
-#include "admin/http/server.h"
+#include "admin/http/core/context.h"
+#include "admin/http/core/node_names.h"
 
 void client_put(struct buf *out, const struct machine_session *s)
 {

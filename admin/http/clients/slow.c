@@ -2,9 +2,11 @@
  * at this moment; nothing is measured while messages pass. Durable sessions are
  * in the machine, with their queues; of the others each node asks its workers.
  */
-#include "admin/http/server.h"
-
+#include "admin/http/clients/handlers.h"
 #include "admin/http/clients/slow_top.h"
+#include "admin/http/core/context.h"
+#include "admin/http/core/node_names.h"
+#include "admin/http/core/peers.h"
 #include "base/clock.h"
 #include "base/mem.h"
 

@@ -1,6 +1,7 @@
 #include "admin/http/clients/subs.h"
 
-#include "admin/http/server.h"
+#include "admin/http/core/context.h"
+#include "admin/http/core/node_names.h"
 #include "base/mem.h"
 #include "broker/mqtt/topic.h"
 

@@ -1,9 +1,10 @@
 /* POST /clients/{clientid}/subscribe, /unsubscribe and their /bulk forms: the
  * client's node does it, and answers when every node knows. */
-#include "admin/http/server.h"
-
+#include "admin/http/clients/handlers.h"
 #include "admin/http/clients/sessions.h"
 #include "admin/http/clients/subs.h"
+#include "admin/http/core/context.h"
+#include "admin/http/core/peers.h"
 #include "base/mem.h"
 #include "broker/mqtt/packet.h"
 #include "broker/mqtt/reason.h"

@@ -1,9 +1,11 @@
 /* GET /subscriptions, /topics, /clients/{clientid}/subscriptions: the machine
  * first, then the workers of this node, then the other nodes, one by one. */
-#include "admin/http/server.h"
-
+#include "admin/http/clients/handlers.h"
 #include "admin/http/clients/sessions.h"
 #include "admin/http/clients/subs.h"
+#include "admin/http/core/context.h"
+#include "admin/http/core/node_names.h"
+#include "admin/http/core/peers.h"
 #include "base/mem.h"
 
 /* Rows asked of another node at once. */

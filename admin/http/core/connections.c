@@ -3,8 +3,9 @@
  * knows who they are, and shall take neither the memory nor the descriptors of
  * the node. When there is one more, one goes that never gave a right password:
  * the one that came first. */
-#include "admin/http/server.h"
+#include "admin/http/core/connections.h"
 
+#include "admin/http/core/context.h"
 #include "base/counter.h"
 #include "base/mem.h"
 

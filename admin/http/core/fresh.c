@@ -2,7 +2,7 @@
  * how far the log is committed and waits until it has applied that far. When
  * the leader does not answer in time, or it takes too long, the answer is what
  * this node knows. */
-#include "admin/http/server.h"
+#include "admin/http/core/fresh.h"
 
 #include "base/clock.h"
 #include "base/mem.h"

@@ -1,9 +1,10 @@
 /* The thread that hashes passwords: 20 ms each, in which the server answers
  * others. */
-#include "admin/http/auth/accounts.h"
+#include "admin/http/core/hasher.h"
 
 #include "base/mem.h"
 #include "base/thread.h"
+#include "broker/route/exchange.h"
 
 struct hasher {
     struct thread *thread;

@@ -1,6 +1,7 @@
 #include "admin/http/core/job.h"
 
-#include "admin/http/server.h"
+#include "admin/http/core/context.h"
+#include "admin/http/core/hasher.h"
 #include "base/error.h"
 #include "base/mem.h"
 #include "broker/net/worker.h"

@@ -1,6 +1,7 @@
 /* Other nodes' APIs: one question to all, or this request to one. */
-#include "admin/http/server.h"
+#include "admin/http/core/peers.h"
 
+#include "admin/http/core/node_names.h"
 #include "base/mem.h"
 
 static void peers_close(void *state)

@@ -1,6 +1,6 @@
 #include "admin/http/core/records.h"
 
-#include "admin/http/server.h"
+#include "admin/http/core/context.h"
 #include "base/mem.h"
 
 void record_setting(struct buf *out, const char *kind, struct bytes name)

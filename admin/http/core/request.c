@@ -1,6 +1,7 @@
 #include "admin/http/core/request.h"
 
-#include "admin/http/server.h"
+#include "admin/http/core/connections.h"
+#include "admin/http/core/context.h"
 #include "base/clock.h"
 #include "base/counter.h"
 #include "base/error.h"
@@ -219,7 +220,7 @@ void request_reply(struct request *q, int status, json_t *body)
 {
     assert(!q->answered);
     q->answered = true;
-    audit_note(q, status);
+    q->http->on_answer(q, status);
     if (q->client == NULL) {
         job_answer_peer(q->http, q->peer, q->peer_request, status, body);
         return;
@@ -292,7 +293,7 @@ struct evhttp_request *request_stream(struct request *q, const char *type)
 {
     assert(!q->answered && q->client != NULL);
     q->answered = true;
-    audit_note(q, 200);
+    q->http->on_answer(q, 200);
     add_header(q, "X-Content-Type-Options", "nosniff");
     add_header(q, "Cache-Control", "no-store");
     add_header(q, "Content-Type", type);

@@ -16,6 +16,7 @@ struct http;
 
 #define REQUEST_TIMEOUT_MS 5000u
 #define REQUEST_BODY_MAX   (1u << 20)
+#define LARGE_BODY_MAX     (24u << 20) /* 16 MiB in Base64, and some */
 
 struct request {
     struct list link; /* http->requests, by deadline */

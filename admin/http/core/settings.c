@@ -1,6 +1,6 @@
 #include "admin/http/core/settings.h"
 
-#include "admin/http/server.h"
+#include "admin/http/core/context.h"
 #include "base/mem.h"
 
 static void rows_drop(struct job *j)

@@ -1,6 +1,8 @@
 /* HTTPS: the interface's certificate, and connections that use it. */
-#include "admin/http/server.h"
+#include "admin/http/core/tls.h"
 
+#include "admin/http/core/connections.h"
+#include "admin/http/core/context.h"
 #include "base/error.h"
 #include "base/log.h"
 #include "base/tls/certificate.h"

@@ -2,6 +2,8 @@
  * row is the one that answers. */
 #include "admin/http/messages/delayed.h"
 
+#include "admin/http/core/node_names.h"
+#include "admin/http/messages/handlers.h"
 #include "admin/http/messages/message_row.h"
 #include "base/mem.h"
 

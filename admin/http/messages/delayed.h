@@ -3,7 +3,7 @@
 #ifndef ADMIN_HTTP_DELAYED_H
 #define ADMIN_HTTP_DELAYED_H
 
-#include "admin/http/server.h"
+#include "admin/http/core/context.h"
 
 /* topic=<filter>, clientid, username, due_from, due_to, sort=due, cursor. Views
  * point into the query. */

@@ -1,6 +1,7 @@
 /* Delayed messages are taken back, or moved to another time. */
 #include "admin/http/messages/delayed.h"
 
+#include "admin/http/messages/handlers.h"
 #include "base/mem.h"
 #include "broker/mqtt/topic.h"
 

@@ -2,6 +2,7 @@
  * are. */
 #include "admin/http/messages/delayed.h"
 
+#include "admin/http/messages/handlers.h"
 #include "base/mem.h"
 
 #define SPANS_DEFAULT 100u

@@ -1,6 +1,7 @@
 /* Which delayed messages a request means. */
 #include "admin/http/messages/delayed.h"
 
+#include "admin/http/core/node_names.h"
 #include "base/clock.h"
 #include "broker/mqtt/topic.h"
 

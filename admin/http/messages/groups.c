@@ -1,8 +1,10 @@
 /* Shared groups: every node has all of them, with the members and, of durable
  * ones, the queue. What members of transient groups have in their hands only
  * their own node knows. Policies are settings of the cluster. */
+#include "admin/http/core/context.h"
+#include "admin/http/core/node_names.h"
 #include "admin/http/messages/group_row.h"
-#include "admin/http/server.h"
+#include "admin/http/messages/handlers.h"
 
 #include "base/mem.h"
 #include "broker/mqtt/topic.h"

@@ -1,6 +1,6 @@
 #include "admin/http/messages/message_row.h"
 
-#include "admin/http/server.h"
+#include "admin/http/core/context.h"
 
 void message_row_put(struct buf *out, const struct message_row *row)
 {

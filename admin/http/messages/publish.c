@@ -2,7 +2,8 @@
  * an answer of 200 holds what a PUBACK does. */
 #include "admin/http/messages/publish.h"
 
-#include "admin/http/server.h"
+#include "admin/http/core/context.h"
+#include "admin/http/messages/handlers.h"
 #include "base/mem.h"
 #include "broker/mqtt/property.h"
 #include "broker/mqtt/reason.h"

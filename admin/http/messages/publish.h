@@ -2,6 +2,7 @@
 #ifndef ADMIN_HTTP_PUBLISH_H
 #define ADMIN_HTTP_PUBLISH_H
 
+#include "admin/http/core/limits.h"
 #include "base/bytes.h"
 #include "broker/mqtt/schedule.h"
 #include "broker/state/command.h"
@@ -15,14 +16,6 @@ struct api_message {
     struct buf payload, properties; /* what the command points to */
     char delayed_id[SCHEDULE_ID_MAX];
     uint8_t reason; /* of what is wrong */
-};
-/* As clients have them; 0: no limit. */
-struct api_limits {
-    size_t packet_size_max;  /* topic, properties and payload together */
-    size_t message_size_max; /* payload */
-    size_t topic_levels_max, topic_length_max;
-    bool retain_available;
-    bool delayed_expiry_from_publish;
 };
 struct api_limits api_limits_of(const struct config *cfg);
 /* NULL, or what is wrong with the object, which must outlive the publication;

@@ -1,6 +1,7 @@
 /* Retained messages. */
+#include "admin/http/core/context.h"
+#include "admin/http/messages/handlers.h"
 #include "admin/http/messages/message_row.h"
-#include "admin/http/server.h"
 
 #include "base/mem.h"
 #include "broker/mqtt/topic.h"

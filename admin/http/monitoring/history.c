@@ -1,6 +1,9 @@
 /* GET /monitor: what monitor.h keeps, of one node or added up. */
-#include "admin/http/server.h"
+#include "admin/http/monitoring/history.h"
 
+#include "admin/http/core/peers.h"
+#include "admin/http/monitoring/handlers.h"
+#include "admin/http/monitoring/metrics.h"
 #include "admin/http/monitoring/monitor.h"
 #include "base/mem.h"
 

@@ -1,7 +1,10 @@
 /* Counters and gauges: EMQX's names under /stats, /metrics and
  * /monitor_current, and the text form of Prometheus. */
-#include "admin/http/server.h"
+#include "admin/http/monitoring/metrics.h"
 
+#include "admin/http/core/node_names.h"
+#include "admin/http/core/peers.h"
+#include "admin/http/monitoring/handlers.h"
 #include "base/mem.h"
 #include "broker/state/groups/groups.h"
 

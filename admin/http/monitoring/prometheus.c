@@ -1,8 +1,12 @@
 /* GET /prometheus/stats: this node's counters and gauges, text format 0.0.4.
  * With names=emqx they are called as EMQX's are, for dashboards that exist. */
-#include "admin/http/server.h"
-
+#include "admin/http/core/context.h"
 #include "admin/http/monitoring/alarms.h"
+#include "admin/http/monitoring/handlers.h"
+#include "admin/http/monitoring/metrics.h"
+#include "admin/http/monitoring/nodes.h"
+#include "admin/http/monitoring/prometheus_groups.h"
+#include "admin/http/monitoring/watch.h"
 #include "base/clock.h"
 #include "broker/expiry.h"
 #include "plugins/host/figures.h"

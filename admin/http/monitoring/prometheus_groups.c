@@ -1,7 +1,8 @@
 /* Shared groups that keep messages, for Prometheus. Labels cost its memory: the
  * oldest GROUPS_SHOWN groups have their own, the others one together. */
+#include "admin/http/core/context.h"
 #include "admin/http/messages/group_row.h"
-#include "admin/http/server.h"
+#include "admin/http/monitoring/prometheus_groups.h"
 
 #include "base/mem.h"
 

@@ -1,7 +1,10 @@
 /* GET, POST, DELETE /trace: what certain clients send and are sent. */
 #include "admin/http/monitoring/traces.h"
 
+#include "admin/http/core/node_names.h"
+#include "admin/http/core/peers.h"
 #include "admin/http/core/records.h"
+#include "admin/http/monitoring/handlers.h"
 #include "base/clock.h"
 
 #define NAME_MAX_LEN  64u

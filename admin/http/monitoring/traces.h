@@ -5,7 +5,7 @@
 #ifndef ADMIN_HTTP_TRACES_H
 #define ADMIN_HTTP_TRACES_H
 
-#include "admin/http/server.h"
+#include "admin/http/core/context.h"
 #include "broker/trace/trace.h"
 
 #define TRACE_KIND "trace"
@@ -29,5 +29,10 @@ json_t *trace_record_json(struct bytes name, const json_t *record,
 const struct trace *traces_find(const struct http *h, struct bytes name);
 /* {name: bytes} */
 json_t *traces_sizes(const struct http *h);
+
+struct traces *traces_create(void);
+void traces_destroy(struct traces *all);
+/* Once a second. */
+void traces_tick(struct http *h);
 
 #endif

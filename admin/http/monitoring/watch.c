@@ -1,9 +1,13 @@
 /* Looks once a second at what would trouble an operator, and GET /alarms:
  * what was found on all nodes. An alarm is also a line in the log and a message
  * to $SYS/brokers/<node>/alarms/activate or …/deactivate. */
-#include "admin/http/server.h"
+#include "admin/http/monitoring/watch.h"
 
+#include "admin/http/core/node_names.h"
+#include "admin/http/core/peers.h"
 #include "admin/http/monitoring/alarms.h"
+#include "admin/http/monitoring/handlers.h"
+#include "admin/http/monitoring/nodes.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"

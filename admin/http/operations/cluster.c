@@ -1,6 +1,7 @@
 /* The cluster: what Raft says of itself, who belongs to it. */
-#include "admin/http/server.h"
-
+#include "admin/http/core/context.h"
+#include "admin/http/core/node_names.h"
+#include "admin/http/operations/handlers.h"
 #include "base/mem.h"
 
 #include <stdio.h>
@@ -25,12 +26,6 @@ static json_t *member_json(struct http *h, const struct cluster_member *m)
         set(o, "match_index", json_uint(m->match_index));
     }
     return o;
-}
-
-const char *cluster_role_name(enum cluster_role role)
-{
-    static const char *const roles[] = {"follower", "candidate", "leader"};
-    return roles[role];
 }
 
 void api_cluster_get(struct request *q)

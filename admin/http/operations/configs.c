@@ -3,7 +3,8 @@
 #include "admin/http/core/settings.h"
 #include "admin/http/operations/config_text.h"
 
-#include "admin/http/server.h"
+#include "admin/http/core/context.h"
+#include "admin/http/operations/handlers.h"
 #include "base/mem.h"
 #include "broker/config/config.h"
 

@@ -1,7 +1,12 @@
 #include "admin/http/operations/evacuation.h"
 
+#include "admin/http/core/context.h"
+#include "admin/http/core/node_names.h"
+#include "admin/http/core/peers.h"
+#include "admin/http/monitoring/metrics.h"
+#include "admin/http/monitoring/nodes.h"
+#include "admin/http/operations/handlers.h"
 #include "admin/http/operations/listeners.h"
-#include "admin/http/server.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "broker/net/worker.h"

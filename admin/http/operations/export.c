@@ -1,8 +1,9 @@
 /* A backup: the state as one stream (storage/snapshot.h). The cluster's thread
  * for it writes to one end of a socket pair, this one passes on what comes out
  * of the other, no faster than the client takes it. */
-#include "admin/http/server.h"
+#include "admin/http/operations/export.h"
 
+#include "admin/http/operations/handlers.h"
 #include "base/error.h"
 #include "base/log.h"
 #include "base/mem.h"

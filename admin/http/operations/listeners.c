@@ -1,6 +1,8 @@
 #include "admin/http/operations/listeners.h"
 
-#include "admin/http/server.h"
+#include "admin/http/core/context.h"
+#include "admin/http/core/node_names.h"
+#include "admin/http/operations/handlers.h"
 #include "base/mem.h"
 
 struct listeners *listeners_create(void)

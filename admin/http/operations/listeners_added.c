@@ -2,8 +2,9 @@
  * second this node opens and closes what they say. */
 #include "admin/http/operations/listeners.h"
 
+#include "admin/http/core/context.h"
 #include "admin/http/core/records.h"
-#include "admin/http/server.h"
+#include "admin/http/operations/handlers.h"
 #include "base/log.h"
 #include "base/mem.h"
 

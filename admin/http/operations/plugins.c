@@ -1,6 +1,7 @@
 /* Routes of plugins' own, each node's: the broker says who may, the plugin
  * answers, on a thread that may block. */
-#include "admin/http/server.h"
+#include "admin/http/core/context.h"
+#include "admin/http/operations/handlers.h"
 #include "base/error.h"
 #include "base/mem.h"
 #include "broker/auth/access.h"

@@ -2,7 +2,8 @@
 #include "admin/http/http.h"
 
 #include "admin/avocetctl/http.h"
-#include "admin/http/server.h"
+#include "admin/http/auth/audit.h"
+#include "admin/http/core/context.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"

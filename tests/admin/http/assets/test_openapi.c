@@ -1,6 +1,7 @@
 #include "admin/http/assets/openapi.h"
 
-#include "admin/http/server.h"
+#include "admin/http/core/context.h"
+#include "admin/http/routes.h"
 #include "base/mem.h"
 
 #include <criterion/criterion.h>

@@ -1,4 +1,5 @@
-#include "admin/http/server.h"
+#include "admin/http/core/context.h"
+#include "admin/http/monitoring/metrics.h"
 
 #include <criterion/criterion.h>
 

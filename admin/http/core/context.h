@@ -1,0 +1,103 @@
+/* The state that all parts of the HTTP API server share. Private to admin/http.
+ * Owner: the admin thread. */
+#ifndef ADMIN_HTTP_CORE_CONTEXT_H
+#define ADMIN_HTTP_CORE_CONTEXT_H
+
+#include "admin/http/core/job.h"
+#include "admin/http/core/limits.h"
+#include "admin/http/core/request.h"
+#include "base/counter.h"
+#include "base/list.h"
+#include "broker/broker.h"
+#include "cluster/cluster.h"
+
+struct evhttp;
+
+#define HTTP_REQUESTS_MAX    256u  /* that wait for an answer */
+#define HTTP_LATE_MAX        8192u /* answered, and their commands not done */
+#define HTTP_CONNECTIONS_MAX 256u
+/* Rows looked at per turn of the cluster thread or a worker. */
+#define HTTP_SLICE          1000u
+#define HTTP_NODE_NAME_SIZE 128u
+
+/* Values that only the clock can tell: highest since the start, and a ring of
+ * counters once a second for rates. */
+#define SAMPLES 11u
+enum sampled {
+    SAMPLED_RECEIVED,
+    SAMPLED_SENT,
+    SAMPLED_DROPPED,
+    SAMPLED_PERSISTED,
+    SAMPLED_COUNT
+};
+
+struct gauges {
+    uint64_t connections, cluster_sessions, durable, subscriptions, shared,
+        local_subscriptions, topics, retained, delayed;
+};
+
+/* The account that the node was started with. */
+struct own_account {
+    struct buf record; /* $argon2id$… */
+    bool one_time;     /* made: only until the cluster has another */
+};
+
+struct http {
+    struct broker *broker;
+    struct replica *replica;
+    struct thread *thread;
+    struct event_base *base;
+    struct evhttp *evhttp;
+    struct evconnlistener *listener;
+    struct event *tick, *deadline, *stop;
+    struct inbox *inbox;
+    struct agent *agent;
+    struct auth *auth;
+    struct hasher *hasher;
+    unsigned hashing; /* passwords that wait for it */
+    struct own_account own;
+    struct audit *audit;
+    /* Called before each request is answered; records it in the audit log. */
+    void (*on_answer)(struct request *q, int status);
+    struct buf description; /* openapi_document() */
+    uint16_t port;
+    struct ssl_ctx_st *tls; /* NULL: plain HTTP */
+
+    struct connections *connections;
+    struct list requests;             /* by deadline */
+    size_t request_count, late_count; /* all; those that were answered late */
+    struct list turns;                /* turn_take() */
+    unsigned calls; /* jobs under way that come back in bounded time */
+    size_t submits, submit_bytes; /* commands under way */
+    bool stopping;                /* answers what runs */
+    bool closing;                 /* the agent is being closed */
+    uint64_t stop_at_ms;
+
+    struct cluster_status status; /* as of the last refresh */
+    struct node_known {
+        char name[HTTP_NODE_NAME_SIZE]; /* "": not known */
+        uint64_t asked_ms;              /* 0: never */
+        unsigned failures;              /* since it answered */
+    } nodes[CLUSTER_NODES_MAX + 1];     /* by id */
+
+    struct gauges now, highest;
+    uint64_t plain[EXCHANGE_WORKERS_MAX]; /* of local_subscriptions */
+    uint64_t samples[SAMPLES][SAMPLED_COUNT];
+    size_t sample_count; /* ever taken */
+
+    struct history *history;
+    struct watch *watch;
+    struct traces *traces;
+    struct listeners *listeners;
+    struct evacuation *evacuation;
+    struct buf options;       /* config_items() of the node's file */
+    struct api_limits limits; /* in force, of what is published */
+    struct export *exporting; /* one at a time; NULL: none */
+};
+
+static inline uint64_t http_self(const struct http *h)
+{
+    return broker_config(h->broker)->node_id;
+}
+
+#endif

@@ -1,0 +1,12 @@
+/* Authorizes an authenticated request and calls its handler.
+ * Owner: the admin thread. */
+#ifndef ADMIN_HTTP_CORE_DISPATCH_H
+#define ADMIN_HTTP_CORE_DISPATCH_H
+
+#include "admin/http/core/context.h"
+
+/* Checks the role, parses the body, fetches what the route needs, and calls the
+ * handler. Answers the request itself when one of these steps fails. */
+void request_route(struct request *q);
+
+#endif

@@ -1,0 +1,157 @@
+#include "admin/http/core/node_names.h"
+
+#include "admin/http/core/peers.h"
+#include "base/clock.h"
+#include "base/mem.h"
+
+#include <stdio.h>
+
+#define NAME_TIMEOUT_MS   500u
+#define NAME_FRESH_MS     30000u /* asked again after */
+#define NAME_RETRY_MS     2000u  /* … when it did not answer */
+#define NAME_FAILURES_MAX 5u     /* no request waits for it any more */
+
+/* ---- names */
+
+const char *node_name(struct http *h, uint64_t node, char *scratch)
+{
+    if (node == http_self(h)) {
+        return broker_config(h->broker)->node_name;
+    }
+    if (node <= CLUSTER_NODES_MAX && h->nodes[node].name[0] != '\0') {
+        return h->nodes[node].name;
+    }
+    (void)snprintf(scratch, 32, "node%llu", (unsigned long long)node);
+    return scratch;
+}
+
+json_t *node_name_json(struct http *h, uint64_t node)
+{
+    char scratch[32];
+    return json_bytes(bytes_str(node_name(h, node, scratch)));
+}
+
+uint64_t node_by_name(struct http *h, struct bytes name)
+{
+    char scratch[32];
+    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
+        if (bytes_equal_str(name, node_name(h, id, scratch))) {
+            return id;
+        }
+    }
+    return 0;
+}
+
+const struct cluster_member *node_member(const struct http *h, uint64_t node)
+{
+    for (size_t i = 0; i < h->status.member_count; i++) {
+        if (h->status.members[i].id == node) {
+            return &h->status.members[i];
+        }
+    }
+    return NULL;
+}
+
+void node_learn(struct http *h, uint64_t node, const json_t *info)
+{
+    struct node_known *known = &h->nodes[node];
+    struct bytes name = json_get_bytes(info, "node");
+    if (name.len == 0 || name.len >= sizeof known->name) {
+        known->failures++;
+        return;
+    }
+    memcpy(known->name, name.p, name.len);
+    known->name[name.len] = '\0';
+    known->failures = 0;
+}
+
+static void name_told(struct request *q, struct job *j)
+{
+    struct ask *a = (struct ask *)j;
+    node_learn(j->http, a->node, a->ok && a->status == 200 ? a->body : NULL);
+    if (q != NULL && q->jobs == 0) {
+        q->next(q);
+    }
+}
+
+static void ask_name(struct http *h, struct request *q, uint64_t node)
+{
+    struct ask_what what = {.node = node,
+                            .method = HTTP_GET,
+                            .path = bytes_str("/internal/info"),
+                            .timeout_ms = NAME_TIMEOUT_MS};
+    h->nodes[node].asked_ms = clock_boot_ms();
+    job_ask(h, q, &what, name_told);
+}
+
+/* ---- members */
+void status_run(void *owner, struct job *j)
+{
+    replica_status(owner, &((struct status_job *)j)->status);
+}
+
+static void refreshed(struct request *q, struct job *j)
+{
+    struct http *h = q->http;
+    h->status = ((struct status_job *)j)->status;
+    uint64_t peers = peers_live(h);
+    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
+        const struct node_known *known = &h->nodes[id];
+        if ((peers & CLUSTER_NODE_BIT(id)) != 0 && known->name[0] == '\0' &&
+            known->failures < NAME_FAILURES_MAX) {
+            ask_name(h, q, id);
+        }
+    }
+    if (q->jobs == 0) {
+        q->next(q);
+    }
+}
+
+void nodes_refresh(struct request *q, void (*then)(struct request *q))
+{
+    struct status_job *j = mem_zalloc(1, sizeof *j);
+    q->next = then;
+    job_cluster(q->http, q, &j->job, status_run, refreshed);
+}
+
+static void sampled(struct request *q, struct job *j)
+{
+    struct http *h = j->http;
+    uint64_t now = clock_boot_ms();
+    h->status = ((struct status_job *)j)->status;
+    uint64_t peers = peers_live(h);
+    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX && !h->stopping; id++) {
+        const struct node_known *known = &h->nodes[id];
+        uint64_t wait = known->name[0] != '\0' && known->failures == 0
+                            ? NAME_FRESH_MS
+                            : NAME_RETRY_MS;
+        if ((peers & CLUSTER_NODE_BIT(id)) != 0 &&
+            (known->asked_ms == 0 || now - known->asked_ms >= wait)) {
+            ask_name(h, NULL, id);
+        }
+    }
+}
+
+void nodes_sample(struct http *h)
+{
+    struct status_job *j = mem_zalloc(1, sizeof *j);
+    job_cluster(h, NULL, &j->job, status_run, sampled);
+}
+
+uint64_t node_of_request(struct request *q)
+{
+    struct bytes name = request_parameter(q, 0);
+    uint64_t node = node_by_name(q->http, name);
+    if (node == 0 || node_member(q->http, node) == NULL) {
+        request_error(q, 404, "NOT_FOUND", "there is no node %.*s",
+                      (int)name.len, (const char *)name.p);
+        return 0;
+    }
+    return node;
+}
+
+const char *cluster_role_name(enum cluster_role role)
+{
+    static const char *const roles[] = {"follower", "candidate", "leader"};
+    return roles[role];
+}

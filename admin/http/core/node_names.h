@@ -1,0 +1,33 @@
+/* The cached cluster status and the names of the nodes.
+ * Owner: the admin thread. */
+#ifndef ADMIN_HTTP_CORE_NODE_NAMES_H
+#define ADMIN_HTTP_CORE_NODE_NAMES_H
+
+#include "admin/http/core/context.h"
+
+/* "node<ID>" while the name is not known. */
+const char *node_name(struct http *h, uint64_t node, char *scratch);
+/* 0 when there is no such node. */
+uint64_t node_by_name(struct http *h, struct bytes name);
+json_t *node_name_json(struct http *h, uint64_t node);
+const struct cluster_member *node_member(const struct http *h, uint64_t node);
+/* Learns members and their names, then calls `then`. */
+void nodes_refresh(struct request *q, void (*then)(struct request *q));
+/* Once a second. */
+void nodes_sample(struct http *h);
+/* Stores the name in `info`, the node's answer to /internal/info. NULL counts
+ * as a failed attempt. */
+void node_learn(struct http *h, uint64_t node, const json_t *info);
+/* Resolves path parameter 0 to a member. Answers 404 and returns 0 if there is
+ * no such member. */
+uint64_t node_of_request(struct request *q);
+const char *cluster_role_name(enum cluster_role role);
+
+/* Reads the cluster status: pass status_run() to job_cluster(). */
+struct status_job {
+    struct job job;
+    struct cluster_status status;
+};
+void status_run(void *owner, struct job *j);
+
+#endif

@@ -1,0 +1,246 @@
+#include "admin/http/intake.h"
+
+#include "admin/http/assets/dashboard.h"
+#include "admin/http/assets/openapi.h"
+#include "admin/http/auth/login.h"
+#include "admin/http/core/connections.h"
+#include "admin/http/core/dispatch.h"
+#include "admin/http/core/origin.h"
+#include "admin/http/messages/publish.h"
+#include "admin/http/routes.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "cluster/net/endpoint.h"
+
+#include <event2/buffer.h>
+#include <event2/bufferevent.h>
+#include <event2/event.h>
+#include <event2/http.h>
+#include <string.h>
+#include <unistd.h>
+
+/* ---- deadlines */
+
+static void arm_deadline(struct http *h)
+{
+    LIST_FOREACH_LINK (it, &h->requests) {
+        const struct request *q = container_of(it, struct request, link);
+        if (q->answered) {
+            continue; /* only its jobs are still out */
+        }
+        uint64_t now = clock_boot_ms();
+        uint64_t wait = q->deadline_ms > now ? q->deadline_ms - now : 1;
+        struct timeval tv = {.tv_sec = (time_t)(wait / 1000),
+                             .tv_usec = (suseconds_t)(wait % 1000 * 1000)};
+        (void)event_add(h->deadline, &tv);
+        return;
+    }
+    (void)event_del(h->deadline);
+}
+
+/* A publisher hears it in the form that it knows. What was asked for may go on
+ * for as long as there is no quorum: it keeps nobody else out. */
+static void answer_one_late(struct request *q)
+{
+    int http = 503;
+    q->late = true;
+    q->http->late_count++;
+    if (q->route != NULL && (q->route->flags & ROUTE_LARGE) != 0) {
+        json_t *answer = api_message_answer(ERR_UNKNOWN, 0, 0, &http);
+        request_reply(q, http, answer);
+    } else {
+        request_error(q, 503, "SERVICE_UNAVAILABLE",
+                      "no answer in time: the outcome is unknown");
+    }
+    request_review(q);
+}
+
+void intake_expire(struct http *h, uint64_t now_ms)
+{
+    LIST_FOREACH_SAFE (it, &h->requests) {
+        struct request *q = container_of(it, struct request, link);
+        if (q->deadline_ms > now_ms) {
+            return;
+        }
+        if (!q->answered) {
+            answer_one_late(q);
+        }
+    }
+}
+
+void intake_on_deadline(evutil_socket_t fd, short what, void *arg)
+{
+    struct http *h = arg;
+    intake_expire(h, clock_boot_ms());
+    arm_deadline(h);
+}
+
+/* ---- routing */
+
+static void method_not_allowed(struct request *q, unsigned allowed)
+{
+    struct buf text = {0};
+    for (unsigned m = 1; m <= HTTP_DELETE; m <<= 1) {
+        if ((allowed & m) != 0) {
+            buf_printf(&text, "%s%s", text.len > 0 ? ", " : "",
+                       http_method_name((enum http_method)m));
+        }
+    }
+    buf_add_u8(&text, 0);
+    if (q->client != NULL) {
+        (void)evhttp_add_header(evhttp_request_get_output_headers(q->client),
+                                "Allow", (const char *)text.data);
+    }
+    request_error(q, 405, "METHOD_NOT_ALLOWED", "this path knows %s",
+                  (const char *)text.data);
+    buf_close(&text);
+}
+
+static void request_begin(struct request *q)
+{
+    unsigned allowed;
+    q->route = route_find(http_routes, http_route_count, q->method,
+                          request_path(q), &q->parameters, &allowed);
+    if (!query_parse(&q->query, buf_bytes(&q->query_text))) {
+        request_error(q, 400, "BAD_REQUEST", "malformed query string");
+    } else if (q->route == NULL && allowed != 0) {
+        method_not_allowed(q, allowed);
+    } else if (q->route == NULL) {
+        request_error(q, 404, "NOT_FOUND", "there is nothing at this path");
+    } else if (q->client == NULL || q->route->role == ROLE_NONE) {
+        request_route(q);
+    } else {
+        login_check(q);
+    }
+}
+
+static bool is_busy(const struct http *h)
+{
+    return h->stopping || h->late_count >= HTTP_LATE_MAX ||
+           h->request_count - h->late_count >= HTTP_REQUESTS_MAX;
+}
+
+/* ---- from a client */
+
+static void take_uri(struct request *q)
+{
+    const struct evhttp_uri *uri = evhttp_request_get_evhttp_uri(q->client);
+    const char *path = uri == NULL ? NULL : evhttp_uri_get_path(uri);
+    const char *query = uri == NULL ? NULL : evhttp_uri_get_query(uri);
+    buf_add_str(&q->path, path == NULL ? "/" : path);
+    buf_add_str(&q->query_text, query == NULL ? "" : query);
+}
+
+static enum http_method method_of(enum evhttp_cmd_type type)
+{
+    switch ((unsigned)type) {
+    case EVHTTP_REQ_POST:
+        return HTTP_POST;
+    case EVHTTP_REQ_PUT:
+        return HTTP_PUT;
+    case EVHTTP_REQ_DELETE:
+        return HTTP_DELETE;
+    default:
+        return HTTP_GET; /* and HEAD: no others are allowed */
+    }
+}
+
+/* Was it sent to an address that only this machine has? */
+static bool is_loopback(struct evhttp_request *client)
+{
+    struct endpoint to = {.len = sizeof to.addr};
+    struct bufferevent *b = evhttp_connection_get_bufferevent(
+        evhttp_request_get_connection(client));
+    return getsockname(bufferevent_getfd(b), (struct sockaddr *)&to.addr,
+                       &to.len) == 0 &&
+           endpoint_is_loopback(&to);
+}
+
+/* False when it was answered. */
+static bool is_welcome(struct http *h, struct evhttp_request *client)
+{
+    char own[256] = "";
+    struct evkeyvalq *in = evhttp_request_get_input_headers(client);
+    struct origin o = {.host = evhttp_find_header(in, "Host"),
+                       .origin = evhttp_find_header(in, "Origin"),
+                       .loopback = is_loopback(client),
+                       .names = broker_config(h->broker)->admin_host,
+                       .own = own};
+    (void)gethostname(own, sizeof own - 1);
+    const char *wrong = origin_wrong(&o);
+    if (wrong != NULL) {
+        counter_add(COUNTER_ADMIN_REFUSED_ORIGIN, 1);
+        evhttp_send_error(client, 403, wrong);
+    }
+    return wrong == NULL;
+}
+
+void intake_on_request(struct evhttp_request *client, void *arg)
+{
+    struct http *h = arg;
+    connections_hold(
+        h->connections,
+        evhttp_connection_get_bufferevent(
+            evhttp_request_get_connection(client)),
+        evbuffer_get_length(evhttp_request_get_input_buffer(client)));
+    if (is_busy(h)) {
+        evhttp_send_error(client, 503, "Service Unavailable");
+        return;
+    }
+    if (!is_welcome(h, client)) {
+        return;
+    }
+    if (dashboard_answer(client) ||
+        openapi_answer(client, buf_bytes(&h->description))) {
+        return;
+    }
+    struct request *q = request_create(h);
+    q->client = client;
+    q->method = method_of(evhttp_request_get_command(client));
+    q->head = evhttp_request_get_command(client) == EVHTTP_REQ_HEAD;
+    take_uri(q);
+    request_begin(q);
+    request_review(q);
+    arm_deadline(h);
+}
+
+/* ---- from another node */
+
+static bool take_question(struct request *q, json_t *asked)
+{
+    struct bytes path = json_get_bytes(asked, "path");
+    const uint8_t *mark = path.len == 0 ? NULL : memchr(path.p, '?', path.len);
+    size_t len = mark == NULL ? path.len : (size_t)(mark - path.p);
+    q->role = ROLE_PEER;
+    q->method = http_method_parse(json_get_bytes(asked, "method"));
+    buf_add(&q->path, path.p, len);
+    if (mark != NULL) {
+        buf_add(&q->query_text, mark + 1, path.len - len - 1);
+    }
+    if (!json_is_null(json_object_get(asked, "body"))) {
+        q->body = json_incref(json_object_get(asked, "body"));
+    }
+    return q->method != 0 && len > 0;
+}
+
+void intake_on_question(struct http *h, struct question *question)
+{
+    json_t *asked = json_loadb((const char *)question->body.data,
+                               question->body.len, JSON_ALLOW_NUL, NULL);
+    if (is_busy(h)) {
+        job_answer_peer(h, question->node, question->request, 503, NULL);
+    } else {
+        struct request *q = request_create(h);
+        q->peer = question->node;
+        q->peer_request = question->request;
+        if (take_question(q, asked)) {
+            request_begin(q);
+        } else {
+            request_error(q, 400, "BAD_REQUEST", "malformed question");
+        }
+        request_review(q);
+        arm_deadline(h);
+    }
+    json_decref(asked);
+    question_free(question);
+}

@@ -1,0 +1,13 @@
+/* Prometheus metrics of shared groups. Owner: the admin thread. */
+#ifndef ADMIN_HTTP_MONITORING_PROMETHEUS_GROUPS_H
+#define ADMIN_HTTP_MONITORING_PROMETHEUS_GROUPS_H
+
+#include "admin/http/core/context.h"
+
+/* A label's value as the format wants it, without the quotes. */
+void prometheus_label(struct buf *out, struct bytes text);
+/* Appends the groups that keep messages to the request's state, a struct buf,
+ * then calls `then`. */
+void prometheus_groups(struct request *q, void (*then)(struct request *q));
+
+#endif

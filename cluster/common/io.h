@@ -1,0 +1,43 @@
+/* The I/O interface of a cluster node: log writes and frames to peers. The real
+ * node and the simulator each implement it. Owner: the cluster thread. */
+#ifndef CLUSTER_COMMON_IO_H
+#define CLUSTER_COMMON_IO_H
+
+#include "cluster/common/types.h"
+
+/* What is to be made durable, as one transaction, in the order of the calls.
+ * `op` numbers rise; after it is durable call core_written(op) (several may be
+ * covered by one call with the highest). Pointers stay valid until then. */
+struct core_write {
+    uint64_t op;
+    bool vote_set;
+    uint64_t term, voted_for;
+    bool wipe; /* forget the log; it continues at wipe_next */
+    uint64_t wipe_next;
+    uint64_t truncate_from; /* 0: nothing */
+    const struct core_record {
+        uint64_t index, term;
+        uint8_t type;
+        struct bytes payload;
+    } * records;
+    size_t n;
+    uint64_t trim_to; /* delete everything <= this; 0: nothing */
+};
+
+/* Effects on the world. Called from within core_* calls. */
+struct core_world {
+    void (*write)(void *ctx, const struct core_write *w);
+    /* Best effort, in order per peer while its link is up. Frame borrowed. */
+    void (*send)(void *ctx, uint64_t node, struct bytes frame);
+    /* Bytes sent to this peer that its link has not taken yet. */
+    uint64_t (*waiting)(void *ctx, uint64_t node);
+    /* Leader: stream a snapshot of a checkpoint >= at_least to this peer; one
+     * stream per peer at a time; ended by core_snapshot_sent(). */
+    void (*stream_snapshot)(void *ctx, uint64_t node, uint64_t at_least);
+    /* Durable small write of the next incarnation number, before it is used:
+     * answered by core_incarnation_stored(). */
+    void (*store_incarnation)(void *ctx, uint64_t incarnation);
+    void *ctx;
+};
+
+#endif
