@@ -100,10 +100,16 @@ endforeach()
 # Whole-process and cluster tests: real daemons, real clients. Most of their time
 # they wait, so several run side by side; RUN_SERIAL have those that fill the
 # machine or measure time.
+# Sets `out` to the NAME of every `folder`/test_NAME.py.
+function(process_tests folder out)
+  file(GLOB files CONFIGURE_DEPENDS ${folder}/test_*.py)
+  list(TRANSFORM files REPLACE ".*/test_(.*)\\.py$" "\\1")
+  set(${out} ${files} PARENT_SCOPE)
+endfunction()
 find_program(PYTHON3 python3 PATHS /usr/bin NO_DEFAULT_PATH)
 if(TARGET avocetd AND PYTHON3)
-  foreach(name node admin admin_operate apart cluster links groups delayed sys rights database
-          plugins bridge faults storage)
+  process_tests(system names)
+  foreach(name ${names})
     add_test(NAME system_${name}
       COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/system/test_${name}.py)
     set_tests_properties(system_${name} PROPERTIES TIMEOUT 400 LABELS system
@@ -174,8 +180,8 @@ if(TARGET avocetd AND PYTHON3)
     "AVOCETD=$<TARGET_FILE:avocetd>;AVOCETD_AFTER=$<TARGET_FILE:avocetd_next>")
 
   # Real clients, and Debian's Mosquitto beside it.
-  foreach(name libraries transports failover mosquitto_clients mosquitto_twin
-          emqx_script examples migration)
+  process_tests(interop names)
+  foreach(name ${names})
     add_test(NAME interop_${name}
       COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/interop/test_${name}.py)
     set_tests_properties(interop_${name} PROPERTIES TIMEOUT 400 LABELS interop
