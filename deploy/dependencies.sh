@@ -5,7 +5,7 @@
 #   deploy/dependencies.sh package   that, and what makes the Debian package
 #   deploy/dependencies.sh test      that, and what tests/run.sh needs (client
 #                                    libraries, Mosquitto for comparison)
-#   deploy/dependencies.sh all       that, and what formatting and drawings need
+#   deploy/dependencies.sh all       that, and what the benchmark charts need
 #
 # libraft comes from the release's backports where the release has an older one
 # (Debian 12): the suite is enabled by a copy of the system's own source entry.
@@ -20,7 +20,8 @@ test_packages=("${package_packages[@]}" libcriterion-dev git python3 iproute2
     procps python3-yaml python3-jsonschema shellcheck systemd man-db valgrind
     python3-paho-mqtt libpaho-mqtt-dev node-mqtt nodejs libmqtt-client-java
     default-jdk-headless golang-go golang-github-eclipse-paho.mqtt.golang-dev
-    chromium chromium-driver python3-selenium clang libclang-rt-dev)
+    chromium chromium-driver python3-selenium clang libclang-rt-dev
+    clang-format clang-tidy flake8 mypy eslint)
 
 mode=${1:-}
 
@@ -165,7 +166,7 @@ test)
     ;;
 all)
     install_missing "${build_packages[@]}" "${test_packages[@]}" \
-        clang-format clang-tidy gnuplot-nox
+        gnuplot-nox
     install_stopped mosquitto haproxy prometheus
     ;;
 *) die "usage: $0 build|package|test|all" ;;

@@ -65,6 +65,7 @@ deploy/dependencies.sh test
 
 run "rules of the tree" tests/tidy.sh
 run "build (gcc, warnings are errors)" build dev
+run "linters" tests/lint/run
 run "line coverage of the codec" tests/coverage.sh
 say "unit tests, simulation, whole-process and cluster tests"
 if [ "$mode" = quick ]; then
