@@ -102,25 +102,24 @@ string(REPLACE "-DNDEBUG" "" CMAKE_C_FLAGS_RELEASE "${CMAKE_C_FLAGS_RELEASE}")
 string(REPLACE "-DNDEBUG" "" CMAKE_C_FLAGS_RELWITHDEBINFO
   "${CMAKE_C_FLAGS_RELWITHDEBINFO}")
 
-# ---- rooms: one library each, so that the linker keeps the direction
-# `dirs`: the room's folder, and those below it that belong to it.
+# ---- modules: one library each, so that the linker enforces the layering
+# A library gets the sources in `dirs` and in their subfolders, except those that
+# an earlier library has. So a subfolder with its own library comes first.
+file(GLOB assigned_sources CONFIGURE_DEPENDS broker/bridge/*.c) # a shared object
 function(room name dirs)
   list(TRANSFORM dirs PREPEND ${PROJECT_SOURCE_DIR}/)
   list(TRANSFORM dirs APPEND /*.c)
-  file(GLOB sources CONFIGURE_DEPENDS ${dirs})
-  if(sources)
-    add_library(${name} STATIC ${sources})
-    target_link_libraries(${name} PUBLIC options ${ARGN})
-  else()
-    add_library(${name} INTERFACE)
-    target_link_libraries(${name} INTERFACE options ${ARGN})
-  endif()
+  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${dirs})
+  list(REMOVE_ITEM sources ${assigned_sources})
+  set(assigned_sources ${assigned_sources} ${sources} PARENT_SCOPE)
+  add_library(${name} STATIC ${sources})
+  target_link_libraries(${name} PUBLIC options ${ARGN})
 endfunction()
 
-room(base base PkgConfig::EVENT)
 room(tls base/tls base OpenSSL::SSL)
+room(base base PkgConfig::EVENT)
 room(storage storage base ${LMDB_LIBRARY})
-room(cluster "cluster;cluster/raft;cluster/core;cluster/net;cluster/log;cluster/snapshot"
+room(cluster cluster
   storage tls base PkgConfig::RAFT PkgConfig::EVENT OpenSSL::Crypto)
 room(plugins "plugins/host;plugins/passwd;plugins/acl;plugins/database;plugins/psk;plugins/subscribe"
   base ${ARGON2_LIBRARY} OpenSSL::Crypto ${CMAKE_DL_LIBS})
@@ -129,8 +128,7 @@ target_sources(plugins PRIVATE plugins/kit/filter.c plugins/kit/lines.c
 room(mqtt broker/mqtt base)
 room(filter broker/filter mqtt base)
 room(limits broker/limits mqtt base)
-room(state "broker/state;broker/state/groups;broker/state/store"
-  filter mqtt storage base)
+room(state broker/state filter mqtt storage base)
 room(route broker/route filter mqtt tls base PkgConfig::EVENT)
 room(mesh broker/mesh route)
 room(session broker/session mesh route state limits mqtt base)
@@ -138,7 +136,7 @@ room(trace broker/trace session)
 room(transport broker/transport limits mqtt tls PkgConfig::EVENT OpenSSL::SSL
   ${WSLAY_LIBRARY})
 room(net broker/net transport trace session PkgConfig::EVENT)
-room(broker "broker;broker/auth;broker/config;broker/replica"
+room(broker broker
   net session route state cluster storage plugins mqtt tls base PkgConfig::PCRE2 m)
 
 add_subdirectory(plugins)
