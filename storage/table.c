@@ -4,10 +4,12 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "storage/env_lmdb.h"
+#include "storage/read_ahead.h"
 
 #include <assert.h>
 #include <endian.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 /* Databases "t00" to "t15": key -> value, crc u32 of table, key and value.
@@ -161,15 +163,15 @@ uint64_t tables_bytes(struct tables *t)
 
 /* ---- writing: the ends are kept beside until the commit succeeded */
 
-static int put_row(const struct tables *t, MDB_txn *txn,
-                   struct table_ends *ends, const struct table_write *w)
+static int put_row(MDB_cursor *cursor, struct table_ends *ends,
+                   const struct table_write *w)
 {
     assert(w->value.len <= TABLE_VALUE_MAX);
     bool appends = !ends->any[w->table] || w->key > ends->last[w->table];
     unsigned flags = MDB_RESERVE | (appends ? MDB_APPEND : 0u);
     MDB_val key = env_val(&w->key, sizeof w->key);
     MDB_val val = {.mv_size = w->value.len + ROW_CRC};
-    int rc = mdb_put(txn, t->dbs[w->table], &key, &val, flags);
+    int rc = mdb_cursor_put(cursor, &key, &val, flags);
     if (rc != 0) {
         /* Not above the last key: the file is not what its end said. */
         return rc == MDB_KEYEXIST ? ERR_CORRUPT : env_error(rc);
@@ -187,16 +189,74 @@ static int put_row(const struct tables *t, MDB_txn *txn,
     return 0;
 }
 
-static int apply(const struct tables *t, MDB_txn *txn, struct table_ends *ends,
-                 const struct table_write *w)
+static int remove_row(MDB_cursor *cursor, const struct table_write *w)
 {
-    assert(w->table < TABLE_MAX);
-    if (!w->remove) {
-        return put_row(t, txn, ends, w);
-    }
     MDB_val key = env_val(&w->key, sizeof w->key);
-    int rc = mdb_del(txn, t->dbs[w->table], &key, NULL);
+    int rc = mdb_cursor_get(cursor, &key, NULL, MDB_SET);
+    rc = rc != 0 ? rc : mdb_cursor_del(cursor, 0);
     return rc == MDB_NOTFOUND ? 0 : env_error(rc);
+}
+
+struct write_order {
+    uint64_t key;
+    uint32_t position; /* in the caller's array */
+    uint8_t table;
+};
+
+/* Writes to the same row keep the caller's order. */
+static int compare_writes(const void *left, const void *right)
+{
+    const struct write_order *a = left;
+    const struct write_order *b = right;
+    if (a->table != b->table) {
+        return a->table < b->table ? -1 : 1;
+    }
+    if (a->key != b->key) {
+        return a->key < b->key ? -1 : 1;
+    }
+    return (a->position > b->position) - (a->position < b->position);
+}
+
+static struct write_order *sort_writes(const struct table_write *writes,
+                                       size_t n)
+{
+    assert(n <= UINT32_MAX);
+    struct write_order *order = mem_alloc((n + 1) * sizeof *order);
+    bool sorted = true;
+    for (size_t i = 0; i < n; i++) {
+        assert(writes[i].table < TABLE_MAX);
+        order[i] = (struct write_order){.key = writes[i].key,
+                                        .position = (uint32_t)i,
+                                        .table = writes[i].table};
+        sorted =
+            sorted && (i == 0 || compare_writes(&order[i - 1], &order[i]) < 0);
+    }
+    if (!sorted) {
+        qsort(order, n, sizeof *order, compare_writes);
+    }
+    return order;
+}
+
+/* In key order, a cursor finds most rows on the page where it already is, and
+ * the new pages of a key range are adjacent in the file. */
+static int apply(const struct tables *t, MDB_txn *txn, struct table_ends *ends,
+                 const struct table_write *writes, size_t n)
+{
+    struct write_order *order = sort_writes(writes, n);
+    MDB_cursor *cursors[TABLE_MAX] = {0}; /* closed with the transaction */
+    int rc = 0;
+    for (size_t i = 0; rc == 0 && i < n; i++) {
+        const struct table_write *w = &writes[order[i].position];
+        MDB_cursor **cursor = &cursors[w->table];
+        if (*cursor == NULL) {
+            rc = env_error(mdb_cursor_open(txn, t->dbs[w->table], cursor));
+        }
+        if (rc == 0) {
+            rc = w->remove ? remove_row(*cursor, w) : put_row(*cursor, ends, w);
+        }
+    }
+    mem_free(order);
+    return rc;
 }
 
 static int commit(struct tables *t, const struct table_write *writes, size_t n,
@@ -208,9 +268,7 @@ static int commit(struct tables *t, const struct table_write *writes, size_t n,
     if (rc != 0) {
         return rc;
     }
-    for (size_t i = 0; rc == 0 && i < n; i++) {
-        rc = apply(t, txn, &ends, &writes[i]);
-    }
+    rc = apply(t, txn, &ends, writes, n);
     if (rc == 0 && meta != NULL) {
         rc = env_put_checked(txn, t->meta, META_STATE, *meta);
     }
@@ -317,6 +375,8 @@ struct tables_cursor {
     uint8_t table;
     MDB_cursor *cursor; /* NULL between two tables */
     size_t found;       /* rows of this table */
+    uint64_t from_key;  /* where a scan of one table starts */
+    struct read_ahead ahead;
 };
 
 struct tables_cursor *tables_cursor_open(struct tables_view *v)
@@ -350,12 +410,21 @@ static int next_of_table(struct tables_cursor *c, struct table_row *out)
             return env_error(rc);
         }
     }
-    /* On a fresh cursor this is the first one. */
-    int rc = mdb_cursor_get(c->cursor, &key, &val, MDB_NEXT);
+    /* On a fresh cursor the next row is the first one. */
+    MDB_cursor_op op = MDB_NEXT;
+    if (c->found == 0 && c->from_key != 0) {
+        op = MDB_SET_RANGE;
+        key = env_val(&c->from_key, sizeof c->from_key);
+    }
+    int rc = mdb_cursor_get(c->cursor, &key, &val, op);
     if (rc == MDB_NOTFOUND) {
-        return env_check_count(c->view->txn, db, c->found);
+        return c->from_key != 0 ? 0
+                                : env_check_count(c->view->txn, db, c->found);
     }
     c->found++;
+    if (rc == 0) {
+        read_ahead(&c->ahead, val.mv_data, val.mv_size);
+    }
     rc = rc != 0 ? env_error(rc) : key_decode(key, &out->key);
     out->table = c->table;
     rc = rc != 0 ? rc : row_decode(c->table, out->key, val, &out->value);
@@ -387,8 +456,15 @@ int tables_view_foreach(struct tables_view *v, uint8_t table,
                         int (*fn)(void *ctx, uint64_t key, struct bytes value),
                         void *ctx)
 {
+    return tables_view_scan(v, table, 0, fn, ctx);
+}
+
+int tables_view_scan(struct tables_view *v, uint8_t table, uint64_t from_key,
+                     int (*fn)(void *ctx, uint64_t key, struct bytes value),
+                     void *ctx)
+{
     assert(table < TABLE_MAX);
-    struct tables_cursor c = {.view = v, .table = table};
+    struct tables_cursor c = {.view = v, .table = table, .from_key = from_key};
     struct table_row row;
     int rc = 0;
     while ((rc = next_of_table(&c, &row)) == 1) {

@@ -29,7 +29,8 @@ struct table_write {
 };
 
 /* One durable transaction: all writes in order, then `meta` (opaque to this
- * room; replaces). Sequential new keys per table use the fast append path.
+ * room; replaces). Writes may come in any key order: they are sorted, so that
+ * each page is visited once, and new highest keys use the fast append path.
  * Every row ends in a CRC-32C that each read verifies (ERR_CORRUPT).
  * Returns 0, ERR_NOSPACE, ERR_IO or ERR_CORRUPT (the file is damaged); on an
  * error nothing was changed. */
@@ -60,6 +61,13 @@ int tables_view_get(struct tables_view *v, uint8_t table, uint64_t key,
 int tables_view_foreach(struct tables_view *v, uint8_t table,
                         int (*fn)(void *ctx, uint64_t key, struct bytes value),
                         void *ctx);
+
+/* Like tables_view_foreach(), but starts at the first key >= from_key. Like all
+ * cursors it reads ahead while the pages it visits are adjacent in the file. It
+ * cannot detect rows that damage has hidden: the caller checks the keys. */
+int tables_view_scan(struct tables_view *v, uint8_t table, uint64_t from_key,
+                     int (*fn)(void *ctx, uint64_t key, struct bytes value),
+                     void *ctx);
 
 /* The rows of all tables, in order of table and key, one at a time. */
 struct tables_cursor;

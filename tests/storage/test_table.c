@@ -412,3 +412,61 @@ Test(tables, random_batches_agree_with_a_model)
         }
     }
 }
+
+/* ---- scans over interleaved key ranges */
+
+enum { RANGES = 16, RANGE_ROWS = 400 };
+
+struct range_scan {
+    uint64_t next, end;
+};
+
+static uint64_t range_key(uint64_t range, uint64_t position)
+{
+    return range << 32 | position;
+}
+
+static int scan_range(void *ctx, uint64_t key, struct bytes value)
+{
+    struct range_scan *s = ctx;
+    if (key >> 32 != s->end >> 32) {
+        return 1;
+    }
+    cr_assert_eq(key, s->next++);
+    cr_assert_eq(value.len, 100 + key % 3 * 2500);
+    return 0;
+}
+
+Test(tables, interleaved_appends_and_front_deletes_scan_in_order)
+{
+    static const uint8_t filler[5100];
+    uint64_t front[RANGES] = {0};
+    uint64_t back[RANGES] = {0};
+    struct table_write writes[RANGE_ROWS];
+    struct rand rand;
+    rand_seed(&rand, 7);
+    for (unsigned round = 0; round < 60; round++) {
+        for (size_t i = 0; i < RANGE_ROWS; i++) {
+            uint64_t r = rand_below(&rand, RANGES);
+            bool drains = rand_below(&rand, 10) < (round % 20 < 10 ? 2u : 9u);
+            if (drains && front[r] < back[r]) {
+                writes[i] = removal(13, range_key(r, front[r]++));
+                continue;
+            }
+            uint64_t key = range_key(r, back[r]++);
+            writes[i] = put(13, key, "");
+            writes[i].value = bytes_of(filler, 100 + key % 3 * 2500);
+        }
+        commit(writes, RANGE_ROWS, "meta");
+        struct tables_view *v = NULL;
+        cr_assert_eq(tables_view_open(tb, &v), 0);
+        for (uint64_t r = 0; r < RANGES; r++) {
+            struct range_scan s = {range_key(r, front[r]),
+                                   range_key(r, back[r])};
+            int rc = tables_view_scan(v, 13, range_key(r, 0), scan_range, &s);
+            cr_assert_geq(rc, 0);
+            cr_assert_eq(s.next, s.end);
+        }
+        tables_view_close(v);
+    }
+}
