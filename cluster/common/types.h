@@ -30,6 +30,8 @@ struct cluster_entry {
     uint64_t node;        /* proposer */
     uint64_t incarnation; /* of the proposer */
     uint64_t number;      /* of the proposal within that incarnation */
+    uint32_t level;       /* machine level in effect at this index; the same on
+                             every replica, also after a restart or snapshot */
     struct bytes payload; /* what was given to cluster_propose() */
     bool mine;            /* proposed by this incarnation of this node */
     uint64_t cookie;      /* of cluster_propose() when mine */

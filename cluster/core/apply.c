@@ -88,7 +88,7 @@ static void apply_down(struct core *c, const struct entry *e,
 }
 
 static void apply_level(struct core *c, const struct entry *e,
-                        const struct cluster_entry *at)
+                        struct cluster_entry *at)
 {
     if (e->number > c->opt.level) {
         fatal("cluster",
@@ -98,6 +98,7 @@ static void apply_level(struct core *c, const struct entry *e,
     }
     if (e->number > c->roster.level) {
         c->roster.level = (uint32_t)e->number;
+        at->level = c->roster.level;
         c->events->level(c->ctx, at, c->roster.level);
     }
 }
@@ -117,7 +118,8 @@ static void apply_entry(struct core *c, const struct log_entry *raw,
                                .stamp_ms = e.stamp_ms,
                                .node = e.node,
                                .incarnation = e.incarnation,
-                               .number = e.number};
+                               .number = e.number,
+                               .level = c->roster.level};
     switch ((enum entry_kind)e.kind) {
     case ENTRY_COMMAND:
         apply_command(c, &e, &at);

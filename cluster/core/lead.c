@@ -118,6 +118,46 @@ static void become_ready(struct core *c)
     }
 }
 
+/* No node has ever been live, so the cluster has served no client. */
+static bool is_new_cluster(const struct core *c)
+{
+    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
+        if (c->roster.nodes[id].incarnation != 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Raises the level to the highest that every voter and every live node offers.
+ * A new cluster does not wait for founders that are absent: it would serve
+ * clients at level 0 until they start. Returns false while an offer is missing.
+ */
+static bool raise_level(struct core *c)
+{
+    uint32_t level = c->opt.level;
+    uint64_t all = consensus_voters(c->raft) | c->roster.live;
+    bool is_new = is_new_cluster(c);
+    bool patient = c->now - c->lead_since < c->opt.lease_ms;
+    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
+        const struct lessee *n = &c->lessor.nodes[id];
+        if (id == c->opt.id || (all & CLUSTER_NODE_BIT(id)) == 0) {
+            continue;
+        }
+        if (n->asked != 0) {
+            level = n->level < level ? n->level : level;
+        } else if (!is_new || (patient && core_linked(c, id))) {
+            return false;
+        }
+    }
+    struct entry e = {.kind = ENTRY_LEVEL, .number = level};
+    if (level > c->roster.level && level > c->level_proposed && taking(c) &&
+        submit_entry(c, &e)) {
+        c->level_proposed = level;
+    }
+    return true;
+}
+
 static void propose_up(struct core *c, uint64_t node, uint64_t incarnation)
 {
     struct lessee *n = &c->lessor.nodes[node];
@@ -126,6 +166,10 @@ static void propose_up(struct core *c, uint64_t node, uint64_t incarnation)
     if (apart || !c->ready || !taking(c) || incarnation == n->up_proposed ||
         incarnation <= c->roster.nodes[node].incarnation ||
         (consensus_voters(c->raft) & CLUSTER_NODE_BIT(node)) == 0) {
+        return;
+    }
+    /* The level goes into the log first, so that the node serves at it. */
+    if (!raise_level(c) && is_new_cluster(c)) {
         return;
     }
     struct entry e = {
@@ -186,30 +230,6 @@ static void tick_live(struct core *c)
             (lessor_expired(&c->lessor, id, c->now) || is_gone(c, id))) {
             propose_down(c, id);
         }
-    }
-}
-
-/* Raised when every voter and every live node has offered it. */
-static void tick_level(struct core *c)
-{
-    uint32_t level = c->opt.level;
-    uint64_t all = consensus_voters(c->raft) | c->roster.live;
-    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
-        const struct lessee *n = &c->lessor.nodes[id];
-        if (id == c->opt.id || (all & CLUSTER_NODE_BIT(id)) == 0) {
-            continue;
-        }
-        if (n->asked == 0) {
-            return;
-        }
-        level = n->level < level ? n->level : level;
-    }
-    if (level <= c->roster.level || level <= c->level_proposed) {
-        return;
-    }
-    struct entry e = {.kind = ENTRY_LEVEL, .number = level};
-    if (taking(c) && submit_entry(c, &e)) {
-        c->level_proposed = level;
     }
 }
 
@@ -275,7 +295,7 @@ void core_lead_tick(struct core *c)
         core_change_tick(c);
         tick_time(c);
         tick_live(c);
-        tick_level(c);
+        (void)raise_level(c);
         core_meet_tick(c);
         tick_address(c);
     }

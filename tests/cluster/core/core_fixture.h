@@ -25,7 +25,7 @@ struct node {
     bool removed;
     size_t applied, mine, lost, barriers, barriers_failed;
     uint64_t last_cookie, last_stamp;
-    uint32_t level;
+    uint32_t level, level_at_open, entry_level;
     uint64_t opened_at, closed_at;
     uint64_t down_seen; /* bit per node */
 };
@@ -83,6 +83,7 @@ static void on_apply(void *ctx, const struct cluster_entry *e)
 {
     struct node *n = ctx;
     n->applied++;
+    n->entry_level = e->level;
     n->mine += e->mine;
     n->last_cookie = e->mine ? e->cookie : n->last_cookie;
     cr_assert_geq(e->stamp_ms, n->last_stamp);
@@ -119,6 +120,7 @@ static void on_open(void *ctx, uint64_t incarnation)
     struct node *n = ctx;
     n->open = incarnation;
     n->opened_at = now;
+    n->level_at_open = n->level;
 }
 
 static void on_closed(void *ctx, uint64_t incarnation)
@@ -322,7 +324,7 @@ static void cluster_create(void)
     link_set(1, 2, true);
 }
 
-static void cluster_start(void)
+static inline void cluster_start(void)
 {
     cluster_create();
     link_set(1, 3, true);
@@ -354,17 +356,17 @@ static uint64_t leader_id(void)
 }
 
 /* The smallest follower. */
-static uint64_t follower_id(void)
+static inline uint64_t follower_id(void)
 {
     return leader_id() == 1 ? 2 : 1;
 }
 
-static uint64_t third_id(void)
+static inline uint64_t third_id(void)
 {
     return 6 - leader_id() - follower_id();
 }
 
-static int propose(uint64_t id, uint64_t cookie)
+static inline int propose(uint64_t id, uint64_t cookie)
 {
     struct node *n = &nodes[id];
     core_turn(n->core, now, wall_ms(n->id));

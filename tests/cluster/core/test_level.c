@@ -1,0 +1,52 @@
+/* The machine level is in effect before a node serves clients. */
+#include "tests/cluster/core/core_fixture.h"
+
+static void assert_served_at_level_2(uint64_t id)
+{
+    cr_assert_neq(nodes[id].open, 0);
+    cr_assert_eq(nodes[id].level_at_open, 2);
+    cr_assert_eq(propose(id, 1), 0);
+    run(10);
+    cr_assert_eq(nodes[id].entry_level, 2);
+}
+
+Test(level, a_cluster_of_one_opens_at_its_level)
+{
+    frames = mem_zalloc(QUEUE, sizeof(*frames));
+    node_create(1, 1);
+    run(10);
+    assert_served_at_level_2(1);
+    cluster_end();
+}
+
+Test(level, a_new_cluster_opens_at_its_level)
+{
+    cluster_start();
+    for (uint64_t id = 1; id <= NODES; id++) {
+        assert_served_at_level_2(id);
+    }
+    cluster_end();
+}
+
+Test(level, a_new_cluster_does_not_wait_for_an_absent_founder)
+{
+    cluster_create();
+    run(3000);
+    assert_served_at_level_2(1);
+    assert_served_at_level_2(2);
+    cluster_end();
+}
+
+Test(level, an_older_founder_keeps_the_level_down)
+{
+    cluster_create();
+    nodes[3].core->opt.level = 1;
+    link_set(1, 3, true);
+    link_set(2, 3, true);
+    run(3000);
+    for (uint64_t id = 1; id <= NODES; id++) {
+        cr_assert_eq(nodes[id].level_at_open, 1);
+        cr_assert_eq(nodes[id].level, 1);
+    }
+    cluster_end();
+}
