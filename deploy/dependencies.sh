@@ -16,7 +16,8 @@ build_packages=(cmake make gcc libc6-dev pkg-config libevent-dev liblmdb-dev
     libcurl4-openssl-dev libjwt-dev libpcre2-dev
     openssl mosquitto-clients curl ca-certificates)
 package_packages=(dpkg-dev file)
-test_packages=("${package_packages[@]}" libcriterion-dev git python3 iproute2
+test_packages=("${package_packages[@]}" ninja-build lld libcriterion-dev git
+    python3 iproute2
     procps python3-yaml python3-jsonschema shellcheck systemd man-db valgrind
     python3-paho-mqtt libpaho-mqtt-dev node-mqtt nodejs libmqtt-client-java
     default-jdk-headless golang-go golang-github-eclipse-paho.mqtt.golang-dev

@@ -3,6 +3,13 @@
 # programs for that.
 find_library(CRITERION_LIBRARY criterion REQUIRED)
 
+# There are hundreds of test programs, and lld links them several times faster.
+include(CheckLinkerFlag)
+check_linker_flag(C -fuse-ld=lld HAVE_LLD)
+if(HAVE_LLD)
+  add_link_options(-fuse-ld=lld)
+endif()
+
 file(GLOB support_sources CONFIGURE_DEPENDS support/*.c)
 if(support_sources)
   add_library(test_support STATIC ${support_sources})
@@ -37,6 +44,13 @@ foreach(name net trace transport)
 endforeach()
 unit_libraries(admin admin_http)
 
+# Optimizing Criterion's macros takes longer than running the tests. The code
+# under test is compiled as usual.
+set(unit_options -O0 -U_FORTIFY_SOURCE)
+if(FUZZ)
+  list(APPEND unit_options -fno-sanitize=fuzzer-no-link)
+endif()
+
 # `file` is relative to tests/: a/b/test_x.c becomes the test a_b_test_x.
 function(unit_test file)
   cmake_path(GET file PARENT_PATH folder)
@@ -49,6 +63,8 @@ function(unit_test file)
   string(REGEX REPLACE "\\.c$" "" target ${file})
   string(REPLACE / _ target ${target})
   add_executable(${target} ${file})
+  set_source_files_properties(${file} PROPERTIES
+    COMPILE_OPTIONS "${unit_options}")
   target_link_libraries(${target} PRIVATE test_support
     ${unit_libraries_${folder}} ${CRITERION_LIBRARY})
   target_compile_definitions(${target} PRIVATE
@@ -201,16 +217,20 @@ if(sim_sources)
   target_link_libraries(sim_objects PUBLIC test_support broker)
   add_executable(sim sim/sim_main.c sim/sim_mqtt_rights.c)
   target_link_libraries(sim PRIVATE sim_objects)
-  # 2,000 seeds in parts, so that all cores have some.
-  foreach(first 1 501 1001 1501)
-    add_test(NAME sim_${first} COMMAND sim --first ${first} --seeds 500)
-    set_tests_properties(sim_${first} PROPERTIES TIMEOUT 300 LABELS sim
+  if(NOT SANITIZE)
+    target_link_libraries(sim PRIVATE ${JEMALLOC_LIBRARY})
+  endif()
+  # 2,000 seeds in parts, so that all cores have some. The time-outs allow for
+  # tests/run.sh, which runs these at idle priority.
+  foreach(first RANGE 1 2000 125)
+    add_test(NAME sim_${first} COMMAND sim --first ${first} --seeds 125)
+    set_tests_properties(sim_${first} PROPERTIES TIMEOUT 900 LABELS sim
       PROCESSORS 2)
   endforeach()
   add_test(NAME sim_again
     COMMAND sim --file ${CMAKE_CURRENT_SOURCE_DIR}/sim/seeds.txt)
   add_test(NAME sim_twice COMMAND sim --first 1 --seeds 8 --twice)
-  set_tests_properties(sim_again sim_twice PROPERTIES TIMEOUT 120 LABELS sim)
+  set_tests_properties(sim_again sim_twice PROPERTIES TIMEOUT 900 LABELS sim)
 endif()
 
 # The load generator of tests/bench, and what a broker is measured against.

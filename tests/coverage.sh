@@ -6,9 +6,9 @@ cd "$(dirname "$0")/.."
 
 limit=95
 build=build/coverage
-cmake --preset coverage >/dev/null
+cmake --preset coverage >/dev/null 2>&1 || cmake --preset coverage --fresh >/dev/null
 mapfile -t targets < <(cd tests && printf '%s\n' broker/{mqtt,filter}/test_*.c | sed 's#/#_#g; s#\.c$##')
-cmake --build "$build" -j "$(nproc)" --target "${targets[@]}" -- -s >/dev/null
+cmake --build "$build" -j "$(nproc)" --target "${targets[@]}" >/dev/null
 find "$build" -name '*.gcda' -delete
 ctest --test-dir "$build" -R '^broker_(mqtt|filter)_' -j "$(nproc)" >/dev/null || {
     echo "the tests of the codec fail: ctest --test-dir $build -R '^broker_(mqtt|filter)_'"

@@ -4,90 +4,124 @@
 #   tests/run.sh          everything
 #   tests/run.sh quick    without the sanitizer build
 #
+# Process tests mostly wait. Work that only needs CPU time (the sanitizer build,
+# linters, the simulator) therefore runs beside them at idle priority, and its
+# output is printed at the end.
+#
 # Ends with one line "N passed, M failed".
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 mode=${1:-all}
+case $mode in
+all | quick) ;;
+*)
+    echo "usage: $0 [quick]" >&2
+    exit 2
+    ;;
+esac
 jobs=$(nproc)
-passed=0
-failed=0
+out=$(mktemp -d)
+trap 'rm -r "$out"' EXIT
 
-say() { printf '\n== %s\n' "$*"; }
+say() { printf '\n== %s (at %d:%02d)\n' "$*" $((SECONDS / 60)) $((SECONDS % 60)); }
 
-# run NAME COMMAND...: counts a step.
-run() {
+# record PASSED FAILED: adds to the totals, from any subshell.
+record() { echo "$1 $2" >>"$out/results"; }
+
+# step NAME COMMAND...: runs a command that counts as one test.
+step() {
     local name=$1
     shift
     say "$name"
     if "$@"; then
-        passed=$((passed + 1))
+        record 1 0
     else
-        failed=$((failed + 1))
+        record 0 1
         echo "FAILED: $name"
     fi
 }
 
 build() {
-    cmake --preset "$1" >/dev/null
-    cmake --build --preset "$1" -j "$jobs" -- -s 2>&1 | tail -n 40
-    return "${PIPESTATUS[0]}"
+    # --fresh: for a build directory that another generator has configured.
+    cmake --preset "$1" >/dev/null 2>&1 || cmake --preset "$1" --fresh >/dev/null || return
+    cmake --build --preset "$1" -j "$jobs" 2>&1 | { grep -v '^\[' || true; } | tail -n 40
 }
 
-# Adds ctest's own counts, in what it wrote to a file, to ours.
-count() {
-    local line total bad
-    line=$(grep -E 'tests failed out of|tests passed' "$1" | tail -n 1) || true
-    total=$(printf '%s' "$line" | sed -n 's/.*out of \([0-9]*\).*/\1/p')
-    bad=$(printf '%s' "$line" | sed -n 's/.* \([0-9]*\) tests failed.*/\1/p')
-    if [ -z "$total" ]; then
-        echo "ctest ran nothing"
-        failed=$((failed + 1))
+# suite NAME CTEST_OPTION...: runs ctest and adds its counts to the totals.
+suite() {
+    local log summary total bad
+    say "$1"
+    shift
+    log=$(mktemp -p "$out")
+    ctest --output-on-failure "$@" 2>&1 | tee "$log" | grep --line-buffered -vE '^ +Start ' || true
+    summary=$(grep -E '^[0-9]+% tests passed, [0-9]+ tests failed out of [0-9]+' "$log" | tail -n 1) || true
+    if [ -z "$summary" ]; then
+        echo "FAILED: ctest ran nothing"
+        record 0 1
         return
     fi
-    passed=$((passed + total - ${bad:-0}))
-    failed=$((failed + ${bad:-0}))
+    read -r _ _ _ bad _ _ _ _ total <<<"$summary"
+    record $((total - bad)) "$bad"
 }
 
-# test_counted PRESET OPTION...: runs tests, as far as they may at once.
-test_counted() {
-    local preset=$1
-    shift
-    ctest --preset "$preset" -j "$((2 * jobs))" "$@" 2>&1 | tee "$out/now" | grep --line-buffered -vE '^ +Start ' || true
-    count "$out/now"
+# in_background NAME FUNCTION: runs it at idle priority, after the previous one.
+# `finish NAME` waits for it and prints its output.
+declare -A pids
+previous=
+in_background() {
+    (
+        chrt --idle --pid 0 "$BASHPID" || true
+        [ -z "$previous" ] || tail --pid "$previous" -f /dev/null
+        "$2"
+    ) >"$out/$1.log" 2>&1 &
+    previous=$!
+    pids[$1]=$!
 }
 
-out=$(mktemp -d)
-trap 'rm -r "$out"' EXIT
+finish() {
+    wait "${pids[$1]}" || record 0 1
+    cat "$out/$1.log"
+}
+
+sanitizer_build() { step "build (clang, address and undefined behaviour sanitizers)" build asan; }
+
+static_checks() {
+    step "source tree rules" tests/tidy.sh
+    step "linters" tests/lint/run
+    step "line coverage of the codec" tests/coverage.sh
+}
+
+# Its own test directory keeps the files of this ctest apart from the other's.
+simulation() { suite "simulation" --test-dir build/dev/tests -L '^sim$' -j $((2 * jobs)); }
 
 say "packages"
 deploy/dependencies.sh test
 
-run "rules of the tree" tests/tidy.sh
-run "build (gcc, warnings are errors)" build dev
-run "linters" tests/lint/run
-run "line coverage of the codec" tests/coverage.sh
-say "unit tests, simulation, whole-process and cluster tests"
-if [ "$mode" = quick ]; then
-    test_counted dev
-else
-    # Much of their time these tests wait: the compiler has what they leave.
-    (chrt --idle --pid 0 "$BASHPID" && build asan) >/dev/null 2>&1 &
-    test_counted dev -E '^chaos$'
-    wait # what failed fails again below, and is shown
-    # Faults are no less true while others work.
-    ctest --preset dev -R '^chaos$' >"$out/chaos" 2>&1 &
-    run "build (address and undefined behaviour sanitizers)" build asan
-    say "unit tests under the sanitizers"
-    test_counted asan -L 'unit|fuzz'
-    say "faults, meanwhile"
-    wait || true
-    cat "$out/chaos"
-    count "$out/chaos"
-    say "conformance, hostile clients and known seeds under the sanitizers"
-    test_counted asan -R '^(conformance_(tcp|wss)|system_rights|abuse_transports|sim_again)$'
-fi
+step "build (gcc, warnings are errors)" build dev
+step "build of the previous release" tests/deploy/released.sh
 
-echo
-echo "$passed passed, $failed failed"
-[ "$failed" -eq 0 ]
+[ "$mode" = quick ] || in_background asan sanitizer_build
+in_background checks static_checks
+in_background sim simulation
+
+suite "unit, process and cluster tests" --preset dev -j $((2 * jobs)) -LE '^(sim|chaos)$'
+
+# The fault campaign tolerates other load.
+suite "fault campaign" --preset dev -L '^chaos$' >"$out/chaos.log" 2>&1 &
+pids[chaos]=$!
+if [ "$mode" = quick ]; then
+    finish chaos
+else
+    finish asan
+    suite "unit tests and fuzzing under the sanitizers" --preset asan -j $((2 * jobs)) -L 'unit|fuzz'
+    finish chaos
+    suite "conformance, hostile clients and known seeds under the sanitizers" --preset asan \
+        -j $((2 * jobs)) -R '^(conformance_(tcp|wss)|system_rights|abuse_transports|sim_again)$'
+fi
+finish checks
+finish sim
+
+say "result"
+awk '{ passed += $1; failed += $2 }
+    END { printf "%d passed, %d failed\n", passed, failed; exit failed > 0 }' "$out/results"

@@ -106,10 +106,9 @@ complain "tests/abuse/README.md names what there is not" \
 complain "unfinished work" \
     "$(git grep --untracked -nIE '\b(TODO|FIXME|XXX|HACK)\b' -- '*.c' '*.h' '*.py' '*.sh' ':!tests/tidy.sh')"
 
-for header in $(files 'base/*.h' 'broker/*.h' 'cluster/*.h' 'storage/*.h' 'plugins/*.h' 'admin/*.h'); do
-    out=$(gcc -std=c17 -D_GNU_SOURCE -I. -fsyntax-only -x c "$header" 2>&1 | grep -m1 error)
-    complain "$header does not compile alone" "$out"
-done
+complain "headers that do not compile alone" \
+    "$(files 'base/*.h' 'broker/*.h' 'cluster/*.h' 'storage/*.h' 'plugins/*.h' 'admin/*.h' |
+        xargs gcc -std=c17 -D_GNU_SOURCE -I. -fsyntax-only -fmax-errors=1 -x c 2>&1 | grep error:)"
 
 if [ $bad -gt 0 ]; then
     echo "$bad rules broken"
