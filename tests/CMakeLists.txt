@@ -42,7 +42,7 @@ endforeach()
 foreach(name net trace transport)
   unit_libraries(broker/${name} net)
 endforeach()
-unit_libraries(admin admin_http)
+unit_libraries(admin admin_http admin_client)
 
 # Optimizing Criterion's macros takes longer than running the tests. The code
 # under test is compiled as usual.
@@ -287,7 +287,7 @@ foreach(file ${fuzz_sources})
   endif()
   set_tests_properties(${name} PROPERTIES TIMEOUT 120 LABELS fuzz
     FAIL_REGULAR_EXPRESSION "ERROR: [A-Za-z]+Sanitizer|runtime error:")
-  target_link_libraries(${name} PRIVATE fuzz_support admin_http)
+  target_link_libraries(${name} PRIVATE fuzz_support admin_http admin_client)
   file(STRINGS ${file} uses_scene REGEX "#include .*scene\\.h")
   if(uses_scene)
     target_link_libraries(${name} PRIVATE fuzz_scene)
