@@ -83,6 +83,10 @@ void replica_settings_init(struct replica *r, const struct replica_options *opt)
     keep_limit(r, "delayed_max", opt->delayed_max);
     keep_limit(r, "shared_queue_max", opt->shared_queue_max);
     keep_limit(r, "clients_max", opt->clients_max);
+    keep_limit(r, "queue_memory_max", opt->queue_memory_max);
+    keep_limit(r, "queue_disk_max", opt->queue_disk_max);
+    keep_limit(r, "backlog_bytes_max", opt->backlog_bytes_max);
+    keep_limit(r, "queue_head_max", opt->queue_head_max);
     for (size_t i = 0; i < opt->group_count; i++) {
         keep_setting(r, opt->groups[i].setting,
                      mem_strdup(opt->groups[i].value));

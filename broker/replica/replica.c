@@ -52,7 +52,8 @@ static void apply(void *ctx, const struct cluster_entry *e)
     struct machine_at at = {.index = e->index,
                             .stamp_ms = e->stamp_ms,
                             .node = e->node,
-                            .incarnation = e->incarnation};
+                            .incarnation = e->incarnation,
+                            .level = e->level};
     if (p != NULL && p->count > r->results_cap) {
         r->results = mem_grow(r->results, &r->results_cap, p->count,
                               sizeof(*r->results));
@@ -77,7 +78,7 @@ static void node_up(void *ctx, const struct cluster_entry *e, uint64_t node,
                     uint64_t incarnation)
 {
     struct replica *r = ctx;
-    struct machine_at at = {e->index, e->stamp_ms, node, incarnation};
+    struct machine_at at = {e->index, e->stamp_ms, node, incarnation, e->level};
     machine_node_up(r->machine, &at, node, incarnation);
     log_notice("cluster", "node %llu is up, incarnation %llu",
                (unsigned long long)node, (unsigned long long)incarnation);
@@ -88,7 +89,7 @@ static void node_down(void *ctx, const struct cluster_entry *e, uint64_t node,
                       uint64_t incarnation)
 {
     struct replica *r = ctx;
-    struct machine_at at = {e->index, e->stamp_ms, node, incarnation};
+    struct machine_at at = {e->index, e->stamp_ms, node, incarnation, e->level};
     machine_node_down(r->machine, &at, node, incarnation);
     log_notice("cluster", "node %llu is down, incarnation %llu",
                (unsigned long long)node, (unsigned long long)incarnation);

@@ -24,6 +24,9 @@ struct replica_options {
      * says it; one that says something else is warned about. */
     uint64_t retained_max, retained_bytes_max, delayed_max, shared_queue_max;
     uint64_t clients_max;
+    /* Bounds of backlogs, agreed on in the same way; 0: automatic. */
+    uint64_t queue_memory_max, queue_disk_max, backlog_bytes_max;
+    uint64_t queue_head_max;
     const struct config_group *groups; /* policies, likewise */
     size_t group_count;
     /* Who may publish late; a reference is taken. NULL: everybody. */

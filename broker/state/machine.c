@@ -72,6 +72,17 @@ struct rows *machine_rows(struct machine *m)
     return m->rows;
 }
 
+uint32_t machine_level(const struct machine *m)
+{
+    return m->level >= 2 ? 2 : 1;
+}
+
+static void enter(struct machine *m, const struct machine_at *at)
+{
+    m->at = *at;
+    m->level = at->level > m->level ? at->level : m->level;
+}
+
 /* ---- words of the other files */
 
 /* Other incarnations have others: the log may still name those. */
@@ -134,7 +145,7 @@ void machine_node_up(struct machine *m, const struct machine_at *at,
 {
     assert(node != 0 && node < MACHINE_NODES && incarnation != 0);
     rows_touch(m->rows, &m->row);
-    m->at = *at;
+    enter(m, at);
     m->nodes[node].incarnation = incarnation;
     m->live |= UINT64_C(1) << node;
 }
@@ -146,7 +157,7 @@ void machine_node_down(struct machine *m, const struct machine_at *at,
         return;
     }
     rows_touch(m->rows, &m->row);
-    m->at = *at;
+    enter(m, at);
     m->nodes[node].incarnation = 0;
     m->live &= ~(UINT64_C(1) << node);
 }
@@ -238,7 +249,7 @@ static void apply_one(struct machine *m, const struct command *c,
 static int apply(struct machine *m, const struct machine_at *at,
                  struct bytes batch, struct machine_result *results, size_t max)
 {
-    m->at = *at;
+    enter(m, at);
     buf_clear(&m->reasons);
     struct reader r = reader_of(batch);
     struct command c;

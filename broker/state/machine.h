@@ -30,6 +30,7 @@ struct machine_at {
     uint64_t index;
     uint64_t stamp_ms;
     uint64_t node, incarnation; /* proposer */
+    uint32_t level;             /* machine level at this log position */
 };
 
 /* A durable delivery to the connection that owns the session. */
@@ -139,6 +140,9 @@ void machine_destroy(struct machine *m);
 int machine_load(struct machine *m, struct tables_view *v, char *error);
 /* Emits route, group_changed (joined) and setting for everything there is. */
 void machine_announce(struct machine *m);
+/* The machine level of the state: 1, or 2 once an entry of that level was
+ * applied. A proposer checks it before it sends what level 1 does not know. */
+uint32_t machine_level(const struct machine *m);
 struct rows *machine_rows(struct machine *m);
 /* Hash over all rows by (table, key, value): equal states hash equal, loaded
  * or lived in. Linear; for tests and /status. */

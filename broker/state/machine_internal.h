@@ -92,6 +92,7 @@ struct machine {
     struct machine_options opt;
     struct machine_at at; /* the entry that is being applied */
     bool volatile_apply;
+    uint32_t level; /* the highest that an entry had */
     struct machine_rights rights;
 
     struct rows *rows;
