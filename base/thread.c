@@ -1,5 +1,6 @@
 #include "base/thread.h"
 
+#include "base/budget.h"
 #include "base/log.h"
 #include "base/mem.h"
 
@@ -30,6 +31,7 @@ static void *run(void *arg)
     /* The allocator makes a thread's arena at its first allocation, and crashes
      * when there is no memory for it: so it is made now, not when it is late.
      */
+    budget_attach_thread();
     mem_free(mem_alloc(1));
     t->fn(t->arg);
     return NULL;

@@ -1,0 +1,256 @@
+#include "base/budget.h"
+
+#include "base/log.h"
+#include "base/mem.h"
+
+#include <assert.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <time.h>
+#include <unistd.h>
+
+#define ARENA_GROWTH_MAX ((size_t)16 << 20)
+
+/* jemalloc's control interface; NULL in programs that do not link jemalloc. */
+extern int mallctl(const char *name, void *old_value, size_t *old_size,
+                   void *new_value, size_t new_size) __attribute__((weak));
+
+/* Held by the thread that samples or sets the limit. */
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+static int statm_fd = -1; /* stays open: descriptors may run out later */
+static uint64_t address_limit;
+
+static _Atomic uint64_t limit; /* 0: not set yet */
+static _Atomic uint64_t used;
+static _Atomic uint64_t next_sample_ms;
+static atomic_bool tight;
+
+static uint64_t smaller(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static uint64_t minus(uint64_t a, uint64_t b)
+{
+    return a > b ? a - b : 0;
+}
+
+static uint64_t percent(uint64_t value, unsigned share)
+{
+    return value / 100 * share;
+}
+
+static uint64_t page_size(void)
+{
+    return (uint64_t)sysconf(_SC_PAGESIZE);
+}
+
+/* ---- the ceiling */
+
+/* UINT64_MAX if the file is missing or says "max". */
+static uint64_t read_limit_file(const char *path)
+{
+    FILE *f = fopen(path, "re");
+    if (f == NULL) {
+        return UINT64_MAX;
+    }
+    char text[32];
+    uint64_t value =
+        fgets(text, sizeof text, f) == NULL ? 0 : strtoull(text, NULL, 10);
+    (void)fclose(f);
+    return value == 0 ? UINT64_MAX : value;
+}
+
+/* Walks from `group` up to the root. In a container the root is often the only
+ * directory of that path that exists. */
+static uint64_t hierarchy_limit(const char *mount, const char *controller,
+                                const char *group, const char *file)
+{
+    uint64_t lowest = UINT64_MAX;
+    for (size_t len = strlen(group) + 1; len-- > 0;) {
+        if (group[len] == '/' || group[len] == '\0') {
+            char *path = mem_printf("%s/%s%.*s/%s", mount, controller, (int)len,
+                                    group, file);
+            lowest = smaller(lowest, read_limit_file(path));
+            mem_free(path);
+        }
+    }
+    return lowest;
+}
+
+uint64_t budget_cgroup_limit(const char *membership, const char *mount)
+{
+    FILE *f = fopen(membership, "re");
+    if (f == NULL) {
+        return UINT64_MAX;
+    }
+    uint64_t lowest = UINT64_MAX;
+    char line[4096];
+    while (fgets(line, sizeof line, f) != NULL) { /* ID:CONTROLLERS:PATH */
+        char *group = line;
+        (void)strsep(&group, ":");
+        const char *controllers = strsep(&group, ":");
+        if (group == NULL) {
+            continue;
+        }
+        group[strcspn(group, "\n")] = '\0';
+        if (controllers[0] == '\0') {
+            lowest = smaller(lowest,
+                             hierarchy_limit(mount, ".", group, "memory.max"));
+            lowest = smaller(lowest,
+                             hierarchy_limit(mount, ".", group, "memory.high"));
+        } else if (strstr(controllers, "memory") != NULL) {
+            lowest = smaller(lowest, hierarchy_limit(mount, "memory", group,
+                                                     "memory.limit_in_bytes"));
+        }
+    }
+    (void)fclose(f);
+    return lowest;
+}
+
+static uint64_t data_rlimit(void)
+{
+    struct rlimit r;
+    bool limited =
+        getrlimit(RLIMIT_DATA, &r) == 0 && r.rlim_cur != RLIM_INFINITY;
+    return limited ? r.rlim_cur : UINT64_MAX;
+}
+
+static void set_limit_locked(uint64_t bytes)
+{
+    unsigned share = bytes == 0 ? BUDGET_DEFAULT_PERCENT : BUDGET_MAX_PERCENT;
+    uint64_t physical = (uint64_t)sysconf(_SC_PHYS_PAGES) * page_size();
+    uint64_t cgroup =
+        budget_cgroup_limit("/proc/self/cgroup", "/sys/fs/cgroup");
+    address_limit = percent(data_rlimit(), share);
+    uint64_t most =
+        smaller(address_limit, percent(smaller(physical, cgroup), share));
+    assert(most > 0);
+    atomic_store(&limit, bytes == 0 ? most : smaller(bytes, most));
+    if (statm_fd < 0) {
+        statm_fd = open("/proc/self/statm", O_RDONLY | O_CLOEXEC);
+    }
+}
+
+/* ---- usage */
+static uint64_t allocator_stat(const char *name)
+{
+    size_t value = 0;
+    size_t size = sizeof value;
+    bool known = mallctl != NULL && mallctl(name, &value, &size, NULL, 0) == 0;
+    return known ? value : 0;
+}
+
+static uint64_t measure(void)
+{
+    if (mallctl != NULL) { /* refreshes the statistics */
+        uint64_t epoch = 1;
+        (void)mallctl("epoch", NULL, NULL, &epoch, sizeof epoch);
+    }
+    char text[160] = {0};
+    if (pread(statm_fd, text, sizeof text - 1, 0) <= 0) { /* no /proc */
+        return allocator_stat("stats.active");
+    }
+    enum { SIZE, RESIDENT, SHARED, TEXT, LIB, DATA, FIELDS };
+    uint64_t statm[FIELDS];
+    char *at = text;
+    for (size_t i = 0; i < FIELDS; i++) {
+        statm[i] = strtoull(at, &at, 10) * page_size();
+    }
+    /* Arena 4096 is MALLCTL_ARENAS_ALL. */
+    uint64_t dirty = allocator_stat("stats.arenas.4096.pdirty") * page_size();
+    uint64_t resident = minus(statm[RESIDENT], statm[SHARED] + dirty);
+    uint64_t address =
+        minus(statm[DATA], dirty + allocator_stat("stats.retained"));
+    /* Address space counts from where it has less room left than memory. */
+    address = minus(address, address_limit - atomic_load(&limit));
+    return resident > address ? resident : address;
+}
+
+static uint64_t coarse_ms(void)
+{
+    struct timespec ts = {0};
+    (void)clock_gettime(CLOCK_MONOTONIC_COARSE, &ts);
+    return (uint64_t)ts.tv_sec * 1000 + (uint64_t)ts.tv_nsec / 1000000;
+}
+
+static void sample_locked(void)
+{
+    uint64_t bytes = measure();
+    uint64_t most = atomic_load(&limit);
+    bool was = atomic_load(&tight);
+    bool is = bytes >= percent(most, was ? BUDGET_RELAXED_PERCENT
+                                         : BUDGET_TIGHT_PERCENT);
+    atomic_store(&used, bytes);
+    atomic_store(&tight, is);
+    atomic_store(&next_sample_ms, coarse_ms() + BUDGET_SAMPLE_MS);
+    if (is != was) {
+        log_write(is ? LOG_LEVEL_WARNING : LOG_LEVEL_NOTICE, "memory",
+                  "%s used_bytes=%" PRIu64 " limit_bytes=%" PRIu64,
+                  is ? "memory is nearly exhausted; refusing new stored work"
+                     : "memory is available again",
+                  bytes, most);
+    }
+}
+
+/* Only the very first sample makes a caller wait for another thread. */
+static void refresh(void)
+{
+    uint64_t due = atomic_load(&next_sample_ms);
+    if (coarse_ms() < due) {
+        return;
+    }
+    if ((due == 0 ? pthread_mutex_lock(&lock) : pthread_mutex_trylock(&lock)) !=
+        0) {
+        return;
+    }
+    if (atomic_load(&limit) == 0) {
+        set_limit_locked(0);
+    }
+    sample_locked();
+    (void)pthread_mutex_unlock(&lock);
+}
+
+void budget_set_limit(uint64_t bytes)
+{
+    (void)pthread_mutex_lock(&lock);
+    set_limit_locked(bytes);
+    sample_locked();
+    (void)pthread_mutex_unlock(&lock);
+}
+
+uint64_t budget_limit(void)
+{
+    refresh();
+    return atomic_load(&limit);
+}
+
+uint64_t budget_used(void)
+{
+    refresh();
+    return atomic_load(&used);
+}
+
+bool budget_is_tight(void)
+{
+    refresh();
+    return atomic_load(&tight);
+}
+
+void budget_attach_thread(void)
+{
+    if (mallctl == NULL || data_rlimit() == UINT64_MAX) {
+        return;
+    }
+    unsigned arena = 0;
+    (void)mallctl("thread.arena", NULL, NULL, &arena, sizeof arena);
+    /* By default an arena reserves address space in ever larger steps. */
+    size_t step = ARENA_GROWTH_MAX;
+    (void)mallctl("arena.0.retain_grow_limit", NULL, NULL, &step, sizeof step);
+}
