@@ -166,6 +166,17 @@
     X(CLUSTER_SNAPSHOTS_FAILED, "cluster.snapshots.not_received")              \
     X(ADMIN_BAD_REQUESTS, "admin.refused.bad_request")                         \
     X(ADMIN_REFUSED_ORIGIN, "admin.refused.origin")                            \
+    X(DELIVERY_DROPPED_BACKLOG_FULL, "delivery.dropped.backlog_full")          \
+    X(DROPPED_MEMORY_FULL, "messages.dropped.memory_full")                     \
+    X(CLIENT_CLOSED_QUEUE_FULL, "client.closed.queue_full")                    \
+    X(CLIENT_REFUSED_MEMORY, "client.refused.memory")                          \
+    X(BACKLOG_WRITTEN, "backlog.written")                                      \
+    X(BACKLOG_REFILLED, "backlog.refilled")                                    \
+    X(BACKLOG_SHELVED, "backlog.shelved")                                      \
+    X(SHARED_RETRIED, "shared.retried")                                        \
+    X(SHARED_DEAD_LETTERS_DROPPED, "shared.dead_letters.dropped")              \
+    X(MESSAGES_DELAYED_UNMATCHED, "messages.delayed.unmatched")                \
+    X(AUTHENTICATION_UNAVAILABLE, "authentication.unavailable")                \
     X(ADMIN_REFUSED_CONNECTIONS, "admin.refused.connections")
 /* clang-format on */
 

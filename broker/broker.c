@@ -1,5 +1,6 @@
 #include "broker/broker.h"
 
+#include "base/budget.h"
 #include "base/clock.h"
 #include "base/dictionary.h"
 #include "base/error.h"
@@ -25,7 +26,7 @@
  * program does not know is for a higher level: the cluster rises to it when
  * every node offers it. Tests build a program with another one. */
 #ifndef BROKER_MACHINE_LEVEL
-#define BROKER_MACHINE_LEVEL 1u
+#define BROKER_MACHINE_LEVEL 2u
 #endif
 
 _Static_assert(CONFIG_PACKET_SIZE_MAX + (512u << 10) < CLUSTER_ENTRY_BYTES_MAX,
@@ -347,6 +348,8 @@ int broker_check(const struct config *cfg, char *error)
 int broker_open(struct broker **out, const struct config *cfg, char *error)
 {
     hash_init();
+    budget_attach_thread();
+    budget_set_limit(cfg->memory_limit);
     struct broker *b = mem_zalloc(1, sizeof(*b));
     b->config = cfg;
     b->data_lock = -1;
@@ -554,6 +557,7 @@ int broker_reload(struct broker *b, const struct config *cfg, char *error)
     if (rc != 0) {
         return rc;
     }
+    budget_set_limit(cfg->memory_limit);
     share_settings(b, fresh);
     apply_to(b, fresh, b->worker_count + 1);
     settings_close(b->settings);

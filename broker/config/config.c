@@ -168,7 +168,6 @@ void config_init(struct config *c)
                    .connect_size_max = 256u << 10,
                    .receive_max = 100,
                    .inflight_max = 20,
-                   .queued_max = 1000,
                    .outbox_bytes_max = 16u << 20,
                    .session_expiry_max = UINT32_MAX,
                    .empty_client_id = true,

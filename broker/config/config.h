@@ -82,6 +82,12 @@ struct config {
                                            (global_max_clients) */
     struct config_group *groups;        /* of shared_group lines */
     size_t group_count, group_cap;
+    /* Bounds of backlogs, the same on all nodes; 0: automatic. */
+    uint64_t queue_memory_max;  /* bytes of all queued messages in memory */
+    uint64_t queue_disk_max;    /* bytes of all backlogs on disk */
+    uint64_t backlog_bytes_max; /* of one session or undeclared group */
+    uint64_t queue_head_max;    /* messages of one queue in memory */
+    uint64_t memory_limit;      /* bytes, of this node; 0: automatic */
     uint32_t sys_interval_s; /* of $SYS; 0: off */
 
     /* cluster; cluster_listener empty: a cluster of one */
@@ -104,6 +110,8 @@ struct config {
     char *admin_certfile, *admin_keyfile; /* NULL: no TLS */
     char *admin_password_file; /* password of "admin"; else environment
                                   AVOCET_ADMIN_PASSWORD; else generated */
+    char *admin_api_key_file;  /* NULL: none */
+    bool admin_prometheus_anonymous;
     char *pid_file;
     char *user; /* switch to after binding, when root */
 

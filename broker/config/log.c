@@ -120,14 +120,3 @@ void config_take_log_facility(struct config_parser *p, char **words, size_t n)
         p->config->log_facility = LOG_FACILITY_LOCAL((int)v);
     }
 }
-
-/* A limit that does not hold would be worse than none. */
-void config_take_memory_limit(struct config_parser *p, char **words, size_t n)
-{
-    uint64_t v;
-    if (config_parse_number(p, words[0], 0, UINT64_MAX, &v) && v > 0) {
-        config_complain(p, "memory_limit is not supported: limit the process "
-                           "from outside (systemd: MemoryMax=) and each client "
-                           "with max_queued_bytes and max_output_bytes");
-    }
-}

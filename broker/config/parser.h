@@ -221,7 +221,6 @@ void config_take_log_type(struct config_parser *p, char **words, size_t n);
 void config_put_levels(struct buf *out, unsigned mask);
 void config_take_log_dest(struct config_parser *p, char **words, size_t n);
 void config_take_log_facility(struct config_parser *p, char **words, size_t n);
-void config_take_memory_limit(struct config_parser *p, char **words, size_t n);
 void config_take_cluster_node(struct config_parser *p, char **words, size_t n);
 void config_take_delayed_expiry(struct config_parser *p, char **words,
                                 size_t n);

@@ -32,7 +32,7 @@ Test(config, limits_have_their_documented_defaults)
     cr_assert_not(l->receive_max_lenient);
     cr_assert_eq(l->inflight_max, 20);
     cr_assert_eq(l->inflight_bytes_max, 0);
-    cr_assert_eq(l->queued_max, 1000);
+    cr_assert_eq(l->queued_max, 0);
     cr_assert_eq(l->queued_bytes_max, 0);
     cr_assert_eq(l->outbox_bytes_max, 16u << 20);
     cr_assert_eq(l->keep_alive_max, 0);
@@ -179,7 +179,7 @@ Test(config, what_is_no_whole_number_is_refused)
 Test(config, a_refused_number_changes_nothing)
 {
     cr_assert_eq(load("max_queued_messages 7x\n"), ERR_SYNTAX);
-    cr_assert_eq(config.limits.queued_max, 1000);
+    cr_assert_eq(config.limits.queued_max, 0);
 }
 
 /* As in Mosquitto: any number below 0 is no limit. */

@@ -233,10 +233,8 @@ Test(config_mosquitto, what_cannot_be_had_is_an_error_that_says_what_to_do)
     expect_error("tls_engine_kpass_sha1 00\n", 1,
                  "tls_engine_kpass_sha1 is not supported: give the private key "
                  "in a file, keyfile");
-    expect_error("memory_limit 1000000\n", 1,
-                 "memory_limit is not supported: limit the process from "
-                 "outside (systemd: MemoryMax=) and each client with "
-                 "max_queued_bytes and max_output_bytes");
+    expect_fine("memory_limit 1000000000\n");
+    cr_assert_eq(config.memory_limit, 1000000000);
     expect_fine("memory_limit 0\n");
 }
 
