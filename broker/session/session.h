@@ -29,6 +29,10 @@ struct session_limits {
     uint16_t receive_max;        /* inbound, announced to 5.0 */
     bool receive_max_lenient;    /* a client that exceeds it is counted, not
                                     closed (enforce_receive_maximum false) */
+    bool receive_max_qos2_only;  /* enforce_receive_maximum is not set: a client
+                                    that exceeds it at QoS 1 is paused */
+    bool inflight_adaptive;      /* max_inflight_messages is not set: the window
+                                    may grow beyond inflight_max */
     uint16_t inflight_max;       /* outbound default for 3.x clients and
                                     cap for 5.0 (max_inflight_messages) */
     uint64_t inflight_bytes_max; /* outbound, 0: none */
