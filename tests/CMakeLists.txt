@@ -136,7 +136,8 @@ if(TARGET avocetd AND PYTHON3)
   endforeach()
 
   # Hostile clients: tests/abuse/README.md.
-  foreach(name packets transports flood limits)
+  process_tests(abuse names)
+  foreach(name ${names})
     add_test(NAME abuse_${name}
       COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/abuse/test_${name}.py)
     set_tests_properties(abuse_${name} PROPERTIES TIMEOUT 400 LABELS abuse
@@ -181,22 +182,15 @@ if(TARGET avocetd AND PYTHON3)
   endforeach()
 
   # What operators get: the package, its files, a node as a service.
-  foreach(name files service upgrade)
+  process_tests(deploy names)
+  foreach(name ${names})
     add_test(NAME deploy_${name}
       COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/deploy/test_${name}.py)
     set_tests_properties(deploy_${name} PROPERTIES TIMEOUT 400 LABELS deploy
       ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>;AVOCET_BUILD=${CMAKE_BINARY_DIR}")
   endforeach()
 
-  # What it is upgraded to: the same program with the next machine level.
-  get_target_property(daemon_sources avocetd SOURCES)
-  get_target_property(daemon_libraries avocetd LINK_LIBRARIES)
-  add_executable(avocetd_next ${PROJECT_SOURCE_DIR}/broker/broker.c
-    ${daemon_sources})
-  target_compile_definitions(avocetd_next PRIVATE BROKER_MACHINE_LEVEL=2u)
-  target_link_libraries(avocetd_next PRIVATE ${daemon_libraries})
-  set_tests_properties(deploy_upgrade PROPERTIES RUN_SERIAL TRUE ENVIRONMENT
-    "AVOCETD=$<TARGET_FILE:avocetd>;AVOCETD_AFTER=$<TARGET_FILE:avocetd_next>")
+  set_tests_properties(deploy_upgrade PROPERTIES PROCESSORS 2)
 
   # Real clients, and Debian's Mosquitto beside it.
   process_tests(interop names)

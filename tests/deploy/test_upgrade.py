@@ -1,30 +1,19 @@
-"""The rolling upgrade of deploy/README.md, under load: one node after the other
-is stopped and started with the new program, the next when avocetctl says that
-this one serves.
-
-AVOCETD is upgraded to AVOCETD_AFTER, which knows a higher machine level."""
-import os
-import pathlib
-import subprocess
-import sys
+"""Rolling upgrades from the previous release, which released.sh builds from the git history."""
+import shutil
 import time
 import unittest
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT / "tests/system"))
+import stored_state
+from stored_state import control, harness, mqtt
+from audit import Audit
 
-import harness  # noqa: E402
-from audit import Audit  # noqa: E402
-
-BEFORE = harness.AVOCETD
-AFTER = os.environ.get("AVOCETD_AFTER", "build/dev/tests/avocetd_next")
-AVOCETCTL = pathlib.Path(BEFORE).with_name("avocetctl")
-
-
-def serves(node):
-    url = "http://127.0.0.1:%d" % node.http
-    return subprocess.run([AVOCETCTL, "--url", url, "status"], timeout=30,
-                          capture_output=True).returncode == 0
+OLD = stored_state.released_daemon()
+NEW = harness.AVOCETD
+OLD_LEVEL, NEW_LEVEL = 1, 2
+BACKLOG = 5000
+BACKLOG_GROUP = "$share/archive/backlog"
+# By default, the previous release drops a session's messages beyond 1,000.
+OPTIONS = stored_state.OPTIONS + ["max_queued_messages 100000"]
 
 
 def level(node):
@@ -32,43 +21,126 @@ def level(node):
     return cluster["level"] if status == 200 else None
 
 
-class UpgradeTest(unittest.TestCase):
-    def install(self, program, node):
-        time.sleep(1)
+def is_voter(cluster, node):
+    status, state = cluster.leader().api("/api/v5/cluster")
+    return status == 200 and any(m["id"] == node.number and m["voter"] for m in state["members"])
+
+
+def backlog(first, count):
+    return [b"%d " % i + b"x" * 200 for i in range(first, first + count)]
+
+
+@unittest.skipUnless(OLD, "the previous release is not in the git history")
+class UpgradeTest(stored_state.Checks):
+    def setUp(self):
+        self.cluster = harness.Cluster(3, options=OPTIONS)
+        for node in self.cluster.nodes:
+            node.program = OLD
+        self.enterContext(self.cluster)
+        first = self.cluster.nodes[0]
+        harness.wait_until(lambda: level(first) == OLD_LEVEL, 20, "the old level")
+        stored_state.populate(first)
+
+        control(first, "groups", "set", BACKLOG_GROUP, "strategy=round_robin")
+        absent = stored_state.persistent(first, "absent")
+        absent.subscribe("backlog", 1)
+        absent.disconnect()
+        self.published = 0
+        self.extend_backlog(first, BACKLOG)
+
+    def extend_backlog(self, node, count):
+        publisher = mqtt.Client(node.mqtt, "backlog", version=5)
+        messages = backlog(self.published, count)
+        for start in range(0, count, 50):
+            batch = messages[start:start + 50]
+            for payload in batch:
+                publisher.publish("backlog", payload, 1, wait=False)
+            for _ in batch:
+                self.assertEqual(publisher.expect(mqtt.PUBACK).reason, 0)
+        publisher.disconnect()
+        self.published += count
+
+    def assert_everything_is_kept(self, node):
+        self.assert_state(node)
+        self.assert_receives(self.resume(node, "absent"), backlog(0, self.published))
+        worker = mqtt.Client(node.mqtt, "archiver", version=5)
+        worker.subscribe(BACKLOG_GROUP, 1)
+        self.assert_receives(worker, backlog(0, self.published))
+
+    def install(self, program, node, empty_disk=False):
         self.assertEqual(node.terminate(60), 0)
-        self.start(program, node)
-        harness.wait_until(lambda: serves(node), 60, "it serves again")
-
-    def start(self, program, node):
-        self.addCleanup(setattr, harness, "AVOCETD", BEFORE)
-        harness.AVOCETD = program
+        if empty_disk:
+            shutil.rmtree(node.dir + "/data")
+        node.program = program
         node.start()
+        node.wait_serving(60)
+        harness.wait_until(lambda: is_voter(self.cluster, node), 60, "it is a voter")
 
-    def test_nothing_that_was_acknowledged_is_lost(self):
-        with harness.Cluster(3) as c:
-            first, second, third = c.nodes
-            harness.wait_until(lambda: level(first) == 1, 20, "level 1")
-            audit = Audit([n.mqtt for n in c.nodes], 4, 4, 4, rate=200)
-            audit.start()
-            self.install(AFTER, first)
-            self.install(AFTER, second)
-            self.install(BEFORE, first)  # there is a way back …
-            self.install(AFTER, first)
-            self.assertEqual(level(first), 1, "one node knows no more")
-            self.install(AFTER, third)
-            harness.wait_until(lambda: level(first) == 2, 20, "level 2")
-            time.sleep(1)
-            account = audit.finish()
-            print(account)
-            self.assertGreater(account["acknowledged"], 300)
-            for what in ("lost", "unfinished", "doubled_qos2", "out_of_order"):
-                self.assertEqual(account[what], 0, what)
+    def make_leader(self, node):
+        def transfer():
+            if not node.is_leader():
+                self.cluster.leader().api("/api/v5/cluster/transfer", "POST", {"id": node.number})
+                time.sleep(0.2)
+            return node.is_leader()
+        harness.wait_until(transfer, 30, "node %d is the leader" % node.number)
 
-            self.assertEqual(first.terminate(60), 0)  # … until all have it
-            self.start(BEFORE, first)
-            self.assertNotEqual(first.process.wait(30), 0)
-            self.assertIn("works at level 2, this program knows 1: install the "
-                          "newer version", first.tail())
+    def assert_replicas_are_equal(self):
+        states = []
+
+        def same_index():
+            states[:] = [self.get(node, "cluster/state") for node in self.cluster.nodes]
+            return len({state["applied_index"] for state in states}) == 1
+        harness.wait_until(same_index, 30, "all nodes apply the same index")
+        self.assertEqual(len({state["hash"] for state in states}), 1, states)
+
+    def test_upgrade_under_load_loses_nothing(self):
+        first, second, third = self.cluster.nodes
+        audit = Audit([node.mqtt for node in self.cluster.nodes], 4, 4, 4, rate=200)
+        audit.start()
+        # Until the last node is upgraded, each one can go back.
+        for program, node in ((NEW, first), (NEW, second), (OLD, first), (NEW, first)):
+            self.install(program, node)
+            self.make_leader(node)
+            self.extend_backlog(node, 200)
+            time.sleep(0.5)
+        self.assertEqual(level(first), OLD_LEVEL)
+
+        self.install(NEW, third)
+        for node in self.cluster.nodes:
+            harness.wait_until(lambda: level(node) == NEW_LEVEL, 20, "the new level")
+        self.extend_backlog(third, BACKLOG)
+        time.sleep(0.5)
+        account = audit.finish()
+        print(account)
+        self.assertGreater(account["acknowledged"], 300)
+        for what in ("lost", "unfinished", "doubled_qos2", "out_of_order"):
+            self.assertEqual(account[what], 0, what)
+        self.assert_replicas_are_equal()
+
+        # Now the old version refuses the data, and leaves it intact.
+        self.assertEqual(first.terminate(60), 0)
+        first.program = OLD
+        first.start()
+        self.assertNotEqual(first.process.wait(30), 0)
+        self.assertIn("works at level 2, this program knows 1: install the newer version",
+                      first.tail())
+        first.program = NEW
+        first.start()
+        first.wait_serving(60)
+        self.assert_everything_is_kept(first)
+
+    def test_snapshots_pass_between_the_versions(self):
+        first, second, third = self.cluster.nodes
+        for leader, program, receiver in ((first, NEW, second), (second, OLD, third)):
+            self.make_leader(leader)
+            self.extend_backlog(leader, 200)
+            self.install(program, receiver, empty_disk=True)
+            with open(leader.log) as log:
+                self.assertRegex(log.read(), r"snapshot sent .*node=%d\b" % receiver.number)
+            self.assert_replicas_are_equal()
+        self.assertEqual(level(second), OLD_LEVEL)
+        # This copy came from an old node through a new one.
+        self.assert_everything_is_kept(third)
 
 
 if __name__ == "__main__":

@@ -64,6 +64,7 @@ def make_certificates(directory, nodes):
 
 class Node:
     host = "127.0.0.1"
+    program = None  # instead of AVOCETD
 
     def __init__(self, cluster, number, ports):
         self.cluster = cluster
@@ -105,16 +106,12 @@ class Node:
                 lines += ["cluster_node %d %s:%d" % (n.number, n.host, n.front)
                           for n in members]
         lines += self.cluster.options
-        if not any(o.startswith("max_queued_messages") for o in lines):
-            # Receivers share a process with senders: where a test asks for
-            # every message, what they are late by must not be dropped.
-            lines.append("max_queued_messages 100000")
         self.config = os.path.join(self.dir, "avocet.conf")
         with open(self.config, "w") as f:
             f.write("\n".join(lines) + "\n")
 
     def command(self):
-        return [AVOCETD, "--config", self.config]
+        return [self.program or AVOCETD, "--config", self.config]
 
     def start(self):
         env = dict(os.environ, AVOCET_ADMIN_PASSWORD=PASSWORD)
