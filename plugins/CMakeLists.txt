@@ -1,3 +1,9 @@
+# What the built-in plugins need besides their folders: bcrypt, and patterns in
+# authorization rules.
+pkg_check_modules(CRYPT REQUIRED IMPORTED_TARGET GLOBAL libxcrypt)
+target_sources(plugins PRIVATE kit/pattern.c kit/selector.c)
+target_link_libraries(plugins PUBLIC PkgConfig::CRYPT PkgConfig::PCRE2)
+
 # Plugins that need libraries of their own: shared objects, which a node loads if
 # its configuration names them. They lie where the programs look for them
 # (plugins/host/load.c): ../lib/avocet from there, here as on a system.
@@ -27,12 +33,14 @@ endfunction()
 
 shared_plugin(http "options;template;web" PkgConfig::CURL PkgConfig::JANSSON
   OpenSSL::Crypto)
-shared_plugin(jwt "filter;options;rights;rights_json;template" PkgConfig::JWT PkgConfig::JANSSON)
+shared_plugin(jwt "filter;options;pattern;rights;rights_json;selector;template"
+  PkgConfig::JWT PkgConfig::JANSSON PkgConfig::PCRE2)
 shared_plugin(rewrite "filter;options" PkgConfig::PCRE2)
 shared_plugin(webhook "filter;options;template" PkgConfig::CURL PkgConfig::JANSSON
   OpenSSL::Crypto)
-# A thread of libcurl's that looks up a name may outlive the plugin.
-foreach(name http webhook)
+# A thread of libcurl's that looks up a name may outlive the plugin, and so
+# do the threads that cache patterns (kit/pattern.h).
+foreach(name http jwt webhook)
   target_link_options(${name}_plugin PRIVATE -Wl,-z,nodelete)
 endforeach()
 

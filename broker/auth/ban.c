@@ -1,5 +1,6 @@
 #include "broker/auth/ban.h"
 
+#include "base/cidr.h"
 #include "base/log.h"
 #include "base/mem.h"
 
@@ -33,74 +34,13 @@ enum ban_as ban_as_parse(struct bytes name)
     return as;
 }
 
-/* ---- addresses: IPv4 as IPv6 has them, so that there is one kind */
-struct network {
-    uint8_t address[16];
-    unsigned bits;
-};
-
-static bool parse_address(struct bytes text, uint8_t *out, bool *v4)
-{
-    char buffer[INET6_ADDRSTRLEN];
-    static const uint8_t mapped[12] = {[10] = 0xFF, [11] = 0xFF};
-    if (text.len == 0 || text.len >= sizeof buffer) {
-        return false;
-    }
-    memcpy(buffer, text.p, text.len);
-    buffer[text.len] = '\0';
-    memcpy(out, mapped, sizeof mapped);
-    *v4 = inet_pton(AF_INET, buffer, out + sizeof mapped) == 1;
-    return *v4 || inet_pton(AF_INET6, buffer, out) == 1;
-}
-
-static bool parse_bits(struct bytes text, unsigned max, unsigned *out)
-{
-    unsigned bits = 0;
-    for (size_t i = 0; i < text.len; i++) {
-        if (text.p[i] < '0' || text.p[i] > '9') {
-            return false;
-        }
-        bits = bits * 10 + (unsigned)(text.p[i] - '0');
-    }
-    *out = bits;
-    return text.len > 0 && text.len <= 3 && bits <= max;
-}
-
-static bool parse_network(struct bytes text, struct network *out)
-{
-    const uint8_t *slash = text.len == 0 ? NULL : memchr(text.p, '/', text.len);
-    bool v4;
-    if (slash == NULL) {
-        return false;
-    }
-    size_t at = (size_t)(slash - text.p);
-    if (!parse_address(bytes_of(text.p, at), out->address, &v4) ||
-        !parse_bits(bytes_of(slash + 1, text.len - at - 1), v4 ? 32 : 128,
-                    &out->bits)) {
-        return false;
-    }
-    out->bits += v4 ? 96 : 0;
-    return true;
-}
-
-static bool is_inside(const struct network *n, const uint8_t *address)
-{
-    unsigned whole = n->bits / 8;
-    unsigned rest = n->bits % 8;
-    if (memcmp(n->address, address, whole) != 0) {
-        return false;
-    }
-    return rest == 0 || (n->address[whole] ^ address[whole]) >> (8 - rest) == 0;
-}
-
 /* ---- settings */
 void ban_add_name(struct buf *out, enum ban_as as, struct bytes who)
 {
-    uint8_t address[16];
+    struct cidr host;
     char text[INET6_ADDRSTRLEN];
-    bool v4;
-    if (as == BAN_ADDRESS && parse_address(who, address, &v4) && !v4) {
-        (void)inet_ntop(AF_INET6, address, text, sizeof text);
+    if (as == BAN_ADDRESS && cidr_parse_address(&host, who) && !host.ipv4) {
+        (void)inet_ntop(AF_INET6, host.address, text, sizeof text);
         who = bytes_str(text);
     }
     buf_printf(out, BAN_SETTING "%s/", ban_as_name(as));
@@ -146,20 +86,18 @@ static pcre2_code *compile(struct bytes pattern)
 
 const char *ban_wrong(const struct ban *b)
 {
-    struct network network;
-    uint8_t address[16];
-    bool v4;
+    struct cidr network;
     if (b->who.len == 0 || b->who.len > BAN_WHO_MAX) {
         return "who must be 1 to 1024 bytes";
     }
     if (b->by.len > BAN_TEXT_MAX || b->reason.len > BAN_TEXT_MAX) {
         return "by and reason have at most 256 bytes";
     }
-    if (b->as == BAN_ADDRESS && !parse_address(b->who, address, &v4)) {
+    if (b->as == BAN_ADDRESS && !cidr_parse_address(&network, b->who)) {
         return "who must be an address, for example 192.0.2.7";
     }
     if (b->as == BAN_NETWORK) {
-        return parse_network(b->who, &network)
+        return cidr_parse_network(&network, b->who)
                    ? NULL
                    : "who must be a network, for example 192.0.2.0/24";
     }
@@ -180,7 +118,7 @@ struct pattern {
     struct buf name; /* the setting's */
     uint64_t until_ms;
     pcre2_code *code; /* NULL: a network */
-    struct network network;
+    struct cidr network;
 };
 
 struct bans {
@@ -228,7 +166,7 @@ static void remember(struct bans *b, struct bytes name, const struct ban *ban)
 {
     struct pattern p = {.as = ban->as, .until_ms = ban->until_ms};
     if (ban->as == BAN_NETWORK) {
-        if (!parse_network(ban->who, &p.network)) {
+        if (!cidr_parse_network(&p.network, ban->who)) {
             return;
         }
     } else if ((p.code = compile(ban->who)) == NULL) {
@@ -290,7 +228,8 @@ static bool matches(const struct bans *b, const pcre2_code *code,
 }
 
 static bool pattern_holds(const struct bans *b, const struct pattern *p,
-                          const struct ban_client *c, const uint8_t *address)
+                          const struct ban_client *c,
+                          const struct cidr *address)
 {
     switch (p->as) {
     case BAN_CLIENT_ID_PATTERN:
@@ -298,7 +237,7 @@ static bool pattern_holds(const struct bans *b, const struct pattern *p,
     case BAN_USERNAME_PATTERN:
         return c->username.len > 0 && matches(b, p->code, c->username);
     case BAN_NETWORK:
-        return address != NULL && is_inside(&p->network, address);
+        return address != NULL && cidr_contains(&p->network, address);
     case BAN_CLIENT_ID:
     case BAN_USERNAME:
     case BAN_ADDRESS:
@@ -311,8 +250,7 @@ static bool pattern_holds(const struct bans *b, const struct pattern *p,
 bool bans_hold(const struct bans *b, const struct machine *m,
                const struct ban_client *c, uint64_t now_ms)
 {
-    uint8_t address[16];
-    bool v4;
+    struct cidr address;
     if (!b->any) {
         return false;
     }
@@ -321,11 +259,11 @@ bool bans_hold(const struct bans *b, const struct machine *m,
         names_it(m, BAN_ADDRESS, c->address, now_ms)) {
         return true;
     }
-    bool has_address = parse_address(c->address, address, &v4);
+    bool has_address = cidr_parse_address(&address, c->address);
     for (size_t i = 0; i < b->count; i++) {
         const struct pattern *p = &b->patterns[i];
         if ((p->until_ms == 0 || p->until_ms > now_ms) &&
-            pattern_holds(b, p, c, has_address ? address : NULL)) {
+            pattern_holds(b, p, c, has_address ? &address : NULL)) {
             return true;
         }
     }

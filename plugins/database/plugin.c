@@ -131,7 +131,8 @@ static int database_authorise(void *state, const struct avocet_client *client,
 {
     struct question q = {.act = act,
                          .names = {.client_id = text(client->client_id),
-                                   .username = text(client->username)},
+                                   .username = text(client->username),
+                                   .address = text(client->address)},
                          .answer = AVOCET_IGNORE};
     const struct {
         enum database_kind kind;

@@ -22,7 +22,7 @@ struct jwt {
 struct check {
     const struct jwt *jwt;
     uint64_t request;
-    struct bytes token, client_id, username;
+    struct bytes token, client_id, username, address;
     size_t size;
     char text[];
 };
@@ -34,7 +34,8 @@ static int judge(const struct check *c, struct buf *grant, uint32_t *left_s)
     const struct template_value values[] = {{'u', c->username},
                                             {'c', c->client_id}};
     const struct rights_names names = {.client_id = c->client_id,
-                                       .username = c->username};
+                                       .username = c->username,
+                                       .address = c->address};
     json_t *claims = token_verify(&j->keys, c->token);
     bool good = claims != NULL && token_in_time(claims, clock_wall_ms() / 1000,
                                                 j->leeway_s, left_s);
@@ -93,7 +94,7 @@ static int jwt_authenticate(void *state, const struct avocet_client *client,
         return AVOCET_DENY;
     }
     size_t size = sizeof(struct check) + token.size + client->client_id.size +
-                  client->username.size;
+                  client->username.size + client->address.size;
     struct check *c = mem_zalloc(1, size);
     char *to = c->text;
     c->jwt = j;
@@ -102,6 +103,7 @@ static int jwt_authenticate(void *state, const struct avocet_client *client,
     c->token = keep(&to, token);
     c->client_id = keep(&to, client->client_id);
     c->username = keep(&to, client->username);
+    c->address = keep(&to, client->address);
     if (j->host->work(j->host, run_check, c) == 0) {
         explicit_bzero(c, size);
         mem_free(c);

@@ -1,10 +1,18 @@
 #include "plugins/kit/rights.h"
 
 #include "plugins/kit/filter.h"
+#include "plugins/kit/selector.h"
 
 #include <string.h>
 
 #define PACKED 1u
+
+/* A rule is packed as flags, conditions and filter. A rule with a selector is
+ * preceded by an entry of the same shape: SELECTOR_ENTRY, the rule's
+ * RIGHT_ALLOW bit, and the selector. The rule itself is then packed without
+ * RIGHT_ALLOW. Version 0.1.0 does not know selectors. It skips the extra entry,
+ * which has no action, and reads an unconditional deny, never a grant. */
+#define SELECTOR_ENTRY 0x20u
 
 /* ---- placeholders */
 /* FILLED_NOBODY: the client has no such name. */
@@ -60,7 +68,43 @@ static enum filled fill(struct buf *out, struct bytes filter,
     return FILLED;
 }
 
+bool rights_placeholders_valid(struct bytes filter)
+{
+    struct buf copy = {0};
+    bool named = false;
+    enum filled how = fill(&copy, filter, NULL, &named);
+    buf_close(&copy);
+    return how != FILLED_WRONG;
+}
+
+/* ---- selectors */
+static bool selects(const struct right *r, const struct rights_names *names,
+                    bool due)
+{
+    bool allows = (r->flags & RIGHT_ALLOW) != 0;
+    if (r->selector.len == 0) {
+        return true;
+    }
+    if (names == NULL) {
+        return !allows;
+    }
+    const struct selector_client client = {.client_id = names->client_id,
+                                           .username = names->username,
+                                           .address = names->address,
+                                           .address_expired =
+                                               due && names->address.len == 0};
+    return selector_applies(r->selector, &client, allows);
+}
+
 /* ---- packing */
+static void add_entry(struct buf *out, unsigned flags, unsigned conditions,
+                      struct bytes text)
+{
+    buf_add_u8(out, (uint8_t)flags);
+    buf_add_u8(out, (uint8_t)conditions);
+    buf_add_blob(out, text);
+}
+
 void rights_begin(struct buf *out)
 {
     buf_add_u8(out, PACKED);
@@ -69,14 +113,20 @@ void rights_begin(struct buf *out)
 bool rights_add(struct buf *out, const struct right *rule,
                 const struct rights_names *names)
 {
+    if (names != NULL && !selects(rule, names, false)) {
+        return true;
+    }
     struct buf filter = {0};
     bool named = false;
     enum filled how = fill(&filter, rule->filter, names, &named);
     if (how == FILLED) {
         bool later = named && names == NULL;
-        buf_add_u8(out, (uint8_t)(rule->flags | (later ? RIGHT_NAMED : 0)));
-        buf_add_u8(out, rule->conditions);
-        buf_add_blob(out, buf_bytes(&filter));
+        unsigned flags = rule->flags | (later ? RIGHT_NAMED : 0U);
+        if (names == NULL && rule->selector.len > 0) {
+            add_entry(out, SELECTOR_ENTRY, flags & RIGHT_ALLOW, rule->selector);
+            flags &= ~(unsigned)RIGHT_ALLOW;
+        }
+        add_entry(out, flags, rule->conditions, buf_bytes(&filter));
     }
     buf_close(&filter);
     return how == FILLED ||
@@ -95,9 +145,40 @@ bool rights_next(struct reader *in, struct right *out)
         return false;
     }
     out->flags = reader_u8(in);
+    out->selector = (struct bytes){0};
+    if (out->flags == SELECTOR_ENTRY) {
+        uint8_t allow = reader_u8(in) & RIGHT_ALLOW;
+        out->selector = reader_blob(in);
+        out->flags = reader_u8(in) | allow;
+    }
     out->conditions = reader_u8(in);
     out->filter = reader_blob(in);
     return !in->failed;
+}
+
+size_t rights_count(struct bytes packed)
+{
+    struct reader in;
+    struct right r;
+    size_t count = 0;
+    bool valid = rights_open(&in, packed);
+    while (valid && rights_next(&in, &r)) {
+        count++;
+    }
+    return count;
+}
+
+unsigned rights_level(struct bytes packed)
+{
+    struct reader in;
+    struct right r;
+    bool valid = rights_open(&in, packed);
+    while (valid && rights_next(&in, &r)) {
+        if (r.selector.len > 0) {
+            return 2;
+        }
+    }
+    return 1;
 }
 
 /* ---- judging */
@@ -168,7 +249,7 @@ int rights_judge(struct bytes packed, const struct avocet_act *act,
         return AVOCET_IGNORE;
     }
     while (rights_next(&in, &r)) {
-        if (fits(&r, act, names)) {
+        if (fits(&r, act, names) && selects(&r, names, act->due != 0)) {
             return (r.flags & RIGHT_ALLOW) != 0 ? AVOCET_ALLOW : AVOCET_DENY;
         }
     }

@@ -1,13 +1,21 @@
-/* Rules about topics in EMQX's forms, packed: a token's, which come with a
- * login, and those that the cluster keeps. Pure.
+/* Authorization rules in EMQX's forms, and their packed encoding. Rules come
+ * from a token or from the cluster's user database. Owner: any thread.
  *
- *   {"pub": [FILTER, …], "sub": […], "all": […]}     what is allowed
- *   [{"permission": "allow" | "deny", "action": "publish" | "subscribe" |
- * "all", "topic": FILTER, "qos": 1 or [0, 1], "retain": true | false | "all"},
- * …] the first that fits counts
+ * A list of rules, of which the first that matches decides:
  *
- * In a filter ${clientid} and ${username}, and the levels %c and %u, stand for
- * the client's. "eq FILTER" is about a subscription to just this filter. */
+ *   [{"permission": "allow" | "deny",
+ *     "action": "publish" | "subscribe" | "all",
+ *     "topic": FILTER,
+ *     "qos": 1 | [0, 1], "retain": true | false | "all",
+ *     "username": NAME, "clientid": ID,
+ *     "username_re": PATTERN, "clientid_re": PATTERN,
+ *     "ipaddr": NETWORK | [NETWORK, ...]}, ...]
+ *
+ * or lists of allowed filters: {"pub": [FILTER, ...], "sub": [], "all": []}.
+ *
+ * In a filter, ${clientid} and ${username}, and the levels %c and %u, are
+ * replaced by the client's names. "eq FILTER" matches only a subscription to
+ * exactly that filter. See selector.h for the conditions on the client. */
 #ifndef PLUGINS_KIT_RIGHTS_H
 #define PLUGINS_KIT_RIGHTS_H
 
@@ -16,6 +24,7 @@
 
 struct rights_names {
     struct bytes client_id, username;
+    struct bytes address; /* without port; empty if unknown */
 };
 
 /* AVOCET_ALLOW, DENY, or IGNORE where no rule fits (or nothing is packed).
@@ -43,19 +52,28 @@ enum right_flags {
 struct right {
     uint8_t flags, conditions;
     struct bytes filter;
+    struct bytes selector; /* selector.h; empty: every client */
 };
 
 /* Before the first rule: no rules at all are something too. */
 void rights_begin(struct buf *out);
 /* Fills the filter's placeholders (`names` NULL: later) and appends the rule.
  * False when it is not understood, or denies somebody whose name cannot stand
- * in it. */
+ * in it. With `names`, a rule whose selector excludes the client is left out.
+ */
 bool rights_add(struct buf *out, const struct right *rule,
                 const struct rights_names *names);
+/* False if the filter has a ${...} other than ${clientid} and ${username}. */
+bool rights_placeholders_valid(struct bytes filter);
 
 /* Reads what is packed, from its beginning. False at the end, and when it is
  * damaged (in->failed). */
 bool rights_open(struct reader *in, struct bytes packed);
 bool rights_next(struct reader *in, struct right *out);
+
+size_t rights_count(struct bytes packed);
+/* The cluster feature level that is required to store these rules: 2 if one has
+ * a selector, otherwise 1. */
+unsigned rights_level(struct bytes packed);
 
 #endif

@@ -127,7 +127,7 @@ Test(rights, what_is_not_understood_is_refused)
         "[{\"permission\":\"allow\",\"action\":\"all\",\"topic\":\"a\","
         "\"qos\":3}]",
         "[{\"permission\":\"allow\",\"action\":\"all\",\"topic\":\"a\","
-        "\"retain\":1}]"};
+        "\"retain\":2}]"};
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
         cr_assert_not(pack(wrong[i]), "%s", wrong[i]);
     }
