@@ -3,6 +3,8 @@
 #include "base/error.h"
 #include "base/rand.h"
 #include "plugins/passwd/b64.h"
+#include "plugins/passwd/bcrypt.h"
+#include "plugins/passwd/digest.h"
 
 #include <argon2.h>
 #include <assert.h>
@@ -19,8 +21,8 @@
 #define NEW_LANES       1u
 #define NEW_ITERATIONS  10000u /* of SCRAM: the client pays for them */
 #define UNKNOWN_KIND                                                           \
-    "has a hash of a kind that is not known ($6$, $7$, $argon2id$ and "        \
-    "$scram-sha-256$ are)"
+    "has an unsupported hash type; use $argon2id$, $6$, $7$, "                 \
+    "$scram-sha-256$, $salted$, $pbkdf2$ or bcrypt"
 
 /* ---- reading */
 /* Cuts the text before the next '$' off. False when there is none. */
@@ -196,6 +198,62 @@ static const char *parse_scram(struct record *r, struct bytes rest)
     return NULL;
 }
 
+/* Reads "DIGEST$". */
+static bool read_digest(struct record *r, struct bytes *rest)
+{
+    struct bytes name;
+    return cut_field(rest, &name) && digest_find(name, &r->digest);
+}
+
+/* Reads "salt$", where the salt may be empty. */
+static bool read_optional_salt(struct record *r, struct bytes *rest)
+{
+    struct bytes salt;
+    return cut_field(rest, &salt) &&
+           (salt.len == 0 || read_salt(r, salt, true));
+}
+
+static const char *parse_salted(struct record *r, struct bytes rest)
+{
+    r->kind = RECORD_SALTED;
+    if (!read_digest(r, &rest)) {
+        return "has a $salted$ hash with an unknown digest; use " DIGEST_NAMES;
+    }
+    r->salt_first = cut_prefix(&rest, "prefix$");
+    if (!r->salt_first && !cut_prefix(&rest, "suffix$")) {
+        return "has a $salted$ hash whose salt position is not prefix or "
+               "suffix";
+    }
+    if (!read_optional_salt(r, &rest)) {
+        return "has a $salted$ hash without a Base64 salt of at most 64 bytes";
+    }
+    if (!read_hash(r, rest, true) || r->hash_size != digest_size(r->digest)) {
+        return "has a $salted$ hash that is not a Base64 value of its digest's "
+               "size";
+    }
+    return NULL;
+}
+
+static const char *parse_pbkdf2_digest(struct record *r, struct bytes rest)
+{
+    struct bytes number;
+    r->kind = RECORD_PBKDF2_DIGEST;
+    if (!read_digest(r, &rest)) {
+        return "has a $pbkdf2$ hash with an unknown digest; use " DIGEST_NAMES;
+    }
+    if (!cut_field(&rest, &number) ||
+        !read_number(number, RECORD_ITERATIONS_MAX, &r->iterations)) {
+        return "has a $pbkdf2$ hash whose iterations are not 1 to 10000000";
+    }
+    if (!read_optional_salt(r, &rest)) {
+        return "has a $pbkdf2$ hash without a Base64 salt of at most 64 bytes";
+    }
+    if (!read_hash(r, rest, true) || r->hash_size < RECORD_HASH_MIN) {
+        return "has a $pbkdf2$ hash that is not 16 to 64 bytes in Base64";
+    }
+    return NULL;
+}
+
 const char *record_parse(struct record *out, struct bytes text)
 {
     *out = (struct record){0};
@@ -203,8 +261,8 @@ const char *record_parse(struct record *out, struct bytes text)
         return "has no password hash";
     }
     if (text.p[0] != '$') {
-        return "has a plain-text password: make the line with \"avocetctl "
-               "passwd FILE USER\"";
+        return "has a plain-text password: hash it with \"avocetctl passwd "
+               "FILE USER\"";
     }
     if (cut_prefix(&text, "$6$")) {
         return parse_sha512(out, text);
@@ -218,7 +276,13 @@ const char *record_parse(struct record *out, struct bytes text)
     if (cut_prefix(&text, "$scram-sha-256$")) {
         return parse_scram(out, text);
     }
-    return UNKNOWN_KIND;
+    if (cut_prefix(&text, "$salted$")) {
+        return parse_salted(out, text);
+    }
+    if (cut_prefix(&text, "$pbkdf2$")) {
+        return parse_pbkdf2_digest(out, text);
+    }
+    return bcrypt_has_prefix(text) ? bcrypt_parse(out, text) : UNKNOWN_KIND;
 }
 
 /* ---- checking */
@@ -228,24 +292,23 @@ static const char *characters(struct bytes b)
     return b.len == 0 ? "" : (const char *)b.p;
 }
 
-static int hash_sha512(const struct record *r, struct bytes password,
-                       uint8_t *out)
+static int hash_once(const EVP_MD *method, struct bytes first,
+                     struct bytes second, uint8_t *out)
 {
     EVP_MD_CTX *ctx = EVP_MD_CTX_new();
-    bool done =
-        ctx != NULL && EVP_DigestInit_ex(ctx, EVP_sha512(), NULL) == 1 &&
-        EVP_DigestUpdate(ctx, characters(password), password.len) == 1 &&
-        EVP_DigestUpdate(ctx, r->salt, r->salt_size) == 1 &&
-        EVP_DigestFinal_ex(ctx, out, NULL) == 1;
+    bool done = ctx != NULL && EVP_DigestInit_ex(ctx, method, NULL) == 1 &&
+                EVP_DigestUpdate(ctx, characters(first), first.len) == 1 &&
+                EVP_DigestUpdate(ctx, characters(second), second.len) == 1 &&
+                EVP_DigestFinal_ex(ctx, out, NULL) == 1;
     EVP_MD_CTX_free(ctx);
     return done ? 0 : ERR_INVALID;
 }
 
-static int hash_pbkdf2(const struct record *r, struct bytes password,
-                       uint8_t *out)
+static int hash_pbkdf2(const struct record *r, const EVP_MD *method,
+                       struct bytes password, uint8_t *out)
 {
     return PKCS5_PBKDF2_HMAC(characters(password), (int)password.len, r->salt,
-                             r->salt_size, (int)r->iterations, EVP_sha512(),
+                             r->salt_size, (int)r->iterations, method,
                              r->hash_size, out) == 1
                ? 0
                : ERR_INVALID;
@@ -316,21 +379,32 @@ static int scram_keys(struct bytes password, struct bytes salt,
 int record_verify(const struct record *r, struct bytes password, bool *same)
 {
     uint8_t hash[RECORD_HASH_MAX] = {0};
+    const struct bytes salt = bytes_of(r->salt, r->salt_size);
     int rc = ERR_INVALID;
     *same = false;
     switch ((enum record_kind)r->kind) {
     case RECORD_SHA512:
-        rc = hash_sha512(r, password, hash);
+        rc = hash_once(EVP_sha512(), password, salt, hash);
+        break;
+    case RECORD_SALTED:
+        rc = r->salt_first
+                 ? hash_once(digest_method(r->digest), salt, password, hash)
+                 : hash_once(digest_method(r->digest), password, salt, hash);
         break;
     case RECORD_PBKDF2:
-        rc = hash_pbkdf2(r, password, hash);
+        rc = hash_pbkdf2(r, EVP_sha512(), password, hash);
+        break;
+    case RECORD_PBKDF2_DIGEST:
+        rc = hash_pbkdf2(r, digest_method(r->digest), password, hash);
+        break;
+    case RECORD_BCRYPT:
+        rc = bcrypt_hash(r, password, hash);
         break;
     case RECORD_ARGON2ID:
         rc = hash_argon2id(r, password, hash);
         break;
     case RECORD_SCRAM:
-        rc = scram_keys(password, bytes_of(r->salt, r->salt_size),
-                        r->iterations, hash, NULL);
+        rc = scram_keys(password, salt, r->iterations, hash, NULL);
         break;
     }
     if (rc == 0) {
@@ -344,7 +418,12 @@ int record_verify(const struct record *r, struct bytes password, bool *same)
 
 bool record_is_slow(const struct record *r)
 {
-    return r->kind != RECORD_SHA512;
+    return r->kind != RECORD_SHA512 && r->kind != RECORD_SALTED;
+}
+
+unsigned record_level(const struct record *r)
+{
+    return r->kind >= RECORD_SALTED ? 2 : 1;
 }
 
 /* ---- making */

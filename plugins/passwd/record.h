@@ -4,8 +4,13 @@
  *     $7$iterations$salt$hash           PBKDF2 with HMAC-SHA-512
  *     $argon2id$v=19$m=M,t=T,p=P$salt$hash
  *     $scram-sha-256$iterations$salt$StoredKey$ServerKey   RFC 5803's values
+ *     $salted$DIGEST$prefix|suffix$salt$hash   one round; the salt may be empty
+ *     $pbkdf2$DIGEST$iterations$salt$hash
+ *     $2a$, $2b$, $2y$                  bcrypt, in its standard form
  *
  * Base64 all; without padding in $argon2id$. The first three are Mosquitto's.
+ * The last three hold hashes imported from other brokers (import.h); DIGEST is
+ * md5, ripemd160, sha (SHA-1), sha224, sha256, sha384 or sha512.
  * Pure. Limits: RECORD_…_MAX, so that a file can make nobody wait for minutes
  * or take all memory. */
 #ifndef PLUGINS_PASSWD_RECORD_H
@@ -14,6 +19,7 @@
 #include "base/bytes.h"
 
 #define RECORD_SALT_MAX       64u
+#define RECORD_HASH_MIN       16u
 #define RECORD_HASH_MAX       64u
 #define RECORD_ITERATIONS_MAX 10000000u
 #define RECORD_MEMORY_MAX     (256u << 10) /* KiB */
@@ -28,12 +34,17 @@ enum record_kind {
     RECORD_PBKDF2,
     RECORD_ARGON2ID,
     RECORD_SCRAM,
+    RECORD_SALTED,
+    RECORD_PBKDF2_DIGEST,
+    RECORD_BCRYPT,
 };
 
 struct record {
     uint8_t kind; /* enum record_kind */
     uint8_t salt_size, hash_size;
-    uint32_t iterations; /* passes of Argon2 */
+    uint8_t digest;      /* digest.h; of $salted$ and $pbkdf2$ */
+    bool salt_first;     /* of $salted$ */
+    uint32_t iterations; /* passes of Argon2, cost of bcrypt */
     uint32_t memory_kib, lanes;
     uint8_t salt[RECORD_SALT_MAX];
     uint8_t hash[RECORD_HASH_MAX]; /* StoredKey */
@@ -48,6 +59,9 @@ const char *record_parse(struct record *out, struct bytes text);
 int record_verify(const struct record *r, struct bytes password, bool *same);
 /* Does that take longer than a packet (milliseconds)? */
 bool record_is_slow(const struct record *r);
+/* The cluster feature level that is required to store this record: 2 for the
+ * imported kinds, which version 0.1.0 cannot verify, otherwise 1. */
+unsigned record_level(const struct record *r);
 
 /* Appends a new record's text, with fresh salt. 0 or an ERR_*. */
 int record_add_argon2id(struct buf *out, struct bytes password);

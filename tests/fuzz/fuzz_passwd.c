@@ -11,7 +11,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static void check_record(const struct record *r)
 {
     bool same = true;
-    assert(r->salt_size > 0 && r->salt_size <= RECORD_SALT_MAX);
+    assert(r->salt_size > 0 || record_level(r) > 1);
+    assert(r->salt_size <= RECORD_SALT_MAX);
     assert(r->hash_size >= 16 && r->hash_size <= RECORD_HASH_MAX);
     assert(r->iterations <= RECORD_ITERATIONS_MAX);
     assert(r->memory_kib <= RECORD_MEMORY_MAX);
@@ -19,8 +20,9 @@ static void check_record(const struct record *r)
     assert(r->kind != RECORD_ARGON2ID ||
            (r->iterations > 0 && r->memory_kib >= 8 * r->lanes));
     assert(r->kind != RECORD_SCRAM || r->iterations >= SCRAM_ITERATIONS_MIN);
-    if (r->kind == RECORD_SHA512 ||
-        (r->kind == RECORD_PBKDF2 && r->iterations <= ITERATIONS_TRIED)) {
+    if (!record_is_slow(r) ||
+        ((r->kind == RECORD_PBKDF2 || r->kind == RECORD_PBKDF2_DIGEST) &&
+         r->iterations <= ITERATIONS_TRIED)) {
         assert(record_verify(r, bytes_str("no password"), &same) == 0);
         assert(!same);
     }

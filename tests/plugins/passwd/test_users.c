@@ -64,10 +64,10 @@ Test(users, a_wrong_line_is_named_and_nothing_of_the_file_is_taken)
         {"alice:", "pw:1: user \"alice\" has no password hash"},
         {"alice: ", "pw:1: user \"alice\" has no password hash"},
         {"alice:secret",
-         "pw:1: user \"alice\" has a plain-text password: make the line with "
+         "pw:1: user \"alice\" has a plain-text password: hash it with "
          "\"avocetctl passwd FILE USER\""},
         {"alice:secret:" SHA512,
-         "pw:1: user \"alice\" has a plain-text password: make the line with "
+         "pw:1: user \"alice\" has a plain-text password: hash it with "
          "\"avocetctl passwd FILE USER\""},
         {"a:" SHA512 "\nb:" SHA512 "\na:" SHA512,
          "pw:3: user \"a\" has a line before"},
