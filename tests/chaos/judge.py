@@ -20,7 +20,8 @@ EXAMPLES = 5  # sentences kept of each invariant
 # clients did nothing, and the judge proves nothing.
 LEAST = {
     "w1": 100, "w2": 100, "w3": 100, "w4": 20, "w4 void": 1, "w5": 20, "w6": 20,
-    "w7": 3, "w7 void": 1, "w8 void": 1, "w9": 10, "w10": 1}
+    "w7": 3, "w7 void": 1, "w8 void": 1, "w9": 10, "w10": 1,
+    "w11": 6000}
 
 
 class Run:

@@ -7,6 +7,7 @@ class Producer:
 
     def __init__(self, name):
         self.name = name
+        self.workload = name.partition("-")[0]
         self.sent = array.array("q", [0])
         self.acked = array.array("q", [0])  # 0: unknown, -1: refused or void
         self.resent = set()
@@ -148,7 +149,7 @@ class Delivery:
     def find_missing(self, p, r, acked):
         n = len(r.count)
         lost = [i for i in acked if i >= n or not r.count[i]]
-        self.run.seen[p.name[:2]] += len(acked) if r.must else 0
+        self.run.seen[p.workload] += len(acked) if r.must else 0
         self.run.counts["delivered"] += n - r.count.count(0)
         if lost and r.must and self.run.drained:
             self.run.counts["lost"] += len(lost)
@@ -163,7 +164,7 @@ class Delivery:
                                                    when + 3000000):
                 continue
             self.run.counts["void"] += 1
-            self.run.seen[p.name[:2] + " void"] += 1
+            self.run.seen[p.workload + " void"] += 1
             for r in p.receivers.values():
                 begun = why == "expired" and sequence in r.dup
                 if sequence < len(r.count) and r.count[sequence] and not begun:

@@ -16,6 +16,7 @@ import signal
 import sys
 
 import workloads
+import workloads_backlog
 import workloads_late
 from history import History, now
 
@@ -30,6 +31,7 @@ WORKLOADS = {
     "W8": workloads_late.expiry,
     "W9": workloads.forbidden,
     "W10": workloads.slow_readers,
+    "W11": workloads_backlog.backlogs,
 }
 PATIENCE = 800  # looks, of 10 ms and more, at something that does not move
 

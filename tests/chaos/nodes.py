@@ -191,6 +191,16 @@ class Cluster(harness.Cluster):
             return status < 300 or status == 404
         wait_until(asked, 30, "%s %s" % (method, path))
 
+    def limit_heads(self, messages):
+        """How many messages of each queue stay in memory; 0: the default."""
+        def accepted():
+            try:
+                return self.leader().api("/api/v5/configs", "PUT", {
+                    "max_queue_head_messages": messages})[0] == 200
+            except OSError:
+                return False
+        wait_until(accepted, 30, "max_queue_head_messages is set")
+
     def remove(self, node):
         self.change("DELETE", "/api/v5/cluster/members/%d" % node.number)
         node.kill()
