@@ -142,6 +142,7 @@ static bool end_turn(struct cluster *c)
     }
     bool more = apply_slices(c);
     note_progress(c, now_ms);
+    cluster_pressure_step(c, now_ms);
     more |= cluster_deliver_to_self(c);
     hand_over(c);
     look_at_members(c, now_ms);
@@ -276,7 +277,8 @@ void cluster_position(struct cluster *c, struct buf *out)
 void cluster_checkpointed(struct cluster *c, struct bytes position)
 {
     cluster_enter(c);
-    core_checkpointed(c->core, position, snapshots_bytes(c->snapshots));
+    cluster_measure_state(c, c->state);
+    core_checkpointed(c->core, position, c->pressure.usage.state.used);
     snapshots_checkpointed(c->snapshots, core_position_index(position));
 }
 
@@ -341,7 +343,7 @@ void cluster_answer(struct cluster *c, uint64_t node, uint64_t request_id,
 void cluster_status(const struct cluster *c, struct cluster_status *out)
 {
     core_status(c->core, out);
-    out->full = cluster_full(c);
+    cluster_pressure_status(c, out);
 }
 
 bool cluster_full(const struct cluster *c)

@@ -85,9 +85,14 @@ int cluster_transfer(struct cluster *c, uint64_t id);
  * while another one runs. */
 int cluster_export(struct cluster *c, int fd);
 void cluster_status(const struct cluster *c, struct cluster_status *out);
-/* Nothing more should be proposed: this node's disk is full, and no other nodes
- * commit without it. */
+/* No proposal can commit: this node cannot write its log for lack of space, and
+ * the other nodes do not commit without it. */
 bool cluster_full(const struct cluster *c);
+/* This node's checkpoints lag. While a live node is behind, cluster_paused()
+ * is true on every node. Cheap: call it in every turn. */
+void cluster_set_behind(struct cluster *c, bool behind);
+/* A checkpoint waits for disk space. Cheap: call it in every turn. */
+void cluster_set_state_full(struct cluster *c, bool full);
 uint64_t cluster_applied(const struct cluster *c);
 uint64_t cluster_live(const struct cluster *c);
 bool cluster_is_leader(const struct cluster *c);
@@ -110,6 +115,11 @@ void cluster_answer(struct cluster *c, uint64_t node, uint64_t request_id,
 /* boot_ms until which this node may acknowledge; 0: not. UINT64_MAX on the only
  * member of a cluster while its incarnation is open. */
 const _Atomic uint64_t *cluster_lease(const struct cluster *c);
+/* Whether to refuse new work that must be stored. */
+enum cluster_refusal cluster_refusal(const struct cluster *c);
+/* Backpressure: publishers of messages that must be stored are to wait, because
+ * a node is behind. False while work is refused. */
+const _Atomic bool *cluster_paused(const struct cluster *c);
 /* Cluster time = clock_boot_ms() + this. */
 const _Atomic int64_t *cluster_time_offset(const struct cluster *c);
 

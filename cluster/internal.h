@@ -12,13 +12,24 @@
 #include "cluster/net/link.h"
 #include "cluster/net/requests.h"
 #include "cluster/snapshot/snapshots.h"
+#include "cluster/space.h"
 
 struct event;
+
+struct cluster_pressure {
+    struct space_usage usage;
+    struct space_verdict verdict;
+    uint64_t measure_ms, reclaim_ms; /* when each is due next */
+    bool behind, state_full, memory_low;
+    _Atomic enum cluster_refusal refusal;
+    uint64_t refusal_node;
+    _Atomic bool paused;
+};
 
 struct cluster {
     /* immutable after cluster_open() */
     struct hello_self self;
-    char *name, *secret, *staging;
+    char *name, *secret, *data_dir, *staging;
     bool alone;
     unsigned election_ms;
     const struct cluster_events *events;
@@ -27,6 +38,7 @@ struct cluster {
     struct event_base *base;
     struct event *timer;
     struct inbox *inbox; /* enum cluster_message */
+    struct tables *state; /* closed while a snapshot is installed */
     struct entry_log *log;
     struct log_writer *writer;
     struct core *core;
@@ -53,6 +65,8 @@ struct cluster {
     struct buf install_meta;
     struct buf to_self; /* frames of requests to this node itself */
 
+    struct cluster_pressure pressure;
+
     _Atomic uint64_t lease;
     _Atomic int64_t time_offset;
     _Atomic uint64_t incarnation; /* the last one stored: open, or next */
@@ -64,6 +78,13 @@ void cluster_enter(struct cluster *c);
 /* The same with the present time. What is stamped must not seem older than it
  * is: a delay would end early. */
 void cluster_enter_now(struct cluster *c);
+
+/* ---- pressure.c */
+/* The state file was opened, written or replaced. `state` may be NULL. */
+void cluster_measure_state(struct cluster *c, struct tables *state);
+void cluster_pressure_step(struct cluster *c, uint64_t now_ms);
+void cluster_pressure_status(const struct cluster *c,
+                             struct cluster_status *out);
 
 /* ---- cluster_world.c */
 struct core_world cluster_world(struct cluster *c);

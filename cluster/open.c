@@ -211,6 +211,10 @@ int cluster_open(struct cluster **out, const struct cluster_options *opt,
     const char *name = opt->name == NULL ? "" : opt->name;
     c->name = mem_strdup(name);
     c->secret = opt->secret == NULL ? NULL : mem_strdup(opt->secret);
+    c->data_dir = mem_strdup(opt->data_dir);
+    c->state = opt->state;
+    c->pressure.usage.map_size = opt->map_bytes;
+    cluster_measure_state(c, opt->state);
     c->staging = mem_printf("%s/staging", opt->data_dir);
     c->self =
         (struct hello_self){.id = opt->id,
@@ -262,6 +266,7 @@ void cluster_close(struct cluster *c)
     buf_close(&c->to_self);
     mem_free(c->name);
     mem_free(c->secret);
+    mem_free(c->data_dir);
     mem_free(c->staging);
     mem_free(c);
 }

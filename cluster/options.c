@@ -1,5 +1,6 @@
 #include "cluster/options.h"
 
+#include "base/budget.h"
 #include "base/error.h"
 
 #include <stdio.h>
@@ -12,6 +13,8 @@
 #define PROPOSAL_BYTES_MAX (16u << 20)
 #define PROPOSAL_COUNT_MAX 16384u
 #define CACHE_BYTES_MAX    (64u << 20)
+#define CACHE_BYTES_MIN    (1u << 20)
+#define CACHE_BUDGET_SHARE 16u
 
 static unsigned or_default(unsigned value, unsigned otherwise)
 {
@@ -95,6 +98,16 @@ static void fill_self(struct cluster_member *self,
                                           : CLUSTER_NO_ADDRESS);
 }
 
+static size_t cache_bytes_max(const struct cluster_options *opt)
+{
+    if (opt->cache_bytes_max != 0) {
+        return opt->cache_bytes_max;
+    }
+    uint64_t share = budget_limit() / CACHE_BUDGET_SHARE;
+    share = share > CACHE_BYTES_MIN ? share : CACHE_BYTES_MIN;
+    return share < CACHE_BYTES_MAX ? (size_t)share : CACHE_BYTES_MAX;
+}
+
 struct core_options options_core(const struct cluster_options *opt,
                                  struct cluster_member *self)
 {
@@ -112,8 +125,7 @@ struct core_options options_core(const struct cluster_options *opt,
         .proposal_count_max = PROPOSAL_COUNT_MAX,
         .entry_bytes_max = opt->entry_bytes_max != 0 ? opt->entry_bytes_max
                                                      : CLUSTER_ENTRY_BYTES_MAX,
-        .cache_bytes_max =
-            opt->cache_bytes_max != 0 ? opt->cache_bytes_max : CACHE_BYTES_MAX,
+        .cache_bytes_max = cache_bytes_max(opt),
         .level = opt->level,
         .bootstrap = alone ? self : opt->bootstrap,
         .bootstrap_n = alone ? 1 : opt->bootstrap_n,

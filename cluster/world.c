@@ -244,6 +244,8 @@ void cluster_installed(struct cluster *c, struct tables *state)
     c->install = INSTALL_NONE;
     snapshots_unstage(c->snapshots);
     snapshots_state(c->snapshots, state);
+    c->state = state;
+    cluster_measure_state(c, state);
     counter_add(COUNTER_CLUSTER_SNAPSHOTS_INSTALLED, 1);
     log_notice("cluster", "snapshot installed index=%llu",
                (unsigned long long)index);

@@ -7,6 +7,7 @@
 
 #include <assert.h>
 #include <endian.h>
+#include <stdatomic.h>
 #include <string.h>
 
 /* Database "entries": index -> term u64, crc u32, type u8, payload.
@@ -24,7 +25,28 @@ struct entry_log {
     MDB_dbi meta;
     uint64_t first; /* == next when empty */
     uint64_t next;
+    _Atomic uint64_t file_bytes, used_bytes;
 };
+
+static uint64_t entries_bytes(const struct entry_log *l, MDB_txn *txn)
+{
+    MDB_stat s = {0};
+    (void)mdb_stat(txn, l->entries, &s);
+    return (s.ms_branch_pages + s.ms_leaf_pages + s.ms_overflow_pages) *
+           s.ms_psize;
+}
+
+static void set_usage(struct entry_log *l, uint64_t used)
+{
+    atomic_store(&l->file_bytes, env_used_bytes(l->env));
+    atomic_store(&l->used_bytes, used);
+}
+
+void entry_log_usage(const struct entry_log *l, uint64_t *file, uint64_t *used)
+{
+    *file = atomic_load(&l->file_bytes);
+    *used = atomic_load(&l->used_bytes);
+}
 
 static uint32_t entry_crc(const struct entry_record *rec)
 {
@@ -128,6 +150,7 @@ static int open_dbs(struct entry_log *l)
         mdb_txn_abort(txn);
         return rc;
     }
+    set_usage(l, entries_bytes(l, txn));
     return env_commit(txn);
 }
 
@@ -400,8 +423,10 @@ static int commit(struct entry_log *l, const struct entry_log_batch *b)
         mdb_txn_abort(c.txn);
         return rc;
     }
+    uint64_t used = entries_bytes(l, c.txn);
     rc = env_commit(c.txn);
     if (rc == 0) {
+        set_usage(l, used);
         l->first = c.first;
         l->next = c.next;
     }

@@ -22,6 +22,10 @@ int entry_log_open(struct entry_log **out, const struct env_options *opt,
 void entry_log_close(struct entry_log *l);
 struct env *entry_log_env(struct entry_log *l);
 
+/* Size of the data file, and bytes of it that hold entries, as of the last
+ * commit. Any thread. */
+void entry_log_usage(const struct entry_log *l, uint64_t *file, uint64_t *used);
+
 /* First and last index; first = last + 1 when empty. */
 void entry_log_bounds(const struct entry_log *l, uint64_t *first,
                       uint64_t *last);

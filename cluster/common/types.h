@@ -112,6 +112,24 @@ struct cluster_member {
     uint64_t match_index; /* leader only */
 };
 
+/* Why new work that must be stored is refused. Acknowledgements, deletions and
+ * the leader's own commands are never refused. */
+enum cluster_refusal {
+    CLUSTER_ACCEPTS,
+    CLUSTER_REFUSES_DISK,   /* only the disk reserve is left */
+    CLUSTER_REFUSES_MEMORY, /* a node is near its memory budget */
+};
+
+/* This node's disk, in bytes. */
+struct cluster_disk {
+    uint64_t capacity;  /* the smaller of disk size and storage_map_size */
+    uint64_t used;      /* data in the state and the log, without free pages */
+    uint64_t files;     /* both files; compaction frees files - used */
+    uint64_t available; /* what the state can still take, reserve included */
+    uint64_t reserve;
+    bool low; /* only the reserve is left */
+};
+
 struct cluster_status {
     uint64_t id;
     enum cluster_role role;
@@ -122,10 +140,17 @@ struct cluster_status {
     uint64_t incarnation; /* 0: not open */
     uint32_t level;
     bool lease;   /* this node may acknowledge */
-    bool full;    /* nothing can be stored: see cluster_full() */
+    bool full;    /* refusal is CLUSTER_REFUSES_DISK */
     bool removed; /* this node was; it may still know itself as a member */
     uint64_t proposals_pending, proposals_pending_bytes;
     uint64_t log_cache_bytes;
+    /* Bytes, the smallest of the voters; 0: unknown. Followers learn them from
+     * the leader. */
+    uint64_t storage_capacity, memory_capacity;
+    uint64_t behind; /* nodes that publishers wait for, bit per id */
+    enum cluster_refusal refusal;
+    uint64_t refusal_node; /* a node that causes the refusal, else 0 */
+    struct cluster_disk disk;
     struct cluster_member members[CLUSTER_NODES_MAX];
     size_t member_count;
 };

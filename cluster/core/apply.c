@@ -29,6 +29,7 @@ static void lead_up(struct core *c, uint64_t node, uint64_t incarnation)
     lessor_renewed(&c->lessor, node, c->now);
     c->downs &= ~CLUSTER_NODE_BIT(node);
     if (c->ready) {
+        core_lead_summarize(c);
         intake_set(&c->intake, node, incarnation, 0);
         core_lead_tell(c, node, false);
     }

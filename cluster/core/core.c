@@ -319,13 +319,25 @@ static void push_commits(struct core *c)
     c->push = later;
 }
 
-static void checkpoint_ask(struct core *c)
+uint64_t core_bytes_since_checkpoint(const struct core *c)
 {
-    if (!c->checkpoint_asked && c->applied > c->checkpoint_index &&
-        consensus_bytes_after(c->raft, c->checkpoint_index) >
-            c->opt.cache_bytes_max) {
+    return consensus_bytes_after(c->raft, c->checkpoint_index) -
+           consensus_bytes_after(c->raft, c->applied);
+}
+
+void core_request_checkpoint(struct core *c)
+{
+    if (!c->checkpoint_asked && c->applied > c->checkpoint_index) {
         c->checkpoint_asked = true;
         c->events->checkpoint_wanted(c->ctx);
+    }
+}
+
+static void checkpoint_ask(struct core *c)
+{
+    if (consensus_bytes_after(c->raft, c->checkpoint_index) >
+        c->opt.cache_bytes_max) {
+        core_request_checkpoint(c);
     }
 }
 
@@ -592,6 +604,31 @@ void core_installed(struct core *c)
     core_meet_again(c);
 }
 
+/* ---- disk and memory */
+
+void core_report_resources(struct core *c, const struct resource_report *r)
+{
+    struct resource_report *own = &c->reports[c->opt.id];
+    bool urgent = r->behind != own->behind || r->disk_low != own->disk_low ||
+                  r->memory_low != own->memory_low;
+    bool resized = r->storage_capacity != own->storage_capacity ||
+                   r->memory_capacity != own->memory_capacity;
+    *own = *r;
+    if (!urgent && !resized) {
+        return;
+    }
+    if (core_is_leader(c)) {
+        core_lead_summarize(c);
+    } else {
+        c->lease.next_ask = c->now;
+    }
+}
+
+const struct resource_summary *core_resources(const struct core *c)
+{
+    return &c->resources;
+}
+
 /* ---- reading */
 
 enum cluster_role core_role(const struct core *c)
@@ -682,5 +719,8 @@ void core_status(const struct core *c, struct cluster_status *out)
                                    .proposals_pending_bytes = c->proposer.bytes,
                                    .log_cache_bytes =
                                        consensus_cache_bytes(c->raft)};
+    out->storage_capacity = c->resources.storage_capacity;
+    out->memory_capacity = c->resources.memory_capacity;
+    out->behind = c->resources.behind;
     status_members(c, out);
 }

@@ -12,6 +12,7 @@
 
 #include "cluster/common/io.h"
 #include "cluster/common/types.h"
+#include "cluster/core/resources.h"
 
 struct core;
 
@@ -102,6 +103,10 @@ uint64_t core_position_index(struct bytes position);
  * who load a snapshot, as much of it is kept as there is state. */
 void core_checkpointed(struct core *c, struct bytes position,
                        uint64_t state_bytes);
+/* Calls events.checkpoint_wanted, unless a checkpoint is already requested. */
+void core_request_checkpoint(struct core *c);
+/* Bytes of the applied entries that no checkpoint covers. */
+uint64_t core_bytes_since_checkpoint(const struct core *c);
 /* Another one is due, whatever it costs: the log has grown too long. */
 bool core_checkpoint_overdue(const struct core *c);
 /* A staged snapshot is whole: true when it is wanted: then events.install is
@@ -118,6 +123,10 @@ int core_member_add(struct core *c, uint64_t id, const char *address);
 int core_member_remove(struct core *c, uint64_t id);
 /* 0: to whoever is most caught up. Stops taking proposals until it is over. */
 int core_transfer(struct core *c, uint64_t id);
+
+/* ---- disk and memory: see resources.h */
+void core_report_resources(struct core *c, const struct resource_report *r);
+const struct resource_summary *core_resources(const struct core *c);
 
 /* ---- reading */
 void core_status(const struct core *c, struct cluster_status *out);

@@ -82,6 +82,10 @@ struct core {
         uint64_t since, last;
     } unreached[CLUSTER_NODES_MAX + 1];
 
+    /* By node id: this node's own, and on the leader those of the others. */
+    struct resource_report reports[CLUSTER_NODES_MAX + 1];
+    struct resource_summary resources; /* as the leader last computed it */
+
     /* As last told by events.role. */
     enum cluster_role role;
     uint64_t leader, term;
@@ -138,6 +142,8 @@ void core_lead_receive_ask(struct core *c, uint64_t node, struct reader *in);
 void core_lead_receive_submit(struct core *c, uint64_t node, struct reader *in);
 /* Puts the own proposals into the log. */
 void core_lead_submit_own(struct core *c);
+/* Recomputes the resource summary, and tells the live nodes of new pressure. */
+void core_lead_summarize(struct core *c);
 /* Tells a node where the leader stands (unasked). */
 void core_lead_tell(struct core *c, uint64_t node, bool gap);
 

@@ -39,6 +39,11 @@ void core_lead_begin(struct core *c)
     lessor_init(&c->lessor, c->opt.lease_ms, c->now);
     c->lessor.nodes[c->opt.id].parted = c->parted;
     c->intake = (struct intake){0};
+    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
+        if (id != c->opt.id) {
+            c->reports[id] = (struct resource_report){0};
+        }
+    }
     c->ready = false;
     c->lead_since = c->now;
     c->downs = 0;
@@ -298,6 +303,7 @@ void core_lead_tick(struct core *c)
         (void)raise_level(c);
         core_meet_tick(c);
         tick_address(c);
+        core_lead_summarize(c);
     }
     if (c->transfer_to == 0) {
         consensus_promote(c->raft);
@@ -319,6 +325,7 @@ static void answer_fill(struct core *c, uint64_t node, struct lease_answer *a)
     a->time = c->time.known ? time_now(&c->time, c->now) : 0;
     a->config_index = c->config_index;
     a->member = (consensus_members(c->raft) & CLUSTER_NODE_BIT(node)) != 0;
+    a->resources = c->resources;
 }
 
 static void answer_send(struct core *c, uint64_t node,
@@ -333,6 +340,24 @@ void core_lead_tell(struct core *c, uint64_t node, bool gap)
     struct lease_answer a = {.sent = gap ? UINT64_MAX : 0};
     answer_fill(c, node, &a);
     answer_send(c, node, &a);
+}
+
+void core_lead_summarize(struct core *c)
+{
+    struct resource_summary before = c->resources;
+    struct resource_summary *s = &c->resources;
+    resource_summarize(s, c->reports, consensus_voters(c->raft),
+                       c->roster.live);
+    if (!c->ready ||
+        (s->behind == before.behind && s->disk_low == before.disk_low &&
+         s->memory_low == before.memory_low)) {
+        return;
+    }
+    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
+        if (id != c->opt.id && roster_is_live(&c->roster, id)) {
+            core_lead_tell(c, id, false);
+        }
+    }
 }
 
 static uint64_t grant_for(struct core *c, uint64_t node, uint64_t incarnation)
@@ -358,6 +383,8 @@ void core_lead_receive_ask(struct core *c, uint64_t node, struct reader *in)
     if (ask.term <= consensus_term(c->raft)) {
         lessor_asked(&c->lessor, node, &ask, consensus_term(c->raft), c->now);
         c->intake.nodes[node].gap_told = false;
+        c->reports[node] = ask.resources;
+        core_lead_summarize(c);
         core_lead_settle(c);
         if (ask.wanted != 0) {
             propose_up(c, node, ask.wanted);

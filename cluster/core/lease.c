@@ -31,6 +31,7 @@ void lease_ask_encode(const struct lease_ask *a, struct buf *out)
     buf_add_u64(out, a->time);
     buf_add_u32(out, a->level);
     buf_add_u64(out, a->parted);
+    resource_report_encode(&a->resources, out);
 }
 
 int lease_ask_decode(struct lease_ask *a, struct reader *in)
@@ -46,6 +47,7 @@ int lease_ask_decode(struct lease_ask *a, struct reader *in)
     a->time = take_time(in);
     a->level = reader_u32(in);
     a->parted = reader_u64(in);
+    resource_report_decode(&a->resources, in);
     return in->failed ? ERR_CORRUPT : 0;
 }
 
@@ -62,6 +64,7 @@ void lease_answer_encode(const struct lease_answer *a, struct buf *out)
     buf_add_u64(out, a->time);
     buf_add_u64(out, a->config_index);
     buf_add_u8(out, a->member);
+    resource_summary_encode(&a->resources, out);
 }
 
 int lease_answer_decode(struct lease_answer *a, struct reader *in)
@@ -77,6 +80,7 @@ int lease_answer_decode(struct lease_answer *a, struct reader *in)
     a->time = take_time(in);
     a->config_index = reader_u64(in);
     a->member = reader_u8(in) != 0;
+    resource_summary_decode(&a->resources, in);
     return in->failed ? ERR_CORRUPT : 0;
 }
 

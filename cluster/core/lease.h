@@ -13,6 +13,7 @@
 #define CLUSTER_LEASE_H
 
 #include "cluster/common/types.h"
+#include "cluster/core/resources.h"
 #include "cluster/core/time.h"
 
 struct lease_ask {
@@ -28,6 +29,7 @@ struct lease_ask {
     uint32_t level;       /* highest machine level it offers */
     uint64_t parted;      /* ms since it heard a leader of an earlier term, or
                              was that; 0 is always safe */
+    struct resource_report resources;
 };
 
 struct lease_answer {
@@ -42,6 +44,7 @@ struct lease_answer {
     uint64_t time;         /* cluster time, or 0 */
     uint64_t config_index; /* of the leader's committed configuration */
     bool member;           /* the node is in that configuration */
+    struct resource_summary resources;
 };
 
 void lease_ask_encode(const struct lease_ask *a, struct buf *out);

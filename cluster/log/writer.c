@@ -11,12 +11,10 @@
 
 #include <assert.h>
 #include <stdatomic.h>
-#include <sys/statvfs.h>
 
 #define RETRY_MIN_MS   50u
 #define RETRY_MAX_MS   2000u
 #define SLOW_COMMIT_MS 1000u
-#define SPACE_LOOK_MS  1000
 /* Entries deleted by one transaction, behind a checkpoint: those that come
  * meanwhile wait for it, well below a millisecond. */
 #define TRIM_SLICE 500u
@@ -39,8 +37,7 @@ struct log_writer {
     struct inbox_item *first; /* waiting jobs, oldest first */
     struct inbox_item **last; /* where the next one is linked */
     struct log_batch batch;
-    uint64_t looked_ms; /* at the free space */
-    uint64_t trim_to;   /* asked for, done in slices; 0: nothing */
+    uint64_t trim_to; /* asked for, done in slices; 0: nothing */
     bool stop;
 };
 
@@ -83,36 +80,6 @@ static void report(struct log_writer *w, uint64_t op, uint64_t incarnation)
     d->op = op;
     d->incarnation = incarnation;
     inbox_post(w->done, &d->item);
-}
-
-static void set_full(struct log_writer *w, bool full)
-{
-    if (full == atomic_exchange(&w->full, full)) {
-        return;
-    }
-    const char *path = env_path(entry_log_env(w->log));
-    if (full) {
-        log_error("cluster",
-                  "the disk of %s is full (less than %u MiB are free): make "
-                  "room; until then messages that have to be stored are "
-                  "refused",
-                  path, LOG_SPACE_MIN >> 20);
-    } else {
-        log_notice("cluster", "the disk of %s has space again", path);
-    }
-}
-
-static void look_at_space(struct log_writer *w)
-{
-    uint64_t now = clock_mono_ms();
-    struct statvfs fs;
-    if (now < w->looked_ms + SPACE_LOOK_MS) {
-        return;
-    }
-    w->looked_ms = now;
-    if (statvfs(env_path(entry_log_env(w->log)), &fs) == 0) {
-        set_full(w, (uint64_t)fs.f_bavail * fs.f_frsize < LOG_SPACE_MIN);
-    }
 }
 
 /* One attempt to make durable what `batch` holds, or this incarnation. */
@@ -160,6 +127,7 @@ static bool commit(struct log_writer *w, uint64_t incarnation)
         }
         if (rc == 0) {
             if (waited) {
+                atomic_store(&w->full, false);
                 log_notice("cluster", "log commit succeeded again");
             }
             return true;
@@ -174,7 +142,7 @@ static bool commit(struct log_writer *w, uint64_t incarnation)
                 "avocetd --rejoin before",
                 env_path(entry_log_env(w->log)), error_text(rc));
         }
-        set_full(w, true);
+        atomic_store(&w->full, true);
         if (!waited) {
             log_error("cluster", "log commit: no space left; this node "
                                  "confirms nothing until there is");
@@ -262,8 +230,7 @@ static void run(void *arg)
     struct log_writer *w = arg;
     while (!w->stop || w->first != NULL) {
         bool busy = w->stop || w->first != NULL || next_trim(w) != 0;
-        (void)inbox_wait(w->in, busy ? 0 : SPACE_LOOK_MS);
-        look_at_space(w);
+        (void)inbox_wait(w->in, busy ? 0 : -1);
         busy = w->first != NULL || (!w->stop && next_trim(w) != 0);
         if (busy && !commit_first(w)) {
             break;

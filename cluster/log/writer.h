@@ -2,10 +2,9 @@
  * transaction is synced becomes the next (group commit); completions are
  * posted in order.
  *
- * A full disk is waited out: nothing is reported until it is durable. That the
- * disk is nearly full is known before (log_writer_full()), so that nothing more
- * need be begun. Any other failure of a commit stops the process, for what the
- * disk holds is then unknown.
+ * A full disk is waited out: nothing is reported until it is durable.
+ * Any other failure of a commit stops the process, for what the disk holds is
+ * then unknown.
  *
  * Owner: the functions below are the cluster thread's; the log is the log
  * thread's from start to stop. */
@@ -32,9 +31,7 @@ struct log_writer;
 struct log_writer *log_writer_start(struct entry_log *log, struct inbox *done);
 /* Copies the struct, borrows records and payloads until it is reported. */
 void log_writer_write(struct log_writer *w, const struct core_write *write);
-/* Less than LOG_SPACE_MIN is free, as of a second ago, or a commit waits for
- * space. Any thread. */
-#define LOG_SPACE_MIN (16u << 20)
+/* A commit waits for space. Any thread. */
 bool log_writer_full(const struct log_writer *w);
 void log_writer_incarnation(struct log_writer *w, uint64_t incarnation);
 /* Everything given is durable (unless the disk is full) when it returns. */

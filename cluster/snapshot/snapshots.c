@@ -188,11 +188,6 @@ void snapshots_state(struct snapshots *s, struct tables *state)
     s->state = state;
 }
 
-uint64_t snapshots_bytes(const struct snapshots *s)
-{
-    return s->state == NULL ? 0 : tables_bytes(s->state);
-}
-
 void snapshots_checkpointed(struct snapshots *s, uint64_t index)
 {
     for (uint64_t node = 0; node <= CLUSTER_NODES_MAX; node++) {

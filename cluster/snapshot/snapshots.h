@@ -54,8 +54,6 @@ void snapshots_destroy(struct snapshots *s);
 void snapshots_set_tls(struct snapshots *s, struct channel_context *tls);
 /* The state that is sent; nothing streams when it changes. */
 void snapshots_state(struct snapshots *s, struct tables *state);
-/* What a snapshot of it holds, about. */
-uint64_t snapshots_bytes(const struct snapshots *s);
 /* A checkpoint of this index became durable in it. */
 void snapshots_checkpointed(struct snapshots *s, uint64_t index);
 /* `address` NULL: unknown (fails). Ignored while one to this node runs. */

@@ -13,6 +13,8 @@ struct cluster {
     void *ctx;
     _Atomic uint64_t lease;
     _Atomic int64_t time_offset;
+    _Atomic bool paused;
+    bool behind;
 };
 
 int cluster_open(struct cluster **out, const struct cluster_options *opt,
@@ -65,6 +67,11 @@ void sim_cluster_end(struct sim_node *n)
     if (c == NULL) {
         return;
     }
+    struct resource_report report = {.storage_capacity = UINT64_C(1) << 40,
+                                     .memory_capacity = UINT64_C(1) << 34,
+                                     .behind = c->behind};
+    core_report_resources(n->core, &report);
+    atomic_store(&c->paused, core_resources(n->core)->behind != 0);
     atomic_store(&c->lease, core_lease_until(n->core));
     atomic_store(&c->time_offset, core_time_offset(n->core));
     if (c->before_sleep(c->ctx)) {
@@ -144,7 +151,26 @@ const _Atomic int64_t *cluster_time_offset(const struct cluster *c)
     return &c->time_offset;
 }
 
+void cluster_set_behind(struct cluster *c, bool behind)
+{
+    c->behind = behind;
+}
+
+const _Atomic bool *cluster_paused(const struct cluster *c)
+{
+    return &c->paused;
+}
+
 /* ---- what does not happen here */
+
+void cluster_set_state_full(struct cluster *c, bool full)
+{
+}
+
+enum cluster_refusal cluster_refusal(const struct cluster *c)
+{
+    return CLUSTER_ACCEPTS;
+}
 
 bool cluster_full(const struct cluster *c)
 {

@@ -1,0 +1,64 @@
+#include "broker/replica/pressure.h"
+
+#include "base/counter.h"
+#include "broker/replica/internal.h"
+
+static bool clears_retained(const struct replica *r,
+                            const struct command_publish *publish)
+{
+    const struct message_parts *m = &publish->message;
+    return m->retain && m->payload.len == 0 && !publish->delayed &&
+           retained_get(machine_retained(r->machine), m->topic) != NULL;
+}
+
+bool replica_refuses_publish(const struct replica *r,
+                             const struct command_publish *publish)
+{
+    enum cluster_refusal refusal = cluster_refusal(r->cluster);
+    /* A refused repeat of a QoS 2 message would free its packet id for the
+     * client but not for the machine, which would drop the next message with
+     * that id. */
+    if (refusal == CLUSTER_ACCEPTS || machine_is_repeat(r->machine, publish) ||
+        (clears_retained(r, publish) && !cluster_full(r->cluster))) {
+        return false;
+    }
+    counter_add(COUNTER_MESSAGES_DROPPED, 1);
+    counter_add(refusal == CLUSTER_REFUSES_DISK ? COUNTER_DROPPED_STORAGE_FULL
+                                                : COUNTER_DROPPED_MEMORY_FULL,
+                1);
+    return true;
+}
+
+static bool creates_session(const struct replica *r,
+                            const struct command_open *open)
+{
+    struct machine_session s;
+    return open->expiry_s != 0 &&
+           !(machine_session_get(r->machine, open->client_id, &s) && s.durable);
+}
+
+/* A new persistent session may belong to a consumer that comes to drain a
+ * group, so the first half of the disk reserve is open to it. */
+static bool reserve_is_half_used(const struct replica *r)
+{
+    struct cluster_status status;
+    cluster_status(r->cluster, &status);
+    return status.disk.available < status.disk.reserve / 2;
+}
+
+bool replica_refuses_open(const struct replica *r,
+                          const struct command_open *open)
+{
+    enum cluster_refusal refusal = cluster_refusal(r->cluster);
+    if (refusal == CLUSTER_REFUSES_MEMORY && creates_session(r, open)) {
+        counter_add(COUNTER_CLIENT_REFUSED_MEMORY, 1);
+        return true;
+    }
+    if (refusal == CLUSTER_REFUSES_DISK &&
+        (cluster_full(r->cluster) ||
+         (creates_session(r, open) && reserve_is_half_used(r)))) {
+        counter_add(COUNTER_CLIENT_REFUSED_LIMIT, 1);
+        return true;
+    }
+    return false;
+}

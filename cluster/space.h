@@ -1,0 +1,45 @@
+/* Disk space of one node: how much is left, and what to do about it.
+ *
+ * LMDB files never shrink, but they reuse their free pages. So a store's room
+ * is its own free pages plus what the file system has left, within
+ * storage_map_size. The last part of that room is a reserve: new messages are
+ * refused there, so that acknowledgements and deletions can still be written.
+ * Pure, except for space_measure_disk(). All sizes are in bytes. */
+#ifndef CLUSTER_SPACE_H
+#define CLUSTER_SPACE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* The reserve is a quarter of the capacity, up to this. */
+#define SPACE_RESERVE_MAX ((uint64_t)256 << 20)
+
+struct space_store {
+    uint64_t disk_size, disk_free; /* of the file system that holds it */
+    uint64_t file;                 /* size of its data file */
+    uint64_t used;                 /* pages of the file that hold data */
+};
+
+struct space_usage {
+    uint64_t map_size; /* storage_map_size: the limit of each file */
+    struct space_store state, log;
+    uint64_t pending; /* applied log entries that no checkpoint covers yet */
+};
+
+struct space_verdict {
+    uint64_t capacity;   /* the smaller of disk size and map size */
+    uint64_t reserve;    /* part of the capacity */
+    uint64_t room;       /* what the state can still take, reserve included */
+    uint64_t log_budget; /* old log entries that may be kept for other nodes */
+    bool low;            /* only the reserve is left: refuse new messages */
+    bool checkpoint;     /* cut a checkpoint now, to free or to measure space */
+    bool wait;           /* publishers wait for that checkpoint */
+};
+
+/* Sets disk_size and disk_free for the file system of `path`. Leaves them
+ * unchanged on an error. */
+void space_measure_disk(struct space_store *s, const char *path);
+/* `was_low` is the previous verdict's `low`, for hysteresis. */
+struct space_verdict space_assess(const struct space_usage *u, bool was_low);
+
+#endif

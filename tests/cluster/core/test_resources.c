@@ -1,0 +1,94 @@
+/* Reports of disk and memory travel to the leader, and the summary back. */
+#include "tests/cluster/core/core_fixture.h"
+
+static void report(uint64_t id, struct resource_report r)
+{
+    r.storage_capacity = 1000 * id;
+    r.memory_capacity = 100 - id;
+    core_turn(nodes[id].core, now, wall_ms(id));
+    core_report_resources(nodes[id].core, &r);
+    run(5);
+}
+
+static void start_and_report(void)
+{
+    cluster_start();
+    for (uint64_t id = 1; id <= NODES; id++) {
+        report(id, (struct resource_report){0});
+    }
+    run(300);
+}
+
+static void assert_everywhere(uint64_t behind, uint64_t disk, uint64_t memory)
+{
+    for (uint64_t id = 1; id <= NODES; id++) {
+        const struct resource_summary *s = core_resources(nodes[id].core);
+        cr_assert_eq(s->storage_capacity, 1000);
+        cr_assert_eq(s->memory_capacity, 97);
+        cr_assert_eq(s->behind, behind);
+        cr_assert_eq(s->disk_low, disk);
+        cr_assert_eq(s->memory_low, memory);
+    }
+}
+
+TestSuite(resources, .init = start_and_report, .fini = cluster_end);
+
+Test(resources, one_node_that_is_behind_pauses_all_at_once)
+{
+    assert_everywhere(0, 0, 0);
+    for (uint64_t id = 1; id <= NODES; id++) {
+        report(id, (struct resource_report){.behind = true});
+        assert_everywhere(CLUSTER_NODE_BIT(id), 0, 0);
+        report(id, (struct resource_report){0});
+        assert_everywhere(0, 0, 0);
+    }
+}
+
+Test(resources, one_node_that_is_low_on_memory_refuses_everywhere)
+{
+    report(follower_id(), (struct resource_report){.memory_low = true});
+    assert_everywhere(0, 0, CLUSTER_NODE_BIT(follower_id()));
+}
+
+Test(resources, low_disks_refuse_when_the_rest_is_no_majority)
+{
+    report(1, (struct resource_report){.disk_low = true});
+    assert_everywhere(0, 0, 0);
+    report(2, (struct resource_report){.disk_low = true});
+    assert_everywhere(0, CLUSTER_NODE_BIT(1) | CLUSTER_NODE_BIT(2), 0);
+}
+
+Test(resources, publishers_do_not_wait_for_a_node_without_space)
+{
+    report(3, (struct resource_report){.disk_low = true, .behind = true});
+    assert_everywhere(0, CLUSTER_NODE_BIT(3), 0);
+}
+
+Test(resources, a_node_that_is_down_exerts_no_pressure_but_keeps_its_capacity)
+{
+    uint64_t gone = leader_id();
+    report(gone, (struct resource_report){.behind = true, .memory_low = true});
+    for (uint64_t id = 1; id <= NODES; id++) {
+        if (id != gone) {
+            link_set(gone, id, false);
+        }
+    }
+    run(5000);
+    const struct resource_summary *s = core_resources(nodes[leader_id()].core);
+    cr_assert_neq(leader_id(), gone);
+    cr_assert_eq(s->behind | s->memory_low, 0);
+    cr_assert_eq(s->storage_capacity, 1000);
+    cr_assert_eq(s->memory_capacity, 97);
+}
+
+Test(resources, the_request_of_an_older_version_has_no_report)
+{
+    struct lease_ask ask = {.level = 1, .resources.behind = true};
+    struct buf b = {0};
+    lease_ask_encode(&ask, &b);
+    struct reader in = reader_of(bytes_of(b.data, 84));
+    cr_assert_eq(lease_ask_decode(&ask, &in), 0);
+    cr_assert_eq(ask.level, 1);
+    cr_assert_not(ask.resources.behind);
+    buf_close(&b);
+}
