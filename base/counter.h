@@ -177,6 +177,10 @@
     X(SHARED_DEAD_LETTERS_DROPPED, "shared.dead_letters.dropped")              \
     X(MESSAGES_DELAYED_UNMATCHED, "messages.delayed.unmatched")                \
     X(AUTHENTICATION_UNAVAILABLE, "authentication.unavailable")                \
+    X(CLIENT_CLOSED_MEMORY, "client.closed.memory")                            \
+    X(CLIENT_HELD_MEMORY, "client.held.memory")                                \
+    X(CLIENT_HELD_SLOW_SUBSCRIBER, "client.held.slow_subscriber")              \
+    X(SUBSCRIBE_REFUSED_MEMORY, "subscribe.refused.memory")                    \
     X(ADMIN_REFUSED_CONNECTIONS, "admin.refused.connections")
 /* clang-format on */
 

@@ -2,8 +2,10 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/log_json.h"
 #include "base/log_syslog.h"
 #include "base/mem.h"
+#include "base/text.h"
 #include "base/utf8.h"
 
 #include <assert.h>
@@ -27,6 +29,8 @@ struct log_setup {
     struct log_setup *older;
     bool timestamp;
     bool to_syslog;
+    bool json;
+    void (*tap)(enum log_level level, const char *line);
     char *format, *node; /* NULL: none */
     int fds[3];
     size_t fd_count;
@@ -59,9 +63,18 @@ static const char *level_text(enum log_level level)
     return "UNKNOWN";
 }
 
+static const char *const json_levels[] = {"error", "warning", "notice", "info",
+                                          "debug"};
+
 static char *text_copy(const char *text)
 {
     return text == NULL || text[0] == '\0' ? NULL : mem_strdup(text);
+}
+
+/* A copy that is safe in both formats; NULL if the name is empty. */
+static char *node_copy(const char *node)
+{
+    return node == NULL ? NULL : text_copy(LOG_TEXT(node, strlen(node)));
 }
 
 static void apply(unsigned mask, const struct log_setup *setup)
@@ -75,7 +88,7 @@ static void apply(unsigned mask, const struct log_setup *setup)
 void log_configure(unsigned mask, int fd, bool timestamp, const char *node)
 {
     apply(mask, &(struct log_setup){.timestamp = timestamp,
-                                    .node = text_copy(node),
+                                    .node = node_copy(node),
                                     .fds = {fd},
                                     .fd_count = 1});
 }
@@ -108,8 +121,10 @@ int log_open(const struct log_options *opt)
     file_path = text_copy(opt->file);
     struct log_setup setup = {.timestamp = opt->timestamp,
                               .to_syslog = opt->to_syslog,
+                              .json = opt->json,
+                              .tap = opt->tap,
                               .format = text_copy(opt->format),
-                              .node = text_copy(opt->node)};
+                              .node = node_copy(opt->node)};
     if (opt->to_stderr) {
         setup.fds[setup.fd_count++] = STDERR_FILENO;
     }
@@ -178,6 +193,43 @@ static void put_line(const struct log_setup *setup, const char *line,
     }
 }
 
+static size_t put_hex(char *out, uint8_t byte)
+{
+    static const char digits[] = "0123456789abcdef";
+    out[0] = '\\';
+    out[1] = 'x';
+    out[2] = digits[byte >> 4];
+    out[3] = digits[byte & 15];
+    return 4;
+}
+
+/* One event is one line of valid UTF-8, whatever an argument brought in. */
+static void sanitize(char *out, size_t size, const char *text)
+{
+    const uint8_t *p = (const uint8_t *)text;
+    size_t left = strlen(text);
+    size_t at = 0;
+    while (left > 0) {
+        size_t len = text_printable(p, left);
+        bool ascii = p[0] < 0x80;
+        if (size - at <= (ascii ? 1 : len == 0 ? 4 : len)) {
+            break;
+        }
+        if (len > 0) {
+            memcpy(out + at, p, len);
+            at += len;
+        } else if (ascii) {
+            out[at++] = ' ';
+        } else {
+            at += put_hex(out + at, p[0]);
+        }
+        len = len == 0 ? 1 : len;
+        p += len;
+        left -= len;
+    }
+    out[at] = '\0';
+}
+
 static void write_args(enum log_level level, const char *module,
                        const char *fmt, va_list ap)
 {
@@ -185,26 +237,40 @@ static void write_args(enum log_level level, const char *module,
     const struct log_setup *setup =
         atomic_load_explicit(&log_setup, memory_order_acquire);
     char line[LINE_MAX_BYTES];
+    char text[LINE_MAX_BYTES];
     size_t size = sizeof line - 1; /* room for the newline */
-    size_t text = setup->timestamp ? put_time(line, size, setup) : 0;
-    bool named = setup->node != NULL;
-    size_t at =
-        advance(text,
-                snprintf(line + text, size - text, "%s %s %s%s%s",
-                         level_text(level), module, named ? "node=" : "",
-                         named ? setup->node : "", named ? " " : ""),
-                size);
-    errno = saved;
-    size_t len = advance(at, vsnprintf(line + at, size - at, fmt, ap), size);
-    /* One event is one line, whatever an argument brought in. */
-    for (size_t i = 0; i < len; i++) {
-        if ((unsigned char)line[i] < 0x20 || line[i] == 0x7f) {
-            line[i] = ' ';
-        }
+    if (vsnprintf(line, size, fmt, ap) < 0) {
+        line[0] = '\0';
+    }
+    sanitize(text, sizeof text, line);
+    size_t stamp = 0;
+    size_t len = 0;
+    if (setup->json) {
+        char now[STAMP_MAX];
+        struct log_event event = {
+            .time =
+                setup->timestamp ? clock_rfc3339(clock_wall_ms(), now) : NULL,
+            .level = json_levels[level],
+            .module = module,
+            .node = setup->node,
+            .format = fmt,
+            .text = text};
+        len = log_json_format(line, size, &event);
+    } else {
+        bool named = setup->node != NULL;
+        stamp = setup->timestamp ? put_time(line, size, setup) : 0;
+        len = advance(stamp,
+                      snprintf(line + stamp, size - stamp, "%s %s %s%s%s%s",
+                               level_text(level), module, named ? "node=" : "",
+                               named ? setup->node : "", named ? " " : "",
+                               text),
+                      size);
     }
     if (setup->to_syslog) { /* which has its own time */
-        line[len] = '\0';
-        log_syslog_write(level, line + text);
+        log_syslog_write(level, line + stamp);
+    }
+    if (setup->tap != NULL) {
+        setup->tap(level, line);
     }
     line[len] = '\n';
     put_line(setup, line, len + 1);
@@ -231,24 +297,15 @@ void fatal(const char *module, const char *fmt, ...)
     abort();
 }
 
-/* The character as it is? Not those that control a terminal, C1 included:
- * U+009B begins a command as ESC [ does. */
-static bool is_plain(const uint8_t *p, size_t size)
-{
-    bool control = p[0] < 0x20 || p[0] == 0x7F ||
-                   (size == 2 && p[0] == 0xC2 && p[1] < 0xA0);
-    return size > 0 && !control && p[0] != '"' && p[0] != '\\';
-}
-
 const char *log_escape(char *out, size_t out_size, const void *text, size_t len)
 {
-    static const char digits[] = "0123456789abcdef";
     assert(out_size > 0);
     const uint8_t *p = text;
     size_t at = 0;
     for (size_t i = 0, size = 0; i < len; i += size) {
         size = utf8_character(p + i, len - i);
-        bool plain = is_plain(p + i, size);
+        bool plain =
+            text_printable(p + i, len - i) > 0 && p[i] != '"' && p[i] != '\\';
         size = size == 0 ? 1 : size;
         if (out_size - at <= (plain ? size : 4 * size)) {
             break;
@@ -256,12 +313,9 @@ const char *log_escape(char *out, size_t out_size, const void *text, size_t len)
         for (size_t k = i; k < i + size; k++) {
             if (plain) {
                 out[at++] = (char)p[k];
-                continue;
+            } else {
+                at += put_hex(out + at, p[k]);
             }
-            out[at++] = '\\';
-            out[at++] = 'x';
-            out[at++] = digits[p[k] >> 4];
-            out[at++] = digits[p[k] & 15];
         }
     }
     out[at] = '\0';

@@ -1,7 +1,13 @@
 /* Logging: one line per event, `key=value` words, written with one write(2).
  * Owner: any thread. Pure modules never log; edges log once, where a decision
  * is made. Never a payload, never a secret; text from clients goes through
- * LOG_TEXT so that control characters are escaped. */
+ * LOG_TEXT so that control characters are escaped.
+ *
+ * A key has one meaning in all modules. `node` is the name of this node and is
+ * added here. Others: peer_node (another node's id), address (HOST:PORT of the
+ * remote end), client, user, listener, topic, queue, plugin, worker, code (an
+ * MQTT reason code), reason (a cause in words), count, bytes, duration_ms. A
+ * value that may contain spaces goes in double quotes. */
 #ifndef BROKER_BASE_LOG_H
 #define BROKER_BASE_LOG_H
 
@@ -38,6 +44,10 @@ struct log_options {
     const char *file; /* appended to, made when it is not there; NULL: none */
     bool to_syslog;
     int facility; /* of syslog(3) */
+    bool json;    /* one JSON object per line (log_json.h); ignores `format` */
+    /* Also receives each line, on the thread that logs. It must not log. NULL:
+     * none. */
+    void (*tap)(enum log_level level, const char *line);
 };
 /* Instead of log_configure(), at start and on reload, on one thread at a time.
  * 0, or ERR_IO with errno when the file cannot be opened: then the log stays
@@ -69,7 +79,7 @@ void fatal(const char *module, const char *fmt, ...)
     __attribute__((noreturn, format(printf, 2, 3)));
 
 /* Copies at most `out_size - 1` bytes of `text` into `out`, escaping quotes,
- * backslashes, control characters and what is no UTF-8 as \xNN; always
+ * backslashes, and all that text_printable() rejects as \xNN; always
  * terminated; returns out. */
 const char *log_escape(char *out, size_t out_size, const void *text,
                        size_t len);
