@@ -71,6 +71,8 @@ struct config {
     bool log_stderr, log_stdout;
     char *log_file; /* NULL: none */
     bool log_timestamp;
+    bool log_json;  /* log_format json */
+    bool log_topic; /* log_dest topic */
 
     /* storage */
     char *data_dir;                     /* persistence_location */
@@ -188,5 +190,8 @@ bool config_item_next(struct reader *r, struct config_item *out);
  * error (256 bytes): the value is wrong, or the option is the nodes' own. */
 int config_share(struct config *c, struct bytes name, struct bytes value,
                  char *error);
+/* Appends a value that config_share() accepts in the form to store: "1MB"
+ * becomes "1000000". The state machine and older nodes read only this form. */
+void config_normalize(struct bytes name, struct bytes value, struct buf *out);
 
 #endif

@@ -5,6 +5,7 @@
 #include "base/error.h"
 #include "base/mem.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -214,6 +215,19 @@ static int store(struct config *c, const struct config_option *o,
     }
     free(text);
     return p.failures > 0 ? ERR_SYNTAX : 0;
+}
+
+void config_normalize(struct bytes name, struct bytes value, struct buf *out)
+{
+    char error[ERROR_SIZE];
+    struct config *scratch = mem_zalloc(1, sizeof(*scratch));
+    int rc = config_share(scratch, name, value, error);
+    assert(rc == 0);
+    char *key = mem_strndup((const char *)name.p, name.len);
+    const struct config_option *o = config_option_find(key);
+    put_value(out, o, config_option_slot(o, scratch));
+    mem_free(key);
+    mem_free(scratch);
 }
 
 int config_share(struct config *c, struct bytes name, struct bytes value,

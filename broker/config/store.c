@@ -228,6 +228,16 @@ static bool is_one_word(struct config_parser *p, const struct config_option *o)
     return false;
 }
 
+/* Two limits adapt by themselves until their option is set. */
+static void end_automatic(struct session_limits *limits, const void *slot)
+{
+    if (slot == &limits->receive_max_lenient) {
+        limits->receive_max_qos2_only = false;
+    } else if (slot == &limits->inflight_max) {
+        limits->inflight_adaptive = false;
+    }
+}
+
 void config_option_store(struct config_parser *p, const struct config_option *o)
 {
     void *base = p->config;
@@ -251,5 +261,10 @@ void config_option_store(struct config_parser *p, const struct config_option *o)
             l->tls.enabled = true;
         }
     }
-    store(p, o, config_option_slot(o, base));
+    unsigned failures = p->failures;
+    void *slot = config_option_slot(o, base);
+    store(p, o, slot);
+    if (p->failures == failures) {
+        end_automatic(&p->config->limits, slot);
+    }
 }
