@@ -117,9 +117,9 @@ class Broker:
 
 
 @contextlib.contextmanager
-def cluster(count):
+def cluster(count, name="avocet"):
     """`count` nodes on all cores."""
-    nodes = [Broker("avocet", core="", number=i + 1) for i in range(count)]
+    nodes = [Broker(name, core="", number=i + 1) for i in range(count)]
     with contextlib.ExitStack() as stack:
         for n in nodes:
             n.members = nodes if count > 1 else ()
