@@ -1,36 +1,46 @@
 #!/usr/bin/env bash
-# A three-node Avocet cluster on this machine, loopback only.
+# Runs a three-node Avocet cluster on this machine, on loopback only.
 #
-#   deploy/quickstart.sh            install what is missing, build, start, demonstrate
-#   deploy/quickstart.sh start      the same without the demonstration
-#   deploy/quickstart.sh demo       the demonstration again
-#   deploy/quickstart.sh status     what runs
-#   deploy/quickstart.sh kill N     kill -9 of node N (1 to 3)
+#   deploy/quickstart.sh            install missing packages, build, start, run the demo
+#   deploy/quickstart.sh start      the same without the demo
+#   deploy/quickstart.sh demo       run the demo again
+#   deploy/quickstart.sh env        print shell settings for avocetctl and the manual:
+#                                   eval "$(deploy/quickstart.sh env)"
+#   deploy/quickstart.sh status     show the state of each node
+#   deploy/quickstart.sh kill N     kill node N (1 to 3) with SIGKILL
 #   deploy/quickstart.sh start N    start node N again
-#   deploy/quickstart.sh stop       end exactly what this script started
-#   deploy/quickstart.sh cafile     print the path of the authority's certificate
+#   deploy/quickstart.sh stop       stop the nodes that this script started
+#   deploy/quickstart.sh cafile     print the path of the CA certificate
 #
-# MQTT on 1883, 1884, 1885; over TLS on 8883, 8884, 8885; over WebSocket on 8083,
-# 8084, 8085 at /mqtt; HTTP on 18083, 18084, 18085. State, logs and certificates
-# (made here, good for localhost, 127.0.0.1 and ::1) are in
-# build/quickstart (AVOCET_QUICKSTART_DIR to choose). The administrator is
-# "admin"; the password is AVOCET_ADMIN_PASSWORD if that is set when the nodes
-# start, else the one of the last time, else a generated one.
+# Ports of nodes 1 to 3: MQTT 1883-1885, TLS 8883-8885, WebSocket 8083-8085 (path
+# /mqtt), HTTP 18083-18085, cluster 17881-17883.
+#
+# Environment:
+#   AVOCET_ADMIN_PASSWORD      password of the user "admin". Default: the password of
+#                              the previous start, or a generated one
+#   AVOCET_QUICKSTART_DIR      data, logs and certificates. Default: build/quickstart
+#   AVOCET_QUICKSTART_OFFSET   number that is added to every port. Default: 0
+#   AVOCET_QUICKSTART_BIN      directory with avocetd and avocetctl; skips the build
 set -euo pipefail
 
 root=$(cd "$(dirname "$0")/.." && pwd)
 home=${AVOCET_QUICKSTART_DIR:-$root/build/quickstart}
-daemon=$root/build/release/admin/avocetd
+bin=$(realpath -m "${AVOCET_QUICKSTART_BIN:-$root/build/release/admin}")
+daemon=$bin/avocetd
+offset=${AVOCET_QUICKSTART_OFFSET:-0}
 nodes=(1 2 3)
-mqtt_port() { echo $((1882 + $1)); }
-tls_port() { echo $((8882 + $1)); }
-ws_port() { echo $((8082 + $1)); }
-http_port() { echo $((18082 + $1)); }
+mqtt_port() { echo $((1882 + offset + $1)); }
+tls_port() { echo $((8882 + offset + $1)); }
+ws_port() { echo $((8082 + offset + $1)); }
+http_port() { echo $((18082 + offset + $1)); }
 ports() { echo "$(mqtt_port "$1") $(tls_port "$1") $(ws_port "$1") $(http_port "$1") $(peer_port "$1")"; }
-peer_port() { echo $((17880 + $1)); }
+peer_port() { echo $((17880 + offset + $1)); }
 
 say() { printf '%s\n' "$*"; }
 die() { printf 'quickstart: %s\n' "$*" >&2; exit 1; }
+
+[[ $offset =~ ^(0|[1-9][0-9]{0,4})$ ]] && [ "$offset" -le 47000 ] ||
+    die "AVOCET_QUICKSTART_OFFSET must be a number from 0 to 47000, not '$offset'"
 
 # ---- what runs: only processes that this script started, of this binary
 pid_of() {
@@ -64,10 +74,10 @@ prepare_password() {
     if [ -z "$wanted" ]; then
         [ ! -s "$file" ] || return 0
         secret | cut -c1-20 >"$file"
-        say "Administrator: user admin, password $(cat "$file") (kept in $file)"
+        say "Administrator: user admin, password $(cat "$file") (stored in $file)"
     elif [ "$wanted" != "$(cat "$file" 2>/dev/null)" ]; then
         if any_runs; then
-            say "AVOCET_ADMIN_PASSWORD is a new password: it holds after '$0 stop' and '$0 start'."
+            say "AVOCET_ADMIN_PASSWORD has changed. The new password takes effect after '$0 stop' and '$0 start'."
         else
             printf '%s\n' "$wanted" >"$file"
         fi
@@ -77,8 +87,8 @@ prepare_password() {
 # An authority, and for each node a certificate: for TLS clients, and by which
 # the nodes know one another. What is there stays.
 prepare_certificates() {
-    "$root/build/release/admin/avocetctl" certs "$home/tls" --nodes 3 >"$home/certs.log" 2>&1 ||
-        die "the certificates could not be made: $home/certs.log"
+    "$bin/avocetctl" certs "$home/tls" --nodes 3 >"$home/certs.log" 2>&1 ||
+        die "cannot create the certificates; see $home/certs.log"
 }
 
 prepare() {
@@ -91,7 +101,7 @@ prepare() {
     for n in "${nodes[@]}"; do
         mkdir -p "$home/node$n"
         {
-            echo "# Node $n of the quickstart: loopback only, so nobody needs a name."
+            echo "# Node $n of the quickstart: loopback only, so anonymous clients are allowed."
             echo "allow_anonymous true"
             echo "listener $(mqtt_port "$n") 127.0.0.1"
             echo "listener $(tls_port "$n") 127.0.0.1"
@@ -121,11 +131,15 @@ prepare() {
 }
 
 build() {
+    if [ -n "${AVOCET_QUICKSTART_BIN:-}" ]; then
+        [ -x "$daemon" ] || die "AVOCET_QUICKSTART_BIN: $daemon is not an executable file"
+        return
+    fi
     "$root/deploy/dependencies.sh" build
     say "Building (build/release) ..."
     (cd "$root" && cmake --preset release >/dev/null &&
         cmake --build --preset release -j "$(nproc)" -- -s) >"$home/build.log" 2>&1 ||
-        { tail -n 30 "$home/build.log" >&2; die "the build failed: $home/build.log"; }
+        { tail -n 30 "$home/build.log" >&2; die "the build failed; see $home/build.log"; }
 }
 
 # ---- nodes
@@ -134,7 +148,7 @@ need_ports() {
     pid_of "$n" >/dev/null && return
     for port in $(ports "$n"); do
         if port_open "$port"; then
-            die "port $port is in use by another program, node $n needs it: stop that program (see 'ss -ltnp sport = :$port')"
+            die "node $n needs port $port, which is in use. Stop the program that uses it (see 'ss -ltnp sport = :$port'), or set AVOCET_QUICKSTART_OFFSET=100 to move all ports"
         fi
     done
 }
@@ -142,7 +156,7 @@ need_ports() {
 start_node() {
     local n=$1 i
     if pid_of "$n" >/dev/null; then
-        say "Node $n runs already (pid $(pid_of "$n"))."
+        say "Node $n is already running (pid $(pid_of "$n"))."
         return
     fi
     need_ports "$n"
@@ -156,7 +170,7 @@ start_node() {
         sleep 0.1
     done
     tail -n 5 "$home/node$n/log" >&2
-    die "node $n did not start: $home/node$n/log"
+    die "node $n did not start; see $home/node$n/log"
 }
 
 wait_healthy() {
@@ -164,10 +178,10 @@ wait_healthy() {
     for n in "$@"; do
         for ((i = 0; i < 300; i++)); do
             healthy "$n" && break
-            pid_of "$n" >/dev/null || die "node $n ended: $home/node$n/log"
+            pid_of "$n" >/dev/null || die "node $n exited; see $home/node$n/log"
             sleep 0.1
         done
-        healthy "$n" || die "node $n does not serve after 30 seconds: $home/node$n/log"
+        healthy "$n" || die "node $n is not ready after 30 seconds; see $home/node$n/log"
     done
 }
 
@@ -180,7 +194,10 @@ start_all() {
     for n in "${nodes[@]}"; do start_node "$n"; done
     say "Waiting for a quorum ..."
     wait_healthy "${nodes[@]}"
-    say "Three nodes serve: MQTT 1883 1884 1885, TLS 8883 8884 8885, WebSocket 8083 8084 8085, HTTP 18083 18084 18085."
+    say "The cluster is ready."
+    for n in "${nodes[@]}"; do
+        say "   node $n: MQTT $(mqtt_port "$n"), TLS $(tls_port "$n"), WebSocket $(ws_port "$n"), dashboard http://127.0.0.1:$(http_port "$n")"
+    done
 }
 
 # One node: it serves again as soon as two of three run.
@@ -189,26 +206,26 @@ start_one() {
     start_node "$n"
     for ((i = 0; i < 100; i++)); do
         if healthy "$n"; then
-            say "Node $n serves."
+            say "Node $n is ready."
             return
         fi
         sleep 0.1
     done
-    say "Node $n runs, but does not serve yet: are two of the three nodes running?"
+    say "Node $n is running but not ready. A quorum needs two of the three nodes."
 }
 
 kill_node() {
     local pid
-    pid=$(pid_of "$1") || die "node $1 does not run"
+    pid=$(pid_of "$1") || die "node $1 is not running"
     kill -9 "$pid"
     while pid_of "$1" >/dev/null; do sleep 0.05; done
     rm -f "$home/node$1/pid"
-    say "Node $1 (pid $pid) was killed with -9."
+    say "Killed node $1 (pid $pid) with SIGKILL."
 }
 
 stop_all() {
     local n pid i
-    any_runs || say "No node runs."
+    any_runs || say "No node is running."
     for n in "${nodes[@]}"; do
         pid=$(pid_of "$n") || continue
         kill "$pid"
@@ -217,7 +234,7 @@ stop_all() {
             sleep 0.1
         done
         if pid_of "$n" >/dev/null; then
-            say "Node $n did not end by itself within 15 seconds: killing it."
+            say "Node $n did not stop within 15 seconds; sending SIGKILL."
             kill -9 "$pid"
         fi
         say "Node $n stopped."
@@ -230,75 +247,83 @@ status() {
         if ! pid=$(pid_of "$n"); then
             say "node $n: not running"
         elif healthy "$n"; then
-            say "node $n: serving (pid $pid, MQTT $(mqtt_port "$n"), HTTP $(http_port "$n"))"
+            say "node $n: ready (pid $pid, MQTT $(mqtt_port "$n"), HTTP $(http_port "$n"))"
         else
-            say "node $n: running, not serving (pid $pid; is there a quorum?)"
+            say "node $n: running, not ready (pid $pid; a quorum needs two nodes)"
         fi
     done
+}
+
+# The output names the password file and not the password, so it is safe to display.
+print_env() {
+    [ -s "$home/admin-password" ] || die "the cluster has not been set up; run '$0 start' first"
+    printf 'export PATH=%q:"$PATH"\n' "$bin"
+    printf 'export AVOCET_URL=http://127.0.0.1:%d\n' "$(http_port 1)"
+    printf 'export AVOCET_ADMIN_PASSWORD="$(cat %q)"\n' "$(realpath "$home/admin-password")"
 }
 
 # ---- the demonstration
 demo() {
     local n tmp sub_a sub_b got
     for n in "${nodes[@]}"; do
-        healthy "$n" || die "node $n does not serve: run '$0 start' first"
+        healthy "$n" || die "node $n is not ready; run '$0 start' first"
     done
     tmp=$(mktemp -d)
     # shellcheck disable=SC2064
     trap "rm -rf '$tmp'" RETURN
 
     say ""
-    say "1. An order that is not paid in 5 seconds is closed - although the node that took it dies. One that is paid is not."
-    mosquitto_sub -p 1884 -i shop -c -q 1 -t 'orders/+/close' -W 15 -C 1 -v >"$tmp/order" &
+    say "1. Delayed messages: an unpaid order is closed after 5 seconds, even if a node fails."
+    mosquitto_sub -p "$(mqtt_port 2)" -i shop -c -q 1 -t 'orders/+/close' -W 15 -C 1 -v >"$tmp/order" &
     sub_a=$!
     sleep 1
-    mosquitto_pub -p 1883 -q 1 -t '$delayed/5;id=order-41/orders/41/close' -m 'not paid in time'
-    mosquitto_pub -p 1883 -q 1 -t '$delayed/5;id=order-42/orders/42/close' -m 'not paid in time'
-    say "   published to node 1: \$delayed/5;id=order-41/orders/41/close and the same for order 42"
-    mosquitto_pub -p 1885 -q 1 -t '$delayed/0;id=order-41/orders/41/close' -n
-    say "   order 41 is paid: an empty message of that name, to node 3, takes its timeout back"
+    mosquitto_pub -p "$(mqtt_port 1)" -q 1 -t '$delayed/5;id=order-41/orders/41/close' -m 'not paid in time'
+    mosquitto_pub -p "$(mqtt_port 1)" -q 1 -t '$delayed/5;id=order-42/orders/42/close' -m 'not paid in time'
+    say "   Scheduled time-outs for orders 41 and 42 on node 1: \$delayed/5;id=order-41/orders/41/close"
+    mosquitto_pub -p "$(mqtt_port 3)" -q 1 -t '$delayed/0;id=order-41/orders/41/close' -n
+    say "   Order 41 is paid. An empty message with the same id, sent to node 3, cancels its time-out."
     kill_node 1 | sed 's/^/   /'
     wait "$sub_a" || die "the delayed message did not arrive"
-    grep -q '^orders/42/close' "$tmp/order" || die "order 41 was closed although it is paid"
-    say "   received at node 2: $(cat "$tmp/order")"
+    grep -q '^orders/42/close' "$tmp/order" || die "the cancelled time-out of order 41 was delivered"
+    say "   Received on node 2: $(cat "$tmp/order")"
     start_node 1
     wait_healthy 1
-    say "   node 1 is back."
+    say "   Restarted node 1."
 
     say ""
-    say "2. Two consumers on two nodes share the work of one group."
-    mosquitto_sub -p 1884 -q 1 -t '$share/workers/jobs' -W 6 >"$tmp/a" 2>/dev/null &
+    say "2. Shared subscriptions: two consumers on different nodes share the jobs of one group."
+    mosquitto_sub -p "$(mqtt_port 2)" -q 1 -t '$share/workers/jobs' -W 6 >"$tmp/a" 2>/dev/null &
     sub_a=$!
-    mosquitto_sub -p 1885 -q 1 -t '$share/workers/jobs' -W 6 >"$tmp/b" 2>/dev/null &
+    mosquitto_sub -p "$(mqtt_port 3)" -q 1 -t '$share/workers/jobs' -W 6 >"$tmp/b" 2>/dev/null &
     sub_b=$!
     sleep 1
-    seq 1 20 | mosquitto_pub -p 1883 -q 1 -t jobs -l
+    seq 1 20 | mosquitto_pub -p "$(mqtt_port 1)" -q 1 -t jobs -l
     wait "$sub_a" || true
     wait "$sub_b" || true
     got=$(cat "$tmp/a" "$tmp/b" | sort -n | uniq | wc -l)
-    say "   20 jobs published to node 1: $(wc -l <"$tmp/a") done at node 2, $(wc -l <"$tmp/b") at node 3, $got different ones."
+    say "   Published 20 jobs to node 1. Received $(wc -l <"$tmp/a") on node 2 and $(wc -l <"$tmp/b") on node 3, $got distinct."
     [ "$got" -eq 20 ] || die "jobs are missing"
 
     say ""
-    say "3. A retained value set on one node is read on another."
-    mosquitto_pub -p 1883 -q 1 -r -t 'sensors/1/temperature' -m '21.5'
-    got=$(mosquitto_sub -p 1885 -t 'sensors/#' -C 1 -W 5 -v) || die "the retained value did not arrive"
-    say "   set on node 1, read on node 3: $got"
+    say "3. Retained messages are replicated to every node."
+    mosquitto_pub -p "$(mqtt_port 1)" -q 1 -r -t 'sensors/1/temperature' -m '21.5'
+    got=$(mosquitto_sub -p "$(mqtt_port 3)" -t 'sensors/#' -C 1 -W 5 -v) || die "the retained message did not arrive"
+    say "   Published to node 1, read from node 3: $got"
 
     say ""
-    say "Try next:"
-    say "   mosquitto_sub -p 1885 -t '#' -v"
-    say "   mosquitto_pub -p 1883 -q 1 -t '\$delayed/10/hello' -m 'ten seconds later'"
-    say "   curl -u admin:\$(cat $home/admin-password) http://127.0.0.1:18083/api/v5/nodes"
-    say "   mosquitto_sub -p 8884 --cafile \$(deploy/quickstart.sh cafile) -t 'orders/#' -v"
+    say "Next steps (docs/getting-started.md):"
+    say "   eval \"\$(deploy/quickstart.sh env)\"; avocetctl cluster status"
+    say "   mosquitto_sub -p $(mqtt_port 3) -t '#' -v &"
+    say "   mosquitto_pub -p $(mqtt_port 1) -q 1 -t '\$delayed/10/hello' -m 'ten seconds later'"
     say "   deploy/quickstart.sh kill 2; deploy/quickstart.sh status; deploy/quickstart.sh start 2"
     say "   deploy/quickstart.sh stop"
+    say "Dashboard: http://127.0.0.1:$(http_port 1) (user admin, password in $home/admin-password)"
 }
 
 number() {
     case "${1:-}" in
     1 | 2 | 3) ;;
-    *) die "which node? 1, 2 or 3" ;;
+    *) die "the node number must be 1, 2 or 3" ;;
     esac
 }
 
@@ -310,13 +335,14 @@ all)
 start)
     if [ $# -gt 1 ]; then
         number "$2"
-        [ -x "$daemon" ] && [ -r "$home/node$2/avocet.conf" ] || die "nothing is prepared: run '$0 start' first"
+        [ -x "$daemon" ] && [ -r "$home/node$2/avocet.conf" ] || die "the cluster has not been set up; run '$0 start' first"
         start_one "$2"
     else
         start_all
     fi
     ;;
 demo) demo ;;
+env) print_env ;;
 status) status ;;
 kill)
     number "${2:-}"
@@ -324,8 +350,8 @@ kill)
     ;;
 stop) stop_all ;;
 cafile)
-    [ -s "$home/tls/ca.crt" ] || die "no certificates yet: run '$0 start' first"
+    [ -s "$home/tls/ca.crt" ] || die "there are no certificates yet; run '$0 start' first"
     say "$home/tls/ca.crt"
     ;;
-*) die "usage: $0 [start [N] | demo | status | kill N | stop | cafile]" ;;
+*) die "usage: $0 [start [N] | demo | env | status | kill N | stop | cafile]" ;;
 esac
