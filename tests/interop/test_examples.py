@@ -1,7 +1,7 @@
 #!/usr/bin/python3
-"""The examples of deploy/examples, as they are. Paho for Java is none of Debian's
-packages: PAHO_JAVA names its jar, without which paho/ stands in for it. Dapr and
-Octopus are a client on their library (Paho for Go) with the files' settings."""
+"""Runs the examples in deploy/examples unchanged. Debian does not ship Paho for
+Java, so its example runs only when PAHO_JAVA names the jar. Dapr and Octopus are
+not run: their settings are applied to the library that both use, Paho for Go."""
 import os
 import pathlib
 import queue
@@ -91,19 +91,22 @@ class ConsumerTest(unittest.TestCase):
         second = self.start(command(heir))
         self.assertEqual(second.says(), "begin jobs 60")
 
-    def test_java(self):
-        jars = os.environ.get("PAHO_JAVA")
-        if jars is None:
-            jars = "%s:%s" % (self.dir, JARS)
-            subprocess.run(["javac", "-cp", JARS, "-d", self.dir,
-                            *HERE.glob("paho/**/*.java")], check=True,
-                           timeout=120)
-        subprocess.run(["javac", "-Xlint:all", "-Werror", "-cp", jars, "-d",
-                        self.dir, EXAMPLES / "Consumer.java"], check=True,
-                       timeout=120)
-        self.check(lambda name: ["java", *JAVA, "-cp",
-                                 "%s:%s" % (self.dir, jars), "Consumer",
-                                 "tcp://127.0.0.1:%d" % self.node.mqtt, name])
+    def check_java(self, name, jars):
+        subprocess.run(["javac", "-Xlint:all,-path", "-Werror", "-cp", jars,
+                        "-d", self.dir, EXAMPLES / (name + ".java")],
+                       check=True, timeout=120)
+        self.check(lambda client: ["java", *JAVA, "-cp",
+                                   "%s:%s" % (self.dir, jars), name,
+                                   "tcp://127.0.0.1:%d" % self.node.mqtt,
+                                   client])
+
+    def test_java_with_fusesource(self):
+        self.check_java("FusesourceConsumer", JARS)
+
+    @unittest.skipUnless(os.environ.get("PAHO_JAVA"),
+                         "PAHO_JAVA does not name the jar of Paho for Java")
+    def test_java_with_paho(self):
+        self.check_java("Consumer", os.path.abspath(os.environ["PAHO_JAVA"]))
 
     def test_python(self):
         self.check(lambda name: ["/usr/bin/python3", EXAMPLES / "consumer.py",
