@@ -23,8 +23,7 @@ install(FILES completion/avocetctl.zsh RENAME _avocetctl
 # that use a node
 install(FILES ${PROJECT_SOURCE_DIR}/plugins/api/avocet_plugin.h
   DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/avocet)
-install(FILES ${PROJECT_SOURCE_DIR}/plugins/README.md
-  DESTINATION ${CMAKE_INSTALL_DOCDIR} RENAME plugins.md)
+install(DIRECTORY ${PROJECT_SOURCE_DIR}/docs/ DESTINATION ${CMAKE_INSTALL_DOCDIR})
 file(GLOB examples CONFIGURE_DEPENDS examples/*)
 install(FILES ${PROJECT_SOURCE_DIR}/plugins/example/example.c avocet.conf
   ${examples} DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples)

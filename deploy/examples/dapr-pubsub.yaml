@@ -1,5 +1,5 @@
 # Dapr's publish and subscribe over MQTT. Also for type pubsub.mqtt, of older
-# releases. What it reads from the secret "mqtt" deploy/README.md says.
+# releases. docs/clients.md shows how to create the secret "mqtt".
 apiVersion: dapr.io/v1alpha1
 kind: Component
 metadata:

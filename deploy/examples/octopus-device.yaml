@@ -1,5 +1,5 @@
 # A device of Rancher's Octopus that tells its state over MQTT: the part below
-# "mqtt" is the same for every adaptor. The secret: see deploy/README.md.
+# "mqtt" is the same for every adaptor. The secret: see docs/clients.md.
 apiVersion: edge.cattle.io/v1alpha1
 kind: DeviceLink
 metadata:

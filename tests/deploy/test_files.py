@@ -8,6 +8,7 @@ import re
 import shutil
 import subprocess
 import tempfile
+import textwrap
 import unittest
 
 import yaml
@@ -95,6 +96,7 @@ class PackageTest(Files):
             "usr/share/bash-completion/completions/avocetctl": 0o644,
             "usr/share/zsh/vendor-completions/_avocetctl": 0o644,
             "usr/share/doc/avocet/copyright": 0o644,
+            "usr/share/doc/avocet/plugins.md": 0o644,
             "DEBIAN/postinst": 0o755, "DEBIAN/prerm": 0o755,
             "DEBIAN/postrm": 0o755,
         }
@@ -107,8 +109,9 @@ class PackageTest(Files):
         self.assertFalse((self.root / "usr/local").exists())
 
     def test_it_brings_what_a_plugin_is_built_with(self):
-        command = re.search(r"^    (gcc .* -I/usr/include/avocet .*)$",
-                            (ROOT / "plugins/README.md").read_text(), re.M)
+        command = re.search(r"^(gcc .* -I/usr/include/avocet .*)$",
+                            (ROOT / "docs/writing-plugins.md").read_text(),
+                            re.M)
         words = command.group(1).replace("/usr/", "%s/usr/" % self.root)
         r = run(*words.split(), "-Werror", cwd=self.scratch())
         self.assertEqual(r.returncode, 0, r.stderr)
@@ -311,39 +314,32 @@ class OthersTest(Files):
                           "--test-config", env=env)
 
     def test_configurations_in_the_manuals(self):
-        """Every block of lines that are all options is valid as it stands, with
-        other places for its files."""
+        """Every `conf` block is valid, with its paths moved to a scratch
+        directory."""
         scratch = self.scratch()
         self.succeeds(BUILD / "admin/avocetctl", "certs", scratch / "tls",
-                      "--nodes", 3)
+                      "--nodes", 4)
         for kind in ("crt", "key"):
             (scratch / ("tls/node1." + kind)).rename(scratch /
                                                      ("tls/node." + kind))
-        self.succeeds("gcc", "-shared", "-fPIC", "-I", ROOT / "plugins", "-o",
-                      scratch / "example.so", ROOT / "plugins/example/example.c")
+        self.succeeds("gcc", "-shared", "-fPIC", "-I", ROOT / "plugins/api",
+                      "-o", scratch / "example.so", ROOT / "plugins/example/example.c")
         self.succeeds("openssl", "genrsa", "-out", scratch / "issuer.key")
         self.succeeds("openssl", "rsa", "-in", scratch / "issuer.key",
                       "-pubout", "-out", scratch / "issuer.pem")
         (scratch / "passwd").touch(0o600)
-        options = re.compile("|".join(
-            name.replace("*", ".*") for name in
-            table("broker/config/options.c", r'\{"([a-z0-9_.]+\*?)",')))
         tested = []
-        for name in ("README.md", "deploy/README.md", "plugins/README.md"):
-            text = (ROOT / name).read_text()
-            for block in re.findall(r"(?:^    \S.*\n)+", text, re.M):
-                words = [line.split()[0] for line in block.splitlines()]
-                if not all(map(options.fullmatch, words)) or \
-                        words[0] == "user":  # of an ACL file
-                    continue
+        for page in sorted(ROOT.glob("docs/*.md")):
+            for _, block in re.findall(r"^( *)```conf\n(.*?)^\1```$",
+                                       page.read_text(), re.M | re.S):
                 block = re.sub("/(etc|run|var/lib|usr/lib)/avocet",
-                               str(scratch), block)
+                               str(scratch), textwrap.dedent(block))
                 path = scratch / "avocet.conf"
                 path.write_text(block)
-                with self.subTest(name + ": " + words[0]):
+                with self.subTest(page.name + ": " + block.splitlines()[0]):
                     self.succeeds(BUILD / "admin/avocetd", "--config", path,
                                   "--test-config")
-                tested.append(words[0])
+                tested.append(block)
         self.assertGreater(len(tested), 10, tested)
 
     @unittest.skipUnless(shutil.which("haproxy"), "haproxy is not installed")

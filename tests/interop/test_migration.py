@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Moving from another broker, as deploy/README.md says: both run, and its bridge
+"""Moving from another broker, as docs/migration.md says: both run, and its bridge
 carries what is published at either. Here the other one is Mosquitto."""
 import pathlib
 import re
@@ -8,7 +8,7 @@ import unittest
 from interop import Cluster, mqtt, wait_until
 from test_bridge import Mosquitto
 
-README = pathlib.Path(__file__).resolve().parents[2] / "deploy/README.md"
+PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs/migration.md"
 
 
 class MigrationTest(unittest.TestCase):
@@ -23,8 +23,8 @@ class MigrationTest(unittest.TestCase):
         before = self.client(old.port, "before")
         before.publish("kept/1", "old", qos=1, retain=True)
 
-        text = re.search(r"^( +connection old\n(?: +\S.*\n)+)",
-                         README.read_text(), re.M).group(1)
+        text = re.search(r"^(connection old\n(?:\w.*\n)+)",
+                         PAGE.read_text(), re.M).group(1)
         lines = [line.strip() for line in text.splitlines()
                  if "remote_" not in line]
         lines = [re.sub(r"^address .*", "address 127.0.0.1:%d" % old.port, line)

@@ -107,16 +107,18 @@ del library, name
 
 
 class TableTest(unittest.TestCase):
-    def test_the_readme_s_table_is_what_is_run(self):
-        with open(os.path.join(HERE, "README.md")) as f:
+    def test_the_manual_lists_the_schemes_that_are_run(self):
+        with open(os.path.join(HERE, "../../docs/clients.md")) as f:
             rows = [[cell.strip() for cell in line.strip("|\n").split("|")]
                     for line in f if line.startswith("| ")]
-        first = next(i for i, row in enumerate(rows) if row[0] == "transport")
-        self.assertEqual(rows[first][2:], [str(each) for each in LIBRARIES])
-        shown = [row[2:] for row in rows[first + 1:first + 6]]
-        self.assertEqual(shown, [
-            [" ".join(each.schemes.get(transport, "-")) for each in LIBRARIES]
-            for transport in ("tcp", "tls", "ws", "wss", "unix")])
+        first = next(i for i, row in enumerate(rows) if row[0] == "Library")
+
+        def cell(library, *transports):
+            return " ".join(scheme for transport in transports for scheme in
+                            library.schemes.get(transport, ())) or "-"
+        self.assertEqual([row[2:] for row in rows[first + 1:]], [
+            [cell(each, "tcp"), cell(each, "tls"), cell(each, "ws", "wss"),
+             cell(each, "unix")] for each in LIBRARIES])
 
 
 if __name__ == "__main__":
