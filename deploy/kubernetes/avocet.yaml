@@ -1,5 +1,5 @@
 # Three nodes of Avocet. Made from the chart beside it, by tests/deploy/chart.py;
-# deploy/README.md tells what to do before "kubectl apply -f".
+# docs/install.md lists the steps before "kubectl apply -f".
 ---
 apiVersion: v1
 kind: ConfigMap

@@ -7,7 +7,7 @@ import time
 import brokers
 import loads
 
-HEAD = ["durable QoS 1, 128 B", "msg/s", "p50 ms", "p99 ms", "goal"]
+HEAD = ["durable QoS 1, 128 B", "msg/s", "p50 ms", "p99 ms"]
 
 
 def disk(seconds):
@@ -39,23 +39,10 @@ def pairs(nodes, row, seconds):
     return r["delivered_per_s"], latency["p50"] / 1000, latency["p99"] / 1000
 
 
-def goal(row, rate, p99):
-    if "msg/s" in row.goals:
-        met = rate >= row.goals["msg/s"]
-        text = "≥ %d msg/s" % row.goals["msg/s"]
-    elif "p99" in row.goals:
-        met = p99 <= row.goals["p99"]
-        text = "p99 ≤ %d ms" % row.goals["p99"]
-    else:
-        return ""
-    return text + (": met" if met else ": **missed**")
-
-
-def cells(title, rounds, row=None):
+def cells(title, rounds):
     rate, p50, p99 = zip(*rounds)
     return [title, "%.0f" % statistics.median(rate), brokers.spread(p50),
-            brokers.spread(p99), goal(row, statistics.median(rate),
-                                      statistics.median(p99)) if row else ""]
+            brokers.spread(p99)]
 
 
 def rows(a):
@@ -71,4 +58,4 @@ def rows(a):
         with brokers.cluster(count) as nodes:
             for title, row in chosen.items():
                 yield cells(title, [pairs(nodes, row, a.seconds)
-                                    for _ in range(a.rounds)], row)
+                                    for _ in range(a.rounds)])

@@ -19,7 +19,7 @@ def draw(name, title, unit, points):
     tics = ", ".join("'%s' %d" % (short(n), n) for n, _ in points)
     subprocess.run(["gnuplot"], text=True, check=True, input="""
 set terminal svg size 400,260 font 'sans-serif,11' background '#ffffff'
-set output '%s/growth-%s.svg'
+set output '%s/../../docs/images/growth-%s.svg'
 set logscale x
 set xtics (%s)
 set xlabel '%s'

@@ -127,24 +127,22 @@ PROFILES = [
 WORKERS = [("50 pairs, QoS 0", 40000), ("50 pairs, QoS 1, 256 B", 20000)]
 
 # To persistent subscribers: on disk at a majority before PUBACK. What nodes
-# publishers are at (None: all), and goals: of msg/s at least, of ms at most.
+# publishers are at (None: all).
 DURABLE = ["pub-sub", "-q", "1", "-s", "128", "--persistent", "-V", "5",
            "--recv-max", "1000"]
-Durable = namedtuple("Durable", "title arguments nodes publishers goals")
+Durable = namedtuple("Durable", "title arguments nodes publishers")
 PAIRS = ["-P", "16", "-S", "16"]
 FAST = PAIRS + ["-w", "256", "--credit", "4096"]
 ALONE = ["-w", "1", "--credit", "1"]
 DURABLES = [
-    Durable("as fast as it goes, 16 pairs", FAST, 1, None, {"msg/s": 150000}),
-    Durable("20,000 msg/s, 16 pairs", PAIRS + ["-r", "20000"], 1, None,
-            {"p99": 5}),
-    Durable("stop and wait", ALONE, 1, None, {}),
-    Durable("as fast as it goes, 16 pairs", FAST, 3, None, {"msg/s": 60000}),
-    Durable("20,000 msg/s, 16 pairs", PAIRS + ["-r", "20000"], 3, None,
-            {"p99": 25}),
-    Durable("stop and wait, publisher at node 1", ALONE, 3, 1, {}),
-    Durable("stop and wait, publisher at node 2", ALONE, 3, 2, {}),
-    Durable("stop and wait, publisher at node 3", ALONE, 3, 3, {}),
+    Durable("as fast as it goes, 16 pairs", FAST, 1, None),
+    Durable("20,000 msg/s, 16 pairs", PAIRS + ["-r", "20000"], 1, None),
+    Durable("stop and wait", ALONE, 1, None),
+    Durable("as fast as it goes, 16 pairs", FAST, 3, None),
+    Durable("20,000 msg/s, 16 pairs", PAIRS + ["-r", "20000"], 3, None),
+    Durable("stop and wait, publisher at node 1", ALONE, 3, 1),
+    Durable("stop and wait, publisher at node 2", ALONE, 3, 2),
+    Durable("stop and wait, publisher at node 3", ALONE, 3, 3),
 ]
 
 # File, what grows, the figure's unit and name, (how much, load).

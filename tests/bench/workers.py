@@ -1,7 +1,5 @@
 """How a node scales with its workers. Instructions and locked writes are counted
-under callgrind for any number of them; time is measured for 1 and 2, and
-computed for more: what a message takes on top grows with its instructions as it
-did from 1 to 2."""
+under callgrind for any number of them; time is measured for 1 and 2."""
 import concurrent.futures
 import functools
 import os
@@ -14,7 +12,7 @@ import instructions
 import loads
 
 HEAD = ["workers", "instructions/msg", "locked writes/msg to the message itself",
-        "to anything else", "µs/msg", "msg/s with a core for each"]
+        "to anything else", "µs/msg"]
 WORKERS = (1, 2, 8, 16)
 
 # `lock` in front, or an exchange with memory, which is locked without it.
@@ -64,14 +62,11 @@ def rows(a):
         if a.only not in title:
             continue
         load = loads.BY_TITLE[title]
-        one, two = measured(load, 1, a), measured(load, 2, a)
+        us = {n: "%.3g" % measured(load, n, a) for n in (1, 2)}
         with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
             counts = dict(zip(WORKERS, pool.map(
                 lambda n: counted(load, messages, n), WORKERS)))
-        more = counts[2]["all"] - counts[1]["all"]
         for n, found in counts.items():
-            us = one + (two - one) * (found["all"] - counts[1]["all"]) / more
             yield ["%s: %d" % (title, n), "%.0f" % found["all"],
                    *("%.2f" % max(0, found[k]) for k in ("own", "shared")),
-                   "%.3g%s" % (us, "" if n <= 2 else " (computed)"),
-                   "%.0f" % (n * 1e6 / us)]
+                   us.get(n, "not measured")]

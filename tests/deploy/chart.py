@@ -16,7 +16,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 CHART = ROOT / "deploy/kubernetes/chart"
 HEAD = """\
 # Three nodes of Avocet. Made from the chart beside it, by tests/deploy/chart.py;
-# deploy/README.md tells what to do before "kubectl apply -f".
+# docs/install.md lists the steps before "kubectl apply -f".
 """
 
 
