@@ -1,17 +1,5 @@
-<<<<<<< ours
 """Rolling upgrades from the previous release, which released.sh builds from the git history."""
 import shutil
-=======
-"""The rolling upgrade of docs/operations.md, under load: one node after the other
-is stopped and started with the new program, the next when avocetctl says that
-this one serves.
-
-AVOCETD is upgraded to AVOCETD_AFTER, which knows a higher machine level."""
-import os
-import pathlib
-import subprocess
-import sys
->>>>>>> theirs
 import time
 import unittest
 
