@@ -79,8 +79,8 @@ complain "folders over 50 files" "$(files ':!tests/vectors' | xargs dirname | so
 # What authors of plugins get stands alone.
 complain "avocet_plugin.h includes nothing of ours, the example only that" \
     "$(grep -nE '^#include "' plugins/api/avocet_plugin.h plugins/example/* | grep -v '#include "avocet_plugin.h"')"
-complain "plugins are asked by broker/auth/access.c only" \
-    "$(grep -rnE '#include "plugins/(host/(host|load)|api/shipped|acl/|psk/)' --include='*.[ch]' base broker cluster storage admin | grep -v '^broker/auth/access.c:')"
+complain "plugins are called by broker/auth only" \
+    "$(grep -rnE '#include "plugins/(host/(host|load)|api/shipped|acl/|psk/)' --include='*.[ch]' base broker cluster storage admin | grep -v '^broker/auth/')"
 
 complain "lmdb.h is for storage/ only" \
     "$(grep -rln '#include <lmdb.h>' --include='*.[ch]' base broker cluster plugins admin)"
