@@ -1,17 +1,22 @@
 # avocetd and avocetctl
 file(GLOB_RECURSE http_sources CONFIGURE_DEPENDS http/*.c)
 file(GLOB daemon_sources CONFIGURE_DEPENDS avocetd/*.c)
-file(GLOB client_sources CONFIGURE_DEPENDS avocetctl/*.c json/*.c)
+file(GLOB json_sources CONFIGURE_DEPENDS json/*.c)
+file(GLOB_RECURSE client_sources CONFIGURE_DEPENDS avocetctl/*.c import/*.c)
 
-# What the server and its client share, and the client.
+# JSON and URL helpers that the server and the client share.
+add_library(admin_json STATIC ${json_sources})
+target_link_libraries(admin_json PUBLIC base PkgConfig::JANSSON OpenSSL::Crypto)
+
+# avocetctl without main(). It needs libcurl, so the daemon must not link it.
 list(REMOVE_ITEM client_sources ${CMAKE_CURRENT_SOURCE_DIR}/avocetctl/avocetctl.c)
 add_library(admin_client STATIC ${client_sources})
-target_link_libraries(admin_client PUBLIC plugins storage base PkgConfig::JANSSON
-  OpenSSL::SSL)
+target_link_libraries(admin_client PUBLIC admin_json plugins storage mqtt base
+  OpenSSL::SSL PkgConfig::CURL)
 
 add_library(admin_http STATIC ${http_sources}
   ${PROJECT_SOURCE_DIR}/plugins/kit/rights_json.c)
-target_link_libraries(admin_http PUBLIC admin_client broker PkgConfig::EVENT_SSL
+target_link_libraries(admin_http PUBLIC admin_json broker PkgConfig::EVENT_SSL
   ${ARGON2_LIBRARY})
 include(dashboard/embed.cmake)
 embed_dashboard()

@@ -3,6 +3,7 @@
 #include "admin/avocetctl/call.h"
 #include "base/error.h"
 #include "base/mem.h"
+#include "base/units.h"
 #include "storage/snapshot.h"
 
 #include <errno.h>
@@ -34,7 +35,7 @@ static bool on_bytes(void *ctx, struct bytes piece)
     struct backup *b = ctx;
     int rc = snapshot_writer_feed(b->checker, piece);
     if (rc != 0) {
-        return fail(b, "what the node sends is damaged");
+        return fail(b, "the data received from the node is corrupt");
     }
     while (piece.len > 0) {
         ssize_t n = write(b->fd, piece.p, piece.len);
@@ -63,7 +64,7 @@ static int download(const struct control *c, struct backup *b)
     if (rc != 0 && b->why[0] == '\0') {
         (void)snprintf(b->why, sizeof b->why, "%s", error);
     } else if (rc == 0 && snapshot_writer_finish(b->checker) != 0) {
-        (void)fail(b, "the end is missing: the node broke the backup off");
+        (void)fail(b, "the backup is incomplete: the transfer ended early");
     } else if (rc == 0 && fsync(b->fd) != 0 && errno != EINVAL) {
         (void)fail(b, strerror(errno));
     }
@@ -81,14 +82,28 @@ static bool can_replace(const char *file)
            (stat(file, &st) != 0 || S_ISREG(st.st_mode));
 }
 
+/* Renames; without `overwrite`, fails if the file has appeared meanwhile. */
+static int install(const char *part, const char *file, bool overwrite)
+{
+    if (overwrite) {
+        return rename(part, file);
+    }
+    int rc = renameat2(AT_FDCWD, part, AT_FDCWD, file, RENAME_NOREPLACE);
+    if (rc != 0 && (errno == EINVAL || errno == ENOSYS)) { /* such as NFS */
+        rc = link(part, file) == 0 ? unlink(part) : -1;
+    }
+    return rc;
+}
+
 int backup_make(const struct control *c)
 {
-    if (c->count != 1) {
-        return control_usage("backup needs one FILE");
-    }
     if (!can_replace(c->words[0])) {
-        return control_usage("backup needs an ordinary FILE: it is there when "
-                             "it is whole");
+        return control_usage("'%s' is not a regular file", c->words[0]);
+    }
+    struct stat st;
+    if (!c->force && lstat(c->words[0], &st) == 0) {
+        return control_error("%s already exists; use --force to overwrite it",
+                             c->words[0]);
     }
     struct backup b = {.file = c->words[0],
                        .shows = isatty(STDERR_FILENO) == 1};
@@ -108,14 +123,16 @@ int backup_make(const struct control *c)
     if (close(b.fd) != 0 && rc == DONE) {
         rc = fail(&b, strerror(errno)) ? DONE : FAILED;
     }
-    if (rc == DONE && rename(part, b.file) != 0) {
+    if (rc == DONE && install(part, b.file, c->force) != 0) {
         rc = fail(&b, strerror(errno)) ? DONE : FAILED;
     }
     if (rc != DONE) {
         (void)unlink(part);
-        fprintf(stderr, "avocetctl: %s\n", b.why);
+        (void)control_error("%s", b.why);
     } else {
-        printf("%s: %llu bytes, whole\n", b.file, (unsigned long long)b.bytes);
+        char size[UNITS_TEXT_SIZE];
+        printf("%s: backup complete and verified, %s\n", b.file,
+               units_format_size(b.bytes, size));
     }
     mem_free(part);
     return rc;

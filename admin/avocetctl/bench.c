@@ -77,7 +77,7 @@ static int ask_address(const struct control *c, struct node_address *out)
     }
     api_reply_close(&r);
     if (rc == DONE && out->port[0] == '\0') {
-        fputs("avocetctl: the node has no listener of this kind: give "
+        fputs("avocetctl: the node has no TCP or TLS listener; specify "
               "HOST:PORT\n",
               stderr);
         rc = FAILED;
@@ -160,11 +160,11 @@ static json_t *run_course(struct bench *b, const struct course *course)
     json_t *row = NULL;
     if (to != NULL && !client_subscribe(to, b->topic, course->qos)) {
         (void)snprintf(b->error, sizeof b->error,
-                       "this client may not subscribe to %s", b->topic);
+                       "the subscription to %s was rejected", b->topic);
     } else if (to != NULL) {
         (void)snprintf(b->error, sizeof b->error,
-                       "%s: messages did not arrive at %s", course->name,
-                       b->topic);
+                       "%s: messages published to %s did not arrive",
+                       course->name, b->topic);
         row = measure(course, from, to, b->topic);
     }
     client_close(from);
@@ -178,9 +178,9 @@ static json_t *run_course(struct bench *b, const struct course *course)
 static int run_all(const struct control *c, struct bench *b)
 {
     static const struct column columns[] = {
-        {"", "course"},         {"MESSAGES", "messages"},
-        {"A SECOND", "rate"},   {"MEDIAN(ms)", "median_ms"},
-        {"99 %(ms)", "p99_ms"}, {"MOST(ms)", "max_ms"}};
+        {"TEST", "course"},     {"MESSAGES", "messages"},
+        {"MSG/S", "rate"},      {"P50 (ms)", "median_ms"},
+        {"P99 (ms)", "p99_ms"}, {"MAX (ms)", "max_ms"}};
     json_t *rows = json_array();
     int rc = DONE;
     for (size_t i = 0; i < COUNT(courses) && rc == DONE; i++) {
@@ -212,8 +212,8 @@ int bench_run(const struct control *c)
         (user.value != NULL && !bytes_equal_str(user.name, "username")) ||
         (count > 0 && !take_address(c->words[0], &b.from.to)) ||
         (count > 1 && !take_address(c->words[1], &b.to.to))) {
-        return control_usage("bench takes HOST:PORT to publish to, another one "
-                             "to subscribe at, and username=NAME");
+        return control_usage("expected up to two addresses (HOST:PORT), "
+                             "optionally followed by username=NAME");
     }
     int rc = count > 0 ? DONE : ask_address(c, &b.from.to);
     if (rc != DONE) {

@@ -1,23 +1,74 @@
 #include "admin/avocetctl/call.h"
 
+#include "admin/avocetctl/format.h"
 #include "admin/json/reply.h"
 #include "base/mem.h"
 
+#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-int control_usage(const char *what)
+#define MESSAGE_MAX 2048u
+
+static const char *command_name = "";
+
+void control_set_command(const char *name)
 {
-    fprintf(stderr, "avocetctl: %s (see --help)\n", what);
+    command_name = name;
+}
+
+/* Messages quote arguments and names that MQTT clients chose. */
+__attribute__((format(printf, 1, 0))) static void
+print_message(const char *format, va_list arguments)
+{
+    char text[MESSAGE_MAX];
+    struct buf line = {0};
+    int len = vsnprintf(text, sizeof text, format, arguments);
+    format_escaped(&line, bytes_str(text));
+    (void)fflush(stdout);
+    fprintf(stderr, "avocetctl: %.*s%s\n", (int)line.len, line.data,
+            len >= (int)sizeof text ? "..." : "");
+    buf_close(&line);
+}
+
+int control_error(const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    print_message(format, arguments);
+    va_end(arguments);
+    return FAILED;
+}
+
+int control_usage(const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    print_message(format, arguments);
+    va_end(arguments);
+    fprintf(stderr, "Run 'avocetctl help%s%s' for usage.\n",
+            command_name[0] != '\0' ? " " : "", command_name);
     return USAGE;
 }
 
-static void print_error(const struct api_reply *r)
+int control_check(const struct control *c, const struct api_reply *r)
 {
     const char *message =
         json_string_value(json_object_get(r->body, "message"));
-    fprintf(stderr, "avocetctl: %s (HTTP %d)\n",
-            message != NULL ? message : "refused", r->status);
+    for (size_t i = 0; i < json_array_size(r->warnings); i++) {
+        (void)control_error("warning: %s",
+                            json_string_value(json_array_get(r->warnings, i)));
+    }
+    if (r->status == 401 && c->api.password == NULL) {
+        return control_error("the node requires a password; set "
+                             "AVOCET_ADMIN_PASSWORD or use --password-file");
+    }
+    if (r->status >= 300) {
+        return control_error("%s (HTTP %d)",
+                             message != NULL ? message : "request rejected",
+                             r->status);
+    }
+    return DONE;
 }
 
 /* `fine`: a status that is no failure, though it looks like one. */
@@ -26,19 +77,10 @@ static int call(const struct control *c, const char *method, const char *path,
 {
     char error[API_ERROR_SIZE] = {0};
     if (api_call(&c->api, method, path, body, out, error) != 0) {
-        fprintf(stderr, "avocetctl: %s\n", error);
+        (void)control_error("%s", error);
         return UNREACHABLE;
     }
-    if (out->status == 401 && c->api.password == NULL) {
-        fprintf(stderr, "avocetctl: the node wants a password: set "
-                        "AVOCET_ADMIN_PASSWORD or give --password-file\n");
-        return FAILED;
-    }
-    if (out->status >= 300 && out->status != fine) {
-        print_error(out);
-        return FAILED;
-    }
-    return DONE;
+    return out->status == fine ? DONE : control_check(c, out);
 }
 
 int control_call(const struct control *c, const char *method, const char *path,
@@ -70,7 +112,7 @@ void control_print_rows(const struct control *c, const json_t *body,
     }
     table_print(stdout, rows != NULL ? rows : body, columns, count);
     if (json_is_true(json_object_get(meta, "hasnext"))) {
-        printf("(more: --page %lld)\n",
+        printf("(more rows: --page %lld)\n",
                (long long)json_integer_value(json_object_get(meta, "page")) +
                    1);
     }
@@ -151,6 +193,16 @@ int control_change(const struct control *c, const char *method,
     return rc;
 }
 
+int control_call_named(const struct control *c, const char *method,
+                       const char *before, const char *after)
+{
+    char *path = control_path(before, c->words[0], after);
+    int rc = strcmp(method, "GET") == 0 ? control_get_object(c, path)
+                                        : control_change(c, method, path, NULL);
+    mem_free(path);
+    return rc;
+}
+
 char *control_path(const char *before, const char *word, const char *after)
 {
     struct buf path = {0};
@@ -189,7 +241,7 @@ int control_list(const struct control *c, const char *what,
 {
     char *path = list_path(c, what);
     if (path == NULL) {
-        return control_usage("filters are NAME=VALUE");
+        return control_usage("a filter must have the form NAME=VALUE");
     }
     int rc = control_get_rows(c, path, columns, count);
     mem_free(path);

@@ -19,21 +19,34 @@ struct control {
     const char *qos;
     bool retain, base64;
     bool create, remove, scram;
-    bool once;                              /* of top */
+    bool once, force, dry_run;
     const char *topic, *client, *from, *to; /* of delayed messages */
-    const char *names[CERTS_NAMES_MAX];     /* of certificates */
-    const char *nodes;                      /* how many get one */
+    const char *username;
+    const char *names[CERTS_NAMES_MAX]; /* each --name */
+    const char *nodes;                  /* how many get a certificate */
     size_t name_count;
     const char *config; /* of a stopped node */
-    bool yes, url_given;
+    const char *password_file;
+    /* How the imported password hashes were made. */
+    const char *algorithm, *salt_position, *mac, *iterations;
+    bool yes, url_given, help, version;
     char **words; /* of the command, behind its name */
     int count;
 };
 
 #define COUNT(array) (sizeof(array) / sizeof *(array))
 
-/* Prints it; returns USAGE. */
-int control_usage(const char *what);
+#define CONTROL_PRINTF __attribute__((format(printf, 1, 2)))
+
+/* Prints an escaped message on standard error and returns FAILED. */
+int control_error(const char *format, ...) CONTROL_PRINTF;
+/* The same, with a pointer to the help of the command. Returns USAGE. */
+int control_usage(const char *format, ...) CONTROL_PRINTF;
+/* Names the command for control_usage(). The string is not copied. */
+void control_set_command(const char *name);
+/* Prints the warnings of a reply, and its error if the status is 300 or above.
+ * Returns DONE or FAILED. */
+int control_check(const struct control *c, const struct api_reply *r);
 /* A status below 300 is success. */
 int control_call(const struct control *c, const char *method, const char *path,
                  json_t *body, struct api_reply *out);
@@ -54,6 +67,9 @@ int control_get_rows(const struct control *c, const char *path,
 /* The same of a list with page, limit and the words FILTER=VALUE. */
 int control_list(const struct control *c, const char *what,
                  const struct column *columns, size_t count);
+/* Calls "<before><first word><after>". Prints the object that a GET returns. */
+int control_call_named(const struct control *c, const char *method,
+                       const char *before, const char *after);
 /* "<before><word, encoded><after>"; the caller frees it. */
 char *control_path(const char *before, const char *word, const char *after);
 

@@ -73,7 +73,8 @@ static char *alternative_names(const struct certs *c)
     for (size_t i = 0; i < c->count; i++) {
         bool address = is_address(c->names[i]);
         if (!address && !is_host(c->names[i])) {
-            fprintf(stderr, "avocetctl: '%s' is no host name and no address\n",
+            fprintf(stderr,
+                    "avocetctl: '%s' is not a valid host name or IP address\n",
                     c->names[i]);
             buf_close(&out);
             return NULL;
@@ -185,7 +186,7 @@ static bool issue(struct pair *p, const struct pair *ca, const char *names)
 
 static int complain(const char *path, const char *what)
 {
-    fprintf(stderr, "avocetctl: %s %s: %s\n", path, what, strerror(errno));
+    fprintf(stderr, "avocetctl: %s %s: %s\n", what, path, strerror(errno));
     return FAILED;
 }
 
@@ -195,20 +196,20 @@ static int write_pem(const char *path, const struct pair *p, bool key)
     int fd =
         open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, key ? 0600 : 0644);
     if (fd < 0) {
-        return complain(path, "cannot be made");
+        return complain(path, "cannot create");
     }
     FILE *f = fdopen(fd, "w");
     if (f == NULL) {
         (void)close(fd); /* nothing was written to it */
         (void)unlink(path);
-        return complain(path, "cannot be written");
+        return complain(path, "cannot write");
     }
     int written =
         key ? PEM_write_PKCS8PrivateKey(f, p->key, NULL, NULL, 0, NULL, NULL)
             : PEM_write_X509(f, p->cert);
     bool synced = fflush(f) == 0 && fsync(fd) == 0;
     if (fclose(f) != 0 || !synced || written != 1) {
-        int rc = complain(path, "cannot be written");
+        int rc = complain(path, "cannot write");
         (void)unlink(path);
         return rc;
     }
@@ -228,7 +229,7 @@ static int store(const char *dir, const struct pair *p)
         }
     }
     if (rc == DONE) {
-        printf("made %s and %s, good for %d days\n", cert, key, p->days);
+        printf("created %s and %s, valid for %d days\n", cert, key, p->days);
     }
     mem_free(key);
     mem_free(cert);
@@ -253,8 +254,8 @@ static int load_authority(const char *dir, struct pair *ca)
                 X509_check_private_key(ca->cert, ca->key) == 1;
     if (!good) {
         fprintf(stderr,
-                "avocetctl: %s and %s are needed to sign, and do not hold a "
-                "certificate and its key\n",
+                "avocetctl: cannot sign: %s and %s must contain the CA "
+                "certificate and its private key\n",
                 cert, key);
     }
     mem_free(key);
@@ -279,7 +280,7 @@ static bool is_there(const char *dir, const struct pair *p)
 static int finish(const char *dir, const struct pair *p, bool issued)
 {
     if (!issued) {
-        fprintf(stderr, "avocetctl: the %s certificate could not be made\n",
+        fprintf(stderr, "avocetctl: cannot create the %s certificate\n",
                 p->name);
         return FAILED;
     }
@@ -290,7 +291,7 @@ static int make_signed(const char *dir, struct pair *p, const struct pair *ca,
                        const char *names)
 {
     if (is_there(dir, p)) {
-        printf("%s/%s.* is there and stays\n", dir, p->name);
+        printf("kept the existing %s/%s.*\n", dir, p->name);
         return DONE;
     }
     return finish(dir, p, issue(p, ca, names));
@@ -325,7 +326,7 @@ int certs_make(const struct certs *c)
     }
     int rc = DONE;
     if (mkdir(c->dir, 0755) != 0 && errno != EEXIST) {
-        rc = complain(c->dir, "cannot be made");
+        rc = complain(c->dir, "cannot create");
     } else if (is_there(c->dir, &ca)) {
         rc = load_authority(c->dir, &ca);
     } else {

@@ -1,50 +1,19 @@
 #include "admin/avocetctl/delayed.h"
 
+#include "admin/avocetctl/values.h"
 #include "admin/json/text.h"
+#include "base/clock.h"
 #include "base/mem.h"
 
 #include <stdio.h>
 #include <string.h>
 
-#define MESSAGES "/mqtt/delayed/messages"
-
-/* Seconds in a unit; 0: it is none. */
-static uint64_t unit_of(const char *unit)
-{
-    static const struct {
-        const char *name;
-        uint64_t seconds;
-    } units[] = {{"", 1}, {"s", 1}, {"m", 60}, {"h", 3600}, {"d", 86400}};
-    for (size_t i = 0; i < COUNT(units); i++) {
-        if (strcmp(unit, units[i].name) == 0) {
-            return units[i].seconds;
-        }
-    }
-    return 0;
-}
-
-bool delayed_when(struct buf *out, const char *when)
-{
-    bool relative = when[0] == '+';
-    const char *digits = when + relative;
-    size_t len = strspn(digits, "0123456789");
-    uint64_t unit = unit_of(digits + len);
-    uint64_t n = 0;
-    if (!relative && digits[len] != '\0') {
-        buf_add_str(out, when);
-        return len == 4 && digits[len] == '-';
-    }
-    if (len > 10 || unit == 0 || !text_number(bytes_of(digits, len), &n)) {
-        return false;
-    }
-    buf_printf(out, relative ? "+%llu" : "%llu000",
-               (unsigned long long)(n * unit));
-    return true;
-}
+#define MESSAGES     "/mqtt/delayed/messages"
+#define YEAR_1971_MS UINT64_C(31536000000)
 
 /* ---- which ones: words FILTER=VALUE of the options that were given */
 struct filters {
-    char *words[5];
+    char *words[7];
     int count;
 };
 
@@ -62,28 +31,55 @@ static void add_text(struct filters *f, const char *name, const char *value)
     }
 }
 
-static bool add_time(struct filters *f, const char *name, const char *when)
+static bool add_time(struct filters *f, const char *name, const char *option,
+                     const char *when)
 {
-    struct buf time = {0};
-    bool valid = when == NULL || delayed_when(&time, when);
-    buf_add_u8(&time, 0);
-    if (when != NULL && valid) {
-        add_text(f, name, (const char *)time.data);
+    struct due_time due;
+    if (when == NULL) {
+        return true;
     }
-    buf_close(&time);
-    return valid;
+    if (!values_due_time(&due, option, when, clock_wall_ms())) {
+        return false;
+    }
+    add_text(f, name, due.text);
+    return true;
 }
 
+/* Prints a usage error and returns false if an option is invalid. */
 static bool filters_init(struct filters *f, const struct control *c)
 {
     *f = (struct filters){0};
+    if (c->name_count > 1) {
+        (void)control_usage("--name can be given only once");
+        return false;
+    }
     add_text(f, "topic", c->topic);
     add_text(f, "clientid", c->client);
-    return add_time(f, "due_from", c->from) && add_time(f, "due_to", c->to);
+    add_text(f, "username", c->username);
+    add_text(f, "delayed_id", c->names[0]);
+    return add_time(f, "due_from", "--from", c->from) &&
+           add_time(f, "due_to", "--to", c->to);
 }
 
-#define WRONG_TIME                                                             \
-    "a time is 2026-12-24T18:00:00Z, UNIX seconds, or +90s, +15m, +2h, +3d"
+/* The first release ignores unknown filters, so it would list or cancel every
+ * message whatever its name. Later releases reject them. */
+static int check_name_filter(const struct control *c)
+{
+    char error[API_ERROR_SIZE];
+    struct api_reply r;
+    if (api_call(&c->api, "GET", MESSAGES "?limit=1&unknown_filter=1", NULL, &r,
+                 error) != 0) {
+        (void)control_error("%s", error);
+        return UNREACHABLE;
+    }
+    int rc = r.status == 400 ? DONE : control_check(c, &r);
+    if (r.status < 300) {
+        rc = control_error("this node does not support --name; upgrade it, or "
+                           "select the message by its MSGID");
+    }
+    api_reply_close(&r);
+    return rc;
+}
 
 /* ---- commands */
 
@@ -92,25 +88,23 @@ int delayed_list_messages(const struct control *c)
     static const struct column columns[] = {{"MSGID", "msgid"},
                                             {"TOPIC", "topic"},
                                             {"QOS", "qos"},
-                                            {"EXPECTED", "expected_at"},
-                                            {"IN(s)", "delayed_remaining"},
+                                            {"DUE", "expected_at"},
+                                            {"IN", "delayed_remaining"},
                                             {"NAME", "delayed_id"},
-                                            {"EVERY(s)", "delayed_every"},
+                                            {"EVERY", "delayed_every"},
                                             {"TIMES", "delayed_times"},
-                                            {"FROM", "from_clientid"}};
+                                            {"PUBLISHER", "from_clientid"}};
     struct filters f;
     int rc = USAGE;
-    if (c->count > 0) {
-        return control_usage("delayed list takes options only");
-    }
     if (filters_init(&f, c)) {
         struct control all = *c;
         add_text(&f, "sort", "due");
         all.words = f.words;
         all.count = f.count;
-        rc = control_list(&all, MESSAGES, columns, COUNT(columns));
-    } else {
-        (void)control_usage(WRONG_TIME);
+        rc = c->name_count > 0 ? check_name_filter(c) : DONE;
+        if (rc == DONE) {
+            rc = control_list(&all, MESSAGES, columns, COUNT(columns));
+        }
     }
     filters_close(&f);
     return rc;
@@ -138,9 +132,6 @@ static char *message_path(const struct control *c, int *rc)
 int delayed_show(const struct control *c)
 {
     int rc;
-    if (c->count != 1) {
-        return control_usage("one MSGID is needed");
-    }
     char *path = message_path(c, &rc);
     if (path != NULL) {
         rc = control_get_object(c, path);
@@ -173,64 +164,63 @@ static int cancel_all(const struct control *c, const char *path)
     return rc;
 }
 
-static int cancel_filtered(const struct control *c)
+static int cancel_filtered(const struct control *c, const struct filters *f)
 {
-    struct filters f;
     struct buf path = {0};
-    int rc = USAGE;
-    if (!filters_init(&f, c)) {
-        (void)control_usage(WRONG_TIME);
-    } else if (f.count == 0) {
-        (void)control_usage("one MSGID is needed, or --topic FILTER");
-    } else {
-        buf_add_str(&path, MESSAGES);
-        for (int i = 0; i < f.count; i++) {
-            const char *value = strchr(f.words[i], '=') + 1;
-            buf_add_str(&path, i == 0 ? "?" : "&");
-            buf_add(&path, f.words[i], (size_t)(value - f.words[i]));
-            text_encode(&path, bytes_str(value));
-        }
-        buf_add_u8(&path, 0);
+    buf_add_str(&path, MESSAGES);
+    for (int i = 0; i < f->count; i++) {
+        const char *value = strchr(f->words[i], '=') + 1;
+        buf_add_str(&path, i == 0 ? "?" : "&");
+        buf_add(&path, f->words[i], (size_t)(value - f->words[i]));
+        text_encode(&path, bytes_str(value));
+    }
+    buf_add_u8(&path, 0);
+    int rc = c->name_count > 0 ? check_name_filter(c) : DONE;
+    if (rc == DONE) {
         rc = cancel_all(c, (const char *)path.data);
     }
     buf_close(&path);
-    filters_close(&f);
     return rc;
 }
 
 int delayed_cancel(const struct control *c)
 {
+    struct filters f;
     int rc;
-    if (c->count == 0) {
-        return cancel_filtered(c);
+    if (!filters_init(&f, c)) {
+        rc = USAGE;
+    } else if ((c->count > 0) == (f.count > 0)) {
+        rc = control_usage("specify either a MSGID or filters such as --topic");
+    } else if (f.count > 0) {
+        rc = cancel_filtered(c, &f);
+    } else {
+        char *path = message_path(c, &rc);
+        if (path != NULL) {
+            rc = control_change(c, "DELETE", path, NULL);
+        }
+        mem_free(path);
     }
-    if (c->count != 1 || c->topic != NULL || c->client != NULL) {
-        return control_usage("one MSGID is needed, or --topic FILTER");
-    }
-    char *path = message_path(c, &rc);
-    if (path != NULL) {
-        rc = control_change(c, "DELETE", path, NULL);
-    }
-    mem_free(path);
+    filters_close(&f);
     return rc;
 }
 
 int delayed_move(const struct control *c)
 {
-    struct buf when = {0};
-    int rc = USAGE;
-    if (c->count != 2 || !delayed_when(&when, c->words[1])) {
-        buf_close(&when);
-        return control_usage(
-            "delayed move needs MSGID and a time; " WRONG_TIME);
+    struct due_time due;
+    int rc;
+    if (!values_due_time(&due, "TIME", c->words[1], clock_wall_ms())) {
+        return USAGE;
+    }
+    if (due.unix_ms < YEAR_1971_MS) {
+        return control_usage("'%s' is in 1970; use 'now' to publish the "
+                             "message immediately",
+                             c->words[1]);
     }
     char *path = message_path(c, &rc);
     if (path != NULL) {
-        rc = control_change(
-            c, "PUT", path,
-            json_pack("{s:s%}", "expected_at", when.data, when.len));
+        rc = control_change(c, "PUT", path,
+                            json_pack("{s:s}", "expected_at", due.text));
     }
     mem_free(path);
-    buf_close(&when);
     return rc;
 }

@@ -16,7 +16,7 @@ void groups_print(FILE *out, const json_t *group)
         {"DURABLE", "durable"},
         {"IN FLIGHT", "inflight"},
         {"DELIVERED", "delivered"},
-        {"AGAIN", "redelivered"},
+        {"REDELIVERED", "redelivered"},
     };
     const json_t *policy = json_object_get(group, "policy");
     const json_t *members = json_object_get(group, "members");
@@ -26,7 +26,7 @@ void groups_print(FILE *out, const json_t *group)
     table_print_object(out, numbers);
     json_decref(numbers);
     if (policy != NULL) {
-        (void)fputs("\npolicy in force\n", out);
+        (void)fputs("\nEffective policy (0: no limit)\n", out);
         table_print_object(out, policy);
     }
     if (members != NULL) {
@@ -53,44 +53,29 @@ int groups_list(const struct control *c)
 {
     static const struct column columns[] = {{"SUBSCRIPTION", "subscription"},
                                             {"STRATEGY", "strategy"},
-                                            {"KEEPS", "durable"},
+                                            {"DURABLE", "durable"},
                                             {"MEMBERS", "member_count"},
                                             {"ONLINE", "online"},
-                                            {"WAITING", "depth"},
-                                            {"OLDEST(s)", "oldest_age"},
+                                            {"QUEUED", "depth"},
+                                            {"OLDEST", "oldest_age"},
                                             {"IN FLIGHT", "inflight"},
-                                            {"DEAD", "dead_letters"}};
+                                            {"DEAD LETTERS", "dead_letters"}};
     return control_list(c, GROUPS, columns, COUNT(columns));
-}
-
-static int change_group(const struct control *c, const char *method,
-                        const char *after)
-{
-    if (c->count != 1) {
-        return control_usage("one SUBSCRIPTION is needed");
-    }
-    char *path = control_path(GROUPS "/", c->words[0], after);
-    int rc = control_change(c, method, path, NULL);
-    mem_free(path);
-    return rc;
 }
 
 int groups_unset(const struct control *c)
 {
-    return change_group(c, "DELETE", "");
+    return control_call_named(c, "DELETE", GROUPS "/", "");
 }
 
 int groups_drain(const struct control *c)
 {
-    return change_group(c, "POST", "/drain");
+    return control_call_named(c, "POST", GROUPS "/", "/drain");
 }
 
 int groups_show(const struct control *c)
 {
     struct api_reply r;
-    if (c->count != 1) {
-        return control_usage("one SUBSCRIPTION is needed");
-    }
     char *path = control_path(GROUPS "/", c->words[0], "");
     int rc = control_call(c, "GET", path, NULL, &r);
     if (rc == DONE && c->json) {
@@ -107,9 +92,9 @@ int groups_show(const struct control *c)
 int groups_set(const struct control *c)
 {
     json_t *policy = json_object();
-    if (c->count < 2 || !groups_set_words(policy, c->words + 1, c->count - 1)) {
+    if (!groups_set_words(policy, c->words + 1, c->count - 1)) {
         json_decref(policy);
-        return control_usage("SUBSCRIPTION and WORD=VALUE are needed");
+        return control_usage("a setting must have the form NAME=VALUE");
     }
     struct api_reply r;
     char *path = control_path(GROUPS "/", c->words[0], "");

@@ -3,240 +3,351 @@
 #include "admin/json/reply.h"
 #include "base/mem.h"
 
+#include <curl/curl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#define REPLY_MAX (256u << 20)
-#define HEAD_MAX  (64u << 10)
+#define PORT_DEFAULT   "18083"
+#define WARNING_HEADER "Avocet-Warning:"
+#define WARNINGS_MAX   100u
 
-_Static_assert(SOCKET_ERROR_SIZE == API_ERROR_SIZE, "one buffer for both");
+struct transfer {
+    const struct api *api;
+    const char *method, *path;
+    const char *type; /* of `content`; NULL: the request has no body */
+    struct bytes content;
+
+    CURL *curl;
+    long status;
+    struct buf body;
+    json_t *warnings;
+    /* If set, receives the body of a 200 response instead of `body`. */
+    bool (*take)(void *ctx, struct bytes piece);
+    void *ctx;
+    char detail[CURL_ERROR_SIZE];
+};
+
+/* ---- URL */
+
+/* False if the URL lacks this part, or it does not fit. */
+static bool url_part(CURLU *url, CURLUPart part, char *out, size_t size)
+{
+    char *text = NULL;
+    bool found = curl_url_get(url, part, &text, 0) == CURLUE_OK &&
+                 (size_t)snprintf(out, size, "%s", text) < size;
+    curl_free(text);
+    return found;
+}
 
 bool api_address(const char *url, struct node_address *out)
 {
-    out->tls = strncmp(url, "https://", 8) == 0;
-    if (!out->tls && strncmp(url, "http://", 7) != 0) {
-        return false;
+    char scheme[8] = "";
+    CURLU *parsed = curl_url();
+    bool valid = curl_url_set(parsed, CURLUPART_URL, url,
+                              CURLU_DISALLOW_USER) == CURLUE_OK &&
+                 url_part(parsed, CURLUPART_SCHEME, scheme, sizeof scheme) &&
+                 url_part(parsed, CURLUPART_HOST, out->host, sizeof out->host);
+    if (valid &&
+        !url_part(parsed, CURLUPART_PORT, out->port, sizeof out->port)) {
+        (void)snprintf(out->port, sizeof out->port, PORT_DEFAULT);
     }
-    const char *host = strchr(url, '/') + 2;
-    size_t len = strcspn(host, "/");
-    bool bracketed = host[0] == '[';
-    const char *close = bracketed ? memchr(host, ']', len) : NULL;
-    const char *after = close != NULL ? close + 1 : host;
-    const char *colon = memchr(after, ':', len - (size_t)(after - host));
-    size_t host_len = colon != NULL ? (size_t)(colon - host) : len;
-    const char *port = colon != NULL ? colon + 1 : "18083";
-    size_t port_len = colon != NULL ? len - host_len - 1 : strlen(port);
-    if (bracketed) {
-        host++;
-        host_len -= 2;
+    if (valid && out->host[0] == '[') {
+        size_t len = strlen(out->host) - 2;
+        memmove(out->host, out->host + 1, len);
+        out->host[len] = '\0';
     }
-    if (host_len == 0 || host_len >= sizeof out->host || port_len == 0 ||
-        port_len >= sizeof out->port || (bracketed && close == NULL)) {
-        return false;
-    }
-    (void)snprintf(out->host, sizeof out->host, "%.*s", (int)host_len, host);
-    (void)snprintf(out->port, sizeof out->port, "%.*s", (int)port_len, port);
-    return true;
+    curl_url_cleanup(parsed);
+    out->tls = strcmp(scheme, "https") == 0;
+    return valid && (out->tls || strcmp(scheme, "http") == 0);
 }
 
-static void add_authorization(struct buf *out, const struct api *api)
+/* The caller frees the result. NULL if the base URL is invalid. */
+static char *request_url(const struct api *api, const char *path)
 {
-    struct buf pair = {0};
-    if (api->password == NULL) {
-        return;
+    struct node_address to = {0};
+    if (!api_address(api->url, &to)) {
+        return NULL;
     }
-    buf_printf(&pair, "%s:%s", api->user, api->password);
-    json_t *encoded = json_base64(buf_bytes(&pair));
-    buf_printf(out, "Authorization: Basic %s\r\n", json_string_value(encoded));
-    json_decref(encoded);
-    explicit_bzero(pair.data, pair.len);
-    buf_close(&pair);
+    bool v6 = strchr(to.host, ':') != NULL;
+    return mem_printf("%s://%s%s%s:%s/api/v5%s", to.tls ? "https" : "http",
+                      v6 ? "[" : "", to.host, v6 ? "]" : "", to.port, path);
 }
 
-/* Takes the body. Over HTTP 1.0 an answer comes as it is, without chunks. */
-static void write_request(struct buf *out, const struct api *api,
-                          const char *method, const char *path, json_t *body,
-                          int minor)
+/* ---- one transfer */
+
+static size_t on_data(char *data, size_t size, size_t count, void *ctx)
 {
-    struct node_address address = {0};
-    (void)api_address(api->url, &address);
-    bool v6 = strchr(address.host, ':') != NULL;
-    buf_printf(out,
-               "%s /api/v5%s HTTP/1.%d\r\nHost: %s%s%s:%s\r\n"
-               "Connection: close\r\n",
-               method, path, minor, v6 ? "[" : "", address.host, v6 ? "]" : "",
-               address.port);
-    add_authorization(out, api);
-    if (body == NULL) {
-        buf_add_str(out, "Content-Length: 0\r\n\r\n");
-        return;
+    struct transfer *t = ctx;
+    size_t len = size * count;
+    (void)curl_easy_getinfo(t->curl, CURLINFO_RESPONSE_CODE, &t->status);
+    if (t->take != NULL && t->status == 200) {
+        return t->take(t->ctx, bytes_of(data, len)) ? len : 0;
     }
-    char *text = json_dumps(body, JSON_COMPACT);
-    buf_printf(out,
-               "Content-Type: application/json\r\nContent-Length: %zu\r\n\r\n",
-               strlen(text));
-    buf_add_str(out, text);
-    free(text);
-    json_decref(body);
+    if (len > API_REPLY_MAX - t->body.len) {
+        return 0;
+    }
+    buf_add(&t->body, data, len);
+    return len;
 }
 
-static bool read_reply(const struct buf *in, struct api_reply *out)
+static size_t on_header(char *line, size_t size, size_t count, void *ctx)
 {
-    static const char version[] = "HTTP/1.";
-    const uint8_t *end = memmem(in->data, in->len, "\r\n\r\n", 4);
-    if (in->len < 12 || end == NULL ||
-        memcmp(in->data, version, sizeof version - 1) != 0) {
-        return false;
+    struct transfer *t = ctx;
+    size_t from = strlen(WARNING_HEADER);
+    size_t to = size * count;
+    if (to > from && strncasecmp(line, WARNING_HEADER, from) == 0 &&
+        json_array_size(t->warnings) < WARNINGS_MAX) {
+        while (from < to && line[from] == ' ') {
+            from++;
+        }
+        while (to > from && (line[to - 1] == '\r' || line[to - 1] == '\n')) {
+            to--;
+        }
+        if (t->warnings == NULL) {
+            t->warnings = json_array();
+        }
+        json_array_append_new(t->warnings,
+                              json_bytes(bytes_of(line + from, to - from)));
     }
-    uint64_t status = 0;
-    if (!text_number(bytes_of(in->data + 9, 3), &status)) {
-        return false;
-    }
-    out->status = (int)status;
-    const uint8_t *body = end + 4;
-    size_t len = in->len - (size_t)(body - in->data);
-    out->body = json_loadb((const char *)body, len,
-                           JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL);
-    return true;
+    return size * count;
 }
 
-/* Its body is shorter than its head says. */
-static bool is_cut_off(const struct buf *in)
+static int on_progress(void *ctx, curl_off_t download_total,
+                       curl_off_t downloaded, curl_off_t upload_total,
+                       curl_off_t uploaded)
 {
-    static const char name[] = "\r\nContent-Length:";
-    const char *text = (const char *)in->data;
-    const char *end = memmem(text, in->len, "\r\n\r\n", 4);
-    if (end == NULL) {
-        return true;
-    }
-    char *head = mem_strndup(text, (size_t)(end - text));
-    const char *line = strcasestr(head, name);
-    uint64_t promised =
-        line == NULL ? 0 : strtoull(line + strlen(name), NULL, 10);
-    mem_free(head);
-    return in->len - (size_t)(end + 4 - text) < promised;
+    const struct transfer *t = ctx;
+    t->api->on_progress((uint64_t)uploaded, (uint64_t)upload_total);
+    return 0;
 }
+
+/* Trusts only --cafile, or else what OpenSSL programs trust by default. */
+static void set_trust(CURL *curl, const struct api *api)
+{
+    const char *file =
+        api->cafile != NULL ? api->cafile : getenv("SSL_CERT_FILE");
+    const char *dir = api->cafile != NULL ? NULL : getenv("SSL_CERT_DIR");
+    if (file != NULL) {
+        (void)curl_easy_setopt(curl, CURLOPT_CAINFO, file);
+    }
+    if (dir != NULL || api->cafile != NULL) {
+        (void)curl_easy_setopt(curl, CURLOPT_CAPATH, dir);
+    }
+    (void)curl_easy_setopt(curl, CURLOPT_SSLVERSION,
+                           (long)CURL_SSLVERSION_TLSv1_2);
+}
+
+static void set_connection(CURL *curl, const struct api *api)
+{
+    long stall_s = api->timeout_s != 0 ? api->timeout_s : SOCKET_TIMEOUT_S;
+    (void)curl_easy_setopt(curl, CURLOPT_PROXY,
+                           api->proxy != NULL ? api->proxy : "");
+    (void)curl_easy_setopt(curl, CURLOPT_NOPROXY, "");
+    (void)curl_easy_setopt(curl, CURLOPT_HTTP_VERSION,
+                           (long)CURL_HTTP_VERSION_1_1);
+    (void)curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT,
+                           (long)SOCKET_TIMEOUT_S);
+    (void)curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 1L);
+    (void)curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, stall_s);
+    set_trust(curl, api);
+    if (api->password != NULL) {
+        (void)curl_easy_setopt(curl, CURLOPT_USERNAME, api->user);
+        (void)curl_easy_setopt(curl, CURLOPT_PASSWORD, api->password);
+    }
+}
+
+static void set_request(struct transfer *t, const char *url)
+{
+    CURL *curl = t->curl;
+    (void)curl_easy_setopt(curl, CURLOPT_URL, url);
+    /* "." and ".." are valid client IDs and topics. */
+    (void)curl_easy_setopt(curl, CURLOPT_PATH_AS_IS, 1L);
+    (void)curl_easy_setopt(curl, CURLOPT_CUSTOMREQUEST, t->method);
+    (void)curl_easy_setopt(curl, CURLOPT_USERAGENT,
+                           "avocetctl/" AVOCET_VERSION);
+    if (strcmp(t->method, "HEAD") == 0) {
+        (void)curl_easy_setopt(curl, CURLOPT_NOBODY, 1L);
+    } else if (t->type != NULL || strcmp(t->method, "GET") != 0) {
+        (void)curl_easy_setopt(curl, CURLOPT_POSTFIELDSIZE_LARGE,
+                               (curl_off_t)t->content.len);
+        (void)curl_easy_setopt(curl, CURLOPT_POSTFIELDS,
+                               t->content.len > 0 ? (const char *)t->content.p
+                                                  : "");
+    }
+}
+
+static void set_callbacks(struct transfer *t)
+{
+    CURL *curl = t->curl;
+    (void)curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, t->detail);
+    (void)curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, on_data);
+    (void)curl_easy_setopt(curl, CURLOPT_WRITEDATA, t);
+    (void)curl_easy_setopt(curl, CURLOPT_HEADERFUNCTION, on_header);
+    (void)curl_easy_setopt(curl, CURLOPT_HEADERDATA, t);
+    if (t->api->on_progress != NULL) {
+        (void)curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, on_progress);
+        (void)curl_easy_setopt(curl, CURLOPT_XFERINFODATA, t);
+        (void)curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
+    }
+}
+
+static CURLcode perform(struct transfer *t, const char *url)
+{
+    t->curl = curl_easy_init();
+    if (t->curl == NULL) {
+        return CURLE_FAILED_INIT;
+    }
+    /* A header without a value removes libcurl's default. */
+    char *type = mem_printf("Content-Type: %s", t->type != NULL ? t->type : "");
+    struct curl_slist *headers =
+        curl_slist_append(curl_slist_append(NULL, "Expect:"), type);
+    (void)curl_easy_setopt(t->curl, CURLOPT_HTTPHEADER, headers);
+    set_connection(t->curl, t->api);
+    set_request(t, url);
+    set_callbacks(t);
+    CURLcode code = curl_easy_perform(t->curl);
+    (void)curl_easy_getinfo(t->curl, CURLINFO_RESPONSE_CODE, &t->status);
+    curl_easy_cleanup(t->curl);
+    curl_slist_free_all(headers);
+    mem_free(type);
+    return code;
+}
+
+static void explain(const struct transfer *t, CURLcode code, char *error)
+{
+    const char *detail =
+        t->detail[0] != '\0' ? t->detail : curl_easy_strerror(code);
+    const char *hint = "";
+    switch ((int)code) {
+    case CURLE_COULDNT_CONNECT:
+        hint = "; check that the node is running and that --url matches its "
+               "admin_listener";
+        break;
+    case CURLE_PEER_FAILED_VERIFICATION:
+    case CURLE_SSL_CACERT_BADFILE:
+        hint = " (see --cafile)";
+        break;
+    case CURLE_GOT_NOTHING:
+    case CURLE_SSL_CONNECT_ERROR:
+    case CURLE_UNSUPPORTED_PROTOCOL:
+        hint = "; check the port, and whether it uses http or https";
+        break;
+    case CURLE_PARTIAL_FILE:
+        detail = "the response was cut off";
+        break;
+    case CURLE_WRITE_ERROR:
+        detail = "the response is larger than 256 MiB";
+        break;
+    default:
+        break;
+    }
+    (void)snprintf(error, API_ERROR_SIZE, "request to %.128s failed: %s%s",
+                   t->api->url, detail, hint);
+}
+
+/* Writes `error` unless the result is CURLE_OK. */
+static CURLcode request(struct transfer *t, char *error)
+{
+    char *url = request_url(t->api, t->path);
+    if (url == NULL) { /* not echoed: it may contain a password */
+        (void)snprintf(error, API_ERROR_SIZE,
+                       "invalid URL; use http://HOST:PORT or "
+                       "https://HOST:PORT, without a user name or password");
+        return CURLE_URL_MALFORMAT;
+    }
+    CURLcode code = perform(t, url);
+    if (code != CURLE_OK) {
+        explain(t, code, error);
+    }
+    mem_free(url);
+    return code;
+}
+
+static json_t *parse_body(const struct transfer *t)
+{
+    return json_loadb((const char *)t->body.data, t->body.len,
+                      JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL);
+}
+
+static void transfer_close(struct transfer *t)
+{
+    buf_close(&t->body);
+    json_decref(t->warnings);
+}
+
+static int exchange(struct transfer *t, struct api_reply *out, char *error)
+{
+    bool complete = request(t, error) == CURLE_OK;
+    *out = (struct api_reply){0};
+    if (complete) {
+        out->status = (int)t->status;
+        out->body = parse_body(t);
+        out->warnings = json_incref(t->warnings);
+    }
+    transfer_close(t);
+    return complete ? 0 : -1;
+}
+
+/* ---- interface */
 
 int api_call(const struct api *api, const char *method, const char *path,
              json_t *body, struct api_reply *out, char *error)
 {
-    struct node_address address;
-    struct buf request = {0};
-    struct buf reply = {0};
-    int rc = -1;
-    *out = (struct api_reply){0};
-    if (!api_address(api->url, &address)) {
-        (void)snprintf(error, API_ERROR_SIZE,
-                       "%s: the URL must be http://host:port, or https://…",
-                       api->url);
-        json_decref(body);
-        return -1;
+    char *text = json_dumps(body, JSON_COMPACT | JSON_ENCODE_ANY);
+    struct transfer t = {.api = api,
+                         .method = method,
+                         .path = path,
+                         .type = text != NULL ? "application/json" : NULL,
+                         .content = bytes_str(text)};
+    json_decref(body);
+    int rc = exchange(&t, out, error);
+    if (text != NULL) {
+        explicit_bzero(text, t.content.len);
     }
-    struct node_socket *s = node_socket_open(&address, api->cafile, error);
-    write_request(&request, api, method, path, body, 1);
-    if (s != NULL) {
-        bool read = node_socket_send(s, buf_bytes(&request)) &&
-                    node_socket_receive(s, &reply, REPLY_MAX) &&
-                    read_reply(&reply, out);
-        rc = read ? 0 : -1;
-        if (!read) {
-            (void)snprintf(error, API_ERROR_SIZE,
-                           "%s does not answer as an Avocet node", api->url);
-        } else if (is_cut_off(&reply)) {
-            (void)snprintf(error, API_ERROR_SIZE, "%s: the answer is cut off",
-                           api->url);
-            api_reply_close(out);
-            *out = (struct api_reply){0};
-            rc = -1;
-        }
-        node_socket_close(s);
-    }
-    if (request.data != NULL) {
-        explicit_bzero(request.data, request.len);
-    }
-    buf_close(&request);
-    buf_close(&reply);
+    free(text);
     return rc;
 }
 
-/* The head of the answer, and with an error its body too. */
-static int read_head(struct node_socket *s, struct buf *in, size_t *body,
-                     char *error)
+int api_upload(const struct api *api, const char *path, const char *type,
+               struct bytes data, struct api_reply *out, char *error)
 {
-    struct api_reply reply = {0};
-    const uint8_t *end = NULL;
-    while (end == NULL && in->len < HEAD_MAX) {
-        if (node_socket_read(s, in) != 1) {
-            return API_UNREACHABLE;
-        }
-        end = memmem(in->data, in->len, "\r\n\r\n", 4);
-    }
-    if (end == NULL || !read_reply(in, &reply)) {
-        return API_UNREACHABLE;
-    }
-    api_reply_close(&reply);
-    *body = (size_t)(end + 4 - in->data);
-    if (reply.status == 200) {
-        return 0;
-    }
-    (void)node_socket_receive(s, in, REPLY_MAX);
-    (void)read_reply(in, &reply);
-    const char *why = json_string_value(json_object_get(reply.body, "message"));
-    (void)snprintf(error, API_ERROR_SIZE, "%s (HTTP %d)",
-                   why != NULL ? why : "refused", reply.status);
-    api_reply_close(&reply);
-    return API_REFUSED;
-}
-
-static int read_pieces(struct node_socket *s, struct buf *in, size_t at,
-                       bool (*take)(void *ctx, struct bytes piece), void *ctx)
-{
-    int more = 1;
-    while (more == 1) {
-        if (!take(ctx, bytes_of(in->data + at, in->len - at))) {
-            return API_REFUSED;
-        }
-        at = 0;
-        buf_clear(in);
-        more = node_socket_read(s, in);
-    }
-    return more == 0 ? 0 : API_UNREACHABLE;
+    struct transfer t = {.api = api,
+                         .method = "POST",
+                         .path = path,
+                         .type = type,
+                         .content = data};
+    return exchange(&t, out, error);
 }
 
 int api_download(const struct api *api, const char *path,
                  bool (*take)(void *ctx, struct bytes piece), void *ctx,
                  char *error)
 {
-    struct node_address address;
-    struct buf request = {0};
-    struct buf in = {0};
-    size_t body = 0;
-    if (!api_address(api->url, &address)) {
-        (void)snprintf(error, API_ERROR_SIZE,
-                       "%s: the URL must be http://host:port", api->url);
-        return API_REFUSED;
+    struct transfer t = {
+        .api = api, .method = "POST", .path = path, .take = take, .ctx = ctx};
+    CURLcode code = request(&t, error);
+    int rc = 0;
+    if (code == CURLE_WRITE_ERROR) {
+        rc = API_REFUSED;
+    } else if (code != CURLE_OK && code != CURLE_PARTIAL_FILE) {
+        rc = API_UNREACHABLE;
+    } else if (t.status != 200) {
+        json_t *body = parse_body(&t);
+        const char *why = json_string_value(json_object_get(body, "message"));
+        (void)snprintf(error, API_ERROR_SIZE, "%s (HTTP %ld)",
+                       why != NULL ? why : "request rejected", t.status);
+        json_decref(body);
+        rc = API_REFUSED;
     }
-    struct node_socket *s = node_socket_open(&address, api->cafile, error);
-    if (s == NULL) {
-        return API_UNREACHABLE;
-    }
-    write_request(&request, api, "POST", path, NULL, 0);
-    (void)snprintf(error, API_ERROR_SIZE,
-                   "%s does not answer as an Avocet node, or fell silent",
-                   api->url);
-    int rc = node_socket_send(s, buf_bytes(&request)) ? 0 : API_UNREACHABLE;
-    rc = rc != 0 ? rc : read_head(s, &in, &body, error);
-    rc = rc != 0 ? rc : read_pieces(s, &in, body, take, ctx);
-    node_socket_close(s);
-    explicit_bzero(request.data, request.len);
-    buf_close(&request);
-    buf_close(&in);
+    transfer_close(&t);
     return rc;
 }
 
 void api_reply_close(struct api_reply *r)
 {
     json_decref(r->body);
+    json_decref(r->warnings);
     r->body = NULL;
+    r->warnings = NULL;
 }

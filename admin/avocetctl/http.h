@@ -1,5 +1,6 @@
-/* A blocking HTTP/1.1 client for the administration API: one connection per
- * request. */
+/* A blocking client for the HTTP API, built on libcurl. Each request uses its
+ * own connection, follows no redirect and is never retried. Proxy variables in
+ * the environment are ignored. */
 #ifndef ADMIN_AVOCETCTL_HTTP_H
 #define ADMIN_AVOCETCTL_HTTP_H
 
@@ -8,34 +9,43 @@
 #include <jansson.h>
 
 #define API_ERROR_SIZE 512u
+#define API_REPLY_MAX  (256u << 20) /* bytes */
 
 struct api {
     const char *url;    /* http://host:port or https://host:port */
-    const char *cafile; /* for https; NULL: the system's */
+    const char *cafile; /* replaces the system's CAs; may be NULL */
+    const char *proxy;  /* NULL: connect directly */
     const char *user;
-    const char *password; /* NULL: none is sent */
+    const char *password; /* NULL: no credentials are sent */
+    unsigned timeout_s;   /* without progress; 0: SOCKET_TIMEOUT_S */
+    /* Optional. Called at least once a second while a request is running. */
+    void (*on_progress)(uint64_t sent_bytes, uint64_t total_bytes);
 };
 
 struct api_reply {
     int status;
-    json_t *body; /* NULL: empty or no JSON */
+    json_t *body;     /* NULL: empty, or not JSON */
+    json_t *warnings; /* array of Avocet-Warning header values, or NULL */
 };
 
-/* Of "http://host[:port]" or "https://…", the host perhaps in brackets; false:
- * it is neither. */
+/* Parses "http[s]://host[:port]"; the default port is 18083. Returns false if
+ * the URL is invalid or contains credentials. */
 bool api_address(const char *url, struct node_address *out);
 
-/* `path` below /api/v5, encoded. Takes the body, which may be NULL. Returns 0,
- * or -1 with a sentence in error (API_ERROR_SIZE) when there was no whole
- * answer. */
+/* `path` is percent-encoded and relative to /api/v5. Takes ownership of `body`,
+ * which may be NULL. Returns 0, or -1 with a message in `error`
+ * (API_ERROR_SIZE) if no complete response arrived. */
 int api_call(const struct api *api, const char *method, const char *path,
              json_t *body, struct api_reply *out, char *error);
+/* Like api_call(), but POSTs `data` with the given media type. */
+int api_upload(const struct api *api, const char *path, const char *type,
+               struct bytes data, struct api_reply *out, char *error);
 void api_reply_close(struct api_reply *r);
 
-/* POSTs and hands over the answer's bytes as they come, until `take` returns
- * false. 0 when the connection ended after them (which says nothing of whether
- * they are all), API_REFUSED (also when take was false), or API_UNREACHABLE;
- * with a sentence in error (API_ERROR_SIZE). */
+/* Sends a POST and streams the response body to `take` until that returns
+ * false. Returns 0 when the stream has ended; the caller checks that it is
+ * complete. Otherwise returns API_REFUSED (an HTTP error, or `take` returned
+ * false) or API_UNREACHABLE, with a message in `error` (API_ERROR_SIZE). */
 #define API_REFUSED     -1
 #define API_UNREACHABLE -2
 int api_download(const struct api *api, const char *path,

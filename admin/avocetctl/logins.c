@@ -1,6 +1,7 @@
 #include "admin/avocetctl/logins.h"
 
-#include "admin/avocetctl/passwd.h"
+#include "admin/avocetctl/format.h"
+#include "admin/avocetctl/values.h"
 #include "admin/json/reply.h"
 #include "base/mem.h"
 
@@ -21,25 +22,22 @@ int logins_list(const struct control *c)
 static int with_password(const struct control *c, const char *method,
                          const char *path, json_t *body)
 {
-    char password[PASSWD_SIZE] = {0};
-    int rc = passwd_read(password);
-    if (rc == DONE) {
-        json_object_set_new(body, "password", json_string(password));
-        rc = control_change(c, method, path, body);
-    } else {
+    int rc = values_password(body, "password");
+    if (rc != DONE) {
         json_decref(body);
+        return rc;
     }
-    explicit_bzero(password, sizeof password);
-    return rc;
+    return control_change(c, method, path, body);
 }
 
 int logins_add(const struct control *c)
 {
-    bool superuser =
-        c->count == 2 && strcmp(c->words[1], "superuser=true") == 0;
-    if (c->count != 1 && !superuser) {
-        return control_usage("logins add needs NAME, and may have "
-                             "superuser=true");
+    const char *setting = c->count == 2 ? c->words[1] : "superuser=false";
+    bool superuser = strcmp(setting, "superuser=true") == 0;
+    if (!superuser && strcmp(setting, "superuser=false") != 0) {
+        return control_usage("expected superuser=true or superuser=false "
+                             "instead of '%s'",
+                             setting);
     }
     return with_password(c, "POST", LOGINS,
                          json_pack("{s:s,s:b}", "user_id", c->words[0],
@@ -48,9 +46,6 @@ int logins_add(const struct control *c)
 
 int logins_passwd(const struct control *c)
 {
-    if (c->count != 1) {
-        return control_usage("logins passwd needs NAME");
-    }
     char *path = control_path(LOGINS "/", c->words[0], "");
     int rc = with_password(c, "PUT", path, json_object());
     mem_free(path);
@@ -59,9 +54,6 @@ int logins_passwd(const struct control *c)
 
 int logins_remove(const struct control *c)
 {
-    if (c->count != 1) {
-        return control_usage("logins remove needs NAME");
-    }
     char *path = control_path(LOGINS "/", c->words[0], "");
     int rc = control_change(c, "DELETE", path, NULL);
     mem_free(path);
@@ -88,27 +80,138 @@ char *rules_path(const char *who, bool many)
                : NULL;
 }
 
+static const char *const conditions[] = {
+    "qos",      "retain",      "ipaddr",     "username",
+    "clientid", "username_re", "clientid_re"};
+
+/* "0,1" as [0, 1]. Anything else stays a string, which the node rejects. */
+static json_t *qos_list(const char *text)
+{
+    json_t *list = json_array();
+    for (const char *p = text; *p >= '0' && *p <= '2'; p += 2) {
+        json_array_append_new(list, json_integer(*p - '0'));
+        if (p[1] == '\0') {
+            return list;
+        }
+        if (p[1] != ',') {
+            break;
+        }
+    }
+    json_decref(list);
+    return json_string(text);
+}
+
+static json_t *condition_value(const char *name, const char *text)
+{
+    bool yes = strcmp(text, "true") == 0;
+    if (strcmp(name, "retain") == 0 && (yes || strcmp(text, "false") == 0)) {
+        return json_boolean(yes);
+    }
+    return strcmp(name, "qos") == 0 ? qos_list(text) : json_string(text);
+}
+
+/* Moves a trailing " NAME=VALUE" condition from `text` into the rule. */
+static bool move_condition(json_t *rule, char *text)
+{
+    char *space = strrchr(text, ' ');
+    const char *equals = space != NULL ? strchr(space, '=') : NULL;
+    if (equals == NULL) {
+        return false;
+    }
+    /* The value may be empty: "username=" selects anonymous clients. */
+    const struct word w = {bytes_of(space + 1, (size_t)(equals - space - 1)),
+                           equals + 1};
+    for (size_t i = 0; i < COUNT(conditions); i++) {
+        if (bytes_equal_str(w.name, conditions[i]) &&
+            json_object_get(rule, conditions[i]) == NULL) {
+            json_object_set_new(rule, conditions[i],
+                                condition_value(conditions[i], w.value));
+            while (space > text && space[-1] == ' ') {
+                space--;
+            }
+            *space = '\0';
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Stores the first word of `text` and returns the rest. */
+static const char *move_word(json_t *rule, const char *name, const char *text)
+{
+    size_t len = strcspn(text, " ");
+    json_object_set_new(rule, name, json_stringn(text, len));
+    return text + len + strspn(text + len, " ");
+}
+
+/* The topic may contain spaces, so conditions are parsed from the end. */
+static json_t *parse_rule(const char *text)
+{
+    json_t *rule = json_object();
+    char *topic = mem_strdup(
+        move_word(rule, "action", move_word(rule, "permission", text)));
+    while (move_condition(rule, topic)) {
+    }
+    const char *last = strrchr(topic, ' ');
+    bool valid = false;
+    if (topic[0] == '\0') {
+        (void)control_usage(
+            "invalid rule '%s'; use one quoted argument such as "
+            "'allow publish home/#'",
+            text);
+    } else if (last != NULL && strchr(last, '=') != NULL) {
+        (void)control_usage("unknown or repeated condition '%s'", last + 1);
+    } else {
+        valid = json_object_set_new(rule, "topic", json_string(topic)) == 0;
+    }
+    mem_free(topic);
+    if (!valid) {
+        json_decref(rule);
+    }
+    return valid ? rule : NULL;
+}
+
 json_t *rules_body(char *const *words, int count)
 {
     json_t *rules = json_array();
     for (int i = 0; i < count; i++) {
-        const char *action = strchr(words[i], ' ');
-        const char *topic = action == NULL ? NULL : strchr(action + 1, ' ');
-        if (topic == NULL) {
+        if (json_array_append_new(rules, parse_rule(words[i])) != 0) {
             json_decref(rules);
             return NULL;
         }
-        json_t *rule = json_object();
-        json_object_set_new(
-            rule, "permission",
-            json_stringn(words[i], (size_t)(action - words[i])));
-        json_object_set_new(
-            rule, "action",
-            json_stringn(action + 1, (size_t)(topic - action - 1)));
-        json_object_set_new(rule, "topic", json_string(topic + 1));
-        json_array_append_new(rules, rule);
     }
     return json_pack("{s:o}", "rules", rules);
+}
+
+/* The conditions of a rule, in the syntax of `rules set`. */
+static json_t *conditions_text(const json_t *rule)
+{
+    struct buf text = {0};
+    const char *name;
+    json_t *value;
+    json_object_foreach((json_t *)(uintptr_t)rule, name, value)
+    {
+        bool basic = strcmp(name, "permission") == 0 ||
+                     strcmp(name, "action") == 0 || strcmp(name, "topic") == 0;
+        bool any = (strcmp(name, "qos") == 0 && json_array_size(value) == 3) ||
+                   (strcmp(name, "retain") == 0 && json_is_string(value));
+        if (basic || any) {
+            continue;
+        }
+        buf_printf(&text, "%s%s=", text.len > 0 ? " " : "", name);
+        if (json_is_boolean(value)) {
+            buf_add_str(&text, json_is_true(value) ? "true" : "false");
+        } else if (json_is_string(value)) {
+            buf_add_str(&text, json_string_value(value));
+        }
+        for (size_t i = 0; i < json_array_size(value); i++) {
+            buf_add_str(&text, i > 0 ? "," : "");
+            format_field(&text, name, json_array_get(value, i));
+        }
+    }
+    json_t *out = json_bytes(buf_bytes(&text));
+    buf_close(&text);
+    return out;
 }
 
 /* A line for each rule, with whose it is. */
@@ -127,6 +230,7 @@ static void add_lines(json_t *lines, const json_t *row)
                 who = json_incref(name);
             }
         }
+        json_object_set_new(rule, "conditions", conditions_text(rule));
         json_object_set_new(rule, "who", who);
         json_array_append(lines, rule);
     }
@@ -134,10 +238,11 @@ static void add_lines(json_t *lines, const json_t *row)
 
 static void print_rules(const struct control *c, const json_t *body)
 {
-    static const struct column columns[] = {
-        {"WHO", "who"},       {"PERMISSION", "permission"},
-        {"ACTION", "action"}, {"TOPIC", "topic"},
-        {"QOS", "qos"},       {"RETAIN", "retain"}};
+    static const struct column columns[] = {{"APPLIES TO", "who"},
+                                            {"PERMISSION", "permission"},
+                                            {"ACTION", "action"},
+                                            {"TOPIC", "topic"},
+                                            {"CONDITIONS", "conditions"}};
     const json_t *rows = json_object_get(body, "data");
     json_t *page =
         json_pack("{s:[],s:O?}", "data", "meta", json_object_get(body, "meta"));
@@ -155,13 +260,16 @@ static void print_rules(const struct control *c, const json_t *body)
 int rules_list(const struct control *c)
 {
     struct api_reply r;
-    char *path = c->count == 1 ? rules_path(c->words[0], true) : NULL;
+    char *path = rules_path(c->words[0], true);
     if (path == NULL) {
-        return control_usage("rules list needs users, clients, " WHO);
+        return control_usage("expected users, clients, " WHO);
     }
-    char *page =
-        mem_printf("%s?page=%s&limit=%s", path, c->page != NULL ? c->page : "1",
-                   c->limit != NULL ? c->limit : "100");
+    bool paged = strcmp(c->words[0], "users") == 0 ||
+                 strcmp(c->words[0], "clients") == 0;
+    char *page = !paged ? mem_strdup(path)
+                        : mem_printf("%s?page=%s&limit=%s", path,
+                                     c->page != NULL ? c->page : "1",
+                                     c->limit != NULL ? c->limit : "100");
     int rc = control_call(c, "GET", page, NULL, &r);
     if (rc == DONE && c->json) {
         control_print_json(r.body);
@@ -176,12 +284,11 @@ int rules_list(const struct control *c)
 
 int rules_set(const struct control *c)
 {
-    char *path = c->count > 1 ? rules_path(c->words[0], false) : NULL;
+    char *path = rules_path(c->words[0], false);
     json_t *body = path == NULL ? NULL : rules_body(c->words + 1, c->count - 1);
     int rc;
     if (body == NULL) {
-        rc = control_usage("rules set needs " WHO ", and rules like "
-                           "'allow publish home/#'");
+        rc = path == NULL ? control_usage("expected " WHO) : USAGE;
     } else {
         bool all = strcmp(c->words[0], "all") == 0;
         rc = control_change(c, all ? "POST" : "PUT", path, body);
@@ -192,9 +299,9 @@ int rules_set(const struct control *c)
 
 int rules_remove(const struct control *c)
 {
-    char *path = c->count == 1 ? rules_path(c->words[0], false) : NULL;
+    char *path = rules_path(c->words[0], false);
     if (path == NULL) {
-        return control_usage("rules remove needs " WHO);
+        return control_usage("expected " WHO);
     }
     int rc = control_change(c, "DELETE", path, NULL);
     mem_free(path);

@@ -17,7 +17,8 @@ int rules_remove(const struct control *c);
 /* Path of the rules of "all", "username=X", "clientid=X" or, with `many`,
  * "users" or "clients"; the caller frees it. NULL: it is none of them. */
 char *rules_path(const char *who, bool many);
-/* {"rules": […]} of words like "allow publish a/#"; NULL when one is none. */
+/* Builds {"rules": […]} from words like "allow publish a/# qos=0,1". Prints a
+ * usage error and returns NULL if one is invalid. */
 json_t *rules_body(char *const *words, int count);
 
 #endif

@@ -1,22 +1,13 @@
 #include "admin/avocetctl/mqtt.h"
 
 #include "base/mem.h"
+#include "broker/mqtt/packet.h"
 
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    CONNECT = 1,
-    CONNACK,
-    PUBLISH,
-    PUBACK,
-    PUBREC,
-    PUBREL,
-    PUBCOMP,
-    SUBSCRIBE,
-    SUBACK,
-    DISCONNECT = 14,
-};
+#define VERSION      MQTT_3_1_1
+#define KEEP_ALIVE_S 60
 
 struct client {
     struct node_socket *socket;
@@ -26,58 +17,57 @@ struct client {
 };
 
 struct packet {
-    uint8_t type, flags;
-    struct bytes body; /* until the next one */
+    struct packet_header header;
+    struct bytes body; /* valid until the next packet is read */
 };
 
 /* ---- packets */
 
-static void put_packet(struct buf *out, uint8_t type, uint8_t flags,
-                       struct bytes body)
+static uint16_t next_id(struct client *c)
 {
-    size_t left = body.len;
-    buf_add_u8(out, (uint8_t)(type << 4 | flags));
-    do {
-        buf_add_u8(out, (uint8_t)(left % 128 | (left >= 128 ? 128 : 0)));
-        left /= 128;
-    } while (left > 0);
-    buf_add(out, body.p, body.len);
+    c->id = c->id == UINT16_MAX ? 1 : (uint16_t)(c->id + 1);
+    return c->id;
 }
 
-static void put_text(struct buf *out, const char *text)
+static void put_ack(struct client *c, uint8_t type, uint16_t id)
 {
-    buf_add_u16(out, (uint16_t)strlen(text));
-    buf_add_str(out, text);
+    packet_ack_encode(&c->out, VERSION, type, id, REASON_SUCCESS,
+                      (struct bytes){0});
 }
 
-static void put_id(struct buf *out, uint8_t type, uint16_t id)
+/* Answers a PUBREC or PUBREL with `type`. False if the packet is malformed. */
+static bool answer_ack(struct client *c, const struct packet *p, uint8_t type)
 {
-    uint8_t body[] = {(uint8_t)(id >> 8), (uint8_t)id};
-    put_packet(out, type, type == PUBREL ? 2 : 0, bytes_of(body, 2));
-}
-
-/* Takes a whole packet from what was read; false: there is none. */
-static bool take_packet(struct client *c, struct packet *out)
-{
-    struct reader r =
-        reader_of(bytes_of(c->in.data + c->read, c->in.len - c->read));
-    uint8_t first = reader_u8(&r);
-    size_t len = 0;
-    uint8_t byte = 0;
-    for (unsigned shift = 0; shift <= 21; shift += 7) {
-        byte = reader_u8(&r);
-        len |= (size_t)(byte & 127) << shift;
-        if ((byte & 128) == 0) {
-            break;
-        }
-    }
-    if (r.failed || reader_left(&r) < len) {
+    struct packet_ack ack;
+    if (packet_ack_decode(&ack, p->header.type, VERSION, p->body, false) != 0) {
         return false;
     }
-    size_t head = c->in.len - c->read - reader_left(&r);
-    *out = (struct packet){first >> 4, first & 15, reader_bytes(&r, len)};
-    c->read += head + len;
+    put_ack(c, type, ack.id);
     return true;
+}
+
+/* Returns 1 with a buffered packet, 0 if more input is needed, or -1 if the
+ * input is malformed. */
+static int buffered_packet(struct client *c, struct packet *out)
+{
+    size_t left = c->in.len - c->read;
+    if (left == 0) {
+        return 0;
+    }
+    const uint8_t *at = c->in.data + c->read;
+    ssize_t size = packet_header_decode(&out->header, at, left, NULL);
+    if (size <= 0) {
+        return size < 0 ? -1 : 0;
+    }
+    if (packet_header_check(&out->header, VERSION, false) != 0) {
+        return -1;
+    }
+    if (left - (size_t)size < out->header.remaining) {
+        return 0;
+    }
+    out->body = bytes_of(at + size, out->header.remaining);
+    c->read += (size_t)size + out->header.remaining;
+    return 1;
 }
 
 static bool flush(struct client *c)
@@ -90,43 +80,49 @@ static bool flush(struct client *c)
 
 static bool next_packet(struct client *c, struct packet *out)
 {
-    while (!take_packet(c, out)) {
-        if (c->read > 0) { /* the beginning of one moves to the front */
-            memmove(c->in.data, c->in.data + c->read, c->in.len - c->read);
-            c->in.len -= c->read;
+    int rc;
+    while ((rc = buffered_packet(c, out)) == 0) {
+        if (c->read > 0) {
+            buf_consume(&c->in, c->read);
             c->read = 0;
         }
         if (!flush(c) || node_socket_read(c->socket, &c->in) != 1) {
             return false;
         }
     }
-    return true;
+    return rc == 1;
 }
 
-/* ---- coming and going */
+/* ---- connection */
 
-static bool connect_it(struct client *c, const struct client_options *opt)
+/* Returns NULL, or why the connection was not accepted. */
+static const char *handshake(struct client *c, const struct client_options *opt)
 {
-    struct buf body = {0};
+    const struct packet_connect request = {
+        .version = VERSION,
+        .clean_start = opt->clean,
+        .has_username = opt->username != NULL,
+        .has_password = opt->username != NULL && opt->password != NULL,
+        .keep_alive = KEEP_ALIVE_S,
+        .client_id = bytes_str(opt->id),
+        .username = bytes_str(opt->username),
+        .password = bytes_str(opt->password),
+    };
     struct packet answer;
-    bool user = opt->username != NULL;
-    bool password = user && opt->password != NULL;
-    put_text(&body, "MQTT");
-    buf_add_u8(&body, 4);
-    buf_add_u8(&body, (uint8_t)(user << 7 | password << 6 | opt->clean << 1));
-    buf_add_u16(&body, 60);
-    put_text(&body, opt->id);
-    if (user) {
-        put_text(&body, opt->username);
+    struct packet_connack connack;
+    struct properties properties;
+    if (request.username.len > UINT16_MAX ||
+        request.password.len > UINT16_MAX) {
+        return "the user name or password is too long";
     }
-    if (password) {
-        put_text(&body, opt->password);
+    packet_connect_encode(&c->out, &request);
+    if (!next_packet(c, &answer) || answer.header.type != PACKET_CONNACK ||
+        packet_connack_decode(&connack, &properties, VERSION, answer.body) !=
+            0) {
+        return "no valid CONNACK received";
     }
-    put_packet(&c->out, CONNECT, 0, buf_bytes(&body));
-    explicit_bzero(body.data, body.len);
-    buf_close(&body);
-    return next_packet(c, &answer) && answer.type == CONNACK &&
-           answer.body.len == 2 && answer.body.p[1] == 0;
+    return connack.reason == REASON_SUCCESS ? NULL
+                                            : reason_text(connack.reason);
 }
 
 struct client *client_open(const struct client_options *opt, char *error)
@@ -137,10 +133,11 @@ struct client *client_open(const struct client_options *opt, char *error)
     }
     struct client *c = mem_zalloc(1, sizeof *c);
     c->socket = socket;
-    if (!connect_it(c, opt)) {
+    const char *why = handshake(c, opt);
+    if (why != NULL) {
         (void)snprintf(error, SOCKET_ERROR_SIZE,
-                       "%s port %s does not let this client in", opt->to.host,
-                       opt->to.port);
+                       "%s port %s rejected the MQTT connection: %s",
+                       opt->to.host, opt->to.port, why);
         client_close(c);
         return NULL;
     }
@@ -152,8 +149,9 @@ void client_close(struct client *c)
     if (c == NULL) {
         return;
     }
-    put_packet(&c->out, DISCONNECT, 0, (struct bytes){0});
-    (void)flush(c); /* nobody waits for an answer */
+    packet_disconnect_encode(&c->out, VERSION, REASON_SUCCESS,
+                             (struct bytes){0});
+    (void)flush(c); /* DISCONNECT has no response */
     node_socket_close(c->socket);
     buf_close(&c->in);
     buf_close(&c->out);
@@ -162,15 +160,16 @@ void client_close(struct client *c)
 
 bool client_subscribe(struct client *c, const char *topic, uint8_t qos)
 {
-    struct buf body = {0};
+    const struct packet_filter filter = {.filter = bytes_str(topic),
+                                         .qos = qos};
     struct packet answer;
-    buf_add_u16(&body, ++c->id);
-    put_text(&body, topic);
-    buf_add_u8(&body, qos);
-    put_packet(&c->out, SUBSCRIBE, 2, buf_bytes(&body));
-    buf_close(&body);
-    return next_packet(c, &answer) && answer.type == SUBACK &&
-           answer.body.len == 3 && answer.body.p[2] == qos;
+    struct packet_suback suback;
+    packet_subscribe_encode(&c->out, VERSION, next_id(c), &filter, 1,
+                            (struct bytes){0});
+    return next_packet(c, &answer) && answer.header.type == PACKET_SUBACK &&
+           packet_suback_decode(&suback, PACKET_SUBACK, VERSION, answer.body) ==
+               0 &&
+           suback.reasons.len == 1 && suback.reasons.p[0] == qos;
 }
 
 /* ---- messages */
@@ -178,43 +177,36 @@ bool client_subscribe(struct client *c, const char *topic, uint8_t qos)
 bool client_publish(struct client *c, const char *topic, struct bytes payload,
                     uint8_t qos, unsigned n)
 {
-    struct buf body = {0};
+    struct packet_publish message = {
+        .qos = qos, .topic = bytes_str(topic), .payload = payload};
     struct packet p;
     for (unsigned i = 0; i < n; i++) {
-        buf_clear(&body);
-        put_text(&body, topic);
-        if (qos > 0) {
-            c->id = c->id == UINT16_MAX ? 1 : (uint16_t)(c->id + 1);
-            buf_add_u16(&body, c->id);
-        }
-        buf_add(&body, payload.p, payload.len);
-        put_packet(&c->out, PUBLISH, (uint8_t)(qos << 1), buf_bytes(&body));
+        message.id = qos > 0 ? next_id(c) : 0;
+        packet_publish_encode(&c->out, VERSION, &message, (struct bytes){0});
     }
-    buf_close(&body);
     unsigned left = qos == 0 ? 0 : n;
     while (left > 0 && next_packet(c, &p)) {
-        if (p.type == PUBREC && p.body.len == 2) {
-            put_id(&c->out, PUBREL, (uint16_t)(p.body.p[0] << 8 | p.body.p[1]));
-        } else if (p.type == PUBACK || p.type == PUBCOMP) {
-            left--;
+        uint8_t type = p.header.type;
+        if (type == PACKET_PUBREC && !answer_ack(c, &p, PACKET_PUBREL)) {
+            return false;
         }
+        left -= type == PACKET_PUBACK || type == PACKET_PUBCOMP;
     }
     return left == 0 && flush(c);
 }
 
-/* Acknowledges it; its id stands behind the topic. */
-static void acknowledge(struct client *c, const struct packet *p, uint8_t qos)
+static bool answer_publish(struct client *c, const struct packet *p)
 {
-    struct reader r = reader_of(p->body);
-    if (p->type == PUBLISH) {
-        (void)reader_bytes(&r, reader_u16(&r));
+    struct packet_publish message;
+    if (packet_publish_decode(&message, &p->header, VERSION, p->body, false) !=
+        0) {
+        return false;
     }
-    uint16_t id = reader_u16(&r);
-    put_id(&c->out,
-           p->type == PUBREL ? PUBCOMP
-           : qos == 1        ? PUBACK
-                             : PUBREC,
-           id);
+    if (message.qos > 0) {
+        put_ack(c, message.qos == 1 ? PACKET_PUBACK : PACKET_PUBREC,
+                message.id);
+    }
+    return true;
 }
 
 bool client_receive(struct client *c, uint8_t qos, unsigned n)
@@ -222,12 +214,12 @@ bool client_receive(struct client *c, uint8_t qos, unsigned n)
     struct packet p;
     unsigned left = qos == 2 ? 2 * n : n; /* with their PUBREL */
     while (left > 0 && next_packet(c, &p)) {
-        if (p.type == PUBLISH || p.type == PUBREL) {
-            left--;
-            if (qos > 0) {
-                acknowledge(c, &p, qos);
-            }
+        uint8_t type = p.header.type;
+        if ((type == PACKET_PUBLISH && !answer_publish(c, &p)) ||
+            (type == PACKET_PUBREL && !answer_ack(c, &p, PACKET_PUBCOMP))) {
+            return false;
         }
+        left -= type == PACKET_PUBLISH || type == PACKET_PUBREL;
     }
     return left == 0 && flush(c);
 }

@@ -18,7 +18,7 @@ static char *find_daemon(void)
     static const char *const places[] = {"avocetd", INSTALLED_DAEMON};
     char self[PATH_MAX];
     if (realpath("/proc/self/exe", self) == NULL) {
-        perror("avocetctl: avocetd cannot be found: /proc/self/exe");
+        perror("avocetctl: cannot locate avocetd: /proc/self/exe");
         return NULL;
     }
     const char *dir = dirname(self);
@@ -29,7 +29,7 @@ static char *find_daemon(void)
         }
         mem_free(path);
     }
-    fprintf(stderr, "avocetctl: avocetd is neither in %s nor at %s/%s\n", dir,
+    fprintf(stderr, "avocetctl: cannot find avocetd in %s or at %s/%s\n", dir,
             dir, INSTALLED_DAEMON);
     return NULL;
 }
@@ -38,13 +38,13 @@ static int exec_daemon(const struct control *c, const char *order)
 {
     const char *config = c->config != NULL ? c->config : OFFLINE_CONFIG_DEFAULT;
     if (c->url_given) { /* another node may be meant than would be changed */
-        return control_usage("this works on the files of a node on this "
-                             "machine: name it by --config, not --url");
+        return control_usage("this command changes the files of a local node; "
+                             "select the node with --config, not --url");
     }
     if (access(config, R_OK) != 0) {
         fprintf(stderr,
-                "avocetctl: the node's configuration (--config) %s cannot be "
-                "read: %s\n",
+                "avocetctl: cannot read the configuration file %s "
+                "(see --config): %s\n",
                 config, strerror(errno));
         return FAILED;
     }
@@ -52,7 +52,7 @@ static int exec_daemon(const struct control *c, const char *order)
     if (path != NULL) {
         execl(path, path, "--config", config, order, c->yes ? "--yes" : NULL,
               (char *)NULL);
-        fprintf(stderr, "avocetctl: %s cannot be run: %s\n", path,
+        fprintf(stderr, "avocetctl: cannot run %s: %s\n", path,
                 strerror(errno));
         mem_free(path);
     }
@@ -61,17 +61,11 @@ static int exec_daemon(const struct control *c, const char *order)
 
 int offline_exec_recover(const struct control *c)
 {
-    if (c->count != 0) {
-        return control_usage("cluster recover takes only --config and --yes");
-    }
     return exec_daemon(c, "--recover");
 }
 
 int offline_exec_restore(const struct control *c)
 {
-    if (c->count != 1) {
-        return control_usage("restore needs one FILE");
-    }
     char *order = mem_printf("--restore=%s", c->words[0]);
     int rc = exec_daemon(c, order);
     mem_free(order);

@@ -1,6 +1,6 @@
 #include "admin/avocetctl/operate.h"
 
-#include "admin/json/reply.h"
+#include "admin/avocetctl/values.h"
 #include "base/mem.h"
 
 #include <string.h>
@@ -11,31 +11,13 @@
 #define LEAVE_MS     15000 /* the leader gives up long before */
 #define SILENCES_MAX 20    /* answers in a row without word of a node */
 
-json_t *operate_words(char *const *words, int count)
-{
-    json_t *body = json_object();
-    for (int i = 0; i < count; i++) {
-        struct word w;
-        if (!word_split(words[i], &w)) {
-            json_decref(body);
-            return NULL;
-        }
-        json_object_setn_new(body, (const char *)w.name.p, w.name.len,
-                             json_string(w.value));
-    }
-    return body;
-}
-
 /* ---- options */
 static const struct column config_columns[] = {
-    {"OPTION", "name"},      {"VALUE", "value"}, {"FROM", "source"},
-    {"CHANGE BY", "change"}, {"FILE", "file"},   {"LINE", "line"}};
+    {"OPTION", "name"},       {"VALUE", "value"}, {"SOURCE", "source"},
+    {"CHANGED BY", "change"}, {"FILE", "file"},   {"LINE", "line"}};
 
 int config_get(const struct control *c)
 {
-    if (c->count > 1) {
-        return control_usage("config get takes one NAME or none");
-    }
     if (c->count == 0) {
         return control_get_rows(c, "/configs", config_columns,
                                 COUNT(config_columns));
@@ -48,10 +30,10 @@ int config_get(const struct control *c)
 
 int config_set(const struct control *c)
 {
-    json_t *body = c->count == 0 ? NULL : operate_words(c->words, c->count);
+    json_t *body = values_object(c->words, c->count, NULL);
     struct api_reply r;
     if (body == NULL) {
-        return control_usage("config set needs NAME=VALUE");
+        return USAGE;
     }
     int rc = control_call(c, "PUT", "/configs", body, &r);
     if (rc == DONE) {
@@ -61,30 +43,18 @@ int config_set(const struct control *c)
     return rc;
 }
 
-static int change_one(const struct control *c, const char *method,
-                      const char *before, const char *after)
-{
-    if (c->count != 1) {
-        return control_usage("one name is needed");
-    }
-    char *path = control_path(before, c->words[0], after);
-    int rc = control_change(c, method, path, NULL);
-    mem_free(path);
-    return rc;
-}
-
 int config_reset(const struct control *c)
 {
-    return change_one(c, "POST", "/configs_reset/", "");
+    return control_call_named(c, "POST", "/configs_reset/", "");
 }
 
 /* ---- listeners */
 int listeners_list(const struct control *c)
 {
     static const struct column columns[] = {
-        {"LISTENER", "id"},          {"ADDRESS", "bind"},
-        {"ACCEPTS", "running"},      {"CONNECTIONS", "current_connections"},
-        {"MOST", "max_connections"}, {"FROM", "source"}};
+        {"LISTENER", "id"},           {"ADDRESS", "bind"},
+        {"RUNNING", "running"},       {"CONNECTIONS", "current_connections"},
+        {"LIMIT", "max_connections"}, {"SOURCE", "source"}};
     struct api_reply r;
     size_t i;
     json_t *row;
@@ -100,33 +70,19 @@ int listeners_list(const struct control *c)
     return rc;
 }
 
-/* Gives the text `from` the name `to` and makes it a number; false: it is none.
- */
-static bool take_number(json_t *words, const char *from, const char *to)
-{
-    const char *text = json_string_value(json_object_get(words, from));
-    uint64_t n = 0;
-    if (text != NULL && !text_number(bytes_str(text), &n)) {
-        return false;
-    }
-    if (text != NULL) {
-        (void)json_object_del(words, from);
-        json_object_set_new(words, to, json_uint(n));
-    }
-    return true;
-}
-
 int listeners_add(const struct control *c)
 {
-    const char *colon = c->count < 2 ? NULL : strchr(c->words[0], ':');
-    json_t *body =
-        colon == NULL ? NULL : operate_words(c->words + 2, c->count - 2);
+    const char *colon = strchr(c->words[0], ':');
+    if (colon == NULL) {
+        return control_usage("invalid listener '%s'; use TYPE:NAME, where TYPE "
+                             "is tcp, ssl, ws or wss",
+                             c->words[0]);
+    }
+    json_t *body = values_object(c->words + 2, c->count - 2, "max_connections");
     if (body == NULL ||
-        !take_number(body, "max_connections", "max_connections")) {
+        !values_number(body, "max_connections", "max_connections")) {
         json_decref(body);
-        return control_usage("listeners add needs TYPE:NAME and ADDRESS:PORT, "
-                             "and may have max_connections=N; TYPE is tcp, "
-                             "ssl, ws or wss");
+        return USAGE;
     }
     json_object_set_new(
         body, "type", json_stringn(c->words[0], (size_t)(colon - c->words[0])));
@@ -137,17 +93,17 @@ int listeners_add(const struct control *c)
 
 int listeners_remove(const struct control *c)
 {
-    return change_one(c, "DELETE", "/listeners/", "");
+    return control_call_named(c, "DELETE", "/listeners/", "");
 }
 
 int listeners_start(const struct control *c)
 {
-    return change_one(c, "POST", "/listeners/", "/start");
+    return control_call_named(c, "POST", "/listeners/", "/start");
 }
 
 int listeners_stop(const struct control *c)
 {
-    return change_one(c, "POST", "/listeners/", "/stop");
+    return control_call_named(c, "POST", "/listeners/", "/stop");
 }
 
 /* ---- a node that joins or leaves */
@@ -183,7 +139,7 @@ int join_follow(const struct control *c, json_int_t id)
         api_reply_close(&r);
         if (over) {
             fputs("\n", stderr);
-            puts(rc == DONE ? "it has all data, and votes" : "");
+            puts(rc == DONE ? "the node has caught up and is now a voter" : "");
             return rc;
         }
         (void)nanosleep(&pause, NULL);
@@ -221,7 +177,7 @@ int leave_follow(const struct control *c, json_int_t id)
         bool left = rc == DONE && has_left(r.body, id, &end);
         api_reply_close(&r);
         if (left && !c->json) {
-            puts("it has left: stop it");
+            puts("the node has left the cluster; you can stop it now");
         }
         if (left || rc != DONE) {
             return rc;
@@ -229,8 +185,8 @@ int leave_follow(const struct control *c, json_int_t id)
         (void)nanosleep(&pause, NULL);
     }
     fprintf(stderr,
-            "avocetctl: node %lld is still a member: the others need a "
-            "majority without it; try again\n",
+            "avocetctl: node %lld is still a member: the other nodes must "
+            "form a quorum without it; check them and try again\n",
             (long long)id);
     return FAILED;
 }
@@ -285,15 +241,15 @@ static int follow(const struct control *c, const char *node)
         bool over =
             state == NULL ? silences == 0 : strcmp(state, "prohibiting") == 0;
         if (shows && row != NULL) {
-            fprintf(stderr, "\r%lld of %lld clients are left   ",
+            fprintf(stderr, "\r%lld of %lld clients remaining   ",
                     number(row, "current_connected"),
                     number(row, "initial_connected"));
         }
         if (rc == DONE && over) {
             fputs(shows ? "\n" : "", stderr);
             rc = row == NULL ? FAILED : DONE;
-            puts(row == NULL ? "it was stopped"
-                             : "nobody is left: the node can be stopped");
+            puts(row == NULL ? "the evacuation was stopped"
+                             : "no clients remain; the node can be stopped");
             api_reply_close(&r);
             return rc;
         }
@@ -303,21 +259,20 @@ static int follow(const struct control *c, const char *node)
         }
         (void)nanosleep(&pause, NULL);
     }
-    fprintf(
-        stderr,
-        "%savocetctl: %s does not answer: if it runs, its evacuation goes on\n",
-        shows ? "\n" : "", node);
+    fprintf(stderr,
+            "%savocetctl: %s is not responding; if it is running, "
+            "its evacuation continues\n",
+            shows ? "\n" : "", node);
     return UNREACHABLE;
 }
 
 int evacuation_start(const struct control *c)
 {
     json_t *words =
-        c->count < 1 ? NULL : operate_words(c->words + 1, c->count - 1);
-    if (words == NULL || !take_number(words, "rate", "conn_evict_rate")) {
+        values_object(c->words + 1, c->count - 1, "rate redirect_to");
+    if (words == NULL || !values_number(words, "rate", "conn_evict_rate")) {
         json_decref(words);
-        return control_usage("evacuation start needs NODE, and may have "
-                             "rate=CLIENTS_A_SECOND and redirect_to=HOST:PORT");
+        return USAGE;
     }
     char *path =
         control_path("/load_rebalance/", c->words[0], "/evacuation/start");
@@ -338,9 +293,9 @@ int evacuation_status(const struct control *c)
     static const struct column columns[] = {
         {"NODE", "node"},
         {"STATE", "state"},
-        {"A SECOND", "connection_eviction_rate"},
+        {"RATE", "connection_eviction_rate"},
         {"CLIENTS", "current_connected"},
-        {"AT FIRST", "initial_connected"}};
+        {"INITIAL", "initial_connected"}};
     struct api_reply r;
     size_t i;
     json_t *row;
@@ -361,5 +316,6 @@ int evacuation_status(const struct control *c)
 
 int evacuation_stop(const struct control *c)
 {
-    return change_one(c, "POST", "/load_rebalance/", "/evacuation/stop");
+    return control_call_named(c, "POST", "/load_rebalance/",
+                              "/evacuation/stop");
 }

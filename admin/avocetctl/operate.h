@@ -25,7 +25,4 @@ int join_follow(const struct control *c, json_int_t id);
  * it stays one. */
 int leave_follow(const struct control *c, json_int_t id);
 
-/* The words NAME=VALUE as an object of texts; NULL when one is none. */
-json_t *operate_words(char *const *words, int count);
-
 #endif

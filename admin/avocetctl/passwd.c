@@ -20,7 +20,7 @@ enum { DONE = 0, FAILED = 1, USAGE = 2 };
 
 static int complain(const char *what, const char *file)
 {
-    fprintf(stderr, "avocetctl: %s %s: %s\n", file, what, strerror(errno));
+    fprintf(stderr, "avocetctl: %s %s: %s\n", what, file, strerror(errno));
     return FAILED;
 }
 
@@ -70,15 +70,15 @@ static const char *ask_twice(char *out)
     char again[PASSWD_SIZE] = {0};
     FILE *terminal = fopen("/dev/tty", "r+e");
     if (terminal == NULL) {
-        return "there is no terminal to ask for the password";
+        return "cannot open the terminal to prompt for the password";
     }
     (void)setvbuf(terminal, NULL, _IONBF, 0);
     const char *wrong = NULL;
     if (!ask(terminal, "Password: ", out) ||
-        !ask(terminal, "The same again: ", again)) {
-        wrong = "no password was given, or it is too long";
+        !ask(terminal, "Repeat password: ", again)) {
+        wrong = "the password is missing or longer than 1022 bytes";
     } else if (strcmp(out, again) != 0) {
-        wrong = "the passwords are not the same";
+        wrong = "the passwords do not match";
     }
     explicit_bzero(again, sizeof again);
     (void)fclose(terminal);
@@ -91,7 +91,8 @@ int passwd_read(char *out)
     if (isatty(STDIN_FILENO)) {
         wrong = ask_twice(out);
     } else if (!read_line(stdin, out)) {
-        wrong = "one line with the password is awaited on standard input";
+        wrong = "expected the password on standard input, as one line of "
+                "at most 1022 bytes";
     }
     if (wrong == NULL && out[0] == '\0') {
         wrong = "the password is empty";
@@ -114,7 +115,7 @@ static int make_line(const struct passwd_edit *e, struct buf *out)
                       : record_add_argon2id(out, bytes_str(password));
         buf_add_u8(out, '\n');
         if (rc != 0) {
-            fprintf(stderr, "avocetctl: the password could not be hashed\n");
+            fprintf(stderr, "avocetctl: cannot hash the password\n");
             rc = FAILED;
         }
     }
@@ -128,7 +129,7 @@ static int read_file(const char *file, struct buf *out, struct stat *st)
 {
     int fd = open(file, O_RDONLY | O_CLOEXEC);
     if (fd < 0 || fstat(fd, st) != 0) {
-        int rc = complain("cannot be opened", file);
+        int rc = complain("cannot open", file);
         if (fd >= 0) {
             (void)close(fd);
         }
@@ -142,7 +143,7 @@ static int read_file(const char *file, struct buf *out, struct stat *st)
     }
     (void)close(fd);
     return n == 0 && S_ISREG(st->st_mode) ? DONE
-                                          : complain("cannot be read", file);
+                                          : complain("cannot read", file);
 }
 
 /* Is it the user's line? */
@@ -225,7 +226,7 @@ static int write_file(const char *file, struct bytes text,
     int rc = DONE;
     int fd = mkostemp(beside, O_CLOEXEC); /* mode 0600 */
     if (fd < 0) {
-        rc = complain("cannot be written beside", file);
+        rc = complain("cannot create a temporary file next to", file);
         goto end;
     }
     bool written = write_all(fd, text);
@@ -236,7 +237,7 @@ static int write_file(const char *file, struct bytes text,
     written = written && fsync(fd) == 0;
     written = close(fd) == 0 && written;
     if (!written || rename(beside, path != NULL ? path : file) != 0) {
-        rc = complain("cannot be replaced", file);
+        rc = complain("cannot replace", file);
         (void)unlink(beside);
         goto end;
     }
@@ -257,9 +258,9 @@ static int check_user(const char *user)
         wrong = wrong || (unsigned char)*c < 0x20 || *c == 0x7F;
     }
     if (wrong) {
-        fprintf(stderr, "avocetctl: a user name is not empty, does not begin "
-                        "with # or a blank, and has no colon and no control "
-                        "characters\n");
+        fprintf(stderr, "avocetctl: invalid user name: it must not be empty, "
+                        "start with # or a space, or contain a colon or "
+                        "control characters\n");
         return USAGE;
     }
     return DONE;
@@ -282,7 +283,7 @@ int passwd_edit(const struct passwd_edit *e)
         bool found =
             replace(buf_bytes(&before), e->user, buf_bytes(&line), &after);
         if (e->remove && !found) {
-            fprintf(stderr, "avocetctl: there is no user %s in %s\n", e->user,
+            fprintf(stderr, "avocetctl: user %s not found in %s\n", e->user,
                     e->file);
             rc = FAILED;
         }

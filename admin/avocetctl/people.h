@@ -15,8 +15,8 @@ int users_add(const struct control *c);
 int users_passwd(const struct control *c);
 int users_remove(const struct control *c);
 
-/* The body that says this, of words NAME=VALUE; the first one names who. NULL
- * when one is none of them, or not a time. `now_s`: UNIX seconds. */
+/* Builds the request from KIND=VALUE and the optional settings. Prints a usage
+ * error and returns NULL if one is invalid. `now_s`: UNIX seconds. */
 json_t *ban_body(char *const *words, int count, uint64_t now_s);
 
 #endif

@@ -1,6 +1,9 @@
 #include "admin/avocetctl/simple.h"
 
-#include "admin/avocetctl/operate.h"
+#include "admin/avocetctl/format.h"
+#include "admin/avocetctl/values.h"
+#include "admin/json/text.h"
+#include "base/clock.h"
 #include "base/mem.h"
 
 #include <stdio.h>
@@ -17,27 +20,26 @@ int topics_list(const struct control *c)
 int slow_list(const struct control *c)
 {
     static const struct column columns[] = {
-        {"CLIENTID", "clientid"},   {"NODE", "node"},
-        {"QUEUED", "mqueue_len"},   {"IN FLIGHT", "inflight_cnt"},
-        {"OLDEST(ms)", "timespan"}, {"TOPIC", "topic"}};
+        {"CLIENTID", "clientid"}, {"NODE", "node"},
+        {"QUEUED", "mqueue_len"}, {"IN FLIGHT", "inflight_cnt"},
+        {"OLDEST", "timespan"},   {"TOPIC", "topic"}};
     return control_list(c, "/slow_subscriptions", columns, COUNT(columns));
 }
 
 int audit_list(const struct control *c)
 {
-    static const struct column columns[] = {
-        {"AT", "created_at"},     {"WHO", "source"},
-        {"FROM", "source_ip"},    {"METHOD", "http_method"},
-        {"PATH", "http_request"}, {"STATUS", "http_status_code"},
-        {"NODE", "node"}};
+    static const struct column columns[] = {{"TIME", "created_at"},
+                                            {"USER", "source"},
+                                            {"ADDRESS", "source_ip"},
+                                            {"METHOD", "http_method"},
+                                            {"PATH", "http_request.path"},
+                                            {"STATUS", "http_status_code"},
+                                            {"NODE", "node"}};
     return control_list(c, "/audit", columns, COUNT(columns));
 }
 
 int metrics_show(const struct control *c)
 {
-    if (c->count > 1) {
-        return control_usage("metrics takes one NODE or none");
-    }
     if (c->count == 0) {
         return control_get_object(c, "/metrics?aggregate=true");
     }
@@ -49,108 +51,39 @@ int metrics_show(const struct control *c)
 
 /* ---- one thing, named by the first word */
 
-/* `needs` says what is wrong when there is not one word. */
-static int call_one(const struct control *c, const char *method,
-                    const char *before, const char *after, const char *needs)
-{
-    if (c->count != 1) {
-        return control_usage(needs);
-    }
-    char *path = control_path(before, c->words[0], after);
-    int rc = strcmp(method, "GET") == 0 ? control_get_object(c, path)
-                                        : control_change(c, method, path, NULL);
-    mem_free(path);
-    return rc;
-}
-
-int retained_show(const struct control *c)
-{
-    return call_one(c, "GET", "/mqtt/retainer/message/", "",
-                    "one TOPIC is needed");
-}
-
-int retained_delete(const struct control *c)
-{
-    return call_one(c, "DELETE", "/mqtt/retainer/message/", "",
-                    "one topic FILTER is needed");
-}
-
 int keys_remove(const struct control *c)
 {
-    return call_one(c, "DELETE", "/api_key/", "", "one NAME is needed");
+    return control_call_named(c, "DELETE", "/api_key/", "");
 }
 
 int traces_stop(const struct control *c)
 {
-    return call_one(c, "PUT", "/trace/", "/stop", "one NAME is needed");
+    return control_call_named(c, "PUT", "/trace/", "/stop");
 }
 
 int traces_remove(const struct control *c)
 {
-    return call_one(c, "DELETE", "/trace/", "", "one NAME is needed");
-}
-
-/* ---- clients */
-int clients_queue(const struct control *c)
-{
-    static const struct column columns[] = {{"MSGID", "msgid"},
-                                            {"TOPIC", "topic"},
-                                            {"QOS", "qos"},
-                                            {"FROM", "from_clientid"},
-                                            {"PUBLISHED(ms)", "publish_at"}};
-    if (c->count != 1) {
-        return control_usage("one CLIENTID is needed");
-    }
-    char *path =
-        control_path("/clients/", c->words[0], "/mqueue_messages?payload=none");
-    int rc = control_get_rows(c, path, columns, COUNT(columns));
-    mem_free(path);
-    return rc;
-}
-
-static int change_subscription(const struct control *c, const char *what)
-{
-    if (c->count != 2) {
-        return control_usage("CLIENTID and FILTER are needed");
-    }
-    char *path = control_path("/clients/", c->words[0], what);
-    json_t *body = json_pack("{s:s}", "topic", c->words[1]);
-    if (c->qos != NULL) {
-        json_object_set_new(body, "qos", json_integer(c->qos[0] - '0'));
-    }
-    int rc = control_change(c, "POST", path, body);
-    mem_free(path);
-    return rc;
-}
-
-int clients_subscribe(const struct control *c)
-{
-    return change_subscription(c, "/subscribe");
-}
-
-int clients_unsubscribe(const struct control *c)
-{
-    return change_subscription(c, "/unsubscribe");
+    return control_call_named(c, "DELETE", "/trace/", "");
 }
 
 /* ---- API keys */
 int keys_list(const struct control *c)
 {
     static const struct column columns[] = {
-        {"KEY", "name"},        {"ROLE", "role"},
-        {"ENABLED", "enable"},  {"UNTIL", "expired_at"},
-        {"MADE", "created_at"}, {"DESCRIPTION", "desc"}};
+        {"KEY", "name"},           {"ROLE", "role"},
+        {"ENABLED", "enable"},     {"EXPIRES", "expired_at"},
+        {"CREATED", "created_at"}, {"DESCRIPTION", "desc"}};
     return control_get_rows(c, "/api_key", columns, COUNT(columns));
 }
 
 int keys_add(const struct control *c)
 {
     json_t *body =
-        c->count == 0 ? NULL : operate_words(c->words + 1, c->count - 1);
+        values_object(c->words + 1, c->count - 1, "role desc expired_at");
     struct api_reply r;
-    if (body == NULL) {
-        return control_usage("keys add needs NAME, and may have role=ROLE, "
-                             "desc=TEXT, expired_at=TIME");
+    if (body == NULL || !values_deadline(body, "expired_at", clock_wall_ms())) {
+        json_decref(body);
+        return USAGE;
     }
     json_object_set_new(body, "name", json_string(c->words[0]));
     int rc = control_call(c, "POST", "/api_key", body, &r);
@@ -168,23 +101,40 @@ int traces_list(const struct control *c)
 {
     static const struct column columns[] = {
         {"TRACE", "name"},  {"STATUS", "status"},      {"CLIENTID", "clientid"},
-        {"TOPIC", "topic"}, {"ADDRESS", "ip_address"}, {"FROM", "start_at"},
-        {"UNTIL", "end_at"}};
+        {"TOPIC", "topic"}, {"ADDRESS", "ip_address"}, {"START", "start_at"},
+        {"END", "end_at"}};
     return control_get_rows(c, "/trace", columns, COUNT(columns));
 }
 
 int traces_start(const struct control *c)
 {
     struct word what;
-    if (c->count != 2 || !word_split(c->words[1], &what)) {
-        return control_usage("traces start needs NAME, and clientid=ID, "
-                             "topic=FILTER or ip_address=ADDRESS");
+    json_t *body = values_object(c->words + 1, 1, "clientid topic ip_address");
+    if (body == NULL || !word_split(c->words[1], &what)) {
+        json_decref(body);
+        return USAGE;
     }
-    json_t *body = operate_words(c->words + 1, 1);
     json_object_set_new(body, "name", json_string(c->words[0]));
     json_object_set_new(body, "type",
                         json_stringn((const char *)what.name.p, what.name.len));
     return control_change(c, "POST", "/trace", body);
+}
+
+static void print_lines(struct bytes text)
+{
+    struct buf shown = {0};
+    while (text.len > 0) {
+        const uint8_t *end = memchr(text.p, '\n', text.len);
+        size_t len = end != NULL ? (size_t)(end - text.p) : text.len;
+        format_escaped(&shown, bytes_of(text.p, len));
+        buf_add_str(&shown, end != NULL ? "\n" : "");
+        len += end != NULL;
+        text = bytes_of(text.p + len, text.len - len);
+    }
+    if (shown.len > 0) {
+        (void)fwrite(shown.data, 1, shown.len, stdout);
+    }
+    buf_close(&shown);
 }
 
 /* All that there is, in parts. */
@@ -193,9 +143,6 @@ int traces_show(const struct control *c)
     json_int_t position = 0;
     bool more = true;
     int rc = DONE;
-    if (c->count != 1) {
-        return control_usage("one NAME is needed");
-    }
     while (rc == DONE && more) {
         struct api_reply r;
         char *after =
@@ -205,8 +152,8 @@ int traces_show(const struct control *c)
         const json_t *meta = json_object_get(r.body, "meta");
         const json_t *items = json_object_get(r.body, "items");
         if (rc == DONE) {
-            (void)fwrite(json_string_value(items), 1, json_string_length(items),
-                         stdout);
+            print_lines(
+                bytes_of(json_string_value(items), json_string_length(items)));
         }
         more = json_string_length(items) > 0;
         position = json_integer_value(json_object_get(meta, "position"));
@@ -214,5 +161,52 @@ int traces_show(const struct control *c)
         mem_free(path);
         mem_free(after);
     }
+    return rc;
+}
+
+/* ---- any other request */
+
+/* Percent-encodes what people type but a request line cannot contain. */
+static char *encode_path(const char *typed)
+{
+    struct buf path = {0};
+    for (const char *p = typed; *p != '\0'; p++) {
+        uint8_t c = (uint8_t)*p;
+        if (c <= ' ' || c >= 0x7F || c == '#') {
+            text_encode(&path, bytes_of(p, 1));
+        } else {
+            buf_add_u8(&path, c);
+        }
+    }
+    buf_add_u8(&path, 0);
+    return (char *)path.data;
+}
+
+int call_any(const struct control *c)
+{
+    const char *method = c->words[0];
+    json_error_t error;
+    json_t *body = NULL;
+    if (method[strspn(method, "ABCDEFGHIJKLMNOPQRSTUVWXYZ")] != '\0') {
+        return control_usage(
+            "invalid method '%s'; use GET, POST, PUT or DELETE", method);
+    }
+    if (c->words[1][0] != '/') {
+        return control_usage("the path must start with '/', as in /topics");
+    }
+    if (c->count == 3) {
+        body = json_loads(c->words[2], JSON_DECODE_ANY, &error);
+        if (body == NULL) {
+            return control_usage("the body is not valid JSON: %s", error.text);
+        }
+    }
+    struct api_reply r;
+    char *path = encode_path(c->words[1]);
+    int rc = control_call(c, method, path, body, &r);
+    if (rc == DONE && r.body != NULL) {
+        control_print_json(r.body);
+    }
+    api_reply_close(&r);
+    mem_free(path);
     return rc;
 }

@@ -10,12 +10,6 @@ int slow_list(const struct control *c);
 int audit_list(const struct control *c);
 int metrics_show(const struct control *c);
 
-int clients_queue(const struct control *c);
-int clients_subscribe(const struct control *c);
-int clients_unsubscribe(const struct control *c);
-int retained_show(const struct control *c);
-int retained_delete(const struct control *c);
-
 int keys_list(const struct control *c);
 int keys_add(const struct control *c);
 int keys_remove(const struct control *c);
@@ -25,5 +19,7 @@ int traces_start(const struct control *c);
 int traces_stop(const struct control *c);
 int traces_show(const struct control *c);
 int traces_remove(const struct control *c);
+
+int call_any(const struct control *c);
 
 #endif

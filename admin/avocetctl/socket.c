@@ -88,7 +88,7 @@ static void explain(const SSL *ssl, const struct node_address *to, char *error)
                           ? X509_verify_cert_error_string(checked)
                           : ERR_reason_error_string(e);
     (void)snprintf(error, SOCKET_ERROR_SIZE, "%s port %s: %s%s", to->host,
-                   to->port, why != NULL ? why : "no TLS is spoken there",
+                   to->port, why != NULL ? why : "TLS handshake failed",
                    checked != X509_V_OK ? " (see --cafile)" : "");
 }
 
@@ -103,14 +103,11 @@ static bool secure(struct node_socket *s, const struct node_address *to,
                         : SSL_CTX_set_default_verify_paths(s->ctx)) == 1;
     if (!trusts) {
         (void)snprintf(error, SOCKET_ERROR_SIZE,
-                       "%s holds no certificates that can be read",
-                       cafile != NULL ? cafile : "the system's store");
+                       "cannot load CA certificates from %s",
+                       cafile != NULL ? cafile : "the system trust store");
         return false;
     }
     SSL_CTX_set_verify(s->ctx, SSL_VERIFY_PEER, NULL);
-    /* The answer's end is where the node closes; its JSON tells if it is whole.
-     */
-    (void)SSL_CTX_set_options(s->ctx, SSL_OP_IGNORE_UNEXPECTED_EOF);
     s->ssl = SSL_new(s->ctx);
     if (s->ssl == NULL || !expect_host(s->ssl, to->host) ||
         SSL_set_fd(s->ssl, s->fd) != 1 || SSL_connect(s->ssl) != 1) {
@@ -177,15 +174,6 @@ int node_socket_read(struct node_socket *s, struct buf *in)
     } while (n < 0 && errno == EINTR);
     in->len += n > 0 ? (size_t)n : 0;
     return n > 0 ? 1 : (int)n;
-}
-
-bool node_socket_receive(struct node_socket *s, struct buf *in, size_t max)
-{
-    int rc = 1;
-    while (rc == 1 && in->len <= max) {
-        rc = node_socket_read(s, in);
-    }
-    return rc == 0;
 }
 
 void node_socket_close(struct node_socket *s)

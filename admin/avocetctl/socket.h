@@ -25,8 +25,6 @@ struct node_socket *node_socket_open(const struct node_address *to,
 bool node_socket_send(struct node_socket *s, struct bytes b);
 /* What is there next: 1, 0 when the node closed, or -1. */
 int node_socket_read(struct node_socket *s, struct buf *in);
-/* Until the node closes; at most `max` bytes. */
-bool node_socket_receive(struct node_socket *s, struct buf *in, size_t max);
 void node_socket_close(struct node_socket *s);
 
 #endif

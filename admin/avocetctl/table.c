@@ -1,89 +1,79 @@
 #include "admin/avocetctl/table.h"
 
-#include "base/bytes.h"
+#include "admin/avocetctl/format.h"
 
 #include <assert.h>
+#include <wchar.h>
 
-#define CELL_MAX 60u /* characters, but in the last column */
+#define ELLIPSIS "\xe2\x80\xa6"
 
-/* Appends the value as text. */
-static void add_cell(struct buf *out, const json_t *value)
+/* Returns the terminal width of the character at `at` and its length in *len.
+ * Without a UTF-8 locale, every character counts as one column. */
+static size_t character_width(const struct buf *cell, size_t at, size_t *len)
 {
-    switch (value == NULL ? JSON_NULL : json_typeof(value)) {
-    case JSON_STRING:
-        buf_add(out, json_string_value(value), json_string_length(value));
-        return;
-    case JSON_INTEGER:
-        buf_printf(out, "%lld", (long long)json_integer_value(value));
-        return;
-    case JSON_REAL:
-        buf_printf(out, "%.2f", json_real_value(value));
-        return;
-    case JSON_TRUE:
-        buf_add_str(out, "yes");
-        return;
-    case JSON_FALSE:
-        buf_add_str(out, "no");
-        return;
-    case JSON_NULL:
-        buf_add_str(out, "-");
-        return;
-    case JSON_OBJECT:
-    case JSON_ARRAY: {
-        char *text = json_dumps(value, JSON_COMPACT);
-        buf_add_str(out, text);
-        free(text);
-        return;
+    mbstate_t state = {0};
+    wchar_t wide = 0;
+    *len = 1;
+    while (at + *len < cell->len && (cell->data[at + *len] & 0xC0) == 0x80) {
+        (*len)++;
     }
+    if (mbrtowc(&wide, (const char *)cell->data + at, *len, &state) != *len) {
+        return 1;
     }
+    int width = wcwidth(wide);
+    return width < 0 ? 1 : (size_t)width;
 }
 
-static bool is_continuation(uint8_t c)
+/* Truncates the cell to `max` columns and returns its width. */
+static size_t fit(struct buf *cell, size_t max)
 {
-    return (c & 0xC0) == 0x80;
-}
-
-/* A client chooses its names, and the terminal would do what U+009B begins. */
-static bool is_control(const struct buf *cell, size_t at)
-{
-    uint8_t c = cell->data[at];
-    return c < 0x20 || c == 0x7F ||
-           (c == 0xC2 && at + 1 < cell->len && cell->data[at + 1] < 0xA0);
-}
-
-/* Prints at most `width` characters, filled up with spaces unless `last`. */
-static void print_cell(FILE *out, const struct buf *cell, size_t width,
-                       bool last)
-{
-    size_t shown = 0;
-    for (size_t i = 0; i < cell->len; i++) {
-        uint8_t c = cell->data[i];
-        if (!is_continuation(c) && shown++ == width) {
-            break;
+    size_t width = 0;
+    size_t kept = 0;
+    size_t kept_width = 0;
+    for (size_t at = 0, len = 0; at < cell->len; at += len) {
+        width += character_width(cell, at, &len);
+        if (width > max) {
+            cell->len = kept;
+            buf_add_str(cell, ELLIPSIS);
+            return kept_width + 1;
         }
-        bool control = is_control(cell, i);
-        (void)fputc(control ? '?' : c, out);
-        i += control && c == 0xC2; /* and its second byte */
+        if (width < max) {
+            kept = at + len;
+            kept_width = width;
+        }
     }
-    for (; shown < width && !last; shown++) {
-        (void)fputc(' ', out);
-    }
-    (void)fputs(last ? "\n" : "  ", out);
+    return width;
 }
 
-static size_t characters(const struct buf *cell)
+/* Looks up "name" or "outer.inner". */
+static const json_t *member(const json_t *row, const char *name)
 {
-    size_t n = 0;
-    for (size_t i = 0; i < cell->len; i++) {
-        n += !is_continuation(cell->data[i]);
-    }
-    return n < CELL_MAX ? n : CELL_MAX;
+    const char *dot = strchr(name, '.');
+    return dot == NULL ? json_object_get(row, name)
+                       : json_object_get(
+                             json_object_getn(row, name, (size_t)(dot - name)),
+                             dot + 1);
 }
 
-static void widen(size_t *width, const struct buf *cell)
+/* Renders a cell (`row` NULL: the title) and returns its width. */
+static size_t render(struct buf *cell, const json_t *row,
+                     const struct column *column, bool last)
 {
-    size_t n = characters(cell);
-    *width = n > *width ? n : *width;
+    buf_clear(cell);
+    if (row == NULL) {
+        buf_add_str(cell, column->title);
+    } else {
+        format_field(cell, column->name, member(row, column->name));
+    }
+    bool unlimited = last && strcmp(column->name, "payload") != 0;
+    return fit(cell, unlimited ? SIZE_MAX : TABLE_CELL_MAX);
+}
+
+static void print_cell(FILE *out, const struct buf *cell)
+{
+    if (cell->len > 0) {
+        (void)fwrite(cell->data, 1, cell->len, out);
+    }
 }
 
 void table_print(FILE *out, const json_t *rows, const struct column *columns,
@@ -92,24 +82,20 @@ void table_print(FILE *out, const json_t *rows, const struct column *columns,
     size_t widths[TABLE_COLUMNS_MAX] = {0};
     struct buf cell = {0};
     assert(count <= TABLE_COLUMNS_MAX);
-    /* Line 0 is the head. */
-    size_t lines = json_array_size(rows) + 1;
+    /* The first pass measures, the second prints. Line 0 is the header. */
     for (int pass = 0; pass < 2; pass++) {
-        for (size_t line = 0; line < lines; line++) {
+        for (size_t line = 0; line <= json_array_size(rows); line++) {
+            const json_t *row =
+                line == 0 ? NULL : json_array_get(rows, line - 1);
             for (size_t c = 0; c < count; c++) {
-                buf_clear(&cell);
-                if (line == 0) {
-                    buf_add_str(&cell, columns[c].title);
-                } else {
-                    add_cell(&cell,
-                             json_object_get(json_array_get(rows, line - 1),
-                                             columns[c].name));
-                }
-                if (pass == 0) {
-                    widen(&widths[c], &cell);
-                } else {
-                    bool last = c + 1 == count;
-                    print_cell(out, &cell, last ? SIZE_MAX : widths[c], last);
+                bool last = c + 1 == count;
+                size_t width = render(&cell, row, &columns[c], last);
+                widths[c] = width > widths[c] ? width : widths[c];
+                if (pass == 1) {
+                    print_cell(out, &cell);
+                    (void)fprintf(out, "%*s",
+                                  last ? 0 : (int)(widths[c] - width + 2),
+                                  last ? "\n" : "");
                 }
             }
         }
@@ -117,22 +103,52 @@ void table_print(FILE *out, const json_t *rows, const struct column *columns,
     buf_close(&cell);
 }
 
-void table_print_object(FILE *out, const json_t *object)
+/* Appends [escaped name, field name, value] for each leaf of the object. */
+static void flatten(json_t *lines, const char *prefix, const json_t *object)
 {
-    size_t width = 0;
     const char *name;
     json_t *value;
-    struct buf cell = {0};
     json_object_foreach((json_t *)(uintptr_t)object, name, value)
     {
-        width = strlen(name) > width ? strlen(name) : width;
+        struct buf path = {0};
+        bool nested = json_object_size(value) > 0;
+        buf_add_str(&path, prefix);
+        format_escaped(&path, bytes_str(name));
+        buf_add_str(&path, nested ? "." : "");
+        buf_add_u8(&path, 0);
+        if (nested) {
+            flatten(lines, (const char *)path.data, value);
+        } else {
+            json_array_append_new(lines,
+                                  json_pack("[s,s,O]", path.data, name, value));
+        }
+        buf_close(&path);
     }
-    json_object_foreach((json_t *)(uintptr_t)object, name, value)
+}
+
+void table_print_object(FILE *out, const json_t *object)
+{
+    json_t *lines = json_array();
+    struct buf cell = {0};
+    size_t width = 0;
+    size_t i;
+    const json_t *line;
+    flatten(lines, "", object);
+    json_array_foreach(lines, i, line)
+    {
+        size_t len = json_string_length(json_array_get(line, 0));
+        width = len > width ? len : width;
+    }
+    json_array_foreach(lines, i, line)
     {
         buf_clear(&cell);
-        add_cell(&cell, value);
-        (void)fprintf(out, "%-*s  ", (int)width, name);
-        print_cell(out, &cell, SIZE_MAX, true);
+        format_field(&cell, json_string_value(json_array_get(line, 1)),
+                     json_array_get(line, 2));
+        (void)fprintf(out, "%-*s  ", (int)width,
+                      json_string_value(json_array_get(line, 0)));
+        print_cell(out, &cell);
+        (void)fputc('\n', out);
     }
     buf_close(&cell);
+    json_decref(lines);
 }

@@ -1,5 +1,5 @@
-/* JSON as people read it: tables and lists of names and values. Control
- * characters, which clients may put into ids and topics, are shown as '?'. */
+/* Prints JSON as aligned tables and name/value lists. Values are rendered and
+ * escaped by format.h. */
 #ifndef ADMIN_AVOCETCTL_TABLE_H
 #define ADMIN_AVOCETCTL_TABLE_H
 
@@ -7,16 +7,20 @@
 #include <stdio.h>
 
 #define TABLE_COLUMNS_MAX 12u
+#define TABLE_CELL_MAX    60u /* terminal columns */
 
 struct column {
     const char *title;
-    const char *name; /* of the member */
+    const char *name; /* of the member, or "outer.inner" */
 };
 
-/* One line per row of the array, with a head line. */
+/* Prints a header and one line per row. A value wider than TABLE_CELL_MAX is
+ * truncated and ends with an ellipsis. The last column is only truncated if it
+ * holds a payload. */
 void table_print(FILE *out, const json_t *rows, const struct column *columns,
                  size_t count);
-/* One line per member. */
+/* Prints one line per member, never truncated. Members of nested objects get
+ * their own lines, named "outer.inner". */
 void table_print_object(FILE *out, const json_t *object);
 
 #endif

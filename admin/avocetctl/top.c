@@ -61,14 +61,14 @@ static void print_screen(const json_t *screen)
         {"NODE", "node"},          {"STATUS", "node_status"},
         {"ROLE", "raft_role"},     {"CONNECTIONS", "connections"},
         {"MEMORY", "memory_used"}, {"LOAD1", "load1"},
-        {"UPTIME(ms)", "uptime"}};
+        {"UPTIME", "uptime"}};
     static const struct column clients[] = {
-        {"BEHIND", "clientid"},     {"NODE", "node"},
-        {"QUEUED", "mqueue_len"},   {"IN FLIGHT", "inflight_cnt"},
-        {"OLDEST(ms)", "timespan"}, {"TOPIC", "topic"}};
+        {"SLOW CLIENT", "clientid"}, {"NODE", "node"},
+        {"QUEUED", "mqueue_len"},    {"IN FLIGHT", "inflight_cnt"},
+        {"OLDEST", "timespan"},      {"TOPIC", "topic"}};
     const json_t *now = json_object_get(screen, "now");
     printf("%lld clients, %lld sessions, %lld subscriptions; "
-           "a second: %lld received, %lld sent, %lld dropped\n",
+           "messages per second: %lld received, %lld sent, %lld dropped\n",
            number(now, "live_connections"), number(now, "cluster_sessions"),
            number(now, "subscriptions"), number(now, "received_msg_rate"),
            number(now, "sent_msg_rate"), number(now, "dropped_msg_rate"));

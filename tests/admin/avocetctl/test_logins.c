@@ -44,3 +44,19 @@ Test(avocetctl_logins, a_rule_is_three_words_the_last_with_blanks)
     words[1] = (char[]){"allow publish"};
     cr_assert_null(rules_body(words, 2));
 }
+
+Test(avocetctl_logins, conditions_follow_the_topic)
+{
+    char *words[] = {
+        (char[]){"allow  all a b/# qos=0,2  retain=false ipaddr=10.0.0.0/8"}};
+    json_t *want =
+        json_pack("{s:[{s:s,s:s,s:s,s:[i,i],s:b,s:s}]}", "rules", "permission",
+                  "allow", "action", "all", "topic", "a b/#", "qos", 0, 2,
+                  "retain", false, "ipaddr", "10.0.0.0/8");
+    json_t *body = rules_body(words, 1);
+    cr_assert(json_equal(body, want));
+    json_decref(body);
+    json_decref(want);
+    words[0] = (char[]){"deny all a ip=10.0.0.1"};
+    cr_assert_null(rules_body(words, 1));
+}

@@ -22,15 +22,17 @@ static void expect_until(char *word, json_t *until)
 Test(avocetctl_people, a_ban_s_end_is_any_time)
 {
     expect_until((char[]){"until=+2h"}, json_integer(8200));
-    expect_until((char[]){"until=2000"}, json_integer(2000));
+    expect_until((char[]){"until=1893456000"}, json_integer(1893456000));
     expect_until((char[]){"until=2030-01-02T03:04:05Z"},
-                 json_string("2030-01-02T03:04:05Z"));
+                 json_integer(1893553445));
+    expect_until((char[]){"until=never"}, json_string("infinity"));
 }
 
 Test(avocetctl_people, other_words_are_refused)
 {
     cr_assert_null(body((char[]){"clientid"}, NULL));
     cr_assert_null(body((char[]){"=a"}, NULL));
+    cr_assert_null(body((char[]){"clientid=a"}, (char[]){"until=2000"}));
     cr_assert_null(body((char[]){"clientid="}, NULL));
     cr_assert_null(body((char[]){"clientid=a"}, (char[]){"until=soon"}));
     cr_assert_null(body((char[]){"clientid=a"}, (char[]){"when=+1"}));

@@ -1,0 +1,204 @@
+/* Command table: MQTT users, ACL rules, API users and keys, certificates. */
+#include "admin/avocetctl/cli/commands.h"
+
+#include "admin/avocetctl/logins.h"
+#include "admin/avocetctl/passwd.h"
+#include "admin/avocetctl/people.h"
+#include "admin/avocetctl/simple.h"
+
+#include <stdlib.h>
+
+static int run_passwd(const struct control *c)
+{
+    if (c->remove && (c->create || c->scram)) {
+        return control_usage(
+            "--delete cannot be combined with --create or --scram");
+    }
+    const struct passwd_edit edit = {.create = c->create,
+                                     .remove = c->remove,
+                                     .scram = c->scram,
+                                     .file = c->words[0],
+                                     .user = c->words[1]};
+    return passwd_edit(&edit);
+}
+
+static int run_certs(const struct control *c)
+{
+    unsigned long long nodes =
+        c->nodes != NULL ? strtoull(c->nodes, NULL, 10) : 0;
+    if (c->nodes != NULL && (nodes == 0 || nodes > CERTS_NODES_MAX)) {
+        return control_usage("--nodes must be between 1 and %u",
+                             CERTS_NODES_MAX);
+    }
+    const struct certs certs = {.dir = c->words[0],
+                                .names = c->names,
+                                .count = c->name_count,
+                                .nodes = (unsigned)nodes};
+    return certs_make(&certs);
+}
+
+const struct ctl_command commands_access[] = {
+    {
+        .name = "logins list",
+        .arguments = "[FILTER=VALUE]...",
+        .options = OPTIONS_PAGING,
+        .run = logins_list,
+        .summary = "List the MQTT users in the built-in database",
+        .examples = "avocetctl logins list\n"
+                    "avocetctl logins list like_user_id=meter",
+    },
+    {
+        .name = "logins add",
+        .arguments = "NAME [superuser=true]",
+        .run = logins_add,
+        .summary = "Add an MQTT user",
+        .details =
+            "Only listeners with 'user_database true' use these users. A "
+            "superuser may publish and subscribe to any topic. " HELP_PASSWORD,
+        .examples = "avocetctl logins add alice\n"
+                    "avocetctl logins add backend superuser=true <password.txt",
+    },
+    {
+        .name = "logins passwd",
+        .arguments = "NAME",
+        .run = logins_passwd,
+        .summary = "Change an MQTT user's password",
+        .details = HELP_PASSWORD,
+        .examples = "avocetctl logins passwd alice",
+    },
+    {
+        .name = "logins remove",
+        .arguments = "NAME",
+        .run = logins_remove,
+        .summary = "Remove an MQTT user and disconnect its clients",
+        .examples = "avocetctl logins remove alice",
+    },
+    {
+        .name = "rules list",
+        .arguments = "SCOPE",
+        .options = OPTIONS_PAGING,
+        .run = rules_list,
+        .summary = "List the ACL rules in the built-in database",
+        .details = "SCOPE is all (the rules for every client), username=NAME, "
+                   "clientid=ID, users (the rules of each user) or clients "
+                   "(the rules of each client ID).",
+        .examples = "avocetctl rules list all\n"
+                    "avocetctl rules list username=alice",
+    },
+    {
+        .name = "rules set",
+        .arguments = "SCOPE RULE...",
+        .run = rules_set,
+        .summary = "Replace the ACL rules of a user, a client ID or all",
+        .details =
+            "SCOPE is all, username=NAME or clientid=ID. Each RULE is one "
+            "quoted argument: allow or deny; then publish, subscribe or all; "
+            "then a topic filter, which may contain ${username} and "
+            "${clientid}. Conditions may follow: qos=0,1, retain=true, "
+            "ipaddr=NETWORK, username=NAME (empty for anonymous clients), "
+            "clientid=ID, username_re=REGEX and clientid_re=REGEX.\n"
+            "The first matching rule decides. The rules of the client ID are "
+            "checked first, then those of the user, then those for all. "
+            "Anything that no rule allows is denied. Only listeners with "
+            "'user_database true' enforce these rules.",
+        .examples =
+            "avocetctl rules set all 'allow all devices/${username}/#'\n"
+            "avocetctl rules set username=alice 'deny all home/safe' 'allow "
+            "all home/#'\n"
+            "avocetctl rules set all 'allow subscribe $SYS/# "
+            "ipaddr=10.0.0.0/8'",
+    },
+    {
+        .name = "rules remove",
+        .arguments = "SCOPE",
+        .run = rules_remove,
+        .summary = "Remove the ACL rules of a user, a client ID or all",
+        .details = "SCOPE is all, username=NAME or clientid=ID.",
+        .examples = "avocetctl rules remove username=alice",
+    },
+    {
+        .name = "users list",
+        .run = users_list,
+        .summary = "List the users of the HTTP API and the dashboard",
+        .examples = "avocetctl users list",
+    },
+    {
+        .name = "users add",
+        .arguments = "NAME [role=ROLE]",
+        .run = users_add,
+        .summary = "Add an API user",
+        .details = "ROLE is administrator, viewer (read-only, the default) or "
+                   "publisher. " HELP_PASSWORD,
+        .examples = "avocetctl users add ann role=viewer",
+    },
+    {
+        .name = "users passwd",
+        .arguments = "NAME",
+        .run = users_passwd,
+        .summary = "Change an API user's password",
+        .details = HELP_PASSWORD,
+        .examples = "avocetctl users passwd admin",
+    },
+    {
+        .name = "users remove",
+        .arguments = "NAME",
+        .run = users_remove,
+        .summary = "Remove an API user",
+        .examples = "avocetctl users remove ann",
+    },
+    {
+        .name = "keys list",
+        .run = keys_list,
+        .summary = "List API keys",
+        .examples = "avocetctl keys list",
+    },
+    {
+        .name = "keys add",
+        .arguments = "NAME [role=ROLE] [expired_at=TIME] [desc=TEXT]",
+        .run = keys_add,
+        .summary = "Create an API key",
+        .details = "The secret is shown only once. ROLE is administrator (the "
+                   "default), viewer or publisher.\n" HELP_TIME
+                   " The default, 'infinity', never expires.",
+        .examples = "avocetctl keys add grafana role=viewer expired_at=+30d",
+    },
+    {
+        .name = "keys remove",
+        .arguments = "NAME",
+        .run = keys_remove,
+        .summary = "Revoke an API key",
+        .examples = "avocetctl keys remove grafana",
+    },
+    {
+        .name = "passwd",
+        .arguments = "FILE USER",
+        .options = OPTION(CREATE) | OPTION(DELETE) | OPTION(SCRAM),
+        .raw = true,
+        .run = run_passwd,
+        .summary = "Set a user's password in a password_file",
+        .details = "No running node is needed. Send SIGHUP to a node to reload "
+                   "the file. " HELP_PASSWORD,
+        .examples = "avocetctl passwd --create /etc/avocet/passwd alice\n"
+                    "avocetctl passwd --delete /etc/avocet/passwd bob",
+    },
+    {
+        .name = "certs",
+        .arguments = "DIRECTORY",
+        .options = OPTION(NAME) | OPTION(NODES),
+        .raw = true,
+        .run = run_certs,
+        .summary = "Create a CA and certificates for nodes and a client",
+        .details = "Writes ca, node and client, each as .crt and .key. Only "
+                   "the owner can read the keys. With --nodes, it writes "
+                   "node1, node2 and so on instead of node; these also "
+                   "authenticate the nodes to each other. The certificates are "
+                   "valid for localhost and each --name, or for this host's "
+                   "name if there is no --name. No running node is needed.\n"
+                   "Existing files are kept. To renew a certificate, move its "
+                   "two files away and run the command again. Store ca.key "
+                   "safely; the nodes do not need it.",
+        .examples = "avocetctl certs /etc/avocet/tls --name mqtt.example.org\n"
+                    "avocetctl certs tls --nodes 3",
+    },
+    {0},
+};

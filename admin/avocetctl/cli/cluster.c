@@ -1,0 +1,161 @@
+/* Command table: membership, evacuation, configuration and listeners. */
+#include "admin/avocetctl/cli/commands.h"
+
+#include "admin/avocetctl/cluster.h"
+#include "admin/avocetctl/offline.h"
+#include "admin/avocetctl/operate.h"
+
+const struct ctl_command commands_cluster[] = {
+    {
+        .name = "cluster status",
+        .run = ctl_cluster_status,
+        .summary = "Show the leader, the term and the members",
+        .examples = "avocetctl cluster status",
+    },
+    {
+        .name = "cluster join",
+        .arguments = "ID HOST:PORT",
+        .options = OPTION(ONCE),
+        .run = ctl_cluster_join,
+        .summary = "Add a node to the cluster",
+        .details = "Start the new node with 'cluster_join true' first. ID is "
+                   "its node_id (1 to 63), and HOST:PORT is its cluster "
+                   "listener. On a terminal, the command shows progress until "
+                   "the node has caught up and is a voter.",
+        .examples = "avocetctl cluster join 4 10.0.0.4:7880",
+    },
+    {
+        .name = "cluster leave",
+        .arguments = "ID",
+        .options = OPTION(ONCE),
+        .run = ctl_cluster_leave,
+        .summary = "Remove a node from the cluster",
+        .details =
+            "Waits until the node is no longer a member; stop it afterwards. "
+            "Fails if the remaining nodes cannot form a quorum.",
+        .examples = "avocetctl cluster leave 4",
+    },
+    {
+        .name = "cluster transfer",
+        .arguments = "[ID]",
+        .run = ctl_cluster_transfer,
+        .summary = "Transfer leadership to another node",
+        .details = "Without ID, the leader chooses its successor.",
+        .examples = "avocetctl cluster transfer\n"
+                    "avocetctl cluster transfer 2",
+    },
+    {
+        .name = "cluster recover",
+        .options = OPTION(CONFIG) | OPTION(YES),
+        .run = offline_exec_recover,
+        .summary = "Continue with one node after losing the quorum",
+        .details =
+            "Turns the stopped node on this host into a single-node cluster. "
+            "Use it only if the majority of the nodes is permanently lost: "
+            "data that only the other nodes had stored is lost too.\n"
+            "Runs 'avocetd --recover'. It needs write access to the node's "
+            "files, but no password, and does not accept --url.",
+        .examples = "sudo -u avocet avocetctl cluster recover",
+    },
+    {
+        .name = "evacuation start",
+        .arguments = "NODE [rate=N] [redirect_to=HOST:PORT]",
+        .options = OPTION(ONCE),
+        .run = evacuation_start,
+        .summary = "Move all clients off a node before stopping it",
+        .details = "The node rejects new connections and disconnects N clients "
+                   "per second (default: 500). MQTT 5.0 clients receive the "
+                   "reason 'Use another server' and the redirect_to address. "
+                   "Persistent sessions are already on the other nodes. "
+                   "Clients on UNIX sockets stay connected.\n"
+                   "Waits until no clients remain.",
+        .examples = "avocetctl evacuation start avocet1@10.0.0.1 rate=200",
+    },
+    {
+        .name = "evacuation status",
+        .run = evacuation_status,
+        .summary = "List the nodes that are being evacuated",
+        .examples = "avocetctl evacuation status",
+    },
+    {
+        .name = "evacuation stop",
+        .arguments = "NODE",
+        .run = evacuation_stop,
+        .summary = "Let an evacuated node accept clients again",
+        .details = "Restarting the node also ends its evacuation.",
+        .examples = "avocetctl evacuation stop avocet1@10.0.0.1",
+    },
+    {
+        .name = "config get",
+        .arguments = "[NAME]",
+        .run = config_get,
+        .summary = "Show the effective configuration of this node",
+        .details =
+            "Lists the single-valued options. SOURCE is cluster, file or "
+            "default. CHANGED BY is cluster (use 'config set'), reload (edit "
+            "the file and send SIGHUP) or start (edit the file and restart).",
+        .examples = "avocetctl config get\n"
+                    "avocetctl config get max_packet_size",
+    },
+    {
+        .name = "config set",
+        .arguments = "NAME=VALUE...",
+        .run = config_set,
+        .summary = "Set options on all nodes",
+        .details = "The values take effect immediately, are stored by the "
+                   "cluster, and override the nodes' configuration files. "
+                   "Limits, rates and log_type can be set this way.",
+        .examples =
+            "avocetctl config set max_packet_size=1MB\n"
+            "avocetctl config set max_keepalive=120 log_type=error,warning",
+    },
+    {
+        .name = "config reset",
+        .arguments = "NAME",
+        .run = config_reset,
+        .summary = "Return an option to the value in each node's file",
+        .examples = "avocetctl config reset max_packet_size",
+    },
+    {
+        .name = "listeners list",
+        .run = listeners_list,
+        .summary = "List the listeners of this node",
+        .examples = "avocetctl listeners list",
+    },
+    {
+        .name = "listeners add",
+        .arguments = "TYPE:NAME ADDRESS:PORT [max_connections=N]",
+        .run = listeners_add,
+        .summary = "Open another listener on this node",
+        .details = "TYPE is tcp, ssl, ws or wss. The listener survives "
+                   "restarts. Its other settings are copied from the first "
+                   "network listener in the configuration file, or for ssl and "
+                   "wss from the first TLS listener.",
+        .examples =
+            "avocetctl listeners add ws:web 0.0.0.0:8083 max_connections=1000",
+    },
+    {
+        .name = "listeners remove",
+        .arguments = "TYPE:NAME",
+        .run = listeners_remove,
+        .summary = "Remove a listener that 'listeners add' opened",
+        .details = "Existing connections stay open.",
+        .examples = "avocetctl listeners remove ws:web",
+    },
+    {
+        .name = "listeners stop",
+        .arguments = "TYPE:NAME",
+        .run = listeners_stop,
+        .summary = "Reject new connections on a listener",
+        .details = "Lasts until 'listeners start' or a restart of the node.",
+        .examples = "avocetctl listeners stop tcp:default",
+    },
+    {
+        .name = "listeners start",
+        .arguments = "TYPE:NAME",
+        .run = listeners_start,
+        .summary = "Accept connections on a stopped listener again",
+        .examples = "avocetctl listeners start tcp:default",
+    },
+    {0},
+};

@@ -1,0 +1,141 @@
+/* Command table: publishing, retained and delayed messages, shared groups. */
+#include "admin/avocetctl/cli/commands.h"
+
+#include "admin/avocetctl/delayed.h"
+#include "admin/avocetctl/groups.h"
+#include "admin/avocetctl/publish.h"
+
+#define DELAYED_FILTERS                                                        \
+    (OPTION(TOPIC) | OPTION(CLIENT) | OPTION(USERNAME) | OPTION(NAME) |        \
+     OPTION(FROM) | OPTION(TO))
+
+const struct ctl_command commands_messages[] = {
+    {
+        .name = "publish",
+        .arguments = "TOPIC PAYLOAD",
+        .options = OPTION(QOS) | OPTION(RETAIN) | OPTION(BASE64),
+        .raw = true,
+        .run = ctl_publish,
+        .summary = "Publish a message",
+        .details = "If PAYLOAD is '-', it is read from standard input. Put "
+                   "'--' before a payload that starts with '-'.",
+        .examples =
+            "avocetctl publish orders/new '{\"id\":17}' --qos 1\n"
+            "avocetctl publish '$delayed/900;id=order-17/orders/timeout' 17\n"
+            "avocetctl publish firmware/latest - --retain <image.bin",
+    },
+    {
+        .name = "retained list",
+        .arguments = "[FILTER]",
+        .options = OPTIONS_PAGING,
+        .run = ctl_retained_list,
+        .summary = "List retained messages",
+        .details = "FILTER is a topic filter. The default is all topics.",
+        .examples = "avocetctl retained list 'sensors/#'",
+    },
+    {
+        .name = "retained show",
+        .arguments = "TOPIC",
+        .run = ctl_retained_show,
+        .summary = "Show a retained message and its payload",
+        .details = "A binary payload is shown in Base64.",
+        .examples = "avocetctl retained show sensors/7/state",
+    },
+    {
+        .name = "retained delete",
+        .arguments = "FILTER",
+        .run = ctl_retained_delete,
+        .summary = "Delete all retained messages that match a filter",
+        .examples = "avocetctl retained delete 'sensors/7/#'",
+    },
+    {
+        .name = "delayed list",
+        .options = OPTIONS_PAGING | DELAYED_FILTERS,
+        .run = delayed_list_messages,
+        .summary = "List delayed messages, the next one due first",
+        .details = HELP_TIME,
+        .examples = "avocetctl delayed list --topic 'orders/#' --to +1h\n"
+                    "avocetctl delayed list --name order-17",
+    },
+    {
+        .name = "delayed show",
+        .arguments = "MSGID",
+        .run = delayed_show,
+        .summary = "Show a delayed message and its payload",
+        .details = "A binary payload is shown in Base64.",
+        .examples = "avocetctl delayed show 00000000002a0000",
+    },
+    {
+        .name = "delayed cancel",
+        .arguments = "[MSGID]",
+        .options = DELAYED_FILTERS,
+        .run = delayed_cancel,
+        .summary = "Cancel delayed messages",
+        .details =
+            "Cancels one message by its MSGID, or every message that matches "
+            "all of the given filters. Run 'delayed list' with the same "
+            "filters to see what would be cancelled.\n" HELP_TIME,
+        .examples =
+            "avocetctl delayed cancel 00000000002a0000\n"
+            "avocetctl delayed cancel --topic 'orders/#' --name order-17",
+    },
+    {
+        .name = "delayed move",
+        .arguments = "MSGID TIME",
+        .run = delayed_move,
+        .summary = "Reschedule a delayed message",
+        .details = "A message whose new time has passed is published "
+                   "immediately.\n" HELP_TIME,
+        .examples =
+            "avocetctl delayed move 00000000002a0000 +1h30m\n"
+            "avocetctl delayed move 00000000002a0000 '2030-01-02 08:00+01:00'",
+    },
+    {
+        .name = "groups list",
+        .arguments = "[FILTER=VALUE]...",
+        .options = OPTIONS_PAGING,
+        .run = groups_list,
+        .summary = "List shared subscription groups",
+        .examples = "avocetctl groups list",
+    },
+    {
+        .name = "groups show",
+        .arguments = "SUBSCRIPTION",
+        .run = groups_show,
+        .summary = "Show a group's counters, policy and members",
+        .examples = "avocetctl groups show '$share/workers/jobs'",
+    },
+    {
+        .name = "groups set",
+        .arguments = "SUBSCRIPTION NAME=VALUE...",
+        .run = groups_set,
+        .summary = "Change the policy of a group",
+        .details =
+            "SUBSCRIPTION is $share/GROUP/FILTER or $queue/FILTER for one "
+            "group, $share/GROUP for all groups of that name, or $share for "
+            "all groups. Settings that you do not name keep their values.\n"
+            "The settings are those of shared_group in avocet.conf(5), such as "
+            "strategy, ordered, max_messages, max_bytes, overflow, max_age_s, "
+            "max_deliveries, dead_letter, ack_timeout_s and grace_s.",
+        .examples = "avocetctl groups set '$share/workers/jobs' "
+                    "strategy=least_inflight\n"
+                    "avocetctl groups set '$queue/jobs' max_deliveries=5 "
+                    "dead_letter=failed/jobs",
+    },
+    {
+        .name = "groups unset",
+        .arguments = "SUBSCRIPTION",
+        .run = groups_unset,
+        .summary = "Remove the policy that 'groups set' stored",
+        .examples = "avocetctl groups unset '$share/workers/jobs'",
+    },
+    {
+        .name = "groups drain",
+        .arguments = "SUBSCRIPTION",
+        .run = groups_drain,
+        .summary = "Purge a group's queue",
+        .details = "The queued messages are deleted without being delivered.",
+        .examples = "avocetctl groups drain '$share/workers/jobs'",
+    },
+    {0},
+};

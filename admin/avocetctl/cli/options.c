@@ -1,0 +1,199 @@
+#include "admin/avocetctl/cli/options.h"
+
+#include "admin/avocetctl/offline.h"
+#include "admin/json/text.h"
+
+#include <getopt.h>
+#include <stddef.h>
+#include <stdlib.h>
+
+#define AT(member) offsetof(struct control, member)
+#define LONG_ONLY  256 /* getopt_long() returns this plus the option's ID */
+
+const struct option_spec option_specs[OPTION_COUNT] = {
+    [OPTION_URL] =
+        {"url", 'u', "URL", AT(api.url),
+         "HTTP API of any node. Default: AVOCET_URL, or " OPTIONS_URL_DEFAULT
+         "."},
+    [OPTION_CAFILE] = {"cafile", 0, "FILE", AT(api.cafile),
+                       "CA certificates (PEM) that verify the node. Default: "
+                       "AVOCET_CAFILE, or the system trust store."},
+    [OPTION_PROXY] = {"proxy", 0, "URL", AT(api.proxy),
+                      "Proxy for the HTTP API. Default: AVOCET_PROXY, or none. "
+                      "The variables http_proxy and https_proxy are ignored."},
+    [OPTION_USER] = {"user", 0, "NAME", AT(api.user),
+                     "API user, or the name of an API key. Default: "
+                     "AVOCET_USER, or admin."},
+    [OPTION_PASSWORD_FILE] =
+        {"password-file", 0, "FILE", AT(password_file),
+         "Read the password or API secret from the first line of FILE. "
+         "Default: the value of AVOCET_ADMIN_PASSWORD."},
+    [OPTION_JSON] = {"json", 0, NULL, AT(json),
+                     "Print JSON instead of tables. Use this in scripts: "
+                     "values are exact and never truncated."},
+    [OPTION_HELP] = {"help", 'h', NULL, AT(help), "Show help and exit."},
+    [OPTION_VERSION] = {"version", 0, NULL, AT(version),
+                        "Show the version and exit."},
+    [OPTION_PAGE] = {"page", 0, "N", AT(page), "Page to show. Default: 1."},
+    [OPTION_LIMIT] = {"limit", 0, "N", AT(limit),
+                      "Rows per page. Default: 100."},
+    [OPTION_TOPIC] = {"topic", 0, "FILTER", AT(topic),
+                      "Only messages whose topic matches FILTER."},
+    [OPTION_CLIENT] = {"client", 0, "CLIENTID", AT(client),
+                       "Only messages from this client."},
+    [OPTION_USERNAME] = {"username", 0, "NAME", AT(username),
+                         "Only messages from this MQTT user."},
+    [OPTION_NAME] = {"name", 0, "NAME", AT(names),
+                     "For delayed: only messages with this name. For certs: a "
+                     "host name or IP address of the nodes; may be repeated."},
+    [OPTION_FROM] = {"from", 0, "TIME", AT(from),
+                     "Only messages due at or after TIME."},
+    [OPTION_TO] = {"to", 0, "TIME", AT(to),
+                   "Only messages due at or before TIME."},
+    [OPTION_QOS] = {"qos", 0, "N", AT(qos), "QoS: 0, 1 or 2. Default: 0."},
+    [OPTION_RETAIN] = {"retain", 0, NULL, AT(retain),
+                       "Publish a retained message."},
+    [OPTION_BASE64] = {"base64", 0, NULL, AT(base64),
+                       "Decode the payload from Base64 before publishing it."},
+    [OPTION_ONCE] = {"once", 0, NULL, AT(once),
+                     "Return immediately instead of waiting or refreshing."},
+    [OPTION_CREATE] = {"create", 'c', NULL, AT(create),
+                       "Create the file. An existing file is replaced."},
+    [OPTION_DELETE] = {"delete", 'D', NULL, AT(remove),
+                       "Remove the user from the file."},
+    [OPTION_SCRAM] = {"scram", 0, NULL, AT(scram),
+                      "Store SCRAM-SHA-256 keys instead of an Argon2id hash."},
+    [OPTION_NODES] =
+        {"nodes", 0, "N", AT(nodes),
+         "Create one certificate for each of N cluster nodes (1 to 63)."},
+    [OPTION_CONFIG] = {"config", 0, "FILE", AT(config),
+                       "Configuration file of the stopped node. "
+                       "Default: " OFFLINE_CONFIG_DEFAULT "."},
+    [OPTION_YES] = {"yes", 0, NULL, AT(yes), "Do not ask for confirmation."},
+    [OPTION_FORCE] = {"force", 0, NULL, AT(force),
+                      "Overwrite what already exists."},
+    [OPTION_DRY_RUN] =
+        {"dry-run", 0, NULL, AT(dry_run),
+         "Check the file and report what would be imported. Change nothing."},
+    [OPTION_ALGORITHM] =
+        {"algorithm", 0, "NAME", AT(algorithm),
+         "Password hash algorithm: plain, md5, sha, sha256, sha512, pbkdf2 or "
+         "bcrypt. Default: sha256; bcrypt hashes are detected."},
+    [OPTION_SALT_POSITION] =
+        {"salt-position", 0, "WHERE", AT(salt_position),
+         "Where the salt joins the password: prefix, suffix or disable."},
+    [OPTION_MAC] =
+        {"mac", 0, "NAME", AT(mac),
+         "Hash function of PBKDF2 (EMQX's mac_fun), such as sha256."},
+    [OPTION_ITERATIONS] = {"iterations", 0, "N", AT(iterations),
+                           "Iteration count of PBKDF2."},
+};
+
+static const char *from_environment(const char *name, const char *otherwise)
+{
+    const char *value = getenv(name);
+    return value != NULL && value[0] != '\0' ? value : otherwise;
+}
+
+static int check_value(enum option_id id, const char *value)
+{
+    const char *name = option_specs[id].name;
+    uint64_t n = 0;
+    bool number = text_number(bytes_str(value), &n);
+    if (value[0] == '\0') { /* usually an unset shell variable */
+        return control_usage("--%s must not be empty", name);
+    }
+    if (id == OPTION_QOS && (!number || n > 2 || value[1] != '\0')) {
+        return control_usage("--qos must be 0, 1 or 2, not '%s'", value);
+    }
+    if (strcmp(option_specs[id].value, "N") == 0 && !number) {
+        return control_usage("--%s must be a whole number, not '%s'", name,
+                             value);
+    }
+    return DONE;
+}
+
+static int store(struct control *c, enum option_id id, const char *value,
+                 bool repeated)
+{
+    const struct option_spec *spec = &option_specs[id];
+    void *member = (char *)c + spec->offset;
+    if (spec->value == NULL) {
+        *(bool *)member = true;
+        return DONE;
+    }
+    if (id == OPTION_NAME) {
+        if (c->name_count == CERTS_NAMES_MAX) {
+            return control_usage("--name can be given at most %u times",
+                                 CERTS_NAMES_MAX);
+        }
+        member = &c->names[c->name_count++];
+    } else if (repeated && (OPTION_BIT(id) & OPTIONS_GLOBAL) == 0) {
+        /* A global option may override the one in a shell alias. */
+        return control_usage("--%s can be given only once", spec->name);
+    }
+    *(const char **)member = value;
+    return check_value(id, value);
+}
+
+/* OPTION_COUNT if getopt_long()'s `code` is not an option. */
+static enum option_id id_of(int code)
+{
+    enum option_id id = 0;
+    while (id < OPTION_COUNT && code != LONG_ONLY + (int)id &&
+           (code == 0 || code != option_specs[id].letter)) {
+        id++;
+    }
+    return id;
+}
+
+static int reject(int code, const char *argument)
+{
+    enum option_id id = id_of(optopt);
+    if (id != OPTION_COUNT) {
+        return control_usage("--%s %s", option_specs[id].name,
+                             code == ':' ? "requires a value"
+                                         : "does not take a value");
+    }
+    if (optopt != 0) {
+        return control_usage("unknown option '-%c'; put '--' before an "
+                             "argument that starts with '-'",
+                             optopt);
+    }
+    return control_usage("unknown option '%.*s'", (int)strcspn(argument, "="),
+                         argument);
+}
+
+int options_parse(struct control *c, int argc, char **argv, uint64_t *given)
+{
+    struct option options[OPTION_COUNT + 1] = {0};
+    for (int i = 0; i < OPTION_COUNT; i++) {
+        options[i] = (struct option){.name = option_specs[i].name,
+                                     .has_arg = option_specs[i].value != NULL
+                                                    ? required_argument
+                                                    : no_argument,
+                                     .val = LONG_ONLY + i};
+    }
+    *c = (struct control){
+        .api = {.url = from_environment("AVOCET_URL", OPTIONS_URL_DEFAULT),
+                .cafile = from_environment("AVOCET_CAFILE", NULL),
+                .proxy = from_environment("AVOCET_PROXY", NULL),
+                .user = from_environment("AVOCET_USER", "admin"),
+                .password = from_environment("AVOCET_ADMIN_PASSWORD", NULL)}};
+    *given = 0;
+    int code;
+    while ((code = getopt_long(argc, argv, ":u:hcD", options, NULL)) != -1) {
+        enum option_id id = id_of(code);
+        if (id == OPTION_COUNT) {
+            return reject(code, argv[optind - 1]);
+        }
+        if (store(c, id, optarg, (*given & OPTION_BIT(id)) != 0) != DONE) {
+            return USAGE;
+        }
+        *given |= OPTION_BIT(id);
+    }
+    c->url_given = (*given & OPTION(URL)) != 0;
+    c->words = argv + optind;
+    c->count = argc - optind;
+    return DONE;
+}

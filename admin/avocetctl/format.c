@@ -1,0 +1,215 @@
+#include "admin/avocetctl/format.h"
+
+#include "admin/json/reply.h"
+#include "base/units.h"
+#include "base/utf8.h"
+
+#include <inttypes.h>
+
+#define LENGTH(array) (sizeof(array) / sizeof *(array))
+
+/* ---- text */
+
+static uint32_t code_point(const uint8_t *p, size_t len)
+{
+    uint32_t code = len == 1 ? p[0] : p[0] & (0xFFu >> (len + 1));
+    for (size_t i = 1; i < len; i++) {
+        code = code << 6 | (p[i] & 0x3Fu);
+    }
+    return code;
+}
+
+/* C1 controls, and characters that hide or reorder the text around them. */
+static bool is_invisible(uint32_t code)
+{
+    return (code >= 0x80 && code <= 0x9F) || code == 0x061C || code == 0x200B ||
+           code == 0x200E || code == 0x200F ||
+           (code >= 0x2028 && code <= 0x202E) ||
+           (code >= 0x2060 && code <= 0x2069) || code == 0xFEFF;
+}
+
+void format_escaped(struct buf *out, struct bytes text)
+{
+    for (size_t at = 0; at < text.len;) {
+        const uint8_t *p = text.p + at;
+        size_t len = *p < 0x80 ? 1 : utf8_character(p, text.len - at);
+        if (*p == '\n' || *p == '\r' || *p == '\t') {
+            buf_add_str(out, *p == '\n' ? "\\n" : *p == '\r' ? "\\r" : "\\t");
+        } else if (len == 0 || *p < 0x20 || *p == 0x7F) {
+            buf_printf(out, "\\x%02x", *p);
+        } else if (is_invisible(code_point(p, len))) {
+            buf_printf(out, "\\u%04" PRIx32, code_point(p, len));
+        } else {
+            buf_add(out, p, len);
+        }
+        at += len == 0 ? 1 : len;
+    }
+}
+
+static bool is_text(struct bytes data)
+{
+    for (size_t at = 0; at < data.len;) {
+        uint8_t c = data.p[at];
+        size_t len = c < 0x80 ? 1 : utf8_character(data.p + at, data.len - at);
+        if (len == 0 || (c < 0x20 && c != '\n' && c != '\r' && c != '\t')) {
+            return false;
+        }
+        at += len;
+    }
+    return true;
+}
+
+static void format_payload(struct buf *out, struct bytes base64)
+{
+    struct buf payload = {0};
+    if (!base64_decode(&payload, base64)) {
+        format_escaped(out, base64);
+    } else if (payload.len == 0) {
+        buf_add_str(out, "(empty)");
+    } else if (is_text(buf_bytes(&payload))) {
+        format_escaped(out, buf_bytes(&payload));
+    } else {
+        char size[UNITS_TEXT_SIZE];
+        buf_printf(out, "(binary, %s, Base64) ",
+                   units_format_size(payload.len, size));
+        format_escaped(out, base64);
+    }
+    buf_close(&payload);
+}
+
+/* ---- fields */
+
+enum unit { PLAIN, BYTES, MILLISECONDS, SECONDS, TIME, PAYLOAD };
+
+static bool ends_with(const char *name, const char *suffix)
+{
+    size_t len = strlen(name);
+    size_t tail = strlen(suffix);
+    return len >= tail && strcmp(name + len - tail, suffix) == 0;
+}
+
+static enum unit unit_of(const char *name)
+{
+    static const struct {
+        const char *name;
+        enum unit unit;
+    } fields[] = {
+        {"memory_used", BYTES},
+        {"memory_total", BYTES},
+        {"recv_oct", BYTES},
+        {"send_oct", BYTES},
+        {"uptime", MILLISECONDS},
+        {"timespan", MILLISECONDS},
+        {"keepalive", SECONDS},
+        {"expiry_interval", SECONDS},
+        {"oldest_age", SECONDS},
+        {"delayed_interval", SECONDS},
+        {"delayed_remaining", SECONDS},
+        {"delayed_every", SECONDS},
+        {"delayed_until", TIME},
+        {"until", TIME},
+        {"at", TIME},
+        {"payload", PAYLOAD},
+    };
+    for (size_t i = 0; i < LENGTH(fields); i++) {
+        if (strcmp(name, fields[i].name) == 0) {
+            return fields[i].unit;
+        }
+    }
+    if (strchr(name, '.') != NULL) { /* a metric; most count events */
+        return ends_with(name, ".bytes") || strncmp(name, "bytes.", 6) == 0
+                   ? BYTES
+                   : PLAIN;
+    }
+    if (ends_with(name, "bytes")) {
+        return BYTES;
+    }
+    return ends_with(name, "_at")   ? TIME
+           : ends_with(name, "_s")  ? SECONDS
+           : ends_with(name, "_ms") ? MILLISECONDS
+                                    : PLAIN;
+}
+
+static void format_integer(struct buf *out, enum unit unit, json_int_t value)
+{
+    char text[UNITS_TEXT_SIZE];
+    uint64_t n = (uint64_t)value;
+    switch (value < 0 ? PLAIN : unit) {
+    case BYTES:
+        buf_add_str(out, units_format_size(n, text));
+        return;
+    case MILLISECONDS:
+        buf_add_str(out, units_format_duration(n, text));
+        return;
+    case SECONDS:
+        if (n >= UINT32_MAX) { /* MQTT's "does not expire" */
+            buf_add_str(out, "infinity");
+        } else {
+            buf_add_str(out, units_format_duration(n * 1000, text));
+        }
+        return;
+    case TIME:
+        buf_add_str(out, units_format_time(n, text));
+        return;
+    case PLAIN:
+    case PAYLOAD:
+        buf_printf(out, "%" JSON_INTEGER_FORMAT, value);
+        return;
+    }
+}
+
+static void format_string(struct buf *out, enum unit unit, struct bytes text)
+{
+    char error[UNITS_ERROR_SIZE];
+    uint64_t unix_ms = 0;
+    if (unit == PAYLOAD) {
+        format_payload(out, text);
+    } else if (text.len == 0) {
+        buf_add_u8(out, '-');
+    } else if (unit == TIME &&
+               units_parse_time(text, 0, &unix_ms, error) == 0) {
+        format_integer(out, TIME, (json_int_t)unix_ms);
+    } else {
+        format_escaped(out, text);
+    }
+}
+
+/* Recursion is bounded by Jansson's limit on nesting. */
+static void format_members(struct buf *out, const json_t *object)
+{
+    const char *separator = "";
+    const char *key;
+    json_t *member;
+    json_object_foreach((json_t *)(uintptr_t)object, key, member)
+    {
+        buf_add_str(out, separator);
+        format_escaped(out, bytes_str(key));
+        buf_add_u8(out, '=');
+        format_field(out, key, member);
+        separator = ", ";
+    }
+}
+
+void format_field(struct buf *out, const char *name, const json_t *value)
+{
+    if (json_is_string(value)) {
+        format_string(
+            out, unit_of(name),
+            bytes_of(json_string_value(value), json_string_length(value)));
+    } else if (json_is_integer(value)) {
+        format_integer(out, unit_of(name), json_integer_value(value));
+    } else if (json_is_real(value)) {
+        buf_printf(out, "%.2f", json_real_value(value));
+    } else if (json_is_boolean(value)) {
+        buf_add_str(out, json_is_true(value) ? "yes" : "no");
+    } else if (json_object_size(value) > 0) {
+        format_members(out, value);
+    } else if (json_array_size(value) > 0) {
+        for (size_t i = 0; i < json_array_size(value); i++) {
+            buf_add_str(out, i > 0 ? ", " : "");
+            format_field(out, name, json_array_get(value, i));
+        }
+    } else {
+        buf_add_u8(out, '-');
+    }
+}

@@ -1,0 +1,19 @@
+/* Renders API values as text for a terminal. Every function appends to `out`.
+ * Pure. */
+#ifndef ADMIN_AVOCETCTL_FORMAT_H
+#define ADMIN_AVOCETCTL_FORMAT_H
+
+#include "base/bytes.h"
+
+#include <jansson.h>
+
+/* Replaces control characters, bidirectional and zero-width formatting
+ * characters and invalid UTF-8 with escapes such as \n, \x1b and \u202e. */
+void format_escaped(struct buf *out, struct bytes text);
+
+/* Renders the API field `name`, escaped. The name selects the unit: "uptime"
+ * is a duration, "payload" is Base64, and so on. Arrays and objects become
+ * comma-separated lists. A missing (NULL) or null value becomes "-". */
+void format_field(struct buf *out, const char *name, const json_t *value);
+
+#endif

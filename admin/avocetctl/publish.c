@@ -1,0 +1,110 @@
+#include "admin/avocetctl/publish.h"
+
+#include "admin/json/reply.h"
+#include "base/mem.h"
+#include "broker/mqtt/topic.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define PAYLOAD_MAX (16u << 20) /* bytes; no node accepts more */
+#define READ_SIZE   65536u
+
+static int read_input(struct buf *out, size_t max)
+{
+    size_t n;
+    do {
+        n = fread(buf_reserve(out, READ_SIZE), 1, READ_SIZE, stdin);
+        out->len += n;
+    } while (n > 0 && out->len <= max);
+    if (ferror(stdin)) {
+        return control_error("cannot read the payload from standard input");
+    }
+    return n > 0 ? control_error("the payload is larger than 16 MiB") : DONE;
+}
+
+/* Tools such as base64(1) wrap their output in lines. */
+static void remove_line_breaks(struct buf *text)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < text->len; i++) {
+        if (text->data[i] != '\n' && text->data[i] != '\r') {
+            text->data[kept++] = text->data[i];
+        }
+    }
+    text->len = kept;
+}
+
+static int publish(const struct control *c, json_t *message)
+{
+    struct api_reply r;
+    int rc = control_call(c, "POST", "/publish", message, &r);
+    if (rc == DONE && c->json) {
+        control_print_json(r.body);
+    } else if (rc == DONE && r.status == 202) {
+        puts("published: no matching subscribers");
+    } else if (rc == DONE) {
+        printf("published: %s\n",
+               json_string_value(json_object_get(r.body, "id")));
+    }
+    api_reply_close(&r);
+    return rc;
+}
+
+int ctl_publish(const struct control *c)
+{
+    struct buf payload = {0};
+    int qos = c->qos != NULL ? c->qos[0] - '0' : 0;
+    if (!utf8_valid(bytes_str(c->words[0]))) {
+        return control_usage("the topic is not valid UTF-8");
+    }
+    if (strcmp(c->words[1], "-") != 0) {
+        buf_add_str(&payload, c->words[1]);
+    } else if (read_input(&payload, c->base64 ? PAYLOAD_MAX / 2 * 3
+                                              : PAYLOAD_MAX) != DONE) {
+        buf_close(&payload);
+        return FAILED;
+    }
+    if (c->base64) {
+        remove_line_breaks(&payload);
+    }
+    /* The payload may be binary, so it is always sent as Base64. */
+    json_t *message = json_object();
+    json_object_set_new(message, "topic", json_bytes(bytes_str(c->words[0])));
+    json_object_set_new(message, "payload",
+                        c->base64 ? json_bytes(buf_bytes(&payload))
+                                  : json_base64(buf_bytes(&payload)));
+    json_object_set_new(message, "payload_encoding", json_string("base64"));
+    json_object_set_new(message, "qos", json_integer(qos));
+    json_object_set_new(message, "retain", json_boolean(c->retain));
+    buf_close(&payload);
+    return publish(c, message);
+}
+
+int ctl_retained_list(const struct control *c)
+{
+    static const struct column columns[] = {{"TOPIC", "topic"},
+                                            {"QOS", "qos"},
+                                            {"PUBLISHED", "publish_at"},
+                                            {"PUBLISHER", "from_clientid"}};
+    struct control all = *c;
+    char *filter = NULL;
+    if (c->count == 1) {
+        filter = mem_printf("topic=%s", c->words[0]);
+        all.words = &filter;
+    }
+    int rc =
+        control_list(&all, "/mqtt/retainer/messages", columns, COUNT(columns));
+    mem_free(filter);
+    return rc;
+}
+
+int ctl_retained_show(const struct control *c)
+{
+    return control_call_named(c, "GET", "/mqtt/retainer/message/", "");
+}
+
+int ctl_retained_delete(const struct control *c)
+{
+    return control_call_named(c, "DELETE", "/mqtt/retainer/message/", "");
+}

@@ -1,0 +1,167 @@
+"""avocetctl as a person uses it: help, mistakes, readable output, times."""
+import json
+import pathlib
+import re
+import shlex
+import subprocess
+import sys
+import time
+import unittest
+
+import mqtt
+from ctl import AVOCETCTL, ctl
+from harness import Cluster
+from webserver import WebServer
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+
+
+class HelpTest(unittest.TestCase):
+    commands = json.loads(ctl(None, "help", "--json").stdout)["commands"]
+
+    def test_every_command_has_help_with_examples(self):
+        overview = ctl(None, "help").stdout
+        self.assertEqual(overview, ctl(None, "--help").stdout)
+        for name in (c["name"] for c in self.commands):
+            with self.subTest(name):
+                self.assertRegex(overview, r"\n  %s\s" % name)
+                text = ctl(None, "help", *name.split()).stdout
+                self.assertIn("avocetctl " + name, text.split("Examples:")[1])
+        self.assertEqual(ctl(None, "ban", "add", "-h").stdout,
+                         ctl(None, "help", "ban", "add").stdout)
+        self.assertIn("delayed move MSGID TIME", ctl(None, "help", "delayed").stdout)
+
+    def test_examples_are_accepted(self):
+        """Each gets as far as the request, which fails on the invalid URL."""
+        for command in self.commands:
+            on_files = re.match("FILE|DIRECTORY", command["arguments"] or "")
+            if on_files or command["name"] in ("cluster recover", "bench"):
+                continue
+            for example in command["examples"].splitlines():
+                words = shlex.split(re.sub(r".*avocetctl |;\s.*| <.*", "", example))
+                with self.subTest(example):
+                    done = ctl(None, *words, code=3, stdin="a password\n")
+                    self.assertIn("invalid URL", done.stderr)
+
+    def test_the_manual_and_the_completions_are_current(self):
+        subprocess.run([sys.executable, ROOT / "deploy/man/generate_avocetctl.py",
+                        "--check", AVOCETCTL], check=True)
+
+    def test_mistakes_are_named(self):
+        for line, message in (
+                ("", "missing command"),
+                ("client list", "unknown command 'client'"),
+                ("delayed", "list, show, cancel, move"),
+                ("clients list --topic x", "'clients list' does not accept --topic"),
+                ("retained delete '#' --dry-run", "does not accept --dry-run"),
+                ("nodes --bogus=secret", "unknown option '--bogus'\n"),
+                ("nodes extra", "unexpected argument 'extra'"),
+                ("delayed move 1", "missing TIME"),
+                ("delayed list --topic", "--topic requires a value"),
+                ("delayed cancel --topic ''", "must not be empty"),
+                ("delayed cancel --topic a --topic b", "only once"),
+                ("delayed cancel 1 --to +1h", "either a MSGID or filters"),
+                ("delayed cancel --from 20300101", "20300101"),
+                ("delayed move 1 900", "900"),
+                ("delayed move 1 1970-01-01", "1970"),
+                ("ban add clientid=x until=2030-02-31", "2030-02-31"),
+                ("keys add k expires=+1d", "unknown setting 'expires'"),
+                ("traces remove ''", "is empty"),
+                ("clients subscribe c t --qos 10", "0, 1 or 2"),
+                ("clients list --limit 1&x=y", "whole number")):
+            with self.subTest(line):
+                self.assertIn(message, ctl(None, *shlex.split(line), code=2).stderr)
+
+
+class HttpTest(unittest.TestCase):
+    def serve(self, answer):
+        node = WebServer(answer)
+        self.addCleanup(node.stop)
+        node.host, node.http = "127.0.0.1", node.port
+        return node
+
+    def test_chunked_responses_and_warnings(self):
+        def answer(request):
+            request.wfile.write(
+                b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n"
+                b"avocet-warning: not enforced\r\n\r\n"
+                b'5\r\n[{"no\r\n9\r\nde":"n"}]\r\n0\r\n\r\n')
+            raise ConnectionAbortedError
+        done = ctl(self.serve(answer), "nodes", "--json")
+        self.assertEqual(json.loads(done.stdout), [{"node": "n"}])
+        self.assertEqual(done.stderr, "avocetctl: warning: not enforced\n")
+
+    def test_a_proxy_is_used_only_on_request(self):
+        node = self.serve(lambda request: (200, []))
+        proxy = self.serve(lambda request: (200, []))
+        url = "http://127.0.0.1:%d" % proxy.port
+        ctl(node, "nodes", env={"http_proxy": url, "ALL_PROXY": url})
+        self.assertEqual((len(node.seen), len(proxy.seen)), (1, 0))
+        ctl(node, "nodes", "--proxy", url)
+        self.assertEqual((len(node.seen), len(proxy.seen)), (1, 1))
+
+    def test_a_node_that_ignores_filters_is_not_asked_to_cancel_by_name(self):
+        node = self.serve(lambda request: (200, {"data": []}))
+        done = ctl(node, "delayed", "cancel", "--topic", "#", "--name", "a", code=1)
+        self.assertIn("does not support --name", done.stderr)
+        self.assertEqual([r.method for r in node.seen], ["GET"])
+
+
+class NodeTest(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = cls.enterClassContext(Cluster(1))
+        cls.node = cls.cluster.nodes[0]
+
+    def out(self, *words, **options):
+        return ctl(self.node, *words, **options).stdout
+
+    def test_output_is_readable(self):
+        self.assertRegex(self.out("nodes"), r"running +\S+ +\d+[ms]\S* +\d+ +[\d.]+ Mi?B")
+        self.out("publish", "read/1", "grüß dich", "--retain")
+        shown = self.out("retained", "show", "read/1")
+        self.assertRegex(shown, "payload +grüß dich\n")
+        self.assertRegex(shown, r"publish_at +\d{4}-\d\d-\d\d \d\d:\d\d:\d\dZ\n")
+        self.out("groups", "set", "$share/g/read", "max_age_s=7200")
+        shown = self.out("groups", "show", "$share/g/read") + self.out("audit")
+        self.assertRegex(shown, "max_age_s +2h\n")
+        self.assertNotIn("{", shown)
+
+    def test_unusual_client_ids(self):
+        for name, shown in (("left\u202eright", r"left\u202eright"), ("..", "..")):
+            client = mqtt.Client(self.node.mqtt, name)
+            self.addCleanup(client.close)
+            self.assertIn(shown, self.out("clients", "show", name))
+            exact = json.loads(self.out("clients", "show", name, "--json"))
+            self.assertEqual(exact["clientid"], name)
+
+    def test_all_commands_accept_the_same_times(self):
+        for i, (text, want) in enumerate((
+                ("1893456000", "2030-01-01 00:00:00Z"),
+                ("1893456000000", "2030-01-01 00:00:00Z"),
+                ("2030-01-02", "2030-01-02 00:00:00Z"),
+                ("2030-01-02 03:04:05+08:00", "2030-01-01 19:04:05Z"))):
+            name = "time%d" % i
+            self.assertIn(want, self.out("keys", "add", name, "expired_at=" + text))
+            self.out("ban", "add", "clientid=" + name, "until=" + text)
+            self.assertIn(want, self.out("ban", "list", "clientid=" + name))
+            self.out("publish", "$delayed/7200/" + name, "x")
+            msgid = self.out("delayed", "list", "--topic", name).splitlines()[1].split()[0]
+            self.out("delayed", "move", msgid, text)
+            self.assertIn(want, self.out("delayed", "show", msgid))
+        self.out("ban", "add", "clientid=forever", "until=infinity")
+        key = json.loads(self.out("keys", "add", "month", "expired_at=+30d", "--json"))
+        self.assertGreater(key["expired_at"],
+                           time.strftime("%F", time.gmtime(time.time() + 29 * 86400)))
+
+    def test_a_backup_does_not_overwrite_a_file_unasked(self):
+        file = pathlib.Path(self.cluster.dir, "backup")
+        file.write_text("precious")
+        self.assertIn("--force", ctl(self.node, "backup", file, code=1).stderr)
+        self.assertEqual(file.read_text(), "precious")
+        self.out("backup", file, "--force")
+        self.assertNotEqual(file.read_bytes(), b"precious")
+
+
+if __name__ == "__main__":
+    unittest.main()
