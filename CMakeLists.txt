@@ -37,24 +37,13 @@ find_library(WSLAY_LIBRARY wslay REQUIRED)
 if(NOT SANITIZE)
   find_library(JEMALLOC_LIBRARY jemalloc)
   if(NOT JEMALLOC_LIBRARY)
-    message(FATAL_ERROR "jemalloc is needed. On Debian run: "
-      "apt-get install libjemalloc-dev (deploy/dependencies.sh does it).")
+    message(FATAL_ERROR "jemalloc is required. Run "
+      "'deploy/dependencies.sh build', or install libjemalloc-dev.")
   endif()
 endif()
 
-# Raft: the core that is safe begins with 0.22 (0.15, Debian 12's own, commits
-# entries of older terms by counting replicas: figure 8 of the Raft paper).
 pkg_check_modules(RAFT IMPORTED_TARGET raft)
-if(NOT RAFT_FOUND OR RAFT_VERSION VERSION_LESS 0.22 OR
-   NOT RAFT_VERSION VERSION_LESS 0.23)
-  message(FATAL_ERROR
-    "libraft 0.22 is needed, found '${RAFT_VERSION}'. Older versions break "
-    "Raft's safety (they commit an older term's entries by counting "
-    "replicas), newer ones change who owns memory. On Debian 12 enable "
-    "bookworm-backports and run: "
-    "apt-get install -t bookworm-backports libraft-dev "
-    "(deploy/dependencies.sh does both).")
-endif()
+include(cmake/library_checks.cmake)
 
 # ---- one place for flags: programs and their libraries link `options`, what is
 # loaded by them `flags`
