@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs what Avocet needs from Debian's own packages.
+# Installs Avocet's dependencies from the packages of Debian 12 or 13.
 #
 #   deploy/dependencies.sh build     what the build and the quickstart need
 #   deploy/dependencies.sh package   that, and what makes the Debian package
@@ -7,8 +7,8 @@
 #                                    libraries, Mosquitto for comparison)
 #   deploy/dependencies.sh all       that, and what the benchmark charts need
 #
-# libraft comes from the release's backports where the release has an older one
-# (Debian 12): the suite is enabled by a copy of the system's own source entry.
+# Debian 13 has libraft 0.22. On Debian 12 it comes from bookworm-backports, which
+# this script enables with a copy of the system's own source entry.
 set -euo pipefail
 
 build_packages=(cmake make gcc libc6-dev pkg-config libevent-dev liblmdb-dev
@@ -35,7 +35,7 @@ as_root() {
     elif command -v sudo >/dev/null; then
         sudo "$@"
     else
-        die "packages are missing, and this is neither root nor is sudo there: run '$0 $mode' as root"
+        die "packages are missing, and sudo is not installed; run '$0 $mode' as root"
     fi
 }
 
@@ -96,7 +96,7 @@ enable_backports() {
         return
     fi
     entry=$(backports_entry "$codename")
-    [ -n "$entry" ] || die "no apt source for '$codename' found to copy: add $codename-backports by hand, libraft 0.22 is there"
+    [ -n "$entry" ] || die "no apt source for '$codename' found; add $codename-backports, which has libraft 0.22, to apt's sources"
     say "enabling $codename-backports (for libraft 0.22)"
     if printf '%s\n' "$entry" | grep -q '^Types:'; then
         printf '%s\n' "$entry" | sed '/^# one-line/,$d' |
@@ -116,8 +116,10 @@ install_raft() {
         as_root env DEBIAN_FRONTEND=noninteractive \
             apt-get -qq install -y --no-install-recommends libraft-dev >/dev/null
     else
+        codename=$(. /etc/os-release && printf '%s' "${VERSION_CODENAME:-}")
+        [ "$codename" = bookworm ] ||
+            die "libraft 0.22 is required, but this system offers '${candidate:-none}'; use Debian 12 or 13"
         enable_backports
-        codename=$(. /etc/os-release && printf '%s' "$VERSION_CODENAME")
         as_root env DEBIAN_FRONTEND=noninteractive apt-get -qq install -y \
             --no-install-recommends -t "$codename-backports" libraft-dev >/dev/null
     fi

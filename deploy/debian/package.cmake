@@ -6,11 +6,10 @@ set(CPACK_PACKAGE_CONTACT "Avocet maintainers <maintainers@avocet.invalid>"
 set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "clustered MQTT broker")
 set(CPACK_PACKAGE_DESCRIPTION
 "MQTT 3.1, 3.1.1 and 5.0, over TCP, TLS and WebSocket. Three nodes replicate
-sessions, queues, retained and delayed messages, so that what was acknowledged
-outlives a node; one node is the same program as a cluster of one.
+sessions, queues, retained and delayed messages, so that acknowledged messages
+survive the loss of a node. A single node runs as a cluster of one.
 .
-On Debian 12 the library libraft0 (0.22) is in bookworm-backports, which has to
-be among the sources of apt.")
+On Debian 12, enable bookworm-backports first: it provides libraft0 0.22.")
 set(CPACK_PACKAGING_INSTALL_PREFIX /usr)
 set(CPACK_STRIP_FILES ON)
 

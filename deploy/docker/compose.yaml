@@ -1,4 +1,4 @@
-# Three nodes behind HAProxy, on this machine only:
+# Three nodes behind HAProxy, reachable from localhost only:
 #
 #   mkdir -p deploy/docker/secrets
 #   openssl rand -hex 12 >deploy/docker/secrets/admin
@@ -18,8 +18,8 @@ x-node: &node
       condition: service_completed_successfully
 
 services:
-  # Makes what the nodes prove to one another who they are with; what is there
-  # stays. On several machines each node gets only its own.
+  # Creates the certificates for mutual TLS between the nodes; existing files are
+  # kept. On separate hosts, give each node only its own key.
   certificates:
     image: avocet
     build:

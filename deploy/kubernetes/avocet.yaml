@@ -1,4 +1,4 @@
-# Three nodes of Avocet. Made from the chart beside it, by tests/deploy/chart.py;
+# A three-node Avocet cluster, generated from ./chart by tests/deploy/chart.py;
 # docs/install.md lists the steps before "kubectl apply -f".
 ---
 apiVersion: v1
@@ -36,7 +36,7 @@ spec:
   selector:
     matchLabels: {app: avocet}
 ---
-# Clients: any node that serves.
+# For clients: balances across the ready nodes.
 apiVersion: v1
 kind: Service
 metadata:
@@ -48,7 +48,7 @@ spec:
     - {name: mqtt, port: 1883, targetPort: mqtt}
     - {name: http, port: 18083, targetPort: http}
 ---
-# Nodes: each by its name, also before it serves, for they need one another.
+# For peers: one DNS name per pod. Pods must find each other before they are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -69,7 +69,7 @@ metadata:
 spec:
   serviceName: avocet-nodes
   replicas: 3
-  # Together at the first start, one by one when the image changes.
+  # Pods start together to form a quorum. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {app: avocet}
@@ -99,7 +99,7 @@ spec:
             - {name: mqtt, containerPort: 1883}
             - {name: http, containerPort: 18083}
             - {name: peers, containerPort: 7880}
-          # Without a quorum a node is not ready, but a new start would not help.
+          # A node without quorum is not ready. It stays live: a restart would not help.
           readinessProbe:
             httpGet: {path: /status, port: http, scheme: HTTPS}
             periodSeconds: 5
@@ -107,7 +107,7 @@ spec:
             tcpSocket: {port: http}
             periodSeconds: 20
             failureThreshold: 6
-          # A large store takes a while to load.
+          # A large store takes time to load.
           startupProbe:
             tcpSocket: {port: http}
             periodSeconds: 5
@@ -115,8 +115,8 @@ spec:
           lifecycle:
             preStop:
               exec:
-                # New clients have time to be sent elsewhere. SIGTERM follows:
-                # the leader hands over, and those that are here are told.
+                # Gives the Service time to stop routing to this pod. On SIGTERM
+                # the node transfers leadership and disconnects its clients.
                 command: [sleep, "5"]
           securityContext:
             allowPrivilegeEscalation: false

@@ -15,7 +15,7 @@ import yaml
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 CHART = ROOT / "deploy/kubernetes/chart"
 HEAD = """\
-# Three nodes of Avocet. Made from the chart beside it, by tests/deploy/chart.py;
+# A three-node Avocet cluster, generated from ./chart by tests/deploy/chart.py;
 # docs/install.md lists the steps before "kubectl apply -f".
 """
 

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 """Runs the steps of deploy/docker/Dockerfile one by one, without Docker, in
-copies of a bare Debian 12, and then what the image would start. As root:
+copies of a bare Debian 13, and then what the image would start. As root:
 
     tests/deploy/dockerfile.py BARE [SCRATCH]
 
-BARE: a directory made by "debootstrap --variant=minbase bookworm BARE"."""
+BARE: a directory made by "debootstrap --variant=minbase trixie BARE"."""
 import json
 import pathlib
 import re
@@ -18,7 +18,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 SOURCES = """\
 Types: deb
 URIs: http://deb.debian.org/debian
-Suites: bookworm bookworm-updates
+Suites: trixie trixie-updates
 Components: main
 Signed-By: /usr/share/keyrings/debian-archive-keyring.gpg
 """

@@ -1,9 +1,12 @@
 #!/usr/bin/env bash
-# The Debian package in a Debian 12 of its own, which runs its own systemd and
+# The Debian package in a Debian of its own, which runs its own systemd and
 # has no network but loopback: installation, start, reload, a node that hangs,
 # upgrade, removal, purge. Not part of tests/run.sh: it takes some minutes.
 #
 #   tests/deploy/package.sh [PACKAGE.deb]
+#
+# The container has the Debian release of the host, or the one that AVOCET_TEST_SUITE
+# names (bookworm, trixie); the package must be built on that release.
 #
 # As root, with debootstrap, systemd-container and Debian's mirror. Everything is
 # below AVOCET_TEST_ROOT, if that is set, where the bare system stays for the next
@@ -13,6 +16,8 @@ cd "$(dirname "$0")/../.."
 
 package=$(realpath "${1:-$(echo build/release/avocet_*.deb)}")
 home=${AVOCET_TEST_ROOT:-$(mktemp -d)}
+suite=${AVOCET_TEST_SUITE:-$(. /etc/os-release && echo "$VERSION_CODENAME")}
+bare=$home/$suite
 root=$home/system
 group=avocet-package-$$
 container=
@@ -53,15 +58,15 @@ clean() {
 trap clean EXIT
 
 prepare() {
-    if [ ! -e "$home/bare/root/complete" ]; then
-        say "a bare Debian 12"
-        rm -rf "$home/bare"
+    if [ ! -e "$bare/root/complete" ]; then
+        say "a bare Debian $suite"
+        rm -rf "$bare"
         debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus,ca-certificates \
-            bookworm "$home/bare" >"$home/debootstrap.log" || die "see $home/debootstrap.log"
-        touch "$home/bare/root/complete"
+            "$suite" "$bare" >"$home/debootstrap.log" || die "see $home/debootstrap.log"
+        touch "$bare/root/complete"
     fi
     rm -rf "$root"
-    cp -a "$home/bare" "$root"
+    cp -a "$bare" "$root"
     cp "$package" "$root/root/avocet.deb"
     cp /etc/resolv.conf "$root/etc/resolv.conf"
     # What is installed here is not started here.
@@ -77,11 +82,13 @@ fetch() {
     local said
     mount -t proc proc "$root/proc"
     apt update >/dev/null
-    say "without the backports apt says what is missing"
-    said=$(apt install --no-install-recommends /root/avocet.deb 2>&1) && die "it was installed"
-    grep -q libraft0-is-in-bookworm-backports <<<"$said" || die "$said"
-    echo 'deb http://deb.debian.org/debian bookworm-backports main' >"$root/etc/apt/sources.list.d/backports.list"
-    apt update >/dev/null
+    if [ "$suite" = bookworm ]; then
+        say "without the backports apt says what is missing"
+        said=$(apt install --no-install-recommends /root/avocet.deb 2>&1) && die "it was installed"
+        grep -q libraft0-is-in-bookworm-backports <<<"$said" || die "$said"
+        echo 'deb http://deb.debian.org/debian bookworm-backports main' >"$root/etc/apt/sources.list.d/backports.list"
+        apt update >/dev/null
+    fi
     apt install --no-install-recommends --download-only /root/avocet.deb >/dev/null
     umount "$root/proc"
     rm "$root/usr/sbin/policy-rc.d"
@@ -159,9 +166,9 @@ changes() {
     run avocetd --config /etc/avocet/avocet.conf --test-config >/dev/null 2>&1 || die "it is not valid"
     run systemctl restart avocet
     serves
-    say "a reload with an error changes nothing"
+    say "a reload with an error fails, and changes nothing"
     echo 'nonsense 1' >"$root/etc/avocet/conf.d/wrong.conf"
-    run systemctl reload avocet
+    run systemctl reload avocet 2>/dev/null && die "the reload reported success"
     serves
     rm "$root/etc/avocet/conf.d/wrong.conf"
     run systemctl reload avocet

@@ -1,11 +1,11 @@
 image: avocet:0.1.0
 
-# Nodes of the first start: three or five. Later changes are made in the running
-# cluster, see "avocetctl cluster join".
+# Initial cluster size: 3 or 5. To change the membership of a running cluster,
+# see "avocetctl cluster join".
 nodes: 3
 
-# A secret with the keys admin-password; passwd, a password file for clients; and
-# what "avocetctl certs" makes: ca.crt, and node1.crt and node1.key for each node.
+# Name of a Secret with these keys: admin-password; passwd (the clients' password
+# file); and from "avocetctl certs": ca.crt, and nodeN.crt and nodeN.key per node.
 secret: avocet
 
 storage: 10Gi
@@ -16,5 +16,5 @@ resources:
   requests: {cpu: 500m, memory: 1Gi}
   limits: {memory: 4Gi}
 
-# More lines for avocet.conf, for example limits.
+# Additional lines for avocet.conf, for example limits.
 config: ""

@@ -1,4 +1,4 @@
-# Clients: any node that serves.
+# For clients: balances across the ready nodes.
 apiVersion: v1
 kind: Service
 metadata:
@@ -10,7 +10,7 @@ spec:
     - {name: mqtt, port: 1883, targetPort: mqtt}
     - {name: http, port: 18083, targetPort: http}
 ---
-# Nodes: each by its name, also before it serves, for they need one another.
+# For peers: one DNS name per pod. Pods must find each other before they are ready.
 apiVersion: v1
 kind: Service
 metadata:

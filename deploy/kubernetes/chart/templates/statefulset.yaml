@@ -6,7 +6,7 @@ metadata:
 spec:
   serviceName: {{ .Release.Name }}-nodes
   replicas: {{ .Values.nodes }}
-  # Together at the first start, one by one when the image changes.
+  # Pods start together to form a quorum. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {app: {{ .Release.Name }}}
@@ -36,7 +36,7 @@ spec:
             - {name: mqtt, containerPort: 1883}
             - {name: http, containerPort: 18083}
             - {name: peers, containerPort: 7880}
-          # Without a quorum a node is not ready, but a new start would not help.
+          # A node without quorum is not ready. It stays live: a restart would not help.
           readinessProbe:
             httpGet: {path: /status, port: http, scheme: HTTPS}
             periodSeconds: 5
@@ -44,7 +44,7 @@ spec:
             tcpSocket: {port: http}
             periodSeconds: 20
             failureThreshold: 6
-          # A large store takes a while to load.
+          # A large store takes time to load.
           startupProbe:
             tcpSocket: {port: http}
             periodSeconds: 5
@@ -52,8 +52,8 @@ spec:
           lifecycle:
             preStop:
               exec:
-                # New clients have time to be sent elsewhere. SIGTERM follows:
-                # the leader hands over, and those that are here are told.
+                # Gives the Service time to stop routing to this pod. On SIGTERM
+                # the node transfers leadership and disconnects its clients.
                 command: [sleep, "5"]
           securityContext:
             allowPrivilegeEscalation: false
