@@ -213,7 +213,7 @@ class BackupTest(Storage):
             old.start()
             said, shown = self.at_terminal(survivor, "cluster", "join", "1",
                                            "127.0.0.1:%d" % old.peer)
-            self.assertIn("it has all data, and votes", said)
+            self.assertIn("is now a voter", said)
             self.assertIn("log entry", shown)
             old.wait_serving()
             self.assertEqual(kept(old), set(range(20)))
