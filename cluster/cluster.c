@@ -374,7 +374,9 @@ bool cluster_alone(const struct cluster *c)
 
 bool cluster_streaming(const struct cluster *c)
 {
-    return snapshots_sending(c->snapshots) &&
+    const struct cluster_pressure *p = &c->pressure;
+    bool urgent = p->behind || p->memory_low || p->verdict.wait;
+    return !urgent && snapshots_sending(c->snapshots) &&
            !snapshots_waiting(c->snapshots) &&
            !core_checkpoint_overdue(c->core);
 }

@@ -36,8 +36,8 @@ struct cluster_options {
     unsigned election_ms, heartbeat_ms, lease_ms; /* 0: defaults */
     size_t map_bytes;                             /* per LMDB environment */
     size_t entry_bytes_max; /* largest command; 0: CLUSTER_ENTRY_BYTES_MAX */
-    size_t cache_bytes_max; /* log kept in memory and on disk behind a
-                               checkpoint for nodes that lag; 0: 64 MiB */
+    size_t cache_bytes_max; /* see core_options; 0: a sixteenth of the memory
+                               budget, at most 64 MiB */
     uint32_t level;
     struct tables *state;  /* the state environment: read for snapshots */
     struct bytes position; /* core_position of its last checkpoint, or empty */

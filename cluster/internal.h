@@ -7,6 +7,7 @@
 #include "base/inbox.h"
 #include "cluster/cluster.h"
 #include "cluster/core/core.h"
+#include "cluster/log/reader.h"
 #include "cluster/log/writer.h"
 #include "cluster/net/gate.h"
 #include "cluster/net/link.h"
@@ -41,6 +42,7 @@ struct cluster {
     struct tables *state; /* closed while a snapshot is installed */
     struct entry_log *log;
     struct log_writer *writer;
+    struct log_reader *reader; /* NULL until a peer needs it */
     struct core *core;
     struct gate *gate; /* NULL: cluster of one */
     struct links *links;

@@ -120,7 +120,8 @@ static int find_log(const struct offline_options *opt, struct entry_log *log,
 {
     return log_start_blank(log)
                ? 0
-               : log_start_read(&f->log, log, opt->id, name_hash, error);
+               : log_start_read(&f->log, log, opt->id, name_hash, f->at.index,
+                                error);
 }
 
 static int find_state(const struct offline_options *opt, const struct places *p,
@@ -272,8 +273,8 @@ static int recover(const struct offline_options *opt, const struct places *p,
 {
     uint64_t name_hash =
         opt->name == NULL ? 0 : hash_stable(0, opt->name, strlen(opt->name));
-    int rc = find_log(opt, log, name_hash, f, error);
-    rc = rc != 0 ? rc : find_state(opt, p, opt->state_format, f, error);
+    int rc = find_state(opt, p, opt->state_format, f, error);
+    rc = rc != 0 ? rc : find_log(opt, log, name_hash, f, error);
     if (rc != 0) {
         return rc;
     }
@@ -323,8 +324,8 @@ static bool is_only_copy(const struct offline_options *opt,
     struct found f = {0};
     struct consensus_config members;
     char ignored[256];
-    int log_rc = log == NULL ? ERR_CORRUPT : find_log(opt, log, 0, &f, ignored);
     int state_rc = find_state(opt, p, 0, &f, ignored);
+    int log_rc = log == NULL ? ERR_CORRUPT : find_log(opt, log, 0, &f, ignored);
     bool known = last_members(&f, log_rc == 0 && log_counts(&f), &members) == 0;
     bool damaged = (log_rc != 0 && dir_exists(p->log)) || state_rc != 0;
     bool only = known ? members.n == 1 : damaged;

@@ -62,7 +62,8 @@ static int open_log(struct cluster *c, const struct cluster_options *opt,
     }
     rc = rc != 0 ? rc
                  : log_start_read(start, c->log, opt->id,
-                                  c->alone ? 0 : c->self.name_hash, error);
+                                  c->alone ? 0 : c->self.name_hash,
+                                  core_position_index(opt->position), error);
     if (rc == 0) {
         atomic_store(&c->incarnation, start->incarnation);
         c->writer = log_writer_start(c->log, c->inbox);
@@ -251,8 +252,9 @@ void cluster_close(struct cluster *c)
     if (c->snapshots != NULL) {
         snapshots_stop(c->snapshots);
     }
+    log_reader_stop(c->reader);
     log_writer_stop(c->writer);
-    inbox_destroy(c->inbox); /* hands over what those two posted last */
+    inbox_destroy(c->inbox); /* hands over what those posted last */
     snapshots_destroy(c->snapshots);
     links_destroy(c->links);
     requests_destroy(c->requests);

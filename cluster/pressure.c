@@ -47,6 +47,7 @@ static void assess_disk(struct cluster *c, uint64_t now_ms)
     bool was_low = p->verdict.low;
     p->usage.pending = core_bytes_since_checkpoint(c->core);
     p->verdict = space_assess(&p->usage, was_low);
+    core_set_log_budget(c->core, p->verdict.log_budget);
     if (p->verdict.low != was_low) {
         log_disk_change(c, p->verdict.low);
     }
@@ -107,7 +108,7 @@ void cluster_pressure_step(struct cluster *c, uint64_t now_ms)
     struct resource_report report = {
         .storage_capacity = p->verdict.capacity,
         .memory_capacity = budget_limit(),
-        .behind = p->behind || p->verdict.wait,
+        .behind = p->behind || p->verdict.wait || core_checkpoint_lags(c->core),
         .disk_low =
             p->verdict.low || p->state_full || log_writer_full(c->writer),
         .memory_low = p->memory_low,

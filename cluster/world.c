@@ -1,4 +1,5 @@
 #include "base/counter.h"
+#include "base/list.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "cluster/common/message.h"
@@ -32,6 +33,16 @@ static void world_stream_snapshot(void *ctx, uint64_t node, uint64_t at_least)
     snapshots_send(c->snapshots, node, links_address(c->links, node), at_least);
 }
 
+static void world_read_log(void *ctx, uint64_t node, uint64_t from, uint64_t to,
+                           size_t bytes_max)
+{
+    struct cluster *c = ctx;
+    if (c->reader == NULL) {
+        c->reader = log_reader_start(c->log, c->inbox);
+    }
+    log_reader_read(c->reader, node, from, to, bytes_max);
+}
+
 static void world_store_incarnation(void *ctx, uint64_t incarnation)
 {
     struct cluster *c = ctx;
@@ -45,6 +56,7 @@ struct core_world cluster_world(struct cluster *c)
         .send = world_send,
         .waiting = world_waiting,
         .stream_snapshot = world_stream_snapshot,
+        .read_log = world_read_log,
         .store_incarnation = world_store_incarnation,
         .ctx = c,
     };
@@ -65,6 +77,15 @@ static void on_log_done(struct cluster *c, struct log_done *d)
         }
     }
     mem_free(d);
+}
+
+static void on_log_read(struct cluster *c, struct log_read *read)
+{
+    if (!c->closing) {
+        cluster_enter(c);
+        core_log_read(c->core, read->node, read->records, read->n);
+    }
+    log_read_free(read);
 }
 
 static void on_arrived(struct cluster *c, struct gate_arrival *a)
@@ -93,6 +114,9 @@ void cluster_on_message(void *ctx, struct inbox_item *item)
     switch ((enum cluster_message)item->type) {
     case CLUSTER_LOG_DONE:
         on_log_done(c, (struct log_done *)(void *)item);
+        return;
+    case CLUSTER_LOG_READ:
+        on_log_read(c, container_of(item, struct log_read, item));
         return;
     case CLUSTER_STREAM_ENDED:
     case CLUSTER_RECEIVE_ENDED:

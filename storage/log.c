@@ -4,9 +4,11 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "storage/env_lmdb.h"
+#include "storage/read_ahead.h"
 
 #include <assert.h>
 #include <endian.h>
+#include <pthread.h>
 #include <stdatomic.h>
 #include <string.h>
 
@@ -26,6 +28,7 @@ struct entry_log {
     uint64_t first; /* == next when empty */
     uint64_t next;
     _Atomic uint64_t file_bytes, used_bytes;
+    pthread_mutex_t map_lock; /* keeps the map in place during a scan */
 };
 
 static uint64_t entries_bytes(const struct entry_log *l, MDB_txn *txn)
@@ -159,6 +162,7 @@ int entry_log_open(struct entry_log **out, const struct env_options *opt,
 {
     struct entry_log *l = mem_zalloc(1, sizeof *l);
     *out = NULL;
+    (void)pthread_mutex_init(&l->map_lock, NULL);
     int rc = env_open(&l->env, opt, error);
     if (rc == 0) {
         rc = open_dbs(l);
@@ -180,6 +184,7 @@ void entry_log_close(struct entry_log *l)
         return;
     }
     env_close(l->env);
+    (void)pthread_mutex_destroy(&l->map_lock);
     mem_free(l);
 }
 
@@ -203,15 +208,17 @@ static int read_range(MDB_cursor *cursor, uint64_t from, uint64_t to,
 {
     MDB_val key = env_val(&from, sizeof from);
     MDB_val val;
+    struct read_ahead ahead = {0};
     int rc = mdb_cursor_get(cursor, &key, &val, MDB_SET_KEY);
     for (uint64_t index = from;; index++) {
         if (rc != 0) {
-            return rc == MDB_NOTFOUND ? ERR_CORRUPT : env_error(rc);
+            return env_error(rc);
         }
         if (key.mv_size != sizeof index ||
             memcmp(key.mv_data, &index, sizeof index) != 0) {
             return ERR_CORRUPT;
         }
+        read_ahead(&ahead, val.mv_data, val.mv_size);
         struct entry_record rec;
         int stop = entry_decode(index, val, &rec);
         stop = stop != 0 ? stop : fn(ctx, &rec);
@@ -232,19 +239,69 @@ int entry_log_read(struct entry_log *l, uint64_t from, uint64_t to,
     if (from < l->first || to >= l->next) {
         return ERR_NOTFOUND;
     }
+    int rc = entry_log_scan(l, from, to, fn, ctx);
+    return rc == ERR_NOTFOUND ? ERR_CORRUPT : rc;
+}
+
+/* A cursor in a read transaction of its own; reading_end() ends both. */
+static int reading_begin(struct entry_log *l, MDB_cursor **cursor)
+{
     MDB_txn *txn = NULL;
-    MDB_cursor *cursor = NULL;
     int rc = env_begin(l->env, MDB_RDONLY, &txn);
     if (rc != 0) {
         return rc;
     }
-    rc = env_error(mdb_cursor_open(txn, l->entries, &cursor));
+    rc = env_error(mdb_cursor_open(txn, l->entries, cursor));
+    if (rc != 0) {
+        mdb_txn_abort(txn);
+    }
+    return rc;
+}
+
+static void reading_end(MDB_cursor *cursor)
+{
+    MDB_txn *txn = mdb_cursor_txn(cursor);
+    mdb_cursor_close(cursor);
+    mdb_txn_abort(txn);
+}
+
+int entry_log_scan(struct entry_log *l, uint64_t from, uint64_t to,
+                   int (*fn)(void *ctx, const struct entry_record *rec),
+                   void *ctx)
+{
+    assert(from <= to);
+    MDB_cursor *cursor = NULL;
+    (void)pthread_mutex_lock(&l->map_lock);
+    int rc = reading_begin(l, &cursor);
     if (rc == 0) {
         rc = read_range(cursor, from, to, fn, ctx);
-        mdb_cursor_close(cursor);
+        reading_end(cursor);
     }
-    mdb_txn_abort(txn);
+    (void)pthread_mutex_unlock(&l->map_lock);
     return rc;
+}
+
+int entry_log_rewind(struct entry_log *l, uint64_t last, uint64_t bytes,
+                     uint64_t *first)
+{
+    assert(last >= l->first && last < l->next);
+    MDB_cursor *cursor = NULL;
+    int rc = reading_begin(l, &cursor);
+    if (rc != 0) {
+        return rc;
+    }
+    MDB_val key = env_val(&last, sizeof last);
+    MDB_val val;
+    rc = mdb_cursor_get(cursor, &key, &val, MDB_SET);
+    for (*first = last; rc == 0 && *first > l->first; --*first) {
+        rc = mdb_cursor_get(cursor, &key, &val, MDB_PREV);
+        if (rc != 0 || val.mv_size > bytes) {
+            break;
+        }
+        bytes -= val.mv_size;
+    }
+    reading_end(cursor);
+    return rc == MDB_NOTFOUND ? ERR_CORRUPT : env_error(rc);
 }
 
 int entry_log_vote(struct entry_log *l, uint64_t *term, uint64_t *voted_for)
@@ -442,7 +499,9 @@ int entry_log_commit(struct entry_log *l, const struct entry_log_batch *b)
     }
     int rc = commit(l, b);
     while (rc == ERR_FULL && b->n == 0) {
+        (void)pthread_mutex_lock(&l->map_lock);
         rc = env_grow(l->env);
+        (void)pthread_mutex_unlock(&l->map_lock);
         rc = rc != 0 ? rc : commit(l, b);
     }
     return rc == ERR_FULL ? ERR_NOSPACE : rc;

@@ -38,6 +38,17 @@ int entry_log_read(struct entry_log *l, uint64_t from, uint64_t to,
                    int (*fn)(void *ctx, const struct entry_record *rec),
                    void *ctx);
 
+/* Like entry_log_read(), but for any thread, also while the log is written.
+ * ERR_NOTFOUND when the range is no longer there in full; fn may have seen its
+ * beginning. */
+int entry_log_scan(struct entry_log *l, uint64_t from, uint64_t to,
+                   int (*fn)(void *ctx, const struct entry_record *rec),
+                   void *ctx);
+/* Sets *first to the lowest index such that the entries [*first, last) take at
+ * most `bytes`. `last` is within the bounds. */
+int entry_log_rewind(struct entry_log *l, uint64_t last, uint64_t bytes,
+                     uint64_t *first);
+
 /* One durable transaction:
  *   vote (if vote_set), then truncate from `truncate_from` (0: no), then append
  *   `n` consecutive records, then delete everything <= `trim_to` (0: no), or,

@@ -34,6 +34,11 @@ struct core_world {
     /* Leader: stream a snapshot of a checkpoint >= at_least to this peer; one
      * stream per peer at a time; ended by core_snapshot_sent(). */
     void (*stream_snapshot)(void *ctx, uint64_t node, uint64_t at_least);
+    /* Leader: read durable entries from `from` up to `to` for this peer, and
+     * stop after the one that reaches bytes_max. One read per peer at a time;
+     * answered later by core_log_read(). */
+    void (*read_log)(void *ctx, uint64_t node, uint64_t from, uint64_t to,
+                     size_t bytes_max);
     /* Durable small write of the next incarnation number, before it is used:
      * answered by core_incarnation_stored(). */
     void (*store_incarnation)(void *ctx, uint64_t incarnation);

@@ -335,10 +335,14 @@ void core_request_checkpoint(struct core *c)
 
 static void checkpoint_ask(struct core *c)
 {
-    if (consensus_bytes_after(c->raft, c->checkpoint_index) >
-        c->opt.cache_bytes_max) {
+    uint64_t bytes = consensus_bytes_after(c->raft, c->checkpoint_index);
+    if (bytes > c->opt.cache_bytes_max) {
         core_request_checkpoint(c);
     }
+    /* Only committed entries count: no checkpoint could free the others. */
+    bytes -= consensus_bytes_after(c->raft, consensus_commit(c->raft));
+    consensus_throttle(c->raft,
+                       !c->installing && bytes > 4 * c->opt.cache_bytes_max);
 }
 
 bool core_apply(struct core *c, unsigned max)
@@ -499,6 +503,12 @@ void core_unreachable(struct core *c, uint64_t node)
     u->last = c->now;
 }
 
+void core_log_read(struct core *c, uint64_t node,
+                   const struct core_record *records, size_t n)
+{
+    consensus_log_read(c->raft, node, records, n);
+}
+
 void core_snapshot_sent(struct core *c, uint64_t node, bool ok)
 {
     consensus_snapshot_sent(c->raft, node, ok);
@@ -566,8 +576,17 @@ void core_checkpointed(struct core *c, struct bytes position,
 
 bool core_checkpoint_overdue(const struct core *c)
 {
-    return consensus_bytes_after(c->raft, c->checkpoint_index) >
-           consensus_log_bytes_max(c->raft);
+    return core_bytes_since_checkpoint(c) > c->opt.cache_bytes_max;
+}
+
+bool core_checkpoint_lags(const struct core *c)
+{
+    return core_bytes_since_checkpoint(c) > 2 * c->opt.cache_bytes_max;
+}
+
+void core_set_log_budget(struct core *c, uint64_t bytes)
+{
+    consensus_set_log_budget(c->raft, bytes);
 }
 
 bool core_install(struct core *c, struct bytes position)

@@ -28,7 +28,8 @@ struct core_options {
     size_t proposal_bytes_max; /* unapplied, per node: 16 MiB */
     size_t proposal_count_max; /* 16384 */
     size_t entry_bytes_max;    /* largest proposal */
-    size_t cache_bytes_max;    /* log cache beyond what peers need: 64 MiB */
+    size_t cache_bytes_max;    /* 64 MiB: a checkpoint is due after so much log;
+                                  memory holds at most about four times it */
     uint32_t level;            /* highest machine level this program offers */
     /* Members for the very first start of a cluster (bootstrap); a node that
      * has a log or a checkpoint ignores them. n 0: blank node that waits to be
@@ -79,6 +80,9 @@ void core_link(struct core *c, uint64_t node, bool up);
  * lease_ms while that lasts. Said for lease_ms, the pair counts as one without
  * a link, and the leader declares one of the two down. */
 void core_unreachable(struct core *c, uint64_t node);
+/* The result of world.read_log(); n is 0 if the entries are gone. */
+void core_log_read(struct core *c, uint64_t node,
+                   const struct core_record *records, size_t n);
 /* A stream of world.stream_snapshot() ended. */
 void core_snapshot_sent(struct core *c, uint64_t node, bool ok);
 
@@ -99,8 +103,11 @@ void core_published(struct core *c, uint64_t index);
 void core_position(struct core *c, struct buf *out);
 /* Index inside such a blob; 0 if it is none. */
 uint64_t core_position_index(struct bytes position);
-/* A checkpoint with this position is durable: the log may be trimmed. For those
- * who load a snapshot, as much of it is kept as there is state. */
+/* Disk space for log entries that only other members need, in bytes. */
+void core_set_log_budget(struct core *c, uint64_t bytes);
+/* A checkpoint with this position is durable: the log may be trimmed. What
+ * members still lack stays on disk, in proportion to state_bytes and within the
+ * budget. */
 void core_checkpointed(struct core *c, struct bytes position,
                        uint64_t state_bytes);
 /* Calls events.checkpoint_wanted, unless a checkpoint is already requested. */
@@ -109,6 +116,9 @@ void core_request_checkpoint(struct core *c);
 uint64_t core_bytes_since_checkpoint(const struct core *c);
 /* Another one is due, whatever it costs: the log has grown too long. */
 bool core_checkpoint_overdue(const struct core *c);
+/* Checkpoints lag so far that publishers should wait. If the lag doubles, a
+ * follower stops accepting entries. */
+bool core_checkpoint_lags(const struct core *c);
 /* A staged snapshot is whole: true when it is wanted: then events.install is
  * the caller's duty, and core_installed() ends it; nothing is applied between.
  * Closes the own incarnation first. */

@@ -132,7 +132,7 @@ static int on_record(void *ctx, const struct entry_record *rec)
 }
 
 int log_start_read(struct log_start *out, struct entry_log *log, uint64_t id,
-                   uint64_t name_hash, char *error)
+                   uint64_t name_hash, uint64_t checkpoint, char *error)
 {
     *out = (struct log_start){0};
     int rc = check_identity(log, id, name_hash, error);
@@ -154,7 +154,11 @@ int log_start_read(struct log_start *out, struct entry_log *log, uint64_t id,
     uint64_t first = 0;
     uint64_t last = 0;
     entry_log_bounds(log, &first, &last);
-    if (first <= last) {
+    if (first <= last && first < checkpoint) {
+        rc = entry_log_rewind(log, checkpoint < last ? checkpoint : last,
+                              LOG_START_TRAIL_BYTES, &first);
+    }
+    if (rc == 0 && first <= last) {
         rc = entry_log_read(log, first, last, on_record, out);
     }
     return rc == 0 ? 0 : broken(error, "entries", rc);

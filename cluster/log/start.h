@@ -19,12 +19,17 @@ struct log_start {
 /* No node has opened it yet. Asked before log_start_read(), which is one. */
 bool log_start_blank(struct entry_log *log);
 
-/* Reads everything into *out (to be closed also on error). The log remembers
+/* Entries loaded from before the checkpoint, in bytes. A leader may have kept
+ * gigabytes more for other members; those go with the next checkpoint. */
+#define LOG_START_TRAIL_BYTES (16u << 20)
+
+/* Reads into *out (to be closed also on error) all but the entries long before
+ * the index `checkpoint`, which may be 0. The log remembers
  * the node and cluster that it belongs to: ERR_INVALID for another one's. A
  * name_hash of 0 (a cluster of one) fits all; such a node may join a name.
  * ERR_CORRUPT, ERR_IO; a sentence in error (256 bytes). */
 int log_start_read(struct log_start *out, struct entry_log *log, uint64_t id,
-                   uint64_t name_hash, char *error);
+                   uint64_t name_hash, uint64_t checkpoint, char *error);
 void log_start_close(struct log_start *s);
 
 /* With this batch the log remembers that the node made a cluster of its own,

@@ -210,7 +210,7 @@ uint64_t consensus_commit(const struct consensus *c)
 
 uint64_t consensus_first(const struct consensus *c)
 {
-    return c->cache.first;
+    return c->raft.trail.offset + 1;
 }
 
 uint64_t consensus_last(const struct consensus *c)

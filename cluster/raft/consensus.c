@@ -36,7 +36,7 @@ static void frame_send(struct consensus *c, uint64_t node,
     frames_send(&c->outbox, node, buf_bytes(frame));
 }
 
-static struct buf *frame_begin(struct consensus *c)
+struct buf *consensus_frame_begin(struct consensus *c)
 {
     buf_clear(&c->scratch);
     buf_add(&c->scratch, c->opt.frame_prefix.p, c->opt.frame_prefix.len);
@@ -53,8 +53,8 @@ static bool link_busy(const struct consensus *c, uint64_t node)
  * libraft bounds their number only. What the link cannot take soon is left out,
  * since too much that waits ends it; the peer will miss it, and the core sends
  * it again. */
-static void append_send(struct consensus *c, uint64_t node,
-                        struct consensus_message *m, uint64_t n)
+void consensus_send_cached(struct consensus *c, uint64_t node,
+                           struct consensus_message *m, uint64_t n)
 {
     uint64_t end = m->index + n;
     do {
@@ -71,7 +71,7 @@ static void append_send(struct consensus *c, uint64_t node,
             bytes += e->payload.len;
             m->count++;
         }
-        struct buf *frame = frame_begin(c);
+        struct buf *frame = consensus_frame_begin(c);
         buf_reserve(frame, CONSENSUS_HEAD_BYTES + bytes +
                                m->count * CONSENSUS_RECORD_BYTES);
         consensus_message_encode(frame, m);
@@ -123,10 +123,13 @@ static void message_send(struct consensus *c, const struct raft_message *in)
         m.term = raft_current_term(&c->raft);
     }
     if (in->type == RAFT_APPEND_ENTRIES) {
-        append_send(c, node, &m, in->append_entries.n_entries);
+        uint64_t n = in->append_entries.n_entries;
+        if (!consensus_replay(c, node, &m, n)) {
+            consensus_send_cached(c, node, &m, n);
+        }
         return;
     }
-    struct buf *frame = frame_begin(c);
+    struct buf *frame = consensus_frame_begin(c);
     consensus_message_encode(frame, &m);
     frame_send(c, node, frame);
 }
@@ -170,6 +173,7 @@ static void snapshot_take(struct consensus *c, struct raft_update *u)
     c->install = u->snapshot.metadata;
     raft_free(u->snapshot.chunk.base);
     log_cache_reset(&c->cache, c->install.index + 1);
+    log_sizes_close(&c->sizes);
     c->checkpoint.index = 0;
 }
 
@@ -221,6 +225,9 @@ int consensus_step(struct consensus *c, struct raft_event *e, unsigned *flags)
         memset(c->told, 0, sizeof(c->told));
         memset(c->streams, 0, sizeof(c->streams));
         memset(c->rounds, 0, sizeof(c->rounds));
+        for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
+            c->replays[id].active = false;
+        }
     }
     c->stepping = false;
     return rv;
@@ -303,6 +310,7 @@ static void plain_receive(struct consensus *c, uint64_t node,
         vote_step(c, &msg);
     } else {
         message_step(c, &msg);
+        consensus_replay_step(c, node);
     }
 }
 
@@ -410,6 +418,12 @@ static int append_receive(struct consensus *c, uint64_t node,
     if (m->term >= raft_current_term(&c->raft)) {
         c->leader_heard = c->now;
     }
+    if (c->throttled && m->count > 0) {
+        /* What is left is a heartbeat; the leader sends the entries again. */
+        m->count = 0;
+        m->other = m->other < m->index ? m->other : m->index;
+        (void)reader_bytes(in, reader_left(in));
+    }
     struct raft_entry *entries = consensus_entries(c, m->count);
     struct log_block *block = NULL;
     struct reader body = *in;
@@ -492,6 +506,12 @@ void consensus_link(struct consensus *c, uint64_t node, bool up)
         c->linked |= CLUSTER_NODE_BIT(node);
     }
     c->told[node] = 0;
+    c->replays[node].active = false;
+}
+
+void consensus_throttle(struct consensus *c, bool throttled)
+{
+    c->throttled = throttled;
 }
 
 void consensus_snapshot_sent(struct consensus *c, uint64_t node, bool ok)
@@ -501,7 +521,8 @@ void consensus_snapshot_sent(struct consensus *c, uint64_t node, bool ok)
     s->deadline = c->now + (ok ? STREAM_QUIET_MS : STREAM_RETRY_MS);
     if (ok) {
         /* One that the log no longer follows is of no use. */
-        s->received = s->received >= c->cache.first ? s->received : s->at_least;
+        s->received =
+            s->received >= consensus_first(c) ? s->received : s->at_least;
         s->received_deadline = c->now + LOAD_MS_MAX;
     }
 }
@@ -663,5 +684,5 @@ void consensus_push_commit(struct consensus *c, uint64_t node)
                                   .index = match,
                                   .index_term = e->term,
                                   .other = commit};
-    append_send(c, node, &m, 0);
+    consensus_send_cached(c, node, &m, 0);
 }

@@ -34,7 +34,7 @@ struct consensus_config {
 struct consensus_options {
     uint64_t id, seed;
     unsigned election_ms, heartbeat_ms;
-    size_t cache_bytes_max;    /* entries kept for peers that lag */
+    size_t cache_bytes_max;    /* scale of the log in memory */
     struct bytes frame_prefix; /* put before each frame; kept by the caller */
     const struct core_world *world;
 };
@@ -68,8 +68,16 @@ void consensus_receive(struct consensus *c, uint64_t node, struct bytes body);
 void consensus_link(struct consensus *c, uint64_t node, bool up);
 void consensus_written(struct consensus *c, uint64_t op);
 void consensus_snapshot_sent(struct consensus *c, uint64_t node, bool ok);
+/* The result of core_world.read_log; n is 0 if the entries are gone. */
+void consensus_log_read(struct consensus *c, uint64_t node,
+                        const struct core_record *records, size_t n);
+/* While throttled, a follower accepts heartbeats but no entries. */
+void consensus_throttle(struct consensus *c, bool throttled);
 
 /* ---- the log */
+/* Disk space for entries that only other members need, in bytes. Takes effect
+ * at the next checkpoint. Initially unlimited. */
+void consensus_set_log_budget(struct consensus *c, uint64_t bytes);
 /* Appends commands as the leader; payloads lie in `block` (own references are
  * taken). False when this node may not (no leader, leadership in transfer). */
 bool consensus_submit(struct consensus *c, struct log_block *block,
@@ -121,8 +129,6 @@ uint64_t consensus_durable(const struct consensus *c);
 /* Leader: what this member has; else 0. */
 uint64_t consensus_match(const struct consensus *c, uint64_t node);
 uint64_t consensus_cache_bytes(const struct consensus *c);
-/* What the log may hold while a snapshot is on its way. */
-uint64_t consensus_log_bytes_max(const struct consensus *c);
 /* Bytes of the entries (after, last]. */
 uint64_t consensus_bytes_after(const struct consensus *c, uint64_t after);
 /* The configuration in force (Raft: the latest in the log). */

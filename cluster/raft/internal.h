@@ -5,6 +5,7 @@
 
 #include "cluster/raft/consensus.h"
 #include "cluster/raft/frames.h"
+#include "cluster/raft/log_sizes.h"
 #include "cluster/raft/wire.h"
 
 #include <raft.h>
@@ -32,6 +33,16 @@ struct stream {
     uint64_t received_deadline; /* the log is not kept for it any longer */
 };
 
+/* Entries (index, end] that are still to be sent to a peer: see replay.c. */
+struct replay {
+    bool active;
+    bool reading; /* a read is pending; it may outlast the replay */
+    uint8_t version;
+    uint64_t index, index_term, end;
+    uint64_t credit; /* bytes to send before waiting for an acknowledgement */
+    uint64_t heartbeat_at;
+};
+
 /* How fast a stand-by catches up: the log ended at `end` then. */
 struct round {
     uint64_t end, since;
@@ -48,6 +59,7 @@ struct consensus {
     struct consensus_options opt;
     uint64_t now;
     struct log_cache cache;
+    struct log_sizes sizes; /* of the entries before the cache */
 
     struct frames outbox;
     bool first_wipe; /* the log on disk is void: its entries go first */
@@ -56,7 +68,10 @@ struct consensus {
     uint64_t told[CLUSTER_NODES_MAX + 1]; /* commit index, by appends */
     struct stream streams[CLUSTER_NODES_MAX + 1];
     struct round rounds[CLUSTER_NODES_MAX + 1];
+    struct replay replays[CLUSTER_NODES_MAX + 1];
     struct checkpoint checkpoint;
+    uint64_t log_budget;  /* consensus_set_log_budget() */
+    bool throttled;       /* consensus_throttle() */
     uint64_t state_bytes; /* what a snapshot holds, about */
     struct raft_snapshot_metadata install;
     uint64_t timeout_at;   /* of the last TIMEOUT event */
@@ -78,6 +93,19 @@ int consensus_step(struct consensus *c, struct raft_event *e, unsigned *flags);
 
 /* A write; carries what the disk still has to forget. */
 struct frames_write_op *consensus_write_begin(struct consensus *c);
+
+/* Starts a frame in the scratch buffer. */
+struct buf *consensus_frame_begin(struct consensus *c);
+/* Sends the entries (m->index, m->index + n], which are in the cache. */
+void consensus_send_cached(struct consensus *c, uint64_t node,
+                           struct consensus_message *m, uint64_t n);
+
+/* replay.c: takes over an append of n entries if it needs the disk or follows
+ * one that does. Returns false if the caller is to send it. */
+bool consensus_replay(struct consensus *c, uint64_t node,
+                      const struct consensus_message *m, uint64_t n);
+/* Continues the peer's replay, if it has one that can go on. */
+void consensus_replay_step(struct consensus *c, uint64_t node);
 
 /* Scratch space for n entries, valid until the next call. */
 struct raft_entry *consensus_entries(struct consensus *c, size_t n);

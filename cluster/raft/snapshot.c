@@ -4,8 +4,12 @@
 #include "base/log.h"
 
 #include <assert.h>
+#include <limits.h>
 
-#define LOG_BYTES_MAX (1ull << 30) /* behind a snapshot that is on its way */
+/* How much log is kept, in multiples of the state's size. For a member that
+ * lags, a snapshot is cheaper beyond that. A member that is sent a snapshot
+ * needs all that is logged meanwhile, or its join would never end. */
+enum { STATES_LAGGING = 1, STATES_JOINING = 4 };
 
 /* The peer receives a snapshot, or loads it. */
 static bool stream_runs(const struct consensus *c, uint64_t node)
@@ -27,15 +31,23 @@ static bool streaming(const struct consensus *c)
     return false;
 }
 
-/* A peer that loads a snapshot needs all that was logged since. More than a
- * snapshot holds is no use: another one is shorter. And the log is held in
- * memory, while most of the state may be on disk only. */
-uint64_t consensus_log_bytes_max(const struct consensus *c)
+void consensus_set_log_budget(struct consensus *c, uint64_t bytes)
 {
-    uint64_t least = 4 * c->opt.cache_bytes_max;
-    uint64_t most =
-        c->state_bytes < LOG_BYTES_MAX ? c->state_bytes : LOG_BYTES_MAX;
-    return most > least ? most : least;
+    c->log_budget = bytes;
+}
+
+/* The first entry that may be kept behind a checkpoint at `index`, given that
+ * it is worth `states` times the size of the state. The size of the cache is
+ * always granted: a peer that lags by so little is healthy. */
+static uint64_t log_limit(const struct consensus *c, uint64_t index,
+                          uint64_t states)
+{
+    uint64_t least = c->opt.cache_bytes_max;
+    uint64_t bytes =
+        states * (c->state_bytes > least ? c->state_bytes : least);
+    bytes = bytes < c->log_budget ? bytes : c->log_budget;
+    return log_sizes_within(&c->sizes, &c->cache, index,
+                            bytes > least ? bytes : least);
 }
 
 /* The snapshot that this member begins with, or has begun with and not caught
@@ -50,36 +62,50 @@ static uint64_t begins_at(const struct consensus *c, uint64_t id)
 }
 
 /* The first entry to be kept for this member behind a checkpoint at `index`:
- * the last one that it has, whose term libraft needs to go on from there. Who
- * was sent a snapshot has no link while it loads it, and may lag further than
- * others until it has caught up, or it would need the next one at once. */
+ * the last one that it has, whose term libraft needs to go on from there.
+ * Nothing is kept for a member that needs a snapshot anyway. */
 static uint64_t log_keep_for(struct consensus *c, uint64_t id, uint64_t index)
 {
     bool linked = (c->linked & CLUSTER_NODE_BIT(id)) != 0;
+    uint64_t first = consensus_first(c);
     uint64_t from = consensus_match(c, id);
-    uint64_t limit = log_cache_within(&c->cache, index, c->opt.cache_bytes_max);
+    uint64_t limit = log_limit(c, index, STATES_LAGGING);
     if (linked && from >= limit && !stream_runs(c, id)) {
         c->streams[id] = (struct stream){0};
     }
     uint64_t begin = begins_at(c, id);
     if (begin != 0) {
         from = from > begin ? from : begin;
-        limit = log_cache_within(&c->cache, index, consensus_log_bytes_max(c));
-    } else if (!linked) {
-        return index;
+        limit = log_limit(c, index, STATES_JOINING);
+        return from > limit ? from : limit;
     }
-    return from > limit ? from : limit;
+    if (from == 0) {
+        from = first; /* it has not answered in this term */
+    }
+    return from >= limit && from >= first ? from : index;
 }
 
-/* How far back the log is kept behind a checkpoint: what members still lack,
- * and a quarter of the cache in any case; for nobody by the only member. */
-static uint64_t log_keep_from(struct consensus *c, uint64_t index)
+/* The first entry that stays in memory behind a checkpoint: enough for peers
+ * that lag a little, whoever leads next. The only member keeps none. */
+static uint64_t cache_keep_from(const struct consensus *c, uint64_t index)
 {
     if (c->raft.configuration.n == 1) {
         return index;
     }
-    uint64_t keep =
-        log_cache_within(&c->cache, index, c->opt.cache_bytes_max / 4);
+    uint64_t bytes = c->opt.cache_bytes_max / 4;
+    uint64_t least = bytes / 16;
+    if (bytes > c->log_budget) {
+        bytes = c->log_budget > least ? c->log_budget : least;
+    }
+    uint64_t keep = log_cache_within(&c->cache, index, bytes);
+    return keep < index ? keep : index;
+}
+
+/* How far back the log is kept on disk: the cache, and on the leader what
+ * members still lack. */
+static uint64_t log_keep_from(struct consensus *c, uint64_t index)
+{
+    uint64_t keep = c->cache.first;
     if (c->raft.state != RAFT_LEADER) {
         return keep;
     }
@@ -91,28 +117,18 @@ static uint64_t log_keep_from(struct consensus *c, uint64_t index)
     return keep;
 }
 
-/* libraft may know of a checkpoint once the log is durable up to it, and not
- * while a peer loads an older one whose successors it will need. */
-static bool checkpoint_ready(const struct consensus *c)
+static void cache_evict(struct consensus *c, uint64_t index)
 {
-    const struct checkpoint *k = &c->checkpoint;
-    bool overdue = log_cache_bytes(&c->cache) > consensus_log_bytes_max(c);
-    return k->index != 0 && !c->raft.snapshot.installing &&
-           c->raft.last_stored >= k->index && (!streaming(c) || overdue);
+    uint64_t keep = cache_keep_from(c, index);
+    if (keep > c->cache.first) {
+        log_sizes_sample(&c->sizes, &c->cache, c->opt.cache_bytes_max / 16);
+        log_cache_trim(&c->cache, keep - 1);
+    }
 }
 
-void consensus_checkpoint_step(struct consensus *c)
+static void checkpoint_tell(struct consensus *c, uint64_t index)
 {
-    struct checkpoint *k = &c->checkpoint;
-    if (!checkpoint_ready(c)) {
-        return;
-    }
-    uint64_t index = k->index;
-    k->index = 0;
-    if (index <= c->raft.trail.snapshot.index ||
-        log_cache_get(&c->cache, index) == NULL) {
-        return;
-    }
+    const struct checkpoint *k = &c->checkpoint;
     struct raft_event e = {.type = RAFT_SNAPSHOT};
     e.snapshot.metadata.index = index;
     e.snapshot.metadata.term = k->term;
@@ -121,15 +137,40 @@ void consensus_checkpoint_step(struct consensus *c)
                               &e.snapshot.metadata.configuration) != 0) {
         fatal("consensus", "malformed configuration in a checkpoint");
     }
-    e.snapshot.trailing = (unsigned)(index + 1 - log_keep_from(c, index));
+    uint64_t trailing = index + 1 - log_keep_from(c, index);
+    e.snapshot.trailing = trailing < UINT_MAX ? (unsigned)trailing : UINT_MAX;
+    uint64_t first = consensus_first(c);
     (void)consensus_step(c, &e, NULL);
-    uint64_t cut = c->raft.trail.offset;
-    if (cut >= c->cache.first) {
-        log_cache_trim(&c->cache, cut);
+    if (consensus_first(c) > first) {
+        log_sizes_trim(&c->sizes, consensus_first(c));
         struct frames_write_op *w = consensus_write_begin(c);
-        w->w.trim_to = cut;
+        w->w.trim_to = c->raft.trail.offset;
         frames_write(&c->outbox, w);
     }
+}
+
+/* Entries leave the cache once they are durable and a checkpoint covers them.
+ * libraft learns of the checkpoint then too, but not while a peer loads an
+ * older one whose successors it will need. */
+void consensus_checkpoint_step(struct consensus *c)
+{
+    uint64_t index = c->checkpoint.index;
+    if (index == 0 || c->raft.snapshot.installing ||
+        c->raft.last_stored < index) {
+        return;
+    }
+    if (index <= c->raft.trail.snapshot.index ||
+        log_cache_get(&c->cache, index) == NULL) {
+        c->checkpoint.index = 0;
+        return;
+    }
+    cache_evict(c, index);
+    if (streaming(c) &&
+        log_limit(c, index, STATES_JOINING) <= consensus_first(c)) {
+        return;
+    }
+    c->checkpoint.index = 0;
+    checkpoint_tell(c, index);
 }
 
 void consensus_checkpointed(struct consensus *c, uint64_t index, uint64_t term,

@@ -231,6 +231,7 @@ int consensus_create(struct consensus **out,
     struct consensus *c = mem_zalloc(1, sizeof(*c));
     c->opt = *opt;
     c->now = start->now_ms;
+    c->log_budget = UINT64_MAX;
     frames_init(&c->outbox, opt->world);
     start_core(c);
     start_log(c, start);
@@ -248,6 +249,10 @@ void consensus_forget(struct consensus *c)
     raft_close(&c->raft, NULL);
     start_core(c);
     log_cache_reset(&c->cache, 1);
+    log_sizes_close(&c->sizes);
+    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
+        c->replays[id].active = false;
+    }
     c->checkpoint.index = 0;
     c->first_wipe = true;
     frames_write(&c->outbox, consensus_write_begin(c));
@@ -262,6 +267,7 @@ void consensus_destroy(struct consensus *c)
     raft_configuration_close(&c->install.configuration);
     raft_close(&c->raft, NULL);
     log_cache_close(&c->cache);
+    log_sizes_close(&c->sizes);
     buf_close(&c->checkpoint.config);
     buf_close(&c->scratch);
     mem_free(c->entries);

@@ -209,7 +209,7 @@ static struct log_start recover(uint64_t others)
     cr_assert_eq(report.others, others);
     struct entry_log *log = open_log();
     struct log_start start;
-    cr_assert_eq(log_start_read(&start, log, 1, 0, error), 0, "%s", error);
+    cr_assert_eq(log_start_read(&start, log, 1, 0, 0, error), 0, "%s", error);
     entry_log_close(log);
     log_start_close(
         &(struct log_start){.records = start.records, .n = start.n});

@@ -89,6 +89,7 @@ struct sim_totals {
         downs, barriers, lost, acked, resets, truncations, hangs, failures,
         losses;             /* of disks */
     uint64_t torn, corrupt; /* records */
+    uint64_t replayed;      /* entries read from disk for a peer */
     /* MQTT messages; `past`: answered, and not in the log. */
     uint64_t answered, past, delivered;
 };

@@ -47,7 +47,7 @@ static int read_log(uint64_t id, const struct env_options *env, char *error)
     struct entry_log *log = NULL;
     struct log_start start = {0};
     int rc = entry_log_open(&log, env, error);
-    rc = rc != 0 ? rc : log_start_read(&start, log, id, 0, error);
+    rc = rc != 0 ? rc : log_start_read(&start, log, id, 0, 0, error);
     log_start_close(&start);
     entry_log_close(log);
     return rc;

@@ -149,6 +149,7 @@ static void totals_print(void)
         {"torn records", t->torn},
         {"corrupt records", t->corrupt},
         {"installs", t->installs},
+        {"entries replayed", t->replayed},
         {"truncations", t->truncations},
         {"changes", t->changes},
         {"transfers", t->transfers},

@@ -174,6 +174,52 @@ static void world_store(void *ctx, uint64_t incarnation)
     disk_begin(n);
 }
 
+/* Reads at once and answers later, now and then after seconds. */
+static void world_read_log(void *ctx, uint64_t peer, uint64_t from, uint64_t to,
+                           size_t bytes_max)
+{
+    struct sim_node *n = ctx;
+    const struct sim_disk *d = &n->disk;
+    struct sim_event e = {.kind = SIM_LOG_READ,
+                          .node = n->id,
+                          .peer = peer,
+                          .life = n->life,
+                          .a = from};
+    if (to >= d->first + d->n) {
+        sim_fail("entry %llu is read before it is durable",
+                 (unsigned long long)to);
+        return;
+    }
+    for (uint64_t i = from; i >= d->first && i <= to && e.data.len < bytes_max;
+         i++) {
+        const struct sim_record *r = &d->records[i - d->first];
+        buf_add_u64(&e.data, r->term);
+        buf_add_u8(&e.data, r->type);
+        buf_add_blob(&e.data, buf_bytes(&r->payload));
+    }
+    bool slow = !n->sim->calm && sim_below(n->sim, 100) == 0;
+    sim_schedule(n->sim, 50 + sim_below(n->sim, slow ? 2000 * SIM_MS : SIM_MS),
+                 e);
+}
+
+void sim_log_read_done(struct sim_node *n, const struct sim_event *e)
+{
+    struct reader in = reader_of(buf_bytes(&e->data));
+    struct core_record *records = NULL;
+    size_t count = 0;
+    size_t cap = 0;
+    for (; reader_left(&in) > 0; count++) {
+        records = mem_grow(records, &cap, count + 1, sizeof(*records));
+        records[count].index = e->a + count;
+        records[count].term = reader_u64(&in);
+        records[count].type = reader_u8(&in);
+        records[count].payload = reader_blob(&in);
+    }
+    sim_totals.replayed += count;
+    core_log_read(n->core, e->peer, records, count);
+    mem_free(records);
+}
+
 /* ---- the network */
 
 static void world_send(void *ctx, uint64_t to, struct bytes frame)
@@ -376,6 +422,7 @@ static struct core_options core_options_of(struct sim_node *n)
                                            .send = world_send,
                                            .waiting = world_waiting,
                                            .stream_snapshot = world_stream,
+                                           .read_log = world_read_log,
                                            .store_incarnation = world_store,
                                            .ctx = n}};
 }
@@ -405,6 +452,13 @@ void sim_node_start(struct sim_node *n)
                                .n = d->n,
                                .boot_ms = sim_boot_ms(n),
                                .wall_ms = sim_wall_ms(n)};
+    /* Entries long before the checkpoint are not loaded. */
+    uint64_t checkpoint = core_position_index(buf_bytes(&d->position));
+    if (checkpoint > d->first && checkpoint < d->first + d->n) {
+        size_t skipped = (size_t)sim_below(n->sim, checkpoint - d->first + 1);
+        start.records += skipped;
+        start.n -= skipped;
+    }
     char error[256] = "";
     machine_start(n, buf_bytes(&d->state));
     n->last_index = core_position_index(buf_bytes(&d->position));
@@ -562,8 +616,12 @@ void sim_checkpoint_done(struct sim_node *n)
     buf_swap(&n->disk.position, &n->cut_position);
     buf_swap(&n->disk.state, &n->cut_state);
     if (n->alive) {
+        /* Most seeds pretend to have a backlog on disk, which makes the log
+         * worth keeping, and mostly there is space for it. */
+        core_set_log_budget(n->core,
+                            sim_below(n->sim, 20) == 0 ? 0 : UINT64_MAX);
         core_checkpointed(n->core, buf_bytes(&n->disk.position),
-                          n->disk.state.len);
+                          n->disk.state.len * (1 + n->sim->opt.seed % 7 * 8));
     }
     buf_clear(&n->cut_position);
 }

@@ -344,6 +344,9 @@ static void node_event(struct sim_node *n, struct sim_event *e)
     case SIM_DISK:
         sim_disk_done(n);
         break;
+    case SIM_LOG_READ:
+        sim_log_read_done(n, e);
+        break;
     case SIM_CHECKPOINT:
         if (n->cutting) {
             sim_checkpoint_done(n);

@@ -19,6 +19,7 @@ enum sim_event_kind {
     SIM_CONNECT,        /* try to bring up node - peer */
     SIM_TIMER,          /* core_next_timeout() */
     SIM_DISK,           /* the batch in flight is durable */
+    SIM_LOG_READ,       /* node has read the entries in `data` for peer */
     SIM_CHECKPOINT,     /* so is the checkpoint */
     SIM_PUBLISH,        /* the workers' tables include index a */
     SIM_STREAM,         /* node reads a checkpoint >= a for peer */
@@ -222,6 +223,7 @@ void sim_node_close(struct sim_node *n);
 /* The caller frees the array; the payloads are the disk's. */
 struct core_record *sim_disk_records(const struct sim_disk *d);
 void sim_disk_done(struct sim_node *n);
+void sim_log_read_done(struct sim_node *n, const struct sim_event *e);
 void sim_checkpoint_done(struct sim_node *n);
 void sim_node_install(struct sim_node *n);
 extern const struct cluster_events sim_events;

@@ -22,6 +22,16 @@ struct peer {
     uint64_t votes_held;
     size_t streams;
     uint64_t most_waited; /* bytes, for one other */
+    struct stored {
+        uint64_t term;
+        uint8_t type;
+        struct buf payload;
+    } *log; /* by index */
+    size_t log_cap;
+    uint64_t trimmed;
+    uint64_t reads[N + 1]; /* first index of the pending read, by peer */
+    bool reads_hang;
+    uint64_t entries_read;
 };
 
 struct frame {
@@ -37,7 +47,47 @@ static uint64_t now = 1000;
 
 static inline void world_write(void *ctx, const struct core_write *w)
 {
-    ((struct peer *)ctx)->op = w->op;
+    struct peer *p = ctx;
+    p->op = w->op;
+    p->trimmed = w->trim_to > p->trimmed ? w->trim_to : p->trimmed;
+    for (size_t i = 0; i < w->n; i++) {
+        const struct core_record *r = &w->records[i];
+        size_t had = p->log_cap;
+        p->log = mem_grow(p->log, &p->log_cap, r->index + 1, sizeof(*p->log));
+        memset(p->log + had, 0, (p->log_cap - had) * sizeof(*p->log));
+        struct stored *s = &p->log[r->index];
+        s->term = r->term;
+        s->type = r->type;
+        buf_clear(&s->payload);
+        buf_add(&s->payload, r->payload.p, r->payload.len);
+    }
+}
+
+static inline void log_free(struct peer *p)
+{
+    for (size_t i = 0; i < p->log_cap; i++) {
+        buf_close(&p->log[i].payload);
+    }
+    mem_free(p->log);
+    p->log = NULL;
+    p->log_cap = 0;
+}
+
+/* Answers the pending reads, with one entry each. */
+static inline void reads_finish(struct peer *p)
+{
+    for (uint64_t node = 1; node <= N && !p->reads_hang; node++) {
+        uint64_t index = p->reads[node];
+        if (index == 0) {
+            continue;
+        }
+        const struct stored *s = &p->log[index];
+        struct core_record r = {index, s->term, s->type,
+                                buf_bytes(&s->payload)};
+        p->reads[node] = 0;
+        p->entries_read++;
+        consensus_log_read(p->raft, node, &r, index > p->trimmed ? 1 : 0);
+    }
 }
 
 static inline uint64_t world_waiting(void *ctx, uint64_t node)
@@ -70,6 +120,14 @@ static inline void world_stream(void *ctx, uint64_t node, uint64_t at_least)
     ((struct peer *)ctx)->streams++;
 }
 
+static inline void world_read(void *ctx, uint64_t node, uint64_t from,
+                              uint64_t to, size_t bytes_max)
+{
+    struct peer *p = ctx;
+    cr_assert_eq(p->reads[node], 0, "one read per peer");
+    p->reads[node] = from;
+}
+
 static inline void world_store(void *ctx, uint64_t incarnation)
 {
     (void)ctx;
@@ -100,11 +158,15 @@ static inline struct buf config_encoded(size_t n)
 static inline void peer_start(uint64_t id, const struct consensus_start *start)
 {
     struct peer *p = &peers[id];
+    log_free(p);
     *p = (struct peer){.id = id, .disk = true};
+    world_write(p, &(struct core_write){.records = start->records,
+                                        .n = start->n});
     p->world = (struct core_world){.write = world_write,
                                    .send = world_send,
                                    .waiting = world_waiting,
                                    .stream_snapshot = world_stream,
+                                   .read_log = world_read,
                                    .store_incarnation = world_store,
                                    .ctx = p};
     struct consensus_options opt = {.id = id,
@@ -160,6 +222,7 @@ static inline void pump(uint64_t ms)
                 p->op = 0;
                 consensus_written(p->raft, op);
             }
+            reads_finish(p);
             bool leads = consensus_role(p->raft) == CLUSTER_LEADER;
             if (p->timer || leads) {
                 consensus_timeout(p->raft);
@@ -242,6 +305,7 @@ static inline void all_destroy(void)
     for (uint64_t i = 1; i <= N; i++) {
         consensus_destroy(peers[i].raft);
         peers[i].raft = NULL;
+        log_free(&peers[i]);
     }
     while (first < next) {
         buf_close(&queue[first++ % QUEUE].bytes);

@@ -154,15 +154,99 @@ Test(consensus_snapshot, who_is_offered_others_meanwhile_needs_none_of_them)
     load_for(4, true);
 }
 
-/* The log is in memory, and the state may be on disk only. */
-Test(consensus_snapshot, a_large_state_does_not_let_the_log_fill_the_memory)
+/* Node 3 is away while twenty times the cache is logged. */
+static void miss_much(uint64_t state_bytes, uint64_t log_budget)
 {
     struct buf encoded = config_encoded(3);
     all_create(3);
     cr_assert(elect(1, 5000));
-    checkpoint_after(1, buf_bytes(&encoded), 100ull << 30);
-    cr_assert_eq(consensus_log_bytes_max(peers[1].raft), 1ull << 30);
+    cr_assert(submit(1, "seen"));
+    pump(100);
+    isolate(3);
+    consensus_set_log_budget(peers[1].raft, log_budget);
+    for (int i = 0; i < 20; i++) {
+        checkpoint_after(16, buf_bytes(&encoded), state_bytes);
+        pump(5);
+        cr_assert_leq(consensus_cache_bytes(peers[1].raft), 1 << 19);
+    }
     buf_close(&encoded);
+    link_set(1, 3, true);
+}
+
+static void assert_caught_up_from_disk(void)
+{
+    uint64_t last = consensus_last(peers[1].raft);
+    cr_assert_eq(peers[1].streams, 0);
+    cr_assert_eq(consensus_match(peers[1].raft, 3), last);
+    cr_assert_eq(consensus_commit(peers[3].raft), last);
+    cr_assert(peers[1].entries_read > 300 && peers[1].entries_read < 340);
+    for (uint64_t i = 1; i <= last; i++) {
+        cr_assert(bytes_equal(consensus_entry(peers[3].raft, i)->payload,
+                              consensus_entry(peers[2].raft, i)->payload));
+    }
+}
+
+Test(consensus_snapshot, an_absent_member_catches_up_from_the_disk)
+{
+    miss_much(100ull << 30, UINT64_MAX);
+    pump(2000);
+    assert_caught_up_from_disk();
+    cr_assert_leq(peers[1].most_waited, 1 << 19);
+
+    struct buf encoded = config_encoded(3);
+    checkpoint_after(1, buf_bytes(&encoded), 100ull << 30);
+    pump(5);
+    cr_assert_gt(peers[1].trimmed, 300, "the disk space is returned");
+    buf_close(&encoded);
+    all_destroy();
+}
+
+Test(consensus_snapshot, heartbeats_do_not_wait_for_a_slow_read)
+{
+    miss_much(100ull << 30, UINT64_MAX);
+    peers[1].reads_hang = true;
+    peers[3].timer = true;
+    pump(100);
+    for (int i = 0; i < 300; i++) {
+        pump(10);
+        cr_assert_eq(consensus_leader(peers[3].raft), 1);
+    }
+    peers[1].reads_hang = false;
+    pump(2000);
+    assert_caught_up_from_disk();
+    all_destroy();
+}
+
+Test(consensus_snapshot, a_throttled_follower_is_sent_the_entries_again)
+{
+    miss_much(100ull << 30, UINT64_MAX);
+    pump(150);
+    consensus_throttle(peers[3].raft, true);
+    uint64_t last = consensus_last(peers[3].raft);
+    cr_assert_lt(last, consensus_last(peers[1].raft));
+    pump(500);
+    cr_assert_eq(consensus_last(peers[3].raft), last);
+    consensus_throttle(peers[3].raft, false);
+    pump(2000);
+    assert_caught_up_from_disk();
+    all_destroy();
+}
+
+Test(consensus_snapshot, a_small_state_is_sent_instead_of_a_long_log)
+{
+    miss_much(4 << 20, UINT64_MAX);
+    pump(500);
+    cr_assert_eq(peers[1].streams, 1);
+    cr_assert_gt(peers[1].trimmed, 300);
+    all_destroy();
+}
+
+Test(consensus_snapshot, the_log_stays_within_its_disk_budget)
+{
+    miss_much(100ull << 30, 4 << 20);
+    pump(500);
+    cr_assert_eq(peers[1].streams, 1);
+    cr_assert_gt(peers[1].trimmed, 300);
     all_destroy();
 }
 
