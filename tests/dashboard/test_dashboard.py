@@ -163,9 +163,9 @@ class DashboardTest(unittest.TestCase):
         b.run("sessionStorage.setItem('avocet.token',"
               "JSON.stringify({token: 'old', role: 'administrator'}))")
         b.driver.refresh()
-        self.wait("[role=alert]", "has ended")
+        self.wait("[role=alert]", "has expired")
         self.log_in("guess")
-        self.wait("[role=alert]", "Wrong user or password")
+        self.wait("[role=alert]", "Incorrect user name or password")
         self.log_in(PASSWORD)
         self.click("button", "Log out")
         self.wait("input[name=password]")
@@ -182,7 +182,7 @@ class DashboardTest(unittest.TestCase):
         self.go("clients/worker-1")
         self.wait(".badge", "Connected")
         self.assertIsNone(b.find("button", "Kick"))
-        self.assertIsNone(b.find(".side a", "Users"))
+        self.assertIsNone(b.find(".side a", "API users"))
         self.click("button", "Log out")
 
     def test_a_client_is_found_and_kicked(self):
@@ -199,12 +199,33 @@ class DashboardTest(unittest.TestCase):
             client.receive(10)
         self.assertIsNone(self.browser.find("img[src=x]"))
 
+    def test_control_and_bidirectional_characters_are_shown_escaped(self):
+        name = "odd\u202e\x1b[2J\n\u2066id"
+        shown = r"odd\u202e\u001b[2J\u000a\u2066id"
+        client = mqtt.Client(self.node.mqtt, name)
+        self.addCleanup(client.close)
+        client.subscribe(name + "/command")
+        client.publish(name, name, 1, True)
+        self.addCleanup(client.publish, name, "", 1, True)
+        client.publish("$delayed/300/" + name, "x", 1)
+        for page in ("topics", "subscriptions", "retained", "delayed",
+                     "clients"):
+            with self.subTest(page):
+                self.go(page)
+                self.wait("main", shown)
+                self.assertNotRegex(
+                    self.browser.run("return document.body.innerHTML"),
+                    "[\u202e\x1b\u2066]")
+        self.click("td a", shown)
+        self.wait("h1", shown)
+        self.wait(".badge", "Connected")
+
     def test_the_session_of_a_client_that_is_away_is_ended(self):
         mqtt.Client(self.node.mqtt, "gone", clean=False).disconnect()
         self.go("clients/gone")
         self.wait(".badge", "Disconnected")
-        self.click(".top button", "End session")
-        self.click("dialog button", "End session")
+        self.click(".top button", "Delete session")
+        self.click("dialog button", "Delete session")
         wait_until(lambda: self.node.api("/api/v5/clients/gone")[0] == 404, 10,
                    "its session ends")
 
@@ -230,7 +251,7 @@ class DashboardTest(unittest.TestCase):
         self.browser.find("input[type=search]").send_keys("max_keepalive")
         wait_until(lambda: self.browser.texts("tbody td code") ==
                    ["max_keepalive"], 10, "only this option")
-        self.click("td button", "Change")
+        self.click("td button", "Edit")
         field = self.wait("dialog input")
         field.clear()
         field.send_keys("long")
@@ -242,18 +263,18 @@ class DashboardTest(unittest.TestCase):
         self.wait("td .badge", "Cluster")
         self.assertEqual(self.factory.nodes[1].api(
             "/api/v5/configs/max_keepalive")[1]["value"], 300)
-        self.click("td button", "Take back")
+        self.click("td button", "Reset")
         self.wait("td .badge", "Default")
 
     def test_a_node_is_emptied_and_filled_again(self):
         self.go("nodes")
         card = ".panel[data-node^=avocet2] "
-        self.click(card + "button", "Empty this node")
-        self.click("dialog button", "Begin")
-        self.wait(card + ".badge", "Is being emptied")
-        self.wait(card + "p", "Nobody is left", 20)
-        self.click(card + "button", "Take clients again")
-        self.wait(card + "button", "Empty this node")
+        self.click(card + "button", "Evacuate clients")
+        self.click("dialog button", "Start")
+        self.wait(card + ".badge", "Evacuating")
+        self.wait(card + "p", "No clients remain", 20)
+        self.click(card + "button", "Stop evacuation")
+        self.wait(card + "button", "Evacuate clients")
 
     def test_a_delayed_message_is_moved_and_taken_back(self):
         topic = "dashboard/reminder"
@@ -265,11 +286,11 @@ class DashboardTest(unittest.TestCase):
         wait_until(lambda: len(self.browser.texts(".pin")) == 1, 10, "one pin")
         before = self.delayed(topic)[0]["delayed_remaining"]
         self.browser.drag(pin, 200)
-        self.click("dialog button", "Move")
+        self.click("dialog button", "Reschedule")
         wait_until(lambda: self.delayed(topic)[0]["delayed_remaining"] >
                    before + 60, 10, "a later time")
-        self.click("td button", "Take back")
-        self.click("dialog button", "Take back")
+        self.click("td button", "Delete")
+        self.click("dialog button", "Delete")
         wait_until(lambda: self.delayed(topic) == [], 10, "no message")
 
     def delayed(self, topic):

@@ -2,11 +2,24 @@
 
 const SVG = "http://www.w3.org/2000/svg";
 
+// Control characters, line separators and bidirectional marks could hide or
+// reorder text, so that one client id looks like another.
+const UNSAFE = /[\p{Cc}\p{Bidi_Control}\u2028\u2029\ufeff]/gu;
+const LAYOUT = /[\t\n]/;
+const LABELS = ["title", "aria-label"];
+
+const escapeOne = (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, "0")}`;
+
+/** Writes unsafe characters as \uXXXX; `multiline` keeps tabs and newlines. */
+export const escaped = (text, multiline = false) =>
+  String(text).replace(UNSAFE, (c) => multiline && LAYOUT.test(c) ? c : escapeOne(c));
+
 function fill(element, attributes, children) {
   for (const [name, value] of Object.entries(attributes ?? {})) {
     if (value === undefined || value === null || value === false) continue;
     if (name.startsWith("on")) element.addEventListener(name.slice(2), value);
     else if (name === "value") element.value = value;
+    else if (LABELS.includes(name)) element.setAttribute(name, escaped(value));
     else element.setAttribute(name, value === true ? "" : value);
   }
   put(element, ...children);
@@ -27,7 +40,7 @@ export function svg(tag, attributes, ...children) {
 export function put(element, ...children) {
   for (const child of children.flat(Infinity)) {
     if (child === null || child === undefined || child === false) continue;
-    element.append(child instanceof Node ? child : String(child));
+    element.append(child instanceof Node ? child : escaped(child, element.tagName === "PRE"));
   }
   return element;
 }
@@ -43,6 +56,6 @@ export function show(element, ...children) {
  * again.
  */
 export function setText(element, text) {
-  const wanted = String(text);
+  const wanted = escaped(text);
   if (element.textContent !== wanted) element.textContent = wanted;
 }

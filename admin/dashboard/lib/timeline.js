@@ -2,7 +2,7 @@
 // while there are few, as columns when there are many. It can be moved and
 // zoomed with pointer, wheel and keys; a message can be dragged to another time.
 import {roundUp, timeMarks} from "./chart.js";
-import {h, setText, svg} from "./dom.js";
+import {escaped, h, setText, svg} from "./dom.js";
 import {axisTime, compact, dayAndTime, duration} from "./format.js";
 import {t} from "./text.js";
 
@@ -135,7 +135,7 @@ export function timeline({now, changed, opened, moved}) {
       pin.classList.toggle("bare", lane < 0);
       pin.classList.toggle("again", Boolean(message.every));
       pin.setAttribute(
-        "aria-label", t("timeline.pin", {topic: message.topic, when: dayAndTime(message.due)}));
+        "aria-label", t("timeline.pin", {topic: escaped(message.topic), when: dayAndTime(message.due)}));
       if (!pin.classList.contains("held")) pin.style.left = `${left}px`;
       pin.style.top = `${top}px`;
       pin.style.maxWidth = `${room}px`;
