@@ -32,16 +32,20 @@ def table(path, row):
     return found
 
 
-def long_options(path):
-    return ["--" + name for name in
-            table(path, r'\{"([a-z0-9-]+)", (?:no|required)_argument')]
+def avocetctl_names(kind):
+    tables = json.loads(run(BUILD / "admin/avocetctl", "help", "--json").stdout)
+    return [row["name"] for row in tables[kind]]
+
+
+def long_options(program):
+    names = avocetctl_names("options") if program == "avocetctl" else table(
+        "admin/avocetd/avocetd.c", r'\{"([a-z0-9-]+)", (?:no|required)_argument')
+    return ["--" + name for name in names]
 
 
 def commands():
     """For example "cluster join", "publish"."""
-    rows = table("admin/avocetctl/avocetctl.c",
-                 r'\{"([a-z]+)", (?:NULL|"([a-z]+)"), \w+\}')
-    return [" ".join(filter(None, row)) for row in rows]
+    return ["help", *avocetctl_names("commands")]
 
 
 class Files(unittest.TestCase):
@@ -167,7 +171,7 @@ class ManualTest(Files):
             manual = self.manual(DEPLOY / "man" / ("%s.%d"
                                                    % (program, section)))
             summary = self.succeeds(BUILD / "admin" / program, "--help")
-            for option in long_options("admin/%s.c" % program):
+            for option in long_options(program):
                 with self.subTest(program + " " + option):
                     self.assertRegex(manual, option + r"\b")
                     self.assertRegex(summary + "--help", option + r"\b")
@@ -210,12 +214,13 @@ class CompletionTest(Files):
 
     def test_bash_knows_every_option_and_command(self):
         self.assertEqual(sorted(self.offered("--")),
-                         sorted(long_options("admin/avocetctl/avocetctl.c")))
+                         sorted(long_options("avocetctl")))
         wanted = {}
         for command in commands():
             noun, _, verb = command.partition(" ")
             wanted.setdefault(noun, set()).update([verb] if verb else [])
         self.assertEqual(set(self.offered("")), set(wanted))
+        wanted["help"] = set(wanted)
         for noun, verbs in wanted.items():
             with self.subTest(noun):
                 self.assertEqual(set(self.offered("--url", "x", noun, "")),
@@ -223,7 +228,7 @@ class CompletionTest(Files):
 
     def test_zsh_knows_every_option_and_command(self):
         text = (DEPLOY / "completion/avocetctl.zsh").read_text()
-        for option in long_options("admin/avocetctl/avocetctl.c"):
+        for option in long_options("avocetctl"):
             self.assertIn(option, text)
         for command in commands():
             noun, _, verb = command.partition(" ")
