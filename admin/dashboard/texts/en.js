@@ -176,7 +176,7 @@ export default {
   "figure.live_connections": "Connections",
   "figure.cluster_sessions": "Sessions",
   "figure.subscriptions": "Subscriptions",
-  "figure.shared_subscriptions": "Shared subscriptions",
+  "figure.shared_subscriptions": "Group members",
   "figure.topics": "Topics",
   "figure.retained_msg_count": "Retained",
   "figure.delayed_msg_count": "Delayed",
