@@ -1,5 +1,5 @@
 /* The plugin interface of Avocet, version 1. This header needs nothing else of
- * Avocet: copy it beside your plugin. plugins/README.md explains it,
+ * Avocet: copy it beside your plugin. docs/writing-plugins.md explains it,
  * plugins/example/ is a plugin to begin with.
  *
  * A plugin is a shared object that exports
