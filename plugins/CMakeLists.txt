@@ -31,12 +31,12 @@ function(shared_plugin folder parts)
   install(TARGETS ${name}_plugin LIBRARY DESTINATION lib/avocet)
 endfunction()
 
-shared_plugin(http "options;template;web" PkgConfig::CURL PkgConfig::JANSSON
+shared_plugin(http "endpoint;options;template;web" PkgConfig::CURL PkgConfig::JANSSON
   OpenSSL::Crypto)
 shared_plugin(jwt "filter;options;pattern;rights;rights_json;selector;template"
   PkgConfig::JWT PkgConfig::JANSSON PkgConfig::PCRE2)
 shared_plugin(rewrite "filter;options" PkgConfig::PCRE2)
-shared_plugin(webhook "filter;options;template" PkgConfig::CURL PkgConfig::JANSSON
+shared_plugin(webhook "endpoint;filter;options;template" PkgConfig::CURL PkgConfig::JANSSON
   OpenSSL::Crypto)
 # A thread of libcurl's that looks up a name may outlive the plugin, and so
 # do the threads that cache patterns (kit/pattern.h).

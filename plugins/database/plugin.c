@@ -56,15 +56,15 @@ static int database_open(const struct avocet_host *host,
 {
     if (!take_options(host, options, option_count)) {
         (void)snprintf(error, error_size,
-                       "user-database: its only option is rules, true or "
-                       "false");
+                       "user-database: the only option is rules, which must be "
+                       "true or false");
         return -1;
     }
     struct plugin *p = mem_zalloc(1, sizeof *p);
     p->host = host;
     if (make_stand_in(&p->stand_in) != 0) {
         (void)snprintf(error, error_size,
-                       "user-database: argon2id is not available");
+                       "user-database: not enough memory for Argon2id");
         mem_free(p);
         return -1;
     }

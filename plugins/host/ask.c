@@ -150,11 +150,11 @@ static int check(struct instance *i, const struct ask_kind *kind, int answer)
     int last = kind->what == HOST_EXCHANGE ? AVOCET_CONTINUE : AVOCET_BUSY;
     int first = kind->first ? AVOCET_IGNORE : AVOCET_ALLOW;
     if (answer < first || answer > last) {
-        host_complain(i, "gave an answer that does not exist");
+        host_complain(i, "returned an invalid result code");
         return AVOCET_ERROR;
     }
     if (answer == AVOCET_ERROR) {
-        host_complain(i, "failed to answer a question");
+        host_complain(i, "reported an error; the request is rejected");
     }
     return answer;
 }
@@ -178,7 +178,7 @@ static int settle(struct instance *i, struct request *r, uint64_t number,
     }
     await_answered(s, number);
     if (answer != AVOCET_LATER) {
-        host_complain(i, "answered a question twice");
+        host_complain(i, "answered a request twice");
         return AVOCET_DENY;
     }
     return r->answer;
@@ -288,7 +288,7 @@ void host_take_answer(const struct avocet_host *services, uint64_t number,
     }
     r = slots_move(s, number, REQUEST_WAITING, 0);
     if (r == NULL) {
-        host_complain(i, "answered a question that nobody waits for");
+        host_complain(i, "answered an unknown or completed request");
         return;
     }
     struct ask_kind kind = kind_of(r);

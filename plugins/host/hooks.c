@@ -43,7 +43,8 @@ static void set_part(const struct avocet_change *public, uint32_t part,
     struct change *c = container_of((struct avocet_change *)(uintptr_t) public,
                                     struct change, public);
     if (part >= PARTS || c->views[part] == NULL || size > PART_MAX) {
-        host_complain(c->instance, "changes what cannot be changed");
+        host_complain(c->instance, "tried to change a part of the message that "
+                                   "this hook cannot change");
         return;
     }
     struct buf fresh = {0}; /* data may be of the old one */
@@ -73,7 +74,8 @@ bool host_publish(struct host *h, unsigned realm,
         int answer =
             i->load.plugin.publish(i->state, &c, message, &change.public);
         if (answer != AVOCET_IGNORE && answer != AVOCET_DENY) {
-            host_complain(i, "answered a message with what is no answer");
+            host_complain(
+                i, "returned an invalid result code from a message hook");
         }
         if (answer != AVOCET_IGNORE) {
             return false;
@@ -149,7 +151,7 @@ static void subscribe(const struct avocet_welcome *public, const char *filter,
         (struct avocet_welcome *)(uintptr_t) public, struct welcome, public);
     if (size == 0 || size > UINT16_MAX || (options & 3u) > 2 ||
         (options & 0x30u) == 0x30u || (options & 0xC0u) != 0) {
-        host_complain(w->instance, "gave a subscription that is none");
+        host_complain(w->instance, "added an invalid subscription");
         return;
     }
     buf_add_u16(w->filters, (uint16_t)size);

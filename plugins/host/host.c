@@ -54,7 +54,7 @@ void host_complain(struct instance *i, const char *what)
     uint64_t last = atomic_load(&i->complained_ms);
     if ((last == 0 || now - last >= COMPLAIN_MS) &&
         atomic_compare_exchange_strong(&i->complained_ms, &last, now)) {
-        log_error("plugin", "plugin=%s %s (said once a second at most)",
+        log_error("plugin", "plugin=%s %s (logged at most once per second)",
                   i->load.plugin.name, what);
     }
 }
@@ -141,8 +141,12 @@ static int open_instance(struct instance *i, const struct plugin_spec *spec,
     if (i->load.plugin.open(&i->services, i->options, spec->option_count,
                             &i->state, why, sizeof why) != 0) {
         why[sizeof why - 1] = '\0';
-        snprintf(error, ERROR_SIZE, "%s",
-                 why[0] != '\0' ? why : "a plugin could not be opened");
+        if (why[0] != '\0') {
+            snprintf(error, ERROR_SIZE, "%s", why);
+        } else {
+            snprintf(error, ERROR_SIZE, "plugin %s failed to start",
+                     i->load.plugin.name);
+        }
         return ERR_INVALID;
     }
     i->opened = true;
@@ -219,7 +223,7 @@ static void finish_requests(struct host *h)
             slots_move(&h->requests, number, REQUEST_WAITING, 0);
         if (r != NULL) {
             host_complain(&r->realm->v[r->at],
-                          "stopped and left a question unanswered");
+                          "stopped without answering a request");
             request_finish(r, AVOCET_BUSY);
         }
     }
@@ -310,7 +314,7 @@ size_t host_psk_key(struct host *h, unsigned realm,
         size_t got = i->load.plugin.psk_key(i->state, id->listener, hint,
                                             id->identity, key, size);
         if (got > size) {
-            host_complain(i, "gave a key that is larger than asked for");
+            host_complain(i, "returned a PSK that is larger than the buffer");
             return 0;
         }
         if (got > 0) {

@@ -35,8 +35,9 @@ static int ask(struct call *c)
     struct instance *i = c->instance;
     int status = i->load.plugin.http(i->state, c->request, &c->public);
     if (c->too_large || status < 200 || status > 599) {
-        host_complain(i, c->too_large ? "gave an HTTP answer that is too large"
-                                      : "gave an HTTP status that is none");
+        host_complain(i, c->too_large
+                             ? "returned an HTTP response that is too large"
+                             : "returned an invalid HTTP status");
         buf_clear(&c->json);
         return SERVER_ERROR;
     }

@@ -54,14 +54,20 @@ static void count(const struct http *h, enum metric m)
 }
 
 /* ---- answering, on the web's thread */
-static void complain(struct http *h, const struct ask *ask, const char *why)
+static void complain(struct http *h, const struct ask *ask, const char *why,
+                     unsigned status)
 {
     char line[256];
     uint64_t now = clock_mono_ms();
     count(h, ERRORS);
     if (h->complained_ms == 0 || now - h->complained_ms >= COMPLAIN_MS) {
         h->complained_ms = now;
-        (void)snprintf(line, sizeof line, "%s_url: %s", ask->what, why);
+        int n = snprintf(line, sizeof line, "request to %s_url failed: %.160s",
+                         ask->what, why);
+        if (status != 0) {
+            (void)snprintf(line + n, sizeof line - (size_t)n,
+                           " (HTTP status %u)", status);
+        }
         h->host->log(h->host, AVOCET_LOG_WARNING, line);
     }
 }
@@ -124,7 +130,7 @@ static void on_done(struct web_request *r, const struct web_reply *reply)
     struct http *h = q->http;
     struct verdict v = verdict_of(reply);
     if (v.answer == AVOCET_ERROR) {
-        complain(h, q->ask, v.why);
+        complain(h, q->ask, v.why, reply->status);
     } else if (q->ask->cache_s > 0) {
         cache_put(&h->cache, q->key, &v,
                   clock_mono_ms() + q->ask->cache_s * UINT64_C(1000));
@@ -278,7 +284,7 @@ static int check_ask(struct http *h, struct ask *ask, const char *letters,
         return 0;
     }
     if (strcmp(ask->method, "GET") != 0 && strcmp(ask->method, "POST") != 0) {
-        (void)snprintf(error, error_size, "http: %s_method wants GET or POST",
+        (void)snprintf(error, error_size, "http: %s_method must be GET or POST",
                        ask->what);
         return -1;
     }
@@ -302,14 +308,15 @@ static int check(struct http *h, const char *type, char *error,
                  size_t error_size)
 {
     if (strcmp(type, "json") != 0 && strcmp(type, "form") != 0) {
-        (void)snprintf(error, error_size, "http: body_type wants json or form");
+        (void)snprintf(error, error_size,
+                       "http: body_type must be json or form");
         return -1;
     }
     h->form = strcmp(type, "json") == 0 ? TEMPLATE_JSON : TEMPLATE_FORM;
     if (h->login.url == NULL && h->right.url == NULL) {
         (void)snprintf(error, error_size,
                        "http: plugin_opt_auth_url or plugin_opt_acl_url is "
-                       "needed");
+                       "required");
         return -1;
     }
     for (size_t i = 0; i < h->headers.count; i++) {
@@ -318,8 +325,8 @@ static int check(struct http *h, const char *type, char *error,
             template_check(h->headers.v[i], "ucal", "http: header", error,
                            error_size) != 0) {
             (void)snprintf(error, error_size,
-                           "http: header wants NAME: VALUE, with the "
-                           "placeholders %%u %%c %%a %%l only");
+                           "http: header must be NAME: VALUE, and may only use "
+                           "the placeholders %%u, %%c, %%a and %%l");
             return -1;
         }
     }
@@ -342,7 +349,7 @@ static int start(struct http *h, const struct web_options *web,
     cache_init(&h->cache, cache_max);
     h->web = web_create(web);
     if (h->web == NULL) {
-        (void)snprintf(error, error_size, "http: libcurl cannot be set up");
+        (void)snprintf(error, error_size, "http: cannot initialize libcurl");
         return -1;
     }
     return 0;
@@ -356,7 +363,7 @@ static int http_open(const struct avocet_host *host,
     struct web_options web = {.name = "http",
                               .waiting_max = 1024,
                               .connecting_max = 32,
-                              .timeout_ms = 5000};
+                              .endpoint.timeout_ms = 5000};
     unsigned cache_max = 10000;
     const char *type = "json";
     h->host = host;
@@ -374,16 +381,19 @@ static int http_open(const struct avocet_host *host,
         {"cache_size", .number = &cache_max, .max = 10000000},
         {"body_type", .text = &type},
         {"header", .list = &h->headers},
-        {"timeout", .number = &web.timeout_ms, .min = 10, .max = 60000},
+        {"timeout", .number = &web.endpoint.timeout_ms, .min = 10,
+         .max = 60000},
         {"max_waiting", .number = &web.waiting_max, .min = 1, .max = 8192},
         {"max_connections", .number = &web.connecting_max, .min = 1,
          .max = 1024},
-        {"cafile", .text = &web.cafile},
-        {"certfile", .text = &web.certfile},
-        {"keyfile", .text = &web.keyfile}};
+        {"cafile", .text = &web.endpoint.cafile},
+        {"certfile", .text = &web.endpoint.certfile},
+        {"keyfile", .text = &web.endpoint.keyfile},
+        {"proxy", .text = &web.endpoint.proxy}};
     if (options_take(rows, sizeof rows / sizeof rows[0], options, option_count,
                      "http", error, error_size) != 0 ||
         check(h, type, error, error_size) != 0 ||
+        endpoint_check(&web.endpoint, host, "http", error, error_size) != 0 ||
         start(h, &web, cache_max, error, error_size) != 0) {
         mem_free(h);
         return -1;

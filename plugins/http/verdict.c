@@ -10,6 +10,13 @@ static struct verdict error(const char *why)
     return (struct verdict){.answer = AVOCET_ERROR, .why = why};
 }
 
+/* Many servers write null for a field that is not set. */
+static const json_t *member(const json_t *o, const char *name)
+{
+    const json_t *value = json_object_get(o, name);
+    return json_is_null(value) ? NULL : value;
+}
+
 static struct verdict of_object(const json_t *o)
 {
     static const struct {
@@ -19,16 +26,17 @@ static struct verdict of_object(const json_t *o)
                  {"deny", AVOCET_DENY},
                  {"ignore", AVOCET_IGNORE}};
     const char *result = json_string_value(json_object_get(o, "result"));
-    const json_t *superuser = json_object_get(o, "is_superuser");
-    const json_t *expire_at = json_object_get(o, "expire_at");
-    if (json_object_get(o, "acl") != NULL) {
-        return error("the answer has an \"acl\": rights are asked for at "
-                     "acl_url");
+    const json_t *superuser = member(o, "is_superuser");
+    const json_t *expire_at = member(o, "expire_at");
+    if (member(o, "acl") != NULL) {
+        return error("the response field \"acl\" is not supported; authorize "
+                     "clients with acl_url");
     }
     if ((superuser != NULL && !json_is_boolean(superuser)) ||
         (expire_at != NULL &&
          (!json_is_integer(expire_at) || json_integer_value(expire_at) <= 0))) {
-        return error("is_superuser is no truth value, or expire_at no time");
+        return error("is_superuser must be a boolean, and expire_at a UNIX "
+                     "time in seconds");
     }
     for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
         if (result != NULL && strcmp(result, words[i].word) == 0) {
@@ -38,7 +46,7 @@ static struct verdict of_object(const json_t *o)
                 .expire_at = (uint64_t)json_integer_value(expire_at)};
         }
     }
-    return error("the answer has no \"result\" allow, deny or ignore");
+    return error("\"result\" must be allow, deny or ignore");
 }
 
 static bool is_json(struct bytes type)
@@ -53,13 +61,13 @@ static bool is_json(struct bytes type)
 static struct verdict of_body(const struct web_reply *reply)
 {
     if (!is_json(reply->type)) {
-        return error("the answer is not application/json");
+        return error("the response is not application/json");
     }
     json_t *o = json_loadb((const char *)reply->body.p, reply->body.len,
                            JSON_REJECT_DUPLICATES, NULL);
     struct verdict v = json_is_object(o)
                            ? of_object(o)
-                           : error("the answer is no JSON object");
+                           : error("the response is not a JSON object");
     json_decref(o);
     return v;
 }
@@ -77,8 +85,12 @@ struct verdict verdict_of(const struct web_reply *reply)
     if (reply->status == 200) {
         return of_body(reply);
     }
+    /* These report on the server or the proxy, not on the credentials. */
+    if (reply->status == 407 || reply->status == 408 || reply->status == 429) {
+        return error("the server did not process the request");
+    }
     if (reply->status >= 400 && reply->status < 500) {
         return (struct verdict){.answer = AVOCET_DENY};
     }
-    return error("the status is neither 200, 204 nor 4xx");
+    return error("expected status 200, 204 or 4xx");
 }

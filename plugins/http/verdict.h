@@ -3,8 +3,8 @@
  *   200, JSON    {"result": "allow" | "deny" | "ignore"}; beside it
  *                "is_superuser" (true, false) and "expire_at" (UNIX seconds)
  *   200 without a body, 204      allow
- *   4xx                          deny
- *   anything else                an error: nobody is let in by it */
+ *   4xx, except 407, 408, 429    deny
+ *   anything else                an error: the server is unavailable */
 #ifndef PLUGINS_HTTP_VERDICT_H
 #define PLUGINS_HTTP_VERDICT_H
 

@@ -28,17 +28,17 @@ static bool take_flag(const struct option_row *row, const char *value)
 static const char *take(const struct option_row *row, const char *value)
 {
     if (row->number != NULL) {
-        return take_number(row, value) ? NULL : "a number";
+        return take_number(row, value) ? NULL : "must be a number";
     }
     if (row->flag != NULL) {
-        return take_flag(row, value) ? NULL : "true or false";
+        return take_flag(row, value) ? NULL : "must be true or false";
     }
     if (row->text != NULL) {
         *row->text = value;
-        return value[0] != '\0' ? NULL : "a text";
+        return value[0] != '\0' ? NULL : "requires a value";
     }
     if (row->list->count == OPTION_LIST_MAX) {
-        return "fewer lines";
+        return "may be repeated at most 32 times";
     }
     row->list->v[row->list->count++] = value;
     return NULL;
@@ -55,18 +55,19 @@ int options_take(const struct option_row *rows, size_t row_count,
             row++;
         }
         if (row == rows + row_count) {
-            (void)snprintf(error, error_size, "%s: there is no option \"%s\"",
+            (void)snprintf(error, error_size, "%s: unknown option \"%s\"",
                            plugin, options[i].name);
             return -1;
         }
         const char *wanted = take(row, options[i].value);
         if (wanted != NULL && row->number != NULL) {
-            (void)snprintf(error, error_size,
-                           "%s: %s wants a number from %u to %u", plugin,
-                           row->name, row->min, row->max);
+            (void)snprintf(
+                error, error_size,
+                "%s: %s must be a number from %u to %u, not \"%.32s\"", plugin,
+                row->name, row->min, row->max, options[i].value);
         } else if (wanted != NULL) {
-            (void)snprintf(error, error_size, "%s: %s wants %s", plugin,
-                           row->name, wanted);
+            (void)snprintf(error, error_size, "%s: %s %s", plugin, row->name,
+                           wanted);
         }
         if (wanted != NULL) {
             return -1;

@@ -14,10 +14,11 @@ int template_check(const char *text, const char *letters, const char *what,
 {
     for (const char *c = strchr(text, '%'); c != NULL; c = strchr(c + 2, '%')) {
         if (c[1] == '\0' || (c[1] != '%' && strchr(letters, c[1]) == NULL)) {
-            (void)snprintf(error, error_size,
-                           "%s: \"%%%.1s\" is no placeholder here (there are "
-                           "%s, each behind a percent sign; %%%% for the sign)",
-                           what, c + 1, letters);
+            (void)snprintf(
+                error, error_size,
+                "%s: unknown placeholder \"%%%.1s\"; use %% followed by "
+                "one of the letters %s, or %%%% for a percent sign",
+                what, c + 1, letters);
             return -1;
         }
     }
@@ -33,10 +34,11 @@ int template_check_url(const char *url, const char *what, char *error,
     size_t size = host != NULL ? strcspn(host, "/?#") : 0;
     if (size == 0 || memchr(host, '%', size) != NULL ||
         strpbrk(url, " \t\r\n") != NULL) {
-        (void)snprintf(error, error_size,
-                       "%s wants http://HOST/… or https://HOST/…, with "
-                       "placeholders behind the host only",
-                       what);
+        (void)snprintf(
+            error, error_size,
+            "%s must start with http://HOST or https://HOST, and cannot "
+            "contain spaces or a placeholder in the host",
+            what);
         return -1;
     }
     return 0;

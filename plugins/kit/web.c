@@ -47,6 +47,12 @@ static void end_call(struct web *w, struct web_request *r)
     r->call = NULL;
 }
 
+static const char *error_of(CURLcode code)
+{
+    return code == CURLE_WRITE_ERROR ? "the response is larger than 256 KiB"
+                                     : curl_easy_strerror(code);
+}
+
 static void on_done(struct web *w, CURL *call, CURLcode code)
 {
     struct web_request *r = NULL;
@@ -61,7 +67,7 @@ static void on_done(struct web *w, CURL *call, CURLcode code)
                               .type = bytes_str(kept),
                               .body = buf_bytes(&r->answer)};
     if (code != CURLE_OK || status == 0) {
-        reply = (struct web_reply){.error = curl_easy_strerror(code)};
+        reply = (struct web_reply){.error = error_of(code)};
     }
     finish(w, r, &reply);
     mem_free(kept);
@@ -80,16 +86,11 @@ static size_t on_answer(char *data, size_t one, size_t size, void *request)
 
 static void set_up(const struct web *w, CURL *call, struct web_request *r)
 {
-    const struct web_options *o = &w->options;
     buf_add_u8(&r->url, 0);
     curl_easy_setopt(call, CURLOPT_PRIVATE, r);
     curl_easy_setopt(call, CURLOPT_URL, (const char *)r->url.data);
     curl_easy_setopt(call, CURLOPT_PATH_AS_IS, 1L);
-    curl_easy_setopt(call, CURLOPT_PROTOCOLS_STR, "http,https");
-    curl_easy_setopt(call, CURLOPT_NOSIGNAL, 1L);
-    curl_easy_setopt(call, CURLOPT_TIMEOUT_MS, (long)o->timeout_ms);
-    /* Not to wait for the thread that looks up the name. */
-    curl_easy_setopt(call, CURLOPT_QUICK_EXIT, 1L);
+    endpoint_apply(&w->options.endpoint, call);
     curl_easy_setopt(call, CURLOPT_HTTPHEADER, r->headers);
     curl_easy_setopt(call, CURLOPT_WRITEFUNCTION, on_answer);
     curl_easy_setopt(call, CURLOPT_WRITEDATA, r);
@@ -98,13 +99,6 @@ static void set_up(const struct web *w, CURL *call, struct web_request *r)
         curl_easy_setopt(call, CURLOPT_POSTFIELDS, (const char *)r->body.data);
     }
     curl_easy_setopt(call, CURLOPT_CUSTOMREQUEST, r->method);
-    if (o->cafile != NULL) {
-        curl_easy_setopt(call, CURLOPT_CAINFO, o->cafile);
-    }
-    if (o->certfile != NULL) {
-        curl_easy_setopt(call, CURLOPT_SSLCERT, o->certfile);
-        curl_easy_setopt(call, CURLOPT_SSLKEY, o->keyfile);
-    }
 }
 
 static void on_item(void *ctx, struct inbox_item *item)
@@ -112,7 +106,7 @@ static void on_item(void *ctx, struct inbox_item *item)
     struct web *w = ctx;
     struct web_request *r = (struct web_request *)(void *)item;
     if (w->ended) {
-        fail(w, r, "the broker stops asking");
+        fail(w, r, "the plugin is stopping");
         return;
     }
     if (r->begin != NULL && !r->begin(r)) {
@@ -121,7 +115,7 @@ static void on_item(void *ctx, struct inbox_item *item)
     }
     CURL *call = curl_easy_init();
     if (call == NULL) {
-        fail(w, r, "libcurl has no memory");
+        fail(w, r, "libcurl is out of memory");
         return;
     }
     set_up(w, call, r);
@@ -173,7 +167,7 @@ static void run(void *arg)
     LIST_FOREACH_SAFE (it, &w->calls) {
         struct web_request *r = container_of(it, struct web_request, link);
         end_call(w, r);
-        fail(w, r, "the broker stops asking");
+        fail(w, r, "the plugin is stopping");
     }
 }
 

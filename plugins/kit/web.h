@@ -10,19 +10,18 @@
 #include "base/bytes.h"
 #include "base/inbox.h"
 #include "base/list.h"
+#include "plugins/kit/endpoint.h"
 
-#define WEB_REPLY_MAX 65536u
+#define WEB_REPLY_MAX (256u << 10)
 
 struct web;
 struct curl_slist;
 
 struct web_options {
-    const char *name;               /* of the thread, at most 15 characters */
-    unsigned waiting_max;           /* requests that are not done */
-    unsigned connecting_max;        /* connections */
-    unsigned timeout_ms;            /* for a whole answer */
-    const char *cafile;             /* NULL: the system's */
-    const char *certfile, *keyfile; /* of our own; NULL: none */
+    const char *name;        /* of the thread, at most 15 characters */
+    unsigned waiting_max;    /* requests that are not done */
+    unsigned connecting_max; /* connections */
+    struct endpoint_options endpoint;
 };
 
 struct web_reply {

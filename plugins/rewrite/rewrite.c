@@ -47,7 +47,7 @@ static int rewrite_open(const struct avocet_host *host,
     const struct option_row rows[] = {{"rule", .list = &lines}};
     struct rules *rules = rules_create();
     if (rules == NULL) {
-        (void)snprintf(error, error_size, "rewrite: no memory");
+        (void)snprintf(error, error_size, "rewrite: out of memory");
         return -1;
     }
     int rc = options_take(rows, 1, options, option_count, "rewrite", error,

@@ -118,19 +118,21 @@ int rules_add(struct rules *r, const char *line, char *error, size_t error_size)
     if (rule->pattern == NULL) {
         char why[128] = "";
         (void)pcre2_get_error_message(code, (PCRE2_UCHAR *)why, sizeof why);
-        (void)snprintf(error, error_size,
-                       "rewrite: rule %zu: the pattern is wrong at %zu: %s",
-                       r->count, at, why);
+        (void)snprintf(
+            error, error_size,
+            "rewrite: rule %zu: invalid regular expression at offset %zu: %s",
+            r->count, at, why);
         return -1;
     }
     if (rule->actions == 0 || empty || !check_destination(rule) ||
         line[strspn(line, " \t")] != '\0') {
-        (void)snprintf(error, error_size,
-                       "rewrite: rule %zu wants publish, subscribe or all, "
-                       "SOURCE PATTERN DESTINATION, where the destination has "
-                       "$1 to $9 are the pattern's groups, %%c and %%u the "
-                       "client's names",
-                       r->count);
+        (void)snprintf(
+            error, error_size,
+            "rewrite: rule %zu is invalid; expected publish|subscribe|all "
+            "SOURCE PATTERN DESTINATION, where DESTINATION may use the "
+            "pattern's groups "
+            "($1 to $9), the client ID (%%c) and the user name (%%u)",
+            r->count);
         return -1;
     }
     return 0;

@@ -64,9 +64,10 @@ static int subscribe_open(const struct avocet_host *host,
         if (strcmp(options[i].name, "topic") != 0 || t->count == TOPICS_MAX ||
             !take_line(&t->v[t->count++], options[i].value)) {
             (void)snprintf(error, error_size,
-                           "auto-subscribe wants plugin_opt_topic FILTER "
-                           "[qos=0|1|2] [nl=0|1] [rap=0|1] [rh=0|1|2], at most "
-                           "%u times, with %%c, %%u and %%a",
+                           "auto-subscribe: expected at most %u lines of "
+                           "plugin_opt_topic FILTER "
+                           "[qos=0|1|2] [nl=0|1] [rap=0|1] [rh=0|1|2]; FILTER "
+                           "may use %%c, %%u and %%a",
                            TOPICS_MAX);
             mem_free(t);
             return -1;

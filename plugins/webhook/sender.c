@@ -107,7 +107,7 @@ static long post(struct sender *s, const struct buf *body, const char **why)
         return 0;
     }
     (void)curl_easy_getinfo(s->call, CURLINFO_RESPONSE_CODE, &status);
-    *why = "the server answered with an error";
+    *why = "the server returned an error";
     return status;
 }
 
@@ -124,8 +124,23 @@ static void put_off(struct sender *s, long status, const char *why)
     if (s->complained_ms == 0 || now - s->complained_ms >= COMPLAIN_MS) {
         s->complained_ms = now;
         (void)snprintf(line, sizeof line,
-                       "%s (status %ld); %zu events wait, and are tried again",
+                       "request failed: %s (HTTP status %ld); %zu queued "
+                       "events will be retried",
                        why, status, atomic_load(&s->events));
+        s->host->log(s->host, AVOCET_LOG_WARNING, line);
+    }
+}
+
+static void log_refusal(struct sender *s, long status, size_t events)
+{
+    char line[128];
+    uint64_t now = clock_mono_ms();
+    if (s->complained_ms == 0 || now - s->complained_ms >= COMPLAIN_MS) {
+        s->complained_ms = now;
+        (void)snprintf(line, sizeof line,
+                       "the server rejected %zu events (HTTP status %ld); they "
+                       "are discarded",
+                       events, status);
         s->host->log(s->host, AVOCET_LOG_WARNING, line);
     }
 }
@@ -143,6 +158,9 @@ static void send_batch(struct sender *s)
     if (!refused && (status < 200 || status > 299)) {
         put_off(s, status, why);
         return;
+    }
+    if (refused) {
+        log_refusal(s, status, events);
     }
     s->delay_ms = 0;
     count(s, refused ? SENDER_REFUSED : SENDER_SENT, drop(s, events));
@@ -186,19 +204,12 @@ static void set_up(struct sender *s)
         curl_slist_append(s->headers, "Content-Type: application/json");
     s->headers = curl_slist_append(s->headers, "Expect:");
     curl_easy_setopt(s->call, CURLOPT_URL, o->url);
-    curl_easy_setopt(s->call, CURLOPT_PROTOCOLS_STR, "http,https");
-    curl_easy_setopt(s->call, CURLOPT_NOSIGNAL, 1L);
-    curl_easy_setopt(s->call, CURLOPT_TIMEOUT_MS, (long)o->timeout_ms);
-    /* Not to wait for the thread that looks up the name. */
-    curl_easy_setopt(s->call, CURLOPT_QUICK_EXIT, 1L);
+    endpoint_apply(&o->endpoint, s->call);
     curl_easy_setopt(s->call, CURLOPT_HTTPHEADER, s->headers);
     curl_easy_setopt(s->call, CURLOPT_WRITEFUNCTION, ignore);
     curl_easy_setopt(s->call, CURLOPT_NOPROGRESS, 0L);
     curl_easy_setopt(s->call, CURLOPT_XFERINFOFUNCTION, is_over);
     curl_easy_setopt(s->call, CURLOPT_XFERINFODATA, s);
-    if (o->cafile != NULL) {
-        curl_easy_setopt(s->call, CURLOPT_CAINFO, o->cafile);
-    }
 }
 
 struct sender *sender_create(const struct avocet_host *host,

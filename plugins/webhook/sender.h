@@ -7,6 +7,7 @@
 #ifndef PLUGINS_WEBHOOK_SENDER_H
 #define PLUGINS_WEBHOOK_SENDER_H
 
+#include "plugins/kit/endpoint.h"
 #include "plugins/kit/options.h"
 #include "plugins/webhook/event.h"
 
@@ -21,10 +22,10 @@ enum sender_count {
 struct sender_options {
     const char *url;
     struct option_list headers;
-    unsigned timeout_ms, retry_ms; /* retry: at most, between two tries */
-    unsigned batch_max;            /* events of a request; 1: no list */
+    unsigned retry_ms;  /* at most, between two tries */
+    unsigned batch_max; /* events of a request; 1: no list */
     unsigned queue_max, bytes_max;
-    const char *cafile;
+    struct endpoint_options endpoint;
 };
 
 struct sender;

@@ -47,13 +47,14 @@ static int check(const struct webhook *w, const struct sender_options *o,
                  char *error, size_t error_size)
 {
     if (o->url == NULL) {
-        (void)snprintf(error, error_size, "webhook: plugin_opt_url is needed");
+        (void)snprintf(error, error_size,
+                       "webhook: plugin_opt_url is required");
         return -1;
     }
     if (!w->clients && w->topics.count == 0) {
         (void)snprintf(error, error_size,
-                       "webhook: there is nothing to tell: plugin_opt_topic "
-                       "is needed where clients is false");
+                       "webhook: plugin_opt_topic is required when "
+                       "plugin_opt_clients is false");
         return -1;
     }
     return template_check_url(o->url, "webhook: url", error, error_size);
@@ -65,7 +66,7 @@ static int webhook_open(const struct avocet_host *host,
                         size_t error_size)
 {
     struct webhook *w = mem_zalloc(1, sizeof *w);
-    struct sender_options o = {.timeout_ms = 5000,
+    struct sender_options o = {.endpoint.timeout_ms = 5000,
                                .retry_ms = 30000,
                                .batch_max = 100,
                                .queue_max = 100000,
@@ -76,16 +77,18 @@ static int webhook_open(const struct avocet_host *host,
         {"header", .list = &o.headers},
         {"clients", .flag = &w->clients},
         {"topic", .list = &w->topics},
-        {"timeout", .number = &o.timeout_ms, .min = 10, .max = 60000},
+        {"timeout", .number = &o.endpoint.timeout_ms, .min = 10, .max = 60000},
         {"max_retry", .number = &o.retry_ms, .min = 100, .max = 3600000},
         {"max_batch", .number = &o.batch_max, .min = 1, .max = 10000},
         {"max_queued", .number = &o.queue_max, .min = 1, .max = 10000000},
         {"max_queued_bytes", .number = &o.bytes_max, .min = 1024,
          .max = 2u << 30},
-        {"cafile", .text = &o.cafile}};
+        {"cafile", .text = &o.endpoint.cafile},
+        {"proxy", .text = &o.endpoint.proxy}};
     if (options_take(rows, sizeof rows / sizeof rows[0], options, option_count,
                      "webhook", error, error_size) != 0 ||
-        check(w, &o, error, error_size) != 0) {
+        check(w, &o, error, error_size) != 0 ||
+        endpoint_check(&o.endpoint, host, "webhook", error, error_size) != 0) {
         mem_free(w);
         return -1;
     }
@@ -94,7 +97,7 @@ static int webhook_open(const struct avocet_host *host,
     }
     w->sender = sender_create(host, &o);
     if (w->sender == NULL) {
-        (void)snprintf(error, error_size, "webhook: libcurl cannot be set up");
+        (void)snprintf(error, error_size, "webhook: cannot initialize libcurl");
         mem_free(w);
         return -1;
     }

@@ -17,6 +17,7 @@ from webserver import WebServer
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(
     os.path.abspath(__file__))))
 NOT_AUTHORIZED = 0x87
+UNAVAILABLE = 0x88
 BUSY = 0x89
 
 
@@ -109,6 +110,10 @@ class HttpTest(PluginTest):
         return 200, {"result": "allow" if good else "deny",
                      "is_superuser": user == "root"}
 
+    def unavailable(self):
+        _, metrics = self.node.api("/api/v5/metrics?aggregate=true")
+        return metrics["authentication.unavailable"]
+
     def test_the_server_decides_who_comes_in(self):
         self.assertEqual(self.reason("u", "secret"), 0)
         self.assertEqual(self.reason("u", "wrong"), 0x86)
@@ -151,11 +156,11 @@ class HttpTest(PluginTest):
 
     def test_a_server_that_is_slow_or_wrong_lets_nobody_in(self):
         start = time.monotonic()
-        self.assertEqual(self.reason("slow", "secret"), NOT_AUTHORIZED)
+        self.assertEqual(self.reason("slow", "secret"), UNAVAILABLE)
         self.assertLess(time.monotonic() - start, 5)
         before = self.count("http_errors")
-        self.assertEqual(self.reason("wrong", "secret"), NOT_AUTHORIZED)
-        self.assertEqual(self.reason("broken", "secret"), NOT_AUTHORIZED)
+        self.assertEqual(self.reason("wrong", "secret"), UNAVAILABLE)
+        self.assertEqual(self.reason("broken", "secret"), UNAVAILABLE)
         self.assertEqual(self.count("http_errors"), before + 2)
 
     def test_too_many_questions_are_refused_as_busy(self):
@@ -169,11 +174,15 @@ class HttpTest(PluginTest):
                                mqtt.text("slow") + mqtt.text("secret")))
         reasons = [c.expect(mqtt.CONNACK).reason for c in clients]
         self.assertEqual(reasons.count(BUSY), 4, reasons)
-        self.assertEqual(reasons.count(NOT_AUTHORIZED), 4, reasons)
+        self.assertEqual(reasons.count(UNAVAILABLE), 4, reasons)
 
     def test_a_server_that_is_down_lets_nobody_in_until_it_is_back(self):
         self.web.stop()
-        self.assertEqual(self.reason("u", "secret"), NOT_AUTHORIZED)
+        self.assertEqual(self.reason("u", "secret"), UNAVAILABLE)
+        before = self.unavailable()
+        for _ in range(70):  # more than the failed-login limits allow
+            self.assertEqual(self.reason("u", "secret", version=4), 3)
+        self.assertEqual(self.unavailable(), before + 70)
         type(self).web = WebServer(lambda r: self.answer(r), self.web.port)
         self.assertEqual(self.reason("u", "secret"), 0)
 
@@ -213,7 +222,7 @@ class SilentNamesTest(PluginTest):
 
     def test_nobody_waits_for_it_nor_does_a_reload(self):
         start = time.monotonic()
-        self.assertEqual(self.reason("u", "secret"), NOT_AUTHORIZED)
+        self.assertEqual(self.reason("u", "secret"), UNAVAILABLE)
         with open(self.node.config) as f:
             lines = [line for line in f if not line.startswith("plugin")]
         with open(self.node.config, "w") as f:

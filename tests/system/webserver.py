@@ -10,7 +10,7 @@ class WebServer:
     """`answer(request)` gives (status, body), where the body is bytes or what
     JSON can say; a request has method, path, headers and body."""
 
-    def __init__(self, answer, port=0):
+    def __init__(self, answer, port=0, tls=None):
         self.seen = []
         self.answer = answer
         outer = self
@@ -56,12 +56,16 @@ class WebServer:
                 pass  # who asked did not wait for the answer
 
         self.server = Server(("127.0.0.1", port), Handler)
+        self.scheme = "http" if tls is None else "https"
+        if tls is not None:
+            self.server.socket = tls.wrap_socket(self.server.socket,
+                                                 server_side=True)
         self.port = self.server.server_address[1]
         threading.Thread(target=self.server.serve_forever,
                          kwargs={"poll_interval": 0.02}, daemon=True).start()
 
     def url(self, path):
-        return "http://127.0.0.1:%d%s" % (self.port, path)
+        return "%s://127.0.0.1:%d%s" % (self.scheme, self.port, path)
 
     def stop(self):
         self.server.shutdown()

@@ -430,8 +430,8 @@ Test(access, plugins_answers_to_a_login_become_reasons)
         uint8_t with_name, anonymous, closed;
     } rows[] = {
         {AVOCET_ALLOW, 0, 0, 0x87},      {AVOCET_DENY, 0x86, 0x87, 0x87},
-        {AVOCET_IGNORE, 0x86, 0, 0x87},  {AVOCET_ERROR, 0x87, 0x87, 0x87},
-        {AVOCET_BUSY, 0x89, 0x89, 0x87}, {42, 0x87, 0x87, 0x87},
+        {AVOCET_IGNORE, 0x86, 0, 0x87},  {AVOCET_ERROR, 0x88, 0x88, 0x87},
+        {AVOCET_BUSY, 0x89, 0x89, 0x87}, {42, 0x88, 0x88, 0x87},
     };
     with_script();
     scripted->authenticate = login;

@@ -48,7 +48,7 @@ Test(template, what_is_no_placeholder_is_refused)
 {
     cr_assert_eq(template_check("%u %% %c", "uc", "x", error, 256), 0);
     cr_assert_eq(template_check("%x", "uc", "acl_url", error, 256), -1);
-    cr_assert_eq(strncmp(error, "acl_url: \"%x\"", 13), 0, "%s", error);
+    cr_assert_eq(strstr(error, "acl_url: unknown placeholder \"%x\""), error);
     cr_assert_eq(template_check("100%", "uc", "x", error, 256), -1);
     cr_assert_eq(template_check("%%%", "uc", "x", error, 256), -1);
 }

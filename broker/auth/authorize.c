@@ -1,0 +1,226 @@
+/* Authorization of publishing, subscribing and delivery. */
+#include "base/clock.h"
+#include "base/hash.h"
+#include "broker/auth/internal.h"
+#include "broker/mqtt/reason.h"
+#include "broker/mqtt/topic.h"
+
+/* A deferred result is kept until the session repeats its request, but for two
+ * epochs at most, so that an unclaimed result cannot grant access later. */
+#define KNOWN_EPOCH_MS 8192U
+
+static enum session_decision decision_of(int answer)
+{
+    return answer == AVOCET_ALLOW ? SESSION_ALLOW : SESSION_DENY;
+}
+
+/* ---- deferred results */
+static uint64_t key_of(const struct session_question *q,
+                       const struct session_request *r)
+{
+    uint64_t what =
+        (uint64_t)r->action << 16 | (uint64_t)r->qos << 8 | (r->retain ? 1 : 0);
+    return hash_u64(hash_bytes(r->topic.p, r->topic.len) ^
+                    hash_u64(q->conn + hash_u64(what)));
+}
+
+static uint64_t word_of(uint64_t key, uint64_t epoch)
+{
+    return hash_u64(key + hash_u64(epoch)) & ~(uint64_t)3;
+}
+
+static _Atomic uint64_t *known_place(struct access *a, uint64_t word)
+{
+    return &a->known[word >> 2 & (ACCESS_DEFERRED_SLOTS - 1)];
+}
+
+static uint64_t epoch_now(void)
+{
+    return clock_mono_ms() / KNOWN_EPOCH_MS;
+}
+
+static void remember(struct access *a, uint64_t key,
+                     enum session_decision decision)
+{
+    uint64_t word = word_of(key, epoch_now());
+    atomic_store(known_place(a, word), word | ((uint64_t)decision + 1));
+    atomic_store(&a->any_known, true);
+}
+
+/* Removes and returns a stored result; SESSION_LATER if there is none. */
+static enum session_decision recall(struct access *a, uint64_t key)
+{
+    uint64_t epoch = epoch_now();
+    if (!atomic_load_explicit(&a->any_known, memory_order_acquire)) {
+        return SESSION_LATER;
+    }
+    for (unsigned back = 0; back < 2; back++) {
+        uint64_t word = word_of(key, epoch - back);
+        _Atomic uint64_t *place = known_place(a, word);
+        uint64_t found = atomic_load(place);
+        if ((found & ~(uint64_t)3) == word && (found & 3) != 0 &&
+            atomic_compare_exchange_strong(place, &found, 0)) {
+            return (enum session_decision)((found & 3) - 1);
+        }
+    }
+    return SESSION_LATER;
+}
+
+void access_finish_authorization(struct access *a,
+                                 const struct host_question *q,
+                                 const struct host_answer *answer,
+                                 struct exchange_access *reply)
+{
+    reply->reason =
+        answer->answer == AVOCET_ALLOW ? REASON_SUCCESS : REASON_NOT_AUTHORIZED;
+    remember(a, q->key, decision_of(answer->answer));
+}
+
+/* ---- connected clients */
+static uint32_t action_of(enum session_action action)
+{
+    switch (action) {
+    case SESSION_ACTION_PUBLISH:
+        return AVOCET_PUBLISH;
+    case SESSION_ACTION_SUBSCRIBE:
+        return AVOCET_SUBSCRIBE;
+    case SESSION_ACTION_DELIVER:
+        return AVOCET_DELIVER;
+    }
+    return AVOCET_PUBLISH;
+}
+
+/* Returns an enum avocet_answer. Does not consult the deferred results. */
+static int ask_right(struct access *a, unsigned realm,
+                     const struct avocet_client *client,
+                     const struct session_request *r,
+                     const struct host_question *question)
+{
+    bool system =
+        r->action == SESSION_ACTION_PUBLISH && topic_is_system(r->topic);
+    if (system && !atomic_load(&a->system_publish)) {
+        return AVOCET_DENY;
+    }
+    struct avocet_act act = {.struct_size = sizeof act,
+                             .action = action_of(r->action),
+                             .topic = text_of(r->topic),
+                             .qos = r->qos,
+                             .retain = r->retain,
+                             .due = r->due};
+    if (!host_asks(a->host, realm, HOST_AUTHORISE)) {
+        return system ? AVOCET_DENY : AVOCET_ALLOW;
+    }
+    return access_note_asked(
+        a, host_authorise(a->host, realm, client, &act, question));
+}
+
+static enum session_decision allow(void *ctx,
+                                   const struct session_identity *who,
+                                   const struct session_request *request,
+                                   const struct session_question *question)
+{
+    struct access *a = ctx;
+    const struct listener_options *l = access_listener_of(a, who->listener);
+    if (l == NULL) {
+        return SESSION_DENY;
+    }
+    struct host_question q = {0};
+    if (question != NULL) {
+        q = access_question_of(question, key_of(question, request), 0);
+        enum session_decision known = recall(a, q.key);
+        if (known != SESSION_LATER) {
+            return known;
+        }
+    }
+    struct avocet_client client = access_client_of(who, l);
+    int answer = ask_right(a, l->policy.realm, &client, request,
+                           question != NULL ? &q : NULL);
+    return answer == AVOCET_LATER ? SESSION_LATER : decision_of(answer);
+}
+
+static bool decides(void *ctx, unsigned listener, enum session_action action)
+{
+    const struct access *a = ctx;
+    const struct listener_options *l = access_listener_of(a, listener);
+    struct avocet_act act = {.action = action_of(action)};
+    return l == NULL || host_judges(a->host, l->policy.realm, &act);
+}
+
+bool access_decides(const struct access *a)
+{
+    for (unsigned realm = 0; realm < a->realm_count; realm++) {
+        struct avocet_act act = {.action = AVOCET_PUBLISH, .due = true};
+        if (host_judges(a->host, realm, &act)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- clients that are not connected to this node */
+/* The plugins of the client's listener are called. If this node has no such
+ * listener, the plugins of all realms are called. */
+struct absent {
+    struct avocet_client client;
+    unsigned realm,
+        end; /* the realms from `realm` up to, but not including, `end` */
+};
+
+static struct absent absent_of(const struct access *a, struct bytes client_id,
+                               struct bytes username, struct bytes peer,
+                               struct bytes listener)
+{
+    struct bytes like = listener_names_of(listener).like;
+    struct absent who = {.client = {.struct_size = sizeof who.client,
+                                    .listener = UINT32_MAX,
+                                    .listener_name = text_of(like),
+                                    .client_id = text_of(client_id),
+                                    .username = text_of(username),
+                                    .address = text_of(peer)},
+                         .end = (unsigned)a->realm_count};
+    for (size_t i = 0; i < a->listener_count; i++) {
+        if (bytes_equal_str(like, a->listeners[i].name)) {
+            who.client.listener = (uint32_t)i;
+            who.realm = a->listeners[i].policy.realm;
+            who.end = who.realm + 1;
+            break;
+        }
+    }
+    return who;
+}
+
+bool access_allow_late(struct access *a, const struct machine_late *late)
+{
+    struct absent who = absent_of(a, late->client_id, late->username,
+                                  late->peer, late->listener);
+    struct session_request r = {.action = SESSION_ACTION_PUBLISH,
+                                .topic = late->message.topic,
+                                .qos = late->message.qos,
+                                .retain = late->message.retain,
+                                .due = true};
+    if (who.realm >= a->realm_count) {
+        return false;
+    }
+    for (; who.realm < who.end; who.realm++) {
+        if (ask_right(a, who.realm, &who.client, &r, NULL) != AVOCET_ALLOW) {
+            return false;
+        }
+    }
+    return true;
+}
+
+void access_session_ended(struct access *a, struct bytes client_id,
+                          struct bytes username, struct bytes peer,
+                          struct bytes listener)
+{
+    struct absent who = absent_of(a, client_id, username, peer, listener);
+    for (; who.realm < who.end; who.realm++) {
+        host_session_ended(a->host, who.realm, &who.client);
+    }
+}
+
+void access_bind_authorization(struct session_access *table)
+{
+    table->allow = allow;
+    table->decides = decides;
+}

@@ -1,0 +1,76 @@
+/* Shared by the files that implement access.h. Private to broker/auth. */
+#ifndef BROKER_AUTH_INTERNAL_H
+#define BROKER_AUTH_INTERNAL_H
+
+#include "broker/auth/access.h"
+#include "plugins/host/host.h"
+
+#include <stdatomic.h>
+
+#define ACCESS_DEFERRED_SLOTS 1024u /* a power of two */
+
+struct access {
+    _Atomic unsigned refs;
+    /* Copied from the configuration. Its strings may be freed: do not use
+     * them. */
+    struct listener_options listeners[CONFIG_LISTENERS_MAX];
+    size_t listener_count, realm_count;
+    atomic_bool system_publish;
+    struct host *host;
+    /* Deferred authorization results (authorize.c). Each slot holds the upper
+     * bits of a request's key, and enum session_decision + 1 in its lowest two.
+     * A request whose result is overwritten is repeated. */
+    _Atomic uint64_t known[ACCESS_DEFERRED_SLOTS];
+    atomic_bool any_known;
+    /* Events on plugin threads; the next request adds them to the counters. */
+    _Atomic uint64_t busy, busy_counted, errors_counted;
+};
+
+/* Plugins never receive a NULL pointer. */
+static inline struct avocet_text text_of(struct bytes b)
+{
+    return (struct avocet_text){.data = b.len == 0 ? "" : (const char *)b.p,
+                                .size = b.len};
+}
+
+static inline struct bytes bytes_of_text(struct avocet_text t)
+{
+    return bytes_of(t.data, t.size);
+}
+
+/* Returns NULL if there is no such listener or it has no realm. Everything is
+ * denied in that case. */
+static inline const struct listener_options *
+access_listener_of(const struct access *a, unsigned listener)
+{
+    if (listener >= a->listener_count ||
+        a->listeners[listener].policy.realm >= a->realm_count) {
+        return NULL;
+    }
+    return &a->listeners[listener];
+}
+
+/* ---- access.c */
+struct avocet_client access_client_of(const struct session_identity *who,
+                                      const struct listener_options *l);
+struct host_question access_question_of(const struct session_question *q,
+                                        uint64_t key, uint32_t flags);
+/* Counts a request to the plugins, and returns `answer`. */
+int access_note_asked(struct access *a, int answer);
+
+/* ---- authenticate.c, authorize.c, hooks.c */
+/* Each sets its own callbacks in the table. */
+void access_bind_authentication(struct session_access *table);
+void access_bind_authorization(struct session_access *table);
+void access_bind_hooks(struct session_access *table);
+
+/* Fill in the reply for a plugin's deferred result. Any thread. */
+void access_finish_authentication(const struct host_question *q,
+                                  const struct host_answer *answer,
+                                  struct exchange_access *reply);
+void access_finish_authorization(struct access *a,
+                                 const struct host_question *q,
+                                 const struct host_answer *answer,
+                                 struct exchange_access *reply);
+
+#endif

@@ -1,0 +1,26 @@
+/* Connection settings that all plugins with an HTTP client share: timeout,
+ * certificates and proxy. Owner: any thread. */
+#ifndef PLUGINS_KIT_ENDPOINT_H
+#define PLUGINS_KIT_ENDPOINT_H
+
+#include "plugins/api/avocet_plugin.h"
+
+/* The strings must outlive every handle that they are applied to. */
+struct endpoint_options {
+    unsigned timeout_ms; /* for a whole request, including the connection */
+    const char *cafile;  /* the only trusted CAs; NULL: the system's CAs */
+    const char *certfile, *keyfile; /* client certificate; NULL: none */
+    const char
+        *proxy; /* NULL: connect directly, whatever the environment says */
+};
+
+/* Validates the options when a plugin is opened. Returns 0, or -1 with a
+ * message that starts with the name `plugin`. */
+int endpoint_check(const struct endpoint_options *o,
+                   const struct avocet_host *host, const char *plugin,
+                   char *error, size_t error_size);
+
+/* Configures a libcurl easy handle. */
+void endpoint_apply(const struct endpoint_options *o, void *curl);
+
+#endif
