@@ -13,7 +13,7 @@ set -euo pipefail
 
 build_packages=(cmake make gcc libc6-dev pkg-config libevent-dev liblmdb-dev
     libssl-dev libjansson-dev libargon2-dev libwslay-dev libjemalloc-dev
-    libcurl4-openssl-dev libjwt-dev libpcre2-dev libcrypt-dev
+    libcurl4-openssl-dev libjose-dev libjwt-dev libpcre2-dev libcrypt-dev
     openssl mosquitto-clients curl ca-certificates)
 package_packages=(dpkg-dev file)
 test_packages=("${package_packages[@]}" ninja-build lld libcriterion-dev git
