@@ -340,7 +340,9 @@ static void checkpoint_ask(struct core *c)
         core_request_checkpoint(c);
     }
     /* Only committed entries count: no checkpoint could free the others. */
-    bytes -= consensus_bytes_after(c->raft, consensus_commit(c->raft));
+    uint64_t commit = consensus_commit(c->raft);
+    commit = commit > c->applied ? commit : c->applied; /* libraft's can fall */
+    bytes -= consensus_bytes_after(c->raft, commit);
     consensus_throttle(c->raft,
                        !c->installing && bytes > 4 * c->opt.cache_bytes_max);
 }
