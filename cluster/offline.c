@@ -10,6 +10,7 @@
 #include "cluster/net/endpoint.h"
 #include "cluster/options.h"
 #include "cluster/raft/consensus.h"
+#include "storage/compact.h"
 #include "storage/dir.h"
 #include "storage/snapshot.h"
 
@@ -450,6 +451,29 @@ int offline_forget(const struct offline_options *opt, bool *only, char *error)
 {
     struct places p = places_of(opt);
     int rc = forget(opt, &p, only, error);
+    places_free(&p);
+    return rc;
+}
+
+/* ---- compact */
+
+/* The log goes first: it is small, and frees space for the state's copy. */
+int offline_compact(const struct offline_options *opt,
+                    struct compact_report *report, char *error)
+{
+    struct places p = places_of(opt);
+    struct env_options log = env_of(opt, p.log, "log", LOG_VERSION);
+    struct env_options state = env_of(opt, p.state, "state", opt->state_format);
+    state.stamp_stays = true;
+    *report = (struct compact_report){0};
+    int rc = 0;
+    if (!dir_exists(p.log) || !dir_exists(p.state)) {
+        (void)snprintf(error, 256, "%.160s holds no data to compact",
+                       opt->data_dir);
+        rc = ERR_NOTFOUND;
+    }
+    rc = rc != 0 ? rc : storage_compact(&log, report, error);
+    rc = rc != 0 ? rc : storage_compact(&state, report, error);
     places_free(&p);
     return rc;
 }

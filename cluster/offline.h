@@ -36,6 +36,11 @@ struct offline_report {
 int offline_recover(const struct offline_options *opt,
                     struct offline_report *report, char *error);
 
+/* Shrinks the log and the state to the size of their data. */
+struct compact_report;
+int offline_compact(const struct offline_options *opt,
+                    struct compact_report *report, char *error);
+
 /* Reads a snapshot stream into an empty data directory, and makes the node the
  * only member of a new cluster with that state. `next` appends bytes and
  * returns 1 for more, 0 at the end, or an error. */

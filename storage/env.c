@@ -88,6 +88,11 @@ int env_grow(struct env *e)
     return env_error(rc);
 }
 
+int env_copy_compact(struct env *e, int fd)
+{
+    return env_error(mdb_env_copyfd2(e->mdb, fd, MDB_CP_COMPACT));
+}
+
 static uint32_t named_crc(const char *name, struct bytes v)
 {
     return hash_crc32c(hash_crc32c(0, name, strlen(name)), v.p, v.len);
@@ -374,6 +379,7 @@ static int open_steps(struct env *e, const struct env_options *opt, char *error)
         env_explain(error, opt, rc, "lock the directory");
         return rc;
     }
+    (void)unlinkat(e->lock_fd, ENV_COPY_FILE, 0);
     rc = open_mdb(e, opt);
     rc = rc != 0 ? rc : sync_entries(opt);
     if (rc != 0) {

@@ -12,6 +12,11 @@ int env_error(int rc);
 /* A little more address space. No transaction may be open. */
 int env_grow(struct env *e);
 
+/* Writes a copy of the data file without its free pages. */
+int env_copy_compact(struct env *e, int fd);
+/* Where compaction writes that copy; env_open() removes a leftover. */
+#define ENV_COPY_FILE "data.mdb.compact"
+
 /* As mdb_txn_begin(), mdb_dbi_open(), mdb_txn_commit(), with our codes. */
 int env_begin(struct env *e, unsigned flags, MDB_txn **out);
 int env_db(MDB_txn *txn, const char *name, unsigned flags, MDB_dbi *out);

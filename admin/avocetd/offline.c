@@ -7,6 +7,7 @@
 #include "broker/state/checkpoint.h"
 #include "cluster/offline.h"
 #include "cluster/options.h"
+#include "storage/compact.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -147,6 +148,21 @@ static int restore(const struct config *cfg, const struct offline_order *order,
     return rc;
 }
 
+static int compact(const struct config *cfg, const struct offline_order *order,
+                   char *error)
+{
+    struct offline_options opt = options_of(cfg);
+    struct compact_report report;
+    int rc = offline_compact(&opt, &report, error);
+    if (rc == 0) {
+        printf("compacted %s from %.1f MiB to %.1f MiB; start the node, and "
+               "wait until it serves before you stop another one\n",
+               cfg->data_dir, (double)report.before / (1 << 20),
+               (double)report.after / (1 << 20));
+    }
+    return rc;
+}
+
 int daemon_offline(const struct config *cfg, const struct offline_order *order)
 {
     static int (*const tasks[])(const struct config *,
@@ -154,6 +170,7 @@ int daemon_offline(const struct config *cfg, const struct offline_order *order)
         [OFFLINE_REJOIN] = rejoin,
         [OFFLINE_RECOVER] = recover,
         [OFFLINE_RESTORE] = restore,
+        [OFFLINE_COMPACT] = compact,
     };
     char error[256] = "";
     hash_init();

@@ -1,5 +1,5 @@
 /* What avocetd does to its data directory instead of serving: --rejoin,
- * --recover, --restore. */
+ * --recover, --restore, --compact. */
 #ifndef ADMIN_DAEMON_OFFLINE_H
 #define ADMIN_DAEMON_OFFLINE_H
 
@@ -12,6 +12,7 @@ enum offline_task {
     OFFLINE_REJOIN,  /* forget the node's data: the others have it */
     OFFLINE_RECOVER, /* go on alone: the majority is lost */
     OFFLINE_RESTORE, /* begin a new cluster with a backup */
+    OFFLINE_COMPACT, /* return free pages to the file system */
 };
 
 struct offline_order {
