@@ -115,6 +115,7 @@ struct replica {
     struct cluster_events events;
     uint64_t self;
     uint64_t incarnation; /* 0: closed */
+    bool paused; /* cluster_paused(), in the last turn */
     bool alone, installing;
     bool stopping, stop_graceful;
     uint64_t stop_deadline_ms;

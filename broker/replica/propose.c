@@ -2,6 +2,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "broker/replica/internal.h"
+#include "broker/replica/pressure.h"
 
 #include <assert.h>
 
@@ -55,16 +56,8 @@ void replica_propose_part(struct replica *r, enum replica_part_kind kind,
         .kind = kind, .count = count, .owner = owner, .done = done};
 }
 
-/* Its disk, or its state outgrows the store. */
-static bool is_full(const struct replica *r)
-{
-    return cluster_full(r->cluster) || checkpoint_full(r->checkpoint);
-}
-
-/* The disk is full: who publishes hears so, and is not kept waiting. `rest`
- * gets the other commands, which wait; returns how many. A repeat of QoS 2 is
- * among them: refused, its packet id would be free for the client and not for
- * the machine, which would swallow the next message that has it. */
+/* Disk or memory is short: publishers are refused, and not kept waiting. `rest`
+ * gets the other commands; returns how many. */
 static uint32_t refuse_publishes(const struct replica *r,
                                  struct exchange_batch *b, struct buf *rest)
 {
@@ -77,10 +70,8 @@ static uint32_t refuse_publishes(const struct replica *r,
         int rc = command_next(&reader, &c);
         assert(rc == 1);
         if (c.type == COMMAND_PUBLISH &&
-            !machine_is_repeat(r->machine, &c.publish)) {
+            replica_refuses_publish(r, &c.publish)) {
             b->results[i].reason = REASON_QUOTA_EXCEEDED;
-            counter_add(COUNTER_MESSAGES_DROPPED, 1);
-            counter_add(COUNTER_DROPPED_STORAGE_FULL, 1);
         } else {
             buf_add(rest, start, (size_t)(reader.p - start));
             kept++;
@@ -111,7 +102,7 @@ void replica_take_batch(struct replica *r, struct exchange_batch *b)
         replica_post(r, b->worker, &b->item);
         return;
     }
-    if (is_full(r)) {
+    if (cluster_refusal(r->cluster) != CLUSTER_ACCEPTS) {
         take_batch_when_full(r, b);
         return;
     }
@@ -144,11 +135,12 @@ static bool is_beyond_limit(struct replica *r, struct bytes command)
            machine_is_full(r->machine, c.open.client_id);
 }
 
-static bool is_open(struct bytes command)
+static bool is_refused_open(const struct replica *r, struct bytes command)
 {
     struct reader reader = reader_of(command);
     struct command c;
-    return command_next(&reader, &c) == 1 && c.type == COMMAND_OPEN;
+    return command_next(&reader, &c) == 1 && c.type == COMMAND_OPEN &&
+           replica_refuses_open(r, &c.open);
 }
 
 void replica_refuse(struct replica *r, uint64_t conn, uint8_t reason)
@@ -215,9 +207,10 @@ void replica_take_command(struct replica *r, struct exchange_command *c)
     } else if (command_is_volatile(r, command)) {
         struct machine_result result;
         (void)replica_apply_volatile(r, command, &result, 1);
-    } else if (is_beyond_limit(r, command) ||
-               (is_full(r) && is_open(command))) {
+    } else if (is_beyond_limit(r, command)) {
         counter_add(COUNTER_CLIENT_REFUSED_LIMIT, 1);
+        replica_refuse(r, c->conn, REASON_QUOTA_EXCEEDED);
+    } else if (is_refused_open(r, command)) {
         replica_refuse(r, c->conn, REASON_QUOTA_EXCEEDED);
     } else {
         propose_command(r, command);
@@ -243,6 +236,14 @@ int replica_apply_volatile(struct replica *r, struct bytes batch,
 void replica_submit(struct replica *r, struct bytes command,
                     replica_done_fn *done, void *ctx)
 {
+    struct reader reader = reader_of(command);
+    struct command c;
+    if (done != NULL && cluster_refusal(r->cluster) != CLUSTER_ACCEPTS &&
+        command_next(&reader, &c) == 1 && c.type == COMMAND_PUBLISH &&
+        replica_refuses_publish(r, &c.publish)) {
+        done(ctx, 0, &(struct machine_result){.reason = REASON_QUOTA_EXCEEDED});
+        return;
+    }
     replica_propose_part(r, REPLICA_PART_SUBMIT, command, 1, ctx, done);
 }
 

@@ -35,7 +35,9 @@ static void applied(void *ctx, int status, const struct machine_result *result)
 static void submit(void *owner, struct exchange_call *call)
 {
     struct publishing *p = container_of(call, struct publishing, call);
-    replica_submit(owner, buf_bytes(&p->command), applied, p);
+    /* Never refused here: the plugin was told that it is accepted. */
+    replica_propose_part(owner, REPLICA_PART_SUBMIT, buf_bytes(&p->command), 1,
+                         p, applied);
 }
 
 /* Those that go on to receivers, if all are good. */
@@ -86,7 +88,9 @@ static bool compose(struct publishing *p, const struct avocet_message *m)
 bool replica_publish(void *replica, const struct avocet_message *m)
 {
     struct publishing *p = mem_zalloc(1, sizeof *p);
-    bool good = compose(p, m);
+    const struct cluster *cluster = replica_cluster(replica);
+    bool good = cluster_refusal(cluster) == CLUSTER_ACCEPTS &&
+                !*cluster_paused(cluster) && compose(p, m);
     size_t before = atomic_fetch_add(&waiting, 1);
     size_t bytes = atomic_fetch_add(&waiting_bytes, p->command.len);
     if (!good || before >= WAITING_MAX || bytes >= WAITING_SIZE) {

@@ -313,7 +313,7 @@ static void take_link_down(struct replica *r, struct exchange_node *x)
 static void receive(void *ctx, struct inbox_item *item)
 {
     struct replica *r = ctx;
-    switch ((enum exchange_type)item->type) {
+    switch (item->type) {
     case EXCHANGE_BATCH:
         replica_take_batch(r, (struct exchange_batch *)item);
         break;
@@ -335,16 +335,7 @@ static void receive(void *ctx, struct inbox_item *item)
     case EXCHANGE_LINK_DOWN:
         take_link_down(r, (struct exchange_node *)item);
         break;
-    case EXCHANGE_OPENED:
-    case EXCHANGE_CLOSE:
-    case EXCHANGE_DELIVERIES:
-    case EXCHANGE_NODES:
-    case EXCHANGE_INCARNATION:
-    case EXCHANGE_RIGHTS:
-    case EXCHANGE_MESH:
-    case EXCHANGE_FORWARD:
-    case EXCHANGE_SOCKET:
-    case EXCHANGE_ACCESS:
+    default:
         fatal("replica",
               "an item of type %u came to the cluster thread, which "
               "is one for workers",
@@ -366,11 +357,23 @@ static void stop_step(struct replica *r)
     }
 }
 
+/* Workers check for backpressure in each turn; any item wakes them. */
+static void pressure_step(struct replica *r)
+{
+    cluster_set_state_full(r->cluster, checkpoint_full(r->checkpoint));
+    bool paused = *cluster_paused(r->cluster);
+    if (r->paused && !paused) {
+        replica_send_nodes(r);
+    }
+    r->paused = paused;
+}
+
 /* Behind what the cluster did in this turn. What is proposed here goes out at
  * the start of the next one, so the loop does not block then. */
 static bool before_sleep(void *ctx)
 {
     struct replica *r = ctx;
+    pressure_step(r);
     replica_lead(r);
     replica_routes_flush(r);
     bool more = replica_subscribe_step(r);
@@ -685,7 +688,6 @@ struct cluster *replica_cluster(struct replica *r)
 void replica_status(const struct replica *r, struct cluster_status *out)
 {
     cluster_status(r->cluster, out);
-    out->full = out->full || checkpoint_full(r->checkpoint);
 }
 
 uint64_t replica_now_ms(const struct replica *r)

@@ -595,7 +595,8 @@ void mq_log_apply(struct mq_shared *s, const struct cluster_entry *e)
     log->index = e->index;
     log->routed_n = 0;
     log->denied = 0;
-    struct machine_at at = {e->index, e->stamp_ms, e->node, e->incarnation};
+    struct machine_at at = {e->index, e->stamp_ms, e->node, e->incarnation,
+                            e->level};
     int n = machine_apply(log->machine, &at, e->payload, results, RESULTS_MAX);
     if (n < 0 || n > RESULTS_MAX) {
         sim_fail("entry %llu cannot be applied: %s", (ull)e->index,
@@ -632,7 +633,8 @@ void mq_log_node(struct mq_shared *s, const struct cluster_entry *e,
                  uint64_t node, uint64_t incarnation, bool up)
 {
     struct mq_log *log = &s->log;
-    const struct machine_at at = {e->index, e->stamp_ms, node, incarnation};
+    const struct machine_at at = {e->index, e->stamp_ms, node, incarnation,
+                                  e->level};
     bool known =
         up ? log->live[node] >= incarnation : log->live[node] != incarnation;
     if (e->index < log->index || known) {
