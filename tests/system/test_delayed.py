@@ -1,5 +1,4 @@
-"""Delayed messages as clients see them. What users of other brokers complain
-about is listed in README.md, each with the test of this file that bears it.
+"""Delayed messages as clients see them.
 
 Early is an error always. Late is not: this may be a slow machine. That a message
 does not come is seen by one that is due behind it and does."""
@@ -376,7 +375,7 @@ class ClusterTest(Case):
         id = lines[1].split()[0]
         self.assertEqual(run("move", id, "+2h").stdout, "done\n")
         self.assertIn(id, run("list", "--from", "+1h", "--to", "+3h").stdout)
-        self.assertIn("eA==", run("show", id).stdout)
+        self.assertRegex(run("show", id).stdout, r"payload +x\n")
         self.assertEqual(run("cancel", id).stdout, "done\n")
         self.assertEqual(run("cancel", id).returncode, 1)
         self.assertEqual(run("cancel", "--topic", topic).stdout,

@@ -1,5 +1,4 @@
-"""Shared groups on three nodes: fair, complete, with nobody waited for. README.md
-says which complaints of other brokers' users these tests answer."""
+"""Shared groups on three nodes: fair, complete, with nobody waited for."""
 import collections
 import os
 import subprocess
