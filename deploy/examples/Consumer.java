@@ -9,9 +9,9 @@ import org.eclipse.paho.client.mqttv3.MqttMessage;
 import org.eclipse.paho.client.mqttv3.persist.MemoryPersistence;
 
 /**
- * Shares work with others, four messages at a time, and acknowledges each when
- * its work is done. What this program has not acknowledged when it dies,
- * another one gets.
+ * A member of two shared groups. It processes four messages at a time and
+ * acknowledges each when its work is done. If the program dies, its
+ * unacknowledged messages go to another member.
  *
  * <p>With Paho (Maven: org.eclipse.paho:org.eclipse.paho.client.mqttv3:1.2.5):
  *
@@ -28,11 +28,11 @@ public final class Consumer implements MqttCallback {
     private Consumer(String url, String id) throws MqttException {
         client = new MqttClient(url, id, new MemoryPersistence());
         client.setManualAcks(true);
-        // One callback for all: a listener for a filter would wait for topics
-        // that begin with "$share/", and hear nothing.
+        // Use one callback. A listener for a filter would wait for topics that
+        // begin with "$share/" and never receive a message.
         client.setCallback(this);
         MqttConnectOptions options = new MqttConnectOptions();
-        options.setCleanSession(false); // the subscriptions stay, too
+        options.setCleanSession(false); // makes the groups durable
         options.setAutomaticReconnect(true);
         client.connect(options);
         client.subscribe(FILTERS, QOS);
@@ -55,18 +55,18 @@ public final class Consumer implements MqttCallback {
             client.messageArrivedComplete(message.getId(), message.getQos());
             System.out.println("done " + what);
         } catch (InterruptedException | MqttException e) {
-            System.out.println("failed " + what + ": " + e); // it comes again
+            System.out.println("failed " + what + ": " + e); // not acknowledged
         }
     }
 
-    /** Yours comes here. A message of the example says how long it takes. */
+    /** Replace this. In the example, the payload is a duration in seconds. */
     private static void work(String seconds) throws InterruptedException {
         Thread.sleep(1000L * Integer.parseInt(seconds));
     }
 
     @Override
     public void connectionLost(Throwable why) {
-        System.out.println("lost " + why); // the library connects again
+        System.out.println("lost " + why); // the library reconnects
     }
 
     @Override

@@ -1,7 +1,7 @@
-/* Shares work with others. Paho for C acknowledges a message before it hands it
- * over, so that nobody else gets what this program had when it died; but it
- * keeps it in a file until on_message() returns 1, and hands it over again to
- * the next program of this name in this directory.
+/* A member of two shared groups. Paho for C acknowledges a message before it
+ * calls on_message(), so no other member gets it if this program dies. Instead,
+ * the library keeps it in a file until on_message() returns 1, and passes it to
+ * the next process with the same client id in this directory.
  *
  *     cc -o consumer consumer.c -lpaho-mqtt3c          (libpaho-mqtt-dev 1.3)
  *     ./consumer tcp://127.0.0.1:1883 worker-1 */
@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-/* Yours comes here. A message of the example says how long it takes. */
+/* Replace this. In the example, the payload is a duration in seconds. */
 static void work(const char *seconds)
 {
     sleep((unsigned)strtoul(seconds, NULL, 10));
@@ -19,7 +19,7 @@ static void work(const char *seconds)
 static int on_message(void *context, char *topic, int topic_length,
                       MQTTClient_message *message)
 {
-    char payload[256]; /* has no terminator of its own */
+    char payload[256]; /* the message is not NUL-terminated */
     (void)context;
     (void)topic_length;
     snprintf(payload, sizeof payload, "%.*s", message->payloadlen,

@@ -1,7 +1,7 @@
 #!/usr/bin/env node
-// Shares work with others, one message at a time, and acknowledges each when its
-// work is done. What this program has not acknowledged when it dies, another one
-// gets.
+// A member of two shared groups. It processes one message at a time and
+// acknowledges it when the work is done. If the program dies, its unacknowledged
+// messages go to another member.
 //
 //     consumer.js mqtt://127.0.0.1:1883 worker-1       (npm: mqtt 4 or 5)
 'use strict'
@@ -9,7 +9,7 @@ const mqtt = require('mqtt')
 
 const FILTERS = ['$queue/jobs', '$share/mail/orders/+']
 
-// Yours comes here. A message of the example says how long it takes.
+// Replace this. In the example, the payload is a duration in seconds.
 function work (seconds) {
   return new Promise(resolve => setTimeout(resolve, 1000 * Number(seconds)))
 }
@@ -18,7 +18,7 @@ const [url, clientId] = process.argv.slice(2)
 const client = mqtt.connect(url, {
   clientId,
   clean: false,
-  keepalive: 600 // nothing else is read meanwhile: longer than any work takes
+  keepalive: 600 // must exceed the longest job: nothing is read during one
 })
 
 client.on('connect', () => client.subscribe(FILTERS, { qos: 1 }))

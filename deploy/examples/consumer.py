@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Shares work with others, one message at a time, and acknowledges each when its
-work is done. What this program has not acknowledged when it dies, another one
-gets.
+"""A member of two shared groups. It processes one message at a time and
+acknowledges it when the work is done. If the program dies, its unacknowledged
+messages go to another member.
 
     consumer.py 127.0.0.1 1883 worker-1          (python3-paho-mqtt 1.6)"""
 import sys
@@ -13,7 +13,7 @@ FILTERS = [("$queue/jobs", 1), ("$share/mail/orders/+", 1)]
 
 
 def work(seconds):
-    """Yours comes here. A message of the example says how long it takes."""
+    """Replace this. In the example, the payload is a duration in seconds."""
     time.sleep(int(seconds))
 
 
@@ -25,7 +25,7 @@ def on_connect(client, _userdata, _flags, code):
 
 def on_message(_client, _userdata, message):
     """The library acknowledges when this has returned. An exception ends the
-    program, and the message comes again."""
+    program, and the message is redelivered."""
     what = message.topic + " " + message.payload.decode()
     print("begin", what, flush=True)
     work(message.payload)

@@ -1,4 +1,4 @@
-# Dapr's publish and subscribe over MQTT. Also for type pubsub.mqtt, of older
+# A Dapr pub/sub component. The type is pubsub.mqtt in older Dapr
 # releases. docs/clients.md shows how to create the secret "mqtt".
 apiVersion: dapr.io/v1alpha1
 kind: Component
@@ -10,12 +10,12 @@ spec:
   metadata:
     - name: url # ssl://USER:PASSWORD@mqtt.example.org:8883
       secretKeyRef: {name: mqtt, key: url}
-    # The client id. Replicas of one name would take the connection from one
-    # another: each needs its own.
+    # The client id. Each replica needs its own, or they take over each other's
+    # session.
     - name: consumerID
       value: "{podName}"
-    # What comes while the program is away waits for it. That is right for a
-    # StatefulSet, whose names come again; elsewhere say "true".
+    # A persistent session suits a StatefulSet, whose pod names are stable. For
+    # other workloads use "true" and declare the group.
     - name: cleanSession
       value: "false"
     - name: qos

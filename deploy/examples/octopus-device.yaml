@@ -1,5 +1,5 @@
-# A device of Rancher's Octopus that tells its state over MQTT: the part below
-# "mqtt" is the same for every adaptor. The secret: see docs/clients.md.
+# A Rancher Octopus device that reports its state over MQTT. The "mqtt" section is
+# the same for every adaptor. docs/clients.md shows how to create the secret.
 apiVersion: edge.cattle.io/v1alpha1
 kind: DeviceLink
 metadata:
