@@ -1,10 +1,12 @@
 #include "base/clock.h"
 #include "base/counter.h"
+#include "base/discard.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "broker/mesh/private.h"
 
 #include <assert.h>
+#include <stdio.h>
 #include <string.h>
 
 /* Encoded ahead of what the socket has taken. */
@@ -60,9 +62,22 @@ static void keep_lost(struct mesh *m, const struct mesh_out *out)
                            .sent = out->sent};
 }
 
+static void report_shed(struct mesh_link *l)
+{
+    if (l->shed == 0) {
+        return;
+    }
+    char name[48];
+    (void)snprintf(name, sizeof name, "link to node %llu",
+                   (unsigned long long)l->node);
+    discard_note(COUNTER_MESH_DROPPED, bytes_str(name), l->shed);
+    l->shed = 0;
+}
+
 void mesh_link_destroy(struct mesh_link *l, bool left)
 {
     mesh_dial_close(l);
+    report_shed(l);
     while (l->first != NULL) {
         if (left && l->first->data.group != 0) {
             keep_lost(l->mesh, l->first);
@@ -217,6 +232,7 @@ void mesh_link_tick(struct mesh_link *l, uint64_t now_ms)
 {
     struct mesh *m = l->mesh;
     uint64_t limit = m->opt.unreachable_ms;
+    report_shed(l);
     bool silent = now_ms - l->heard_ms >= limit;
     bool stuck = l->state != MESH_LINK_WAITING && now_ms - l->began_ms >= limit;
     if (l->state == MESH_LINK_UP ? silent : stuck) {

@@ -255,6 +255,7 @@ bool mesh_send(struct mesh *m, uint64_t nodes, struct message *msg,
         if (msg->qos == 0 &&
             !mesh_link_has_room(l, size + m->opt.link_bytes_max / 2)) {
             counter_add(COUNTER_MESH_DROPPED, 1);
+            l->shed++;
             continue;
         }
         if (t != NULL) {

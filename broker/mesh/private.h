@@ -74,6 +74,7 @@ struct mesh_link {
     struct mesh_out *next;         /* first one not yet on this connection */
     uint64_t next_seq;
     size_t bytes;    /* of all frames */
+    uint64_t shed;   /* QoS 0 messages dropped since the last tick */
     bool was_full;   /* somebody was refused */
     bool complained; /* about this outage */
 };

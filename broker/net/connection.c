@@ -415,6 +415,10 @@ static void end_closing(struct connections *cs)
         struct connection *c = first(&cs->closing);
         end_session(c);
         connection_forget_kept(c);
+        if (c->out.bytes > OUTBOX_WRITE_AT && cs->host->pool.ledger.pressure) {
+            connection_kill(c); /* its output is memory that the node needs */
+            continue;
+        }
         if (c->broken || (c->out.bytes == 0 && !c->ended)) {
             connection_kill(c); /* nothing that a reset could destroy */
             continue;

@@ -126,7 +126,7 @@ static void judge_stalled(struct connection *c)
 void connection_flush(struct connection *c)
 {
     size_t limit = c->set->host->limits.outbox_bytes_max;
-    bool was_full = c->writing || c->out.bytes > limit;
+    bool was_full = c->writing || c->out.awaited || c->out.bytes > limit;
     connection_write(c);
     if (is_gone(c)) {
         return;

@@ -1,5 +1,6 @@
 #include "broker/net/worker_private.h"
 
+#include "base/budget.h"
 #include "base/clock.h"
 #include "base/counter.h"
 #include "base/error.h"
@@ -175,6 +176,28 @@ static void gather(struct worker *w)
     } while (w->connections.busy);
 }
 
+/* The parts of memory_limit that the buffers of connections may take. They
+ * shrink when the node is near the limit. */
+static void share_budget(struct worker *w)
+{
+    uint64_t limit = budget_limit();
+    w->host.pool.ledger.limit = limit / (budget_is_tight() ? 16 : 4);
+}
+
+static void on_wake(evutil_socket_t fd, short what, void *arg)
+{
+    /* The iteration that follows does the work. */
+}
+
+static void schedule_wake(struct worker *w)
+{
+    struct timeval after = {.tv_usec = SESSION_PAUSE_CHECK_MS * 1000};
+    if (w->host.pausing && !evtimer_pending(w->wake, NULL) &&
+        event_add(w->wake, &after) != 0) {
+        fatal("net", "cannot add an event to the event base");
+    }
+}
+
 static void end_turn(struct worker *w)
 {
     connections_end_sessions(&w->connections);
@@ -184,6 +207,9 @@ static void end_turn(struct worker *w)
     }
     connections_flush(&w->connections);
     connections_reap(&w->connections);
+    share_budget(w);
+    session_host_shed(&w->host);
+    schedule_wake(w);
 }
 
 /* Polls without sleeping for a while, where the last gap was that short. True
@@ -335,7 +361,8 @@ struct worker *worker_create(const struct worker_options *opt)
     w->inbox = inbox_create(w->base, on_item, w);
     w->opener = opener_create(opt->number);
     w->tick = event_new(w->base, -1, EV_PERSIST, on_tick, w);
-    if (w->tick == NULL) {
+    w->wake = evtimer_new(w->base, on_wake, w);
+    if (w->tick == NULL || w->wake == NULL) {
         fatal("net", "cannot make an event");
     }
     open_host(w);
@@ -439,6 +466,7 @@ void worker_destroy(struct worker *w)
     router_destroy(w->host.router);
     outbox_pool_close(&w->host.pool);
     event_free(w->tick);
+    event_free(w->wake);
     event_base_free(w->base);
     worker_free_listeners(w);
     admission_destroy(w->own_admission);

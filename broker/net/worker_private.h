@@ -28,6 +28,7 @@ struct worker {
     struct tls_context **tls;          /* references; NULL: no TLS */
     unsigned next_worker;              /* for accepted sockets handed round */
     struct event *tick;
+    struct event *wake; /* ends the wait while publishers are paused */
 
     bool ended;    /* the loop is left */
     bool stopping; /* DISCONNECT was sent to all */

@@ -33,6 +33,14 @@ static void subscribe_free(struct exchange_subscribe *s)
     mem_free(s);
 }
 
+static void replay_free(struct exchange_replay *x)
+{
+    buf_close(&x->text);
+    buf_close(&x->cursor);
+    mem_free(x->filters);
+    mem_free(x);
+}
+
 static void opened_free(struct exchange_opened *o)
 {
     buf_close(&o->text);
@@ -109,6 +117,10 @@ void exchange_free(struct inbox_item *item)
         return;
     }
     assert(item->type != EXCHANGE_CALL);
+    if (item->type == EXCHANGE_REPLAY) {
+        replay_free(AS(exchange_replay, item));
+        return;
+    }
     switch ((enum exchange_type)item->type) {
     case EXCHANGE_BATCH:
         batch_free(AS(exchange_batch, item));

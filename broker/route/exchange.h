@@ -9,6 +9,7 @@
 
 #include "base/bytes.h"
 #include "base/inbox.h"
+#include "base/list.h"
 #include "base/tls/channel.h"
 #include "broker/mqtt/message.h"
 
@@ -46,6 +47,9 @@ enum exchange_type {
     EXCHANGE_CALL = 96, /* exchange_call, returns if reply_to is set */
     EXCHANGE_ACCESS,    /* exchange_access, given: to a worker */
 };
+
+/* exchange_replay, given in both directions */
+#define EXCHANGE_REPLAY 6
 
 /* ---- commands for the log */
 /* Commands PUBLISH, RELEASE, ACK encoded one behind the other; always through
@@ -120,6 +124,25 @@ struct exchange_subscribe {
     uint32_t count;
 };
 
+/* The position of an unfinished replay of retained messages. The cluster thread
+ * sends it behind a slice of EXCHANGE_RETAINED deliveries. The worker sends it
+ * back when the client is ready for the next slice. */
+#define EXCHANGE_REPLAY_MESSAGES 512u       /* a slice ends at this many */
+#define EXCHANGE_REPLAY_BYTES    (1u << 20) /* or once it is this large */
+struct exchange_replay {
+    struct inbox_item item;
+    uint64_t conn;
+    uint64_t taken; /* log index: what was retained later is delivered live */
+    bool durable;
+    bool requested; /* by the worker: it returns even when it is finished */
+    struct buf text;
+    struct exchange_filter *filters; /* those with reason 0x11 are skipped */
+    uint32_t count, position;        /* position == count: finished */
+    struct buf cursor; /* the last topic sent for filters[position] */
+    struct list link;  /* this and `removals` are the worker's */
+    uint32_t removals;
+};
+
 struct exchange_applied {
     struct inbox_item item;
     unsigned worker;
@@ -152,6 +175,10 @@ enum exchange_delivery_kind {
     EXCHANGE_PUBLISH,  /* log-path message for this worker's subscriptions */
     EXCHANGE_MEMBER,   /* to one group member (conn), entry 0 or to be acked */
     EXCHANGE_RETAINED, /* retained copy for (conn, filter) */
+    /* A message of QoS >= 1 was not passed to this worker. The clean sessions
+     * that missed it are the group member `conn`; or, without one, those that
+     * subscribe to the topic of `message`; or, without one, any. */
+    EXCHANGE_GAP,
 };
 struct exchange_delivery {
     uint8_t kind;
@@ -266,6 +293,7 @@ struct exchange_forward {
         struct message *message; /* a reference */
         uint64_t conn;
         uint64_t group, member;
+        bool one_route; /* the publisher's messages go to this worker only */
     } * v;
 };
 struct exchange_socket {

@@ -1,3 +1,4 @@
+#include "broker/session/acks.h"
 #include "base/mem.h"
 #include "broker/session/internal.h"
 
@@ -77,6 +78,9 @@ static void record_pubrec(struct session *s, uint16_t id, uint8_t reason)
 
 INLINED void send(struct session *s, uint8_t type, uint16_t id, uint8_t reason)
 {
+    if (s->state == SESSION_CLOSING) {
+        return; /* its own message overflowed its queue */
+    }
     if (reason >= 0x80 && s->version != MQTT_5_0) {
         /* 3.x has no refusal, and an acknowledgement would be a lie
          * ([MQTT-4.8.0-2] of 3.1.1). */

@@ -1,6 +1,7 @@
 #include "broker/session/apart.h"
 
 #include "base/log.h"
+#include "broker/session/acks.h"
 #include "broker/session/internal.h"
 
 /* Nobody else has anything of it: no session, will or membership that others

@@ -1,6 +1,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/planted.h"
+#include "broker/session/acks.h"
 #include "broker/session/forward.h"
 
 #include <assert.h>

@@ -2,6 +2,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "broker/session/hooks.h"
+#include "broker/session/returns.h"
 #include "broker/session/system_internal.h"
 
 #include <assert.h>

@@ -1,7 +1,9 @@
+#include "base/discard.h"
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/planted.h"
 #include "broker/session/internal.h"
+#include "broker/session/overflow.h"
 
 #include <assert.h>
 #include <string.h>
@@ -148,6 +150,7 @@ static bool too_large(struct session *s)
     session_extra(s)->dropped_too_large++;
     counter_add(COUNTER_DELIVERY_DROPPED, 1);
     counter_add(COUNTER_DELIVERY_DROPPED_TOO_LARGE, 1);
+    discard_note(COUNTER_DELIVERY_DROPPED_TOO_LARGE, session_client_id(s), 1);
     return false;
 }
 
@@ -305,34 +308,28 @@ bool delivery_write(struct session *s, struct publication *p,
 
 /* ---- QoS 0 */
 
-static void drop_qos0(struct session *s)
+static __attribute__((noinline)) void give_qos0_behind(struct session *s,
+                                                       struct publication *p,
+                                                       const struct delivery *d)
 {
-    session_extra(s)->dropped_queue_full++;
-    counter_add(COUNTER_DELIVERY_DROPPED, 1);
-    counter_add(COUNTER_DELIVERY_DROPPED_QOS0, 1);
-}
-
-/* A receiver that lags: its publishers on this worker wait a while; then, or
- * beyond its limit, it goes without. */
-static bool lags(struct session *s)
-{
-    if (s->out->bytes > s->host->limits.outbox_bytes_max) {
-        return true;
+    if (overflow_drops_qos0(s)) {
+        return;
     }
-    if (!s->slow) {
-        host_state(s->host)->slow_conn = s->conn;
+    if (s->in_order) {
+        window_queue_qos0(s, p, d);
+    } else {
+        delivery_write(s, p, d);
     }
-    return s->slow;
 }
 
 void delivery_qos0(struct session *s, struct publication *p,
                    const struct delivery *d)
 {
-    if (s->out->bytes > SLOW_BYTES && lags(s)) {
-        drop_qos0(s);
-        return;
+    if (s->out->bytes > OUTBOX_PRESSURE_BYTES || s->in_order) {
+        give_qos0_behind(s, p, d);
+    } else {
+        delivery_write(s, p, d);
     }
-    delivery_write(s, p, d);
 }
 
 /* ---- fan-out */
@@ -572,6 +569,8 @@ static void fanout_merged(struct session_host *h, struct publication *p,
 void delivery_fanout(struct session_host *h, struct publication *p,
                      const struct router_match *match)
 {
+    host_state(h)->one_subscriber =
+        match->only != NULL && match->only->receiver_count == 1;
     if (match->only != NULL) {
         fanout_one(p, match->only);
     } else if (match->receivers) {

@@ -13,8 +13,9 @@
  * What other nodes send counts as one publisher of the worker that has received
  * it, whose links then wait; but not for lagging receivers: they would hold up
  * everybody on those nodes. */
-#include "base/mem.h"
 #include "broker/session/forward.h"
+#include "base/mem.h"
+#include "broker/session/backpressure.h"
 
 #include <assert.h>
 
@@ -24,7 +25,7 @@
 /* A credit that waits for a receiver. */
 struct lagging {
     struct list link;
-    uint64_t receiver, deadline_ms;
+    struct pause pause;
     uint64_t publisher, bytes;
 };
 
@@ -61,7 +62,9 @@ void forward_add(struct session_host *h, unsigned worker, struct message *m,
     struct exchange_forwarded entry = {.message = message_ref(m),
                                        .conn = conn,
                                        .group = group,
-                                       .member = member};
+                                       .member = member,
+                                       .one_route = st->publishing != 0 &&
+                                                    st->one_route};
     add(h, worker, &entry);
     counter_add(COUNTER_MESSAGES_FORWARD, 1);
 }
@@ -136,16 +139,16 @@ static void defer_credit(struct session_host *h, uint64_t publisher,
         list_empty(&st->lagging)
             ? NULL
             : container_of(st->lagging.prev, struct lagging, link);
-    if (last != NULL && last->receiver == st->slow_conn &&
+    if (last != NULL && last->pause.subscriber == st->pause.subscriber &&
+        last->pause.exclusive == st->pause.exclusive &&
         last->publisher == publisher) {
         last->bytes += bytes;
         return;
     }
     struct lagging *l = mem_alloc(sizeof(*l));
-    *l = (struct lagging){.receiver = st->slow_conn,
-                          .deadline_ms = h->now_ms + SLOW_HOLD_MS,
-                          .publisher = publisher,
-                          .bytes = bytes};
+    *l = (struct lagging){
+        .pause = st->pause, .publisher = publisher, .bytes = bytes};
+    backpressure_engage(h, &l->pause);
     list_push_back(&st->lagging, &l->link);
 }
 
@@ -153,7 +156,7 @@ void forward_check(struct session_host *h)
 {
     LIST_FOREACH_SAFE (it, &host_state(h)->lagging) {
         struct lagging *l = container_of(it, struct lagging, link);
-        if (!host_still_lags(h, l->receiver, l->deadline_ms)) {
+        if (!backpressure_continues(h, &l->pause)) {
             give_credit(h, l->publisher, l->bytes);
             list_remove(&l->link);
             mem_free(l);
@@ -172,7 +175,8 @@ static void take_message(struct session_host *h,
                          const struct exchange_forwarded *x)
 {
     struct host_state *st = host_state(h);
-    st->slow_conn = 0;
+    st->pause.subscriber = 0;
+    st->one_route = x->one_route;
     st->forwarding = is_mesh(x->conn) ? 0 : x->conn;
     if (x->group == FORWARD_RUN) {
         run_forwarded(h, x->message, x->member != 0);
@@ -205,7 +209,7 @@ void forward_take(struct session_host *h, struct exchange_forward *f)
             publisher = x->conn;
             bytes = 0;
         }
-        if (st->slow_conn != 0 && publisher != 0 && !is_mesh(publisher)) {
+        if (st->pause.subscriber != 0) {
             defer_credit(h, publisher, cost(x->message));
         } else {
             bytes += cost(x->message);

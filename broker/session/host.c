@@ -1,7 +1,12 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/planted.h"
+#include "broker/session/acks.h"
+#include "broker/session/backpressure.h"
 #include "broker/session/forward.h"
+#include "broker/session/overflow.h"
+#include "broker/session/replay.h"
+#include "broker/session/returns.h"
 #include "broker/session/system_internal.h"
 
 #include <assert.h>
@@ -14,6 +19,7 @@ void session_host_init(struct session_host *h)
     }
     list_init(&st->retries);
     list_init(&st->lagging);
+    list_init(&st->lags);
     list_init(&st->returning);
     st->applied_wanted = UINT64_MAX;
     st->ticket_first = 1; /* 0: nobody waits (mesh.h) */
@@ -127,52 +133,11 @@ void session_host_flush(struct session_host *h)
     if (!list_empty(&st->held[HOLD_LEASE]) && host_has_lease(h)) {
         hold_release_all(h, HOLD_LEASE);
     }
-    if (!list_empty(&st->held[HOLD_SLOW]) || !list_empty(&st->lagging)) {
-        host_slow_check(h);
-    }
+    backpressure_check(h);
     if (!list_empty(&st->held[HOLD_RATE])) {
         release_rate(h);
     }
     forward_post(h); /* credits that were found just now */
-}
-
-/* ---- held by a receiver that does not read */
-
-static bool lags(const struct session_host *h, const struct session *s)
-{
-    uint32_t max = h->limits.queued_max;
-    uint64_t max_bytes = h->limits.queued_bytes_max;
-    const struct window_queue *q = s->waiting;
-    return s->out->bytes > SLOW_BYTES / 2 ||
-           (max != 0 && q != NULL && q->count > max / 4) ||
-           (max_bytes != 0 && q != NULL && q->bytes > max_bytes / 4);
-}
-
-bool host_still_lags(struct session_host *h, uint64_t conn,
-                     uint64_t deadline_ms)
-{
-    struct session *s = session_by_conn(h, conn);
-    if (s == NULL || s->state != SESSION_CONNECTED || !lags(h, s)) {
-        return false;
-    }
-    if (h->now_ms < deadline_ms) {
-        return true;
-    }
-    s->slow = true;
-    return false;
-}
-
-void host_slow_check(struct session_host *h)
-{
-    struct list *held = &host_state(h)->held[HOLD_SLOW];
-    LIST_FOREACH_SAFE (it, held) {
-        struct session *s = container_of(it, struct session, hold_link);
-        const struct publisher *p = s->publisher;
-        if (!host_still_lags(h, p->hold_conn, p->hold_until_ms)) {
-            hold_release(s);
-        }
-    }
-    forward_check(h);
 }
 
 /* ---- items of other threads */
@@ -209,33 +174,6 @@ void host_give_all(struct session_host *h, struct message *m, bool logged)
     delivery_fanout(h, &p, match);
 }
 
-/* A retained message for a new subscription. */
-static void take_retained(struct session *s, struct exchange_delivery *x)
-{
-    if (delivery_expired(s->host, x->message)) {
-        return;
-    }
-    struct publication p;
-    publication_of(&p, s->host, x->message);
-    if (!rights_may_have(s, &p, x->qos, x->retain)) {
-        rights_count_denied();
-        return;
-    }
-    struct delivery d = {.ids = &x->subscription_id,
-                         .id_count = x->subscription_id != 0,
-                         .qos = x->qos,
-                         .retain = x->retain};
-    /* To a durable session the machine delivers QoS >= 1 by number. */
-    assert(x->qos == 0 || !s->durable);
-    if (x->qos == 0) {
-        delivery_qos0(s, &p, &d);
-    } else {
-        host_state(s->host)->replaying = true;
-        window_give(s, &p, &d, NULL);
-        host_state(s->host)->replaying = false;
-    }
-}
-
 static void take_delivery(struct session_host *h, struct exchange_delivery *x)
 {
     if (x->kind == EXCHANGE_PUBLISH) {
@@ -267,8 +205,11 @@ static void take_delivery(struct session_host *h, struct exchange_delivery *x)
         break;
     case EXCHANGE_RETAINED:
         if (connected) {
-            take_retained(s, x);
+            replay_give(s, x->message, x->qos, x->subscription_id);
         }
+        break;
+    case EXCHANGE_GAP:
+        overflow_gap(h, x);
         break;
     }
 }
@@ -278,7 +219,8 @@ static void take_deliveries(struct session_host *h,
 {
     size_t lost = PLANTED(drop_last) && d->count > 4 ? 1 : 0;
     const struct exchange_delivery *oldest = d->v; /* nobody sends none */
-    if (oldest->message != NULL && oldest->kind != EXCHANGE_RETAINED) {
+    if (oldest->message != NULL && oldest->kind != EXCHANGE_RETAINED &&
+        oldest->kind != EXCHANGE_GAP) {
         latency_add(LATENCY_DELIVERY, oldest->message->published_ms,
                     host_cluster_ms(h));
     }
@@ -350,6 +292,9 @@ void session_host_receive(struct session_host *h, struct inbox_item *item)
     }
     case EXCHANGE_SUBSCRIBE:
         subscribe_back(h, container_of(item, struct exchange_subscribe, item));
+        return;
+    case EXCHANGE_REPLAY:
+        replay_take(h, container_of(item, struct exchange_replay, item));
         return;
     case EXCHANGE_APPLIED:
         take_applied(h, container_of(item, struct exchange_applied, item));
@@ -446,6 +391,24 @@ bool session_mesh_received(void *host, struct message *m, uint64_t group,
     return true;
 }
 
+uint64_t ticket_take(struct session_host *h, const struct ticket *t)
+{
+    struct host_state *st = host_state(h);
+    if (st->ticket_next - st->ticket_first == st->ticket_cap) {
+        size_t cap = st->ticket_cap == 0 ? 64 : st->ticket_cap * 2;
+        struct ticket *grown = mem_zalloc(cap, sizeof(*grown));
+        for (uint64_t i = st->ticket_first; i != st->ticket_next; i++) {
+            grown[i & (cap - 1)] = st->tickets[i & (st->ticket_cap - 1)];
+        }
+        mem_free(st->tickets);
+        st->tickets = grown;
+        st->ticket_cap = cap;
+    }
+    uint64_t ticket = st->ticket_next++;
+    st->tickets[ticket & (st->ticket_cap - 1)] = *t;
+    return ticket;
+}
+
 void session_mesh_acked(void *host, uint64_t number)
 {
     struct session_host *h = host;
@@ -529,5 +492,5 @@ void session_host_tick(struct session_host *h)
     end_unanswered(h);
     rights_end_overdue(h);
     release_rate(h);
-    host_slow_check(h);
+    backpressure_tick(h);
 }

@@ -60,17 +60,6 @@
 /* Acknowledgement ranges after which they are proposed though an earlier
  * command is under way. */
 #define RETURNS_RANGES_MAX 1000u
-/* A receiver with more unwritten bytes holds back publishers on its worker,
- * for at most this long. */
-#define SLOW_BYTES   (1u << 20)
-#define SLOW_HOLD_MS 5000u
-/* A queue may grow by so much beyond its limits while those who fill it are
- * being held back. */
-#define QUEUE_GRACE       16384u
-#define QUEUE_GRACE_BYTES (16u << 20)
-/* So many retained messages may wait for a new subscriber; their bodies are
- * the store's. */
-#define QUEUE_RETAINED_MAX 65536u
 /* Clients held for their rate are looked at so often. */
 #define RATE_LOOK_MS 50u
 
@@ -95,7 +84,7 @@ enum session_hold {
     HOLD_MESH,     /* a link is full */
     HOLD_SLOW,     /* a receiver on this worker does not read */
     HOLD_FORWARD,  /* other workers have much of it, or lag */
-    HOLD_ORDER,    /* frames on the topic are unacknowledged */
+    HOLD_ORDER,    /* its next packet would overtake an earlier message */
     HOLD_ACKS,     /* too many messages not acknowledged by us */
     HOLD_REQUESTS, /* too many SUBSCRIBEs under way */
     HOLD_ACCESS,   /* a question about its rights is not answered */
@@ -124,12 +113,14 @@ struct window_item {
     uint8_t kind; /* enum inflight_kind */
     uint8_t qos;
     bool retain, dup;
+    bool replayed; /* a retained message for a new subscription */
 };
 
 struct window_queue {
     struct window_item *v;
     uint32_t cap, head, count; /* ring */
-    uint64_t bytes;
+    uint32_t live, replayed;   /* of count; the rest are live at QoS 0 */
+    uint64_t bytes, replay_bytes, qos0_bytes; /* of these three */
     uint64_t purge_ms; /* not before this */
 };
 
@@ -141,6 +132,13 @@ struct ack_slot {
     uint8_t reason;
     uint8_t type : 4; /* PACKET_PUBACK, PACKET_PUBREC */
     uint8_t path : 4; /* enum pending_path; PENDING_PATHS: none */
+};
+
+/* A publisher waits for a subscriber that lags: see backpressure.h. */
+struct pause {
+    uint64_t subscriber; /* its conn; 0: none */
+    uint64_t until_ms;
+    bool exclusive;
 };
 
 #define ROUTE_ENTRIES 4u
@@ -169,9 +167,12 @@ struct publisher {
      * when the first PUBLISH came: other nodes hold what goes past the log
      * until they are as far. */
     uint64_t log_index;
-    uint64_t messages;                 /* received */
-    uint64_t forwarded;                /* bytes with other workers */
-    uint64_t hold_conn, hold_until_ms; /* HOLD_SLOW: for whom, how long */
+    uint64_t messages;       /* received */
+    uint64_t forwarded;      /* bytes with other workers */
+    uint64_t hold_until_ms;  /* HOLD_LEASE */
+    struct pause pause;      /* HOLD_SLOW */
+    const void *last_filter; /* that a message matched; only compared */
+    bool several_filters;
 };
 
 /* What a session needs once it was sent a message of QoS >= 1. */
@@ -242,6 +243,9 @@ struct session_extra {
     char *proved;              /* user name, by the transport */
     struct share_room **rooms; /* references, room_count */
     uint32_t dropped_queue_full, dropped_expired, dropped_too_large;
+    struct lag *lag;
+    struct replays *replays;
+    bool overflowed; /* it was disconnected for its backlog */
     uint16_t mount_len;
     uint16_t alias_out_max; /* 0: none are given */
     uint32_t ticket;        /* HOLD_ACCESS: of the question */
@@ -271,7 +275,8 @@ struct session {
     bool plain;      /* connected, and takes what it subscribed to as it is: no
                         right is to be asked, form is not FORM_OWN */
     uint8_t form;    /* FORM_… */
-    bool slow;       /* holds nobody back any more until it drained */
+    bool lagging : 1;  /* see backpressure.h */
+    bool in_order : 1; /* QoS 0 queues too, behind retained messages */
     uint16_t window; /* QoS >= 1 messages under way at most */
     uint16_t next_id;
     uint32_t unacked; /* under way */
@@ -384,7 +389,14 @@ struct host_state {
     size_t target_count, target_cap;
     uint32_t *ids;
     size_t id_count, id_cap;
-    uint64_t slow_conn; /* a receiver that lagged in this publication */
+    struct pause pause;             /* that this publication asks for */
+    bool one_route, one_subscriber; /* both: that pause is exclusive */
+    struct pause_allowance {
+        uint64_t refill_ms, updated_ms; /* time until it is full again */
+        bool in_use;
+    } allowance;
+    struct list lags;
+    uint64_t shed_after_ms;
 
     /* tickets first..next-1; ring, cap a power of two; conn 0: done */
     struct ticket *tickets;
@@ -397,7 +409,6 @@ struct host_state {
     bool from_mesh;          /* or of another node */
     uint64_t mesh_forwarded; /* bytes for other workers, without credit yet */
     bool mesh_held;          /* links wait for that */
-    bool replaying;          /* retained messages are being delivered */
     struct apart apart;
 
     /* acknowledgements for the machine */
@@ -606,29 +617,6 @@ size_t run_take(struct session *s, struct bytes in, int *taken);
 /* A run of another worker's publisher: the payload is its packets. */
 void run_forwarded(struct session_host *h, const struct message *m, bool v5);
 
-/* acks.c */
-bool acks_idle(const struct session *s);
-/* Reserves the next place in the order; returns its slot number. */
-uint32_t acks_reserve(struct session *s, uint8_t type, uint16_t id,
-                      uint32_t hash, enum pending_path path, uint32_t waits);
-/* Acknowledges at once, or when those before it are. */
-void acks_ready(struct session *s, uint8_t type, uint16_t id, uint8_t reason);
-/* One of the answers that a slot waits for. */
-void acks_answer(struct session *s, uint32_t slot, uint8_t reason);
-/* A QoS 0 message, which nobody answers, is there: its topic is free. */
-void acks_unanswered(struct session *s, uint32_t hash, enum pending_path path);
-/* Takes back the slot reserved last. */
-void acks_cancel(struct session *s, uint32_t slot);
-/* A slot waits for one more answer. */
-void acks_expect(struct session *s, uint32_t slot);
-/* Inbound messages of QoS >= 1 that are not finished. */
-uint32_t acks_open(const struct session *s);
-/* Does a packet id belong to one of QoS 2? */
-bool acks_id_busy(const struct session *s, uint16_t id);
-int acks_take_pubrel(struct session *s, const struct packet_header *h,
-                     struct bytes body);
-void acks_released(struct session *s, uint16_t id, uint8_t reason);
-
 /* delivery.c */
 void publication_of(struct publication *p, const struct session_host *h,
                     struct message *m);
@@ -678,30 +666,14 @@ void window_give(struct session *s, struct publication *p, struct delivery *d,
                  struct inflight_shared *shared);
 /* A delivery of the machine to a durable session. */
 void window_deliver(struct session *s, struct exchange_delivery *d);
+/* See replay.h: a retained message, and a live one of QoS 0 behind those. */
+void window_replay(struct session *s, struct message *m, uint8_t qos,
+                   uint32_t subscription_id);
+void window_queue_qos0(struct session *s, struct publication *p,
+                       const struct delivery *d);
 /* Sends what waits, as far as there is room. */
 void window_pump(struct session *s);
 void window_close(struct session *s);
-
-/* returns.c */
-int returns_take_puback(struct session *s, const struct packet_header *h,
-                        struct bytes body);
-/* PUBREC, PUBCOMP. */
-int returns_take_qos2(struct session *s, const struct packet_header *h,
-                      struct bytes body);
-void returns_pubrel(struct session *s, uint64_t seq);
-/* One sequence number of a durable session. */
-void returns_add(struct session *s, uint64_t seq, enum command_ack_kind kind);
-void returns_add_group(struct session_host *h, uint64_t group, uint64_t entry);
-/* As above, by a member, who shows that it is there. */
-void returns_add_member(struct session *s, uint64_t group, uint64_t entry);
-/* By one that has no right to it. */
-void returns_refuse_member(struct session *s, uint64_t group, uint64_t entry);
-/* Moves the session's open range into the command being built. */
-void returns_close(struct session *s);
-/* Proposes what gathered, if it is time, or `now`. */
-void returns_post(struct session_host *h, bool now);
-/* A batch came back: true if it was one of acknowledgements. */
-bool returns_batch_back(struct session_host *h, struct exchange_batch *b);
 
 /* shared.c */
 /* Gives a message to one member of each group of the matched filters; whether
@@ -724,8 +696,9 @@ void shared_lost(struct session_host *h, struct message *m, uint64_t group,
                  uint64_t member, bool sent);
 /* From the machine. */
 void shared_deliver(struct session *s, struct exchange_delivery *d);
-/* A member ended with this unacknowledged: another gets it. */
-void shared_pass_on(struct session_host *h, struct inflight_shared *sh);
+/* A member ended with this unacknowledged: another gets it. False, and not
+ * counted as dropped, if the group has no other member. */
+bool shared_pass_on(struct session_host *h, struct inflight_shared *sh);
 /* A member has no right to this: another gets it, or nobody does. */
 void shared_deny(struct session *s, const struct inflight_shared *sh);
 void shared_room_tell(struct session *s);
@@ -774,10 +747,6 @@ void hold_forget(struct session *s);
 bool host_has_lease(const struct session_host *h);
 
 /* host.c */
-void host_slow_check(struct session_host *h);
-/* Is this receiver still behind? After the deadline it goes without. */
-bool host_still_lags(struct session_host *h, uint64_t conn,
-                     uint64_t deadline_ms);
 /* A message for every subscription of this worker. */
 void host_give_all(struct session_host *h, struct message *m, bool logged);
 

@@ -54,6 +54,7 @@ void outbox_pool_close(struct outbox_pool *p)
         }
     }
     p->free_bytes = 0;
+    ledger_close(&p->ledger);
 }
 
 static struct outbox_segment *segment_get(struct outbox_pool *p, unsigned class)
@@ -71,12 +72,14 @@ static struct outbox_segment *segment_get(struct outbox_pool *p, unsigned class)
     s->cut = NO_CUT;
     s->last_cut = NO_CUT;
     s->class = class;
+    ledger_add(&p->ledger, class_size[class]);
     return s;
 }
 
 static void segment_put(struct outbox_pool *p, struct outbox_segment *s)
 {
     size_t size = class_size[s->class];
+    ledger_subtract(&p->ledger, size);
     if (p->free_bytes + size > p->free_bytes_max) {
         mem_free(s);
         return;
@@ -109,6 +112,7 @@ static void release_all(struct outbox *o)
         o->first = s->next;
         for (struct cut *c = cut_at(s, s->cut); c != NULL;
              c = cut_at(s, c->next)) {
+            ledger_release(&o->pool->ledger, c->message);
             message_unref(c->message);
         }
         segment_put(o->pool, s);
@@ -148,7 +152,8 @@ static unsigned class_for(const struct outbox *o, size_t n)
 uint8_t *outbox_grow(struct outbox *o, size_t n)
 {
     assert(n <= OUTBOX_RESERVE_MAX);
-    if (o->bytes >= OUTBOX_WRITE_AT && o->pool->write != NULL) {
+    size_t write_at = o->pool->ledger.pressure ? 1 : OUTBOX_WRITE_AT;
+    if (o->bytes >= write_at && o->pool->write != NULL) {
         o->pool->write(o);
         if ((size_t)(o->tail_end - o->tail) >= n) {
             return o->tail;
@@ -206,6 +211,7 @@ static void add_reference(struct outbox *o, struct message *m)
         cut_at(s, s->last_cut)->next = offset;
     }
     s->last_cut = offset;
+    ledger_hold(&o->pool->ledger, m);
     o->tail = s->bytes + offset + sizeof *c;
     o->bytes += payload.len;
     if (o->bytes >= OUTBOX_WRITE_AT && o->pool->write != NULL) {
@@ -347,6 +353,7 @@ static size_t consume_first(struct outbox *o, size_t n)
     c->p += part;
     c->len -= (uint32_t)part;
     if (c->len == 0) {
+        ledger_release(&o->pool->ledger, c->message);
         message_unref(c->message);
         s->start = (uint32_t)((uint8_t *)(c + 1) - s->bytes);
         s->cut = c->next;

@@ -13,6 +13,7 @@
 
 #include "base/list.h"
 #include "broker/mqtt/message.h"
+#include "broker/session/ledger.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -27,6 +28,10 @@
  * leave the cache before the kernel copies it. */
 #define OUTBOX_WRITE_AT (64u * 1024)
 
+/* Under memory pressure (ledger.h), an outbox that holds more gets no more
+ * messages. */
+#define OUTBOX_PRESSURE_BYTES (128u << 10)
+
 struct outbox_segment;
 struct outbox;
 
@@ -38,6 +43,7 @@ struct outbox_pool {
     struct list acks;
     /* Writes what it can in mid-turn (NULL: nobody does). Must not append. */
     void (*write)(struct outbox *o);
+    struct ledger ledger; /* counts the buffers and payloads in use */
 };
 
 enum outbox_mark { OUTBOX_CLEAN, OUTBOX_ACKS, OUTBOX_DELIVERIES };
@@ -50,6 +56,7 @@ struct outbox {
     struct outbox_pool *pool;
     struct outbox_segment *first, *last;
     enum outbox_mark mark;
+    bool awaited; /* its session has more to send once this is written */
 };
 
 /* Keeps at most `keep_bytes` of unused buffers. */

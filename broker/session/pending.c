@@ -67,3 +67,13 @@ bool pending_has(const struct pending *p, uint32_t hash, enum pending_path path)
     const struct pending_topic *t = find(p, hash);
     return t != NULL && t->count[path] > 0;
 }
+
+bool pending_any(const struct pending *p, enum pending_path path)
+{
+    for (uint32_t i = 0; p->used > 0 && i < PENDING_TOPICS; i++) {
+        if (p->topics[i].count[path] > 0) {
+            return true;
+        }
+    }
+    return p->beyond[path] > 0;
+}

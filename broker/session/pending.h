@@ -33,5 +33,7 @@ void pending_add(struct pending *p, uint32_t hash, enum pending_path path);
 void pending_done(struct pending *p, uint32_t hash, enum pending_path path);
 bool pending_has(const struct pending *p, uint32_t hash,
                  enum pending_path path);
+/* Whether any topic has a message in flight on that path. */
+bool pending_any(const struct pending *p, enum pending_path path);
 
 #endif

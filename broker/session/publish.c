@@ -4,6 +4,8 @@
 #include "base/planted.h"
 #include "broker/mqtt/schedule.h"
 #include "broker/mqtt/share.h"
+#include "broker/session/acks.h"
+#include "broker/session/backpressure.h"
 #include "broker/session/forward.h"
 #include "broker/session/hooks.h"
 
@@ -261,6 +263,16 @@ static bool repeated(struct publishing *w)
     return true;
 }
 
+/* A pause cannot slow QoS 2 down: the PUBRELs would not be read either. */
+static bool tolerates_excess(const struct publishing *w)
+{
+    const struct session_limits *l = &w->session->host->limits;
+    return l->receive_max_lenient ||
+           (l->receive_max_qos2_only &&
+            (w->packet.qos == 1 ||
+             w->publisher->incoming.count < w->session->receive_max));
+}
+
 /* A client may have so many unacknowledged messages. 5.0 was told so; older
  * ones, and those that are tolerated, just wait at another number. */
 static int admit_one_more(struct publishing *w)
@@ -271,7 +283,7 @@ static int admit_one_more(struct publishing *w)
             return TAKEN;
         }
         counter_add(COUNTER_CLIENT_OVER_RECEIVE_MAXIMUM, 1);
-        if (!s->host->limits.receive_max_lenient) {
+        if (!tolerates_excess(w)) {
             counter_add(COUNTER_DROPPED_RECEIVE_MAXIMUM, 1);
             return -REASON_RECEIVE_MAXIMUM_EXCEEDED; /* [MQTT-3.3.4-7] */
         }
@@ -542,24 +554,6 @@ static void publication_init(struct publication *m, const struct publishing *w)
     }
 }
 
-uint64_t ticket_take(struct session_host *h, const struct ticket *t)
-{
-    struct host_state *st = host_state(h);
-    if (st->ticket_next - st->ticket_first == st->ticket_cap) {
-        size_t cap = st->ticket_cap == 0 ? 64 : st->ticket_cap * 2;
-        struct ticket *grown = mem_zalloc(cap, sizeof(*grown));
-        for (uint64_t i = st->ticket_first; i != st->ticket_next; i++) {
-            grown[i & (cap - 1)] = st->tickets[i & (st->ticket_cap - 1)];
-        }
-        mem_free(st->tickets);
-        st->tickets = grown;
-        st->ticket_cap = cap;
-    }
-    uint64_t ticket = st->ticket_next++;
-    st->tickets[ticket & (st->ticket_cap - 1)] = *t;
-    return ticket;
-}
-
 /* To the other nodes that want it; false when a link is full: then nothing was
  * sent, and the ticket is answered for nobody. */
 static bool send_mesh(struct publishing *w, struct publication *m,
@@ -614,11 +608,8 @@ INLINED int go_on(struct session *s)
     if (s->publisher->forwarded > FORWARD_BYTES_MAX) {
         return hold_session(s, HOLD_FORWARD, TAKEN_HOLD);
     }
-    /* A client is not held for itself: what it owes comes the same way. */
-    if (st->slow_conn != 0 && st->slow_conn != s->conn) {
-        s->publisher->hold_conn = st->slow_conn;
-        s->publisher->hold_until_ms = s->host->now_ms + SLOW_HOLD_MS;
-        return hold_session(s, HOLD_SLOW, TAKEN_HOLD);
+    if (st->pause.subscriber != 0) {
+        return backpressure_pause(s);
     }
     return TAKEN;
 }
@@ -660,8 +651,7 @@ static int publish_transient(struct publishing *w,
     }
     count_received(w);
     begin_qos2(w);
-    host_state(h)->slow_conn = 0;
-    host_state(h)->publishing = s->conn;
+    backpressure_begin(s, match);
     bool found = route_here(w, &m, match, waiter) || nodes != 0;
     host_state(h)->publishing = 0;
     if (!found) {
@@ -715,6 +705,7 @@ static int route(struct publishing *w)
         return rc;
     }
     const struct router_match *match = find_route(w);
+    backpressure_track(w->publisher, match);
     rc = takes_log(w, match) ? publish_log(w, match)
                              : publish_transient(w, match);
     if (rc >= 0 && rc != TAKEN_NOT &&

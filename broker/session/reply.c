@@ -89,6 +89,8 @@ static const struct sentence sentences[] = {
      "the topic alias is 0 or above the maximum"},
     {PACKET_DISCONNECT, REASON_PACKET_TOO_LARGE,
      "a packet is larger than the maximum"},
+    {PACKET_DISCONNECT, REASON_QUOTA_EXCEEDED,
+     "the client's queue is full; messages were discarded"},
     {PACKET_DISCONNECT, REASON_ADMINISTRATIVE_ACTION,
      "an administrator ended the connection"},
     {PACKET_DISCONNECT, REASON_RETAIN_NOT_SUPPORTED,
@@ -110,6 +112,15 @@ static const char *sentence_of(uint8_t type, uint8_t reason)
     return reason_text(reason);
 }
 
+static void put_sentence(const struct session *s, struct buf *list,
+                         uint8_t type, uint8_t reason)
+{
+    if (reason >= 0x80 && !s->quiet) {
+        property_put_bytes(list, PROPERTY_REASON_STRING,
+                           bytes_str(sentence_of(type, reason)));
+    }
+}
+
 /* The host's buffer for lists with the sentence for an error in it, if the
  * client wants one. [MQTT-3.1.2-29] would forbid it for acknowledgements only;
  * who asks to be spared is spared. */
@@ -118,10 +129,7 @@ static struct buf *sentence_list(struct session *s, uint8_t type,
 {
     struct buf *list = &host_state(s->host)->properties;
     buf_clear(list);
-    if (reason >= 0x80 && !s->quiet) {
-        property_put_bytes(list, PROPERTY_REASON_STRING,
-                           bytes_str(sentence_of(type, reason)));
-    }
+    put_sentence(s, list, type, reason);
     return list;
 }
 
@@ -241,21 +249,25 @@ static void encode_connack(struct buf *out, uint8_t reason, struct bytes list)
 static bool send_last(struct session *s, uint8_t type, uint8_t reason,
                       last_word *encode)
 {
-    struct buf *out = &host_state(s->host)->scratch;
-    struct buf *list = sentence_list(s, type, reason);
-    for (int less = 0;; less++) {
+    /* Not the host's buffers: a message that is being routed may be in them. */
+    struct buf out = {0};
+    struct buf list = {0};
+    put_sentence(s, &list, type, reason);
+    for (int less = 0; less < 3 && (less == 0 || out.len > s->packet_max);
+         less++) {
         if (less > 0) {
-            buf_clear(list);
+            buf_clear(&list);
         }
         if (less < 2) {
-            put_reference(s, list, reason);
+            put_reference(s, &list, reason);
         }
-        buf_clear(out);
-        encode(out, reason, buf_bytes(list));
-        if (less == 2 || out->len <= s->packet_max) {
-            return session_send(s, buf_bytes(out));
-        }
+        buf_clear(&out);
+        encode(&out, reason, buf_bytes(&list));
     }
+    bool sent = session_send(s, buf_bytes(&out));
+    buf_close(&out);
+    buf_close(&list);
+    return sent;
 }
 
 void reply_disconnect(struct session *s, uint8_t reason)

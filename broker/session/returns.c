@@ -1,3 +1,4 @@
+#include "broker/session/returns.h"
 #include "broker/session/internal.h"
 
 #include <assert.h>
@@ -136,6 +137,8 @@ INLINED void finish(struct session *s, struct inflight_entry *e)
     } else if (e->kind == INFLIGHT_SHARED) {
         if (e->shared->entry != 0) {
             returns_add_member(s, e->shared->group, e->shared->entry);
+        } else {
+            ledger_release(&s->host->pool.ledger, e->shared->message);
         }
         shared_free(e->shared);
     }

@@ -2,6 +2,7 @@
  * before and nothing that differs per receiver. Such packets go out byte for
  * byte as they came in, so that each receiver gets the whole run by one copy.
  */
+#include "broker/session/backpressure.h"
 #include "broker/session/forward.h"
 
 #include <string.h>
@@ -140,6 +141,13 @@ static void give_each(const struct run *r, const struct router_receiver *v)
 
 /* ---- all at once */
 
+static bool is_backed_up(const struct session *s)
+{
+    size_t bytes = s->out->bytes;
+    return bytes > OUTBOX_PRESSURE_BYTES &&
+           (bytes > LAG_BYTES || s->host->pool.ledger.pressure);
+}
+
 static void give_run(const struct run *r, const struct router_receiver *v)
 {
     struct session *to = session_of(v);
@@ -152,7 +160,7 @@ static void give_run(const struct run *r, const struct router_receiver *v)
     }
     if (!to->plain || (to->form == FORM_V5) != r->v5 ||
         v->subscription_id != 0 || r->longest > to->packet_max ||
-        to->out->bytes > SLOW_BYTES) {
+        to->in_order || is_backed_up(to)) {
         give_each(r, v);
         return;
     }
@@ -170,6 +178,7 @@ static void give_run(const struct run *r, const struct router_receiver *v)
 static void fanout(const struct run *r, const struct router_entry *e)
 {
     const struct router_receiver *v = router_receivers(e);
+    host_state(r->host)->one_subscriber = e->receiver_count == 1;
     for (uint32_t i = 0; i < e->receiver_count; i++) {
         if (i + 8 < e->receiver_count) {
             __builtin_prefetch(session_of(&v[i + 8]));
@@ -215,8 +224,8 @@ size_t run_take(struct session *s, struct bytes in, int *taken)
     s->publisher->messages += r.count;
     s->received_packets += r.count;
     s->received_bytes += r.packets.len;
-    st->slow_conn = 0;
-    st->publishing = s->conn;
+    backpressure_track(s->publisher, route);
+    backpressure_begin(s, route);
     fanout(&r, route->entries[0]);
     if (route->workers != 0) {
         forward(&r, route->workers);

@@ -1,5 +1,9 @@
 #include "base/mem.h"
+#include "broker/session/acks.h"
+#include "broker/session/backpressure.h"
 #include "broker/session/internal.h"
+#include "broker/session/replay.h"
+#include "broker/session/returns.h"
 
 #include <assert.h>
 #include <string.h>
@@ -400,7 +404,6 @@ void session_writable(struct session *s)
     }
     rights_refresh(s->host);
     window_pump(s);
-    host_slow_check(s->host);
 }
 
 static void extra_close(struct session *s)
@@ -430,7 +433,9 @@ void session_destroy(struct session *s)
     hold_forget(s);
     connect_close(s);
     subscribe_close(s);
+    replay_close(s);
     window_close(s);
+    backpressure_close(s);
     publish_close(s);
     shared_rooms_close(s);
     extra_close(s);

@@ -36,8 +36,8 @@ struct session_limits {
     uint16_t inflight_max;       /* outbound default for 3.x clients and
                                     cap for 5.0 (max_inflight_messages) */
     uint64_t inflight_bytes_max; /* outbound, 0: none */
-    uint32_t queued_max;         /* messages beyond the window */
-    uint64_t queued_bytes_max;   /* 0: none */
+    uint32_t queued_max;         /* messages beyond the window, 0: none */
+    uint64_t queued_bytes_max;   /* 0: the default, see overflow.h */
     size_t outbox_bytes_max;     /* QoS 0 is dropped beyond */
     uint16_t keep_alive_max;     /* s, 0: none */
     uint32_t session_expiry_max; /* s, 0xFFFFFFFF: none
@@ -237,6 +237,10 @@ struct session_host {
     struct exchange_forward *forwards[EXCHANGE_WORKERS_MAX];
     uint64_t batch_bytes_in_flight; /* admission: see session_blocked() */
 
+    /* A publisher is paused for a subscriber: call session_host_flush() at
+     * least every SESSION_PAUSE_CHECK_MS. */
+    bool pausing;
+
     /* the connection's side (net); called by sessions */
     void (*close)(void *connection, uint8_t reason); /* after the flush */
     /* Feeds what the socket holds already (bounded). `parting`: it is only
@@ -249,11 +253,16 @@ struct session_host {
     struct system_state *system;      /* the same */
 };
 
+#define SESSION_PAUSE_CHECK_MS 10u
+
 void session_host_init(struct session_host *h);
 void session_host_close(struct session_host *h);
 /* End of the gather: posts batches and forwards. Before outboxes are flushed
  * for deliveries; acknowledgements that waited on nothing are in outboxes. */
 void session_host_flush(struct session_host *h);
+/* After outboxes are flushed: while the node is over pool.ledger.limit,
+ * disconnects the subscribers with the largest backlogs. */
+void session_host_shed(struct session_host *h);
 /* An item arrived in the worker's inbox that is the sessions' business (all
  * EXCHANGE_* but SOCKET, MESH, CALL). Takes it. */
 void session_host_receive(struct session_host *h, struct inbox_item *item);

@@ -1,7 +1,10 @@
+#include "base/discard.h"
 #include "base/mem.h"
 #include "broker/mqtt/share.h"
 #include "broker/mqtt/share_key.h"
+#include "broker/session/acks.h"
 #include "broker/session/forward.h"
+#include "broker/session/returns.h"
 
 #include <assert.h>
 
@@ -353,10 +356,30 @@ static void give_group(struct session_host *h, struct message *m,
     give_one(h, &p, g, &way);
 }
 
-void shared_pass_on(struct session_host *h, struct inflight_shared *sh)
+/* Ignores the members of this worker whose connections are ending. */
+static bool has_members(const struct session_host *h, uint64_t group)
 {
+    const struct router_group *g = router_group(h->router, group);
+    for (size_t i = 0; g != NULL && i < g->member_count; i++) {
+        const struct router_member *m = &g->members[i];
+        if (m->node != h->self_node ||
+            EXCHANGE_CONN_WORKER(m->conn) != h->worker ||
+            session_connected(h, m->conn, m->session) != NULL) {
+            return true;
+        }
+    }
+    return g != NULL && g->durable;
+}
+
+bool shared_pass_on(struct session_host *h, struct inflight_shared *sh)
+{
+    if (!has_members(h, sh->group)) {
+        counter_add(COUNTER_SHARED_NO_MEMBER, 1);
+        return false;
+    }
     counter_add(COUNTER_SHARED_REDELIVERED, 1);
     give_group(h, sh->message, sh->group, ANYWHERE);
+    return true;
 }
 
 /* Only this node knows that the windows of its members are full: what was meant
@@ -442,6 +465,7 @@ void shared_lost(struct session_host *h, struct message *m, uint64_t group,
         /* At most once, or begun perhaps [MQTT-4.8.2-5]. */
         counter_add(COUNTER_DELIVERY_DROPPED, 1);
         counter_add(COUNTER_DELIVERY_DROPPED_NODE_LOST, 1);
+        discard_note(COUNTER_DELIVERY_DROPPED_NODE_LOST, message_topic(m), 1);
         return;
     }
     counter_add(COUNTER_SHARED_REDELIVERED, 1);

@@ -1,6 +1,8 @@
 #include "base/hash.h"
 #include "base/mem.h"
+#include "broker/session/acks.h"
 #include "broker/session/hooks.h"
+#include "broker/session/replay.h"
 #include "broker/session/system_internal.h"
 
 #include <assert.h>
@@ -141,6 +143,17 @@ static bool busy(const struct session *s)
 {
     return s->requested >= REQUESTS_BYTES_MAX ||
            host_state(s->host)->requested >= HOST_REQUESTS_BYTES_MAX;
+}
+
+/* A change of subscriptions must not overtake the client's own messages that
+ * are still on their way through the log. */
+static enum session_hold reason_to_wait(const struct session *s)
+{
+    if (s->publisher != NULL &&
+        pending_any(&s->publisher->pending, PENDING_LOG)) {
+        return HOLD_ORDER;
+    }
+    return busy(s) ? HOLD_REQUESTS : HOLD_NONE;
 }
 
 static void answered(struct session_host *h, struct session *s,
@@ -390,8 +403,9 @@ void subscribe_own(struct session *s, struct bytes filters)
 int subscribe_take(struct session *s, const struct packet_header *h,
                    struct bytes body)
 {
-    if (busy(s)) {
-        return hold_session(s, HOLD_REQUESTS, TAKEN_NOT);
+    enum session_hold hold = reason_to_wait(s);
+    if (hold != HOLD_NONE) {
+        return hold_session(s, hold, TAKEN_NOT);
     }
     struct packet_subscribe p;
     int rc = packet_subscribe_decode(&p, s->version, body);
@@ -433,14 +447,16 @@ static void unsubscribe_one(struct session *s, struct exchange_subscribe *x,
         return;
     }
     f->turns = drop(s, number); /* [MQTT-3.10.4-2] */
+    replay_unsubscribed(s);
     counter_add(COUNTER_CLIENT_UNSUBSCRIBE, 1);
 }
 
 int unsubscribe_take(struct session *s, const struct packet_header *h,
                      struct bytes body)
 {
-    if (busy(s)) {
-        return hold_session(s, HOLD_REQUESTS, TAKEN_NOT);
+    enum session_hold hold = reason_to_wait(s);
+    if (hold != HOLD_NONE) {
+        return hold_session(s, hold, TAKEN_NOT);
     }
     counter_add(COUNTER_PACKETS_UNSUBSCRIBE_RECEIVED, 1);
     struct packet_unsubscribe p;

@@ -1,5 +1,6 @@
-#include "broker/session/forward.h"
 #include "broker/session/system.h"
+#include "broker/session/forward.h"
+#include "broker/session/replay.h"
 
 #include "base/hash.h"
 #include "base/mem.h"
@@ -82,22 +83,6 @@ void system_close(struct session_host *h)
     h->system = NULL;
 }
 
-static void replay_one(struct session *s, struct message *m,
-                       const struct exchange_filter *f)
-{
-    struct publication p;
-    publication_of(&p, s->host, m);
-    if (!rights_may_have(s, &p, 0, true)) {
-        rights_count_denied();
-        return;
-    }
-    struct delivery d = {.ids = &f->subscription_id,
-                         .id_count = f->subscription_id != 0,
-                         .retain = true};
-    delivery_qos0(s, &p, &d);
-    publication_close(&p);
-}
-
 void system_replay(struct session *s, const struct exchange_filter *f)
 {
     const struct system_state *st = s->host->system;
@@ -113,7 +98,7 @@ void system_replay(struct session *s, const struct exchange_filter *f)
     while ((node = hashmap_next(&st->kept, &cursor)) != NULL) {
         struct kept *k = container_of(node, struct kept, node);
         if (topic_matches(t.filter, message_topic(k->message))) {
-            replay_one(s, k->message, f);
+            replay_give(s, k->message, 0, f->subscription_id);
         }
     }
 }
@@ -142,7 +127,6 @@ void session_host_system_publish(struct session_host *h, struct message *m,
     if (nodes != 0) {
         (void)mesh_send(h->mesh, nodes, m, 0, 0, 0, 0); /* QoS 0 is shed */
     }
-    host_state(h)->slow_conn = 0;
     if (match->receivers) {
         delivery_fanout(h, &p, match);
     }

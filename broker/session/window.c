@@ -1,5 +1,10 @@
+#include "base/discard.h"
 #include "base/mem.h"
+#include "broker/session/backpressure.h"
 #include "broker/session/internal.h"
+#include "broker/session/overflow.h"
+#include "broker/session/replay.h"
+#include "broker/session/returns.h"
 
 #include <assert.h>
 
@@ -17,10 +22,22 @@ static uint64_t unacked_bytes(const struct session *s)
     return s->receiver == NULL ? 0 : s->receiver->unacked_bytes;
 }
 
+static struct ledger *ledger_of(const struct session *s)
+{
+    return &s->host->pool.ledger;
+}
+
+static bool outbox_has_room(const struct session *s)
+{
+    size_t bytes = s->out->bytes;
+    return bytes <= s->host->limits.outbox_bytes_max &&
+           (bytes <= OUTBOX_PRESSURE_BYTES || !ledger_of(s)->pressure);
+}
+
 static bool has_room(const struct session *s)
 {
     const struct session_limits *l = &s->host->limits;
-    return s->unacked < s->window && s->out->bytes <= l->outbox_bytes_max &&
+    return s->unacked < s->window && outbox_has_room(s) &&
            (l->inflight_bytes_max == 0 ||
             unacked_bytes(s) < l->inflight_bytes_max);
 }
@@ -81,6 +98,9 @@ INLINED void send_transient(struct session *s, struct publication *p,
     }
     begin(s, p, d, shared != NULL ? INFLIGHT_SHARED : INFLIGHT_PLAIN)->shared =
         shared;
+    if (shared != NULL && shared->entry == 0) {
+        ledger_hold(ledger_of(s), shared->message);
+    }
 }
 
 /* Has another message the packet id that follows from the number? None should:
@@ -110,9 +130,48 @@ static void send_durable(struct session *s, struct publication *p,
 
 /* ---- waiting */
 
-static uint64_t item_bytes(const struct window_item *item)
+/* The machine's messages are in memory whether or not they wait here. */
+static bool is_stored(const struct window_item *item)
 {
-    return message_size(item->message);
+    return item->kind == INFLIGHT_DURABLE || item->entry != 0;
+}
+
+static void count_in(struct session *s, const struct window_item *item)
+{
+    struct window_queue *q = s->waiting;
+    size_t size = message_size(item->message);
+    if (item->replayed) {
+        q->replayed++;
+        q->replay_bytes += size;
+    } else if (item->qos == 0) {
+        q->qos0_bytes += size + OVERFLOW_MESSAGE_COST;
+    } else {
+        q->live++;
+        q->bytes += size;
+    }
+    s->in_order = q->replayed > 0 || q->qos0_bytes > 0;
+    if (!is_stored(item)) {
+        ledger_hold(ledger_of(s), item->message);
+    }
+}
+
+static void count_out(struct session *s, const struct window_item *item)
+{
+    struct window_queue *q = s->waiting;
+    size_t size = message_size(item->message);
+    if (item->replayed) {
+        q->replayed--;
+        q->replay_bytes -= size;
+    } else if (item->qos == 0) {
+        q->qos0_bytes -= size + OVERFLOW_MESSAGE_COST;
+    } else {
+        q->live--;
+        q->bytes -= size;
+    }
+    s->in_order = q->replayed > 0 || q->qos0_bytes > 0;
+    if (!is_stored(item)) {
+        ledger_release(ledger_of(s), item->message);
+    }
 }
 
 static struct window_item *item_at(const struct window_queue *q, uint32_t i)
@@ -137,17 +196,20 @@ static void push(struct session *s, const struct window_item *item)
             v[i] = *item_at(q, i);
         }
         mem_free(q->v);
+        ledger_add(ledger_of(s), (cap - q->cap) * sizeof(*v));
         q->v = v;
         q->cap = cap;
         q->head = 0;
     }
     *item_at(q, q->count) = *item;
     q->count++;
-    q->bytes += item_bytes(item);
+    count_in(s, item);
+    s->out->awaited |= s->out->bytes > OUTBOX_WRITE_AT;
 }
 
 static void free_queue(struct session *s)
 {
+    ledger_subtract(ledger_of(s), s->waiting->cap * sizeof(*s->waiting->v));
     mem_free(s->waiting->v);
     mem_free(s->waiting);
     s->waiting = NULL;
@@ -160,7 +222,7 @@ static struct window_item pop(struct session *s)
     struct window_item item = *item_at(q, 0);
     q->head = (q->head + 1) & (q->cap - 1);
     q->count--;
-    q->bytes -= item_bytes(&item);
+    count_out(s, &item);
     if (q->count == 0) {
         free_queue(s);
     }
@@ -204,7 +266,7 @@ static void purge_expired(struct session *s)
     for (uint32_t i = 0; i < q->count; i++) {
         struct window_item item = *item_at(q, i);
         if (item_expired(s, &item)) {
-            q->bytes -= item_bytes(&item);
+            count_out(s, &item);
             drop_expired(s, &item);
         } else {
             *item_at(q, kept++) = item;
@@ -213,67 +275,19 @@ static void purge_expired(struct session *s)
     q->count = kept;
 }
 
-/* Is the publisher of what is being delivered one that will be held for this
- * receiver's sake? */
-static bool publisher_waits(const struct session *s)
+static enum overflow check_limits(struct session *s, const struct message *m)
 {
-    const struct host_state *st = host_state(s->host);
-    uint64_t publisher = st->publishing != 0 ? st->publishing : st->forwarding;
-    return publisher != 0 && publisher != s->conn && !s->slow;
+    enum overflow overflow = overflow_check(s, m);
+    if (overflow != OVERFLOW_NONE) {
+        purge_expired(s);
+        overflow = overflow_check(s, m);
+    }
+    return overflow;
 }
 
-static bool over_limit(const struct session *s, uint64_t more)
+static void push_live(struct session *s, struct message *m,
+                      const struct delivery *d, struct inflight_shared *shared)
 {
-    const struct session_limits *l = &s->host->limits;
-    const struct window_queue *q = s->waiting;
-    uint64_t count = q != NULL ? q->count : 0;
-    uint64_t bytes = q != NULL ? q->bytes + more : more;
-    if (host_state(s->host)->replaying) {
-        return l->queued_max != 0 && count >= l->queued_max &&
-               count >= QUEUE_RETAINED_MAX;
-    }
-    bool over = (l->queued_max != 0 && count >= l->queued_max) ||
-                (l->queued_bytes_max != 0 && bytes > l->queued_bytes_max);
-    return over && (!publisher_waits(s) ||
-                    count >= (uint64_t)l->queued_max + QUEUE_GRACE ||
-                    bytes > l->queued_bytes_max + QUEUE_GRACE_BYTES);
-}
-
-/* Publishers on this worker wait before anything must be dropped. */
-static void note_lagging(struct session *s)
-{
-    uint32_t max = s->host->limits.queued_max;
-    uint64_t max_bytes = s->host->limits.queued_bytes_max;
-    bool lags = s->out->bytes > SLOW_BYTES ||
-                (max != 0 && s->waiting->count >= max / 2) ||
-                (max_bytes != 0 && s->waiting->bytes >= max_bytes / 2);
-    if (lags && !s->slow) {
-        host_state(s->host)->slow_conn = s->conn;
-    }
-}
-
-static void wait_transient(struct session *s, struct publication *p,
-                           const struct delivery *d,
-                           struct inflight_shared *shared)
-{
-    struct message *m = publication_message(p);
-    /* An entry of a durable group is counted by the machine, which gives a
-     * member no more than its window. */
-    bool limited = shared == NULL || shared->entry == 0;
-    if (limited && over_limit(s, message_size(m))) {
-        if (is_waiting(s)) {
-            purge_expired(s);
-        }
-        if (over_limit(s, message_size(m))) {
-            session_extra(s)->dropped_queue_full++;
-            counter_add(COUNTER_DELIVERY_DROPPED, 1);
-            counter_add(COUNTER_DELIVERY_DROPPED_QUEUE_FULL, 1);
-            if (shared != NULL) {
-                shared_free(shared);
-            }
-            return;
-        }
-    }
     struct window_item item = {
         .message = message_ref(m),
         .group = shared != NULL ? shared->group : 0,
@@ -292,7 +306,38 @@ static void wait_transient(struct session *s, struct publication *p,
         shared_free(shared);
     }
     push(s, &item);
-    note_lagging(s);
+}
+
+static void wait_transient(struct session *s, struct publication *p,
+                           const struct delivery *d,
+                           struct inflight_shared *shared)
+{
+    struct message *m = publication_message(p);
+    /* An entry of a durable group is counted by the machine, which gives a
+     * member no more than its window. */
+    bool limited = shared == NULL || shared->entry == 0;
+    enum overflow overflow = limited ? check_limits(s, m) : OVERFLOW_NONE;
+    if (overflow == OVERFLOW_DROP) {
+        overflow_count_drop(s);
+        if (shared != NULL) {
+            shared_free(shared);
+        }
+        return;
+    }
+    /* On overflow too: a group's message then goes to another member. */
+    push_live(s, m, d, shared);
+    if (overflow == OVERFLOW_DISCONNECT) {
+        overflow_disconnect(s);
+    } else {
+        backpressure_note(s);
+    }
+}
+
+void window_queue_qos0(struct session *s, struct publication *p,
+                       const struct delivery *d)
+{
+    assert(d->qos == 0 && s->in_order);
+    push_live(s, publication_message(p), d, NULL);
 }
 
 void window_give(struct session *s, struct publication *p, struct delivery *d,
@@ -390,6 +435,10 @@ static void send_item(struct session *s, const struct window_item *item)
         send_durable(s, &p, &d, item->seq);
         return;
     }
+    if (item->qos == 0) {
+        (void)delivery_write(s, &p, &d);
+        return;
+    }
     struct inflight_shared *shared =
         item->kind == INFLIGHT_SHARED
             ? shared_create(item->message, item->group, item->entry)
@@ -397,19 +446,38 @@ static void send_item(struct session *s, const struct window_item *item)
     send_transient(s, &p, &d, shared);
 }
 
-/* May the oldest that waits go out? */
-static bool may_go_on(const struct session *s)
+/* A replay fills the outbox only a little, so that it never counts as lag. */
+static bool may_send(const struct session *s, const struct window_item *item)
 {
-    if (!is_waiting(s) || !has_room(s)) {
+    if ((item->replayed || item->qos == 0) && s->out->bytes > OUTBOX_WRITE_AT) {
         return false;
     }
-    const struct window_item *next = item_at(s->waiting, 0);
-    return next->kind != INFLIGHT_DURABLE || !id_is_taken(s, next->seq);
+    return item->qos == 0 || (has_room(s) && (item->kind != INFLIGHT_DURABLE ||
+                                              !id_is_taken(s, item->seq)));
+}
+
+void window_replay(struct session *s, struct message *m, uint8_t qos,
+                   uint32_t subscription_id)
+{
+    struct window_item item = {.message = m,
+                               .id = subscription_id,
+                               .id_count = subscription_id != 0,
+                               .kind = INFLIGHT_PLAIN,
+                               .qos = qos,
+                               .retain = true,
+                               .replayed = true};
+    if (!is_waiting(s) && may_send(s, &item)) {
+        send_item(s, &item);
+    } else {
+        item.message = message_ref(m);
+        push(s, &item);
+    }
+    shared_room_update(s);
 }
 
 void window_pump(struct session *s)
 {
-    while (may_go_on(s)) {
+    while (is_waiting(s) && may_send(s, item_at(s->waiting, 0))) {
         struct window_item item = pop(s);
         if (item_expired(s, &item)) {
             drop_expired(s, &item); /* [MQTT-3.3.2-5] */
@@ -418,74 +486,79 @@ void window_pump(struct session *s)
         send_item(s, &item);
         item_close(&item);
     }
-    if (s->slow && !is_waiting(s) && s->out->bytes <= SLOW_BYTES / 2) {
-        s->slow = false; /* it has caught up */
-    }
+    s->out->awaited = is_waiting(s) && s->out->bytes > OUTBOX_WRITE_AT;
     shared_room_update(s);
-    const struct host_state *st = host_state(s->host);
-    if (!list_empty(&st->held[HOLD_SLOW]) || !list_empty(&st->lagging)) {
-        host_slow_check(s->host);
-    }
+    backpressure_relieve(s);
+    replay_continue(s);
 }
 
 /* ---- the end */
 
-static void count_lost(uint64_t n)
+static void count_lost(const struct session *s, uint64_t n)
 {
     counter_add(COUNTER_DELIVERY_DROPPED, n);
-    counter_add(COUNTER_DELIVERY_DROPPED_SESSION, n);
+    if (s->extra == NULL || !s->extra->overflowed) {
+        counter_add(COUNTER_DELIVERY_DROPPED_SESSION, n);
+    } else if (n > 0) {
+        counter_add(COUNTER_DELIVERY_DROPPED_QUEUE_FULL, n);
+        discard_note(COUNTER_DELIVERY_DROPPED_QUEUE_FULL, session_client_id(s),
+                     n);
+    }
 }
 
 /* A message of a group that the session leaves unfinished. One of QoS 2 whose
  * delivery was begun goes to nobody else [MQTT-4.8.2-5]; what belongs to a
- * durable group is the machine's. */
-static void leave_shared(struct session *s, struct inflight_shared *sh,
+ * durable group is the machine's. True if the message is lost. */
+static bool leave_shared(struct session *s, struct inflight_shared *sh,
                          bool begun_qos2)
 {
-    if (sh->entry == 0 && !begun_qos2) {
-        shared_pass_on(s->host, sh);
-    } else if (sh->entry == 0) {
-        count_lost(1);
-    }
+    bool lost = sh->entry == 0 && (begun_qos2 || !shared_pass_on(s->host, sh));
     shared_free(sh);
+    return lost;
 }
 
-static void leave_waiting(struct session *s)
+/* This and leave_sent() return how many messages are lost. */
+static uint64_t leave_waiting(struct session *s)
 {
+    uint64_t lost = 0;
     while (is_waiting(s)) {
         struct window_item item = pop(s);
         if (item.kind == INFLIGHT_SHARED) {
-            leave_shared(s, shared_create(item.message, item.group, item.entry),
-                         false);
+            lost += leave_shared(
+                s, shared_create(item.message, item.group, item.entry), false);
         } else if (item.kind == INFLIGHT_PLAIN) {
-            count_lost(1);
+            lost++;
         }
         item_close(&item);
     }
     if (s->waiting != NULL) {
         free_queue(s);
     }
+    return lost;
 }
 
-static void leave_sent(struct session *s)
+static uint64_t leave_sent(struct session *s)
 {
+    uint64_t lost = 0;
     uint32_t cursor = 0;
     struct inflight_entry *e = NULL;
     while ((e = inflight_next(&s->receiver->outgoing, &cursor)) != NULL) {
         if (e->kind == INFLIGHT_SHARED) {
-            leave_shared(s, e->shared, e->state != INFLIGHT_PUBACK);
+            if (e->shared->entry == 0) {
+                ledger_release(ledger_of(s), e->shared->message);
+            }
+            lost += leave_shared(s, e->shared, e->state != INFLIGHT_PUBACK);
         } else if (e->kind == INFLIGHT_PLAIN) {
-            count_lost(1);
+            lost++;
         }
     }
+    return lost;
 }
 
 void window_close(struct session *s)
 {
-    if (s->receiver != NULL) {
-        leave_sent(s);
-    }
-    leave_waiting(s);
+    uint64_t lost = s->receiver != NULL ? leave_sent(s) : 0;
+    count_lost(s, lost + leave_waiting(s));
     if (s->receiver != NULL) {
         inflight_close(&s->receiver->outgoing);
         mem_free(s->receiver);

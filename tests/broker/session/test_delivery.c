@@ -605,9 +605,11 @@ Test(delivery, retained_copies_wait_beyond_the_queue_limit)
     struct session_info info;
     session_info(s->s, &info);
     cr_assert_eq(info.queued, 26);
-    give_publish("t", "live", 1, false); /* the limit still holds for these */
+    for (int i = 0; i < 9; i++) { /* these have the whole limit of 8 */
+        give_publish("t", "live", 1, false);
+    }
     session_info(s->s, &info);
-    cr_assert_eq(info.queued, 26);
+    cr_assert_eq(info.queued, 26 + 8);
     cr_assert_eq(info.dropped_queue_full, 1);
 }
 

@@ -1,0 +1,29 @@
+/* A subscriber's PUBACK, PUBREC and PUBCOMP, and the ranges in which they are
+ * proposed to the state machine.
+ * Private to broker/session. Owner: the worker. */
+#ifndef BROKER_SESSION_RETURNS_H
+#define BROKER_SESSION_RETURNS_H
+
+#include "broker/session/internal.h"
+
+int returns_take_puback(struct session *s, const struct packet_header *h,
+                        struct bytes body);
+/* PUBREC, PUBCOMP. */
+int returns_take_qos2(struct session *s, const struct packet_header *h,
+                      struct bytes body);
+void returns_pubrel(struct session *s, uint64_t seq);
+/* One sequence number of a durable session. */
+void returns_add(struct session *s, uint64_t seq, enum command_ack_kind kind);
+void returns_add_group(struct session_host *h, uint64_t group, uint64_t entry);
+/* As above, by a member, who shows that it is there. */
+void returns_add_member(struct session *s, uint64_t group, uint64_t entry);
+/* By one that has no right to it. */
+void returns_refuse_member(struct session *s, uint64_t group, uint64_t entry);
+/* Moves the session's open range into the command being built. */
+void returns_close(struct session *s);
+/* Proposes what gathered, if it is time, or `now`. */
+void returns_post(struct session_host *h, bool now);
+/* A batch came back: true if it was one of acknowledgements. */
+bool returns_batch_back(struct session_host *h, struct exchange_batch *b);
+
+#endif
