@@ -34,10 +34,11 @@ void refusal_note(struct refusals *r, enum refusal kind, uint64_t now_ms,
         r->kinds[kind].hidden++;
         return;
     }
-    log_notice("net", "listener=%s peer=%s refused=\"%s\" unlogged=%u",
-               listener == NULL ? "-" : listener,
-               address == NULL ? "-" : address, LOG_TEXT(why, strlen(why)),
-               (unsigned)r->kinds[kind].hidden);
+    log_notice(
+        "net",
+        "connection refused host=%s listener=%s reason=\"%s\" suppressed=%u",
+        address == NULL ? "-" : address, listener == NULL ? "-" : listener,
+        LOG_TEXT(why, strlen(why)), (unsigned)r->kinds[kind].hidden);
     r->kinds[kind].quiet_until_ms = now_ms + QUIET_MS;
     r->kinds[kind].hidden = 0;
 }

@@ -22,9 +22,11 @@ static void complain(struct mesh_link *l, const char *what)
 {
     if (!l->complained) {
         l->complained = true;
-        log_warning("mesh", "worker=%u node=%llu address=%s %s",
-                    l->mesh->opt.worker, (unsigned long long)l->node,
-                    LOG_TEXT(l->address, strlen(l->address)), what);
+        log_warning(
+            "mesh",
+            "link down worker=%u peer_node=%llu address=%s reason=\"%s\"",
+            l->mesh->opt.worker, (unsigned long long)l->node,
+            LOG_TEXT(l->address, strlen(l->address)), what);
     }
 }
 
@@ -61,7 +63,7 @@ void mesh_dial_close(struct mesh_link *l)
 void mesh_dial_again(struct mesh_link *l)
 {
     if (l->state == MESH_LINK_UP) {
-        complain(l, "link is lost");
+        complain(l, "connection lost");
         l->complained = false;
     } else {
         l->mesh->failures[l->node]++;
@@ -88,7 +90,7 @@ static void step(struct mesh_link *l)
     struct mesh_wire *w = &l->wire;
     int rc = l->mesh->opt.dialer.step(l->hello, &w->in, &w->out);
     if (rc < 0) {
-        complain(l, "hello was refused");
+        complain(l, "the peer rejected the handshake");
         mesh_dial_again(l);
         return;
     }
@@ -262,7 +264,7 @@ static void resolve(struct mesh_link *l, const char *host, const char *port)
     if (m->dns == NULL) {
         m->dns = evdns_base_new(m->opt.base, 0);
         if (m->dns == NULL) {
-            complain(l, "names cannot be resolved now");
+            complain(l, "the DNS resolver is unavailable");
             mesh_dial_again(l);
             return;
         }
@@ -292,7 +294,7 @@ void mesh_dial(struct mesh_link *l)
     char host[HOST_MAX];
     const char *port = NULL;
     if (!split(l->address, host, &port)) {
-        complain(l, "is no address");
+        complain(l, "invalid address");
         mesh_dial_again(l);
         return;
     }

@@ -171,7 +171,7 @@ static void acked(struct mesh_link *l, uint64_t seq)
     l->backoff_ms = 0;
     l->complained = false;
     l->next = l->first;
-    log_info("mesh", "worker=%u node=%llu link is up", l->mesh->opt.worker,
+    log_info("mesh", "link up worker=%u peer_node=%llu", l->mesh->opt.worker,
              (unsigned long long)l->node);
 }
 
@@ -213,8 +213,10 @@ void mesh_link_readable(struct mesh_link *l)
 {
     l->heard_ms = clock_boot_ms();
     if (!take_frames(l)) {
-        log_warning("mesh", "worker=%u node=%llu frame is not valid",
-                    l->mesh->opt.worker, (unsigned long long)l->node);
+        log_warning(
+            "mesh",
+            "invalid frame received; reconnecting worker=%u peer_node=%llu",
+            l->mesh->opt.worker, (unsigned long long)l->node);
         mesh_dial_again(l);
         return;
     }

@@ -115,7 +115,9 @@ void mesh_peer_flush(struct mesh_peer *p)
 static void work(struct mesh_peer *p)
 {
     if (!take_frames(p)) {
-        log_info("mesh", "worker=%u node=%llu connection is refused",
+        log_info("mesh",
+                 "closing an incoming link after an invalid or outdated frame "
+                 "worker=%u peer_node=%llu",
                  p->mesh->opt.worker, (unsigned long long)p->node);
         disconnect(p);
         return;

@@ -20,7 +20,7 @@ static struct event *new_event(struct event_base *base, int fd, short what,
 {
     struct event *e = event_new(base, fd, what, fn, arg);
     if (e == NULL) {
-        fatal("mesh", "cannot make an event");
+        fatal("mesh", "cannot create an event");
     }
     return e;
 }

@@ -87,10 +87,11 @@ void connections_init(struct connections *cs, struct event_base *base,
     list_init(&cs->closing);
     list_init(&cs->dead);
     list_init(&cs->throttled);
+    list_init(&cs->claims);
     connections_watch_begin(cs);
     cs->refill = evtimer_new(base, connections_on_refill, cs);
     if (cs->refill == NULL) {
-        fatal("net", "cannot make an event");
+        fatal("net", "cannot create an event");
     }
     host->close = on_session_close;
     host->hold = on_session_hold;
@@ -127,8 +128,9 @@ static void add_beginner(struct connection *c)
     cs->beginner_count++;
     cs->beginner_bytes += connection_beginner_bytes(c);
     if (cs->beginner_count > beginners_max(cs)) {
-        refusal_note(&cs->refusals, REFUSAL_BEGINNERS, cs->host->now_ms, NULL,
-                     NULL, "too many not let in yet: the oldest is dropped");
+        refusal_note(
+            &cs->refusals, REFUSAL_BEGINNERS, cs->host->now_ms, NULL, NULL,
+            "too many unauthenticated connections; closing the oldest");
         connection_kill(
             container_of(cs->beginners.next, struct connection, link));
     }
@@ -203,7 +205,7 @@ void connection_trim_more(struct connection *c)
 {
     const struct connection_more *m = c->more;
     if (m != NULL && m->opening == NULL && m->ticket == 0 &&
-        m->bucket.owner == NULL) {
+        m->bucket.owner == NULL && m->claim.owner == NULL) {
         mem_free(c->more);
         c->more = NULL;
     }
@@ -218,7 +220,7 @@ static bool reading_wanted(const struct connection *c)
         return !c->blocked && !c->away;
     case CONNECTION_OPEN: /* resumed: what is kept is first */
         return c->mute || (!c->held && !c->resumed && !c->stalled &&
-                           !c->throttled && !c->deaf);
+                           !c->throttled && !c->starved && !c->deaf);
     case CONNECTION_DRAINING:
         return c->mute || (c->finished && !c->deaf);
     case CONNECTION_CLOSING:
@@ -454,6 +456,7 @@ void connections_reap(struct connections *cs)
             connection_free(c);
         }
     }
+    connections_feed_starved(cs);
 }
 
 void connections_trace(struct connections *cs, struct trace *const *traces,
@@ -514,7 +517,7 @@ static uint32_t idle_ms_of(const struct connection *c)
 static bool is_silent(const struct connection *c)
 {
     uint64_t limit_ms = session_idle_limit_ms(c->session);
-    return limit_ms > 0 && idle_ms_of(c) >= limit_ms && !c->held;
+    return limit_ms > 0 && idle_ms_of(c) >= limit_ms && !c->held && !c->starved;
 }
 
 static void look(void *ctx, struct keepalive_item *item)
@@ -550,6 +553,7 @@ static void look(void *ctx, struct keepalive_item *item)
 void connections_tick(struct connections *cs)
 {
     keepalive_advance(&cs->wheel, cs->host->now_ms / 1000, look, cs);
+    connections_close_stalled(cs);
 }
 
 static void disconnect_one(void *ctx, struct keepalive_item *item)

@@ -69,6 +69,11 @@ struct connections {
                                  its own */
     size_t count;             /* all, whatever their state */
     size_t beginner_count, beginner_bytes;
+    /* Input buffers: see connection_memory.c. */
+    size_t input_bytes, input_limit; /* limit 0: none */
+    struct list claims;     /* waiting for a larger buffer; oldest first */
+    uint64_t turn_began_ms; /* since when the first of them is first */
+    bool input_freed;       /* since the claims were last examined */
     uint64_t numbers; /* of the last connection id */
     bool awake;       /* host->now_ms is of this turn */
     bool busy;        /* something was read in this round */

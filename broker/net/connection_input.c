@@ -30,6 +30,11 @@ size_t connection_beginner_bytes(const struct connection *c)
 
 void connection_forget_kept(struct connection *c)
 {
+    if (c->kept == NULL) {
+        return;
+    }
+    connection_forget_claim(c);
+    c->set->input_bytes -= kept_cap(c);
     c->set->beginner_bytes -= c->begun ? 0 : kept_cap(c);
     mem_free(c->kept);
     c->kept = NULL;
@@ -48,6 +53,7 @@ static void kept_reserve(struct connection *c, size_t cap)
     }
     bool is_new = c->kept == NULL;
     c->set->beginner_bytes += c->begun ? 0 : cap - kept_cap(c);
+    c->set->input_bytes += cap - kept_cap(c);
     c->kept = mem_realloc(c->kept, sizeof *c->kept + cap);
     if (is_new) {
         *c->kept = (struct connection_kept){0};
@@ -69,8 +75,8 @@ void connections_check_beginners(struct connections *cs)
         if (connection_beginner_bytes(c) > KEPT_COPY_MAX) {
             refusal_note(
                 &cs->refusals, REFUSAL_BEGINNERS, cs->host->now_ms, NULL, NULL,
-                "too much kept for who is not let in yet: the oldest is "
-                "dropped");
+                "unauthenticated connections use too much memory; closing "
+                "the oldest");
             connection_kill(c);
         }
     }
@@ -163,7 +169,18 @@ static bool takes_input(const struct connection *c)
 
 static bool wants_input(const struct connection *c)
 {
-    return takes_input(c) && !c->throttled;
+    return takes_input(c) && !c->throttled && !c->starved;
+}
+
+/* The buffer of a large packet does not stay for the few bytes after it. */
+static void shrink_kept(struct connection *c)
+{
+    uint32_t size = kept_size(c);
+    uint32_t need = c->kept->need;
+    uint8_t *rest = mem_dup(c->kept->bytes + c->kept->start, size);
+    connection_forget_kept(c);
+    keep(c, rest, size, need);
+    mem_free(rest);
 }
 
 void connection_feed_kept(struct connection *c)
@@ -175,6 +192,8 @@ void connection_feed_kept(struct connection *c)
     k->start += (uint32_t)feed(c, k->bytes + k->start, kept_size(c), &k->need);
     if (kept_size(c) == 0) {
         connection_forget_kept(c);
+    } else if (c->begun && k->start > KEPT_COPY_MAX && k->start >= k->cap / 2) {
+        shrink_kept(c);
     }
 }
 
@@ -218,7 +237,8 @@ static void read_shared(struct connection *c)
     if (before > 0) {
         memcpy(input, c->kept->bytes + c->kept->start, before);
     }
-    size_t room = connection_allowance(c, CONNECTION_INPUT_SIZE - before);
+    size_t room = connection_allowance(
+        c, connection_read_size(c, CONNECTION_INPUT_SIZE - before));
     struct iovec iov = {.iov_base = input + before, .iov_len = room};
     ssize_t n = c->stream.ops->read(&c->stream, &iov, 1);
     if (!came(c, n)) {
@@ -246,8 +266,7 @@ static uint32_t make_room(struct connection *c)
     }
     assert(k->need > k->len);
     if (k->len == k->cap) {
-        size_t cap = (size_t)k->cap * 2;
-        kept_reserve(c, cap < k->need ? cap : k->need);
+        kept_reserve(c, k->cap + connection_growth(c));
         k = c->kept;
     }
     return (k->cap < k->need ? k->cap : k->need) - k->len;
@@ -258,7 +277,8 @@ static uint32_t make_room(struct connection *c)
 static void read_kept(struct connection *c)
 {
     uint32_t room = make_room(c);
-    size_t size = connection_allowance(c, room + CONNECTION_INPUT_SIZE);
+    size_t size = connection_allowance(
+        c, room + connection_read_size(c, CONNECTION_INPUT_SIZE));
     room = size < room ? (uint32_t)size : room;
     struct connection_kept *k = c->kept;
     bool whole = k->len + room == k->need;
@@ -299,7 +319,7 @@ static void read_once(struct connection *c)
         read_away(c);
     } else if (kept_size(c) <= KEPT_COPY_MAX || c->kept->need == 0) {
         read_shared(c);
-    } else {
+    } else if (connection_may_grow(c)) {
         read_kept(c);
     }
     connection_heed_stream(c);

@@ -34,6 +34,10 @@ struct connection_more {
         uint64_t filled_ms;       /* when that was so */
         struct list link;         /* in the set's throttled, or none */
     } bucket;
+    struct connection_claim {
+        struct connection *owner; /* NULL: not in use */
+        struct list link;         /* in the set's claims */
+    } claim;
 };
 
 struct connection {
@@ -49,6 +53,7 @@ struct connection {
     bool resumed : 1;   /* it does again: to be fed what is kept */
     bool stalled : 1;   /* no input while the peer does not read */
     bool throttled : 1; /* no input beyond client_bytes_rate */
+    bool starved : 1;   /* no input until there is memory for its packet */
     bool parting : 1;   /* that rate does not hold any more */
     bool finished : 1;  /* the stream's finish() was called */
     bool ended : 1;     /* the stream has said its last word */
@@ -121,6 +126,21 @@ size_t connection_beginner_bytes(const struct connection *c);
 void connection_weigh(struct connection *c, size_t bytes);
 /* Beginners keep too much together: drops the oldest of those that do. */
 void connections_check_beginners(struct connections *cs);
+
+/* ---- memory for input */
+/* How much of `size` bytes may be read into the shared buffer, > 0. */
+size_t connection_read_size(const struct connection *c, size_t size);
+/* Bytes by which the buffer of its incomplete packet must grow before a read.
+ */
+size_t connection_growth(const struct connection *c);
+/* False: it is starved now. */
+bool connection_may_grow(struct connection *c);
+/* Its buffer has been freed or has shrunk. */
+void connection_forget_claim(struct connection *c);
+/* Once per iteration: resumes starved connections for which there is memory. */
+void connections_feed_starved(struct connections *cs);
+/* Once a second. */
+void connections_close_stalled(struct connections *cs);
 
 /* ---- rate */
 /* How much of `size` bytes may be read now, > 0. */

@@ -25,7 +25,7 @@ static void give_up(struct connection *c)
 {
     char why[STREAM_WHY_SIZE];
     (void)snprintf(why, sizeof why,
-                   "no more connections can be watched "
+                   "the epoll watch limit is reached "
                    "(fs.epoll.max_user_watches): %s",
                    strerror(errno));
     refusal_note(&c->set->refusals, REFUSAL_NODE, c->set->host->now_ms, NULL,
@@ -44,7 +44,7 @@ static void watch(struct connection *c, uint8_t what)
     } else if (op == EPOLL_CTL_ADD) {
         give_up(c);
     } else {
-        fatal("net", "cannot watch a connection: %s", strerror(errno));
+        fatal("net", "cannot add a connection to epoll: %s", strerror(errno));
     }
 }
 
@@ -98,7 +98,7 @@ void connections_watch_begin(struct connections *cs)
 {
     cs->epoll = epoll_create1(EPOLL_CLOEXEC);
     if (cs->epoll < 0) {
-        fatal("net", "cannot watch connections: %s", strerror(errno));
+        fatal("net", "cannot set up epoll: %s", strerror(errno));
     }
     cs->ready =
         event_new(cs->base, cs->epoll, EV_READ | EV_PERSIST, on_ready, cs);

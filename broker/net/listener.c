@@ -139,9 +139,10 @@ static int bind_interface(const struct listener *l,
     int cause = errno;
     (void)snprintf(error, ERROR_SIZE, "listener %s: bind_interface %s: %s",
                    opt->name, name,
-                   cause == ENODEV  ? "there is no such interface"
-                   : cause == EPERM ? "not allowed: it needs CAP_NET_RAW"
-                                    : strerror(cause));
+                   cause == ENODEV ? "no such interface"
+                   : cause == EPERM
+                       ? "permission denied; CAP_NET_RAW is required"
+                       : strerror(cause));
     return cause == EPERM ? ERR_DENIED : ERR_INVALID;
 }
 
@@ -169,7 +170,7 @@ static int bind_inet(struct listener *l, const struct listener_options *opt,
     int family = a->storage.ss_family;
     l->fd = new_socket(family);
     if (l->fd < 0) {
-        return failed(opt, "cannot make a socket for", error);
+        return failed(opt, "cannot create a socket for", error);
     }
     bool only_v6 = opt->family == 6;
     if (!set_option(l, SOL_SOCKET, SO_REUSEADDR, 1) ||
@@ -236,7 +237,7 @@ static int bind_unix(struct listener *l, const struct listener_options *opt,
     memcpy(a.sun_path, opt->address, len);
     l->fd = new_socket(AF_UNIX);
     if (l->fd < 0) {
-        return failed(opt, "cannot make a socket for", error);
+        return failed(opt, "cannot create a socket for", error);
     }
     int rc = bind(l->fd, (const void *)&a, sizeof a);
     if (rc != 0 && errno == EADDRINUSE && is_stale(&a)) {
@@ -357,7 +358,7 @@ int listener_open(struct listener **out, struct event_base *base,
     }
     l->event = event_new(base, l->fd, EV_READ | EV_PERSIST, on_acceptable, l);
     if (l->event == NULL) {
-        fatal("net", "cannot make an event");
+        fatal("net", "cannot create an event");
     }
     *out = l;
     return 0;
@@ -432,8 +433,10 @@ static void refuse(int fd)
 static void pause_accepting(struct listener *l, int cause)
 {
     counter_add(COUNTER_LISTENER_PAUSED, 1);
-    log_warning("net", "listener=%s accepting pauses for 1 s: %s", l->name,
-                strerror(cause));
+    log_warning(
+        "net",
+        "accepting pauses for 1 s after an error listener=%s reason=\"%s\"",
+        l->name, strerror(cause));
     if (l->spare >= 0) {
         (void)close(l->spare);
         int fd = accept4(l->fd, NULL, NULL, SOCK_CLOEXEC);

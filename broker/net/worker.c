@@ -148,7 +148,7 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
 static void poll_once(struct worker *w, int flags)
 {
     if (event_base_loop(w->base, flags) < 0) {
-        fatal("net", "event loop: %s", strerror(errno));
+        fatal("net", "event loop failed: %s", strerror(errno));
     }
 }
 
@@ -181,7 +181,12 @@ static void gather(struct worker *w)
 static void share_budget(struct worker *w)
 {
     uint64_t limit = budget_limit();
-    w->host.pool.ledger.limit = limit / (budget_is_tight() ? 16 : 4);
+    bool tight = budget_is_tight();
+    w->host.pool.ledger.limit = limit / (tight ? 16 : 4);
+    w->connections.input_limit = limit / (tight ? 32 : 8) / w->opt.workers;
+    w->host.memory = !tight                  ? SESSION_MEMORY_AMPLE
+                     : budget_used() < limit ? SESSION_MEMORY_TIGHT
+                                             : SESSION_MEMORY_EXHAUSTED;
 }
 
 static void on_wake(evutil_socket_t fd, short what, void *arg)
@@ -291,7 +296,7 @@ static struct event_base *new_base(void)
         base = event_base_new_with_config(config);
     }
     if (base == NULL) {
-        fatal("net", "cannot make an event base");
+        fatal("net", "cannot create an event base");
     }
     event_config_free(config);
     return base;
@@ -343,6 +348,7 @@ static void open_host(struct worker *w)
     h->guesses = admission_guesses(w->opt.admission);
     h->mesh = opt->alone ? NULL : new_mesh(w);
     session_host_init(h);
+    share_budget(w);
 }
 
 struct worker *worker_create(const struct worker_options *opt)
@@ -363,7 +369,7 @@ struct worker *worker_create(const struct worker_options *opt)
     w->tick = event_new(w->base, -1, EV_PERSIST, on_tick, w);
     w->wake = evtimer_new(w->base, on_wake, w);
     if (w->tick == NULL || w->wake == NULL) {
-        fatal("net", "cannot make an event");
+        fatal("net", "cannot create an event");
     }
     open_host(w);
     return w;

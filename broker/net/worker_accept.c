@@ -132,7 +132,7 @@ static bool enter(struct worker *w, unsigned listener)
     _Atomic uint32_t *count = count_of(w, listener);
     if (!admission_enter(w->opt.admission, w->host.limits.connections_max)) {
         note_refusal(w, REFUSAL_NODE, listener, NULL,
-                     "the node has as many connections as it may");
+                     "global_max_connections reached");
         return false;
     }
     uint32_t before = atomic_fetch_add_explicit(count, 1, memory_order_relaxed);
@@ -140,7 +140,7 @@ static bool enter(struct worker *w, unsigned listener)
         atomic_fetch_sub_explicit(count, 1, memory_order_relaxed);
         admission_leave(w->opt.admission);
         note_refusal(w, REFUSAL_LISTENER, listener, NULL,
-                     "the listener has as many connections as it may");
+                     "max_connections reached");
         return false;
     }
     return true;
@@ -162,7 +162,7 @@ bool worker_on_arrived(void *ctx, unsigned listener,
         return true;
     }
     note_refusal(w, REFUSAL_ADDRESS, listener, peer->address,
-                 "the address has as many connections as it may");
+                 "max_connections_per_address reached");
     return false;
 }
 

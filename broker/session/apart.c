@@ -92,8 +92,8 @@ static void send_away(struct session_host *h, bool all, bool closed)
     if (!a->told) {
         a->told = true;
         log_warning("session",
-                    "worker=%u is out of touch with the quorum: %zu clients "
-                    "are sent away, %zu stay and have QoS 0",
+                    "quorum lost; remaining clients are limited to QoS 0 "
+                    "worker=%u disconnected=%zu remaining=%zu",
                     h->worker, gone, stay);
     }
     if (h->limits.refuse_without_quorum) {
@@ -143,9 +143,7 @@ void apart_look(struct session_host *h)
     if (a->told) {
         a->told = false;
         open_all(h);
-        log_notice("session",
-                   "worker=%u is in touch with the quorum again, with %zu "
-                   "connections",
+        log_notice("session", "quorum restored worker=%u connections=%zu",
                    h->worker, h->by_conn.count);
     }
 }

@@ -7,6 +7,7 @@
  *   CONNECTED --AUTH 0x19--> step … 0: AUTH 0x00    >= 0x80: DISCONNECT 0x87
  */
 #include "base/mem.h"
+#include "broker/session/audit.h"
 #include "broker/session/internal.h"
 
 #include <assert.h>
@@ -65,6 +66,16 @@ bool authenticate_say(struct session *s, uint8_t reason)
     bool sent = session_send(s, buf_bytes(&st->scratch));
     counter_add(COUNTER_PACKETS_AUTH_SENT, sent ? 1 : 0);
     return sent;
+}
+
+bool authenticate_is_unavailable(struct session *s, uint8_t answer)
+{
+    if (answer != REASON_SERVER_UNAVAILABLE && answer != REASON_SERVER_BUSY) {
+        return false;
+    }
+    session_extra(s)->cause =
+        "the authentication backend is unavailable; retry later";
+    return true;
 }
 
 /* ---- CONNECT */
@@ -171,7 +182,11 @@ static int conclude_again(struct session *s, uint8_t answer)
     if (answer == 0 && same) {
         a->again = false;
         counter_add(COUNTER_AUTHENTICATION_AGAIN, 1);
+    } else if (authenticate_is_unavailable(s, answer)) {
+        audit_connect(s, AUDIT_LOGIN_UNAVAILABLE, REASON_SERVER_BUSY);
+        return -REASON_SERVER_BUSY; /* DISCONNECT has no 0x88 */
     } else if (answer != SESSION_ACCESS_CONTINUE) {
+        audit_connect(s, AUDIT_LOGIN_FAILED, REASON_NOT_AUTHORIZED);
         counter_add(COUNTER_AUTHENTICATION_FAILURE, 1);
         return -REASON_NOT_AUTHORIZED;
     }

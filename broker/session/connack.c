@@ -1,5 +1,6 @@
 #include "base/log.h"
 #include "base/mem.h"
+#include "broker/session/audit.h"
 #include "broker/session/hooks.h"
 #include "broker/session/system_internal.h"
 
@@ -111,12 +112,13 @@ static void log_connected(const struct session *s, bool present)
 {
     struct bytes id = session_client_id(s);
     struct bytes name = session_username(s);
+    char address[AUDIT_ADDRESS_SIZE];
     log_notice("client",
-               "connected client=\"%s\" user=\"%s\" address=%s:%u "
+               "connected client=\"%s\" user=\"%s\" address=%s "
                "listener=%s version=%u keepalive=%u session=%s",
-               LOG_TEXT(id.p, id.len), LOG_TEXT(name.p, name.len), s->address,
-               s->port, s->listener_name, s->version, s->keep_alive,
-               present ? "resumed" : "new");
+               LOG_TEXT(id.p, id.len), LOG_TEXT(name.p, name.len),
+               audit_address(s, address), s->listener_name, s->version,
+               s->keep_alive, present ? "resumed" : "new");
 }
 
 static void count_opened(const struct session *s, bool present)

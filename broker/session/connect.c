@@ -1,7 +1,9 @@
 #include "base/hash.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "broker/session/audit.h"
 #include "broker/session/hooks.h"
+#include "broker/session/memory.h"
 #include "broker/session/returns.h"
 #include "broker/session/system_internal.h"
 
@@ -10,12 +12,26 @@
 
 /* ---- refusing */
 
-int connect_refuse(struct session *s, uint8_t version, uint8_t reason)
+static int refuse(struct session *s, uint8_t version, uint8_t reason,
+                  enum audit_event event)
 {
+    audit_connect(s, event, reason);
     reply_refusal(s, version, reason);
     s->reason = reason;
     session_closing(s);
     return TAKEN_CLOSE;
+}
+
+int connect_refuse(struct session *s, uint8_t version, uint8_t reason)
+{
+    return refuse(s, version, reason, AUDIT_REFUSED);
+}
+
+static int refuse_locked_out(struct session *s)
+{
+    session_extra(s)->cause = "too many failed logins; retry later";
+    return refuse(s, s->version, REASON_CONNECTION_RATE_EXCEEDED,
+                  AUDIT_LOGIN_FAILED);
 }
 
 /* What could not be decoded: an unknown version gets the answer of the nearest
@@ -57,8 +73,7 @@ static uint8_t check_client_id(const struct session *s,
     return may_be_empty ? 0 : REASON_CLIENT_ID_NOT_VALID;
 }
 
-static uint8_t check_will(const struct session *s,
-                          const struct packet_connect *p)
+static uint8_t check_will(struct session *s, const struct packet_connect *p)
 {
     if (!p->has_will) {
         return 0;
@@ -68,6 +83,12 @@ static uint8_t check_will(const struct session *s,
     }
     if (p->will_retain && !s->retain_available) {
         return REASON_RETAIN_NOT_SUPPORTED; /* [MQTT-3.2.2-13] */
+    }
+    uint32_t size_max = s->host->limits.message_size_max;
+    if (size_max != 0 && p->will_payload.len > size_max) {
+        counter_add(COUNTER_DROPPED_MESSAGE_SIZE, 1);
+        session_extra(s)->cause = "the will payload exceeds message_size_limit";
+        return REASON_PACKET_TOO_LARGE;
     }
     struct topic_publish topic;
     bool taken = topic_publish_parse(&topic, p->will_topic) == 0 &&
@@ -87,7 +108,7 @@ static bool within_connect_rate(struct session_host *h)
     return false;
 }
 
-static uint8_t check(const struct session *s, const struct packet_connect *p)
+static uint8_t check(struct session *s, const struct packet_connect *p)
 {
     if ((session_policy(s)->versions & SESSION_VERSION_BIT(p->version)) == 0) {
         return REASON_UNSUPPORTED_VERSION;
@@ -439,7 +460,12 @@ static int admit(struct session *s, struct packet_connect *p, struct bytes body)
         return wait_for_access(s, body);
     }
     if (will == SESSION_DENY) {
+        audit_denied(s, AUDIT_PUBLISH_DENIED, p->will_topic);
+        session_extra(s)->cause = "not authorized to publish to the will topic";
         return connect_refuse(s, p->version, REASON_NOT_AUTHORIZED);
+    }
+    if (!memory_admits_connect(s, p->clean_start)) {
+        return connect_refuse(s, p->version, REASON_QUOTA_EXCEEDED);
     }
     counter_add(s->connecting->anonymous ? COUNTER_AUTHENTICATION_ANONYMOUS
                                          : COUNTER_AUTHENTICATION_SUCCESS,
@@ -476,7 +502,7 @@ static int answered(struct session *s, struct packet_connect *p,
     bool failed = answer == REASON_BAD_USER_OR_PASSWORD ||
                   answer == REASON_NOT_AUTHORIZED;
     if ((answer == 0 || failed) && !within_guesses(s, failed)) {
-        return connect_refuse(s, p->version, REASON_CONNECTION_RATE_EXCEEDED);
+        return refuse_locked_out(s);
     }
     if (answer == 0) {
         return admit(s, p, body);
@@ -492,9 +518,12 @@ static int answered(struct session *s, struct packet_connect *p,
                    ? TAKEN
                    : connect_refuse(s, p->version, REASON_PACKET_TOO_LARGE);
     }
+    if (authenticate_is_unavailable(s, answer)) {
+        return refuse(s, p->version, answer, AUDIT_LOGIN_UNAVAILABLE);
+    }
     counter_add(COUNTER_AUTHENTICATION_FAILURE, 1);
     counter_add(COUNTER_PACKETS_CONNACK_AUTH_ERROR, 1);
-    return connect_refuse(s, p->version, answer);
+    return refuse(s, p->version, answer, AUDIT_LOGIN_FAILED);
 }
 
 /* Mosquitto's bridges tell of themselves on a topic below $SYS, and have a will
@@ -556,7 +585,7 @@ int connect_take(struct session *s, const struct packet_header *h,
     take_limits(s, &p);
     s->state = SESSION_AUTHENTICATING;
     if (!within_guesses(s, false)) {
-        return connect_refuse(s, p.version, REASON_CONNECTION_RATE_EXCEEDED);
+        return refuse_locked_out(s);
     }
     return answered(s, &p, body, authenticate_begin(s, &p));
 }
@@ -600,11 +629,12 @@ static void tell_access(struct session *s)
     const struct session_access *a = &s->host->access;
     if (s->host->limits.log_connections) {
         struct bytes id = session_client_id(s);
+        char address[AUDIT_ADDRESS_SIZE];
         log_notice("client",
-                   "disconnected client=\"%s\" address=%s:%u "
-                   "reason=0x%02x \"%s\"",
-                   LOG_TEXT(id.p, id.len), s->address, s->port, s->reason,
-                   reason_text(s->reason));
+                   "disconnected client=\"%s\" address=%s code=0x%02x "
+                   "reason=\"%s\"",
+                   LOG_TEXT(id.p, id.len), audit_address(s, address), s->reason,
+                   session_cause(s, s->reason));
     }
     counter_add(COUNTER_CLIENT_DISCONNECTED, 1);
     if (a->event != NULL) {

@@ -2,6 +2,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "broker/session/acks.h"
+#include "broker/session/audit.h"
 #include "broker/session/backpressure.h"
 #include "broker/session/forward.h"
 #include "broker/session/overflow.h"
@@ -55,6 +56,7 @@ void session_host_close(struct session_host *h)
     buf_close(&st->will);
     wheel_destroy(st->ends);
     mem_free(st->takeovers);
+    mem_free(st->audit);
     mem_free(st->targets);
     mem_free(st->ids);
     mem_free(st->tickets);
@@ -476,6 +478,9 @@ static void end_unanswered(struct session_host *h)
         if (s->state == SESSION_AUTHENTICATING &&
             h->now_ms >= s->connecting->deadline_ms) {
             counter_add(COUNTER_CLIENT_CONNECT_TIMEOUT, 1);
+            session_extra(s)->cause = "the authentication backend timed out";
+            audit_connect(s, AUDIT_LOGIN_UNAVAILABLE,
+                          REASON_SERVER_UNAVAILABLE);
             session_end(s, REASON_SERVER_UNAVAILABLE);
         }
     }

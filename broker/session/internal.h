@@ -245,6 +245,9 @@ struct session_extra {
     uint32_t dropped_queue_full, dropped_expired, dropped_too_large;
     struct lag *lag;
     struct replays *replays;
+    uint32_t *reserve; /* the count of memory.h that includes it, or NULL */
+    const char
+        *cause;      /* why it ends, if the reason code does not say; static */
     bool overflowed; /* it was disconnected for its backlog */
     uint16_t mount_len;
     uint16_t alias_out_max; /* 0: none are given */
@@ -275,6 +278,7 @@ struct session {
     bool plain;      /* connected, and takes what it subscribed to as it is: no
                         right is to be asked, form is not FORM_OWN */
     uint8_t form;    /* FORM_… */
+    bool lost : 1;   /* the connection ended without a DISCONNECT */
     bool lagging : 1;  /* see backpressure.h */
     bool in_order : 1; /* QoS 0 queues too, behind retained messages */
     uint16_t window; /* QoS >= 1 messages under way at most */
@@ -396,6 +400,8 @@ struct host_state {
         bool in_use;
     } allowance;
     struct list lags;
+    struct audit *audit;      /* created at the first use */
+    uint32_t reserve_used[2]; /* see memory.h */
     uint64_t shed_after_ms;
 
     /* tickets first..next-1; ring, cap a power of two; conn 0: done */
@@ -464,6 +470,8 @@ struct session_extra *session_extra(struct session *s);
 void session_closing(struct session *s);
 /* Ends a session from our side: DISCONNECT if it has one, then close. */
 void session_end(struct session *s, uint8_t reason);
+/* Why it ends with this reason code, in words for the log. */
+const char *session_cause(const struct session *s, uint8_t reason);
 /* The connected session `id` (0: any) of that connection, or NULL: what a
  * process that ran before left behind names connections by the same numbers. */
 struct session *session_connected(const struct session_host *h, uint64_t conn,
@@ -548,6 +556,9 @@ int authenticate_again(struct session *s, const struct packet_header *h,
 /* AUTH with a method and what the exchange has for the client; false when the
  * client cannot take it. */
 bool authenticate_say(struct session *s, uint8_t reason);
+/* True if the answer says that no backend could decide, which is no failed
+ * login. The session's cause then says so. */
+bool authenticate_is_unavailable(struct session *s, uint8_t answer);
 /* A late answer. */
 void authenticate_answered(struct session_host *h, struct exchange_access *x);
 /* Gives up an exchange that is under way. */

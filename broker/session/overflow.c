@@ -98,6 +98,7 @@ void overflow_disconnect(struct session *s)
         return;
     }
     session_extra(s)->overflowed = true;
+    s->extra->cause = "the client's queue overflowed; messages were discarded";
     counter_add(COUNTER_CLIENT_CLOSED_QUEUE_FULL, 1);
     session_end(s, REASON_QUOTA_EXCEEDED);
 }

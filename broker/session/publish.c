@@ -5,9 +5,11 @@
 #include "broker/mqtt/schedule.h"
 #include "broker/mqtt/share.h"
 #include "broker/session/acks.h"
+#include "broker/session/audit.h"
 #include "broker/session/backpressure.h"
 #include "broker/session/forward.h"
 #include "broker/session/hooks.h"
+#include "broker/session/memory.h"
 
 #include <assert.h>
 #include <string.h>
@@ -122,6 +124,10 @@ static int check_announced(const struct publishing *w)
     if (w->packet.retain && !w->session->retain_available) {
         return -REASON_RETAIN_NOT_SUPPORTED; /* [MQTT-3.2.2-14] */
     }
+    if (w->session->host->memory == SESSION_MEMORY_EXHAUSTED &&
+        !memory_admits_publish(w->session, &w->packet)) {
+        return -REASON_QUOTA_EXCEEDED;
+    }
     return 0;
 }
 
@@ -229,8 +235,10 @@ static int reject(struct publishing *w, uint8_t reason)
     const struct packet_publish *p = &w->packet;
     count_received(w);
     counter_add(COUNTER_PACKETS_PUBLISH_ERROR, 1);
-    counter_add(COUNTER_PACKETS_PUBLISH_AUTH_ERROR,
-                reason == REASON_NOT_AUTHORIZED ? 1 : 0);
+    if (reason == REASON_NOT_AUTHORIZED) {
+        counter_add(COUNTER_PACKETS_PUBLISH_AUTH_ERROR, 1);
+        audit_denied(s, AUDIT_PUBLISH_DENIED, p->topic);
+    }
     counter_add(COUNTER_MESSAGES_DROPPED, 1);
     if (p->qos > 0) {
         acks_ready(s, p->qos == 1 ? PACKET_PUBACK : PACKET_PUBREC, p->id,

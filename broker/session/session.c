@@ -2,6 +2,7 @@
 #include "broker/session/acks.h"
 #include "broker/session/backpressure.h"
 #include "broker/session/internal.h"
+#include "broker/session/memory.h"
 #include "broker/session/replay.h"
 #include "broker/session/returns.h"
 
@@ -342,6 +343,18 @@ void session_end(struct session *s, uint8_t reason)
     s->host->close(s->connection, reason);
 }
 
+const char *session_cause(const struct session *s, uint8_t reason)
+{
+    if (s->lost) {
+        return "connection closed without DISCONNECT";
+    }
+    if (s->extra != NULL && s->extra->cause != NULL) {
+        return s->extra->cause;
+    }
+    return reason == REASON_SUCCESS ? "client sent DISCONNECT"
+                                    : reason_text(reason);
+}
+
 void session_hear_out(struct session *s)
 {
     if (s->state == SESSION_CONNECTED && s->hold == HOLD_NONE) {
@@ -428,6 +441,10 @@ void session_destroy(struct session *s)
 {
     struct session_host *h = s->host;
     rights_refresh(h); /* a will, messages for other members */
+    if (s->state != SESSION_CLOSING) {
+        s->lost = true;
+        s->reason = REASON_UNSPECIFIED;
+    }
     session_closing(s);
     u64map_remove(&h->by_conn, s->conn);
     hold_forget(s);
@@ -436,6 +453,7 @@ void session_destroy(struct session *s)
     replay_close(s);
     window_close(s);
     backpressure_close(s);
+    memory_close(s);
     publish_close(s);
     shared_rooms_close(s);
     extra_close(s);

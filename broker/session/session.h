@@ -203,6 +203,13 @@ struct session_access {
     void *ctx;
 };
 
+/* The node's memory use, relative to memory_limit. */
+enum session_memory {
+    SESSION_MEMORY_AMPLE,
+    SESSION_MEMORY_TIGHT,     /* near the limit */
+    SESSION_MEMORY_EXHAUSTED, /* at or above it */
+};
+
 /* What the sessions of one worker share. Made by the worker (broker/net). */
 struct session_host {
     unsigned worker;
@@ -224,6 +231,7 @@ struct session_host {
     bool alone;                             /* cluster of one */
     uint64_t self_node, live;               /* from exchange_nodes */
     uint64_t incarnation; /* the last that opened, EXCHANGE_INCARNATION */
+    enum session_memory memory;
     struct rand rand;
     uint64_t now_ms;       /* CLOCK_BOOTTIME at the start of the turn */
     struct u64map by_conn; /* conn -> struct session * */

@@ -1,7 +1,9 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "broker/session/acks.h"
+#include "broker/session/audit.h"
 #include "broker/session/hooks.h"
+#include "broker/session/memory.h"
 #include "broker/session/replay.h"
 #include "broker/session/system_internal.h"
 
@@ -318,10 +320,14 @@ static uint8_t judge(const struct session *s, const struct topic_filter *f,
     }
     if (denied) {
         counter_add(COUNTER_PACKETS_SUBSCRIBE_AUTH_ERROR, 1);
+        audit_denied(s, AUDIT_SUBSCRIBE_DENIED, own);
         return REASON_NOT_AUTHORIZED;
     }
     if (!existed && s->subscriptions.count >= max) {
         counter_add(COUNTER_SUBSCRIBE_OVER_LIMITS, 1);
+        return REASON_QUOTA_EXCEEDED;
+    }
+    if (!existed && !memory_admits_subscription(s, own)) {
         return REASON_QUOTA_EXCEEDED;
     }
     return qos < s->qos_max ? qos : s->qos_max; /* [MQTT-3.2.2-10] */

@@ -261,9 +261,12 @@ void system_connected(struct session *s)
     end(s, st);
 }
 
-static const char *reason_name(uint8_t reason)
+static const char *reason_name(const struct session *s)
 {
-    switch (reason) {
+    if (s->lost) {
+        return "tcp_closed";
+    }
+    switch (s->reason) {
     case REASON_SUCCESS:
         return "normal";
     case REASON_KEEP_ALIVE_TIMEOUT:
@@ -286,7 +289,7 @@ void system_disconnected(struct session *s)
         return;
     }
     put_peer(s, &st->text);
-    put_text_field(&st->text, "reason", bytes_str(reason_name(s->reason)));
+    put_text_field(&st->text, "reason", bytes_str(reason_name(s)));
     put_number_field(&st->text, "reason_code", s->reason);
     put_number_field(&st->text, "disconnected_at", host_cluster_ms(s->host));
     end(s, st);

@@ -46,10 +46,11 @@ static enum stream_opened take_header(struct stream *s,
 {
     struct proxy_stream *p = s->state;
     if (p->opt.requires_tls && !h->tls) {
-        return refuse(peer, "the client came without TLS");
+        return refuse(peer, "the client did not use TLS");
     }
     if (p->opt.identity && !take_name(peer, h)) {
-        return refuse(peer, "no name of a verified certificate for a user");
+        return refuse(peer,
+                      "no verified certificate name to use as the user name");
     }
     if (h->address[0] != '\0') {
         _Static_assert(sizeof h->address <= sizeof peer->address, "it fits");
@@ -108,8 +109,8 @@ static enum stream_opened proxy_open(struct stream *s, struct stream_peer *peer)
             return take_header(s, &h, peer);
         }
         if (size < 0) {
-            return refuse(peer,
-                          size == ERR_TOOBIG ? "too long" : "there is none");
+            return refuse(peer, size == ERR_TOOBIG ? "too long"
+                                                   : "missing or malformed");
         }
     }
 }

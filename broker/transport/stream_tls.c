@@ -70,7 +70,7 @@ static void begin(struct tls_stream *t, int fd)
 {
     t->ssl = SSL_new(t->context->plain);
     if (t->ssl == NULL || SSL_set_fd(t->ssl, fd) != 1) {
-        fatal("tls", "cannot make a connection's state");
+        fatal("tls", "cannot allocate a TLS connection");
     }
 }
 

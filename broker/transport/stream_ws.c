@@ -68,17 +68,17 @@ static const char *why(int status)
 {
     switch (status) {
     case 403:
-        return "from an origin that is not allowed (403)";
+        return "origin not allowed (403)";
     case 404:
-        return "not the path to be asked for (404)";
+        return "unknown path (404)";
     case 405:
-        return "not a GET (405)";
+        return "the method must be GET (405)";
     case 426:
-        return "not version 13 (426)";
+        return "the version must be 13 (426)";
     case 431:
         return "the request is too long (431)";
     default:
-        return "not a request for MQTT over WebSocket (400)";
+        return "not a valid upgrade request for MQTT (400)";
     }
 }
 

@@ -175,7 +175,7 @@ static int set_versions(SSL_CTX *ctx, uint16_t min, char *error)
     if (version < TLS1_2_VERSION || version > TLS1_3_VERSION ||
         SSL_CTX_set_min_proto_version(ctx, version) != 1) {
         (void)snprintf(error, TLS_ERROR_SIZE,
-                       "tls_version: there are 1.2 and 1.3");
+                       "tls_version must be tlsv1.2 or tlsv1.3");
         return ERR_INVALID;
     }
     return 0;
@@ -190,7 +190,7 @@ static int make(SSL_CTX **out, struct tls_context *c,
     if (ctx == NULL ||
         SSL_CTX_set_session_id_context(ctx, session_context,
                                        sizeof session_context - 1) != 1) {
-        fatal("tls", "cannot make a context");
+        fatal("tls", "cannot allocate a TLS context");
     }
     *out = ctx;
     (void)SSL_CTX_set_app_data(ctx, c);
@@ -229,18 +229,18 @@ static int check(const struct tls_settings *s, const struct tls_psk *psk,
 {
     const char *wrong = NULL;
     if (s->psk_hint != NULL && (psk == NULL || psk->key == NULL)) {
-        wrong = "psk_hint: there is nobody who knows any keys";
+        wrong = "psk_hint requires psk_file or a PSK plugin";
     } else if ((s->certfile == NULL) != (s->keyfile == NULL)) {
         wrong = "certfile and keyfile must be given together";
     } else if (s->certfile == NULL && s->psk_hint == NULL) {
-        wrong = "TLS needs certfile and keyfile, or psk_hint";
+        wrong = "TLS requires certfile and keyfile, or psk_hint";
     } else if (certificate && s->cafile == NULL && s->capath == NULL) {
-        wrong = "certificates of clients need cafile or capath, who signs them";
+        wrong = "verifying client certificates requires cafile or capath";
     }
     for (size_t i = 0; wrong == NULL && i < s->name_count; i++) {
         const struct tls_name *n = &s->names[i];
         if (n->name == NULL || n->certfile == NULL || n->keyfile == NULL) {
-            wrong = "a certificate by name needs certfile and keyfile";
+            wrong = "an SNI certificate requires certfile and keyfile";
         }
     }
     if (wrong != NULL) {

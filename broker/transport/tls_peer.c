@@ -15,7 +15,7 @@ static bool refuse(struct stream_peer *peer, const char *why)
 static bool take(struct stream_peer *peer, struct bytes name)
 {
     if (!identity_usable(name)) {
-        return refuse(peer, "the name that it proved is none for a user");
+        return refuse(peer, "the client identity is not a valid user name");
     }
     mem_free(peer->username);
     peer->username = mem_strndup((const char *)name.p, name.len);
@@ -28,13 +28,15 @@ static bool take_common_name(struct stream_peer *peer, const X509_NAME *subject)
     int at = X509_NAME_get_index_by_NID(subject, NID_commonName, -1);
     if (at < 0 ||
         X509_NAME_get_index_by_NID(subject, NID_commonName, at) >= 0) {
-        return refuse(peer, "its certificate has not one common name");
+        return refuse(
+            peer, "the client certificate must have exactly one common name");
     }
     const X509_NAME_ENTRY *entry = X509_NAME_get_entry(subject, at);
     unsigned char *text = NULL;
     int len = ASN1_STRING_to_UTF8(&text, X509_NAME_ENTRY_get_data(entry));
     if (len < 0) {
-        return refuse(peer, "its certificate's common name is not readable");
+        return refuse(peer,
+                      "cannot read the common name of the client certificate");
     }
     bool taken = take(peer, bytes_of(text, (size_t)len));
     OPENSSL_free(text);
@@ -51,7 +53,7 @@ static bool take_subject(struct stream_peer *peer, const X509_NAME *subject)
         long len = BIO_get_mem_data(bio, &text);
         taken = take(peer, bytes_of(text, len > 0 ? (size_t)len : 0));
     } else {
-        (void)refuse(peer, "its certificate's subject is not readable");
+        (void)refuse(peer, "cannot read the subject of the client certificate");
     }
     BIO_free(bio);
     return taken;
@@ -62,7 +64,7 @@ static bool take_certificate(const struct tls_context *c, SSL *ssl,
 {
     const X509 *certificate = SSL_get0_peer_certificate(ssl);
     if (certificate == NULL || SSL_get_verify_result(ssl) != X509_V_OK) {
-        return refuse(peer, "it has no certificate to name it");
+        return refuse(peer, "no client certificate to take the user name from");
     }
     const X509_NAME *subject = X509_get_subject_name(certificate);
     return c->identity == TLS_IDENTITY_SUBJECT

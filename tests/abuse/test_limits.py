@@ -41,7 +41,7 @@ class Limits(Base):
     def refusals(self):
         """Lines of the log."""
         with open(self.node.log, errors="replace") as f:
-            return f.read().count(" refused=")
+            return f.read().count(" net connection refused ")
 
     def publish_all(self, client, messages, **how):
         """All at once; the reasons of their PUBACKs."""

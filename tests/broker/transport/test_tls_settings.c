@@ -83,7 +83,7 @@ Test(tls_settings, what_is_wrong_with_certificate_and_key_is_said)
     s.keyfile = NULL;
     check_error(&s, "given together");
     s.certfile = NULL;
-    check_error(&s, "needs certfile and keyfile, or psk_hint");
+    check_error(&s, "requires certfile and keyfile, or psk_hint");
     s = tls_server();
     issue("other", &(struct subject){.name = "server"}, &authority);
     tls_path(path, "other.key");
@@ -131,7 +131,7 @@ Test(tls_settings, what_is_wrong_with_the_rest_is_said)
     tls_path(path, "text");
     struct tls_settings s = tls_named();
     s.cafile = NULL;
-    check_error(&s, "need cafile or capath");
+    check_error(&s, "requires cafile or capath");
     s.cafile = path;
     check_error(&s, "cafile /tmp");
     s = tls_named();
@@ -153,7 +153,7 @@ Test(tls_settings, what_is_wrong_with_the_rest_is_said)
     check_error(&s, "1.2 and 1.3");
     s = tls_server();
     s.psk_hint = hint;
-    check_error(&s, "nobody who knows any keys");
+    check_error(&s, "requires psk_file");
     struct tls_name name = {.name = odd, .certfile = path, .keyfile = path};
     s = tls_server();
     s.names = &name;
