@@ -271,14 +271,13 @@ static bool repeated(struct publishing *w)
     return true;
 }
 
-/* A pause cannot slow QoS 2 down: the PUBRELs would not be read either. */
+/* A pause cannot end an excess of QoS 2: the PUBRELs would not be read. */
 static bool tolerates_excess(const struct publishing *w)
 {
     const struct session_limits *l = &w->session->host->limits;
     return l->receive_max_lenient ||
            (l->receive_max_qos2_only &&
-            (w->packet.qos == 1 ||
-             w->publisher->incoming.count < w->session->receive_max));
+            w->publisher->incoming.count < w->session->receive_max);
 }
 
 /* A client may have so many unacknowledged messages. 5.0 was told so; older

@@ -150,7 +150,7 @@ Test(tls_settings, what_is_wrong_with_the_rest_is_said)
     check_error(&s, "ciphers_tls1.3 NO-SUCH");
     s = tls_server();
     s.version_min = 0x0302;
-    check_error(&s, "1.2 and 1.3");
+    check_error(&s, "must be tlsv1.2 or tlsv1.3");
     s = tls_server();
     s.psk_hint = hint;
     check_error(&s, "requires psk_file");
