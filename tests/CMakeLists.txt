@@ -30,7 +30,7 @@ unit_libraries(storage storage)
 unit_libraries(cluster cluster admin_client)
 unit_libraries(plugins plugins)
 # Tests of plugins that are shared objects link the same parts.
-foreach(name http jwt rewrite webhook)
+foreach(name http rewrite webhook)
   unit_libraries(plugins/${name} plugins ${name}_objects)
 endforeach()
 unit_libraries(plugins/kit plugins jwt_objects)
