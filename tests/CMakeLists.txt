@@ -30,9 +30,11 @@ unit_libraries(storage storage)
 unit_libraries(cluster cluster admin_client)
 unit_libraries(plugins plugins)
 # Tests of plugins that are shared objects link the same parts.
-foreach(name http rewrite webhook)
+foreach(name http jwt rewrite webhook)
   unit_libraries(plugins/${name} plugins ${name}_objects)
 endforeach()
+# The JWT tests sign their tokens with libjwt.
+list(APPEND unit_libraries_plugins/jwt PkgConfig::JWT)
 unit_libraries(plugins/kit plugins jwt_objects)
 unit_libraries(broker broker admin_client)
 unit_libraries(broker/bridge plugins mqtt bridge_objects)
