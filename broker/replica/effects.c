@@ -1,4 +1,6 @@
+#include "base/budget.h"
 #include "base/counter.h"
+#include "base/discard.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "broker/replica/internal.h"
@@ -9,7 +11,8 @@
 
 /* Bytes that wait for one worker. Beyond the first, this node's publishers wait
  * for it. Those of other nodes cannot be held without holding up the log: what
- * the machine does not keep is dropped beyond the others, QoS 0 first. */
+ * the machine does not keep is dropped beyond the others, QoS 0 first. Clients
+ * that miss QoS 1 or 2 this way are disconnected. */
 #define BACKLOG_MAX       (1u << 20)
 #define BACKLOG_FULL_QOS0 (8u << 20)
 #define BACKLOG_FULL      (256u << 20)
@@ -41,7 +44,7 @@ static void close_chunk(struct replica_outgoing *o)
     for (size_t i = 0; i < d->count; i++) {
         const struct message *m = d->v[i].message;
         d->bytes += sizeof d->v[i];
-        if (!is_kept(&d->v[i]) && m != o->counted) {
+        if (!is_kept(&d->v[i]) && m != NULL && m != o->counted) {
             d->bytes += message_size(m);
             o->counted = m;
         }
@@ -57,16 +60,62 @@ static size_t backlog_of(const struct replica *r, unsigned worker)
     return atomic_load_explicit(&r->out[worker].backlog, memory_order_relaxed);
 }
 
-/* Is there no room at the worker for a message that nobody keeps? Counted. */
-static bool is_shed(const struct replica *r, unsigned worker,
-                    const struct message *m)
+/* All workers together may be a quarter of the memory budget behind. */
+static size_t backlog_limit(const struct replica *r)
 {
-    size_t max = m->qos == 0 ? BACKLOG_FULL_QOS0 : BACKLOG_FULL;
-    if (backlog_of(r, worker) <= max) {
+    uint64_t share = budget_limit() / 4 / r->workers;
+    return share < BACKLOG_FULL ? (size_t)share : BACKLOG_FULL;
+}
+
+/* Tells the worker which clients miss `m`: the group member `conn`, or with 0
+ * the subscribers of its topic. Once even these notes take too much memory, one
+ * note per chunk stands for every client. */
+static void add_gap(struct replica *r, unsigned worker, const struct message *m,
+                    uint64_t conn)
+{
+    const struct exchange_deliveries *open = r->out[worker].deliveries;
+    size_t limit = backlog_limit(r);
+    bool precise = backlog_of(r, worker) <= limit + limit / 8;
+    if (!precise && open != NULL &&
+        open->v[open->count - 1].kind == EXCHANGE_GAP &&
+        open->v[open->count - 1].conn == 0 &&
+        open->v[open->count - 1].message == NULL) {
+        return;
+    }
+    struct exchange_delivery *d = replica_delivery(r, worker);
+    d->kind = EXCHANGE_GAP;
+    if (precise && conn != 0) {
+        d->conn = conn;
+    } else if (precise) {
+        d->message =
+            message_create(&(struct message_parts){.topic = message_topic(m)});
+    }
+}
+
+void replica_send_gap(struct replica *r)
+{
+    for (unsigned w = 0; w < r->workers; w++) {
+        replica_delivery(r, w)->kind = EXCHANGE_GAP;
+    }
+}
+
+/* Is there no room at the worker for a message that nobody keeps? Counted.
+ * `conn` is the group member that it is for, or 0. */
+static bool is_shed(struct replica *r, unsigned worker, const struct message *m,
+                    uint64_t conn)
+{
+    size_t backlog = backlog_of(r, worker);
+    if (backlog <= BACKLOG_FULL_QOS0 ||
+        (m->qos > 0 && backlog <= backlog_limit(r))) {
         return false;
     }
     counter_add(COUNTER_DELIVERY_DROPPED, 1);
     counter_add(COUNTER_DELIVERY_DROPPED_QUEUE_FULL, 1);
+    discard_note(COUNTER_DELIVERY_DROPPED_QUEUE_FULL,
+                 bytes_str("worker thread backlog"), 1);
+    if (m->qos > 0) {
+        add_gap(r, worker, m, conn);
+    }
     return true;
 }
 
@@ -296,7 +345,8 @@ static void on_group_deliver(void *ctx, const struct group_member *m,
 {
     struct replica *r = ctx;
     unsigned worker = EXCHANGE_CONN_WORKER(m->conn);
-    if (!is_ours(r, m->node) || (entry == 0 && is_shed(r, worker, msg))) {
+    if (!is_ours(r, m->node) ||
+        (entry == 0 && is_shed(r, worker, msg, m->conn))) {
         return;
     }
     struct exchange_delivery *d = replica_delivery(r, worker);
@@ -324,7 +374,7 @@ static bool on_publish(void *ctx, struct message *msg, uint64_t index)
     while (workers != 0) {
         unsigned w = (unsigned)__builtin_ctzll(workers);
         workers &= workers - 1;
-        if (is_shed(r, w, msg)) {
+        if (is_shed(r, w, msg, 0)) {
             continue;
         }
         struct exchange_delivery *d = replica_delivery(r, w);

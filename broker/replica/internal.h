@@ -32,8 +32,9 @@
 #define REPLICA_FIRES_IN_FLIGHT   4u
 #define REPLICA_FIRE_MAX          256u
 /* Questions about rights in one turn. */
-#define REPLICA_QUESTIONS      256u
-#define REPLICA_RETAINED_SLICE 512u
+#define REPLICA_QUESTIONS 256u
+/* A slice of a retained replay ends after it has visited this many topics. */
+#define REPLICA_RETAINED_LOOKS 4096u
 
 enum replica_part_kind {
     REPLICA_PART_BATCH,     /* exchange_batch */
@@ -77,13 +78,6 @@ struct subscribing {
     uint64_t epoch;   /* the workers' routers that know of it, once applied */
     uint32_t *logged; /* filters that the SUBSCRIBE command names, in order */
     uint32_t logged_count;
-    /* retained scan, after the answer */
-    uint64_t conn;
-    bool durable;
-    struct buf text;
-    struct exchange_filter *filters;
-    uint32_t count, position;
-    struct retained_cursor cursor;
 };
 
 /* Items on their way to one worker, in order. */
@@ -161,7 +155,6 @@ struct replica {
     struct list waiting;    /* struct subscribing, for log and barrier */
     struct list postponed;  /* struct subscribing, for the next incarnation */
     struct list routing;    /* struct subscribing, for the own workers */
-    struct list scans;      /* struct subscribing, retained replay */
     struct u64map barriers; /* cookie -> struct subscribing */
     uint64_t barrier_cookie;
 
@@ -250,6 +243,9 @@ void replica_answer(struct replica *r, unsigned worker,
  * not: they make room. */
 void replica_answer_batch(struct replica *r, struct exchange_batch *b);
 struct exchange_delivery *replica_delivery(struct replica *r, unsigned worker);
+/* Log entries were skipped: the clean sessions of every worker may have missed
+ * messages. */
+void replica_send_gap(struct replica *r);
 /* End of turn: posts everything gathered. */
 void replica_effects_flush(struct replica *r);
 void replica_send_nodes(struct replica *r);
@@ -327,8 +323,10 @@ void replica_subscribe_closed(struct replica *r);
  * for it. */
 void replica_subscribe_again(struct replica *r);
 void replica_subscribe_barrier(struct replica *r, uint64_t cookie, bool ok);
-/* A slice of waiting work; true when more waits that can go on at once. */
-bool replica_subscribe_step(struct replica *r);
+/* Answers the subscriptions that all workers route by now. */
+void replica_subscribe_step(struct replica *r);
+/* Sends the next slice of retained messages; takes `p`. */
+void replica_replay_slice(struct replica *r, struct exchange_replay *p);
 void replica_subscribe_close(struct replica *r);
 
 #endif

@@ -257,6 +257,7 @@ static void checkpoint_loaded(void *ctx, struct machine *m, struct tables *t,
     r->installing = false;
     log_notice("cluster", "the snapshot is in use");
     cluster_installed(r->cluster, t);
+    replica_send_gap(r);
     replica_send_nodes(r);
 }
 
@@ -323,6 +324,9 @@ static void receive(void *ctx, struct inbox_item *item)
     case EXCHANGE_SUBSCRIBE:
         replica_take_subscribe(r, (struct exchange_subscribe *)item);
         break;
+    case EXCHANGE_REPLAY:
+        replica_replay_slice(r, (struct exchange_replay *)item);
+        break;
     case EXCHANGE_APPLIED:
         take_applied(r, (struct exchange_applied *)item);
         break;
@@ -376,8 +380,8 @@ static bool before_sleep(void *ctx)
     pressure_step(r);
     replica_lead(r);
     replica_routes_flush(r);
-    bool more = replica_subscribe_step(r);
-    more |= replica_bans_step(r);
+    replica_subscribe_step(r);
+    bool more = replica_bans_step(r);
     replica_database_step(r);
     answer_applied(r);
     replica_effects_flush(r);
@@ -510,7 +514,6 @@ int replica_open(struct replica **out, const struct replica_options *opt,
     list_init(&r->waiting);
     list_init(&r->postponed);
     list_init(&r->routing);
-    list_init(&r->scans);
     r->routes = filter_index_create(sizeof(struct replica_route));
     r->bans = bans_create();
     r->users_gone = (struct dictionary)DICTIONARY_EMPTY;

@@ -126,9 +126,6 @@ static uint32_t encode_logged(struct replica *r, struct subscribing *s,
 static void subscribing_free(struct subscribing *s)
 {
     mem_free(s->logged);
-    mem_free(s->filters);
-    buf_close(&s->text);
-    retained_cursor_close(&s->cursor);
     mem_free(s);
 }
 
@@ -285,50 +282,67 @@ static bool filter_wants_retained(const struct exchange_filter *f)
     return !filter_shared(f->full, &parsed);
 }
 
-static bool scan_begin(struct replica *r, struct subscribing *s)
+/* NULL if the SUBSCRIBE asks for no retained messages. */
+static struct exchange_replay *replay_create(struct replica *r,
+                                             const struct subscribing *s)
 {
     const struct exchange_subscribe *x = s->x;
     if (x->remove || !x->send_retained || x->status != 0 ||
         retained_count(machine_retained(r->machine)) == 0) {
-        return false;
+        return NULL;
     }
-    s->conn = x->conn;
-    s->durable = x->durable;
-    buf_add(&s->text, x->text.data, x->text.len);
-    s->filters = mem_zalloc(x->count, sizeof(*s->filters));
+    struct exchange_replay *p = mem_zalloc(1, sizeof(*p));
+    p->item.type = EXCHANGE_REPLAY;
+    p->conn = x->conn;
+    p->taken = s->taken;
+    p->durable = x->durable;
+    buf_add(&p->text, x->text.data, x->text.len);
+    p->filters = mem_zalloc(x->count, sizeof(*p->filters));
     for (uint32_t i = 0; i < x->count; i++) {
         if (filter_wants_retained(&x->filters[i])) {
-            struct exchange_filter *f = &s->filters[s->count++];
+            struct exchange_filter *f = &p->filters[p->count++];
             *f = x->filters[i];
-            f->full.p = s->text.data + (f->full.p - x->text.data);
+            f->full.p = p->text.data + (f->full.p - x->text.data);
         }
     }
-    return s->count > 0;
+    return p;
 }
 
+/* One slice of a replay. */
 struct scan {
     struct replica *replica;
-    struct subscribing *s;
+    struct exchange_replay *replay;
+    size_t count, bytes;        /* sent */
+    size_t looked;              /* topics visited */
+    const struct message *last; /* that was sent */
+    bool cut;                   /* a match did not fit any more */
 };
 
 static void scan_item(void *ctx, const struct retained_item *item)
 {
     struct scan *scan = ctx;
-    struct subscribing *s = scan->s;
-    const struct exchange_filter *f = &s->filters[s->position];
+    const struct exchange_replay *p = scan->replay;
+    const struct exchange_filter *f = &p->filters[p->position];
     struct message *m = item->body->message;
     uint8_t qos = m->qos < f->qos ? m->qos : f->qos;
     /* What was set later was delivered live; a durable session's QoS >= 1
      * copies come from the machine, with a sequence number. */
-    if (item->set_index > s->taken || (s->durable && qos > 0)) {
+    if (item->set_index > p->taken || (p->durable && qos > 0)) {
         return;
     }
+    if (scan->bytes >= EXCHANGE_REPLAY_BYTES) {
+        scan->cut = true;
+        return;
+    }
+    scan->count++;
+    scan->bytes += message_size(m);
+    scan->last = m;
     struct exchange_delivery *d =
-        replica_delivery(scan->replica, EXCHANGE_CONN_WORKER(s->conn));
+        replica_delivery(scan->replica, EXCHANGE_CONN_WORKER(p->conn));
     d->kind = EXCHANGE_RETAINED;
     d->qos = qos;
     d->retain = true;
-    d->conn = s->conn;
+    d->conn = p->conn;
     if (f->subscription_id != 0) {
         d->subscription_id = f->subscription_id;
         d->subscription_id_count = 1;
@@ -336,20 +350,40 @@ static void scan_item(void *ctx, const struct retained_item *item)
     d->message = message_ref(m);
 }
 
-static void scan_slice(struct replica *r, struct subscribing *s)
+/* Continues with the current filter; true when that is finished. */
+static bool scan_filter(struct scan *scan)
 {
-    struct scan scan = {.replica = r, .s = s};
-    retained_scan(machine_retained(r->machine), s->filters[s->position].full,
-                  &s->cursor, REPLICA_RETAINED_SLICE, replica_now_ms(r),
-                  scan_item, &scan);
-    if (!s->cursor.done) {
-        return;
+    struct exchange_replay *p = scan->replay;
+    struct retained_cursor cursor = {.last = p->cursor};
+    retained_scan(machine_retained(scan->replica->machine),
+                  p->filters[p->position].full, &cursor,
+                  EXCHANGE_REPLAY_MESSAGES - scan->count,
+                  replica_now_ms(scan->replica), scan_item, scan);
+    p->cursor = cursor.last;
+    scan->looked += cursor.looked;
+    if (scan->cut) {
+        struct bytes topic = message_topic(scan->last);
+        buf_clear(&p->cursor);
+        buf_add(&p->cursor, topic.p, topic.len);
     }
-    retained_cursor_close(&s->cursor);
-    s->cursor = (struct retained_cursor){0};
-    if (++s->position == s->count) {
-        list_remove(&s->link);
-        subscribing_free(s);
+    return cursor.done && !scan->cut;
+}
+
+void replica_replay_slice(struct replica *r, struct exchange_replay *p)
+{
+    struct scan scan = {.replica = r, .replay = p};
+    while (p->position < p->count && scan.count < EXCHANGE_REPLAY_MESSAGES &&
+           scan.bytes < EXCHANGE_REPLAY_BYTES &&
+           scan.looked < REPLICA_RETAINED_LOOKS) {
+        if (filter_skipped(&p->filters[p->position]) || scan_filter(&scan)) {
+            buf_clear(&p->cursor);
+            p->position++;
+        }
+    }
+    if (p->position < p->count || p->requested) {
+        replica_post(r, EXCHANGE_CONN_WORKER(p->conn), &p->item);
+    } else {
+        exchange_free(&p->item);
     }
 }
 
@@ -357,13 +391,11 @@ static void scan_slice(struct replica *r, struct subscribing *s)
 static void subscribing_answer(struct replica *r, struct subscribing *s)
 {
     list_remove(&s->link);
-    bool scan = scan_begin(r, s);
+    struct exchange_replay *replay = replay_create(r, s);
     replica_post(r, s->x->worker, &s->x->item);
-    s->x = NULL;
-    if (scan) {
-        list_push_back(&r->scans, &s->link);
-    } else {
-        subscribing_free(s);
+    subscribing_free(s);
+    if (replay != NULL) {
+        replica_replay_slice(r, replay);
     }
 }
 
@@ -372,7 +404,7 @@ static bool is_routed(const struct replica *r, const struct subscribing *s)
     return r->epoch_done >= (s->epoch < r->epoch ? s->epoch : r->epoch);
 }
 
-bool replica_subscribe_step(struct replica *r)
+void replica_subscribe_step(struct replica *r)
 {
     while (!list_empty(&r->routing)) {
         struct subscribing *s =
@@ -382,10 +414,6 @@ bool replica_subscribe_step(struct replica *r)
         }
         subscribing_answer(r, s);
     }
-    LIST_FOREACH_SAFE (it, &r->scans) {
-        scan_slice(r, container_of(it, struct subscribing, link));
-    }
-    return !list_empty(&r->scans);
 }
 
 void replica_subscribe_close(struct replica *r)
@@ -396,9 +424,6 @@ void replica_subscribe_close(struct replica *r)
         struct subscribing *s = container_of(it, struct subscribing, link);
         exchange_free(&s->x->item);
         subscribing_free(s);
-    }
-    LIST_FOREACH_SAFE (it, &r->scans) {
-        subscribing_free(container_of(it, struct subscribing, link));
     }
     u64map_close(&r->barriers);
 }

@@ -1,6 +1,7 @@
 /* What waits for a worker is bounded, whoever publishes. */
 #include "tests/broker/broker_fixture.h"
 
+#include "base/budget.h"
 #include "base/counter.h"
 #include "broker/replica/internal.h"
 
@@ -25,6 +26,7 @@ Test(replica_effects, a_worker_far_behind_gets_only_what_is_kept)
     enum { KEPT, TRANSIENT, MEMBER, PUBLISHER, CLIENTS };
     static const char *const ids[] = {"kept", "transient", "member", "pub"};
     struct mqtt_client c[CLIENTS];
+    struct mqtt_client other;
     broker_up();
     broker_await();
     for (int i = 0; i < CLIENTS; i++) {
@@ -33,12 +35,22 @@ Test(replica_effects, a_worker_far_behind_gets_only_what_is_kept)
     for (int i = 0; i < PUBLISHER; i++) {
         subscribe(&c[i], i == MEMBER ? "$share/g/t" : "t", 1);
     }
-    cr_assert_eq(publish_behind(&c[PUBLISHER], 257, "beyond"), 2);
-    cr_assert_eq(publish_behind(&c[PUBLISHER], 255, "within"), 0);
-    (void)expect_message(&c[KEPT], "t", "beyond");
+    connect_as(&other, "other", false);
+    subscribe(&other, "elsewhere", 1);
+    uint64_t quarter = budget_limit() / 4 / broker_replica(broker)->workers;
+    size_t limit_mib = quarter >> 20 < 256 ? quarter >> 20 : 256;
+    cr_assert_eq(publish_behind(&c[PUBLISHER], limit_mib - 1, "within"), 0);
     for (int i = 0; i < PUBLISHER; i++) {
         (void)expect_message(&c[i], "t", "within");
     }
+    uint64_t closed = counter_sum(COUNTER_CLIENT_CLOSED_QUEUE_FULL);
+    cr_assert_eq(publish_behind(&c[PUBLISHER], limit_mib + 2, "beyond"), 2);
+    (void)expect_message(&c[KEPT], "t", "beyond");
+    /* The two that missed it are disconnected, and no one else. */
+    publish(&c[PUBLISHER], "elsewhere", "unaffected", 1);
+    (void)expect_message(&other, "elsewhere", "unaffected");
+    cr_assert_eq(counter_sum(COUNTER_CLIENT_CLOSED_QUEUE_FULL) - closed, 2);
+    mqtt_client_close(&other);
     for (int i = 0; i < CLIENTS; i++) {
         mqtt_client_close(&c[i]);
     }
