@@ -6,6 +6,7 @@
 #include "broker/session/memory.h"
 #include "broker/session/returns.h"
 #include "broker/session/system_internal.h"
+#include "broker/session/window_size.h"
 
 #include <assert.h>
 #include <string.h>
@@ -248,12 +249,9 @@ static void take_limits(struct session *s, const struct packet_connect *p)
 {
     const struct session_limits *l = &s->host->limits;
     const struct properties *props = &p->properties;
-    uint16_t window = l->inflight_max != 0 ? l->inflight_max : UINT16_MAX;
-    if (property_has(props, PROPERTY_RECEIVE_MAXIMUM) &&
-        props->receive_maximum < window) {
-        window = props->receive_maximum; /* [MQTT-3.3.4-9] */
-    }
-    s->window = window;
+    window_size_init(s, property_has(props, PROPERTY_RECEIVE_MAXIMUM)
+                            ? props->receive_maximum
+                            : UINT16_MAX);
     s->receive_max = l->receive_max != 0 ? l->receive_max : UINT16_MAX;
     uint32_t asked = asked_expiry(p);
     s->connecting->expiry_asked = asked;

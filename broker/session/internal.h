@@ -180,6 +180,9 @@ struct receiver {
     struct inflight outgoing;
     uint64_t unacked_bytes; /* payloads under way */
     uint64_t sent_seq; /* of the machine's deliveries, the last that was sent */
+    uint64_t round_ms; /* these three: see window_size.h */
+    uint32_t round_acks;
+    uint16_t window_initial;
     /* acknowledged sequence numbers not yet in a command */
     struct returns_range {
         struct list link; /* in host_state.returning */
@@ -309,6 +312,7 @@ struct session {
     bool opened;         /* the registry knows the connection */
     bool discard_will, expiry_set;
     uint16_t alias_max, receive_max; /* as announced */
+    uint16_t window_max;             /* see window_size.h */
     uint16_t listener;
     uint8_t version; /* enum mqtt_version; 0 before CONNECT */
     bool durable, bound, apart, stayed; /* from the second on: see apart.h */

@@ -1,5 +1,6 @@
 #include "broker/session/returns.h"
 #include "broker/session/internal.h"
+#include "broker/session/window_size.h"
 
 #include <assert.h>
 
@@ -132,6 +133,7 @@ INLINED void finish(struct session *s, struct inflight_entry *e)
     s->unacked--;
     s->receiver->unacked_bytes -= e->bytes;
     host_state(s->host)->acked++;
+    window_size_acknowledged(s);
     if (e->kind == INFLIGHT_DURABLE) {
         returns_add(s, e->seq, COMMAND_ACK_DONE);
     } else if (e->kind == INFLIGHT_SHARED) {

@@ -5,6 +5,7 @@
 #include "broker/session/overflow.h"
 #include "broker/session/replay.h"
 #include "broker/session/returns.h"
+#include "broker/session/window_size.h"
 
 #include <assert.h>
 
@@ -13,6 +14,7 @@ struct receiver *window_create(struct session *s)
     assert(s->receiver == NULL);
     s->receiver = mem_zalloc(1, sizeof(*s->receiver));
     s->receiver->returns.session = s;
+    s->receiver->window_initial = s->window;
     list_init(&s->receiver->returns.link);
     return s->receiver;
 }
@@ -67,6 +69,10 @@ static inline struct inflight_entry *begin(struct session *s,
                                            enum inflight_kind kind)
 {
     struct receiver *r = window_state(s);
+    window_size_sending(s);
+    if (kind == INFLIGHT_SHARED) {
+        window_size_fix(s);
+    }
     struct inflight_entry *e = inflight_add(&r->outgoing, d->id);
     e->state = d->qos == 1 ? INFLIGHT_PUBACK : INFLIGHT_PUBREC;
     e->kind = (uint8_t)kind;
