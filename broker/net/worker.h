@@ -44,7 +44,7 @@ struct listener_options {
 };
 
 /* Listeners at a time, those of the options and those that came later. */
-#define WORKER_LISTENERS_MAX 32u
+#define WORKER_LISTENERS_MAX 288u
 
 /* "tcp:guests/tcp:default" is a listener that came later, and the one whose
  * settings and rights its clients have. Otherwise they are the same. */

@@ -61,6 +61,15 @@ static int refuse_undecoded(struct session *s, const struct packet_connect *p,
 static uint8_t check_client_id(const struct session *s,
                                const struct packet_connect *p)
 {
+    const struct session_listener *policy = session_policy(s);
+    struct bytes required = bytes_str(policy->required_id_prefix);
+    struct bytes id = p->client_id.len > 0
+                          ? p->client_id
+                          : bytes_str(policy->client_id_prefix);
+    if (id.len < required.len ||
+        !bytes_equal(bytes_of(id.p, required.len), required)) {
+        return REASON_NOT_AUTHORIZED;
+    }
     if (p->client_id.len > 0) {
         return 0;
     }

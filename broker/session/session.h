@@ -82,7 +82,8 @@ struct session_listener {
     bool retain_available;
     bool username_as_client_id;      /* use_username_as_clientid */
     bool refuse_empty_client_id;     /* though session_limits allows it */
-    char client_id_prefix[32];       /* of assigned ids, "auto-" */
+    char client_id_prefix[64];       /* of assigned ids, "auto-" */
+    char required_id_prefix[128];    /* clientid_prefixes; empty: none */
     uint16_t topic_alias_max;        /* inbound, announced */
     uint16_t topic_alias_broker_max; /* outbound, at most */
     const char *mount_point; /* before every topic of its clients; NULL: none;
