@@ -330,6 +330,7 @@ static void open_host(struct worker *w)
     h->listeners = opt->policies != NULL ? opt->policies : w->policies;
     h->access = opt->access;
     h->lease = opt->lease;
+    h->paused = opt->paused;
     h->time_offset = opt->time_offset;
     h->retained_count = opt->retained_count;
     h->alone = opt->alone;

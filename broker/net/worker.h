@@ -94,6 +94,7 @@ struct worker_options {
     struct admission *admission;
     struct inbox *cluster; /* posted to */
     const _Atomic uint64_t *lease;
+    const _Atomic bool *paused; /* may be NULL */
     const _Atomic int64_t *time_offset;
     const _Atomic uint64_t *retained_count;
     bool alone;

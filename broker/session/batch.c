@@ -19,7 +19,8 @@ struct exchange_batch *batch_create(const struct session_host *h)
 bool batch_full(const struct session_host *h)
 {
     size_t gathered = h->batch != NULL ? h->batch->commands.len : 0;
-    return h->batch_bytes_in_flight + gathered >= BATCH_BYTES_MAX;
+    bool paused = h->paused != NULL && *h->paused;
+    return paused || h->batch_bytes_in_flight + gathered >= BATCH_BYTES_MAX;
 }
 
 void batch_add(struct session_host *h, uint64_t conn, const struct command *c,

@@ -132,6 +132,9 @@ void session_host_flush(struct session_host *h)
     }
     returns_post(h, false);
     count_messages(st);
+    if (!list_empty(&st->held[HOLD_LOG]) && !batch_full(h)) {
+        hold_release_all(h, HOLD_LOG);
+    }
     if (!list_empty(&st->held[HOLD_LEASE]) && host_has_lease(h)) {
         hold_release_all(h, HOLD_LEASE);
     }

@@ -227,6 +227,7 @@ struct session_host {
     uint32_t access_generation;         /* raised when rights may have changed:
                                            decisions are cached per session */
     const _Atomic uint64_t *lease;      /* cluster_lease() */
+    const _Atomic bool *paused;         /* cluster_paused(); may be NULL */
     const _Atomic int64_t *time_offset; /* cluster_time_offset() */
     const _Atomic uint64_t *retained_count; /* of the machine, approximate */
     bool alone;                             /* cluster of one */
