@@ -33,8 +33,9 @@ endfunction()
 
 shared_plugin(http "endpoint;options;template;web" PkgConfig::CURL PkgConfig::JANSSON
   OpenSSL::Crypto)
-shared_plugin(jwt "filter;options;pattern;rights;rights_json;selector;template"
-  PkgConfig::JWT PkgConfig::JANSSON PkgConfig::PCRE2)
+pkg_check_modules(JOSE REQUIRED IMPORTED_TARGET GLOBAL jose)
+shared_plugin(jwt "endpoint;filter;options;pattern;rights;rights_json;selector;template;web"
+  PkgConfig::JOSE PkgConfig::CURL PkgConfig::JANSSON PkgConfig::PCRE2 OpenSSL::Crypto)
 shared_plugin(rewrite "filter;options" PkgConfig::PCRE2)
 shared_plugin(webhook "endpoint;filter;options;template" PkgConfig::CURL PkgConfig::JANSSON
   OpenSSL::Crypto)

@@ -1,74 +1,163 @@
-/* The plugin "jwt": who has a token that one of the keys signed comes in, and
- * may do what the token says, until it is over. Signatures are verified by the
- * host's threads. */
+/* The plugin "jwt": authenticates clients by a JSON Web Token and authorizes
+ * them by its acl claim, until the token expires. Signatures are verified off
+ * the event loop. */
 #include "base/clock.h"
 #include "base/mem.h"
-#include "plugins/jwt/token.h"
+#include "plugins/jwt/jwks.h"
 #include "plugins/kit/options.h"
 #include "plugins/kit/rights_json.h"
 
+#include <stdatomic.h>
 #include <stdio.h>
+
+#define LOG_INTERVAL_MS 1000u
 
 struct jwt {
     const struct avocet_host *host;
-    struct token_keys keys;
-    struct option_list claims; /* that are wanted */
-    const char *acl_claim;     /* NULL: tokens hold no rights */
+    struct keys keys;          /* from files */
+    struct jwks *jwks;         /* NULL: no jwks_url */
+    struct option_list claims; /* that a token must have */
+    const char *acl_claim;     /* NULL: tokens carry no rules */
     bool in_username;
     unsigned leeway_s;
+    _Atomic uint64_t log_at_ms;
 };
 
-/* A token that waits to be verified, with its client's names behind it. */
+/* A login in progress. The strings follow the struct. */
 struct check {
-    const struct jwt *jwt;
+    struct jwt *jwt;
     uint64_t request;
-    struct bytes token, client_id, username, address;
+    struct bytes encoded;
+    struct rights_names names;
+    struct token token;
+    struct jwks_request jwks;
     size_t size;
     char text[];
 };
 
-/* ---- on the host's threads */
-static int judge(const struct check *c, struct buf *grant, uint32_t *left_s)
+/* ---- on the host's threads, or the thread of the JWKS client */
+/* Frees `c`. */
+static void finish(struct check *c, int answer,
+                   const struct avocet_result *result)
 {
-    const struct jwt *j = c->jwt;
-    const struct template_value values[] = {{'u', c->username},
-                                            {'c', c->client_id}};
-    const struct rights_names names = {.client_id = c->client_id,
-                                       .username = c->username,
-                                       .address = c->address};
-    json_t *claims = token_verify(&j->keys, c->token);
-    bool good = claims != NULL && token_in_time(claims, clock_wall_ms() / 1000,
-                                                j->leeway_s, left_s);
-    for (size_t i = 0; good && i < j->claims.count; i++) {
-        good = token_claims(claims, j->claims.v[i], values,
-                            sizeof values / sizeof values[0]);
-    }
-    const json_t *acl =
-        j->acl_claim != NULL ? json_object_get(claims, j->acl_claim) : NULL;
-    good = good && (acl == NULL || rights_pack(grant, acl, &names));
-    json_decref(claims);
-    return good ? AVOCET_ALLOW : AVOCET_DENY;
+    const struct avocet_host *host = c->jwt->host;
+    host->answer(host, c->request, answer, result);
+    token_close(&c->token);
+    explicit_bzero(c, c->size);
+    mem_free(c);
 }
 
-static void run_check(void *arg, int cancelled)
+/* The client only learns "bad user name or password"; the log has the cause. */
+static void reject(struct check *c, const char *reason)
 {
-    struct check *c = arg;
-    const struct avocet_host *host = c->jwt->host;
+    struct jwt *j = c->jwt;
+    struct bytes id = c->names.client_id;
+    uint64_t now = clock_mono_ms();
+    uint64_t at = atomic_load(&j->log_at_ms);
+    if (now >= at && atomic_compare_exchange_strong(&j->log_at_ms, &at,
+                                                    now + LOG_INTERVAL_MS)) {
+        char line[512];
+        (void)snprintf(
+            line, sizeof line, "rejected the token of client '%.*s': %s",
+            (int)(id.len < 64 ? id.len : 64), (const char *)id.p, reason);
+        j->host->log(j->host, AVOCET_LOG_NOTICE, line);
+    }
+    finish(c, AVOCET_DENY, NULL);
+}
+
+/* Returns false with a reason of RIGHTS_ERROR_SIZE bytes. */
+static bool check_claims(const struct check *c, uint32_t *left_s, char *reason)
+{
+    const struct jwt *j = c->jwt;
+    const struct template_value values[] = {{'u', c->names.username},
+                                            {'c', c->names.client_id}};
+    if (!token_in_time(c->token.claims, clock_wall_ms() / 1000, j->leeway_s,
+                       left_s)) {
+        (void)snprintf(reason, RIGHTS_ERROR_SIZE,
+                       "it has expired or is not valid yet (exp, nbf)");
+        return false;
+    }
+    for (size_t i = 0; i < j->claims.count; i++) {
+        const char *line = j->claims.v[i];
+        if (!token_claims(c->token.claims, line, values,
+                          sizeof values / sizeof values[0])) {
+            (void)snprintf(reason, RIGHTS_ERROR_SIZE,
+                           "claim %.*s is missing or has another value",
+                           (int)strcspn(line, " "), line);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* The signature is valid. */
+static void admit(struct check *c)
+{
+    const char *acl_claim = c->jwt->acl_claim;
+    const json_t *acl =
+        acl_claim != NULL ? json_object_get(c->token.claims, acl_claim) : NULL;
+    char reason[RIGHTS_ERROR_SIZE];
     struct buf grant = {0};
     struct avocet_result result = {.struct_size = sizeof result,
                                    .data.data = "",
                                    .username.data = "",
                                    .grant.data = ""};
-    int answer =
-        cancelled != 0 ? AVOCET_BUSY : judge(c, &grant, &result.valid_s);
-    if (grant.len > 0) {
-        result.grant = (struct avocet_text){.data = (const char *)grant.data,
-                                            .size = grant.len};
+    if (!check_claims(c, &result.valid_s, reason) ||
+        (acl != NULL && !rights_parse(&grant, acl, &c->names, reason))) {
+        reject(c, reason);
+    } else {
+        if (grant.len > 0) {
+            result.grant = (struct avocet_text){
+                .data = (const char *)grant.data, .size = grant.len};
+        }
+        finish(c, AVOCET_ALLOW, &result);
     }
-    host->answer(host, c->request, answer, &result);
     buf_close(&grant);
-    explicit_bzero(c, c->size);
-    mem_free(c);
+}
+
+static void on_jwks_result(struct jwks_request *r, enum jwks_result result)
+{
+    struct check *c = container_of(r, struct check, jwks);
+    switch (result) {
+    case JWKS_VALID:
+        admit(c);
+        break;
+    case JWKS_BAD_SIGNATURE:
+        reject(c, "invalid signature");
+        break;
+    case JWKS_UNKNOWN_KEY:
+        reject(c, "it is not signed with a key from jwks_url");
+        break;
+    case JWKS_UNAVAILABLE:
+        finish(c, AVOCET_ERROR, NULL);
+        break;
+    case JWKS_BUSY:
+        finish(c, AVOCET_BUSY, NULL);
+        break;
+    }
+}
+
+static void run_check(void *arg, int cancelled)
+{
+    struct check *c = arg;
+    const struct jwt *j = c->jwt;
+    if (cancelled != 0) {
+        finish(c, AVOCET_BUSY, NULL);
+        return;
+    }
+    const char *problem = token_parse(&c->token, c->encoded);
+    if (problem != NULL) {
+        reject(c, problem);
+    } else if (token_verify(&c->token, &j->keys) == TOKEN_VALID) {
+        admit(c);
+    } else if (j->jwks != NULL &&
+               keys_algorithm_is_public(c->token.algorithm)) {
+        c->jwks =
+            (struct jwks_request){.token = &c->token, .done = on_jwks_result};
+        jwks_verify(j->jwks, &c->jwks);
+    } else {
+        reject(c, "it is not signed with a configured key");
+    }
 }
 
 /* ---- on workers */
@@ -84,7 +173,7 @@ static int jwt_authenticate(void *state, const struct avocet_client *client,
                             const struct avocet_credentials *credentials,
                             uint64_t request)
 {
-    const struct jwt *j = state;
+    struct jwt *j = state;
     struct avocet_text token =
         j->in_username ? client->username : credentials->password;
     if (!token_is_one(bytes_of(token.data, token.size))) {
@@ -100,10 +189,10 @@ static int jwt_authenticate(void *state, const struct avocet_client *client,
     c->jwt = j;
     c->request = request;
     c->size = size;
-    c->token = keep(&to, token);
-    c->client_id = keep(&to, client->client_id);
-    c->username = keep(&to, client->username);
-    c->address = keep(&to, client->address);
+    c->encoded = keep(&to, token);
+    c->names.client_id = keep(&to, client->client_id);
+    c->names.username = keep(&to, client->username);
+    c->names.address = keep(&to, client->address);
     if (j->host->work(j->host, run_check, c) == 0) {
         explicit_bzero(c, size);
         mem_free(c);
@@ -120,10 +209,27 @@ static int jwt_authorise(void *state, const struct avocet_client *client,
 }
 
 /* ---- life */
+static void jwt_tick(void *state)
+{
+    const struct jwt *j = state;
+    if (j->jwks != NULL) {
+        jwks_tick(j->jwks);
+    }
+}
+
+static void jwt_stop(void *state)
+{
+    const struct jwt *j = state;
+    if (j->jwks != NULL) {
+        jwks_stop(j->jwks);
+    }
+}
+
 static void jwt_close(void *state)
 {
     struct jwt *j = state;
-    token_keys_close(&j->keys);
+    jwks_close(j->jwks);
+    keys_close(&j->keys);
     mem_free(j);
 }
 
@@ -132,30 +238,67 @@ static int check(struct jwt *j, const struct option_list *keys,
 {
     if (strcmp(from, "password") != 0 && strcmp(from, "username") != 0) {
         (void)snprintf(error, error_size,
-                       "jwt: from wants password or username");
+                       "jwt: from must be password or username");
         return -1;
     }
     j->in_username = strcmp(from, "username") == 0;
     for (size_t i = 0; i < j->claims.count; i++) {
         const char *value = strchr(j->claims.v[i], ' ');
         if (value == NULL || value == j->claims.v[i]) {
-            (void)snprintf(error, error_size, "jwt: claim wants NAME VALUE");
+            (void)snprintf(error, error_size, "jwt: claim must be NAME VALUE");
             return -1;
         }
         if (template_check(value, "uc", "jwt: claim", error, error_size) != 0) {
             return -1;
         }
     }
-    if (keys->count == 0) {
-        (void)snprintf(error, error_size, "jwt: plugin_opt_key is needed");
-        return -1;
-    }
     for (size_t i = 0; i < keys->count; i++) {
-        if (token_keys_add(&j->keys, keys->v[i], error, error_size) != 0) {
+        if (keys_add_file(&j->keys, keys->v[i], error, error_size) != 0) {
             return -1;
         }
     }
     return 0;
+}
+
+static bool requires_audience(const struct jwt *j)
+{
+    for (size_t i = 0; i < j->claims.count; i++) {
+        if (strncmp(j->claims.v[i], "aud ", 4) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static int open_jwks(struct jwt *j, const struct jwks_options *o, char *error,
+                     size_t error_size)
+{
+    const struct avocet_host *host = j->host;
+    if (o->url == NULL) {
+        if (j->keys.count > 0) {
+            return 0;
+        }
+        (void)snprintf(
+            error, error_size,
+            "jwt: plugin_opt_key or plugin_opt_jwks_url is required");
+        return -1;
+    }
+    if (template_check_url(o->url, "jwt: jwks_url", error, error_size) != 0 ||
+        endpoint_check(&o->endpoint, host, "jwt", error, error_size) != 0) {
+        return -1;
+    }
+    if (strncmp(o->url, "https:", 6) != 0) {
+        host->log(host, AVOCET_LOG_WARNING,
+                  "jwks_url does not use HTTPS: anyone on the network path can "
+                  "replace the keys");
+    }
+    if (!requires_audience(j)) {
+        host->log(host, AVOCET_LOG_WARNING,
+                  "tokens that the provider issued for other services are "
+                  "accepted; add plugin_opt_claim aud AUDIENCE");
+    }
+    j->jwks = jwks_open(host, o, error, error_size);
+    return j->jwks != NULL ? 0 : -1;
 }
 
 static int jwt_open(const struct avocet_host *host,
@@ -164,18 +307,26 @@ static int jwt_open(const struct avocet_host *host,
 {
     struct jwt *j = mem_zalloc(1, sizeof *j);
     struct option_list keys = {0};
+    struct jwks_options jwks = {.refresh_s = 300, .endpoint.timeout_ms = 5000};
     const char *from = "password";
     j->host = host;
     j->acl_claim = "acl";
     const struct option_row rows[] = {
         {"key", .list = &keys},
+        {"jwks_url", .text = &jwks.url},
+        {"jwks_refresh", .number = &jwks.refresh_s, .min = 1, .max = 86400},
+        {"timeout", .number = &jwks.endpoint.timeout_ms, .min = 10,
+         .max = 60000},
+        {"cafile", .text = &jwks.endpoint.cafile},
+        {"proxy", .text = &jwks.endpoint.proxy},
         {"from", .text = &from},
         {"claim", .list = &j->claims},
         {"acl_claim", .text = &j->acl_claim},
         {"leeway", .number = &j->leeway_s, .max = 3600}};
     if (options_take(rows, sizeof rows / sizeof rows[0], options, option_count,
                      "jwt", error, error_size) != 0 ||
-        check(j, &keys, from, error, error_size) != 0) {
+        check(j, &keys, from, error, error_size) != 0 ||
+        open_jwks(j, &jwks, error, error_size) != 0) {
         jwt_close(j);
         return -1;
     }
@@ -194,9 +345,11 @@ static const struct avocet_plugin jwt = {
     .version = "1",
     .flags = AVOCET_PLUGIN_NOT_DUE, /* the token is gone with its client */
     .open = jwt_open,
+    .stop = jwt_stop,
     .close = jwt_close,
     .authenticate = jwt_authenticate,
     .authorise = jwt_authorise,
+    .tick = jwt_tick,
 };
 
 const struct avocet_plugin *avocet_plugin(uint32_t abi)

@@ -3,106 +3,12 @@
 #include "base/mem.h"
 
 #include <ctype.h>
-#include <errno.h>
-#include <jwt.h>
-#include <stdio.h>
-#include <stdlib.h>
+#include <jose/b64.h>
+#include <jose/jws.h>
+#include <openssl/err.h>
+#include <strings.h>
 
-#define KEY_SIZE_MAX 16384u
-
-/* ---- keys */
-static const struct {
-    const char *name;
-    jwt_alg_t algorithm;
-    size_t secret_min; /* bytes of a shared secret (RFC 7518 §3.2); 0: PEM */
-} algorithms[] = {{"HS256", JWT_ALG_HS256, 32}, {"HS384", JWT_ALG_HS384, 48},
-                  {"HS512", JWT_ALG_HS512, 64}, {"RS256", JWT_ALG_RS256, 0},
-                  {"RS384", JWT_ALG_RS384, 0},  {"RS512", JWT_ALG_RS512, 0},
-                  {"ES256", JWT_ALG_ES256, 0},  {"ES384", JWT_ALG_ES384, 0},
-                  {"ES512", JWT_ALG_ES512, 0}};
-
-/* Without the newline that editors put behind the last line. */
-static int read_key(struct buf *out, const char *path)
-{
-    FILE *f = fopen(path, "re");
-    if (f == NULL) {
-        return errno;
-    }
-    uint8_t *to = buf_reserve(out, KEY_SIZE_MAX + 1);
-    out->len = fread(to, 1, KEY_SIZE_MAX + 1, f);
-    int rc = ferror(f) != 0 ? EIO : out->len > KEY_SIZE_MAX ? EFBIG : 0;
-    (void)fclose(f);
-    while (out->len > 0 &&
-           (to[out->len - 1] == '\n' || to[out->len - 1] == '\r')) {
-        out->len--;
-    }
-    return rc;
-}
-
-/* Of the right kind, and no weaker than its algorithm? */
-static bool check_key(const struct token_key *k, size_t secret_min,
-                      const char *path, char *error, size_t error_size)
-{
-    static const char pem[] = "-----BEGIN PUBLIC KEY-----";
-    bool is_pem = k->key.len > 0 &&
-                  memmem(k->key.data, k->key.len, pem, sizeof pem - 1) != NULL;
-    if (secret_min == 0 && !is_pem) {
-        (void)snprintf(error, error_size,
-                       "jwt: %s holds no public key in PEM (%s)", path, pem);
-        return false;
-    }
-    if (secret_min > 0 && (is_pem || k->key.len < secret_min)) {
-        (void)snprintf(error, error_size,
-                       "jwt: a secret of %zu bytes at least is wanted in %s",
-                       secret_min, path);
-        return false;
-    }
-    return true;
-}
-
-int token_keys_add(struct token_keys *keys, const char *line, char *error,
-                   size_t error_size)
-{
-    size_t word = strcspn(line, " ");
-    const char *path = line + word + strspn(line + word, " ");
-    size_t count = sizeof algorithms / sizeof algorithms[0];
-    size_t i = 0;
-    while (i < count && (strlen(algorithms[i].name) != word ||
-                         strncmp(algorithms[i].name, line, word) != 0)) {
-        i++;
-    }
-    if (i == count || path[0] == '\0' || keys->count == TOKEN_KEYS_MAX) {
-        (void)snprintf(error, error_size,
-                       "jwt: key wants ALGORITHM FILE, with HS256, RS256, "
-                       "ES256, or these with 384 or 512, at most %u times",
-                       TOKEN_KEYS_MAX);
-        return -1;
-    }
-    struct token_key *k = &keys->v[keys->count++];
-    k->algorithm = (int)algorithms[i].algorithm;
-    int rc = read_key(&k->key, path);
-    if (rc != 0) {
-        (void)snprintf(error, error_size, "jwt: key %s cannot be read: %s",
-                       path, strerror(rc));
-        return -1;
-    }
-    return check_key(k, algorithms[i].secret_min, path, error, error_size) ? 0
-                                                                           : -1;
-}
-
-void token_keys_close(struct token_keys *keys)
-{
-    for (size_t i = 0; i < keys->count; i++) {
-        struct buf *key = &keys->v[i].key;
-        if (key->data != NULL) {
-            explicit_bzero(key->data, key->cap);
-        }
-        buf_close(key);
-    }
-    keys->count = 0;
-}
-
-/* ---- signatures */
+/* ---- parsing */
 bool token_is_one(struct bytes text)
 {
     unsigned dots = 0;
@@ -116,37 +22,113 @@ bool token_is_one(struct bytes text)
     return dots == 2 && text.p[0] == 'e'; /* "{" of the header */
 }
 
-/* A key of RSA is also bytes that an attacker could use as a secret: what
- * counts is that the token was made by the key's own algorithm. */
-static json_t *verify_with(const struct token_key *k, const char *text)
+/* Other types, such as logout+jwt, are signed with the same keys but are not
+ * meant to grant access (RFC 8725 §3.11). at+jwt is from RFC 9068. */
+static bool is_access_token(const json_t *header)
 {
-    jwt_t *token = NULL;
-    json_t *claims = NULL;
-    if (jwt_decode(&token, text, k->key.data, (int)k->key.len) != 0) {
-        return NULL;
+    static const char prefix[] = "application/";
+    const char *type = json_string_value(json_object_get(header, "typ"));
+    if (type == NULL) {
+        return true;
     }
-    if (jwt_get_alg(token) == (jwt_alg_t)k->algorithm) {
-        char *json = jwt_get_grants_json(token, NULL);
-        claims = json != NULL ? json_loads(json, 0, NULL) : NULL;
-        free(json);
+    if (strncasecmp(type, prefix, sizeof prefix - 1) == 0) {
+        type += sizeof prefix - 1;
     }
-    jwt_free(token);
-    return claims;
+    return strcasecmp(type, "JWT") == 0 || strcasecmp(type, "at+jwt") == 0 ||
+           strcasecmp(type, "JOSE") == 0;
 }
 
-json_t *token_verify(const struct token_keys *keys, struct bytes text)
+static json_t *decode_part(const json_t *jws, const char *name)
 {
-    json_t *claims = NULL;
+    char decoded[TOKEN_SIZE_MAX];
+    size_t size =
+        jose_b64_dec(json_object_get(jws, name), decoded, sizeof decoded);
+    return size <= sizeof decoded ? json_loadb(decoded, size, 0, NULL) : NULL;
+}
+
+const char *token_parse(struct token *out, struct bytes text)
+{
+    *out = (struct token){0};
     if (text.len > TOKEN_SIZE_MAX || !token_is_one(text)) {
-        return NULL;
+        return "it is not a JSON Web Token of at most 16384 bytes";
     }
-    char *copy = mem_strndup((const char *)text.p, text.len);
-    for (size_t i = 0; claims == NULL && i < keys->count; i++) {
-        claims = verify_with(&keys->v[i], copy);
+    const char *header = (const char *)text.p;
+    const char *end = header + text.len;
+    const char *payload = (const char *)memchr(header, '.', text.len) + 1;
+    const char *signature = (const char *)memrchr(header, '.', text.len) + 1;
+    out->jws = json_pack("{s:s%,s:s%,s:s%}", "protected", header,
+                         (size_t)(payload - 1 - header), "payload", payload,
+                         (size_t)(signature - 1 - payload), "signature",
+                         signature, (size_t)(end - signature));
+    out->header = decode_part(out->jws, "protected");
+    out->claims = decode_part(out->jws, "payload");
+    if (!json_is_object(out->header) || !json_is_object(out->claims)) {
+        return "its header or payload is not a JSON object";
     }
-    explicit_bzero(copy, text.len);
-    mem_free(copy);
-    return claims;
+    out->key_id = json_string_value(json_object_get(out->header, "kid"));
+    out->algorithm = keys_algorithm(
+        bytes_str(json_string_value(json_object_get(out->header, "alg"))));
+    if (out->algorithm == 0) {
+        return "alg is not supported";
+    }
+    if (json_object_get(out->header, "crit") != NULL) { /* RFC 7515 §4.1.11 */
+        return "critical header parameters (crit) are not supported";
+    }
+    return is_access_token(out->header) ? NULL : "typ is not JWT or at+jwt";
+}
+
+void token_close(struct token *t)
+{
+    const json_t *signature = json_object_get(t->jws, "signature");
+    if (signature != NULL) {
+        explicit_bzero((char *)json_string_value(signature),
+                       json_string_length(signature));
+    }
+    json_decref(t->jws);
+    json_decref(t->header);
+    json_decref(t->claims);
+    *t = (struct token){0};
+}
+
+/* ---- signatures */
+static void ignore_error(void *misc, const char *file, int line, uint64_t code,
+                         const char *format, va_list args)
+{
+}
+
+static bool is_signed_by(const struct token *t, const struct key *key)
+{
+    const json_t *signature = json_object_get(t->jws, "signature");
+    if ((key->algorithms & t->algorithm) == 0 ||
+        jose_b64_dec(signature, NULL, 0) != key->signature_size) {
+        return false;
+    }
+    jose_cfg_t *cfg = jose_cfg();
+    if (cfg == NULL) {
+        return false;
+    }
+    jose_cfg_set_err_func(cfg, ignore_error, NULL); /* default: stderr */
+    bool valid = jose_jws_ver(cfg, t->jws, NULL, key->jwk, true);
+    jose_cfg_decref(cfg);
+    ERR_clear_error();
+    return valid;
+}
+
+enum token_result token_verify(const struct token *t, const struct keys *keys)
+{
+    enum token_result result = TOKEN_UNKNOWN_KEY;
+    for (size_t i = 0; i < keys->count; i++) {
+        const struct key *key = &keys->v[i];
+        bool both_named = key->id != NULL && t->key_id != NULL;
+        if (both_named && strcmp(key->id, t->key_id) != 0) {
+            continue;
+        }
+        if (is_signed_by(t, key)) {
+            return TOKEN_VALID;
+        }
+        result = both_named ? TOKEN_BAD_SIGNATURE : result;
+    }
+    return result;
 }
 
 /* ---- claims */

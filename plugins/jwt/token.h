@@ -1,36 +1,34 @@
-/* JSON Web Tokens (RFC 7519, signed as in RFC 7515): is one good, and what does
- * it say? A key belongs to one algorithm, and verifies no other (RFC 8725
- * §3.1); "none" is no algorithm.
- *
- * Immutable once keys are read: any thread may check. */
+/* JSON Web Tokens (RFC 7519) in the compact form of RFC 7515: parsing,
+ * signature verification by libjose, and claims. Owner: any thread. */
 #ifndef PLUGINS_JWT_TOKEN_H
 #define PLUGINS_JWT_TOKEN_H
 
+#include "plugins/jwt/keys.h"
 #include "plugins/kit/template.h"
 
-#include <jansson.h>
+#define TOKEN_SIZE_MAX 16384u /* bytes */
 
-#define TOKEN_KEYS_MAX 8u
-#define TOKEN_SIZE_MAX 16384u
-
-struct token_keys {
-    struct token_key {
-        int algorithm; /* jwt_alg_t */
-        struct buf key;
-    } v[TOKEN_KEYS_MAX];
-    size_t count;
+struct token {
+    json_t *jws; /* the three parts, as libjose reads them */
+    json_t *header;
+    json_t *claims;     /* not to be trusted before token_verify() */
+    const char *key_id; /* "kid"; NULL: none */
+    unsigned algorithm; /* a bit of keys_algorithm() */
 };
-
-/* "HS256 PATH", also RS and ES, 256, 384 and 512: a secret, or a public key in
- * PEM. 0, or -1 with a sentence in error. */
-int token_keys_add(struct token_keys *keys, const char *line, char *error,
-                   size_t error_size);
-void token_keys_close(struct token_keys *keys);
 
 /* Does it look like a token at all? If not, another plugin may know it. */
 bool token_is_one(struct bytes text);
-/* The claims of a token that one of the keys signed, or NULL. */
-json_t *token_verify(const struct token_keys *keys, struct bytes text);
+/* Returns NULL, or why the token is invalid. Call token_close() either way. */
+const char *token_parse(struct token *out, struct bytes text);
+void token_close(struct token *t); /* accepts a zeroed token */
+
+enum token_result {
+    TOKEN_VALID,
+    TOKEN_BAD_SIGNATURE, /* its kid names a key, which did not sign it */
+    TOKEN_UNKNOWN_KEY,
+};
+/* Tries every key of the token's algorithm, except those with another ID. */
+enum token_result token_verify(const struct token *t, const struct keys *keys);
 
 /* Is it good now (UNIX time in s), but for `leeway_s`? *left_s: for how long
  * yet, 0 when it says no end. */

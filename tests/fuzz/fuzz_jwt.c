@@ -1,5 +1,6 @@
 /* What a token says, once its signature is good: rights and times. The input's
- * first line is a topic, the rest the claims. */
+ * first line is a topic, the rest the claims. The whole input is also parsed as
+ * a token and as a JWK Set. */
 #include "broker/mqtt/topic.h"
 #include "plugins/jwt/token.h"
 #include "plugins/kit/filter.h"
@@ -31,7 +32,8 @@ static void check_claims(const json_t *claims, struct bytes topic)
     struct buf packed = {0};
     uint32_t left = 0;
     (void)token_in_time(claims, 1700000000, 5, &left);
-    if (rights_pack(&packed, json_object_get(claims, "acl"), &names)) {
+    char error[RIGHTS_ERROR_SIZE];
+    if (rights_parse(&packed, json_object_get(claims, "acl"), &names, error)) {
         for (uint32_t a = AVOCET_PUBLISH; a <= AVOCET_DELIVER; a++) {
             act.action = a;
             assert(rights_judge(buf_bytes(&packed), &act, NULL) !=
@@ -41,8 +43,41 @@ static void check_claims(const json_t *claims, struct bytes topic)
     buf_close(&packed);
 }
 
+/* Stored rules, shown as JSON and stored again, are the same bytes. */
+static void check_round_trip(const json_t *acl)
+{
+    char error[RIGHTS_ERROR_SIZE];
+    struct buf packed = {0};
+    struct buf again = {0};
+    if (rights_parse(&packed, acl, NULL, error)) {
+        json_t *shown = rights_unpack(buf_bytes(&packed));
+        assert(rights_parse(&again, shown, NULL, error));
+        assert(bytes_equal(buf_bytes(&packed), buf_bytes(&again)));
+        json_decref(shown);
+    } else {
+        assert(error[0] != '\0');
+    }
+    buf_close(&packed);
+    buf_close(&again);
+}
+
+static void check_token_and_keys(struct bytes input)
+{
+    char error[256] = "";
+    struct keys keys = {0};
+    struct token token;
+    if (token_parse(&token, input) == NULL) {
+        assert(token_verify(&token, &keys) == TOKEN_UNKNOWN_KEY);
+    }
+    token_close(&token);
+    bool usable = keys_parse_set(&keys, input, error, sizeof error) == KEYS_OK;
+    assert(usable == (keys.count > 0) && (usable || error[0] != '\0'));
+    keys_close(&keys);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
+    check_token_and_keys(bytes_of(data, size));
     const uint8_t *end = size > 0 ? memchr(data, '\n', size) : NULL;
     if (end == NULL) {
         (void)rights_judge(bytes_of(data, size),
@@ -54,6 +89,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                 JSON_DECODE_ANY, NULL);
     check_cover(topic, claims);
     check_claims(claims, topic);
+    check_round_trip(json_object_get(claims, "acl"));
     json_decref(claims);
     return 0;
 }

@@ -1,5 +1,4 @@
-/* Tokens made by libjwt with keys of OpenSSL, and by whoever wants in without.
- */
+/* Keys from files. The tokens are signed by libjwt, an independent library. */
 #include "plugins/jwt/token.h"
 
 #include "base/mem.h"
@@ -11,7 +10,7 @@
 
 #define SECRET "0123456789abcdef0123456789abcdef"
 
-static struct token_keys keys;
+static struct keys keys;
 static char error[256];
 static char public_key[2][4096], private_key[2][4096]; /* RSA, EC */
 
@@ -40,12 +39,12 @@ static int add(const char *algorithm, const char *key)
 {
     char line[256];
     (void)snprintf(line, sizeof line, "%s %s", algorithm, text_file(key));
-    return token_keys_add(&keys, line, error, sizeof error);
+    return keys_add_file(&keys, line, error, sizeof error);
 }
 
 static void teardown(void)
 {
-    token_keys_close(&keys);
+    keys_close(&keys);
     text_files_remove();
 }
 
@@ -69,13 +68,14 @@ static const char *made(jwt_alg_t algorithm, const char *key)
     return text;
 }
 
-static bool is_good(const char *token)
+static bool is_good(const char *text)
 {
-    json_t *claims = token_verify(&keys, bytes_str(token));
-    const char *sub = json_string_value(json_object_get(claims, "sub"));
-    bool good = sub != NULL && strcmp(sub, "u") == 0;
-    cr_assert(good || claims == NULL);
-    json_decref(claims);
+    struct token token;
+    bool good = token_parse(&token, bytes_str(text)) == NULL &&
+                token_verify(&token, &keys) == TOKEN_VALID;
+    const char *sub = json_string_value(json_object_get(token.claims, "sub"));
+    cr_assert(!good || strcmp(sub, "u") == 0);
+    token_close(&token);
     return good;
 }
 
@@ -137,9 +137,67 @@ Test(token, keys_that_are_weak_or_of_the_wrong_kind_are_refused)
     cr_assert_eq(add("HS256", public_key[0]), -1);
     cr_assert_eq(add("RS256", SECRET), -1);
     cr_assert_eq(add("none", SECRET), -1);
-    cr_assert_eq(token_keys_add(&keys, "HS256 /nowhere", error, 256), -1);
-    cr_assert_str_eq(error, "jwt: key /nowhere cannot be read: No such file or "
-                            "directory");
+    cr_assert_eq(keys_add_file(&keys, "HS256 /nowhere", error, 256), -1);
+    cr_assert_str_eq(
+        error, "jwt: cannot use HS256 key /nowhere: No such file or directory");
+}
+
+static void expect_unusable(const char *algorithm, const char *key,
+                            const char *reason)
+{
+    cr_assert_eq(add(algorithm, key), -1, "%s", reason);
+    cr_assert_not_null(strstr(error, reason), "%s", error);
+}
+
+Test(token, a_key_that_could_never_verify_is_rejected_when_loaded)
+{
+    make_keys(0, EVP_RSA_gen(1024));
+    make_keys(1, EVP_EC_gen("P-256"));
+    expect_unusable("RS256", public_key[0], "at least 2048 bits");
+    expect_unusable("ES256", public_key[0], "does not match the algorithm");
+    expect_unusable("RS256", public_key[1], "does not match the algorithm");
+    expect_unusable("ES384", public_key[1], "does not match the algorithm");
+    expect_unusable("ES256", private_key[1], "holds a private key");
+    expect_unusable("ES256", "", "no valid public key");
+    expect_unusable(
+        "ES256", "-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----\n",
+        "no valid public key");
+    cr_assert_eq(keys.count, 0);
+}
+
+Test(token, a_long_secret_works)
+{
+    char secret[2001] = "";
+    memset(secret, 's', sizeof secret - 1);
+    cr_assert_eq(add("HS256", secret), 0, "%s", error);
+    cr_assert_eq(add("HS384", secret), 0, "%s", error);
+    cr_assert(is_good(made(JWT_ALG_HS256, secret)));
+    cr_assert(is_good(made(JWT_ALG_HS384, secret)));
+}
+
+Test(token, every_part_is_covered_by_the_signature)
+{
+    make_keys(0, EVP_RSA_gen(2048));
+    make_keys(1, EVP_EC_gen("P-521"));
+    const struct {
+        const char *name, *public, *private;
+        jwt_alg_t algorithm;
+    } cases[] = {{"HS256", SECRET, SECRET, JWT_ALG_HS256},
+                 {"RS384", public_key[0], private_key[0], JWT_ALG_RS384},
+                 {"ES512", public_key[1], private_key[1], JWT_ALG_ES512}};
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        char text[4096];
+        cr_assert_eq(add(cases[i].name, cases[i].public), 0, "%s", error);
+        (void)snprintf(text, sizeof text, "%s",
+                       made(cases[i].algorithm, cases[i].private));
+        cr_assert(is_good(text));
+        for (size_t at = 0; at + 1 < strlen(text); at += 3) {
+            char before = text[at];
+            text[at] = before == 'A' ? 'g' : 'A';
+            cr_assert_not(is_good(text), "%s at %zu", cases[i].name, at);
+            text[at] = before;
+        }
+    }
 }
 
 /* ---- claims */

@@ -3,6 +3,7 @@
 #include <criterion/criterion.h>
 
 static struct buf packed;
+static char error[RIGHTS_ERROR_SIZE];
 
 static bool pack_for(const char *client_id, const char *json)
 {
@@ -11,7 +12,7 @@ static bool pack_for(const char *client_id, const char *json)
     json_t *acl = json_loads(json, 0, NULL);
     cr_assert_not_null(acl, "%s", json);
     buf_clear(&packed);
-    bool good = rights_pack(&packed, acl, &names);
+    bool good = rights_parse(&packed, acl, &names, error);
     json_decref(acl);
     return good;
 }
@@ -144,7 +145,7 @@ Test(rights, what_was_packed_can_be_shown)
         "#\",\"qos\":[0,2],\"retain\":false}]";
     json_t *said = json_loads(rules, 0, NULL);
     buf_clear(&packed);
-    cr_assert(rights_pack(&packed, said, NULL));
+    cr_assert(rights_parse(&packed, said, NULL, error));
     json_t *shown = rights_unpack(buf_bytes(&packed));
     cr_assert(json_equal(said, shown));
     json_decref(said);
