@@ -228,7 +228,7 @@ static const char *filter_error(struct bytes filter)
         return "is longer than 65535 bytes";
     }
     if (filter.len > 0 && memchr(filter.p, 0, filter.len) != NULL) {
-        return "holds a null character";
+        return "contains a null character";
     }
     while (more) {
         more = cut_level(&filter, &level);
@@ -255,8 +255,8 @@ struct parser {
     size_t error_size;
 };
 
-/* Takes the word of access off, if there is one. 0: unknown word. */
-static uint8_t cut_access(struct bytes *rest)
+/* 0: not an access type. */
+static uint8_t access_of(struct bytes word)
 {
     static const struct {
         const char *name;
@@ -265,18 +265,45 @@ static uint8_t cut_access(struct bytes *rest)
                  {"write", RULES_WRITE},
                  {"readwrite", RULES_READ | RULES_WRITE},
                  {"deny", DENY}};
-    struct bytes after = *rest;
-    struct bytes word = cut_word(&after);
-    if (after.len == 0) {
-        return RULES_READ | RULES_WRITE; /* one word: that is the topic */
-    }
     for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
-        if (bytes_equal_str(word, words[i].name)) {
-            *rest = after;
+        if (lines_is_keyword(word, words[i].name)) {
             return words[i].access;
         }
     }
     return 0;
+}
+
+/* Takes the word of access off, if there is one. 0: unknown word. */
+static uint8_t cut_access(struct bytes *rest)
+{
+    struct bytes after = *rest;
+    uint8_t access = access_of(cut_word(&after));
+    if (after.len == 0) {
+        return RULES_READ | RULES_WRITE; /* one word: that is the topic */
+    }
+    *rest = access != 0 ? after : *rest;
+    return access;
+}
+
+struct bytes rules_cut_comment(struct bytes line)
+{
+    struct bytes rest = line;
+    bool user = lines_is_keyword(cut_word(&rest), "user");
+    size_t from = line.len - rest.len;
+    if (user) { /* "Sensor #1" is a name; a comment starts with "# " */
+        struct bytes name = lines_cut_comment(line, from);
+        struct bytes comment =
+            skip_blanks(bytes_of(line.p + name.len, line.len - name.len));
+        return cut_word(&comment).len == 1 ? name : line;
+    }
+    struct bytes second = cut_word(&rest);
+    if (access_of(second) != 0) {
+        return lines_cut_comment(line, line.len - rest.len);
+    }
+    /* Without a '/', it may be a misspelled access type before the filter #. */
+    bool is_filter =
+        second.len > 0 && memchr(second.p, '/', second.len) != NULL;
+    return is_filter ? lines_cut_comment(line, from) : line;
 }
 
 static int take_topic(struct parser *p, bool pattern, struct bytes rest)
@@ -290,10 +317,10 @@ static int take_topic(struct parser *p, bool pattern, struct bytes rest)
     uint8_t access = cut_access(&rest);
     if (access == 0) {
         struct bytes word = cut_word(&rest);
-        return lines_error(p->lines, p->error, p->error_size,
-                           "\"%s\" is no access, one of read, write, "
-                           "readwrite and deny is",
-                           LOG_TEXT(word.p, word.len));
+        return lines_error(
+            p->lines, p->error, p->error_size,
+            "unknown access type \"%s\"; use read, write, readwrite or deny",
+            LOG_TEXT(word.p, word.len));
     }
     const char *wrong = filter_error(rest);
     if (wrong != NULL) {
@@ -312,17 +339,17 @@ static int take_topic(struct parser *p, bool pattern, struct bytes rest)
 static int take_line(struct parser *p, struct bytes line)
 {
     struct bytes word = cut_word(&line);
-    if (bytes_equal_str(word, "topic")) {
+    if (lines_is_keyword(word, "topic")) {
         return take_topic(p, false, line);
     }
-    if (bytes_equal_str(word, "pattern")) {
+    if (lines_is_keyword(word, "pattern")) {
         return take_topic(p, true, line);
     }
-    if (!bytes_equal_str(word, "user")) {
-        return lines_error(p->lines, p->error, p->error_size,
-                           "\"%s\" is unknown: a line begins with topic, user "
-                           "or pattern",
-                           LOG_TEXT(word.p, word.len));
+    if (!lines_is_keyword(word, "user")) {
+        return lines_error(
+            p->lines, p->error, p->error_size,
+            "unknown keyword \"%s\"; a line starts with topic, user or pattern",
+            LOG_TEXT(word.p, word.len));
     }
     if (line.len == 0) {
         return lines_error(p->lines, p->error, p->error_size,
@@ -345,7 +372,7 @@ int rules_create(struct rules **out, struct lines *lines, char *error,
                        .error_size = error_size};
     struct bytes line;
     while (lines_next(lines, &line)) {
-        int rc = take_line(&p, line);
+        int rc = take_line(&p, rules_cut_comment(line));
         if (rc != 0) {
             rules_destroy(r);
             return rc;

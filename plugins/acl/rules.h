@@ -31,6 +31,10 @@ int rules_create(struct rules **out, struct lines *lines, char *error,
                  size_t error_size);
 void rules_destroy(struct rules *r); /* accepts NULL */
 
+/* The line without its trailing comment. A '#' that is, or might be meant as,
+ * the filter or part of a user name does not start one. */
+struct bytes rules_cut_comment(struct bytes line);
+
 /* May this client (username empty: anonymous) read or write the topic? */
 bool rules_allow(const struct rules *r, struct bytes client_id,
                  struct bytes username, enum rules_access access,

@@ -29,15 +29,15 @@ int load_take(struct avocet_plugin *out, const struct avocet_plugin *theirs,
 {
     if (theirs == NULL) {
         snprintf(error, ERROR_SIZE,
-                 "plugin %s does not work with version %u of the interface",
-                 plugin, AVOCET_PLUGIN_ABI);
+                 "plugin %s does not support plugin ABI version %u", plugin,
+                 AVOCET_PLUGIN_ABI);
         return ERR_VERSION;
     }
     if (theirs->abi != AVOCET_PLUGIN_ABI ||
         theirs->struct_size < PLUGIN_SIZE_MIN) {
         snprintf(error, ERROR_SIZE,
-                 "plugin %s is of version %u of the interface, with %u bytes; "
-                 "version %u with %zu bytes is needed",
+                 "plugin %s has ABI version %u and a description of %u bytes; "
+                 "version %u and at least %zu bytes are required",
                  plugin, theirs->abi, theirs->struct_size, AVOCET_PLUGIN_ABI,
                  PLUGIN_SIZE_MIN);
         return ERR_VERSION;
@@ -73,16 +73,32 @@ static int check_file(const char *path, char *error)
     }
     if ((st.st_mode & S_IWOTH) != 0) {
         snprintf(error, ERROR_SIZE,
-                 "plugin %s may be written by everybody: chmod o-w", path);
+                 "plugin %s is world-writable; run chmod o-w on it", path);
         return ERR_DENIED;
     }
     return 0;
+}
+
+static int reject_mosquitto_plugin(const char *path, char *error)
+{
+    snprintf(error, ERROR_SIZE,
+             "%.80s is a Mosquitto plugin, which Avocet cannot load; use "
+             "user_database, "
+             "'plugin http' or 'plugin jwt' instead, or port it (see "
+             "writing-plugins.md)",
+             strrchr(path, '/') + 1);
+    return ERR_INVALID;
 }
 
 static int take_library(struct load *out, const char *path, char *error)
 {
     void *symbol = dlsym(out->library, AVOCET_PLUGIN_SYMBOL);
     avocet_plugin_fn *fn = NULL;
+    if (symbol == NULL &&
+        (dlsym(out->library, "mosquitto_plugin_version") != NULL ||
+         dlsym(out->library, "mosquitto_auth_plugin_version") != NULL)) {
+        return reject_mosquitto_plugin(path, error);
+    }
     if (symbol == NULL) {
         snprintf(error, ERROR_SIZE, "plugin %s does not export %s()", path,
                  AVOCET_PLUGIN_SYMBOL);
@@ -102,6 +118,12 @@ static int open_library(struct load *out, const char *path, char *error)
     out->library = dlopen(path, RTLD_NOW | RTLD_LOCAL);
     if (out->library == NULL) {
         const char *why = dlerror();
+        /* It calls functions that only Mosquitto's broker exports. */
+        if (why != NULL &&
+            (strstr(why, "undefined symbol: mosquitto_") != NULL ||
+             strstr(why, "undefined symbol: _mosquitto_") != NULL)) {
+            return reject_mosquitto_plugin(path, error);
+        }
         snprintf(error, ERROR_SIZE, "plugin %s cannot be loaded: %s", path,
                  why != NULL ? why : "unknown error");
         return ERR_INVALID;
@@ -131,8 +153,8 @@ static int open_by_name(struct load *out, const char *name, char *error)
         }
     }
     snprintf(error, ERROR_SIZE,
-             "there is no plugin \"%s\": an absolute path is needed, or "
-             "the name of one that comes with Avocet (see plugins.md)",
+             "unknown plugin \"%s\"; use an absolute path or the name of a "
+             "built-in plugin (see plugins.md)",
              name);
     return ERR_NOTFOUND;
 }

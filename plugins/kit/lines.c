@@ -2,16 +2,19 @@
 
 #include "base/error.h"
 #include "base/mem.h"
+#include "base/text.h"
 #include "plugins/api/avocet_plugin.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <strings.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define PATH_SHOWN 120 /* the end of a longer path, so that the rest fits */
+#define MESSAGE_SIZE 384
+#define PATH_SHOWN   120 /* the end of a longer path, so that the rest fits */
 
 static int check_file(struct lines *l, int fd, size_t *size, char *error,
                       size_t error_size)
@@ -55,6 +58,21 @@ static int read_all(struct lines *l, int fd, size_t size)
     return 0;
 }
 
+/* Replaces the text by its UTF-8 form. Returns 0 or ERR_SYNTAX. */
+static int decode(struct lines *l)
+{
+    struct buf text = {0};
+    /* Enough for any result, so that no reallocation leaves a copy behind. */
+    (void)buf_reserve(&text, l->size + l->size / 2 + 8);
+    int rc = text_decode_file(&text, bytes_of(l->text, l->size));
+    explicit_bzero(l->text, l->size);
+    mem_free(l->text);
+    l->text = (char *)text.data;
+    l->size = text.len;
+    explicit_bzero(text.data + text.len, text.cap - text.len);
+    return rc;
+}
+
 int lines_open(struct lines *l, const char *path, char *error,
                size_t error_size)
 {
@@ -72,6 +90,10 @@ int lines_open(struct lines *l, const char *path, char *error,
         snprintf(error, error_size, "%s cannot be read: %s", path,
                  strerror(errno));
     }
+    if (rc == 0 && (rc = decode(l)) != 0) {
+        snprintf(error, error_size, "%s is not valid UTF-16; save it as UTF-8",
+                 path);
+    }
     (void)close(fd);
     if (rc != 0) {
         lines_close(l);
@@ -86,6 +108,7 @@ void lines_of(struct lines *l, struct bytes text, const char *path)
     if (text.len > 0) {
         memcpy(l->text, text.p, text.len);
     }
+    (void)decode(l);
 }
 
 void lines_close(struct lines *l)
@@ -111,6 +134,10 @@ bool lines_next(struct lines *l, struct bytes *out)
         end = end == NULL ? next : end;
         l->at = (size_t)(next - l->text);
         l->number++;
+        /* Concatenated files have byte order marks further down. */
+        if (end - p >= 3 && memcmp(p, "\xEF\xBB\xBF", 3) == 0) {
+            p += 3;
+        }
         while (p < end && is_blank(*p)) {
             p++;
         }
@@ -141,21 +168,116 @@ int lines_error(const struct lines *l, char *error, size_t error_size,
     return ERR_SYNTAX;
 }
 
+static void log_warning_line(struct lines *l, const char *message)
+{
+    if (++l->warnings > LINES_WARNINGS_MAX + 1 || l->host == NULL) {
+        return;
+    }
+    char last[MESSAGE_SIZE];
+    if (l->warnings > LINES_WARNINGS_MAX) {
+        (void)lines_error(l, last, sizeof last,
+                          "further warnings about this file are not logged");
+        message = last;
+    }
+    l->host->log(l->host, AVOCET_LOG_WARNING, message);
+}
+
+void lines_warn(struct lines *l, const char *fmt, ...)
+{
+    char text[MESSAGE_SIZE];
+    char message[MESSAGE_SIZE];
+    va_list args;
+    va_start(args, fmt);
+    (void)vsnprintf(text, sizeof text, fmt, args);
+    va_end(args);
+    (void)lines_error(l, message, sizeof message, "%s", text);
+    log_warning_line(l, message);
+}
+
+static struct bytes trim(struct bytes text)
+{
+    while (text.len > 0 && is_blank((char)text.p[0])) {
+        text = bytes_of(text.p + 1, text.len - 1);
+    }
+    while (text.len > 0 && is_blank((char)text.p[text.len - 1])) {
+        text.len--;
+    }
+    return text;
+}
+
+struct bytes lines_cut_comment(struct bytes line, size_t from)
+{
+    for (size_t i = from; i + 2 < line.len; i++) {
+        if (is_blank((char)line.p[i]) && line.p[i + 1] == '#') {
+            return trim(bytes_of(line.p, i));
+        }
+    }
+    return line;
+}
+
+bool lines_is_keyword(struct bytes word, const char *keyword)
+{
+    return word.len == strlen(keyword) &&
+           strncasecmp((const char *)word.p, keyword, word.len) == 0;
+}
+
+/* Messages never show the line: it may be a password. */
+static int read_entry(struct lines *l, struct bytes line, const char *form,
+                      lines_entry_fn *fn, void *ctx, char *error)
+{
+    const uint8_t *colon = memchr(line.p, ':', line.len);
+    if (colon == NULL || colon == line.p) {
+        return lines_error(l, error, MESSAGE_SIZE, "expected %s", form);
+    }
+    size_t at = (size_t)(colon - line.p);
+    struct bytes value = bytes_of(colon + 1, line.len - at - 1);
+    return fn(ctx, l, trim(bytes_of(line.p, at)),
+              trim(lines_cut_comment(value, 0)), error, MESSAGE_SIZE);
+}
+
+int lines_read_entries(struct lines *l, const char *form, lines_entry_fn *fn,
+                       void *ctx, char *error, size_t error_size)
+{
+    char first[MESSAGE_SIZE] = "";
+    bool any_valid = false;
+    struct bytes line;
+    while (lines_next(l, &line)) {
+        char problem[MESSAGE_SIZE];
+        char message[MESSAGE_SIZE + 32];
+        if (read_entry(l, line, form, fn, ctx, problem) == 0) {
+            any_valid = true;
+            continue;
+        }
+        if (first[0] == '\0') {
+            memcpy(first, problem, sizeof first);
+        }
+        (void)snprintf(message, sizeof message, "%s; the line is skipped",
+                       problem);
+        log_warning_line(l, message);
+    }
+    if (any_valid || first[0] == '\0') {
+        return 0;
+    }
+    (void)snprintf(error, error_size, "%s", first);
+    return ERR_SYNTAX;
+}
+
 const char *lines_option(const struct avocet_option *options, size_t count,
                          const char *plugin, char *error, size_t error_size)
 {
     const char *file = NULL;
     for (size_t i = 0; i < count; i++) {
         if (strcmp(options[i].name, "file") != 0) {
-            snprintf(error, error_size,
-                     "plugin %s has no option \"%s\", only \"file\"", plugin,
-                     options[i].name);
+            snprintf(
+                error, error_size,
+                "plugin %s: unknown option \"%s\"; the only option is \"file\"",
+                plugin, options[i].name);
             return NULL;
         }
         file = options[i].value;
     }
     if (file == NULL || file[0] == '\0') {
-        snprintf(error, error_size, "plugin %s needs the option \"file\"",
+        snprintf(error, error_size, "plugin %s requires the option \"file\"",
                  plugin);
         return NULL;
     }

@@ -44,9 +44,10 @@ static int passwd_open(const struct avocet_host *host,
     if (file == NULL || lines_open(&lines, file, error, error_size) != 0) {
         return -1;
     }
+    lines.host = host;
     if (lines.world_readable) {
         snprintf(warning, sizeof warning,
-                 "%s can be read by everybody: chmod o-r", file);
+                 "%s is world-readable; run chmod o-r on it", file);
         host->log(host, AVOCET_LOG_WARNING, warning);
     }
     struct users *users = NULL;

@@ -49,18 +49,10 @@ static void add(struct users *u, struct bytes name, const struct record *r)
     hashmap_add(&u->by_name, &user->by_name, hash_bytes(name.p, name.len));
     u->v = mem_grow(u->v, &u->cap, u->count + 1, sizeof(struct user *));
     u->v[u->count++] = user;
-    if (r->kind == RECORD_SCRAM) {
-        u->scram = mem_grow(u->scram, &u->scram_cap, u->scram_count + 1,
-                            sizeof(struct user *));
-        u->scram[u->scram_count++] = user;
-    }
 }
 
 static const char *name_error(struct bytes name)
 {
-    if (name.len == 0) {
-        return "the line has no user name before its colon";
-    }
     if (name.len > NAME_MAX_BYTES) {
         return "the user name is longer than 65535 bytes";
     }
@@ -72,25 +64,14 @@ static const char *name_error(struct bytes name)
     return NULL;
 }
 
-/* Never says what stands behind the colon: it may be a password. */
-static int take_line(struct users *u, const struct lines *lines,
-                     struct bytes line, char *error, size_t error_size)
+/* Messages never show the hash: it may be a password. */
+static int add_entry(void *ctx, struct lines *lines, struct bytes name,
+                     struct bytes hash, char *error, size_t error_size)
 {
-    const uint8_t *colon = memchr(line.p, ':', line.len);
-    if (colon == NULL) {
-        return lines_error(lines, error, error_size,
-                           "the line has no colon: USER:HASH is needed");
-    }
-    struct bytes name = bytes_of(line.p, (size_t)(colon - line.p));
-    struct bytes hash = bytes_of(colon + 1, line.len - name.len - 1);
+    struct users *u = ctx;
     const char *wrong = name_error(name);
     if (wrong != NULL) {
         return lines_error(lines, error, error_size, "%s", wrong);
-    }
-    if (find(u, name) != NULL) {
-        return lines_error(lines, error, error_size,
-                           "user \"%.64s\" has a line before",
-                           LOG_TEXT(name.p, name.len));
     }
     struct record r;
     wrong = record_parse(&r, hash);
@@ -98,28 +79,46 @@ static int take_line(struct users *u, const struct lines *lines,
         return lines_error(lines, error, error_size, "user \"%.64s\" %s",
                            LOG_TEXT(name.p, name.len), wrong);
     }
-    add(u, name, &r);
+    struct user *earlier = find(u, name);
+    if (earlier != NULL) {
+        lines_warn(lines,
+                   "duplicate user '%.64s'; this line replaces the earlier one",
+                   LOG_TEXT(name.p, name.len));
+        earlier->record = r;
+    } else {
+        add(u, name, &r);
+    }
     explicit_bzero(&r, sizeof r);
     return 0;
+}
+
+static void list_scram_users(struct users *u)
+{
+    for (size_t i = 0; i < u->count; i++) {
+        if (u->v[i]->record.kind == RECORD_SCRAM) {
+            u->scram = mem_grow(u->scram, &u->scram_cap, u->scram_count + 1,
+                                sizeof(struct user *));
+            u->scram[u->scram_count++] = u->v[i];
+        }
+    }
 }
 
 int users_create(struct users **out, struct lines *lines, char *error,
                  size_t error_size)
 {
     struct users *u = mem_zalloc(1, sizeof *u);
-    struct bytes line;
-    while (lines_next(lines, &line)) {
-        int rc = take_line(u, lines, line, error, error_size);
-        if (rc != 0) {
-            users_destroy(u);
-            return rc;
-        }
+    int rc =
+        lines_read_entries(lines, "USER:HASH", add_entry, u, error, error_size);
+    if (rc != 0) {
+        users_destroy(u);
+        return rc;
     }
+    list_scram_users(u);
     if (u->count > 0) {
         const struct user *first = u->scram_count > 0 ? u->scram[0] : u->v[0];
-        int rc = scram_hmac(
-            u->key, bytes_of(first->record.hash, first->record.hash_size),
-            bytes_str("avocet: users who do not exist"));
+        rc = scram_hmac(u->key,
+                        bytes_of(first->record.hash, first->record.hash_size),
+                        bytes_str("avocet: users who do not exist"));
         assert(rc == 0);
     }
     *out = u;

@@ -7,7 +7,8 @@
 
 struct users;
 
-/* Takes all lines, or none: ERR_SYNTAX with a sentence in error. */
+/* Skips invalid lines: see lines_read_entries(). The last line of a user wins.
+ */
 int users_create(struct users **out, struct lines *lines, char *error,
                  size_t error_size);
 void users_destroy(struct users *u); /* accepts NULL */

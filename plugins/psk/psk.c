@@ -49,47 +49,59 @@ static int digit_value(uint8_t c)
     return c >= 'A' && c <= 'F' ? c - 'A' + 10 : -1;
 }
 
-/* Never shows the key. NULL or what is wrong. */
+/* Returns NULL or an error, which never shows the key. An odd number of digits
+ * has an implied leading zero, as in Mosquitto. */
 static const char *read_key(struct key *k, struct bytes hex)
 {
-    if (hex.len == 0 || hex.len % 2 != 0 || hex.len > (size_t)2 * PSK_KEY_MAX) {
+    if (hex.len > 2 && lines_is_keyword(bytes_of(hex.p, 2), "0x")) {
+        hex = bytes_of(hex.p + 2, hex.len - 2);
+    }
+    if (hex.len == 0 || hex.len > (size_t)2 * PSK_KEY_MAX) {
         return "has a key that is not 1 to 256 bytes in hexadecimal";
     }
-    for (size_t i = 0; i < hex.len; i += 2) {
-        int high = digit_value(hex.p[i]);
-        int low = digit_value(hex.p[i + 1]);
-        if (high < 0 || low < 0) {
+    k->size = (hex.len + 1) / 2;
+    for (size_t i = 0; i < hex.len; i++) {
+        int digit = digit_value(hex.p[i]);
+        if (digit < 0) {
             return "has a key that is not hexadecimal";
         }
-        k->bytes[k->size++] = (uint8_t)(high << 4 | low);
+        uint8_t *byte = &k->bytes[(i + hex.len % 2) / 2];
+        *byte = (uint8_t)(*byte << 4 | digit);
     }
     return NULL;
 }
 
-static int take_line(struct psk *p, const struct lines *lines,
-                     struct bytes line, char *error, size_t error_size)
+static void free_key(struct key *k)
 {
-    const uint8_t *colon = memchr(line.p, ':', line.len);
-    if (colon == NULL || colon == line.p ||
-        (size_t)(colon - line.p) > PSK_IDENTITY_MAX) {
+    explicit_bzero(k, sizeof *k);
+    mem_free(k);
+}
+
+static int add_entry(void *ctx, struct lines *lines, struct bytes identity,
+                     struct bytes hex, char *error, size_t error_size)
+{
+    struct psk *p = ctx;
+    if (identity.len > PSK_IDENTITY_MAX) {
         return lines_error(lines, error, error_size,
-                           "IDENTITY:HEXKEY is needed, with an identity of 1 "
-                           "to 256 bytes");
-    }
-    struct bytes identity = bytes_of(line.p, (size_t)(colon - line.p));
-    if (find(p, identity) != NULL) {
-        return lines_error(lines, error, error_size,
-                           "identity \"%.64s\" has a line before",
-                           LOG_TEXT(identity.p, identity.len));
+                           "the identity is longer than 256 bytes");
     }
     struct key *k = mem_zalloc(1, sizeof *k + identity.len);
-    const char *wrong =
-        read_key(k, bytes_of(colon + 1, line.len - identity.len - 1));
+    const char *wrong = read_key(k, hex);
     if (wrong != NULL) {
-        explicit_bzero(k, sizeof *k);
-        mem_free(k);
+        free_key(k);
         return lines_error(lines, error, error_size, "identity \"%.64s\" %s",
                            LOG_TEXT(identity.p, identity.len), wrong);
+    }
+    struct key *earlier = find(p, identity);
+    if (earlier != NULL) {
+        lines_warn(
+            lines,
+            "duplicate identity '%.64s'; this line replaces the earlier one",
+            LOG_TEXT(identity.p, identity.len));
+        earlier->size = k->size;
+        memcpy(earlier->bytes, k->bytes, sizeof k->bytes);
+        free_key(k);
+        return 0;
     }
     memcpy(k + 1, identity.p, identity.len);
     k->identity = bytes_of(k + 1, identity.len);
@@ -104,9 +116,7 @@ static void psk_close(void *state)
     size_t cursor = 0;
     struct hashmap_node *n;
     while ((n = hashmap_next(&p->keys, &cursor)) != NULL) {
-        struct key *k = container_of(n, struct key, by_identity);
-        explicit_bzero(k, sizeof *k);
-        mem_free(k);
+        free_key(container_of(n, struct key, by_identity));
     }
     hashmap_close(&p->keys);
     mem_free(p);
@@ -117,23 +127,21 @@ static int psk_open(const struct avocet_host *host,
                     void **state, char *error, size_t error_size)
 {
     struct lines lines;
-    struct bytes line;
     char warning[256];
     const char *file =
         lines_option(options, option_count, "psk-file", error, error_size);
     if (file == NULL || lines_open(&lines, file, error, error_size) != 0) {
         return -1;
     }
+    lines.host = host;
     if (lines.world_readable) {
         snprintf(warning, sizeof warning,
-                 "%s can be read by everybody: chmod o-r", file);
+                 "%s is world-readable; run chmod o-r on it", file);
         host->log(host, AVOCET_LOG_WARNING, warning);
     }
     struct psk *p = mem_zalloc(1, sizeof *p);
-    int rc = 0;
-    while (rc == 0 && lines_next(&lines, &line)) {
-        rc = take_line(p, &lines, line, error, error_size);
-    }
+    int rc = lines_read_entries(&lines, "IDENTITY:HEXKEY", add_entry, p, error,
+                                error_size);
     lines_close(&lines);
     if (rc != 0) {
         psk_close(p);

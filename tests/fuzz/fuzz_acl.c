@@ -57,10 +57,10 @@ static unsigned take_access(struct bytes *rest)
         return RULES_READ | RULES_WRITE;
     }
     *rest = after;
-    return bytes_equal_str(w, "read")        ? RULES_READ
-           : bytes_equal_str(w, "write")     ? RULES_WRITE
-           : bytes_equal_str(w, "readwrite") ? RULES_READ | RULES_WRITE
-                                             : DENY;
+    return lines_is_keyword(w, "read")        ? RULES_READ
+           : lines_is_keyword(w, "write")     ? RULES_WRITE
+           : lines_is_keyword(w, "readwrite") ? RULES_READ | RULES_WRITE
+                                              : DENY;
 }
 
 /* The pattern with the names in place; false when it is not for this client. */
@@ -91,12 +91,13 @@ static unsigned gather(const struct query *q, struct lines *lines, bool pattern)
     struct bytes line;
     lines->at = 0;
     while (lines_next(lines, &line)) {
+        line = rules_cut_comment(line);
         struct bytes kind = word(&line);
-        if (bytes_equal_str(kind, "user")) {
+        if (lines_is_keyword(kind, "user")) {
             mine = bytes_equal(line, q->user);
             continue;
         }
-        if (bytes_equal_str(kind, "pattern") != pattern ||
+        if (lines_is_keyword(kind, "pattern") != pattern ||
             (!pattern && !mine)) {
             continue;
         }
@@ -123,8 +124,9 @@ static bool is_safe(const struct query *q, struct lines *lines)
                 !has(q->user, '+') && !has(q->user, '#');
     lines->at = 0;
     while (safe && lines_next(lines, &line)) {
+        line = rules_cut_comment(line);
         struct bytes kind = word(&line);
-        if (!bytes_equal_str(kind, "pattern") || take_access(&line) != DENY) {
+        if (!lines_is_keyword(kind, "pattern") || take_access(&line) != DENY) {
             continue;
         }
         for (size_t i = 0; i + 1 < line.len; i++) {

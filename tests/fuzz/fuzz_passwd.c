@@ -8,6 +8,8 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
+static size_t valid_lines;
+
 static void check_record(const struct record *r)
 {
     bool same = true;
@@ -28,31 +30,44 @@ static void check_record(const struct record *r)
     }
 }
 
+/* Every valid line names a user that is found. */
+static int check_entry(void *ctx, struct lines *lines, struct bytes name,
+                       struct bytes hash, char *error, size_t error_size)
+{
+    const struct users *u = ctx;
+    struct record parsed;
+    bool valid = name.len <= UINT16_MAX && record_parse(&parsed, hash) == NULL;
+    assert(name.len > 0);
+    for (size_t i = 0; i < name.len; i++) {
+        valid = valid && name.p[i] >= 0x20 && name.p[i] != 0x7F;
+    }
+    if (valid) {
+        const struct record *r = users_find(u, name);
+        assert(r != NULL);
+        check_record(r);
+        assert(users_stand_in(u, name, false, &parsed));
+        check_record(&parsed);
+        assert(users_stand_in(u, name, true, &parsed) == users_have_scram(u));
+        valid_lines++;
+    }
+    return 0;
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct lines lines;
     struct users *u = NULL;
-    struct record stand_in;
-    struct bytes line;
-    size_t count = 0;
     char error[256] = "";
     lines_of(&lines, bytes_of(data, size), "pw");
     int rc = users_create(&u, &lines, error, sizeof error);
     assert((rc == 0) == (error[0] == '\0'));
-    lines.at = 0;
-    while (rc == 0 && lines_next(&lines, &line)) {
-        const uint8_t *colon = memchr(line.p, ':', line.len);
-        assert(colon != NULL && colon != line.p);
-        struct bytes name = bytes_of(line.p, (size_t)(colon - line.p));
-        const struct record *r = users_find(u, name);
-        assert(r != NULL);
-        check_record(r);
-        assert(users_stand_in(u, name, false, &stand_in));
-        check_record(&stand_in);
-        assert(users_stand_in(u, name, true, &stand_in) == users_have_scram(u));
-        count++;
+    if (rc == 0) {
+        lines.at = 0;
+        valid_lines = 0;
+        assert(lines_read_entries(&lines, "", check_entry, u, error,
+                                  sizeof error) == 0);
+        assert(users_count(u) <= valid_lines);
     }
-    assert(rc != 0 || users_count(u) == count);
     users_destroy(u);
     lines_close(&lines);
     return 0;

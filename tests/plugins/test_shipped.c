@@ -120,13 +120,12 @@ Test(shipped, files_that_cannot_be_taken_say_why)
         const char *plugin, *text, *error;
     } wrong[] = {
         {"password-file", "a:b", ":1: user \"a\" has a plain-text password"},
-        {"acl-file", "topic read a\ntopic x y", ":2: \"x\" is no access"},
-        {"psk-file", "a", ":1: IDENTITY:HEXKEY is needed"},
-        {"psk-file", ":00", ":1: IDENTITY:HEXKEY is needed"},
+        {"acl-file", "topic read a\ntopic x y",
+         ":2: unknown access type \"x\""},
+        {"psk-file", "a", ":1: expected IDENTITY:HEXKEY"},
+        {"psk-file", ":00", ":1: expected IDENTITY:HEXKEY"},
         {"psk-file", "a:", ":1: identity \"a\" has a key that is not 1 to 256"},
-        {"psk-file", "a:0", ":1: identity \"a\" has a key that is not 1 to"},
         {"psk-file", "a:0g", "has a key that is not hexadecimal"},
-        {"psk-file", "a:00\na:01", ":2: identity \"a\" has a line before"},
     };
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
         const struct plugin_line line = {wrong[i].plugin, "file",
@@ -139,7 +138,7 @@ Test(shipped, files_that_cannot_be_taken_say_why)
     cr_assert_not_null(strstr(error, "/nowhere/acl cannot be opened"));
     const struct plugin_line none = {"acl-file", NULL, NULL};
     cr_assert_eq(host_with(&none, 1), ERR_INVALID);
-    cr_assert_str_eq(error, "plugin acl-file needs the option \"file\"");
+    cr_assert_str_eq(error, "plugin acl-file requires the option \"file\"");
 }
 
 /* ---- SCRAM */
@@ -265,6 +264,21 @@ Test(shipped, the_acl_judges_reading_and_writing_and_lets_subscribe)
     cr_assert_eq(right("u", AVOCET_SUBSCRIBE, "#", 1), AVOCET_ALLOW);
     cr_assert_eq(right("v", AVOCET_DELIVER, "r/x", 0), AVOCET_DENY);
     cr_assert_eq(login("u", "p", 1), AVOCET_IGNORE); /* not its business */
+}
+
+Test(shipped, the_psk_file_accepts_other_spellings_and_skips_invalid_lines)
+{
+    uint8_t key[300];
+    with_file(
+        "psk-file",
+        "\xEF\xBB\xBFx : 0xA0b1 # gate\r\ny:123\r\nz:zz\r\nw:01\r\nw:0203\r\n");
+    cr_assert_eq(key_of(0, "hint", "x", key, 300), 2);
+    cr_assert_eq(memcmp(key, "\xa0\xb1", 2), 0);
+    cr_assert_eq(key_of(0, "hint", "y", key, 300), 2);
+    cr_assert_eq(memcmp(key, "\x01\x23", 2), 0);
+    cr_assert_eq(key_of(0, "hint", "z", key, 300), 0);
+    cr_assert_eq(key_of(0, "hint", "w", key, 300), 2);
+    cr_assert_eq(memcmp(key, "\x02\x03", 2), 0);
 }
 
 Test(shipped, the_psk_file_has_keys)

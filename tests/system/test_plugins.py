@@ -11,7 +11,7 @@ import time
 import unittest
 
 import mqtt
-from harness import Cluster, wait_until
+from harness import AVOCETD, Cluster, wait_until
 from webserver import WebServer
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(
@@ -355,6 +355,27 @@ class ExampleTest(PluginTest):
                 ("example/messages", {"user": ("admin", "wrong")}, 401)):
             with self.subTest(path, **how):
                 self.assertEqual(call(path, **how)[0], wanted)
+
+
+class MosquittoPluginTest(unittest.TestCase):
+    def test_it_is_recognized_by_its_symbols(self):
+        for source in (
+                b"int mosquitto_auth_plugin_version(void) { return 4; }",
+                b"int mosquitto_log_printf(); int f(void) "
+                b"{ return mosquitto_log_printf(); }"):
+            with tempfile.TemporaryDirectory(prefix="avocet-test-") as folder:
+                library = os.path.join(folder, "custom.so")
+                config = os.path.join(folder, "avocet.conf")
+                subprocess.run(["gcc", "-shared", "-fPIC", "-x", "c", "-", "-o",
+                                library], input=source, check=True)
+                with open(config, "w") as f:
+                    f.write("persistence_location %s\nplugin %s\n"
+                            % (folder, library))
+                result = subprocess.run(
+                    [AVOCETD, "--config", config, "--test-config"],
+                    capture_output=True, text=True, timeout=30)
+            self.assertNotEqual(result.returncode, 0)
+            self.assertIn("custom.so is a Mosquitto plugin", result.stderr)
 
 
 class WebhookTest(PluginTest):

@@ -171,15 +171,17 @@ Test(rules, a_wrong_line_is_named_and_nothing_of_the_file_is_taken)
         {"topic", "acl:1: \"topic\" needs a topic filter"},
         {"topic read a\npattern \n", "acl:2: \"pattern\" needs a topic filter"},
         {"topic read a\n\n# x\ntopic foo bar",
-         "acl:4: \"foo\" is no access, one of read, write, readwrite and deny "
-         "is"},
-        {"topic READ a",
-         "acl:1: \"READ\" is no access, one of read, write, readwrite and deny "
-         "is"},
+         "acl:4: unknown access type \"foo\"; use read, write, readwrite or "
+         "deny"},
+        {"topic raed # # all", "acl:1: unknown access type \"raed\"; use read, "
+                               "write, readwrite or deny"},
+        {"topic read # no filter", "acl:1: the topic filter has a wildcard "
+                                   "that is not alone in its level"},
+        {"topic deny a/ #", "acl:1: the topic filter has a wildcard that is "
+                            "not alone in its level"},
         {"user", "acl:1: \"user\" needs a user name"},
-        {"topics read a",
-         "acl:1: \"topics\" is unknown: a line begins with topic, user or "
-         "pattern"},
+        {"topics read a", "acl:1: unknown keyword \"topics\"; a line starts "
+                          "with topic, user or pattern"},
         {"topic read a#",
          "acl:1: the topic filter has a wildcard that is not alone in its "
          "level"},
@@ -188,14 +190,37 @@ Test(rules, a_wrong_line_is_named_and_nothing_of_the_file_is_taken)
          "level"},
         {"topic read a/#/b",
          "acl:1: the topic filter has a # that is not its last level"},
-        {"\x1b[2J",
-         "acl:1: \"\\x1b[2J\" is unknown: a line begins with topic, user or "
-         "pattern"},
+        {"\x1b[2J", "acl:1: unknown keyword \"\\x1b[2J\"; a line starts with "
+                    "topic, user or pattern"},
     };
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
         cr_expect_null(make(wrong[i].file), "%s", wrong[i].file);
         cr_expect_str_eq(error, wrong[i].error);
     }
+}
+
+static bool may_write(const struct rules *r, const char *user,
+                      const char *topic)
+{
+    return rules_allow(r, bytes_str("c"), bytes_str(user), RULES_WRITE,
+                       bytes_str(topic));
+}
+
+Test(rules, a_file_from_a_windows_editor_with_comments_is_understood)
+{
+    struct rules *r = make("\xEF\xBB\xBF"
+                           "User alice # owner\r\n"
+                           "Topic READWRITE # # everything\r\n"
+                           "topic deny secret/#\t#not this\r"
+                           "user Sensor #1\r\n"
+                           "topic data/+ # readings\r\n");
+    cr_assert_not_null(r, "%s", error);
+    cr_assert(may_write(r, "alice", "a"));
+    cr_assert_not(may_write(r, "alice", "secret/a"));
+    cr_assert(may_write(r, "Sensor #1", "data/1"));
+    cr_assert_not(may_write(r, "Sensor #1", "a"));
+    cr_assert_not(may_write(r, "Sensor", "data/1"));
+    rules_destroy(r);
 }
 
 Test(rules, a_filter_of_more_than_200_levels_is_refused)
@@ -225,7 +250,8 @@ Test(rules, a_null_character_in_a_filter_is_refused)
     struct rules *r = NULL;
     lines_of(&lines, bytes_of(text, sizeof text - 1), "acl");
     cr_assert_neq(rules_create(&r, &lines, error, sizeof error), 0);
-    cr_assert_str_eq(error, "acl:1: the topic filter holds a null character");
+    cr_assert_str_eq(error,
+                     "acl:1: the topic filter contains a null character");
     lines_close(&lines);
 }
 

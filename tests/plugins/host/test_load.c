@@ -26,9 +26,9 @@ Test(load, what_ships_is_found_by_name)
 Test(load, what_does_not_ship_is_refused)
 {
     cr_assert_eq(load_open(&loaded, "passwd", error), ERR_NOTFOUND);
-    cr_assert_str_eq(error, "there is no plugin \"passwd\": an absolute path "
-                            "is needed, or the name of one that comes with "
-                            "Avocet (see plugins.md)");
+    cr_assert_str_eq(error,
+                     "unknown plugin \"passwd\"; use an absolute path or the "
+                     "name of a built-in plugin (see plugins.md)");
     cr_assert_eq(load_open(&loaded, "", error), ERR_NOTFOUND);
     cr_assert_eq(load_open(&loaded, "./x.so", error), ERR_NOTFOUND);
     cr_assert_eq(load_open(&loaded, "../avocet/http", error), ERR_NOTFOUND);
@@ -46,7 +46,7 @@ Test(load, a_path_must_be_a_shared_object_that_not_everybody_may_write)
     cr_assert_not_null(strstr(error, "cannot be loaded"), "%s", error);
     cr_assert_eq(chmod(path, 0666), 0);
     cr_assert_eq(load_open(&loaded, path, error), ERR_DENIED);
-    cr_assert_not_null(strstr(error, "written by everybody"), "%s", error);
+    cr_assert_not_null(strstr(error, "world-writable"), "%s", error);
 }
 
 Test(load, a_library_that_is_no_plugin_is_refused)
@@ -89,8 +89,7 @@ Test(load, a_description_of_another_version_is_refused)
     struct avocet_plugin taken;
     struct avocet_plugin theirs = good;
     cr_assert_eq(load_take(&taken, NULL, "p", error), ERR_VERSION);
-    cr_assert_str_eq(error,
-                     "plugin p does not work with version 1 of the interface");
+    cr_assert_str_eq(error, "plugin p does not support plugin ABI version 1");
     theirs.abi = 2;
     cr_assert_eq(load_take(&taken, &theirs, "p", error), ERR_VERSION);
     theirs.abi = AVOCET_PLUGIN_ABI;

@@ -44,6 +44,20 @@ Test(lines, a_file_is_read_as_a_whole)
     lines_close(&l);
 }
 
+Test(lines, utf16_is_converted)
+{
+    static const char text[] = "\xFF\xFEx\0\r\0\n\0\xE4\0";
+    struct lines l;
+    struct bytes line;
+    lines_of(&l, bytes_of(text, sizeof text - 1), "x");
+    cr_assert(lines_next(&l, &line) && bytes_equal_str(line, "x"));
+    cr_assert(lines_next(&l, &line) && bytes_equal_str(line, "\xC3\xA4"));
+    lines_close(&l);
+    cr_assert_eq(lines_open(&l, text_file("\xFF\xFEx"), error, sizeof error),
+                 ERR_SYNTAX);
+    cr_assert_not_null(strstr(error, "is not valid UTF-16"));
+}
+
 Test(lines, what_is_no_regular_file_is_refused)
 {
     struct lines l;
@@ -76,7 +90,9 @@ Test(lines, the_option_is_file_and_nothing_else)
     struct avocet_option other = {.name = "fiel", .value = "/f"};
     cr_assert_str_eq(lines_option(&file, 1, "x", error, sizeof error), "/f");
     cr_assert_null(lines_option(&other, 1, "x", error, sizeof error));
-    cr_assert_str_eq(error, "plugin x has no option \"fiel\", only \"file\"");
+    cr_assert_str_eq(
+        error,
+        "plugin x: unknown option \"fiel\"; the only option is \"file\"");
     cr_assert_null(lines_option(NULL, 0, "x", error, sizeof error));
-    cr_assert_str_eq(error, "plugin x needs the option \"file\"");
+    cr_assert_str_eq(error, "plugin x requires the option \"file\"");
 }

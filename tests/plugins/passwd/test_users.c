@@ -52,15 +52,14 @@ Test(users, names_are_found_exactly)
 }
 
 /* CVE-2018-12551: what is not a whole line must not become a user. */
-Test(users, a_wrong_line_is_named_and_nothing_of_the_file_is_taken)
+Test(users, a_file_without_a_valid_line_is_rejected)
 {
     static const struct {
         const char *file, *error;
     } wrong[] = {
-        {"alice", "pw:1: the line has no colon: USER:HASH is needed"},
-        {"a:" SHA512 "\n\n:" SHA512,
-         "pw:3: the line has no user name before its colon"},
-        {":", "pw:1: the line has no user name before its colon"},
+        {"alice", "pw:1: expected USER:HASH"},
+        {"\n\n:" SHA512 "\nb", "pw:3: expected USER:HASH"},
+        {":", "pw:1: expected USER:HASH"},
         {"alice:", "pw:1: user \"alice\" has no password hash"},
         {"alice: ", "pw:1: user \"alice\" has no password hash"},
         {"alice:secret",
@@ -69,9 +68,6 @@ Test(users, a_wrong_line_is_named_and_nothing_of_the_file_is_taken)
         {"alice:secret:" SHA512,
          "pw:1: user \"alice\" has a plain-text password: hash it with "
          "\"avocetctl passwd FILE USER\""},
-        {"a:" SHA512 "\nb:" SHA512 "\na:" SHA512,
-         "pw:3: user \"a\" has a line before"},
-        {"a:" SHA512 "\na:" SCRAM, "pw:2: user \"a\" has a line before"},
         {"al\x1bice:" SHA512, "pw:1: the user name has a control character"},
         {"alice:$6$x$y",
          "pw:1: user \"alice\" has a $6$ hash without a Base64 salt of 1 to 64 "
@@ -82,6 +78,35 @@ Test(users, a_wrong_line_is_named_and_nothing_of_the_file_is_taken)
         cr_expect_str_eq(error, wrong[i].error);
         cr_expect_null(strstr(error, "secret"), "%s", error);
     }
+}
+
+Test(users, an_invalid_line_is_skipped_and_a_duplicate_replaces)
+{
+    struct lines lines;
+    struct users *u = NULL;
+    lines_of(
+        &lines,
+        bytes_str("a:" SCRAM "\ncarl:secret\ndan\nb:" SHA512 "\na:" SHA512),
+        "pw");
+    cr_assert_eq(users_create(&u, &lines, error, sizeof error), 0);
+    cr_assert_eq(lines.warnings, 3);
+    cr_assert_eq(users_count(u), 2);
+    cr_assert_null(find(u, "carl"));
+    cr_assert_null(find(u, "dan"));
+    cr_assert_eq(find(u, "a")->kind, RECORD_SHA512);
+    cr_assert_not(users_have_scram(u));
+    users_destroy(u);
+    lines_close(&lines);
+}
+
+Test(users, byte_order_marks_spaces_and_comments_are_not_part_of_an_entry)
+{
+    struct users *u = make("\xEF\xBB\xBFx:" SHA512 "\r\xEF\xBB\xBFy : " SHA512
+                           " # meter\r\n");
+    cr_assert_not_null(u, "%s", error);
+    cr_assert_not_null(find(u, "x"));
+    cr_assert_not_null(find(u, "y"));
+    users_destroy(u);
 }
 
 Test(users, a_null_character_ends_no_name)
