@@ -50,7 +50,8 @@ static void answer_one_late(struct request *q)
         request_reply(q, http, answer);
     } else {
         request_error(q, 503, "SERVICE_UNAVAILABLE",
-                      "no answer in time: the outcome is unknown");
+                      "request timed out and its outcome is unknown; check the "
+                      "cluster status before you retry");
     }
     request_review(q);
 }
@@ -91,7 +92,8 @@ static void method_not_allowed(struct request *q, unsigned allowed)
         (void)evhttp_add_header(evhttp_request_get_output_headers(q->client),
                                 "Allow", (const char *)text.data);
     }
-    request_error(q, 405, "METHOD_NOT_ALLOWED", "this path knows %s",
+    request_error(q, 405, "METHOD_NOT_ALLOWED",
+                  "method not allowed; this endpoint supports %s",
                   (const char *)text.data);
     buf_close(&text);
 }
@@ -102,11 +104,17 @@ static void request_begin(struct request *q)
     q->route = route_find(http_routes, http_route_count, q->method,
                           request_path(q), &q->parameters, &allowed);
     if (!query_parse(&q->query, buf_bytes(&q->query_text))) {
-        request_error(q, 400, "BAD_REQUEST", "malformed query string");
+        request_error(q, 400, "BAD_REQUEST",
+                      "invalid query string: a %% must be followed by two "
+                      "hexadecimal digits, and the limit is %u parameters",
+                      QUERY_PARAMETERS_MAX);
     } else if (q->route == NULL && allowed != 0) {
         method_not_allowed(q, allowed);
     } else if (q->route == NULL) {
-        request_error(q, 404, "NOT_FOUND", "there is nothing at this path");
+        request_error(q, 404, "NOT_FOUND",
+                      "no endpoint at \"%s\"; see /api-docs, and "
+                      "percent-encode each / in a topic or client id as %%2F",
+                      BYTES_TEXT(buf_bytes(&q->path)));
     } else if (q->client == NULL || q->route->role == ROLE_NONE) {
         request_route(q);
     } else {
@@ -236,7 +244,8 @@ void intake_on_question(struct http *h, struct question *question)
         if (take_question(q, asked)) {
             request_begin(q);
         } else {
-            request_error(q, 400, "BAD_REQUEST", "malformed question");
+            request_error(q, 400, "BAD_REQUEST",
+                          "malformed request from another node");
         }
         request_review(q);
         arm_deadline(h);

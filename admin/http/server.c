@@ -40,11 +40,11 @@
 #include <string.h>
 #include <unistd.h>
 
-#define HEADERS_MAX     16384
-#define IDLE_S          30
-#define STOP_GRACE_MS   1500u
-#define STOP_FLUSH_MS   100
-#define STOP_STEP_MS    20
+#define HEADERS_MAX   16384
+#define IDLE_S        30
+#define STOP_GRACE_MS 1500u
+#define STOP_FLUSH_MS 100
+#define STOP_STEP_MS  20
 
 /* ---- connections */
 
@@ -52,7 +52,8 @@
  * rests until the next tick. */
 static void on_accept_error(struct evconnlistener *listener, void *arg)
 {
-    log_warning("admin", "cannot accept: %s", strerror(errno));
+    log_warning("admin", "cannot accept an HTTP connection: %s",
+                strerror(errno));
     (void)evconnlistener_disable(listener);
 }
 
@@ -216,7 +217,8 @@ static int bind_listener(struct http *h, const char *listen, char *error)
     if (!split_address(listen, host, sizeof host, &port) ||
         getaddrinfo(host[0] == '\0' ? NULL : host, port, &hints, &found) != 0) {
         snprintf(error, 256,
-                 "admin_listener %s: not an address of this host with a port",
+                 "invalid admin_listener %s: expected HOST:PORT with an "
+                 "address of this host",
                  listen);
         return ERR_INVALID;
     }
@@ -227,7 +229,7 @@ static int bind_listener(struct http *h, const char *listen, char *error)
     freeaddrinfo(found);
     if (h->listener == NULL ||
         evhttp_bind_listener(h->evhttp, h->listener) == NULL) {
-        snprintf(error, 256, "admin_listener %s cannot be bound: %s", listen,
+        snprintf(error, 256, "cannot bind admin_listener %s: %s", listen,
                  strerror(errno));
         return ERR_IO;
     }
@@ -240,8 +242,8 @@ static int bind_listener(struct http *h, const char *listen, char *error)
                         : ((struct sockaddr_in *)&bound.addr)->sin_port);
     if (h->tls == NULL && !endpoint_is_loopback(&bound)) {
         log_warning("admin",
-                    "passwords travel unencrypted to admin_listener %s: see "
-                    "admin_certfile",
+                    "admin_listener %s accepts passwords without TLS; set "
+                    "admin_certfile and admin_keyfile",
                     LOG_TEXT(listen, strlen(listen)));
     }
     return 0;
@@ -258,7 +260,7 @@ static void open_base(struct http *h)
     }
     h->evhttp = h->base == NULL ? NULL : evhttp_new(h->base);
     if (h->evhttp == NULL) {
-        fatal("admin", "cannot make an event base");
+        fatal("admin", "cannot create an event loop");
     }
     evhttp_set_max_headers_size(h->evhttp, HEADERS_MAX);
     evhttp_set_max_body_size(h->evhttp, evhttp_body_max(h));
@@ -299,6 +301,7 @@ static void close_base(struct http *h)
     }
     buf_close(&h->own.record);
     buf_close(&h->description);
+    json_decref(h->spec);
     mem_free(h);
 }
 
@@ -309,6 +312,7 @@ static void describe(struct http *h)
     buf_add_str(&h->description, text);
     mem_free(text);
     json_decref(document);
+    h->spec = openapi_source();
 }
 
 int http_start(struct http **out, const struct http_options *opt, char *error)

@@ -122,20 +122,26 @@ bool json_are_texts(const json_t *object, const char *const *names,
     return true;
 }
 
-/* A time as EMQX takes it: RFC 3339, "infinity", or UNIX seconds. */
+int json_parse_time(const json_t *value, uint64_t now_ms, uint64_t *unix_ms,
+                    char error[UNITS_ERROR_SIZE])
+{
+    if (json_is_integer(value)) {
+        return units_time_from_number(json_integer_value(value), unix_ms,
+                                      error);
+    }
+    return text_parse_time(
+        bytes_of(json_string_value(value), json_string_length(value)), now_ms,
+        unix_ms, error);
+}
+
 bool json_get_time(const json_t *body, const char *name, uint64_t *out)
 {
+    char error[UNITS_ERROR_SIZE];
     const json_t *value = json_object_get(body, name);
-    struct bytes text = json_get_bytes(body, name);
-    if (json_is_integer(value)) {
-        json_int_t seconds = json_integer_value(value);
-        *out = (uint64_t)seconds * 1000;
-        return seconds > 0 && seconds < 100000000000;
-    }
-    if (value == NULL || bytes_equal_str(text, "infinity")) {
+    if (value == NULL || units_is_infinite(json_get_bytes(body, name))) {
         return true;
     }
-    return text.len >= 20 && text_time(text, out) && *out > 0;
+    return json_parse_time(value, clock_wall_ms(), out, error) == 0 && *out > 0;
 }
 
 size_t json_count(struct bytes text)
@@ -153,6 +159,15 @@ size_t json_count(struct bytes text)
         }
     }
     return count;
+}
+
+const char *json_error_cause(json_error_t *error)
+{
+    char *input = strstr(error->text, " near '");
+    if (input != NULL) {
+        *input = '\0';
+    }
+    return error->text;
 }
 
 json_t *json_error(const char *code, const char *message)
@@ -175,11 +190,11 @@ const char *page_parse(struct page *out, const struct query *q)
     out->limit = PAGE_LIMIT_DEFAULT;
     if (!page_number(q, "page", &out->page) || out->page == 0 ||
         out->page > UINT32_MAX) {
-        return "page must be a number from 1 on";
+        return "page must be an integer from 1 to 4294967295";
     }
     if (!page_number(q, "limit", &out->limit) || out->limit == 0 ||
         out->limit > PAGE_LIMIT_MAX) {
-        return "limit must be a number from 1 to 10000";
+        return "limit must be an integer from 1 to 10000";
     }
     out->skip = (out->page - 1) * out->limit;
     return NULL;

@@ -26,12 +26,19 @@ struct bytes json_get_bytes(const json_t *object, const char *name);
 bool json_are_texts(const json_t *object, const char *const *names,
                     size_t count);
 
-/* The member's time: RFC 3339, UNIX seconds, or "infinity"; *out stays as it is
- * for the last, and when there is none. False when it is something else. */
+/* A JSON string or integer as a time; see text_parse_time(). */
+int json_parse_time(const json_t *value, uint64_t now_ms, uint64_t *unix_ms,
+                    char error[UNITS_ERROR_SIZE]);
+/* Parses a member as a time. Leaves *unix_ms unchanged if the member is absent
+ * or "infinity". Returns false if it is invalid. */
 bool json_get_time(const json_t *object, const char *name, uint64_t *unix_ms);
 /* How many values a text has at most, before it is parsed: each takes far more
  * memory than the two bytes that it may be written with. */
 size_t json_count(struct bytes text);
+/* The cause of a parse error, without the quoted input, which may be a secret.
+ * Modifies `error`. */
+const char *json_error_cause(json_error_t *error);
+
 /* {"code":…,"message":…} */
 json_t *json_error(const char *code, const char *message);
 

@@ -1,6 +1,6 @@
 #include "admin/json/text.h"
 
-#include <time.h>
+#include "base/mem.h"
 
 static int hex_digit(uint8_t c)
 {
@@ -79,89 +79,36 @@ bool text_hex(struct bytes in, uint64_t *out)
 }
 
 /* ---- times */
-
-/* `digits` digits that must be there. */
-static uint64_t take_digits(struct reader *r, size_t digits)
+int text_parse_time(struct bytes in, uint64_t now_ms, uint64_t *unix_ms,
+                    char error[UNITS_ERROR_SIZE])
 {
-    uint64_t n = 0;
-    if (!text_number(reader_bytes(r, digits), &n)) {
-        r->failed = true;
+    static const size_t zone = sizeof "+08:00" - 1;
+    static const size_t minutes = sizeof "2030-01-02T03:04" - 1;
+    struct buf text = {0};
+    uint64_t seconds = 0;
+    buf_add(&text, in.p, in.len);
+    /* A '+' that was not percent-encoded arrives as a space. */
+    if (in.len > 0 && in.p[0] == ' ') {
+        text.data[0] = '+';
+    } else if (in.len >= minutes + zone && in.p[in.len - zone] == ' ') {
+        text.data[in.len - zone] = '+';
     }
-    return n;
-}
-
-static void take_char(struct reader *r, char c)
-{
-    if (reader_u8(r) != (uint8_t)c) {
-        r->failed = true;
+    if (text.len > 0 && text.data[0] == '+' &&
+        text_number(bytes_of(text.data + 1, text.len - 1), &seconds)) {
+        buf_add_u8(&text, 's');
     }
-}
-
-/* ".5", ".123" and so on, in ms. */
-static uint64_t take_fraction(struct reader *r)
-{
-    uint64_t ms = 0;
-    uint64_t unit = 100;
-    if (reader_left(r) == 0 || *r->p != '.') {
-        return 0;
-    }
-    (void)reader_u8(r);
-    while (reader_left(r) > 0 && *r->p >= '0' && *r->p <= '9') {
-        ms += (uint64_t)(reader_u8(r) - '0') * unit;
-        unit /= 10;
-    }
-    return ms;
-}
-
-/* Seconds east of Greenwich. */
-static int64_t take_zone(struct reader *r)
-{
-    uint8_t sign = reader_u8(r);
-    if (sign == 'Z' || sign == 'z') {
-        return 0;
-    }
-    if (sign != '+' && sign != '-') {
-        r->failed = true;
-        return 0;
-    }
-    int64_t hours = (int64_t)take_digits(r, 2);
-    take_char(r, ':');
-    int64_t seconds = hours * 3600 + (int64_t)take_digits(r, 2) * 60;
-    return sign == '+' ? seconds : -seconds;
-}
-
-bool text_time(struct bytes in, uint64_t *unix_ms)
-{
-    if (text_number(in, unix_ms)) {
-        return true;
-    }
-    struct reader r = reader_of(in);
-    struct tm tm = {0};
-    tm.tm_year = (int)take_digits(&r, 4) - 1900;
-    take_char(&r, '-');
-    tm.tm_mon = (int)take_digits(&r, 2) - 1;
-    take_char(&r, '-');
-    tm.tm_mday = (int)take_digits(&r, 2);
-    take_char(&r, 'T');
-    tm.tm_hour = (int)take_digits(&r, 2);
-    take_char(&r, ':');
-    tm.tm_min = (int)take_digits(&r, 2);
-    take_char(&r, ':');
-    tm.tm_sec = (int)take_digits(&r, 2);
-    uint64_t fraction = take_fraction(&r);
-    int64_t zone = take_zone(&r);
-    bool in_range = tm.tm_mon >= 0 && tm.tm_mon < 12 && tm.tm_mday >= 1 &&
-                    tm.tm_mday <= 31 && tm.tm_hour < 24 && tm.tm_min < 60 &&
-                    tm.tm_sec <= 60;
-    if (!reader_done(&r) || !in_range) {
-        return false;
-    }
-    int64_t seconds = (int64_t)timegm(&tm) - zone;
-    *unix_ms = (uint64_t)(seconds < 0 ? 0 : seconds) * 1000 + fraction;
-    return seconds >= 0;
+    int rc = units_parse_time(buf_bytes(&text), now_ms, unix_ms, error);
+    buf_close(&text);
+    return rc;
 }
 
 /* ---- query strings */
+
+void query_add(struct query *q, struct bytes name, struct bytes value)
+{
+    q->v = mem_grow(q->v, &q->capacity, q->count + 1, sizeof *q->v);
+    q->v[q->count++] = (struct query_parameter){.name = name, .value = value};
+}
 
 static bool add_parameter(struct query *q, struct bytes part)
 {
@@ -178,9 +125,8 @@ static bool add_parameter(struct query *q, struct bytes part)
     if (!text_decode(&q->text, value, true)) {
         return false;
     }
-    q->v[q->count++] = (struct query_parameter){
-        .name = bytes_of(q->text.data + name_at, value_at - name_at),
-        .value = bytes_of(q->text.data + value_at, q->text.len - value_at)};
+    query_add(q, bytes_of(q->text.data + name_at, value_at - name_at),
+              bytes_of(q->text.data + value_at, q->text.len - value_at));
     return true;
 }
 
@@ -205,7 +151,22 @@ bool query_parse(struct query *out, struct bytes text)
 void query_close(struct query *q)
 {
     buf_close(&q->text);
-    q->count = 0;
+    mem_free(q->v);
+    *q = (struct query){0};
+}
+
+bool query_allows(const struct query *q, const char *name, struct bytes value)
+{
+    bool given = false;
+    for (size_t i = 0; i < q->count; i++) {
+        if (bytes_equal_str(q->v[i].name, name)) {
+            if (bytes_equal(q->v[i].value, value)) {
+                return true;
+            }
+            given = true;
+        }
+    }
+    return !given;
 }
 
 struct bytes query_get(const struct query *q, const char *name)

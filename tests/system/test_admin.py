@@ -166,7 +166,7 @@ class AdminTest(unittest.TestCase):
         self.assertEqual(len(self.expect(200, c, "GET",
                                          path + "subscriptions")), 3)
         for wrong in ({"topic": "a/#/b"}, {"topic": "a", "qos": 257},
-                      {"topic": "a", "qos": "1"}, {"topic": "a", "rh": -256}):
+                      {"topic": "a", "qos": "one"}, {"topic": "a", "rh": -256}):
             self.expect(400, b, "POST", path + "subscribe", wrong)
         self.expect(404, b, "POST", "/clients/none/subscribe", {"topic": "a"})
         self.expect(204, b, "POST", path + "unsubscribe", {"topic": "news/#"})

@@ -222,7 +222,7 @@ class OperateTest(unittest.TestCase):
         self.assertIn("in use", refused["message"])
         refused = self.expect(400, node, "POST", "/listeners", {
             "type": "tcp", "name": "door", "bind": taken})
-        self.assertIn("without a name", refused["message"])
+        self.assertIn("anonymous access", refused["message"])
         for wrong in ({"type": "ssl"}, {"type": "udp"}, {"bind": "here:1"},
                       {"name": "guests"}):
             self.expect(400, node, "POST", "/listeners", dict({

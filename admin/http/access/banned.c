@@ -1,10 +1,11 @@
-/* Who may not connect, see broker/auth/ban.h. Bans that are over are not shown; the
- * next change takes them away. */
+/* Who may not connect, see broker/auth/ban.h. Bans that are over are not shown;
+ * the next change takes them away. */
 #include "admin/http/access/handlers.h"
 #include "admin/http/core/context.h"
 #include "admin/http/core/records.h"
 
 #include "base/clock.h"
+#include "base/log.h"
 #include "base/mem.h"
 #include "broker/auth/ban.h"
 
@@ -54,26 +55,31 @@ static json_t *ban_json(const struct ban *b)
     return o;
 }
 
-/* ?clientid=, ?username=, … name one; ?like_clientid= … a part of it. */
+/* The kind of ban that a parameter such as like_clientid filters by; BAN_KINDS
+ * for other parameters. */
+static enum ban_as filter_kind(struct bytes name, bool *like)
+{
+    *like = name.len > 5 && memcmp(name.p, "like_", 5) == 0;
+    return ban_as_parse(*like ? bytes_of(name.p + 5, name.len - 5) : name);
+}
+
+/* True if there is no filter, or the ban matches one of them. */
 static bool fits(const struct query *q, const struct ban *b)
 {
-    const char *as = ban_as_name(b->as);
+    bool filtered = false;
     for (size_t i = 0; i < q->count; i++) {
-        struct bytes name = q->v[i].name;
         struct bytes value = q->v[i].value;
-        bool like = name.len > 5 && memcmp(name.p, "like_", 5) == 0;
-        struct bytes kind = like ? bytes_of(name.p + 5, name.len - 5) : name;
-        if (ban_as_parse(kind) == BAN_KINDS) {
-            continue;
-        }
-        if (!bytes_equal_str(kind, as) ||
-            !(like ? value.len == 0 || memmem(b->who.p, b->who.len, value.p,
-                                              value.len) != NULL
-                   : bytes_equal(b->who, value))) {
-            return false;
+        bool like;
+        enum ban_as as = filter_kind(q->v[i].name, &like);
+        filtered |= as != BAN_KINDS;
+        if (as == b->as &&
+            (like ? value.len == 0 ||
+                        memmem(b->who.p, b->who.len, value.p, value.len) != NULL
+                  : bytes_equal(b->who, value))) {
+            return true;
         }
     }
-    return true;
+    return !filtered;
 }
 
 static bool list_one(void *ctx, struct bytes name, struct bytes value)
@@ -147,9 +153,10 @@ static bool count_one(void *ctx, struct bytes name, struct bytes value)
     }
     bool over = ban_is_over(&ban, b->now_ms);
     bool same = ban.as == b->as && bytes_equal(ban.who, b->who);
+    bool selected = b->all && fits(&b->job.request->query, &ban);
     if (same) {
         b->found = !over;
-    } else if ((over || b->all) && b->gone_count < GONE_MAX) {
+    } else if ((b->all ? selected : over) && b->gone_count < GONE_MAX) {
         buf_add_blob(&b->gone, name);
         b->gone_count++;
     } else {
@@ -193,10 +200,10 @@ static const char *take_ban(const json_t *body, struct ban *b)
     }
     if (!json_get_time(body, "at", &b->at_ms) ||
         !json_get_time(body, "until", &b->until_ms)) {
-        return "at and until are RFC 3339 times, UNIX seconds, or infinity";
+        return "at and until must be RFC 3339 times, UNIX times or infinity";
     }
     if (b->until_ms != 0 && b->until_ms <= clock_wall_ms()) {
-        return "until has passed";
+        return "until is in the past; give a future time, or infinity";
     }
     return ban_wrong(b);
 }
@@ -219,11 +226,15 @@ static void create_read(struct request *q, struct job *j)
     struct ban ban;
     (void)take_ban(q->body, &ban);
     if (b->found) {
-        request_error(q, 400, "ALREADY_EXISTS", "there is such a ban");
+        request_error(
+            q, 400, "ALREADY_EXISTS",
+            "a ban of \"%s\" already exists; delete it first to change it",
+            FIELD_TEXT(q, "who"));
     } else if (b->count >= BANS_MAX ||
                (ban_is_pattern(ban.as) && b->patterns >= BAN_PATTERNS_MAX)) {
         request_error(q, 400, "EXCEED_LIMIT",
-                      "at most %u bans, of them %u patterns and networks",
+                      "limit reached: %u bans, of which at most %u may be "
+                      "patterns or networks",
                       BANS_MAX, BAN_PATTERNS_MAX);
     } else {
         remove_gone(q, b, record_changed);
@@ -261,7 +272,8 @@ static void delete_read(struct request *q, struct job *j)
     const struct banned_job *b = (struct banned_job *)j;
     struct buf name = {0};
     if (!b->found) {
-        request_error(q, 404, "NOT_FOUND", "there is no such ban");
+        request_error(q, 404, "NOT_FOUND", "ban of \"%s\" not found",
+                      PARAMETER_TEXT(q, 1));
         return;
     }
     ban_add_name(&name, b->as, request_parameter(q, 1));
@@ -280,7 +292,10 @@ static void delete_turn(struct request *q)
 void api_banned_delete(struct request *q)
 {
     if (ban_as_parse(request_parameter(q, 0)) == BAN_KINDS) {
-        request_error(q, 404, "NOT_FOUND", "there is no such kind of bans");
+        request_error(q, 404, "NOT_FOUND",
+                      "unknown ban type \"%s\"; use clientid, username, "
+                      "peerhost, clientid_re, username_re or peerhost_net",
+                      PARAMETER_TEXT(q, 0));
     } else {
         turn_take(q, delete_turn);
     }
@@ -316,7 +331,19 @@ static void clear_turn(struct request *q)
     job_cluster(q->http, q, &b->job, count_run, clear_read);
 }
 
+/* Not forwarded: an older leader would ignore the filters and delete all. */
 void api_banned_clear(struct request *q)
 {
+    for (size_t i = 0; i < q->query.count; i++) {
+        const struct query_parameter *p = &q->query.v[i];
+        bool like;
+        if (filter_kind(p->name, &like) != BAN_KINDS && p->value.len == 0) {
+            request_error(q, 400, "BAD_REQUEST",
+                          "query parameter %s is empty; omit all filters to "
+                          "delete every ban",
+                          LOG_TEXT(p->name.p, p->name.len));
+            return;
+        }
+    }
     turn_take(q, clear_turn);
 }

@@ -12,12 +12,20 @@ void database_read(struct request *q, enum database_kind kind,
     buf_close(&begin);
 }
 
+static bool user_matches(const struct query *query, struct bytes value)
+{
+    bool superuser = database_user_read(value).superuser;
+    return query_allows(query, "is_superuser",
+                        bytes_str(superuser ? "true" : "false"));
+}
+
 void database_list(struct request *q, enum database_kind kind, const char *like,
                    job_done_fn *done)
 {
     struct buf begin = {0};
     database_setting(&begin, kind, (struct bytes){0});
-    settings_page(q, buf_bytes(&begin), like, done);
+    settings_page(q, buf_bytes(&begin), like,
+                  kind == DATABASE_USERS ? user_matches : NULL, done);
     buf_close(&begin);
 }
 
@@ -43,10 +51,10 @@ const char *database_name_wrong(struct bytes name)
 {
     for (size_t i = 0; i < name.len; i++) {
         if (name.p[i] < 0x20 || name.p[i] == 0x7F) {
-            return "a name has no control characters";
+            return "the name must not contain control characters";
         }
     }
     return name.len > 0 && name.len <= DATABASE_NAME_MAX
                ? NULL
-               : "a name of 1 to 1024 bytes is needed";
+               : "a name of 1 to 1024 bytes is required";
 }

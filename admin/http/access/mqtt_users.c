@@ -22,7 +22,8 @@ static bool is_ours(struct request *q)
 
 static void not_found(struct request *q)
 {
-    request_error(q, 404, "NOT_FOUND", "there is no such user");
+    request_error(q, 404, "NOT_FOUND", "MQTT user \"%s\" not found",
+                  PARAMETER_TEXT(q, 1));
 }
 
 /* ---- showing */
@@ -124,9 +125,12 @@ static void change_read(struct request *q, struct job *j)
     struct bytes before = setting_only((struct setting_rows *)j);
     bool creates = q->method == HTTP_POST;
     if (creates && before.len > 0) {
-        request_error(q, 409, "ALREADY_EXISTS", "there is a user of this name");
+        request_error(q, 409, "ALREADY_EXISTS",
+                      "MQTT user \"%s\" already exists; use PUT to change it",
+                      FIELD_TEXT(q, "user_id"));
     } else if (creates && database_count(DATABASE_USERS) >= DATABASE_MAX) {
-        request_error(q, 400, "EXCEED_LIMIT", "at most %u users", DATABASE_MAX);
+        request_error(q, 400, "EXCEED_LIMIT", "limit of %u MQTT users reached",
+                      DATABASE_MAX);
     } else if (!creates && before.len == 0) {
         not_found(q);
     } else {
@@ -177,16 +181,16 @@ static const char *body_wrong(const struct request *q, struct bytes name)
     struct bytes password = json_get_bytes(q->body, "password");
     if (password.p == NULL && (q->method == HTTP_POST ||
                                json_object_get(q->body, "password") != NULL)) {
-        return "a password is needed, a string";
+        return "password is required";
     }
     if (password.p != NULL &&
         (password.len == 0 || password.len > PASSWORD_LEN_MAX)) {
-        return "a password has 1 to 256 bytes";
+        return "password must be 1 to 256 bytes long";
     }
     if (superuser != NULL && !json_is_boolean(superuser)) {
         return "is_superuser must be true or false";
     }
-    return database_name_wrong(name);
+    return name.p == NULL ? "user_id is required" : database_name_wrong(name);
 }
 
 static void change(struct request *q, struct bytes name)

@@ -2,17 +2,14 @@
  * users, clients, or all, which has one list without a name. */
 #include "admin/http/access/database.h"
 #include "admin/http/access/handlers.h"
+#include "admin/http/access/rule_set.h"
 #include "admin/http/core/context.h"
+#include "admin/http/core/dispatch.h"
 #include "admin/http/core/records.h"
 #include "base/log.h"
-#include "broker/mqtt/topic.h"
 #include "plugins/kit/rights_json.h"
 
 #define CREATE_MAX 100u
-#define WRONG                                                                  \
-    "rules is a list of at most 100 objects with permission (allow, deny), "   \
-    "action (publish, subscribe, all) and topic, a filter; they may have qos " \
-    "and retain"
 
 static const struct kind {
     const char *name, *member, *like;
@@ -33,13 +30,17 @@ static const struct kind *kind_of(struct request *q, bool named)
             return &kinds[i];
         }
     }
-    request_error(q, 404, "NOT_FOUND", "rules are of users, clients, or all");
+    request_error(
+        q, 404, "NOT_FOUND",
+        "no rules at \"%s\"; use rules/users, rules/clients or rules/all",
+        PARAMETER_TEXT(q, 0));
     return NULL;
 }
 
 static void not_found(struct request *q)
 {
-    request_error(q, 404, "NOT_FOUND", "there are no rules for this name");
+    request_error(q, 404, "NOT_FOUND", "no rules found for \"%s\"",
+                  PARAMETER_TEXT(q, 1));
 }
 
 /* ---- showing */
@@ -79,12 +80,31 @@ static void got(struct request *q, struct job *j)
     }
 }
 
+/* The route declares the filters of both kinds; only one applies. */
+static bool has_foreign_filter(struct request *q, const struct kind *k)
+{
+    for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
+        const char *like = kinds[i].like;
+        if (&kinds[i] != k && like != NULL &&
+            query_get(&q->query, like).len > 0) {
+            request_error(q, 400, "BAD_REQUEST",
+                          "query parameter %s applies only to rules/%s", like,
+                          kinds[i].name);
+            return true;
+        }
+    }
+    return false;
+}
+
 void api_rules_list(struct request *q)
 {
     const struct kind *k = kind_of(q, false);
-    if (k != NULL && k->member == NULL) {
+    if (k == NULL || has_foreign_filter(q, k)) {
+        return;
+    }
+    if (k->member == NULL) {
         database_read(q, k->kind, (struct bytes){0}, got);
-    } else if (k != NULL) {
+    } else {
         database_list(q, k->kind, k->like, listed);
     }
 }
@@ -98,25 +118,6 @@ void api_rules_get(struct request *q)
 }
 
 /* ---- changing */
-static bool filters_valid(struct bytes packed)
-{
-    struct reader in;
-    struct right r;
-    bool valid = rights_open(&in, packed);
-    while (valid && rights_next(&in, &r)) {
-        valid = topic_filter_valid(r.filter);
-    }
-    return valid;
-}
-
-static bool take_rules(struct buf *out, const json_t *body)
-{
-    const json_t *rules = json_object_get(body, "rules");
-    return json_is_array(rules) &&
-           json_array_size(rules) <= DATABASE_RULES_MAX &&
-           rights_pack(out, rules, NULL) && filters_valid(buf_bytes(out));
-}
-
 static void changed(struct request *q, struct job *j)
 {
     if (record_is_set(q, j)) {
@@ -129,18 +130,31 @@ static void store(struct request *q, const struct kind *k, struct bytes name,
                   const json_t *body)
 {
     struct buf value = {0};
-    (void)take_rules(&value, body);
+    char error[RULE_SET_ERROR_SIZE];
+    (void)rule_set_parse(&value, k->kind, name, body, error);
     database_set(q, k->kind, name, buf_bytes(&value), changed);
     buf_close(&value);
 }
 
-/* NULL, or what is wrong. */
-static const char *body_wrong(struct bytes name, const json_t *body)
+/* Returns false after answering. It runs before the request is forwarded,
+ * because an older leader would drop the conditions that it does not know. */
+static bool check(struct request *q, const struct kind *k, struct bytes name,
+                  const json_t *body)
 {
+    char error[RULE_SET_ERROR_SIZE];
     struct buf value = {0};
-    bool understood = take_rules(&value, body);
+    bool valid = rule_set_parse(&value, k->kind, name, body, error);
+    if (!valid && json_is_array(q->body)) {
+        request_error(q, 400, "BAD_REQUEST", "rules for \"%s\": %s",
+                      LOG_TEXT(name.p, name.len), error);
+    } else if (!valid) {
+        request_error(q, 400, "BAD_REQUEST", "%s", error);
+    } else {
+        valid = request_has_level(q, rights_level(buf_bytes(&value)),
+                                  "a rule with a client condition");
+    }
     buf_close(&value);
-    return understood ? database_name_wrong(name) : WRONG;
+    return valid;
 }
 
 static struct bytes name_in(const struct kind *k, const json_t *row)
@@ -153,7 +167,8 @@ static bool has_room(struct request *q, const struct kind *k, size_t more)
 {
     bool has = database_count(k->kind) + more <= DATABASE_MAX;
     if (!has) {
-        request_error(q, 400, "EXCEED_LIMIT", "rules for at most %u %s",
+        request_error(q, 400, "EXCEED_LIMIT",
+                      "limit reached: at most %u %s can have rules",
                       DATABASE_MAX, k->name);
     }
     return has;
@@ -167,9 +182,10 @@ static void create_turn(struct request *q)
     for (size_t i = 0; i < count; i++) {
         struct bytes name = name_in(k, json_array_get(q->body, i));
         if (database_has(k->kind, name)) {
-            request_error(q, 409, "ALREADY_EXISTS",
-                          "there are rules for \"%.64s\"",
-                          LOG_TEXT(name.p, name.len));
+            request_error(
+                q, 409, "ALREADY_EXISTS",
+                "rules for \"%s\" already exist; use PUT to replace them",
+                LOG_TEXT(name.p, name.len));
             return;
         }
     }
@@ -182,31 +198,48 @@ static void create_turn(struct request *q)
     }
 }
 
+static bool is_repeated(struct request *q, const struct kind *k, size_t index)
+{
+    struct bytes name = name_in(k, json_array_get(q->body, index));
+    for (size_t i = 0; i < index; i++) {
+        if (bytes_equal(name, name_in(k, json_array_get(q->body, i)))) {
+            request_error(q, 400, "BAD_REQUEST",
+                          "%s \"%s\" appears twice; merge its rules", k->member,
+                          LOG_TEXT(name.p, name.len));
+            return true;
+        }
+    }
+    return false;
+}
+
 static void create_named(struct request *q, const struct kind *k)
 {
     size_t count = json_array_size(q->body);
-    const char *wrong =
-        count == 0 || count > CREATE_MAX ? "1 to 100 at a time" : NULL;
-    for (size_t i = 0; i < count && wrong == NULL; i++) {
-        const json_t *row = json_array_get(q->body, i);
-        wrong = body_wrong(name_in(k, row), row);
+    if (count == 0 || count > CREATE_MAX) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "request body has %zu entries; send 1 to %u, or use "
+                      "import_rules for more",
+                      count, CREATE_MAX);
+        return;
     }
-    if (wrong != NULL) {
-        request_error(q, 400, "BAD_REQUEST", "%s", wrong);
-    } else {
+    for (size_t i = 0; i < count; i++) {
+        const json_t *row = json_array_get(q->body, i);
+        if (!check(q, k, name_in(k, row), row) || is_repeated(q, k, i)) {
+            return;
+        }
+    }
+    if (request_is_on_leader(q)) {
         turn_take(q, create_turn);
     }
 }
 
 static void set_all(struct request *q, const struct kind *k)
 {
-    struct buf value = {0};
-    if (!take_rules(&value, q->body)) {
-        request_error(q, 400, "BAD_REQUEST", WRONG);
-    } else {
-        database_set(q, k->kind, (struct bytes){0}, buf_bytes(&value), changed);
+    const struct bytes none = {0};
+    if (request_wants_object(q) && check(q, k, none, q->body) &&
+        request_is_on_leader(q)) {
+        store(q, k, none, q->body);
     }
-    buf_close(&value);
 }
 
 void api_rules_create(struct request *q)
@@ -226,7 +259,8 @@ void api_rules_clear(struct request *q)
 {
     const struct kind *k = kind_of(q, false);
     if (k != NULL && k->member != NULL) {
-        request_error(q, 400, "BAD_REQUEST", "say whose rules");
+        request_error(q, 400, "BAD_REQUEST",
+                      "add the user name or client id to the path");
     } else if (k != NULL) {
         database_set(q, k->kind, (struct bytes){0}, (struct bytes){0}, changed);
     }
@@ -251,13 +285,10 @@ static void change_turn(struct request *q)
 
 void api_rules_update(struct request *q)
 {
-    if (kind_of(q, true) == NULL || !request_wants_object(q)) {
-        return;
-    }
-    const char *wrong = body_wrong(request_parameter(q, 1), q->body);
-    if (wrong != NULL) {
-        request_error(q, 400, "BAD_REQUEST", "%s", wrong);
-    } else {
+    const struct kind *k = kind_of(q, true);
+    if (k != NULL && request_wants_object(q) &&
+        check(q, k, request_parameter(q, 1), q->body) &&
+        request_is_on_leader(q)) {
         turn_take(q, change_turn);
     }
 }

@@ -65,12 +65,17 @@ static json_t *content_of(const char *type)
 }
 
 /* ---- parameters */
+/* `name` is NAME, or NAME:KEY if it is described under another key. */
 static json_t *parameter(const json_t *known, const char *name, size_t len,
                          const char *in)
 {
-    json_t *o = json_pack("{s:s%,s:s}", "name", name, len, "in", in);
+    const char *colon = memchr(name, ':', len);
+    const char *key = colon == NULL ? name : colon + 1;
     const json_t *more =
-        json_object_get(known, text_of(o, "name")); /* terminated there */
+        json_object_getn(known, key, len - (size_t)(key - name));
+    json_t *o =
+        json_pack("{s:s%,s:s}", "name", name,
+                  colon == NULL ? len : (size_t)(colon - name), "in", in);
     if (strcmp(in, "path") == 0) {
         json_object_set_new(o, "required", json_true());
     }
@@ -125,25 +130,25 @@ static json_t *answers_of(const json_t *what)
         status = answer[0] == '\0' ? 204 : 200;
     }
     (void)snprintf(code, sizeof code, "%d", (int)status);
-    json_t *good = json_pack("{s:s}", "description", "Done");
+    json_t *good = json_pack("{s:s}", "description", "Success");
     if (answer[0] != '\0') {
         json_object_set_new(good, "content", content_of(answer));
     }
     return json_pack("{s:o,s:{s:s,s:o}}", code, good, "default", "description",
-                     "Refused or failed", "content", content_of("Error"));
+                     "Error", "content", content_of("Error"));
 }
 
 static const char *who_may(const struct route *r)
 {
     switch (r->role) {
     case ROLE_NONE:
-        return "Everybody";
+        return "No authentication required";
     case ROLE_VIEWER:
         return "Viewers and administrators";
     case ROLE_PUBLISHER:
         return "Publishers and administrators";
     case ROLE_ANY:
-        return "Every user";
+        return "Any authenticated user";
     case ROLE_ADMINISTRATOR:
     case ROLE_PEER:
         break;
@@ -156,7 +161,8 @@ static json_t *operation(const struct route *r, const json_t *what,
 {
     const char *body = text_of(what, "body");
     bool users = (r->flags & ROUTE_USER_ONLY) != 0;
-    char *who = mem_printf("%s%s.", who_may(r), users ? ", no API keys" : "");
+    char *who = mem_printf("%s%s.", who_may(r),
+                           users ? "; not available to API keys" : "");
     json_t *o = json_object();
     json_object_set_new(o, "operationId", operation_id(r));
     json_object_set_new(o, "tags", json_pack("[s]", text_of(what, "tag")));

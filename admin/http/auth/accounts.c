@@ -134,8 +134,8 @@ static void refuse(struct request *q, const struct check *c)
         request_error(q, 400, "ERROR_PWD_NOT_MATCH", "wrong old password");
     } else if (c->what.keys) {
         request_error(q, 401, "BAD_API_KEY_OR_SECRET",
-                      "wrong user name or password, or unknown, disabled or "
-                      "outdated API key, or wrong secret");
+                      "wrong user name or password, or an API key that is "
+                      "wrong, disabled or expired");
     } else {
         request_error(q, 401, "BAD_USERNAME_OR_PWD",
                       "wrong user name or password");
@@ -152,7 +152,7 @@ static bool must_wait(struct request *q, struct bytes name)
     }
     counter_add(COUNTER_ADMIN_LOCKED, 1);
     request_error(q, 403, "LOGIN_LOCKED",
-                  "too many wrong passwords: try again in %llu s",
+                  "too many failed logins; retry in %llu s",
                   (unsigned long long)(wait + 999) / 1000);
     return true;
 }
@@ -197,7 +197,7 @@ static bool may_hash(struct request *q)
         return true;
     }
     request_error(q, 503, "SERVICE_UNAVAILABLE",
-                  "too many passwords are being checked: try again");
+                  "too many logins are in progress; retry");
     return false;
 }
 
@@ -245,7 +245,8 @@ void account_check(struct request *q, const struct account_question *what)
 {
     if (what->name.len > AUTH_NAME_MAX || what->secret.len > PASSWORD_LEN_MAX) {
         request_error(q, 401, "BAD_USERNAME_OR_PWD",
-                      "the name or the password is too long");
+                      "user name or password is too long; the limits are 64 "
+                      "and 256 bytes");
         return;
     }
     struct check *c = check_create(what->name);
@@ -301,7 +302,9 @@ void account_set_password(struct request *q, struct bytes name,
 const char *password_wrong(struct bytes password)
 {
     if (password.len < PASSWORD_LEN_MIN) {
-        return "a password has at least 8 characters";
+        return "password must be at least 8 characters long";
     }
-    return password.len > PASSWORD_LEN_MAX ? "the password is too long" : NULL;
+    return password.len > PASSWORD_LEN_MAX
+               ? "password must be at most 256 bytes long"
+               : NULL;
 }

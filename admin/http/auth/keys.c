@@ -73,7 +73,8 @@ void api_keys_list(struct request *q)
 
 static void not_found(struct request *q)
 {
-    request_error(q, 404, "NOT_FOUND", "there is no such API key");
+    request_error(q, 404, "NOT_FOUND", "API key \"%s\" not found",
+                  PARAMETER_TEXT(q, 0));
 }
 
 static void got(struct request *q, struct job *j)
@@ -117,10 +118,10 @@ static const char *take_options(json_t *key, const json_t *body)
         return "role must be administrator, viewer or publisher";
     }
     if (desc.len > KEY_DESC_MAX) {
-        return "desc is too long";
+        return "desc must be at most 256 bytes long";
     }
     if (!json_get_time(body, "expired_at", &expires_ms)) {
-        return "expired_at must be an RFC 3339 time, UNIX seconds, or infinity";
+        return "expired_at must be an RFC 3339 time, a UNIX time or infinity";
     }
     if (enable != NULL && !json_is_boolean(enable)) {
         return "enable must be true or false";
@@ -184,10 +185,11 @@ static void create_read(struct request *q, struct job *j)
     bool exists = false;
     size_t count = records_count((struct setting_rows *)j, wanted, &exists);
     if (exists) {
-        request_error(q, 409, "ALREADY_EXISTS",
-                      "there is an API key of this name");
+        request_error(q, 409, "ALREADY_EXISTS", "API key \"%s\" already exists",
+                      FIELD_TEXT(q, "name"));
     } else if (count >= KEYS_MAX) {
-        request_error(q, 400, "EXCEED_LIMIT", "too many API keys");
+        request_error(q, 400, "EXCEED_LIMIT", "limit of %u API keys reached",
+                      KEYS_MAX);
     } else {
         create(q);
     }
@@ -205,8 +207,9 @@ void api_keys_create(struct request *q)
     }
     if (!record_name_valid(json_get_bytes(q->body, "name"), AUTH_NAME_MAX)) {
         request_error(q, 400, "BAD_REQUEST",
-                      "name must be 1 to 64 letters, digits, '-', '_', '.' or "
-                      "'@'");
+                      "invalid name \"%s\": use 1 to 64 letters, digits, '-', "
+                      "'_', '.' or '@'",
+                      FIELD_TEXT(q, "name"));
     } else {
         turn_take(q, create_turn);
     }

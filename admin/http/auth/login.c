@@ -55,7 +55,8 @@ static void check_basic(struct request *q, struct bytes encoded)
         colon = memchr(text.data, ':', text.len);
     }
     if (colon == NULL) {
-        refuse(q, "BAD_API_KEY_OR_SECRET", "malformed credentials");
+        refuse(q, "BAD_API_KEY_OR_SECRET",
+               "malformed Basic credentials; expected NAME:SECRET in Base64");
         buf_close(&text);
         return;
     }
@@ -74,7 +75,7 @@ static void check_basic(struct request *q, struct bytes encoded)
 /* ---- Bearer */
 static void refuse_token(struct request *q)
 {
-    refuse(q, "BAD_TOKEN", "unknown or outdated token: log in again");
+    refuse(q, "BAD_TOKEN", "invalid or expired token; log in again");
 }
 
 /* Its user has the password still that it logged in with. */
@@ -147,7 +148,7 @@ void api_tokens_use(struct request *q)
     const struct auth_login *login =
         auth_token_use(q->http->auth, request_parameter(q, 0), clock_boot_ms());
     if (login == NULL) {
-        request_error(q, 404, "NOT_FOUND", "there is no such token");
+        request_error(q, 404, "NOT_FOUND", "token not found");
         return;
     }
     request_reply(q, 200,
@@ -192,7 +193,8 @@ void login_check(struct request *q)
         check_bearer(q, bearer);
     } else {
         refuse(q, "AUTHORIZATION_HEADER_ERROR",
-               "the Authorization header must be Basic or Bearer");
+               "authentication required: send an Authorization header with "
+               "Basic or Bearer");
     }
 }
 
@@ -218,7 +220,7 @@ static void logged_in(struct request *q, const struct account *a)
 void api_login_post(struct request *q)
 {
     if (q->client == NULL) {
-        refuse(q, "BAD_USERNAME_OR_PWD", "not for nodes");
+        refuse(q, "BAD_USERNAME_OR_PWD", "nodes cannot log in");
         return;
     }
     if (!request_wants_object(q)) {
@@ -231,7 +233,7 @@ void api_login_post(struct request *q)
                                     .then = logged_in};
     if (what.name.p == NULL || what.secret.p == NULL) {
         request_error(q, 400, "BAD_REQUEST",
-                      "username and password are needed");
+                      "username and password are required");
         return;
     }
     account_check(q, &what);

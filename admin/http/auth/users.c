@@ -57,7 +57,8 @@ void api_users_list(struct request *q)
 
 static void not_found(struct request *q)
 {
-    request_error(q, 404, "USER_NOT_FOUND", "there is no such user");
+    request_error(q, 404, "USER_NOT_FOUND", "user \"%s\" not found",
+                  PARAMETER_TEXT(q, 0));
 }
 
 static void got(struct request *q, struct job *j)
@@ -106,10 +107,10 @@ static const char *take_options(json_t *user, struct bytes name,
     }
     if (role.p != NULL && is_admin(name) &&
         role_parse(role) != ROLE_ADMINISTRATOR) {
-        return "admin stays an administrator";
+        return "the role of the user admin cannot be changed";
     }
     if (description.len > DESCRIPTION_MAX) {
-        return "description is too long";
+        return "description must be at most 256 bytes long";
     }
     if (role.p != NULL) {
         json_object_set_new(user, "role", json_bytes(role));
@@ -152,9 +153,11 @@ static void create_read(struct request *q, struct job *j)
     bool exists = is_admin(wanted);
     size_t count = records_count((struct setting_rows *)j, wanted, &exists);
     if (exists) {
-        request_error(q, 400, "ALREADY_EXISTS", "there is a user of this name");
+        request_error(q, 400, "ALREADY_EXISTS", "user \"%s\" already exists",
+                      FIELD_TEXT(q, "username"));
     } else if (count >= USERS_MAX) {
-        request_error(q, 400, "EXCEED_LIMIT", "too many users");
+        request_error(q, 400, "EXCEED_LIMIT", "limit of %u users reached",
+                      USERS_MAX);
     } else {
         json_t *user = json_pack("{s:s,s:s,s:I}", "role",
                                  role_name(ROLE_VIEWER), "description", "",
@@ -177,10 +180,11 @@ void api_users_create(struct request *q)
     if (!record_name_valid(json_get_bytes(q->body, "username"),
                            AUTH_NAME_MAX)) {
         request_error(q, 400, "BAD_REQUEST",
-                      "username must be 1 to 64 letters, digits, '-', '_', "
-                      "'.' or '@'");
+                      "invalid username \"%s\": use 1 to 64 letters, digits, "
+                      "'-', '_', '.' or '@'",
+                      FIELD_TEXT(q, "username"));
     } else if (json_get_bytes(q->body, "password").p == NULL) {
-        request_error(q, 400, "BAD_REQUEST", "a password is needed");
+        request_error(q, 400, "BAD_REQUEST", "password is required");
     } else {
         turn_take(q, create_turn);
     }
@@ -241,7 +245,8 @@ static void delete_turn(struct request *q)
 void api_users_delete(struct request *q)
 {
     if (is_admin(request_parameter(q, 0))) {
-        request_error(q, 400, "BAD_REQUEST", "admin cannot be deleted");
+        request_error(q, 400, "BAD_REQUEST",
+                      "the user admin cannot be deleted");
     } else {
         turn_take(q, delete_turn);
     }
@@ -269,12 +274,13 @@ void api_users_change_password(struct request *q)
     struct bytes password = json_get_bytes(q->body, "new_pwd");
     const char *wrong = password_wrong(password);
     if (what.secret.p == NULL || password.p == NULL) {
-        wrong = "old_pwd and new_pwd are needed";
+        wrong = "old_pwd and new_pwd are required";
     } else if (bytes_equal(what.secret, password)) {
-        wrong = "the new password is the old one";
+        wrong = "the new password must differ from the old one";
     } else if (is_admin(what.name) && !q->http->own.one_time) {
-        wrong = "the password of admin is in this node's configuration "
-                "(admin_password_file, AVOCET_ADMIN_PASSWORD): change it there";
+        wrong =
+            "the password of admin is set by admin_password_file or "
+            "AVOCET_ADMIN_PASSWORD on this node; change it there and restart";
     }
     if (wrong != NULL) {
         request_error(q, 400, "BAD_REQUEST", "%s", wrong);

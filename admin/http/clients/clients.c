@@ -92,12 +92,24 @@ static void list_done(struct request *q, struct job *j)
         job_cluster_again(j);
         return;
     }
-    uint64_t count =
-        client_filter_any(&c->filter) ? PAGE_COUNT_UNKNOWN : c->total;
+    bool counted = !client_filter_any(&c->filter) ||
+                   (query_has(&q->query, "clientid") && !c->hasnext);
+    uint64_t count = counted ? c->total : PAGE_COUNT_UNKNOWN;
     reply_rows(q, c, page_meta(&c->page, count, c->hasnext));
 }
 
 /* ---- by id: the common case costs one look-up */
+
+static bool is_repeated(const struct query *q, size_t index)
+{
+    for (size_t i = 0; i < index; i++) {
+        if (bytes_equal(q->v[i].name, q->v[index].name) &&
+            bytes_equal(q->v[i].value, q->v[index].value)) {
+            return true;
+        }
+    }
+    return false;
+}
 
 static void lookup_run(void *owner, struct job *j)
 {
@@ -108,6 +120,7 @@ static void lookup_run(void *owner, struct job *j)
     /* The query does not change while the job is out. */
     for (size_t i = 0; i < q->query.count && !c->hasnext; i++) {
         if (bytes_equal_str(q->query.v[i].name, "clientid") &&
+            !is_repeated(&q->query, i) &&
             machine_session_get(m, q->query.v[i].value, &s) &&
             client_filter_fits(&c->filter, &s)) {
             (void)take(c, &s);
@@ -124,11 +137,7 @@ static struct clients_job *clients_job_create(struct request *q)
     if (!request_page(q, &page)) {
         return NULL;
     }
-    const char *wrong = client_filter_parse(&filter, q->http, &q->query);
-    if (wrong != NULL) {
-        request_error(q, 400, "BAD_REQUEST", "%s", wrong);
-        return NULL;
-    }
+    client_filter_parse(&filter, q);
     struct clients_job *c = mem_zalloc(1, sizeof *c);
     c->filter = filter;
     c->page = page;
@@ -169,7 +178,7 @@ void api_clients_list_on(struct request *q)
     struct bytes cursor = query_get(&q->query, "cursor");
     uint64_t after = 0;
     if (cursor.len > 0 && !text_hex(cursor, &after)) {
-        request_error(q, 400, "BAD_REQUEST", "the cursor is none of ours");
+        request_bad_cursor(q, cursor);
         return;
     }
     struct clients_job *c = clients_job_create(q);
@@ -324,8 +333,9 @@ static void kicked(struct request *q, struct job *j)
         request_unconfirmed(q);
     } else if (s->ignored) {
         request_error(q, 404, "CLIENTID_NOT_FOUND",
-                      "nobody with this client id is connected (its session "
-                      "ends with DELETE of /clients/{clientid}/session)");
+                      "client \"%s\" is not connected; to delete an offline "
+                      "session, use DELETE /clients/{clientid}/session",
+                      PARAMETER_TEXT(q, 0));
     } else {
         request_no_content(q);
     }
@@ -347,7 +357,8 @@ static void kick(struct request *q, bool session, job_done_fn *done)
         .type = COMMAND_KICK,
         .kick = {.client_id = request_parameter(q, 0), .session = session}};
     if (!job_may_submit(q->http, 1, 0)) {
-        request_error(q, 503, "SERVICE_UNAVAILABLE", "too much is waiting");
+        request_error(q, 503, "SERVICE_UNAVAILABLE",
+                      "too many changes are waiting for a quorum; retry later");
         return;
     }
     job_submit(q, &c, 0, done);
@@ -380,10 +391,12 @@ static const char *check_ids(const json_t *ids)
     json_array_foreach(ids, i, id)
     {
         if (!json_is_string(id)) {
-            return "the body must be an array of client ids";
+            return "request body must be an array of client ids";
         }
     }
-    return json_array_size(ids) > KICKS_MAX ? "at most 1000 at once" : NULL;
+    return json_array_size(ids) > KICKS_MAX
+               ? "too many client ids; send at most 1000 per request"
+               : NULL;
 }
 
 void api_clients_kick_bulk(struct request *q)
@@ -402,7 +415,8 @@ void api_clients_kick_bulk(struct request *q)
         return;
     }
     if (!job_may_submit(q->http, n, 0)) {
-        request_error(q, 503, "SERVICE_UNAVAILABLE", "too much is waiting");
+        request_error(q, 503, "SERVICE_UNAVAILABLE",
+                      "too many changes are waiting for a quorum; retry later");
         return;
     }
     size_t i;

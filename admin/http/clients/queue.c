@@ -5,6 +5,7 @@
 #include "admin/http/core/context.h"
 #include "admin/http/messages/message_row.h"
 
+#include "base/log.h"
 #include "base/mem.h"
 
 /* Copied in one turn of the cluster thread; limits beyond are cut. */
@@ -152,18 +153,27 @@ static void list(struct request *q, bool inflight)
     w->inflight = inflight;
     w->limit = DEFAULT_LIMIT;
     w->payload_max = PAYLOAD_SHOWN_MAX;
-    if (take_number(&q->query, "position", UINT64_MAX, &w->after) &&
-        take_number(&q->query, "limit", MESSAGES_MAX, &w->limit) &&
-        take_number(&q->query, "max_payload_bytes", PAYLOAD_MAX,
-                    &w->payload_max) &&
-        take_payload(&q->query, &w->payload)) {
+    char error[UNITS_ERROR_SIZE];
+    struct bytes size = query_get(&q->query, "max_payload_bytes");
+    struct bytes position = query_get(&q->query, "position");
+    (void)take_number(&q->query, "limit", MESSAGES_MAX, &w->limit);
+    (void)take_payload(&q->query, &w->payload); /* both were validated */
+    if (!take_number(&q->query, "position", UINT64_MAX, &w->after)) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "invalid position \"%s\"; pass meta.position of the "
+                      "previous response",
+                      LOG_TEXT(position.p, position.len));
+    } else if (size.p != NULL &&
+               units_parse_size(size, &w->payload_max, error) != 0) {
+        request_error(q, 400, "BAD_REQUEST", "invalid max_payload_bytes: %s",
+                      error);
+    } else {
+        w->payload_max =
+            w->payload_max > PAYLOAD_MAX ? PAYLOAD_MAX : w->payload_max;
         job_cluster(q->http, q, &w->job, queue_run, queue_done);
         return;
     }
     mem_free(w);
-    request_error(q, 400, "BAD_REQUEST",
-                  "position, limit and max_payload_bytes are numbers; payload "
-                  "is base64, plain or none");
 }
 
 void api_clients_queue(struct request *q)

@@ -31,82 +31,39 @@ bool client_next(struct reader *r, struct machine_session *out)
 
 /* ---- filters */
 
-static const char *parse_state(struct client_filter *out, struct bytes value)
+void client_filter_parse(struct client_filter *out, const struct request *r)
 {
-    out->by_state = true;
-    if (bytes_equal_str(value, "connected")) {
-        out->state = CLIENT_CONNECTED;
-    } else if (bytes_equal_str(value, "disconnected")) {
-        out->state = CLIENT_DISCONNECTED;
-    } else if (bytes_equal_str(value, "idle")) {
-        out->state = CLIENT_IDLE;
-    } else {
-        return "conn_state must be connected, idle or disconnected";
-    }
-    return NULL;
-}
-
-static const char *parse_times(struct client_filter *out, const struct query *q)
-{
-    struct {
-        const char *name;
-        uint64_t *at;
-    } times[] = {{"gte_connected_at", &out->connected_from_ms},
-                 {"lte_connected_at", &out->connected_to_ms},
-                 {"gte_created_at", &out->created_from_ms},
-                 {"lte_created_at", &out->created_to_ms}};
-    for (size_t i = 0; i < sizeof times / sizeof *times; i++) {
-        struct bytes value = query_get(q, times[i].name);
-        if (value.p != NULL && !text_time(value, times[i].at)) {
-            return "times must be RFC 3339 or UNIX milliseconds";
-        }
-    }
-    return NULL;
-}
-
-const char *client_filter_parse(struct client_filter *out, struct http *h,
-                                const struct query *q)
-{
-    struct bytes node = query_get(q, "node");
+    const struct query *q = &r->query;
     struct bytes state = query_get(q, "conn_state");
-    struct bytes version = query_get(q, "proto_ver");
-    struct bytes clean = query_get(q, "clean_start");
     *out = (struct client_filter){
-        .username = query_get(q, "username"),
+        .query = q,
+        .by_node = query_has(q, "node"),
+        .by_state = state.p != NULL,
+        .by_version = query_has(q, "proto_ver"),
+        .by_clean = query_has(q, "clean_start"),
+        .state = bytes_equal_str(state, "connected") ? CLIENT_CONNECTED
+                 : bytes_equal_str(state, "idle")    ? CLIENT_IDLE
+                                                     : CLIENT_DISCONNECTED,
+        .clean = bytes_equal_str(query_get(q, "clean_start"), "true"),
+        .by_name = query_has(q, "username") || query_has(q, "clientid"),
         .like_client_id = query_get(q, "like_clientid"),
         .like_username = query_get(q, "like_username"),
         .address = query_get(q, "ip_address"),
+        .connected_from_ms = request_time(r, "gte_connected_at", 0),
+        .connected_to_ms = request_time(r, "lte_connected_at", 0),
+        .created_from_ms = request_time(r, "gte_created_at", 0),
+        .created_to_ms = request_time(r, "lte_created_at", 0),
     };
-    if (node.p != NULL) {
-        out->by_node = true;
-        out->node = node_by_name(h, node);
+    if (out->by_node) {
+        out->node = node_by_name(r->http, query_get(q, "node"));
     }
-    if (version.p != NULL) {
-        out->by_version = true;
-        if (!text_number(version, &out->version)) {
-            return "proto_ver must be 3, 4 or 5";
-        }
-    }
-    if (clean.p != NULL) {
-        out->by_clean = true;
-        out->clean = bytes_equal_str(clean, "true");
-        if (!out->clean && !bytes_equal_str(clean, "false")) {
-            return "clean_start must be true or false";
-        }
-    }
-    if (state.p != NULL) {
-        const char *wrong = parse_state(out, state);
-        if (wrong != NULL) {
-            return wrong;
-        }
-    }
-    return parse_times(out, q);
+    (void)text_number(query_get(q, "proto_ver"), &out->version);
 }
 
 bool client_filter_any(const struct client_filter *f)
 {
     return f->by_node || f->by_state || f->by_version || f->by_clean ||
-           f->username.p != NULL || f->like_client_id.p != NULL ||
+           f->by_name || f->like_client_id.p != NULL ||
            f->like_username.p != NULL || f->address.p != NULL ||
            f->connected_from_ms != 0 || f->connected_to_ms != 0 ||
            f->created_from_ms != 0 || f->created_to_ms != 0;
@@ -126,7 +83,8 @@ static bool within(uint64_t at, uint64_t from, uint64_t to)
 static bool texts_fit(const struct client_filter *f,
                       const struct machine_session *s)
 {
-    if (f->username.p != NULL && !bytes_equal(f->username, s->username)) {
+    if (f->by_name && (!query_allows(f->query, "username", s->username) ||
+                       !query_allows(f->query, "clientid", s->client_id))) {
         return false;
     }
     if (f->address.p != NULL && !bytes_equal(f->address, s->peer)) {

@@ -14,18 +14,18 @@ bool client_next(struct reader *r, struct machine_session *out);
 
 /* Which clients a query asks for. Zeroed: all. */
 struct client_filter {
-    bool by_node, by_state, by_version, by_clean;
+    const struct query *query; /* with by_name: has username or clientid */
+    bool by_node, by_state, by_version, by_clean, by_name;
     uint64_t node; /* 0: none that exists */
     enum { CLIENT_CONNECTED, CLIENT_DISCONNECTED, CLIENT_IDLE } state;
     uint64_t version;
     bool clean;
-    struct bytes username, like_client_id, like_username, address;
+    struct bytes like_client_id, like_username, address;
     uint64_t connected_from_ms, connected_to_ms; /* 0: no limit */
     uint64_t created_from_ms, created_to_ms;
 };
-/* NULL, or what is wrong. The texts point into the query. */
-const char *client_filter_parse(struct client_filter *out, struct http *h,
-                                const struct query *q);
+/* Reads the validated query of a request. The strings point into it. */
+void client_filter_parse(struct client_filter *out, const struct request *r);
 bool client_filter_any(const struct client_filter *f);
 bool client_filter_fits(const struct client_filter *f,
                         const struct machine_session *s);

@@ -122,9 +122,9 @@ static void asked(struct request *q, struct job *j)
         client_not_found(q);
     } else if (a->done < json_array_size(a->wanted)) {
         struct packet_filter f = filter_of(json_array_get(a->wanted, a->done));
-        request_error(q, 400, "BAD_REQUEST", "%.*s: %s",
-                      (int)(f.filter.len < 256 ? f.filter.len : 256),
-                      (const char *)f.filter.p, reason_text(a->reason));
+        request_error(q, 400, "BAD_REQUEST",
+                      "topic filter \"%s\" was refused: %s",
+                      BYTES_TEXT(f.filter), reason_text(a->reason));
     } else if (a->waiting) {
         job_pause(j, POLL_MS, ask_again);
     } else if (a->remove) {
@@ -152,7 +152,8 @@ static void found(struct request *q, struct job *j)
     if (!client_row((struct client_job *)j, &s)) {
         client_not_found(q);
     } else if (!s.online) {
-        request_error(q, 409, "CONFLICT", "the client is not connected");
+        request_error(q, 409, "CONFLICT", "client \"%s\" is not connected",
+                      PARAMETER_TEXT(q, 0));
     } else if (client_is_here(q->http, &s)) {
         struct asking *a = mem_zalloc(1, sizeof *a);
         a->conn = s.conn;
@@ -173,16 +174,16 @@ static const char *check(const json_t *filters)
     size_t i;
     json_t *o;
     if (json_array_size(filters) > FILTERS_MAX) {
-        return "at most 100 filters at once";
+        return "too many topic filters; send at most 100 per request";
     }
     json_array_foreach(filters, i, o)
     {
         struct packet_filter f = filter_of(o);
         if (f.filter.len == 0 || f.filter.len > UINT16_MAX) {
-            return "a topic is needed";
+            return "topic is required, with at most 65535 bytes";
         }
         if (f.qos > 2 || f.retain_handling > 2) {
-            return "qos and rh are 0, 1 or 2";
+            return "qos and rh must be 0, 1 or 2";
         }
     }
     return NULL;

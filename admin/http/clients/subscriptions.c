@@ -102,14 +102,16 @@ static void finish(struct request *q)
         return;
     }
     if (too_many(w)) {
-        request_error(q, 400, "EXCEED_LIMIT",
-                      "more than %u topics: name one with ?topic=", TOPICS_MAX);
+        request_error(
+            q, 400, "EXCEED_LIMIT",
+            "more than %u topics match; narrow the list with ?topic= or ?node=",
+            TOPICS_MAX);
         return;
     }
     if (w->topics && q->parameters.count > 0) {
         if (json_array_size(w->rows) == 0) {
             request_error(q, 404, "TOPIC_NOT_FOUND",
-                          "nobody is subscribed with this filter");
+                          "no subscription to \"%s\"", PARAMETER_TEXT(q, 0));
         } else {
             request_reply(q, 200, json_incref(w->rows));
         }
@@ -252,7 +254,8 @@ static void told(struct request *q, struct job *j)
     struct walk *w = q->state;
     if (!a->ok || a->status != 200) {
         char scratch[32];
-        request_error(q, 503, "SERVICE_UNAVAILABLE", "node %s does not answer",
+        request_error(q, 503, "SERVICE_UNAVAILABLE",
+                      "node %s did not respond; retry",
                       node_name(q->http, a->node, scratch));
         return;
     }
@@ -350,12 +353,7 @@ void api_topics_list(struct request *q)
 /* The path says what ?topic= would. */
 void api_topics_get(struct request *q)
 {
-    if (q->query.count == QUERY_PARAMETERS_MAX) {
-        request_error(q, 400, "BAD_REQUEST", "too many parameters");
-        return;
-    }
-    q->query.v[q->query.count++] = (struct query_parameter){
-        .name = bytes_str("topic"), .value = request_parameter(q, 0)};
+    query_add(&q->query, bytes_str("topic"), request_parameter(q, 0));
     walk_all(q, true);
 }
 
@@ -370,7 +368,7 @@ void api_subscriptions_local(struct request *q)
     w->window.count_all = bytes_equal_str(query_get(&q->query, "all"), "true");
     if (!text_number(query_get(&q->query, "skip"), &w->window.skip) ||
         !text_number(query_get(&q->query, "limit"), &w->window.limit)) {
-        request_error(q, 400, "BAD_REQUEST", "skip and limit are needed");
+        request_error(q, 400, "BAD_REQUEST", "skip and limit are required");
         return;
     }
     walk_workers(q);
@@ -470,7 +468,7 @@ static void elsewhere_told(struct request *q, struct job *j)
         reply_rows(q, json_incref(a->body));
     } else {
         request_error(q, 503, "SERVICE_UNAVAILABLE",
-                      "the client's node does not answer");
+                      "the client's node did not respond; retry");
     }
 }
 

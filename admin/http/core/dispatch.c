@@ -3,18 +3,20 @@
 #include "admin/http/core/fresh.h"
 #include "admin/http/core/node_names.h"
 #include "admin/http/core/peers.h"
+#include "admin/http/core/validate.h"
+#include "base/mem.h"
+#include "broker/mqtt/reason.h"
+#include "plugins/database/database.h"
 
-#include <event2/buffer.h>
-#include <event2/http.h>
 #include <strings.h>
 
-#define OPEN_BODY_MAX   4096u /* before authentication */
-#define BODY_VALUES_MAX 65536u
+#define OPEN_BODY_MAX     4096u /* before authentication */
+#define BODY_VALUES_MAX   65536u
+#define UPLOAD_VALUES_MAX 2000000u
 
 static bool is_json(const struct request *q)
 {
-    const char *type = evhttp_find_header(
-        evhttp_request_get_input_headers(q->client), "Content-Type");
+    const char *type = request_header(q, "Content-Type");
     return type != NULL && strncasecmp(type, "application/json", 16) == 0;
 }
 
@@ -23,59 +25,127 @@ static size_t body_max(const struct request *q)
     if (q->route->role == ROLE_NONE) {
         return OPEN_BODY_MAX;
     }
-    return q->route->flags & ROUTE_LARGE ? LARGE_BODY_MAX : REQUEST_BODY_MAX;
+    return (q->route->flags & (ROUTE_LARGE | ROUTE_UPLOAD)) != 0
+               ? LARGE_BODY_MAX
+               : REQUEST_BODY_MAX;
 }
 
-/* Reads the body; false when it was answered. Only JSON is taken: a form of a
- * foreign web page cannot send that. */
-static bool take_body(struct request *q)
+static struct bytes without_byte_order_mark(struct bytes text)
 {
-    if (q->client == NULL) {
-        return true;
-    }
-    struct evbuffer *in = evhttp_request_get_input_buffer(q->client);
-    size_t len = evbuffer_get_length(in);
+    return text.len >= 3 && memcmp(text.p, "\xEF\xBB\xBF", 3) == 0
+               ? bytes_of(text.p + 3, text.len - 3)
+               : text;
+}
+
+static bool parse_json(struct request *q, struct bytes text)
+{
     json_error_t error;
-    if (len == 0) {
-        return true;
-    }
-    if (len > body_max(q)) {
-        request_error(q, 413, "BAD_REQUEST", "the body is too large");
+    unsigned values_max = (q->route->flags & ROUTE_UPLOAD) != 0
+                              ? UPLOAD_VALUES_MAX
+                              : BODY_VALUES_MAX;
+    if (json_count(text) > values_max) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "request body has more than %u JSON values; split it "
+                      "into several requests",
+                      values_max);
         return false;
     }
-    if (!is_json(q)) {
-        request_error(q, 415, "UNSUPPORTED_MEDIA_TYPE",
-                      "Content-Type must be application/json");
-        return false;
-    }
-    const char *text = (const char *)evbuffer_pullup(in, -1);
-    if (json_count(bytes_of((const uint8_t *)text, len)) > BODY_VALUES_MAX) {
-        request_error(q, 400, "BAD_REQUEST", "the body has too many values");
-        return false;
-    }
-    q->body = json_loadb(text, len, JSON_ALLOW_NUL | JSON_DECODE_ANY, &error);
+    q->body = json_loadb((const char *)text.p, text.len,
+                         JSON_ALLOW_NUL | JSON_DECODE_ANY, &error);
     if (q->body == NULL) {
-        request_error(q, 400, "BAD_REQUEST", "the body is no JSON: %s",
-                      error.text);
+        request_error(q, 400, "BAD_REQUEST",
+                      "request body is not valid JSON: line %d, column %d: %s",
+                      error.line, error.column, json_error_cause(&error));
     }
     return q->body != NULL;
 }
 
-static void to_leader(struct request *q)
+/* Reads the body; false when it was answered. Only JSON is taken: a form of a
+ * foreign web page cannot send that. */
+static bool take_body(struct request *q, const json_t *operation)
+{
+    struct bytes text = request_content(q);
+    if (text.len == 0) {
+        return true;
+    }
+    if (text.len > body_max(q)) {
+        request_error(q, 413, "BAD_REQUEST",
+                      "request body has %zu bytes; the limit is %zu", text.len,
+                      body_max(q));
+        return false;
+    }
+    if (json_object_get(operation, "file") != NULL) {
+        return true; /* the handler parses it */
+    }
+    if (!is_json(q)) {
+        request_error(q, 415, "UNSUPPORTED_MEDIA_TYPE",
+                      "send the request body as JSON, with the header "
+                      "Content-Type: application/json");
+        return false;
+    }
+    return parse_json(q, without_byte_order_mark(text));
+}
+
+/* The route's entry in the API description; NULL for internal routes. */
+static const json_t *operation_of(const struct request *q)
+{
+    char *name = mem_printf("%s %s", http_method_name(q->route->method),
+                            q->route->pattern);
+    const json_t *operation =
+        json_object_get(json_object_get(q->http->spec, "operations"), name);
+    mem_free(name);
+    return operation;
+}
+
+/* Returns false after answering 400. */
+static bool validate(struct request *q, const json_t *operation)
+{
+    const json_t *spec = q->http->spec;
+    struct validation v = {.now_ms = q->now_ms};
+    if (operation == NULL) {
+        return true;
+    }
+    if (!validate_query(spec, operation, &q->query, &v) ||
+        !validate_body(spec, operation, q->body, &v)) {
+        json_t *error = json_error("BAD_REQUEST", v.error);
+        if ((q->route->flags & ROUTE_LARGE) != 0) { /* a refused PUBLISH */
+            json_object_set_new(error, "reason_code",
+                                json_integer(REASON_UNSPECIFIED));
+        }
+        request_reply(q, 400, error);
+        return false;
+    }
+    if (v.ignored[0] != '\0') {
+        request_warn(q, "ignored unknown parameters or fields: %s", v.ignored);
+    }
+    return true;
+}
+
+bool request_is_on_leader(struct request *q)
 {
     struct http *h = q->http;
     uint64_t leader = h->status.leader;
     if (leader == http_self(h)) {
-        q->route->handler(q);
-    } else if (leader == 0) {
+        return true;
+    }
+    if (leader == 0) {
         request_error(q, 503, "SERVICE_UNAVAILABLE",
-                      "the cluster has no leader at the moment");
+                      "the cluster has no leader; check that a majority of "
+                      "the nodes is running, and retry");
     } else if (q->client == NULL) {
         char scratch[32];
-        request_error(q, 409, "CONFLICT", "the leader is %s",
+        request_error(q, 409, "CONFLICT", "the leader changed to %s; retry",
                       node_name(h, leader, scratch));
     } else {
         peers_forward(q, leader);
+    }
+    return false;
+}
+
+static void to_leader(struct request *q)
+{
+    if (request_is_on_leader(q)) {
+        q->route->handler(q);
     }
 }
 
@@ -95,24 +165,29 @@ void request_route(struct request *q)
     const struct route *route = q->route;
     if (!role_allows(q->role, route->role)) {
         request_error(q, 403, "UNAUTHORIZED_ROLE",
-                      "the role %s may not do that", role_name(q->role));
+                      "the role %s is not permitted to use this endpoint",
+                      role_name(q->role));
         return;
     }
     if (q->by_key && (route->flags & ROUTE_USER_ONLY) != 0) {
-        request_error(q, 401, "API_KEY_NOT_ALLOW",
-                      "This API Key don't have permission to access this "
-                      "resource");
+        request_error(
+            q, 401, "API_KEY_NOT_ALLOW",
+            "API keys cannot use this endpoint; authenticate as a user");
         return;
     }
     if (q->must_change && (route->flags & ROUTE_FIRST) == 0) {
-        request_error(q, 403, "PASSWORD_MUST_BE_CHANGED",
-                      "this password is good for one thing only: POST "
-                      "/api/v5/users/admin/change_pwd, or avocetctl users "
-                      "passwd admin");
+        request_error(
+            q, 403, "PASSWORD_MUST_BE_CHANGED",
+            "the initial password must be changed first: run avocetctl users "
+            "passwd admin, or POST /api/v5/users/admin/change_pwd");
         return;
     }
-    if (!take_body(q)) {
+    const json_t *operation = operation_of(q);
+    if (!take_body(q, operation) || !validate(q, operation)) {
         return;
+    }
+    if ((route->flags & ROUTE_DATABASE) != 0 && !database_is_used()) {
+        request_warn_unenforced(q);
     }
     if ((route->flags & ROUTE_LEADER) != 0) {
         nodes_refresh(q, to_leader);

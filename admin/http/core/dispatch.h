@@ -9,4 +9,8 @@
  * handler. Answers the request itself when one of these steps fails. */
 void request_route(struct request *q);
 
+/* True on the leader. Otherwise forwards the request there, or answers it. For
+ * ROUTE_FRESH handlers that must check something before forwarding. */
+bool request_is_on_leader(struct request *q);
+
 #endif

@@ -143,8 +143,9 @@ uint64_t node_of_request(struct request *q)
     struct bytes name = request_parameter(q, 0);
     uint64_t node = node_by_name(q->http, name);
     if (node == 0 || node_member(q->http, node) == NULL) {
-        request_error(q, 404, "NOT_FOUND", "there is no node %.*s",
-                      (int)name.len, (const char *)name.p);
+        request_error(q, 404, "NOT_FOUND",
+                      "node \"%s\" not found; GET /nodes lists the names",
+                      BYTES_TEXT(name));
         return 0;
     }
     return node;

@@ -63,10 +63,10 @@ static bool is_same_origin(const char *origin, const char *host)
 const char *origin_wrong(const struct origin *o)
 {
     if (o->host != NULL && (o->loopback || o->names != NULL) && !is_ours(o)) {
-        return "this server is not known by that name: see admin_host";
+        return "unknown host name in the Host header; add it to admin_host";
     }
     if (o->origin != NULL && !is_same_origin(o->origin, o->host)) {
-        return "a page of another server sent this";
+        return "cross-origin requests are not allowed";
     }
     return NULL;
 }

@@ -81,7 +81,8 @@ static void forwarded(struct request *q, struct job *j)
     struct ask *a = (struct ask *)j;
     char scratch[32];
     if (!a->ok || a->status < 200) {
-        request_error(q, 503, "SERVICE_UNAVAILABLE", "node %s does not answer",
+        request_error(q, 503, "SERVICE_UNAVAILABLE",
+                      "node %s did not respond; retry",
                       node_name(q->http, a->node, scratch));
     } else if (json_is_string(a->body)) { /* see request_text() */
         request_text(

@@ -7,6 +7,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "broker/mqtt/topic.h"
 
 #include <assert.h>
 #include <event2/buffer.h>
@@ -14,6 +15,11 @@
 #include <event2/keyvalq_struct.h>
 #include <stdarg.h>
 #include <stdio.h>
+
+#define UNENFORCED                                                             \
+    "MQTT users and ACL rules are stored but not enforced: no listener of "    \
+    "this node uses the built-in database; set user_database true and reload"
+#define UNENFORCED_LOG_INTERVAL_MS 60000u
 
 /* ---- life */
 
@@ -33,6 +39,7 @@ struct request *request_create(struct http *h)
 {
     struct request *q = mem_zalloc(1, sizeof *q);
     q->http = h;
+    q->now_ms = replica_now_ms(h->replica);
     q->deadline_ms = clock_boot_ms() + REQUEST_TIMEOUT_MS;
     insert_by_deadline(h, q);
     h->request_count++;
@@ -141,6 +148,35 @@ struct bytes request_path(const struct request *q)
     return bytes_of(path.p, 0);
 }
 
+const char *request_header(const struct request *q, const char *name)
+{
+    return q->client == NULL
+               ? NULL
+               : evhttp_find_header(evhttp_request_get_input_headers(q->client),
+                                    name);
+}
+
+struct bytes request_content(const struct request *q)
+{
+    if (q->client == NULL) {
+        return (struct bytes){0};
+    }
+    struct evbuffer *in = evhttp_request_get_input_buffer(q->client);
+    return bytes_of(evbuffer_pullup(in, -1), evbuffer_get_length(in));
+}
+
+uint64_t request_time(const struct request *q, const char *name,
+                      uint64_t fallback)
+{
+    char error[UNITS_ERROR_SIZE];
+    uint64_t time_ms = fallback;
+    struct bytes text = query_get(&q->query, name);
+    if (text.p != NULL) {
+        (void)text_parse_time(text, q->now_ms, &time_ms, error);
+    }
+    return time_ms;
+}
+
 /* ---- answers */
 
 static const char *status_text(int status)
@@ -181,6 +217,36 @@ static void add_header(struct request *q, const char *name, const char *value)
 {
     (void)evhttp_add_header(evhttp_request_get_output_headers(q->client), name,
                             value);
+}
+
+void request_warn(struct request *q, const char *fmt, ...)
+{
+    char text[512];
+    va_list args;
+    va_start(args, fmt);
+    (void)vsnprintf(text, sizeof text, fmt, args);
+    va_end(args);
+    if (q->client != NULL) {
+        add_header(q, "Avocet-Warning", text);
+    }
+}
+
+void request_warn_unenforced(struct request *q)
+{
+    q->unenforced = q->client != NULL;
+    request_warn(q, UNENFORCED);
+}
+
+static void report_unenforced(struct request *q, json_t *body)
+{
+    uint64_t now_ms = clock_boot_ms();
+    if (json_is_object(body)) {
+        json_object_set_new(body, "warning", json_string(UNENFORCED));
+    }
+    if (now_ms >= q->http->unenforced_log_ms) {
+        q->http->unenforced_log_ms = now_ms + UNENFORCED_LOG_INTERVAL_MS;
+        log_warning("admin", UNENFORCED);
+    }
 }
 
 static bool asked_with_bearer(const struct request *q)
@@ -224,6 +290,9 @@ void request_reply(struct request *q, int status, json_t *body)
     if (q->client == NULL) {
         job_answer_peer(q->http, q->peer, q->peer_request, status, body);
         return;
+    }
+    if (q->unenforced && q->method != HTTP_GET && status < 300) {
+        report_unenforced(q, body);
     }
     struct evbuffer *out = evbuffer_new();
     if (body != NULL) {
@@ -309,7 +378,16 @@ void request_no_content(struct request *q)
 void request_unconfirmed(struct request *q)
 {
     request_error(q, 503, "SERVICE_UNAVAILABLE",
-                  "the outcome is unknown: no quorum");
+                  "the change was not confirmed by a quorum and its outcome is "
+                  "unknown; check the cluster status before you retry");
+}
+
+void request_bad_cursor(struct request *q, struct bytes cursor)
+{
+    request_error(q, 400, "BAD_REQUEST",
+                  "invalid cursor \"%s\"; pass the cursor of the previous "
+                  "response unchanged",
+                  LOG_TEXT(cursor.p, cursor.len));
 }
 
 void request_error(struct request *q, int status, const char *code,
@@ -328,22 +406,25 @@ void request_failed(struct request *q, int err)
     switch (err) {
     case ERR_NOTLEADER:
         request_error(q, 503, "SERVICE_UNAVAILABLE",
-                      "the leader has changed: try again");
+                      "the leader changed; retry");
         return;
     case ERR_BUSY:
-        request_error(q, 409, "CONFLICT",
-                      "another change is under way, or too few of the members "
-                      "are in touch: try again");
+        request_error(
+            q, 409, "CONFLICT",
+            "another membership change is in progress, or too few members are "
+            "reachable; check the cluster status and retry");
         return;
     case ERR_EXISTS:
-        request_error(q, 409, "ALREADY_EXISTS", "it is there already");
+        request_error(q, 409, "ALREADY_EXISTS",
+                      "a member with this id or address already exists");
         return;
     case ERR_NOTFOUND:
-        request_error(q, 404, "NOT_FOUND", "there is no such member");
+        request_error(q, 404, "NOT_FOUND", "no such cluster member");
         return;
     case ERR_INVALID:
         request_error(q, 400, "BAD_REQUEST",
-                      "that is not possible for this member");
+                      "this operation is not possible for this member; check "
+                      "its role in the cluster status");
         return;
     default:
         request_error(q, 503, "SERVICE_UNAVAILABLE", "%s", error_text(err));
@@ -357,7 +438,7 @@ bool request_wants_object(struct request *q)
     if (json_is_object(q->body)) {
         return true;
     }
-    request_error(q, 400, "BAD_REQUEST", "the body must be a JSON object");
+    request_error(q, 400, "BAD_REQUEST", "request body must be a JSON object");
     return false;
 }
 
@@ -366,7 +447,33 @@ bool request_wants_array(struct request *q)
     if (json_is_array(q->body)) {
         return true;
     }
-    request_error(q, 400, "BAD_REQUEST", "the body must be a JSON array");
+    request_error(q, 400, "BAD_REQUEST", "request body must be a JSON array");
+    return false;
+}
+
+bool request_wants_filter(struct request *q, struct bytes filter,
+                          const char *code)
+{
+    if (topic_filter_valid(filter)) {
+        return true;
+    }
+    request_error(q, 400, code,
+                  "invalid topic filter \"%s\": it must not be empty, + and # "
+                  "must be whole levels, and # must come last; in a URL, write "
+                  "+ as %%2B and # as %%23",
+                  LOG_TEXT(filter.p, filter.len));
+    return false;
+}
+
+bool request_has_level(struct request *q, unsigned level, const char *feature)
+{
+    if (q->http->status.level >= level) {
+        return true;
+    }
+    request_error(q, 409, "CONFLICT",
+                  "%s needs cluster feature level %u, but the cluster is at "
+                  "level %u; finish upgrading all nodes and retry",
+                  feature, level, (unsigned)q->http->status.level);
     return false;
 }
 

@@ -10,6 +10,7 @@
 #include "admin/http/core/router.h"
 #include "admin/json/reply.h"
 #include "base/list.h"
+#include "base/log.h"
 
 struct evhttp_request;
 struct http;
@@ -30,7 +31,8 @@ struct request {
     struct query query;
     struct route_parameters parameters;
     const struct route *route;
-    json_t *body; /* NULL: none */
+    json_t *body;    /* NULL: none */
+    bool unenforced; /* see request_warn_unenforced() */
     /* Who asks: the name of a user or, `by_key`, of an API key. */
     struct buf who;
     enum role role;
@@ -40,6 +42,7 @@ struct request {
     uint64_t token_ms;   /* when the password was set that a token stands for */
     /* Begins anew after this node has caught up; once. */
     void (*again)(struct request *q);
+    uint64_t now_ms; /* cluster time that relative times refer to */
     uint64_t deadline_ms;
     unsigned jobs;  /* under way */
     unsigned calls; /* of them those that come back in bounded time */
@@ -72,11 +75,36 @@ void turn_take(struct request *q, void (*then)(struct request *q));
 void *request_state(struct request *q, size_t size, void (*close)(void *state));
 /* The path as received, below /api/v5; empty when it is another one. */
 struct bytes request_path(const struct request *q);
+/* A header of an HTTP request; NULL if it is absent or another node asks. */
+const char *request_header(const struct request *q, const char *name);
+/* The unparsed body of an HTTP request, valid until it is answered. */
+struct bytes request_content(const struct request *q);
+
+/* Path parameter i, escaped for the %s of a message. */
+#define PARAMETER_TEXT(q, i) BYTES_TEXT(request_parameter(q, i))
+/* A string member of the body, likewise. */
+#define FIELD_TEXT(q, name) BYTES_TEXT(json_get_bytes((q)->body, name))
+#define BYTES_TEXT(b)       LOG_TEXT((b).p, (b).len)
+
 /* Parameter i of the route. */
 static inline struct bytes request_parameter(const struct request *q, size_t i)
 {
     return q->parameters.v[i];
 }
+
+/* Adds an Avocet-Warning header to the response. Escape user text with
+ * LOG_TEXT. Does nothing for a request from another node. */
+void request_warn(struct request *q, const char *fmt, ...)
+    __attribute__((format(printf, 2, 3)));
+
+/* Warns that no listener of this node uses the built-in database. A successful
+ * change also logs this, and adds it to a JSON object as "warning". */
+void request_warn_unenforced(struct request *q);
+
+/* Reads a query parameter that is described as a time, and therefore was
+ * validated. Returns `fallback` if it is absent or 0. */
+uint64_t request_time(const struct request *q, const char *name,
+                      uint64_t fallback);
 
 /* ---- the answer: one of these, once. They take the json. */
 void request_reply(struct request *q, int status, json_t *body);
@@ -95,6 +123,8 @@ void request_error(struct request *q, int status, const char *code,
                    const char *fmt, ...) __attribute__((format(printf, 4, 5)));
 /* 503: a command's outcome is not known. */
 void request_unconfirmed(struct request *q);
+/* 400: not a cursor that this endpoint returned. */
+void request_bad_cursor(struct request *q, struct bytes cursor);
 /* The reason of an ERR_* of the cluster. */
 void request_failed(struct request *q, int err);
 
@@ -102,6 +132,12 @@ void request_failed(struct request *q, int err);
  * it is not an object (array with `array`). */
 bool request_wants_object(struct request *q);
 bool request_wants_array(struct request *q);
+/* Answers 400 with `code` and returns false if the topic filter is invalid. */
+bool request_wants_filter(struct request *q, struct bytes filter,
+                          const char *code);
+/* Answers 409 and returns false if the cluster is below the feature level that
+ * `feature` needs. The cluster status must be fresh. */
+bool request_has_level(struct request *q, unsigned level, const char *feature);
 /* Parses page and limit; answers 400 and returns false when they are wrong. */
 bool request_page(struct request *q, struct page *out);
 

@@ -116,9 +116,9 @@ const struct route *route_find(const struct route *routes, size_t count,
     *allowed = 0;
     /* Decoding never makes text longer: what points into it stays. */
     (void)buf_reserve(&out->text, path.len + 1);
-    /* Not for changes: browsers make "/bans/" of "/bans/..", and all of them
-     * are another thing to delete than one. */
-    if (method == HTTP_GET && path.len > 1 && path.p[path.len - 1] == '/') {
+    /* A trailing slash is ignored, except by DELETE: "/banned/" is what a
+     * script sends when the name of the one ban to delete is empty. */
+    if (method != HTTP_DELETE && path.len > 1 && path.p[path.len - 1] == '/') {
         path.len--;
     }
     for (size_t i = 0; i < count; i++) {

@@ -29,6 +29,9 @@ static bool add_row(void *ctx, struct bytes setting, struct bytes value)
         memmem(name.p, name.len, r->like.p, r->like.len) == NULL) {
         return true;
     }
+    if (r->filter != NULL && !r->filter(&r->job.request->query, value)) {
+        return true;
+    }
     if (is_on_page(r)) {
         buf_add_blob(&r->rows, name);
         buf_add_blob(&r->rows, value);
@@ -80,13 +83,14 @@ void settings_list(struct http *h, struct request *q, struct bytes begin,
 }
 
 void settings_page(struct request *q, struct bytes begin, const char *like,
-                   job_done_fn *done)
+                   setting_filter_fn *filter, job_done_fn *done)
 {
     struct page page;
     if (request_page(q, &page)) {
         struct setting_rows *r = new_rows(begin);
         r->all = true;
         r->page = page;
+        r->filter = filter;
         r->like = query_get(&q->query, like);
         job_cluster(q->http, q, &r->job, rows_run, done);
     }

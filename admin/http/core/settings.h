@@ -5,6 +5,9 @@
 
 #include "admin/http/core/job.h"
 
+/* Runs on the cluster thread; true if a value matches the query. */
+typedef bool setting_filter_fn(const struct query *query, struct bytes value);
+
 struct setting_rows {
     struct job job;
     struct buf begin; /* of the names; rows have what comes behind it */
@@ -12,6 +15,7 @@ struct setting_rows {
     bool all;
     struct page page;  /* limit 0: there are no pages */
     struct bytes like; /* a part of the names that are wanted; the request's */
+    setting_filter_fn *filter; /* NULL: all values match */
     uint64_t matched;
     struct buf rows; /* setting_next() */
 };
@@ -23,7 +27,7 @@ void settings_list(struct http *h, struct request *q, struct bytes begin,
                    job_done_fn *done);
 /* The query's page of them; its parameter `like` has a part of the name. */
 void settings_page(struct request *q, struct bytes begin, const char *like,
-                   job_done_fn *done);
+                   setting_filter_fn *filter, job_done_fn *done);
 /* False at the end. */
 bool setting_next(struct reader *r, struct bytes *name, struct bytes *value);
 /* The value of the one that was wanted; empty when there is none. */

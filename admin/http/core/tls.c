@@ -22,7 +22,7 @@ int http_tls_open(struct ssl_ctx_st **out, const char *certfile,
     SSL_CTX *ctx = SSL_CTX_new(TLS_server_method());
     if (ctx == NULL ||
         SSL_CTX_set_min_proto_version(ctx, TLS1_2_VERSION) != 1) {
-        fatal("admin", "cannot make a TLS context");
+        fatal("admin", "cannot create a TLS context");
     }
     (void)SSL_CTX_set_options(ctx, SSL_OP_NO_RENEGOTIATION |
                                        SSL_OP_NO_COMPRESSION |
@@ -65,7 +65,7 @@ struct bufferevent *http_connection(struct event_base *base, void *arg)
     const struct http *h = arg;
     struct bufferevent *b = open_stream(base, h->tls);
     if (b == NULL) {
-        fatal("admin", "cannot make a connection's state");
+        fatal("admin", "cannot allocate an HTTP connection");
     }
     connections_add(h->connections, b);
     return b;

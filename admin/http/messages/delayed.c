@@ -274,11 +274,11 @@ void api_delayed_configure(struct request *q)
     const json_t *max = json_object_get(q->body, "max_delayed_messages");
     if (enable != NULL && !json_is_true(enable)) {
         request_error(q, 400, "BAD_REQUEST",
-                      "delayed publishing cannot be switched off");
+                      "delayed publishing cannot be disabled");
     } else if (!json_is_integer(max) || json_integer_value(max) < 0) {
-        request_error(q, 400, "BAD_REQUEST",
-                      "max_delayed_messages must be a number, 0 for no "
-                      "limit");
+        request_error(
+            q, 400, "BAD_REQUEST",
+            "max_delayed_messages is required: an integer, or 0 for no limit");
     } else {
         char text[24];
         (void)snprintf(text, sizeof text, "%lld",

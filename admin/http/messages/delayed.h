@@ -5,10 +5,10 @@
 
 #include "admin/http/core/context.h"
 
-/* topic=<filter>, clientid, username, due_from, due_to, sort=due, cursor. Views
- * point into the query. */
+/* topic=<filter>, clientid, username, delayed_id, due_from, due_to, sort=due,
+ * cursor. Views point into the query. */
 struct delayed_filter {
-    struct bytes topic, client_id, username; /* p NULL: any */
+    struct bytes topic, client_id, username, name; /* p NULL: any */
     bool by_due; /* in the order of their time; else of their ids */
     uint64_t from_ms, to_ms;
     /* Where an answer ended, and how many that fit are still to be skipped:
@@ -39,8 +39,9 @@ struct delayed_walk {
 void delayed_walk_init(struct delayed_walk *w, const struct delayed_filter *f);
 void delayed_walk_on(struct delayed_walk *w, const struct delayed *all);
 
-/* RFC 3339, UNIX milliseconds, or +SECONDS from now. */
-bool delayed_time(struct request *q, struct bytes text, uint64_t *unix_ms);
+/* A JSON number of seconds, or a duration such as "1h30m", in milliseconds.
+ * Returns false after answering 400 with the name of the field. */
+bool delayed_duration(struct request *q, const char *field, uint64_t *out_ms);
 /* Parameters {node}/{msgid}; false when it was answered. */
 bool delayed_take_id(struct request *q, uint64_t *id);
 void delayed_not_found(struct request *q);

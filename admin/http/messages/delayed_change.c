@@ -44,21 +44,23 @@ void api_delayed_cancel(struct request *q)
 /* The body's new time, under the names that a row has it by. */
 static bool take_due(struct request *q, uint64_t *due_ms)
 {
-    const json_t *at = json_object_get(q->body, "expected_at");
-    const json_t *in = json_object_get(q->body, "delayed_remaining");
-    json_int_t ms = json_integer_value(at);
-    json_int_t seconds = json_integer_value(in);
-    if (json_is_integer(at)) {
-        *due_ms = (uint64_t)ms;
-        return ms >= 0 && in == NULL;
+    uint64_t delay_ms = 0;
+    bool absolute = json_object_get(q->body, "expected_at") != NULL;
+    if (absolute == (json_object_get(q->body, "delayed_remaining") != NULL)) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "give either expected_at (a time) or delayed_remaining "
+                      "(seconds from now)");
+        return false;
     }
-    if (json_is_integer(in)) {
-        *due_ms = replica_now_ms(q->http->replica) + (uint64_t)seconds * 1000;
-        return seconds >= 0 && at == NULL &&
-               (uint64_t)seconds <= TOPIC_DELAY_MAX_MS / 1000;
+    if (absolute) {
+        (void)json_get_time(q->body, "expected_at", due_ms); /* validated */
+        return true;
     }
-    return in == NULL &&
-           delayed_time(q, json_get_bytes(q->body, "expected_at"), due_ms);
+    if (!delayed_duration(q, "delayed_remaining", &delay_ms)) {
+        return false;
+    }
+    *due_ms = replica_now_ms(q->http->replica) + delay_ms;
+    return true;
 }
 
 void api_delayed_move(struct request *q)
@@ -68,11 +70,9 @@ void api_delayed_move(struct request *q)
         return;
     }
     if (!take_due(q, &c.move.due_ms)) {
-        request_error(
-            q, 400, "BAD_REQUEST",
-            "expected_at (RFC 3339, UNIX milliseconds or +SECONDS) or "
-            "delayed_remaining (seconds) is needed");
-    } else if (!job_may_submit(q->http, 1, 0)) {
+        return;
+    }
+    if (!job_may_submit(q->http, 1, 0)) {
         request_unconfirmed(q);
     } else {
         job_submit(q, &c, 0, changed);
@@ -158,7 +158,8 @@ static void sweep_end(struct request *q, const struct sweep *sweep)
         request_reply(q, 200, o);
     } else if (sweep->cancelled == 0) {
         request_error(q, 404, "MESSAGE_NOT_FOUND",
-                      "there is no delayed message of this topic");
+                      "no delayed message matches \"%s\"",
+                      PARAMETER_TEXT(q, 0));
     } else {
         request_no_content(q);
     }
@@ -192,40 +193,18 @@ static void sweep_begin(struct request *q, const struct delayed_filter *filter,
 void api_delayed_cancel_topic(struct request *q)
 {
     struct delayed_filter filter;
-    if (!topic_filter_valid(request_parameter(q, 0))) {
-        request_error(q, 400, "INVALID_TOPIC_NAME", "not a valid topic filter");
-    } else if (delayed_filter_parse(q, &filter)) {
+    if (request_wants_filter(q, request_parameter(q, 0),
+                             "INVALID_TOPIC_NAME") &&
+        delayed_filter_parse(q, &filter)) {
         filter.topic = request_parameter(q, 0);
         sweep_begin(q, &filter, true);
     }
 }
 
-/* A filter that is misspelt must not cancel everything. */
-static bool names_known(const struct query *query)
-{
-    static const char *const names[] = {"topic",    "clientid", "username",
-                                        "due_from", "due_to",   "cursor"};
-    for (size_t i = 0; i < query->count; i++) {
-        size_t n = 0;
-        while (n < sizeof names / sizeof *names &&
-               !bytes_equal_str(query->v[i].name, names[n])) {
-            n++;
-        }
-        if (n == sizeof names / sizeof *names) {
-            return false;
-        }
-    }
-    return true;
-}
-
 void api_delayed_cancel_all(struct request *q)
 {
     struct delayed_filter filter;
-    if (!names_known(&q->query)) {
-        request_error(q, 400, "BAD_REQUEST",
-                      "filters are topic, clientid, username, due_from and "
-                      "due_to");
-    } else if (delayed_filter_parse(q, &filter)) {
+    if (delayed_filter_parse(q, &filter)) {
         sweep_begin(q, &filter, false);
     }
 }

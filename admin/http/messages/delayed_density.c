@@ -5,6 +5,8 @@
 #include "admin/http/messages/handlers.h"
 #include "base/mem.h"
 
+#include <assert.h>
+
 #define SPANS_DEFAULT 100u
 #define SPANS_MAX     1000u
 
@@ -46,17 +48,17 @@ static void density_done(struct request *q, struct job *j)
 
 void api_delayed_density(struct request *q)
 {
-    uint64_t from_ms = 0;
-    uint64_t to_ms = 0;
+    uint64_t from_ms = request_time(q, "due_from", 0);
+    uint64_t to_ms = request_time(q, "due_to", 0);
     uint64_t spans = SPANS_DEFAULT;
-    struct bytes asked = query_get(&q->query, "spans");
-    if (!delayed_time(q, query_get(&q->query, "due_from"), &from_ms) ||
-        !delayed_time(q, query_get(&q->query, "due_to"), &to_ms) ||
-        (asked.p != NULL && !text_number(asked, &spans)) || spans == 0 ||
-        spans > SPANS_MAX || to_ms <= from_ms) {
+    if (query_has(&q->query, "spans")) {
+        (void)text_number(query_get(&q->query, "spans"), &spans);
+    }
+    assert(spans > 0 && spans <= SPANS_MAX); /* validated */
+    if (!query_has(&q->query, "due_from") || to_ms <= from_ms) {
         request_error(q, 400, "BAD_REQUEST",
-                      "due_from and a later due_to are needed (RFC 3339, UNIX "
-                      "milliseconds or +SECONDS), and 1 to 1000 spans");
+                      "due_from and due_to are required, and due_to must be "
+                      "later than due_from");
         return;
     }
     struct density_job *d = mem_zalloc(1, sizeof *d);

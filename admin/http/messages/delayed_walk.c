@@ -3,30 +3,34 @@
 
 #include "admin/http/core/node_names.h"
 #include "base/clock.h"
+#include "base/log.h"
 #include "broker/mqtt/topic.h"
 
 /* Left of a request's time for the last slice and the answer. */
 #define LATE_MS 2000u
 
-bool delayed_time(struct request *q, struct bytes text, uint64_t *unix_ms)
+bool delayed_duration(struct request *q, const char *field, uint64_t *out_ms)
 {
-    uint64_t seconds = 0;
-    /* A plus that nobody encoded arrives as a space. */
-    if (text.len == 0 || (text.p[0] != '+' && text.p[0] != ' ')) {
-        return text_time(text, unix_ms);
-    }
-    if (!text_number(bytes_of(text.p + 1, text.len - 1), &seconds) ||
-        seconds > TOPIC_DELAY_MAX_MS / 1000) {
+    char error[UNITS_ERROR_SIZE];
+    char number[24];
+    const json_t *value = json_object_get(q->body, field);
+    (void)snprintf(number, sizeof number, "%lld",
+                   (long long)json_integer_value(value));
+    struct bytes text = json_is_integer(value) ? bytes_str(number)
+                                               : json_get_bytes(q->body, field);
+    if (units_parse_duration(text, UNITS_SECOND_MS, out_ms, error) != 0) {
+        request_error(q, 400, "BAD_REQUEST", "invalid duration in %s: %s",
+                      field, error);
         return false;
     }
-    *unix_ms = replica_now_ms(q->http->replica) + seconds * 1000;
+    if (*out_ms > TOPIC_DELAY_MAX_MS) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "%s is %s; the limit is %llu seconds", field,
+                      LOG_TEXT(text.p, text.len),
+                      (unsigned long long)(TOPIC_DELAY_MAX_MS / 1000));
+        return false;
+    }
     return true;
-}
-
-static bool parse_time(struct request *q, const char *name, uint64_t *out)
-{
-    struct bytes text = query_get(&q->query, name);
-    return text.p == NULL || delayed_time(q, text, out);
 }
 
 /* "<due time>-<id>-<skip>", hexadecimal. */
@@ -69,21 +73,17 @@ bool delayed_filter_parse(struct request *q, struct delayed_filter *out)
         .topic = query_get(&q->query, "topic"),
         .client_id = query_get(&q->query, "clientid"),
         .username = query_get(&q->query, "username"),
-        .to_ms = UINT64_MAX,
+        .name = query_get(&q->query, "delayed_id"),
+        .from_ms = request_time(q, "due_from", 0),
+        .to_ms = request_time(q, "due_to", UINT64_MAX),
     };
-    const char *wrong = NULL;
-    if (out->topic.p != NULL && !topic_filter_valid(out->topic)) {
-        wrong = "topic is no valid filter";
-    } else if (sort.p != NULL && !bytes_equal_str(sort, "due")) {
-        wrong = "sort can be due";
-    } else if (!parse_cursor(query_get(&q->query, "cursor"), &out->cursor)) {
-        wrong = "cursor is none of an answer's";
-    } else if (!parse_time(q, "due_from", &out->from_ms) ||
-               !parse_time(q, "due_to", &out->to_ms)) {
-        wrong = "times must be RFC 3339, UNIX milliseconds or +SECONDS";
+    struct bytes cursor = query_get(&q->query, "cursor");
+    if (out->topic.p != NULL &&
+        !request_wants_filter(q, out->topic, "BAD_REQUEST")) {
+        return false;
     }
-    if (wrong != NULL) {
-        request_error(q, 400, "BAD_REQUEST", "%s", wrong);
+    if (!parse_cursor(cursor, &out->cursor)) {
+        request_bad_cursor(q, cursor);
         return false;
     }
     /* A range is a piece of the time line: nothing else is looked at. */
@@ -95,7 +95,8 @@ bool delayed_filter_parse(struct request *q, struct delayed_filter *out)
 bool delayed_filter_any(const struct delayed_filter *f)
 {
     return f->topic.p != NULL || f->client_id.p != NULL ||
-           f->username.p != NULL || f->from_ms != 0 || f->to_ms != UINT64_MAX;
+           f->username.p != NULL || f->name.p != NULL || f->from_ms != 0 ||
+           f->to_ms != UINT64_MAX;
 }
 
 static bool fits(const struct delayed_filter *f, const struct delayed_view *v)
@@ -103,6 +104,7 @@ static bool fits(const struct delayed_filter *f, const struct delayed_view *v)
     return (f->client_id.p == NULL ||
             bytes_equal(f->client_id, v->client_id)) &&
            (f->username.p == NULL || bytes_equal(f->username, v->username)) &&
+           (f->name.p == NULL || bytes_equal(f->name, v->name)) &&
            (f->topic.p == NULL || topic_matches(f->topic, v->message.topic));
 }
 
@@ -144,12 +146,17 @@ void delayed_walk_on(struct delayed_walk *w, const struct delayed *all)
 bool delayed_take_id(struct request *q, uint64_t *id)
 {
     if (node_by_name(q->http, request_parameter(q, 0)) == 0) {
-        request_error(q, 400, "INVALID_NODE", "there is no such node");
+        request_error(
+            q, 400, "INVALID_NODE",
+            "node \"%s\" not found; use the node field of the message",
+            PARAMETER_TEXT(q, 0));
         return false;
     }
     if (!text_hex(request_parameter(q, 1), id)) {
-        request_error(q, 400, "MESSAGE_ID_SCHEMA_ERROR",
-                      "a message id has 1 to 16 hexadecimal digits");
+        request_error(
+            q, 400, "MESSAGE_ID_SCHEMA_ERROR",
+            "invalid message id \"%s\": expected 1 to 16 hexadecimal digits",
+            PARAMETER_TEXT(q, 1));
         return false;
     }
     return true;
@@ -157,6 +164,8 @@ bool delayed_take_id(struct request *q, uint64_t *id)
 
 void delayed_not_found(struct request *q)
 {
-    request_error(q, 404, "MESSAGE_ID_NOT_FOUND",
-                  "there is no such message, or it was published");
+    request_error(
+        q, 404, "MESSAGE_ID_NOT_FOUND",
+        "delayed message \"%s\" not found; it may already be published",
+        PARAMETER_TEXT(q, 1));
 }

@@ -253,8 +253,8 @@ static void take_members(struct request *q, struct show *s, struct bytes rows,
 
 static void group_not_found(struct request *q)
 {
-    request_error(q, 404, "NOT_FOUND",
-                  "there is no such group, nor a policy for it");
+    request_error(q, 404, "NOT_FOUND", "no shared group or policy named \"%s\"",
+                  PARAMETER_TEXT(q, 0));
 }
 
 static void get_done(struct request *q, struct job *j)
@@ -295,9 +295,11 @@ static void look_up(struct request *q, job_done_fn *done)
     if (share_setting_name(&g->setting, subscription) != 0) {
         groups_drop(&g->job);
         mem_free(g);
-        request_error(q, 400, "BAD_REQUEST",
-                      "a shared subscription is needed: $share/NAME/FILTER or "
-                      "$queue/FILTER; for policies $share and $share/NAME too");
+        request_error(
+            q, 400, "BAD_REQUEST",
+            "invalid group \"%s\": use $share/NAME/FILTER or $queue/FILTER, or "
+            "for a policy also $share or $share/NAME",
+            PARAMETER_TEXT(q, 0));
         return;
     }
     g->wanted = subscription;
@@ -330,8 +332,9 @@ static void change(struct request *q, struct bytes value)
     struct buf name = {0};
     if (share_setting_name(&name, request_parameter(q, 0)) != 0) {
         request_error(q, 400, "BAD_REQUEST",
-                      "policies are for $share, $share/NAME, "
-                      "$share/NAME/FILTER or $queue/FILTER");
+                      "invalid policy scope \"%s\": use $share, $share/NAME, "
+                      "$share/NAME/FILTER or $queue/FILTER",
+                      PARAMETER_TEXT(q, 0));
     } else if (!job_may_submit(q->http, 1, value.len)) {
         request_unconfirmed(q);
     } else {
@@ -354,15 +357,16 @@ void api_groups_configure(struct request *q)
     const char *wrong = group_words_of_json(&words, q->body);
     if (wrong != NULL) {
         request_error(q, 400, "BAD_REQUEST",
-                      "'%.100s' must be a number, true, false, or a text "
-                      "without blanks",
-                      wrong);
+                      "policy field '%s' must be an integer, true, false, or a "
+                      "string without spaces",
+                      BYTES_TEXT(bytes_str(wrong)));
     } else if (share_setting_value(&value, request_parameter(q, 0),
                                    buf_bytes(&words), error) != 0) {
         request_error(q, 400, "BAD_REQUEST", "%s", error);
     } else if (value.len == 0) {
         request_error(q, 400, "BAD_REQUEST",
-                      "a policy has at least one word: DELETE takes it back");
+                      "the policy is empty; set at least one field, or use "
+                      "DELETE to remove it");
     } else {
         change(q, buf_bytes(&value));
     }

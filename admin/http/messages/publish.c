@@ -40,11 +40,11 @@ static const char *parse_topic(struct topic_publish *t, struct bytes topic,
                                const struct api_limits *limits)
 {
     if (topic.len == 0) {
-        return "topic is needed";
+        return "topic is required";
     }
     if (topic_name_check(topic) != 0 || topic_publish_parse(t, topic) != 0) {
-        return "bad topic: wildcards, empty or too long, or a malformed "
-               "$delayed/N/topic";
+        return "invalid topic: it has a wildcard or a control character, is "
+               "too long, or is not of the form $delayed/SECONDS/TOPIC";
     }
     if (t->kind == TOPIC_RESERVED) {
         return "this topic is reserved for the broker";
@@ -65,7 +65,7 @@ static const char *parse_payload(struct api_message *out, const json_t *object)
     struct bytes encoding = json_get_bytes(object, "payload_encoding");
     struct command_publish *p = &out->command.publish;
     if (text.p == NULL) {
-        return "payload must be a string";
+        return "payload is required; use an empty string for an empty message";
     }
     if (encoding.p == NULL || bytes_equal_str(encoding, "plain")) {
         p->message.payload = text;
@@ -75,7 +75,7 @@ static const char *parse_payload(struct api_message *out, const json_t *object)
         return "payload_encoding must be plain or base64";
     }
     if (!base64_decode(&out->payload, text)) {
-        return "the payload is not Base64";
+        return "payload is not valid Base64, but payload_encoding is base64";
     }
     p->message.payload = buf_bytes(&out->payload);
     return NULL;
@@ -137,7 +137,7 @@ static const char *parse_format(struct api_message *out,
     }
     if (value == 1 && !utf8_valid(out->command.publish.message.payload)) {
         out->reason = REASON_PAYLOAD_FORMAT_INVALID;
-        return "the payload is no UTF-8, as payload_format_indicator says";
+        return "payload is not valid UTF-8, but payload_format_indicator is 1";
     }
     property_put_u8(&out->properties, PROPERTY_PAYLOAD_FORMAT, (uint8_t)value);
     return NULL;
@@ -246,7 +246,7 @@ static const char *check_limits(struct api_message *out,
     const struct message_parts *m = &out->command.publish.message;
     if (m->retain && !limits->retain_available) {
         out->reason = REASON_RETAIN_NOT_SUPPORTED;
-        return "retained messages are switched off by retain_available";
+        return "retained messages are disabled by retain_available";
     }
     if (is_beyond(m->payload.len, limits->message_size_max)) {
         out->reason = REASON_QUOTA_EXCEEDED;
@@ -413,7 +413,7 @@ static void bulk_close(void *state)
 static void refuse_all(struct request *q, size_t number, uint8_t reason,
                        const char *wrong)
 {
-    char text[128];
+    char text[256];
     (void)snprintf(text, sizeof text, "message %zu: %s", number + 1, wrong);
     request_reply(q, 400, api_message_refusal(reason, text));
 }
@@ -450,7 +450,8 @@ void api_publish_bulk(struct request *q)
     }
     size_t count = json_array_size(q->body);
     if (count == 0 || count > BULK_MAX) {
-        request_error(q, 400, "BAD_REQUEST", "1 to %u messages at once",
+        request_error(q, 400, "BAD_REQUEST",
+                      "request body has %zu messages; send 1 to %u", count,
                       BULK_MAX);
         return;
     }

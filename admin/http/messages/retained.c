@@ -98,18 +98,19 @@ static void list_done(struct request *q, struct job *j)
                               r->hasnext));
 }
 
+/* ?topic=, by default "#". Returns false after answering 400. */
+static bool query_filter(struct request *q, struct bytes *out)
+{
+    struct bytes filter = query_get(&q->query, "topic");
+    *out = filter.p == NULL ? bytes_str("#") : filter;
+    return request_wants_filter(q, *out, "BAD_REQUEST");
+}
+
 void api_retained_list_messages(struct request *q)
 {
     struct page page;
-    struct bytes filter = query_get(&q->query, "topic");
-    if (!request_page(q, &page)) {
-        return;
-    }
-    if (filter.p == NULL) {
-        filter = bytes_str("#");
-    }
-    if (!topic_filter_valid(filter)) {
-        request_error(q, 400, "BAD_REQUEST", "topic is no valid filter");
+    struct bytes filter;
+    if (!request_page(q, &page) || !query_filter(q, &filter)) {
         return;
     }
     struct retained_job *r = retained_job_create(filter);
@@ -121,8 +122,8 @@ void api_retained_list_messages(struct request *q)
 
 static void not_found(struct request *q)
 {
-    request_error(q, 404, "NOT_FOUND",
-                  "there is no retained message of this topic");
+    request_error(q, 404, "NOT_FOUND", "no retained message for \"%s\"",
+                  PARAMETER_TEXT(q, 0));
 }
 
 static void get_run(void *owner, struct job *j)
@@ -247,14 +248,15 @@ static void clear_begin(struct request *q, struct bytes filter)
 
 void api_retained_delete(struct request *q)
 {
-    if (!topic_filter_valid(request_parameter(q, 0))) {
-        request_error(q, 400, "BAD_REQUEST", "not a valid topic");
-        return;
+    if (request_wants_filter(q, request_parameter(q, 0), "BAD_REQUEST")) {
+        clear_begin(q, request_parameter(q, 0));
     }
-    clear_begin(q, request_parameter(q, 0));
 }
 
 void api_retained_delete_all(struct request *q)
 {
-    clear_begin(q, bytes_str("#"));
+    struct bytes filter;
+    if (query_filter(q, &filter)) {
+        clear_begin(q, filter);
+    }
 }

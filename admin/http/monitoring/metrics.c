@@ -302,7 +302,10 @@ static json_t *combine(struct request *q, json_t *own, bool aggregate,
     for (size_t i = 0; i <= p->count; i++) {
         uint64_t node = i == 0 ? http_self(h) : p->v[i - 1].node;
         json_t *part = i == 0 ? own : p->v[i - 1].body;
-        if (i > 0 && !p->v[i - 1].ok) {
+        char scratch[32];
+        if ((i > 0 && !p->v[i - 1].ok) ||
+            !query_allows(&q->query, "node",
+                          bytes_str(node_name(h, node, scratch)))) {
             continue;
         }
         if (aggregate) {

@@ -139,7 +139,8 @@ void node_answer(struct request *q, void (*here)(struct request *q))
                q->client != NULL) {
         peers_forward(q, node);
     } else {
-        request_error(q, 503, "NODE_DOWN", "the node is not running");
+        request_error(q, 503, "NODE_DOWN", "node \"%s\" is down",
+                      PARAMETER_TEXT(q, 0));
     }
 }
 

@@ -13,7 +13,8 @@
 
 static void not_found(struct request *q)
 {
-    request_error(q, 404, "NOT_FOUND", "there is no such trace");
+    request_error(q, 404, "NOT_FOUND", "trace \"%s\" not found",
+                  PARAMETER_TEXT(q, 0));
 }
 
 /* ---- GET /trace */
@@ -84,10 +85,11 @@ static void create_read(struct request *q, struct job *j)
     json_t *record = json_object();
     const char *wrong = trace_record_take(q->body, clock_wall_ms(), record);
     if (exists) {
-        request_error(q, 409, "ALREADY_EXISTS",
-                      "there is a trace of this name");
+        request_error(q, 409, "ALREADY_EXISTS", "trace \"%s\" already exists",
+                      FIELD_TEXT(q, "name"));
     } else if (count >= TRACES_MAX) {
-        request_error(q, 400, "EXCEED_LIMIT", "at most %u traces: delete one",
+        request_error(q, 400, "EXCEED_LIMIT",
+                      "limit of %u traces reached; delete one first",
                       TRACES_MAX);
     } else if (wrong != NULL) {
         request_error(q, 400, "BAD_REQUEST", "%s", wrong);
@@ -109,8 +111,9 @@ void api_trace_create(struct request *q)
     }
     if (!record_name_valid(json_get_bytes(q->body, "name"), NAME_MAX_LEN)) {
         request_error(q, 400, "BAD_REQUEST",
-                      "name must be 1 to 64 letters, digits, '-', '_', '.' or "
-                      "'@'");
+                      "invalid name \"%s\": use 1 to 64 letters, digits, '-', "
+                      "'_', '.' or '@'",
+                      FIELD_TEXT(q, "name"));
     } else {
         turn_take(q, create_turn);
     }
@@ -188,8 +191,8 @@ static const struct trace *wanted_trace(struct request *q)
     if (id != http_self(q->http) && q->client != NULL) {
         if ((peers_live(q->http) & CLUSTER_NODE_BIT(id)) == 0) {
             request_error(q, 404, "NOT_FOUND",
-                          "there is no such node, or it "
-                          "is down");
+                          "node \"%s\" does not exist or is down",
+                          BYTES_TEXT(node));
         } else {
             peers_forward(q, id);
         }
@@ -198,7 +201,8 @@ static const struct trace *wanted_trace(struct request *q)
     const struct trace *t = traces_find(q->http, request_parameter(q, 0));
     if (t == NULL) {
         request_error(q, 404, "NOT_FOUND",
-                      "there is no such trace, or it has not begun");
+                      "trace \"%s\" does not exist or has not started yet",
+                      PARAMETER_TEXT(q, 0));
     }
     return t;
 }
@@ -211,7 +215,8 @@ void api_trace_log(struct request *q)
     uint64_t position = 0;
     if ((bytes_text.p != NULL && !text_number(bytes_text, &max)) ||
         (position_text.p != NULL && !text_number(position_text, &position))) {
-        request_error(q, 400, "BAD_REQUEST", "bytes and position are numbers");
+        request_error(q, 400, "BAD_REQUEST",
+                      "bytes and position must be integers");
         return;
     }
     const struct trace *t = wanted_trace(q);

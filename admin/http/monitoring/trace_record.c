@@ -50,24 +50,31 @@ const char *trace_record_take(const json_t *body, uint64_t now_ms,
     struct bytes form = json_get_bytes(body, "payload_encode");
     int payload = form.p == NULL ? TRACE_HIDDEN : find(payload_names, form);
     if (by == 3 || payload == 3) {
-        return "type must be clientid, topic or ip_address; payload_encode "
-               "hidden, text or hex";
+        return "type must be clientid, topic or ip_address, and payload_encode "
+               "must be hidden, text or hex";
     }
     struct bytes subject = json_get_bytes(body, subject_names[by]);
     if (subject.len == 0 || subject.len > SUBJECT_MAX ||
         (by == TRACE_TOPIC && !topic_filter_valid(subject))) {
-        return "what type names is missing or malformed";
+        return "the field that type names (clientid, topic or ip_address) is "
+               "missing, longer than 1024 bytes, or not a valid topic filter";
+    }
+    for (int other = 0; other < 3; other++) {
+        if (other != by && json_get_bytes(body, subject_names[other]).len > 0) {
+            return "a trace has one condition: give only the field that type "
+                   "names (clientid, topic or ip_address)";
+        }
     }
     uint64_t start_ms = 0;
     uint64_t end_ms = 0;
     if (!json_get_time(body, "start_at", &start_ms) ||
         !json_get_time(body, "end_at", &end_ms)) {
-        return "start_at and end_at are RFC 3339 times or UNIX seconds";
+        return "start_at and end_at must be RFC 3339 or UNIX times";
     }
     start_ms = start_ms == 0 ? now_ms : start_ms;
     end_ms = end_ms == 0 ? start_ms + LENGTH_MS : end_ms;
     if (end_ms <= start_ms || end_ms <= now_ms) {
-        return "end_at has passed, or is before start_at";
+        return "end_at must be in the future and later than start_at";
     }
     json_object_set_new(record, "by", json_integer(by));
     json_object_set_new(record, "subject", json_bytes(subject));

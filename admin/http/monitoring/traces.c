@@ -89,7 +89,7 @@ static void begin(struct http *h, struct bytes name,
     buf_add(&t->name, name.p, name.len);
     t->trace = trace_create(r->by, r->subject, r->payload, dir);
     if (t->trace == NULL) {
-        log_warning("trace", "%s: no file can be made in %s: %s",
+        log_warning("trace", "cannot create the file of trace %s in %s: %s",
                     LOG_TEXT(name.p, name.len), dir, strerror(errno));
     }
 }

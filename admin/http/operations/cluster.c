@@ -106,8 +106,8 @@ static void change(struct request *q, const struct change_job *what)
 {
     if (broker_config(q->http->broker)->cluster_listener == NULL) {
         request_error(q, 400, "BAD_REQUEST",
-                      "this node is a cluster of one: it has no "
-                      "cluster_listener");
+                      "this node is standalone; set cluster_listener and "
+                      "restart it before changing the membership");
         return;
     }
     struct change_job *c = mem_zalloc(1, sizeof *c);
@@ -132,15 +132,15 @@ void api_cluster_join(struct request *q)
     struct bytes address = json_get_bytes(q->body, "address");
     if (c.id == 0) {
         request_error(q, 400, "BAD_REQUEST",
-                      "id must be a number from 1 to "
-                      "63");
+                      "id must be an integer from 1 to 63");
         return;
     }
     if (address.len == 0 || address.len >= sizeof c.address ||
         memchr(address.p, ':', address.len) == NULL) {
         request_error(q, 400, "BAD_REQUEST",
-                      "address must be the node's cluster_listener, "
-                      "host:port");
+                      "invalid address \"%s\": expected the HOST:PORT of the "
+                      "node's cluster_listener, at most 63 bytes",
+                      FIELD_TEXT(q, "address"));
         return;
     }
     memcpy(c.address, address.p, address.len);
@@ -152,9 +152,10 @@ void api_cluster_leave(struct request *q)
     struct change_job c = {.what = CHANGE_REMOVE};
     if (!text_number(request_parameter(q, 0), &c.id) || c.id == 0 ||
         c.id > CLUSTER_NODES_MAX) {
-        request_error(q, 400, "BAD_REQUEST",
-                      "a member's id is a number from "
-                      "1 to 63");
+        request_error(
+            q, 400, "BAD_REQUEST",
+            "invalid member id \"%s\": expected an integer from 1 to 63",
+            PARAMETER_TEXT(q, 0));
         return;
     }
     change(q, &c);
@@ -168,7 +169,7 @@ void api_cluster_hand_over(struct request *q)
         c.id = node_id(id);
         if (c.id == 0) {
             request_error(q, 400, "BAD_REQUEST",
-                          "id must be a number from 1 to 63");
+                          "id must be an integer from 1 to 63");
             return;
         }
     }
@@ -201,9 +202,10 @@ static void state_done(struct request *q, struct job *j)
 {
     const struct state_job *s = (struct state_job *)j;
     if (s->rows > STATE_ROWS_MAX) {
-        request_error(q, 503, "SERVICE_UNAVAILABLE",
-                      "the state is too large to be read while the node "
-                      "serves");
+        request_error(
+            q, 503, "SERVICE_UNAVAILABLE",
+            "the state has more than %u rows; hashing it would stall the node",
+            STATE_ROWS_MAX);
         return;
     }
     char hash[17];

@@ -105,8 +105,8 @@ static void configs_done(struct request *q, struct job *j)
         request_reply(q, 200, json_incref(rows));
     } else if (json_array_size(rows) == 0) {
         request_error(q, 404, "NOT_FOUND",
-                      "there is no such option that is "
-                      "one value");
+                      "unknown option \"%s\", or not a single-valued option",
+                      PARAMETER_TEXT(q, 0));
     } else {
         request_reply(q, 200, json_incref(json_array_get(rows, 0)));
     }
@@ -205,7 +205,10 @@ void api_configs_change(struct request *q)
         struct buf text = {0};
         (void)put_value(&text, value);
         (void)find_item(q->http, bytes_str(name), &item); /* it was checked */
-        setting_set(q, item.setting, buf_bytes(&text), changed);
+        struct buf plain = {0};
+        config_normalize(bytes_str(name), buf_bytes(&text), &plain);
+        setting_set(q, item.setting, buf_bytes(&plain), changed);
+        buf_close(&plain);
         buf_close(&text);
     }
 }
@@ -216,9 +219,13 @@ void api_configs_reset(struct request *q)
 {
     struct config_item item;
     if (!find_item(q->http, request_parameter(q, 0), &item)) {
-        request_error(q, 404, "NOT_FOUND", "there is no such option");
+        request_error(q, 404, "NOT_FOUND", "unknown option \"%s\"",
+                      PARAMETER_TEXT(q, 0));
     } else if (item.change != CONFIG_CHANGE_CLUSTER) {
-        request_error(q, 400, "BAD_REQUEST", "the cluster does not set it");
+        request_error(q, 400, "BAD_REQUEST",
+                      "option \"%s\" is not a cluster-wide option; change it "
+                      "in the configuration file",
+                      PARAMETER_TEXT(q, 0));
     } else {
         setting_set(q, item.setting,
                     item.none.len > 0 ? item.value : (struct bytes){0},

@@ -56,7 +56,8 @@ static void evicted(struct request *q, struct job *j)
     }
     v->busy = false;
     if (e->left > 0 && !v->empty && v->runs) {
-        log_notice("admin", "evacuation: no client is left");
+        log_notice("admin",
+                   "evacuation complete: all clients are disconnected");
     }
     v->empty = e->left > 0;
 }
@@ -172,7 +173,8 @@ void api_evacuation_all(struct request *q)
 void api_evacuation_check(struct request *q)
 {
     if (q->http->evacuation->runs) {
-        request_error(q, 503, "NODE_EVACUATING", "Node Evacuating");
+        request_error(q, 503, "NODE_EVACUATING",
+                      "this node is being evacuated");
     } else {
         request_reply(q, 200, json_object());
     }
@@ -187,11 +189,10 @@ static const char *take_order(const json_t *body, struct evacuation *v)
     struct bytes to = json_get_bytes(body, "redirect_to");
     json_int_t n = rate == NULL ? RATE_DEFAULT : json_integer_value(rate);
     if (n < 1 || n > RATE_MAX) {
-        return "conn_evict_rate is a number of clients a second, from 1 to "
-               "1000000";
+        return "conn_evict_rate must be 1 to 1000000 clients per second";
     }
     if (to.len >= REFERENCE_SIZE) {
-        return "redirect_to is HOST:PORT, or several of them";
+        return "redirect_to must be one or more HOST:PORT, at most 255 bytes";
     }
     v->rate = (unsigned)n;
     memset(v->elsewhere, 0, sizeof v->elsewhere);
@@ -206,12 +207,13 @@ static void start_here(struct request *q)
     struct http *h = q->http;
     struct evacuation *v = h->evacuation;
     if (v->runs) {
-        request_error(q, 400, "BAD_REQUEST", "it is being evacuated already");
+        request_error(q, 400, "BAD_REQUEST",
+                      "the node is already being evacuated");
         return;
     }
     const char *wrong = take_order(q->body, v);
     if (wrong == NULL && peers_live(h) == 0 && v->elsewhere[0] == '\0') {
-        wrong = "there is no other node that runs";
+        wrong = "no other node is running; start one, or set redirect_to";
     }
     if (wrong != NULL) {
         request_error(q, 400, "BAD_REQUEST", "%s", wrong);
@@ -224,8 +226,8 @@ static void start_here(struct request *q)
     v->initial = h->now.connections;
     (void)event_add(v->step, &step);
     listeners_refuse(h);
-    log_notice("admin", "evacuation: %u clients a second, %llu are here",
-               v->rate, (unsigned long long)v->initial);
+    log_notice("admin", "evacuation started: rate=%u clients=%llu", v->rate,
+               (unsigned long long)v->initial);
     request_reply(q, 200, status_json(h));
 }
 
@@ -234,13 +236,13 @@ static void stop_here(struct request *q)
     struct http *h = q->http;
     struct evacuation *v = h->evacuation;
     if (!v->runs) {
-        request_error(q, 400, "BAD_REQUEST", "it is not being evacuated");
+        request_error(q, 400, "BAD_REQUEST", "the node is not being evacuated");
         return;
     }
     v->runs = false;
     (void)event_del(v->step);
     listeners_accept(h);
-    log_notice("admin", "evacuation: ended, clients may come again");
+    log_notice("admin", "evacuation stopped; accepting connections again");
     request_reply(q, 200, status_json(h));
 }
 

@@ -54,7 +54,7 @@ static void on_client_gone(struct evhttp_connection *connection, void *arg)
 {
     struct export *x = arg;
     struct evhttp_request *client = x->client;
-    log_notice("admin", "the client broke the backup off");
+    log_notice("admin", "backup aborted: the client closed the connection");
     export_free(x);
     /* Cut off from its connection it is ours to free, which this does. */
     if (evhttp_request_get_connection(client) == NULL) {
@@ -111,7 +111,9 @@ static void export_done(struct request *q, struct job *j)
 {
     struct export_job *e = (struct export_job *)j;
     if (e->rc != 0 || q->http->exporting != NULL) {
-        request_error(q, 409, "CONFLICT", "another backup is under way");
+        request_error(
+            q, 409, "CONFLICT",
+            "another backup is in progress; retry when it has finished");
         return;
     }
     begin(q, e->here);
@@ -133,12 +135,14 @@ void api_data_export(struct request *q)
 {
     int pair[2];
     if (q->client == NULL || q->head) {
-        request_error(q, 400, "BAD_REQUEST", "a backup is a download");
+        request_error(q, 400, "BAD_REQUEST",
+                      "request the backup directly from this node with POST");
         return;
     }
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0,
                    pair) != 0) {
-        request_error(q, 503, "SERVICE_UNAVAILABLE", "%s", strerror(errno));
+        request_error(q, 503, "SERVICE_UNAVAILABLE",
+                      "cannot start the backup: %s", strerror(errno));
         return;
     }
     struct export_job *e = mem_zalloc(1, sizeof *e);

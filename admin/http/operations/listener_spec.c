@@ -1,6 +1,7 @@
 #include "admin/http/operations/listener_spec.h"
 
 #include "admin/http/core/records.h"
+#include "admin/http/core/validate_common.h"
 
 #include <arpa/inet.h>
 #include <stdio.h>
@@ -77,6 +78,10 @@ static bool take_max(struct listener_spec *a, const json_t *max)
         a->connections_max = 0;
         return true;
     }
+    if (json_is_string(max) &&
+        !parse_integer(bytes_str(json_string_value(max)), &n)) {
+        return false;
+    }
     a->connections_max = (uint32_t)n;
     return n > 0 && n <= UINT32_MAX;
 }
@@ -95,8 +100,8 @@ const char *listener_spec_take(struct listener_spec *a,
         kind++;
     }
     if (kind == 4 || !record_name_valid(name, 24)) {
-        return "type must be tcp, ssl, ws or wss, and name up to 24 letters, "
-               "digits, -, _, . or @";
+        return "type must be tcp, ssl, ws or wss, and name must be 1 to 24 "
+               "letters, digits, -, _, . or @";
     }
     a->protocol = kind % 2 == 1 ? LISTENER_WEBSOCKETS : LISTENER_MQTT;
     (void)snprintf(a->name, sizeof a->name, "%s:%.*s", types[kind],
@@ -107,20 +112,19 @@ const char *listener_spec_take(struct listener_spec *a,
                                            : json_get_bytes(body, "bind"));
     buf_close(&port);
     if (!bound) {
-        return "bind must be a port, or ADDRESS:PORT with an address in "
-               "numbers";
+        return "bind must be a port, or ADDRESS:PORT with a numeric IP address";
     }
     if (!take_like(cfg, a, kind >= 2)) {
-        return "the node's file has no listener of this kind, with TLS or "
-               "without, whose settings it could have";
+        return "no listener to inherit settings from: the configuration file "
+               "needs a listener with TLS for ssl and wss, or one without TLS "
+               "for tcp and ws";
     }
     if (opens_door(cfg, a)) {
-        return "the listener of the file whose settings it would have lets "
-               "clients in without a name, since only this machine reaches "
-               "it: bind an address of this machine, or give that one "
-               "allow_anonymous false";
+        return "the new listener would inherit anonymous access from a "
+               "loopback listener; bind it to a loopback address, or set "
+               "allow_anonymous false in the configuration file";
     }
     return take_max(a, json_object_get(body, "max_connections"))
                ? NULL
-               : "max_connections must be a number from 1 on, or infinity";
+               : "max_connections must be a positive integer or infinity";
 }

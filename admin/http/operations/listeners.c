@@ -116,7 +116,8 @@ void api_listeners_list(struct request *q)
 
 void listener_not_found(struct request *q)
 {
-    request_error(q, 404, "NOT_FOUND", "this node has no such listener");
+    request_error(q, 404, "NOT_FOUND", "listener \"%s\" not found on this node",
+                  PARAMETER_TEXT(q, 0));
 }
 
 void api_listeners_get(struct request *q)
@@ -177,7 +178,7 @@ static void action_done(struct request *q, struct job *j)
     }
     if (*failed) {
         request_error(q, 503, "SERVICE_UNAVAILABLE",
-                      "not every worker can listen: the address is in use");
+                      "cannot start the listener: its address is in use");
     } else {
         request_reply(q, 200, listener_json(h, a->listener));
     }
@@ -198,14 +199,15 @@ void api_listeners_act(struct request *q)
     size_t i = listener_find(q->http, request_parameter(q, 0));
     if (i == WORKER_LISTENERS_MAX || action == 0) {
         request_error(q, 404, "NOT_FOUND",
-                      "there is no such listener, or action: start, stop or "
-                      "restart");
+                      "listener \"%s\" not found on this node, or the action "
+                      "is not start, stop or restart",
+                      PARAMETER_TEXT(q, 0));
         return;
     }
     (void)look_up(q->http, i, &p);
     if (p.port == 0) {
         request_error(q, 400, "BAD_REQUEST",
-                      "only a listener with a port can be stopped");
+                      "a Unix socket listener cannot be stopped or started");
         return;
     }
     (void)request_state(q, sizeof(bool), NULL);

@@ -75,7 +75,7 @@ static void opened(struct request *q, struct job *j)
     }
     a->opening = false;
     if (a->open) {
-        log_notice("admin", "listener %s accepts at [%s]:%u", a->spec.name,
+        log_notice("admin", "listener %s is listening on [%s]:%u", a->spec.name,
                    a->spec.address, a->spec.port);
     } else {
         if (a->error[0] == '\0') { /* it is tried again and again */
@@ -96,7 +96,7 @@ static void close_one(struct http *h, size_t place)
 {
     struct added *a = &h->listeners->v[place];
     close_everywhere(h, place);
-    log_notice("admin", "listener %s is removed", a->spec.name);
+    log_notice("admin", "listener %s removed", a->spec.name);
     h->listeners->stopped &= ~(1u << place);
     h->listeners->refused &= ~(1u << place);
     *a = (struct added){0};
@@ -257,9 +257,10 @@ void api_listeners_add(struct request *q)
         request_error(q, 400, "BAD_REQUEST", "%s", wrong);
     } else if (listener_find(q->http, bytes_str(a.name)) <
                WORKER_LISTENERS_MAX) {
-        request_error(q, 400, "ALREADY_EXISTS", "there is such a listener");
+        request_error(q, 400, "ALREADY_EXISTS", "listener %s already exists",
+                      a.name);
     } else if (free_place(q->http) == WORKER_LISTENERS_MAX) {
-        request_error(q, 400, "EXCEED_LIMIT", "at most %u listeners",
+        request_error(q, 400, "EXCEED_LIMIT", "limit of %u listeners reached",
                       WORKER_LISTENERS_MAX);
     } else {
         store(q, a.name, q->body, stored);
@@ -273,8 +274,9 @@ void api_listeners_remove(struct request *q)
         listener_not_found(q);
     } else if (i < listeners_of_file(q->http)) {
         request_error(q, 400, "BAD_REQUEST",
-                      "it belongs to the node's file: take it out there, or "
-                      "stop it until the node ends");
+                      "listener \"%s\" is defined in the configuration file; "
+                      "remove it there, or stop it until the next restart",
+                      PARAMETER_TEXT(q, 0));
     } else {
         store(q, q->http->listeners->v[i].spec.name, NULL, stored);
     }

@@ -48,15 +48,18 @@ static void fail(struct request *q, int status)
 {
     switch (status) {
     case 404:
-        request_error(q, 404, "NOT_FOUND", "there is no such route");
+        request_error(q, 404, "NOT_FOUND",
+                      "plugin \"%s\" is not loaded, or has no such route",
+                      PARAMETER_TEXT(q, 0));
         break;
     case 503:
-        request_error(q, 503, "SERVICE_UNAVAILABLE", "plugins are busy");
+        request_error(q, 503, "SERVICE_UNAVAILABLE",
+                      "too many plugin requests are in progress; retry");
         break;
     default:
         request_error(q, status,
                       status < 500 ? "BAD_REQUEST" : "INTERNAL_ERROR",
-                      "the plugin answered %d", status);
+                      "the plugin failed with status %d", status);
     }
 }
 

@@ -113,7 +113,7 @@ Test(reply, a_time_has_three_forms)
     cr_assert_eq(time_of(json_string("2026-01-02T03:04:05Z")), 1767323045000);
     cr_assert_eq(time_of(json_integer(1767323045)), 1767323045000);
     cr_assert_eq(time_of(json_string("infinity")), 1, "as it was");
-    cr_assert_eq(time_of(json_string("1767323045")), 0);
+    cr_assert_eq(time_of(json_string("1767323045")), 1767323045000);
     cr_assert_eq(time_of(json_string("1970-01-01T00:00:00Z")), 0, "not never");
     cr_assert_eq(time_of(json_integer(0)), 0);
     cr_assert_eq(time_of(json_null()), 0);

@@ -69,21 +69,32 @@ Test(text, ids_have_at_most_16_hexadecimal_digits)
     cr_assert_not(text_hex(view(""), &id));
 }
 
-Test(text, times_are_rfc3339_or_milliseconds)
+#define NOW_MS UINT64_C(1700000000000)
+
+/* 0 if the text is refused. */
+static uint64_t time_of(const char *text)
 {
-    uint64_t ms;
-    cr_assert(text_time(view("1700000000000"), &ms) &&
-              ms == UINT64_C(1700000000000));
-    cr_assert(text_time(view("2023-11-14T22:13:20Z"), &ms) &&
-              ms == UINT64_C(1700000000000));
-    cr_assert(text_time(view("2023-11-14T22:13:20.125Z"), &ms) &&
-              ms == UINT64_C(1700000000125));
-    cr_assert(text_time(view("2023-11-15T00:13:20.5+02:00"), &ms) &&
-              ms == UINT64_C(1700000000500));
-    cr_assert_not(text_time(view("2023-11-14"), &ms));
-    cr_assert_not(text_time(view("2023-13-14T22:13:20Z"), &ms));
-    cr_assert_not(text_time(view("2023-11-14T22:13:20"), &ms));
-    cr_assert_not(text_time(view("yesterday"), &ms));
+    char error[UNITS_ERROR_SIZE];
+    uint64_t ms = 0;
+    (void)text_parse_time(view(text), NOW_MS, &ms, error);
+    return ms;
+}
+
+Test(text, times_survive_a_query_string)
+{
+    cr_assert_eq(time_of("1700000000000"), NOW_MS);
+    cr_assert_eq(time_of("1700000000"), NOW_MS);
+    cr_assert_eq(time_of("2023-11-14T22:13:20.125Z"), NOW_MS + 125);
+    cr_assert_eq(time_of("2023-11-15T00:13:20.5+02:00"), NOW_MS + 500);
+    cr_assert_eq(time_of("2023-11-15T00:13:20.5 02:00"), NOW_MS + 500);
+    cr_assert_eq(time_of("2023-11-14 22:13"), NOW_MS - 20000);
+    cr_assert_eq(time_of("+900"), NOW_MS + 900000);
+    cr_assert_eq(time_of(" 900"), NOW_MS + 900000);
+    cr_assert_eq(time_of(" 15m"), NOW_MS + 900000);
+    cr_assert_eq(time_of("900"), 0);
+    cr_assert_eq(time_of("2023-02-31T22:13:20Z"), 0);
+    cr_assert_eq(time_of("yesterday"), 0);
+    cr_assert_eq(time_of(""), 0);
 }
 
 Test(text, query_strings_are_taken_apart)

@@ -104,6 +104,16 @@ static bool client_fits(struct client_filter f)
     return client_filter_fits(&f, &s);
 }
 
+static bool client_matches(const char *text)
+{
+    struct query query = {0};
+    cr_assert(query_parse(&query, bytes_str(text)));
+    bool matches =
+        client_fits((struct client_filter){.query = &query, .by_name = true});
+    query_close(&query);
+    return matches;
+}
+
 Test(subs, clients_are_chosen_too)
 {
     cr_assert(client_fits((struct client_filter){0}));
@@ -111,10 +121,8 @@ Test(subs, clients_are_chosen_too)
         (struct client_filter){.like_client_id = bytes_str("sor-")}));
     cr_assert_not(
         client_fits((struct client_filter){.like_client_id = bytes_str("x")}));
-    cr_assert(
-        client_fits((struct client_filter){.username = bytes_str("bob")}));
-    cr_assert_not(
-        client_fits((struct client_filter){.username = bytes_str("bo")}));
+    cr_assert(client_matches("username=ann&username=bob"));
+    cr_assert_not(client_matches("username=bo"));
     cr_assert_not(client_fits((struct client_filter){
         .by_state = true, .state = CLIENT_DISCONNECTED}));
     cr_assert(client_fits(

@@ -85,7 +85,8 @@ Test(listener_spec, the_rest_is_as_with_one_of_the_file)
     cr_assert_eq(most(json_string("infinity")), 0);
     cr_assert_eq(most(json_integer(0)), -1);
     cr_assert_eq(most(json_integer(1LL << 32)), -1, "not infinity");
-    cr_assert_eq(most(json_string("7")), -1);
+    cr_assert_eq(most(json_string("7")), 7);
+    cr_assert_eq(most(json_string("seven")), -1);
     config.listeners[1].tls.enabled = true;
     cr_assert_null(take(&s, "ssl", json_integer(1884)));
     cr_assert_not_null(take(&s, "tcp", json_integer(1884)));
