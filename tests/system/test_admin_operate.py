@@ -39,14 +39,14 @@ class LeaveTest(unittest.TestCase):
         with Cluster(3) as c:
             gone, other = c.followers()
             told = control(other, "cluster", "leave", str(gone.number))
-            self.assertIn("it has left", told)
+            self.assertIn("has left", told)
             self.assertNotIn(gone.number, self.members(other))
 
     def test_a_node_can_be_told_itself(self):
         with Cluster(3) as c:
             gone, other = c.followers()
             told = control(gone, "cluster", "leave", str(gone.number))
-            self.assertIn("it has left", told)
+            self.assertIn("has left", told)
             wait_until(lambda: gone.number not in self.members(other), 5,
                        "the others know it")
 
@@ -284,7 +284,7 @@ class OperateTest(unittest.TestCase):
         self.assertEqual((left["node"], left["stats"]["initial_connected"]),
                          (name, 30))
         wait_until(lambda: self.expect(200, a, "GET", "/load_rebalance/status")
-                   ["state"] == "prohibiting", 5, "nobody is left")
+                   ["state"] == "prohibiting", 5, "no clients remain")
         a.terminate()
         self.assertEqual(self.expect(
             200, b, "GET", "/load_rebalance/global_status")["unanswered"],
@@ -327,7 +327,7 @@ class OperateTest(unittest.TestCase):
         stays = mqtt.Client(b.mqtt, "stays")
         self.assertIn("rate=", control(b, "evacuation", "start", name,
                                        "rate=fast", code=2))
-        self.assertIn("nobody is left", control(
+        self.assertIn("no clients remain", control(
             self.nodes[2], "evacuation", "start", name, "rate=100"))
         with self.assertRaises((mqtt.Closed, OSError)):
             stays.ping()
@@ -434,14 +434,14 @@ class IncompleteTest(unittest.TestCase):
             whole = file.read_bytes()
             for size in (0, len(whole) // 2, len(whole) - 1):
                 node = self.sends(b"HTTP/1.0 200 OK\r\n\r\n" + whole[:size])
-                self.assertIn("the end is missing",
-                              control(node, "backup", file, code=1))
+                self.assertIn("the backup is incomplete",
+                              control(node, "backup", "--force", file, code=1))
                 self.assertEqual(file.read_bytes(), whole)
 
     def test_an_evacuation_is_not_stopped_by_silence(self):
         for rows, told, code in (
-                ([{"node": "n", "state": "prohibiting"}], "nobody is left", 0),
-                ([], "it was stopped", 1)):
+                ([{"node": "n", "state": "prohibiting"}], "no clients remain", 0),
+                ([], "was stopped", 1)):
             answers = [{}, {"evacuations": [], "unanswered": ["n"]},
                        {"evacuations": rows, "unanswered": ["other"]}]
             node = self.serve(lambda request: (200, answers.pop(0)))

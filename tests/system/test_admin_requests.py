@@ -84,7 +84,8 @@ class RequestTest(ApiCase):
             message = reader.message()
             self.assertEqual((message.payload, message.qos), (payload, qos))
         self.call(404, "GET", "/mqtt/retainer/message/t%2F1")
-        for fields, text in (({"encoding": "hex"}, '"hex"'), ({"payloadEncoding": "base64"}, "mean"),
+        for fields, text in (({"encoding": "hex"}, '"hex"'),
+                             ({"payloadEncoding": "base64"}, "did you mean"),
                              ({"retained": True}, "retained"), ({"qos": 3}, "3 for qos")):
             self.refused(text, "POST", "/publish", dict(fields, topic="t/1", payload="x"))
 
