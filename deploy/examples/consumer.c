@@ -58,5 +58,5 @@ int main(int argc, char **argv)
     while (MQTTClient_isConnected(client)) {
         sleep(1);
     }
-    return 1; /* whoever started this starts it again */
+    return 1; /* let a supervisor restart the program */
 }

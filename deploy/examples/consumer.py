@@ -36,6 +36,6 @@ host, port, name = sys.argv[1:]
 client = mqtt.Client(name, clean_session=False)
 client.on_connect = on_connect
 client.on_message = on_message
-# Nothing else happens while a message is worked on: longer than any takes.
+# The keep alive must exceed the longest job: nothing is read during one.
 client.connect(host, int(port), keepalive=600)
 client.loop_forever()
