@@ -1,6 +1,5 @@
-# Refuses library versions that would compile, or nearly so, but not work.
+# Refuses libraft versions that would compile, but not work.
 include(CheckCSourceRuns)
-include(CheckSymbolExists)
 include(CMakePushCheckState)
 
 # libraft 0.15, Debian 12's own, commits entries of older terms by counting
@@ -27,15 +26,4 @@ if(NOT CMAKE_CROSSCOMPILING OR CMAKE_CROSSCOMPILING_EMULATOR)
       "not have that release's memory ownership rules; it is probably a "
       "development version. Install the release 0.22.1.")
   endif()
-endif()
-
-cmake_push_check_state(RESET)
-set(CMAKE_REQUIRED_LIBRARIES PkgConfig::JWT)
-check_symbol_exists(jwt_decode jwt.h JWT_HAS_DECODE)
-cmake_pop_check_state()
-if(NOT JWT_HAS_DECODE)
-  unset(JWT_HAS_DECODE CACHE)
-  message(FATAL_ERROR
-    "libjwt ${JWT_VERSION} has no jwt_decode(); version 3 replaced that API. "
-    "Install libjwt 1 (libjwt-dev in Debian 12 and 13).")
 endif()

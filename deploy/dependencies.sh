@@ -13,10 +13,10 @@ set -euo pipefail
 
 build_packages=(cmake make gcc libc6-dev pkg-config libevent-dev liblmdb-dev
     libssl-dev libjansson-dev libargon2-dev libwslay-dev libjemalloc-dev
-    libcurl4-openssl-dev libjose-dev libjwt-dev libpcre2-dev libcrypt-dev
+    libcurl4-openssl-dev libjose-dev libpcre2-dev libcrypt-dev
     openssl mosquitto-clients curl ca-certificates)
 package_packages=(dpkg-dev file)
-test_packages=("${package_packages[@]}" ninja-build lld libcriterion-dev git
+test_packages=("${package_packages[@]}" ninja-build lld libcriterion-dev libjwt-dev git
     python3 iproute2
     procps python3-yaml python3-jsonschema shellcheck systemd man-db valgrind
     python3-paho-mqtt libpaho-mqtt-dev node-mqtt nodejs libmqtt-client-java

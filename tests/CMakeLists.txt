@@ -2,6 +2,8 @@
 # with its room. Criterion cannot run under ThreadSanitizer; race/ holds plain
 # programs for that.
 find_library(CRITERION_LIBRARY criterion REQUIRED)
+# Version 3 has another API.
+pkg_check_modules(JWT REQUIRED IMPORTED_TARGET libjwt<3)
 
 # There are hundreds of test programs, and lld links them several times faster.
 include(CheckLinkerFlag)
