@@ -117,10 +117,6 @@ void exchange_free(struct inbox_item *item)
         return;
     }
     assert(item->type != EXCHANGE_CALL);
-    if (item->type == EXCHANGE_REPLAY) {
-        replay_free(AS(exchange_replay, item));
-        return;
-    }
     switch ((enum exchange_type)item->type) {
     case EXCHANGE_BATCH:
         batch_free(AS(exchange_batch, item));
@@ -130,6 +126,9 @@ void exchange_free(struct inbox_item *item)
         return;
     case EXCHANGE_SUBSCRIBE:
         subscribe_free(AS(exchange_subscribe, item));
+        return;
+    case EXCHANGE_REPLAY:
+        replay_free(AS(exchange_replay, item));
         return;
     case EXCHANGE_OPENED:
         opened_free(AS(exchange_opened, item));

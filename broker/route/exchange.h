@@ -29,6 +29,7 @@ enum exchange_type {
     EXCHANGE_SUBSCRIBE, /* exchange_subscribe, returns */
     EXCHANGE_APPLIED,   /* exchange_applied, returns when applied >= index */
     EXCHANGE_LINK_DOWN, /* exchange_node, given: no mesh link for D */
+    EXCHANGE_REPLAY,    /* exchange_replay, given in both directions */
     /* cluster thread -> worker */
     EXCHANGE_OPENED = 32, /* exchange_opened, given */
     EXCHANGE_CLOSE,       /* exchange_close, given */
@@ -47,9 +48,6 @@ enum exchange_type {
     EXCHANGE_CALL = 96, /* exchange_call, returns if reply_to is set */
     EXCHANGE_ACCESS,    /* exchange_access, given: to a worker */
 };
-
-/* exchange_replay, given in both directions */
-#define EXCHANGE_REPLAY 6
 
 /* ---- commands for the log */
 /* Commands PUBLISH, RELEASE, ACK encoded one behind the other; always through
