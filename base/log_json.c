@@ -104,7 +104,7 @@ static bool is_integer(const char *conversion, struct bytes value)
     char type = conversion[1 + strspn(conversion + 1, "hlzj")];
     size_t sign = value.p[0] == '-';
     size_t digits = strspn((const char *)value.p + sign, "0123456789");
-    return (type == 'd' || type == 'u') && digits > 0 &&
+    return (type == 'd' || type == 'u') && digits > 0 && digits <= 20 &&
            sign + digits == value.len && (digits == 1 || value.p[sign] != '0');
 }
 

@@ -14,7 +14,7 @@ static void slab_add(struct pages *p)
     char *slab = mmap(NULL, SLAB_SIZE, PROT_READ | PROT_WRITE,
                       MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     if (slab == MAP_FAILED) {
-        fatal("mem", "out of memory, size=%zu", SLAB_SIZE);
+        fatal("mem", "out of memory, bytes=%zu", SLAB_SIZE);
     }
     p->slabs =
         mem_grow(p->slabs, &p->slab_cap, p->slab_count + 1, sizeof(void *));
