@@ -31,6 +31,8 @@
 
 _Static_assert(CONFIG_PACKET_SIZE_MAX + (512u << 10) < CLUSTER_ENTRY_BYTES_MAX,
                "the largest packet and a batch fit into a log entry");
+_Static_assert(CONFIG_LISTENERS_MAX < WORKER_LISTENERS_MAX,
+               "the API can add listeners to those of the file");
 
 /* What a reload replaces as a whole. */
 struct settings {
@@ -103,8 +105,10 @@ static int open_tls(struct settings *s, unsigned i,
         return rc;
     }
     assert(before != NULL && before->tls[i] != NULL);
-    log_warning("config", "listener %s goes on without its files: %s", l->name,
-                error);
+    log_warning("config",
+                "cannot reload the TLS files of listener=%s; using the "
+                "previous ones: %s",
+                l->name, error);
     if (l->tls.psk_hint == NULL) {
         s->tls[i] = tls_context_ref(before->tls[i]);
         return 0;
@@ -176,8 +180,8 @@ static int read_secret(const char *path, char *out, char *error)
     out[n] = '\0';
     if (n < 16) {
         snprintf(error, 256,
-                 "cluster_secret_file %s holds fewer than 16 characters: put a "
-                 "long random text there, the same on every node",
+                 "cluster_secret_file %s is shorter than 16 characters; use a "
+                 "long random string, the same on every node",
                  path);
         return ERR_INVALID;
     }
@@ -253,6 +257,10 @@ static int open_replica(struct broker *b, char *error)
         .retained_bytes_max = cfg->retained_bytes_max,
         .shared_queue_max = cfg->shared_queue_max,
         .clients_max = cfg->clients_max,
+        .queue_memory_max = cfg->queue_memory_max,
+        .queue_disk_max = cfg->queue_disk_max,
+        .backlog_bytes_max = cfg->backlog_bytes_max,
+        .queue_head_max = cfg->queue_head_max,
         .groups = cfg->groups,
         .group_count = cfg->group_count,
         .access = b->settings->access,
@@ -281,6 +289,7 @@ static void create_worker(struct broker *b, unsigned n)
         .access = access_table(settings->access),
         .cluster = replica_inbox(b->replica),
         .lease = replica_lease(b->replica),
+        .paused = cluster_paused(replica_cluster(b->replica)),
         .time_offset = replica_time_offset(b->replica),
         .retained_count = replica_retained(b->replica),
         .alone = cluster_alone(replica_cluster(b->replica)),
@@ -514,11 +523,12 @@ static void share_settings(struct broker *b, struct settings *s)
             dictionary_get(&b->shared, bytes_str(name), copy_value, &value);
         if (set && config_share(&s->shared, bytes_str(name), buf_bytes(&value),
                                 error) != 0) {
-            log_warning("config", "what the cluster sets cannot be used: %s",
-                        error);
+            log_warning("config",
+                        "ignoring an invalid cluster-wide setting: %s", error);
         } else if (set) {
-            log_info("config", "%s is %.*s in the cluster", name,
-                     (int)value.len, (const char *)value.data);
+            log_info("config",
+                     "applied a cluster-wide setting option=%s value=%.*s",
+                     name, (int)value.len, (const char *)value.data);
         }
         buf_close(&value);
     }

@@ -79,15 +79,14 @@ static void remind(void *ctx, const struct expiry *e)
     const char *name = e->name;
     if (left_s <= 0) {
         log_error("tls",
-                  "the certificate in %s is out of date: who checks it does "
-                  "not connect. Renew it and reload",
+                  "the certificate in %s has expired, so peers that verify it "
+                  "cannot connect; renew it and reload",
                   LOG_TEXT(name, strlen(name)));
     } else if (left_s < CERTIFICATES_REMIND_DAYS * EXPIRY_DAY_S) {
-        log_warning("tls",
-                    "the certificate in %s ends in %lld days: renew it and "
-                    "reload",
-                    LOG_TEXT(name, strlen(name)),
-                    (long long)(left_s / EXPIRY_DAY_S));
+        log_warning(
+            "tls",
+            "the certificate in %s expires in %lld days; renew it and reload",
+            LOG_TEXT(name, strlen(name)), (long long)(left_s / EXPIRY_DAY_S));
     }
 }
 

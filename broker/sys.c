@@ -1,14 +1,16 @@
 #include "broker/sys.h"
 
+#include "base/budget.h"
 #include "base/clock.h"
 #include "base/counter.h"
+#include "base/discard.h"
 #include "base/mem.h"
 #include "base/thread.h"
+#include "broker/log_topic.h"
 #include "broker/net/worker.h"
 #include "broker/session/system.h"
 
 #include <inttypes.h>
-#include <malloc.h>
 #include <math.h>
 #include <stdarg.h>
 #include <stdatomic.h>
@@ -18,6 +20,7 @@
 
 #define SYS_TOPICS_MAX 512u
 #define SYS_TEXT_MAX   64u
+#define SYS_POLL_MS    250u /* for log lines and discard reports */
 
 /* One topic and what it said last. */
 struct value {
@@ -246,8 +249,7 @@ static void say_store(struct sys *s)
 
 static void say_heap(struct sys *s)
 {
-    struct mallinfo2 heap = mallinfo2();
-    uint64_t now = heap.uordblks + heap.hblkhd;
+    uint64_t now = budget_used();
     s->heap_max = now > s->heap_max ? now : s->heap_max;
     say_number(s, "heap/current", now);
     say_number(s, "heap/maximum", s->heap_max);
@@ -428,29 +430,57 @@ static void round_all(struct sys *s, bool named)
     }
 }
 
-/* Until the next round, or a word from outside. Rounds are aligned to whole
- * intervals of the clock. */
-static int wait_ms(struct sys *s)
+/* ---- log_dest topic */
+struct log_call {
+    struct sys_call base;
+    struct message *lines[LOG_TOPIC_LINES_MAX + 1];
+    size_t count;
+};
+
+static void publish_lines(void *owner, struct exchange_call *call)
 {
-    uint64_t interval_ms =
-        (uint64_t)atomic_load_explicit(&s->interval_s, memory_order_relaxed) *
-        1000;
-    if (interval_ms == 0) {
-        return -1;
+    struct log_call *c = container_of(call, struct log_call, base.call);
+    for (size_t i = 0; i < c->count; i++) {
+        session_host_system_publish(worker_sessions(owner), c->lines[i], false);
     }
-    return (int)(interval_ms - clock_boot_ms() % interval_ms);
 }
 
+static void publish_log(struct sys *s)
+{
+    struct log_call c;
+    c.count = log_topic_take(c.lines);
+    if (c.count > 0) {
+        post(s, &c.base, worker_inbox(s->opt.workers[0]), publish_lines);
+        wait_for_calls(s);
+    }
+    for (size_t i = 0; i < c.count; i++) {
+        message_unref(c.lines[i]);
+    }
+}
+
+/* Rounds are aligned to whole intervals of the clock. A new interval starts
+ * with a round at once. */
 static void run(void *arg)
 {
     struct sys *s = arg;
     bool named = false;
+    uint64_t interval_ms = 0;
+    uint64_t due_ms = 0;
     while (!s->stopping) {
-        if (atomic_load_explicit(&s->interval_s, memory_order_relaxed) > 0) {
+        uint64_t before_ms = interval_ms;
+        interval_ms =
+            UINT64_C(1000) *
+            atomic_load_explicit(&s->interval_s, memory_order_relaxed);
+        if (interval_ms > 0 &&
+            (interval_ms != before_ms || clock_boot_ms() >= due_ms)) {
             round_all(s, named);
             named = true;
+            due_ms = (clock_boot_ms() / interval_ms + 1) * interval_ms;
         }
-        (void)inbox_wait(s->inbox, wait_ms(s));
+        discard_flush();
+        publish_log(s);
+        (void)inbox_wait(s->inbox,
+                         (int)(SYS_POLL_MS - clock_boot_ms() % SYS_POLL_MS));
     }
 }
 

@@ -3,6 +3,7 @@
 #include "admin/avocetd/notify.h"
 #include "admin/avocetd/offline.h"
 #include "admin/avocetd/password.h"
+#include "admin/avocetd/preflight.h"
 #include "admin/avocetd/user.h"
 #include "admin/http/http.h"
 #include "base/counter.h"
@@ -11,6 +12,7 @@
 #include "base/mem.h"
 #include "broker/broker.h"
 #include "broker/certificates.h"
+#include "broker/log_topic.h"
 
 #include <errno.h>
 #include <getopt.h>
@@ -36,23 +38,34 @@ struct arguments {
 
 static void usage(FILE *out)
 {
-    fputs("usage: avocetd [--config FILE] [--test-config | --rejoin |\n"
-          "               --recover | --restore FILE] [--yes] [--version]\n"
-          "\n"
-          "  -c, --config FILE   configuration in mosquitto.conf's syntax\n"
-          "      --test-config   check the configuration and exit\n"
-          "      --version       print the version and exit\n"
-          "\n"
-          "While the node does not run:\n"
-          "      --rejoin        delete its data; the other nodes send theirs\n"
-          "      --recover       the majority is lost for good: go on alone\n"
-          "      --restore FILE  begin a new cluster with a backup\n"
-          "      --yes           do not ask before\n"
-          "\n"
-          "SIGTERM and SIGINT stop it gracefully, SIGHUP reads the\n"
-          "configuration again, SIGUSR1 and SIGRTMIN open the log file\n"
-          "again. It stays in the foreground.\n",
-          out);
+    fputs(
+        "Usage: avocetd [--config FILE] [ACTION]\n"
+        "\n"
+        "Runs one node of the Avocet MQTT broker in the foreground.\n"
+        "\n"
+        "Options:\n"
+        "  -c, --config FILE   configuration file in mosquitto.conf syntax;\n"
+        "                      without it, listen on 127.0.0.1:1883\n"
+        "      --test-config   check the configuration and exit\n"
+        "      --version       print the version and exit\n"
+        "  -h, --help          print this help and exit\n"
+        "\n"
+        "Offline actions (stop the node first):\n"
+        "      --rejoin        delete this node's data, so that it copies the\n"
+        "                      state from the other nodes when it starts\n"
+        "      --recover       form a one-node cluster from this node's data,\n"
+        "                      after the majority is permanently lost\n"
+        "      --restore FILE  start a new cluster from a backup (-: stdin)\n"
+        "      --compact       return unused disk space to the file system\n"
+        "      --yes           do not ask for confirmation\n"
+        "\n"
+        "Signals:\n"
+        "  SIGTERM, SIGINT     shut down gracefully\n"
+        "  SIGHUP              reload the configuration, reopen the log file\n"
+        "  SIGUSR1, SIGRTMIN   reopen the log file\n"
+        "\n"
+        "See avocetd(8) and avocet.conf(5).\n",
+        out);
 }
 
 /* Returns -1 to go on, else the exit status. */
@@ -64,6 +77,7 @@ static int parse_arguments(int argc, char **argv, struct arguments *out)
         {"rejoin", no_argument, NULL, 'j'},
         {"recover", no_argument, NULL, 'r'},
         {"restore", required_argument, NULL, 'b'},
+        {"compact", no_argument, NULL, 'p'},
         {"yes", no_argument, NULL, 'y'},
         {"version", no_argument, NULL, 'v'},
         {"help", no_argument, NULL, 'h'},
@@ -86,6 +100,9 @@ static int parse_arguments(int argc, char **argv, struct arguments *out)
         case 'b':
             out->offline.task = OFFLINE_RESTORE;
             out->offline.file = optarg;
+            break;
+        case 'p':
+            out->offline.task = OFFLINE_COMPACT;
             break;
         case 'y':
             out->offline.yes = true;
@@ -113,8 +130,8 @@ static int parse_arguments(int argc, char **argv, struct arguments *out)
 static void on_bus_error(int sig)
 {
     static const char text[] =
-        "avocetd: the data cannot be read: the disk fails, or a store is "
-        "damaged. Check the disk, and run avocetd --rejoin to get everything "
+        "avocetd: the data cannot be read: the disk is failing or the store is "
+        "corrupt. Check the disk, then run avocetd --rejoin to copy the state "
         "from the other nodes, or restore a backup\n";
     ssize_t ignored = write(STDERR_FILENO, text, sizeof text - 1);
     (void)ignored;
@@ -157,18 +174,36 @@ static void log_sentences(char *text, enum log_level otherwise)
     }
 }
 
-static int open_log(const struct config *cfg)
+static struct log_options log_options_of(const struct config *cfg)
 {
-    struct log_options opt = {.mask = cfg->log_mask,
-                              .timestamp = cfg->log_timestamp,
-                              .format = cfg->log_timestamp_format,
-                              .node = cfg->node_name,
-                              .to_stderr = cfg->log_stderr,
-                              .to_stdout = cfg->log_stdout,
-                              .file = cfg->log_file,
-                              .to_syslog = cfg->log_syslog,
-                              .facility = cfg->log_facility};
-    return log_open(&opt);
+    return (struct log_options){.mask = cfg->log_mask,
+                                .timestamp = cfg->log_timestamp,
+                                .format = cfg->log_timestamp_format,
+                                .node = cfg->node_name,
+                                .to_stderr = cfg->log_stderr,
+                                .to_stdout = cfg->log_stdout,
+                                .file = cfg->log_file,
+                                .to_syslog = cfg->log_syslog,
+                                .facility = cfg->log_facility,
+                                .json = cfg->log_json,
+                                .tap = cfg->log_topic ? log_topic_add : NULL};
+}
+
+/* As in Mosquitto, a log file that cannot be opened does not stop the start. */
+static void start_log(const struct config *cfg)
+{
+    struct log_options opt = log_options_of(cfg);
+    if (log_open(&opt) == 0) {
+        return;
+    }
+    int reason = errno;
+    opt.file = NULL;
+    opt.to_stderr = true;
+    opt.mask |= LOG_MASK(LOG_LEVEL_ERROR);
+    (void)log_open(&opt); /* only a file can fail */
+    log_error("config",
+              "log_dest file cannot be opened; logging to stderr instead: %s",
+              strerror(reason));
 }
 
 static void raise_descriptor_limit(void)
@@ -189,8 +224,8 @@ static int write_pid_file(const char *path)
     }
     if (f == NULL || fprintf(f, "%ld\n", (long)getpid()) < 0 ||
         fclose(f) != 0) {
-        fprintf(stderr, "avocetd: pid_file %s cannot be written: %s\n", path,
-                strerror(errno));
+        log_error("avocetd", "pid_file %s cannot be written: %s", path,
+                  strerror(errno));
         return ERR_IO;
     }
     return 0;
@@ -304,10 +339,11 @@ static void follow(const struct serving *s, const struct config *file)
     if (s->http != NULL) {
         http_set_config(s->http, file);
     }
-    if (open_log(broker_config_now(s->broker)) != 0) {
+    struct log_options opt = log_options_of(broker_config_now(s->broker));
+    if (log_open(&opt) != 0) {
         log_error("config",
-                  "log_dest file cannot be opened, the log stays where it "
-                  "was: %s",
+                  "log_dest file cannot be opened; keeping the previous log "
+                  "destination: %s",
                   strerror(errno));
     }
 }
@@ -322,12 +358,16 @@ static void reload(const struct serving *s, const char *path,
         *last != NULL ? *last : broker_config(s->broker);
     if (load_again(s, path, running, fresh) != 0) {
         counter_add(COUNTER_RELOAD_FAILED, 1);
-        log_error("config", "the old configuration stays");
+        log_error("config",
+                  "reload failed; the previous configuration stays in use");
+        daemon_notify("STATUS=The last reload failed; the previous "
+                      "configuration is in use");
         drop(fresh);
         return;
     }
     drop(*last);
     *last = fresh;
+    daemon_notify("STATUS=");
     certificates_read(fresh);
     follow(s, fresh);
 }
@@ -349,8 +389,7 @@ static void on_shared(void)
 static void reopen_log(void)
 {
     if (log_reopen() != 0) {
-        log_error("config", "the log file cannot be opened again: %s",
-                  strerror(errno));
+        log_error("config", "cannot reopen the log file: %s", strerror(errno));
     }
 }
 
@@ -439,12 +478,7 @@ static int serve(const struct config *cfg, const char *path)
 /* What reading the file could not find. */
 static int test(const struct config *cfg)
 {
-    char error[256] = {0};
-    struct ssl_ctx_st *tls = NULL;
-    int rc = open_tls(cfg, &tls, error);
-    http_tls_close(tls);
-    if (rc != 0 || broker_check(cfg, error) != 0) {
-        fprintf(stderr, "%s\n", error);
+    if (!preflight_check(cfg)) {
         return STATUS_CONFIG;
     }
     puts("the configuration is valid");
@@ -470,11 +504,8 @@ int main(int argc, char **argv)
         status = test(&cfg);
     } else if (status == 0 && args.offline.task != OFFLINE_NONE) {
         status = daemon_offline(&cfg, &args.offline);
-    } else if (status == 0 && open_log(&cfg) != 0) {
-        fprintf(stderr, "avocetd: log_dest file cannot be opened: %s\n",
-                strerror(errno));
-        status = 1;
     } else if (status == 0) {
+        start_log(&cfg);
         log_sentences(text, LOG_LEVEL_WARNING);
         status = serve(&cfg, args.config);
     }

@@ -4,6 +4,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/rand.h"
+#include "base/text.h"
 #include "broker/config/config.h"
 
 #include <errno.h>
@@ -18,15 +19,28 @@
 /* The first line of a file. */
 static int read_password(const char *path, char *out)
 {
-    FILE *f = fopen(path, "re");
-    bool read = f != NULL && fgets(out, DAEMON_PASSWORD_SIZE, f) != NULL;
-    if (f != NULL) {
-        (void)fclose(f); /* read only */
+    uint8_t raw[4 * DAEMON_PASSWORD_SIZE];
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    ssize_t n = fd < 0 ? -1 : read(fd, raw, sizeof raw);
+    const char *reason = n < 0 ? strerror(errno) : "its first line is empty";
+    if (fd >= 0) {
+        (void)close(fd); /* read only */
     }
-    out[read ? strcspn(out, "\r\n") : 0] = '\0';
+    struct buf text = {0};
+    (void)buf_reserve(&text,
+                      2 * sizeof raw); /* never moves, so it can be wiped */
+    /* Only the first line matters, and the read may end inside a character. */
+    (void)text_decode_file(&text, bytes_of(raw, n < 0 ? 0 : (size_t)n));
+    buf_add_u8(&text, 0);
+    const char *line = (const char *)text.data;
+    (void)snprintf(out, DAEMON_PASSWORD_SIZE, "%.*s", (int)strcspn(line, "\n"),
+                   line);
+    explicit_bzero(raw, sizeof raw);
+    explicit_bzero(text.data, text.cap);
+    buf_close(&text);
     if (out[0] == '\0') {
-        log_error("admin", "no administrator's password can be read from %s",
-                  path);
+        log_error("admin", "cannot read the administrator password from %s: %s",
+                  path, reason);
         return ERR_IO;
     }
     return 0;
@@ -57,16 +71,15 @@ static int write_password(const char *path, const char *password)
     }
     mem_free(beside);
     if (!written) {
-        log_error("admin",
-                  "the administrator's password cannot be written to %s: %s",
+        log_error("admin", "cannot write the administrator password to %s: %s",
                   path, strerror(why));
         return ERR_IO;
     }
-    log_notice("admin",
-               "a first password of the user admin was made: it is in %s, and "
-               "good for setting another: avocetctl --password-file %s users "
-               "passwd admin",
-               path, path);
+    log_notice(
+        "admin",
+        "generated a one-time password for the user admin in %s; use it to set "
+        "a new one: avocetctl --password-file %s users passwd admin",
+        path, path);
     return 0;
 }
 

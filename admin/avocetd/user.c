@@ -69,12 +69,13 @@ int daemon_become_user(const char *user, const char *dir, const char *log)
     }
     const struct passwd *pw = getpwnam(user);
     if (pw == NULL) {
-        fprintf(stderr, "avocetd: there is no user '%s'\n", user);
+        fprintf(stderr, "avocetd: the user '%s' does not exist\n", user);
         return ERR_DENIED;
     }
     if (is_closed(dir) && !give(AT_FDCWD, dir, pw, 0)) {
-        fprintf(stderr, "avocetd: %s cannot be given to user '%s': %s\n", dir,
-                user, strerror(errno));
+        fprintf(stderr,
+                "avocetd: cannot change the owner of %s to user '%s': %s\n",
+                dir, user, strerror(errno));
         return ERR_DENIED;
     }
     if (log != NULL) {
@@ -83,7 +84,7 @@ int daemon_become_user(const char *user, const char *dir, const char *log)
     }
     if (initgroups(user, pw->pw_gid) != 0 || setgid(pw->pw_gid) != 0 ||
         setuid(pw->pw_uid) != 0) {
-        fprintf(stderr, "avocetd: cannot become user '%s': %s\n", user,
+        fprintf(stderr, "avocetd: cannot switch to user '%s': %s\n", user,
                 strerror(errno));
         return ERR_DENIED;
     }

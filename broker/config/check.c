@@ -54,13 +54,13 @@ static void check_member(struct check *k, size_t at)
     const struct config *c = k->config;
     const struct cluster_member *m = &c->members[at];
     if (find_member(c, m->id, at) != NULL) {
-        fail(k, nowhere, "cluster_node %llu is given twice",
+        fail(k, nowhere, "cluster_node %llu is defined twice",
              (unsigned long long)m->id);
         return;
     }
     for (size_t i = 0; i < at; i++) {
         if (strcmp(c->members[i].address, m->address) == 0) {
-            fail(k, nowhere, "cluster_node %llu and %llu have one address",
+            fail(k, nowhere, "cluster_node %llu and %llu have the same address",
                  (unsigned long long)c->members[i].id,
                  (unsigned long long)m->id);
             return;
@@ -77,7 +77,7 @@ static void check_together(struct check *k, const char *names,
         given += values[i] != NULL;
     }
     if (given != 0 && given != n) {
-        fail(k, nowhere, "%s must be given together", names);
+        fail(k, nowhere, "%s must be set together", names);
     }
 }
 
@@ -98,8 +98,8 @@ static void check_cluster(struct check *k)
     if (c->cluster_listener == NULL) {
         if (c->member_count > 0 || c->cluster_join) {
             fail(k, nowhere,
-                 "cluster_node and cluster_join need a "
-                 "cluster_listener HOST:PORT");
+                 "cluster_node and cluster_join require cluster_listener "
+                 "HOST:PORT");
         }
         return;
     }
@@ -109,8 +109,8 @@ static void check_cluster(struct check *k)
     if (!c->cluster_join &&
         find_member(c, c->node_id, c->member_count) == NULL) {
         fail(k, nowhere,
-             "node_id %llu is not among the cluster_node lines: list every "
-             "node of the first start, this one too, or set cluster_join true",
+             "node_id %llu has no cluster_node line; list all initial nodes, "
+             "including this one, or set cluster_join true",
              (unsigned long long)c->node_id);
     }
     if (c->lease_ms <= 2 * c->election_ms) {
@@ -126,6 +126,17 @@ static void check_cluster(struct check *k)
 
 /* ---- listeners */
 
+/* Two listeners may share a port on different address families or interfaces.
+ */
+static bool are_apart(const struct listener_options *a,
+                      const struct listener_options *b)
+{
+    bool families = a->family != 0 && b->family != 0 && a->family != b->family;
+    bool interfaces = a->interface != NULL && b->interface != NULL &&
+                      strcmp(a->interface, b->interface) != 0;
+    return a->port != 0 && (families || interfaces);
+}
+
 /* SO_REUSEPORT would let both bind, and clients would meet either. */
 static void check_twice(struct check *k, size_t i)
 {
@@ -133,9 +144,11 @@ static void check_twice(struct check *k, size_t i)
     const struct listener_options *a = &c->listeners[i];
     for (size_t j = 0; (a->port != 0 || a->address[0] == '/') && j < i; j++) {
         const struct listener_options *b = &c->listeners[j];
-        if (a->port == b->port && strcmp(a->address, b->address) == 0) {
+        if (a->port == b->port && strcmp(a->address, b->address) == 0 &&
+            !are_apart(a, b)) {
             fail(k, c->listener_lines[i],
-                 "this listener is given twice, the other is at %s:%u",
+                 "duplicate listener; the same port and address are used at "
+                 "%s:%u",
                  c->listener_lines[j].file, c->listener_lines[j].line);
         }
     }
@@ -147,13 +160,13 @@ static void check_certificates(struct check *k, struct config_origin at,
     bool authorities = tls->cafile != NULL || tls->capath != NULL;
     if (tls->certfile == NULL || tls->keyfile == NULL) {
         fail(k, at,
-             "this listener has options of TLS but no %s: TLS wants certfile "
+             "this listener has TLS options but no %s; TLS requires certfile "
              "and keyfile, or psk_hint",
              tls->certfile == NULL ? "certfile" : "keyfile");
     }
     if (!authorities && (tls->require_certificate || tls->crlfile != NULL)) {
         fail(k, at,
-             "%s wants cafile or capath, to check the clients' certificates",
+             "%s requires cafile or capath to verify client certificates",
              tls->require_certificate ? "require_certificate" : "crlfile");
     }
 }
@@ -162,15 +175,18 @@ static void check_psk(struct check *k, struct config_origin at,
                       const struct listener_options *l)
 {
     const struct tls_settings *tls = &l->tls;
-    if (tls->certfile != NULL || tls->keyfile != NULL || tls->cafile != NULL ||
-        tls->capath != NULL || tls->require_certificate ||
+    if (tls->certfile != NULL || tls->keyfile != NULL ||
+        tls->require_certificate || tls->crlfile != NULL ||
         tls->name_count > 0) {
+        check_certificates(k, at, tls);
+    }
+    if (tls->certfile != NULL && tls->identity != TLS_IDENTITY_NONE) {
         fail(k, at,
-             "this listener has psk_hint and certificates: give one of the "
-             "two, or two listeners");
+             "a listener with both psk_hint and certfile cannot take user "
+             "names from TLS; use two listeners");
     }
     if (k->config->realms[l->policy.realm].plugin_count == 0) {
-        fail(k, at, "psk_hint wants psk_file, or a plugin that has the keys");
+        fail(k, at, "psk_hint requires psk_file or a PSK plugin");
     }
 }
 
@@ -180,14 +196,14 @@ static void check_identity(struct check *k, struct config_origin at,
     bool certificates = tls->enabled && tls->require_certificate;
     if (tls->identity == TLS_IDENTITY_SUBJECT && !certificates) {
         fail(k, at,
-             "use_subject_as_username wants certfile and "
+             "use_subject_as_username requires certfile and "
              "require_certificate true");
     }
     if (tls->identity == TLS_IDENTITY_NAME && !certificates &&
         tls->psk_hint == NULL) {
         fail(k, at,
-             "use_identity_as_username wants certfile and require_certificate "
-             "true, psk_hint, or enable_proxy_protocol 2");
+             "use_identity_as_username requires certfile and "
+             "require_certificate true, psk_hint, or enable_proxy_protocol 2");
     }
 }
 
@@ -204,11 +220,11 @@ static void check_listener(struct check *k, size_t i)
     check_identity(k, at, &l->tls);
     if (l->proxy_requires_tls && l->proxy != 2) {
         fail(k, at,
-             "proxy_protocol_v2_require_tls wants enable_proxy_protocol 2");
+             "proxy_protocol_v2_require_tls requires enable_proxy_protocol 2");
     }
     if (l->protocol != LISTENER_WEBSOCKETS &&
         (l->ws_path != NULL || l->ws_origins != NULL)) {
-        fail(k, at, "%s wants protocol websockets",
+        fail(k, at, "%s requires protocol websockets",
              l->ws_path != NULL ? "websockets_path" : "websockets_origin");
     }
 }
@@ -220,15 +236,16 @@ static void check_file(struct check *k, const struct config_file *f)
     bool there = stat(f->path, &st) == 0;
     if (there && f->directory != S_ISDIR(st.st_mode)) {
         fail(k, f->at, "%s: %s is %s directory", f->option, f->shown,
-             f->directory ? "no" : "a");
+             f->directory ? "not a" : "a");
     } else if (!there || access(f->path, f->directory ? R_OK | X_OK : R_OK)) {
         fail(k, f->at, "%s: %s cannot be read: %s", f->option, f->shown,
              strerror(errno));
     } else if (f->secret && (st.st_mode & S_IROTH) != 0) {
         say_where(k, f->at);
-        fprintf(k->errors,
-                "warning: %s: %s can be read by everybody on this machine\n",
-                f->option, f->shown);
+        fprintf(
+            k->errors,
+            "warning: %s: %s is world-readable; restrict it with chmod o-r\n",
+            f->option, f->shown);
     }
 }
 

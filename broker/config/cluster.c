@@ -8,19 +8,20 @@ void config_take_cluster_node(struct config_parser *p, char **words, size_t n)
     struct config *c = p->config;
     uint64_t id;
     if (n < 2) {
-        config_complain(p, "cluster_node wants ID HOST:PORT");
+        config_complain(p, "cluster_node requires ID HOST:PORT");
         return;
     }
     if (!config_parse_number(p, words[0], 1, CLUSTER_NODES_MAX, &id)) {
         return;
     }
     if (!config_address_ok(words[1])) {
-        config_complain(p, "cluster_node wants ID HOST:PORT, not '%s'",
+        config_complain(p, "cluster_node requires ID HOST:PORT, not '%s'",
                         config_show(p, words[1]));
         return;
     }
     if (c->member_count == CLUSTER_NODES_MAX) {
-        config_complain(p, "more than %u nodes", CLUSTER_NODES_MAX);
+        config_complain(p, "too many cluster_node lines; the limit is %u",
+                        CLUSTER_NODES_MAX);
         return;
     }
     struct cluster_member *m = &c->members[c->member_count++];
@@ -32,7 +33,7 @@ void config_take_delayed_expiry(struct config_parser *p, char **words, size_t n)
 {
     bool publish = strcmp(words[0], "publish") == 0;
     if (!publish && strcmp(words[0], "fire") != 0) {
-        config_complain(p, "delayed_expiry is publish or fire, not '%s'",
+        config_complain(p, "delayed_expiry must be publish or fire, not '%s'",
                         config_show(p, words[0]));
         return;
     }

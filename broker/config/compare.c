@@ -47,7 +47,6 @@ static size_t size_of(const struct config_option *o)
     case CONFIG_REST:
     case CONFIG_IGNORED:
     case CONFIG_WARNED:
-    case CONFIG_ONLY:
         break;
     }
     return 0;
@@ -86,13 +85,33 @@ static void option_keep(const struct config_option *o, struct config *fresh,
 /* ---- listeners */
 #define NONE SIZE_MAX
 
-/* The listener of `c` that binds to the same, or NONE. */
-static size_t find_listener(const struct config *c,
+static bool same_address(const struct listener_options *a,
+                         const struct listener_options *b)
+{
+    return a->port == b->port && strcmp(a->address, b->address) == 0;
+}
+
+static size_t count_address(const struct config *c,
                             const struct listener_options *l)
 {
+    size_t count = 0;
     for (size_t i = 0; i < c->listener_count; i++) {
-        if (c->listeners[i].port == l->port &&
-            strcmp(c->listeners[i].address, l->address) == 0) {
+        count += same_address(&c->listeners[i], l);
+    }
+    return count;
+}
+
+/* The listener of `c` that corresponds to `l` of `from`, or NONE. Listeners
+ * that share an address are told apart by family and interface. */
+static size_t find_listener(const struct config *c, const struct config *from,
+                            const struct listener_options *l)
+{
+    bool unique = count_address(c, l) == 1 && count_address(from, l) == 1;
+    for (size_t i = 0; i < c->listener_count; i++) {
+        const struct listener_options *other = &c->listeners[i];
+        if (same_address(other, l) &&
+            (unique || (other->family == l->family &&
+                        text_equal(other->interface, l->interface)))) {
             return i;
         }
     }
@@ -105,9 +124,10 @@ static void tell(struct comparison *k, const struct listener_options *l,
     if (same) {
         return;
     }
-    fprintf(k->warnings,
-            "listener %s: %s has changed: it takes effect at the next start\n",
-            l->name, option);
+    fprintf(
+        k->warnings,
+        "listener %s: %s has changed; restart the node to apply the change\n",
+        l->name, option);
     k->count++;
 }
 
@@ -125,7 +145,7 @@ static void compare_listener(struct comparison *k,
     tell(k, a, "proxy_protocol_v2_require_tls",
          a->proxy_requires_tls == b->proxy_requires_tls);
     tell(k, a, "socket_domain", a->family == b->family);
-    tell(k, a, "TLS, on or off,", a->tls.enabled == b->tls.enabled);
+    tell(k, a, "the use of TLS", a->tls.enabled == b->tls.enabled);
     tell(k, a, "websockets_origin", text_equal(a->ws_origins, b->ws_origins));
     tell(k, a, "websockets_path", text_equal(a->ws_path, b->ws_path));
 }
@@ -136,22 +156,22 @@ static void compare_listeners(struct comparison *k,
 {
     for (size_t i = 0; i < running->listener_count; i++) {
         const struct listener_options *l = &running->listeners[i];
-        size_t at = find_listener(fresh, l);
+        size_t at = find_listener(fresh, running, l);
         if (at != NONE) {
             compare_listener(k, l, &fresh->listeners[at]);
             continue;
         }
         fprintf(k->warnings,
-                "listener %s is gone: it goes on as it was until the next "
-                "start\n",
+                "listener %s was removed; it stays open with its previous "
+                "settings until the node restarts\n",
                 l->name);
         k->count++;
     }
     for (size_t i = 0; i < fresh->listener_count; i++) {
         const struct listener_options *l = &fresh->listeners[i];
-        if (find_listener(running, l) == NONE) {
+        if (find_listener(running, fresh, l) == NONE) {
             fprintf(k->warnings,
-                    "listener %s is new: it is opened at the next start\n",
+                    "listener %s was added; restart the node to open it\n",
                     l->name);
             k->count++;
         }
@@ -193,7 +213,7 @@ static const struct own_tls own_tls[] = {
       offsetof(struct config, cluster_keyfile),
       offsetof(struct config, cluster_cafile)},
      3},
-    {"TLS of the HTTP interface (admin_certfile)",
+    {"TLS for the HTTP API (admin_certfile)",
      {offsetof(struct config, admin_certfile),
       offsetof(struct config, admin_keyfile)},
      2},
@@ -220,27 +240,28 @@ size_t config_compare(const struct config *running, const struct config *fresh,
         const struct config_option *o = &config_options[i];
         if (is_fixed(o) && !option_equal(o, running, fresh)) {
             fprintf(warnings,
-                    "%s has changed: it takes effect at the next start\n",
+                    "%s has changed; restart the node to apply the change\n",
                     o->name);
             k.count++;
         }
     }
     if (!members_equal(running, fresh)) {
-        fprintf(warnings, "cluster_node lines have changed: they are for the "
-                          "first start, change the running cluster instead\n");
+        fprintf(warnings,
+                "cluster_node lines have changed, but they apply only to a new "
+                "cluster; use 'avocetctl cluster join' or 'leave'\n");
         k.count++;
     }
     if (!groups_equal(running, fresh)) {
         fprintf(warnings,
-                "shared_group lines have changed: they are for the first "
-                "start, use avocetctl groups instead\n");
+                "shared_group lines have changed, but they apply only to a new "
+                "cluster; use 'avocetctl groups set'\n");
         k.count++;
     }
     for (size_t i = 0; i < OWN_TLS; i++) {
         if (is_switched(&own_tls[i], running, fresh)) {
             fprintf(warnings,
-                    "%s, on or off, has changed: it takes effect at the next "
-                    "start\n",
+                    "%s was enabled or disabled; restart the node to apply the "
+                    "change\n",
                     own_tls[i].name);
             k.count++;
         }
@@ -310,7 +331,7 @@ static bool leaves_guards(const struct config *fresh,
 {
     for (size_t i = 0; i < running->listener_count; i++) {
         if (is_guarded(running, i) &&
-            find_listener(fresh, &running->listeners[i]) == NONE) {
+            find_listener(fresh, running, &running->listeners[i]) == NONE) {
             return true;
         }
     }
@@ -342,7 +363,7 @@ static void align_listeners(struct config *fresh, const struct config *running)
     unsigned realm_count = one ? 1 : (unsigned)n;
     for (size_t i = 0; i < n; i++) {
         const struct listener_options *is = &running->listeners[i];
-        size_t at = find_listener(fresh, is);
+        size_t at = find_listener(fresh, running, is);
         config_listener_copy(&listeners[i],
                              at == NONE ? is : &fresh->listeners[at]);
         keep_fixed(&listeners[i], is);

@@ -1,4 +1,4 @@
-/* The parser: from a stream's lines to the options that they set. */
+/* Loading a configuration: defaults, diagnostics, and the final checks. */
 #include "broker/config/parser.h"
 
 #include "base/error.h"
@@ -6,8 +6,8 @@
 #include "base/log_syslog.h"
 #include "base/mem.h"
 
-#include <assert.h>
 #include <errno.h>
+#include <inttypes.h>
 #include <stdarg.h>
 #include <string.h>
 #include <unistd.h>
@@ -37,9 +37,14 @@ void config_complain(struct config_parser *p, const char *fmt, ...)
 }
 
 void config_warn_at(struct config_parser *p, struct config_origin at,
-                    const char *why)
+                    const char *fmt, ...)
 {
-    fprintf(p->errors, "%s:%u: warning: %s\n", at.file, at.line, why);
+    va_list ap;
+    va_start(ap, fmt);
+    fprintf(p->errors, "%s:%u: warning: ", at.file, at.line);
+    vfprintf(p->errors, fmt, ap);
+    fputc('\n', p->errors);
+    va_end(ap);
 }
 
 void config_warn(struct config_parser *p, const char *why)
@@ -53,108 +58,10 @@ const char *config_show(const struct config_parser *p, const char *word)
     return p->expanded ? p->written : word;
 }
 
-/* ---- lines */
-
-/* A line without its line feed; -1 at the end, -2: it was too long and is
- * skipped, -3: it holds a NUL. */
-static int read_line(FILE *f, char *line)
+const struct config_said *config_said_of(const struct config *c,
+                                         const char *option)
 {
-    size_t len = 0;
-    bool nul = false;
-    int c;
-    while ((c = getc(f)) != EOF && c != '\n') {
-        if (len < CONFIG_LINE_MAX - 1) {
-            line[len] = (char)c;
-        }
-        len++;
-        nul = nul || c == '\0';
-    }
-    if (c == EOF && len == 0) {
-        return -1;
-    }
-    if (len > CONFIG_LINE_MAX - 2) {
-        return -2;
-    }
-    line[len] = '\0';
-    return nul ? -3 : 0;
-}
-
-/* The value as it was written: without blanks around it and, where the option
- * is not the rest of its line, without a comment behind it, as in Mosquitto. */
-static void keep_value(struct config_parser *p, const char *text, bool comment)
-{
-    size_t len = strlen(text);
-    for (size_t i = 0; comment && i < len; i++) {
-        if (text[i] == '#' && (i == 0 || strchr(" \t", text[i - 1]) != NULL)) {
-            len = i;
-        }
-    }
-    while (len > 0 && strchr(CONFIG_BLANKS, text[len - 1]) != NULL) {
-        len--;
-    }
-    memcpy(p->written, text, len);
-    p->written[len] = '\0';
-}
-
-static bool takes_comment(const struct config_option *o)
-{
-    return !config_option_is_text(o) && o->kind != CONFIG_REST &&
-           o->kind != CONFIG_IGNORED;
-}
-
-static void take_line(struct config_parser *p, char *line)
-{
-    char *name = line + strspn(line, CONFIG_BLANKS);
-    size_t len = strcspn(name, CONFIG_BLANKS);
-    if (len == 0 || name[0] == '#') {
-        return;
-    }
-    char *rest = name + len;
-    rest += strspn(rest, CONFIG_BLANKS);
-    name[len] = '\0';
-    p->option = name;
-    p->expanded = false;
-    const struct config_option *o = config_option_find(name);
-    if (o == NULL) {
-        config_option_refuse(p);
-        return;
-    }
-    keep_value(p, rest, takes_comment(o));
-    if (p->written[0] == '\0') {
-        config_complain(p, "%s needs a value", name);
-    } else if (config_expand(p)) {
-        config_option_store(p, o);
-    }
-}
-
-void config_read_stream(struct config_parser *p, FILE *f, const char *name)
-{
-    struct config *c = p->config;
-    assert(c->source_count < CONFIG_SOURCES_MAX);
-    char *source = mem_strdup(name);
-    c->sources[c->source_count++] = source;
-    p->at = (struct config_origin){.file = source};
-    /* As in Mosquitto, a file does not go on with another's listener. */
-    p->listener = NULL;
-    p->plugin = NULL;
-    p->bridging = false;
-    char line[CONFIG_LINE_MAX];
-    int rc;
-    while ((rc = read_line(f, line)) != -1) {
-        p->at.line++;
-        if (rc == -2) {
-            config_complain(p, "the line is longer than %d characters",
-                            CONFIG_LINE_MAX - 2);
-        } else if (rc == -3) {
-            config_complain(p, "the line holds a NUL character");
-        } else {
-            take_line(p, line);
-        }
-    }
-    if (ferror(f)) {
-        fprintf(p->errors, "%s: cannot be read: %s\n", name, strerror(errno));
-        p->failures++;
-    }
+    return &c->said[config_option_find(option) - config_options];
 }
 
 /* ---- a configuration */
@@ -164,7 +71,7 @@ void config_init(struct config *c)
         .realm_count = 1,
         .retain_available = true,
         .limits = {.log_connections = true,
-                   .packet_size_max = 2000000,
+                   .packet_size_max = CONFIG_PACKET_SIZE_MAX,
                    .connect_size_max = 256u << 10,
                    .receive_max = 100,
                    .receive_max_qos2_only = true,
@@ -197,10 +104,29 @@ void config_init(struct config *c)
 static void parser_init(struct config_parser *p, struct config *c, FILE *errors)
 {
     *p = (struct config_parser){.config = c, .errors = errors};
+    config_standard_init(p);
     config_rights_init(&p->rights);
     config_rights_init(&p->global);
     for (size_t i = 0; i <= CONFIG_LISTENERS_MAX; i++) {
         config_rights_init(&p->own[i]);
+    }
+}
+
+static void settle_limits(struct config_parser *p)
+{
+    struct config *c = p->config;
+    if (c->limits.message_size_max > c->limits.packet_size_max) {
+        config_warn_at(p, config_said_of(c, "message_size_limit")->at,
+                       "message_size_limit is above max_packet_size, so "
+                       "packets are limited to %" PRIu32 " bytes",
+                       c->limits.packet_size_max);
+    }
+    if (c->memory_limit != 0 && c->memory_limit < CONFIG_MEMORY_LIMIT_MIN) {
+        c->memory_limit = CONFIG_MEMORY_LIMIT_MIN;
+        config_warn_at(p, config_said_of(c, "memory_limit")->at,
+                       "memory_limit is below the minimum; using %" PRIu64
+                       " bytes",
+                       c->memory_limit);
     }
 }
 
@@ -210,6 +136,9 @@ static int finish(struct config_parser *p)
     config_listener_settle(p);
     config_rights_settle(p);
     config_rights_close(p);
+    settle_limits(p);
+    config_warn_of_old_database(p);
+    mem_free(p->persistence_file);
     if (c->node_name == NULL) {
         char host[64] = "localhost";
         (void)gethostname(host, sizeof(host) - 1);

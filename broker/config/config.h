@@ -11,9 +11,13 @@
 
 #include <stdio.h>
 
-#define CONFIG_LISTENERS_MAX 16u
+#define CONFIG_LISTENERS_MAX 256u
 /* A PUBLISH has to fit into one log entry, behind what its batch holds. */
 #define CONFIG_PACKET_SIZE_MAX 16000000u
+
+/* A lower memory_limit is raised to this: an idle node needs a good part of it.
+ */
+#define CONFIG_MEMORY_LIMIT_MIN (UINT64_C(32) << 20)
 
 /* Where an option stands; `file` is one of the configuration's sources. */
 struct config_origin {

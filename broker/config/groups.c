@@ -32,17 +32,20 @@ void config_take_shared_group(struct config_parser *p, char **words, size_t n)
     if (share_setting_name(&setting, subscription) != 0) {
         words[0][len] = '\0';
         config_complain(p,
-                        "shared_group wants $share, $share/NAME, "
+                        "shared_group must start with $share, $share/NAME, "
                         "$share/NAME/FILTER or $queue/FILTER, not '%s'",
                         config_show(p, words[0]));
     } else if (is_there(c, buf_bytes(&setting))) {
-        config_complain(p, "shared_group has a line for this already");
+        config_complain(
+            p, "shared_group: this subscription is already configured");
     } else if (share_setting_value(&value, subscription,
                                    bytes_str(words[0] + len), error) != 0) {
         config_complain(p, "%s",
-                        p->expanded ? "shared_group has a wrong word" : error);
+                        p->expanded ? "shared_group has an invalid setting"
+                                    : error);
     } else if (value.len == 0) {
-        config_complain(p, "shared_group wants WORD=VALUE behind that");
+        config_complain(p, "shared_group requires at least one KEY=VALUE "
+                           "setting after the subscription");
     } else {
         c->groups = mem_grow(c->groups, &c->group_cap, c->group_count + 1,
                              sizeof(*c->groups));

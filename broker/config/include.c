@@ -70,7 +70,7 @@ static void include_file(struct config_parser *p, const char *path,
     p->listener = listener;
     p->plugin = plugin;
     if (rc == ERR_EXISTS) {
-        config_complain(p, "include_dir leads back to %s", name);
+        config_complain(p, "include_dir forms a cycle through %s", name);
     } else if (rc != 0) {
         config_complain(p, "include_dir: %s cannot be read: %s", name,
                         strerror(reason));
@@ -82,7 +82,7 @@ static void include_entry(struct config_parser *p, const char *dir,
 {
     if (p->config->source_count == CONFIG_SOURCES_MAX) {
         if (!p->sources_told) {
-            config_complain(p, "include_dir leads to more than %d files",
+            config_complain(p, "include_dir includes more than %d files",
                             CONFIG_SOURCES_MAX);
         }
         p->sources_told = true;

@@ -95,7 +95,6 @@ static void put_value(struct buf *out, const struct config_option *o,
     case CONFIG_REST:
     case CONFIG_IGNORED:
     case CONFIG_WARNED:
-    case CONFIG_ONLY:
         break;
     }
 }
@@ -167,20 +166,20 @@ bool config_item_next(struct reader *r, struct config_item *out)
 /* NULL, or why the cluster cannot set it. */
 static const char *why_not(const struct config_option *o)
 {
-    if (o == NULL || o->kind == CONFIG_IGNORED || o->kind == CONFIG_WARNED ||
-        o->kind == CONFIG_ONLY) {
-        return "there is no such option";
+    if (o == NULL || o->kind == CONFIG_IGNORED || o->kind == CONFIG_WARNED) {
+        return "unknown option";
     }
     if (is_listeners(o)) {
-        return "it belongs to a listener, in the node's file";
+        return "this is a listener option; set it in the node's configuration "
+               "file";
     }
     switch (change_of(o)) {
     case CONFIG_CHANGE_START:
-        return "it belongs to the node's file, and takes effect when the node "
-               "starts";
+        return "set this option in the node's configuration file and restart "
+               "the node";
     case CONFIG_CHANGE_RELOAD:
-        return "it belongs to the node's file: change it there, and send "
-               "SIGHUP";
+        return "set this option in the node's configuration file and reload it "
+               "(SIGHUP)";
     case CONFIG_CHANGE_CLUSTER:
         break;
     }
@@ -202,6 +201,7 @@ static int store(struct config *c, const struct config_option *o,
     size_t len = 0;
     struct config_parser p = {.config = c,
                               .errors = open_memstream(&text, &len),
+                              .strict = true,
                               .at = {.file = "cluster"},
                               .option = o->name};
     if (p.errors == NULL) {
@@ -241,7 +241,8 @@ int config_share(struct config *c, struct bytes name, struct bytes value,
         (void)snprintf(error, ERROR_SIZE, "%.64s: %s", key, why);
     } else if (value.len == 0 || value.len >= 64 ||
                memchr(value.p, 0, value.len) != NULL) {
-        (void)snprintf(error, ERROR_SIZE, "%s wants one word", key);
+        (void)snprintf(error, ERROR_SIZE, "%s needs a value of 1 to 63 bytes",
+                       key);
     } else {
         rc = store(c, o, value, error);
     }

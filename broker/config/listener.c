@@ -5,27 +5,25 @@
 #include "broker/mqtt/topic.h"
 
 #include <arpa/inet.h>
+#include <errno.h>
+#include <limits.h>
 #include <net/if.h>
 #include <string.h>
 #include <strings.h>
-
-struct listener_options *config_listener(struct config_parser *p)
-{
-    if (p->listener == NULL) {
-        config_complain(p, "%s must stand behind a listener line", p->option);
-    }
-    return p->listener;
-}
+#include <unistd.h>
 
 struct config_rights *config_listener_rights(struct config_parser *p,
                                              const struct listener_options *l)
 {
+    if (l == &p->standard.options) {
+        l = p->standard.place;
+    }
     return l == &p->lost ? &p->own[CONFIG_LISTENERS_MAX]
                          : &p->own[l - p->config->listeners];
 }
 
-/* ---- listener, port, bind_address */
-static void begin(struct listener_options *l)
+/* ---- listener */
+void config_listener_init(struct listener_options *l)
 {
     config_listener_close(l);
     *l = (struct listener_options){.fd = -1,
@@ -39,37 +37,53 @@ static void begin(struct listener_options *l)
  * itself is complained about. */
 static struct listener_options *lose(struct config_parser *p)
 {
-    begin(&p->lost);
+    config_listener_init(&p->lost);
     p->listener = &p->lost;
     return p->listener;
 }
 
-static struct listener_options *add(struct config_parser *p)
+struct listener_options *config_listener_reserve(struct config_parser *p)
 {
     struct config *c = p->config;
+    struct listener_options *l = &p->lost;
     if (c->listener_count == CONFIG_LISTENERS_MAX) {
-        config_complain(p, "more than %u listeners", CONFIG_LISTENERS_MAX);
-        return lose(p);
+        config_complain(p, "too many listeners; the limit is %u",
+                        CONFIG_LISTENERS_MAX);
+    } else {
+        c->listener_lines[c->listener_count] = p->at;
+        l = &c->listeners[c->listener_count++];
     }
-    c->listener_lines[c->listener_count] = p->at;
-    p->listener = &c->listeners[c->listener_count++];
-    begin(p->listener);
+    config_listener_init(l);
+    return l;
+}
+
+static struct listener_options *add(struct config_parser *p)
+{
+    p->listener = config_listener_reserve(p);
     return p->listener;
 }
 
-static void set_address(struct config_parser *p, struct listener_options *l,
-                        const char *text)
+void config_listener_set_address(struct config_parser *p,
+                                 struct listener_options *l, const char *text)
 {
-    if (strlen(text) >= sizeof(l->address)) {
-        config_complain(p, "%s: the address is too long", p->option);
-    } else if (l->port == 0 && text[0] != '/') {
-        config_complain(p,
-                        "%s: port 0 wants the absolute path of a unix socket, "
-                        "not '%s'",
-                        p->option, config_show(p, text));
-    } else {
-        memcpy(l->address, text, strlen(text) + 1);
+    char directory[PATH_MAX];
+    bool relative = l->port == 0 && text[0] != '/';
+    if (relative && getcwd(directory, sizeof(directory)) == NULL) {
+        config_complain(p, "%s: cannot resolve the relative socket path: %s",
+                        p->option, strerror(errno));
+        return;
     }
+    char *full =
+        relative ? mem_printf("%s/%s", directory, text) : mem_strdup(text);
+    if (strlen(full) >= sizeof(l->address)) {
+        config_complain(p, "%s: the %s is longer than %zu bytes", p->option,
+                        l->port == 0 ? "absolute path of the Unix socket"
+                                     : "address",
+                        sizeof(l->address) - 1);
+    } else {
+        memcpy(l->address, full, strlen(full) + 1);
+    }
+    mem_free(full);
 }
 
 void config_take_listener(struct config_parser *p, char **words, size_t n)
@@ -80,14 +94,14 @@ void config_take_listener(struct config_parser *p, char **words, size_t n)
         return;
     }
     if (port == 0 && n < 2) {
-        config_complain(p, "listener 0 wants the path of a unix socket");
+        config_complain(p, "listener 0 requires the path of a Unix socket");
         (void)lose(p);
         return;
     }
     struct listener_options *l = add(p);
     l->port = (uint16_t)port;
     if (n > 1) {
-        set_address(p, l, words[1]);
+        config_listener_set_address(p, l, words[1]);
     }
 }
 
@@ -96,48 +110,18 @@ struct listener_options *config_listener_add(struct config_parser *p,
 {
     unsigned failures = p->failures;
     struct listener_options *l = add(p);
-    set_address(p, l, path);
+    config_listener_set_address(p, l, path);
     return p->failures == failures ? l : NULL;
-}
-
-/* Mosquitto's default listener: what port and bind_address speak of. */
-static struct listener_options *standard(struct config_parser *p)
-{
-    if (p->standard == NULL) {
-        p->standard = add(p);
-        p->standard->port = 1883;
-    }
-    p->listener = p->standard;
-    return p->standard;
-}
-
-void config_take_port(struct config_parser *p, char **words, size_t n)
-{
-    uint64_t port;
-    if (!config_parse_number(p, words[0], 1, 65535, &port)) {
-        (void)lose(p);
-        return;
-    }
-    if (p->port_set) {
-        config_warn(p, "is given again: the last one holds");
-    }
-    standard(p)->port = (uint16_t)port;
-    p->port_set = true;
-}
-
-void config_take_bind_address(struct config_parser *p, char **words, size_t n)
-{
-    set_address(p, standard(p), words[0]);
 }
 
 /* ---- options of a listener */
 void config_take_bind_interface(struct config_parser *p, char **words, size_t n)
 {
     if (strlen(words[0]) >= IFNAMSIZ) {
-        config_complain(p,
-                        "bind_interface wants the name of an interface, not "
-                        "'%s'",
-                        config_show(p, words[0]));
+        config_complain(
+            p,
+            "bind_interface must be the name of a network interface, not '%s'",
+            config_show(p, words[0]));
         return;
     }
     config_set_text((char **)&p->listener->interface, words[0]);
@@ -145,27 +129,27 @@ void config_take_bind_interface(struct config_parser *p, char **words, size_t n)
 
 void config_take_socket_domain(struct config_parser *p, char **words, size_t n)
 {
-    if (strcmp(words[0], "ipv4") == 0) {
+    if (strcasecmp(words[0], "ipv4") == 0) {
         p->listener->family = 4;
-    } else if (strcmp(words[0], "ipv6") == 0) {
+    } else if (strcasecmp(words[0], "ipv6") == 0) {
         p->listener->family = 6;
     } else {
-        config_complain(p, "socket_domain wants ipv4 or ipv6, not '%s'",
+        config_complain(p, "socket_domain must be ipv4 or ipv6, not '%s'",
                         config_show(p, words[0]));
     }
 }
 
 void config_take_protocol(struct config_parser *p, char **words, size_t n)
 {
-    if (strcmp(words[0], "mqtt") == 0) {
+    if (strcasecmp(words[0], "mqtt") == 0) {
         p->listener->protocol = LISTENER_MQTT;
-    } else if (strcmp(words[0], "websockets") == 0) {
+    } else if (strcasecmp(words[0], "websockets") == 0) {
         p->listener->protocol = LISTENER_WEBSOCKETS;
-    } else if (strcmp(words[0], "http_api") == 0) {
-        config_complain(p, "protocol http_api is not supported: the HTTP "
-                           "interface is at admin_listener HOST:PORT");
+    } else if (strcasecmp(words[0], "http_api") == 0) {
+        config_complain(p, "protocol http_api is not supported: use "
+                           "admin_listener HOST:PORT for the HTTP API");
     } else {
-        config_complain(p, "protocol wants mqtt or websockets, not '%s'",
+        config_complain(p, "protocol must be mqtt or websockets, not '%s'",
                         config_show(p, words[0]));
     }
 }
@@ -185,7 +169,7 @@ void config_take_versions(struct config_parser *p, char **words, size_t n)
     }
     if (versions == 0) {
         config_complain(p,
-                        "accept_protocol_versions wants a list of 3, 4 and 5 "
+                        "accept_protocol_versions must be a list of 3, 4 and 5 "
                         "(MQTT 3.1, 3.1.1 and 5.0), not '%s'",
                         config_show(p, words[0]));
         return;
@@ -196,10 +180,11 @@ void config_take_versions(struct config_parser *p, char **words, size_t n)
 void config_take_mount_point(struct config_parser *p, char **words, size_t n)
 {
     if (topic_name_check(bytes_str(words[0])) != 0 || words[0][0] == '$') {
-        config_complain(p,
-                        "mount_point wants what topics begin with, without + "
-                        "and # and no $ in front, not '%s'",
-                        config_show(p, words[0]));
+        config_complain(
+            p,
+            "mount_point must be a UTF-8 topic prefix that contains no + or # "
+            "and does not start with $, not '%s'",
+            config_show(p, words[0]));
         return;
     }
     config_set_text((char **)&p->listener->policy.mount_point, words[0]);
@@ -208,8 +193,10 @@ void config_take_mount_point(struct config_parser *p, char **words, size_t n)
 void config_take_path(struct config_parser *p, char **words, size_t n)
 {
     if (words[0][0] != '/') {
-        config_complain(p, "websockets_path wants a path like /mqtt, not '%s'",
-                        config_show(p, words[0]));
+        config_complain(
+            p,
+            "websockets_path must be an absolute path such as /mqtt, not '%s'",
+            config_show(p, words[0]));
         return;
     }
     config_set_text((char **)&p->listener->ws_path, words[0]);
@@ -227,29 +214,28 @@ void config_take_origin(struct config_parser *p, char **words, size_t n)
 /* ---- TLS */
 void config_take_tls_version(struct config_parser *p, char **words, size_t n)
 {
-    if (strcmp(words[0], "tlsv1.2") == 0) {
+    if (strcasecmp(words[0], "tlsv1.2") == 0) {
         p->listener->tls.version_min = 0x0303;
-    } else if (strcmp(words[0], "tlsv1.3") == 0) {
+    } else if (strcasecmp(words[0], "tlsv1.3") == 0) {
         p->listener->tls.version_min = 0x0304;
-    } else if (strcmp(words[0], "tlsv1.1") == 0 ||
-               strcmp(words[0], "tlsv1") == 0) {
-        config_complain(p,
-                        "tls_version %s is not supported: it is not safe, use "
-                        "tlsv1.2 or tlsv1.3",
-                        words[0]);
+    } else if (strcasecmp(words[0], "tlsv1.1") == 0 ||
+               strcasecmp(words[0], "tlsv1") == 0) {
+        config_warn(p, "below tlsv1.2 is not supported; using tlsv1.2");
+        p->listener->tls.version_min = 0x0303;
     } else {
-        config_complain(p, "tls_version wants tlsv1.2 or tlsv1.3, not '%s'",
+        config_complain(p, "tls_version must be tlsv1.2 or tlsv1.3, not '%s'",
                         config_show(p, words[0]));
     }
 }
 
 void config_take_tls_keyform(struct config_parser *p, char **words, size_t n)
 {
-    if (strcmp(words[0], "engine") == 0) {
-        config_complain(p, "tls_keyform engine is not supported: give the "
-                           "private key in a file, keyfile");
-    } else if (strcmp(words[0], "pem") != 0) {
-        config_complain(p, "tls_keyform wants pem, not '%s'",
+    if (strcasecmp(words[0], "engine") == 0) {
+        config_complain(
+            p,
+            "tls_keyform engine is not supported: set keyfile to a PEM file");
+    } else if (strcasecmp(words[0], "pem") != 0) {
+        config_complain(p, "tls_keyform must be pem, not '%s'",
                         config_show(p, words[0]));
     }
 }
@@ -262,7 +248,7 @@ void config_take_tls_sni(struct config_parser *p, char **words, size_t n)
         .name = "tls_sni", .kind = CONFIG_FILE, .flags = CONFIG_PRIVATE};
     struct tls_settings *tls = &p->listener->tls;
     if (n < 3) {
-        config_complain(p, "tls_sni wants NAME CERTFILE KEYFILE");
+        config_complain(p, "tls_sni requires NAME CERTFILE KEYFILE");
         return;
     }
     tls->names =
@@ -360,20 +346,48 @@ static void name_listener(const struct config *c, size_t i,
     }
 }
 
-/* Mosquitto's local mode: without a listener line, this machine's clients. */
-static void settle_local(struct config_parser *p)
+/* Mosquitto ignores TLS options on a listener without a certificate or PSK.
+ * Options that ask for a certificate or for authentication remain errors. */
+static void settle_tls(struct config_parser *p, size_t i)
 {
-    p->local = true;
-    p->at.line = 0;
-    struct listener_options *l = standard(p);
-    memcpy(l->address, "127.0.0.1", sizeof("127.0.0.1"));
+    struct listener_options *l = &p->config->listeners[i];
+    struct config_origin at = p->config->listener_lines[i];
+    struct tls_settings *tls = &l->tls;
+    bool identity = tls->identity != TLS_IDENTITY_NONE;
+    const char *option = tls->identity == TLS_IDENTITY_NAME
+                             ? "use_identity_as_username"
+                             : "use_subject_as_username";
+    bool essential = tls->certfile != NULL || tls->keyfile != NULL ||
+                     tls->psk_hint != NULL || tls->name_count > 0 ||
+                     tls->require_certificate || identity;
+    if (tls->enabled && !essential) {
+        config_warn_at(p, at,
+                       "this listener is not encrypted: its TLS options have "
+                       "no effect without certfile and keyfile");
+        tls->enabled = false;
+    } else if (identity && !tls->enabled && l->proxy == 0) {
+        config_warn_at(
+            p, at, "%s has no effect on this listener, which does not use TLS",
+            option);
+        tls->identity = TLS_IDENTITY_NONE;
+    } else if (identity && tls->certfile != NULL && tls->psk_hint == NULL &&
+               !tls->require_certificate) {
+        config_warn_at(p, at,
+                       "%s implies require_certificate true on this listener",
+                       option);
+        tls->require_certificate = true;
+    }
 }
 
 void config_listener_settle(struct config_parser *p)
 {
     struct config *c = p->config;
-    if (c->listener_count == 0) {
-        settle_local(p);
+    config_standard_settle(p);
+    for (size_t i = 0; i < c->listener_count; i++) { /* not the bridge's */
+        struct session_listener *policy = &c->listeners[i].policy;
+        snprintf(policy->required_id_prefix, sizeof(policy->required_id_prefix),
+                 "%s", p->required_prefix);
+        settle_tls(p, i);
     }
     config_bridge_settle(p);
     for (size_t i = 0; i < c->listener_count; i++) {

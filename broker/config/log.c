@@ -1,4 +1,4 @@
-/* Options of the log and of the process. */
+/* Options of the log. */
 #include "broker/config/parser.h"
 
 #include "base/log.h"
@@ -6,6 +6,7 @@
 #include "base/mem.h"
 
 #include <string.h>
+#include <strings.h>
 
 void config_take_log_type(struct config_parser *p, char **words, size_t n)
 {
@@ -28,10 +29,16 @@ void config_take_log_type(struct config_parser *p, char **words, size_t n)
     };
     unsigned *mask = &p->config->log_mask;
     for (size_t i = 0; i < sizeof(types) / sizeof(types[0]); i++) {
-        if (strcmp(words[0], types[i].name) != 0) {
+        if (strcasecmp(words[0], types[i].name) != 0) {
             continue;
         }
-        bool afresh = !p->log_type_set || strcmp(words[0], "none") == 0;
+        if (types[i].mask == 0 && strcasecmp(words[0], "none") != 0) {
+            config_warn_at(p, p->at,
+                           "log_type %s has no effect; use 'avocetctl traces "
+                           "start' to follow a client or a topic",
+                           types[i].name);
+        }
+        bool afresh = !p->log_type_set || strcasecmp(words[0], "none") == 0;
         *mask = (afresh ? 0 : *mask) | types[i].mask;
         p->log_type_set = true;
         return;
@@ -61,22 +68,9 @@ void config_put_levels(struct buf *out, unsigned mask)
 /* Nowhere; the first line replaces the default. */
 static void clear_dest(struct config *c)
 {
-    c->log_stderr = c->log_stdout = c->log_syslog = false;
+    c->log_stderr = c->log_stdout = c->log_syslog = c->log_topic = false;
     mem_free(c->log_file);
     c->log_file = NULL;
-}
-
-static void refuse_dest(struct config_parser *p, const char *word)
-{
-    if (strcmp(word, "topic") == 0) {
-        config_complain(p, "log_dest topic is not supported: use file PATH, "
-                           "syslog, stderr or stdout");
-    } else {
-        config_complain(p,
-                        "log_dest wants file PATH, syslog, stderr, stdout or "
-                        "none, not '%s'",
-                        config_show(p, word));
-    }
 }
 
 void config_take_log_dest(struct config_parser *p, char **words, size_t n)
@@ -87,29 +81,49 @@ void config_take_log_dest(struct config_parser *p, char **words, size_t n)
     bool more = *rest != '\0';
     *rest = '\0';
     rest += more ? 1 + strspn(rest + 1, CONFIG_BLANKS) : 0;
-    bool file = strcmp(word, "file") == 0;
+    bool file = strcasecmp(word, "file") == 0;
     bool unbuffered =
-        strcmp(word, "stdout") == 0 && strcmp(rest, "unbuffered") == 0;
-    if (!file && rest[0] != '\0' && rest[0] != '#' && !unbuffered) {
-        config_complain(p, "log_dest does not want '%s' behind its value",
-                        config_show(p, rest));
-        return;
+        strcasecmp(word, "stdout") == 0 && strcasecmp(rest, "unbuffered") == 0;
+    if (!file && rest[0] != '\0' && !unbuffered) {
+        config_warn_at(p, p->at, "log_dest: ignoring '%s' after the value",
+                       config_show(p, rest));
     }
-    if (!p->log_dest_set || strcmp(word, "none") == 0) {
+    if (!p->log_dest_set || strcasecmp(word, "none") == 0) {
         clear_dest(c);
         p->log_dest_set = true;
     }
     if (file && rest[0] != '\0') {
         config_set_text(&c->log_file, rest);
-    } else if (strcmp(word, "stderr") == 0) {
+    } else if (strcasecmp(word, "stderr") == 0) {
         c->log_stderr = true;
-    } else if (strcmp(word, "stdout") == 0) {
+    } else if (strcasecmp(word, "stdout") == 0) {
         c->log_stdout = true;
-    } else if (strcmp(word, "syslog") == 0) {
+    } else if (strcasecmp(word, "syslog") == 0) {
         c->log_syslog = true;
-    } else if (strcmp(word, "none") != 0) {
-        refuse_dest(p, word);
+    } else if (strcasecmp(word, "topic") == 0) {
+        c->log_topic = true;
+        config_warn(p, "topic shows client ids, user names and addresses to "
+                       "every client that may subscribe to $SYS/broker/log/#");
+    } else if (strcasecmp(word, "dlt") == 0) {
+        c->log_stderr = true;
+        config_warn(p, "dlt is not supported; using stderr");
+    } else if (strcasecmp(word, "none") != 0) {
+        config_complain(p,
+                        "log_dest must be stderr, stdout, syslog, topic, none "
+                        "or 'file PATH', not '%s'",
+                        config_show(p, word));
     }
+}
+
+void config_take_log_format(struct config_parser *p, char **words, size_t n)
+{
+    bool json = strcasecmp(words[0], "json") == 0;
+    if (!json && strcasecmp(words[0], "text") != 0) {
+        config_complain(p, "log_format must be text or json, not '%s'",
+                        config_show(p, words[0]));
+        return;
+    }
+    p->config->log_json = json;
 }
 
 /* As Mosquitto: 0 is local0. */

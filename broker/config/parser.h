@@ -8,10 +8,11 @@
 
 #include <sys/stat.h>
 
-#define CONFIG_LINE_MAX    4096 /* bytes, line feed and NUL included */
+#define CONFIG_LINE_MAX    65536       /* bytes, line feed and NUL included */
+#define CONFIG_FILE_MAX    (16u << 20) /* bytes */
 #define CONFIG_WORDS_MAX   8
 #define CONFIG_DEPTH_MAX   8   /* files that include one another */
-#define CONFIG_SOURCES_MAX 256 /* files of one configuration */
+#define CONFIG_SOURCES_MAX 4096 /* files of one configuration */
 #define CONFIG_PLUGINS_MAX 32  /* of one realm */
 #define CONFIG_BLANKS      " \t\r\n"
 
@@ -27,15 +28,27 @@ struct config_rights {
     struct config_plugin *plugins[CONFIG_PLUGINS_MAX]; /* the parser's */
     size_t plugin_count;
     int anonymous, empty_client_id; /* -1: not said */
-    char prefix[32];                /* empty: not said */
+    char prefix[64];                /* empty: not said */
     const char *option;             /* the first of them; NULL: none */
     struct config_origin at;
+};
+
+/* Mosquitto's default listener (default_listener.c). */
+struct config_standard {
+    struct listener_options options;
+    struct listener_options *place; /* in the configuration; NULL: not opened */
+    const char *first_option;       /* that was stored in it; NULL: none */
+    struct config_origin first_at;
+    bool port_set;
+    /* The listener whose section contains a port or bind_address line. */
+    const struct listener_options *interrupted;
 };
 
 struct config_parser {
     struct config *config;
     FILE *errors;
     unsigned failures;
+    bool strict; /* a value from the API: reject it rather than adjust it */
     struct stat chain[CONFIG_DEPTH_MAX]; /* files being read, outermost first */
     unsigned depth;
 
@@ -47,13 +60,14 @@ struct config_parser {
     bool expanded;                 /* the two differ: show `written` only */
 
     /* the file */
-    struct listener_options *listener; /* that options belong to, or NULL */
+    struct listener_options *listener; /* that options belong to */
     struct config_plugin *plugin;      /* that plugin_opt_ belongs to */
     bool bridging;                     /* behind a connection line */
 
     /* the whole */
-    struct listener_options *standard; /* of port and bind_address */
-    bool port_set;
+    struct config_standard standard;
+    char required_prefix[128];   /* clientid_prefixes */
+    char *persistence_file;      /* NULL: not set */
     struct config_rights rights; /* of all listeners; with
                                     per_listener_settings of `standard` */
     struct config_rights global; /* with it: global_plugin */
@@ -77,7 +91,7 @@ enum config_kind {
     CONFIG_U32,
     CONFIG_U64,
     CONFIG_SIZE,
-    CONFIG_MOST32, /* a number, or below 0 for no limit, stored as 0 */
+    CONFIG_MOST32, /* a limit whose 0 is shown as -1 */
     CONFIG_MOST64,
     CONFIG_DURATION,
     CONFIG_LEVELS,  /* of the log: several, separated by commas */
@@ -89,7 +103,6 @@ enum config_kind {
     CONFIG_REST,    /* a function, given the rest of the line as one word */
     CONFIG_IGNORED, /* accepted; `why` says that it has no effect */
     CONFIG_WARNED,  /* a bool; any but `min` is ignored, and `why` says so */
-    CONFIG_ONLY,    /* a bool; any but `min` is refused, and `why` says so */
 };
 
 #define CONFIG_LISTENER 0x01u /* `at` is in the listener above the line */
@@ -97,11 +110,23 @@ enum config_kind {
 #define CONFIG_RESTART  0x04u /* cannot change while the broker runs */
 #define CONFIG_PRIVATE  0x08u /* nobody else should be able to read the file */
 #define CONFIG_CLUSTER  0x10u /* the cluster may set it while nodes run */
+/* The unit of a number; a value may also name its own unit. */
+#define CONFIG_BYTES        0x0020u
+#define CONFIG_SECONDS      0x0040u
+#define CONFIG_MILLISECONDS 0x0080u
+/* 0, a negative number and "unlimited" store 0, or `max` if `min` is not 0. */
+#define CONFIG_LIMIT 0x0100u
+#define CONFIG_CLAMP                                                           \
+    0x0200u /* a value above `max` is lowered, with a warning */
+#define CONFIG_VERBATIM 0x0400u /* the line cannot end with a comment */
+#define CONFIG_EXPLICIT                                                        \
+    0x0800u /* needs a listener, port or bind_address line */
+#define CONFIG_PROTECTS 0x1000u /* a listener option that restricts access */
 
 struct config_option {
     const char *name; /* a star at its end stands for anything */
     uint8_t kind;     /* enum config_kind */
-    uint8_t flags;
+    uint16_t flags;
     size_t at; /* in struct config or struct listener_options */
     uint64_t min, max;
     void (*take)(struct config_parser *p, char **words, size_t n);
@@ -131,7 +156,10 @@ void config_complain_at(struct config_parser *p, struct config_origin at,
     __attribute__((format(printf, 3, 4)));
 void config_warn(struct config_parser *p, const char *why);
 void config_warn_at(struct config_parser *p, struct config_origin at,
-                    const char *why);
+                    const char *fmt, ...) __attribute__((format(printf, 3, 4)));
+/* Where an option of the table was last set. */
+const struct config_said *config_said_of(const struct config *c,
+                                         const char *option);
 /* What a message may show of a word: never what a variable brought in. */
 const char *config_show(const struct config_parser *p, const char *word);
 
@@ -149,8 +177,11 @@ bool config_expand(struct config_parser *p);
 bool config_parse_number(struct config_parser *p, const char *text,
                          uint64_t min, uint64_t max, uint64_t *out);
 bool config_parse_bool(struct config_parser *p, const char *text, bool *out);
-bool config_parse_duration(struct config_parser *p, const char *text,
-                           uint32_t *out);
+/* The line's value as a number in the option's unit and range (quantity.c). */
+bool config_parse_quantity(struct config_parser *p,
+                           const struct config_option *o, uint64_t *out);
+/* The line's value as a duration in which a lone "m" means months. */
+bool config_parse_expiry(struct config_parser *p, uint32_t *out_s);
 bool config_address_ok(const char *text);
 void config_set_text(char **out, const char *text);
 /* Remembers that `path`, which `o` puts into `slot`, has to be readable. */
@@ -158,8 +189,12 @@ void config_note_file(struct config_parser *p, const void *slot,
                       const char *path, const struct config_option *o);
 
 /* ---- listeners (config_listener.c) */
-/* The listener above the line; complains when there is none. */
-struct listener_options *config_listener(struct config_parser *p);
+/* Resets it to the defaults. */
+void config_listener_init(struct listener_options *l);
+/* Appends a listener; at the limit, reports an error and returns `p->lost`. */
+struct listener_options *config_listener_reserve(struct config_parser *p);
+void config_listener_set_address(struct config_parser *p,
+                                 struct listener_options *l, const char *text);
 /* What it says of rights itself. */
 struct config_rights *config_listener_rights(struct config_parser *p,
                                              const struct listener_options *l);
@@ -168,8 +203,6 @@ void config_listener_settle(struct config_parser *p);
 struct listener_options *config_listener_add(struct config_parser *p,
                                              const char *path);
 void config_take_listener(struct config_parser *p, char **words, size_t n);
-void config_take_port(struct config_parser *p, char **words, size_t n);
-void config_take_bind_address(struct config_parser *p, char **words, size_t n);
 void config_take_bind_interface(struct config_parser *p, char **words,
                                 size_t n);
 void config_take_socket_domain(struct config_parser *p, char **words, size_t n);
@@ -183,6 +216,25 @@ void config_take_tls_keyform(struct config_parser *p, char **words, size_t n);
 void config_take_tls_sni(struct config_parser *p, char **words, size_t n);
 void config_take_identity(struct config_parser *p, char **words, size_t n);
 void config_take_subject(struct config_parser *p, char **words, size_t n);
+
+/* ---- the default listener (default_listener.c) */
+void config_standard_init(struct config_parser *p);
+/* The listener that option `o` of this line belongs to; NULL after an error. */
+struct listener_options *config_listener(struct config_parser *p,
+                                         const struct config_option *o);
+/* Reports a listener's option that follows a port or bind_address line. */
+void config_check_section(struct config_parser *p, bool protects);
+/* Decides whether the default listener is opened. */
+void config_standard_settle(struct config_parser *p);
+void config_take_port(struct config_parser *p, char **words, size_t n);
+void config_take_bind_address(struct config_parser *p, char **words, size_t n);
+
+/* ---- moving from Mosquitto (migration.c) */
+/* True, after an error that names the replacement, for a known plugin. */
+bool config_reject_mosquitto_plugin(struct config_parser *p, const char *path);
+void config_take_persistence_file(struct config_parser *p, char **words,
+                                  size_t n);
+void config_warn_of_old_database(struct config_parser *p);
 
 /* ---- bridges (config_bridge.c) */
 void config_take_bridge(struct config_parser *p, char **words, size_t n);
@@ -207,6 +259,8 @@ void config_take_empty_client_id(struct config_parser *p, char **words,
 void config_take_prefix(struct config_parser *p, char **words, size_t n);
 void config_take_listener_prefix(struct config_parser *p, char **words,
                                  size_t n);
+void config_take_required_prefix(struct config_parser *p, char **words,
+                                 size_t n);
 void config_take_rights_file(struct config_parser *p, char **words, size_t n);
 void config_take_user_database(struct config_parser *p, char **words, size_t n);
 void config_take_plugin(struct config_parser *p, char **words, size_t n);
@@ -221,6 +275,7 @@ void config_take_log_type(struct config_parser *p, char **words, size_t n);
 void config_put_levels(struct buf *out, unsigned mask);
 void config_take_log_dest(struct config_parser *p, char **words, size_t n);
 void config_take_log_facility(struct config_parser *p, char **words, size_t n);
+void config_take_log_format(struct config_parser *p, char **words, size_t n);
 void config_take_cluster_node(struct config_parser *p, char **words, size_t n);
 void config_take_delayed_expiry(struct config_parser *p, char **words,
                                 size_t n);

@@ -1,18 +1,9 @@
-/* Names that are no options here: Mosquitto's that Avocet does not have, each
- * with what to do instead, and misspelt ones with the nearest that is right. */
+/* Unknown option names: the error suggests the nearest valid one. */
 #include "broker/config/parser.h"
 
-#include <string.h>
+#include "base/log.h"
 
-static const struct {
-    const char *name;
-    const char *why;
-} refused[] = {
-    {"clientid_prefixes", "let an acl_file or a plugin decide by client id"},
-    {"http_dir", "the HTTP interface is at admin_listener HOST:PORT"},
-    {"tls_engine", "give the private key in a file, keyfile"},
-    {"tls_engine_kpass_sha1", "give the private key in a file, keyfile"},
-};
+#include <string.h>
 
 enum { TYPOS_MAX = 4 };
 
@@ -46,9 +37,16 @@ static unsigned distance(const char *a, const char *b)
     return row[n];
 }
 
-static void refuse_unknown(struct config_parser *p)
+void config_option_refuse(struct config_parser *p)
 {
     const char *name = p->option;
+    size_t len = strcspn(name, "=");
+    if (name[len] == '=') { /* the rest may be a secret */
+        config_complain(
+            p, "%s: separate the name and the value with a space, not with '='",
+            LOG_TEXT(name, len));
+        return;
+    }
     const char *nearest = NULL;
     unsigned best = TYPOS_MAX + 1;
     for (size_t i = 0; i < config_option_count; i++) {
@@ -59,21 +57,9 @@ static void refuse_unknown(struct config_parser *p)
         }
     }
     if (nearest != NULL && (size_t)best * 2 <= strlen(name)) {
-        config_complain(p, "unknown option '%s': did you mean %s?", name,
-                        nearest);
+        config_complain(p, "unknown option '%s': did you mean %s?",
+                        LOG_TEXT(name, len), nearest);
     } else {
-        config_complain(p, "unknown option '%s'", name);
+        config_complain(p, "unknown option '%s'", LOG_TEXT(name, len));
     }
-}
-
-void config_option_refuse(struct config_parser *p)
-{
-    for (size_t i = 0; i < sizeof(refused) / sizeof(refused[0]); i++) {
-        if (strcmp(refused[i].name, p->option) == 0) {
-            config_complain(p, "%s is not supported: %s", p->option,
-                            refused[i].why);
-            return;
-        }
-    }
-    refuse_unknown(p);
 }

@@ -15,7 +15,9 @@ void config_rights_init(struct config_rights *r)
 static struct config_rights *rights(struct config_parser *p)
 {
     struct config_rights *r = &p->rights;
-    if (p->config->per_listener_settings && p->listener != NULL) {
+    if (p->config->per_listener_settings &&
+        p->listener != &p->standard.options) {
+        config_check_section(p, true);
         r = config_listener_rights(p, p->listener);
     }
     if (r->option == NULL) {
@@ -34,8 +36,8 @@ void config_take_per_listener(struct config_parser *p, char **words, size_t n)
     }
     if (p->rights.option != NULL) {
         config_complain(p,
-                        "per_listener_settings must stand before all options "
-                        "about rights: %s is at %s:%u",
+                        "per_listener_settings must precede all authentication "
+                        "and authorization options, but %s is at %s:%u",
                         p->rights.option, p->rights.at.file, p->rights.at.line);
         return;
     }
@@ -72,7 +74,7 @@ static void take_prefix(struct config_parser *p, const char *word,
                         struct config_rights *r)
 {
     if (strlen(word) >= sizeof(r->prefix)) {
-        config_complain(p, "%s wants at most %zu characters", p->option,
+        config_complain(p, "%s must be at most %zu bytes long", p->option,
                         sizeof(r->prefix) - 1);
         return;
     }
@@ -88,6 +90,17 @@ void config_take_listener_prefix(struct config_parser *p, char **words,
                                  size_t n)
 {
     take_prefix(p, words[0], config_listener_rights(p, p->listener));
+}
+
+void config_take_required_prefix(struct config_parser *p, char **words,
+                                 size_t n)
+{
+    if (strlen(words[0]) >= sizeof(p->required_prefix)) {
+        config_complain(p, "%s must be at most %zu bytes long", p->option,
+                        sizeof(p->required_prefix) - 1);
+        return;
+    }
+    memcpy(p->required_prefix, words[0], strlen(words[0]) + 1);
 }
 
 /* ---- plugins */
@@ -107,7 +120,8 @@ static void rights_add(struct config_parser *p, struct config_rights *r,
                        struct config_plugin *plugin)
 {
     if (r->plugin_count == CONFIG_PLUGINS_MAX) {
-        config_complain(p, "more than %d plugins", CONFIG_PLUGINS_MAX);
+        config_complain(p, "too many plugins; the limit is %d per listener",
+                        CONFIG_PLUGINS_MAX);
         return;
     }
     r->plugins[r->plugin_count++] = plugin;
@@ -189,32 +203,11 @@ void config_take_user_database(struct config_parser *p, char **words, size_t n)
     }
 }
 
-/* Mosquitto 2.1 has its files read by plugins of its own. */
-static bool is_foreign(struct config_parser *p, const char *path)
-{
-    static const struct {
-        const char *name, *instead;
-    } foreign[] = {{"mosquitto_password_file", "password_file"},
-                   {"mosquitto_acl_file", "acl_file"}};
-    const char *slash = strrchr(path, '/');
-    const char *name = slash == NULL ? path : slash + 1;
-    for (size_t i = 0; i < sizeof(foreign) / sizeof(foreign[0]); i++) {
-        if (strncmp(name, foreign[i].name, strlen(foreign[i].name)) == 0) {
-            config_complain(p,
-                            "%s: %s is Mosquitto's own: use %s PATH instead "
-                            "of it and its options",
-                            p->option, foreign[i].name, foreign[i].instead);
-            return true;
-        }
-    }
-    return false;
-}
-
 static struct config_plugin *take_plugin(struct config_parser *p,
                                          const char *path)
 {
     p->plugin = config_plugin_new(p, path);
-    if (!is_foreign(p, path) && strchr(path, '/') != NULL) {
+    if (!config_reject_mosquitto_plugin(p, path) && strchr(path, '/') != NULL) {
         note_file(p, p->plugin, path);
     }
     return p->plugin;
@@ -247,11 +240,11 @@ static struct config_plugin *find_loaded(const struct config_parser *p,
 void config_take_plugin_load(struct config_parser *p, char **words, size_t n)
 {
     if (n < 2) {
-        config_complain(p, "plugin_load wants NAME PATH");
+        config_complain(p, "plugin_load requires NAME PATH");
         return;
     }
     if (find_loaded(p, words[0]) != NULL) {
-        config_complain(p, "plugin_load: there is a plugin '%s' already",
+        config_complain(p, "plugin_load: the name '%s' is already in use",
                         config_show(p, words[0]));
         return;
     }
@@ -262,10 +255,9 @@ void config_take_plugin_use(struct config_parser *p, char **words, size_t n)
 {
     struct config_plugin *plugin = find_loaded(p, words[0]);
     if (plugin == NULL) {
-        config_complain(p,
-                        "plugin_use: no plugin_load line before this one is "
-                        "about '%s'",
-                        config_show(p, words[0]));
+        config_complain(
+            p, "plugin_use: no preceding plugin_load line defines '%s'",
+            config_show(p, words[0]));
         return;
     }
     p->plugin = plugin;
@@ -276,10 +268,11 @@ void config_take_plugin_option(struct config_parser *p, char **words, size_t n)
 {
     const char *key = strstr(p->option, "_opt_") + strlen("_opt_");
     if (p->plugin == NULL) {
-        config_complain(p, "%s must stand behind a plugin line", p->option);
+        config_complain(p, "%s must follow a plugin line", p->option);
     } else if (key[0] == '\0') {
-        config_complain(p, "%s wants the name of an option behind it",
-                        p->option);
+        config_complain(
+            p, "%s must be followed by an option name, as in plugin_opt_file",
+            p->option);
     } else {
         config_plugin_add_option(&p->plugin->spec, key, words[0]);
     }
@@ -295,14 +288,14 @@ static void settle_standard(struct config_parser *p)
     if (!p->config->per_listener_settings || from->option == NULL) {
         return;
     }
-    if (p->standard == NULL) {
-        config_complain_at(p, from->at,
-                           "%s must stand behind a listener line, since "
-                           "per_listener_settings is true",
-                           from->option);
+    if (p->standard.place == NULL) {
+        config_warn_at(p, from->at,
+                       "%s has no effect before the first listener line, "
+                       "because per_listener_settings is true",
+                       from->option);
         return;
     }
-    struct config_rights *to = config_listener_rights(p, p->standard);
+    struct config_rights *to = config_listener_rights(p, p->standard.place);
     for (size_t i = 0; i < from->plugin_count; i++) {
         const char *plugin = from->plugins[i]->spec.plugin;
         if (!from->plugins[i]->implied || find_implied(to, plugin) == NULL) {
@@ -360,20 +353,25 @@ static void settle_anonymous(struct config_parser *p, size_t i, int said)
     const struct config *c = p->config;
     struct listener_options *l = &p->config->listeners[i];
     bool judged = c->realms[l->policy.realm].plugin_count > 0;
-    bool local = config_listener_is_local(l);
+    /* A restriction that precedes the first listener line does not apply to
+     * this listener, but it shows that anonymous clients are not wanted. */
+    bool restricted = c->per_listener_settings &&
+                      (p->rights.anonymous == 0 || p->rights.plugin_count > 0);
+    bool local = config_listener_is_local(l) && !restricted;
     l->policy.anonymous = said < 0 ? local && !judged : said != 0;
     if (said >= 0 || judged || p->local || p->failures > 0) {
         return; /* a line that was refused may be the one that says it */
     }
     if (local) {
-        config_warn_at(p, c->listener_lines[i],
-                       "only this machine reaches this listener, so its "
-                       "clients need no name: say allow_anonymous true or "
-                       "false");
+        config_warn_at(
+            p, c->listener_lines[i],
+            "this listener accepts anonymous clients because only this host "
+            "can reach it; set allow_anonymous to true or false");
     } else if (!proves_names(l)) {
-        config_warn_at(p, c->listener_lines[i],
-                       "nobody can connect to this listener: it wants "
-                       "password_file, a plugin or allow_anonymous true");
+        config_warn_at(
+            p, c->listener_lines[i],
+            "no client can connect to this listener; set password_file, "
+            "user_database true, a plugin or allow_anonymous true");
     }
 }
 

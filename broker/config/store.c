@@ -1,7 +1,7 @@
 /* One line's value: checked by its option's kind, and stored. */
 #include "broker/config/parser.h"
 
-#include <assert.h>
+#include <ctype.h>
 #include <string.h>
 
 bool config_option_is_text(const struct config_option *o)
@@ -33,7 +33,6 @@ void *config_option_slot(const struct config_option *o, void *base)
     case CONFIG_REST:
     case CONFIG_IGNORED:
     case CONFIG_WARNED:
-    case CONFIG_ONLY:
         break;
     }
     return NULL;
@@ -52,6 +51,18 @@ static size_t split(char *line, char **words)
     return n;
 }
 
+/* Mosquitto ignores words after a value. */
+static void ignore_extra(struct config_parser *p, const char *word)
+{
+    if (p->strict) {
+        config_complain(p, "%s: unexpected '%s' after the value", p->option,
+                        word);
+    } else {
+        config_warn_at(p, p->at, "%s: ignoring '%s' after the value", p->option,
+                       config_show(p, word));
+    }
+}
+
 static void take(struct config_parser *p, const struct config_option *o)
 {
     char *words[CONFIG_WORDS_MAX] = {p->value};
@@ -62,12 +73,13 @@ static void take(struct config_parser *p, const struct config_option *o)
     size_t n = split(p->value, words);
     if (n == 0) { /* a variable was empty */
         config_complain(p, "%s needs a value", p->option);
-    } else if (n > o->max) {
-        config_complain(p, "%s does not want '%s' behind its value", p->option,
-                        config_show(p, words[o->max]));
-    } else {
-        o->take(p, words, n);
+        return;
     }
+    if (n > o->max) {
+        ignore_extra(p, words[o->max]);
+        n = o->max;
+    }
+    o->take(p, words, n);
 }
 
 /* ---- by kind */
@@ -75,38 +87,19 @@ static void store_number(struct config_parser *p, const struct config_option *o,
                          void *slot)
 {
     uint64_t v;
-    if (!config_parse_number(p, p->value, o->min, o->max, &v)) {
+    if (!config_parse_quantity(p, o, &v)) {
         return;
     }
     if (o->kind == CONFIG_U8) {
         *(uint8_t *)slot = (uint8_t)v;
     } else if (o->kind == CONFIG_U16) {
         *(uint16_t *)slot = (uint16_t)v;
-    } else if (o->kind == CONFIG_U32) {
+    } else if (o->kind == CONFIG_U32 || o->kind == CONFIG_MOST32) {
         *(uint32_t *)slot = (uint32_t)v;
-    } else if (o->kind == CONFIG_U64) {
+    } else if (o->kind == CONFIG_U64 || o->kind == CONFIG_MOST64) {
         *(uint64_t *)slot = v;
     } else {
         *(size_t *)slot = (size_t)v;
-    }
-}
-
-/* As Mosquitto: any number below 0 means no limit. */
-static void store_most(struct config_parser *p, const struct config_option *o,
-                       void *slot)
-{
-    const char *text = p->value;
-    bool below = text[0] == '-' && text[1] != '\0' &&
-                 strspn(text + 1, "0123456789") == strlen(text + 1);
-    uint64_t v = 0;
-    uint64_t max = o->kind == CONFIG_MOST32 ? UINT32_MAX : UINT64_MAX;
-    if (!below && !config_parse_number(p, text, 1, max, &v)) {
-        return;
-    }
-    if (o->kind == CONFIG_MOST32) {
-        *(uint32_t *)slot = (uint32_t)v;
-    } else {
-        *(uint64_t *)slot = v;
     }
 }
 
@@ -115,7 +108,7 @@ static void store_address(struct config_parser *p, char **slot)
     if (config_address_ok(p->value)) {
         config_set_text(slot, p->value);
     } else {
-        config_complain(p, "%s wants HOST:PORT, not '%s'", p->option,
+        config_complain(p, "%s must be HOST:PORT, not '%s'", p->option,
                         config_show(p, p->value));
     }
 }
@@ -124,14 +117,8 @@ static void store_address(struct config_parser *p, char **slot)
 static void check_bool(struct config_parser *p, const struct config_option *o)
 {
     bool v;
-    if (!config_parse_bool(p, p->value, &v) || v == (o->min != 0)) {
-        return;
-    }
-    if (o->kind == CONFIG_WARNED) {
+    if (config_parse_bool(p, p->value, &v) && v != (o->min != 0)) {
         config_warn(p, o->why);
-    } else {
-        config_complain(p, "%s %s is not supported: %s", p->option,
-                        v ? "true" : "false", o->why);
     }
 }
 
@@ -178,14 +165,12 @@ static void store(struct config_parser *p, const struct config_option *o,
     case CONFIG_U32:
     case CONFIG_U64:
     case CONFIG_SIZE:
-        store_number(p, o, slot);
-        break;
     case CONFIG_MOST32:
     case CONFIG_MOST64:
-        store_most(p, o, slot);
+        store_number(p, o, slot);
         break;
     case CONFIG_DURATION:
-        (void)config_parse_duration(p, p->value, slot);
+        (void)config_parse_expiry(p, slot);
         break;
     case CONFIG_LEVELS:
         store_levels(p);
@@ -206,26 +191,26 @@ static void store(struct config_parser *p, const struct config_option *o,
         config_warn(p, o->why);
         break;
     case CONFIG_WARNED:
-    case CONFIG_ONLY:
         check_bool(p, o);
         break;
     }
 }
 
-/* "2 3" is one value only where the rest of the line is. */
-static bool is_one_word(struct config_parser *p, const struct config_option *o)
+/* Cuts the value after its first word, unless the rest belongs to it. "1 MB"
+ * and "10 000" are left whole, for the number's parser to accept or reject. */
+static void cut_extra(struct config_parser *p, const struct config_option *o)
 {
     size_t len = strcspn(p->value, CONFIG_BLANKS);
-    if (config_option_is_text(o) || o->kind == CONFIG_TAKE ||
-        o->kind == CONFIG_REST || o->kind == CONFIG_IGNORED ||
-        p->value[len] == '\0') {
-        return true;
+    const char *rest = p->value + len + strspn(p->value + len, CONFIG_BLANKS);
+    bool word = o->kind == CONFIG_BOOL || o->kind == CONFIG_BOOL_NOT ||
+                o->kind == CONFIG_WARNED || o->kind == CONFIG_ADDRESS;
+    bool several = config_option_is_text(o) || o->kind == CONFIG_TAKE ||
+                   o->kind == CONFIG_REST || o->kind == CONFIG_IGNORED ||
+                   o->kind == CONFIG_LEVELS;
+    if (!several && *rest != '\0' && (word || !isalnum((unsigned char)*rest))) {
+        ignore_extra(p, rest);
+        p->value[len] = '\0';
     }
-    char *next = p->value + len + strspn(p->value + len, CONFIG_BLANKS);
-    next[strcspn(next, CONFIG_BLANKS)] = '\0';
-    config_complain(p, "%s does not want '%s' behind its value", p->option,
-                    config_show(p, next));
-    return false;
 }
 
 /* Two limits adapt by themselves until their option is set. */
@@ -241,7 +226,9 @@ static void end_automatic(struct session_limits *limits, const void *slot)
 void config_option_store(struct config_parser *p, const struct config_option *o)
 {
     void *base = p->config;
-    if (!is_one_word(p, o)) {
+    unsigned failures = p->failures;
+    cut_extra(p, o);
+    if (p->failures != failures) {
         return;
     }
     if (p->config->said != NULL) {
@@ -249,21 +236,18 @@ void config_option_store(struct config_parser *p, const struct config_option *o)
             .at = p->at, .secret = p->expanded && config_option_is_text(o)};
     }
     if ((o->flags & (CONFIG_LISTENER | CONFIG_TLS)) != 0) {
-        struct listener_options *l = config_listener(p);
-        if (l == NULL) {
+        base = config_listener(p, o);
+        if (base == NULL) {
             return;
         }
-        base = l;
-        /* Whoever says anything about TLS wants it: config_check() then asks
-         * for what is missing, and never is the port left open in plain. */
-        bool said_no = o->kind == CONFIG_BOOL && strcmp(p->value, "true") != 0;
-        if ((o->flags & CONFIG_TLS) != 0 && !said_no) {
-            l->tls.enabled = true;
-        }
     }
-    unsigned failures = p->failures;
     void *slot = config_option_slot(o, base);
     store(p, o, slot);
+    /* Any TLS option asks for TLS; config_check() reports what is missing. */
+    if ((o->flags & CONFIG_TLS) != 0 &&
+        (o->kind != CONFIG_BOOL || *(const bool *)slot)) {
+        ((struct listener_options *)base)->tls.enabled = true;
+    }
     if (p->failures == failures) {
         end_automatic(&p->config->limits, slot);
     }

@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 /* ---- variables */
 
@@ -23,10 +24,9 @@ static bool append(struct config_parser *p, size_t *at, const char *text,
                    size_t len)
 {
     if (len > sizeof(p->value) - 2 - *at) {
-        config_complain(p,
-                        "%s: with its variables the value is longer than %d "
-                        "characters",
-                        p->option, CONFIG_LINE_MAX - 2);
+        config_complain(
+            p, "%s: the value is longer than %d bytes after variable expansion",
+            p->option, CONFIG_LINE_MAX - 2);
         return false;
     }
     memcpy(p->value + *at, text, len);
@@ -41,10 +41,11 @@ static bool append_variable(struct config_parser *p, size_t *at,
     const char *found = getenv(key);
     bool ok = false;
     if (found == NULL) {
-        config_complain(p, "%s: the environment has no variable %s", p->option,
-                        key);
+        config_complain(p, "%s: the environment variable %s is not set",
+                        p->option, key);
     } else if (strpbrk(found, "\r\n") != NULL) {
-        config_complain(p, "%s: the variable %s has more than one line",
+        config_complain(p,
+                        "%s: the environment variable %s contains a line break",
                         p->option, key);
     } else {
         p->expanded = true;
@@ -72,8 +73,8 @@ bool config_expand(struct config_parser *p)
             from++;
         } else if ((name = name_length(from + 2)) == 0) {
             config_complain(p,
-                            "%s: ${ wants the name of an environment variable "
-                            "and }; $${ stands for ${",
+                            "%s: invalid variable reference; write ${NAME}, or "
+                            "$${ for a literal ${",
                             p->option);
             return false;
         } else {
@@ -101,8 +102,7 @@ bool config_parse_number(struct config_parser *p, const char *text,
     unsigned long long v = strtoull(text, &end, 10);
     if (errno != 0 || !is_digit(text[0]) || *end != '\0' || v < min ||
         v > max) {
-        config_complain(p,
-                        "%s wants a whole number from %llu to %llu, not '%s'",
+        config_complain(p, "%s must be an integer from %llu to %llu, not '%s'",
                         p->option, (unsigned long long)min,
                         (unsigned long long)max, config_show(p, text));
         return false;
@@ -113,41 +113,13 @@ bool config_parse_number(struct config_parser *p, const char *text,
 
 bool config_parse_bool(struct config_parser *p, const char *text, bool *out)
 {
-    if (strcmp(text, "true") == 0 || strcmp(text, "false") == 0) {
-        *out = text[0] == 't';
+    bool yes = strcasecmp(text, "true") == 0 || strcmp(text, "1") == 0;
+    if (yes || strcasecmp(text, "false") == 0 || strcmp(text, "0") == 0) {
+        *out = yes;
         return true;
     }
-    config_complain(p, "%s wants true or false, not '%s'", p->option,
+    config_complain(p, "%s must be true or false, not '%s'", p->option,
                     config_show(p, text));
-    return false;
-}
-
-bool config_parse_duration(struct config_parser *p, const char *text,
-                           uint32_t *out)
-{
-    static const struct {
-        char unit;
-        uint64_t seconds;
-    } units[] = {{'s', 1},
-                 {'h', 3600},
-                 {'d', 86400},
-                 {'w', UINT64_C(7) * 86400},
-                 {'m', UINT64_C(30) * 86400},
-                 {'y', UINT64_C(365) * 86400}};
-    char *end = NULL;
-    errno = 0;
-    unsigned long long n = strtoull(text, &end, 10);
-    for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++) {
-        if (errno == 0 && is_digit(text[0]) && end[0] == units[i].unit &&
-            end[1] == '\0' && n > 0 && n <= UINT32_MAX / units[i].seconds) {
-            *out = (uint32_t)(n * units[i].seconds);
-            return true;
-        }
-    }
-    config_complain(p,
-                    "%s wants a number followed by s, h, d, w, m or y, not "
-                    "'%s'",
-                    p->option, config_show(p, text));
     return false;
 }
 

@@ -575,7 +575,7 @@ static void write_secret(const char *text)
 Test(broker, a_secret_has_a_least_length)
 {
     write_secret("123456789012345\r\n");
-    expect_no_broker(ERR_INVALID, "holds fewer than 16 characters");
+    expect_no_broker(ERR_INVALID, "is shorter than 16 characters");
     write_secret("1234567890123456\n");
     broker_up();
     broker_await();

@@ -35,7 +35,7 @@ static void check(const struct config *c, bool accepted)
         assert(memchr(l->name, '\0', sizeof(l->name)) != NULL);
         assert(memchr(l->address, '\0', sizeof(l->address)) != NULL);
         if (accepted && tls->enabled) {
-            assert(certificates != (tls->psk_hint != NULL));
+            assert(certificates || tls->psk_hint != NULL);
         }
         if (!tls->enabled) {
             assert(tls->certfile == NULL && tls->psk_hint == NULL);

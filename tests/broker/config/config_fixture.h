@@ -152,45 +152,52 @@ static const struct number {
     const void *at;
     size_t size;
     uint64_t min, max;
+    const char *unit; /* NULL: a plain count */
 } numbers[] = {
-#define NUMBER(name, member, min, max)                                         \
+#define NUMBER(name, member, min, max) QUANTITY(name, member, min, max, NULL)
+#define QUANTITY(name, member, min, max, unit)                                 \
     {                                                                          \
-        name, "", &config.member, sizeof config.member, min, max               \
+        name, "", &config.member, sizeof config.member, min, max, unit         \
     }
 #define LISTENER_NUMBER(name, member, min, max)                                \
     {                                                                          \
         name, "allow_anonymous true\nlistener 1999\n",                         \
             &config.listeners[0].member, sizeof config.listeners[0].member,    \
-            min, max                                                           \
+            min, max, NULL                                                     \
     }
     NUMBER("busy_poll", busy_poll_us, 0, 10000),
-    NUMBER("client_byte_rate", limits.client_bytes_rate, 0, UINT64_MAX),
+    QUANTITY("client_byte_rate", limits.client_bytes_rate, 0, UINT64_MAX,
+             "bytes"),
     NUMBER("client_message_rate", limits.client_messages_rate, 0, UINT32_MAX),
-    NUMBER("cluster_election_timeout", election_ms, 100, 60000),
-    NUMBER("cluster_heartbeat", heartbeat_ms, 10, 10000),
-    NUMBER("cluster_lease", lease_ms, 300, 60000),
+    QUANTITY("cluster_election_timeout", election_ms, 100, 60000,
+             "milliseconds"),
+    QUANTITY("cluster_heartbeat", heartbeat_ms, 10, 10000, "milliseconds"),
+    QUANTITY("cluster_lease", lease_ms, 300, 60000, "milliseconds"),
     NUMBER("connect_rate", limits.connect_rate, 0, UINT32_MAX),
-    NUMBER("connect_timeout", limits.connect_timeout_ms, 100, 600000),
+    QUANTITY("connect_timeout", limits.connect_timeout_ms, 100, 600000,
+             "milliseconds"),
     LISTENER_NUMBER("enable_proxy_protocol", proxy, 1, 2),
     NUMBER("max_connections_per_address", limits.address_connections_max, 0,
            UINT32_MAX),
     NUMBER("max_delayed_messages", delayed_max, 0, UINT64_MAX),
     NUMBER("max_filters_per_subscribe", limits.packet_filters_max, 0,
            UINT32_MAX),
-    NUMBER("max_inflight_bytes", limits.inflight_bytes_max, 0, UINT64_MAX),
+    QUANTITY("max_inflight_bytes", limits.inflight_bytes_max, 0, UINT64_MAX,
+             "bytes"),
     NUMBER("max_inflight_messages", limits.inflight_max, 0, 65535),
-    NUMBER("max_keepalive", limits.keep_alive_max, 0, 65535),
-    NUMBER("max_output_bytes", limits.outbox_bytes_max, 65536,
-           UINT64_C(1) << 34),
-    NUMBER("max_packet_size", limits.packet_size_max, 20, 16000000),
+    QUANTITY("max_keepalive", limits.keep_alive_max, 0, 65535, "seconds"),
+    QUANTITY("max_output_bytes", limits.outbox_bytes_max, 65536,
+             UINT64_C(1) << 34, "bytes"),
+    QUANTITY("max_packet_size", limits.packet_size_max, 20, 16000000, "bytes"),
     LISTENER_NUMBER("max_qos", policy.qos_max, 0, 2),
-    NUMBER("max_backlog_bytes", backlog_bytes_max, 0, UINT64_MAX),
-    NUMBER("max_queue_disk", queue_disk_max, 0, UINT64_MAX),
+    QUANTITY("max_backlog_bytes", backlog_bytes_max, 0, UINT64_MAX, "bytes"),
+    QUANTITY("max_queue_disk", queue_disk_max, 0, UINT64_MAX, "bytes"),
     NUMBER("max_queue_head_messages", queue_head_max, 0, UINT64_MAX),
-    NUMBER("max_queue_memory", queue_memory_max, 0, UINT64_MAX),
-    NUMBER("max_queued_bytes", limits.queued_bytes_max, 0, UINT64_MAX),
+    QUANTITY("max_queue_memory", queue_memory_max, 0, UINT64_MAX, "bytes"),
+    QUANTITY("max_queued_bytes", limits.queued_bytes_max, 0, UINT64_MAX,
+             "bytes"),
     NUMBER("max_queued_messages", limits.queued_max, 0, UINT32_MAX),
-    NUMBER("max_retained_bytes", retained_bytes_max, 0, UINT64_MAX),
+    QUANTITY("max_retained_bytes", retained_bytes_max, 0, UINT64_MAX, "bytes"),
     NUMBER("max_retained_messages", retained_max, 0, UINT64_MAX),
     NUMBER("max_shared_queue_messages", shared_queue_max, 0, UINT64_MAX),
     NUMBER("max_subscriptions", limits.subscriptions_max, 1, UINT32_MAX),
@@ -201,11 +208,13 @@ static const struct number {
     NUMBER("max_topic_levels", limits.topic_levels_max, 1, 200),
     NUMBER("max_unauthenticated", limits.unauthenticated_max, 0, UINT32_MAX),
     LISTENER_NUMBER("maximum_qos", policy.qos_max, 0, 2),
-    NUMBER("message_size_limit", limits.message_size_max, 0, 268435455),
+    QUANTITY("message_size_limit", limits.message_size_max, 0, 268435455,
+             "bytes"),
     NUMBER("node_id", node_id, 1, 63),
     NUMBER("receive_maximum", limits.receive_max, 1, 65535),
-    NUMBER("storage_map_size", map_bytes, 16u << 20, UINT64_C(1) << 44),
-    NUMBER("sys_interval", sys_interval_s, 0, 65535),
+    QUANTITY("storage_map_size", map_bytes, 16u << 20, UINT64_C(1) << 44,
+             "bytes"),
+    QUANTITY("sys_interval", sys_interval_s, 0, 65535, "seconds"),
     NUMBER("max_login_failures_per_address", limits.guesses.address_max, 0,
            60000),
     NUMBER("max_login_failures_per_user", limits.guesses.user_max, 0, 60000),

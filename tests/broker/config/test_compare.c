@@ -98,7 +98,7 @@ Test(config_compare, each_option_of_the_start_is_warned_of)
     for (size_t i = 0; i < sizeof(options) / sizeof(options[0]); i++) {
         char *text = mem_printf("%s %s\n", options[i].name, options[i].value);
         char *want =
-            mem_printf("%s has changed: it takes effect at the next start\n",
+            mem_printf("%s has changed; restart the node to apply the change\n",
                        options[i].name);
         expect_warnings("", text, want);
         expect_warnings(text, "", want);
@@ -112,30 +112,29 @@ Test(config_compare, the_nodes_are_those_of_the_first_start)
     expect_warnings("cluster_listener a:1\ncluster_node 1 a:1\n",
                     "cluster_listener a:1\ncluster_node 1 a:1\n"
                     "cluster_node 2 a:2\n",
-                    "cluster_node lines have changed: they are for the first "
-                    "start, change the running cluster instead\n");
+                    "cluster_node lines have changed, but they apply only to a "
+                    "new cluster; use 'avocetctl cluster join' or 'leave'\n");
     config_align(&config, &running);
     cr_assert_eq(config.member_count, 1);
 }
 
 Test(config_compare, listeners_neither_come_nor_go)
 {
-    expect_warnings(OPEN "listener 1883\nlistener 1884\nlistener 0 /run/a\n",
-                    OPEN "listener 1885\nlistener 1884\n"
-                         "listener 1884 127.0.0.1\n",
-                    "listener tcp:default is gone: it goes on as it was until "
-                    "the next start\n"
-                    "listener unix:a is gone: it goes on as it was until the "
-                    "next start\n"
-                    "listener tcp:default is new: it is opened at the next "
-                    "start\n"
-                    "listener tcp:1884-2 is new: it is opened at the next "
-                    "start\n");
+    expect_warnings(
+        OPEN "listener 1883\nlistener 1884\nlistener 0 /run/a\n",
+        OPEN "listener 1885\nlistener 1884\n"
+             "listener 1884 127.0.0.1\n",
+        "listener tcp:default was removed; it stays open with its previous "
+        "settings until the node restarts\n"
+        "listener unix:a was removed; it stays open with its previous settings "
+        "until the node restarts\n"
+        "listener tcp:default was added; restart the node to open it\n"
+        "listener tcp:1884-2 was added; restart the node to open it\n");
 }
 
 #define CHANGED(option)                                                        \
     "listener tcp:default: " option                                            \
-    " has changed: it takes effect at the next start\n"
+    " has changed; restart the node to apply the change\n"
 
 Test(config_compare, what_a_socket_was_made_with_stays)
 {
@@ -149,7 +148,7 @@ Test(config_compare, what_a_socket_was_made_with_stays)
         CHANGED("bind_interface") CHANGED("enable_proxy_protocol")
             CHANGED("max_connections") CHANGED("mount_point")
                 CHANGED("protocol") CHANGED("proxy_protocol_v2_require_tls")
-                    CHANGED("socket_domain") CHANGED("TLS, on or off,")
+                    CHANGED("socket_domain") CHANGED("the use of TLS")
                         CHANGED("websockets_origin")
                             CHANGED("websockets_path"));
     config_align(&config, &running);
@@ -184,10 +183,10 @@ Test(config_compare, certificates_change_but_not_whether_there_are_any)
     cr_assert_not_null(strstr(config.cluster_certfile, "/b"));
     cr_assert_not_null(strstr(config.admin_keyfile, "/b"));
     expect_warnings("", NODES_TLS ADMIN_TLS,
-                    "TLS between nodes (cluster_certfile), on or off, has "
-                    "changed: it takes effect at the next start\n"
-                    "TLS of the HTTP interface (admin_certfile), on or off, "
-                    "has changed: it takes effect at the next start\n");
+                    "TLS between nodes (cluster_certfile) was enabled or "
+                    "disabled; restart the node to apply the change\n"
+                    "TLS for the HTTP API (admin_certfile) was enabled or "
+                    "disabled; restart the node to apply the change\n");
     config_align(&config, &running);
     cr_assert_null(config.cluster_certfile);
     cr_assert_null(config.cluster_cafile);
@@ -363,6 +362,6 @@ Test(config_compare, changed_policies_of_groups_are_for_the_first_start)
                     "");
     expect_warnings("shared_group $share/a/b\n",
                     "shared_group $share/a/b grace_s=1\n",
-                    "shared_group lines have changed: they are for the first "
-                    "start, use avocetctl groups instead\n");
+                    "shared_group lines have changed, but they apply only to a "
+                    "new cluster; use 'avocetctl groups set'\n");
 }

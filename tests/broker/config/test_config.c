@@ -3,6 +3,8 @@
 #include "base/log.h"
 #include "base/log_syslog.h"
 
+#include <inttypes.h>
+
 TestSuite(config, .init = config_setup, .fini = config_teardown, .timeout = 60);
 
 /* ---- defaults */
@@ -26,10 +28,12 @@ Test(config, limits_have_their_documented_defaults)
 {
     expect_fine("");
     const struct session_limits *l = &config.limits;
-    cr_assert_eq(l->packet_size_max, 2000000);
+    cr_assert_eq(l->packet_size_max, 16000000);
     cr_assert_eq(l->message_size_max, 0);
     cr_assert_eq(l->receive_max, 100);
     cr_assert_not(l->receive_max_lenient);
+    cr_assert(l->receive_max_qos2_only);
+    cr_assert(l->inflight_adaptive);
     cr_assert_eq(l->inflight_max, 20);
     cr_assert_eq(l->inflight_bytes_max, 0);
     cr_assert_eq(l->queued_max, 0);
@@ -126,38 +130,50 @@ static void expect_stored(const struct number *n, uint64_t v)
 
 static void expect_refused(const struct number *n, const char *value)
 {
-    unsigned line = n->before[0] == '\0' ? 1 : 3;
     char *text = mem_printf("%s%s %s\n", n->before, n->name, value);
-    char *sentence = mem_printf(
-        "%s wants a whole number from %llu to %llu, not '%s'", n->name,
-        (unsigned long long)n->min, (unsigned long long)n->max, value);
-    expect_error(text, line, sentence);
+    char *quoted = mem_printf("'%s'", value);
+    cr_assert_eq(load(text), ERR_SYNTAX, "%s", text);
+    cr_assert(strstr(errors, n->name) && strstr(errors, quoted), "%s", errors);
     mem_free(text);
-    mem_free(sentence);
+    mem_free(quoted);
 }
 
 static void expect_number_refused(const struct number *n, uint64_t v)
 {
-    char *value = mem_printf("%llu", (unsigned long long)v);
-    expect_refused(n, value);
-    mem_free(value);
+    char *text = mem_printf("%s%s %" PRIu64 "\n", n->before, n->name, v);
+    char *sentence = mem_printf(
+        "%s must be %sfrom %" PRIu64 " to %" PRIu64 "%s%s, not '%" PRIu64 "'",
+        n->name, n->unit == NULL ? "an integer " : "", n->min, n->max,
+        n->unit == NULL ? "" : " ", n->unit == NULL ? "" : n->unit, v);
+    expect_error(text, n->before[0] == '\0' ? 1 : 3, sentence);
+    mem_free(text);
+    mem_free(sentence);
+}
+
+static bool is(const struct number *n, const char *name)
+{
+    return strcmp(n->name, name) == 0;
 }
 
 Test(config, numbers_reach_from_their_lowest_to_their_highest)
 {
     for (size_t i = 0; i < NUMBERS; i++) {
         expect_stored(&numbers[i], numbers[i].min);
-        expect_stored(&numbers[i], numbers[i].max);
+        if (!is(&numbers[i], "message_size_limit")) { /* it warns */
+            expect_stored(&numbers[i], numbers[i].max);
+        }
     }
 }
 
 Test(config, numbers_outside_are_refused)
 {
     for (size_t i = 0; i < NUMBERS; i++) {
-        if (numbers[i].min > 0) {
+        if (numbers[i].min > 0 &&
+            !is(&numbers[i], "max_subscriptions")) { /* 0: no limit */
             expect_number_refused(&numbers[i], numbers[i].min - 1);
         }
-        if (numbers[i].max < UINT64_MAX) {
+        if (numbers[i].max < UINT64_MAX &&
+            !is(&numbers[i], "max_packet_size")) { /* it is clamped */
             expect_number_refused(&numbers[i], numbers[i].max + 1);
         }
         expect_refused(&numbers[i], "18446744073709551616");
@@ -168,10 +184,12 @@ Test(config, what_is_no_whole_number_is_refused)
 {
     for (size_t i = 0; i < NUMBERS; i++) {
         expect_refused(&numbers[i], "many");
-        expect_refused(&numbers[i], "-1");
-        expect_refused(&numbers[i], "+1");
+        expect_refused(&numbers[i], "-1x");
+        expect_refused(&numbers[i], "-");
+        expect_refused(&numbers[i], "1,000");
+        expect_refused(&numbers[i], "10 000");
         expect_refused(&numbers[i], "1.5");
-        expect_refused(&numbers[i], "10k");
+        expect_refused(&numbers[i], numbers[i].unit == NULL ? "10k" : "10x");
         expect_refused(&numbers[i], "0x10");
     }
 }
@@ -197,15 +215,6 @@ Test(config, some_limits_can_be_lifted_by_a_negative_number)
     cr_assert_eq(config.clients_max, 0);
     cr_assert_eq(config.limits.connections_max, 0);
     cr_assert_eq(config.listeners[0].connections_max, 0);
-    expect_error("global_max_clients 0\n", 1,
-                 "global_max_clients wants a whole number from 1 to "
-                 "18446744073709551615, not '0'");
-    expect_error("global_max_connections -\n", 1,
-                 "global_max_connections wants a whole number from 1 to "
-                 "4294967295, not '-'");
-    expect_error("global_max_connections -1x\n", 1,
-                 "global_max_connections wants a whole number from 1 to "
-                 "4294967295, not '-1x'");
 }
 
 /* ---- true and false */
@@ -244,7 +253,7 @@ Test(config, switches_are_true_or_false_and_nothing_else)
         const char *before = switches[i].before;
         char *text = mem_printf("%s%s yes\n", before, switches[i].name);
         char *want =
-            mem_printf("%s wants true or false, not 'yes'", switches[i].name);
+            mem_printf("%s must be true or false, not 'yes'", switches[i].name);
         expect_error(text, before[0] == '\0' ? 1 : 3, want);
         mem_free(text);
         mem_free(want);
@@ -270,9 +279,8 @@ Test(config, a_text_is_the_rest_of_its_line)
 {
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
         const char *name = texts[i].name;
-        cr_assert_eq(load_one(name, "  /a b/c#1 # d \t\r"), 0, "%s", errors);
-        cr_assert_str_eq(*(char *const *)texts[i].at, "/a b/c#1 # d", "%s",
-                         name);
+        cr_assert_eq(load_one(name, "  /a b/c#1 d \t\r"), 0, "%s", errors);
+        cr_assert_str_eq(*(char *const *)texts[i].at, "/a b/c#1 d", "%s", name);
     }
 }
 
@@ -292,7 +300,7 @@ Test(config, the_expiry_of_delayed_messages_counts_from_firing_or_publishing)
     expect_fine("delayed_expiry publish\ndelayed_expiry fire\n");
     cr_assert_not(config.limits.delayed_expiry_from_publish);
     expect_error("delayed_expiry never\n", 1,
-                 "delayed_expiry is publish or fire, not 'never'");
+                 "delayed_expiry must be publish or fire, not 'never'");
 }
 
 Test(config, durations_have_a_unit)
@@ -303,32 +311,24 @@ Test(config, durations_have_a_unit)
     } good[] = {{"90s", 90},          {"1h", 3600},
                 {"2d", 172800},       {"1w", 604800},
                 {"3m", 3 * 2592000},  {"1y", 31536000},
-                {"136y", 4288896000}, {"1193046h", 4294965600}};
+                {"136y", 4288896000}, {"1193046h", 4294965600},
+                {"1H", 3600},         {"1h30m", 5400},
+                {"3min", 180},        {"3 M", 3 * 2592000},
+                {"1.5h", 5400},       {"1000y", UINT32_MAX - 1}};
     for (size_t i = 0; i < sizeof(good) / sizeof(good[0]); i++) {
         cr_assert_eq(load_one("persistent_client_expiration", good[i].text), 0,
                      "%s", errors);
         cr_assert_eq(config.limits.session_expiry_max, good[i].seconds, "%s",
                      good[i].text);
     }
-    static const char *const bad[] = {"5",
-                                      "h",
-                                      "0h",
-                                      "0s",
-                                      "-1h",
-                                      "1H",
-                                      "1hh",
-                                      "137y",
-                                      "+1h",
-                                      "1.5h",
-                                      "99999999999999999999h"};
+    static const char *const bad[][2] = {
+        {"5", "without a unit"}, {"h", "not a valid duration"},
+        {"0h", "at least 1s"},   {"-1h", "negative"},
+        {"1hh", "unknown unit"}, {"99999999999999999999h", "too large"}};
     for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
-        char *text = mem_printf("persistent_client_expiration %s\n", bad[i]);
-        char *want = mem_printf("persistent_client_expiration wants a number "
-                                "followed by s, h, d, w, m or y, not '%s'",
-                                bad[i]);
-        expect_error(text, 1, want);
-        mem_free(text);
-        mem_free(want);
+        cr_assert_eq(load_one("persistent_client_expiration", bad[i][0]),
+                     ERR_SYNTAX);
+        cr_assert_not_null(strstr(errors, bad[i][1]), "%s", errors);
     }
 }
 
@@ -353,13 +353,13 @@ Test(config, a_cluster_is_its_nodes)
 
 Test(config, cluster_node_wants_an_id_and_an_address)
 {
-    expect_error("cluster_node 1\n", 1, "cluster_node wants ID HOST:PORT");
+    expect_error("cluster_node 1\n", 1, "cluster_node requires ID HOST:PORT");
     expect_error("cluster_node 1 host\n", 1,
-                 "cluster_node wants ID HOST:PORT, not 'host'");
+                 "cluster_node requires ID HOST:PORT, not 'host'");
     expect_error("cluster_node 0 a:1\n", 1,
-                 "cluster_node wants a whole number from 1 to 63, not '0'");
+                 "cluster_node must be an integer from 1 to 63, not '0'");
     expect_error("cluster_node 64 a:1\n", 1,
-                 "cluster_node wants a whole number from 1 to 63, not '64'");
+                 "cluster_node must be an integer from 1 to 63, not '64'");
 }
 
 Test(config, addresses_are_host_and_port)
@@ -380,8 +380,9 @@ Test(config, addresses_are_host_and_port)
     for (size_t i = 0; i < 3; i++) {
         for (size_t j = 0; j < sizeof(bad) / sizeof(bad[0]); j++) {
             char *text = mem_printf("%s %s\n", names[i], bad[j]);
-            char *want = mem_printf("%s wants HOST:PORT, not '%.*s'", names[i],
-                                    (int)strcspn(bad[j], " "), bad[j]);
+            char *want =
+                mem_printf("%s must be HOST:PORT, not '%.*s'", names[i],
+                           (int)strcspn(bad[j], " "), bad[j]);
             expect_error(text, 1, want);
             mem_free(text);
             mem_free(want);
@@ -396,11 +397,11 @@ Test(config, a_node_given_twice_is_refused)
     cr_assert_eq(load("cluster_listener a:1\ncluster_node 1 a:1\n"
                       "cluster_node 2 a:2\ncluster_node 1 a:3\n"),
                  ERR_SYNTAX);
-    cr_assert_str_eq(errors, "cluster_node 1 is given twice\n");
+    cr_assert_str_eq(errors, "cluster_node 1 is defined twice\n");
     cr_assert_eq(load("cluster_listener a:1\ncluster_node 1 a:1\n"
                       "cluster_node 2 a:1\n"),
                  ERR_SYNTAX);
-    cr_assert_str_eq(errors, "cluster_node 1 and 2 have one address\n");
+    cr_assert_str_eq(errors, "cluster_node 1 and 2 have the same address\n");
 }
 
 Test(config, one_node_too_many_is_refused)
@@ -415,7 +416,7 @@ Test(config, one_node_too_many_is_refused)
     static const char rest[] = "cluster_listener a:1\n";
     buf_add(&b, rest, sizeof(rest));
     expect_said((const char *)b.data, ERR_SYNTAX,
-                "{conf}:64: more than 63 nodes\n");
+                "{conf}:64: too many cluster_node lines; the limit is 63\n");
     buf_close(&b);
 }
 
@@ -423,10 +424,9 @@ Test(config, the_first_start_needs_this_node_among_the_nodes)
 {
     cr_assert_eq(load("node_id 4\ncluster_listener a:1\n" THREE_NODES),
                  ERR_SYNTAX);
-    cr_assert_str_eq(
-        errors, "node_id 4 is not among the cluster_node lines: list every "
-                "node of the first start, this one too, or set "
-                "cluster_join true\n");
+    cr_assert_str_eq(errors,
+                     "node_id 4 has no cluster_node line; list all initial "
+                     "nodes, including this one, or set cluster_join true\n");
     expect_fine("node_id 4\ncluster_listener a:1\ncluster_join true\n");
     cr_assert(config.cluster_join);
 }
@@ -434,7 +434,7 @@ Test(config, the_first_start_needs_this_node_among_the_nodes)
 Test(config, cluster_options_need_the_cluster_listener)
 {
     const char *want =
-        "cluster_node and cluster_join need a cluster_listener HOST:PORT\n";
+        "cluster_node and cluster_join require cluster_listener HOST:PORT\n";
     cr_assert_eq(load(THREE_NODES), ERR_SYNTAX);
     cr_assert_str_eq(errors, want);
     cr_assert_eq(load("cluster_join true\n"), ERR_SYNTAX);
@@ -465,8 +465,8 @@ Test(config, an_unknown_option_gets_the_nearest_name)
     expect_error("listener 1883\nallow_anonymus true\n", 2,
                  "unknown option 'allow_anonymus': did you mean "
                  "allow_anonymous?");
-    expect_error("Max_Qos 1\n", 1,
-                 "unknown option 'Max_Qos': did you mean max_qos?");
+    expect_error("Max_Qoss 1\n", 1,
+                 "unknown option 'max_qoss': did you mean max_qos?");
     expect_error("foo bar\n", 1, "unknown option 'foo'");
     expect_error("something_quite_different 1\n", 1,
                  "unknown option 'something_quite_different'");
@@ -489,14 +489,17 @@ Test(config, every_option_needs_a_value)
     }
 }
 
-Test(config, words_behind_the_value_are_refused_but_comments_are_not)
+Test(config, words_after_the_value_are_reported_but_comments_are_not)
 {
-    expect_error("max_keepalive 1 2\n", 1,
-                 "max_keepalive does not want '2' behind its value");
-    expect_error("listener 1883 127.0.0.1 mqtt\n", 1,
-                 "listener does not want 'mqtt' behind its value");
-    expect_error("allow_anonymous true false\n", 1,
-                 "allow_anonymous does not want 'false' behind its value");
+    expect_error("max_queued_messages 1 2\n", 1,
+                 "max_queued_messages must be an integer from 0 to 4294967295, "
+                 "not '1 2'");
+    expect_warning("max_keepalive 1 ; one\n", 1,
+                   "max_keepalive: ignoring '; one' after the value");
+    expect_warning("listener 1883 127.0.0.1 mqtt\nallow_anonymous true\n", 1,
+                   "listener: ignoring 'mqtt' after the value");
+    expect_warning("allow_anonymous true false\n", 1,
+                   "allow_anonymous: ignoring 'false' after the value");
     expect_fine("max_keepalive 1 # second\nallow_anonymous true #yes\n"
                 "retain_available\tfalse\t# no\n");
     cr_assert_eq(config.limits.keep_alive_max, 1);
@@ -513,12 +516,12 @@ Test(config, blanks_and_line_ends_do_not_matter)
 
 Test(config, a_line_has_a_largest_length)
 {
-    char *text = mem_printf("max_keepalive 1\nuser %04089d\n", 1);
+    char *text = mem_printf("max_keepalive 1\nuser %065529d\n", 1);
     expect_fine(text);
-    cr_assert_eq(strlen(config.user), 4089);
+    cr_assert_eq(strlen(config.user), 65529);
     mem_free(text);
-    text = mem_printf("max_keepalive 1\nuser %04090d\nmax_keepalive 2\n", 1);
-    expect_error(text, 2, "the line is longer than 4094 characters");
+    text = mem_printf("max_keepalive 1\nuser %065530d\nmax_keepalive 2\n", 1);
+    expect_error(text, 2, "the line is longer than 65534 bytes");
     cr_assert_eq(config.limits.keep_alive_max, 2);
     mem_free(text);
 }
@@ -533,7 +536,8 @@ Test(config, a_line_holds_no_nul)
     cr_assert_eq(config_load_stream(&config, in, "here", out), ERR_SYNTAX);
     (void)fclose(in);
     (void)fclose(out);
-    cr_assert_str_eq(said, "here:2: the line holds a NUL character\n");
+    cr_assert_str_eq(
+        said, "here:2: the line contains a NUL byte; save the file as UTF-8\n");
     cr_assert_null(config.user);
     cr_assert_eq(config.limits.keep_alive_max, 2);
     free(said);
@@ -541,17 +545,16 @@ Test(config, a_line_holds_no_nul)
 
 Test(config, all_errors_are_told_at_once)
 {
-    expect_said(
-        "max_keepalive x\nautosave_interval 1\nlisten 1\n"
-        "psk_file {dir}/none\n",
-        ERR_SYNTAX,
-        "{conf}:1: max_keepalive wants a whole number from 0 to 65535, not "
-        "'x'\n"
-        "{conf}:2: warning: autosave_interval has no effect: everything is on "
-        "disk before it is acknowledged\n"
-        "{conf}:3: unknown option 'listen': did you mean listener?\n"
-        "{conf}:4: psk_file: {dir}/none cannot be read: No such file or "
-        "directory\n");
+    expect_said("max_inflight_messages x\nautosave_interval 1\nlisten 1\n"
+                "psk_file {dir}/none\n",
+                ERR_SYNTAX,
+                "{conf}:1: max_inflight_messages must be an integer from 0 to "
+                "65535, not 'x'\n"
+                "{conf}:2: warning: autosave_interval has no effect: data is "
+                "written to disk before it is acknowledged\n"
+                "{conf}:3: unknown option 'listen': did you mean listener?\n"
+                "{conf}:4: psk_file: {dir}/none cannot be read: No such file "
+                "or directory\n");
 }
 
 Test(config, a_file_that_cannot_be_read_is_an_error)

@@ -26,15 +26,16 @@ Test(config_groups, a_line_becomes_a_setting_of_the_cluster)
 Test(config_groups, what_is_wrong_is_said_with_its_line)
 {
     expect_error("shared_group jobs/#\n", 1,
-                 "shared_group wants $share, $share/NAME, $share/NAME/FILTER "
-                 "or $queue/FILTER, not 'jobs/#'");
+                 "shared_group must start with $share, $share/NAME, "
+                 "$share/NAME/FILTER or $queue/FILTER, not 'jobs/#'");
     expect_error("\nshared_group $share/a/b strategy=fair\n", 2,
                  "'strategy=fair' of a shared group: this value is not "
                  "possible");
     expect_error("shared_group $share/a/b colour=red\n", 1,
                  "'colour=red' of a shared group: there is no such word");
     expect_error("shared_group $share/a\n", 1,
-                 "shared_group wants WORD=VALUE behind that");
+                 "shared_group requires at least one KEY=VALUE setting after "
+                 "the subscription");
     expect_error("shared_group $share/a/b\nshared_group $share/a/b grace_s=1\n",
-                 2, "shared_group has a line for this already");
+                 2, "shared_group: this subscription is already configured");
 }

@@ -25,12 +25,12 @@ Test(config_include, files_are_read_in_the_order_of_the_c_locale)
 Test(config_include, messages_name_the_file)
 {
     make_dir("d");
-    write_file("d/a.conf", "\nmax_keepalive x\n");
-    expect_said("include_dir {dir}/d\nmax_keepalive y\n", ERR_SYNTAX,
-                "{dir}/d/a.conf:2: max_keepalive wants a whole number from 0 "
-                "to 65535, not 'x'\n"
-                "{conf}:2: max_keepalive wants a whole number from 0 to 65535, "
-                "not 'y'\n");
+    write_file("d/a.conf", "\nmax_inflight_messages x\n");
+    expect_said("include_dir {dir}/d\nmax_inflight_messages y\n", ERR_SYNTAX,
+                "{dir}/d/a.conf:2: max_inflight_messages must be an integer "
+                "from 0 to 65535, not 'x'\n"
+                "{conf}:2: max_inflight_messages must be an integer from 0 to "
+                "65535, not 'y'\n");
 }
 
 Test(config_include, a_directory_has_to_be_there)
@@ -53,10 +53,11 @@ Test(config_include, a_file_does_not_go_on_with_anothers_listener)
 {
     make_dir("d");
     write_file("d/a.conf", "max_connections 1\n");
-    expect_said("allow_anonymous true\nlistener 1\ninclude_dir {dir}/d\n",
-                ERR_SYNTAX,
-                "{dir}/d/a.conf:1: max_connections must stand behind a "
-                "listener line\n");
+    cr_assert_eq(
+        load("allow_anonymous true\nlistener 1\ninclude_dir {dir}/d\n"), 0);
+    cr_assert_not_null(strstr(errors, "opens another listener on port 1883"));
+    cr_assert_eq(config.listeners[0].connections_max, 0);
+    cr_assert_eq(config.listeners[1].connections_max, 1);
     write_file("d/a.conf", "listener 2\nmax_connections 2\n");
     expect_fine("allow_anonymous true\nlistener 1\ninclude_dir {dir}/d\n"
                 "max_connections 3\n");
@@ -70,8 +71,7 @@ Test(config_include, nor_with_anothers_plugin)
     write_file("d/a.conf", "plugin_opt_a 1\n");
     expect_said("plugin acl-file\ninclude_dir {dir}/d\nplugin_opt_b 2\n",
                 ERR_SYNTAX,
-                "{dir}/d/a.conf:1: plugin_opt_a must stand behind a plugin "
-                "line\n");
+                "{dir}/d/a.conf:1: plugin_opt_a must follow a plugin line\n");
     cr_assert_eq(config.realms[0].plugins[0].option_count, 1);
 }
 
@@ -102,22 +102,22 @@ Test(config_include, a_circle_is_told)
     make_dir("d");
     write_file("d/a.conf", "user a\ninclude_dir {dir}/d\n");
     write_file("d/b.conf", "user b\n");
-    expect_said("include_dir {dir}/d\n", ERR_SYNTAX,
-                "{dir}/d/a.conf:2: include_dir leads back to "
-                "{dir}/d/a.conf\n");
+    expect_said(
+        "include_dir {dir}/d\n", ERR_SYNTAX,
+        "{dir}/d/a.conf:2: include_dir forms a cycle through {dir}/d/a.conf\n");
     cr_assert_str_eq(config.user, "b");
 }
 
 Test(config_include, files_are_not_endless)
 {
     make_dir("d");
-    for (int i = 0; i < 256; i++) {
+    for (int i = 0; i < 4096; i++) {
         char name[32];
-        snprintf(name, sizeof(name), "d/%03d.conf", i);
-        write_file(name, i == 254 ? "user x\n" : "");
+        snprintf(name, sizeof(name), "d/%04d.conf", i);
+        write_file(name, i == 4094 ? "user x\n" : "");
     }
     expect_error("include_dir {dir}/d\ninclude_dir {dir}/d\n", 1,
-                 "include_dir leads to more than 256 files");
+                 "include_dir includes more than 4096 files");
     cr_assert_str_eq(config.user, "x");
 }
 
@@ -156,10 +156,10 @@ Test(config_include, a_variable_has_to_be_there)
 {
     cr_assert_eq(unsetenv("AVOCET_T_NONE"), 0);
     expect_error("\nuser a${AVOCET_T_NONE}\n", 2,
-                 "user: the environment has no variable AVOCET_T_NONE");
+                 "user: the environment variable AVOCET_T_NONE is not set");
     expect_fine("max_keepalive 5 # not ${AVOCET_T_NONE}\n# ${AVOCET_T_NONE}\n");
-    const char *syntax = "user: ${ wants the name of an environment variable "
-                         "and }; $${ stands for ${";
+    const char *syntax = "user: invalid variable reference; write ${NAME}, or "
+                         "$${ for a literal ${";
     expect_error("user ${}\n", 1, syntax);
     expect_error("user ${A-B}\n", 1, syntax);
     expect_error("user ${1A}\n", 1, syntax);
@@ -168,23 +168,24 @@ Test(config_include, a_variable_has_to_be_there)
 
 Test(config_include, a_variable_is_one_line_of_bounded_length)
 {
-    char text[4100];
+    char text[65540];
     memset(text, 'x', sizeof(text));
     text[sizeof(text) - 1] = '\0';
     cr_assert_eq(setenv("AVOCET_T_LONG", text, 1), 0);
-    expect_error("user ${AVOCET_T_LONG}\n", 1,
-                 "user: with its variables the value is longer than 4094 "
-                 "characters");
-    text[4094] = '\0';
+    expect_error(
+        "user ${AVOCET_T_LONG}\n", 1,
+        "user: the value is longer than 65534 bytes after variable expansion");
+    text[65534] = '\0';
     cr_assert_eq(setenv("AVOCET_T_LONG", text, 1), 0);
     expect_fine("user ${AVOCET_T_LONG}\n");
-    cr_assert_eq(strlen(config.user), 4094);
-    expect_error("user ${AVOCET_T_LONG}x\n", 1,
-                 "user: with its variables the value is longer than 4094 "
-                 "characters");
+    cr_assert_eq(strlen(config.user), 65534);
+    expect_error(
+        "user ${AVOCET_T_LONG}x\n", 1,
+        "user: the value is longer than 65534 bytes after variable expansion");
     cr_assert_eq(setenv("AVOCET_T_LINES", "a\nallow_anonymous true", 1), 0);
-    expect_error("user ${AVOCET_T_LINES}\n", 1,
-                 "user: the variable AVOCET_T_LINES has more than one line");
+    expect_error(
+        "user ${AVOCET_T_LINES}\n", 1,
+        "user: the environment variable AVOCET_T_LINES contains a line break");
 }
 
 /* What a variable holds may be a secret. */
@@ -203,6 +204,8 @@ Test(config_include, what_a_variable_holds_is_never_shown)
         "log_dest ${S}",
         "log_dest file /x\nlog_dest stderr ${S}",
         "global_max_clients ${S}",
+        "max_packet_size ${S}",
+        "plugin /${S}/go-auth.so",
         "include_dir ${S}",
         "password_file ${S}",
         "plugin /${S}",
@@ -225,8 +228,8 @@ Test(config_include, what_a_variable_holds_is_never_shown)
     cr_assert_eq(setenv("S", "open sesame that is a long secret word", 1), 0);
     for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++) {
         char *text = mem_printf("%s\n", lines[i]);
-        cr_assert_neq(load(text), 0, "%s", text);
-        cr_assert_str_not_empty(errors);
+        (void)load(text); /* an error or a warning */
+        cr_assert_str_not_empty(errors, "%s", text);
         cr_assert_null(strstr(errors, "sesame"), "%s", errors);
         cr_assert_null(strstr(errors, "secret word"), "%s", errors);
         mem_free(text);
@@ -238,9 +241,9 @@ Test(config_include, nor_is_the_place_of_a_file_that_it_names)
     char *secret = mem_printf("%s/sesame", dir);
     cr_assert_eq(setenv("S", secret, 1), 0);
     make_dir("sesame");
-    write_file("sesame/a.conf", "max_keepalive x\n");
+    write_file("sesame/a.conf", "max_inflight_messages x\n");
     expect_said("include_dir ${S}\n", ERR_SYNTAX,
-                "${S}/a.conf:1: max_keepalive wants a whole number from 0 to "
-                "65535, not 'x'\n");
+                "${S}/a.conf:1: max_inflight_messages must be an integer from "
+                "0 to 65535, not 'x'\n");
     mem_free(secret);
 }

@@ -98,25 +98,27 @@ Test(config_items, a_wrong_value_is_told_and_changes_nothing)
     char error[256] = {0};
     expect_fine("");
     static const char *const wrong[][3] = {
-        {"max_packet_size", "x",
-         "max_packet_size wants a whole number from 20 to 16000000, not 'x'"},
-        {"max_packet_size", "5 6",
-         "max_packet_size does not want '6' behind its value"},
-        {"max_packet_size", "", "max_packet_size wants one word"},
+        {"max_packet_size", "1GB",
+         "max_packet_size must be from 20 to 16000000 bytes, not '1GB'"},
+        {"max_packet_size", "5 ;",
+         "max_packet_size: unexpected ';' after the value"},
+        {"max_packet_size", "",
+         "max_packet_size needs a value of 1 to 63 bytes"},
         {"max_qos", "1",
-         "max_qos: it belongs to a listener, in the node's file"},
-        {"persistence_file", "x", "persistence_file: there is no such option"},
-        {"nonsense", "1", "nonsense: there is no such option"},
+         "max_qos: this is a listener option; set it in the node's "
+         "configuration file"},
+        {"retry_interval", "x", "retry_interval: unknown option"},
+        {"nonsense", "1", "nonsense: unknown option"},
         {"node_id", "2",
-         "node_id: it belongs to the node's file, and takes effect when the "
-         "node starts"}};
+         "node_id: set this option in the node's configuration file and "
+         "restart the node"}};
     for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) {
         cr_assert_neq(config_share(&config, bytes_str(wrong[i][0]),
                                    bytes_str(wrong[i][1]), error),
                       0);
         cr_assert_str_eq(error, wrong[i][2]);
     }
-    cr_assert_eq(config.limits.packet_size_max, 2000000);
+    cr_assert_eq(config.limits.packet_size_max, 16000000);
     cr_assert_eq(config_share(&config, bytes_str("max_packet_size"),
                               bytes_str("21"), error),
                  0);

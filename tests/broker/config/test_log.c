@@ -25,8 +25,9 @@ Test(config_log, types_add_up)
     cr_assert_eq(config.log_mask, LOG_MASK(LOG_LEVEL_INFO));
     expect_fine("log_type all\n");
     cr_assert_eq(config.log_mask, LOG_MASK_DEFAULT | LOG_MASK(LOG_LEVEL_DEBUG));
-    expect_fine("log_type error\nlog_type subscribe\nlog_type unsubscribe\n"
-                "log_type websockets\nlog_type internal\n");
+    expect_warning("log_type error\nlog_type subscribe\n", 2,
+                   "log_type subscribe has no effect; use 'avocetctl traces "
+                   "start' to follow a client or a topic");
     cr_assert_eq(config.log_mask, LOG_MASK(LOG_LEVEL_ERROR));
 }
 
@@ -59,7 +60,7 @@ Test(config_log, the_log_goes_to_each_destination)
     expect_dest("log_dest stdout unbuffered\n", false, true, false, NULL);
     expect_dest("log_dest syslog\n", false, false, true, NULL);
     expect_dest("log_dest file /var/log/a  vocet.log # x\n", false, false,
-                false, "/var/log/a  vocet.log # x");
+                false, "/var/log/a  vocet.log");
     expect_dest("log_dest file /a\nlog_dest stderr\nlog_dest syslog\n"
                 "log_dest stdout\n",
                 true, true, true, "/a");
@@ -73,23 +74,32 @@ Test(config_log, the_log_goes_to_each_destination)
 
 Test(config_log, other_destinations_are_refused)
 {
-    static const char *const bad[] = {"file", "dlt", "android", "/var/log/a"};
+    static const char *const bad[] = {"file", "android", "/var/log/a"};
     for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
         char *text = mem_printf("log_dest %s\n", bad[i]);
-        char *want = mem_printf("log_dest wants file PATH, syslog, stderr, "
-                                "stdout or none, not '%s'",
+        char *want = mem_printf("log_dest must be stderr, stdout, syslog, "
+                                "topic, none or 'file PATH', not '%s'",
                                 bad[i]);
         expect_error(text, 1, want);
         mem_free(text);
         mem_free(want);
     }
-    expect_error("log_dest topic\n", 1,
-                 "log_dest topic is not supported: use file PATH, syslog, "
-                 "stderr or stdout");
-    expect_error("log_dest syslog local0\n", 1,
-                 "log_dest does not want 'local0' behind its value");
-    expect_error("log_dest stderr unbuffered\n", 1,
-                 "log_dest does not want 'unbuffered' behind its value");
+    expect_warning("log_dest dlt\n", 1,
+                   "log_dest dlt is not supported; using stderr");
+    cr_assert(config.log_stderr);
+    expect_warning("log_dest syslog local0\n", 1,
+                   "log_dest: ignoring 'local0' after the value");
+    cr_assert(config.log_syslog);
+}
+
+Test(config_log, the_format_is_text_or_json)
+{
+    expect_fine("log_format json\n");
+    cr_assert(config.log_json);
+    expect_fine("log_format json\nlog_format text\n");
+    cr_assert_not(config.log_json);
+    expect_error("log_format xml\n", 1,
+                 "log_format must be text or json, not 'xml'");
 }
 
 Test(config_log, facilities_are_numbers_of_local_ones)
@@ -99,7 +109,7 @@ Test(config_log, facilities_are_numbers_of_local_ones)
     expect_fine("log_facility 7\n");
     cr_assert_eq(config.log_facility, LOG_FACILITY_LOCAL(7));
     expect_error("log_facility 8\n", 1,
-                 "log_facility wants a whole number from 0 to 7, not '8'");
+                 "log_facility must be an integer from 0 to 7, not '8'");
 }
 
 /* ---- files of the start */

@@ -161,12 +161,19 @@ Test(config_mosquitto, every_option_is_known)
 
 Test(config_mosquitto, options_without_effect_are_accepted_with_a_warning)
 {
-    static const char *const ignored[] = {
-        "autosave_interval",       "autosave_on_changes",
-        "packet_buffer_size",      "persistence_file",
-        "retain_expiry_interval",  "retry_interval",
-        "set_tcp_nodelay",         "store_clean_interval",
-        "websockets_headers_size", "websockets_log_level"};
+    static const char *const ignored[] = {"autosave_interval",
+                                          "autosave_on_changes",
+                                          "packet_buffer_size",
+                                          "persistence_file",
+                                          "retain_expiry_interval",
+                                          "retry_interval",
+                                          "set_tcp_nodelay",
+                                          "store_clean_interval",
+                                          "websockets_headers_size",
+                                          "websockets_log_level",
+                                          "http_dir",
+                                          "tls_engine",
+                                          "tls_engine_kpass_sha1"};
     for (size_t i = 0; i < sizeof(ignored) / sizeof(ignored[0]); i++) {
         cr_assert_eq(load_one(ignored[i], "1 2"), 0);
         char *want =
@@ -184,20 +191,22 @@ Test(config_mosquitto, a_switch_that_is_always_one_way_warns_of_the_other)
         const char *why;
     } all[] = {
         {"allow_duplicate_messages", false,
-         "a message that several subscriptions of one client match is sent to "
-         "it once"},
+         "a client receives a message once, even if several of its "
+         "subscriptions match"},
+        {"auth_plugin_deny_special_chars", true,
+         "a user name or client id that contains + or # never matches an ACL "
+         "pattern"},
         {"check_retain_source", false,
-         "the publisher's right is asked for when the message comes in, the "
-         "reader's whenever it goes out"},
+         "the publisher is authorized once, on publish, and the subscriber on "
+         "every delivery"},
         {"enable_control_api", false,
-         "the HTTP interface (admin_listener) tells and changes what $CONTROL "
-         "would"},
+         "use the HTTP API (admin_listener) instead of $CONTROL"},
         {"persistence", true, "the store is always on disk"},
         {"queue_qos0_messages", false,
-         "QoS 0 messages are not kept for a client that is away"},
+         "QoS 0 messages are not queued for offline clients"},
         {"retained_persistence", true, "the store is always on disk"},
         {"upgrade_outgoing_qos", false,
-         "a message goes out with the lower of its QoS and the "
+         "a message is delivered at the lower of its own QoS and the "
          "subscription's"},
     };
     for (size_t i = 0; i < sizeof(all) / sizeof(all[0]); i++) {
@@ -212,30 +221,6 @@ Test(config_mosquitto, a_switch_that_is_always_one_way_warns_of_the_other)
         mem_free(want);
         cr_assert_eq(load_one(all[i].name, "maybe"), ERR_SYNTAX);
     }
-}
-
-Test(config_mosquitto, what_cannot_be_had_is_an_error_that_says_what_to_do)
-{
-    expect_error("auth_plugin_deny_special_chars false\n", 1,
-                 "auth_plugin_deny_special_chars false is not supported: a "
-                 "user name or client id with + or # in it gets no rights from "
-                 "a pattern");
-    expect_fine("auth_plugin_deny_special_chars true\n");
-    expect_error("clientid_prefixes secure-\n", 1,
-                 "clientid_prefixes is not supported: let an acl_file or a "
-                 "plugin decide by client id");
-    expect_error("http_dir /srv/http\n", 1,
-                 "http_dir is not supported: the HTTP interface is at "
-                 "admin_listener HOST:PORT");
-    expect_error("tls_engine pkcs11\n", 1,
-                 "tls_engine is not supported: give the private key in a file, "
-                 "keyfile");
-    expect_error("tls_engine_kpass_sha1 00\n", 1,
-                 "tls_engine_kpass_sha1 is not supported: give the private key "
-                 "in a file, keyfile");
-    expect_fine("memory_limit 1000000000\n");
-    cr_assert_eq(config.memory_limit, 1000000000);
-    expect_fine("memory_limit 0\n");
 }
 
 Test(config_mosquitto, bridges_are_a_plugin_with_a_listener_of_its_own)
@@ -266,14 +251,17 @@ Test(config_mosquitto, bridges_are_a_plugin_with_a_listener_of_its_own)
                  "topic must stand behind a connection line");
 }
 
-Test(config_mosquitto, mosquittos_own_file_plugins_are_refused_by_name)
+Test(config_mosquitto, mosquittos_plugins_are_refused_with_their_replacement)
 {
-    expect_error("plugin /usr/lib/mosquitto_password_file.so\n"
-                 "plugin_opt_password_file /etc/pw\n",
-                 1,
-                 "plugin: mosquitto_password_file is Mosquitto's own: use "
-                 "password_file PATH instead of it and its options");
-    expect_error("global_plugin /usr/lib/mosquitto_acl_file.so\n", 1,
-                 "global_plugin: mosquitto_acl_file is Mosquitto's own: use "
-                 "acl_file PATH instead of it and its options");
+    expect_error(
+        "plugin /usr/lib/mosquitto_password_file.so\nplugin_opt_password_file "
+        "/etc/pw\n",
+        1,
+        "plugin: mosquitto_password_file.so is a Mosquitto plugin, which "
+        "Avocet cannot load; use password_file PATH instead");
+    cr_assert_eq(load("global_plugin /lib/mosquitto_dynamic_security.so\n"),
+                 ERR_SYNTAX);
+    cr_assert_not_null(strstr(errors, "avocetctl import dynamic-security"));
+    cr_assert_eq(load("auth_plugin /mosquitto/go-auth.so\n"), ERR_SYNTAX);
+    cr_assert_not_null(strstr(errors, "'plugin http'"));
 }

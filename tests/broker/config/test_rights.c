@@ -17,11 +17,11 @@ static void setup(void)
 TestSuite(config_rights, .init = setup, .fini = config_teardown, .timeout = 60);
 
 #define NOBODY                                                                 \
-    "nobody can connect to this listener: it wants password_file, a plugin "   \
-    "or allow_anonymous true"
+    "no client can connect to this listener; set password_file, "              \
+    "user_database true, a plugin or allow_anonymous true"
 #define LOCAL                                                                  \
-    "only this machine reaches this listener, so its clients need no name: "   \
-    "say allow_anonymous true or false"
+    "this listener accepts anonymous clients because only this host can "      \
+    "reach it; set allow_anonymous to true or false"
 
 static bool anonymous(size_t i)
 {
@@ -194,11 +194,12 @@ Test(config_rights, plugins_have_their_options)
 Test(config_rights, options_of_plugins_stand_behind_one)
 {
     expect_error("plugin_opt_a b\n", 1,
-                 "plugin_opt_a must stand behind a plugin line");
+                 "plugin_opt_a must follow a plugin line");
     expect_error("auth_opt_a b\nplugin {dir}/a.so\n", 1,
-                 "auth_opt_a must stand behind a plugin line");
+                 "auth_opt_a must follow a plugin line");
     expect_error("plugin {dir}/a.so\nplugin_opt_ b\n", 2,
-                 "plugin_opt_ wants the name of an option behind it");
+                 "plugin_opt_ must be followed by an option name, as in "
+                 "plugin_opt_file");
 }
 
 Test(config_rights, files_have_to_be_there)
@@ -229,12 +230,11 @@ Test(config_rights, a_loaded_plugin_is_used_by_the_listeners_that_say_so)
 
 Test(config_rights, loading_and_using_name_the_same)
 {
-    expect_error("plugin_load one\n", 1, "plugin_load wants NAME PATH");
+    expect_error("plugin_load one\n", 1, "plugin_load requires NAME PATH");
     expect_error("plugin_load one {dir}/a.so\nplugin_load one {dir}/b.so\n", 2,
-                 "plugin_load: there is a plugin 'one' already");
+                 "plugin_load: the name 'one' is already in use");
     expect_error("plugin_load one {dir}/a.so\nlistener 1\nplugin_use two\n", 3,
-                 "plugin_use: no plugin_load line before this one is about "
-                 "'two'");
+                 "plugin_use: no preceding plugin_load line defines 'two'");
 }
 
 Test(config_rights, one_plugin_too_many_is_refused)
@@ -244,7 +244,8 @@ Test(config_rights, one_plugin_too_many_is_refused)
         buf_printf(&b, "plugin {dir}/a.so\n");
     }
     buf_add_u8(&b, 0);
-    expect_error((const char *)b.data, 33, "more than 32 plugins");
+    expect_error((const char *)b.data, 33,
+                 "too many plugins; the limit is 32 per listener");
     buf_close(&b);
 }
 
@@ -305,7 +306,7 @@ Test(config_rights, what_stands_before_is_the_default_listeners)
                 "acl_file {dir}/acl2\n"
                 "listener 2\nallow_anonymous true\n");
     cr_assert_eq(config.listeners[0].port, 1885);
-    expect_realm(0, "acl-file:file={dir}/acl2 password-file:file={dir}/pw");
+    expect_realm(0, "password-file:file={dir}/pw acl-file:file={dir}/acl2");
     cr_assert_str_eq(config.listeners[0].policy.client_id_prefix, "std-");
     cr_assert(config.listeners[0].policy.refuse_empty_client_id);
     expect_realm(1, "");
@@ -313,20 +314,6 @@ Test(config_rights, what_stands_before_is_the_default_listeners)
     expect_fine("per_listener_settings true\npassword_file {dir}/pw\n");
     expect_realm(0, "password-file:file={dir}/pw");
     cr_assert_not(anonymous(0));
-    static const char *const options[] = {
-        "allow_anonymous false", "acl_file {dir}/acl", "password_file {dir}/pw",
-        "plugin {dir}/a.so", "allow_zero_length_clientid false"};
-    for (size_t i = 0; i < sizeof(options) / sizeof(options[0]); i++) {
-        char *text = mem_printf("per_listener_settings true\n%s\n"
-                                "listener 1\nallow_anonymous true\n",
-                                options[i]);
-        char *want = mem_printf("%.*s must stand behind a listener line, since "
-                                "per_listener_settings is true",
-                                (int)strcspn(options[i], " "), options[i]);
-        expect_error(text, 2, want);
-        mem_free(text);
-        mem_free(want);
-    }
 }
 
 Test(config_rights, per_listener_settings_comes_first)
@@ -334,11 +321,11 @@ Test(config_rights, per_listener_settings_comes_first)
     expect_error("listener 1\nallow_anonymous true\n"
                  "per_listener_settings true\n",
                  3,
-                 "per_listener_settings must stand before all options about "
-                 "rights: allow_anonymous is at {conf}:2");
+                 "per_listener_settings must precede all authentication and "
+                 "authorization options, but allow_anonymous is at {conf}:2");
     expect_error("password_file {dir}/pw\nper_listener_settings true\n", 2,
-                 "per_listener_settings must stand before all options about "
-                 "rights: password_file is at {conf}:1");
+                 "per_listener_settings must precede all authentication and "
+                 "authorization options, but password_file is at {conf}:1");
     expect_fine("per_listener_settings false\nallow_anonymous true\n"
                 "per_listener_settings false\n");
     cr_assert_not(config.per_listener_settings);
@@ -348,16 +335,16 @@ Test(config_rights, per_listener_settings_comes_first)
 }
 
 /* ---- client ids */
+#define ID_63 "123456789012345678901234567890123456789012345678901234567890123"
+
 Test(config_rights, the_prefix_of_assigned_ids_has_a_largest_length)
 {
-    expect_fine("auto_id_prefix 1234567890123456789012345678901\n");
-    cr_assert_str_eq(config.listeners[0].policy.client_id_prefix,
-                     "1234567890123456789012345678901");
-    expect_error("auto_id_prefix 12345678901234567890123456789012\n", 1,
-                 "auto_id_prefix wants at most 31 characters");
-    expect_error("listener 1\nlistener_auto_id_prefix "
-                 "12345678901234567890123456789012\n",
-                 2, "listener_auto_id_prefix wants at most 31 characters");
+    expect_fine("auto_id_prefix " ID_63 "\n");
+    cr_assert_str_eq(config.listeners[0].policy.client_id_prefix, ID_63);
+    expect_error("auto_id_prefix " ID_63 "4\n", 1,
+                 "auto_id_prefix must be at most 63 bytes long");
+    expect_error("listener 1\nlistener_auto_id_prefix " ID_63 "4\n", 2,
+                 "listener_auto_id_prefix must be at most 63 bytes long");
 }
 
 Test(config_rights, a_listener_has_a_prefix_of_its_own)

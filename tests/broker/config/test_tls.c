@@ -58,28 +58,43 @@ Test(config_tls, every_setting_arrives)
     cr_assert_null(t->psk_hint);
 }
 
-/* Whoever asked for TLS never gets a plain port. */
-Test(config_tls, half_a_setting_is_an_error_and_not_a_plain_listener)
+Test(config_tls, tuning_options_alone_leave_a_plain_listener_with_a_warning)
 {
     static const char *const options[] = {
         "cafile {dir}/ca",
         "capath {dir}/cas",
-        "keyfile {dir}/key",
         "ciphers HIGH",
         "ciphers_tls1.3 X",
         "tls_version tlsv1.2",
         "dhparamfile {dir}/dh",
-        "disable_client_cert_date_checks true",
+        "disable_client_cert_date_checks true"};
+    for (size_t i = 0; i < sizeof(options) / sizeof(options[0]); i++) {
+        char *text = mem_printf(OPEN "%s\n", options[i]);
+        expect_warning(text, 2,
+                       "this listener is not encrypted: its TLS options have "
+                       "no effect without certfile and keyfile");
+        cr_assert_not(config.listeners[0].tls.enabled);
+        mem_free(text);
+    }
+    cr_assert_eq(load(OPEN "cafile {dir}/ca\nuse_identity_as_username true\n"),
+                 ERR_SYNTAX);
+}
+
+/* A listener that asks for a certificate never gets a plain port. */
+Test(config_tls, half_a_setting_is_an_error_and_not_a_plain_listener)
+{
+    static const char *const options[] = {
+        "keyfile {dir}/key", "cafile {dir}/ca\nrequire_certificate true",
         "tls_sni a {dir}/cert {dir}/key"};
     for (size_t i = 0; i < sizeof(options) / sizeof(options[0]); i++) {
         char *text = mem_printf(OPEN "%s\n", options[i]);
         expect_error(text, 2,
-                     "this listener has options of TLS but no certfile: TLS "
-                     "wants certfile and keyfile, or psk_hint");
+                     "this listener has TLS options but no certfile; TLS "
+                     "requires certfile and keyfile, or psk_hint");
         mem_free(text);
     }
     expect_error(OPEN "certfile {dir}/cert\n", 2,
-                 "this listener has options of TLS but no keyfile: TLS wants "
+                 "this listener has TLS options but no keyfile; TLS requires "
                  "certfile and keyfile, or psk_hint");
     expect_fine(OPEN "require_certificate false\n");
     cr_assert_not(config.listeners[0].tls.enabled);
@@ -88,11 +103,11 @@ Test(config_tls, half_a_setting_is_an_error_and_not_a_plain_listener)
 Test(config_tls, certificates_of_clients_are_checked_against_something)
 {
     expect_error(OPEN CERTS "require_certificate true\n", 2,
-                 "require_certificate wants cafile or capath, to check the "
-                 "clients' certificates");
-    expect_error(OPEN CERTS "crlfile {dir}/crl\n", 2,
-                 "crlfile wants cafile or capath, to check the clients' "
-                 "certificates");
+                 "require_certificate requires cafile or capath to verify "
+                 "client certificates");
+    expect_error(
+        OPEN CERTS "crlfile {dir}/crl\n", 2,
+        "crlfile requires cafile or capath to verify client certificates");
 }
 
 Test(config_tls, versions)
@@ -101,25 +116,22 @@ Test(config_tls, versions)
     cr_assert_eq(config.listeners[0].tls.version_min, 0x0303);
     expect_fine(OPEN CERTS);
     cr_assert_eq(config.listeners[0].tls.version_min, 0);
-    expect_error(OPEN CERTS "tls_version tlsv1.1\n", 5,
-                 "tls_version tlsv1.1 is not supported: it is not safe, use "
-                 "tlsv1.2 or tlsv1.3");
-    expect_error(OPEN CERTS "tls_version tlsv1\n", 5,
-                 "tls_version tlsv1 is not supported: it is not safe, use "
-                 "tlsv1.2 or tlsv1.3");
+    expect_warning(OPEN CERTS "tls_version tlsv1.1\n", 5,
+                   "tls_version below tlsv1.2 is not supported; using tlsv1.2");
+    cr_assert_eq(config.listeners[0].tls.version_min, 0x0303);
     expect_error(OPEN CERTS "tls_version 1.3\n", 5,
-                 "tls_version wants tlsv1.2 or tlsv1.3, not '1.3'");
+                 "tls_version must be tlsv1.2 or tlsv1.3, not '1.3'");
 }
 
 Test(config_tls, keys_are_files)
 {
-    expect_error(OPEN CERTS "tls_keyform engine\n", 5,
-                 "tls_keyform engine is not supported: give the private key in "
-                 "a file, keyfile");
+    expect_error(
+        OPEN CERTS "tls_keyform engine\n", 5,
+        "tls_keyform engine is not supported: set keyfile to a PEM file");
     expect_error(OPEN CERTS "tls_keyform der\n", 5,
-                 "tls_keyform wants pem, not 'der'");
+                 "tls_keyform must be pem, not 'der'");
     expect_error(OPEN CERTS "tls_sni a {dir}/cert\n", 5,
-                 "tls_sni wants NAME CERTFILE KEYFILE");
+                 "tls_sni requires NAME CERTFILE KEYFILE");
 }
 
 Test(config_tls, pre_shared_keys)
@@ -131,13 +143,14 @@ Test(config_tls, pre_shared_keys)
     cr_assert_str_eq(t->psk_hint, "node");
     cr_assert_eq(t->identity, TLS_IDENTITY_NAME);
     expect_error(OPEN "psk_hint node\n", 2,
-                 "psk_hint wants psk_file, or a plugin that has the keys");
-    const char *both = "this listener has psk_hint and certificates: give one "
-                       "of the two, or two listeners";
-    expect_error("psk_file {dir}/psk\n" OPEN CERTS "psk_hint node\n", 3, both);
-    expect_error("psk_file {dir}/psk\n" OPEN "cafile {dir}/ca\n"
-                 "psk_hint node\n",
-                 3, both);
+                 "psk_hint requires psk_file or a PSK plugin");
+    expect_fine("psk_file {dir}/psk\n" OPEN CERTS "psk_hint node\n");
+    expect_fine("psk_file {dir}/psk\n" OPEN "cafile {dir}/ca\npsk_hint node\n");
+    expect_error("psk_file {dir}/psk\n" OPEN CERTS
+                 "psk_hint node\nuse_identity_as_username true\n",
+                 3,
+                 "a listener with both psk_hint and certfile cannot take user "
+                 "names from TLS; use two listeners");
 }
 
 Test(config_tls, files_have_to_be_there)
@@ -149,7 +162,7 @@ Test(config_tls, files_have_to_be_there)
                 "{conf}:3: certfile: {dir}/none cannot be read: No such file "
                 "or directory\n"
                 "{conf}:4: keyfile: {dir}/cas is a directory\n"
-                "{conf}:6: capath: {dir}/ca is no directory\n"
+                "{conf}:6: capath: {dir}/ca is not a directory\n"
                 "{conf}:7: tls_sni: {dir}/nokey cannot be read: No such file "
                 "or directory\n");
 }
@@ -165,9 +178,9 @@ Test(config_tls, a_key_that_everybody_can_read_is_worth_a_warning)
     char *key = mem_printf("%s/key", dir);
     cr_assert_eq(chmod(key, 0644), 0);
     mem_free(key);
-    expect_warning(OPEN CERTS, 4,
-                   "keyfile: {dir}/key can be read by everybody on this "
-                   "machine");
+    expect_warning(
+        OPEN CERTS, 4,
+        "keyfile: {dir}/key is world-readable; restrict it with chmod o-r");
 }
 
 /* ---- that of no listener */
@@ -185,7 +198,7 @@ Test(config_tls, nodes_have_certificate_key_and_authority)
     expect_said("cluster_certfile {dir}/cert\ncluster_keyfile {dir}/key\n",
                 ERR_SYNTAX,
                 "cluster_certfile, cluster_keyfile and cluster_cafile must be "
-                "given together\n");
+                "set together\n");
 }
 
 Test(config_tls, the_http_interface_has_certificate_and_key)
@@ -194,5 +207,5 @@ Test(config_tls, the_http_interface_has_certificate_and_key)
     expect_path(config.admin_certfile, "cert");
     expect_path(config.admin_keyfile, "key");
     expect_said("admin_keyfile {dir}/key\n", ERR_SYNTAX,
-                "admin_certfile and admin_keyfile must be given together\n");
+                "admin_certfile and admin_keyfile must be set together\n");
 }
