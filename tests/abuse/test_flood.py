@@ -430,7 +430,7 @@ class Descriptors(unittest.TestCase):
 
             def said():
                 with open(node.log) as f:
-                    return "the old configuration stays" in f.read()
+                    return "reload failed" in f.read()
             wait_until(said, 5, "the reload fails")
             limit((100, 100))
             for s in sockets:
