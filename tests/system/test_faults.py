@@ -555,7 +555,9 @@ class CutTest(Faults):
         acked = set()
         for round in range(3):
             self.network.isolate(late.number)
-            acked |= self.fill(leader.mqtt, 1500, 60000, first=round * 1500)
+            acked |= self.fill(leader.mqtt, 1500, 100, first=round * 1500)
+            for _ in range(3):  # a log that is longer than the state
+                self.fill(leader.mqtt, 500, 60000, first=9000)
             p = mqtt.Client(leader.mqtt, "snapp")
             p.publish("snap/%d" % round, "s", 1)
             self.network.heal()
