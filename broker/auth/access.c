@@ -76,21 +76,34 @@ struct host_question access_question_of(const struct session_question *q,
                                   .flags = flags};
 }
 
+struct exchange_access *access_reply_create(uint64_t conn, uint32_t ticket)
+{
+    struct exchange_access *x = mem_zalloc(1, sizeof *x);
+    x->item.type = EXCHANGE_ACCESS;
+    x->conn = conn;
+    x->ticket = ticket;
+    return x;
+}
+
 static void on_answer(void *ctx, const struct host_question *q,
                       const struct host_answer *answer)
 {
     struct access *a = ctx;
-    struct exchange_access *x = mem_zalloc(1, sizeof *x);
-    x->item.type = EXCHANGE_ACCESS;
-    x->conn = q->conn;
-    x->ticket = q->ticket;
+    struct exchange_access *x = access_reply_create(q->conn, q->ticket);
     (void)note_answer(a, answer->answer);
     if (answer->what == HOST_AUTHORISE) {
         access_finish_authorization(a, q, answer, x);
     } else {
         access_finish_authentication(q, answer, x);
     }
-    inbox_post(q->to, &x->item);
+    const struct listener_options *l =
+        access_listener_of(a, answer->client->listener);
+    if (answer->what != HOST_AUTHORISE && x->reason == 0 && l != NULL &&
+        access_holds_listener(a, l)) {
+        access_post_held(a, q->to, x);
+    } else {
+        inbox_post(q->to, &x->item);
+    }
 }
 
 struct session_access access_table(struct access *a)
@@ -157,6 +170,7 @@ struct access *access_ref(struct access *a)
 void access_unref(struct access *a)
 {
     if (a != NULL && atomic_fetch_sub(&a->refs, 1) == 1) {
+        access_hold_logins(a, false);
         host_close(a->host);
         mem_free(a);
     }
@@ -165,4 +179,5 @@ void access_unref(struct access *a)
 void access_stop(struct access *a)
 {
     host_stop(a->host);
+    access_hold_logins(a, false);
 }

@@ -66,6 +66,14 @@ void access_serve(struct access *a,
                   void *ctx);
 /* Whether this node leads the cluster, which plugins may ask for. */
 void access_lead(struct access *a, bool leads);
+/* Bridges: see plugins/api/bridge_node.h. Polling is for the cluster thread. */
+struct bridge_node;
+bool access_has_bridges(const struct access *a);
+bool access_poll_bridges(struct access *a, const struct bridge_node *node);
+/* While `hold` is set, a successful login is answered only when it is cleared
+ * again. The bridges' own clients are not held. */
+void access_hold_logins(struct access *a, bool hold);
+bool access_holds_logins(const struct access *a);
 /* Has a plugin answer a call of one of its own HTTP routes: see host_http() in
  * plugins/host/host.h. */
 struct avocet_http_request;

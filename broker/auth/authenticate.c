@@ -91,9 +91,9 @@ static uint8_t reason_of_exchange(int answer, struct bytes username,
 }
 
 /* ---- CONNECT and AUTH */
-static uint8_t authenticate(void *ctx, const struct session_identity *who,
-                            const struct session_credentials *c,
-                            const struct session_question *question)
+static uint8_t check_login(void *ctx, const struct session_identity *who,
+                           const struct session_credentials *c,
+                           const struct session_question *question)
 {
     struct access *a = ctx;
     const struct listener_options *l = access_listener_of(a, who->listener);
@@ -140,6 +140,33 @@ static uint8_t authenticate(void *ctx, const struct session_identity *who,
                                   : reason_of_login(answer, flags);
 }
 
+static bool must_hold(const struct access *a, uint8_t reason,
+                      const struct session_identity *who,
+                      const struct session_question *question)
+{
+    return reason == REASON_SUCCESS && question != NULL &&
+           access_holds_listener(a, access_listener_of(a, who->listener));
+}
+
+static uint8_t authenticate(void *ctx, const struct session_identity *who,
+                            const struct session_credentials *c,
+                            const struct session_question *question)
+{
+    uint8_t reason = check_login(ctx, who, c, question);
+    if (!must_hold(ctx, reason, who, question)) {
+        return reason;
+    }
+    struct exchange_access *reply =
+        access_reply_create(question->conn, question->ticket);
+    if (c->grant != NULL) {
+        reply->grant = c->grant->text;
+        reply->valid_s = c->grant->valid_s;
+        *c->grant = (struct session_grant){0};
+    }
+    access_post_held(ctx, question->inbox, reply);
+    return SESSION_ACCESS_LATER;
+}
+
 static uint8_t exchange(void *ctx, const struct session_identity *who,
                         const struct session_step *step,
                         const struct session_question *question)
@@ -179,7 +206,15 @@ static uint8_t exchange(void *ctx, const struct session_identity *who,
         reason =
             reason_of_exchange(answer, who->username, buf_bytes(&username));
     }
-    if (reason == REASON_SUCCESS) {
+    if (must_hold(a, reason, who, question)) {
+        struct exchange_access *reply =
+            access_reply_create(question->conn, question->ticket);
+        buf_add(&reply->data, step->reply->data, step->reply->len);
+        buf_add(&reply->username, username.data, username.len);
+        buf_clear(step->reply);
+        access_post_held(a, question->inbox, reply);
+        reason = SESSION_ACCESS_LATER;
+    } else if (reason == REASON_SUCCESS) {
         buf_add(step->username, username.data, username.len);
     }
     buf_close(&username);

@@ -24,6 +24,10 @@ struct access {
     atomic_bool any_known;
     /* Events on plugin threads; the next request adds them to the counters. */
     _Atomic uint64_t busy, busy_counted, errors_counted;
+    /* See access_hold_logins(). */
+    atomic_bool holds_logins;
+    _Atomic(struct held_login *) held; /* a stack */
+    _Atomic unsigned held_count;
 };
 
 /* Plugins never receive a NULL pointer. */
@@ -55,8 +59,17 @@ struct avocet_client access_client_of(const struct session_identity *who,
                                       const struct listener_options *l);
 struct host_question access_question_of(const struct session_question *q,
                                         uint64_t key, uint32_t flags);
+/* A reply for the session's inbox, with the reason code 0. */
+struct exchange_access *access_reply_create(uint64_t conn, uint32_t ticket);
 /* Counts a request to the plugins, and returns `answer`. */
 int access_note_asked(struct access *a, int answer);
+
+/* ---- bridges.c */
+bool access_holds_listener(const struct access *a,
+                           const struct listener_options *l);
+/* Posts the reply to `to` when logins are no longer held. Takes the reply. */
+void access_post_held(struct access *a, struct inbox *to,
+                      struct exchange_access *reply);
 
 /* ---- authenticate.c, authorize.c, hooks.c */
 /* Each sets its own callbacks in the table. */

@@ -153,6 +153,13 @@ void host_serve(struct host *h, host_publisher *publish, void *ctx);
 /* This node is the one that does what only one may do, or is it no longer. */
 void host_lead(struct host *h, bool leads);
 
+/* ---- the bridge plugin, which is alone in its realm (bridges.c) */
+struct bridge_node;
+bool host_realm_is_bridge(const struct host *h, unsigned realm);
+bool host_has_bridges(const struct host *h);
+/* See bridge_poll_fn; true if there is no bridge. Cluster thread only. */
+bool host_poll_bridges(struct host *h, const struct bridge_node *node);
+
 void host_event(struct host *h, unsigned realm,
                 const struct avocet_client *client, int client_event,
                 uint8_t reason);

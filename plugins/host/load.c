@@ -106,6 +106,8 @@ static int take_library(struct load *out, const char *path, char *error)
     }
     /* ISO C has no cast from an object's to a function's pointer. */
     memcpy(&fn, &symbol, sizeof fn);
+    symbol = dlsym(out->library, BRIDGE_POLL_SYMBOL);
+    memcpy(&out->poll_bridges, &symbol, sizeof out->poll_bridges);
     return load_take(&out->plugin, fn(AVOCET_PLUGIN_ABI), path, error);
 }
 

@@ -5,10 +5,12 @@
 #define PLUGINS_LOAD_H
 
 #include "plugins/api/avocet_plugin.h"
+#include "plugins/api/bridge_node.h"
 
 struct load {
-    struct avocet_plugin plugin; /* a copy; what it does not have is zero */
-    void *library;               /* NULL: ships with Avocet */
+    struct avocet_plugin plugin;  /* a copy; what it does not have is zero */
+    void *library;                /* NULL: ships with Avocet */
+    bridge_poll_fn *poll_bridges; /* NULL except in the bridge plugin */
 };
 
 /* 0, or an ERR_* with a sentence in error (256 bytes). */

@@ -1,0 +1,37 @@
+/* The private interface between the broker and the bridge plugin, which needs
+ * the cluster's replicated state. It is not part of the plugin ABI and is not
+ * installed.
+ *
+ * The cluster thread polls the plugin, so no thread of the plugin ever waits
+ * for the broker. Owner: the cluster thread. */
+#ifndef PLUGINS_API_BRIDGE_NODE_H
+#define PLUGINS_API_BRIDGE_NODE_H
+
+#include "base/bytes.h"
+#include "plugins/api/avocet_plugin.h"
+
+#define BRIDGE_POLL_SYMBOL "avocet_bridge_poll"
+
+/* Valid during one poll, as are the views that it returns. */
+struct bridge_node {
+    void *ctx;
+    /* This node is the leader and its state is up to date. Only then may
+     * store_setting() and publish_retained() be called. */
+    bool leads;
+
+    struct bytes (*setting)(void *ctx, const char *name); /* empty: not set */
+    bool (*has_session)(void *ctx, const char *client_id);
+    /* Does the client's persistent session have this subscription? */
+    bool (*is_subscribed)(void *ctx, const char *client_id, const char *filter);
+
+    /* These propose a command. It is lost if leadership changes meanwhile. */
+    void (*store_setting)(void *ctx, const char *name, const char *value);
+    /* The topic may be under $SYS. */
+    void (*publish_retained)(void *ctx, const char *topic, const char *payload);
+};
+
+/* Returns true if messages for all outgoing topics are being queued. */
+typedef bool bridge_poll_fn(void *state, const struct bridge_node *node);
+AVOCET_EXPORT bridge_poll_fn avocet_bridge_poll;
+
+#endif
