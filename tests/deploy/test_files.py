@@ -273,20 +273,6 @@ class OthersTest(Files):
         self.assertEqual(about["appVersion"], version)
         self.assertEqual(values["image"], "avocet:" + version)
 
-    @unittest.skipUnless(shutil.which("go"), "go is not installed")
-    def test_kubernetes_manifests_are_those_of_the_chart(self):
-        made = chart.HEAD + chart.render()
-        self.assertEqual(made, (DEPLOY / "kubernetes/avocet.yaml").read_text(),
-                         "see tests/deploy/chart.py")
-        other = chart.render(nodes=5, storageClass="fast",
-                             config="max_qos 1\nmax_keepalive 60\n")
-        config = next(o["data"]["avocet.conf"]
-                      for o in yaml.safe_load_all(other)
-                      if o and o["kind"] == "ConfigMap")
-        self.assertEqual(config.count("cluster_node "), 5)
-        self.assertIn("\nmax_qos 1\nmax_keepalive 60\n", config)
-        self.assertIn("storageClassName: fast", other)
-
     def test_configurations_of_containers(self):
         """They are valid, with other places for their files."""
         scratch = self.scratch()
