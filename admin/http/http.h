@@ -18,6 +18,10 @@ struct http_options {
     struct ssl_ctx_st *tls; /* taken, also on an error; NULL: plain HTTP */
 };
 
+/* Checks the files that the server would read, for --test-config and before a
+ * reload. Returns 0, or an ERR_* with a message in `error` (256 bytes). */
+int http_check_config(const struct config *cfg, char *error);
+
 /* Binds and starts the thread. 0 or an ERR_* with a sentence (256 bytes). */
 int http_start(struct http **out, const struct http_options *opt, char *error);
 uint16_t http_port(const struct http *h);

@@ -8,6 +8,7 @@
 #include "admin/http/core/origin.h"
 #include "admin/http/messages/publish.h"
 #include "admin/http/routes.h"
+#include "admin/http/v4/v4.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "cluster/net/endpoint.h"
@@ -101,6 +102,9 @@ static void method_not_allowed(struct request *q, unsigned allowed)
 static void request_begin(struct request *q)
 {
     unsigned allowed;
+    if (!v4_translate(q)) {
+        return;
+    }
     q->route = route_find(http_routes, http_route_count, q->method,
                           request_path(q), &q->parameters, &allowed);
     if (!query_parse(&q->query, buf_bytes(&q->query_text))) {
@@ -116,6 +120,10 @@ static void request_begin(struct request *q)
                       "percent-encode each / in a topic or client id as %%2F",
                       BYTES_TEXT(buf_bytes(&q->path)));
     } else if (q->client == NULL || q->route->role == ROLE_NONE) {
+        request_route(q);
+    } else if ((q->route->flags & ROUTE_METRICS) != 0 &&
+               q->http->anonymous_metrics) {
+        q->role = ROLE_VIEWER;
         request_route(q);
     } else {
         login_check(q);

@@ -28,10 +28,12 @@
         HTTP_DELETE, pattern, ROLE_PEER, 0, handler                            \
     }
 
-#define LOGINS  "/authentication/{id}/users"
-#define RULES   "/authorization/sources/built_in_database/rules"
-#define PLUGINS "/plugins/{plugin}/{route}"
-#define KEYS    (ROUTE_LEADER | ROUTE_USER_ONLY)
+#define LOGINS   "/authentication/{id}/users"
+#define SOURCE   "/authorization/sources/built_in_database"
+#define RULES    SOURCE "/rules"
+#define PLUGINS  "/plugins/{plugin}/{route}"
+#define DATABASE (ROUTE_FRESH | ROUTE_DATABASE)
+#define KEYS     (ROUTE_LEADER | ROUTE_USER_ONLY)
 
 const struct route http_routes[] = {
     {HTTP_GET, "/status", ROLE_NONE, 0, api_status_get},
@@ -117,22 +119,37 @@ const struct route http_routes[] = {
            api_clients_unsubscribe),
     CHANGE(HTTP_POST, "/clients/{clientid}/unsubscribe/bulk", ROUTE_FRESH,
            api_clients_unsubscribe_bulk),
-    READ(LOGINS, ROUTE_FRESH | ROUTE_DATABASE, api_mqtt_users_list),
+    READ("/authentication", DATABASE, api_authenticator_get),
+    CHANGE(HTTP_POST, "/authentication", DATABASE, api_authenticator_configure),
+    READ("/authentication/{id}", DATABASE, api_authenticator_get),
+    CHANGE(HTTP_PUT, "/authentication/{id}", DATABASE,
+           api_authenticator_configure),
+    READ("/authentication/{id}/status", ROUTE_DATABASE,
+         api_authenticator_status),
+    CHANGE(HTTP_POST, "/authentication/{id}/import_users",
+           DATABASE | ROUTE_UPLOAD, api_mqtt_users_import),
+    READ("/authorization/sources", ROUTE_DATABASE, api_sources_list),
+    CHANGE(HTTP_POST, "/authorization/sources", ROUTE_DATABASE,
+           api_source_configure),
+    READ(SOURCE, ROUTE_DATABASE, api_source_get),
+    CHANGE(HTTP_PUT, SOURCE, ROUTE_DATABASE, api_source_configure),
+    READ(SOURCE "/status", ROUTE_DATABASE, api_source_status),
+    CHANGE(HTTP_POST, SOURCE "/import_rules", DATABASE | ROUTE_UPLOAD,
+           api_rules_import),
+    READ(LOGINS, DATABASE, api_mqtt_users_list),
     CHANGE(HTTP_POST, LOGINS, ROUTE_LEADER | ROUTE_DATABASE,
            api_mqtt_users_create),
-    READ(LOGINS "/{user_id}", ROUTE_FRESH | ROUTE_DATABASE, api_mqtt_users_get),
+    READ(LOGINS "/{user_id}", DATABASE, api_mqtt_users_get),
     CHANGE(HTTP_PUT, LOGINS "/{user_id}", ROUTE_LEADER | ROUTE_DATABASE,
            api_mqtt_users_update),
     CHANGE(HTTP_DELETE, LOGINS "/{user_id}", ROUTE_LEADER | ROUTE_DATABASE,
            api_mqtt_users_delete),
-    READ(RULES "/{kind}", ROUTE_FRESH | ROUTE_DATABASE, api_rules_list),
-    CHANGE(HTTP_POST, RULES "/{kind}", ROUTE_FRESH | ROUTE_DATABASE,
-           api_rules_create),
+    READ(RULES "/{kind}", DATABASE, api_rules_list),
+    CHANGE(HTTP_POST, RULES "/{kind}", DATABASE, api_rules_create),
     CHANGE(HTTP_DELETE, RULES "/{kind}", ROUTE_LEADER | ROUTE_DATABASE,
            api_rules_clear),
-    READ(RULES "/{kind}/{name}", ROUTE_FRESH | ROUTE_DATABASE, api_rules_get),
-    CHANGE(HTTP_PUT, RULES "/{kind}/{name}", ROUTE_FRESH | ROUTE_DATABASE,
-           api_rules_update),
+    READ(RULES "/{kind}/{name}", DATABASE, api_rules_get),
+    CHANGE(HTTP_PUT, RULES "/{kind}/{name}", DATABASE, api_rules_update),
     CHANGE(HTTP_DELETE, RULES "/{kind}/{name}", ROUTE_LEADER | ROUTE_DATABASE,
            api_rules_delete),
     READ("/banned", ROUTE_FRESH, api_banned_list),
@@ -188,7 +205,8 @@ const struct route http_routes[] = {
     READ("/monitor_current/nodes/{node}", ROUTE_MEMBERS, api_monitor_of_node),
     READ("/monitor", ROUTE_MEMBERS, api_history_get),
     READ("/monitor/nodes/{node}", ROUTE_MEMBERS, api_history_of_node),
-    READ("/prometheus/stats", ROUTE_MEMBERS, api_prometheus_stats),
+    READ("/prometheus/stats", ROUTE_MEMBERS | ROUTE_METRICS,
+         api_prometheus_stats),
 
     INTERNAL("/internal/info", 0, api_nodes_info),
     INTERNAL("/internal/stats", 0, api_stats_internal),
@@ -198,6 +216,7 @@ const struct route http_routes[] = {
     INTERNAL("/internal/history", 0, api_history_internal),
     INTERNAL("/internal/subscriptions", 0, api_subscriptions_local),
     INTERNAL("/internal/slow_subscriptions", 0, api_slow_internal),
+    INTERNAL("/internal/connections", 0, api_connections_internal),
     INTERNAL("/internal/trace", 0, api_trace_internal),
     INTERNAL("/internal/audit", 0, api_audit_internal),
     INTERNAL("/internal/alarms", 0, api_alarms_internal),

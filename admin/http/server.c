@@ -2,6 +2,8 @@
 #include "admin/http/assets/openapi.h"
 #include "admin/http/auth/audit.h"
 #include "admin/http/auth/auth.h"
+#include "admin/http/auth/key_file.h"
+#include "admin/http/auth/password_reset.h"
 #include "admin/http/core/connections.h"
 #include "admin/http/core/context.h"
 #include "admin/http/core/hasher.h"
@@ -117,20 +119,12 @@ static void take_tls(struct http *h, struct tls_item *t)
     mem_free(t);
 }
 
-static ev_ssize_t evhttp_body_max(const struct http *h)
-{
-    /* A packet in Base64 and the words around it. */
-    uint64_t wanted = h->limits.packet_size_max / 3 * 4 + (64u << 10);
-    if (wanted > LARGE_BODY_MAX) {
-        wanted = LARGE_BODY_MAX;
-    }
-    return (ev_ssize_t)(wanted < REQUEST_BODY_MAX ? REQUEST_BODY_MAX : wanted);
-}
-
 struct config_news {
     struct inbox_item item;
     struct buf options;
     struct api_limits limits;
+    bool anonymous_metrics;
+    json_t *file_keys; /* NULL: keep the current ones */
 };
 
 static void take_config(struct http *h, struct config_news *c)
@@ -138,7 +132,11 @@ static void take_config(struct http *h, struct config_news *c)
     buf_close(&h->options);
     h->options = c->options;
     h->limits = c->limits;
-    evhttp_set_max_body_size(h->evhttp, evhttp_body_max(h));
+    h->anonymous_metrics = c->anonymous_metrics;
+    if (c->file_keys != NULL) {
+        json_decref(h->file_keys);
+        h->file_keys = c->file_keys;
+    }
     mem_free(c);
 }
 
@@ -176,6 +174,7 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
     watch_tick(h);
     traces_tick(h);
     listeners_tick(h);
+    password_reset_tick(h);
 }
 
 static void run(void *arg)
@@ -263,7 +262,7 @@ static void open_base(struct http *h)
         fatal("admin", "cannot create an event loop");
     }
     evhttp_set_max_headers_size(h->evhttp, HEADERS_MAX);
-    evhttp_set_max_body_size(h->evhttp, evhttp_body_max(h));
+    evhttp_set_max_body_size(h->evhttp, LARGE_BODY_MAX);
     evhttp_set_timeout(h->evhttp, IDLE_S);
     evhttp_set_allowed_methods(h->evhttp, EVHTTP_REQ_GET | EVHTTP_REQ_HEAD |
                                               EVHTTP_REQ_POST | EVHTTP_REQ_PUT |
@@ -300,6 +299,8 @@ static void close_base(struct http *h)
         explicit_bzero(h->own.record.data, h->own.record.len);
     }
     buf_close(&h->own.record);
+    password_reset_close(h);
+    json_decref(h->file_keys);
     buf_close(&h->description);
     json_decref(h->spec);
     mem_free(h);
@@ -333,13 +334,20 @@ int http_start(struct http **out, const struct http_options *opt, char *error)
     h->audit = audit_create();
     h->on_answer = audit_note;
     open_base(h);
-    int rc = bind_listener(h, opt->listen, error);
+    const struct config *cfg = broker_config(opt->broker);
+    h->anonymous_metrics = cfg->admin_prometheus_anonymous;
+    h->file_keys = key_file_load(cfg->admin_api_key_file, error);
+    int rc = h->file_keys == NULL ? ERR_INVALID
+                                  : bind_listener(h, opt->listen, error);
     if (rc != 0) {
         close_base(h);
         return rc;
     }
     h->auth = auth_create();
     h->own.one_time = opt->one_time;
+    if (!opt->one_time) {
+        buf_add_str(&h->own.unsynced, opt->password);
+    }
     if (record_add_argon2id(&h->own.record, bytes_str(opt->password)) != 0) {
         fatal("admin", "argon2id is not available");
     }
@@ -370,7 +378,21 @@ void http_set_config(struct http *h, const struct config *file)
     c->item.type = HTTP_CONFIG;
     config_items(file, &c->options);
     c->limits = api_limits_of(broker_config_now(h->broker));
+    c->anonymous_metrics = file->admin_prometheus_anonymous;
+    char error[KEY_FILE_ERROR_SIZE];
+    c->file_keys = key_file_load(file->admin_api_key_file, error);
+    if (c->file_keys == NULL) {
+        log_error("admin", "%s; the previous API keys stay valid", error);
+    }
     inbox_post(h->inbox, &c->item);
+}
+
+int http_check_config(const struct config *cfg, char *error)
+{
+    json_t *keys = key_file_load(cfg->admin_api_key_file, error);
+    int rc = keys == NULL ? ERR_INVALID : 0;
+    json_decref(keys);
+    return rc;
 }
 
 void http_stop(struct http *h)

@@ -5,11 +5,26 @@
 
 struct request;
 
+/* authenticator.c */
+void api_authenticator_get(struct request *q);
+void api_authenticator_configure(struct request *q);
+void api_authenticator_status(struct request *q);
+void api_sources_list(struct request *q);
+void api_source_get(struct request *q);
+void api_source_configure(struct request *q);
+void api_source_status(struct request *q);
+
 /* banned.c */
 void api_banned_list(struct request *q);
 void api_banned_create(struct request *q);
 void api_banned_delete(struct request *q);
 void api_banned_clear(struct request *q);
+
+/* import_rules.c */
+void api_rules_import(struct request *q);
+
+/* import_users.c */
+void api_mqtt_users_import(struct request *q);
 
 /* mqtt_users.c */
 void api_mqtt_users_list(struct request *q);

@@ -1,4 +1,5 @@
 /* Who may connect with MQTT: EMQX's built-in database. */
+#include "admin/http/access/authenticator.h"
 #include "admin/http/access/database.h"
 #include "admin/http/access/handlers.h"
 #include "admin/http/auth/accounts.h"
@@ -7,18 +8,6 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "plugins/passwd/record.h"
-
-#define AUTHENTICATOR "password_based:built_in_database"
-
-static bool is_ours(struct request *q)
-{
-    if (bytes_equal_str(request_parameter(q, 0), AUTHENTICATOR)) {
-        return true;
-    }
-    request_error(q, 404, "NOT_FOUND",
-                  "there is one authenticator: " AUTHENTICATOR);
-    return false;
-}
 
 static void not_found(struct request *q)
 {
@@ -51,7 +40,7 @@ static void listed(struct request *q, struct job *j)
 
 void api_mqtt_users_list(struct request *q)
 {
-    if (is_ours(q)) {
+    if (authenticator_check_id(q)) {
         database_list(q, DATABASE_USERS, "like_user_id", listed);
     }
 }
@@ -70,7 +59,7 @@ static void got(struct request *q, struct job *j)
 
 void api_mqtt_users_get(struct request *q)
 {
-    if (is_ours(q)) {
+    if (authenticator_check_id(q)) {
         database_read(q, DATABASE_USERS, request_parameter(q, 1), got);
     }
 }
@@ -215,14 +204,14 @@ static void change(struct request *q, struct bytes name)
 
 void api_mqtt_users_create(struct request *q)
 {
-    if (is_ours(q) && request_wants_object(q)) {
+    if (authenticator_check_id(q) && request_wants_object(q)) {
         change(q, json_get_bytes(q->body, "user_id"));
     }
 }
 
 void api_mqtt_users_update(struct request *q)
 {
-    if (is_ours(q) && request_wants_object(q)) {
+    if (authenticator_check_id(q) && request_wants_object(q)) {
         change(q, request_parameter(q, 1));
     }
 }
@@ -251,7 +240,7 @@ static void delete_turn(struct request *q)
 
 void api_mqtt_users_delete(struct request *q)
 {
-    if (is_ours(q)) {
+    if (authenticator_check_id(q)) {
         turn_take(q, delete_turn);
     }
 }

@@ -172,9 +172,14 @@ static json_t *operation(const struct route *r, const json_t *what,
         o, "parameters",
         parameters_of(known, r->pattern, text_of(what, "query")));
     if (body[0] != '\0') {
+        json_t *content = content_of(body);
+        if (json_object_get(what, "file") != NULL) {
+            json_object_set_new(content, "text/csv", json_object());
+            json_object_set_new(content, "multipart/form-data", json_object());
+        }
         json_object_set_new(
             o, "requestBody",
-            json_pack("{s:b,s:o}", "required", 1, "content", content_of(body)));
+            json_pack("{s:b,s:o}", "required", 1, "content", content));
     }
     json_object_set_new(o, "responses", answers_of(what));
     if (r->role == ROLE_NONE) {

@@ -206,14 +206,18 @@ static void catch_up(struct request *q)
     fresh_wait(q, q->again);
 }
 
-static bool takes_key(struct request *q, struct check *c)
+/* Consumes `key`, which may be NULL. */
+static bool takes_key(struct request *q, struct check *c, json_t *key)
 {
-    json_t *key = c->what.keys ? parse(&c->key) : NULL;
-    bool fits = key != NULL && key_fits(key, buf_bytes(&c->secret));
+    bool fits =
+        c->what.keys && key != NULL && key_fits(key, buf_bytes(&c->secret));
     if (fits) {
         struct account a = {.name = buf_bytes(&c->name),
                             .role = role_parse(json_get_bytes(key, "role")),
                             .by_key = true};
+        if (key == key_from_file(q->http, a.name)) {
+            auth_note_right(q->http->auth, request_address(q), a.name);
+        }
         c->what.then(q, &a);
     }
     json_decref(key);
@@ -224,8 +228,10 @@ static void found(struct request *q, struct job *j)
 {
     struct check *c = (struct check *)j;
     struct http *h = q->http;
-    /* A secret of 256 random bits cannot be guessed: who has it never waits. */
-    if (takes_key(q, c) || must_wait(q, buf_bytes(&c->name))) {
+    /* A secret of 256 random bits cannot be guessed: who has it never waits.
+     * A secret from the file was chosen by a person, so it is rate-limited. */
+    if (takes_key(q, c, parse(&c->key)) || must_wait(q, buf_bytes(&c->name)) ||
+        takes_key(q, c, json_incref(key_from_file(h, buf_bytes(&c->name))))) {
         return;
     }
     take_user(h, c);

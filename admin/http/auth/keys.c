@@ -20,6 +20,13 @@ static bool is_expired(const json_t *key)
     return at != 0 && clock_wall_ms() >= (uint64_t)at;
 }
 
+json_t *key_from_file(const struct http *h, struct bytes name)
+{
+    return name.len == 0
+               ? NULL
+               : json_object_getn(h->file_keys, (const char *)name.p, name.len);
+}
+
 bool key_fits(const json_t *key, struct bytes secret)
 {
     uint8_t hash[AUTH_HASH_SIZE];
@@ -63,6 +70,11 @@ static void listed(struct request *q, struct job *j)
         json_array_append_new(rows, key_json(name, key));
         json_decref(key);
     }
+    const char *file_name;
+    json_object_foreach(q->http->file_keys, file_name, key)
+    {
+        json_array_append_new(rows, key_json(bytes_str(file_name), key));
+    }
     request_reply(q, 200, rows);
 }
 
@@ -73,6 +85,13 @@ void api_keys_list(struct request *q)
 
 static void not_found(struct request *q)
 {
+    if (key_from_file(q->http, request_parameter(q, 0)) != NULL) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "API key \"%s\" is defined in admin_api_key_file; edit "
+                      "that file and reload",
+                      PARAMETER_TEXT(q, 0));
+        return;
+    }
     request_error(q, 404, "NOT_FOUND", "API key \"%s\" not found",
                   PARAMETER_TEXT(q, 0));
 }
@@ -80,6 +99,9 @@ static void not_found(struct request *q)
 static void got(struct request *q, struct job *j)
 {
     json_t *key = record_only((struct setting_rows *)j);
+    if (key == NULL) {
+        key = json_incref(key_from_file(q->http, request_parameter(q, 0)));
+    }
     if (key == NULL) {
         not_found(q);
     } else {
@@ -141,19 +163,15 @@ static const char *take_options(json_t *key, const json_t *body)
     return NULL;
 }
 
-static json_t *new_key(struct buf *secret)
+json_t *key_create(struct bytes secret, enum role role)
 {
-    uint8_t random[32];
     uint8_t hash[AUTH_HASH_SIZE];
     struct buf hex = {0};
-    rand_secret(random, sizeof random);
-    hex_encode(secret, bytes_of(random, sizeof random));
-    auth_hash(buf_bytes(secret), hash);
+    auth_hash(secret, hash);
     hex_encode(&hex, bytes_of(hash, sizeof hash));
     json_t *key = json_object();
     json_object_set_new(key, "hash", json_bytes(buf_bytes(&hex)));
-    json_object_set_new(key, "role",
-                        json_string(role_name(ROLE_ADMINISTRATOR)));
+    json_object_set_new(key, "role", json_string(role_name(role)));
     json_object_set_new(key, "created_at", json_uint(clock_wall_ms()));
     json_object_set_new(key, "expired_at", json_uint(0));
     json_object_set_new(key, "enable", json_true());
@@ -165,7 +183,10 @@ static json_t *new_key(struct buf *secret)
 static void create(struct request *q)
 {
     struct buf secret = {0};
-    json_t *key = new_key(&secret);
+    uint8_t random[32];
+    rand_secret(random, sizeof random);
+    hex_encode(&secret, bytes_of(random, sizeof random));
+    json_t *key = key_create(buf_bytes(&secret), ROLE_ADMINISTRATOR);
     const char *wrong = take_options(key, q->body);
     if (wrong != NULL) {
         request_error(q, 400, "BAD_REQUEST", "%s", wrong);
@@ -182,7 +203,7 @@ static void create(struct request *q)
 static void create_read(struct request *q, struct job *j)
 {
     struct bytes wanted = json_get_bytes(q->body, "name");
-    bool exists = false;
+    bool exists = key_from_file(q->http, wanted) != NULL;
     size_t count = records_count((struct setting_rows *)j, wanted, &exists);
     if (exists) {
         request_error(q, 409, "ALREADY_EXISTS", "API key \"%s\" already exists",

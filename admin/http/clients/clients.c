@@ -1,5 +1,6 @@
 /* Clients: the registry of the machine, with what their worker knows. */
 #include "admin/http/clients/handlers.h"
+#include "admin/http/clients/live.h"
 #include "admin/http/clients/sessions.h"
 #include "admin/http/core/context.h"
 #include "base/mem.h"
@@ -65,24 +66,11 @@ static void list_run(void *owner, struct job *j)
     machine_sessions_list(m, c->after, look_at, c);
 }
 
-struct clients_rows {
-    struct http *http;
-    struct reader reader;
-};
-
-static json_t *next_row(void *ctx)
-{
-    struct clients_rows *r = ctx;
-    struct machine_session s;
-    return client_next(&r->reader, &s) ? client_json(r->http, &s, NULL) : NULL;
-}
-
 /* Takes meta. */
-static void reply_rows(struct request *q, const struct clients_job *c,
-                       json_t *meta)
+static void reply_rows(struct request *q, struct clients_job *c, json_t *meta)
 {
-    struct clients_rows r = {q->http, reader_of(buf_bytes(&c->rows))};
-    request_rows(q, meta, next_row, &r);
+    live_reply(q, c->rows, meta);
+    c->rows = (struct buf){0};
 }
 
 static void list_done(struct request *q, struct job *j)

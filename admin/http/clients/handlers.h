@@ -13,6 +13,9 @@ void api_clients_kick(struct request *q);
 void api_clients_end(struct request *q);
 void api_clients_kick_bulk(struct request *q);
 
+/* live.c */
+void api_connections_internal(struct request *q);
+
 /* queue.c */
 void api_clients_queue(struct request *q);
 void api_clients_inflight(struct request *q);

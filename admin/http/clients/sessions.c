@@ -194,6 +194,8 @@ json_t *client_json(struct http *h, const struct machine_session *s,
     set_queue(o, s, live);
     if (live != NULL) {
         set_live(o, live);
+    } else if (!s->online) { /* the counters are those of a connection */
+        set_live(o, &(struct session_info){0});
     }
     return o;
 }

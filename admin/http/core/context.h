@@ -38,8 +38,10 @@ struct gauges {
 
 /* The account that the node was started with. */
 struct own_account {
-    struct buf record; /* $argon2id$… */
-    bool one_time;     /* made: only until the cluster has another */
+    struct buf record;   /* $argon2id$… */
+    bool one_time;       /* made: only until the cluster has another */
+    struct buf unsynced; /* the configured password; see password_reset.h */
+    bool syncing;
 };
 
 struct http {
@@ -56,6 +58,8 @@ struct http {
     struct hasher *hasher;
     unsigned hashing; /* passwords that wait for it */
     struct own_account own;
+    json_t *file_keys;      /* key_file_load() */
+    bool anonymous_metrics; /* admin_prometheus_anonymous */
     struct audit *audit;
     /* Called before each request is answered; records it in the audit log. */
     void (*on_answer)(struct request *q, int status);

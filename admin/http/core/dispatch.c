@@ -77,7 +77,7 @@ static bool take_body(struct request *q, const json_t *operation)
     if (json_object_get(operation, "file") != NULL) {
         return true; /* the handler parses it */
     }
-    if (!is_json(q)) {
+    if (q->dialect == NULL && !is_json(q)) { /* EMQX 4 accepts any type */
         request_error(q, 415, "UNSUPPORTED_MEDIA_TYPE",
                       "send the request body as JSON, with the header "
                       "Content-Type: application/json");
@@ -95,6 +95,12 @@ static const json_t *operation_of(const struct request *q)
         json_object_get(json_object_get(q->http->spec, "operations"), name);
     mem_free(name);
     return operation;
+}
+
+static bool translate_body(struct request *q)
+{
+    return q->dialect == NULL || q->dialect->body == NULL ||
+           q->dialect->body(q);
 }
 
 /* Returns false after answering 400. */
@@ -182,10 +188,11 @@ void request_route(struct request *q)
             "passwd admin, or POST /api/v5/users/admin/change_pwd");
         return;
     }
-    const json_t *operation = operation_of(q);
-    if (!take_body(q, operation) || !validate(q, operation)) {
+    if (!take_body(q, operation_of(q)) || !translate_body(q) ||
+        !validate(q, operation_of(q))) {
         return;
     }
+    route = q->route;
     if ((route->flags & ROUTE_DATABASE) != 0 && !database_is_used()) {
         request_warn_unenforced(q);
     }

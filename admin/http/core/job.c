@@ -209,10 +209,9 @@ bool job_may_submit(const struct http *h, size_t n, size_t bytes)
            h->submit_bytes + bytes <= SUBMIT_BYTES_MAX;
 }
 
-void job_submit(struct request *q, const struct command *c, size_t number,
-                job_done_fn *done)
+static void submit(struct http *h, struct request *q, const struct command *c,
+                   size_t number, job_done_fn *done)
 {
-    struct http *h = q->http;
     struct submit *s = mem_zalloc(1, sizeof *s);
     s->number = number;
     s->agent = h->agent;
@@ -223,6 +222,19 @@ void job_submit(struct request *q, const struct command *c, size_t number,
     set_up(h, q, &s->job, submit_run, done);
     s->job.bounded = false; /* a quorum may be long in coming */
     send_to(&s->job, replica_inbox(h->replica), NULL);
+}
+
+void job_submit(struct request *q, const struct command *c, size_t number,
+                job_done_fn *done)
+{
+    submit(q->http, q, c, number, done);
+}
+
+void job_submit_unattached(struct http *h, const struct command *c,
+                           job_done_fn *done)
+{
+    assert(!h->stopping);
+    submit(h, NULL, c, 0, done);
 }
 
 /* ---- questions to other nodes */

@@ -73,6 +73,10 @@ bool job_may_submit(const struct http *h, size_t n, size_t bytes);
 void job_submit(struct request *q, const struct command *c, size_t number,
                 job_done_fn *done);
 
+/* The same without a request. Not once the server is stopping. */
+void job_submit_unattached(struct http *h, const struct command *c,
+                           job_done_fn *done);
+
 /* ---- a question to another node: its API answers */
 struct ask {
     struct job job;

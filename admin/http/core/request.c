@@ -106,6 +106,7 @@ void request_destroy(struct request *q)
     json_decref(q->body);
     query_close(&q->query);
     buf_close(&q->path);
+    buf_close(&q->api_path);
     buf_close(&q->who);
     buf_close(&q->query_text);
     buf_close(&q->parameters.text);
@@ -139,6 +140,9 @@ struct bytes request_path(const struct request *q)
     static const char prefix[] = "/api/v5";
     struct bytes path = buf_bytes(&q->path);
     size_t skip = sizeof prefix - 1;
+    if (q->dialect != NULL) {
+        return buf_bytes(&q->api_path);
+    }
     if (q->client == NULL || bytes_equal_str(path, "/status")) {
         return path;
     }
@@ -286,6 +290,9 @@ void request_reply(struct request *q, int status, json_t *body)
 {
     assert(!q->answered);
     q->answered = true;
+    if (q->dialect != NULL) {
+        body = q->dialect->response(q, &status, body);
+    }
     q->http->on_answer(q, status);
     if (q->client == NULL) {
         job_answer_peer(q->http, q->peer, q->peer_request, status, body);
@@ -317,7 +324,7 @@ static json_t *all_rows(json_t *(*next)(void *ctx), void *ctx)
 void request_rows(struct request *q, json_t *meta, json_t *(*next)(void *ctx),
                   void *ctx)
 {
-    if (q->client == NULL) {
+    if (q->client == NULL || q->dialect != NULL) {
         request_reply(
             q, 200,
             json_pack("{s:o,s:o}", "data", all_rows(next, ctx), "meta", meta));

@@ -19,6 +19,17 @@ struct http;
 #define REQUEST_BODY_MAX   (1u << 20)
 #define LARGE_BODY_MAX     (24u << 20) /* 16 MiB in Base64, and some */
 
+struct request;
+
+/* Another version of the API, which is translated to and from this one. */
+struct request_dialect {
+    /* Rewrites the parsed body, and may change the route. Returns false after
+     * answering. May be NULL. */
+    bool (*body)(struct request *q);
+    /* Consumes a response and returns its translation. */
+    json_t *(*response)(struct request *q, int *status, json_t *body);
+};
+
 struct request {
     struct list link; /* http->requests, by deadline */
     struct http *http;
@@ -27,6 +38,8 @@ struct request {
     enum http_method method;
     bool head;       /* HEAD: the answer's body stays away */
     struct buf path; /* as received: encoded, without query */
+    const struct request_dialect *dialect; /* NULL: /api/v5 */
+    struct buf api_path; /* with a dialect: the translated path */
     struct buf query_text;
     struct query query;
     struct route_parameters parameters;
@@ -61,7 +74,7 @@ struct request *request_create(struct http *h);
 /* After a call that may have answered it or brought back a job: frees it if it
  * is over, and before that its body when only commands are under way. */
 void request_review(struct request *q);
-/* Less time than the usual one. */
+/* Moves the deadline to `timeout_ms` from now. */
 void request_hurry(struct request *q, unsigned timeout_ms);
 /* Frees it whatever is under way. */
 void request_destroy(struct request *q);

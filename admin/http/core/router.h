@@ -40,8 +40,9 @@ enum route_flags {
     ROUTE_LARGE = 8,      /* its body may be as large as a packet */
     ROUTE_FRESH = 16,     /* sees what was done on other nodes; and members */
     ROUTE_FIRST = 32,     /* may be called with a password that must change */
-    ROUTE_UPLOAD = 64,    /* a large body that the handler reads itself */
+    ROUTE_UPLOAD = 64,    /* accepts a large file */
     ROUTE_DATABASE = 128, /* has an effect only with user_database true */
+    ROUTE_METRICS = 256,  /* admin_prometheus_anonymous makes it public */
 };
 
 struct route {

@@ -9,6 +9,7 @@
  *
  * Extensions of the description:
  *   operation  "strict"         every undeclared parameter is refused
+ *              "file"           the body is a file that the handler parses
  *              "any_query"      the query is not checked
  *   parameter  "x-presentation" not a filter, so other routes may ignore it
  *   object     "x-strict"       undeclared fields, except comments, are refused

@@ -391,7 +391,7 @@ bool validate_body(const json_t *spec, const json_t *operation, json_t *body,
                    struct validation *out)
 {
     struct bytes type = json_get_bytes(operation, "body");
-    if (body == NULL) {
+    if (body == NULL || flag(operation, "file")) {
         return true;
     }
     if (type.len == 0) {

@@ -140,7 +140,7 @@ static bool looks_like_filter(const struct context *c, struct bytes name)
     static const char *const prefixes[] = {"like_", "_like_", "gte_", "_gte_",
                                            "lte_",  "_lte_",  "gt_",  "lt_",
                                            "match", "_match"};
-    static const char *const parts[] = {"filter", "search", "encoding"};
+    static const char *const parts[] = {"filter", "search", "encoding", "zone"};
     const json_t *elsewhere = described(c, name);
     if (elsewhere != NULL) {
         return json_object_get(elsewhere, "x-presentation") == NULL;

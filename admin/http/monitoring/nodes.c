@@ -40,6 +40,10 @@ static void status_told(struct request *q, struct job *j)
                            "storage_map_size allows: messages that have to be "
                            "stored are refused\n");
     }
+    if (serves && !bytes_equal_str(buf_bytes(&q->path), "/status")) {
+        buf_add_str(&text,
+                    "for health checks written for EMQX: emqx is running\n");
+    }
     request_text(q, status, "text/plain; charset=utf-8", buf_bytes(&text));
     buf_close(&text);
 }

@@ -24,19 +24,6 @@ static bool is_option(struct bytes line, struct bytes option)
            line.p[skip + option.len] == ' ';
 }
 
-/* How it is changed is said beside it. */
-static void drop_mark(struct buf *text)
-{
-    static const char mark[] = " (reload)";
-    const size_t len = sizeof mark - 1;
-    uint8_t *at =
-        text->len == 0 ? NULL : memmem(text->data, text->len, mark, len);
-    if (at != NULL) {
-        memmove(at, at + len, text->len - (size_t)(at - text->data) - len);
-        text->len -= len;
-    }
-}
-
 json_t *config_text(struct bytes option)
 {
     struct bytes text = EMBEDDED(example);
@@ -53,7 +40,6 @@ json_t *config_text(struct bytes option)
                     line.len - 1 - (comment.len == 0));
         }
     }
-    drop_mark(&comment);
     json_t *out = json_bytes(found ? buf_bytes(&comment) : (struct bytes){0});
     buf_close(&comment);
     return out;

@@ -1,0 +1,95 @@
+#include "admin/http/auth/password_reset.h"
+
+#include "admin/http/auth/accounts.h"
+#include "admin/http/core/records.h"
+#include "admin/http/core/wipe.h"
+#include "base/clock.h"
+#include "base/mem.h"
+#include "plugins/passwd/record.h"
+
+#define SETTING_PREFIX "password/"
+
+struct comparison {
+    struct job job;
+    struct record stored;
+    bool same;
+};
+
+void password_reset_close(struct http *h)
+{
+    buf_wipe(&h->own.unsynced);
+}
+
+static void replaced(struct request *q, struct job *j)
+{
+    if (((const struct submit *)j)->status != 0) {
+        j->http->own.syncing = false; /* the next tick retries */
+        return;
+    }
+    log_warning("admin", "the configured password of the user admin replaced "
+                         "the password stored in the cluster, on all nodes");
+    password_reset_close(j->http);
+}
+
+static void replace(struct http *h)
+{
+    json_t *record =
+        json_pack("{s:s%,s:I}", "hash", h->own.record.data, h->own.record.len,
+                  "changed_at", (json_int_t)clock_wall_ms());
+    char *text = json_dumps(record, JSON_COMPACT);
+    struct command c = {
+        .type = COMMAND_SETTING,
+        .setting = {.name = bytes_str(SETTING_PREFIX ACCOUNT_ADMIN),
+                    .value = bytes_str(text)}};
+    job_submit_unattached(h, &c, replaced);
+    mem_free(text);
+    json_decref(record);
+}
+
+/* The password does not change while the job is on the hasher thread. */
+static void compare(void *owner, struct job *j)
+{
+    struct comparison *c = (struct comparison *)j;
+    if (record_verify(&c->stored, buf_bytes(&j->http->own.unsynced),
+                      &c->same) != 0) {
+        c->same = false;
+    }
+}
+
+static void compared(struct request *q, struct job *j)
+{
+    if (((const struct comparison *)j)->same) {
+        password_reset_close(j->http);
+    } else if (!j->http->stopping) {
+        replace(j->http);
+    }
+}
+
+static void loaded(struct request *q, struct job *j)
+{
+    struct http *h = j->http;
+    json_t *record = record_only((const struct setting_rows *)j);
+    struct record stored;
+    if (record == NULL || h->stopping) {
+        password_reset_close(h);
+    } else if (record_parse(&stored, json_get_bytes(record, "hash")) != NULL) {
+        replace(h);
+    } else {
+        struct comparison *c = mem_zalloc(1, sizeof *c);
+        c->stored = stored;
+        job_hasher(h, NULL, &c->job, compare, compared);
+    }
+    json_decref(record);
+}
+
+void password_reset_tick(struct http *h)
+{
+    /* A node gets its incarnation through the log, so by then it has applied
+     * everything that was committed before it started. */
+    if (h->own.unsynced.len > 0 && !h->own.syncing && h->status.lease &&
+        h->status.incarnation != 0) {
+        h->own.syncing = true;
+        settings_read(h, NULL, bytes_str(SETTING_PREFIX),
+                      bytes_str(ACCOUNT_ADMIN), loaded);
+    }
+}

@@ -1,0 +1,115 @@
+/* The parsers behind the HTTP API: request validation, user imports, form
+ * uploads, the API key file, rule lists and EMQX 4 messages. Each input is
+ * given to all of them. */
+#include "admin/http/access/rule_set.h"
+#include "admin/http/access/user_file.h"
+#include "admin/http/assets/openapi.h"
+#include "admin/http/auth/key_file.h"
+#include "admin/http/core/multipart.h"
+#include "admin/http/v4/shapes.h"
+#include "admin/json/reply.h"
+
+#include <assert.h>
+
+#define NOW_MS     UINT64_C(1800000000000)
+#define VALUES_MAX 1000u
+
+/* NOLINTNEXTLINE(readability-identifier-naming): named by libFuzzer */
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static const char *check_user(void *ctx, const struct user_row *row)
+{
+    assert(row->user_id.len > 0);
+    assert(row->password.len + row->password_hash.len +
+               row->password_record.len >
+           0);
+    return NULL;
+}
+
+static void check_files(struct bytes input)
+{
+    char error[KEY_FILE_ERROR_SIZE] = "";
+    struct validation result = {0};
+    json_t *keys = key_file_parse(input, error);
+    assert((keys == NULL) == (error[0] != '\0'));
+    json_decref(keys);
+
+    struct bytes part = input;
+    (void)multipart_unwrap("multipart/form-data; boundary=b", &part);
+    assert(part.len <= input.len);
+    bool valid = user_file_read(part, check_user, NULL, &result);
+    assert(valid == (result.error[0] == '\0'));
+}
+
+/* A forwarded request is validated twice, so validation must be idempotent. */
+static void check_body(const json_t *spec, const json_t *operation,
+                       const json_t *input)
+{
+    struct validation result = {.now_ms = NOW_MS};
+    json_t *body = json_deep_copy(input);
+    if (validate_body(spec, operation, body, &result)) {
+        json_t *again = json_deep_copy(body);
+        assert(validate_body(spec, operation, again, &result));
+        assert(json_equal(body, again));
+        json_decref(again);
+    } else {
+        assert(result.error[0] != '\0');
+    }
+    assert(strpbrk(result.ignored, "\r\n") == NULL); /* goes into a header */
+    json_decref(body);
+}
+
+static void check_query(const json_t *spec, const json_t *operation,
+                        struct bytes input)
+{
+    struct validation result = {.now_ms = NOW_MS};
+    struct query query = {0};
+    if (query_parse(&query, input)) {
+        bool valid = validate_query(spec, operation, &query, &result);
+        assert(valid == (result.error[0] == '\0'));
+        assert(strpbrk(result.ignored, "\r\n") == NULL);
+    }
+    query_close(&query);
+}
+
+static void check_converters(json_t *body)
+{
+    char error[RULE_SET_ERROR_SIZE];
+    struct buf packed = {0};
+    json_t *messages = json_array();
+    (void)rule_set_parse(&packed, DATABASE_RULES_OF_USERS, bytes_str("a"), body,
+                         error);
+    (void)v4_add_messages(messages, body);
+    json_decref(messages);
+    buf_close(&packed);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    static json_t *spec;
+    struct bytes input = bytes_of(data, size);
+    if (json_count(input) > VALUES_MAX) {
+        return 0;
+    }
+    if (spec == NULL) {
+        spec = openapi_source();
+    }
+    check_files(input);
+    json_t *body = json_loadb((const char *)data, size,
+                              JSON_ALLOW_NUL | JSON_DECODE_ANY, NULL);
+    json_t *operations = json_object_get(spec, "operations");
+    for (void *it = json_object_iter(operations); it != NULL;
+         it = json_object_iter_next(operations, it)) {
+        const json_t *operation = json_object_iter_value(it);
+        if (body != NULL) {
+            check_body(spec, operation, body);
+        } else if (json_object_get(operation, "query") != NULL) {
+            check_query(spec, operation, input);
+        }
+    }
+    if (body != NULL) {
+        check_converters(body);
+    }
+    json_decref(body);
+    return 0;
+}
