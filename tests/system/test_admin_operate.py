@@ -173,11 +173,11 @@ class OperateTest(unittest.TestCase):
     def test_what_belongs_to_the_file_is_said_and_nothing_is_set(self):
         a, b, _ = self.nodes
         for name, value, why in (
-                ("node_id", 5, "when the node starts"),
-                ("log_dest", "stdout", "send SIGHUP"),
-                ("max_qos", 1, "belongs to a listener"),
-                ("max_keepalive", "long", "a whole number"),
-                ("nonsense", 1, "no such option")):
+                ("node_id", 5, "restart the node"),
+                ("log_dest", "stdout", "SIGHUP"),
+                ("max_qos", 1, "listener option"),
+                ("max_keepalive", "long", "not a valid duration"),
+                ("nonsense", 1, "unknown option")):
             refused = self.expect(400, a, "PUT", "/configs", {
                 "max_queued_messages": 7, name: value})
             self.assertIn(why, refused["message"])
