@@ -247,8 +247,8 @@ Test(config_mosquitto, bridges_are_a_plugin_with_a_listener_of_its_own)
     cr_assert_str_eq(bridge->options[0].value, l->address);
     cr_assert_str_eq(bridge->options[3].name, "topic");
     cr_assert_str_eq(bridge->options[3].value, "# both 0");
-    expect_error("topic a/# out\n", 1,
-                 "topic must stand behind a connection line");
+    cr_assert_eq(load("topic a/# out\n"), ERR_SYNTAX);
+    cr_assert_not_null(strstr(errors, "a connection line"), "%s", errors);
 }
 
 Test(config_mosquitto, mosquittos_plugins_are_refused_with_their_replacement)
