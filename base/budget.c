@@ -1,16 +1,14 @@
 #include "base/budget.h"
 
+#include "base/cgroup.h"
 #include "base/log.h"
-#include "base/mem.h"
 
 #include <assert.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <pthread.h>
 #include <stdatomic.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/resource.h>
 #include <time.h>
 #include <unistd.h>
@@ -52,68 +50,6 @@ static uint64_t page_size(void)
 }
 
 /* ---- the ceiling */
-
-/* UINT64_MAX if the file is missing or says "max". */
-static uint64_t read_limit_file(const char *path)
-{
-    FILE *f = fopen(path, "re");
-    if (f == NULL) {
-        return UINT64_MAX;
-    }
-    char text[32];
-    uint64_t value =
-        fgets(text, sizeof text, f) == NULL ? 0 : strtoull(text, NULL, 10);
-    (void)fclose(f);
-    return value == 0 ? UINT64_MAX : value;
-}
-
-/* Walks from `group` up to the root. In a container the root is often the only
- * directory of that path that exists. */
-static uint64_t hierarchy_limit(const char *mount, const char *controller,
-                                const char *group, const char *file)
-{
-    uint64_t lowest = UINT64_MAX;
-    for (size_t len = strlen(group) + 1; len-- > 0;) {
-        if (group[len] == '/' || group[len] == '\0') {
-            char *path = mem_printf("%s/%s%.*s/%s", mount, controller, (int)len,
-                                    group, file);
-            lowest = smaller(lowest, read_limit_file(path));
-            mem_free(path);
-        }
-    }
-    return lowest;
-}
-
-uint64_t budget_cgroup_limit(const char *membership, const char *mount)
-{
-    FILE *f = fopen(membership, "re");
-    if (f == NULL) {
-        return UINT64_MAX;
-    }
-    uint64_t lowest = UINT64_MAX;
-    char line[4096];
-    while (fgets(line, sizeof line, f) != NULL) { /* ID:CONTROLLERS:PATH */
-        char *group = line;
-        (void)strsep(&group, ":");
-        const char *controllers = strsep(&group, ":");
-        if (group == NULL) {
-            continue;
-        }
-        group[strcspn(group, "\n")] = '\0';
-        if (controllers[0] == '\0') {
-            lowest = smaller(lowest,
-                             hierarchy_limit(mount, ".", group, "memory.max"));
-            lowest = smaller(lowest,
-                             hierarchy_limit(mount, ".", group, "memory.high"));
-        } else if (strstr(controllers, "memory") != NULL) {
-            lowest = smaller(lowest, hierarchy_limit(mount, "memory", group,
-                                                     "memory.limit_in_bytes"));
-        }
-    }
-    (void)fclose(f);
-    return lowest;
-}
-
 static uint64_t data_rlimit(void)
 {
     struct rlimit r;
@@ -126,8 +62,7 @@ static void set_limit_locked(uint64_t bytes)
 {
     unsigned share = bytes == 0 ? BUDGET_DEFAULT_PERCENT : BUDGET_MAX_PERCENT;
     uint64_t physical = (uint64_t)sysconf(_SC_PHYS_PAGES) * page_size();
-    uint64_t cgroup =
-        budget_cgroup_limit("/proc/self/cgroup", "/sys/fs/cgroup");
+    uint64_t cgroup = cgroup_memory_limit(CGROUP_SELF);
     address_limit = percent(data_rlimit(), share);
     uint64_t most =
         smaller(address_limit, percent(smaller(physical, cgroup), share));

@@ -38,9 +38,4 @@ bool budget_is_tight(void);
  * memory that one arena has freed would be of no use to the others. */
 void budget_attach_thread(void);
 
-/* The lowest memory limit of a process's cgroup (v1 or v2) and its ancestors;
- * UINT64_MAX if there is none. `membership` is the path of /proc/PID/cgroup,
- * `mount` that of /sys/fs/cgroup. */
-uint64_t budget_cgroup_limit(const char *membership, const char *mount);
-
 #endif

@@ -9,7 +9,7 @@
     X(ERR_CORRUPT, -3, "data is corrupt")                                      \
     X(ERR_VERSION, -4, "format version is not supported")                      \
     X(ERR_NOTFOUND, -5, "not found")                                           \
-    X(ERR_EXISTS, -6, "exists already")                                        \
+    X(ERR_EXISTS, -6, "already exists")                                        \
     X(ERR_INVALID, -7, "invalid argument")                                     \
     X(ERR_TOOBIG, -8, "too large")                                             \
     X(ERR_FULL, -9, "queue or quota is full")                                  \

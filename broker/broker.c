@@ -1,6 +1,7 @@
 #include "broker/broker.h"
 
 #include "base/budget.h"
+#include "base/cgroup.h"
 #include "base/clock.h"
 #include "base/dictionary.h"
 #include "base/error.h"
@@ -15,6 +16,8 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
+#include <sched.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -335,14 +338,33 @@ static void connect_workers(struct broker *b)
     replica_connect(b->replica, inboxes, b->worker_count);
 }
 
+/* The CPUs that this process may run on, within its cgroup's quota. */
+static uint64_t usable_cpus(void)
+{
+    cpu_set_t set;
+    long cpus = sched_getaffinity(0, sizeof(set), &set) == 0
+                    ? CPU_COUNT(&set)
+                    : sysconf(_SC_NPROCESSORS_ONLN);
+    uint64_t allowed = cpus > 0 ? (uint64_t)cpus : 1;
+    uint64_t quota = cgroup_cpu_limit(CGROUP_SELF);
+    return quota < allowed ? quota : allowed;
+}
+
 static unsigned worker_count(const struct config *cfg)
 {
-    unsigned n = cfg->worker_threads;
-    if (n == 0) {
-        long cores = sysconf(_SC_NPROCESSORS_ONLN);
-        n = cores > 0 ? (unsigned)cores : 1;
+    uint64_t n = cfg->worker_threads != 0 ? cfg->worker_threads : usable_cpus();
+    return n < EXCHANGE_WORKERS_MAX ? (unsigned)n : EXCHANGE_WORKERS_MAX;
+}
+
+static void set_memory_limit(const struct config *cfg)
+{
+    budget_set_limit(cfg->memory_limit);
+    if (budget_limit() < cfg->memory_limit) {
+        log_warning("config",
+                    "memory_limit exceeds the available memory; using "
+                    "limit_bytes=%" PRIu64,
+                    budget_limit());
     }
-    return n < EXCHANGE_WORKERS_MAX ? n : EXCHANGE_WORKERS_MAX;
 }
 
 int broker_check(const struct config *cfg, char *error)
@@ -358,7 +380,7 @@ int broker_open(struct broker **out, const struct config *cfg, char *error)
 {
     hash_init();
     budget_attach_thread();
-    budget_set_limit(cfg->memory_limit);
+    set_memory_limit(cfg);
     struct broker *b = mem_zalloc(1, sizeof(*b));
     b->config = cfg;
     b->data_lock = -1;
@@ -567,7 +589,7 @@ int broker_reload(struct broker *b, const struct config *cfg, char *error)
     if (rc != 0) {
         return rc;
     }
-    budget_set_limit(cfg->memory_limit);
+    set_memory_limit(cfg);
     share_settings(b, fresh);
     apply_to(b, fresh, b->worker_count + 1);
     settings_close(b->settings);

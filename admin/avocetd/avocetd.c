@@ -360,14 +360,11 @@ static void reload(const struct serving *s, const char *path,
         counter_add(COUNTER_RELOAD_FAILED, 1);
         log_error("config",
                   "reload failed; the previous configuration stays in use");
-        daemon_notify("STATUS=The last reload failed; the previous "
-                      "configuration is in use");
         drop(fresh);
         return;
     }
     drop(*last);
     *last = fresh;
-    daemon_notify("STATUS=");
     certificates_read(fresh);
     follow(s, fresh);
 }

@@ -4,46 +4,20 @@
 
 #include <criterion/criterion.h>
 #include <dlfcn.h>
-#include <ftw.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #define MIB (UINT64_C(1) << 20)
 
-static char dir[] = "/tmp/budget-test-XXXXXX";
-
 static void setup(void)
 {
     log_configure(0, STDERR_FILENO, false, NULL);
-    cr_assert_not_null(mkdtemp(dir));
-    cr_assert_eq(chdir(dir), 0);
 }
 
-static int remove_one(const char *name, const struct stat *st, int type,
-                      struct FTW *ftw)
-{
-    return remove(name);
-}
-
-static void teardown(void)
-{
-    (void)nftw(dir, remove_one, 8, FTW_DEPTH | FTW_PHYS);
-}
-
-TestSuite(budget, .init = setup, .fini = teardown, .timeout = 60);
-
-static void write_file(const char *name, const char *text)
-{
-    FILE *f = fopen(name, "we");
-    cr_assert_not_null(f);
-    cr_assert_geq(fputs(text, f), 0);
-    cr_assert_eq(fclose(f), 0);
-}
+TestSuite(budget, .init = setup, .timeout = 60);
 
 static void *map(size_t size, int flags, int fd)
 {
@@ -56,27 +30,6 @@ static uint64_t used_now(void)
 {
     (void)usleep(3 * BUDGET_SAMPLE_MS * 1000);
     return budget_used();
-}
-
-Test(budget, the_lowest_limit_of_a_cgroup_v2_and_its_ancestors)
-{
-    cr_assert(mkdir("a", 0700) == 0 && mkdir("a/b", 0700) == 0);
-    write_file("self", "0::/a/b\n");
-    write_file("a/b/memory.max", "max\n");
-    cr_assert_eq(budget_cgroup_limit("self", "."), UINT64_MAX);
-    write_file("a/memory.max", "5000\n");
-    cr_assert_eq(budget_cgroup_limit("self", "."), 5000);
-    write_file("a/b/memory.high", "4000\n");
-    cr_assert_eq(budget_cgroup_limit("self", "."), 4000);
-    cr_assert_eq(budget_cgroup_limit("missing", "."), UINT64_MAX);
-}
-
-Test(budget, a_container_sees_its_cgroup_v1_at_the_root)
-{
-    cr_assert_eq(mkdir("memory", 0700), 0);
-    write_file("self", "5:cpu:/x\nnonsense\n4:memory:/docker/abc\n0::/\n");
-    write_file("memory/memory.limit_in_bytes", "7000\n");
-    cr_assert_eq(budget_cgroup_limit("self", "."), 7000);
 }
 
 Test(budget, a_limit_stays_below_physical_memory)
@@ -92,8 +45,7 @@ Test(budget, a_limit_stays_below_physical_memory)
 
 Test(budget, anonymous_memory_counts_and_mapped_files_do_not)
 {
-    write_file("data", "");
-    FILE *f = fopen("data", "r+e");
+    FILE *f = tmpfile();
     cr_assert(f != NULL && ftruncate(fileno(f), (off_t)(32 * MIB)) == 0);
     uint64_t before = used_now();
     memset(map(32 * MIB, MAP_SHARED, fileno(f)), 1, 32 * MIB);
