@@ -1,4 +1,5 @@
 #include "base/clock.h"
+#include "base/discard.h"
 #include "base/mem.h"
 #include "base/planted.h"
 #include "broker/session/acks.h"
@@ -69,6 +70,8 @@ static void batch_lost(struct session_host *h, const struct exchange_batch *b)
         if (b->waiters[i].kind == BATCH_PASS) {
             counter_add(COUNTER_DELIVERY_DROPPED, 1);
             counter_add(COUNTER_DELIVERY_DROPPED_NODE_LOST, 1);
+            discard_note(COUNTER_DELIVERY_DROPPED_NODE_LOST,
+                         bytes_str("shared group handover"), 1);
         } else if (s != NULL && PLANTED(answer_in_minority)) {
             acks_answer(s, b->waiters[i].slot, REASON_SUCCESS);
         } else if (s != NULL) {

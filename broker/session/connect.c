@@ -98,7 +98,9 @@ static uint8_t check_will(struct session *s, const struct packet_connect *p)
     if (size_max != 0 && p->will_payload.len > size_max) {
         counter_add(COUNTER_DROPPED_MESSAGE_SIZE, 1);
         session_extra(s)->cause = "the will payload exceeds message_size_limit";
-        return REASON_PACKET_TOO_LARGE;
+        /* 3.x has no such code; Mosquitto answers "not authorized" too. */
+        return p->version == MQTT_5_0 ? REASON_PACKET_TOO_LARGE
+                                      : REASON_NOT_AUTHORIZED;
     }
     struct topic_publish topic;
     bool taken = topic_publish_parse(&topic, p->will_topic) == 0 &&

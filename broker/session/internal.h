@@ -21,7 +21,7 @@
  *   host.c       items from other threads, mesh, tick
  *   apart.c      who stays when the node is out of touch with the quorum
  *
- * Owner: the worker. */
+ * The other files have headers of their own. Owner: the worker. */
 #ifndef BROKER_SESSION_INTERNAL_H
 #define BROKER_SESSION_INTERNAL_H
 

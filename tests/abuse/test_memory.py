@@ -13,9 +13,8 @@ SIZE = 15 << 20
 @unittest.skipIf(SANITIZED, "most of the memory is the sanitizer's")
 class Budget(unittest.TestCase):
     def setUp(self):
-        cluster = Cluster(1, workers=2, options=[
-            "memory_limit %d" % (LIMIT_MB << 20), "max_queued_messages 0",
-            "max_packet_size 16000000"])
+        cluster = Cluster(1, workers=2,
+                          options=["memory_limit %d" % (LIMIT_MB << 20)])
         self.node = cluster.__enter__().nodes[0]
         self.addCleanup(cluster.__exit__, None, None, None)
         self.peak_mb = 0

@@ -13,11 +13,6 @@ from harness import Cluster, wait_until
 QUOTA_EXCEEDED = 0x97
 
 
-class DefaultCluster(Cluster):
-    def __init__(self, count, **kwargs):
-        super().__init__(count, options=["max_queued_messages 0"], **kwargs)
-
-
 def publishes(client, messages, qos=1, retain=False):
     """Encodes (topic, payload) pairs as one burst."""
     return b"".join(
@@ -67,7 +62,7 @@ class Base(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = DefaultCluster(cls.nodes, workers=2)
+        cls.cluster = Cluster(cls.nodes, workers=2)
         cls.cluster.__enter__()
         cls.addClassCleanup(cls.cluster.__exit__, None, None, None)
         cls.node = cls.cluster.nodes[0]

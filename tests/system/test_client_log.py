@@ -67,6 +67,9 @@ class ClientLog(unittest.TestCase):
             will = {"topic": "open/will", "payload": "x" * size}
             self.assertEqual(self.connect("will", will=will).connack.reason,
                              reason)
+        old = mqtt.Client(self.node.mqtt, username="alice", password="right",
+                          will=will)
+        self.assertEqual(old.connack.reason, 5)
         self.assertIn("message_size_limit", self.lines("code=0x95")[0])
 
     def test_a_closed_socket_is_not_a_normal_disconnect(self):

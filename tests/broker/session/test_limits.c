@@ -164,6 +164,31 @@ Test(limits, a_client_over_its_receive_maximum_may_be_tolerated)
     }
 }
 
+Test(limits, by_default_only_qos2_ends_at_the_receive_maximum)
+{
+    rig.host.limits.receive_max = 2;
+    rig.host.limits.receive_max_qos2_only = true;
+    struct client *c = connected(MQTT_5_0, "c");
+    rig.manual = true;
+    for (uint16_t id = 1; id <= 7; id++) {
+        publish_with(c, "t", "x", id <= 5 ? 1 : 2, id, true, NULL);
+    }
+    cr_assert_not(c->closed);
+    publish_with(c, "t", "x", 2, 8, true, NULL);
+    expect_closed(c, REASON_RECEIVE_MAXIMUM_EXCEEDED);
+}
+
+Test(limits, an_unavailable_backend_is_not_a_failed_login)
+{
+    uint64_t failures = counter_sum(COUNTER_AUTHENTICATION_FAILURE);
+    rig.auth_reason = REASON_SERVER_UNAVAILABLE;
+    struct client *c = client_new(MQTT_5_0);
+    struct packet_connect p = connect_of(MQTT_5_0, "c");
+    client_connect(c, &p);
+    expect_connack(c, REASON_SERVER_UNAVAILABLE, NULL);
+    cr_assert_eq(counter_sum(COUNTER_AUTHENTICATION_FAILURE), failures);
+}
+
 Test(limits, a_window_may_be_full_of_bytes)
 {
     rig.host.limits.inflight_bytes_max = 10;
