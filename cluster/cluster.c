@@ -38,7 +38,21 @@ struct event_base *cluster_base(struct cluster *c)
 
 /* ---- the loop */
 
-/* Membership by the applied configuration, or the bootstrap before that. */
+/* Appends the listed nodes that are not members. They may have the
+ * cluster that this node is to join, or wrongly one of their own. */
+static void add_listed(const struct cluster *c, struct cluster_status *status)
+{
+    uint64_t members = 0;
+    for (size_t i = 0; i < status->member_count; i++) {
+        members |= CLUSTER_NODE_BIT(status->members[i].id);
+    }
+    for (size_t i = 0; i < c->listed_n; i++) {
+        if ((members & CLUSTER_NODE_BIT(c->listed[i].id)) == 0) {
+            status->members[status->member_count++] = c->listed[i];
+        }
+    }
+}
+
 static void look_at_members(struct cluster *c, uint64_t now_ms)
 {
     if (now_ms < c->members_ms + MEMBERS_LOOK_MS) {
@@ -48,6 +62,7 @@ static void look_at_members(struct cluster *c, uint64_t now_ms)
     struct cluster_status status;
     core_status(c->core, &status);
     c->sole = status.member_count == 1;
+    add_listed(c, &status);
     links_members(c->links, status.members, status.member_count);
 }
 
@@ -286,6 +301,19 @@ int cluster_member_add(struct cluster *c, uint64_t id, const char *address)
 {
     cluster_enter(c);
     return core_member_add(c->core, id, address);
+}
+
+int cluster_member_add_as(struct cluster *c, uint64_t id, const char *address,
+                          bool replica)
+{
+    cluster_enter(c);
+    return core_member_add_as(c->core, id, address, replica);
+}
+
+int cluster_member_set_voter(struct cluster *c, uint64_t id, bool voter)
+{
+    cluster_enter(c);
+    return core_member_set_voter(c->core, id, voter);
 }
 
 int cluster_member_remove(struct cluster *c, uint64_t id)

@@ -31,8 +31,9 @@ struct cluster_options {
     const char *data_dir;        /* holds log/ and state/ */
     const char *listen;          /* host:port, NULL: cluster of one */
     const char *advertise;       /* host:port told to others; NULL: listen */
-    const struct cluster_member *bootstrap; /* initial members, self included */
-    size_t bootstrap_n; /* 0 with listen set: join an existing cluster */
+    const struct cluster_member *bootstrap; /* member list, self included */
+    size_t bootstrap_n; /* 0 with listen set: wait until an operator adds it */
+    bool replica;       /* an empty node joins without a vote */
     unsigned election_ms, heartbeat_ms, lease_ms; /* 0: defaults */
     size_t map_bytes;                             /* per LMDB environment */
     size_t entry_bytes_max; /* largest command; 0: CLUSTER_ENTRY_BYTES_MAX */
@@ -78,7 +79,10 @@ void cluster_checkpointed(struct cluster *c, struct bytes position);
 /* After events.install: the new state environment (reopened by the user). */
 void cluster_installed(struct cluster *c, struct tables *state);
 int cluster_member_add(struct cluster *c, uint64_t id, const char *address);
+int cluster_member_add_as(struct cluster *c, uint64_t id, const char *address,
+                          bool replica);
 int cluster_member_remove(struct cluster *c, uint64_t id);
+int cluster_member_set_voter(struct cluster *c, uint64_t id, bool voter);
 int cluster_transfer(struct cluster *c, uint64_t id);
 /* Streams the state as it is now to a socket (non-blocking), which it takes and
  * closes at the end; a stream without its end record was broken off. ERR_BUSY

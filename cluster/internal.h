@@ -32,6 +32,8 @@ struct cluster {
     struct hello_self self;
     char *name, *secret, *data_dir, *staging;
     bool alone;
+    struct cluster_member listed[CLUSTER_NODES_MAX]; /* cluster_node lines */
+    size_t listed_n;
     unsigned election_ms;
     const struct cluster_events *events;
     void *events_ctx;

@@ -107,40 +107,46 @@ static void open_parts(struct cluster *c, const struct cluster_options *opt)
     snapshots_state(c->snapshots, opt->state);
 }
 
-/* Lines of the first members count when there is no data yet, and never after:
- * whoever wrote them later would wait in vain. */
-static void warn_of_strangers(const struct cluster_options *opt,
-                              const struct cluster_status *status)
+static const struct cluster_member *
+find_member(const struct cluster_status *status, uint64_t id)
+{
+    for (size_t i = 0; i < status->member_count; i++) {
+        if (status->members[i].id == id) {
+            return &status->members[i];
+        }
+    }
+    return NULL;
+}
+
+/* The member list and the role count only while a node is empty. */
+static void warn_of_differences(const struct cluster_options *opt,
+                                const struct cluster_status *status)
 {
     for (size_t i = 0; i < opt->bootstrap_n; i++) {
         const struct cluster_member *m = &opt->bootstrap[i];
-        const struct cluster_member *known = NULL;
-        for (size_t k = 0; k < status->member_count; k++) {
-            if (status->members[k].id == m->id) {
-                known = &status->members[k];
-            }
-        }
-        if (known != NULL && strcmp(known->address, m->address) != 0 &&
-            strcmp(known->address, CLUSTER_NO_ADDRESS) != 0) {
-            log_warning(
-                "cluster",
-                "cluster_node %llu %s has no effect: the cluster looks "
-                "for that node at %s; when it has moved, run at another "
-                "one: avocetctl cluster leave %llu, then avocetctl "
-                "cluster join %llu %s",
-                (unsigned long long)m->id, m->address, known->address,
-                (unsigned long long)m->id, (unsigned long long)m->id,
-                m->address);
-        }
+        const struct cluster_member *known = find_member(status, m->id);
+        unsigned long long id = m->id;
         if (known == NULL) {
+            log_notice("cluster",
+                       "node %llu is listed but is not a member; it joins when "
+                       "it starts with an empty data directory",
+                       id);
+        } else if (strcmp(known->address, m->address) != 0 &&
+                   strcmp(known->address, CLUSTER_NO_ADDRESS) != 0) {
             log_warning("cluster",
-                        "cluster_node %llu has no effect: this node's data is "
-                        "of a cluster without it; to take it in, run avocetd "
-                        "--rejoin there, start it, and run here: avocetctl "
+                        "cluster_node %llu %s has no effect: the cluster looks "
+                        "for that node at %s. If it has moved, run on another "
+                        "node: avocetctl cluster leave %llu, then avocetctl "
                         "cluster join %llu %s",
-                        (unsigned long long)m->id, (unsigned long long)m->id,
-                        m->address);
+                        id, m->address, known->address, id, id, m->address);
         }
+    }
+    const struct cluster_member *self = find_member(status, opt->id);
+    if (self != NULL && self->voter && opt->replica) {
+        log_warning("cluster",
+                    "cluster_role replica has no effect on a node that is "
+                    "already a voter; run avocetctl cluster demote %llu",
+                    (unsigned long long)opt->id);
     }
 }
 
@@ -161,6 +167,7 @@ static int open_core(struct cluster *c, const struct cluster_options *opt,
         .position = opt->position,
         .records = start->records,
         .n = start->n,
+        .state_bytes = c->pressure.usage.state.used,
         .boot_ms = clock_boot_ms(),
         .wall_ms = clock_wall_ms(),
     };
@@ -172,7 +179,7 @@ static int open_core(struct cluster *c, const struct cluster_options *opt,
     struct cluster_status status;
     core_status(c->core, &status);
     if (status.member_count > 0) {
-        warn_of_strangers(opt, &status);
+        warn_of_differences(opt, &status);
     }
     if (c->alone && status.member_count > 1) {
         (void)snprintf(error, 256,
@@ -222,6 +229,9 @@ int cluster_open(struct cluster **out, const struct cluster_options *opt,
                             .name_hash = hash_stable(0, name, strlen(name)),
                             .secret = c->secret};
     c->alone = opt->listen == NULL;
+    for (size_t i = 0; !c->alone && i < opt->bootstrap_n; i++) {
+        c->listed[c->listed_n++] = opt->bootstrap[i];
+    }
     c->election_ms = options_election_ms(opt);
     c->events = opt->events;
     c->events_ctx = opt->events_ctx;

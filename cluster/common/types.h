@@ -12,6 +12,9 @@
 #define CLUSTER_NODES_MAX    63u
 #define CLUSTER_NODE_BIT(id) (UINT64_C(1) << (id))
 
+/* Of "host:port", with its terminator. */
+#define CLUSTER_ADDRESS_SIZE 64u
+
 /* Of a node that nobody dials: a cluster of one. */
 #define CLUSTER_NO_ADDRESS "127.0.0.1:0"
 
@@ -104,8 +107,11 @@ struct cluster_events {
 /* One member of the Raft configuration with what is known of it here. */
 struct cluster_member {
     uint64_t id;
-    char address[64]; /* host:port of the cluster listener */
+    char address[CLUSTER_ADDRESS_SIZE]; /* of the cluster listener */
     bool voter;
+    bool replica;         /* holds the state and serves, but never votes */
+    bool joining;         /* catches up; then it is a voter or a replica */
+    bool leaving;         /* is removed when its lease is over */
     bool live;            /* in the live set as applied here */
     uint64_t incarnation; /* last one known */
     bool linked;          /* control link is up */
@@ -130,6 +136,13 @@ struct cluster_disk {
     bool low; /* only the reserve is left */
 };
 
+/* What a cluster holds, for an operator who must choose between two. */
+struct cluster_holdings {
+    unsigned members; /* 0: nothing is known */
+    uint64_t entries; /* index of the last log entry */
+    uint64_t state_bytes;
+};
+
 struct cluster_status {
     uint64_t id;
     enum cluster_role role;
@@ -139,6 +152,7 @@ struct cluster_status {
     uint64_t checkpoint_index;
     uint64_t incarnation; /* 0: not open */
     uint32_t level;
+    uint32_t origin; /* tells clusters apart; 0: this node is in none yet */
     bool lease;   /* this node may acknowledge */
     bool full;    /* refusal is CLUSTER_REFUSES_DISK */
     bool removed; /* this node was; it may still know itself as a member */
@@ -151,8 +165,19 @@ struct cluster_status {
     enum cluster_refusal refusal;
     uint64_t refusal_node; /* a node that causes the refusal, else 0 */
     struct cluster_disk disk;
+    /* Listed nodes that this empty node waits for before it founds a cluster,
+     * bit per id. */
+    uint64_t founders_missing;
+    /* A linked node that belongs to another cluster of the same name, or 0. */
+    uint64_t foreign_node;
+    struct cluster_holdings holdings, foreign_holdings;
     struct cluster_member members[CLUSTER_NODES_MAX];
     size_t member_count;
 };
+
+/* The message for a status whose foreign_node is set. Any thread. */
+#define CLUSTER_CONFLICT_TEXT_SIZE 512u
+void cluster_describe_conflict(const struct cluster_status *s, char *out,
+                               size_t size);
 
 #endif

@@ -4,19 +4,16 @@
 #include "base/log.h"
 #include "cluster/core/internal.h"
 
+/* For a promotion to catch up, or a former leader to be heard. */
+#define PATIENCE_ELECTIONS 20u
+
 static int change_begin(const struct core *c, struct consensus_config *config)
 {
     if (!core_is_leader(c)) {
         return ERR_NOTLEADER;
     }
     consensus_configuration(c->raft, config);
-    bool catching_up = false;
-    for (size_t i = 0; i < config->n; i++) {
-        catching_up = catching_up || !config->servers[i].voter;
-    }
-    bool busy =
-        !c->ready || catching_up || c->transfer_to != 0 || c->removing != 0;
-    return busy ? ERR_BUSY : 0;
+    return !c->ready || c->transfer_to != 0 || c->removing != 0 ? ERR_BUSY : 0;
 }
 
 static size_t server_find(const struct consensus_config *config, uint64_t id)
@@ -30,6 +27,14 @@ static size_t server_find(const struct consensus_config *config, uint64_t id)
 
 int core_member_add(struct core *c, uint64_t id, const char *address)
 {
+    bool replica = id <= CLUSTER_NODES_MAX &&
+                   (c->formation.replicas & CLUSTER_NODE_BIT(id)) != 0;
+    return core_member_add_as(c, id, address, replica);
+}
+
+int core_member_add_as(struct core *c, uint64_t id, const char *address,
+                       bool replica)
+{
     struct consensus_config config;
     int rc = change_begin(c, &config);
     if (rc != 0) {
@@ -37,15 +42,25 @@ int core_member_add(struct core *c, uint64_t id, const char *address)
     }
     size_t at = server_find(&config, id);
     if (id < 1 || id > CLUSTER_NODES_MAX || address[0] == '\0' ||
+        strchr(address, ' ') != NULL ||
         strlen(address) >= sizeof(config.servers[0].address)) {
         return ERR_INVALID;
+    }
+    /* The node was quicker than the operator who started it. */
+    if (at < config.n && (c->volunteers & CLUSTER_NODE_BIT(id)) != 0 &&
+        strcmp(config.servers[at].address, address) == 0) {
+        c->volunteers &= ~CLUSTER_NODE_BIT(id);
+        return 0;
+    }
+    if (replica && c->roster.level < CORE_LEVEL_REPLICAS) {
+        return ERR_VERSION;
     }
     if (at < config.n || config.n == CLUSTER_NODES_MAX ||
         core_address_taken(&config, address)) {
         return ERR_EXISTS;
     }
     struct consensus_server *s = &config.servers[config.n++];
-    *s = (struct consensus_server){.id = id};
+    *s = (struct consensus_server){.id = id, .replica = replica};
     memcpy(s->address, address, strlen(address) + 1);
     return consensus_change(c->raft, &config);
 }
@@ -76,6 +91,7 @@ static bool is_confirmed(const struct core *c)
 static int take_out(struct core *c, struct consensus_config *config, size_t at)
 {
     struct consensus_server *s = &config->servers[at];
+    c->dismissed |= CLUSTER_NODE_BIT(s->id) & c->linked;
     if (roster_is_live(&c->roster, s->id)) {
         s->voter = false;
         s->leaving = true;
@@ -83,6 +99,18 @@ static int take_out(struct core *c, struct consensus_config *config, size_t at)
         config->n--;
         memmove(s, s + 1, (config->n - at) * sizeof(*s));
     }
+    return consensus_change(c->raft, config);
+}
+
+static int take_vote(struct core *c, struct consensus_config *config, size_t at)
+{
+    struct consensus_server *s = &config->servers[at];
+    if (!c->demoting) {
+        return take_out(c, config, at);
+    }
+    s->replica = true;
+    s->serving = s->voter;
+    s->voter = false;
     return consensus_change(c->raft, config);
 }
 
@@ -100,12 +128,12 @@ void core_change_settle(struct core *c)
     consensus_configuration(c->raft, &config);
     size_t at = server_find(&config, id);
     if (over) {
-        log_warning(
-            "cluster",
-            "node %llu is not removed: too few of the others confirm it; try "
-            "again",
-            (unsigned long long)id);
-    } else if (at < config.n && take_out(c, &config, at) == ERR_BUSY) {
+        log_warning("cluster",
+                    "node %llu was not %s: too few of the other voters "
+                    "answered; check them and try again",
+                    (unsigned long long)id,
+                    c->demoting ? "demoted" : "removed");
+    } else if (at < config.n && take_vote(c, &config, at) == ERR_BUSY) {
         return; /* another change is under way */
     }
     c->removing = 0;
@@ -115,6 +143,10 @@ void core_change_settle(struct core *c)
 void core_change_tick(struct core *c)
 {
     core_change_settle(c);
+    c->promoting &= ~consensus_voters(c->raft);
+    if (c->now >= c->promoting_deadline) {
+        c->promoting = 0;
+    }
     struct consensus_config config;
     consensus_configuration(c->raft, &config);
     for (size_t i = 0; i < config.n; i++) {
@@ -126,13 +158,38 @@ void core_change_tick(struct core *c)
     }
 }
 
-static int remove_voter(struct core *c, uint64_t id)
+/* A leader that left the configuration could strand the others. */
+static int step_down_for(struct core *c, enum lease_wish wish)
 {
+    int rc = core_transfer(c, 0);
+    if (rc == 0) {
+        c->wish = wish;
+        c->wish_deadline = c->now + PATIENCE_ELECTIONS * c->opt.election_ms;
+    }
+    return rc;
+}
+
+static int remove_voter(struct core *c, uint64_t id, bool demote)
+{
+    if (consensus_voters(c->raft) == CLUSTER_NODE_BIT(id)) {
+        return ERR_INVALID;
+    }
+    /* The others could go on without it: else nothing would ever be committed
+     * again, this removal included. */
+    struct consensus_config config;
+    int rc = change_begin(c, &config);
+    if (rc != 0 || !suffice(c, id, c->met | CLUSTER_NODE_BIT(c->opt.id))) {
+        return rc != 0 ? rc : ERR_BUSY;
+    }
+    if (id == c->opt.id) {
+        return step_down_for(c, demote ? LEASE_WISH_DEMOTE : LEASE_WISH_REMOVE);
+    }
     uint64_t index = core_lead_mark(c);
     if (index == 0) {
         return ERR_BUSY;
     }
     c->removing = id;
+    c->demoting = demote;
     c->removing_index = index;
     c->removing_deadline = c->now + 4 * c->opt.election_ms;
     core_change_settle(c);
@@ -160,18 +217,60 @@ int core_member_remove(struct core *c, uint64_t id)
     if (!config.servers[at].voter) {
         return take_out(c, &config, at);
     }
-    /* The others could go on without it: else nothing would ever be committed
-     * again, this removal included. */
+    return remove_voter(c, id, false);
+}
+
+int core_member_set_voter(struct core *c, uint64_t id, bool voter)
+{
+    struct consensus_config config;
     int rc = change_begin(c, &config);
-    if (rc != 0 || !suffice(c, id, c->met | CLUSTER_NODE_BIT(c->opt.id))) {
-        return rc != 0 ? rc : ERR_BUSY;
+    if (rc != 0) {
+        return rc;
     }
-    /* A leader that left the configuration could strand the others. */
-    if (id == c->opt.id) {
-        rc = core_transfer(c, 0);
-        return rc == 0 ? ERR_BUSY : rc;
+    size_t at = server_find(&config, id);
+    if (at == config.n || config.servers[at].leaving) {
+        return ERR_NOTFOUND;
     }
-    return remove_voter(c, id);
+    struct consensus_server *s = &config.servers[at];
+    c->promoting &= ~CLUSTER_NODE_BIT(id);
+    if (s->replica != voter) {
+        return 0;
+    }
+    if (c->roster.level < CORE_LEVEL_REPLICAS) {
+        return ERR_VERSION;
+    }
+    if (s->voter) {
+        return remove_voter(c, id, true);
+    }
+    if (!s->serving) {
+        s->replica = !voter; /* it is still catching up */
+        return consensus_change(c->raft, &config);
+    }
+    c->promoting |= CLUSTER_NODE_BIT(id);
+    c->promoting_deadline = c->now + PATIENCE_ELECTIONS * c->opt.election_ms;
+    return 0;
+}
+
+enum lease_wish core_change_wish(struct core *c)
+{
+    bool votes = (consensus_voters(c->raft) & CLUSTER_NODE_BIT(c->opt.id)) != 0;
+    if (!votes || c->now >= c->wish_deadline) {
+        c->wish = LEASE_WISH_NONE;
+    }
+    return c->wish;
+}
+
+/* If it fails, the node asks again. */
+void core_change_wished(struct core *c, uint64_t node, enum lease_wish wish)
+{
+    if ((consensus_voters(c->raft) & CLUSTER_NODE_BIT(node)) == 0) {
+        return;
+    }
+    if (wish == LEASE_WISH_REMOVE) {
+        (void)core_member_remove(c, node);
+    } else if (wish == LEASE_WISH_DEMOTE) {
+        (void)core_member_set_voter(c, node, false);
+    }
 }
 
 static uint64_t transfer_target(const struct core *c)
@@ -196,6 +295,9 @@ int core_transfer(struct core *c, uint64_t id)
     }
     if (c->transfer_to != 0 || c->removing != 0) {
         return ERR_BUSY;
+    }
+    if (id == c->opt.id) {
+        return 0;
     }
     uint64_t to = id == 0 ? transfer_target(c) : id;
     bool voter = to != 0 && to <= CLUSTER_NODES_MAX && to != c->opt.id &&

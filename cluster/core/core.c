@@ -95,8 +95,7 @@ static int bootstrap_config(const struct core_options *opt,
                 continue;
             }
             struct consensus_server *s = &out->servers[out->n++];
-            s->id = id;
-            s->voter = true;
+            *s = (struct consensus_server){.id = id, .voter = true};
             (void)snprintf(s->address, sizeof(s->address), "%s", m->address);
             break;
         }
@@ -165,6 +164,12 @@ static int raft_create(struct core *c, const struct core_start *start,
     if (rc != 0) {
         return rc;
     }
+    bool empty = start->term == 0 && start->n == 0 && at->index == 0;
+    formation_init(&c->formation, &bootstrap, c->opt.id, c->opt.replica, empty);
+    /* A node that lists only itself has nobody to ask. */
+    uint32_t origin = 0;
+    bool founds = formation_founds(&c->formation, &bootstrap, &origin);
+    c->formation.may_found = c->formation.may_found && !founds;
     struct consensus_options opt = {
         .id = c->opt.id,
         .seed = c->opt.seed,
@@ -182,8 +187,7 @@ static int raft_create(struct core *c, const struct core_start *start,
                                    .config = at->config,
                                    .records = start->records,
                                    .n = start->n,
-                                   .bootstrap =
-                                       bootstrap.n > 0 ? &bootstrap : NULL};
+                                   .bootstrap = founds ? &bootstrap : NULL};
     return consensus_create(&c->raft, &opt, &from, error);
 }
 
@@ -211,6 +215,7 @@ int core_create(struct core **out, const struct core_options *opt,
     c->wall = start->wall_ms;
     c->contact = c->now; /* in an earlier life, for all that is known */
     c->parted = c->now;
+    c->state_bytes = start->state_bytes;
     c->stored = start->incarnation;
     c->claimed = start->incarnation;
     if (at.index > 0) {
@@ -568,6 +573,7 @@ void core_checkpointed(struct core *c, struct bytes position,
     assert(rc == 0);
     (void)rc;
     c->checkpoint_asked = false;
+    c->state_bytes = state_bytes;
     /* One from before the log was forgotten (core_meet.c) is nobody's. */
     if (p.index > c->checkpoint_index && p.index <= c->applied) {
         c->checkpoint_index = p.index;
@@ -603,6 +609,7 @@ bool core_install(struct core *c, struct bytes position)
         consensus_install(c->raft, p.index, p.term, p.config, p.config_index);
     if (wanted) {
         c->installing = true;
+        c->formation.may_found = false;
         buf_clear(&c->install);
         buf_add(&c->install, position.p, position.len);
         core_close_own(c);
@@ -711,6 +718,9 @@ static void status_members(const struct core *c, struct cluster_status *out)
         *m = (struct cluster_member){
             .id = s->id,
             .voter = s->voter,
+            .replica = s->replica,
+            .joining = !s->voter && !s->serving && !s->leaving,
+            .leaving = s->leaving,
             .live = roster_is_live(&c->roster, s->id),
             .incarnation = c->roster.nodes[s->id].incarnation,
             .linked = s->id == c->opt.id || core_linked(c, s->id),
@@ -743,5 +753,6 @@ void core_status(const struct core *c, struct cluster_status *out)
     out->storage_capacity = c->resources.storage_capacity;
     out->memory_capacity = c->resources.memory_capacity;
     out->behind = c->resources.behind;
+    core_grow_status(c, out);
     status_members(c, out);
 }

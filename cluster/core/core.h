@@ -31,11 +31,12 @@ struct core_options {
     size_t cache_bytes_max;    /* 64 MiB: a checkpoint is due after so much log;
                                   memory holds at most about four times it */
     uint32_t level;            /* highest machine level this program offers */
-    /* Members for the very first start of a cluster (bootstrap); a node that
-     * has a log or a checkpoint ignores them. n 0: blank node that waits to be
-     * added. */
+    /* The member list, this node included: an empty node founds a cluster with
+     * these nodes or joins theirs (formation.h). A node that has data ignores
+     * it. n 0: an empty node waits until an operator adds it. */
     const struct cluster_member *bootstrap;
     size_t bootstrap_n;
+    bool replica; /* an empty node asks to join without a vote */
     /* Of this node, for the others; "": none. Put into the configuration where
      * that has none, because the node was a cluster of one. */
     char address[sizeof((struct cluster_member *)0)->address];
@@ -54,6 +55,7 @@ struct core_start {
     const struct core_record
         *records; /* the log from checkpoint+1 or earlier */
     size_t n;
+    uint64_t state_bytes; /* size of the checkpoint, about */
     uint64_t boot_ms, wall_ms;
 };
 
@@ -128,10 +130,19 @@ void core_installed(struct core *c);
 /* ---- membership and leadership: leader only, else ERR_NOTLEADER; ERR_BUSY
  * while another change runs. Progress shows in core_status(). */
 int core_member_add(struct core *c, uint64_t id, const char *address);
+/* The same, as a replica if so said. ERR_VERSION: that needs machine level 2.
+ */
+int core_member_add_as(struct core *c, uint64_t id, const char *address,
+                       bool replica);
 /* 0: it is begun. A live node stays a member, without a vote, until its lease
- * is over. */
+ * is over. The leader first hands leadership over, then asks its successor. */
 int core_member_remove(struct core *c, uint64_t id);
-/* 0: to whoever is most caught up. Stops taking proposals until it is over. */
+/* Begins to make a replica a voter, or a voter a replica; the node goes on
+ * serving. 0 also if it has that role already. ERR_VERSION below machine level
+ * 2, ERR_INVALID for the only voter. */
+int core_member_set_voter(struct core *c, uint64_t id, bool voter);
+/* 0: to whoever is most caught up. Stops taking proposals until it is over. The
+ * leader's own id succeeds and does nothing. */
 int core_transfer(struct core *c, uint64_t id);
 
 /* ---- disk and memory: see resources.h */

@@ -18,9 +18,9 @@ static void incarnation_next(struct core *c)
     if (c->wanted != 0 && c->wanted <= known) {
         c->wanted = 0;
     }
-    bool voter = (consensus_voters(c->raft) & CLUSTER_NODE_BIT(c->opt.id)) != 0;
-    if (!voter || consensus_leader(c->raft) == 0 || c->installing ||
-        c->proposer.incarnation != 0 || c->wanted != 0 || c->storing != 0) {
+    if (consensus_leader(c->raft) == 0 || c->installing ||
+        c->proposer.incarnation != 0 || c->wanted != 0 || c->storing != 0 ||
+        (consensus_serving(c->raft) & CLUSTER_NODE_BIT(c->opt.id)) == 0) {
         return;
     }
     c->storing = (c->stored > known ? c->stored : known) + 1;
@@ -89,6 +89,7 @@ static void ask(struct core *c)
         .level = c->opt.level,
         .parted = c->now - c->parted,
         .resources = c->reports[c->opt.id],
+        .wish = (uint8_t)core_change_wish(c),
     };
     core_meet_claim(c, a.wanted);
     uint64_t leader = consensus_leader(c->raft);
@@ -163,6 +164,7 @@ void core_follow_receive_answer(struct core *c, uint64_t node,
 
 void core_follow_tick(struct core *c)
 {
+    core_grow_tick(c);
     incarnation_next(c);
     if (core_is_leader(c)) {
         c->lease.next_ask = c->now + c->opt.lease_ask_ms;

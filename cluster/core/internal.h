@@ -8,6 +8,7 @@
 #include "cluster/core/barrier.h"
 #include "cluster/core/core.h"
 #include "cluster/core/entry.h"
+#include "cluster/core/formation.h"
 #include "cluster/core/lease.h"
 #include "cluster/core/proposer.h"
 #include "cluster/core/roster.h"
@@ -16,6 +17,9 @@
 
 /* The first bytes of each frame: cluster name, origin, kind. */
 #define CORE_HEAD_BYTES 9u
+
+/* The machine level from which a configuration may hold replicas. */
+#define CORE_LEVEL_REPLICAS 2u
 
 enum core_frame {
     CORE_FRAME_RAFT = 1,
@@ -46,6 +50,7 @@ struct core {
     uint64_t config_index;
     struct buf config;
     uint32_t origin;
+    uint64_t state_bytes; /* of the last checkpoint */
     struct roster roster;
     bool installing;
     struct buf install; /* position of the snapshot at work */
@@ -77,6 +82,10 @@ struct core {
     uint64_t welcome; /* those whose greeting was accepted */
     uint64_t met;     /* and to whom Raft passes, bit per node */
     uint64_t blank;   /* those who came without log and state */
+    uint64_t dismissed; /* removed: not added again while the link lasts */
+    uint64_t volunteers; /* added here at their own request */
+    struct formation formation;
+    uint64_t wait_log_at; /* when an empty node next says why it waits */
     uint32_t replaces;
     struct core_unreached { /* see core_unreachable() */
         uint64_t since, last;
@@ -105,6 +114,11 @@ struct core {
     uint64_t removing;       /* a voter, when the others have confirmed … */
     uint64_t removing_index; /* … this entry; 0: none */
     uint64_t removing_deadline;
+    bool demoting;               /* `removing` stays, as a replica */
+    uint64_t promoting;          /* replicas that are to vote, bit per node */
+    uint64_t promoting_deadline;
+    enum lease_wish wish; /* of a former leader, for its successor */
+    uint64_t wish_deadline;
     uint64_t next_tick;
 };
 
@@ -126,6 +140,22 @@ bool core_address_taken(const struct consensus_config *config,
 void core_change_settle(struct core *c);
 /* The leader's, now and then: the same, and for those who are leaving. */
 void core_change_tick(struct core *c);
+
+/* A former leader asks to be removed or demoted. */
+void core_change_wished(struct core *c, uint64_t node, enum lease_wish wish);
+/* What this node has to ask of the leader now. */
+enum lease_wish core_change_wish(struct core *c);
+
+/* ---- grow.c */
+void core_grow_greeting(const struct core *c, bool blank,
+                        struct formation_greeting *out);
+/* Writes the first configuration, if that is due. */
+void core_grow_found(struct core *c);
+void core_grow_tick(struct core *c);
+/* The leader's, now and then: adds empty nodes that ask for it. */
+void core_grow_admit(struct core *c);
+void core_grow_log_conflict(const struct core *c, uint64_t node);
+void core_grow_status(const struct core *c, struct cluster_status *out);
 
 /* ---- core_apply.c */
 void core_apply_one(struct core *c);

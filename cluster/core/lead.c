@@ -50,6 +50,8 @@ void core_lead_begin(struct core *c)
     c->level_proposed = 0;
     c->transfer_to = 0;
     c->removing = 0;
+    c->promoting = 0;
+    c->wish = LEASE_WISH_NONE;
     c->next_tick = c->now;
     /* libraft adds an entry of its own term only if others are uncommitted;
      * this one shows in any case that all earlier ones were applied. */
@@ -134,14 +136,14 @@ static bool is_new_cluster(const struct core *c)
     return true;
 }
 
-/* Raises the level to the highest that every voter and every live node offers.
+/* Raises the level to the highest that every member that may serve offers.
  * A new cluster does not wait for founders that are absent: it would serve
  * clients at level 0 until they start. Returns false while an offer is missing.
  */
 static bool raise_level(struct core *c)
 {
     uint32_t level = c->opt.level;
-    uint64_t all = consensus_voters(c->raft) | c->roster.live;
+    uint64_t all = consensus_serving(c->raft) | c->roster.live;
     bool is_new = is_new_cluster(c);
     bool patient = c->now - c->lead_since < c->opt.lease_ms;
     for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
@@ -166,11 +168,15 @@ static bool raise_level(struct core *c)
 static void propose_up(struct core *c, uint64_t node, uint64_t incarnation)
 {
     struct lessee *n = &c->lessor.nodes[node];
-    /* One of two that cannot meet stays out until they can. */
-    bool apart = (n->unlinked & c->roster.live & ~CLUSTER_NODE_BIT(node)) != 0;
+    /* One of two that cannot meet stays out until they can. A replica never
+     * keeps a voter out: it is declared down itself afterwards. */
+    uint64_t voters = consensus_voters(c->raft);
+    uint64_t peers = c->roster.live & ~CLUSTER_NODE_BIT(node);
+    peers &= (voters & CLUSTER_NODE_BIT(node)) != 0 ? voters : UINT64_MAX;
+    bool apart = (n->unlinked & peers) != 0;
     if (apart || !c->ready || !taking(c) || incarnation == n->up_proposed ||
         incarnation <= c->roster.nodes[node].incarnation ||
-        (consensus_voters(c->raft) & CLUSTER_NODE_BIT(node)) == 0) {
+        (consensus_serving(c->raft) & CLUSTER_NODE_BIT(node)) == 0) {
         return;
     }
     /* The level goes into the log first, so that the node serves at it. */
@@ -225,6 +231,7 @@ static void tick_live(struct core *c)
 {
     uint64_t others = c->roster.live & ~CLUSTER_NODE_BIT(c->opt.id);
     c->lessor.nodes[c->opt.id].unlinked = core_follow_unlinked(c);
+    c->lessor.replicas = others & ~consensus_voters(c->raft);
     uint64_t outcast = lessor_outcast(&c->lessor, others, c->opt.id, c->now);
     if (outcast != 0) {
         lessor_condemn(&c->lessor, outcast);
@@ -303,10 +310,11 @@ void core_lead_tick(struct core *c)
         (void)raise_level(c);
         core_meet_tick(c);
         tick_address(c);
+        core_grow_admit(c);
         core_lead_summarize(c);
     }
     if (c->transfer_to == 0) {
-        consensus_promote(c->raft);
+        consensus_promote(c->raft, c->promoting);
     }
 }
 
@@ -365,7 +373,7 @@ static uint64_t grant_for(struct core *c, uint64_t node, uint64_t incarnation)
     uint64_t voters = consensus_voters(c->raft);
     bool entitled = c->ready && incarnation != 0 &&
                     incarnation == roster_open(&c->roster, node) &&
-                    (voters & CLUSTER_NODE_BIT(node)) != 0;
+                    (consensus_serving(c->raft) & CLUSTER_NODE_BIT(node)) != 0;
     if (!entitled) {
         return 0;
     }
@@ -389,6 +397,7 @@ void core_lead_receive_ask(struct core *c, uint64_t node, struct reader *in)
         if (ask.wanted != 0) {
             propose_up(c, node, ask.wanted);
         }
+        core_change_wished(c, node, (enum lease_wish)ask.wish);
         a.grant = grant_for(c, node, ask.incarnation);
     }
     answer_fill(c, node, &a);

@@ -32,6 +32,7 @@ void lease_ask_encode(const struct lease_ask *a, struct buf *out)
     buf_add_u32(out, a->level);
     buf_add_u64(out, a->parted);
     resource_report_encode(&a->resources, out);
+    buf_add_u8(out, a->wish);
 }
 
 int lease_ask_decode(struct lease_ask *a, struct reader *in)
@@ -48,6 +49,7 @@ int lease_ask_decode(struct lease_ask *a, struct reader *in)
     a->level = reader_u32(in);
     a->parted = reader_u64(in);
     resource_report_decode(&a->resources, in);
+    a->wish = reader_left(in) > 0 ? reader_u8(in) : LEASE_WISH_NONE;
     return in->failed ? ERR_CORRUPT : 0;
 }
 
@@ -232,6 +234,11 @@ static int missing_links(const struct lessor *s, uint64_t node, uint64_t live)
 static uint64_t outcast_of(const struct lessor *s, uint64_t a, uint64_t b,
                            uint64_t live)
 {
+    bool replica_a = (s->replicas & CLUSTER_NODE_BIT(a)) != 0;
+    bool replica_b = (s->replicas & CLUSTER_NODE_BIT(b)) != 0;
+    if (replica_a != replica_b) {
+        return replica_a ? a : b;
+    }
     int missing_a = missing_links(s, a, live);
     int missing_b = missing_links(s, b, live);
     if (missing_a != missing_b) {

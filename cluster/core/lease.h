@@ -16,6 +16,13 @@
 #include "cluster/core/resources.h"
 #include "cluster/core/time.h"
 
+/* A leader cannot take its own vote away, so it asks its successor. */
+enum lease_wish {
+    LEASE_WISH_NONE,
+    LEASE_WISH_REMOVE,
+    LEASE_WISH_DEMOTE,
+};
+
 struct lease_ask {
     uint64_t boot;        /* of the node, now: echoed by the answer */
     uint64_t term;        /* the node's */
@@ -30,6 +37,7 @@ struct lease_ask {
     uint64_t parted;      /* ms since it heard a leader of an earlier term, or
                              was that; 0 is always safe */
     struct resource_report resources;
+    uint8_t wish; /* enum lease_wish */
 };
 
 struct lease_answer {
@@ -70,6 +78,7 @@ struct lessor {
     uint64_t d;     /* D in ms */
     uint64_t since; /* elected, or woken up after a pause */
     uint64_t seen;  /* last call of lessor_awake() */
+    uint64_t replicas; /* live nodes without a vote, bit per id */
     struct lessee {
         uint64_t heard;   /* own clock, as the node echoed it */
         uint64_t asked;   /* when it last asked; 0: not in this term */
@@ -105,7 +114,8 @@ void lessor_condemn(struct lessor *s, uint64_t node);
 /* Another incarnation is open. */
 void lessor_renewed(struct lessor *s, uint64_t node, uint64_t now);
 /* Of a pair of live nodes that cannot reach each other, the one to go: the one
- * that is not self, with fewer links, else the larger id. 0: none. What self
+ * that is not self, a replica, with fewer links, else the larger id.
+ * 0: none. What self
  * misses is in its own `unlinked`. */
 uint64_t lessor_outcast(const struct lessor *s, uint64_t live, uint64_t self,
                         uint64_t now);

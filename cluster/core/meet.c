@@ -13,6 +13,7 @@ struct greeting {
     uint64_t match; /* as the leader of that term: what the other had durable */
     uint32_t replaces; /* the cluster that its own was recovered from, or 0 */
     bool blank;        /* it has neither log nor state */
+    struct formation_greeting formation;
 };
 
 static void greeting_encode(const struct greeting *g, struct buf *out)
@@ -23,6 +24,7 @@ static void greeting_encode(const struct greeting *g, struct buf *out)
     buf_add_u64(out, g->match);
     buf_add_u32(out, g->replaces);
     buf_add_u8(out, g->blank);
+    formation_greeting_encode(&g->formation, out);
 }
 
 static bool greeting_decode(struct greeting *g, struct reader *in)
@@ -33,6 +35,7 @@ static bool greeting_decode(struct greeting *g, struct reader *in)
     g->match = reader_u64(in);
     g->replaces = reader_u32(in);
     g->blank = reader_u8(in) != 0;
+    formation_greeting_decode(&g->formation, in);
     return !in->failed;
 }
 
@@ -74,6 +77,7 @@ static void greet(struct core *c, uint64_t node)
                          .match = consensus_match(c->raft, node),
                          .replaces = c->replaces,
                          .blank = is_blank(c)};
+    core_grow_greeting(c, g.blank, &g.formation);
     greeting_encode(&g, core_frame_begin(c, CORE_FRAME_MEET));
     core_frame_send(c, node);
 }
@@ -100,6 +104,8 @@ static void part(struct core *c, uint64_t node)
 void core_meet_link(struct core *c, uint64_t node, bool up)
 {
     part(c, node);
+    formation_link_down(&c->formation, node);
+    c->dismissed &= ~CLUSTER_NODE_BIT(node);
     if (up) {
         greet(c, node);
     }
@@ -198,14 +204,16 @@ void core_meet_receive(struct core *c, uint64_t node, uint32_t origin,
         return;
     }
     judge_self(c, node, &g);
+    bool repeated = c->formation.peers[node].origin == origin;
+    struct formation_peer peer = {
+        .said = g.formation, .origin = origin, .knows_us = g.yours != 0};
+    formation_heard(&c->formation, node, &peer);
+    core_grow_found(c);
     bool ours = origin == c->origin || origin == 0 || c->origin == 0;
     /* One that is older than what is known of it hears so from its own
      * greeting, and stops. */
-    if (!ours) {
-        log_warning("cluster",
-                    "node %llu is of another cluster that has the same name: "
-                    "where the data is not wanted, run avocetd --rejoin",
-                    (unsigned long long)node);
+    if (!ours && !repeated) {
+        core_grow_log_conflict(c, node);
     }
     if (!ours || (!g.blank && g.own < known_incarnation(c, node))) {
         part(c, node);
@@ -236,10 +244,11 @@ static bool is_standby(struct core *c, uint64_t node)
         if (config.servers[i].leaving || node == c->removing) {
             return false;
         }
-        if (!config.servers[i].voter) {
+        if (!config.servers[i].voter && !config.servers[i].serving) {
             return consensus_settled(c->raft);
         }
         config.servers[i].voter = false;
+        config.servers[i].serving = false;
         (void)consensus_change(c->raft, &config); /* busy: at the next tick */
     }
     return false;

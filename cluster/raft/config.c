@@ -7,6 +7,25 @@
 
 /* ---- configurations */
 
+/* libraft has no role left for replicas, but it treats an address as an opaque
+ * string. A suffix there changes atomically with the configuration, and travels
+ * with it through logs and snapshots. It needs machine level 2. */
+#define SUFFIX_JOINING " replica-joining"
+#define SUFFIX_SERVING " replica"
+#define RAFT_ADDRESS_SIZE (CLUSTER_ADDRESS_SIZE + sizeof SUFFIX_JOINING - 1)
+
+static bool ends_with(const char *text, const char *suffix)
+{
+    size_t len = strlen(text);
+    return len >= strlen(suffix) &&
+           strcmp(text + len - strlen(suffix), suffix) == 0;
+}
+
+static bool is_serving_replica(const struct raft_server *s)
+{
+    return s->role == RAFT_STANDBY && ends_with(s->address, SUFFIX_SERVING);
+}
+
 static int role_of(const struct consensus_server *s)
 {
     return s->voter ? RAFT_VOTER : s->leaving ? RAFT_SPARE : RAFT_STANDBY;
@@ -18,7 +37,12 @@ static void config_to_raft(const struct consensus_config *in,
     raft_configuration_init(out);
     for (size_t i = 0; i < in->n; i++) {
         const struct consensus_server *s = &in->servers[i];
-        int rv = raft_configuration_add(out, s->id, s->address, role_of(s));
+        const char *suffix = s->serving ? SUFFIX_SERVING : SUFFIX_JOINING;
+        bool marked = s->replica && role_of(s) == RAFT_STANDBY;
+        char address[RAFT_ADDRESS_SIZE];
+        (void)snprintf(address, sizeof address, "%s%s", s->address,
+                       marked ? suffix : "");
+        int rv = raft_configuration_add(out, s->id, address, role_of(s));
         if (rv != 0) {
             fatal("consensus", "bad configuration, error=%s",
                   raft_strerror(rv));
@@ -35,8 +59,16 @@ static void config_of_raft(const struct raft_configuration *in,
         s->id = in->servers[i].id;
         s->voter = in->servers[i].role == RAFT_VOTER;
         s->leaving = in->servers[i].role == RAFT_SPARE;
-        (void)snprintf(s->address, sizeof(s->address), "%s",
-                       in->servers[i].address);
+        const char *address = in->servers[i].address;
+        size_t len = strlen(address);
+        s->serving = is_serving_replica(&in->servers[i]);
+        s->replica = s->serving || (in->servers[i].role == RAFT_STANDBY &&
+                                    ends_with(address, SUFFIX_JOINING));
+        if (s->replica) {
+            len -= strlen(s->serving ? SUFFIX_SERVING : SUFFIX_JOINING);
+        }
+        (void)snprintf(s->address, sizeof(s->address), "%.*s", (int)len,
+                       address);
     }
 }
 
@@ -76,10 +108,10 @@ static bool config_in_bounds(struct bytes encoded)
     (void)reader_u8(&r);
     bool ok = take_node_number(&r, &count);
     for (uint64_t i = 0; i < count && ok; i++) {
-        struct consensus_server s;
-        ok = take_node_number(&r, &s.id);
+        uint64_t id = 0;
+        ok = take_node_number(&r, &id);
         for (size_t len = 1; ok && reader_u8(&r) != 0; len++) {
-            ok = len < sizeof(s.address);
+            ok = len < RAFT_ADDRESS_SIZE;
         }
         (void)reader_u8(&r);
     }
@@ -107,6 +139,15 @@ int consensus_config_decode(struct bytes encoded,
     }
     config_of_raft(&conf, config);
     raft_configuration_close(&conf);
+    /* libraft refuses to encode an address twice. */
+    for (size_t i = 0; i < config->n; i++) {
+        for (size_t k = 0; k < i; k++) {
+            if (strcmp(config->servers[i].address,
+                       config->servers[k].address) == 0) {
+                return ERR_CORRUPT;
+            }
+        }
+    }
     return 0;
 }
 
@@ -133,7 +174,7 @@ static bool has_caught_up(struct consensus *c, uint64_t id)
     return fast || match == r->end;
 }
 
-void consensus_promote(struct consensus *c)
+void consensus_promote(struct consensus *c, uint64_t to_vote)
 {
     if (c->raft.state != RAFT_LEADER || !consensus_settled(c)) {
         return;
@@ -142,12 +183,15 @@ void consensus_promote(struct consensus *c)
     config_of_raft(&c->raft.configuration, &config);
     for (size_t i = 0; i < config.n; i++) {
         struct consensus_server *s = &config.servers[i];
-        if (s->voter || s->leaving ||
+        bool votes = !s->replica || (to_vote & CLUSTER_NODE_BIT(s->id)) != 0;
+        if (s->voter || s->leaving || (s->serving && !votes) ||
             (c->linked & CLUSTER_NODE_BIT(s->id)) == 0 ||
             !has_caught_up(c, s->id)) {
             continue;
         }
-        s->voter = true;
+        s->voter = votes;
+        s->replica = !votes;
+        s->serving = !votes;
         (void)consensus_change(c, &config);
         return;
     }
@@ -249,6 +293,18 @@ uint64_t consensus_voters(const struct consensus *c)
     for (unsigned i = 0; i < c->raft.configuration.n; i++) {
         const struct raft_server *s = &c->raft.configuration.servers[i];
         mask |= s->role == RAFT_VOTER ? CLUSTER_NODE_BIT(s->id) : 0;
+    }
+    return mask;
+}
+
+uint64_t consensus_serving(const struct consensus *c)
+{
+    uint64_t mask = 0;
+    for (unsigned i = 0; i < c->raft.configuration.n; i++) {
+        const struct raft_server *s = &c->raft.configuration.servers[i];
+        if (s->role == RAFT_VOTER || is_serving_replica(s)) {
+            mask |= CLUSTER_NODE_BIT(s->id);
+        }
     }
     return mask;
 }

@@ -24,9 +24,11 @@ enum consensus_entry_type {
 struct consensus_config {
     struct consensus_server {
         uint64_t id;
-        char address[64];
+        char address[CLUSTER_ADDRESS_SIZE];
         bool voter;   /* else a stand-by that is catching up, or … */
         bool leaving; /* … nothing more, but it may still be live */
+        bool replica; /* a stand-by that is never made a voter, … */
+        bool serving; /* … and that has caught up, so that it may go live */
     } servers[CLUSTER_NODES_MAX];
     size_t n;
 };
@@ -57,6 +59,9 @@ int consensus_create(struct consensus **out,
                      const struct consensus_options *opt,
                      const struct consensus_start *start, char *error);
 void consensus_destroy(struct consensus *c);
+/* Writes the first configuration on a node that has no term and no log. */
+void consensus_bootstrap(struct consensus *c,
+                         const struct consensus_config *first);
 /* Drops log and configuration, on disk too; term and vote stay. */
 void consensus_forget(struct consensus *c);
 
@@ -108,8 +113,9 @@ void consensus_send_snapshot(struct consensus *c, uint64_t node,
 /* ---- membership; leader only */
 /* 0, ERR_NOTLEADER, ERR_BUSY. */
 int consensus_change(struct consensus *c, const struct consensus_config *to);
-/* Promotes a stand-by that has caught up; call now and then. */
-void consensus_promote(struct consensus *c);
+/* Makes a stand-by that has caught up a voter, or a replica that serves. The
+ * replicas in `to_vote` (bit per id) become voters. Call now and then. */
+void consensus_promote(struct consensus *c, uint64_t to_vote);
 /* 0 when the vote was handed to `id`; ERR_BUSY: its log is behind. */
 int consensus_transfer(struct consensus *c, uint64_t id);
 bool consensus_transferring(const struct consensus *c);
@@ -133,6 +139,8 @@ uint64_t consensus_cache_bytes(const struct consensus *c);
 uint64_t consensus_bytes_after(const struct consensus *c, uint64_t after);
 /* The configuration in force (Raft: the latest in the log). */
 uint64_t consensus_voters(const struct consensus *c);
+/* Voters, and replicas that serve: the nodes that may go live. */
+uint64_t consensus_serving(const struct consensus *c);
 uint64_t consensus_members(const struct consensus *c);
 void consensus_configuration(const struct consensus *c,
                              struct consensus_config *out);

@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "cluster/raft/internal.h"
 
+#include <assert.h>
 #include <stdio.h>
 
 /* Enough for peers that answer late; libraft's own 32 would be the rate. */
@@ -240,6 +241,18 @@ int consensus_create(struct consensus **out,
     return 0;
 }
 
+void consensus_bootstrap(struct consensus *c,
+                         const struct consensus_config *first)
+{
+    assert(raft_current_term(&c->raft) == 0 && c->cache.next == 1);
+    struct consensus_start start = {.now_ms = c->now, .bootstrap = first};
+    raft_close(&c->raft, NULL);
+    start_core(c);
+    log_cache_close(&c->cache);
+    start_log(c, &start);
+    start_raft(c, &start);
+}
+
 void consensus_forget(struct consensus *c)
 {
     struct raft_event e = {.type = RAFT_START};
@@ -258,6 +271,7 @@ void consensus_forget(struct consensus *c)
     frames_write(&c->outbox, consensus_write_begin(c));
     (void)consensus_step(c, &e, NULL);
 }
+
 void consensus_destroy(struct consensus *c)
 {
     if (c == NULL) {

@@ -218,13 +218,22 @@ static struct log_start recover(uint64_t others)
 
 static void make_member_of_three(void)
 {
-    static const struct cluster_member members[] = {
-        {.id = 1, .address = "127.0.0.1:1"},
-        {.id = 2, .address = "127.0.0.1:2"},
-        {.id = 3, .address = "127.0.0.1:3"}};
-    node_init(&node, 1, dir);
-    node_start(&node, members, 3, true);
-    node_stop(&node, false);
+    static struct node others[2];
+    struct node *all[] = {&node, &others[0], &others[1]};
+    struct cluster_member members[3] = {0};
+    for (size_t i = 0; i < 3; i++) {
+        node_init(all[i], i + 1, dir);
+        members[i].id = i + 1;
+        (void)snprintf(members[i].address, sizeof members[i].address, "%s",
+                       all[i]->address);
+    }
+    for (size_t i = 0; i < 3; i++) {
+        node_start(all[i], members, 3, true);
+    }
+    node_await(node.incarnation != 0);
+    for (size_t i = 0; i < 3; i++) {
+        node_stop(all[i], false);
+    }
 }
 
 /* Those who were left out stop when they hear of it: also if it was done twice.

@@ -70,7 +70,7 @@ void sim_fail(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
 /* ---- runs */
 struct sim_options {
     uint64_t seed;
-    unsigned nodes;   /* 3 or 5 */
+    unsigned nodes;   /* 3, 5, or 7: three voters and four replicas */
     unsigned seconds; /* of faults, simulated */
     bool disks;       /* disks hang and fail, too */
     bool damage;      /* with `disks`: records are torn and corrupt, too */

@@ -26,6 +26,18 @@ void sim_check_role(struct sim_node *n, enum cluster_role role, uint64_t term)
     }
 }
 
+/* No schedule founds two clusters. */
+void sim_check_origin(struct sim_node *n)
+{
+    struct sim *s = n->sim;
+    struct cluster_status st;
+    core_status(n->core, &st);
+    if (s->origin != 0 && st.origin != 0 && st.origin != s->origin) {
+        sim_fail("node %llu is in a second cluster", (unsigned long long)n->id);
+    }
+    s->origin = s->origin != 0 ? s->origin : st.origin;
+}
+
 static struct sim_applied *applied_at(struct sim *s, uint64_t index)
 {
     size_t before = s->applied_cap;
@@ -190,7 +202,8 @@ bool sim_check_converged(struct sim *s)
     for (size_t i = 0; i < l.member_count; i++) {
         struct sim_node *n = &s->nodes[l.members[i].id];
         struct cluster_status st;
-        if (!n->alive || n->paused || !l.members[i].voter) {
+        if (!n->alive || n->paused || l.members[i].joining ||
+            l.members[i].leaving) {
             return false;
         }
         core_status(n->core, &st);

@@ -164,11 +164,11 @@ static bool may_lose(const struct sim *s, const struct cluster_status *st,
         const struct cluster_member *m = &st->members[i];
         const struct sim_disk *d = &s->nodes[m->id].disk;
         /* One that lost its own may have the first entry again, of term 1. */
-        if (!m->voter || d->n == 0 || d->incarnation == 0 ||
+        if (m->joining || m->leaving || d->n == 0 || d->incarnation == 0 ||
             d->term < st->term) {
             return false;
         }
-        voters++;
+        voters += m->voter;
         own = own || m->id == n->id;
     }
     return own && voters >= 3;
@@ -206,7 +206,7 @@ static void lose(struct sim *s)
     sim_totals.losses++;
 }
 
-/* Adds a node that is missing, or removes one. */
+/* Adds a node that is missing, removes one, or changes its role. */
 static void member(struct sim *s)
 {
     struct sim_node *leader = sim_leader(s);
@@ -225,6 +225,9 @@ static void member(struct sim *s)
         if (st.member_count > 2) {
             rc = core_member_remove(leader->core, n->id);
         }
+    }
+    if (rc == ERR_EXISTS && s->replicas != 0) {
+        rc = core_member_set_voter(leader->core, n->id, sim_below(s, 2) == 0);
     }
     sim_trace(s, "leader %d: change of member %d: %d", (int)leader->id,
               (int)n->id, rc);

@@ -1,11 +1,12 @@
-/* sim [--first N] [--seeds N] [--seconds S] [--nodes 3|5]
+/* sim [--first N] [--seeds N] [--seconds S] [--nodes 3|5|7]
  *     [--machine append|mqtt] [--disks] [--damage] [--verbose]
  * sim --file FILE     runs what FILE lists, see tests/sim/seeds.txt
  * sim --minutes M     goes on with new seeds until then
  * sim --twice         runs each seed again: it must be the same run
  *
  * What is not said is drawn from the seed: two of five run whole MQTT nodes,
- * every third five nodes, every fourth has disks that hang and fail, every
+ * every third five nodes, every 13th three voters and four replicas, every
+ * fourth has disks that hang and fail, every
  * eighth torn and corrupt records as well. A run that fails is printed as a
  * line for the file. */
 #include "tests/sim/sim.h"
@@ -93,7 +94,7 @@ static void run_seed(const struct wish *w, uint64_t seed)
         opt.machine = seed % 5 < 2 ? &sim_mqtt : &sim_append;
     }
     if (opt.nodes == 0) {
-        opt.nodes = seed % 3 == 0 ? 5 : 3;
+        opt.nodes = seed % 13 == 0 ? 7 : seed % 3 == 0 ? 5 : 3;
     }
     opt.damage = opt.damage || seed % 8 == 0;
     opt.disks = opt.disks || opt.damage || seed % 4 == 0;
@@ -215,7 +216,8 @@ static bool parse(int argc, char **argv, struct wish *w)
         }
     }
     return optind == argc &&
-           (w->opt.nodes == 0 || w->opt.nodes == 3 || w->opt.nodes == 5);
+           (w->opt.nodes == 0 || w->opt.nodes == 3 || w->opt.nodes == 5 ||
+            w->opt.nodes == 7);
 }
 
 int main(int argc, char **argv)

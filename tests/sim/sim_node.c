@@ -339,6 +339,7 @@ static void on_role(void *ctx, enum cluster_role role, uint64_t leader,
     sim_trace(n->sim, "node %d role %d leader %d term %d", (int)n->id,
               (int)role, (int)leader, (int)term);
     sim_check_role(n, role, term);
+    sim_check_origin(n);
     n->events->role(n->events_ctx, role, leader, term);
 }
 
@@ -401,6 +402,7 @@ static struct core_options core_options_of(struct sim_node *n)
     for (size_t i = 0; i < s->bootstrap_n; i++) {
         first = first || (s->bootstrap[i].id == n->id && !n->wiped);
     }
+    size_t listed = first ? s->bootstrap_n : s->grows ? s->opt.nodes : 0;
     return (struct core_options){.id = n->id,
                                  .seed = rand_u64(&s->random),
                                  .name_hash = 7,
@@ -414,8 +416,9 @@ static struct core_options core_options_of(struct sim_node *n)
                                      machine_of(n)->entry_bytes_max,
                                  .cache_bytes_max = s->cache_bytes,
                                  .level = 3,
-                                 .bootstrap = first ? s->bootstrap : NULL,
-                                 .bootstrap_n = first ? s->bootstrap_n : 0,
+                                 .bootstrap = s->bootstrap,
+                                 .bootstrap_n = listed,
+                                 .replica = (s->replicas >> n->id & 1) != 0,
                                  .events = &sim_events,
                                  .events_ctx = n,
                                  .world = {.write = world_write,

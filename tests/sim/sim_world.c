@@ -563,7 +563,15 @@ static void begin(struct sim *s)
     if (sim_below(s, 20) == 0) {
         s->bootstrap_n = 1;
     }
-    for (size_t i = 0; i < s->bootstrap_n; i++) {
+    s->grows = s->opt.seed / 3 % 2 == 0;
+    if (s->grows && s->opt.seed / 6 % 3 == 0) {
+        s->bootstrap_n = 1;
+    }
+    if (s->opt.nodes == 7) {
+        s->grows = true;
+        s->replicas = 0xf0;
+    }
+    for (size_t i = 0; i < s->opt.nodes; i++) {
         s->bootstrap[i].id = i + 1;
         (void)snprintf(s->bootstrap[i].address, sizeof(s->bootstrap[i].address),
                        "node%zu:1", i + 1);
@@ -579,7 +587,8 @@ static void begin(struct sim *s)
         n->drift_ppm = (int64_t)sim_below(s, 4001) - 2000;
         n->wall_offset_ms = 1700000000000 - (int64_t)n->boot_base_ms +
                             (int64_t)sim_below(s, 2000);
-        sim_schedule(s, sim_below(s, 300 * SIM_MS),
+        uint64_t latest_ms = s->grows && sim_below(s, 3) == 0 ? 5000 : 300;
+        sim_schedule(s, sim_below(s, latest_ms * SIM_MS),
                      (struct sim_event){.kind = SIM_START, .node = i});
     }
     sim_schedule(s, 1000 * SIM_MS, (struct sim_event){.kind = SIM_FAULT});

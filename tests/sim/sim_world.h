@@ -8,7 +8,7 @@
 #include "tests/sim/sim.h"
 
 enum {
-    SIM_NODES_MAX = 5,
+    SIM_NODES_MAX = 7,
     SIM_THREADS = 3, /* of a node: 0 is the cluster thread, then workers */
     SIM_MS = 1000,   /* the world counts in us */
 };
@@ -137,7 +137,10 @@ struct sim {
     struct sim_node nodes[SIM_NODES_MAX + 1];
     struct sim_link links[SIM_NODES_MAX + 1][SIM_NODES_MAX + 1];
     struct cluster_member bootstrap[SIM_NODES_MAX];
-    size_t bootstrap_n;
+    size_t bootstrap_n; /* the founders list so many */
+    bool grows;         /* the others list all nodes, and join by themselves */
+    uint64_t replicas;  /* nodes with cluster_role replica, bit per id */
+    uint32_t origin;    /* of the one cluster that may exist */
     /* The weather of this seed. */
     bool reorder, lossy, calm;
     bool storm; /* processes die all the time, disks are slow */
@@ -243,6 +246,7 @@ void sim_check_role(struct sim_node *n, enum cluster_role role, uint64_t term);
 void sim_check_applied(struct sim_node *n, const struct cluster_entry *e);
 void sim_check_state(struct sim_node *n, uint64_t index);
 void sim_check_closed(struct sim *s, uint64_t node, uint64_t incarnation);
+void sim_check_origin(struct sim_node *n);
 void sim_check_lease(struct sim_node *n);
 void sim_check_barrier_wait(struct sim_node *n, uint64_t index, uint64_t cookie,
                             uint64_t *id);

@@ -178,6 +178,9 @@ static const struct cluster_events events = {
     .removed = on_removed,
 };
 
+static uint64_t replica_nodes;    /* bit per node with cluster_role replica */
+static uint64_t first_listed = 1; /* the lowest id in a member list */
+
 static struct core_options
 options_of(struct node *n, const struct cluster_member *members, size_t count)
 {
@@ -195,6 +198,7 @@ options_of(struct node *n, const struct cluster_member *members, size_t count)
                                  .level = 2,
                                  .bootstrap = members,
                                  .bootstrap_n = count,
+                                 .replica = (replica_nodes >> n->id & 1) != 0,
                                  .events = &events,
                                  .events_ctx = n,
                                  .world = {.write = world_write,
@@ -219,9 +223,9 @@ static void node_create_on(uint64_t id, size_t count, struct core_start *start)
 {
     struct cluster_member members[NODES] = {0};
     for (size_t i = 0; i < count; i++) {
-        members[i].id = i + 1;
+        members[i].id = first_listed + i;
         (void)snprintf(members[i].address, sizeof(members[i].address),
-                       "node%zu:1", i + 1);
+                       "node%d:1", (int)members[i].id);
     }
     struct node *n = &nodes[id];
     *n = (struct node){.id = id, .publishes = true};
@@ -315,13 +319,17 @@ static void link_set(uint64_t a, uint64_t b, bool up)
     }
 }
 
-static void cluster_create(void)
+/* Node 3 takes part in the founding, and is cut off before the election. */
+static inline void cluster_create(void)
 {
     frames = mem_zalloc(QUEUE, sizeof(*frames));
     for (uint64_t i = 1; i <= NODES; i++) {
         node_create(i, NODES);
     }
     link_set(1, 2, true);
+    link_set(1, 3, true);
+    run(3);
+    link_set(1, 3, false);
 }
 
 static inline void cluster_start(void)

@@ -375,7 +375,8 @@ Test(core, leadership_goes_where_it_is_sent)
     uint64_t to = follower_id();
     uint64_t from = leader_id();
     cr_assert_eq(core_transfer(nodes[to].core, from), ERR_NOTLEADER);
-    cr_assert_eq(core_transfer(nodes[from].core, from), ERR_NOTFOUND);
+    cr_assert_eq(core_transfer(nodes[from].core, from), 0, "it is there");
+    cr_assert_eq(core_transfer(nodes[from].core, 40), ERR_NOTFOUND);
     cr_assert_eq(core_transfer(nodes[from].core, to), 0);
     cr_assert_eq(core_transfer(nodes[from].core, 0), ERR_BUSY);
     run(100);
@@ -391,11 +392,6 @@ Test(core, a_removed_node_learns_of_it_and_leaves_the_live_set)
     cluster_start();
     uint64_t id = follower_id();
     uint64_t leader = leader_id();
-    cr_assert_eq(core_member_remove(nodes[leader].core, leader), ERR_BUSY,
-                 "a leader hands over first");
-    run(600);
-    leader = leader_id();
-    id = leader == 1 ? 2 : 1;
     cr_assert_eq(core_member_remove(nodes[id].core, id), ERR_NOTLEADER);
     cr_assert_eq(core_member_remove(nodes[leader].core, 40), ERR_NOTFOUND);
     cr_assert_eq(core_member_remove(nodes[leader].core, id), 0);

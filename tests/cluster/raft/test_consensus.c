@@ -236,12 +236,12 @@ Test(consensus, a_stand_by_is_promoted_once_it_has_caught_up)
     cr_assert_eq(consensus_change(peers[1].raft, &config), 0);
     uint64_t change = consensus_last(peers[1].raft);
     cr_assert_neq(consensus_change(peers[1].raft, &config), 0, "one at a time");
-    consensus_promote(peers[1].raft);
+    consensus_promote(peers[1].raft, 0);
     cr_assert_eq(consensus_voters(peers[1].raft), CLUSTER_NODE_BIT(1));
     pump(200);
     consensus_config_applied(peers[1].raft, change);
     for (int i = 0; i < 20; i++) {
-        consensus_promote(peers[1].raft);
+        consensus_promote(peers[1].raft, 0);
         pump(20);
     }
     cr_assert_eq(consensus_voters(peers[1].raft),
@@ -284,7 +284,7 @@ Test(consensus, a_stand_by_that_cannot_catch_up_is_in_nobodys_way)
     peers[2].disk = false;
     for (int i = 0; i < 100; i++) {
         cr_assert(submit(1, "payload"));
-        consensus_promote(peers[1].raft);
+        consensus_promote(peers[1].raft, 0);
         pump_applying(10, &applied);
     }
     cr_assert_eq(consensus_voters(peers[1].raft),
@@ -314,7 +314,7 @@ static void promote_unheard(void)
     cr_assert_eq(consensus_match(peers[1].raft, 2), change);
     linked[1] = 0;
     linked[2] = 0;
-    consensus_promote(peers[1].raft);
+    consensus_promote(peers[1].raft, 0);
     pump(20);
     cr_assert_eq(consensus_voters(peers[1].raft),
                  CLUSTER_NODE_BIT(1) | CLUSTER_NODE_BIT(2));
