@@ -42,10 +42,10 @@ static bool confirmed(const struct offline_order *order, const char *what)
     }
     fprintf(stderr, "%s\n", what);
     if (!isatty(STDIN_FILENO)) {
-        fputs("avocetd: add --yes to do it\n", stderr);
+        fputs("avocetd: add --yes to confirm\n", stderr);
         return false;
     }
-    fputs("Go on? Type yes: ", stderr);
+    fputs("Continue? Type yes: ", stderr);
     return fgets(answer, sizeof answer, stdin) != NULL &&
            strcmp(answer, "yes\n") == 0;
 }
@@ -56,27 +56,28 @@ static int rejoin(const struct config *cfg, const struct offline_order *order,
     struct offline_options opt = options_of(cfg);
     if (cfg->cluster_listener == NULL) {
         (void)snprintf(error, 256,
-                       "this node has no cluster_listener: there is nobody to "
-                       "get its data from");
+                       "--rejoin requires cluster_listener: a standalone node "
+                       "has no peer to copy the data from");
         return ERR_INVALID;
     }
-    if (!confirmed(order,
-                   "This deletes the data of this node. The other nodes must "
-                   "have a majority without it: they send it theirs.")) {
+    if (!confirmed(
+            order,
+            "This deletes the data of this node. The other nodes must have a "
+            "quorum without it, so that it can copy the state from them.")) {
         return ERR_DENIED;
     }
     bool only = false;
     int rc = offline_forget(&opt, &only, error);
     if (rc == 0 && only) {
-        printf("this node was the only member of its cluster, or what it has "
-               "does not tell: perhaps nobody else has that data. It is in "
+        printf("this node may have been the only member of its cluster, so its "
+               "data may be the only copy. The data was moved to "
                "%s/" OFFLINE_ONLY_COPY
-               " now; delete it when it is not wanted\n",
+               "; delete it when you no longer need it\n",
                cfg->data_dir);
     }
     if (rc == 0) {
-        puts("this node has no data now: start it, and the others send it "
-             "theirs");
+        puts("this node is now empty; start it to copy the state from the "
+             "other nodes");
     }
     return rc;
 }
@@ -84,13 +85,14 @@ static int rejoin(const struct config *cfg, const struct offline_order *order,
 static void print_recovered(const struct config *cfg,
                             const struct offline_report *report)
 {
-    printf("node %u is a cluster of its own now, with everything up to log "
-           "entry %llu\n",
+    printf("node %u is now a one-node cluster, with all data up to log entry "
+           "%llu\n",
            (unsigned)cfg->node_id, (unsigned long long)report->index);
     for (unsigned id = 1; id <= CLUSTER_NODES_MAX; id++) {
         if ((report->others & CLUSTER_NODE_BIT(id)) != 0) {
-            printf("node %u is no member any more: run avocetd --rejoin there, "
-                   "start it, and avocetctl cluster join %u ADDRESS here\n",
+            printf("node %u is no longer a member; to add it again, run "
+                   "avocetd --rejoin there, start it, then run avocetctl "
+                   "cluster join %u ADDRESS here\n",
                    id, id);
         }
     }
@@ -103,10 +105,10 @@ static int recover(const struct config *cfg, const struct offline_order *order,
     struct offline_report report;
     if (!confirmed(
             order,
-            "This makes a new cluster out of this node alone. What the "
-            "other nodes acknowledged and this one had not yet stored "
-            "is lost. Do it only when the majority is gone for good, on "
-            "one node only, and see to it that the others do not run.")) {
+            "This forms a new cluster from this node alone. Messages that the "
+            "other nodes acknowledged but this node had not yet stored are "
+            "lost. Do this only if the majority is permanently lost, on one "
+            "node only, and make sure that the other nodes are stopped.")) {
         return ERR_DENIED;
     }
     int rc = offline_recover(&opt, &report, error);
@@ -143,7 +145,7 @@ static int restore(const struct config *cfg, const struct offline_order *order,
         (void)fclose(in); /* read only */
     }
     if (rc == 0) {
-        puts("the backup is in place: this node begins a new cluster with it");
+        puts("the backup was restored; start this node to begin a new cluster");
     }
     return rc;
 }
