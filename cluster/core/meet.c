@@ -5,6 +5,10 @@
 #define REJOIN                                                                 \
     "run avocetd --rejoin, and start it: the other nodes send it their data"
 
+#define EMPTY_BUT_KNOWN                                                        \
+    "this node's data directory is empty, but the cluster knows it as a "      \
+    "member; waiting for a snapshot from the leader"
+
 /* What a node says of itself, and of the other, when a link comes up. */
 struct greeting {
     uint64_t own;   /* the latest incarnation that its disk knows of */
@@ -146,8 +150,7 @@ static bool is_pristine(const struct core *c)
  * without log and configuration, until the leader takes it in again. */
 static void forget(struct core *c)
 {
-    log_notice("cluster", "this node's disk is empty, but the cluster knows "
-                          "it: it waits for the leader to send it the data");
+    log_notice("cluster", EMPTY_BUT_KNOWN);
     consensus_forget(c->raft);
     c->applied = 0;
     c->applied_term = 0;
@@ -207,6 +210,9 @@ void core_meet_receive(struct core *c, uint64_t node, uint32_t origin,
     bool repeated = c->formation.peers[node].origin == origin;
     struct formation_peer peer = {
         .said = g.formation, .origin = origin, .knows_us = g.yours != 0};
+    if (c->formation.may_found && peer.knows_us) {
+        log_notice("cluster", EMPTY_BUT_KNOWN);
+    }
     formation_heard(&c->formation, node, &peer);
     core_grow_found(c);
     bool ours = origin == c->origin || origin == 0 || c->origin == 0;

@@ -433,7 +433,7 @@ class FileTest(Storage):
             node.start()
             node.wait_serving()
             with open(node.log, errors="replace") as f:
-                self.assertIn("avocetctl cluster join 2", f.read())
+                self.assertIn("node 2 is listed but is not a member", f.read())
             self.assertEqual(kept(node), set(range(5)))
 
             def address():
