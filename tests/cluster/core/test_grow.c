@@ -165,7 +165,7 @@ Test(grow, the_leader_leaves_with_one_command)
     start_with_replicas(0);
     uint64_t old = leader_id();
     cr_assert_eq(core_member_remove(nodes[old].core, old), 0);
-    run(LEASE * 3);
+    run(4500);
     cr_assert(nodes[old].removed);
     cr_assert_eq(status_of(leader_id()).member_count, 2);
 }
