@@ -1,0 +1,46 @@
+/* The one resolver for links between nodes: getaddrinfo(), with no cache of its
+ * own, so that every dial sees the current /etc/hosts and DNS.
+ *
+ * Addresses are "host:port", "[ipv6]:port", or ":port" for any local address.
+ * Owner: any thread; a lookup belongs to the thread of its event base. */
+#ifndef BASE_RESOLVER_H
+#define BASE_RESOLVER_H
+
+#include <stddef.h>
+#include <sys/socket.h>
+
+struct event_base;
+
+struct endpoint {
+    struct sockaddr_storage addr;
+    socklen_t len;
+};
+
+/* The addresses of a name, the preferred one first. */
+#define ENDPOINTS_MAX 8u
+struct endpoints {
+    struct endpoint v[ENDPOINTS_MAX];
+    size_t count;
+};
+
+/* Blocks, so not for event loops. Returns 0 with at least one address,
+ * ERR_INVALID or ERR_NOTFOUND. */
+int endpoint_resolve(const char *text, struct endpoints *out);
+/* Never blocks. Returns ERR_INVALID unless the host is a numeric address. */
+int endpoint_numeric(const char *text, struct endpoint *out);
+
+/* Resolves on another thread, and calls `done` once from the base's loop unless
+ * the lookup is cancelled first. `rc` is that of endpoint_resolve(). `turn`
+ * selects one of several addresses, modulo their number: a caller that passes
+ * its count of failures tries them all. Returns NULL with errno set if no
+ * descriptor or thread is available. */
+typedef void endpoint_lookup_fn(void *ctx, int rc, const struct endpoint *e);
+struct endpoint_lookup;
+struct endpoint_lookup *endpoint_lookup_start(struct event_base *base,
+                                              const char *text, unsigned turn,
+                                              endpoint_lookup_fn *done,
+                                              void *ctx);
+/* Frees a lookup, finished or not. May be called from `done`, and with NULL. */
+void endpoint_lookup_cancel(struct endpoint_lookup *l);
+
+#endif
