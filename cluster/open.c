@@ -221,7 +221,13 @@ int cluster_open(struct cluster **out, const struct cluster_options *opt,
     c->secret = opt->secret == NULL ? NULL : mem_strdup(opt->secret);
     c->data_dir = mem_strdup(opt->data_dir);
     c->state = opt->state;
-    c->pressure.usage.map_size = opt->map_bytes;
+    c->pressure.usage.map_size = env_fit_map(opt->map_bytes);
+    if (c->pressure.usage.map_size < opt->map_bytes) {
+        log_notice("cluster",
+                   "storage_map_size is reduced to %llu MiB to fit the address "
+                   "space of this system",
+                   (unsigned long long)(c->pressure.usage.map_size >> 20));
+    }
     cluster_measure_state(c, opt->state);
     c->staging = mem_printf("%s/staging", opt->data_dir);
     c->self =

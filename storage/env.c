@@ -10,6 +10,8 @@
 #include <assert.h>
 #include <errno.h>
 #include <stdio.h>
+#include <sys/auxv.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -236,6 +238,19 @@ static void on_assert(MDB_env *mdb, const char *what)
           e->path, what);
 }
 
+size_t env_fit_map(size_t wanted)
+{
+    /* The kernel puts these bytes on the initial stack, near the top. */
+    uint64_t top = getauxval(AT_RANDOM);
+    uint64_t space = top == 0 ? UINT64_MAX : UINT64_MAX >> __builtin_clzll(top);
+    struct rlimit limit;
+    if (getrlimit(RLIMIT_AS, &limit) == 0 && limit.rlim_cur < space) {
+        space = limit.rlim_cur;
+    }
+    uint64_t most = (space / 8 / MAP_STEP_BYTES + 1) * MAP_STEP_BYTES;
+    return wanted < most ? wanted : (size_t)most;
+}
+
 static int open_mdb(struct env *e, const struct env_options *opt)
 {
     unsigned flags = MDB_NORDAHEAD | MDB_NOTLS;
@@ -246,7 +261,8 @@ static int open_mdb(struct env *e, const struct env_options *opt)
     rc = rc != 0 ? rc : mdb_env_set_userctx(e->mdb, e);
     rc = rc != 0 ? rc : mdb_env_set_assert(e->mdb, on_assert);
     rc = rc != 0 ? rc : mdb_env_set_maxdbs(e->mdb, DBS_MAX);
-    rc = rc != 0 ? rc : mdb_env_set_mapsize(e->mdb, opt->map_bytes);
+    size_t map_bytes = env_fit_map(opt->map_bytes);
+    rc = rc != 0 ? rc : mdb_env_set_mapsize(e->mdb, map_bytes);
     rc = rc != 0 ? rc : mdb_env_open(e->mdb, opt->path, flags, 0600);
     return rc != 0 ? env_error(rc) : fill_short_file(e->mdb);
 }

@@ -33,6 +33,10 @@ struct env_options {
  * with an open environment must not fork and go on in the child. */
 int env_open(struct env **out, const struct env_options *opt, char *error);
 void env_close(struct env *e);
+/* The map size that env_open() uses for map_bytes `wanted`: at most an eighth
+ * of the process's address space, since a node maps up to three environments.
+ * That is 64 GiB with 39-bit addresses. */
+size_t env_fit_map(size_t wanted);
 const char *env_path(const struct env *e);
 /* The version that it was opened with. */
 uint32_t env_version(const struct env *e);
