@@ -1,0 +1,131 @@
+"""A cluster that runs out of disk or memory refuses new messages, lets
+consumers drain, and recovers by itself."""
+import os
+import subprocess
+import unittest
+
+import mqtt
+from harness import AVOCETD, Cluster, is_sanitized, wait_until
+
+QUOTA_EXCEEDED = 0x97
+SIZE = 100000
+
+
+def publish(client, topic, payload, retain=False):
+    client.publish(topic, payload, 1, retain=retain, wait=False)
+    return client.expect(mqtt.PUBACK).reason
+
+
+def retain_until_refused(node, limit):
+    """Returns the number of retained messages that were accepted."""
+    p = mqtt.Client(node.mqtt, "filler", version=5, timeout=30)
+    for i in range(limit):
+        if publish(p, "kept/%d" % i, bytes(SIZE), True) == QUOTA_EXCEEDED:
+            p.disconnect()
+            return i
+    raise AssertionError("%d messages were accepted" % limit)
+
+
+def metric(node, name):
+    return node.api("/api/v5/metrics?aggregate=true")[1][name]
+
+
+class Recovery(unittest.TestCase):
+    def queue_jobs(self, node):
+        consumer = mqtt.Client(node.mqtt, "consumer", clean=False)
+        consumer.subscribe("jobs", 1)
+        consumer.disconnect()
+        p = mqtt.Client(node.mqtt, "jobs", version=5)
+        for i in range(20):
+            self.assertEqual(publish(p, "jobs", b"%d" % i), 0)
+        p.disconnect()
+
+    def assert_refused_everywhere(self, cluster):
+        for node in cluster.nodes:
+            p = mqtt.Client(node.mqtt, "late", version=5, timeout=10)
+            wait_until(lambda: publish(p, "x", b"x", True) == QUOTA_EXCEEDED,
+                       5, "node %d refuses" % node.number)
+            p.disconnect()
+
+    def drain_and_recover(self, node, retained):
+        consumer = mqtt.Client(node.mqtt, "consumer", clean=False, timeout=10)
+        self.assertEqual([consumer.message().payload for _ in range(20)],
+                         [b"%d" % i for i in range(20)])
+        p = mqtt.Client(node.mqtt, "operator", version=5, timeout=30)
+        for i in range(retained):
+            self.assertLess(publish(p, "kept/%d" % i, b"", True), 0x80)
+        wait_until(lambda: publish(p, "jobs", b"again") == 0, 20,
+                   "publishing resumes")
+        self.assertEqual(consumer.message().payload, b"again")
+
+
+class DiskTest(Recovery):
+    def test_a_full_store_heals_and_is_compacted(self):
+        with Cluster(3, options=["storage_map_size 24000000"]) as c:
+            node = c.followers()[0]
+            self.queue_jobs(node)
+            retained = retain_until_refused(node, 240)
+            self.assertGreater(retained, 120)
+            self.assert_refused_everywhere(c)
+            self.assertGreater(metric(node, "messages.dropped.storage_full"), 0)
+            self.drain_and_recover(node, retained)
+
+            command = [AVOCETD, "--config", node.config, "--compact"]
+            refused = subprocess.run(command, capture_output=True, timeout=30)
+            self.assertEqual(refused.returncode, 1, "the node is running")
+            self.assertEqual(node.terminate(), 0)
+            state = os.path.join(node.dir, "data", "state", "data.mdb")
+            self.assertGreater(os.path.getsize(state), 12000000)
+            subprocess.run(command, check=True, capture_output=True, timeout=30)
+            self.assertLess(os.path.getsize(state), 1000000)
+            node.start()
+            node.wait_serving()
+            consumer = mqtt.Client(node.mqtt, "consumer", clean=False)
+            self.assertTrue(consumer.connack.present)
+
+
+class MemoryTest(Recovery):
+    @unittest.skipIf(is_sanitized(), "the sanitizer's memory counts as used")
+    def test_one_node_near_its_budget_protects_itself(self):
+        c = Cluster(3)
+        with open(c.nodes[2].config, "a") as f:
+            f.write("memory_limit 80000000\n")
+        with c:
+            self.queue_jobs(c.nodes[0])
+            retained = retain_until_refused(c.nodes[0], 900)
+            self.assertGreater(retained, 100)
+            self.assertGreater(
+                metric(c.nodes[0], "messages.dropped.memory_full"), 0)
+            self.drain_and_recover(c.nodes[2], retained)
+
+
+class AddressSpaceTest(unittest.TestCase):
+    @unittest.skipIf(is_sanitized(), "sanitizers reserve terabytes")
+    def test_the_default_map_size_fits_39_bits(self):
+        c = Cluster(1)
+        node = c.nodes[0]
+        command = node.command()
+        node.command = lambda: ["prlimit", "--as=%d" % 2**39] + command
+        with c:
+            p = mqtt.Client(node.mqtt, "p", version=5)
+            self.assertLess(publish(p, "kept", b"x", True), 0x80)
+
+
+class CatchUpTest(unittest.TestCase):
+    def test_an_absent_node_catches_up_from_the_log_on_disk(self):
+        with Cluster(3) as c:
+            leader, absent = c.leader(), c.followers()[0]
+            absent.kill()
+            p = mqtt.Client(leader.mqtt, "filler", version=5, timeout=30)
+            for i in range(500):
+                publish(p, "kept/%d" % i, b"%d:" % i + bytes(SIZE), True)
+            absent.start()
+            absent.wait_serving()
+            s = mqtt.Client(absent.mqtt, "reader", timeout=10)
+            s.subscribe("kept/7", 1)
+            self.assertEqual(s.message().payload, b"7:" + bytes(SIZE))
+            self.assertEqual(metric(absent, "cluster.snapshots.installed"), 0)
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
