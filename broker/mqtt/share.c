@@ -32,7 +32,11 @@ const char *share_strategy_name(unsigned strategy)
 
 struct share_policy share_policy_default(void)
 {
-    return (struct share_policy){.strategy = SHARE_ROUND_ROBIN};
+    return (struct share_policy){
+        .strategy = SHARE_ROUND_ROBIN,
+        .dead_letter_max_age_s = SHARE_DEAD_LETTER_AGE_S,
+        .dead_letter_max_bytes = SHARE_DEAD_LETTER_BYTES,
+    };
 }
 
 /* ---- values: false when it is none */

@@ -47,11 +47,16 @@ struct share_policy {
     uint32_t max_age_s;       /* a message waits no longer */
     uint64_t max_messages;    /* waiting ones */
     uint64_t max_bytes;       /* of waiting ones, message_size() */
+    uint32_t dead_letter_max_age_s; /* then a kept dead letter is deleted */
+    uint64_t dead_letter_max_bytes; /* beyond it the oldest ones are */
     struct bytes key;         /* name of a user property; views into the text */
     struct bytes dead_letter; /* a topic without spaces */
 };
 
-/* Round robin, reject, nothing limited. */
+#define SHARE_DEAD_LETTER_AGE_S (14u * 86400)
+#define SHARE_DEAD_LETTER_BYTES (UINT64_C(1) << 30)
+
+/* Round robin, reject, and no limits but those two. */
 struct share_policy share_policy_default(void);
 /* Changes what the text names, so that a group's own policy may follow a more
  * general one. 0; or ERR_INVALID and a sentence in `error` (256 bytes), with

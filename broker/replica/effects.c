@@ -413,8 +413,9 @@ static void on_counted(void *ctx, int counter, uint64_t n)
 
 static bool is_delivery(int counter)
 {
-    return counter > COUNTER_DELIVERY_DROPPED &&
-           counter <= COUNTER_DELIVERY_DROPPED_NODE_LOST;
+    return (counter > COUNTER_DELIVERY_DROPPED &&
+            counter <= COUNTER_DELIVERY_DROPPED_NODE_LOST) ||
+           counter == COUNTER_DELIVERY_DROPPED_BACKLOG_FULL;
 }
 
 static void on_dropped(void *ctx, int counter, uint64_t n)
@@ -423,8 +424,16 @@ static void on_dropped(void *ctx, int counter, uint64_t n)
     /* And the sum of them. */
     if (is_delivery(counter)) {
         on_counted(ctx, COUNTER_DELIVERY_DROPPED, n);
-    } else if (counter == COUNTER_DROPPED_QUOTA) {
+    } else if (counter == COUNTER_DROPPED_QUOTA ||
+               counter == COUNTER_DROPPED_STORAGE_FULL) {
         on_counted(ctx, COUNTER_MESSAGES_DROPPED, n);
+    }
+}
+
+static void on_discarded(void *ctx, int counter, struct bytes queue, uint64_t n)
+{
+    if (tells_all(ctx)) {
+        discard_note((enum counter)counter, queue, n);
     }
 }
 
@@ -458,6 +467,7 @@ const struct machine_events replica_machine_events = {
     .counted = on_counted,
     .session_ended = on_session_ended,
     .setting = on_setting,
+    .discarded = on_discarded,
 };
 
 /* ---- the live set */

@@ -130,6 +130,12 @@ struct replica {
     /* leader's duties */
     unsigned fires_in_flight, expires_in_flight, works_in_flight;
 
+    /* backlogs */
+    struct disk_reader *reader; /* NULL while no state environment is open */
+    unsigned refills_in_flight; /* reads and proposals of the current round */
+    unsigned listings;
+    uint64_t bounds_due_ms; /* cluster time of the next look at the bounds */
+
     /* routes */
     struct filter_index *routes;
     struct replica_change {
@@ -200,6 +206,8 @@ void replica_config_changed(const struct replica *r, struct bytes name,
                             struct bytes value);
 /* Before another machine, which will tell, takes this one's place. */
 void replica_config_reset(const struct replica *r);
+void replica_propose_setting(struct replica *r, const char *name,
+                             const char *value);
 /* Proposes what the leader has to, if this node is it. */
 void replica_lead(struct replica *r);
 /* Asks about a will that this OPEN brings up; true when `out` has the command

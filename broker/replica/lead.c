@@ -1,6 +1,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "broker/config/config.h"
+#include "broker/replica/backlog.h"
 #include "broker/replica/internal.h"
 
 /* ---- rights: access decides, apply is told */
@@ -135,9 +136,15 @@ static void propose_setting(struct replica *r, const struct replica_setting *s)
                     s->name, (int)have.len, (const char *)have.p, s->value);
         return;
     }
+    replica_propose_setting(r, s->name, s->value);
+}
+
+void replica_propose_setting(struct replica *r, const char *name,
+                             const char *value)
+{
     struct command c = {
         .type = COMMAND_SETTING,
-        .setting = {.name = name, .value = bytes_str(s->value)}};
+        .setting = {.name = bytes_str(name), .value = bytes_str(value)}};
     struct buf out = {0};
     command_encode(&out, &c);
     replica_submit(r, buf_bytes(&out), NULL, NULL);
@@ -184,7 +191,7 @@ static void fire(struct replica *r, uint64_t now, struct machine_judge *judge,
                  struct buf *out)
 {
     unsigned max = judge == NULL ? REPLICA_FIRES_IN_FLIGHT : 1;
-    if (r->fires_in_flight < max) {
+    if (r->fires_in_flight < max && !*cluster_paused(r->cluster)) {
         (void)machine_propose_fire(r->machine, now, REPLICA_FIRE_MAX, judge,
                                    out);
         duty(r, out, &r->fires_in_flight);
@@ -239,5 +246,6 @@ void replica_lead(struct replica *r)
     propose_settings(r);
     work(r, judge, &out);
     buf_close(&out);
+    replica_backlog_lead(r, now);
     arm_timer(r, now);
 }

@@ -5,7 +5,9 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/planted.h"
+#include "broker/replica/backlog.h"
 #include "broker/replica/internal.h"
+#include "broker/state/backlog.h"
 #include "storage/snapshot.h"
 
 #include <assert.h>
@@ -34,6 +36,13 @@ static int read_row(void *ctx, uint8_t table, uint64_t key, struct bytes *out)
               r->state_env.path);
     }
     return rc;
+}
+
+/* machine_options.is_wanted */
+static bool is_wanted(void *ctx, struct bytes topic)
+{
+    struct replica *r = ctx;
+    return replica_workers_for(r, topic) != 0;
 }
 
 /* At the end of a turn, and when there is something newer to read. */
@@ -98,7 +107,9 @@ static void node_down(void *ctx, const struct cluster_entry *e, uint64_t node,
 
 static void level(void *ctx, const struct cluster_entry *at, uint32_t n)
 {
+    struct replica *r = ctx;
     log_notice("cluster", "machine level is %u", n);
+    r->settings_proposed = false; /* some policies need this level */
 }
 
 static void incarnation_open(void *ctx, uint64_t incarnation)
@@ -160,6 +171,7 @@ static void install(void *ctx, const char *staging, struct bytes meta)
 {
     struct replica *r = ctx;
     r->installing = true;
+    replica_backlog_stop(r);
     forget_view(r);
     log_notice("cluster", "a snapshot arrived and is being loaded");
     checkpoint_load_staged(r->checkpoint, staging, &r->state_env,
@@ -253,6 +265,7 @@ static void checkpoint_loaded(void *ctx, struct machine *m, struct tables *t,
     machine_destroy(r->machine);
     r->machine = m;
     r->tables = t;
+    replica_backlog_start(r);
     machine_announce(m);
     r->installing = false;
     log_notice("cluster", "the snapshot is in use");
@@ -365,6 +378,8 @@ static void stop_step(struct replica *r)
 static void pressure_step(struct replica *r)
 {
     cluster_set_state_full(r->cluster, checkpoint_full(r->checkpoint));
+    cluster_set_behind(r->cluster,
+                       !r->installing && replica_backlog_is_behind(r));
     bool paused = *cluster_paused(r->cluster);
     if (r->paused && !paused) {
         replica_send_nodes(r);
@@ -386,8 +401,11 @@ static bool before_sleep(void *ctx)
     answer_applied(r);
     replica_effects_flush(r);
     if (!r->installing) {
-        more |= checkpoint_step(r->checkpoint, clock_boot_ms(), r->log_bytes,
-                                cluster_streaming(r->cluster));
+        bool hold = cluster_streaming(r->cluster) &&
+                    !replica_backlog_needs_checkpoint(r);
+        more |=
+            checkpoint_step(r->checkpoint, clock_boot_ms(), r->log_bytes, hold);
+        more |= lanes_step(machine_lanes(r->machine));
         more |= delayed_step(machine_delayed(r->machine), replica_now_ms(r),
                              DELAYED_NEAR_MS);
     }
@@ -518,11 +536,12 @@ int replica_open(struct replica **out, const struct replica_options *opt,
     r->bans = bans_create();
     r->users_gone = (struct dictionary)DICTIONARY_EMPTY;
     r->admission = opt->admission;
-    r->machine_options =
-        (struct machine_options){.self = r->self,
-                                 .events = &replica_machine_events,
-                                 .ctx = r,
-                                 .read = read_row};
+    r->machine_options = (struct machine_options){
+        .self = r->self,
+        .events = &replica_machine_events,
+        .ctx = r,
+        .read = read_row,
+        .is_wanted = opt->cluster.listen == NULL ? is_wanted : NULL};
     r->machine = machine_create(&r->machine_options);
     int rc = open_state(r, opt, &position, error);
     if (rc == 0) {
@@ -546,6 +565,7 @@ int replica_open(struct replica **out, const struct replica_options *opt,
     struct checkpoint_events ce = checkpoint_event_table;
     ce.ctx = r;
     r->checkpoint = checkpoint_start(base, r->machine, r->tables, &ce);
+    replica_backlog_start(r);
     *out = r;
     return 0;
 }
@@ -630,7 +650,9 @@ void replica_destroy(struct replica *r)
     }
     assert(r->thread == NULL);
     if (r->checkpoint != NULL) {
+        replica_backlog_stop(r);
         checkpoint_stop(r->checkpoint);
+        replica_backlog_stop(r); /* a snapshot may have been loaded meanwhile */
     }
     if (r->cluster != NULL) {
         event_free(r->timer);

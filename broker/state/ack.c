@@ -37,7 +37,7 @@ static bool ack_session(struct machine *m, const struct command_ack_range *r)
     uint64_t end = 0;
     clip(&s->durable->queue, r, &from, &end);
     for (uint64_t seq = from; seq < end; seq++) {
-        if (r->kind == COMMAND_ACK_DONE) {
+        if (r->kind == COMMAND_ACK_DONE || r->kind == COMMAND_ACK_REJECTED) {
             (void)queue_finish(m, s, seq);
         } else if (r->kind == COMMAND_ACK_REFUSED) {
             queue_refuse(m, s, seq);
@@ -61,7 +61,8 @@ static bool ack_group(struct machine *m, const struct command_ack_range *r)
     }
     if (r->kind == COMMAND_ACK_GROUP_REFUSED) {
         machine_group_refuse(m, r->first, r->count);
-    } else {
+    } else if (r->kind == COMMAND_ACK_GROUP ||
+               r->kind == COMMAND_ACK_GROUP_REJECTED) {
         machine_group_finish(m, r->first, true);
     }
     return true;
@@ -74,9 +75,8 @@ void machine_do_ack(struct machine *m, const struct command_ack *a,
     struct command_ack_range range;
     bool used = false;
     while (command_ack_next(&r, &range)) {
-        bool group = range.kind == COMMAND_ACK_GROUP ||
-                     range.kind == COMMAND_ACK_GROUP_REFUSED;
-        used |= group ? ack_group(m, &range) : ack_session(m, &range);
+        used |= command_ack_is_group(range.kind) ? ack_group(m, &range)
+                                                 : ack_session(m, &range);
     }
     result->ignored = !used;
 }

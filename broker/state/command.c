@@ -456,7 +456,7 @@ bool command_ack_next(struct reader *r, struct command_ack_range *out)
         return false;
     }
     uint8_t kind = reader_u8(r);
-    if (kind > COMMAND_ACK_GROUP_REFUSED) {
+    if (kind > COMMAND_ACK_LAST) {
         r->failed = true;
         return false;
     }
@@ -486,6 +486,9 @@ static void fire_put(struct buf *out, const struct command_fire *f)
     buf_add_uvarint(out, f->until_ms);
     buf_add_uvarint(out, f->max);
     duty_rights_put(out, &f->rights);
+    if (f->wanted.len > 0) {
+        buf_add_blob(out, f->wanted);
+    }
 }
 
 static void fire_take(struct reader *r, struct command_fire *f)
@@ -493,6 +496,10 @@ static void fire_take(struct reader *r, struct command_fire *f)
     f->until_ms = reader_uvarint(r);
     f->max = take_u32(r);
     duty_rights_take(r, &f->rights);
+    if (reader_left(r) > 0) {
+        f->wanted = reader_blob(r);
+        r->failed |= f->wanted.len == 0;
+    }
 }
 
 static void expire_put(struct buf *out, const struct command_expire *e)
@@ -521,6 +528,38 @@ static void settle_take(struct reader *r, struct command_settle *s)
     s->incarnation = reader_uvarint(r);
     s->max = take_u32(r);
     duty_rights_take(r, &s->rights);
+}
+
+static void refill_put(struct buf *out, const struct command_refill *f)
+{
+    buf_add_uvarint(out, f->epoch);
+    buf_add_blob(out, f->shelves);
+    buf_add_blob(out, f->runs);
+    buf_add_blob(out, f->wanted);
+}
+
+static void refill_take(struct reader *r, struct command_refill *f)
+{
+    f->epoch = reader_uvarint(r);
+    f->shelves = reader_blob(r);
+    f->runs = reader_blob(r);
+    f->wanted = reader_blob(r);
+}
+
+static void letters_put(struct buf *out, const struct command_letters *l)
+{
+    buf_add_blob(out, l->name);
+    buf_add_uvarint(out, l->replay);
+    buf_add_uvarint(out, l->all);
+    buf_add_blob(out, l->ids);
+}
+
+static void letters_take(struct reader *r, struct command_letters *l)
+{
+    l->name = reader_blob(r);
+    l->replay = take_max(r, 1) != 0;
+    l->all = take_max(r, 1) != 0;
+    l->ids = reader_blob(r);
 }
 
 static void body_put(struct buf *out, const struct command *c)
@@ -586,6 +625,15 @@ static void body_put(struct buf *out, const struct command *c)
     case COMMAND_PASS:
         buf_add_blob(out, c->pass.group);
         message_parts_encode(out, &c->pass.message);
+        return;
+    case COMMAND_REFILL:
+        refill_put(out, &c->refill);
+        return;
+    case COMMAND_SHELVE:
+        buf_add_blob(out, c->shelve.queues);
+        return;
+    case COMMAND_LETTERS:
+        letters_put(out, &c->letters);
         return;
     }
     assert(false && "not a command type");
@@ -654,6 +702,15 @@ static bool body_take(struct reader *r, struct command *c)
         c->pass.group = reader_blob(r);
         r->failed |= message_decode(&c->pass.message, r) != 0;
         return true;
+    case COMMAND_REFILL:
+        refill_take(r, &c->refill);
+        return true;
+    case COMMAND_SHELVE:
+        c->shelve.queues = reader_blob(r);
+        return true;
+    case COMMAND_LETTERS:
+        letters_take(r, &c->letters);
+        return true;
     }
     return false;
 }
@@ -668,6 +725,9 @@ static size_t body_guess(const struct command *c)
                                                               : NULL;
     if (m != NULL) {
         return m->topic.len + m->properties.len + m->payload.len + 16;
+    }
+    if (c->type == COMMAND_REFILL) {
+        return c->refill.shelves.len + c->refill.runs.len;
     }
     return c->type == COMMAND_OPEN ? 0x80 : 0;
 }
@@ -704,7 +764,7 @@ int command_next(struct reader *r, struct command *out)
         return ERR_CORRUPT;
     }
     if (version != COMMAND_VERSION || type < COMMAND_OPEN ||
-        type > COMMAND_PASS) {
+        type > COMMAND_LAST) {
         r->failed = true;
         return ERR_VERSION;
     }

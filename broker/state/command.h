@@ -33,7 +33,12 @@ enum command_type {
     COMMAND_MOVE,     /* a delayed message gets another due time */
     COMMAND_DRAIN,    /* administrator: a slice of a group's queue is dropped */
     COMMAND_PASS,     /* a message comes back to its group, which is durable */
+    /* From machine level 2 on. */
+    COMMAND_REFILL,  /* leader: records leave their lanes */
+    COMMAND_SHELVE,  /* leader: heads of idle queues move to their lanes */
+    COMMAND_LETTERS, /* administrator: replay or delete dead letters */
 };
+#define COMMAND_LAST COMMAND_LETTERS
 
 /* What the proposer was told when it asked whether messages whose publishers
  * are not there any more (delayed ones, wills) may go out. Apply never judges
@@ -163,7 +168,18 @@ enum command_ack_kind {
     /* The client had no right to it: what a group gave goes to another one. */
     COMMAND_ACK_REFUSED,       /* as COMMAND_ACK_DONE */
     COMMAND_ACK_GROUP_REFUSED, /* as COMMAND_ACK_GROUP */
+    /* From machine level 2 on; the replica translates them until then. */
+    COMMAND_ACK_REJECTED,       /* PUBACK or PUBREC >= 0x80; as ..._DONE */
+    COMMAND_ACK_GROUP_REJECTED, /* the same; as COMMAND_ACK_GROUP */
+    COMMAND_ACK_GROUP_UNSENT,   /* no byte of it was written to the client */
+    COMMAND_ACK_GROUP_CLAIM,    /* the member's node is about to send it */
 };
+#define COMMAND_ACK_LAST COMMAND_ACK_GROUP_CLAIM
+static inline bool command_ack_is_group(enum command_ack_kind kind)
+{
+    return kind == COMMAND_ACK_GROUP || kind == COMMAND_ACK_GROUP_REFUSED ||
+           kind >= COMMAND_ACK_GROUP_REJECTED;
+}
 /* A durable session's deliveries have numbers, `seq`, from which their packet
  * ids follow: 1 to this. */
 #define COMMAND_DELIVERY_IDS 65535u
@@ -187,6 +203,7 @@ struct command_fire {
     uint64_t until_ms; /* cluster time */
     uint32_t max;      /* messages */
     struct command_rights rights;
+    struct bytes wanted; /* see machine_note_wanted(); level 2 */
 };
 struct command_cancel {
     uint64_t id;
@@ -218,6 +235,25 @@ struct command_setting {
     struct bytes name;
     struct bytes value; /* empty: removed */
 };
+/* The lists are described in backlog_private.h. */
+struct command_refill {
+    uint64_t epoch; /* of the lanes when they were read; else it is void */
+    struct bytes shelves;
+    struct bytes runs;
+    struct bytes wanted; /* see machine_note_wanted() */
+};
+struct command_shelve {
+    struct bytes queues; /* list: a session id, or 0 and a group's name */
+};
+/* The result's id is the number of letters that were scheduled. Its reason is
+ * 0x10 if no group could take a replay, and 0x97 if too many requests are
+ * pending. It is ignored if the name has no letters. */
+struct command_letters {
+    struct bytes name; /* see letters.h */
+    bool replay;       /* else delete */
+    bool all;
+    struct bytes ids; /* unless `all`: u64 each, at most LANE_REQUESTS_MAX */
+};
 
 /* A decoded command; views point into the batch. */
 struct command {
@@ -241,6 +277,9 @@ struct command {
         struct command_move move;
         struct command_drain drain;
         struct command_pass pass;
+        struct command_refill refill;
+        struct command_shelve shelve;
+        struct command_letters letters;
     };
 };
 

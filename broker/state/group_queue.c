@@ -78,7 +78,7 @@ static void on_dropped(void *ctx, const struct group_entry *e,
         [GROUP_DROP_DRAINED] = COUNTER_DELIVERY_DROPPED_DRAINED,
         [GROUP_DROP_DENIED] = COUNTER_SHARED_NO_MEMBER,
     };
-    machine_dropped(ctx, counters[why], 1);
+    machine_group_dropped(ctx, e->group, counters[why], 1);
 }
 
 /* ---- dead letters */
@@ -273,6 +273,13 @@ void machine_do_drain(struct machine *m, const struct command_drain *c,
     if (g == NULL) {
         result->ignored = true;
         return;
+    }
+    if (g->lane != NULL) {
+        /* All of it goes: REFILL would otherwise feed the head meanwhile. */
+        g->counts.dropped[GROUP_DROP_DRAINED] += g->lane->count;
+        machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_DRAINED,
+                              g->lane->count);
+        lane_orphan(g->lane);
     }
     uint64_t waiting = group_waiting(g);
     size_t max = c->max < MACHINE_SLICE_MAX ? c->max : MACHINE_SLICE_MAX;

@@ -2,7 +2,8 @@
 
 #include "base/error.h"
 #include "base/mem.h"
-#include "broker/state/machine_internal.h"
+#include "broker/state/backlog_private.h"
+#include "broker/state/letters_private.h"
 
 #include <assert.h>
 
@@ -25,6 +26,8 @@ struct machine *machine_create(const struct machine_options *opt)
     settings_set_encoder(m);
     rows_add(m->rows, &m->row, ROW_MACHINE, 1);
     m->bodies = bodies_create(m->rows);
+    m->lanes = lanes_create(m->rows);
+    list_init(&m->idle_queues);
     m->retained = retained_create(m->rows, m->bodies);
     const struct delayed_options delayed = {.read = opt->read, .ctx = opt->ctx};
     m->delayed = delayed_create(m->rows, &delayed);
@@ -47,6 +50,7 @@ void machine_destroy(struct machine *m)
     subs_close(m);
     settings_close(m);
     groups_destroy(m->groups);
+    lanes_destroy(m->lanes);
     delayed_destroy(m->delayed);
     retained_destroy(m->retained);
     bodies_destroy(m->bodies);
@@ -58,6 +62,7 @@ void machine_destroy(struct machine *m)
     filter_matches_close(&m->matches);
     buf_close(&m->reasons);
     buf_close(&m->text);
+    buf_close(&m->note);
     mem_free(m->finished);
     mem_free(m->letters);
     mem_free(m->hits);
@@ -74,13 +79,16 @@ struct rows *machine_rows(struct machine *m)
 
 uint32_t machine_level(const struct machine *m)
 {
-    return m->level >= 2 ? 2 : 1;
+    return lanes_enabled_ms(m->lanes) != 0 ? 2 : 1;
 }
 
 static void enter(struct machine *m, const struct machine_at *at)
 {
     m->at = *at;
-    m->level = at->level > m->level ? at->level : m->level;
+    if (at->level >= 2 && machine_level(m) < 2) {
+        lanes_enable(m->lanes, at->stamp_ms);
+        groups_set_level(m->groups, 2);
+    }
 }
 
 /* ---- words of the other files */
@@ -120,6 +128,32 @@ void machine_dropped(struct machine *m, int counter, uint64_t n)
     if (n > 0) {
         m->opt.events->dropped(m->opt.ctx, counter, n);
     }
+}
+
+void machine_discarded(struct machine *m, struct bytes queue, int counter,
+                       uint64_t n)
+{
+    machine_dropped(m, counter, n);
+    if (n > 0 && m->opt.events->discarded != NULL) {
+        m->opt.events->discarded(m->opt.ctx, counter, queue, n);
+    }
+}
+
+void machine_session_dropped(struct machine *m, struct session *s, int counter,
+                             uint64_t n)
+{
+    session_touch(m, s);
+    s->durable->queue.dropped += n;
+    machine_discarded(m, session_text(s, SESSION_CLIENT_ID), counter, n);
+}
+
+void machine_group_dropped(struct machine *m, const struct group *g,
+                           int counter, uint64_t n)
+{
+    struct buf name = {0};
+    groups_full(&name, g);
+    machine_discarded(m, buf_bytes(&name), counter, n);
+    buf_close(&name);
 }
 
 void machine_counted(struct machine *m, int counter)
@@ -222,6 +256,15 @@ static void dispatch(struct machine *m, const struct command *c,
     case COMMAND_PASS:
         machine_do_pass(m, &c->pass, result);
         return;
+    case COMMAND_REFILL:
+        machine_do_refill(m, &c->refill, result);
+        return;
+    case COMMAND_SHELVE:
+        machine_do_shelve(m, &c->shelve, result);
+        return;
+    case COMMAND_LETTERS:
+        machine_do_letters(m, &c->letters, result);
+        return;
     }
 }
 
@@ -243,6 +286,8 @@ static void apply_one(struct machine *m, const struct command *c,
     }
     dispatch(m, c, result);
     machine_groups_finish(m);
+    lanes_end_command(m->lanes);
+    m->wanted = (struct bytes){0};
     result->reasons = (uint8_t *)(uintptr_t)offset;
 }
 
@@ -324,7 +369,8 @@ bool machine_needs_log(const struct machine *m, const struct command *c)
 
 uint64_t machine_next_fire(struct machine *m)
 {
-    return delayed_next(m->delayed);
+    /* Late is better than lost. */
+    return backlog_disk_is_full(m) ? MACHINE_NEVER : delayed_next(m->delayed);
 }
 
 uint64_t machine_next_expire(struct machine *m)

@@ -122,6 +122,18 @@ struct machine_events {
     void (*session_ended)(void *ctx, const struct machine_client *who);
     /* A setting changed (value empty: removed). May be NULL. */
     void (*setting)(void *ctx, struct bytes name, struct bytes value);
+    /* Follows dropped() if the messages belonged to a queue: a client id or a
+     * group's subscription. May be NULL. */
+    void (*discarded)(void *ctx, int counter, struct bytes queue, uint64_t n);
+    /* This node's member is assigned a group entry, which is delivered only
+     * after the node has proposed COMMAND_ACK_GROUP_CLAIM for it. So an entry
+     * without a claim was provably never sent. May be NULL at level 1. */
+    void (*group_offer)(void *ctx, const struct group_member *m,
+                        uint64_t entry);
+    /* A delivery to this node's member has timed out and is no longer its own.
+     * `id` is the sequence number if the member is durable, else the group
+     * entry. May be NULL. */
+    void (*group_revoke)(void *ctx, const struct group_member *m, uint64_t id);
 };
 
 struct machine_options {
@@ -130,6 +142,9 @@ struct machine_options {
     void *ctx;
     /* Reads a row back, see struct delayed_options. NULL: none is forgotten. */
     int (*read)(void *ctx, uint8_t table, uint64_t key, struct bytes *out);
+    /* Has this node a subscriber for the topic that the log does not know?
+     * Only a cluster of one has any. Never called by apply. May be NULL. */
+    bool (*is_wanted)(void *ctx, struct bytes topic);
 };
 
 struct machine *machine_create(const struct machine_options *opt);

@@ -35,6 +35,7 @@
 #include "broker/state/machine.h"
 #include "broker/state/queue.h"
 #include "broker/state/sessions.h"
+#include "broker/state/store/lanes.h"
 #include "broker/state/subs.h"
 
 #define MACHINE_NODES        64u
@@ -63,6 +64,8 @@ struct machine_limits {
     uint64_t retained_bytes_max;
     uint64_t shared_queue_max;
     uint64_t clients_max;
+    uint64_t queue_memory_max, queue_disk_max; /* these four: see backlog.h */
+    uint64_t backlog_bytes_max, queue_head_max;
 };
 
 /* What the command that is being applied says of rights. */
@@ -92,7 +95,6 @@ struct machine {
     struct machine_options opt;
     struct machine_at at; /* the entry that is being applied */
     bool volatile_apply;
-    uint32_t level; /* the highest that an entry had */
     struct machine_rights rights;
 
     struct rows *rows;
@@ -100,6 +102,7 @@ struct machine {
     struct retained *retained;
     struct delayed *delayed;
     struct groups *groups;
+    struct lanes *lanes;
     struct sessions sessions;
     struct subs subs;
     struct ordered settings; /* by name */
@@ -128,7 +131,17 @@ struct machine {
     size_t replay_budget;
     uint64_t entries; /* queue entries of all sessions */
 
+    /* The message that is being routed was acknowledged earlier, so there is
+     * no publisher to refuse. */
+    bool routing_accepted;
+    struct bytes wanted; /* of the command; see machine_note_wanted() */
+
+    /* Not replicated: where the leader looks for heads to shelve. */
+    struct list idle_queues; /* struct queue.idle */
+    uint64_t group_scan_ms;
+
     /* Scratch of one apply. */
+    struct buf note;
     struct buf reasons;
     struct buf text;
     struct filter_matches matches;
@@ -154,6 +167,13 @@ uint64_t machine_new_id(struct machine *m);
 bool machine_is_live(const struct machine *m, uint64_t node,
                      uint64_t incarnation);
 void machine_dropped(struct machine *m, int counter, uint64_t n);
+/* The same, with the name of the queue for the log and the alarm. */
+void machine_discarded(struct machine *m, struct bytes queue, int counter,
+                       uint64_t n);
+void machine_session_dropped(struct machine *m, struct session *s, int counter,
+                             uint64_t n);
+void machine_group_dropped(struct machine *m, const struct group *g,
+                           int counter, uint64_t n);
 void machine_counted(struct machine *m, int counter);
 /* Room for `max` sessions, until the next call. */
 struct session **machine_turn(struct machine *m, size_t max);
@@ -196,10 +216,18 @@ void machine_do_pass(struct machine *m, const struct command_pass *c,
                      struct machine_result *result);
 void machine_do_release(struct machine *m, const struct command_release *c,
                         struct machine_result *result);
-/* Routes one message that takes the log: sets a retained value, queues it for
- * durable sessions and groups, hands it to members of transient groups, and
- * emits publish(). Consumes no reference. Returns a reason code. */
-uint8_t machine_route(struct machine *m, struct message *msg, uint64_t id);
+/* Routes a message that was accepted earlier (delayed, a will, a dead letter):
+ * sets a retained value, queues it for sessions and groups, and emits
+ * publish(). Consumes no reference. Returns whether a receiver that all
+ * replicas know has it. */
+bool machine_route(struct machine *m, struct message *msg, uint64_t id);
+/* A cluster of one keeps the subscriptions of clean sessions out of the log.
+ * So a command that publishes stored messages lists the ids (uvarints) of those
+ * that such a subscription matches. The proposer appends to the list with the
+ * first function, and apply asks the second. */
+void machine_note_wanted(const struct machine *m, uint64_t id,
+                         struct bytes topic, struct buf *list);
+bool machine_is_wanted(struct machine *m, uint64_t id);
 /* A copy whose times start at this entry's stamp. */
 struct message *machine_restamp(const struct machine *m,
                                 const struct message *msg, uint32_t expiry_s);

@@ -1,5 +1,5 @@
 /* Rows back into a machine, and the hash over them. */
-#include "broker/state/machine_internal.h"
+#include "broker/state/backlog_private.h"
 
 #include "base/error.h"
 #include "base/hash.h"
@@ -72,6 +72,12 @@ static int load_group_entry(struct machine *m, uint64_t id, struct bytes value)
     return groups_load_entry(m->groups, id, value);
 }
 
+static int load_lane(struct machine *m, uint64_t id, struct bytes value)
+{
+    groups_set_level(m->groups, 2);
+    return lanes_load(m->lanes, id, value);
+}
+
 /* In an order in which everything is there before what refers to it. */
 static const struct loader {
     enum row_table table;
@@ -80,6 +86,7 @@ static const struct loader {
 } loaders[] = {
     {ROW_MACHINE, "machine", load_machine},
     {ROW_SETTING, "setting", settings_load},
+    {ROW_LANE, "backlog", load_lane},
     {ROW_BODY, "message", load_body},
     {ROW_SESSION, "session", session_load},
     {ROW_SUBSCRIPTION, "subscription", subscription_load},
@@ -191,7 +198,11 @@ static int link_filter(void *ctx, struct filter_node *node)
 static void link_queues(struct machine *m)
 {
     LIST_FOREACH_LINK (it, &m->sessions.all) {
-        session_review(m, container_of(it, struct session, all));
+        struct session *s = container_of(it, struct session, all);
+        session_review(m, s);
+        if (s->durable != NULL) {
+            backlog_note_idle(m, s);
+        }
     }
 }
 
@@ -213,11 +224,19 @@ int machine_load(struct machine *m, struct tables_view *v, char *error)
             return status;
         }
     }
+    int status = backlog_link(m);
+    status = status != 0 ? status : lanes_load_pinned(m->lanes, v);
+    if (status != 0) {
+        (void)snprintf(error, ERROR_SIZE,
+                       "state: a backlog cannot be loaded: %s",
+                       error_text(status));
+        return status;
+    }
     groups_sweep(m->groups);
     bodies_sweep(m->bodies);
     delayed_loaded(m->delayed);
     link_nodes(m);
-    int status = link_groups(m);
+    status = link_groups(m);
     if (status != 0) {
         (void)snprintf(error, ERROR_SIZE,
                        "state: a group's member or filter is not valid");
@@ -278,6 +297,7 @@ uint64_t machine_hash(struct machine *m)
     retained_rows(m->retained, hash_row, &h);
     delayed_rows(m->delayed, hash_row, &h);
     groups_rows(m->groups, hash_row, &h);
+    lanes_rows(m->lanes, hash_row, &h);
     buf_close(&h.text);
     return h.sum;
 }

@@ -28,7 +28,7 @@ static void session_fill(const struct machine *m, const struct session *s,
         out->conn = s->conn;
     }
     if (s->durable != NULL) {
-        out->queued = s->durable->queue.waiting;
+        out->queued = queue_waiting(&s->durable->queue);
         out->inflight = s->durable->queue.inflight;
         out->dropped = s->durable->queue.dropped;
         out->subscriptions = s->durable->subscription_count;

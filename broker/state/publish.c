@@ -1,7 +1,7 @@
 /* PUBLISH: how a message that takes the log finds its receivers. A publish to n
  * durable sessions makes n queue entries: fan-out is the one thing that may
  * take an apply beyond 1,000 rows. */
-#include "broker/state/machine_internal.h"
+#include "broker/state/backlog_private.h"
 
 #include "base/counter.h"
 #include "base/hash.h"
@@ -16,7 +16,8 @@ struct routing {
     struct message *msg;
     uint64_t id;
     struct body *body;
-    bool matched;
+    bool matched; /* a receiver that all replicas know has it */
+    bool missed;  /* a queue was at its bound */
     uint8_t reason;
 };
 
@@ -162,9 +163,11 @@ static size_t route_session(struct routing *r, size_t from, size_t end)
         .retain = as_published && r->msg->retain,
         .subscription_ids = m->subscription_ids,
         .subscription_id_count = ids,
+        .accepted = m->routing_accepted && session_online(m, s),
     };
-    r->matched = true;
-    (void)queue_append(m, s, &n);
+    bool queued = queue_append(m, s, &n) || machine_level(m) < 2;
+    r->matched |= queued;
+    r->missed |= !queued;
     return at;
 }
 
@@ -231,9 +234,11 @@ static void route_group(struct routing *r, struct group *g,
 {
     struct machine *m = r->m;
     if (g->durable && r->msg->qos > 0) {
-        r->matched = true;
-        if (groups_enqueue(m->groups, g, machine_new_id(m), body_of(r),
-                           origin) != 0) {
+        enum backlog_outcome outcome =
+            backlog_enqueue_group(m, g, body_of(r), origin);
+        r->matched |= outcome == BACKLOG_QUEUED;
+        r->missed |= outcome != BACKLOG_QUEUED;
+        if (outcome == BACKLOG_REJECTED) {
             r->reason = REASON_QUOTA_EXCEEDED;
         }
         return;
@@ -278,39 +283,96 @@ static bool anyone_interested(const struct machine *m)
 }
 
 /* m->matches are the message's, here and in meets_limit(). */
-static uint8_t route(struct machine *m, struct message *msg, uint64_t id)
+static void route(struct routing *r)
 {
-    struct routing r = {.m = m, .msg = msg, .id = id};
-    route_retained(&r);
-    r.matched = anyone_interested(m);
-    route_sessions(&r);
-    route_groups(&r);
-    r.matched |= m->opt.events->publish(m->opt.ctx, msg, m->at.index);
-    if (r.body != NULL) {
-        body_unref(m->bodies, r.body);
+    struct machine *m = r->m;
+    route_retained(r);
+    r->matched = anyone_interested(m);
+    route_sessions(r);
+    route_groups(r);
+    bool local = m->opt.events->publish(m->opt.ctx, r->msg, m->at.index);
+    if (r->body != NULL) {
+        body_unref(m->bodies, r->body);
     }
-    if (r.reason == REASON_SUCCESS && !r.matched) {
-        r.reason = REASON_NO_MATCHING_SUBSCRIBERS;
+    if (r->reason == REASON_SUCCESS && !r->matched && !local) {
+        r->reason = REASON_NO_MATCHING_SUBSCRIBERS;
     }
-    return r.reason;
 }
 
-uint8_t machine_route(struct machine *m, struct message *msg, uint64_t id)
+bool machine_route(struct machine *m, struct message *msg, uint64_t id)
 {
+    struct routing r = {.m = m, .msg = msg, .id = id};
     filter_index_match(m->subs.index, message_topic(msg), &m->matches);
-    return route(m, msg, id);
+    m->routing_accepted = machine_level(m) >= 2;
+    route(&r);
+    m->routing_accepted = false;
+    return r.matched;
+}
+
+void machine_note_wanted(const struct machine *m, uint64_t id,
+                         struct bytes topic, struct buf *list)
+{
+    if (m->opt.is_wanted != NULL && m->opt.is_wanted(m->opt.ctx, topic)) {
+        buf_add_uvarint(list, id);
+    }
+}
+
+/* The list is in the order of publishing, so the search goes on from the last
+ * id that was found. */
+bool machine_is_wanted(struct machine *m, uint64_t id)
+{
+    struct reader r = reader_of(m->wanted);
+    while (!r.failed && reader_left(&r) > 0) {
+        if (reader_uvarint(&r) == id && !r.failed) {
+            m->wanted = reader_bytes(&r, reader_left(&r));
+            return true;
+        }
+    }
+    return false;
 }
 
 /* ---- PUBLISH */
 
-/* Might route() tell the publisher of a limit? Counted if so. */
-static bool meets_limit(struct machine *m, const struct message *msg)
+/* Is the disk full, and would a queue that may use all of it need a lane? */
+static bool needs_full_disk(struct routing *r)
 {
-    bool met = msg->retain && msg->payload_len > 0 && retained_full(m, msg);
-    size_t n = groups_collect(m);
+    struct machine *m = r->m;
+    if (!backlog_disk_is_full(m)) {
+        return false;
+    }
+    bool needs = false;
+    for (size_t i = hits_collect(r); i-- > 0 && !needs;) {
+        needs = m->hits[i]->qos > 0 &&
+                backlog_blocks_session(m, m->hits[i]->session);
+    }
+    for (size_t i = groups_collect(m); i-- > 0 && !needs;) {
+        const struct group *g = groups_get(m->groups, m->group_ids[i]);
+        needs = g != NULL && backlog_blocks_group(m, g);
+    }
+    return needs;
+}
+
+/* Must the message be refused as a whole? Counted if so. From level 2 on, a
+ * full group or disk always demands that: a publisher that repeats the message
+ * must not double it for the other receivers. */
+static bool meets_limit(struct routing *r, bool whole)
+{
+    struct machine *m = r->m;
+    const struct message *msg = r->msg;
+    bool queued = machine_level(m) >= 2 && msg->qos > 0;
+    if (queued && needs_full_disk(r)) {
+        machine_dropped(m, COUNTER_DROPPED_STORAGE_FULL, 1);
+        return true;
+    }
+    bool met =
+        whole && msg->retain && msg->payload_len > 0 && retained_full(m, msg);
+    size_t n = whole || queued ? groups_collect(m) : 0;
     for (size_t i = 0; i < n && !met; i++) {
         struct group *g = groups_get(m->groups, m->group_ids[i]);
-        met = g != NULL && groups_reject(g, msg);
+        /* A consumer that is ready takes it even if it is too large to wait. */
+        bool ready =
+            !whole && g != NULL && g->ready.count > 0 && group_waiting(g) == 0;
+        met = g != NULL && !ready && groups_reject(g, msg);
     }
     if (met) {
         machine_dropped(m, COUNTER_DROPPED_QUOTA, 1);
@@ -333,12 +395,20 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
     struct message *msg = message_create(&parts);
     m->publisher = p->client_id;
     filter_index_match(m->subs.index, message_topic(msg), &m->matches);
-    result->routed = !whole || !meets_limit(m, msg);
-    uint8_t reason =
-        result->routed ? route(m, msg, result->id) : REASON_QUOTA_EXCEEDED;
+    struct routing r = {.m = m, .msg = msg, .id = result->id};
+    result->routed = !meets_limit(&r, whole);
+    if (result->routed) {
+        route(&r);
+    }
     m->publisher = (struct bytes){0};
     message_unref(msg);
-    return reason;
+    /* Only full queues matched. Whether that is all depends on the node, so it
+     * must not decide whether a packet id is stored. */
+    bool lost = r.missed && r.reason == REASON_NO_MATCHING_SUBSCRIBERS;
+    if (!result->routed || (lost && p->packet_id == 0)) {
+        return REASON_QUOTA_EXCEEDED;
+    }
+    return r.reason;
 }
 
 static struct session *publisher(const struct machine *m, uint64_t session,
@@ -400,7 +470,9 @@ void machine_do_pass(struct machine *m, const struct command_pass *c,
     }
     struct routing r = {.m = m, .msg = message_create(&c->message), .id = id};
     const struct group_origin origin = origin_of(&r);
+    m->routing_accepted = machine_level(m) >= 2;
     route_group(&r, g, &origin);
+    m->routing_accepted = false;
     result->reason = r.reason;
     if (r.body != NULL) {
         body_unref(m->bodies, r.body);

@@ -4,7 +4,7 @@
 #include "base/error.h"
 #include "base/mem.h"
 #include "base/planted.h"
-#include "broker/state/machine_internal.h"
+#include "broker/state/backlog_private.h"
 
 #include <assert.h>
 
@@ -14,6 +14,7 @@
 void queue_init(struct queue *q)
 {
     *q = (struct queue){.first = 1, .next = 1};
+    list_init(&q->idle);
 }
 
 static struct entry **slot_of(const struct queue *q, uint64_t seq)
@@ -52,6 +53,7 @@ void queue_close(struct machine *m, struct queue *q)
         mem_free(*slot_of(q, seq));
     }
     m->entries -= queue_count(q);
+    list_remove(&q->idle);
     mem_free(q->ring);
     *q = (struct queue){0};
 }
@@ -115,7 +117,7 @@ static void entry_remove(struct machine *m, struct entry *e)
     q->taken -= (e->flags & ENTRY_TAKEN) != 0;
     m->entries--;
     rows_remove(m->rows, &e->row);
-    body_unref(m->bodies, e->body);
+    body_unref_queued(m->bodies, e->body);
     mem_free(e);
 }
 
@@ -264,7 +266,7 @@ static bool window_open(const struct session *s)
 
 bool queue_takes_any(const struct session *s)
 {
-    return s->durable->queue.waiting == 0 &&
+    return queue_waiting(&s->durable->queue) == 0 &&
            (s->queue_bytes_max == 0 || window_open(s));
 }
 
@@ -293,8 +295,7 @@ static struct entry *next_waiting(struct queue *q)
 
 static void drop_expired(struct machine *m, struct entry *e)
 {
-    machine_dropped(m, COUNTER_DELIVERY_DROPPED_EXPIRED, 1);
-    e->session->durable->queue.dropped++;
+    machine_session_dropped(m, e->session, COUNTER_DELIVERY_DROPPED_EXPIRED, 1);
     entry_finish(m, e);
 }
 
@@ -321,6 +322,9 @@ void queue_hand_over(struct machine *m, struct session *s)
         q->inflight++;
         q->handed = e->seq;
         deliver(m, s, e, (e->flags & ENTRY_AGAIN) != 0);
+    }
+    if (q->lane != NULL) {
+        lane_wake(q->lane);
     }
     session_review(m, s);
 }
@@ -365,16 +369,17 @@ static bool is_full(const struct machine *m, const struct session *s,
                     const struct queue_new *n)
 {
     const struct queue *q = &s->durable->queue;
-    if (n->group_entry != 0) {
+    if (n->group_entry != 0 || n->accepted) {
         return false;
     }
-    if (q->waiting == 0 && window_open(s) && session_served(m, s)) {
+    if (queue_waiting(q) == 0 && window_open(s) && session_served(m, s)) {
         return false;
     }
-    size_t size = message_size(n->body->message);
-    return (s->queue_max != 0 && q->waiting >= s->queue_max) ||
-           (s->queue_bytes_max != 0 &&
-            q->waiting_bytes + size > s->queue_bytes_max);
+    uint64_t bytes = q->waiting_bytes + message_size(n->body->message) +
+                     (q->lane != NULL ? q->lane->bytes : 0);
+    return (backlog_count_limit_applies(m, s) &&
+            queue_waiting(q) >= s->queue_max) ||
+           (s->queue_bytes_max != 0 && bytes > s->queue_bytes_max);
 }
 
 /* Of what waits the oldest that have expired give way to what comes. */
@@ -396,14 +401,15 @@ static bool make_room(struct machine *m, struct session *s,
     return true;
 }
 
-static struct entry *entry_new(struct session *s, const struct queue_new *n)
+static struct entry *entry_new(struct machine *m, struct session *s,
+                               const struct queue_new *n)
 {
     size_t ids = n->subscription_id_count;
     ids = ids > UINT16_MAX ? UINT16_MAX : ids;
     size_t words = ids + (n->group_entry != 0 ? GROUP_WORDS : 0);
     struct entry *e = mem_alloc(sizeof *e + words * sizeof e->tail[0]);
     e->session = s;
-    e->body = body_ref(n->body);
+    e->body = body_ref_queued(m->bodies, n->body);
     e->qos = n->qos;
     e->flags = (uint8_t)((n->retain ? ENTRY_RETAIN : 0) |
                          (n->again ? ENTRY_AGAIN : 0));
@@ -435,24 +441,82 @@ static void entry_enter(struct machine *m, struct entry *e)
     m->entries++;
 }
 
-bool queue_append(struct machine *m, struct session *s,
-                  const struct queue_new *n)
+void queue_add(struct machine *m, struct session *s, const struct queue_new *n)
 {
     struct queue *q = &s->durable->queue;
     session_touch(m, s);
-    if (!make_room(m, s, n)) {
-        q->dropped++;
-        machine_dropped(m, COUNTER_DELIVERY_DROPPED_QUEUE_FULL, 1);
-        session_review(m, s);
-        return false;
-    }
-    struct entry *e = entry_new(s, n);
+    struct entry *e = entry_new(m, s, n);
     ring_grow(q);
     e->seq = q->next++;
     rows_add(m->rows, &e->row, ROW_ENTRY, machine_new_id(m));
     entry_enter(m, e);
-    queue_hand_over(m, s);
+}
+
+static bool refuse(struct machine *m, struct session *s, int counter)
+{
+    machine_session_dropped(m, s, counter, 1);
+    session_review(m, s);
+    return false;
+}
+
+bool queue_append(struct machine *m, struct session *s,
+                  const struct queue_new *n)
+{
+    if (is_full(m, s, n)) {
+        session_touch(m, s);
+        if (!make_room(m, s, n)) {
+            return refuse(m, s, COUNTER_DELIVERY_DROPPED_QUEUE_FULL);
+        }
+    }
+    switch (backlog_route_session(m, s, n)) {
+    case BACKLOG_DROP:
+        return refuse(m, s, COUNTER_DELIVERY_DROPPED_BACKLOG_FULL);
+    case BACKLOG_TO_LANE:
+        backlog_append_session(m, s, n);
+        session_review(m, s);
+        break;
+    case BACKLOG_TO_HEAD:
+        queue_add(m, s, n);
+        queue_hand_over(m, s);
+        backlog_note_idle(m, s);
+        break;
+    }
     return true;
+}
+
+/* ---- shelving */
+
+struct entry *queue_shelvable(const struct session *s)
+{
+    if (s->durable == NULL || s->node != 0 || s->ended ||
+        s->durable->queue.waiting == 0) {
+        return NULL;
+    }
+    const struct queue *q = &s->durable->queue;
+    uint64_t seq = q->next - 1;
+    while (*slot_of(q, seq) == NULL) {
+        seq--;
+    }
+    struct entry *e = *slot_of(q, seq);
+    bool seen = seq <= q->handed || seq <= q->sent ||
+                (e->flags & (ENTRY_GROUP | ENTRY_AGAIN)) != 0;
+    return seen ? NULL : e;
+}
+
+void queue_remove_shelvable(struct machine *m, struct session *s)
+{
+    struct queue *q = &s->durable->queue;
+    struct entry *e = queue_shelvable(s);
+    uint64_t seq = e->seq;
+    session_touch(m, s);
+    entry_remove(m, e);
+    q->next = seq;
+    if (q->first >= seq) {
+        q->first = seq;
+        mem_free(q->ring);
+        q->ring = NULL;
+        q->cap = 0;
+    }
 }
 
 /* ---- rows */
@@ -524,7 +588,7 @@ int entry_load(struct machine *m, uint64_t id, struct bytes value)
     int status =
         reader_done(&r) ? entry_place(&s->durable->queue, seq) : ERR_CORRUPT;
     if (status == 0) {
-        struct entry *e = entry_new(s, &n);
+        struct entry *e = entry_new(m, s, &n);
         e->flags |=
             flags & (ENTRY_RETAIN | ENTRY_RECEIVED | ENTRY_AGAIN | ENTRY_TAKEN);
         e->seq = seq;

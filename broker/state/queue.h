@@ -14,6 +14,7 @@
 
 #include "broker/state/groups/groups.h"
 #include "broker/state/store/bodies.h"
+#include "broker/state/store/lanes.h"
 #include "broker/state/store/rows.h"
 
 struct machine;
@@ -56,6 +57,8 @@ struct queue {
     uint64_t taken;    /* of those, ENTRY_TAKEN */
     uint64_t waiting, waiting_bytes;
     uint64_t dropped; /* in the session's life */
+    struct lane *lane; /* messages after the waiting ones; NULL: none */
+    struct list idle;  /* in machine.idle_queues, or in no list */
 };
 
 struct queue_new {
@@ -66,6 +69,8 @@ struct queue_new {
     size_t subscription_id_count;
     uint64_t group_entry; /* 0: not from a group */
     bool again;           /* ENTRY_AGAIN */
+    bool accepted;        /* it cannot be refused any more: no bound applies */
+    bool replayed;        /* a retained message for a new subscription */
 };
 
 void queue_init(struct queue *q);
@@ -76,6 +81,12 @@ void queue_close(struct machine *m, struct queue *q);
  * Entries of groups are bounded by the group and always find room. */
 bool queue_append(struct machine *m, struct session *s,
                   const struct queue_new *n);
+/* Appends to the head, whatever the bounds are, and hands nothing over. */
+void queue_add(struct machine *m, struct session *s, const struct queue_new *n);
+/* The newest entry of an offline session, if no client can have seen it and
+ * its number may be used again. Else NULL. */
+struct entry *queue_shelvable(const struct session *s);
+void queue_remove_shelvable(struct machine *m, struct session *s);
 /* Hands over to the online owner what its window has room for. */
 void queue_hand_over(struct machine *m, struct session *s);
 /* The owner is gone: what it was handed and had not sent waits again; see
@@ -98,6 +109,12 @@ bool queue_stalled(const struct machine *m, const struct session *s);
 /* The entry that stands for this group entry is taken out again, unless its
  * QoS 2 delivery has begun. */
 enum group_return queue_take_back(struct machine *m, uint64_t group_entry);
+/* In the head and in the lane. */
+static inline uint64_t queue_waiting(const struct queue *q)
+{
+    return q->waiting + (q->lane != NULL ? q->lane->count : 0);
+}
+/* In the head. */
 static inline uint64_t queue_count(const struct queue *q)
 {
     return q->inflight + q->waiting;

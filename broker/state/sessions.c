@@ -5,7 +5,7 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/planted.h"
-#include "broker/state/machine_internal.h"
+#include "broker/state/backlog_private.h"
 
 #include <assert.h>
 #include <string.h>
@@ -235,6 +235,9 @@ void session_detach(struct machine *m, struct session *s)
     s->incarnation = 0;
     s->conn = 0;
     s->disconnected_ms = m->at.stamp_ms;
+    if (s->durable != NULL) {
+        backlog_note_idle(m, s);
+    }
     LIST_FOREACH_LINK (it, &s->memberships) {
         struct group_member *gm =
             container_of(it, struct group_member, session_link);
@@ -356,8 +359,13 @@ bool session_sweep(struct machine *m, struct session *s, size_t max,
     struct durable *d = s->durable;
     size_t n = 0;
     if (d != NULL) {
+        uint64_t on_disk = queue_waiting(&d->queue) - d->queue.waiting;
+        if (d->queue.lane != NULL) {
+            lane_orphan(d->queue.lane);
+        }
         n = queue_drop(m, s, max);
-        machine_dropped(m, COUNTER_DELIVERY_DROPPED_SESSION, n);
+        machine_discarded(m, session_text(s, SESSION_CLIENT_ID),
+                          COUNTER_DELIVERY_DROPPED_SESSION, n + on_disk);
         while (n < max && !list_empty(&d->subscriptions)) {
             subscription_remove(m, container_of(d->subscriptions.next,
                                                 struct subscription, link));

@@ -80,6 +80,19 @@ static uint64_t decimal(struct bytes text)
     return value;
 }
 
+static uint64_t limit(const struct machine *m, const char *name)
+{
+    return decimal(machine_setting(m, bytes_str(name)));
+}
+
+/* The operator's value, or else the one that the leader has derived. */
+static uint64_t limit_or(const struct machine *m, const char *name,
+                         const char *automatic)
+{
+    uint64_t value = limit(m, name);
+    return value != 0 ? value : limit(m, automatic);
+}
+
 static void limits_review(struct machine *m)
 {
     m->limits = (struct machine_limits){
@@ -90,6 +103,11 @@ static void limits_review(struct machine *m)
         .shared_queue_max =
             decimal(machine_setting(m, bytes_str("shared_queue_max"))),
         .clients_max = decimal(machine_setting(m, bytes_str("clients_max"))),
+        .queue_memory_max =
+            limit_or(m, "queue_memory_max", "queue_memory_auto"),
+        .queue_disk_max = limit_or(m, "queue_disk_max", "queue_disk_auto"),
+        .backlog_bytes_max = limit(m, "backlog_bytes_max"),
+        .queue_head_max = limit(m, "queue_head_max"),
     };
 }
 

@@ -83,6 +83,7 @@ static void replay_item(void *ctx, const struct retained_item *item)
         .body = item->body,
         .qos = qos,
         .retain = true,
+        .replayed = true,
         .subscription_ids = &sub->subscription_id,
         .subscription_id_count = sub->subscription_id != 0,
     };

@@ -7,6 +7,7 @@
  * what u8, damage (damage.h)}. */
 #include "base/error.h"
 #include "base/hash.h"
+#include "broker/state/backlog.h"
 #include "broker/state/delayed.h"
 #include "broker/state/groups/groups.h"
 #include "broker/state/retained.h"
@@ -223,6 +224,36 @@ static void change(struct tables_view *disk, struct reader *in)
     buf_close(&value);
 }
 
+static bool accept_item(void *ctx, const struct lane_item *item)
+{
+    assert(item->receipt.length == item->value.len);
+    return true;
+}
+
+/* Damaged records are read or refused, too. */
+static void read_lanes(struct machine *m, struct tables_view *disk)
+{
+    struct lane_read *read = lane_read_begin(machine_lanes(m));
+    size_t cursor = 0;
+    const struct lane *lane = NULL;
+    while ((lane = lanes_next(machine_lanes(m), &cursor)) != NULL) {
+        lane_read_add(read,
+                      &(struct lane_range){.lane = (uint32_t)lane->row.key,
+                                           .from = lane->front,
+                                           .span = lane_span(lane) % 64,
+                                           .max_bytes = LANE_READ_BYTES});
+    }
+    lane_read_fetch(read, disk);
+    for (size_t i = 0; i < read->count; i++) {
+        uint32_t covered = 0;
+        int rc =
+            lane_read_walk(read, &read->ranges[i], accept_item, NULL, &covered);
+        assert((rc == 0 || rc == ERR_CORRUPT) &&
+               covered <= read->ranges[i].span);
+    }
+    lane_read_end(read);
+}
+
 static void whole(struct bytes input)
 {
     const struct tables_view *sound = sound_disk();
@@ -240,6 +271,9 @@ static void whole(struct bytes input)
         change(&disk, &in);
     }
     struct machine *m = scene_load(&disk);
+    if (m != NULL) {
+        read_lanes(m, &disk);
+    }
     scene_close(&disk); /* nothing may point into it */
     if (m != NULL) {
         scene_inspect(m);

@@ -1,6 +1,7 @@
 #include "tests/fuzz/scene.h"
 
 #include "base/error.h"
+#include "broker/state/backlog.h"
 #include "broker/state/machine_internal.h"
 #include "tests/fuzz/damage.h"
 #include "tests/support/silent_events.h"
@@ -17,8 +18,10 @@ static const char *const topics[] = {"t", "t/u", "q", "dead"};
 static const char *const filters[] = {"t/#", "$share/g/t", "$queue/q", "+",
                                       "$share/g/#"};
 static const char *const settings[] = {
-    SHARE_SETTING,  SHARE_SETTING "/g",   SHARE_SETTING "/g/t", "delayed_max",
-    "retained_max", "retained_bytes_max", "shared_queue_max",   "clients_max"};
+    SHARE_SETTING,      SHARE_SETTING "/g", SHARE_SETTING "/g/t",
+    "delayed_max",      "retained_max",     "retained_bytes_max",
+    "shared_queue_max", "clients_max",      "queue_head_max",
+    "queue_memory_max", "queue_disk_max",   "backlog_bytes_max"};
 static const char *const values[] = {
     "",
     "ack_timeout_s=2 dead_letter=dead max_deliveries=2",
@@ -108,12 +111,12 @@ static void note_oldest_entry(void *ctx, const struct row *row)
 
 static struct command_ack ack_of(struct machine *m, struct cue *c)
 {
-    struct command_ack_range r = {
-        .kind = (enum command_ack_kind)((c->how & 7u) % 5),
-        .session = c->session.id,
-        .first = c->which,
-        .count = 1u + (c->how >> 3)};
-    if (r.kind == COMMAND_ACK_GROUP || r.kind == COMMAND_ACK_GROUP_REFUSED) {
+    struct command_ack_range r = {.kind = (enum command_ack_kind)(
+                                      (c->how & 15u) % (COMMAND_ACK_LAST + 1)),
+                                  .session = c->session.id,
+                                  .first = c->which,
+                                  .count = 1u + (c->how >> 3)};
+    if (command_ack_is_group(r.kind)) {
         r.count = c->session.id;
         r.first = UINT64_MAX;
         groups_rows(machine_groups(m), note_oldest_entry, &r.first);
@@ -126,6 +129,32 @@ static uint64_t first_delayed(struct machine *m)
 {
     struct delayed_view v;
     return delayed_first(machine_delayed(m), UINT64_MAX, &v) ? v.id : 0;
+}
+
+/* What a leader would propose that has all records in memory. */
+static struct command_refill refill_of(struct machine *m, struct cue *c)
+{
+    struct lane_read *read = backlog_plan(m, m->at.stamp_ms);
+    struct command planned = {0};
+    if (read != NULL) {
+        (void)backlog_propose(m, read, m->at.stamp_ms, &c->list);
+        lane_read_end(read);
+    }
+    struct reader r = reader_of(buf_bytes(&c->list));
+    (void)command_next(&r, &planned);
+    return planned.refill;
+}
+
+static struct command_letters letters_of(struct machine *m, struct cue *c)
+{
+    struct bytes name =
+        bit(c, 2) ? bytes_str("$delayed") : PICK(filters, c->which);
+    const struct lane *lane = lanes_find(machine_lanes(m), name);
+    if (lane != NULL) {
+        buf_add_u64(&c->list, lane_key(lane, lane->front + (c->how >> 5)));
+    }
+    return (struct command_letters){name, bit(c, 0), bit(c, 1),
+                                    buf_bytes(&c->list)};
 }
 
 static void command_fill(struct machine *m, struct cue *c, struct command *out)
@@ -199,6 +228,17 @@ static void command_fill(struct machine *m, struct cue *c, struct command *out)
     case COMMAND_PASS:
         out->pass = (struct command_pass){filter, publish_of(c).message};
         break;
+    case COMMAND_REFILL:
+        out->refill = refill_of(m, c);
+        break;
+    case COMMAND_SHELVE:
+        buf_add_uvarint(&c->list, bit(c, 0) ? s->id : 0);
+        buf_add_blob(&c->list, filter);
+        out->shelve.queues = buf_bytes(&c->list);
+        break;
+    case COMMAND_LETTERS:
+        out->letters = letters_of(m, c);
+        break;
     }
 }
 
@@ -209,7 +249,7 @@ uint64_t scene_command(struct machine *m, struct scene_step step,
                     .which = step.who >> 2,
                     .how = step.how};
     (void)machine_session_get(m, c.client, &c.session);
-    bool known = step.type >= COMMAND_OPEN && step.type <= COMMAND_PASS;
+    bool known = step.type >= COMMAND_OPEN && step.type <= COMMAND_LAST;
     struct command command = {.type = known ? (enum command_type)step.type
                                             : COMMAND_PUBLISH};
     command_fill(m, &c, &command);
@@ -233,6 +273,32 @@ static struct machine *empty_machine(void)
     events.deliver = on_deliver;
     return machine_create(
         &(struct machine_options){.self = 1, .events = &events});
+}
+
+/* Session b and a declared group get lanes that share a large message. */
+static void add_backlogs(struct machine *m, struct machine_at *at)
+{
+    static const uint8_t large[LANE_SHARE_MIN];
+    const struct command commands[] = {
+        {.type = COMMAND_SETTING,
+         .setting = {bytes_str("queue_head_max"), bytes_str("1")}},
+        {.type = COMMAND_SETTING,
+         .setting = {bytes_str(SHARE_SETTING "/h/t/u"),
+                     bytes_str("declared=true")}},
+        {.type = COMMAND_PUBLISH,
+         .publish = {.expiry_s = 9,
+                     .message = {.topic = bytes_str("t/u"),
+                                 .payload = bytes_of(large, sizeof large),
+                                 .qos = 1}}}};
+    struct buf batch = {0};
+    for (size_t i = 0; i < COUNT(commands) + 2; i++) {
+        command_encode(&batch, &commands[i < 2 ? i : 2]);
+    }
+    at->index++;
+    at->level = 2;
+    int n = machine_apply(m, at, buf_bytes(&batch), NULL, 0);
+    assert(n > 0);
+    buf_close(&batch);
 }
 
 struct machine *scene_create(struct machine_at *at)
@@ -269,6 +335,7 @@ struct machine *scene_create(struct machine_at *at)
         assert(n == 1 && !result.ignored);
     }
     buf_close(&batch);
+    add_backlogs(m, at);
     return m;
 }
 
@@ -368,13 +435,34 @@ int tables_view_foreach(struct tables_view *v, uint8_t table,
                         int (*fn)(void *ctx, uint64_t key, struct bytes value),
                         void *ctx)
 {
-    int rc = table == ROW_ENTRY && has_long_queue(v->loading) ? ERR_CORRUPT : 0;
+    return table == ROW_ENTRY && has_long_queue(v->loading)
+               ? ERR_CORRUPT
+               : tables_view_scan(v, table, 0, fn, ctx);
+}
+
+int tables_view_scan(struct tables_view *v, uint8_t table, uint64_t from_key,
+                     int (*fn)(void *ctx, uint64_t key, struct bytes value),
+                     void *ctx)
+{
+    int rc = 0;
     for (size_t i = 0; i < v->n && rc == 0; i++) {
-        if (v->rows[i].table == table) {
+        if (v->rows[i].table == table && v->rows[i].key >= from_key) {
             rc = fn(ctx, v->rows[i].key, buf_bytes(&v->rows[i].value));
         }
     }
     return rc;
+}
+
+int tables_view_get(struct tables_view *v, uint8_t table, uint64_t key,
+                    struct bytes *out)
+{
+    for (size_t i = 0; i < v->n; i++) {
+        if (v->rows[i].table == table && v->rows[i].key == key) {
+            *out = buf_bytes(&v->rows[i].value);
+            return 0;
+        }
+    }
+    return ERR_NOTFOUND;
 }
 
 struct machine *scene_load(struct tables_view *disk)

@@ -38,13 +38,35 @@ static void set_policy(struct mq_node *n, uint64_t which)
     mq_submit(n, &c);
 }
 
+/* Two of three runs have heads so small that most messages go through lanes. */
+static void set_heads(struct mq_node *n, struct rand *random)
+{
+    static const char *const heads[] = {"", "1", "2", "8"};
+    static const char *const memory[] = {"", "1000", "20000"};
+    struct command c = {.type = COMMAND_SETTING};
+    if (rand_below(random, 3) == 0) {
+        return;
+    }
+    c.setting = (struct command_setting){
+        bytes_str("queue_head_max"), bytes_str(heads[rand_below(random, 4)])};
+    mq_submit(n, &c);
+    c.setting =
+        (struct command_setting){bytes_str("queue_memory_max"),
+                                 bytes_str(memory[rand_below(random, 3)])};
+    mq_submit(n, &c);
+}
+
 static void operate_group(struct mq_node *n, struct rand *random)
 {
     struct mq_group *g = &n->shared->group;
     if (!g->begun) {
         g->begun = true;
+        set_heads(n, random);
         g->policy = rand_below(random, POLICIES + 3);
         set_policy(n, g->policy < POLICIES ? g->policy * 3 : 0);
+    }
+    if (rand_below(random, 300) == 0) {
+        set_heads(n, random);
     }
     if (g->policy < POLICIES) {
         return;
@@ -108,6 +130,9 @@ void mq_group_setting(struct mq_shared *s, const struct command_setting *c)
 {
     struct share_policy p = share_policy_default();
     char error[256];
+    if (c->name.p[0] == 'q') {
+        return; /* a bound of backlogs */
+    }
     if (share_policy_apply(&p, c->value, error) != 0) {
         sim_fail("the operator's policy is not valid: %s", error);
         return;
@@ -197,7 +222,7 @@ bool mq_group_rests(const struct mq_node *n)
     size_t cursor = 0;
     const struct group *g = NULL;
     while ((g = groups_next(gs, &cursor)) != NULL) {
-        if (g->entry_count > 0) {
+        if (g->entry_count > 0 || g->lane != NULL) {
             return false;
         }
     }

@@ -545,6 +545,9 @@ static void do_command(struct mq_step *st, const struct command *c,
     case COMMAND_KICK:
     case COMMAND_DRAIN:
     case COMMAND_PASS:
+    case COMMAND_REFILL:
+    case COMMAND_SHELVE:
+    case COMMAND_LETTERS:
         break;
     }
     routed_wills(st);

@@ -3,6 +3,7 @@
  * Takes the place of storage/ and of broker/state/checkpoint.c. */
 #include "tests/sim/sim_world.h"
 
+#include "base/error.h"
 #include "base/mem.h"
 #include "broker/state/checkpoint.h"
 #include "storage/snapshot.h"
@@ -11,7 +12,8 @@
 
 struct tables {
     struct buf rows;
-    struct u64map delayed; /* where each delayed message is, plus 1 */
+    /* By table: where each row is, plus 1; of those that are read by key. */
+    struct u64map places[ROW_TABLES];
 };
 
 struct tables_view {
@@ -90,17 +92,24 @@ static void merge(struct bytes old, const struct table_write *writes, size_t n,
 
 /* ---- tables */
 
+static void forget_places(struct tables *t)
+{
+    for (size_t i = 0; i < ROW_TABLES; i++) {
+        u64map_close(&t->places[i]);
+    }
+}
+
 static void set_rows(struct tables *t, struct bytes rows)
 {
     buf_clear(&t->rows);
     buf_add(&t->rows, rows.p, rows.len);
-    u64map_close(&t->delayed);
+    forget_places(t);
     struct reader r = reader_of(buf_bytes(&t->rows));
     struct stored_row row;
     for (uintptr_t at = 1; row_next(&r, &row);
          at = 1 + (uintptr_t)(r.p - t->rows.data)) {
-        if (row.table == ROW_DELAYED) {
-            (void)u64map_put(&t->delayed, row.key, (void *)at);
+        if (row.table == ROW_DELAYED || row.table >= ROW_RECORD) {
+            (void)u64map_put(&t->places[row.table], row.key, (void *)at);
         }
     }
 }
@@ -122,7 +131,7 @@ int tables_open(struct tables **out, const struct env_options *opt, char *error)
 void tables_close(struct tables *t)
 {
     buf_close(&t->rows);
-    u64map_close(&t->delayed);
+    forget_places(t);
     mem_free(t);
 }
 
@@ -148,8 +157,11 @@ int tables_view_get(struct tables_view *v, uint8_t table, uint64_t key,
                     struct bytes *out)
 {
     const struct tables *t = v->tables;
-    uintptr_t at = (uintptr_t)u64map_get(&t->delayed, key);
-    assert(table == ROW_DELAYED && at != 0);
+    uintptr_t at = (uintptr_t)u64map_get(&t->places[table], key);
+    assert(table == ROW_DELAYED ? at != 0 : table >= ROW_RECORD);
+    if (at == 0) {
+        return ERR_NOTFOUND;
+    }
     struct reader r = reader_of(buf_bytes(&t->rows));
     r.p += at - 1;
     struct stored_row row;
@@ -163,11 +175,18 @@ int tables_view_foreach(struct tables_view *v, uint8_t table,
                         int (*fn)(void *ctx, uint64_t key, struct bytes value),
                         void *ctx)
 {
+    return tables_view_scan(v, table, 0, fn, ctx);
+}
+
+int tables_view_scan(struct tables_view *v, uint8_t table, uint64_t from_key,
+                     int (*fn)(void *ctx, uint64_t key, struct bytes value),
+                     void *ctx)
+{
     struct reader r = reader_of(buf_bytes(&v->tables->rows));
     struct stored_row row;
     int rc = 0;
     while (rc == 0 && row_next(&r, &row)) {
-        if (row.table == table) {
+        if (row.table == table && row.key >= from_key) {
             rc = fn(ctx, row.key, row.value);
         }
     }

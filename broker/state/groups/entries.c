@@ -58,7 +58,7 @@ struct group_entry *groups_entry_new(struct groups *gs, struct group *g,
 {
     struct group_entry *e = mem_zalloc(1, sizeof *e);
     e->group = g;
-    e->body = body_ref(body);
+    e->body = body_ref_queued(gs->bodies, body);
     e->qos = body->message->qos & 3u;
     list_init(&e->link);
     g->entry_count++;
@@ -75,7 +75,7 @@ void groups_entry_free(struct groups *gs, struct group_entry *e)
     e->group->entry_count--;
     (void)u64map_remove(&gs->entries, e->row.key);
     rows_remove(gs->rows, &e->row);
-    body_unref(gs->bodies, e->body);
+    body_unref_queued(gs->bodies, e->body);
     mem_free(e->seen);
     mem_free(e->refused);
     mem_free(e);
@@ -356,6 +356,9 @@ void groups_serve(struct groups *gs, struct group *g)
         }
     }
     g->busy = false;
+    if (g->lane != NULL) {
+        lane_wake(g->lane);
+    }
 }
 
 /* ---- its limits */
@@ -368,14 +371,14 @@ static bool exceeds(const struct share_policy *p, size_t count, uint64_t bytes)
 
 static bool is_over(const struct group *g)
 {
-    return exceeds(&g->policy, g->waiting.count, g->waiting_bytes);
+    return exceeds(&g->policy, group_waiting(g), group_waiting_bytes(g));
 }
 
 bool groups_reject(struct group *g, const struct message *msg)
 {
     bool rejects = g->durable && g->policy.overflow == SHARE_REJECT &&
-                   exceeds(&g->policy, g->waiting.count + 1,
-                           g->waiting_bytes + message_size(msg));
+                   exceeds(&g->policy, group_waiting(g) + 1,
+                           group_waiting_bytes(g) + message_size(msg));
     g->counts.dropped[GROUP_DROP_FULL] += rejects;
     return rejects;
 }
@@ -392,6 +395,24 @@ static struct group_entry *oldest(const struct group *g)
     return ordered_at(&g->waiting, ordered_first());
 }
 
+/* The rest follows when REFILL has brought more of the lane. */
+static void drop_oldest(struct groups *gs, struct group *g)
+{
+    for (; is_over(g) && g->waiting.count > 0 && gs->budget > 0; gs->budget--) {
+        drop_waiting(gs, oldest(g), GROUP_DROP_FULL);
+    }
+}
+
+bool groups_drops_newest(const struct group *g, const struct message *msg)
+{
+    const struct share_policy *p = &g->policy;
+    if (p->overflow == SHARE_DROP_OLDEST) {
+        return exceeds(p, 0, message_size(msg));
+    }
+    return exceeds(p, group_waiting(g) + 1,
+                   group_waiting_bytes(g) + message_size(msg));
+}
+
 /* The entry may be with a member by now, or finished. */
 static int keep_limits(struct groups *gs, struct group *g, uint64_t entry_id)
 {
@@ -401,9 +422,7 @@ static int keep_limits(struct groups *gs, struct group *g, uint64_t entry_id)
     bool fits = !waits || p->max_bytes == 0 ||
                 message_size(e->body->message) <= p->max_bytes;
     if (p->overflow == SHARE_DROP_OLDEST && fits) {
-        for (; is_over(g) && gs->budget > 0; gs->budget--) {
-            drop_waiting(gs, oldest(g), GROUP_DROP_FULL);
-        }
+        drop_oldest(gs, g);
         return 0;
     }
     if (waits) {
@@ -412,15 +431,38 @@ static int keep_limits(struct groups *gs, struct group *g, uint64_t entry_id)
     return waits && p->overflow == SHARE_REJECT ? ERR_FULL : 0;
 }
 
-int groups_enqueue(struct groups *gs, struct group *g, uint64_t entry_id,
-                   struct body *body, const struct group_origin *origin)
+void groups_add(struct groups *gs, struct group *g, uint64_t entry_id,
+                struct body *body, const struct group_origin *origin)
 {
-    assert(g->durable && body->message->qos > 0);
+    assert(body->message->qos > 0);
     struct group_entry *e = groups_entry_new(gs, g, entry_id, body);
     e->publisher = origin->publisher;
     e->node = (uint8_t)(origin->node % GROUP_NODES);
     rows_add(gs->rows, &e->row, ROW_GROUP_ENTRY, entry_id);
     groups_entry_wait(gs, e);
+}
+
+void groups_settle(struct groups *gs, struct group *g)
+{
+    groups_serve(gs, g);
+    if (g->policy.overflow == SHARE_DROP_OLDEST) {
+        /* One REFILL brings more than a command may usually drop. */
+        gs->budget += g->lane != NULL ? g->waiting.count : 0;
+        drop_oldest(gs, g);
+    }
+    groups_group_review(gs, g);
+}
+
+void groups_remove(struct groups *gs, struct group_entry *e)
+{
+    groups_entry_unwait(gs, e);
+    groups_entry_free(gs, e);
+}
+
+int groups_enqueue(struct groups *gs, struct group *g, uint64_t entry_id,
+                   struct body *body, const struct group_origin *origin)
+{
+    groups_add(gs, g, entry_id, body, origin);
     groups_serve(gs, g);
     return is_over(g) ? keep_limits(gs, g, entry_id) : 0;
 }

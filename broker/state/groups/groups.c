@@ -29,6 +29,7 @@ static void group_free(struct group *g)
     ordered_close(&g->ready);
     ordered_close(&g->waiting);
     ordered_close(&g->expiring);
+    ordered_close(&g->deferred);
     mem_free(g->rotors);
     mem_free((void *)(uintptr_t)g->policy.key.p); /* both texts */
     mem_free((void *)(uintptr_t)g->name.p);       /* both texts */
@@ -66,6 +67,11 @@ void groups_destroy(struct groups *gs)
     wheel_destroy(gs->members_due);
     wheel_destroy(gs->groups_due);
     mem_free(gs);
+}
+
+void groups_set_level(struct groups *gs, uint32_t level)
+{
+    gs->level = level;
 }
 
 void groups_begin(struct groups *gs, uint64_t index, uint64_t now_ms)
@@ -204,7 +210,7 @@ struct group *groups_group_new(struct groups *gs, uint64_t id,
 void groups_group_review(struct groups *gs, struct group *g)
 {
     if (g->busy || g->member_count > 0 || g->entry_count > 0 ||
-        g->policy.declared) {
+        g->lane != NULL || g->policy.declared) {
         return;
     }
     gs->events.changed(gs->events.ctx, g, NULL, false);
@@ -331,6 +337,9 @@ void groups_member_review(struct group_member *m)
 /* It serves now, or does not any more. */
 static void member_serves(struct group_member *m)
 {
+    m->group->online -= m->online;
+    m->online = m->node != 0;
+    m->group->online += m->online;
     groups_member_review(m);
     if (m->group->keys != NULL) {
         groups_keys_member(m->group, m);
@@ -506,6 +515,7 @@ void groups_leave(struct groups *gs, struct group_member *m)
     hashmap_remove(&gs->by_session, &m->node_of);
     (void)u64map_remove(&gs->members, m->row.key);
     g->member_count--;
+    g->online -= m->online;
     gs->held--;
     groups_serve(gs, g);
     gs->events.changed(gs->events.ctx, g, m, false);

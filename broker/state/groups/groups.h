@@ -18,6 +18,7 @@
 #include "base/wheel.h"
 #include "broker/mqtt/share.h"
 #include "broker/state/store/bodies.h"
+#include "broker/state/store/lanes.h"
 #include "broker/state/store/ordered.h"
 
 #define GROUP_MEMBER_WINDOW 100u /* unacknowledged messages per member */
@@ -40,6 +41,17 @@ enum group_drop {
 };
 /* "queue_full" ...; NULL for a number that is none. */
 const char *group_drop_name(unsigned drop);
+
+/* Why a message has become a dead letter. Stored by number. */
+enum letter_reason {
+    LETTER_MAX_DELIVERIES,
+    LETTER_REJECTED,      /* by a negative PUBACK or PUBREC */
+    LETTER_UNCONFIRMED,   /* its QoS 2 delivery began and did not complete */
+    LETTER_DENIED,        /* no member may receive it */
+    LETTER_NO_CONSUMER,   /* the group ended while it waited */
+    LETTER_NO_SUBSCRIBER, /* a delayed message matched no subscription */
+    LETTER_REASONS
+};
 
 /* Of this node's life: in no row, so that replicas may differ. */
 struct group_counts {
@@ -77,6 +89,7 @@ struct group_member {
     bool held;     /* it let a message time out: it gets no other until it
                       acknowledges something or comes back */
     bool has_room; /* online, not held, and assigned is below its window */
+    bool online;   /* it is counted in group.online */
     bool timed;    /* the timer runs */
     bool runnable; /* see groups_keys.c */
 };
@@ -119,11 +132,14 @@ struct group {
                                    local strategy; NULL: none yet */
     struct list members;        /* by id */
     size_t member_count;
+    size_t online;           /* of those */
+    struct lane *lane;       /* messages after the waiting ones; NULL: none */
+    struct ordered deferred; /* entries that wait for a retry, by time and id */
     struct ordered ready;    /* members with room, by id */
     struct ordered waiting;  /* entries by id */
     struct ordered expiring; /* those of them that expire, by time and id */
     struct group_keys *keys; /* NULL: not ordered */
-    uint64_t waiting_bytes;
+    uint64_t waiting_bytes;  /* of `waiting` and `deferred` */
     uint64_t entry_count;    /* waiting and assigned */
     struct wheel_item timer; /* not after the next message's end */
     uint32_t filter_place; /* among its filter's groups, from 1; 0: in none. For
@@ -132,9 +148,27 @@ struct group {
     bool busy; /* a call is at work: nested ones leave the rest */
     struct group_counts counts;
 };
+/* Messages in memory that no member has. */
+static inline uint64_t group_head_count(const struct group *g)
+{
+    return g->waiting.count + g->deferred.count;
+}
+/* The same with those on disk, and their message_size(). */
 static inline uint64_t group_waiting(const struct group *g)
 {
-    return g->waiting.count;
+    return group_head_count(g) + (g->lane != NULL ? g->lane->count : 0);
+}
+static inline uint64_t group_waiting_bytes(const struct group *g)
+{
+    return g->waiting_bytes + (g->lane != NULL ? g->lane->bytes : 0);
+}
+static inline uint64_t group_inflight(const struct group *g)
+{
+    return g->entry_count - group_head_count(g);
+}
+static inline bool groups_is_served(const struct group *g)
+{
+    return g->online > 0;
 }
 /* When the oldest waiting message was published (cluster time); 0: none. */
 uint64_t group_oldest_ms(const struct group *g);
@@ -202,6 +236,8 @@ struct group *groups_next(const struct groups *gs, size_t *cursor);
 struct group_member *groups_member(const struct groups *gs, uint64_t id);
 struct group_entry *groups_entry(const struct groups *gs, uint64_t id);
 
+/* The machine level decides some of the behaviour; it is 1 at first. */
+void groups_set_level(struct groups *gs, uint32_t level);
 /* A command begins: the log's index and stamp. It drops no more than 1,000
  * messages on the way. */
 void groups_begin(struct groups *gs, uint64_t index, uint64_t now_ms);
@@ -255,6 +291,16 @@ bool groups_reject(struct group *g, const struct message *msg);
  * ERR_FULL when the policy's limits reject it. */
 int groups_enqueue(struct groups *gs, struct group *g, uint64_t entry_id,
                    struct body *body, const struct group_origin *origin);
+/* Would its limits drop or reject the message, rather than an older one? */
+bool groups_drops_newest(const struct group *g, const struct message *msg);
+/* Appends to the head, whatever the limits are, and assigns nothing. */
+void groups_add(struct groups *gs, struct group *g, uint64_t entry_id,
+                struct body *body, const struct group_origin *origin);
+/* After that, or a change of the lane: assigns, and applies drop_oldest. Frees
+ * the group if nothing is left. */
+void groups_settle(struct groups *gs, struct group *g);
+/* Removes a waiting entry whose message has moved to the lane. */
+void groups_remove(struct groups *gs, struct group_entry *e);
 /* The member acknowledged (or the message was dropped): frees the entry and
  * assigns the next; frees the group if nothing is left. ERR_NOTFOUND when
  * unknown (in this group). */

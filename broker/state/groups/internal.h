@@ -33,6 +33,7 @@ struct groups {
     struct wheel *members_due;
     struct wheel *groups_due;
     uint64_t index, now_ms; /* of the command */
+    uint32_t level;         /* of the machine */
     size_t budget;          /* drops that are left to it */
     size_t held;            /* members that are */
     uint64_t revocation;    /* numbers them: struct group_key */

@@ -5,10 +5,15 @@
 
 #include <assert.h>
 
+/* Memory of an entry, and of a body without its message, indexes included. */
+#define ENTRY_BYTES 128u
+#define BODY_BYTES  96u
+
 struct bodies {
     struct rows *rows;
     struct u64map map; /* by id */
     uint64_t bytes;
+    uint64_t queued_bytes;
 };
 
 static void encode_body(void *ctx, const struct row *row, struct buf *out)
@@ -50,6 +55,7 @@ static struct body *body_new(struct bodies *b, uint64_t id, struct message *m)
 {
     struct body *body = mem_alloc(sizeof *body);
     body->refs = 0;
+    body->queued = 0;
     body->message = m;
     void *before = u64map_put(&b->map, id, body);
     assert(before == NULL);
@@ -89,6 +95,32 @@ void body_unref(struct bodies *b, struct body *body)
     if (body->refs == 0) {
         body_drop(b, body);
     }
+}
+
+static uint64_t queued_cost(const struct body *body)
+{
+    return ENTRY_BYTES +
+           (body->queued == 0 ? BODY_BYTES + message_size(body->message) : 0);
+}
+
+struct body *body_ref_queued(struct bodies *b, struct body *body)
+{
+    b->queued_bytes += queued_cost(body);
+    body->queued++;
+    return body_ref(body);
+}
+
+void body_unref_queued(struct bodies *b, struct body *body)
+{
+    assert(body->queued > 0);
+    body->queued--;
+    b->queued_bytes -= queued_cost(body);
+    body_unref(b, body);
+}
+
+uint64_t bodies_queued_bytes(const struct bodies *b)
+{
+    return b->queued_bytes;
 }
 
 struct body *bodies_get(const struct bodies *b, uint64_t id)

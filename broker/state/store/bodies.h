@@ -11,6 +11,7 @@
 struct body {
     struct row row; /* key: the message's id */
     uint32_t refs;
+    uint32_t queued; /* of those, by entries of sessions and groups */
     struct message *message;
 };
 
@@ -25,6 +26,12 @@ void bodies_destroy(struct bodies *b);
 struct body *body_add(struct bodies *b, uint64_t id, struct message *m);
 struct body *body_ref(struct body *body);
 void body_unref(struct bodies *b, struct body *body);
+/* The same pair for an entry of a session's or a group's queue. */
+struct body *body_ref_queued(struct bodies *b, struct body *body);
+void body_unref_queued(struct bodies *b, struct body *body);
+/* Memory that such entries and their messages take, in bytes. It is equal on
+ * all replicas. */
+uint64_t bodies_queued_bytes(const struct bodies *b);
 /* NULL when there is none. */
 struct body *bodies_get(const struct bodies *b, uint64_t id);
 

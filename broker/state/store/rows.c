@@ -245,11 +245,17 @@ void rows_remove(struct rows *rs, struct row *r)
         return;
     }
     r->stored = false;
+    rows_delete(rs, (enum row_table)r->table, r->key);
+}
+
+void rows_delete(struct rows *rs, enum row_table table, uint64_t key)
+{
     struct tombstones *t = &rs->gone;
     if (t->len == t->cap) {
         t->items = mem_grow(t->items, &t->cap, t->len + 1, sizeof *t->items);
     }
-    t->items[t->len++] = (struct tombstone){.key = r->key, .table = r->table};
+    t->items[t->len++] =
+        (struct tombstone){.key = key, .table = (uint8_t)table};
 }
 
 uint64_t rows_dirty_bytes(const struct rows *rs)

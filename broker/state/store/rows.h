@@ -31,6 +31,10 @@ enum row_table {
     ROW_GROUP_ENTRY,
     ROW_INTEREST, /* (node, filter) */
     ROW_SETTING,
+    ROW_LANE, /* these four from machine level 2 on: see lanes.h */
+    ROW_RECORD,
+    ROW_SHELF,
+    ROW_SHELF_REFS,
     ROW_TABLES
 };
 
@@ -79,6 +83,8 @@ void rows_adopt(struct rows *rs, struct row *r, enum row_table table,
 void rows_touch(struct rows *rs, struct row *r);
 /* Before the object is freed. */
 void rows_remove(struct rows *rs, struct row *r);
+/* Deletes a stored row that has no object in memory. */
+void rows_delete(struct rows *rs, enum row_table table, uint64_t key);
 /* A better estimate of the value's size than the table's usual one; encoding
  * corrects it anyway. */
 void rows_resize(struct rows *rs, struct row *r, size_t bytes);

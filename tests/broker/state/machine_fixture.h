@@ -10,6 +10,7 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "broker/mqtt/reason.h"
+#include "broker/state/backlog.h"
 #include "broker/state/machine.h"
 #include "storage/table.h"
 
@@ -389,6 +390,8 @@ static inline void fixture_forget_frozen(struct fixture *f, uint64_t frozen)
     cr_assert_eq(machine_hash(loaded), frozen);
     machine_destroy(loaded);
     while (delayed_step(machine_delayed(f->m[1]), f->at.stamp_ms, 1)) {
+    }
+    while (lanes_step(machine_lanes(f->m[1]))) {
     }
 }
 

@@ -1,12 +1,13 @@
 /* Random command streams: replicas stay equal, loaded ones too, and what is
  * handed over obeys the rules of a session. */
-#include "tests/broker/state/machine_fixture.h"
+#include "tests/broker/state/backlog_fixture.h"
 
 #include "base/rand.h"
 
 #define CLIENTS 6u
 #define CONNS   400u
 #define SEQS    4096u
+#define LEVEL_2_SEED 10000u /* from this seed on; with lanes */
 #define KNOWN   512u /* sessions; the oldest are over */
 
 struct conn {
@@ -536,6 +537,25 @@ static void do_asking_leader(void)
     buf_close(&batch);
 }
 
+/* A round of either node; other commands may be applied before its own. */
+static void do_backlog_round(void)
+{
+    struct buf batch = {0};
+    flush();
+    (void)fixture_round(w->f, below(2), &batch);
+    if (below(3) == 0) {
+        do_publish();
+        do_close_some();
+    }
+    flush();
+    w->f->at.index++;
+    if (batch.len > 0) {
+        (void)fixture_batch(w->f, 1, buf_bytes(&batch));
+        check_effects();
+    }
+    buf_close(&batch);
+}
+
 static void do_leader(void)
 {
     struct command c = {0};
@@ -599,6 +619,9 @@ static void do_node(void)
 
 static void step(void)
 {
+    if (w->f->at.level >= 2 && below(4) == 0) {
+        do_backlog_round();
+    }
     uint64_t what = below(100);
     if (what < 8) {
         do_open();
@@ -638,6 +661,11 @@ static void begin(uint64_t seed)
     w->incarnation[2] = 1;
     w->next_incarnation = 1;
     w->conn_count = 1;
+    if (seed >= LEVEL_2_SEED) {
+        fixture_level_2(w->f, seed % 2 == 0 ? "2" : "");
+        (void)fixture_setting(w->f, "queue_memory_max",
+                              seed % 3 == 0 ? "" : "4000");
+    }
 }
 
 static void end(void)
@@ -684,6 +712,7 @@ static void wind_down(void)
     for (size_t i = 0; i < 4; i++) {
         (void)fixture_setting(f, names[i], "");
     }
+    (void)fixture_refill(f);
     struct machine_counts counts;
     machine_counts(f->m[0], &counts);
     cr_assert_eq(counts.sessions, 0);
@@ -745,6 +774,13 @@ Test(random, a_loaded_machine_goes_on_as_the_one_that_lived)
     static const uint64_t seeds[] = {1, 2, 3, 4, 5, 6, 222, 245, 381};
     for (size_t i = 0; i < sizeof seeds / sizeof seeds[0]; i++) {
         run_again(seeds[i]);
+    }
+}
+
+Test(random, level_2_streams_leave_replicas_and_loaded_states_equal)
+{
+    for (uint64_t seed = 0; seed < 12; seed++) {
+        run_again(LEVEL_2_SEED + seed);
     }
 }
 

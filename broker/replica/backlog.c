@@ -1,0 +1,205 @@
+#include "broker/replica/backlog.h"
+
+#include "base/log.h"
+#include "base/mem.h"
+#include "broker/replica/internal.h"
+#include "broker/replica/reader.h"
+#include "broker/state/backlog.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+/* Bytes of changed rows that no checkpoint has begun to write. */
+#define DIRTY_CHECKPOINT (16u << 20)
+#define DIRTY_BEHIND     (32u << 20)
+/* Bytes of lane rows in memory, written or not. */
+#define CACHED_BEHIND (128u << 20)
+
+/* The automatic bounds, as shares of what the smallest voter has. A staged
+ * snapshot needs as much disk space again. */
+#define DISK_PERCENT    40u
+#define MEMORY_PERCENT  25u
+#define BOUNDS_CHECK_MS 1000u
+
+void replica_backlog_start(struct replica *r)
+{
+    r->reader = disk_reader_start(cluster_base(r->cluster), r->tables);
+}
+
+void replica_backlog_stop(struct replica *r)
+{
+    struct disk_reader *reader = r->reader;
+    r->reader = NULL;
+    disk_reader_stop(reader);
+}
+
+bool replica_backlog_needs_checkpoint(struct replica *r)
+{
+    return rows_dirty_bytes(machine_rows(r->machine)) >= DIRTY_CHECKPOINT;
+}
+
+bool replica_backlog_is_behind(struct replica *r)
+{
+    const struct lanes_totals *totals = lanes_totals(machine_lanes(r->machine));
+    return rows_dirty_bytes(machine_rows(r->machine)) >= DIRTY_BEHIND ||
+           totals->memory_bytes >= CACHED_BEHIND + totals->pinned_bytes;
+}
+
+/* ---- the automatic bounds */
+
+/* Small changes are left out: a disk's size may vary from look to look. */
+static void propose_bound(struct replica *r, const char *name, uint64_t bytes)
+{
+    struct bytes have = machine_setting(r->machine, bytes_str(name));
+    uint64_t mib = UINT64_C(1) << 20;
+    char value[24];
+    (void)snprintf(value, sizeof value, "%" PRIu64,
+                   bytes < mib ? bytes : bytes / mib * mib);
+    if (bytes != 0 && !bytes_equal_str(have, value)) {
+        replica_propose_setting(r, name, value);
+    }
+}
+
+static void review_bounds(struct replica *r, uint64_t now_ms)
+{
+    if (now_ms < r->bounds_due_ms) {
+        return;
+    }
+    r->bounds_due_ms = now_ms + BOUNDS_CHECK_MS;
+    struct cluster_status status;
+    cluster_status(r->cluster, &status);
+    uint64_t memory = status.memory_capacity / 100 * MEMORY_PERCENT;
+    propose_bound(r, "queue_disk_auto",
+                  status.storage_capacity / 100 * DISK_PERCENT);
+    propose_bound(r, "queue_memory_auto",
+                  memory < BACKLOG_MEMORY_DEFAULT ? memory
+                                                  : BACKLOG_MEMORY_DEFAULT);
+}
+
+/* ---- the leader's rounds */
+
+static void propose(struct replica *r, struct buf *command)
+{
+    if (command->len > 0) {
+        r->refills_in_flight++;
+        replica_propose_part(r, REPLICA_PART_DUTY, buf_bytes(command), 1,
+                             &r->refills_in_flight, NULL);
+    }
+    buf_close(command);
+}
+
+static void propose_shelve(struct replica *r, uint64_t now_ms)
+{
+    struct buf command = {0};
+    backlog_propose_shelve(r->machine, now_ms, &command);
+    propose(r, &command);
+}
+
+static void on_fetched(void *ctx, struct lane_read *read)
+{
+    struct replica *r = ctx;
+    r->refills_in_flight--;
+    if (r->reader != NULL && r->incarnation != 0 &&
+        cluster_is_leader(r->cluster)) {
+        struct buf command = {0};
+        uint64_t now_ms = replica_now_ms(r);
+        int rc = backlog_propose(r->machine, read, now_ms, &command);
+        if (rc != 0) {
+            fatal("replica",
+                  "cannot read a backlog in %s: %s; run avocetd --rejoin to "
+                  "copy the state from the other nodes, or restore a backup",
+                  r->state_env.path, error_text(rc));
+        }
+        propose(r, &command);
+        propose_shelve(r, now_ms);
+    }
+    lane_read_end(read);
+}
+
+void replica_backlog_lead(struct replica *r, uint64_t now_ms)
+{
+    if (machine_level(r->machine) < 2) {
+        return;
+    }
+    review_bounds(r, now_ms);
+    if (r->refills_in_flight > 0) {
+        return;
+    }
+    struct lane_read *read = backlog_plan(r->machine, now_ms);
+    if (read == NULL) {
+        propose_shelve(r, now_ms);
+        return;
+    }
+    r->refills_in_flight++;
+    disk_reader_submit(r->reader, read, on_fetched, r);
+}
+
+/* ---- listing */
+
+struct listing {
+    struct replica *replica;
+    struct lane_listing what;
+};
+
+/* Skips the records that have left the lane while they were read. */
+static int walk(const struct listing *l, const struct lane_read *read,
+                uint32_t *next)
+{
+    struct lane_range range = read->ranges[0];
+    const struct lane *lane = lanes_get(read->lanes, range.lane);
+    uint32_t gone = lane == NULL ? 0 : lane->front - range.from;
+    *next = range.from + range.span;
+    if (lane == NULL || (gone >= range.span && gone < LANE_COUNT_MAX)) {
+        return 0;
+    }
+    if (gone < range.span) {
+        range.from += gone;
+        range.span -= gone;
+        range.fetched -= gone < range.fetched ? gone : range.fetched;
+    }
+    uint32_t covered = 0;
+    int rc = lane_read_walk(read, &range, l->what.item, l->what.ctx, &covered);
+    *next = range.from + covered;
+    return rc == 0 || covered > 0 ? 0 : ERR_BUSY;
+}
+
+static void on_listed(void *ctx, struct lane_read *read)
+{
+    struct listing *l = ctx;
+    uint32_t next = 0;
+    int status = read->status == 0 ? walk(l, read, &next) : ERR_BUSY;
+    const struct lane *lane = lanes_get(read->lanes, l->what.lane);
+    bool more = status == 0 && lane != NULL && next != lane->back;
+    lane_read_end(read);
+    l->replica->listings--;
+    l->what.done(l->what.ctx, status, more, next);
+    mem_free(l);
+}
+
+void replica_list_lane(struct replica *r, const struct lane_listing *listing)
+{
+    if (r->reader == NULL || r->listings == REPLICA_LISTINGS_MAX) {
+        listing->done(listing->ctx, ERR_BUSY, false, 0);
+        return;
+    }
+    struct lanes *lanes = machine_lanes(r->machine);
+    const struct lane *lane = lanes_get(lanes, listing->lane);
+    uint32_t skip = lane == NULL ? 0 : listing->from - lane->front;
+    skip = skip < LANE_COUNT_MAX ? skip : 0;
+    if (lane == NULL || skip >= lane_span(lane)) {
+        listing->done(listing->ctx, 0, false, 0);
+        return;
+    }
+    uint32_t left = lane_span(lane) - skip;
+    const struct lane_range range = {
+        .lane = listing->lane,
+        .from = lane->front + skip,
+        .span = left < REPLICA_LISTING_SPAN ? left : REPLICA_LISTING_SPAN,
+        .max_bytes = LANE_READ_BYTES};
+    struct lane_read *read = lane_read_begin(lanes);
+    lane_read_add(read, &range);
+    struct listing *l = mem_alloc(sizeof *l);
+    *l = (struct listing){.replica = r, .what = *listing};
+    r->listings++;
+    disk_reader_submit(r->reader, read, on_listed, l);
+}

@@ -1,0 +1,41 @@
+/* Backlogs on the cluster thread: the leader's rounds of reading lanes and
+ * proposing REFILL, the automatic bounds, and listing a lane for the API. */
+#ifndef BROKER_REPLICA_BACKLOG_H
+#define BROKER_REPLICA_BACKLOG_H
+
+#include "broker/replica/replica.h"
+#include "broker/state/store/lane_read.h"
+
+/* Listings that may wait for the disk at one time. */
+#define REPLICA_LISTINGS_MAX 16u
+/* Positions that one listing covers. */
+#define REPLICA_LISTING_SPAN 4096u
+
+struct lane_listing {
+    uint32_t lane; /* its number */
+    uint32_t from; /* position; the lane's front if that is later */
+    /* Called for each record in order, until it returns false. The item is
+     * borrowed for the call. */
+    lane_item_fn *item;
+    /* Called once at the end, perhaps before replica_list_lane() returns.
+     * Status: 0, or ERR_BUSY to try again later. With `more`, the lane goes on
+     * at position `next`: a listing also ends at LANE_READ_BYTES. */
+    void (*done)(void *ctx, int status, bool more, uint32_t next);
+    void *ctx;
+};
+/* Lists the records of a lane on any node, without blocking the thread. */
+void replica_list_lane(struct replica *r, const struct lane_listing *listing);
+
+/* ---- private to broker/replica */
+
+/* The reader runs while the state environment is open. */
+void replica_backlog_start(struct replica *r);
+void replica_backlog_stop(struct replica *r);
+/* The leader's duty, once in a turn. */
+void replica_backlog_lead(struct replica *r, uint64_t now_ms);
+/* Rows that wait for a checkpoint are so many that it must not be put off; or
+ * so many that publishers must wait. */
+bool replica_backlog_needs_checkpoint(struct replica *r);
+bool replica_backlog_is_behind(struct replica *r);
+
+#endif
