@@ -100,7 +100,8 @@ struct replica {
     struct tables *tables;
     struct tables_view *view; /* of this turn; NULL: nothing was read yet */
     struct inbox *inbox;
-    struct event *timer; /* the leader's next duty */
+    struct event *timer;             /* the leader's next duty */
+    struct replica_bridges *bridges; /* NULL: no bridge is configured */
     struct thread *thread;
     char *data_dir;
     char *staging;
@@ -109,7 +110,7 @@ struct replica {
     struct cluster_events events;
     uint64_t self;
     uint64_t incarnation; /* 0: closed */
-    bool paused; /* cluster_paused(), in the last turn */
+    bool paused;          /* cluster_paused(), in the last turn */
     bool alone, installing;
     bool stopping, stop_graceful;
     uint64_t stop_deadline_ms;

@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "broker/replica/backlog.h"
+#include "broker/replica/bridges.h"
 #include "broker/replica/internal.h"
 #include "broker/state/backlog.h"
 #include "storage/snapshot.h"
@@ -562,6 +563,7 @@ int replica_open(struct replica **out, const struct replica_options *opt,
     struct event_base *base = cluster_base(r->cluster);
     r->inbox = inbox_create(base, receive, r);
     r->timer = event_new(base, -1, 0, on_timer, r);
+    r->bridges = replica_bridges_create(r);
     struct checkpoint_events ce = checkpoint_event_table;
     ce.ctx = r;
     r->checkpoint = checkpoint_start(base, r->machine, r->tables, &ce);
@@ -656,6 +658,7 @@ void replica_destroy(struct replica *r)
     }
     if (r->cluster != NULL) {
         event_free(r->timer);
+        replica_bridges_destroy(r->bridges);
         inbox_destroy(r->inbox); /* what was in it is proposed … */
         replica_proposals_drop(r);
         cluster_close(r->cluster);

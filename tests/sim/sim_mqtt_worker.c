@@ -336,6 +336,7 @@ void mq_worker_open(struct mq_worker *w, struct mq_node *n, unsigned number)
         .listeners = &listener,
         .access = access,
         .lease = replica_lease(n->replica),
+        .paused = cluster_paused(replica_cluster(n->replica)),
         .time_offset = replica_time_offset(n->replica),
         .retained_count = replica_retained(n->replica),
         .now_ms = clock_boot_ms(),
