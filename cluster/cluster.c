@@ -107,8 +107,8 @@ static void count(struct cluster *c)
         atomic_load_explicit(&c->lease, memory_order_relaxed) > clock_boot_ms();
     if (c->leased && !leased) {
         counter_add(COUNTER_CLUSTER_LEASE_LOST, 1);
-        log_warning("cluster", "lease lost: this node acknowledges nothing "
-                               "until it reaches the leader again");
+        log_warning("cluster", "lease lost: this node stops acknowledging "
+                               "messages until it reaches the leader again");
     }
     c->leased = leased;
 }
@@ -121,8 +121,9 @@ static void check_clock(struct cluster *c)
     if (!c->clock_apart && off_ms > TIME_APART_MS) {
         c->clock_apart = true;
         log_warning("cluster",
-                    "the clocks disagree: this node's is %llu.%03u s %s the "
-                    "cluster's time, which delayed messages and expiry follow",
+                    "the clocks disagree: this node's clock is %llu.%03u s %s "
+                    "the cluster time, which is used for delayed messages and "
+                    "expiry; check NTP",
                     (unsigned long long)(off_ms / 1000),
                     (unsigned)(off_ms % 1000),
                     ahead_ms < 0 ? "behind" : "ahead of");
@@ -358,7 +359,8 @@ void cluster_answer(struct cluster *c, uint64_t node, uint64_t request_id,
 {
     cluster_enter(c);
     if (body.len > CLUSTER_ENTRY_BYTES_MAX) {
-        log_error("cluster", "an answer is too large bytes=%zu", body.len);
+        log_error("cluster", "dropped an oversized RPC response bytes=%zu",
+                  body.len);
     } else if (node == c->self.id) {
         wire_encode_numbered(&c->to_self, WIRE_ANSWER, request_id, body);
     } else {

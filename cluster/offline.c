@@ -228,10 +228,11 @@ static int check_gone(const struct consensus_config *members, uint64_t self,
     for (size_t i = 0; i < members->n; i++) {
         const struct consensus_server *s = &members->servers[i];
         if (s->id != self && answers(s->address)) {
-            (void)snprintf(error, 256,
-                           "node %llu answers at %.120s: if it has a majority, "
-                           "just start this node; if not, stop it first",
-                           (unsigned long long)s->id, s->address);
+            (void)snprintf(
+                error, 256,
+                "node %llu answers at %.120s: if it has a quorum, start this "
+                "node normally; otherwise stop that node first",
+                (unsigned long long)s->id, s->address);
             return ERR_DENIED;
         }
     }
@@ -282,7 +283,7 @@ static int recover(const struct offline_options *opt, const struct places *p,
     struct consensus_config members;
     bool counts = log_counts(f);
     if (last_members(f, counts, &members) != 0) {
-        (void)snprintf(error, 256, "%.160s: there is nothing to recover here",
+        (void)snprintf(error, 256, "%.160s holds no data to recover",
                        opt->data_dir);
         return ERR_NOTFOUND;
     }
@@ -499,11 +500,12 @@ static const char *why_not(int rc)
 {
     switch (rc) {
     case ERR_CORRUPT:
-        return "it is damaged, or no backup";
+        return "the file is damaged or is not a backup";
     case ERR_INCOMPLETE:
-        return "its end is missing";
+        return "the file is truncated";
     case ERR_VERSION:
-        return "another version made it: restore it with that one";
+        return "it was written by an incompatible version; restore it with "
+               "that version";
     default:
         return error_text(rc);
     }
@@ -584,8 +586,8 @@ static int check_empty(const struct offline_options *opt,
     }
     if (taken) {
         (void)snprintf(error, 256,
-                       "%.120s: there is data of a node already; give the node "
-                       "an empty directory, or move that one away",
+                       "%.120s already holds a node's data; use an empty "
+                       "directory, or move this one away",
                        opt->data_dir);
     }
     return taken ? ERR_EXISTS : 0;

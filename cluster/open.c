@@ -52,12 +52,12 @@ static int open_log(struct cluster *c, const struct cluster_options *opt,
     int rc = entry_log_open(&c->log, &env, error);
     mem_free(path);
     if (rc == 0 && opt->position.len > 0 && log_start_blank(c->log)) {
-        (void)snprintf(error, 256,
-                       "%.60s/log is gone, with the latest data: run avocetd "
-                       "--rejoin to get everything from the other nodes; if "
-                       "there are none, restore a backup, or run avocetd "
-                       "--recover to go on with what is left",
-                       opt->data_dir);
+        (void)snprintf(
+            error, 256,
+            "%.60s/log is missing, and with it the latest data: run avocetd "
+            "--rejoin to copy it from other nodes; without other nodes, "
+            "restore a backup, or run avocetd --recover to keep what is left",
+            opt->data_dir);
         return ERR_CORRUPT;
     }
     rc = rc != 0 ? rc
@@ -184,7 +184,7 @@ static int open_core(struct cluster *c, const struct cluster_options *opt,
     if (c->alone && status.member_count > 1) {
         (void)snprintf(error, 256,
                        "the data directory belongs to a cluster of several "
-                       "nodes: configure the cluster listener");
+                       "nodes: set cluster_listener");
         return ERR_INVALID;
     }
     return 0;

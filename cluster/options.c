@@ -62,9 +62,9 @@ static int check_bootstrap(const struct cluster_options *opt, char *error)
         seen |= CLUSTER_NODE_BIT(id);
     }
     if (opt->bootstrap_n > 0 && (seen & CLUSTER_NODE_BIT(opt->id)) == 0) {
-        return refuse(error, "this node's id is not among the initial members: "
-                             "add it, or give no members to join an existing "
-                             "cluster");
+        return refuse(error,
+                      "this node's id is not in the member list: add a "
+                      "cluster_node line for it, or set cluster_join true");
     }
     return 0;
 }
@@ -84,7 +84,7 @@ int options_check(const struct cluster_options *opt, char *error)
                              "timeout");
     }
     if (opt->entry_bytes_max > CLUSTER_ENTRY_BYTES_MAX) {
-        return refuse(error, "the largest command may have 16 MiB");
+        return refuse(error, "a command must not exceed 16 MiB");
     }
     return opt->listen == NULL ? 0 : check_bootstrap(opt, error);
 }

@@ -237,7 +237,8 @@ static void on_staged(void *ctx, struct bytes meta)
     struct bytes position = meta_position(meta);
     uint64_t index = core_position_index(position);
     if (index == 0 || !core_install(c->core, position)) {
-        log_notice("cluster", "snapshot is not needed index=%llu",
+        log_notice("cluster",
+                   "discarded a snapshot that is not needed index=%llu",
                    (unsigned long long)index);
         snapshots_unstage(c->snapshots);
         return;

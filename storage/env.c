@@ -181,15 +181,15 @@ static const char *advice(int rc)
     case ERR_FULL:
         return "raise storage_map_size";
     case ERR_NOSPACE:
-        return "make room on the disk";
+        return "free up disk space";
     case ERR_CORRUPT:
-        return "run avocetd --rejoin to get everything from the other nodes, "
-               "or restore a backup";
+        return "run avocetd --rejoin to copy the data from the other nodes, or "
+               "restore a backup";
     case ERR_BUSY:
         return "stop the other process first";
     case ERR_DENIED:
-        return "the user that avocetd runs as must own it and be able to write "
-               "there";
+        return "the user that avocetd runs as must own the directory and have "
+               "write permission";
     default:
         return "check the disk";
     }
@@ -233,7 +233,7 @@ static void on_assert(MDB_env *mdb, const char *what)
 {
     const struct env *e = mdb_env_get_userctx(mdb);
     fatal("storage",
-          "%s is damaged (%s): run avocetd --rejoin to get everything from the "
+          "%s is damaged (%s): run avocetd --rejoin to copy the data from the "
           "other nodes, or restore a backup",
           e->path, what);
 }
@@ -328,8 +328,8 @@ static int read_stamp(MDB_txn *txn, const struct env_options *opt,
     }
     if (!bytes_equal_str(kind, opt->kind)) {
         (void)snprintf(error, ERROR_SIZE,
-                       "%.120s: holds '%.*s' data and not '%.16s'; check the "
-                       "configured path",
+                       "%.120s holds '%.*s' data instead of '%.16s' data; "
+                       "check the configured path",
                        opt->path, (int)(kind.len < 16 ? kind.len : 16),
                        (const char *)kind.p, opt->kind);
         return ERR_INVALID;
@@ -338,16 +338,16 @@ static int read_stamp(MDB_txn *txn, const struct env_options *opt,
     *found = reader_u32(&r);
     if (*found < opt->version_min) {
         (void)snprintf(error, ERROR_SIZE,
-                       "%.80s: was written by an older version (format %u, "
-                       "known here: %u to %u); run avocetd --rejoin to get the "
-                       "others' data, or start that version again",
+                       "%.80s was written by an older version (format %u, "
+                       "supported: %u to %u); run avocetd --rejoin to copy the "
+                       "data from the other nodes, or start that version again",
                        opt->path, *found, opt->version_min, opt->version);
         return ERR_VERSION;
     }
     if (*found > opt->version) {
         (void)snprintf(error, ERROR_SIZE,
-                       "%.120s: was written by a newer version (format %u, "
-                       "known here: up to %u); install that version or newer",
+                       "%.120s was written by a newer version (format %u, "
+                       "supported: up to %u); install that version or newer",
                        opt->path, *found, opt->version);
         return ERR_VERSION;
     }

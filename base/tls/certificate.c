@@ -53,8 +53,7 @@ static int load_key(SSL_CTX *ctx, const struct certificate_file *cert,
     SSL_CTX_set_default_passwd_cb(ctx, NULL);
     if (asked) {
         (void)snprintf(error, CERTIFICATE_ERROR_SIZE,
-                       "%s %s is encrypted: it must be one without a "
-                       "passphrase",
+                       "%s %s is encrypted; use a key without a passphrase",
                        key->option, key->path);
         return ERR_INVALID;
     }

@@ -55,7 +55,7 @@ static struct channel begin(int fd, struct channel_context *c, uint64_t wanted)
     BIO *input = BIO_new_socket(fd, BIO_NOCLOSE);
     BIO *output = BIO_new(c->output);
     if (t->ssl == NULL || input == NULL || output == NULL) {
-        fatal("tls", "cannot make a connection's state");
+        fatal("tls", "cannot allocate a TLS connection");
     }
     BIO_set_data(output, &t->out);
     SSL_set_bio(t->ssl, input, output); /* takes them */
@@ -112,8 +112,8 @@ static void explain_certificate(struct channel_tls *t)
     explain(t,
             dates ? COUNTER_CLUSTER_REFUSED_EXPIRED
                   : COUNTER_CLUSTER_REFUSED_UNTRUSTED,
-            dates ? "its certificate is out of date"
-                  : "its certificate is not this cluster's",
+            dates ? "the peer's certificate has expired or is not yet valid"
+                  : "the peer's certificate is not signed by the cluster's CA",
             X509_verify_cert_error_string(cause));
 }
 
@@ -131,14 +131,14 @@ static void explain_failure(struct channel_tls *t)
     if (reason == SSL_R_CERTIFICATE_VERIFY_FAILED) {
         explain_certificate(t);
     } else if (reason == SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE) {
-        explain(t, COUNTER_CLUSTER_REFUSED_MISSING, "it has no certificate",
-                NULL);
+        explain(t, COUNTER_CLUSTER_REFUSED_MISSING,
+                "the peer sent no certificate", NULL);
     } else if (is_alert(reason)) {
-        explain(t, COUNTER_CLUSTER_REFUSED_BY_PEER, "it refused this node",
-                ERR_reason_error_string(e));
+        explain(t, COUNTER_CLUSTER_REFUSED_BY_PEER,
+                "the peer rejected this node", ERR_reason_error_string(e));
     } else {
         explain(t, COUNTER_CLUSTER_REFUSED_MALFORMED,
-                "what came is not TLS 1.3 as it should be",
+                "the peer did not send valid TLS 1.3",
                 ERR_reason_error_string(e));
     }
     ERR_clear_error();
@@ -188,14 +188,14 @@ int channel_handshake(struct channel *ch)
         return ERR_DENIED;
     }
     if (rc != 1 || !told) {
-        (void)snprintf(t->why, sizeof t->why, "it went away");
+        (void)snprintf(t->why, sizeof t->why, "the peer closed the connection");
         return ERR_CLOSED;
     }
     t->nodes = channel_certificate_nodes(SSL_get0_peer_certificate(t->ssl));
     if ((t->nodes & t->wanted) == 0) {
         explain(t, COUNTER_CLUSTER_REFUSED_NODE,
-                t->nodes == 0 ? "its certificate names no node"
-                              : "its certificate is another node's",
+                t->nodes == 0 ? "the peer's certificate names no node"
+                              : "the peer's certificate is for another node",
                 NULL);
         return ERR_DENIED;
     }

@@ -81,10 +81,10 @@ static int check_name(const struct channel_options *opt, const X509 *cert,
     }
     (void)snprintf(
         error, CERTIFICATE_ERROR_SIZE,
-        "cluster_certfile %s %s: node %llu needs one with the URI "
-        "%s%llu among its alternative names (avocetctl certs "
-        "--nodes makes them)",
-        opt->certfile, named == 0 ? "names no node" : "is another node's",
+        "cluster_certfile %s %s: node %llu needs a certificate with the URI "
+        "%s%llu as a subject alternative name (create one with avocetctl certs "
+        "--nodes)",
+        opt->certfile, named == 0 ? "names no node" : "is for another node",
         (unsigned long long)opt->self, NODE_URI, (unsigned long long)opt->self);
     return ERR_INVALID;
 }
@@ -100,7 +100,7 @@ static const char *objection(SSL_CTX *ctx, X509 *cert, int purpose)
         X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(ctx), cert,
                             between) != 1 ||
         X509_STORE_CTX_set_purpose(check, purpose) != 1) {
-        fatal("tls", "cannot check a certificate");
+        fatal("tls", "cannot verify a certificate");
     }
     X509_STORE_CTX_set_flags(check, X509_V_FLAG_NO_CHECK_TIME);
     const char *why =
@@ -152,7 +152,7 @@ static BIO_METHOD *output_method(void)
     if (m == NULL || BIO_meth_set_create(m, output_create) != 1 ||
         BIO_meth_set_write_ex(m, output_write) != 1 ||
         BIO_meth_set_ctrl(m, output_control) != 1) {
-        fatal("tls", "cannot make a context");
+        fatal("tls", "cannot create a TLS context");
     }
     return m;
 }
@@ -198,7 +198,7 @@ int channel_context_open(struct channel_context **out,
     ERR_clear_error();
     SSL_CTX *ctx = SSL_CTX_new(TLS_method());
     if (ctx == NULL || SSL_CTX_set_ciphersuites(ctx, SUITES) != 1) {
-        fatal("tls", "cannot make a context");
+        fatal("tls", "cannot create a TLS context");
     }
     set_policy(ctx);
     int rc = load(ctx, opt, error);

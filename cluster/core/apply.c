@@ -93,8 +93,8 @@ static void apply_level(struct core *c, const struct entry *e,
 {
     if (e->number > c->opt.level) {
         fatal("cluster",
-              "the cluster works at level %llu, this program knows %u: "
-              "install the newer version",
+              "the cluster uses feature level %llu, but this version supports "
+              "only %u: install the newer version",
               (unsigned long long)e->number, c->opt.level);
     }
     if (e->number > c->roster.level) {

@@ -102,8 +102,8 @@ static int bootstrap_config(const struct core_options *opt,
     }
     if (out->n != opt->bootstrap_n) {
         (void)snprintf(error, 256,
-                       "the initial members need different ids of 1 to %u and "
-                       "different addresses",
+                       "cluster_node lines need distinct ids from 1 to %u and "
+                       "distinct addresses",
                        CLUSTER_NODES_MAX);
         return ERR_INVALID;
     }
@@ -113,7 +113,7 @@ static int bootstrap_config(const struct core_options *opt,
 static int options_check(const struct core_options *opt, char *error)
 {
     if (opt->id < 1 || opt->id > CLUSTER_NODES_MAX) {
-        (void)snprintf(error, 256, "a node id is a number of 1 to %u",
+        (void)snprintf(error, 256, "node_id must be a number from 1 to %u",
                        CLUSTER_NODES_MAX);
         return ERR_INVALID;
     }
@@ -121,8 +121,9 @@ static int options_check(const struct core_options *opt, char *error)
         opt->lease_ms <= opt->election_ms || opt->lease_ask_ms == 0 ||
         opt->lease_ask_ms > opt->lease_ms / 4) {
         (void)snprintf(error, 256,
-                       "heartbeat, election and lease times must grow in this "
-                       "order, and a lease must last for four asks");
+                       "the election timeout must be at least twice the "
+                       "heartbeat interval, and the lease must be longer than "
+                       "both the election timeout and four renewal intervals");
         return ERR_INVALID;
     }
     return 0;
@@ -205,8 +206,8 @@ int core_create(struct core **out, const struct core_options *opt,
     }
     if (at.roster.level > opt->level) {
         (void)snprintf(error, 256,
-                       "the cluster works at level %u, this program knows %u: "
-                       "install the newer version again",
+                       "the cluster uses feature level %u, but this version "
+                       "supports only %u: install the newer version again",
                        at.roster.level, opt->level);
         return ERR_VERSION;
     }

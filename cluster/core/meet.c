@@ -3,7 +3,8 @@
 
 /* How a node is told what to do when its disk is not what it was. */
 #define REJOIN                                                                 \
-    "run avocetd --rejoin, and start it: the other nodes send it their data"
+    "run avocetd --rejoin and start the node, to copy the data from the "      \
+    "other nodes"
 
 #define EMPTY_BUT_KNOWN                                                        \
     "this node's data directory is empty, but the cluster knows it as a "      \
@@ -172,14 +173,13 @@ static void judge_self(struct core *c, uint64_t node, const struct greeting *g)
         return;
     }
     if (g->replaces != 0 && g->replaces == c->origin) {
-        fatal(
-            "cluster",
-            "node %llu was made a cluster of its own, without this one: if "
-            "that was right, what is on this node's disk is of the past: run "
-            "avocetd --rejoin here, start it, and add it there with avocetctl "
-            "cluster join; if it was a mistake, run --rejoin there, and start "
-            "both",
-            (unsigned long long)node);
+        fatal("cluster",
+              "node %llu was recovered as a new cluster without this node. If "
+              "that was intended, this node's data is obsolete: run avocetd "
+              "--rejoin here, start the node, and add it with avocetctl "
+              "cluster join. If it was a mistake, run avocetd --rejoin on that "
+              "node and start both",
+              (unsigned long long)node);
     }
     bool behind = g->match > consensus_durable(c->raft) && g->term >= c->term;
     if (g->yours <= own_incarnation(c) && !behind) {
@@ -190,9 +190,9 @@ static void judge_self(struct core *c, uint64_t node, const struct greeting *g)
         return;
     }
     fatal("cluster",
-          "the data of this node is older than what node %llu has seen of it "
-          "(start %llu of %llu, log entry %llu of %llu): its disk was put back "
-          "to an old copy; " REJOIN,
+          "this node's data is older than node %llu remembers (incarnation "
+          "%llu of %llu, log entry %llu of %llu): its data directory was "
+          "restored from an old copy; " REJOIN,
           (unsigned long long)node, (unsigned long long)own_incarnation(c),
           (unsigned long long)g->yours,
           (unsigned long long)consensus_durable(c->raft),

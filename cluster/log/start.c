@@ -16,7 +16,7 @@ static int broken(char *error, const char *what, int rc)
 {
     (void)snprintf(error, 256,
                    "the log cannot be read (%s: %s): run avocetd --rejoin to "
-                   "get everything from the other nodes, or restore a backup",
+                   "copy the data from the other nodes, or restore a backup",
                    what, error_text(rc));
     return rc;
 }
@@ -52,8 +52,8 @@ static int check_identity(struct entry_log *log, uint64_t id,
     }
     if (stored_id != id) {
         (void)snprintf(error, 256,
-                       "the data directory belongs to node %llu, this is node "
-                       "%llu: correct the node id or the directory",
+                       "the data directory belongs to node %llu, but this is "
+                       "node %llu: correct node_id or persistence_location",
                        (unsigned long long)stored_id, (unsigned long long)id);
         return ERR_INVALID;
     }
@@ -63,8 +63,8 @@ static int check_identity(struct entry_log *log, uint64_t id,
     }
     if (name_hash != 0 && stored_hash != name_hash) {
         (void)snprintf(error, 256,
-                       "the data directory belongs to a cluster of another "
-                       "name: correct the name or the directory");
+                       "the data directory belongs to a cluster with another "
+                       "name: correct cluster_name or persistence_location");
         return ERR_INVALID;
     }
     return 0;

@@ -122,7 +122,8 @@ static bool commit(struct log_writer *w, uint64_t incarnation)
         int rc = commit_once(w, incarnation);
         uint64_t took_ms = clock_mono_ms() - start_ms;
         if (took_ms > SLOW_COMMIT_MS) {
-            log_warning("cluster", "slow disk: log commit took ms=%llu",
+            log_warning("cluster",
+                        "slow disk: a log commit took long duration_ms=%llu",
                         (unsigned long long)took_ms);
         }
         if (rc == 0) {
@@ -135,17 +136,17 @@ static bool commit(struct log_writer *w, uint64_t incarnation)
         if (rc != ERR_NOSPACE) {
             /* Never tried again: what a failed sync has dropped is not found by
              * the next one. */
-            fatal(
-                "cluster",
-                "%s cannot be written (%s): what is on the disk is uncertain, "
-                "so this node stops; check the disk, then start it, or run "
-                "avocetd --rejoin before",
-                env_path(entry_log_env(w->log)), error_text(rc));
+            fatal("cluster",
+                  "%s cannot be written (%s): its contents are uncertain, so "
+                  "this node stops; check the disk and start the node again, "
+                  "after avocetd --rejoin if the disk was damaged",
+                  env_path(entry_log_env(w->log)), error_text(rc));
         }
         atomic_store(&w->full, true);
         if (!waited) {
-            log_error("cluster", "log commit: no space left; this node "
-                                 "confirms nothing until there is");
+            log_error("cluster",
+                      "cannot write the log: no space left; this node "
+                      "acknowledges no entries until space is freed");
         }
         if (w->stop) {
             return false;

@@ -96,7 +96,8 @@ static void guest_refuse(struct guest *u, const char *why)
 {
     char name[96];
     if (may_log(u->gate)) {
-        log_warning("cluster", "refused peer=%s reason=\"%s\"",
+        log_warning("cluster",
+                    "rejected a peer connection address=%s reason=\"%s\"",
                     peer_name(u->channel.fd, name, sizeof name), why);
     }
     guest_free(u);
@@ -105,7 +106,7 @@ static void guest_refuse(struct guest *u, const char *why)
 static void on_late(evutil_socket_t fd, short what, void *ctx)
 {
     counter_add(COUNTER_CLUSTER_REFUSED_TIMEOUT, 1);
-    guest_refuse(ctx, "it did not say in time who it is");
+    guest_refuse(ctx, "peer handshake timed out");
 }
 
 /* ---- handshake, hello */
@@ -247,7 +248,7 @@ static struct event *new_event(struct gate *g, int fd, short what,
 {
     struct event *e = event_new(g->base, fd, what, fn, arg);
     if (e == NULL) {
-        fatal("cluster", "cannot make an event");
+        fatal("cluster", "cannot create an event");
     }
     return e;
 }
@@ -370,10 +371,10 @@ static int bind_listener(const struct gate_options *opt, char *error)
     if (opt->tls == NULL && opt->self->secret == NULL &&
         !endpoint_is_loopback(&at.v[0])) {
         (void)snprintf(error, 256,
-                       "the cluster listener '%s' is not on loopback: give the "
-                       "nodes certificates (cluster_certfile), or a secret on "
-                       "a network that nobody else reaches, or listen on "
-                       "127.0.0.1",
+                       "the cluster listener '%s' is not on loopback: "
+                       "configure certificates (cluster_certfile), or a secret "
+                       "(cluster_secret_file) on a private network, or listen "
+                       "on 127.0.0.1",
                        opt->listen);
         return ERR_DENIED;
     }
@@ -384,10 +385,10 @@ static int bind_listener(const struct gate_options *opt, char *error)
         return ERR_IO;
     }
     if (opt->tls == NULL && !endpoint_is_loopback(&at.v[0])) {
-        log_warning("cluster",
-                    "what the nodes say on %s is not encrypted: see "
-                    "cluster_certfile",
-                    LOG_TEXT(opt->listen, strlen(opt->listen)));
+        log_warning(
+            "cluster",
+            "cluster traffic on %s is not encrypted: see cluster_certfile",
+            LOG_TEXT(opt->listen, strlen(opt->listen)));
     }
     return fd;
 }

@@ -47,22 +47,22 @@ const char *hello_refusal_text(enum hello_refusal reason)
     case HELLO_OK:
         return "no reason";
     case HELLO_BAD_FORM:
-        return "the hello is malformed";
+        return "the handshake is malformed";
     case HELLO_BAD_VERSION:
-        return "the versions cannot work together: stop all nodes, and start "
-               "them with the same one";
+        return "the protocol versions are incompatible: stop all nodes and "
+               "start them with the same version";
     case HELLO_BAD_CLUSTER:
         return "the cluster name differs";
     case HELLO_BAD_NODE:
-        return "the node id is not the one expected there";
+        return "the peer has an unexpected node id";
     case HELLO_SECRET_WANTED:
         return "a cluster secret is required";
     case HELLO_SECRET_UNKNOWN:
-        return "it has no cluster secret";
+        return "the peer has no cluster secret";
     case HELLO_BAD_PROOF:
         return "the cluster secret differs";
     case HELLO_OTHER_CERTIFICATE:
-        return "the certificate is another node's";
+        return "the certificate is for another node";
     case HELLO_REFUSAL_MAX:
         break;
     }

@@ -147,7 +147,8 @@ static void link_failed(struct link *k, const char *why)
     k->failures++;
     if (!was_logged(k, reason)) {
         k->reasons[k->logged++ % ENDPOINTS_MAX] = reason;
-        log_warning("cluster", "cannot reach node=%llu address=%s: %s",
+        log_warning("cluster",
+                    "cannot reach peer_node=%llu address=%s reason=\"%s\"",
                     (unsigned long long)k->node,
                     LOG_TEXT(k->address, strlen(k->address)), why);
     }
@@ -159,7 +160,7 @@ static void link_failed(struct link *k, const char *why)
 static void link_down(struct link *k, const char *why)
 {
     assert(k->state == LINK_UP);
-    log_notice("cluster", "link down node=%llu reason=\"%s\"",
+    log_notice("cluster", "link down peer_node=%llu reason=\"%s\"",
                (unsigned long long)k->node, why);
     link_release(k);
     k->backoff_ms = LINK_BACKOFF_MIN_MS;
@@ -175,7 +176,8 @@ static void link_came_up(struct link *k)
     k->heard_ms = clock_mono_ms();
     k->spoke_ms = k->heard_ms;
     k->due = k->heard_ms + k->links->opt.dead_ms / 4;
-    log_notice("cluster", "link up node=%llu", (unsigned long long)k->node);
+    log_notice("cluster", "link up peer_node=%llu",
+               (unsigned long long)k->node);
     k->links->opt.events->up(k->links->opt.ctx, k->node);
 }
 
@@ -265,7 +267,7 @@ static bool flush_all(struct links *l)
             continue;
         }
         if (k->broken) {
-            link_down(k, "more waits than the limit allows");
+            link_down(k, "send queue limit exceeded");
             lost = true;
         } else if (k->out.len > k->out_at && !k->writing && !link_write(k)) {
             link_down(k, channel_why(&k->channel));
@@ -347,8 +349,9 @@ static void hello_step(struct link *k)
     int rc = cluster_hello_step(k->hello, &k->in, &k->out);
     if (rc < 0) {
         enum hello_refusal r = hello_dial_refusal(k->hello);
-        link_failed(k, r == HELLO_OK ? "it could not prove the cluster secret"
-                                     : hello_refusal_text(r));
+        link_failed(k, r == HELLO_OK
+                           ? "the peer failed to prove the cluster secret"
+                           : hello_refusal_text(r));
         return;
     }
     if (!link_write(k)) {
@@ -381,7 +384,7 @@ static void hello_read(struct link *k)
     }
     if (n <= 0) {
         link_failed(k, n < 0 ? channel_why(&k->channel)
-                             : "it closed the connection");
+                             : "the peer closed the connection");
         return;
     }
     k->in.len += (size_t)n;
@@ -508,7 +511,7 @@ static void on_resolved(void *ctx, int rc, const struct endpoint *to)
     struct link *k = ctx;
     assert(k->state == LINK_RESOLVING);
     if (rc != 0) {
-        link_failed(k, "its address cannot be resolved");
+        link_failed(k, "the address cannot be resolved");
         return;
     }
     link_connect(k, to);
@@ -654,7 +657,7 @@ static void link_look(struct link *k, uint64_t now_ms)
 {
     unsigned dead_ms = k->links->opt.dead_ms;
     if (now_ms >= k->heard_ms + dead_ms) {
-        link_down(k, "silent for too long");
+        link_down(k, "keepalive timed out");
         return;
     }
     k->due = now_ms + dead_ms / 4;
@@ -678,12 +681,12 @@ void links_tick(struct links *l, uint64_t now_ms)
             link_dial(k);
             break;
         case LINK_RESOLVING:
-            link_failed(k, "name service does not answer");
+            link_failed(k, "name resolution timed out");
             break;
         case LINK_CONNECTING:
         case LINK_SECURING:
         case LINK_HELLO:
-            link_failed(k, "no answer in time");
+            link_failed(k, "connection attempt timed out");
             break;
         case LINK_UP:
             link_look(k, now_ms);

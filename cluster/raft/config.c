@@ -44,7 +44,7 @@ static void config_to_raft(const struct consensus_config *in,
                        marked ? suffix : "");
         int rv = raft_configuration_add(out, s->id, address, role_of(s));
         if (rv != 0) {
-            fatal("consensus", "bad configuration, error=%s",
+            fatal("consensus", "invalid Raft configuration: %s",
                   raft_strerror(rv));
         }
     }

@@ -215,7 +215,7 @@ int consensus_step(struct consensus *c, struct raft_event *e, unsigned *flags)
     if (rv == 0) {
         update_handle(c, &u);
     } else if (e->type != RAFT_SUBMIT && e->type != RAFT_TRANSFER) {
-        fatal("consensus", "raft cannot go on, event=%d error=%s", (int)e->type,
+        fatal("consensus", "Raft failed on event %d: %s", (int)e->type,
               raft_strerror(rv));
     }
     if (flags != NULL) {
@@ -412,7 +412,7 @@ static int append_receive(struct consensus *c, uint64_t node,
 {
     bool same_term = m->term == raft_current_term(&c->raft);
     if (same_term && raft_state(&c->raft) == RAFT_LEADER) {
-        fatal("consensus", "two leaders in term %llu, other=%llu",
+        fatal("consensus", "two leaders in term %llu peer_node=%llu",
               (unsigned long long)m->term, (unsigned long long)node);
     }
     if (m->term >= raft_current_term(&c->raft)) {
@@ -466,7 +466,8 @@ void consensus_receive(struct consensus *c, uint64_t node, struct bytes body)
         plain_receive(c, node, &m);
     }
     if (rc != 0) {
-        log_warning("consensus", "malformed raft frame dropped, node=%llu",
+        log_warning("consensus",
+                    "dropped a malformed Raft frame peer_node=%llu",
                     (unsigned long long)node);
     }
 }
@@ -603,7 +604,8 @@ static int submit_step(struct consensus *c, struct log_block *block, size_t n)
     int rv = consensus_step(c, &e, NULL);
     c->incoming = NULL;
     if (rv != 0 && rv != RAFT_NOTLEADER && rv != RAFT_CANTCHANGE) {
-        fatal("consensus", "raft cannot append, error=%s", raft_strerror(rv));
+        fatal("consensus", "cannot append to the Raft log: %s",
+              raft_strerror(rv));
     }
     return rv;
 }
@@ -657,7 +659,7 @@ void consensus_config_applied(struct consensus *c, uint64_t index)
     struct raft_event e = {.type = RAFT_CONFIGURATION};
     e.configuration.index = index;
     if (consensus_raft_config(entry->payload, &e.configuration.conf) != 0) {
-        fatal("consensus", "malformed configuration, index=%llu",
+        fatal("consensus", "malformed Raft configuration index=%llu",
               (unsigned long long)index);
     }
     (void)consensus_step(c, &e, NULL);

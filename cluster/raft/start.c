@@ -11,7 +11,7 @@
 enum { INFLIGHT_ENTRIES_MAX = 4096 };
 
 #define REPAIR                                                                 \
-    "run avocetd --rejoin to get everything from the other nodes, or restore " \
+    "run avocetd --rejoin to copy the data from the other nodes, or restore "  \
     "a backup"
 
 /* ---- start and end */
@@ -36,7 +36,7 @@ static int start_check(const struct consensus_start *s, char *error)
     if (!whole) {
         (void)snprintf(error, 256,
                        "the log begins at index %llu but the state ends at "
-                       "index %llu: a part of the data is lost; " REPAIR,
+                       "index %llu: part of the data is lost; " REPAIR,
                        (unsigned long long)s->records[0].index,
                        (unsigned long long)s->index);
         return ERR_CORRUPT;

@@ -42,7 +42,7 @@ static int receive_rows(struct snapshot_receive *r, struct snapshot_writer *w)
         r->bytes += f.body.len;
         rc = snapshot_writer_feed(w, f.body);
         if (rc != 0) {
-            return fail(r, "write the staging directory", rc);
+            return fail(r, "cannot write the staging directory", rc);
         }
         buf_consume(&io->in, used);
     }
@@ -58,7 +58,7 @@ static int read_meta(struct snapshot_receive *r)
     }
     rc = tables_meta(staged, &r->meta);
     tables_close(staged);
-    return rc == 0 ? 0 : fail(r, "read what was staged", rc);
+    return rc == 0 ? 0 : fail(r, "cannot read the staged snapshot", rc);
 }
 
 static int receive(struct snapshot_receive *r)
@@ -71,7 +71,7 @@ static int receive(struct snapshot_receive *r)
     rc = receive_rows(r, w);
     if (rc == 0) {
         rc = snapshot_writer_finish(w);
-        rc = rc == 0 ? 0 : fail(r, "finish the staging directory", rc);
+        rc = rc == 0 ? 0 : fail(r, "cannot finish the staging directory", rc);
     }
     snapshot_writer_close(w);
     return rc != 0 ? rc : read_meta(r);

@@ -113,7 +113,7 @@ void snapshots_set_tls(struct snapshots *s, struct channel_context *tls)
 
 static void sending_failed(struct sending *to, const char *why)
 {
-    log_warning("cluster", "snapshot not sent node=%llu: %s",
+    log_warning("cluster", "snapshot not sent peer_node=%llu reason=\"%s\"",
                 (unsigned long long)to->node, why);
     endpoint_lookup_cancel(to->lookup);
     to->lookup = NULL;
@@ -144,10 +144,11 @@ static void sending_stream(struct sending *to, const struct endpoint *at)
     to->due = UINT64_MAX;
     to->stream = snapshot_stream_start(&opt);
     if (to->node == 0) {
-        log_notice("cluster", "backup begins");
+        log_notice("cluster", "backup started");
         return;
     }
-    log_notice("cluster", "snapshot stream begins node=%llu index>=%llu",
+    log_notice("cluster",
+               "snapshot transfer started peer_node=%llu min_index=%llu",
                (unsigned long long)to->node, (unsigned long long)to->at_least);
 }
 
@@ -155,7 +156,7 @@ static void on_resolved(void *ctx, int rc, const struct endpoint *at)
 {
     struct sending *to = ctx;
     if (rc != 0) {
-        sending_failed(to, "its address cannot be resolved");
+        sending_failed(to, "the address cannot be resolved");
         return;
     }
     endpoint_lookup_cancel(to->lookup);
@@ -179,7 +180,7 @@ static void sending_resolve(struct sending *to)
     to->lookup = endpoint_lookup_start(to->snapshots->opt.base, to->address,
                                        to->failures, on_resolved, to);
     if (to->lookup == NULL) {
-        sending_failed(to, "no descriptor is left");
+        sending_failed(to, "out of file descriptors or threads");
     }
 }
 
@@ -208,7 +209,7 @@ void snapshots_send(struct snapshots *s, uint64_t node, const char *address,
     }
     to->at_least = at_least;
     if (address == NULL || s->state == NULL) {
-        sending_failed(to, "its address is not known");
+        sending_failed(to, "the address is unknown");
         return;
     }
     size_t len = strnlen(address, sizeof to->address - 1);
@@ -285,13 +286,13 @@ static void sending_ended(struct snapshots *s, struct snapshot_stream *stream)
     }
     if (ok) {
         counter_add(COUNTER_CLUSTER_SNAPSHOTS_SENT, 1);
-        log_notice("cluster", "snapshot sent node=%llu index=%llu bytes=%llu",
-                   (unsigned long long)to->node,
-                   (unsigned long long)stream->index,
-                   (unsigned long long)stream->bytes);
+        log_notice(
+            "cluster", "snapshot sent peer_node=%llu index=%llu bytes=%llu",
+            (unsigned long long)to->node, (unsigned long long)stream->index,
+            (unsigned long long)stream->bytes);
     } else {
         to->failures++;
-        log_warning("cluster", "snapshot not sent node=%llu: %s",
+        log_warning("cluster", "snapshot not sent peer_node=%llu reason=\"%s\"",
                     (unsigned long long)to->node, stream->why);
     }
     snapshot_stream_finish(stream);
@@ -306,7 +307,9 @@ void snapshots_receive(struct snapshots *s, struct channel *channel,
                        uint64_t node, struct bytes rest)
 {
     if (s->receiving != NULL || s->staged || s->state == NULL) {
-        log_notice("cluster", "snapshot refused node=%llu: not now",
+        log_notice("cluster",
+                   "snapshot refused peer_node=%llu reason=\"another snapshot "
+                   "is being received or installed\"",
                    (unsigned long long)node);
         channel_close(channel); /* the sender tries again later */
         return;
@@ -334,13 +337,14 @@ static void receiving_ended(struct snapshots *s)
         return;
     }
     if (r->ok) {
-        log_notice("cluster", "snapshot received node=%llu bytes=%llu",
+        log_notice("cluster", "snapshot received peer_node=%llu bytes=%llu",
                    (unsigned long long)r->node, (unsigned long long)r->bytes);
         s->staged = true;
         s->opt.events->staged(s->opt.ctx, buf_bytes(&r->meta));
     } else {
         counter_add(COUNTER_CLUSTER_SNAPSHOTS_FAILED, 1);
-        log_warning("cluster", "snapshot not received node=%llu: %s",
+        log_warning("cluster",
+                    "snapshot not received peer_node=%llu reason=\"%s\"",
                     (unsigned long long)r->node, r->why);
     }
     snapshot_receive_finish(r);
@@ -387,10 +391,10 @@ static void sending_tick(struct sending *to, uint64_t now_ms)
         opt->events->checkpoint_wanted(opt->ctx);
         break;
     case SENDING_WAITS:
-        sending_failed(to, "no checkpoint came in time");
+        sending_failed(to, "timed out waiting for a checkpoint");
         break;
     case SENDING_RESOLVES:
-        sending_failed(to, "name service does not answer");
+        sending_failed(to, "name resolution timed out");
         break;
     case SENDING_FAILED:
         to->state = SENDING_NONE;

@@ -106,11 +106,11 @@ static int read_failed(struct snapshot_stream *s, int rc)
 {
     if (rc == ERR_CORRUPT) {
         fatal("cluster",
-              "%s is damaged: run avocetd --rejoin to get everything from the "
+              "%s is damaged: run avocetd --rejoin to copy the data from the "
               "other nodes, or restore a backup",
               env_path(tables_env(s->run->opt.state)));
     }
-    return fail(s, "read the state", rc);
+    return fail(s, "cannot read the state", rc);
 }
 
 static int send_rows(struct snapshot_stream *s, struct snapshot_reader *reader)
@@ -133,11 +133,11 @@ static int send_state(struct snapshot_stream *s)
     struct snapshot_reader *reader = NULL;
     int rc = snapshot_reader_open(&reader, s->run->opt.state);
     if (rc != 0) {
-        return fail(s, "open the state", rc);
+        return fail(s, "cannot open the state", rc);
     }
     s->index = meta_index(snapshot_reader_meta(reader));
     rc = s->index < s->run->opt.at_least
-             ? fail(s, "the state is too old", ERR_INVALID)
+             ? fail(s, "the checkpoint is too old", ERR_INVALID)
              : send_rows(s, reader);
     snapshot_reader_close(reader);
     return rc;
@@ -155,7 +155,7 @@ static int await_result(struct snapshot_stream *s)
     io->timeout_ms = STREAM_RESULT_MS;
     rc = rc != 0 ? rc : stream_io_frame(io, WIRE_HELLO_MAX, &f, &used);
     if (rc != 0) {
-        return fail(s, "wait for the result", rc);
+        return fail(s, "no confirmation from the receiver", rc);
     }
     if (f.kind != WIRE_SNAPSHOT_RESULT || f.body.len != 1 || f.body.p[0] != 1) {
         return fail(s, "the receiver refused", ERR_DENIED);

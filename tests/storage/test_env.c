@@ -68,7 +68,7 @@ Test(env, one_that_is_too_old_is_refused_and_stays_as_it_is)
     opt.version = 5;
     opt.version_min = 4;
     cr_assert_eq(open_and_close(&opt), ERR_VERSION);
-    cr_assert_not_null(strstr(error_line, "format 3, known here: 4 to 5"));
+    cr_assert_not_null(strstr(error_line, "format 3, supported: 4 to 5"));
     opt.version = 3;
     opt.version_min = 0;
     cr_assert_eq(open_and_close(&opt), 0); /* by the older program */

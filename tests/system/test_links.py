@@ -185,7 +185,7 @@ class LinksTest(unittest.TestCase):
             self.assertEqual(subscriber.message().topic, "calm/" + reason)
         self.assertEqual(self.link_downs(), downs)
         with open(self.nodes[0].log) as f:
-            self.assertIn('refused peer=127.0.0.1:', f.read())
+            self.assertIn('rejected a peer connection address=127.0.0.1:', f.read())
 
     def test_2_a_node_dies_and_comes_back(self):
         one, two, three = self.nodes

@@ -129,7 +129,7 @@ class PastTest(Storage):
         shutil.rmtree(data(node))
         os.rename(node.dir + "/copy", data(node))
         node.start()
-        self.stops(node, "its disk was put back to an old copy")
+        self.stops(node, "was restored from an old copy")
         self.assertEqual(daemon(node, "--rejoin").returncode, 1)
         self.succeeds(daemon(node, "--rejoin", "--yes"))
         node.start()
@@ -208,7 +208,7 @@ class BackupTest(Storage):
             survivor.wait_serving()
             self.assertEqual(kept(survivor), set(range(20)))
             old.start()
-            self.stops(old, "was made a cluster of its own")
+            self.stops(old, "was recovered as a new cluster")
             self.succeeds(daemon(old, "--rejoin", "--yes"))
             old.start()
             said, shown = self.at_terminal(survivor, "cluster", "join", "1",
@@ -248,7 +248,7 @@ class BackupTest(Storage):
             node.terminate()
             done = daemon(node, "--restore", file)
             self.assertEqual(done.returncode, 1)
-            self.assertIn("there is data of a node already", done.stderr)
+            self.assertIn("already holds a node", done.stderr)
             shutil.rmtree(data(node))
             with open(file, "rb") as f:
                 content = f.read()
@@ -387,13 +387,13 @@ class FileTest(Storage):
             self.assertEqual(node.terminate(), 0)  # all is in the state
             os.rename(data(node, "state"), data(node, "away"))
             node.start()
-            self.stops(node, "a part of the data is lost")
+            self.stops(node, "part of the data is lost")
             shutil.rmtree(data(node, "state"))
             os.rename(data(node, "away"), data(node, "state"))
             shutil.rmtree(data(node, "log"))
             for _ in range(2):
                 node.start()
-                self.stops(node, "log is gone")
+                self.stops(node, "log is missing")
             self.succeeds(daemon(node, "--recover", "--yes"))
             node.start()
             node.wait_serving()

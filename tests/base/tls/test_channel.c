@@ -74,7 +74,7 @@ Test(channel, a_dialer_meets_nobody_else)
     uint64_t before = counter_sum(COUNTER_CLUSTER_REFUSED_NODE);
     meet(tls_fixture_context(1), 2, tls_fixture_context(3));
     cr_assert_eq(dialer_rc, ERR_DENIED);
-    cr_assert_not_null(strstr(channel_why(&dialer), "another node's"));
+    cr_assert_not_null(strstr(channel_why(&dialer), "for another node"));
     cr_assert_eq(counter_sum(COUNTER_CLUSTER_REFUSED_NODE), before + 1);
 }
 
@@ -87,9 +87,9 @@ Test(channel, another_authoritys_node_is_refused_and_told)
     tls_fixture_make(3);
     meet(own, 2, tls_fixture_context(2));
     cr_assert_eq(dialer_rc, ERR_DENIED);
-    cr_assert_not_null(strstr(channel_why(&dialer), "not this cluster's"));
+    cr_assert_not_null(strstr(channel_why(&dialer), "not signed by the cluster"));
     cr_assert_eq(acceptor_rc, ERR_DENIED);
-    cr_assert_not_null(strstr(channel_why(&acceptor), "refused this node"),
+    cr_assert_not_null(strstr(channel_why(&acceptor), "rejected this node"),
                        "%s", channel_why(&acceptor));
 }
 
@@ -117,7 +117,7 @@ Test(channel, a_node_does_not_start_with_what_others_refuse)
     char error[256] = "";
     struct channel_context *c = NULL;
     cr_assert_eq(tls_fixture_open(&c, "node2", 1, error), ERR_INVALID);
-    cr_assert_not_null(strstr(error, "is another node's"), "%s", error);
+    cr_assert_not_null(strstr(error, "is for another node"), "%s", error);
     cr_assert_eq(tls_fixture_open(&c, "node9", 1, error), ERR_IO);
     cr_assert_not_null(strstr(error, "cluster_certfile"), "%s", error);
 }
