@@ -1,41 +1,41 @@
-/* The plugin interface of Avocet, version 1. This header needs nothing else of
- * Avocet: copy it beside your plugin. docs/writing-plugins.md explains it,
- * plugins/example/ is a plugin to begin with.
+/* Avocet's plugin interface, ABI version 1. This header depends on nothing else
+ * in Avocet, so you can copy it into your project. See docs/writing-plugins.md
+ * for a guide, and plugins/example/ for a starting point.
  *
  * A plugin is a shared object that exports
  *
  *     const struct avocet_plugin *avocet_plugin(uint32_t abi);
  *
- * It is called once after loading, with AVOCET_PLUGIN_ABI of the broker, and
- * returns the plugin's description (static, it is copied), or NULL if the
- * plugin cannot work with that version.
+ * The broker calls this function after loading, with its own AVOCET_PLUGIN_ABI.
+ * Return the plugin's description, which the broker copies, or NULL if the
+ * plugin does not support that version.
  *
- * Growth. A struct that begins with struct_size grows at its end only; whoever
- * fills it in sets struct_size to its own sizeof, and whoever reads it takes
- * what lies beyond as zero. So an old plugin runs with a new broker, and a new
- * one with an old broker if it looks at struct_size before it uses something
- * new. AVOCET_PLUGIN_ABI rises only when that is not enough.
+ * Compatibility. A struct that starts with struct_size is only extended at its
+ * end. The side that fills it in sets struct_size to its own sizeof, and the
+ * reader treats missing members as zero. An old plugin therefore runs with a
+ * new broker. A new plugin runs with an old broker if it checks struct_size
+ * before it uses a new member. AVOCET_PLUGIN_ABI changes only when this is not
+ * sufficient.
  *
- * Instances. open() is called once for each `plugin` line that is in force, and
- * again when the configuration is reloaded: the new instance is opened beside
- * the old one, which is stopped and closed when nobody asks it any more. Keep
- * everything in the state that open() gives out, and nothing in globals.
+ * Instances. open() is called once for each `plugin` line, and again on every
+ * configuration reload. The new instance is opened while the old one is still
+ * running; the old one is then stopped and closed. Keep all data in the state
+ * that open() returns, not in global variables.
  *
- * Threads. open(), stop() and close() of an instance are called by one thread
- * at a time, and by none while another callback of that instance runs. Every
- * other callback comes from several threads at once: the state must be
- * immutable or locked. These threads serve clients: a callback must not block
- * (no network, no disk, no slow hash, no lock that is held for long), but for
- * tick() and http(), which have others. What takes its time is handed to
- * host->work() or to a thread of the plugin's own, and answered LATER.
+ * Threads. open(), stop() and close() never run concurrently with another
+ * callback of the same instance. All other callbacks are called from several
+ * threads at once, so the state must be immutable or protected by a lock. These
+ * threads serve clients: except for tick() and http(), a callback must not
+ * block on the network, the disk, a slow hash or a contended lock. Pass slow
+ * work to host->work() or to your own thread, and return AVOCET_LATER.
  *
- * Memory. Pointers given to a callback are good until it returns; what is
- * needed for longer is copied. Texts have a size and no terminator, and hold
- * whatever a client sent: only that it is well-formed UTF-8 without U+0000 has
- * been checked, of passwords and authentication data nothing at all. No pointer
- * to a text is NULL, even when its size is 0.
+ * Memory. Pointers passed to a callback are valid until it returns; copy what
+ * you need for longer. A struct avocet_text has a size and no terminator, and
+ * its pointer is never NULL. Treat its content as untrusted input. Names and
+ * topics are well-formed UTF-8 without U+0000. Passwords, authentication data
+ * and payloads are arbitrary bytes.
  *
- * Failure. Whatever is not AVOCET_ALLOW lets nobody in and nothing through. */
+ * Failures. The broker fails closed: an error never grants access. */
 #ifndef AVOCET_PLUGIN_H
 #define AVOCET_PLUGIN_H
 
@@ -49,25 +49,32 @@ extern "C" {
 #define AVOCET_PLUGIN_ABI    1u
 #define AVOCET_PLUGIN_SYMBOL "avocet_plugin"
 
-/* What a callback returns, or host->answer() is given. */
+/* The result of a callback, or of host->answer(). */
 enum avocet_answer {
-    AVOCET_IGNORE = 0,   /* not for me: the next plugin is asked; behind the
-                            last one authorise means DENY (but see
-                            AVOCET_PLUGIN_NOT_…), authenticate what the listener
-                            says of anonymous clients */
-    AVOCET_ALLOW = 1,    /* yes; no other plugin is asked */
-    AVOCET_DENY = 2,     /* no; no other plugin is asked */
-    AVOCET_LATER = 3,    /* host->answer() will be called for this request */
-    AVOCET_ERROR = 4,    /* DENY because something is broken: counted, logged */
-    AVOCET_BUSY = 5,     /* DENY, and the client is told to try again (0x89) */
-    AVOCET_CONTINUE = 6, /* exchanges only: the result's data goes to the
-                            client, whose next step is awaited */
+    /* No decision: the next plugin is called. If no plugin decides,
+     * authorization is denied (but see AVOCET_PLUGIN_NOT_DELIVERIES and
+     * AVOCET_PLUGIN_NOT_DUE). A client with a user name is rejected, and one
+     * without is accepted if its listener allows anonymous clients. */
+    AVOCET_IGNORE = 0,
+    AVOCET_ALLOW = 1, /* no further plugin is called */
+    AVOCET_DENY = 2,  /* no further plugin is called */
+    AVOCET_LATER = 3, /* the plugin will call host->answer() for this request */
+    /* The plugin cannot decide, for example because its server is down. The
+     * request is denied, counted and logged. A connecting client receives
+     * "server unavailable" (0x88), which does not count as a failed login: use
+     * AVOCET_DENY for invalid credentials. */
+    AVOCET_ERROR = 4,
+    /* Denied for now. A connecting client receives "server busy" (0x89). */
+    AVOCET_BUSY = 5,
+    /* Enhanced authentication only: send the result's data to the client and
+     * wait for its next step. */
+    AVOCET_CONTINUE = 6,
 };
 
 enum avocet_action {
-    AVOCET_PUBLISH = 1,   /* the client sends a message, or its will is due */
-    AVOCET_SUBSCRIBE = 2, /* topic is a filter, without $share/group/ */
-    AVOCET_DELIVER = 3,   /* a message goes out to the client */
+    AVOCET_PUBLISH = 1,   /* the client publishes, or its will is due */
+    AVOCET_SUBSCRIBE = 2, /* the topic is a filter, without $share/group/ */
+    AVOCET_DELIVER = 3,   /* a message is about to be sent to the client */
 };
 
 enum avocet_client_event {
@@ -88,21 +95,21 @@ struct avocet_text {
     size_t size; /* bytes */
 };
 
-/* One plugin_opt_NAME VALUE of the configuration. */
+/* One plugin_opt_NAME VALUE line of the configuration. */
 struct avocet_option {
     const char *name, *value;
 };
 
 struct avocet_client {
     uint32_t struct_size;
-    uint32_t listener; /* its number, UINT32_MAX: none of this node */
-    struct avocet_text listener_name; /* "tcp:1883" */
+    uint32_t listener; /* index; UINT32_MAX: not a listener of this node */
+    struct avocet_text listener_name; /* for example "tcp:1883" */
     struct avocet_text client_id;
     struct avocet_text username; /* empty: anonymous */
-    struct avocet_text address;  /* of the peer, without port; may be empty */
-    struct avocet_text grant;    /* what this plugin gave the connection when it
-                                    let it in (avocet_result); empty: nothing,
-                                    or there is no connection any more */
+    struct avocet_text address;  /* IP address without port; may be empty */
+    /* The data that this plugin attached at login (see avocet_result). Empty if
+     * there is none, or if the client is no longer connected. */
+    struct avocet_text grant;
 };
 
 #define AVOCET_HAS_USERNAME 0x01u
@@ -110,215 +117,225 @@ struct avocet_client {
 
 struct avocet_credentials {
     uint32_t struct_size;
-    uint32_t flags;              /* AVOCET_HAS_… */
-    struct avocet_text password; /* a secret: never log it, wipe copies */
+    uint32_t flags;              /* AVOCET_HAS_* */
+    struct avocet_text password; /* never log it, and wipe your copies */
 };
 
-/* Topics are as other clients see them: a mount point stands before them,
- * $share/… and $delayed/… are taken off. */
+/* An action to authorize. The topic includes the listener's mount point, and
+ * has no $share/ or $delayed/ prefix. */
 struct avocet_act {
     uint32_t struct_size;
     uint32_t action; /* enum avocet_action */
     struct avocet_text topic;
     uint8_t qos;
     uint8_t retain; /* 0 or 1 */
-    uint8_t due;    /* 1: the client had the right when the message came in, and
-                       it goes out now (delayed, a will); request is 0 */
+    /* 1: a delayed message or will, authorized when it arrived, is now due.
+     * `request` is 0 in this case. */
+    uint8_t due;
 };
 
-/* What a client publishes, or is about to get. */
+/* A message that a client publishes or is about to receive. */
 struct avocet_message {
     uint32_t struct_size;
     uint8_t qos;
     uint8_t retain; /* 0 or 1 */
     struct avocet_text topic;
-    struct avocet_text payload;    /* any bytes */
-    struct avocet_text properties; /* as PUBLISH of MQTT 5.0 has them, without
-                                      their length; empty from older clients */
+    struct avocet_text payload;
+    /* Encoded as in an MQTT 5.0 PUBLISH packet, without the leading length.
+     * Empty for MQTT 3 clients. */
+    struct avocet_text properties;
 };
 
-/* Parts that a hook may replace. */
+/* The parts of a message that a hook may replace. */
 enum avocet_part {
-    AVOCET_TOPIC = 0, /* or filter */
+    AVOCET_TOPIC = 0, /* or the topic filter */
     AVOCET_PAYLOAD = 1,
     AVOCET_PROPERTIES = 2,
 };
 
-/* For the time of a hook's call. What is given is copied at once. */
+/* Valid during a hook's call. set() copies the data. */
 struct avocet_change {
     uint32_t struct_size;
     void (*set)(const struct avocet_change *change, uint32_t part,
                 const void *data, size_t size);
 };
 
-/* For the time of a hook's call: adds a subscription of the client's. */
+/* Valid during the call of welcome(). */
 struct avocet_welcome {
     uint32_t struct_size;
-    /* `options` are SUBSCRIBE's of MQTT 5.0 (§3.8.3.1), the QoS in its lowest
-     * bits; the filter may be shared. */
+    /* Subscribes the client. The filter may be a shared subscription. `options`
+     * is the Subscription Options byte of MQTT 5.0 (§3.8.3.1), with the QoS in
+     * its two lowest bits. */
     void (*subscribe)(const struct avocet_welcome *welcome, const char *filter,
                       size_t size, uint8_t options);
 };
 
-/* One step of an enhanced authentication, from the client. */
+/* The client's part of one step of enhanced authentication. */
 struct avocet_step {
     uint32_t struct_size;
-    struct avocet_text method; /* "SCRAM-SHA-256" */
-    struct avocet_text data;   /* any bytes; may be empty */
+    struct avocet_text method; /* for example "SCRAM-SHA-256" */
+    struct avocet_text data;   /* may be empty */
 };
 
-/* What an exchange gives back. For a callback's `result` the pointers must stay
- * good until the exchange's next callback (the last one is exchange_end()); for
- * host->answer() until that returns. */
+/* The details of an authentication result. In a callback's `result`, pointers
+ * must stay valid until the next callback of the same exchange, the last of
+ * which is exchange_end(). For host->answer(), they must stay valid until it
+ * returns. */
 struct avocet_result {
     uint32_t struct_size;
-    struct avocet_text data;     /* for the client, with CONTINUE and ALLOW; at
-                                    most 65535 bytes */
-    struct avocet_text username; /* with ALLOW: who the client proved to be;
-                                    empty: the one that it said in CONNECT */
-    /* For authenticate(), with ALLOW by host->answer(): */
-    struct avocet_text grant; /* is kept with the connection, over reloads too,
-                                 and comes back in avocet_client, to plugins of
-                                 the same name; any bytes, at most 32768 */
-    uint32_t valid_s;         /* the connection is ended after that many seconds
-                                 (0x87); 0: never */
+
+    /* For enhanced authentication: */
+    /* Sent to the client with CONTINUE and ALLOW. At most 65535 bytes. */
+    struct avocet_text data;
+    /* With ALLOW: the authenticated user name. Empty: the one in CONNECT. */
+    struct avocet_text username;
+
+    /* For authenticate(), when host->answer() is called with ALLOW: */
+    /* At most 32768 arbitrary bytes to store with the connection. They are
+     * passed in avocet_client to plugins of the same name, even after a
+     * reload. */
+    struct avocet_text grant;
+    /* Disconnect the client (0x87) after this many seconds. 0: never. */
+    uint32_t valid_s;
 };
 
-/* A call of a route of the plugin's own in the HTTP API:
- * /api/v5/plugins/<plugin>/<route>?<query>. Who may read it may GET; every
- * other method takes an administrator. The broker has checked that. */
+/* A request to /api/v5/plugins/<plugin>/<route>?<query>. The broker has already
+ * checked the caller's role: viewers may use GET, and all other methods require
+ * an administrator. */
 struct avocet_http_request {
     uint32_t struct_size;
     struct avocet_text method; /* "GET", "POST", "PUT" or "DELETE" */
-    struct avocet_text route;  /* decoded; "counts" */
-    struct avocet_text query;  /* as it came: "from=1&topic=a%2Fb" */
-    struct avocet_text body;   /* JSON, at most 1 MiB; empty: none */
-    struct avocet_text user;   /* of the API: who asks */
+    struct avocet_text route;  /* percent-decoded, for example "counts" */
+    struct avocet_text query;  /* not decoded: "from=1&topic=a%2Fb" */
+    struct avocet_text body;   /* JSON, at most 1 MiB; may be empty */
+    struct avocet_text user;   /* the API user who sent the request */
 };
 
-/* For the time of the call: adds to the answer, a JSON object or array. */
+/* Valid during the call of http(). write() appends to the response body, which
+ * must be a JSON object or array. */
 struct avocet_http_answer {
     uint32_t struct_size;
     void (*write)(const struct avocet_http_answer *answer, const char *json,
                   size_t size);
 };
 
-/* What the broker does for plugins. Every function may be called from any
- * thread, from the beginning of open() to the return of stop(); log() until the
- * return of close(). Lives until close() has returned. */
+/* The broker's services. Any thread may call them from the start of open()
+ * until stop() returns, and log() until close() returns. The struct is valid
+ * until close() returns. */
 struct avocet_host {
     uint32_t struct_size;
     uint32_t abi;
 
-    /* One line, without newline. Control characters are escaped. Never a
-     * secret. */
+    /* Logs one line; omit the newline. Control characters are escaped. Do not
+     * log secrets. */
     void (*log)(const struct avocet_host *host, int level,
                 const char *sentence);
 
-    /* The answer to a callback that returned LATER, exactly once, and not
-     * AVOCET_LATER. May be called before the callback has returned. `result`
-     * may be NULL but for exchanges that answer CONTINUE; it says its size. The
-     * client may be gone meanwhile: that does not matter. May call this or
-     * another plugin's callbacks before it returns: hold no lock. */
+    /* Completes a request whose callback returned AVOCET_LATER. Call it exactly
+     * once, with any other result; it may be called before the callback has
+     * returned, and after the client has disconnected. `result` may be NULL
+     * except with AVOCET_CONTINUE; otherwise set its struct_size. Do not hold a
+     * lock: this function may call the callbacks of any plugin. */
     void (*answer)(const struct avocet_host *host, uint64_t request, int answer,
                    const struct avocet_result *result);
 
-    /* Has fn(arg, cancelled) called once by a thread of the broker's that may
-     * block for a while (hashing, a file). There are few such threads for all
-     * plugins, and the queue before them is bounded: 0 means that it is full or
-     * closed and fn will not be called (return AVOCET_BUSY), else 1. When
-     * `cancelled` is 1 the instance is being stopped: fn answers its request
-     * (AVOCET_BUSY will do) and frees, but should not work any more. */
+    /* Calls fn(arg, cancelled) once, on a thread that may block briefly, for
+     * example to hash a password. All plugins share a few such threads and a
+     * bounded queue. Returns 1, or 0 if the queue is full or closed; fn is then
+     * not called, and the callback should return AVOCET_BUSY. If `cancelled` is
+     * 1, the instance is stopping: fn should skip the work, answer its request
+     * with AVOCET_BUSY and free its data. */
     int (*work)(const struct avocet_host *host,
                 void (*fn)(void *arg, int cancelled), void *arg);
 
     uint64_t (*now_ms)(void);               /* CLOCK_MONOTONIC */
-    void (*random)(void *out, size_t size); /* fit for keys and nonces */
-    /* 1 when equal; takes a time that depends on size alone. */
+    void (*random)(void *out, size_t size); /* cryptographically secure */
+    /* Compares in constant time. Returns 1 if equal. */
     int (*equal)(const void *a, const void *b, size_t size);
 
-    /* In open() only: these callbacks of this instance are not needed, as it is
-     * configured. They count as NULL: nobody is asked, nothing is spent. */
+    /* Only in open(): disables callbacks (AVOCET_WITHOUT_*) that this instance
+     * does not need with its options. They are then treated as NULL. */
     void (*without)(const struct avocet_host *host, uint64_t callbacks);
 
-    /* A number that only rises, as the API and Prometheus show it:
-     * "plugin_<plugin>_<name>". It goes on over reloads. metric() gives its
-     * number, which count() takes; below 0: there are too many, and count()
-     * does nothing. */
+    /* metric() registers the counter "plugin_<plugin>_<name>" for the API and
+     * Prometheus, and returns a handle for count(). Counters survive a reload.
+     * A negative handle means that there are too many counters; count() ignores
+     * it. */
     int (*metric)(const struct avocet_host *host, const char *name);
     void (*count)(const struct avocet_host *host, int metric, uint64_t by);
 
-    /* 1 on one node of the cluster, for what only one may do. That can change
-     * at any time; for a moment nobody may have it. */
+    /* Returns 1 on the cluster's leader, for work that only one node should do.
+     * The leader can change at any time, and briefly there may be none. */
     int (*leads)(const struct avocet_host *host);
 
-    /* Publishes a message of the plugin's own, to any topic but those below
-     * '$'; nobody is asked for rights, no hook sees it. 1 when it is taken (it
-     * may still be lost with the node); 0 when it is none, too much is waiting,
-     * or the broker does not run yet. */
+    /* Publishes a message to a topic that does not start with '$'. It bypasses
+     * authorization and hooks. Returns 1 if the message was queued; it can
+     * still be lost if this node fails. Returns 0 if the message is invalid,
+     * the queue is full, or the broker is not running yet. */
     int (*publish)(const struct avocet_host *host,
                    const struct avocet_message *message);
 };
 
-/* Of avocet_host.without(). */
+/* For avocet_host.without(). */
 #define AVOCET_WITHOUT_AUTHENTICATE 0x01u
 #define AVOCET_WITHOUT_AUTHORISE    0x02u
 #define AVOCET_WITHOUT_PUBLISHED    0x04u
 
-/* The plugin answers LATER to authorise(). Without it authorise() is given
- * request 0. */
+/* authorise() may return AVOCET_LATER. Without this flag, its `request` is
+ * always 0. */
 #define AVOCET_PLUGIN_AUTHORISES_LATER 0x01u
-/* authorise() is not asked about AVOCET_DELIVER: what a client may subscribe to
- * it may read, unless another plugin denies it. Messages cost nothing then,
- * where no other plugin judges them. */
+/* authorise() is not called for AVOCET_DELIVER. A client receives everything it
+ * was allowed to subscribe to, unless another plugin denies it. This avoids a
+ * call for each delivery. */
 #define AVOCET_PLUGIN_NOT_DELIVERIES 0x02u
-/* authorise() is not asked again about what is due (struct avocet_act): it goes
- * out, unless another plugin denies it. */
+/* authorise() is not called again when a will or delayed message is due. The
+ * message is published unless another plugin denies it. */
 #define AVOCET_PLUGIN_NOT_DUE 0x04u
 
-/* Callbacks that are NULL are never called; open is needed. `request` names the
- * question for host->answer(); 0 means that the answer cannot wait: LATER
- * counts as DENY. */
+/* The plugin's description. `name` and `open` are required; other callbacks may
+ * be NULL. A callback's `request` identifies it for host->answer(). If it is 0,
+ * the result is needed immediately, and AVOCET_LATER means AVOCET_DENY. */
 struct avocet_plugin {
     uint32_t struct_size;
-    uint32_t abi;        /* AVOCET_PLUGIN_ABI that it was compiled with */
-    const char *name;    /* for the log: "my-plugin" */
-    const char *version; /* "1.0" */
-    uint64_t flags;      /* AVOCET_PLUGIN_… */
+    uint32_t abi;        /* the AVOCET_PLUGIN_ABI it was compiled with */
+    const char *name;    /* for logs, metrics and routes: "my-plugin" */
+    const char *version; /* for example "1.0" */
+    uint64_t flags;      /* AVOCET_PLUGIN_* */
 
-    /* Returns 0 with a state, or another number with a sentence for the
-     * administrator in error (terminated within error_size bytes, 256). Then
-     * the broker does not start, or keeps what it had before the reload.
-     * `host` and `options` live until close() has returned. May block. */
+    /* Creates an instance. Set *state and return 0. On failure, write a
+     * terminated message for the administrator to `error` (256 bytes) and
+     * return another value. The broker then does not start, or keeps its
+     * previous configuration. `host` and `options` are valid until close()
+     * returns. May block. */
     int (*open)(const struct avocet_host *host,
                 const struct avocet_option *options, size_t option_count,
                 void **state, char *error, size_t error_size);
-    /* No more questions will come. Answers what is under way; when it returns,
-     * no thread of the plugin's is running, and host->answer() and host->work()
-     * are not called any more. A request that is not answered by then is
-     * denied. May block, for some seconds at most. */
+    /* No further requests will arrive. Answer all pending requests and join
+     * your threads. Afterwards, do not call host->answer() or host->work(). The
+     * broker denies any request that is still unanswered. May block for a few
+     * seconds. */
     void (*stop)(void *state);
-    /* After stop() and after every exchange has ended: frees the state. */
+    /* Frees the state. Called after stop() and after every exchange_end(). */
     void (*close)(void *state);
 
-    /* May this client come in? Asked once per CONNECT, unless the transport
-     * proved the user name (certificate, PSK). */
+    /* Authenticates a client. Called once per CONNECT, unless a client
+     * certificate or PSK has already established the user name. */
     int (*authenticate)(void *state, const struct avocet_client *client,
                         const struct avocet_credentials *credentials,
                         uint64_t request);
 
-    /* May this client do this? The broker remembers answers for as long as the
-     * client publishes to the same topic, and until the next reload. */
+    /* Authorizes an action. The broker caches the result while the client keeps
+     * using the same topic, until the next reload at most. */
     int (*authorise)(void *state, const struct avocet_client *client,
                      const struct avocet_act *act, uint64_t request);
 
-    /* Enhanced authentication (MQTT 5.0 §4.12), in CONNECT or later on to prove
-     * oneself again. start() returns IGNORE for a method that is not its own;
-     * otherwise it may put something of its own into *exchange, before it can
-     * be answered. Each further step comes to next(). end() is called exactly
-     * once for every *exchange that is not NULL, never while one of its steps
-     * is unanswered. Steps of one exchange come one after the other, from
-     * changing threads. */
+    /* Enhanced authentication (MQTT 5.0 §4.12), in CONNECT or for
+     * re-authentication. exchange_start() returns AVOCET_IGNORE for a method
+     * that it does not implement. Otherwise it may set *exchange to its own
+     * data, before it answers. Each later step goes to exchange_next().
+     * exchange_end() is called exactly once for each non-NULL *exchange, and
+     * never while a step is unanswered. The steps of one exchange are called in
+     * sequence, but on different threads. */
     int (*exchange_start)(void *state, const struct avocet_client *client,
                           const struct avocet_step *step, void **exchange,
                           struct avocet_result *result, uint64_t request);
@@ -327,65 +344,66 @@ struct avocet_plugin {
                          struct avocet_result *result, uint64_t request);
     void (*exchange_end)(void *state, void *exchange);
 
-    /* The key of a TLS-PSK identity (terminated text): its size in bytes, at
-     * most key_size, or 0 when there is none and the next plugin is asked.
-     * `hint` is what the listener told the client, never NULL. */
+    /* Writes the key of a TLS-PSK identity and returns its size, at most
+     * key_size bytes. Return 0 for an unknown identity; the next plugin is then
+     * called. `hint` is the listener's psk_hint. Both strings are terminated
+     * and never NULL. */
     size_t (*psk_key)(void *state, uint32_t listener, const char *hint,
                       const char *identity, uint8_t *key, size_t key_size);
 
-    /* A session came, or its connection ended, with an MQTT 5.0 reason code.
-     * After a reload a client can end that this instance never saw come. */
+    /* A client connected or disconnected; `reason` is an MQTT 5.0 reason code.
+     * After a reload, an instance also sees the disconnection of clients that
+     * connected before it was opened. */
     void (*event)(void *state, const struct avocet_client *client,
                   int client_event, uint8_t reason);
 
-    /* ---- Hooks. They are called for every plugin of the listener that has
-     * them, in the order of the configuration, each seeing what the one before
-     * left. Those that nobody has cost a message nothing; the others run on the
-     * message path: a microsecond too much is one for each message. They cannot
-     * answer later, and nothing they return stops the broker. */
+    /* ---- Hooks. The broker calls the hooks of all plugins of the listener, in
+     * configuration order, and each sees the changes of the previous ones.
+     * Hooks run for every message, so keep them fast; a hook that no plugin
+     * implements costs nothing. They cannot return AVOCET_LATER. */
 
-    /* A client's PUBLISH, before rights are asked: they are about what the
-     * hooks left. Topics are as the client wrote them, without $delayed/….
-     * Returns AVOCET_IGNORE (go on) or AVOCET_DENY (0x87). A message that has
-     * to wait comes again: same question, same answer. Wills and delayed
-     * messages come when they are taken, not when they are due; who brings a
-     * will that is refused is not let in. */
+    /* Called for a client's PUBLISH before authorization, which applies to the
+     * changed message. The topic is as the client sent it, without $delayed/.
+     * Return AVOCET_IGNORE to continue, or AVOCET_DENY to reject the message
+     * (0x87). Under backpressure it can be called again for the same message
+     * and must return the same result. It is called for wills and delayed
+     * messages when they arrive, not when they are due. Rejecting a will
+     * rejects the connection. */
     int (*publish)(void *state, const struct avocet_client *client,
                    const struct avocet_message *message,
                    const struct avocet_change *change);
-    /* It was allowed and taken, exactly once. */
+    /* Called exactly once for each message that was authorized and accepted. */
     void (*published)(void *state, const struct avocet_client *client,
                       const struct avocet_message *message);
-    /* A filter of SUBSCRIBE, or of UNSUBSCRIBE (`remove` 1), before rights are
-     * asked, without $share/group/. Give both the same new one, or nobody can
-     * unsubscribe. */
+    /* Called for each filter of a SUBSCRIBE, or of an UNSUBSCRIBE (`remove` is
+     * 1), before authorization and without $share/group/. Change both in the
+     * same way, or clients cannot unsubscribe. */
     void (*filter)(void *state, const struct avocet_client *client, int remove,
                    const struct avocet_text *filter,
                    const struct avocet_change *change);
-    /* A client was let in. What it is subscribed to here it need not have the
-     * right to subscribe to; messages are judged as always. */
+    /* Called when a client has been accepted. Subscriptions added here bypass
+     * authorization, but their deliveries are authorized as usual. */
     void (*welcome)(void *state, const struct avocet_client *client,
                     const struct avocet_welcome *welcome);
-    /* A message is about to go out to the client, who has the right to it.
-     * Returns AVOCET_IGNORE, or AVOCET_DENY: not to this one. */
+    /* Called before an authorized message is sent to a client. Return
+     * AVOCET_IGNORE to send it, or AVOCET_DENY to skip this client. */
     int (*deliver)(void *state, const struct avocet_client *client,
                    const struct avocet_message *message);
 
-    /* The client's session is over: with its connection, or later, when its
-     * time was up. The client may have begun another one already. Told on the
-     * node that leads the cluster; when that changes at this moment, on two or
-     * on none. It must not block. */
+    /* A session has ended, with its connection or by expiry. The client may
+     * already have a new one. Called on the cluster's leader; during a leader
+     * change it may be called on two nodes or on none. Must not block. */
     void (*session_ended)(void *state, const struct avocet_client *client);
 
-    /* ---- Not on the message path: may block for a while, but stop() waits for
+    /* ---- These two may block briefly, but stopping the plugin waits for
      * them. */
 
-    /* Once a second, on every node, and never twice at a time. The first one
-     * comes when all plugins are open. */
+    /* Called once a second on every node, never concurrently, starting when all
+     * plugins are open. */
     void (*tick)(void *state);
-    /* Somebody calls a route of the plugin's own, on this node. Returns HTTP's
-     * status, 404 for a route that is none. Several at once; whoever asks waits
-     * for five seconds at most. */
+    /* Handles a request to one of the plugin's routes on this node. Return the
+     * HTTP status, 404 for an unknown route. May be called concurrently. The
+     * caller waits for at most five seconds. */
     int (*http)(void *state, const struct avocet_http_request *request,
                 const struct avocet_http_answer *answer);
 };
@@ -396,7 +414,7 @@ struct avocet_plugin {
 #define AVOCET_EXPORT
 #endif
 
-/* What a plugin exports. */
+/* The function that a plugin exports. */
 typedef const struct avocet_plugin *avocet_plugin_fn(uint32_t abi);
 AVOCET_EXPORT const struct avocet_plugin *avocet_plugin(uint32_t abi);
 

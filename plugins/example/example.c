@@ -1,10 +1,15 @@
-/* A plugin to begin with. It keeps everybody from a part of the topics, takes
- * its time over users whose name begins with "slow", to show how answers are
- * given later, marks and counts messages, publishes who comes and goes and how
- * many messages a second there are, and tells both over HTTP:
- * /api/v5/plugins/example/messages.
+/* An example plugin to copy and adapt. It shows how to:
  *
- *     gcc -shared -fPIC -O2 -Wall -Wextra -I.. -o example.so example.c
+ * - deny access to a topic and everything below it;
+ * - answer asynchronously, for users whose name starts with "slow" (it accepts
+ *   them with any password, so do not use it unchanged in production);
+ * - add a user property to messages, and count them;
+ * - publish client events and the message rate;
+ * - serve the HTTP route /api/v5/plugins/example/messages.
+ *
+ * Build and configure it like this:
+ *
+ *     gcc -shared -fPIC -O2 -Wall -Wextra -I../api -o example.so example.c
  *
  *     plugin /usr/lib/avocet/example.so
  *     plugin_opt_topic forbidden
@@ -16,20 +21,20 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Written by open() and read by everybody afterwards: needs no lock, but for
- * what is atomic. */
+/* Written by open() and read-only afterwards, except for the atomic members and
+ * `last`, so it needs no lock. */
 struct example {
     const struct avocet_host *host;
-    const char *topic; /* the broker's: lives as long as we do */
+    const char *topic; /* owned by the broker; valid until close() */
     size_t topic_size;
-    int messages; /* a number for Prometheus: avocet_plugin_example_messages */
-    atomic_ulong seen;  /* the same, for ourselves */
-    unsigned long last; /* tick()'s: what `seen` was */
+    int messages;       /* metric handle: avocet_plugin_example_messages */
+    atomic_ulong seen;  /* the same count, readable by the plugin */
+    unsigned long last; /* `seen` at the previous tick() */
     atomic_ulong rate;
 };
 
-/* What takes its time: a request and the answer that it will get. A real plugin
- * would copy here what it needs to find the answer. */
+/* An asynchronous request and its result. A real plugin would copy the data
+ * here that it needs to compute the result. */
 struct slow {
     const struct avocet_host *host;
     uint64_t request;
@@ -44,7 +49,7 @@ static int example_open(const struct avocet_host *host,
     const char *topic = "forbidden";
     for (size_t i = 0; i < option_count; i++) {
         if (strcmp(options[i].name, "topic") != 0) {
-            snprintf(error, error_size, "example: no option \"%s\"",
+            snprintf(error, error_size, "example: unknown option \"%s\"",
                      options[i].name);
             return -1;
         }
@@ -52,7 +57,7 @@ static int example_open(const struct avocet_host *host,
     }
     struct example *e = calloc(1, sizeof *e);
     if (e == NULL) {
-        snprintf(error, error_size, "example: no memory");
+        snprintf(error, error_size, "example: out of memory");
         return -1;
     }
     e->host = host;
@@ -60,7 +65,7 @@ static int example_open(const struct avocet_host *host,
     e->topic_size = strlen(topic);
     e->messages = host->metric(host, "messages");
     *state = e;
-    host->log(host, AVOCET_LOG_NOTICE, "the example is open");
+    host->log(host, AVOCET_LOG_NOTICE, "the example plugin has started");
     return 0;
 }
 
@@ -69,7 +74,7 @@ static void example_close(void *state)
     free(state);
 }
 
-/* On a thread of the broker's that may block. */
+/* Runs on a broker thread that may block. */
 static void run_slow(void *arg, int cancelled)
 {
     struct slow *s = arg;
@@ -92,7 +97,7 @@ static int answer_slowly(const struct example *e, uint64_t request, int answer)
     return AVOCET_LATER;
 }
 
-/* Texts have no terminator. */
+/* An avocet_text has no terminator. */
 static int is_slow(const struct avocet_client *client)
 {
     return client->username.size >= 4 &&
@@ -107,10 +112,10 @@ static int example_authenticate(void *state, const struct avocet_client *client,
     if (is_slow(client)) {
         return answer_slowly(state, request, AVOCET_ALLOW);
     }
-    return AVOCET_IGNORE; /* the next plugin knows */
+    return AVOCET_IGNORE; /* the next plugin decides */
 }
 
-/* The topic, or what is below it. */
+/* Matches the configured topic and all topics below it. */
 static int is_forbidden(const struct example *e, struct avocet_text topic)
 {
     return topic.size >= e->topic_size &&
@@ -123,15 +128,15 @@ static int example_authorise(void *state, const struct avocet_client *client,
 {
     const struct example *e = state;
     int answer = is_forbidden(e, act->topic) ? AVOCET_DENY : AVOCET_ALLOW;
-    /* Request 0: the answer cannot wait. */
+    /* If `request` is 0, the result is needed immediately. */
     if (request != 0 && is_slow(client)) {
         return answer_slowly(e, request, answer);
     }
     return answer;
 }
 
-/* Every message gets a user property, encoded as MQTT 5.0 has it: 0x26, and a
- * name and a value, each behind its length. */
+/* Appends a user property in MQTT 5.0 encoding: the byte 0x26, then a name and
+ * a value, each preceded by its two-byte length. */
 static int example_publish(void *state, const struct avocet_client *client,
                            const struct avocet_message *message,
                            const struct avocet_change *change)
@@ -145,9 +150,9 @@ static int example_publish(void *state, const struct avocet_client *client,
         memcpy(list, message->properties.data, size);
         memcpy(list + size, mark, sizeof mark - 1);
         change->set(change, AVOCET_PROPERTIES, list, size + sizeof mark - 1);
-        free(list); /* it was copied */
+        free(list); /* set() has copied it */
     }
-    return AVOCET_IGNORE; /* AVOCET_DENY would refuse it */
+    return AVOCET_IGNORE; /* AVOCET_DENY would reject the message */
 }
 
 static void example_published(void *state, const struct avocet_client *client,
@@ -160,7 +165,8 @@ static void example_published(void *state, const struct avocet_client *client,
     atomic_fetch_add(&e->seen, 1);
 }
 
-static void say(const struct example *e, const char *topic, const char *text)
+static void publish_text(const struct example *e, const char *topic,
+                         const char *text)
 {
     const struct avocet_message message = {
         .struct_size = sizeof message,
@@ -178,19 +184,19 @@ static void example_event(void *state, const struct avocet_client *client,
     snprintf(line, sizeof line, "client \"%.*s\" %s, reason 0x%02x",
              (int)(client->client_id.size < 64 ? client->client_id.size : 64),
              client->client_id.data,
-             client_event == AVOCET_CONNECTED ? "came" : "went",
+             client_event == AVOCET_CONNECTED ? "connected" : "disconnected",
              (unsigned)reason);
     e->host->log(e->host, AVOCET_LOG_DEBUG, line);
-    say(e, "example/clients", line);
+    publish_text(e, "example/clients", line);
 }
 
 static void example_session_ended(void *state,
                                   const struct avocet_client *client)
 {
-    char id[64]; /* longer ones are cut */
+    char id[64]; /* longer IDs are truncated */
     snprintf(id, sizeof id, "%.*s", (int)client->client_id.size,
              client->client_id.data);
-    say(state, "example/forgotten", id);
+    publish_text(state, "example/forgotten", id);
 }
 
 static void example_tick(void *state)
@@ -202,7 +208,7 @@ static void example_tick(void *state)
     e->last = seen;
     if (atomic_exchange(&e->rate, rate) != rate) {
         snprintf(text, sizeof text, "%lu", rate);
-        say(e, "example/rate", text);
+        publish_text(e, "example/rate", text);
     }
 }
 
@@ -216,7 +222,7 @@ static int example_http(void *state, const struct avocet_http_request *request,
         return 404;
     }
     if (request->method.data[0] != 'G') {
-        return 405; /* GET alone */
+        return 405; /* only GET is allowed */
     }
     int size = snprintf(json, sizeof json, "{\"seen\":%lu,\"rate\":%lu}",
                         atomic_load(&e->seen), atomic_load(&e->rate));
@@ -242,7 +248,7 @@ static const struct avocet_plugin example = {
     .http = example_http,
 };
 
-/* The one symbol that the broker looks for. */
+/* The entry point that the broker calls after loading the plugin. */
 const struct avocet_plugin *avocet_plugin(uint32_t abi)
 {
     return abi == AVOCET_PLUGIN_ABI ? &example : NULL;

@@ -301,7 +301,7 @@ class ExampleTest(PluginTest):
     def options(cls):
         cls.dir = tempfile.TemporaryDirectory(prefix="avocet-test-")
         library = os.path.join(cls.dir.name, "example.so")
-        subprocess.run(["gcc", "-shared", "-fPIC", "-I..", "-o", library,
+        subprocess.run(["gcc", "-shared", "-fPIC", "-I../api", "-o", library,
                         "example.c"], check=True,
                        cwd=os.path.join(ROOT, "plugins", "example"))
         return ["plugin " + library]
@@ -321,8 +321,8 @@ class ExampleTest(PluginTest):
         c = self.client(client_id="c")
         c.subscribe(["example/clients", "a"])
         self.client(client_id="d").disconnect()
-        self.hear_of(c, b'client "d" came, reason 0x00')
-        self.hear_of(c, b'client "d" went, reason 0x00')
+        self.hear_of(c, b'client "d" connected, reason 0x00')
+        self.hear_of(c, b'client "d" disconnected, reason 0x00')
         c.publish("a", "x")
         m = c.message()
         self.assertEqual(m.payload, b"x")

@@ -50,7 +50,7 @@ Test(example, takes_its_option)
     const struct plugin_line line = {library, "topic", "secret"};
     const struct plugin_line wrong = {library, "topics", "secret"};
     cr_assert_eq(host_with(&wrong, 1), ERR_INVALID);
-    cr_assert_str_eq(error, "example: no option \"topics\"");
+    cr_assert_str_eq(error, "example: unknown option \"topics\"");
     cr_assert_eq(host_with(&line, 1), 0, "%s", error);
     cr_assert_eq(right("u", AVOCET_PUBLISH, "secret/a", 1), AVOCET_DENY);
     cr_assert_eq(right("u", AVOCET_PUBLISH, "forbidden", 1), AVOCET_ALLOW);
