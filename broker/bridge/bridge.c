@@ -9,13 +9,12 @@
 
 #define USERNAME    "bridge"
 #define SECRET_SIZE 32u
-#define PAIRS_MAX   32u
 
 struct bridge {
     const struct avocet_host *host;
     char secret[2 * SECRET_SIZE + 1];
     struct pair_local local;
-    struct pair *pairs[PAIRS_MAX];
+    struct pair **pairs;
     size_t count;
 };
 
@@ -33,6 +32,7 @@ static void bridge_stop(void *state)
 static void bridge_close(void *state)
 {
     struct bridge *b = state;
+    mem_free(b->pairs);
     explicit_bzero(b, sizeof *b);
     mem_free(b);
 }
@@ -46,32 +46,80 @@ static void make_secret(struct bridge *b)
     }
 }
 
-/* Every "connection" begins a bridge. */
-static int open_pairs(struct bridge *b, const struct avocet_option *options,
-                      size_t count, char *error, size_t error_size)
+static bool same(const char *a, const char *b)
+{
+    return a != NULL && b != NULL && strcmp(a, b) == 0;
+}
+
+/* Two bridges with one local client ID would take over each other's session. */
+static int check_distinct(struct settings *a, struct settings *b, char *error,
+                          size_t error_size)
+{
+    bool shared = same(a->client_id, b->client_id) ||
+                  (a->client_id == NULL && b->client_id == NULL &&
+                   same(a->name, b->name));
+    a->shares_client_id = a->shares_client_id || shared;
+    b->shares_client_id = b->shares_client_id || shared;
+    if (same(a->local_client_id, b->local_client_id) ||
+        (shared && a->local_client_id == NULL && b->local_client_id == NULL)) {
+        (void)snprintf(
+            error, error_size,
+            "bridges %.32s and %.32s have the same local client ID; use "
+            "different "
+            "names and remote_clientid values, or set local_clientid",
+            a->name, b->name);
+        return -1;
+    }
+    return 0;
+}
+
+/* Every "connection" begins a bridge. `all` has room for `count` entries, and
+ * *n of them are filled, also on failure. */
+static int read_settings(const struct avocet_host *host,
+                         const struct avocet_option *options, size_t count,
+                         struct settings **all, size_t *n, char *error,
+                         size_t error_size)
 {
     for (size_t i = 0; i < count;) {
         size_t end = i + 1;
         while (end < count && strcmp(options[end].name, "connection") != 0) {
             end++;
         }
-        if (b->count == PAIRS_MAX) {
-            (void)snprintf(error, error_size,
-                           "bridge: more than %u connections", PAIRS_MAX);
-            return -1;
-        }
         struct settings *s =
-            settings_create(options + i, end - i, error, error_size);
-        struct pair *pair =
-            s == NULL ? NULL
-                      : pair_create(b->host, &b->local, s, error, error_size);
-        if (pair == NULL) {
+            settings_create(host, options + i, end - i, error, error_size);
+        if (s == NULL) {
             return -1;
         }
-        b->pairs[b->count++] = pair;
+        all[(*n)++] = s;
+        for (size_t k = 0; all[k] != s; k++) {
+            if (check_distinct(all[k], s, error, error_size) != 0) {
+                return -1;
+            }
+        }
         i = end;
     }
     return 0;
+}
+
+static int open_pairs(struct bridge *b, const struct avocet_option *options,
+                      size_t count, char *error, size_t error_size)
+{
+    struct settings **all = mem_zalloc(count, sizeof(struct settings *));
+    size_t n = 0;
+    int rc = read_settings(b->host, options, count, all, &n, error, error_size);
+    b->pairs = mem_zalloc(n, sizeof(struct pair *));
+    for (size_t i = 0; i < n; i++) {
+        if (rc != 0) {
+            settings_destroy(all[i]);
+            continue;
+        }
+        b->pairs[i] =
+            pair_create(b->host, &b->local, all[i], error, error_size);
+        rc = b->pairs[i] != NULL ? 0 : -1;
+        b->count += rc == 0 ? 1 : 0;
+    }
+    mem_free(all);
+    return rc;
 }
 
 static int bridge_open(const struct avocet_host *host,
@@ -79,9 +127,9 @@ static int bridge_open(const struct avocet_host *host,
                        void **state, char *error, size_t error_size)
 {
     if (option_count < 2 || strcmp(options[0].name, "socket") != 0) {
-        (void)snprintf(error, error_size,
-                       "bridge: is not loaded by a plugin line, but by "
-                       "connection");
+        (void)snprintf(
+            error, error_size,
+            "bridge: use a connection line instead of 'plugin bridge'");
         return -1;
     }
     struct bridge *b = mem_zalloc(1, sizeof *b);
@@ -121,6 +169,16 @@ static const struct avocet_plugin bridge = {
     .close = bridge_close,
     .authenticate = bridge_authenticate,
 };
+
+bool avocet_bridge_poll(void *state, const struct bridge_node *node)
+{
+    const struct bridge *b = state;
+    bool ready = true;
+    for (size_t i = 0; i < b->count; i++) {
+        ready = pair_poll(b->pairs[i], node) && ready;
+    }
+    return ready;
+}
 
 const struct avocet_plugin *avocet_plugin(uint32_t abi)
 {

@@ -1,19 +1,32 @@
 #include "broker/bridge/link.h"
 
 #include "base/bytes.h"
+#include "broker/bridge/ocsp.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
 #include <netdb.h>
 #include <netinet/tcp.h>
+#include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <poll.h>
 #include <stdio.h>
+#include <strings.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <unistd.h>
 
 /* ---- TLS */
+/* Describes and clears the thread's oldest OpenSSL error. */
+static const char *openssl_error(const char *fallback)
+{
+    unsigned long code = ERR_get_error();
+    const char *text = ERR_SYSTEM_ERROR(code) ? strerror(ERR_GET_REASON(code))
+                                              : ERR_reason_error_string(code);
+    ERR_clear_error();
+    return code != 0 && text != NULL ? text : fallback;
+}
+
 static unsigned psk_of(SSL *ssl, const char *hint, char *identity,
                        unsigned identity_size, unsigned char *key,
                        unsigned key_size)
@@ -30,11 +43,7 @@ static unsigned psk_of(SSL *ssl, const char *hint, char *identity,
 
 static bool set_trust(SSL_CTX *c, const struct link_tls *tls)
 {
-    if (tls->insecure) {
-        SSL_CTX_set_verify(c, SSL_VERIFY_NONE, NULL);
-    } else {
-        SSL_CTX_set_verify(c, SSL_VERIFY_PEER, NULL);
-    }
+    SSL_CTX_set_verify(c, SSL_VERIFY_PEER, NULL);
     return (!tls->system_certs || SSL_CTX_set_default_verify_paths(c) == 1) &&
            ((tls->cafile == NULL && tls->capath == NULL) ||
             SSL_CTX_load_verify_locations(c, tls->cafile, tls->capath) == 1);
@@ -51,7 +60,8 @@ static bool set_own(SSL_CTX *c, const struct link_tls *tls)
 
 static bool set_manner(SSL_CTX *c, const struct link_tls *tls)
 {
-    bool latest = tls->version != NULL && strcmp(tls->version, "tlsv1.3") == 0;
+    bool latest =
+        tls->version != NULL && strcasecmp(tls->version, "tlsv1.3") == 0;
     uint8_t alpn[256];
     size_t size = tls->alpn != NULL ? strlen(tls->alpn) : 0;
     if (size > 255 || SSL_CTX_set_min_proto_version(
@@ -78,9 +88,13 @@ struct ssl_ctx_st *link_context(const struct link_tls *tls, char *error,
                        : !set_manner(c, tls) ? "bridge_ciphers or bridge_alpn"
                                              : NULL;
     if (what != NULL) {
-        (void)snprintf(error, error_size, "%s cannot be used", what);
+        (void)snprintf(error, error_size, "cannot use %s: %s", what,
+                       openssl_error("the value is missing or invalid"));
         SSL_CTX_free(c);
         return NULL;
+    }
+    if (tls->require_ocsp) {
+        SSL_CTX_set_tlsext_status_type(c, TLSEXT_STATUSTYPE_ocsp);
     }
     if (tls->identity != NULL) {
         SSL_CTX_set_app_data(c, (void *)(uintptr_t)tls);
@@ -111,8 +125,22 @@ static bool begin_tls(struct link *l, const char *host, SSL_CTX *context,
 }
 
 /* ---- connecting */
+static bool bind_to(int fd, int family, const char *address)
+{
+    struct addrinfo *local = NULL;
+    const struct addrinfo hints = {.ai_family = family,
+                                   .ai_socktype = SOCK_STREAM,
+                                   .ai_flags = AI_NUMERICHOST};
+    if (getaddrinfo(address, NULL, &hints, &local) != 0) {
+        return false;
+    }
+    bool bound = bind(fd, local->ai_addr, local->ai_addrlen) == 0;
+    freeaddrinfo(local);
+    return bound;
+}
+
 static const char *connect_to(struct link *l, const struct sockaddr *address,
-                              socklen_t size)
+                              socklen_t size, const char *bind_address)
 {
     int on = 1;
     l->fd = socket(address->sa_family,
@@ -122,6 +150,11 @@ static const char *connect_to(struct link *l, const struct sockaddr *address,
     }
     if (address->sa_family != AF_UNIX) {
         (void)setsockopt(l->fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+    }
+    if (bind_address != NULL &&
+        !bind_to(l->fd, address->sa_family, bind_address)) {
+        link_close(l);
+        return "cannot bind to bridge_bind_address";
     }
     if (connect(l->fd, address, size) != 0 && errno != EINPROGRESS) {
         const char *why = strerror(errno);
@@ -135,10 +168,11 @@ static const char *connect_unix(struct link *l, const char *path)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     if (strlen(path) >= sizeof address.sun_path) {
-        return "the path is too long";
+        return "the socket path is too long; use a shorter "
+               "persistence_location";
     }
     memcpy(address.sun_path, path, strlen(path) + 1);
-    return connect_to(l, (struct sockaddr *)&address, sizeof address);
+    return connect_to(l, (struct sockaddr *)&address, sizeof address, NULL);
 }
 
 const char *link_open(struct link *l, const struct link_target *to)
@@ -159,12 +193,13 @@ const char *link_open(struct link *l, const struct link_target *to)
     for (const struct addrinfo *a = found; a != NULL; a = a->ai_next) {
         chosen = choices++ == to->choice ? a : chosen;
     }
-    const char *why = connect_to(l, chosen->ai_addr, chosen->ai_addrlen);
+    const char *why =
+        connect_to(l, chosen->ai_addr, chosen->ai_addrlen, to->bind_address);
     freeaddrinfo(found);
     if (why == NULL && to->context != NULL &&
         !begin_tls(l, to->host, to->context, to->check_name)) {
         link_close(l);
-        why = "TLS cannot be set up";
+        why = "cannot set up TLS";
     }
     l->choices = choices;
     return why;
@@ -173,6 +208,7 @@ const char *link_open(struct link *l, const struct link_target *to)
 void link_close(struct link *l)
 {
     SSL_free(l->ssl);
+    ERR_clear_error();
     if (l->fd >= 0) {
         (void)close(l->fd);
     }
@@ -190,12 +226,30 @@ static int tls_result(struct link *l, int rc)
                                            : -1;
 }
 
+static int step_handshake(struct link *l)
+{
+    ERR_clear_error(); /* SSL_get_error() looks at the queue */
+    int rc = tls_result(l, SSL_do_handshake(l->ssl));
+    long verified = SSL_get_verify_result(l->ssl);
+    if (rc < 0) {
+        l->error = verified != X509_V_OK
+                       ? X509_verify_cert_error_string(verified)
+                       : openssl_error("the TLS handshake failed");
+    } else if (rc > 0 &&
+               SSL_get_tlsext_status_type(l->ssl) == TLSEXT_STATUSTYPE_ocsp) {
+        l->error = ocsp_check(l->ssl);
+        rc = l->error != NULL ? -1 : rc;
+    }
+    return rc;
+}
+
 int link_step(struct link *l)
 {
     struct pollfd p = {.fd = l->fd, .events = POLLOUT};
     int error = 0;
     socklen_t size = sizeof error;
     if (l->fd < 0) {
+        l->error = "not connected";
         return -1;
     }
     if (!l->connected) {
@@ -205,13 +259,13 @@ int link_step(struct link *l)
         }
         if (getsockopt(l->fd, SOL_SOCKET, SO_ERROR, &error, &size) != 0 ||
             error != 0) {
-            errno = error;
+            l->error = strerror(error != 0 ? error : errno);
             return -1;
         }
         l->connected = true;
     }
     if (!l->ready && l->ssl != NULL) {
-        int rc = tls_result(l, SSL_do_handshake(l->ssl));
+        int rc = step_handshake(l);
         if (rc <= 0) {
             return rc;
         }

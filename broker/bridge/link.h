@@ -14,7 +14,8 @@ struct link_tls {
     const char *cafile, *capath, *certfile, *keyfile, *alpn, *ciphers,
         *ciphersuites, *version;
     const char *identity, *psk; /* hex */
-    bool system_certs, insecure;
+    bool system_certs, require_ocsp;
+    bool insecure; /* the host name is not checked; the CA still is */
 };
 
 struct link {
@@ -23,6 +24,7 @@ struct link {
     unsigned choices; /* addresses that the name has */
     short wants;      /* poll(2) events that TLS waits for */
     struct ssl_st *ssl;
+    const char *error; /* static; why link_step() failed */
 };
 
 /* NULL with a sentence in error. `tls` must outlive it. */
@@ -31,6 +33,7 @@ struct ssl_ctx_st *link_context(const struct link_tls *tls, char *error,
 
 struct link_target {
     const char *host, *port;    /* "/path": a unix socket */
+    const char *bind_address;   /* an IP address; NULL: any */
     unsigned choice;            /* of the addresses that the name has, from 0 */
     struct ssl_ctx_st *context; /* NULL: no TLS */
     bool check_name;            /* … of the certificate */

@@ -4,9 +4,11 @@
 #include "base/mem.h"
 #include "base/rand.h"
 #include "base/thread.h"
+#include "broker/bridge/identity.h"
 #include "broker/bridge/peer.h"
 #include "broker/mqtt/reason.h"
 
+#include <inttypes.h>
 #include <openssl/ssl.h>
 #include <poll.h>
 #include <stdatomic.h>
@@ -14,6 +16,9 @@
 
 #define LOOK_MS        100 /* for the end, and who leads */
 #define LOCAL_RETRY_MS 200u
+/* A shorter outage of the local connection is normal during a failover. */
+#define LOCAL_QUIET_MS 3000u
+#define DISCARD_LOG_MS 1000u
 
 /* How the other broker is greeted: one that refuses the first way is asked in
  * the next. */
@@ -30,6 +35,7 @@ struct pair {
     const struct avocet_host *host;
     const struct pair_local *local;
     struct settings *settings;
+    struct identity identity;
     int metrics[METRIC_COUNT];
     SSL_CTX *tls;
     struct thread *thread;
@@ -45,8 +51,10 @@ struct pair {
     struct rand rand;
     struct buf topic;         /* scratch */
     struct buf properties[2]; /* of hellos */
-    char *local_id, *state_topic;
-    bool told_down;
+    char *told_down; /* the reason last logged for this outage, or NULL */
+    uint64_t local_down_ms; /* since when local attempts fail; 0: they do not */
+    bool told_local_down;
+    uint64_t discard_log_at_ms, discards_unlogged;
 };
 
 static struct pair *pair_of(struct peer *peer, enum side *side)
@@ -63,22 +71,24 @@ static void count(const struct pair *p, enum metric m)
 static void say(const struct pair *p, int level, enum side side,
                 const char *what)
 {
-    char line[256];
-    (void)snprintf(line, sizeof line, "connection=%.64s %s: %s",
-                   p->settings->name,
-                   side == SIDE_LOCAL ? "this node"
-                                      : p->settings->addresses[p->address].host,
-                   what);
+    char line[640];
+    const struct address *a = &p->settings->addresses[p->address];
+    if (side == SIDE_LOCAL) {
+        (void)snprintf(line, sizeof line, "connection=%.64s local side: %s",
+                       p->settings->name, what);
+    } else {
+        (void)snprintf(line, sizeof line,
+                       "connection=%.64s address=%.128s:%.16s %s",
+                       p->settings->name, a->host, a->port, what);
+    }
     p->host->log(p->host, level, line);
 }
 
 /* ---- what the peers say */
-static void on_up(struct peer *peer)
+static void subscribe(struct pair *p, enum side side)
 {
-    struct packet_filter filters[TOPICS_MAX];
-    enum side side;
-    struct pair *p = pair_of(peer, &side);
     const struct topics *t = &p->settings->topics;
+    struct packet_filter *filters = mem_zalloc(t->count, sizeof *filters);
     size_t filter_count = 0;
     for (size_t i = 0; i < t->count; i++) {
         if (t->v[i].from[side]) {
@@ -90,21 +100,69 @@ static void on_up(struct peer *peer)
                 .retain_handling = 1};
         }
     }
-    peer_subscribe(peer, filters, filter_count);
-    if (side == SIDE_REMOTE) {
-        say(p, AVOCET_LOG_NOTICE, side, "connected");
-        count(p, CONNECTS);
-        p->delay_ms = 0;
-        p->told_down = false;
-        p->was_up = true;
-        if (peer->hello.has_will) {
-            const struct packet_publish state = {.retain = true,
-                                                 .topic =
-                                                     peer->hello.will_topic,
-                                                 .payload = bytes_str("1")};
-            (void)peer_publish(peer, &state, 0);
-        }
+    peer_subscribe(&p->peers[side], filters, filter_count);
+    mem_free(filters);
+}
+
+static void on_remote_up(struct pair *p)
+{
+    struct peer *remote = &p->peers[SIDE_REMOTE];
+    char line[192];
+    (void)snprintf(line, sizeof line, "connected as client=%.128s",
+                   p->identity.remote_id);
+    say(p, AVOCET_LOG_NOTICE, SIDE_REMOTE, line);
+    count(p, CONNECTS);
+    p->delay_ms = 0;
+    mem_free(p->told_down);
+    p->told_down = NULL;
+    p->was_up = true;
+    subscribe(p, SIDE_REMOTE);
+    if (remote->hello.has_will) {
+        const struct packet_publish state = {.retain = true,
+                                             .topic = remote->hello.will_topic,
+                                             .payload = bytes_str("1")};
+        (void)peer_publish(remote, &state, 0);
     }
+}
+
+/* A clean local session has subscriptions only while both sides are connected,
+ * so that it collects no backlog. */
+static void on_up(struct peer *peer)
+{
+    enum side side;
+    struct pair *p = pair_of(peer, &side);
+    if (side == SIDE_REMOTE) {
+        on_remote_up(p);
+    }
+    if (p->settings->local_clean ? p->peers[SIDE_LOCAL].state == PEER_UP &&
+                                       p->peers[SIDE_REMOTE].state == PEER_UP
+                                 : side == SIDE_LOCAL) {
+        subscribe(p, SIDE_LOCAL);
+    }
+}
+
+static void on_discarded(struct peer *peer, const struct peer_discard *d)
+{
+    enum side side;
+    struct pair *p = pair_of(peer, &side);
+    uint64_t now = clock_mono_ms();
+    char line[400];
+    count(p, DROPPED);
+    if (d->expected) {
+        return;
+    }
+    if (now < p->discard_log_at_ms) {
+        p->discards_unlogged++;
+        return;
+    }
+    (void)snprintf(
+        line, sizeof line,
+        "discarded a message: %s; topic=%.*s bytes=%zu count=%" PRIu64,
+        d->reason, (int)(d->topic.len < 200 ? d->topic.len : 200),
+        (const char *)d->topic.p, d->size, p->discards_unlogged + 1);
+    say(p, AVOCET_LOG_WARNING, side, line);
+    p->discard_log_at_ms = now + DISCARD_LOG_MS;
+    p->discards_unlogged = 0;
 }
 
 static void on_message(struct peer *peer, const struct packet_publish *m)
@@ -115,30 +173,30 @@ static void on_message(struct peer *peer, const struct packet_publish *m)
         &p->peers[side == SIDE_LOCAL ? SIDE_REMOTE : SIDE_LOCAL];
     struct packet_publish one = *m;
     buf_clear(&p->topic);
-    const struct topic_rule *rule =
-        topics_carry(&p->settings->topics, side, m->topic, &p->topic);
-    one.topic = buf_bytes(&p->topic);
-    one.dup = false;
-    one.qos = m->qos > 0 ? 1 : 0;
-    one.retain =
-        m->retain && (side == SIDE_REMOTE || p->settings->outgoing_retain);
-    if (rule == NULL || !peer_publish(other, &one, peer_source(m))) {
-        count(p, DROPPED);
+    if (topics_carry(&p->settings->topics, side, m->topic, &p->topic) == NULL) {
+        const struct peer_discard d = {.topic = m->topic,
+                                       .size = m->payload.len,
+                                       .reason = "no topic line matches it"};
+        on_discarded(peer, &d);
         if (m->qos > 0) {
             peer_ack(peer, peer_source(m));
         }
         return;
     }
-    count(p, side == SIDE_LOCAL ? TO_REMOTE : TO_LOCAL);
+    one.topic = buf_bytes(&p->topic);
+    one.dup = false;
+    one.qos = m->qos > 0 ? 1 : 0;
+    one.retain =
+        m->retain && (side == SIDE_REMOTE || p->settings->outgoing_retain);
+    if (peer_publish(other, &one, peer_source(m))) {
+        count(p, side == SIDE_LOCAL ? TO_REMOTE : TO_LOCAL);
+    }
 }
 
-static void on_acked(struct peer *peer, uint32_t source, bool refused)
+static void on_acked(struct peer *peer, uint32_t source)
 {
     enum side side;
     struct pair *p = pair_of(peer, &side);
-    if (refused) {
-        count(p, DROPPED);
-    }
     peer_ack(&p->peers[side == SIDE_LOCAL ? SIDE_REMOTE : SIDE_LOCAL], source);
 }
 
@@ -159,6 +217,29 @@ static void put_off(struct pair *p)
                      : 0;
 }
 
+static void on_local_down(struct pair *p, const char *why)
+{
+    uint64_t now = clock_mono_ms();
+    p->retry_at_ms[SIDE_LOCAL] = now + LOCAL_RETRY_MS;
+    p->local_down_ms = p->local_down_ms != 0 ? p->local_down_ms : now;
+    bool warns =
+        !p->told_local_down && now - p->local_down_ms >= LOCAL_QUIET_MS;
+    p->told_local_down = p->told_local_down || warns;
+    say(p, warns ? AVOCET_LOG_WARNING : AVOCET_LOG_DEBUG, SIDE_LOCAL, why);
+}
+
+static void log_remote_down(struct pair *p, const char *why)
+{
+    char line[256];
+    if (p->told_down == NULL || strcmp(p->told_down, why) != 0) {
+        (void)snprintf(line, sizeof line, "%s: %s",
+                       p->was_up ? "disconnected" : "cannot connect", why);
+        say(p, AVOCET_LOG_WARNING, SIDE_REMOTE, line);
+        mem_free(p->told_down);
+        p->told_down = mem_strdup(why);
+    }
+}
+
 static void on_down(struct peer *peer, const char *why, uint8_t refused)
 {
     enum side side;
@@ -166,9 +247,12 @@ static void on_down(struct peer *peer, const char *why, uint8_t refused)
     /* What came from there comes again. */
     peer_forget(&p->peers[side == SIDE_LOCAL ? SIDE_REMOTE : SIDE_LOCAL]);
     if (side == SIDE_LOCAL) {
-        p->retry_at_ms[side] = clock_mono_ms() + LOCAL_RETRY_MS;
-        say(p, AVOCET_LOG_DEBUG, side, why);
+        on_local_down(p, why);
         return;
+    }
+    if (p->was_up && p->settings->local_clean) {
+        peer_disconnect(&p->peers[SIDE_LOCAL]);
+        peer_forget(peer);
     }
     bool manner = refused != REASON_BAD_USER_OR_PASSWORD &&
                   refused != REASON_SERVER_UNAVAILABLE;
@@ -180,10 +264,8 @@ static void on_down(struct peer *peer, const char *why, uint8_t refused)
         return; /* the name's next address, at once */
     }
     p->choice = 0;
-    if (!p->told_down) {
-        say(p, AVOCET_LOG_WARNING, side, why);
-        p->told_down = true;
-    }
+    log_remote_down(p, why);
+    peer_stop_expecting(peer);
     p->manner = p->was_up ? p->manner : MANNER_BRIDGE;
     put_off(p);
 }
@@ -192,17 +274,18 @@ static void on_down(struct peer *peer, const char *why, uint8_t refused)
 static void greet_local(const struct pair *p, struct packet_connect *hello,
                         struct buf *properties)
 {
-    if (!p->settings->clean) {
+    if (!p->settings->local_clean) {
         property_put_u32(properties, PROPERTY_SESSION_EXPIRY, UINT32_MAX);
     }
-    *hello = (struct packet_connect){.version = MQTT_5_0,
-                                     .clean_start = p->settings->clean,
-                                     .keep_alive = 60,
-                                     .client_id = bytes_str(p->local_id),
-                                     .has_username = true,
-                                     .has_password = true,
-                                     .username = bytes_str(p->local->username),
-                                     .password = bytes_str(p->local->password)};
+    *hello =
+        (struct packet_connect){.version = MQTT_5_0,
+                                .clean_start = p->settings->local_clean,
+                                .keep_alive = 60,
+                                .client_id = bytes_str(p->identity.local_id),
+                                .has_username = true,
+                                .has_password = true,
+                                .username = bytes_str(p->local->username),
+                                .password = bytes_str(p->local->password)};
 }
 
 static void greet_remote(const struct pair *p, struct packet_connect *hello,
@@ -217,13 +300,13 @@ static void greet_remote(const struct pair *p, struct packet_connect *hello,
         .version = (uint8_t)s->version,
         .bridge = !v5 && s->try_private && p->manner != MANNER_CLIENT,
         .clean_start = s->clean,
-        .has_will = s->notifications && p->manner == MANNER_BRIDGE,
+        .has_will = s->notify_remote && p->manner == MANNER_BRIDGE,
         .will_qos = 1,
         .will_retain = true,
-        .will_topic = bytes_str(p->state_topic),
+        .will_topic = bytes_str(p->identity.state_topic),
         .will_payload = bytes_str("0"),
         .keep_alive = (uint16_t)s->keep_alive_s,
-        .client_id = bytes_str(s->client_id),
+        .client_id = bytes_str(p->identity.remote_id),
         .has_username = s->username != NULL,
         .has_password = s->password != NULL,
         .username = bytes_str(s->username),
@@ -247,12 +330,14 @@ static void start(struct pair *p, enum side side)
         greet_remote(p, &peer->hello, properties);
         const struct link_target to = {.host = a->host,
                                        .port = a->port,
+                                       .bind_address = s->bind_address,
                                        .choice = p->choice,
                                        .context = p->tls,
                                        .check_name = !s->tls.insecure};
         why = link_open(&link, &to);
         p->choices = link.choices;
         p->was_up = false;
+        peer->expected_up = true;
         peer->greeted = false;
     }
     peer->hello.properties.raw = buf_bytes(properties);
@@ -264,10 +349,18 @@ static void start(struct pair *p, enum side side)
 }
 
 /* ---- the thread */
-/* Connects what is down and due; without the lead nothing is connected. */
+static bool is_ready(const struct peer *peer)
+{
+    return peer->state == PEER_UP && peer->subscribing == 0;
+}
+
+/* Connects what is down and due; without the lead nothing is connected. The
+ * local side comes first, so that it can receive the remote's first messages.
+ */
 static void look(struct pair *p)
 {
-    bool leads = p->host->leads(p->host) != 0;
+    bool leads =
+        p->host->leads(p->host) != 0 && atomic_load(&p->identity.resolved);
     for (unsigned side = 0; side < 2; side++) {
         struct peer *peer = &p->peers[side];
         if (!leads) {
@@ -275,11 +368,21 @@ static void look(struct pair *p)
                 peer_disconnect(peer);
             }
             peer_forget(peer); /* who leads now gets it again */
+            peer->expected_up = side == SIDE_REMOTE;
         } else if (peer->state == PEER_DOWN &&
+                   (side == SIDE_LOCAL ||
+                    p->peers[SIDE_LOCAL].state == PEER_UP) &&
                    clock_mono_ms() >= p->retry_at_ms[side]) {
             start(p, (enum side)side);
         }
     }
+    bool local_ready = is_ready(&p->peers[SIDE_LOCAL]);
+    if (local_ready || !leads) {
+        p->local_down_ms = 0;
+        p->told_local_down = false;
+    }
+    atomic_store(&p->identity.connected,
+                 local_ready && is_ready(&p->peers[SIDE_REMOTE]));
 }
 
 static void run(void *arg)
@@ -315,8 +418,8 @@ static void release(struct pair *p)
         buf_close(&p->properties[side]);
     }
     buf_close(&p->topic);
-    mem_free(p->local_id);
-    mem_free(p->state_topic);
+    mem_free(p->told_down);
+    identity_close(&p->identity);
     SSL_CTX_free(p->tls);
     settings_destroy(p->settings);
     mem_free(p);
@@ -327,17 +430,24 @@ struct pair *pair_create(const struct avocet_host *host,
                          struct settings *settings, char *error,
                          size_t error_size)
 {
-    static const struct peer_events events = {
-        .up = on_up, .message = on_message, .acked = on_acked, .down = on_down};
+    static const struct peer_events events = {.up = on_up,
+                                              .message = on_message,
+                                              .acked = on_acked,
+                                              .discarded = on_discarded,
+                                              .down = on_down};
     static const char *const names[] = {"messages.out", "messages.in",
                                         "messages.dropped", "connected"};
     struct pair *p = mem_zalloc(1, sizeof *p);
     p->host = host;
     p->local = local;
     p->settings = settings;
+    identity_init(&p->identity, settings);
     if (settings->has_tls) {
-        p->tls = link_context(&settings->tls, error, error_size);
+        char why[192];
+        p->tls = link_context(&settings->tls, why, sizeof why);
         if (p->tls == NULL) {
+            (void)snprintf(error, error_size, "bridge %.32s: %s",
+                           settings->name, why);
             release(p);
             return NULL;
         }
@@ -348,15 +458,17 @@ struct pair *pair_create(const struct avocet_host *host,
     uint64_t seed;
     rand_secret(&seed, sizeof seed);
     rand_seed(&p->rand, seed);
-    p->local_id = mem_printf("local.%s", settings->client_id);
-    p->state_topic = settings->notification_topic != NULL
-                         ? mem_strdup(settings->notification_topic)
-                         : mem_printf("$SYS/broker/connection/%s/state",
-                                      settings->client_id);
     peer_init(&p->peers[SIDE_LOCAL], SIDE_LOCAL, &events);
     peer_init(&p->peers[SIDE_REMOTE], SIDE_REMOTE, &events);
+    p->peers[SIDE_REMOTE].packet_limit = settings->packet_max;
+    p->peers[SIDE_REMOTE].expected_up = true;
     p->thread = thread_start("bridge", run, p);
     return p;
+}
+
+bool pair_poll(struct pair *p, const struct bridge_node *node)
+{
+    return identity_poll(&p->identity, node);
 }
 
 void pair_stop(struct pair *p)

@@ -9,6 +9,7 @@
 #define PLUGINS_BRIDGE_PAIR_H
 
 #include "broker/bridge/settings.h"
+#include "plugins/api/bridge_node.h"
 
 struct pair;
 
@@ -23,6 +24,8 @@ struct pair *pair_create(const struct avocet_host *host,
                          const struct pair_local *local,
                          struct settings *settings, char *error,
                          size_t error_size);
+/* See identity_poll(). Cluster thread only. */
+bool pair_poll(struct pair *p, const struct bridge_node *node);
 /* Tells it to end, which may take as long as a name server takes to answer. */
 void pair_stop(struct pair *p);
 /* Ends the thread, says goodbye to both sides. */

@@ -15,7 +15,7 @@
 /* A message that is not acknowledged, as it is sent. */
 struct parcel {
     struct list link;
-    uint16_t id;
+    uint16_t id; /* 0: QoS 0, kept only until it is sent */
     uint32_t source;
     bool sent;
     uint64_t rests_until_ms; /* there was no room for it */
@@ -39,6 +39,40 @@ static void drop_parcel(struct peer *p, struct parcel *parcel)
     p->parcel_bytes -= parcel->packet.len;
     buf_close(&parcel->packet);
     mem_free(parcel);
+}
+
+#define TOO_LARGE    "the packet exceeds the maximum packet size"
+#define DISCONNECTED "not connected"
+
+static void discard_parcel(struct peer *p, struct parcel *parcel,
+                           const char *reason, bool expected)
+{
+    struct packet_header h;
+    (void)packet_header_decode(&h, parcel->packet.data, parcel->packet.len,
+                               NULL);
+    struct reader body =
+        reader_of(bytes_of(parcel->packet.data + h.size, h.remaining));
+    const struct peer_discard d = {.topic =
+                                       reader_bytes(&body, reader_u16(&body)),
+                                   .size = parcel->packet.len,
+                                   .reason = reason,
+                                   .expected = expected};
+    p->events->discarded(p, &d);
+    if (parcel->id != 0) {
+        p->events->acked(p, parcel->source);
+    }
+    drop_parcel(p, parcel);
+}
+
+void peer_stop_expecting(struct peer *p)
+{
+    p->expected_up = false;
+    LIST_FOREACH_SAFE (it, &p->parcels) {
+        struct parcel *parcel = container_of(it, struct parcel, link);
+        if (parcel->id == 0) {
+            discard_parcel(p, parcel, DISCONNECTED, true);
+        }
+    }
 }
 
 void peer_forget(struct peer *p)
@@ -84,21 +118,12 @@ void peer_begin(struct peer *p, struct link link, uint64_t now_ms)
     p->link = link;
     p->state = PEER_CONNECTING;
     p->greeted = false;
+    p->subscribing = 0;
     p->heard_ms = now_ms;
     p->spoke_ms = now_ms;
 }
 
 /* ---- sending */
-void peer_subscribe(struct peer *p, const struct packet_filter *filters,
-                    size_t count)
-{
-    if (count > 0) {
-        p->last_id = p->last_id == UINT16_MAX ? 1 : (uint16_t)(p->last_id + 1);
-        packet_subscribe_encode(&p->out, p->hello.version, p->last_id, filters,
-                                count, (struct bytes){0});
-    }
-}
-
 static bool has_id(const struct peer *p, uint16_t id)
 {
     LIST_FOREACH_LINK (it, &p->parcels) {
@@ -115,6 +140,18 @@ static uint16_t new_id(struct peer *p)
         p->last_id = p->last_id == UINT16_MAX ? 1 : (uint16_t)(p->last_id + 1);
     } while (has_id(p, p->last_id));
     return p->last_id;
+}
+
+void peer_subscribe(struct peer *p, const struct packet_filter *filters,
+                    size_t count)
+{
+    for (size_t at = 0; at < count; at += PEER_FILTERS_MAX) {
+        size_t n =
+            count - at < PEER_FILTERS_MAX ? count - at : PEER_FILTERS_MAX;
+        packet_subscribe_encode(&p->out, p->hello.version, new_id(p),
+                                filters + at, n, (struct bytes){0});
+        p->subscribing++;
+    }
 }
 
 /* It does not take what it is sent. */
@@ -141,12 +178,15 @@ bool peer_reads(const struct peer *p, const struct peer *other)
 /* As many as the broker takes at a time [MQTT-3.3.4-9]. */
 static void send_parcels(struct peer *p)
 {
-    LIST_FOREACH_LINK (it, &p->parcels) {
+    LIST_FOREACH_SAFE (it, &p->parcels) {
         struct parcel *parcel = container_of(it, struct parcel, link);
         if (p->state != PEER_UP || p->flying >= p->flying_max) {
             return;
         }
-        if (!parcel->sent && parcel->rests_until_ms <= p->now_ms) {
+        if (parcel->id == 0) {
+            buf_add(&p->out, parcel->packet.data, parcel->packet.len);
+            drop_parcel(p, parcel);
+        } else if (!parcel->sent && parcel->rests_until_ms <= p->now_ms) {
             buf_add(&p->out, parcel->packet.data, parcel->packet.len);
             parcel->packet.data[0] |= DUP; /* the next time */
             parcel->sent = true;
@@ -158,12 +198,23 @@ static void send_parcels(struct peer *p)
 static bool publish_once(struct peer *p, const struct packet_publish *m)
 {
     size_t before = p->out.len;
+    struct peer_discard d = {.topic = m->topic,
+                             .size = m->payload.len,
+                             .reason = p->state != PEER_UP
+                                           ? DISCONNECTED
+                                           : "the send buffer is full",
+                             .expected = true};
     if (p->state != PEER_UP || is_behind(p)) {
+        p->events->discarded(p, &d);
         return false;
     }
     packet_publish_encode(&p->out, p->hello.version, m, m->properties.raw);
     if (p->out.len - before > p->packet_max) {
+        d = (struct peer_discard){.topic = m->topic,
+                                  .size = p->out.len - before,
+                                  .reason = TOO_LARGE};
         p->out.len = before;
+        p->events->discarded(p, &d);
         return false;
     }
     return true;
@@ -173,11 +224,13 @@ bool peer_publish(struct peer *p, const struct packet_publish *m,
                   uint32_t source)
 {
     struct packet_publish one = *m;
-    if (m->qos == 0) {
+    bool kept =
+        m->qos > 0 || (p->state != PEER_UP && p->expected_up && !is_full(p));
+    if (!kept) {
         return publish_once(p, m);
     }
     struct parcel *parcel = mem_zalloc(1, sizeof *parcel);
-    one.id = new_id(p);
+    one.id = m->qos > 0 ? new_id(p) : 0;
     parcel->id = one.id;
     parcel->source = source;
     packet_publish_encode(&parcel->packet, p->hello.version, &one,
@@ -186,7 +239,7 @@ bool peer_publish(struct peer *p, const struct packet_publish *m,
     p->parcel_count++;
     p->parcel_bytes += parcel->packet.len;
     if (p->state == PEER_UP && parcel->packet.len > p->packet_max) {
-        drop_parcel(p, parcel);
+        discard_parcel(p, parcel, TOO_LARGE, false);
         return false;
     }
     send_parcels(p);
@@ -223,9 +276,7 @@ static void send_again(struct peer *p)
         struct parcel *parcel = container_of(it, struct parcel, link);
         parcel->sent = false;
         if (parcel->packet.len > p->packet_max) {
-            uint32_t source = parcel->source;
-            drop_parcel(p, parcel);
-            p->events->acked(p, source, true);
+            discard_parcel(p, parcel, TOO_LARGE, false);
         }
     }
     send_parcels(p);
@@ -258,6 +309,9 @@ static const char *take_connack(struct peer *p, struct bytes body,
                             property_has(&props, PROPERTY_MAXIMUM_PACKET_SIZE)
                         ? props.maximum_packet_size
                         : PEER_PACKET_MAX;
+    if (p->packet_limit != 0 && p->packet_limit < p->packet_max) {
+        p->packet_max = p->packet_limit;
+    }
     p->state = PEER_UP;
     p->events->up(p);
     send_again(p);
@@ -294,10 +348,11 @@ static const char *take_puback(struct peer *p, struct bytes body)
             continue;
         }
         p->taken += a.reason < 0x80 ? 1 : 0;
-        if (a.reason < 0x80 || !waits_for_room(p, parcel, a.reason)) {
-            uint32_t source = parcel->source;
+        if (a.reason < 0x80) {
+            p->events->acked(p, parcel->source);
             drop_parcel(p, parcel);
-            p->events->acked(p, source, a.reason >= 0x80);
+        } else if (!waits_for_room(p, parcel, a.reason)) {
+            discard_parcel(p, parcel, reason_text(a.reason), false);
         }
         break;
     }
@@ -336,9 +391,11 @@ static const char *take_suback(struct peer *p, struct bytes body)
     }
     for (size_t i = 0; i < s.reasons.len; i++) {
         if (s.reasons.p[i] >= 0x80) {
-            return "a topic was refused: who connects may not subscribe to it";
+            return "a subscription was rejected; check the bridge's "
+                   "permissions and the subscription limits";
         }
     }
+    p->subscribing -= p->subscribing > 0 ? 1 : 0;
     return NULL;
 }
 
@@ -355,7 +412,7 @@ static const char *take(struct peer *p, const struct packet_header *h,
 {
     if (p->state == PEER_GREETING) {
         return h->type == PACKET_CONNACK ? take_connack(p, body, refused)
-                                         : "the first packet is no CONNACK";
+                                         : "the first packet is not CONNACK";
     }
     switch (h->type) {
     case PACKET_PUBLISH:
@@ -371,7 +428,7 @@ static const char *take(struct peer *p, const struct packet_header *h,
     case PACKET_DISCONNECT:
         return take_disconnect(body);
     default:
-        return "a packet came that nobody asked for";
+        return "unexpected packet type";
     }
 }
 
@@ -447,15 +504,15 @@ static void step_time(struct peer *p, uint64_t now_ms)
     if (p->state != PEER_UP) {
         if (now_ms - p->heard_ms > GREETING_MS) {
             p->greeted = false; /* silence refuses no way of greeting */
-            fail(p, "there was no answer in time", 0);
+            fail(p, "connection attempt timed out", 0);
         }
         return;
     }
     if (keep_ms > 0 && now_ms - p->heard_ms > keep_ms * 2) {
-        fail(p, "nothing was heard for too long", 0);
+        fail(p, "keepalive timed out", 0);
     } else if (is_behind(p)) {
         if (keep_ms > 0 && now_ms - p->spoke_ms > keep_ms * 2) {
-            fail(p, "it took nothing for too long", 0);
+            fail(p, "the broker has stopped reading", 0);
         }
     } else if (keep_ms > 0 && now_ms - p->spoke_ms >= keep_ms) {
         packet_ping_encode(&p->out, PACKET_PINGREQ);
@@ -469,7 +526,7 @@ void peer_step(struct peer *p, const struct peer *other, uint64_t now_ms)
     if (p->state == PEER_CONNECTING) {
         int ready = link_step(&p->link);
         if (ready < 0) {
-            fail(p, "it cannot be connected to", 0);
+            fail(p, p->link.error, 0);
             return;
         }
         if (ready > 0) {

@@ -17,6 +17,7 @@
 
 #define PEER_PARCELS_MAX  1000u
 #define PEER_KEPT_MAX     (16u << 20) /* bytes */
+#define PEER_FILTERS_MAX  8u /* of one SUBSCRIBE: the limit of AWS IoT Core */
 #define PEER_OUT_MAX      (4u << 20)
 #define PEER_ANSWERED_MAX (64u << 20)
 #define PEER_PACKET_MAX   (256u << 20)
@@ -25,12 +26,21 @@ enum peer_state { PEER_DOWN, PEER_CONNECTING, PEER_GREETING, PEER_UP };
 
 struct peer;
 
+struct peer_discard {
+    struct bytes topic;
+    size_t size; /* bytes */
+    const char *reason;
+    bool expected; /* QoS 0 while the broker is unreachable or slow */
+};
+
 struct peer_events {
     /* CONNACK came: the session is there; it subscribes now. */
     void (*up)(struct peer *p);
     void (*message)(struct peer *p, const struct packet_publish *m);
-    /* What was published with that `source` is acknowledged, or refused. */
-    void (*acked)(struct peer *p, uint32_t source, bool refused);
+    /* The QoS 1 message with that `source` is acknowledged or discarded. */
+    void (*acked)(struct peer *p, uint32_t source);
+    /* A message for this broker is given up. */
+    void (*discarded)(struct peer *p, const struct peer_discard *d);
     /* It was up, or on its way; `refused`: by CONNACK, with its reason. */
     void (*down)(struct peer *p, const char *why, uint8_t refused);
 };
@@ -51,6 +61,9 @@ struct peer {
     unsigned flying, flying_max; /* of them sent; what the broker takes */
     uint64_t taken;              /* messages, ever */
     uint32_t packet_max;         /* the same, bytes of a packet */
+    uint32_t packet_limit;       /* configured bound of packet_max; 0: none */
+    unsigned subscribing;        /* SUBSCRIBE packets not yet acknowledged */
+    bool expected_up; /* a connection attempt is due: QoS 0 is kept for it */
 };
 
 void peer_init(struct peer *p, enum side side,
@@ -70,10 +83,12 @@ void peer_disconnect(struct peer *p);
 
 void peer_subscribe(struct peer *p, const struct packet_filter *filters,
                     size_t count);
-/* False: it is too large, or QoS 0 that there is no room for or nobody to send
- * it to. */
+/* Leads to acked() for QoS 1, and to discarded() if the message is given up;
+ * either may be called before this returns. False: it is given up already. */
 bool peer_publish(struct peer *p, const struct packet_publish *m,
                   uint32_t source);
+/* The connection attempt failed: discards the QoS 0 messages kept for it. */
+void peer_stop_expecting(struct peer *p);
 /* Names a message that was received, for its acknowledgement. */
 uint32_t peer_source(const struct packet_publish *m);
 void peer_ack(struct peer *p, uint32_t source);

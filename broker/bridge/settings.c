@@ -2,16 +2,30 @@
 
 #include "base/mem.h"
 #include "broker/mqtt/packet.h"
+#include "broker/mqtt/topic.h"
 #include "plugins/kit/options.h"
 
+#include <arpa/inet.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <strings.h>
+
+#define KEEP_ALIVE_MIN_S 5u
+#define RESTART_MAX_S    86400u
 
 /* What is read before it is understood. */
 struct words {
-    struct option_list addresses, topics;
-    const char *version, *restart, *start, *ignored, *bind, *ocsp;
-    bool local_only, flag;
+    const char *version, *restart, *ignored;
+    bool notifications, local_only;
 };
+
+static void report(const struct avocet_host *host, const struct settings *s,
+                   int level, const char *message)
+{
+    char line[320];
+    (void)snprintf(line, sizeof line, "connection=%.64s: %s", s->name, message);
+    host->log(host, level, line);
+}
 
 /* ---- values */
 static bool take_address(struct settings *s, const char *text, size_t size)
@@ -24,23 +38,34 @@ static bool take_address(struct settings *s, const char *text, size_t size)
     } else {
         colon = NULL;
     }
+    s->addresses = mem_grow(s->addresses, &s->address_cap, s->address_count + 1,
+                            sizeof *s->addresses);
     struct address *a = &s->addresses[s->address_count++];
     a->port =
         mem_strdup(colon != NULL ? colon + 1 : (s->has_tls ? "8883" : "1883"));
     size_t len = strlen(host);
     a->host = v6 && len > 2 ? mem_strndup(host + 1, len - 2) : mem_strdup(host);
     mem_free(host);
-    return a->host[0] != '\0' && a->port[0] != '\0';
+    /* A service name is left to getaddrinfo(). */
+    char *end = NULL;
+    unsigned long port = strtoul(a->port, &end, 10);
+    return a->host[0] != '\0' && a->port[0] != '\0' &&
+           (end == a->port ||
+            (*end == '\0' && port >= 1 && port <= UINT16_MAX));
 }
 
-static bool take_addresses(struct settings *s, const struct option_list *lines)
+static bool take_addresses(struct settings *s,
+                           const struct avocet_option *options, size_t count)
 {
-    for (size_t i = 0; i < lines->count; i++) {
-        const char *c = lines->v[i];
+    for (size_t i = 0; i < count; i++) {
+        if (strcmp(options[i].name, "address") != 0 &&
+            strcmp(options[i].name, "addresses") != 0) {
+            continue;
+        }
+        const char *c = options[i].value;
         while (*(c += strspn(c, " \t")) != '\0') {
             size_t size = strcspn(c, " \t");
-            if (s->address_count == ADDRESSES_MAX ||
-                !take_address(s, c, size)) {
+            if (!take_address(s, c, size)) {
                 return false;
             }
             c += size;
@@ -49,16 +74,31 @@ static bool take_addresses(struct settings *s, const struct option_list *lines)
     return s->address_count > 0;
 }
 
+static unsigned restart_ms(unsigned seconds)
+{
+    return 1000 * (seconds < 1               ? 1
+                   : seconds > RESTART_MAX_S ? RESTART_MAX_S
+                                             : seconds);
+}
+
 /* "BASE CAP [STABLE]" or "CONSTANT", in seconds. */
 static bool take_restart(struct settings *s, const char *text)
 {
     unsigned base = 5;
     unsigned cap = 30;
-    int n = text == NULL ? 2 : sscanf(text, "%u %u", &base, &cap);
-    s->restart_min_ms = base * 1000;
-    s->restart_max_ms = (n == 1 ? base : cap) * 1000;
-    return n >= 1 && base >= 1 && base <= 3600 && cap <= 86400 &&
-           (n == 1 || cap >= base);
+    int n = text == NULL ? 2 : sscanf(text, "%9u %9u", &base, &cap);
+    s->restart_min_ms = restart_ms(base);
+    s->restart_max_ms = restart_ms(n == 1 ? base : cap);
+    /* "10s" is fine; "5m" must not be read as five seconds. */
+    return n >= 1 && s->restart_max_ms >= s->restart_min_ms &&
+           (text == NULL || text[strspn(text, "0123456789s \t")] == '\0');
+}
+
+static bool is_ip_address(const char *text)
+{
+    struct in6_addr address;
+    return inet_pton(AF_INET, text, &address) == 1 ||
+           inet_pton(AF_INET6, text, &address) == 1;
 }
 
 static bool take_version(struct settings *s, const char *text)
@@ -70,23 +110,72 @@ static bool take_version(struct settings *s, const char *text)
     return s->version != 0;
 }
 
-static const char *wrong(struct settings *s, const struct words *w)
+static const char *wrong(struct settings *s, const struct words *w,
+                         const struct avocet_option *options, size_t count)
 {
-    return s->name[0] == '\0'                  ? "connection wants a name"
-           : !take_addresses(s, &w->addresses) ? "address wants HOST[:PORT]"
-           : !take_restart(s, w->restart)      ? "restart_timeout wants "
-                                                 "BASE CAP, in seconds"
-           : !take_version(s, w->version)      ? "bridge_protocol_version "
-                                                 "wants mqttv31, mqttv311 "
-                                                 "or mqttv50"
-           : w->bind != NULL                   ? "bridge_bind_address is not "
-                                                 "supported"
-           : w->ocsp != NULL && strcmp(w->ocsp, "true") == 0
-               ? "bridge_require_ocsp is not supported"
-           : w->topics.count == 0 ? "topic is needed"
-           : (s->tls.identity == NULL) != (s->tls.psk == NULL)
-               ? "bridge_identity and bridge_psk belong together"
-               : NULL;
+    if (!take_addresses(s, options, count)) {
+        return "address is required, as HOST[:PORT] with a port from 1 to "
+               "65535";
+    }
+    if (!take_restart(s, w->restart)) {
+        return "restart_timeout must be SECONDS, or BASE CAP in seconds with "
+               "CAP at least BASE";
+    }
+    if (!take_version(s, w->version)) {
+        return "bridge_protocol_version must be mqttv31, mqttv311 or mqttv50";
+    }
+    if (s->bind_address != NULL && !is_ip_address(s->bind_address)) {
+        return "bridge_bind_address must be an IP address";
+    }
+    if ((s->tls.identity == NULL) != (s->tls.psk == NULL)) {
+        return "bridge_identity and bridge_psk must be set together";
+    }
+    return NULL;
+}
+
+static bool is_set(const struct avocet_option *options, size_t count,
+                   const char *name)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (strcmp(options[i].name, name) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Corrects what Mosquitto corrects, and reports options that have no effect
+ * because of other options. broker/config/bridge.c reports the rest. */
+static void adjust(const struct avocet_host *host, struct settings *s)
+{
+    const struct link_tls *t = &s->tls;
+    if (s->keep_alive_s < KEEP_ALIVE_MIN_S) {
+        s->keep_alive_s = KEEP_ALIVE_MIN_S;
+        report(host, s, AVOCET_LOG_WARNING,
+               "keepalive_interval is too low; using 5 seconds");
+    }
+    if (!s->has_tls &&
+        (t->certfile != NULL || t->keyfile != NULL || t->alpn != NULL ||
+         t->ciphers != NULL || t->ciphersuites != NULL || t->version != NULL ||
+         t->insecure || t->require_ocsp)) {
+        report(host, s, AVOCET_LOG_WARNING,
+               "the TLS options have no effect and the connection is not "
+               "encrypted; set bridge_cafile, bridge_capath or "
+               "bridge_tls_use_os_certs");
+    }
+    if (t->version != NULL && strcasecmp(t->version, "tlsv1.2") != 0 &&
+        strcasecmp(t->version, "tlsv1.3") != 0) {
+        report(host, s, AVOCET_LOG_WARNING,
+               "bridge_tls_version must be tlsv1.2 or tlsv1.3; using TLS 1.2 "
+               "or newer");
+    }
+    if (s->notification_topic != NULL &&
+        topic_name_check(bytes_str(s->notification_topic)) != 0) {
+        s->notify_local = s->notify_remote = false;
+        report(host, s, AVOCET_LOG_WARNING,
+               "notification_topic is not a valid topic name; the state is not "
+               "published");
+    }
 }
 
 /* ---- the whole */
@@ -96,10 +185,14 @@ static int read_all(struct settings *s, struct words *w,
 {
     struct link_tls *t = &s->tls;
     const struct option_row rows[] = {
-        {"connection", .text = &s->name},
-        {"address", .list = &w->addresses},
-        {"addresses", .list = &w->addresses},
-        {"topic", .list = &w->topics},
+        {"connection", .text = &s->written_name},
+        /* These may be repeated, and are read later. */
+        {"address", .text = &w->ignored},
+        {"addresses", .text = &w->ignored},
+        {"topic", .text = &w->ignored},
+        {"local_clientid", .text = &s->local_client_id},
+        {"local_cleansession", .flag = &s->local_clean},
+        {"bridge_max_packet_size", .number = &s->packet_max, .max = UINT32_MAX},
         {"remote_clientid", .text = &s->client_id},
         {"clientid", .text = &s->client_id},
         {"remote_username", .text = &s->username},
@@ -107,12 +200,11 @@ static int read_all(struct settings *s, struct words *w,
         {"remote_password", .text = &s->password},
         {"password", .text = &s->password},
         {"cleansession", .flag = &s->clean},
-        {"keepalive_interval", .number = &s->keep_alive_s, .min = 5,
-         .max = 65535},
+        {"keepalive_interval", .number = &s->keep_alive_s, .max = 65535},
         {"restart_timeout", .text = &w->restart},
         {"round_robin", .flag = &s->round_robin},
         {"try_private", .flag = &s->try_private},
-        {"notifications", .flag = &s->notifications},
+        {"notifications", .flag = &w->notifications},
         {"notifications_local_only", .flag = &w->local_only},
         {"notification_topic", .text = &s->notification_topic},
         {"bridge_protocol_version", .text = &w->version},
@@ -129,69 +221,88 @@ static int read_all(struct settings *s, struct words *w,
         {"bridge_tls_version", .text = &t->version},
         {"bridge_identity", .text = &t->identity},
         {"bridge_psk", .text = &t->psk},
-        {"bridge_bind_address", .text = &w->bind},
-        {"bridge_require_ocsp", .text = &w->ocsp},
-        /* Connections begin with the node, and stay; what waits is limited as
-         * that of any client. */
+        {"bridge_bind_address", .text = &s->bind_address},
+        {"bridge_require_ocsp", .flag = &t->require_ocsp},
+        /* These have no effect: broker/config/bridge.c warns about them. */
         {"start_type", .text = &w->ignored},
         {"idle_timeout", .text = &w->ignored},
         {"threshold", .text = &w->ignored},
-        {"local_clientid", .text = &w->ignored},
         {"local_username", .text = &w->ignored},
         {"local_password", .text = &w->ignored},
-        {"local_cleansession", .text = &w->ignored},
         {"bridge_attempt_unsubscribe", .text = &w->ignored},
-        {"bridge_max_packet_size", .text = &w->ignored},
         {"bridge_max_topic_alias", .text = &w->ignored},
         {"bridge_receive_maximum", .text = &w->ignored},
         {"bridge_session_expiry_interval", .text = &w->ignored},
         {"bridge_reload_type", .text = &w->ignored},
         {"bridge_tcp_keepalive", .text = &w->ignored},
         {"bridge_tcp_user_timeout", .text = &w->ignored}};
+    char prefix[48];
+    (void)snprintf(prefix, sizeof prefix, "bridge %.32s", s->name);
     return options_take(rows, sizeof rows / sizeof rows[0], options, count,
-                        "bridge", error, error_size);
+                        prefix, error, error_size);
 }
 
-static int take_topics(struct settings *s, const struct option_list *lines,
-                       char *error, size_t error_size)
+static int take_topics(struct settings *s, const struct avocet_option *options,
+                       size_t count, char *error, size_t error_size)
 {
-    char why[192];
-    for (size_t i = 0; i < lines->count; i++) {
-        if (topics_add(&s->topics, lines->v[i], why, sizeof why) != 0) {
-            (void)snprintf(error, error_size, "bridge %.32s: %s", s->name, why);
-            return -1;
+    char why[208] = "at least one topic line is required";
+    int rc = 0;
+    for (size_t i = 0; rc == 0 && i < count; i++) {
+        if (strcmp(options[i].name, "topic") == 0) {
+            rc = topics_add(&s->topics, options[i].value, why, sizeof why);
         }
+    }
+    if (rc != 0 || s->topics.count == 0) {
+        (void)snprintf(error, error_size, "bridge %.32s: %s", s->name, why);
+        return -1;
     }
     return 0;
 }
 
-struct settings *settings_create(const struct avocet_option *options,
+static char *name_without_comment(const char *line)
+{
+    size_t size = 0; /* up to the end of the last word */
+    for (const char *c = line; *c != '\0' && (c == line || *c != '#');
+         c += strspn(c, " \t")) {
+        c += strcspn(c, " \t");
+        size = (size_t)(c - line);
+    }
+    return mem_strndup(line, size);
+}
+
+struct settings *settings_create(const struct avocet_host *host,
+                                 const struct avocet_option *options,
                                  size_t count, char *error, size_t error_size)
 {
     struct settings *s = mem_zalloc(1, sizeof *s);
-    struct words w = {0};
-    s->name = "";
+    struct words w = {.notifications = true};
+    s->name = name_without_comment(options[0].value);
+    s->written_name = "";
     s->keep_alive_s = 60;
     s->try_private = true;
-    s->notifications = true;
     s->outgoing_retain = true;
     int rc = read_all(s, &w, options, count, error, error_size);
-    s->notifications = s->notifications && !w.local_only;
+    s->notify_local = w.notifications;
+    s->notify_remote = w.notifications && !w.local_only;
     s->has_tls = s->tls.cafile != NULL || s->tls.capath != NULL ||
                  s->tls.system_certs || s->tls.psk != NULL;
-    const char *why = rc == 0 ? wrong(s, &w) : NULL;
+    const char *why = rc == 0 ? wrong(s, &w, options, count) : NULL;
     if (why != NULL) {
         (void)snprintf(error, error_size, "bridge %.32s: %s", s->name, why);
     }
     if (rc != 0 || why != NULL ||
-        take_topics(s, &w.topics, error, error_size) != 0) {
+        take_topics(s, options, count, error, error_size) != 0) {
         settings_destroy(s);
         return NULL;
     }
-    if (s->client_id == NULL) {
-        s->own_client_id = mem_printf("bridge.%s", s->name);
-        s->client_id = s->own_client_id;
+    if (s->clean && !is_set(options, count, "local_cleansession")) {
+        s->local_clean = true;
+        report(host, s, AVOCET_LOG_NOTICE,
+               "with cleansession true, messages are not queued while the "
+               "bridge is "
+               "disconnected; add local_cleansession false to queue them");
     }
+    adjust(host, s);
     return s;
 }
 
@@ -205,6 +316,7 @@ void settings_destroy(struct settings *s)
         mem_free(s->addresses[i].port);
     }
     topics_close(&s->topics);
-    mem_free(s->own_client_id);
+    mem_free(s->addresses);
+    mem_free(s->name);
     mem_free(s);
 }

@@ -1,4 +1,5 @@
-/* What the configuration says of one bridge, in Mosquitto's words. */
+/* The configuration of one bridge, in Mosquitto's options. Strings that are not
+ * marked as owned point into the plugin's options. */
 #ifndef PLUGINS_BRIDGE_SETTINGS_H
 #define PLUGINS_BRIDGE_SETTINGS_H
 
@@ -6,31 +7,34 @@
 #include "broker/bridge/topics.h"
 #include "plugins/api/avocet_plugin.h"
 
-#define ADDRESSES_MAX 8u
-
 struct settings {
-    const char *name;
+    char *name;               /* owned; without a trailing comment */
+    const char *written_name; /* the whole rest of the connection line */
     struct address {
         char *host, *port;
-    } addresses[ADDRESSES_MAX];
-    size_t address_count;
+    } * addresses; /* owned */
+    size_t address_count, address_cap;
+    const char *bind_address; /* NULL: any */
     bool round_robin;
-    const char *client_id, *username, *password;
-    char *own_client_id; /* where none is given */
+    const char *client_id, *local_client_id; /* NULL: see identity.h */
+    bool shares_client_id; /* with another bridge of this configuration */
+    const char *username, *password;
     unsigned keep_alive_s;
-    unsigned version; /* enum mqtt_version */
-    bool try_private, clean, outgoing_retain;
+    unsigned version;    /* enum mqtt_version */
+    unsigned packet_max; /* bytes sent to the remote broker; 0: no limit */
+    bool try_private, clean, local_clean, outgoing_retain;
     unsigned restart_min_ms, restart_max_ms;
-    bool notifications;
+    bool notify_local, notify_remote;
     const char *notification_topic; /* NULL: Mosquitto's */
     bool has_tls;
     struct link_tls tls;
     struct topics topics;
 };
 
-/* Reads the options of one `connection` line, which is the first of them. NULL
- * with a sentence in error. */
-struct settings *settings_create(const struct avocet_option *options,
+/* Reads the options of one `connection` line, which is the first of them, and
+ * logs warnings through `host`. Returns NULL with a message in error. */
+struct settings *settings_create(const struct avocet_host *host,
+                                 const struct avocet_option *options,
                                  size_t count, char *error, size_t error_size);
 void settings_destroy(struct settings *s); /* accepts NULL */
 

@@ -4,6 +4,7 @@
 #include "broker/mqtt/topic.h"
 
 #include <stdio.h>
+#include <strings.h>
 
 #define WORDS_MAX 5u
 
@@ -23,19 +24,19 @@ static char *take_word(const char **line)
 
 static bool take_direction(struct topic_rule *r, const char *word)
 {
-    bool both = word != NULL && strcmp(word, "both") == 0;
-    bool in = word != NULL && strcmp(word, "in") == 0;
+    bool both = word != NULL && strcasecmp(word, "both") == 0;
+    bool in = word != NULL && strcasecmp(word, "in") == 0;
     r->from[SIDE_LOCAL] = !in;
     r->from[SIDE_REMOTE] = both || in;
-    return word == NULL || both || in || strcmp(word, "out") == 0;
+    return word == NULL || both || in || strcasecmp(word, "out") == 0;
 }
 
 static bool take_qos(struct topic_rule *r, const char *word)
 {
-    bool good =
-        word == NULL || (word[0] >= '0' && word[0] <= '2' && word[1] == '\0');
+    word = word == NULL || word[0] == '\0' ? "0" : word;
+    bool good = word[0] >= '0' && word[0] <= '2' && word[1] == '\0';
     /* Messages are acknowledged on one side when they are on the other. */
-    r->qos = word == NULL || word[0] == '0' ? 0 : 1;
+    r->qos = word[0] == '0' ? 0 : 1;
     return good;
 }
 
@@ -49,32 +50,49 @@ static bool take_filter(struct topic_rule *r, enum side side,
            strpbrk(prefix, "+#") == NULL;
 }
 
+/* Returns NULL, or what is wrong. */
+static const char *fill_rule(struct topic_rule *r, char *const *words)
+{
+    if (!take_direction(r, words[1])) {
+        return "the direction must be out, in or both";
+    }
+    if (!take_qos(r, words[2])) {
+        return "the QoS must be 0, 1 or 2";
+    }
+    if (!take_filter(r, SIDE_LOCAL, words[0], words[3]) ||
+        !take_filter(r, SIDE_REMOTE, words[0], words[4])) {
+        return "prefix and pattern must form a valid topic filter, with no "
+               "wildcard in the prefix";
+    }
+    return NULL;
+}
+
 int topics_add(struct topics *t, const char *line, char *error,
                size_t error_size)
 {
     char *words[WORDS_MAX] = {NULL};
     const char *rest = line;
-    bool good = t->count < TOPICS_MAX;
+    struct topic_rule rule = {0};
     for (size_t i = 0; i < WORDS_MAX; i++) {
         words[i] = take_word(&rest);
     }
-    good = good && words[0] != NULL && rest[strspn(rest, " \t")] == '\0';
-    if (good) {
-        struct topic_rule *r = &t->v[t->count++];
-        good = take_direction(r, words[1]) && take_qos(r, words[2]);
-        good = take_filter(r, SIDE_LOCAL, words[0], words[3]) && good;
-        good = take_filter(r, SIDE_REMOTE, words[0], words[4]) && good;
-    }
+    const char *problem = words[0] != NULL && rest[strspn(rest, " \t")] == '\0'
+                              ? fill_rule(&rule, words)
+                              : "expected PATTERN [out|in|both [QOS "
+                                "[LOCAL-PREFIX [REMOTE-PREFIX]]]]";
     for (size_t i = 0; i < WORDS_MAX; i++) {
         mem_free(words[i]);
     }
-    if (!good) {
-        (void)snprintf(error, error_size,
-                       "topic wants PATTERN [out|in|both [QOS [LOCAL-PREFIX "
-                       "[REMOTE-PREFIX]]]], at most %u times, not '%.80s'",
-                       TOPICS_MAX, line);
+    if (problem != NULL) {
+        mem_free(rule.filter[SIDE_LOCAL]);
+        mem_free(rule.filter[SIDE_REMOTE]);
+        (void)snprintf(error, error_size, "invalid topic '%.80s': %s", line,
+                       problem);
+        return -1;
     }
-    return good ? 0 : -1;
+    t->v = mem_grow(t->v, &t->cap, t->count + 1, sizeof *t->v);
+    t->v[t->count++] = rule;
+    return 0;
 }
 
 void topics_close(struct topics *t)
@@ -83,7 +101,8 @@ void topics_close(struct topics *t)
         mem_free(t->v[i].filter[SIDE_LOCAL]);
         mem_free(t->v[i].filter[SIDE_REMOTE]);
     }
-    t->count = 0;
+    mem_free(t->v);
+    *t = (struct topics){0};
 }
 
 /* False when it has no name there: "a/#" matches "a" too, which is without the

@@ -1,11 +1,9 @@
 /* Which topics a bridge carries, and what they are called on either side:
- * Mosquitto's `topic` lines. Pure. Limits: TOPICS_MAX lines a connection. */
+ * Mosquitto's `topic` lines. Pure. A zeroed list is empty. */
 #ifndef PLUGINS_BRIDGE_TOPICS_H
 #define PLUGINS_BRIDGE_TOPICS_H
 
 #include "base/bytes.h"
-
-#define TOPICS_MAX 256u
 
 enum side { SIDE_LOCAL, SIDE_REMOTE };
 
@@ -15,12 +13,12 @@ struct topics {
         size_t prefix[2];
         bool from[2]; /* is it carried from that side? */
         uint8_t qos;  /* 0 or 1 */
-    } v[TOPICS_MAX];
-    size_t count;
+    } * v;
+    size_t count, cap;
 };
 
-/* "PATTERN [out|in|both [QOS [LOCAL [REMOTE]]]]", where "" is an empty word. 0,
- * or -1 with a sentence in error. */
+/* "PATTERN [out|in|both [QOS [LOCAL [REMOTE]]]]", where "" is an empty word (as
+ * QOS it means 0). 0, or -1 with a sentence in error. */
 int topics_add(struct topics *t, const char *line, char *error,
                size_t error_size);
 void topics_close(struct topics *t);

@@ -31,7 +31,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct topics *t = mem_zalloc(1, sizeof *t);
     for (char *line; (line = strsep(&rest, "\n")) != NULL;) {
         if (topics_add(t, line, error, sizeof error) != 0) {
-            assert(strncmp(error, "topic wants", 11) == 0);
+            assert(strncmp(error, "invalid topic", 13) == 0);
             break;
         }
         if (topic_name_check(bytes_str(topic)) == 0) {

@@ -3,6 +3,7 @@ is down, and when the node that runs the bridge dies."""
 import os
 import shutil
 import signal
+import socket
 import subprocess
 import tempfile
 import time
@@ -216,7 +217,8 @@ class OneNodeTest(BridgeTest):
         self.await_bridge()
 
     def test_its_state_is_told_as_mosquitto_does(self):
-        self.there.subscribe("$SYS/broker/connection/bridge.north/state")
+        self.there.subscribe(
+            "$SYS/broker/connection/%s.north/state" % socket.gethostname())
         self.assertEqual(self.there.message().payload, b"1")
 
 
@@ -287,7 +289,7 @@ class ThreeNodesTest(BridgeTest):
         there.subscribe("up/n/#", qos=1)
         leader = self.cluster.leader()
         runs = [e["node"] for e in leader.api("/api/v5/clients")[1]["data"]
-                if e["clientid"] == "local.bridge.north"]
+                if e["clientid"] == "local.%s.north" % socket.gethostname()]
         self.assertEqual(runs, ["avocet%d@127.0.0.1" % leader.number])
         other = self.cluster.followers()[0]
         sender = self.client(other.mqtt, "sender", timeout=20)
@@ -296,6 +298,12 @@ class ThreeNodesTest(BridgeTest):
                 leader.kill()
             sender.publish("up/n/%d" % i, qos=1)
         self.await_topics(there, {"up/n/%d" % i for i in range(200)})
+        sender.subscribe("$SYS/broker/connection/+/state")
+        self.await_topics(sender, {
+            "$SYS/broker/connection/%s.%s/state" % (socket.gethostname(), name)
+            for name in ("north", "safe")})
+        leader.start()
+        leader.wait_serving()
 
 
 if __name__ == "__main__":

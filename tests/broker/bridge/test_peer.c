@@ -19,8 +19,18 @@ static void on_message(struct peer *p, const struct packet_publish *m)
     (void)peer_publish(&to, m, peer_source(m));
 }
 
-static void on_acked(struct peer *p, uint32_t source, bool refused)
+static void on_acked(struct peer *p, uint32_t source)
 {
+}
+
+static unsigned discards;
+static struct peer_discard last_discard;
+
+static void on_discarded(struct peer *p, const struct peer_discard *d)
+{
+    cr_assert(bytes_equal_str(d->topic, "a"));
+    last_discard = *d;
+    discards++;
 }
 
 static void on_down(struct peer *p, const char *why, uint8_t refused)
@@ -28,8 +38,11 @@ static void on_down(struct peer *p, const char *why, uint8_t refused)
     end = why;
 }
 
-static const struct peer_events events = {
-    .up = on_up, .message = on_message, .acked = on_acked, .down = on_down};
+static const struct peer_events events = {.up = on_up,
+                                          .message = on_message,
+                                          .acked = on_acked,
+                                          .discarded = on_discarded,
+                                          .down = on_down};
 
 static void step(uint64_t now_ms)
 {
@@ -120,6 +133,42 @@ Test(peer, is_not_read_while_it_takes_no_answers)
     step(200000);
     cr_assert_not_null(end);
     buf_close(&flood);
+}
+
+Test(peer, keeps_qos0_only_for_a_connection_attempt_that_is_due)
+{
+    const struct packet_publish m = {.topic = bytes_str("a")};
+    uint8_t sent[256];
+    to.expected_up = true;
+    (void)peer_publish(&to, &m, 0);
+    cr_assert_eq(discards, 0);
+    peer_stop_expecting(&to);
+    (void)peer_publish(&to, &m, 0);
+    cr_assert_eq(discards, 2);
+    cr_assert(last_discard.expected);
+
+    to.expected_up = true;
+    (void)peer_publish(&to, &m, 0);
+    other_broker = connect_peer(&to, &from);
+    ssize_t size = read(other_broker, sent, sizeof sent);
+    cr_assert_gt(size, 5);
+    cr_assert_eq(memcmp(sent + size - 5, "\x30\3\0\1a", 5), 0);
+    cr_assert_eq(to.parcel_count, 0);
+    cr_assert_eq(discards, 2);
+}
+
+Test(peer, reports_a_packet_beyond_the_configured_limit)
+{
+    const struct packet_publish m = {
+        .qos = 1, .topic = bytes_str("a"), .payload = bytes_str("1234")};
+    to.packet_limit = 10;
+    (void)peer_publish(&to, &m, 1);
+    other_broker = connect_peer(&to, &from);
+    (void)peer_publish(&to, &m, 2);
+    cr_assert_eq(discards, 2);
+    cr_assert_eq(last_discard.size, 11);
+    cr_assert_not(last_discard.expected);
+    cr_assert_eq(to.parcel_count, 0);
 }
 
 /* Both brokers have acknowledged everything: one has to be read first. */

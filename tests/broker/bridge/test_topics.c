@@ -83,6 +83,15 @@ Test(topics, a_wildcard_gives_nobody_names_that_begin_with_a_dollar)
                      "$delayed/5/a");
 }
 
+Test(topics, spellings_that_mosquitto_accepts)
+{
+    add("d/+ out \"\" \"\"");
+    add("e/# BOTH \"\" here/");
+    cr_assert_eq(topics.v[0].qos, 0);
+    cr_assert_str_eq(carried(SIDE_LOCAL, "d/1"), "d/1");
+    cr_assert_str_eq(carried(SIDE_REMOTE, "e/1"), "here/e/1");
+}
+
 Test(topics, wrong_lines_are_refused)
 {
     static const char *const wrong[] = {"",
