@@ -312,6 +312,7 @@ static int load_again(const struct serving *s, const char *path,
     warn_of_changes(running, out);
     align(out, running);
     rc = open_tls(out, &tls, error);
+    rc = rc != 0 ? rc : http_check_config(out, error);
     rc = rc != 0 ? rc : broker_reload(s->broker, out, error);
     if (rc != 0) {
         log_error("config", "%s", error);

@@ -71,7 +71,8 @@ bool preflight_check(const struct config *cfg)
     int rc =
         http_tls_open(&tls, cfg->admin_certfile, cfg->admin_keyfile, error);
     http_tls_close(tls);
-    if (rc != 0 || broker_check(cfg, error) != 0) {
+    if (rc != 0 || http_check_config(cfg, error) != 0 ||
+        broker_check(cfg, error) != 0) {
         fprintf(stderr, "%s\n", error);
         return false;
     }
