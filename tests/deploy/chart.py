@@ -1,14 +1,11 @@
 #!/usr/bin/env python3
-"""The Kubernetes manifests are the Helm chart with its own values. Writes them:
+"""Renders the Helm chart with helm. The plain manifests are the chart with its default values:
 
     tests/deploy/chart.py >deploy/kubernetes/avocet.yaml
 """
-import json
-import os
 import pathlib
 import subprocess
 import sys
-import tempfile
 
 import yaml
 
@@ -20,23 +17,22 @@ HEAD = """\
 """
 
 
-def render(**changes):
-    values = yaml.safe_load((CHART / "values.yaml").read_text())
-    values.update(changes)
-    with tempfile.TemporaryDirectory() as scratch:
-        path = os.path.join(scratch, "values.json")
-        with open(path, "w") as f:
-            json.dump(values, f)
-        env = dict(os.environ, GO111MODULE="off", GOFLAGS="")
-        env.setdefault("HOME", scratch)
-        run = subprocess.run(
-            ["go", "run", ROOT / "tests/deploy/render.go", "avocet", path,
-             *sorted(CHART.glob("templates/*.yaml"))],
-            env=env, capture_output=True, text=True, timeout=300)
+def render(*options, **values):
+    run = subprocess.run(["helm", "template", "avocet", CHART, "--values", "-", *options],
+                         input=yaml.safe_dump(values), capture_output=True, text=True, timeout=60)
     if run.returncode != 0:
         raise RuntimeError(run.stderr)
     return run.stdout
 
 
+def objects(text):
+    """Manifests by (kind, name)."""
+    return {(o["kind"], o["metadata"]["name"]): o for o in yaml.safe_load_all(text) if o}
+
+
+def plain_manifests():
+    return HEAD + "".join(line.rstrip() + "\n" for line in render("--no-hooks").splitlines())
+
+
 if __name__ == "__main__":
-    sys.stdout.write(HEAD + render())
+    sys.stdout.write(plain_manifests())

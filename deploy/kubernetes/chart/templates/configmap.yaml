@@ -1,3 +1,6 @@
+{{- if not (and (ge (int .Values.nodes) 1) (le (int .Values.nodes) 63)) }}
+{{- fail (printf "nodes must be between 1 and 63, not %v" .Values.nodes) }}
+{{- end -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -5,23 +8,9 @@ metadata:
   labels: {app: {{ .Release.Name }}}
 data:
   avocet.conf: |
-    listener 1883
-    password_file /run/secrets/avocet/passwd
-    persistence_location /var/lib/avocet
-    admin_listener 0.0.0.0:18083
-    admin_password_file /run/secrets/avocet/admin-password
-    admin_certfile /run/secrets/avocet/node${AVOCET_NODE}.crt
-    admin_keyfile /run/secrets/avocet/node${AVOCET_NODE}.key
-    node_id ${AVOCET_NODE}
-    node_name avocet@${HOSTNAME}
-    cluster_listener 0.0.0.0:7880
-    cluster_advertise ${HOSTNAME}.{{ .Release.Name }}-nodes:7880
-    cluster_certfile /run/secrets/avocet/node${AVOCET_NODE}.crt
-    cluster_keyfile /run/secrets/avocet/node${AVOCET_NODE}.key
-    cluster_cafile /run/secrets/avocet/ca.crt
+    {{- include "avocet.settings" . | nindent 4 }}
     {{- range $i := until (int .Values.nodes) }}
     cluster_node {{ add $i 1 }} {{ $.Release.Name }}-{{ $i }}.{{ $.Release.Name }}-nodes:7880
     {{- end }}
-    {{- with .Values.config }}
-    {{- nindent 4 . }}
-    {{- end }}
+  start.sh: |
+    {{- .Files.Get "files/start.sh" | trim | nindent 4 }}

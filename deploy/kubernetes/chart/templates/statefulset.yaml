@@ -13,14 +13,13 @@ spec:
   template:
     metadata:
       labels: {app: {{ .Release.Name }}}
+      # A changed configuration restarts the pods, one at a time.
+      annotations:
+        checksum/config: {{ include "avocet.settings" . | sha256sum }}
     spec:
       terminationGracePeriodSeconds: 120
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 1883
-        runAsGroup: 1883
-        fsGroup: 1883
-        seccompProfile: {type: RuntimeDefault}
+        {{- include "avocet.podSecurity" . | nindent 8 }}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -30,8 +29,10 @@ spec:
       containers:
         - name: avocet
           image: {{ .Values.image }}
-          # avocet-0 is node 1.
-          command: [sh, -c, 'AVOCET_NODE=$((${HOSTNAME##*-} + 1)) exec avocetd --config /etc/avocet/avocet.conf']
+          command: [sh, /etc/avocet/start.sh]
+          env:
+            {{- include "avocet.controlEnvironment" . | nindent 12 }}
+            - {name: AVOCET_PEER_DOMAIN, value: {{ .Release.Name }}-nodes}
           ports:
             - {name: mqtt, containerPort: 1883}
             - {name: http, containerPort: 18083}
@@ -56,9 +57,7 @@ spec:
                 # the node transfers leadership and disconnects its clients.
                 command: [sleep, "5"]
           securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
+            {{- include "avocet.containerSecurity" . | nindent 12 }}
           resources: {{ toJson .Values.resources }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/avocet}
