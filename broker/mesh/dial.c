@@ -1,11 +1,11 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/resolver.h"
 #include "broker/mesh/private.h"
 
 #include <assert.h>
 #include <errno.h>
-#include <event2/dns.h>
 #include <event2/util.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -42,12 +42,8 @@ static void give_up(struct mesh_link *l)
         l->mesh->opt.dialer.end(l->hello);
         l->hello = NULL;
     }
-    if (l->resolve != NULL) {
-        struct mesh_resolve *r = l->resolve;
-        l->resolve = NULL;
-        r->asker = NULL;
-        evdns_getaddrinfo_cancel(r->request);
-    }
+    endpoint_lookup_cancel(l->lookup);
+    l->lookup = NULL;
     l->next = l->first; /* all of it, on the next connection */
 }
 
@@ -184,16 +180,17 @@ static void tune(int fd, unsigned dead_ms)
                      sizeof dead_ms);
 }
 
-static void dial_address(struct mesh_link *l, const struct evutil_addrinfo *a)
+static void dial_address(struct mesh_link *l, const struct sockaddr *to,
+                         socklen_t len)
 {
     int fd =
-        socket(a->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+        socket(to->sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0) {
         mesh_dial_again(l);
         return;
     }
     tune(fd, l->mesh->opt.unreachable_ms);
-    if (connect(fd, a->ai_addr, a->ai_addrlen) != 0 && errno != EINPROGRESS) {
+    if (connect(fd, to, len) != 0 && errno != EINPROGRESS) {
         (void)close(fd); /* never used */
         mesh_dial_again(l);
         return;
@@ -224,66 +221,27 @@ static bool split(const char *text, char host[HOST_MAX], const char **port)
     return true;
 }
 
-static const struct evutil_addrinfo *
-in_turn(const struct evutil_addrinfo *found, unsigned turn)
+static void on_resolved(void *ctx, int rc, const struct endpoint *to)
 {
-    unsigned count = 1;
-    for (const struct evutil_addrinfo *a = found->ai_next; a != NULL;
-         a = a->ai_next) {
-        count++;
-    }
-    for (turn %= count; turn > 0; turn--) {
-        found = found->ai_next;
-    }
-    return found;
-}
-
-static void on_resolved(int rc, struct evutil_addrinfo *found, void *arg)
-{
-    struct mesh_resolve *r = arg;
-    struct mesh_link *l = r->asker;
-    list_remove(&r->link);
-    mem_free(r);
-    if (l != NULL) {
-        l->resolve = NULL;
-        if (rc == 0 && found != NULL) {
-            dial_address(l, in_turn(found, l->mesh->failures[l->node]));
-        } else {
-            complain(l, evutil_gai_strerror(rc));
-            mesh_dial_again(l);
-        }
-    }
-    if (found != NULL) {
-        evutil_freeaddrinfo(found);
+    struct mesh_link *l = ctx;
+    endpoint_lookup_cancel(l->lookup);
+    l->lookup = NULL;
+    if (rc == 0) {
+        dial_address(l, (const struct sockaddr *)&to->addr, to->len);
+    } else {
+        complain(l, "cannot be resolved");
+        mesh_dial_again(l);
     }
 }
 
-static void resolve(struct mesh_link *l, const char *host, const char *port)
+static void resolve(struct mesh_link *l)
 {
     struct mesh *m = l->mesh;
-    if (m->dns == NULL) {
-        m->dns = evdns_base_new(m->opt.base, 0);
-        if (m->dns == NULL) {
-            complain(l, "the DNS resolver is unavailable");
-            mesh_dial_again(l);
-            return;
-        }
-        /* Without that file there still is the one of hosts. */
-        (void)evdns_base_resolv_conf_parse(m->dns, DNS_OPTIONS_ALL,
-                                           "/etc/resolv.conf");
-    }
-    struct mesh_resolve *r = mem_alloc(sizeof *r);
-    *r = (struct mesh_resolve){.asker = l};
-    list_init(&r->link);
-    list_push_back(&m->resolves, &r->link);
-    struct evutil_addrinfo hints = {.ai_family = AF_UNSPEC,
-                                    .ai_socktype = SOCK_STREAM,
-                                    .ai_flags = EVUTIL_AI_NUMERICSERV};
-    struct evdns_getaddrinfo_request *request =
-        evdns_getaddrinfo(m->dns, host, port, &hints, on_resolved, r);
-    if (request != NULL) { /* else it was answered within the call */
-        r->request = request;
-        l->resolve = r;
+    l->lookup = endpoint_lookup_start(m->opt.base, l->address,
+                                      m->failures[l->node], on_resolved, l);
+    if (l->lookup == NULL) {
+        complain(l, strerror(errno));
+        mesh_dial_again(l);
     }
 }
 
@@ -304,9 +262,9 @@ void mesh_dial(struct mesh_link *l)
                                                 EVUTIL_AI_NUMERICSERV};
     struct evutil_addrinfo *found = NULL;
     if (evutil_getaddrinfo(host, port, &hints, &found) == 0) {
-        dial_address(l, found);
+        dial_address(l, found->ai_addr, found->ai_addrlen);
         evutil_freeaddrinfo(found);
         return;
     }
-    resolve(l, host, port);
+    resolve(l);
 }

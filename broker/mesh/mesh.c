@@ -7,7 +7,6 @@
 #include "broker/mesh/private.h"
 
 #include <assert.h>
-#include <event2/dns.h>
 #include <string.h>
 
 /* Links look at the time this often per unreachable_ms. */
@@ -76,7 +75,6 @@ struct mesh *mesh_create(const struct mesh_options *opt)
     m->opt = *opt;
     m->opt.tls = channel_context_ref(opt->tls);
     list_init(&m->peers);
-    list_init(&m->resolves);
     unsigned period_ms = opt->unreachable_ms / TICKS_PER_LIMIT;
     if (period_ms < TICK_MIN_MS) {
         period_ms = TICK_MIN_MS;
@@ -126,13 +124,6 @@ void mesh_destroy(struct mesh *m)
         struct mesh_ticket *t = m->settled;
         m->settled = t->next;
         mem_free(t);
-    }
-    if (m->dns != NULL) {
-        evdns_base_free(m->dns, 0); /* calls nobody back */
-    }
-    LIST_FOREACH_SAFE (link, &m->resolves) {
-        list_remove(link);
-        mem_free(container_of(link, struct mesh_resolve, link));
     }
     event_free(m->tick);
     mem_free(m->lost);

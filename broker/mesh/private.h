@@ -13,8 +13,7 @@
 
 #define MESH_NODES_MAX 64u
 
-struct evdns_base;
-struct evdns_getaddrinfo_request;
+struct endpoint_lookup;
 
 /* Who waits for the frames of one mesh_send(). */
 struct mesh_ticket {
@@ -48,13 +47,6 @@ enum mesh_link_state {
     MESH_LINK_UP,
 };
 
-/* A question to the name servers; outlives the attempt that asked it. */
-struct mesh_resolve {
-    struct list link;        /* mesh.resolves */
-    struct mesh_link *asker; /* NULL: gave up */
-    struct evdns_getaddrinfo_request *request;
-};
-
 /* To one incarnation of one node. */
 struct mesh_link {
     struct mesh *mesh;
@@ -63,8 +55,8 @@ struct mesh_link {
     enum mesh_link_state state;
     struct mesh_wire wire;
     void *hello;
-    struct mesh_resolve *resolve; /* RESOLVING */
-    struct event *retry;          /* WAITING */
+    struct endpoint_lookup *lookup; /* RESOLVING */
+    struct event *retry;            /* WAITING */
     unsigned backoff_ms;
     uint64_t began_ms; /* this attempt */
     uint64_t heard_ms; /* last sign of life, or creation */
@@ -106,8 +98,6 @@ struct mesh {
     /* Of dialing, by node: whose turn it is, of several addresses. Not the
      * link's: one silent address may take all of its life. */
     unsigned failures[MESH_NODES_MAX];
-    struct list resolves;
-    struct evdns_base *dns; /* made when the first name is to be resolved */
 };
 
 /* True of an incarnation that was live here and is not any more. */
