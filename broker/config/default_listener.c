@@ -92,9 +92,10 @@ static bool options_open_it(const struct listener_options *l)
     return l->connections_max != 0 || l->policy.qos_max != 2 ||
            l->policy.mount_point != NULL || l->policy.username_as_client_id ||
            l->protocol != LISTENER_MQTT || l->family != 0 ||
-           tls->cafile != NULL || tls->capath != NULL ||
+           l->interface != NULL || tls->cafile != NULL || tls->capath != NULL ||
            tls->certfile != NULL || tls->keyfile != NULL ||
-           tls->ciphers != NULL || tls->psk_hint != NULL ||
+           tls->ciphers != NULL || tls->ciphersuites != NULL ||
+           tls->dhparamfile != NULL || tls->psk_hint != NULL ||
            tls->crlfile != NULL || tls->require_certificate ||
            tls->identity != TLS_IDENTITY_NONE;
 }
@@ -143,9 +144,11 @@ static void open_implicitly(struct config_parser *p, const char *option,
     }
     config_warn_at(p, at,
                    "%s precedes the first listener line: as in Mosquitto, this "
-                   "opens another listener on port %d of all interfaces, and "
+                   "opens another listener on port %d%s, and "
                    "the option applies to that one only",
-                   option, DEFAULT_PORT);
+                   option, DEFAULT_PORT,
+                   p->standard.options.interface == NULL ? " of all interfaces"
+                                                         : "");
     struct config_origin before = p->at;
     p->at = at;
     p->standard.place = config_listener_reserve(p);
@@ -158,7 +161,7 @@ static void warn_unused(struct config_parser *p)
     struct listener_options defaults = {0};
     config_listener_init(&defaults);
     const struct session_listener *is = &s->options.policy;
-    if (s->options.tls.enabled || s->options.interface != NULL ||
+    if (s->options.tls.enabled ||
         is->topic_alias_max != defaults.policy.topic_alias_max) {
         config_warn_at(p, s->first_at,
                        "%s has no effect before the first listener line",
