@@ -314,7 +314,7 @@ def put_back(c, r):
     node.kill()
     node.disk.return_to_photograph()
     node.start()
-    node.wait_refusing("its disk was put back to an old copy")
+    node.wait_refusing("was restored from an old copy")
     node.rejoin()
 
 
