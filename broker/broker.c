@@ -248,6 +248,7 @@ static int open_replica(struct broker *b, char *error)
                     .advertise = cfg->cluster_advertise,
                     .bootstrap = join ? NULL : cfg->members,
                     .bootstrap_n = join ? 0 : cfg->member_count,
+                    .replica = config_is_replica(cfg),
                     .election_ms = cfg->election_ms,
                     .heartbeat_ms = cfg->heartbeat_ms,
                     .lease_ms = cfg->lease_ms,

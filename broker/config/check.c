@@ -1,10 +1,11 @@
 /* What one line of a configuration cannot tell. */
 #include "base/error.h"
-#include "broker/config/config.h"
+#include "broker/config/parser.h"
 
 #include <errno.h>
 #include <stdarg.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -92,9 +93,34 @@ static void check_own_tls(struct check *k)
     check_together(k, "admin_certfile and admin_keyfile", admin, 2);
 }
 
+bool config_is_replica(const struct config *c)
+{
+    return c->cluster_role != NULL &&
+           strcasecmp(c->cluster_role, "replica") == 0;
+}
+
+static void check_role(struct check *k)
+{
+    const struct config *c = k->config;
+    const struct config_said *said = config_said_of(c, "cluster_role");
+    if (c->cluster_role == NULL || strcasecmp(c->cluster_role, "voter") == 0) {
+        return;
+    }
+    if (!config_is_replica(c)) {
+        fail(k, said->at, "cluster_role must be voter or replica, not '%s'",
+             said->secret ? "${...}" : c->cluster_role);
+    } else if (c->cluster_listener == NULL ||
+               (!c->cluster_join && c->member_count < 2)) {
+        fail(k, said->at,
+             "cluster_role replica requires cluster_listener, and cluster_node "
+             "lines for the voters or cluster_join true");
+    }
+}
+
 static void check_cluster(struct check *k)
 {
     const struct config *c = k->config;
+    check_role(k);
     if (c->cluster_listener == NULL) {
         if (c->member_count > 0 || c->cluster_join) {
             fail(k, nowhere,

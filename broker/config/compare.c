@@ -247,8 +247,8 @@ size_t config_compare(const struct config *running, const struct config *fresh,
     }
     if (!members_equal(running, fresh)) {
         fprintf(warnings,
-                "cluster_node lines have changed, but they apply only to a new "
-                "cluster; use 'avocetctl cluster join' or 'leave'\n");
+                "cluster_node lines have changed; a listed node joins when it "
+                "starts empty, and 'avocetctl cluster leave' removes one\n");
         k.count++;
     }
     if (!groups_equal(running, fresh)) {

@@ -107,6 +107,7 @@ struct config {
     char *cluster_cafile;
     struct cluster_member members[CLUSTER_NODES_MAX]; /* cluster_node ID ADDR */
     size_t member_count;
+    char *cluster_role; /* "voter" or "replica"; NULL: voter */
     bool cluster_join; /* blank node: wait to be added */
     unsigned election_ms, heartbeat_ms, lease_ms;
 
@@ -157,6 +158,9 @@ size_t config_compare(const struct config *running, const struct config *fresh,
  * plugins that `fresh` has for it (one that is gone keeps its own), and keeps
  * the values that cannot change. */
 void config_align(struct config *fresh, const struct config *running);
+
+/* True for cluster_role replica. */
+bool config_is_replica(const struct config *c);
 
 /* True when only this machine's programs can reach it. */
 bool config_listener_is_local(const struct listener_options *l);

@@ -88,6 +88,7 @@ const struct config_option config_options[] = {
      OF_CONFIG(cluster_name)},
     {"cluster_node", CONFIG_TAKE, 0, .max = 2,
      .take = config_take_cluster_node},
+    {"cluster_role", CONFIG_TEXT, CONFIG_RESTART, OF_CONFIG(cluster_role)},
     {"cluster_secret_file", CONFIG_FILE, CONFIG_RESTART | CONFIG_PRIVATE,
      OF_CONFIG(cluster_secret_file)},
     {"connect_rate", CONFIG_U32, CONFIG_CLUSTER | CONFIG_LIMIT,

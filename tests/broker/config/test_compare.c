@@ -112,8 +112,9 @@ Test(config_compare, the_nodes_are_those_of_the_first_start)
     expect_warnings("cluster_listener a:1\ncluster_node 1 a:1\n",
                     "cluster_listener a:1\ncluster_node 1 a:1\n"
                     "cluster_node 2 a:2\n",
-                    "cluster_node lines have changed, but they apply only to a "
-                    "new cluster; use 'avocetctl cluster join' or 'leave'\n");
+                    "cluster_node lines have changed; a listed node joins when "
+                    "it starts empty, and 'avocetctl cluster leave' removes "
+                    "one\n");
     config_align(&config, &running);
     cr_assert_eq(config.member_count, 1);
 }

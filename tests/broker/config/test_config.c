@@ -441,6 +441,19 @@ Test(config, cluster_options_need_the_cluster_listener)
     cr_assert_str_eq(errors, want);
 }
 
+Test(config, a_replica_needs_a_cluster_to_join)
+{
+    expect_fine("cluster_role voter\n");
+    cr_assert_not(config_is_replica(&config));
+    expect_fine("cluster_role Replica\ncluster_listener a:1\n" THREE_NODES);
+    cr_assert(config_is_replica(&config));
+    expect_error("cluster_role replica\n", 1,
+                 "cluster_role replica requires cluster_listener, and "
+                 "cluster_node lines for the voters or cluster_join true");
+    expect_error("cluster_role core\n", 1,
+                 "cluster_role must be voter or replica, not 'core'");
+}
+
 Test(config, cluster_times_fit_each_other)
 {
     cr_assert_eq(load("cluster_listener a:1\ncluster_node 1 a:1\n"
