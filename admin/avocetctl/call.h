@@ -17,6 +17,7 @@ struct control {
     bool json;
     const char *page, *limit;
     const char *qos;
+    const char *timeout;
     bool retain, base64;
     bool create, remove, scram;
     bool once, force, dry_run;

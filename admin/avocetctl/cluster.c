@@ -1,8 +1,6 @@
 #include "admin/avocetctl/cluster.h"
 
-#include "admin/avocetctl/operate.h"
-#include "admin/json/text.h"
-#include "base/mem.h"
+#include "admin/avocetctl/membership.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -38,8 +36,9 @@ int ctl_nodes(const struct control *c)
 int ctl_cluster_status(const struct control *c)
 {
     static const struct column columns[] = {
-        {"ID", "id"},       {"NODE", "node"}, {"ADDRESS", "address"},
-        {"VOTER", "voter"}, {"LIVE", "live"}, {"LINKED", "linked"}};
+        {"ID", "id"},       {"NODE", "node"},  {"ADDRESS", "address"},
+        {"VOTER", "voter"}, {"LIVE", "live"},  {"LINKED", "linked"},
+        {"ROLE", "role"},   {"STATE", "state"}};
     struct api_reply r;
     int rc = control_call(c, "GET", "/cluster", NULL, &r);
     if (rc == DONE && c->json) {
@@ -56,57 +55,8 @@ int ctl_cluster_status(const struct control *c)
             (long long)json_integer_value(json_object_get(o, "applied_index")));
         table_print(stdout, json_object_get(o, "members"), columns,
                     COUNT(columns));
+        membership_warn(o);
     }
     api_reply_close(&r);
     return rc;
-}
-
-/* Prints a usage error and returns false if the word is not a node ID. */
-static bool parse_id(const char *word, json_int_t *out)
-{
-    uint64_t id;
-    if (!text_number(bytes_str(word), &id) || id == 0 || id > CERTS_NODES_MAX) {
-        (void)control_usage("invalid node ID '%s'; use a number from 1 to %u",
-                            word, CERTS_NODES_MAX);
-        return false;
-    }
-    *out = (json_int_t)id;
-    return true;
-}
-
-int ctl_cluster_join(const struct control *c)
-{
-    json_int_t id;
-    if (!parse_id(c->words[0], &id)) {
-        return USAGE;
-    }
-    int rc = control_change(
-        c, "POST", "/cluster/members",
-        json_pack("{s:I,s:s}", "id", id, "address", c->words[1]));
-    return rc == DONE ? join_follow(c, id) : rc;
-}
-
-int ctl_cluster_leave(const struct control *c)
-{
-    json_int_t id;
-    if (!parse_id(c->words[0], &id)) {
-        return USAGE;
-    }
-    char *path = control_path("/cluster/members/", c->words[0], "");
-    int rc = control_change(c, "DELETE", path, NULL);
-    mem_free(path);
-    return rc == DONE ? leave_follow(c, id) : rc;
-}
-
-int ctl_cluster_transfer(const struct control *c)
-{
-    json_int_t id = 0;
-    if (c->count == 1 && !parse_id(c->words[0], &id)) {
-        return USAGE;
-    }
-    json_t *body = json_object();
-    if (id != 0) {
-        json_object_set_new(body, "id", json_integer(id));
-    }
-    return control_change(c, "POST", "/cluster/transfer", body);
 }

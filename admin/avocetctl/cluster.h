@@ -8,8 +8,5 @@
 int ctl_status(const struct control *c);
 int ctl_nodes(const struct control *c);
 int ctl_cluster_status(const struct control *c);
-int ctl_cluster_join(const struct control *c);
-int ctl_cluster_leave(const struct control *c);
-int ctl_cluster_transfer(const struct control *c);
 
 #endif

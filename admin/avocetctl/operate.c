@@ -8,7 +8,6 @@
 #include <unistd.h>
 
 #define PROGRESS_MS  500
-#define LEAVE_MS     15000 /* the leader gives up long before */
 #define SILENCES_MAX 20    /* answers in a row without word of a node */
 
 /* ---- options */
@@ -104,91 +103,6 @@ int listeners_start(const struct control *c)
 int listeners_stop(const struct control *c)
 {
     return control_call_named(c, "POST", "/listeners/", "/stop");
-}
-
-/* ---- a node that joins or leaves */
-static const json_t *find_member(const json_t *cluster, json_int_t id)
-{
-    size_t i;
-    const json_t *row;
-    json_array_foreach(json_object_get(cluster, "members"), i, row)
-    {
-        if (json_integer_value(json_object_get(row, "id")) == id) {
-            return row;
-        }
-    }
-    return NULL;
-}
-
-int join_follow(const struct control *c, json_int_t id)
-{
-    const struct timespec pause = {.tv_nsec = PROGRESS_MS * 1000000L};
-    while (isatty(STDERR_FILENO) == 1 && !c->once && !c->json) {
-        struct api_reply r;
-        int rc = control_call(c, "GET", "/cluster", NULL, &r);
-        const json_t *row = find_member(r.body, id);
-        bool over = rc != DONE || json_is_true(json_object_get(row, "voter"));
-        /* The leader knows how much it has. */
-        const json_t *has = json_object_get(row, "match_index");
-        const json_t *all = json_object_get(r.body, "last_index");
-        if (!over && has != NULL) {
-            fprintf(stderr, "\rlog entry %lld of %lld   ",
-                    (long long)json_integer_value(has),
-                    (long long)json_integer_value(all));
-        }
-        api_reply_close(&r);
-        if (over) {
-            fputs("\n", stderr);
-            puts(rc == DONE ? "the node has caught up and is now a voter" : "");
-            return rc;
-        }
-        (void)nanosleep(&pause, NULL);
-    }
-    return DONE;
-}
-
-/* The change that takes it out is seen in the log before it is committed, and
- * may yet be undone. `end`: of the log when it was seen; 0: not yet. */
-static bool has_left(const json_t *cluster, json_int_t id, json_int_t *end)
-{
-    if (json_integer_value(json_object_get(cluster, "self_id")) == id) {
-        return json_is_true(json_object_get(cluster, "removed"));
-    }
-    if (find_member(cluster, id) != NULL) {
-        *end = 0;
-        return false;
-    }
-    if (*end == 0) {
-        *end = json_integer_value(json_object_get(cluster, "last_index"));
-    }
-    return json_integer_value(json_object_get(cluster, "commit_index")) >= *end;
-}
-
-int leave_follow(const struct control *c, json_int_t id)
-{
-    const struct timespec pause = {.tv_nsec = PROGRESS_MS * 1000000L};
-    json_int_t end = 0;
-    if (c->once) {
-        return DONE;
-    }
-    for (int ms = 0; ms < LEAVE_MS; ms += PROGRESS_MS) {
-        struct api_reply r;
-        int rc = control_call(c, "GET", "/cluster", NULL, &r);
-        bool left = rc == DONE && has_left(r.body, id, &end);
-        api_reply_close(&r);
-        if (left && !c->json) {
-            puts("the node has left the cluster; you can stop it now");
-        }
-        if (left || rc != DONE) {
-            return rc;
-        }
-        (void)nanosleep(&pause, NULL);
-    }
-    fprintf(stderr,
-            "avocetctl: node %lld is still a member: the other nodes must "
-            "form a quorum without it; check them and try again\n",
-            (long long)id);
-    return FAILED;
 }
 
 /* ---- evacuation */

@@ -18,11 +18,4 @@ int evacuation_start(const struct control *c);
 int evacuation_status(const struct control *c);
 int evacuation_stop(const struct control *c);
 
-/* At a terminal: shows how a node that was added gets its data, until it votes.
- */
-int join_follow(const struct control *c, json_int_t id);
-/* Waits until a node that was told to leave is no member any more; FAILED when
- * it stays one. */
-int leave_follow(const struct control *c, json_int_t id);
-
 #endif

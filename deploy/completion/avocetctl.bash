@@ -15,7 +15,7 @@ _avocetctl()
         mapfile -t COMPREPLY < <(compgen -W "0 1 2" -- "$cur")
         return
         ;;
-    -u | --url | --proxy | --user | --page | --limit | --topic | --client | --username | --name | --from | --to | --nodes | --algorithm | --salt-position | --mac | --iterations)
+    -u | --url | --proxy | --user | --page | --limit | --topic | --client | --username | --name | --from | --to | --timeout | --nodes | --algorithm | --salt-position | --mac | --iterations)
         return
         ;;
     esac
@@ -24,7 +24,7 @@ _avocetctl()
     local i typed=()
     for ((i = 1; i < cword; i++)); do
         case ${words[i]} in
-        --cafile | --password-file | --config | --qos | -u | --url | --proxy | --user | --page | --limit | --topic | --client | --username | --name | --from | --to | --nodes | --algorithm | --salt-position | --mac | --iterations)
+        --cafile | --password-file | --config | --qos | -u | --url | --proxy | --user | --page | --limit | --topic | --client | --username | --name | --from | --to | --timeout | --nodes | --algorithm | --salt-position | --mac | --iterations)
             ((i++))
             ;;
         -*) ;;
@@ -36,12 +36,15 @@ _avocetctl()
     local next=
     if [[ $cur == -* ]]; then
         case "${typed[*]} " in
-        " ") next="--page --limit --topic --client --username --name --from --to --qos --retain --base64 --once --create --delete --scram --nodes --config --yes --force --dry-run --algorithm --salt-position --mac --iterations" ;;
+        " ") next="--page --limit --topic --client --username --name --from --to --qos --retain --base64 --once --timeout --create --delete --scram --nodes --config --yes --force --dry-run --algorithm --salt-position --mac --iterations" ;;
         "top "*) next="--once" ;;
         "alarms "*) next="--page --limit" ;;
         "audit "*) next="--page --limit" ;;
-        "cluster join "*) next="--once" ;;
-        "cluster leave "*) next="--once" ;;
+        "cluster join "*) next="--once --timeout" ;;
+        "cluster leave "*) next="--once --timeout" ;;
+        "cluster promote "*) next="--once --timeout" ;;
+        "cluster demote "*) next="--once --timeout" ;;
+        "cluster transfer "*) next="--once --timeout" ;;
         "cluster recover "*) next="--config --yes" ;;
         "evacuation start "*) next="--once" ;;
         "clients list "*) next="--page --limit" ;;
@@ -68,7 +71,7 @@ _avocetctl()
         case "${typed[*]}" in
         "") next="help status nodes top alarms metrics audit traces bench call cluster evacuation config listeners clients slow subscriptions topics ban publish retained delayed groups logins rules users keys passwd certs backup restore" ;;
         traces) next="list start show stop remove" ;;
-        cluster) next="status join leave transfer recover" ;;
+        cluster) next="status join leave promote demote transfer recover" ;;
         evacuation) next="start status stop" ;;
         config) next="get set reset" ;;
         listeners) next="list add remove stop start" ;;

@@ -5,7 +5,7 @@ _avocetctl_argument() {
     local typed="${words[1,CURRENT-1]}"
     case $typed in
     traces) _values 'subcommand' list start show stop remove ;;
-    cluster) _values 'subcommand' status join leave transfer recover ;;
+    cluster) _values 'subcommand' status join leave promote demote transfer recover ;;
     evacuation) _values 'subcommand' start status stop ;;
     config) _values 'subcommand' get set reset ;;
     listeners) _values 'subcommand' list add remove stop start ;;
@@ -49,6 +49,7 @@ _avocetctl() {
         --retain'[Publish a retained message]' \
         --base64'[Decode the payload from Base64 before publishing it]' \
         --once'[Return immediately instead of waiting or refreshing]' \
+        --timeout'[Stop waiting and fail after this time, such as 30s or 2h]:DURATION:' \
         {-c,--create}'[Create the file]' \
         {-D,--delete}'[Remove the user from the file]' \
         --scram'[Store SCRAM-SHA-256 keys instead of an Argon2id hash]' \
@@ -72,7 +73,7 @@ _avocetctl() {
             traces\:"list, start, show, stop, remove"
             bench\:"Measure throughput and latency with one client pair"
             call\:"Send any request to the HTTP API"
-            cluster\:"status, join, leave, transfer, recover"
+            cluster\:"status, join, leave, promote, demote, transfer, recover"
             evacuation\:"start, status, stop"
             config\:"get, set, reset"
             listeners\:"list, add, remove, stop, start"

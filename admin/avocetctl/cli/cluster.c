@@ -2,6 +2,7 @@
 #include "admin/avocetctl/cli/commands.h"
 
 #include "admin/avocetctl/cluster.h"
+#include "admin/avocetctl/membership.h"
 #include "admin/avocetctl/offline.h"
 #include "admin/avocetctl/operate.h"
 
@@ -15,32 +16,58 @@ const struct ctl_command commands_cluster[] = {
     {
         .name = "cluster join",
         .arguments = "ID HOST:PORT",
-        .options = OPTION(ONCE),
-        .run = ctl_cluster_join,
+        .options = OPTION(ONCE) | OPTION(TIMEOUT),
+        .run = membership_join,
         .summary = "Add a node to the cluster",
-        .details = "Start the new node with 'cluster_join true' first. ID is "
-                   "its node_id (1 to 63), and HOST:PORT is its cluster "
-                   "listener. On a terminal, the command shows progress until "
-                   "the node has caught up and is a voter.",
+        .details =
+            "For a node that was started with 'cluster_join true', or that has "
+            "left and still has its data. An empty node with cluster_node "
+            "lines joins by itself. ID is its node_id (1 to 63), and HOST:PORT "
+            "is its cluster listener.\n"
+            "Waits until the node serves clients: by default up to 1 hour, or "
+            "30 seconds while it is unreachable. 'cluster leave ID' cancels a "
+            "join.",
         .examples = "avocetctl cluster join 4 10.0.0.4:7880",
     },
     {
         .name = "cluster leave",
         .arguments = "ID",
-        .options = OPTION(ONCE),
-        .run = ctl_cluster_leave,
+        .options = OPTION(ONCE) | OPTION(TIMEOUT),
+        .run = membership_leave,
         .summary = "Remove a node from the cluster",
         .details =
-            "Waits until the node is no longer a member; stop it afterwards. "
-            "Fails if the remaining nodes cannot form a quorum.",
+            "Waits up to 15 seconds until the node is no longer a member; stop "
+            "it afterwards. The leader transfers leadership first. Fails if "
+            "the remaining nodes cannot form a quorum.",
         .examples = "avocetctl cluster leave 4",
+    },
+    {
+        .name = "cluster promote",
+        .arguments = "ID",
+        .options = OPTION(ONCE) | OPTION(TIMEOUT),
+        .run = membership_promote,
+        .summary = "Make a replica a voter",
+        .details = "The node keeps its clients. Use 3 or 5 voters.",
+        .examples = "avocetctl cluster promote 4",
+    },
+    {
+        .name = "cluster demote",
+        .arguments = "ID",
+        .options = OPTION(ONCE) | OPTION(TIMEOUT),
+        .run = membership_demote,
+        .summary = "Make a voter a replica",
+        .details = "A replica holds all data and serves clients, but does not "
+                   "count for the quorum. The node keeps its clients.",
+        .examples = "avocetctl cluster demote 4",
     },
     {
         .name = "cluster transfer",
         .arguments = "[ID]",
-        .run = ctl_cluster_transfer,
+        .options = OPTION(ONCE) | OPTION(TIMEOUT),
+        .run = membership_transfer,
         .summary = "Transfer leadership to another node",
-        .details = "Without ID, the leader chooses its successor.",
+        .details = "Without ID, the leader chooses its successor. Waits up to "
+                   "15 seconds for the new leader.",
         .examples = "avocetctl cluster transfer\n"
                     "avocetctl cluster transfer 2",
     },

@@ -57,6 +57,9 @@ const struct option_spec option_specs[OPTION_COUNT] = {
                        "Decode the payload from Base64 before publishing it."},
     [OPTION_ONCE] = {"once", 0, NULL, AT(once),
                      "Return immediately instead of waiting or refreshing."},
+    [OPTION_TIMEOUT] = {"timeout", 0, "DURATION", AT(timeout),
+                        "Stop waiting and fail after this time, such as 30s or "
+                        "2h. The change itself is not cancelled."},
     [OPTION_CREATE] = {"create", 'c', NULL, AT(create),
                        "Create the file. An existing file is replaced."},
     [OPTION_DELETE] = {"delete", 'D', NULL, AT(remove),
