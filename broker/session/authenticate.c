@@ -259,7 +259,14 @@ void authenticate_answered(struct session_host *h, struct exchange_access *x)
         struct session_grant grant = {.text = x->grant, .valid_s = x->valid_s};
         x->grant = (struct buf){0};
         rights_grant(s, &grant);
-        connect_resume(s, s->connecting->will_asked ? 0 : x->reason);
+        bool decided = x->reason != REASON_SERVER_BUSY;
+        connect_resume(s, s->connecting->will_asked && decided ? 0 : x->reason);
+    } else if (x->reason == REASON_SERVER_BUSY) {
+        /* No decision could be made. A denial would be acknowledged to an
+         * MQTT 3 client and cached; after a disconnect the client resends. */
+        s->extra->cause =
+            "the authorization backend is unavailable; retry later";
+        session_end(s, REASON_SERVER_BUSY);
     } else {
         hold_release(s); /* the packet comes again, and the question */
     }
