@@ -197,7 +197,7 @@ static void on_wake(evutil_socket_t fd, short what, void *arg)
 static void schedule_wake(struct worker *w)
 {
     struct timeval after = {.tv_usec = SESSION_PAUSE_CHECK_MS * 1000};
-    if (w->host.pausing && !evtimer_pending(w->wake, NULL) &&
+    if ((w->host.pausing || w->draining) && !evtimer_pending(w->wake, NULL) &&
         event_add(w->wake, &after) != 0) {
         fatal("net", "cannot add an event to the event base");
     }
@@ -255,6 +255,18 @@ static void wait(struct worker *w)
     }
 }
 
+/* The drain and the disconnect that follows it get grace_ms each. */
+static void continue_stop(struct worker *w)
+{
+    if (!session_host_drain(&w->host) && w->host.now_ms < w->stop_at_ms) {
+        return;
+    }
+    w->draining = false;
+    w->stopping = true;
+    w->stop_at_ms = w->host.now_ms + w->grace_ms;
+    connections_disconnect(&w->connections, REASON_SHUTTING_DOWN);
+}
+
 static bool is_over(const struct worker *w)
 {
     return w->stopping &&
@@ -278,6 +290,9 @@ static void run(void *arg)
         wait(w);
         connections_wake(&w->connections);
         gather(w);
+        if (w->draining) {
+            continue_stop(w);
+        }
         end_turn(w);
     }
     w->ended = true;
@@ -431,9 +446,9 @@ static void begin_stop(void *owner, struct exchange_call *call)
 {
     struct worker *w = owner;
     close_listeners(w);
-    w->stopping = true;
+    w->draining = true;
     w->stop_at_ms = w->host.now_ms + w->grace_ms;
-    connections_disconnect(&w->connections, REASON_SHUTTING_DOWN);
+    continue_stop(w);
 }
 
 void worker_stop(struct worker *w, unsigned grace_ms)

@@ -120,8 +120,9 @@ void worker_connect(struct worker *w, struct inbox *const *inboxes, unsigned n);
 int worker_listen(struct worker *w, char *error);
 uint16_t worker_listener_port(const struct worker *w, size_t listener);
 void worker_start(struct worker *w);
-/* Any thread: stop accepting, send DISCONNECT 0x8B to all, flush, end. Bounded
- * by grace_ms. */
+/* Any thread: stop accepting, wait up to grace_ms for the deliveries of shared
+ * groups that are in flight, send DISCONNECT 0x8B to all, flush for up to
+ * grace_ms, end. */
 void worker_stop(struct worker *w, unsigned grace_ms);
 /* After worker_stop: waits for the thread's end. Workers post to one another,
  * so join all of them before the first is destroyed. */

@@ -207,7 +207,7 @@ void worker_adopt(struct worker *w, unsigned listener, int fd,
                   const struct stream_peer *peer)
 {
     const struct listener_options *opt = &w->opt.listeners[listener];
-    if (w->stopping || !enter(w, listener)) {
+    if (w->draining || w->stopping || !enter(w, listener)) {
         (void)close(fd); /* refused */
         return;
     }

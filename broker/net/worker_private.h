@@ -28,9 +28,10 @@ struct worker {
     struct tls_context **tls;          /* references; NULL: no TLS */
     unsigned next_worker;              /* for accepted sockets handed round */
     struct event *tick;
-    struct event *wake; /* ends the wait while publishers are paused */
+    struct event *wake; /* ends the wait during a pause or a drain */
 
     bool ended;    /* the loop is left */
+    bool draining; /* a stop waits for the consumers of shared groups */
     bool stopping; /* DISCONNECT was sent to all */
     uint64_t stop_at_ms;
     atomic_flag stop_asked;

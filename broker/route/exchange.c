@@ -159,6 +159,7 @@ void exchange_free(struct inbox_item *item)
     case EXCHANGE_CLOSE:
     case EXCHANGE_INCARNATION:
     case EXCHANGE_RIGHTS:
+    case EXCHANGE_LOST:
         mem_free(item);
         return;
     case EXCHANGE_CALL:

@@ -41,6 +41,7 @@ enum exchange_type {
                              this node was removed) */
     EXCHANGE_RIGHTS,      /* inbox_item, given: rights may have changed */
     EXCHANGE_MESH,        /* exchange_mesh, given: accepted peer connection */
+    EXCHANGE_LOST,        /* exchange_lost, given */
     /* worker -> worker */
     EXCHANGE_FORWARD = 64, /* exchange_forward, given */
     EXCHANGE_SOCKET,       /* exchange_socket, given */
@@ -167,6 +168,17 @@ struct exchange_close {
     uint8_t reason;
 };
 
+/* A client was connected to a node that is down. The worker publishes its
+ * $SYS event in that node's place. */
+struct exchange_lost {
+    struct inbox_item item;
+    uint64_t node;
+    uint16_t port;
+    uint8_t version;
+    uint32_t client_id_len, username_len, address_len;
+    uint8_t text[]; /* these three, one after the other */
+};
+
 enum exchange_delivery_kind {
     EXCHANGE_DELIVER,  /* durable delivery with seq */
     EXCHANGE_PUBREL,   /* send PUBREL for seq */
@@ -177,6 +189,9 @@ enum exchange_delivery_kind {
      * that missed it are the group member `conn`; or, without one, those that
      * subscribe to the topic of `message`; or, without one, any. */
     EXCHANGE_GAP,
+    /* A group's delivery to (conn, session) timed out. `seq` is the entry of
+     * `group`, or without a group the sequence number of a durable session. */
+    EXCHANGE_REVOKE,
 };
 struct exchange_delivery {
     uint8_t kind;

@@ -93,6 +93,14 @@ INLINED struct layout layout_of(const struct session *s,
     return l;
 }
 
+bool delivery_fits(const struct session *s, const struct publication *p,
+                   const struct delivery *d)
+{
+    struct bytes topic = p->topic;
+    return s->packet_max == UINT32_MAX || !mount_strip(s, &topic) ||
+           layout_of(s, p, d, topic, 0).size <= s->packet_max;
+}
+
 static uint32_t seconds_left(const struct publication *p)
 {
     if (p->now_ms >= p->expires_ms) {

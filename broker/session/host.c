@@ -5,6 +5,7 @@
 #include "broker/session/audit.h"
 #include "broker/session/backpressure.h"
 #include "broker/session/forward.h"
+#include "broker/session/handback.h"
 #include "broker/session/overflow.h"
 #include "broker/session/replay.h"
 #include "broker/session/returns.h"
@@ -206,6 +207,14 @@ static void take_delivery(struct session_host *h, struct exchange_delivery *x)
         } else if (x->seq == 0) {
             /* Of a transient group: nobody else would. */
             shared_to_member(h, x->message, x->group, 0, false);
+        } else {
+            returns_group(h, x->group, x->seq, x->session,
+                          COMMAND_ACK_GROUP_UNSENT);
+        }
+        break;
+    case EXCHANGE_REVOKE:
+        if (connected) {
+            handback_revoke(s, x);
         }
         break;
     case EXCHANGE_RETAINED:
@@ -325,6 +334,9 @@ void session_host_receive(struct session_host *h, struct inbox_item *item)
         break;
     case EXCHANGE_INCARNATION:
         apart_incarnation(h, container_of(item, struct exchange_node, item));
+        break;
+    case EXCHANGE_LOST:
+        system_lost(h, container_of(item, struct exchange_lost, item));
         break;
     case EXCHANGE_RIGHTS:
         h->access_generation++;

@@ -5,6 +5,7 @@
 #ifndef BROKER_SESSION_INFLIGHT_H
 #define BROKER_SESSION_INFLIGHT_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -30,7 +31,7 @@ enum inflight_kind {
 
 /* A message that a member of a group has and others may have to take over. */
 struct inflight_shared {
-    struct message *message; /* a reference */
+    struct message *message; /* a reference; NULL once it is revoked */
     uint64_t group;
     uint64_t entry; /* of a durable group; 0: transient group */
 };
@@ -46,7 +47,8 @@ struct inflight_entry {
     uint32_t bytes; /* of the payload, of what is sent */
     uint16_t id;    /* 0: free */
     uint8_t state;
-    uint8_t kind;
+    uint8_t kind : 7;
+    bool revoked : 1; /* see handback.h */
 };
 
 /* Zero-initialised is empty and valid. */

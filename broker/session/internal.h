@@ -183,6 +183,7 @@ struct receiver {
     uint64_t round_ms; /* these three: see window_size.h */
     uint32_t round_acks;
     uint16_t window_initial;
+    uint16_t revoked; /* entries of outgoing that `unacked` leaves out */
     /* acknowledged sequence numbers not yet in a command */
     struct returns_range {
         struct list link; /* in host_state.returning */
@@ -313,6 +314,7 @@ struct session {
     bool discard_will, expiry_set;
     uint16_t alias_max, receive_max; /* as announced */
     uint16_t window_max;             /* see window_size.h */
+    uint16_t client_receive_max;
     uint16_t listener;
     uint8_t version; /* enum mqtt_version; 0 before CONNECT */
     bool durable, bound, apart, stayed; /* from the second on: see apart.h */
@@ -426,6 +428,9 @@ struct host_state {
     struct buf ranges;
     uint32_t range_count;
     unsigned acks_flying;
+    size_t
+        shared_unacked; /* groups' deliveries in the windows of all clients */
+    bool draining;      /* no more of those are sent */
 
     uint64_t opened;    /* log index of the last OPEN */
     uint64_t requested; /* bytes, of all sessions */
@@ -656,6 +661,9 @@ bool delivery_expired(const struct session_host *h, const struct message *m);
  * (counted): it then counts as delivered [MQTT-3.1.2-25]. */
 bool delivery_write(struct session *s, struct publication *p,
                     const struct delivery *d);
+/* Whether it is within the client's Maximum Packet Size. */
+bool delivery_fits(const struct session *s, const struct publication *p,
+                   const struct delivery *d);
 void delivery_qos0(struct session *s, struct publication *p,
                    const struct delivery *d);
 /* To every subscription here; returns whether there was any receiver. */
@@ -686,6 +694,12 @@ void window_replay(struct session *s, struct message *m, uint8_t qos,
                    uint32_t subscription_id);
 void window_queue_qos0(struct session *s, struct publication *p,
                        const struct delivery *d);
+/* A delivery in flight stops counting against the window. */
+void window_leave(struct session *s, const struct inflight_entry *e);
+/* Removes the waiting items for which `fn` returns true. */
+typedef bool window_filter(struct session *s, const struct window_item *item,
+                           const void *ctx);
+void window_remove_if(struct session *s, window_filter *fn, const void *ctx);
 /* Sends what waits, as far as there is room. */
 void window_pump(struct session *s);
 void window_close(struct session *s);

@@ -43,8 +43,8 @@ void returns_add(struct session *s, uint64_t seq, enum command_ack_kind kind)
     list_push_back(&host_state(s->host)->returning, &r->link);
 }
 
-static void put_group(struct session_host *h, uint64_t group, uint64_t entry,
-                      uint64_t session, enum command_ack_kind kind)
+void returns_group(struct session_host *h, uint64_t group, uint64_t entry,
+                   uint64_t session, enum command_ack_kind kind)
 {
     struct command_ack_range range = {
         .session = group, .first = entry, .count = session, .kind = kind};
@@ -53,17 +53,17 @@ static void put_group(struct session_host *h, uint64_t group, uint64_t entry,
 
 void returns_add_group(struct session_host *h, uint64_t group, uint64_t entry)
 {
-    put_group(h, group, entry, 1, COMMAND_ACK_GROUP);
+    returns_group(h, group, entry, 1, COMMAND_ACK_GROUP);
 }
 
 void returns_add_member(struct session *s, uint64_t group, uint64_t entry)
 {
-    put_group(s->host, group, entry, s->id, COMMAND_ACK_GROUP);
+    returns_group(s->host, group, entry, s->id, COMMAND_ACK_GROUP);
 }
 
 void returns_refuse_member(struct session *s, uint64_t group, uint64_t entry)
 {
-    put_group(s->host, group, entry, s->id, COMMAND_ACK_GROUP_REFUSED);
+    returns_group(s->host, group, entry, s->id, COMMAND_ACK_GROUP_REFUSED);
 }
 
 static void close_ranges(struct host_state *st)
@@ -128,19 +128,24 @@ bool returns_batch_back(struct session_host *h, struct exchange_batch *b)
 /* ---- what the client acknowledges */
 
 /* The message is finished: its id and its place in the window are free. */
-INLINED void finish(struct session *s, struct inflight_entry *e)
+INLINED void finish(struct session *s, struct inflight_entry *e, uint8_t reason)
 {
-    s->unacked--;
-    s->receiver->unacked_bytes -= e->bytes;
+    bool rejected = reason >= 0x80;
     host_state(s->host)->acked++;
-    window_size_acknowledged(s);
+    if (e->revoked) {
+        s->receiver->revoked--;
+    } else {
+        window_leave(s, e);
+        window_size_acknowledged(s);
+    }
     if (e->kind == INFLIGHT_DURABLE) {
-        returns_add(s, e->seq, COMMAND_ACK_DONE);
+        returns_add(s, e->seq,
+                    rejected ? COMMAND_ACK_REJECTED : COMMAND_ACK_DONE);
     } else if (e->kind == INFLIGHT_SHARED) {
         if (e->shared->entry != 0) {
-            returns_add_member(s, e->shared->group, e->shared->entry);
-        } else {
-            ledger_release(&s->host->pool.ledger, e->shared->message);
+            returns_group(s->host, e->shared->group, e->shared->entry, s->id,
+                          rejected ? COMMAND_ACK_GROUP_REJECTED
+                                   : COMMAND_ACK_GROUP);
         }
         shared_free(e->shared);
     }
@@ -155,6 +160,7 @@ int returns_take_puback(struct session *s, const struct packet_header *h,
 {
     host_state(s->host)->pubacks_received++;
     uint16_t id = 0;
+    uint8_t reason = REASON_SUCCESS;
     if (body.len == 2) { /* the short form, which nearly all have */
         id = (uint16_t)((unsigned)body.p[0] << 8 | body.p[1]);
     }
@@ -165,6 +171,7 @@ int returns_take_puback(struct session *s, const struct packet_header *h,
             return rc;
         }
         id = p.id;
+        reason = p.reason;
     }
     struct inflight_entry *e = window_find(s, id);
     if (e == NULL) {
@@ -174,7 +181,7 @@ int returns_take_puback(struct session *s, const struct packet_header *h,
     if (e->state != INFLIGHT_PUBACK) {
         return -REASON_PROTOCOL_ERROR;
     }
-    finish(s, e); /* a refusal counts as well [MQTT-4.4.0-2] */
+    finish(s, e, reason); /* a refusal counts as well [MQTT-4.4.0-2] */
     return TAKEN;
 }
 
@@ -195,7 +202,7 @@ static int take_pubrec(struct session *s, const struct packet_ack *p,
         return TAKEN; /* its PUBREL follows */
     }
     if (e->state == INFLIGHT_PUBREC && p->reason >= 0x80) {
-        finish(s, e);
+        finish(s, e, p->reason);
         return TAKEN;
     }
     if (e->state == INFLIGHT_PUBREC && e->kind == INFLIGHT_DURABLE) {
@@ -218,7 +225,7 @@ static int take_pubcomp(struct session *s, struct inflight_entry *e)
     if (e->state != INFLIGHT_PUBCOMP) {
         return -REASON_PROTOCOL_ERROR;
     }
-    finish(s, e);
+    finish(s, e, REASON_SUCCESS);
     return TAKEN;
 }
 

@@ -14,6 +14,9 @@ int returns_take_qos2(struct session *s, const struct packet_header *h,
 void returns_pubrel(struct session *s, uint64_t seq);
 /* One sequence number of a durable session. */
 void returns_add(struct session *s, uint64_t seq, enum command_ack_kind kind);
+/* Reports what became of a delivery of a durable group to `session`. */
+void returns_group(struct session_host *h, uint64_t group, uint64_t entry,
+                   uint64_t session, enum command_ack_kind kind);
 void returns_add_group(struct session_host *h, uint64_t group, uint64_t entry);
 /* As above, by a member, who shows that it is there. */
 void returns_add_member(struct session *s, uint64_t group, uint64_t entry);

@@ -1,6 +1,7 @@
 #include "base/mem.h"
 #include "broker/session/acks.h"
 #include "broker/session/backpressure.h"
+#include "broker/session/handback.h"
 #include "broker/session/internal.h"
 #include "broker/session/memory.h"
 #include "broker/session/replay.h"
@@ -448,6 +449,7 @@ void session_destroy(struct session *s)
     session_closing(s);
     u64map_remove(&h->by_conn, s->conn);
     hold_forget(s);
+    handback_unsent(s);
     connect_close(s);
     subscribe_close(s);
     replay_close(s);

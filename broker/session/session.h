@@ -286,6 +286,9 @@ void session_mesh_room(void *host);
 /* Asks up to `max` clients to go on at another server; not those on unix
  * sockets, which have no other. Returns how many it asked. */
 size_t session_host_evict(struct session_host *h, size_t max);
+/* Before a shutdown: sends no more deliveries of shared groups. Call it in each
+ * iteration; true when those in flight have been acknowledged. */
+bool session_host_drain(struct session_host *h);
 /* About once a second: fences, expiry of queued messages, stalled holds. */
 void session_host_tick(struct session_host *h);
 

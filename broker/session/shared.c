@@ -102,13 +102,23 @@ static struct delivery delivery_to(const struct publication *p,
     };
 }
 
-/* False: the member has no right to it. */
-static bool give(struct session *s, struct publication *p,
-                 const struct membership *m)
+enum given {
+    GIVEN,
+    GONE,      /* the member is not to be reached */
+    DENIED,    /* it has no right to it */
+    TOO_LARGE, /* for its Maximum Packet Size */
+};
+
+static enum given give(struct session *s, struct publication *p,
+                       const struct membership *m)
 {
     struct delivery d = delivery_to(p, m);
     if (!rights_may_have(s, p, d.qos, d.retain)) {
-        return false;
+        return DENIED;
+    }
+    if (!delivery_fits(s, p, &d)) {
+        session_extra(s)->dropped_too_large++;
+        return TOO_LARGE;
     }
     /* The session may have had a copy of its own, whose bytes may be written
      * while this one is added. */
@@ -123,7 +133,7 @@ static bool give(struct session *s, struct publication *p,
         }
     }
     p->encoded_bits = 0;
-    return true;
+    return GIVEN;
 }
 
 static struct membership membership_of(uint64_t group,
@@ -149,12 +159,6 @@ struct way {
     struct session *from;
     const uint32_t *slot;
     enum reach reach;
-};
-
-enum given {
-    GIVEN,
-    GONE,   /* the member is not to be reached */
-    DENIED, /* it has no right to it */
 };
 
 static uint64_t marked(uint64_t member, enum reach reach)
@@ -196,7 +200,7 @@ static enum given give_here(struct session_host *h, struct publication *p,
     }
     learn_room(s, to->room);
     struct membership m = membership_of(group, to);
-    return give(s, p, &m) ? GIVEN : DENIED;
+    return give(s, p, &m);
 }
 
 static enum given give_elsewhere(struct session_host *h, struct publication *p,
@@ -314,6 +318,10 @@ static bool give_one(struct session_host *h, struct publication *p,
     }
     if (result == DENIED) {
         rights_count_denied();
+    } else if (result == TOO_LARGE) {
+        counter_add(COUNTER_DELIVERY_DROPPED, 1);
+        counter_add(COUNTER_DELIVERY_DROPPED_TOO_LARGE, 1);
+        discard_note(COUNTER_DELIVERY_DROPPED_TOO_LARGE, p->topic, 1);
     } else if (result == GONE) {
         count_nobody();
     }
@@ -491,7 +499,10 @@ void shared_deliver(struct session *s, struct exchange_delivery *x)
                            .subscription_id = x->subscription_id,
                            .qos = x->qos,
                            .retain_as_published = x->retain_as_published};
-    if (!give(s, &p, &m)) {
+    enum given given = give(s, &p, &m);
+    if (given == TOO_LARGE && x->seq != 0) {
+        returns_refuse_member(s, x->group, x->seq);
+    } else if (given != GIVEN) {
         const struct inflight_shared sh = {
             .message = x->message, .group = x->group, .entry = x->seq};
         shared_deny(s, &sh);

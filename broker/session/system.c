@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "broker/session/system_internal.h"
 
+#include <pthread.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -188,77 +189,83 @@ static void put_number_field(struct buf *out, const char *name, uint64_t v)
     buf_add(out, text, (size_t)n);
 }
 
-/* What every event of a client holds. */
-static struct system_state *begin(struct session *s)
+/* What every event of a client holds. NULL unless anybody listens: only then
+ * the text is written. */
+static struct system_state *begin_event(struct session_host *h,
+                                        const char *node, struct bytes id,
+                                        struct bytes username, const char *what)
 {
-    struct system_state *st = s->host->system;
-    struct bytes id = session_client_id(s);
-    if (st == NULL || st->name == NULL || memchr(id.p, '+', id.len) != NULL ||
+    struct system_state *st = h->system;
+    if (memchr(id.p, '+', id.len) != NULL ||
         memchr(id.p, '#', id.len) != NULL) {
         return NULL;
     }
     buf_clear(&st->topic);
     put(&st->topic, "$SYS/brokers/");
-    put(&st->topic, st->name);
+    put(&st->topic, node);
     put(&st->topic, "/clients/");
     buf_add(&st->topic, id.p, id.len);
-    return st;
-}
-
-/* Whether anybody listens: only then the text is written. */
-static bool has_listeners(struct session *s, struct system_state *st,
-                          const char *what)
-{
     buf_add_u8(&st->topic, '/');
     put(&st->topic, what);
     struct bytes topic = buf_bytes(&st->topic);
-    if (topic.len > UINT16_MAX || !topic_name_valid(topic)) {
-        return false;
-    }
-    struct session_host *h = s->host;
-    if (!is_wanted(h, router_match(h->router, topic), true)) {
-        return false;
+    if (topic.len > UINT16_MAX || !topic_name_valid(topic) ||
+        !is_wanted(h, router_match(h->router, topic), true)) {
+        return NULL;
     }
     buf_clear(&st->text);
     buf_add_u8(&st->text, '{');
-    put_text_field(&st->text, "clientid", session_client_id(s));
-    put_text_field(&st->text, "username", session_username(s));
+    put_text_field(&st->text, "clientid", id);
+    put_text_field(&st->text, "username", username);
     put_number_field(&st->text, "ts", host_cluster_ms(h));
-    return true;
+    return st;
 }
 
-static void end(struct session *s, struct system_state *st)
+static bool has_events(const struct session_host *h)
+{
+    return h->system != NULL && h->system->name != NULL;
+}
+
+static struct system_state *begin(struct session *s, const char *what)
+{
+    struct session_host *h = s->host;
+    return has_events(h) ? begin_event(h, h->system->name, session_client_id(s),
+                                       session_username(s), what)
+                         : NULL;
+}
+
+static void end(struct session_host *h, struct system_state *st)
 {
     buf_add_u8(&st->text, '}');
     struct message *m = message_create(
         &(struct message_parts){.topic = buf_bytes(&st->topic),
                                 .payload = buf_bytes(&st->text),
-                                .published_ms = host_cluster_ms(s->host)});
-    session_host_system_publish(s->host, m, true);
+                                .published_ms = host_cluster_ms(h)});
+    session_host_system_publish(h, m, true);
     message_unref(m);
 }
 
-static void put_peer(const struct session *s, struct buf *out)
+static void put_peer(struct buf *out, struct bytes address, uint16_t port,
+                     uint8_t version)
 {
-    bool is_old = s->version == MQTT_3_1;
-    put_text_field(out, "ipaddress", bytes_str(s->address));
-    put_number_field(out, "sockport", s->port);
+    bool is_old = version == MQTT_3_1;
+    put_text_field(out, "ipaddress", address);
+    put_number_field(out, "sockport", port);
     put_text_field(out, "proto_name", bytes_str(is_old ? "MQIsdp" : "MQTT"));
-    put_number_field(out, "proto_ver", s->version);
+    put_number_field(out, "proto_ver", version);
 }
 
 void system_connected(struct session *s)
 {
-    struct system_state *st = begin(s);
-    if (st == NULL || !has_listeners(s, st, "connected")) {
+    struct system_state *st = begin(s, "connected");
+    if (st == NULL) {
         return;
     }
-    put_peer(s, &st->text);
+    put_peer(&st->text, bytes_str(s->address), s->port, s->version);
     put_number_field(&st->text, "keepalive", s->keep_alive);
     put_number_field(&st->text, "expiry_interval", s->expiry_s);
     put_number_field(&st->text, "connack", 0);
     put_number_field(&st->text, "connected_at", host_cluster_ms(s->host));
-    end(s, st);
+    end(s->host, st);
 }
 
 static const char *reason_name(const struct session *s)
@@ -284,21 +291,72 @@ static const char *reason_name(const struct session *s)
 
 void system_disconnected(struct session *s)
 {
-    struct system_state *st = begin(s);
-    if (st == NULL || !has_listeners(s, st, "disconnected")) {
+    struct system_state *st = begin(s, "disconnected");
+    if (st == NULL) {
         return;
     }
-    put_peer(s, &st->text);
+    put_peer(&st->text, bytes_str(s->address), s->port, s->version);
     put_text_field(&st->text, "reason", bytes_str(reason_name(s)));
     put_number_field(&st->text, "reason_code", s->reason);
     put_number_field(&st->text, "disconnected_at", host_cluster_ms(s->host));
-    end(s, st);
+    end(s->host, st);
+}
+
+#define PEERS_MAX      64u
+#define PEER_NAME_SIZE 256u
+
+static pthread_mutex_t peer_names_lock = PTHREAD_MUTEX_INITIALIZER;
+static char peer_names[PEERS_MAX][PEER_NAME_SIZE];
+
+void system_set_peer_name(uint64_t node, const char *name)
+{
+    if (node < PEERS_MAX) {
+        (void)pthread_mutex_lock(&peer_names_lock);
+        (void)snprintf(peer_names[node], PEER_NAME_SIZE, "%s", name);
+        (void)pthread_mutex_unlock(&peer_names_lock);
+    }
+}
+
+static const char *node_name(const struct session_host *h, uint64_t node,
+                             char out[PEER_NAME_SIZE])
+{
+    if (node == h->self_node) {
+        return h->system->name;
+    }
+    (void)pthread_mutex_lock(&peer_names_lock);
+    memcpy(out, peer_names[node % PEERS_MAX], PEER_NAME_SIZE);
+    (void)pthread_mutex_unlock(&peer_names_lock);
+    if (out[0] == '\0') {
+        (void)snprintf(out, PEER_NAME_SIZE, "node%u", (unsigned)node);
+    }
+    return out;
+}
+
+void system_lost(struct session_host *h, const struct exchange_lost *x)
+{
+    if (!has_events(h)) {
+        return;
+    }
+    char name[PEER_NAME_SIZE];
+    struct bytes id = bytes_of(x->text, x->client_id_len);
+    struct bytes username = bytes_of(id.p + id.len, x->username_len);
+    struct system_state *st = begin_event(h, node_name(h, x->node, name), id,
+                                          username, "disconnected");
+    if (st == NULL) {
+        return;
+    }
+    put_peer(&st->text, bytes_of(username.p + username.len, x->address_len),
+             x->port, x->version);
+    put_text_field(&st->text, "reason", bytes_str("node_down"));
+    put_number_field(&st->text, "reason_code", REASON_SERVER_UNAVAILABLE);
+    put_number_field(&st->text, "disconnected_at", host_cluster_ms(h));
+    end(h, st);
 }
 
 void system_subscribed(struct session *s, const struct exchange_filter *f)
 {
-    struct system_state *st = begin(s);
-    if (st == NULL || !has_listeners(s, st, "subscribed")) {
+    struct system_state *st = begin(s, "subscribed");
+    if (st == NULL) {
         return;
     }
     put_text_field(&st->text, "topic", f->full);
@@ -311,16 +369,16 @@ void system_subscribed(struct session *s, const struct exchange_filter *f)
                      f->retain_handling, (unsigned)f->subscription_id);
     buf_add(out, text, (size_t)n);
     put_text_field(out, "protocol", bytes_str("mqtt"));
-    end(s, st);
+    end(s->host, st);
 }
 
 void system_unsubscribed(struct session *s, struct bytes full)
 {
-    struct system_state *st = begin(s);
-    if (st == NULL || !has_listeners(s, st, "unsubscribed")) {
+    struct system_state *st = begin(s, "unsubscribed");
+    if (st == NULL) {
         return;
     }
     put_text_field(&st->text, "topic", full);
     put_text_field(&st->text, "protocol", bytes_str("mqtt"));
-    end(s, st);
+    end(s->host, st);
 }

@@ -10,6 +10,9 @@
 /* Who the node is in $SYS/brokers/<name>/…; without it clients' coming and
  * going is not told. */
 void session_host_system_name(struct session_host *h, const char *name);
+/* Records the name of another node, for the events of its clients should it go
+ * down. Without it the node is called "node<ID>". Any thread. */
+void system_set_peer_name(uint64_t node, const char *name);
 /* Replayed to later subscriptions, instead of an earlier one on its topic. */
 void session_host_system_keep(struct session_host *h, struct message *m);
 /* Gives it to every subscription and group of this node, or everywhere. Not

@@ -12,6 +12,7 @@ void system_replay(struct session *s, const struct exchange_filter *f);
  * id with a wildcard in it makes no topic: nothing is told of it. */
 void system_connected(struct session *s);
 void system_disconnected(struct session *s);
+void system_lost(struct session_host *h, const struct exchange_lost *x);
 void system_subscribed(struct session *s, const struct exchange_filter *f);
 void system_unsubscribed(struct session *s, struct bytes full);
 

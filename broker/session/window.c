@@ -1,6 +1,7 @@
 #include "base/discard.h"
 #include "base/mem.h"
 #include "broker/session/backpressure.h"
+#include "broker/session/handback.h"
 #include "broker/session/internal.h"
 #include "broker/session/overflow.h"
 #include "broker/session/replay.h"
@@ -39,7 +40,9 @@ static bool outbox_has_room(const struct session *s)
 static bool has_room(const struct session *s)
 {
     const struct session_limits *l = &s->host->limits;
-    return s->unacked < s->window && outbox_has_room(s) &&
+    uint32_t revoked = s->receiver == NULL ? 0 : s->receiver->revoked;
+    return s->unacked < s->window &&
+           s->unacked + revoked < s->client_receive_max && outbox_has_room(s) &&
            (l->inflight_bytes_max == 0 ||
             unacked_bytes(s) < l->inflight_bytes_max);
 }
@@ -54,7 +57,7 @@ static bool is_waiting(const struct session *s)
 /* [MQTT-2.2.1-4]: in order, passing over ids that are in use. */
 INLINED uint16_t take_id(struct session *s)
 {
-    assert(s->unacked < UINT16_MAX);
+    assert(s->receiver == NULL || s->receiver->outgoing.count < UINT16_MAX);
     uint16_t id = s->next_id;
     while (window_find(s, id) != NULL) {
         id = id == UINT16_MAX ? 1 : (uint16_t)(id + 1);
@@ -72,14 +75,28 @@ static inline struct inflight_entry *begin(struct session *s,
     window_size_sending(s);
     if (kind == INFLIGHT_SHARED) {
         window_size_fix(s);
+        host_state(s->host)->shared_unacked++;
     }
     struct inflight_entry *e = inflight_add(&r->outgoing, d->id);
     e->state = d->qos == 1 ? INFLIGHT_PUBACK : INFLIGHT_PUBREC;
-    e->kind = (uint8_t)kind;
+    e->kind = kind & 0x7Fu;
     e->bytes = (uint32_t)p->payload.len;
     s->unacked++;
     r->unacked_bytes += e->bytes;
     return e;
+}
+
+void window_leave(struct session *s, const struct inflight_entry *e)
+{
+    assert(!e->revoked && s->unacked > 0);
+    s->unacked--;
+    s->receiver->unacked_bytes -= e->bytes;
+    if (e->kind == INFLIGHT_SHARED) {
+        host_state(s->host)->shared_unacked--;
+        if (e->shared->entry == 0) {
+            ledger_release(ledger_of(s), e->shared->message);
+        }
+    }
 }
 
 /* What cannot be sent counts as acknowledged [MQTT-3.1.2-25]. */
@@ -123,11 +140,16 @@ static void send_durable(struct session *s, struct publication *p,
                          struct delivery *d, uint64_t seq)
 {
     d->id = command_delivery_id(seq);
-    if (window_find(s, d->id) != NULL) {
-        return; /* it is with the client already */
+    const struct inflight_entry *e = window_find(s, d->id);
+    if (e != NULL && e->seq != seq) {
+        handback_disconnect(s); /* a revoked delivery still has the id */
+    }
+    if (e != NULL) {
+        return; /* or it is with the client already */
     }
     if (!delivery_write(s, p, d)) {
-        returns_add(s, seq, COMMAND_ACK_DONE);
+        /* If it came from a group, another member may be able to take it. */
+        returns_add(s, seq, COMMAND_ACK_REFUSED);
         return;
     }
     begin(s, p, d, INFLIGHT_DURABLE)->seq = seq;
@@ -241,7 +263,7 @@ static void item_close(struct window_item *item)
     mem_free(item->ids);
 }
 
-static void drop_expired(struct session *s, struct window_item *item)
+static void drop_expired(struct session *s, const struct window_item *item)
 {
     session_extra(s)->dropped_expired++;
     counter_add(COUNTER_DELIVERY_DROPPED, 1);
@@ -249,7 +271,6 @@ static void drop_expired(struct session *s, struct window_item *item)
     if (item->kind == INFLIGHT_SHARED && item->entry != 0) {
         returns_add_member(s, item->group, item->entry);
     }
-    item_close(item);
 }
 
 /* What the machine has in flight does not expire any more. */
@@ -260,6 +281,38 @@ static bool item_expired(const struct session *s,
            delivery_expired(s->host, item->message);
 }
 
+void window_remove_if(struct session *s, window_filter *fn, const void *ctx)
+{
+    struct window_queue *q = s->waiting;
+    if (q == NULL) {
+        return;
+    }
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < q->count; i++) {
+        struct window_item item = *item_at(q, i);
+        if (fn(s, &item, ctx)) {
+            count_out(s, &item);
+            item_close(&item);
+        } else {
+            *item_at(q, kept++) = item;
+        }
+    }
+    q->count = kept;
+    if (kept == 0) {
+        free_queue(s);
+    }
+}
+
+static bool drop_if_expired(struct session *s, const struct window_item *item,
+                            const void *ctx)
+{
+    bool expired = item_expired(s, item);
+    if (expired) {
+        drop_expired(s, item);
+    }
+    return expired;
+}
+
 /* Makes room, but looks through the queue no more than once a second. */
 static void purge_expired(struct session *s)
 {
@@ -268,17 +321,7 @@ static void purge_expired(struct session *s)
         return;
     }
     q->purge_ms = s->host->now_ms + 1000;
-    uint32_t kept = 0;
-    for (uint32_t i = 0; i < q->count; i++) {
-        struct window_item item = *item_at(q, i);
-        if (item_expired(s, &item)) {
-            count_out(s, &item);
-            drop_expired(s, &item);
-        } else {
-            *item_at(q, kept++) = item;
-        }
-    }
-    q->count = kept;
+    window_remove_if(s, drop_if_expired, NULL);
 }
 
 static enum overflow check_limits(struct session *s, const struct message *m)
@@ -350,7 +393,8 @@ void window_give(struct session *s, struct publication *p, struct delivery *d,
                  struct inflight_shared *shared)
 {
     assert(d->qos > 0);
-    if (has_room(s) && !is_waiting(s)) {
+    if (has_room(s) && !is_waiting(s) &&
+        (shared == NULL || !host_state(s->host)->draining)) {
         send_transient(s, p, d, shared);
     } else {
         wait_transient(s, p, d, shared);
@@ -458,6 +502,9 @@ static bool may_send(const struct session *s, const struct window_item *item)
     if ((item->replayed || item->qos == 0) && s->out->bytes > OUTBOX_WRITE_AT) {
         return false;
     }
+    if (item->kind == INFLIGHT_SHARED && host_state(s->host)->draining) {
+        return false;
+    }
     return item->qos == 0 || (has_room(s) && (item->kind != INFLIGHT_DURABLE ||
                                               !id_is_taken(s, item->seq)));
 }
@@ -483,13 +530,14 @@ void window_replay(struct session *s, struct message *m, uint8_t qos,
 
 void window_pump(struct session *s)
 {
-    while (is_waiting(s) && may_send(s, item_at(s->waiting, 0))) {
+    while (s->state != SESSION_CLOSING && is_waiting(s) &&
+           may_send(s, item_at(s->waiting, 0))) {
         struct window_item item = pop(s);
         if (item_expired(s, &item)) {
             drop_expired(s, &item); /* [MQTT-3.3.2-5] */
-            continue;
+        } else {
+            send_item(s, &item);
         }
-        send_item(s, &item);
         item_close(&item);
     }
     s->out->awaited = is_waiting(s) && s->out->bytes > OUTBOX_WRITE_AT;
@@ -550,8 +598,8 @@ static uint64_t leave_sent(struct session *s)
     struct inflight_entry *e = NULL;
     while ((e = inflight_next(&s->receiver->outgoing, &cursor)) != NULL) {
         if (e->kind == INFLIGHT_SHARED) {
-            if (e->shared->entry == 0) {
-                ledger_release(ledger_of(s), e->shared->message);
+            if (!e->revoked) {
+                window_leave(s, e);
             }
             lost += leave_shared(s, e->shared, e->state != INFLIGHT_PUBACK);
         } else if (e->kind == INFLIGHT_PLAIN) {

@@ -26,7 +26,7 @@ static inline void window_size_init(struct session *s, uint16_t receive_max)
     uint16_t max = l->inflight_adaptive && initial < WINDOW_ADAPTIVE_MAX
                        ? WINDOW_ADAPTIVE_MAX
                        : initial;
-    /* [MQTT-3.3.4-9] */
+    s->client_receive_max = receive_max; /* [MQTT-3.3.4-9] */
     s->window = initial < receive_max ? initial : receive_max;
     s->window_max = max < receive_max ? max : receive_max;
 }

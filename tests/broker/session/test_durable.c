@@ -72,7 +72,8 @@ Test(durable, acknowledgements_become_ranges_of_one_command)
     session_host_flush(&rig.host);
     rig_turn();
     cr_assert_eq(count_proposed(COMMAND_ACK), 2);
-    expect_range(0, COMMAND_ACK_DONE, 1, 3);
+    expect_range(0, COMMAND_ACK_DONE, 1, 2);
+    expect_range(1, COMMAND_ACK_REJECTED, 3, 1);
     cr_assert_eq(ack_at(0).session, session);
 }
 
@@ -120,7 +121,7 @@ Test(durable, a_refused_pubrec_finishes_the_message)
     deliver(s, 4, "x", 2, false);
     expect_publish(s, "t", "x", 2);
     send_ack(s, PACKET_PUBREC, 5, REASON_QUOTA_EXCEEDED);
-    expect_range(0, COMMAND_ACK_DONE, 4, 1);
+    expect_range(0, COMMAND_ACK_REJECTED, 4, 1);
     expect_nothing(s);
 }
 
@@ -179,7 +180,7 @@ Test(durable, a_resumed_session_has_its_subscriptions)
     cr_assert_str_eq(rig.subscribed_filters, "-plain:0");
 }
 
-Test(durable, a_message_too_large_is_done_at_once)
+Test(durable, a_message_too_large_is_refused_at_once)
 {
     struct client *s = client_new(MQTT_5_0);
     struct packet_connect p = connect_of(MQTT_5_0, "s");
@@ -193,7 +194,7 @@ Test(durable, a_message_too_large_is_done_at_once)
     deliver(s, 3, "01234567890123456789", 1, false);
     expect_nothing(s);
     rig_turn();
-    expect_range(0, COMMAND_ACK_DONE, 3, 1);
+    expect_range(0, COMMAND_ACK_REFUSED, 3, 1);
 }
 
 Test(durable, a_late_delivery_needs_the_right_to_it)

@@ -1,0 +1,111 @@
+#include "broker/session/handback.h"
+
+#include "broker/session/returns.h"
+
+#include <assert.h>
+
+void handback_disconnect(struct session *s)
+{
+    if (s->state != SESSION_CONNECTED) {
+        return;
+    }
+    session_extra(s)->cause =
+        "too many deliveries timed out without an acknowledgement";
+    counter_add(COUNTER_CLIENT_CLOSED_UNACKNOWLEDGED, 1);
+    session_end(s, REASON_QUOTA_EXCEEDED);
+}
+
+/* ---- revoked */
+
+/* `ctx` is the EXCHANGE_REVOKE. */
+static bool drop_if_revoked(struct session *s, const struct window_item *item,
+                            const void *ctx)
+{
+    const struct exchange_delivery *x = ctx;
+    if (x->group != 0) {
+        return item->group == x->group && item->entry == x->seq;
+    }
+    if (item->kind != INFLIGHT_DURABLE || item->seq != x->seq) {
+        return false;
+    }
+    returns_add(s, x->seq, COMMAND_ACK_REFUSED);
+    return true;
+}
+
+static struct inflight_entry *find_sent(const struct session *s,
+                                        const struct exchange_delivery *x)
+{
+    struct inflight_entry *e = NULL;
+    if (x->group == 0) {
+        e = window_find(s, command_delivery_id(x->seq));
+        return e != NULL && e->kind == INFLIGHT_DURABLE && e->seq == x->seq &&
+                       !e->revoked
+                   ? e
+                   : NULL;
+    }
+    uint32_t cursor = 0;
+    while (s->receiver != NULL &&
+           (e = inflight_next(&s->receiver->outgoing, &cursor)) != NULL) {
+        if (e->kind == INFLIGHT_SHARED && !e->revoked &&
+            e->shared->group == x->group && e->shared->entry == x->seq) {
+            return e;
+        }
+    }
+    return NULL;
+}
+
+static void revoke_sent(struct session *s, struct inflight_entry *e)
+{
+    struct receiver *r = s->receiver;
+    window_leave(s, e);
+    e->revoked = true;
+    r->revoked++;
+    if (e->kind == INFLIGHT_SHARED) {
+        message_unref(e->shared->message);
+        e->shared->message = NULL;
+    }
+    if (r->revoked >= REVOKED_MAX || r->revoked * 2 >= s->client_receive_max) {
+        handback_disconnect(s);
+    }
+}
+
+void handback_revoke(struct session *s, const struct exchange_delivery *x)
+{
+    assert(x->kind == EXCHANGE_REVOKE && x->seq != 0);
+    struct inflight_entry *e = find_sent(s, x);
+    if (e != NULL) {
+        revoke_sent(s, e);
+    } else {
+        window_remove_if(s, drop_if_revoked, x);
+    }
+    window_pump(s);
+}
+
+/* ---- the connection ends */
+
+static bool return_if_stored(struct session *s, const struct window_item *item,
+                             const void *ctx)
+{
+    if (item->entry != 0) {
+        returns_group(s->host, item->group, item->entry, s->id,
+                      COMMAND_ACK_GROUP_UNSENT);
+    }
+    return item->entry != 0;
+}
+
+void handback_unsent(struct session *s)
+{
+    window_remove_if(s, return_if_stored, NULL);
+}
+
+bool session_host_drain(struct session_host *h)
+{
+    struct host_state *st = host_state(h);
+    bool began = st->draining;
+    st->draining = true;
+    /* Each acknowledgement lets the machine assign another delivery. Those have
+     * arrived, and can be handed back, once the acknowledgements are applied.
+     */
+    return st->shared_unacked == 0 &&
+           (!began || (st->acks_flying == 0 && st->range_count == 0));
+}
