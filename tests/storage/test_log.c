@@ -528,3 +528,34 @@ Test(entry_log, a_full_store_can_be_trimmed_and_goes_on)
     cr_assert_eq(entry_log_commit(lg, &b), 0);
     assert_bounds(r.index - 1, r.index);
 }
+
+static int count_record(void *ctx, const struct entry_record *rec)
+{
+    ++*(size_t *)ctx;
+    return 0;
+}
+
+Test(entry_log, a_scan_of_trimmed_entries_is_no_damage)
+{
+    size_t seen = 0;
+    append(1, 20, 1);
+    struct entry_log_batch trim = {.trim_to = 10};
+    cr_assert_eq(entry_log_commit(lg, &trim), 0);
+    cr_assert_eq(entry_log_scan(lg, 10, 20, count_record, &seen), ERR_NOTFOUND);
+    cr_assert_eq(seen, 0);
+    cr_assert_eq(entry_log_scan(lg, 11, 20, count_record, &seen), 0);
+    cr_assert_eq(seen, 10);
+}
+
+Test(entry_log, rewinding_stops_at_the_byte_limit_or_the_first_entry)
+{
+    enum { STORED = 13 + 4 }; /* header and "1/NN" */
+    uint64_t first = 0;
+    append(1, 50, 1);
+    cr_assert_eq(entry_log_rewind(lg, 40, 0, &first), 0);
+    cr_assert_eq(first, 40);
+    cr_assert_eq(entry_log_rewind(lg, 40, 5 * STORED + 1, &first), 0);
+    cr_assert_eq(first, 35);
+    cr_assert_eq(entry_log_rewind(lg, 40, UINT64_MAX, &first), 0);
+    cr_assert_eq(first, 1);
+}
