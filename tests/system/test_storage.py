@@ -214,7 +214,7 @@ class BackupTest(Storage):
             said, shown = self.at_terminal(survivor, "cluster", "join", "1",
                                            "127.0.0.1:%d" % old.peer)
             self.assertIn("is now a voter", said)
-            self.assertIn("log entry", shown)
+            self.assertIn("node 1: ", shown)
             old.wait_serving()
             self.assertEqual(kept(old), set(range(20)))
             new = c.nodes[1]
