@@ -34,9 +34,14 @@ def leader_or_any(c, r, leader=0.5):
 
 
 def some(c, r, least=1, most=None):
-    """A minority, if not told otherwise."""
-    most = most or (len(c.nodes) - 1) // 2
-    return hit(c, r.sample(c.nodes, r.randint(least, most)))
+    """A minority of the voters, if not told otherwise, and any replicas."""
+    voters = [n for n in c.nodes if not n.replica]
+    replicas = [n for n in c.nodes if n.replica]
+    most = min(most or (len(voters) - 1) // 2, len(voters))
+    nodes = r.sample(voters, r.randint(least, most))
+    if replicas:
+        nodes += r.sample(replicas, r.randint(0, len(replicas)))
+    return hit(c, nodes)
 
 
 def part_all(c, side):

@@ -127,7 +127,7 @@ class Cluster(harness.Cluster):
     """Its directory stays; its disks are in memory and are gone with it."""
     node = Node
 
-    def __init__(self, directory, count, sync_ms=0, options=()):
+    def __init__(self, directory, count, sync_ms=0, options=(), replicas=0):
         self.directory, self.sync_ms = directory, sync_ms
         self.deaths = []  # (time, address), of the fault under way
         self.hit = set()  # addresses of the nodes that it is done to
@@ -142,7 +142,7 @@ class Cluster(harness.Cluster):
         os.chmod(secret, 0o600)
         self.rights = os.path.join(directory, "rights")
         self.allow(True)
-        super().__init__(count, keep=True, options=[
+        super().__init__(count, keep=True, replicas=replicas, options=[
             "cluster_secret_file " + secret, "acl_file " + self.rights,
             *options])
 
@@ -207,6 +207,9 @@ class Cluster(harness.Cluster):
         node.disk.wipe()
 
     def add_again(self, node):
+        if node.replica:  # an empty node that has the member list joins by itself
+            node.start()
+            return
         node.write_config([], join=True)
         node.start()
         self.change("POST", "/api/v5/cluster/members",

@@ -65,6 +65,7 @@ def make_certificates(directory, nodes):
 class Node:
     host = "127.0.0.1"
     program = None  # instead of AVOCETD
+    replica = False  # has no vote
 
     def __init__(self, cluster, number, ports):
         self.cluster = cluster
@@ -104,7 +105,9 @@ class Node:
                 lines.append("cluster_join true")
             else:
                 lines += ["cluster_node %d %s:%d" % (n.number, n.host, n.front)
-                          for n in members]
+                          for n in members if not n.replica or n is self]
+            if self.replica:
+                lines.append("cluster_role replica")
         lines += self.cluster.options
         self.config = os.path.join(self.dir, "avocet.conf")
         with open(self.config, "w") as f:
@@ -207,21 +210,23 @@ class Cluster:
     """`with Cluster(3) as c:` - c.nodes[0].mqtt is a port. `relayed`: the
     nodes talk through c.network, which can cut, delay and reset.
     `certificates`: what make_certificates() made, for the links between the
-    nodes."""
+    nodes. `replicas`: so many more nodes, without a vote."""
     node = Node
 
     def __init__(self, count=1, workers=1, options=(), keep=False,
-                 relayed=False, certificates=None):
+                 relayed=False, certificates=None, replicas=0):
         self.certificates = certificates
         self.network = Network() if relayed else None
-        self.clustered = count > 1
+        self.clustered = count + replicas > 1
         self.workers = workers
         self.options = list(options)
         self.keep = keep or bool(os.environ.get("KEEP"))
         self.dir = self.make_directory()
-        ports = free_ports(count * 3)
+        ports = free_ports((count + replicas) * 3)
         self.nodes = [self.node(self, i + 1, ports[i * 3:i * 3 + 3])
-                      for i in range(count)]
+                      for i in range(count + replicas)]
+        for node in self.nodes[count:]:
+            node.replica = True
         for node in self.nodes:
             node.write_config(self.nodes)
 
