@@ -2,7 +2,9 @@
  * queued or delayed message that goes out late, a session resumed, the HTTP
  * API, a message from another node) asks here. It asks the plugins of the
  * listener's realm in order; the broker's own rules stand before them. Fails
- * closed: a plugin that errs denies.
+ * closed: a plugin's error never allows anything. If a plugin is busy or fails
+ * to authorize a client's packet, the client is disconnected with 0x89, so that
+ * it sends the packet again.
  *
  * The broker's own rules:
  * - A client without any credentials comes in where its listener allows

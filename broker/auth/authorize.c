@@ -66,11 +66,24 @@ static enum session_decision recall(struct access *a, uint64_t key)
     return SESSION_LATER;
 }
 
+/* Not while the plugins are stopping: after a reload, the session repeats its
+ * request to their successors. */
+static bool is_undecided(const struct access *a, int answer)
+{
+    return (answer == AVOCET_ERROR || answer == AVOCET_BUSY) &&
+           !host_is_stopping(a->host);
+}
+
 void access_finish_authorization(struct access *a,
                                  const struct host_question *q,
                                  const struct host_answer *answer,
                                  struct exchange_access *reply)
 {
+    if (is_undecided(a, answer->answer)) {
+        reply->reason =
+            REASON_SERVER_BUSY; /* the session ends the connection */
+        return;
+    }
     reply->reason =
         answer->answer == AVOCET_ALLOW ? REASON_SUCCESS : REASON_NOT_AUTHORIZED;
     remember(a, q->key, decision_of(answer->answer));
@@ -135,6 +148,13 @@ static enum session_decision allow(void *ctx,
     struct avocet_client client = access_client_of(who, l);
     int answer = ask_right(a, l->policy.realm, &client, request,
                            question != NULL ? &q : NULL);
+    if (question != NULL && is_undecided(a, answer)) {
+        struct exchange_access *reply =
+            access_reply_create(question->conn, question->ticket);
+        reply->reason = REASON_SERVER_BUSY;
+        inbox_post(question->inbox, &reply->item);
+        return SESSION_LATER;
+    }
     return answer == AVOCET_LATER ? SESSION_LATER : decision_of(answer);
 }
 

@@ -88,10 +88,10 @@ const char *ban_wrong(const struct ban *b)
 {
     struct cidr network;
     if (b->who.len == 0 || b->who.len > BAN_WHO_MAX) {
-        return "who must be 1 to 1024 bytes";
+        return "who must be 1 to 1024 bytes long";
     }
     if (b->by.len > BAN_TEXT_MAX || b->reason.len > BAN_TEXT_MAX) {
-        return "by and reason have at most 256 bytes";
+        return "by and reason must be at most 256 bytes long";
     }
     if (b->as == BAN_ADDRESS && !cidr_parse_address(&network, b->who)) {
         return "who must be an address, for example 192.0.2.7";
@@ -105,11 +105,11 @@ const char *ban_wrong(const struct ban *b)
         return NULL;
     }
     if (b->who.len > BAN_PATTERN_MAX) {
-        return "a pattern has at most 256 bytes";
+        return "a pattern must be at most 256 bytes long";
     }
     pcre2_code *code = compile(b->who);
     pcre2_code_free(code);
-    return code == NULL ? "who is no regular expression" : NULL;
+    return code == NULL ? "who is not a valid regular expression" : NULL;
 }
 
 /* ---- judging */

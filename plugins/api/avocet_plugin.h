@@ -60,11 +60,12 @@ enum avocet_answer {
     AVOCET_DENY = 2,  /* no further plugin is called */
     AVOCET_LATER = 3, /* the plugin will call host->answer() for this request */
     /* The plugin cannot decide, for example because its server is down. The
-     * request is denied, counted and logged. A connecting client receives
-     * "server unavailable" (0x88), which does not count as a failed login: use
-     * AVOCET_DENY for invalid credentials. */
+     * request fails and is counted and logged. In authentication, the client
+     * receives "server unavailable" (0x88), which is not a failed login: use
+     * AVOCET_DENY for invalid credentials. In the authorization of a PUBLISH or
+     * SUBSCRIBE, the client is disconnected (0x89), so that it tries again. */
     AVOCET_ERROR = 4,
-    /* Denied for now. A connecting client receives "server busy" (0x89). */
+    /* Like AVOCET_ERROR, but for overload: not logged, and always 0x89. */
     AVOCET_BUSY = 5,
     /* Enhanced authentication only: send the result's data to the client and
      * wait for its next step. */

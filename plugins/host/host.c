@@ -293,6 +293,11 @@ bool host_has_keys(const struct host *h, unsigned realm)
     return realm < h->realm_count && h->realms[realm].keys;
 }
 
+bool host_is_stopping(const struct host *h)
+{
+    return atomic_load(&h->stopping);
+}
+
 uint64_t host_errors(const struct host *h)
 {
     return atomic_load_explicit(&h->errors, memory_order_relaxed);

@@ -61,6 +61,8 @@ bool host_judges(const struct host *h, unsigned realm,
                  const struct avocet_act *act);
 /* Is there one that has keys? */
 bool host_has_keys(const struct host *h, unsigned realm);
+/* Has host_stop() been called? */
+bool host_is_stopping(const struct host *h);
 /* Failures of plugins so far. */
 uint64_t host_errors(const struct host *h);
 

@@ -275,6 +275,10 @@ static int open_jwks(struct jwt *j, const struct jwks_options *o, char *error,
 {
     const struct avocet_host *host = j->host;
     if (o->url == NULL) {
+        if (o->endpoint.cafile != NULL || o->endpoint.proxy != NULL) {
+            host->log(host, AVOCET_LOG_WARNING,
+                      "cafile and proxy have no effect without jwks_url");
+        }
         if (j->keys.count > 0) {
             return 0;
         }

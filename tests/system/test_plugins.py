@@ -176,6 +176,22 @@ class HttpTest(PluginTest):
         self.assertEqual(reasons.count(BUSY), 4, reasons)
         self.assertEqual(reasons.count(UNAVAILABLE), 4, reasons)
 
+    def test_a_publish_during_an_outage_is_not_acknowledged(self):
+        old = self.client("old", "secret", version=4)
+        new = self.client("new", "secret")
+        self.web.stop()
+        try:
+            old.publish("may/outage", qos=1, wait=False)
+            with self.assertRaises(mqtt.Closed):
+                old.expect(mqtt.PUBACK)
+            new.publish("may/outage", qos=1, wait=False)
+            self.assertEqual(new.expect(mqtt.DISCONNECT).reason, BUSY)
+        finally:
+            type(self).web = WebServer(lambda r: self.answer(r), self.web.port)
+        again = self.client("old", "secret")
+        again.subscribe("may/outage")
+        self.hear(again, "may/outage")
+
     def test_a_server_that_is_down_lets_nobody_in_until_it_is_back(self):
         self.web.stop()
         self.assertEqual(self.reason("u", "secret"), UNAVAILABLE)
