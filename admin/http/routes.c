@@ -28,12 +28,14 @@
         HTTP_DELETE, pattern, ROLE_PEER, 0, handler                            \
     }
 
-#define LOGINS   "/authentication/{id}/users"
-#define SOURCE   "/authorization/sources/built_in_database"
-#define RULES    SOURCE "/rules"
-#define PLUGINS  "/plugins/{plugin}/{route}"
-#define DATABASE (ROUTE_FRESH | ROUTE_DATABASE)
-#define KEYS     (ROUTE_LEADER | ROUTE_USER_ONLY)
+#define LOGINS    "/authentication/{id}/users"
+#define SOURCE    "/authorization/sources/built_in_database"
+#define RULES     SOURCE "/rules"
+#define LETTERS   "/shared_groups/{subscription}/dead_letters"
+#define UNMATCHED "/mqtt/delayed/unmatched"
+#define PLUGINS   "/plugins/{plugin}/{route}"
+#define DATABASE  (ROUTE_FRESH | ROUTE_DATABASE)
+#define KEYS      (ROUTE_LEADER | ROUTE_USER_ONLY)
 
 const struct route http_routes[] = {
     {HTTP_GET, "/status", ROLE_NONE, 0, api_status_get},
@@ -66,6 +68,10 @@ const struct route http_routes[] = {
     CHANGE(HTTP_POST, "/cluster/members", ROUTE_LEADER, api_cluster_join),
     CHANGE(HTTP_DELETE, "/cluster/members/{id}", ROUTE_LEADER,
            api_cluster_leave),
+    CHANGE(HTTP_POST, "/cluster/members/{id}/promote", ROUTE_LEADER,
+           api_cluster_promote),
+    CHANGE(HTTP_POST, "/cluster/members/{id}/demote", ROUTE_LEADER,
+           api_cluster_demote),
     CHANGE(HTTP_POST, "/cluster/transfer", ROUTE_LEADER, api_cluster_hand_over),
     READ("/configs", ROUTE_FRESH, api_configs_get),
     CHANGE(HTTP_PUT, "/configs", 0, api_configs_change),
@@ -178,6 +184,12 @@ const struct route http_routes[] = {
            api_delayed_cancel_topic),
     CHANGE(HTTP_DELETE, "/mqtt/delayed/messages", ROUTE_FRESH,
            api_delayed_cancel_all),
+    {HTTP_GET, "/mqtt/delayed/names/{name}", ROLE_PUBLISHER, ROUTE_FRESH,
+     api_delayed_name_get},
+    {HTTP_PUT, "/mqtt/delayed/names/{name}", ROLE_PUBLISHER, ROUTE_LARGE,
+     api_delayed_name_put},
+    {HTTP_DELETE, "/mqtt/delayed/names/{name}", ROLE_PUBLISHER, ROUTE_UNAUDITED,
+     api_delayed_name_delete},
     READ("/mqtt/retainer/messages", ROUTE_FRESH, api_retained_list_messages),
     CHANGE(HTTP_DELETE, "/mqtt/retainer/messages", ROUTE_FRESH,
            api_retained_delete_all),
@@ -194,6 +206,16 @@ const struct route http_routes[] = {
     CHANGE(HTTP_POST, "/shared_groups/{subscription}/drain", ROUTE_FRESH,
            api_groups_drain),
 
+    READ("/shared_groups/{subscription}/messages", ROUTE_FRESH,
+         api_group_messages),
+    READ("/dead_letters", ROUTE_FRESH, api_dead_letters_summary),
+    READ(LETTERS, ROUTE_FRESH, api_dead_letters_list),
+    CHANGE(HTTP_POST, LETTERS "/replay", ROUTE_FRESH, api_dead_letters_change),
+    CHANGE(HTTP_DELETE, LETTERS, ROUTE_FRESH, api_dead_letters_change),
+    READ(UNMATCHED, ROUTE_FRESH, api_dead_letters_list),
+    CHANGE(HTTP_POST, UNMATCHED "/replay", ROUTE_FRESH,
+           api_dead_letters_change),
+    CHANGE(HTTP_DELETE, UNMATCHED, ROUTE_FRESH, api_dead_letters_change),
     READ(PLUGINS, 0, api_plugins_call),
     CHANGE(HTTP_POST, PLUGINS, 0, api_plugins_call),
     CHANGE(HTTP_PUT, PLUGINS, 0, api_plugins_call),

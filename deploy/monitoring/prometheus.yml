@@ -1,6 +1,6 @@
-# Add to the configuration of Prometheus. The password: that of "admin", or
-# better an API key's secret, with the key's name as the user (POST
-# /api/v5/api_key, role viewer).
+# Add this to the Prometheus configuration. Authenticate with an API key of the
+# role viewer: its name is the user name, and its secret is the password. With
+# admin_prometheus_anonymous true, remove basic_auth.
 global:
   scrape_interval: 15s
 
@@ -10,7 +10,7 @@ rule_files:
 scrape_configs:
   - job_name: avocet
     metrics_path: /api/v5/prometheus/stats
-    scheme: https # without admin_certfile: http, and no tls_config
+    scheme: https # without admin_certfile, use http and remove tls_config
     tls_config:
       ca_file: /etc/prometheus/avocet-ca.crt
       server_name: localhost

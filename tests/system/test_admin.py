@@ -488,6 +488,8 @@ class AdminTest(unittest.TestCase):
         delayed = self.expect(200, node, "POST", "/publish", {
             "topic": "$delayed/600;id=n;every=60/later", "payload": "x"})
         self.expect(200, node, "POST", "/api_key", {"name": "key"})
+        self.expect(200, node, "PUT", "/mqtt/delayed/names/key", {
+            "topic": "later", "payload": "x", "delay_s": 600})
         self.ban(node, "clientid", "nobody")
         authenticator = "password_based:built_in_database"
         self.expect(201, node, "POST", "/authentication/%s/users"
@@ -528,6 +530,8 @@ class AdminTest(unittest.TestCase):
                 continue  # test_plugins.py has one
             path = pattern.format(**{name: urllib.parse.quote(value, safe="")
                                      for name, value in values.items()})
+            if pattern.endswith(("}/messages", "dead_letters", "/unmatched")):
+                continue  # test_admin_queues.py has data for these
             if pattern.endswith("/density"):
                 path += "?due_from=%2B0&due_to=%2B3600"
             answer = self.expect(200, node, "GET", path)

@@ -3,13 +3,14 @@ import hashlib
 import json
 import pathlib
 import signal
+import subprocess
 import tempfile
 import time
 import unittest
 
 import mqtt
 from api_case import ApiCase, RULES, USERS, send
-from harness import Cluster, wait_until
+from harness import AVOCETD, Cluster, wait_until
 
 AUTHENTICATOR = "/authentication/password_based:built_in_database"
 IMPORT = AUTHENTICATOR + "/import_users"
@@ -198,6 +199,12 @@ class CredentialTest(unittest.TestCase):
         node.process.send_signal(signal.SIGHUP)
         wait_until(lambda: len(node.api("/api/v5/api_key")[1]) == 1, 5, "the file is reloaded")
         self.assertEqual(self.status(node, ("ci", "s3cret")), 401)
+
+        keys.write_text("watch:eyes\nci:top:secret\n")
+        check = subprocess.run([AVOCETD, "--config", node.config, "--test-config"],
+                               capture_output=True, text=True, timeout=30)
+        self.assertIn("line 2", check.stderr)
+        self.assertNotIn("top", check.stderr.replace(directory, ""))
 
     def test_a_password_reset_holds_on_all_nodes(self):
         cluster = Cluster(3)

@@ -179,7 +179,9 @@ static json_t *operation(const struct route *r, const json_t *what,
         }
         json_object_set_new(
             o, "requestBody",
-            json_pack("{s:b,s:o}", "required", 1, "content", content));
+            json_pack("{s:b,s:o}", "required",
+                      json_object_get(what, "optional_body") == NULL, "content",
+                      content));
     }
     json_object_set_new(o, "responses", answers_of(what));
     if (r->role == ROLE_NONE) {

@@ -61,7 +61,7 @@ static json_t *row_json(const struct request *q, int status, struct bytes path)
 static bool is_change(const struct request *q)
 {
     return q->method != HTTP_GET && q->route != NULL && q->who.len > 0 &&
-           (q->route->flags & ROUTE_LARGE) == 0;
+           (q->route->flags & (ROUTE_LARGE | ROUTE_UNAUDITED)) == 0;
 }
 
 void audit_note(struct request *q, int status)
@@ -75,12 +75,17 @@ void audit_note(struct request *q, int status)
     if (path.len > PATH_SHOWN) {
         path.len = PATH_SHOWN;
     }
-    log_write(q->wrong_password ? LOG_LEVEL_WARNING : LOG_LEVEL_INFO, "audit",
-              "%s%s %s status=%d %s=\"%s\" from=%s",
-              q->wrong_password ? "wrong password: " : "",
-              http_method_name(q->method), LOG_TEXT(path.p, path.len), status,
-              q->by_key ? "api_key" : "user", LOG_TEXT(q->who.data, q->who.len),
-              LOG_TEXT(from.p, from.len));
+    const char *method = http_method_name(q->method);
+    struct bytes who = buf_bytes(&q->who);
+    if (q->by_key) {
+        log_info("audit", "%s %s status=%d api_key=\"%s\" from=%s", method,
+                 BYTES_TEXT(path), status, BYTES_TEXT(who), BYTES_TEXT(from));
+    } else {
+        log_write(q->wrong_password ? LOG_LEVEL_WARNING : LOG_LEVEL_INFO,
+                  "audit", "%s%s %s status=%d user=\"%s\" from=%s",
+                  q->wrong_password ? "wrong password: " : "", method,
+                  BYTES_TEXT(path), status, BYTES_TEXT(who), BYTES_TEXT(from));
+    }
     struct ring *ring = q->wrong_password ? &a->wrong_passwords : &a->changes;
     json_t **place = &ring->rows[ring->count++ % KEPT];
     json_decref(*place);

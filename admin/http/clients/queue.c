@@ -7,12 +7,15 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "broker/replica/backlog.h"
 
 /* Copied in one turn of the cluster thread; limits beyond are cut. */
 #define MESSAGES_MAX      100u
 #define PAYLOAD_MAX       (1u << 20)
 #define PAYLOAD_SHOWN_MAX 16384u
 #define DEFAULT_LIMIT     20u
+/* Positions from here on are in the backlog on disk. */
+#define ON_DISK (UINT64_C(1) << 59)
 
 enum payload { PAYLOAD_BASE64, PAYLOAD_PLAIN, PAYLOAD_NONE };
 
@@ -23,6 +26,7 @@ struct queue_job {
     uint64_t limit, payload_max;
     enum payload payload;
     bool found;
+    bool busy;                     /* the disk could not be read now */
     const struct machine *machine; /* on the cluster thread */
     uint64_t start, last, count;
     struct buf rows;
@@ -35,45 +39,89 @@ static void queue_drop(struct job *j)
 
 /* ---- on the cluster thread */
 
+static bool is_full(const struct queue_job *w)
+{
+    return w->count == w->limit || w->rows.len > PAYLOAD_MAX;
+}
+
+static bool add_row(struct queue_job *w, uint64_t position, uint64_t id,
+                    const struct message_parts *m)
+{
+    if (is_full(w)) {
+        return false;
+    }
+    struct machine_session from = {0};
+    (void)machine_session_by_id(w->machine, m->origin, &from);
+    bool shown = w->payload != PAYLOAD_NONE && m->payload.len <= w->payload_max;
+    const struct message_row row = {
+        .id = id,
+        .published_ms = m->published_ms,
+        .qos = m->qos,
+        .topic = m->topic,
+        .client_id = from.client_id,
+        .username = from.username,
+        .payload = shown ? m->payload : bytes_of(NULL, 0),
+    };
+    message_row_put(&w->rows, &row);
+    buf_add_u8(&w->rows, shown);
+    w->start = w->count++ == 0 ? position : w->start;
+    w->last = position;
+    return true;
+}
+
 static bool look_at(void *ctx, const struct machine_queued *m)
 {
     struct queue_job *w = ctx;
     if (m->inflight != w->inflight) {
         return m->inflight; /* those in flight come first */
     }
-    if (w->count == w->limit || w->rows.len > PAYLOAD_MAX) {
-        return false;
-    }
-    struct machine_session from = {0};
-    (void)machine_session_by_id(w->machine, m->message->origin, &from);
-    struct bytes payload = message_payload(m->message);
-    bool shown = w->payload != PAYLOAD_NONE && payload.len <= w->payload_max;
-    const struct message_row row = {
-        .id = m->id,
-        .published_ms = m->message->published_ms,
-        .qos = m->qos,
-        .topic = message_topic(m->message),
-        .client_id = from.client_id,
-        .username = from.username,
-        .payload = shown ? payload : bytes_of(NULL, 0),
-    };
-    message_row_put(&w->rows, &row);
-    buf_add_u8(&w->rows, shown);
-    w->start = w->count++ == 0 ? m->seq : w->start;
-    w->last = m->seq;
-    return true;
+    const struct message_parts parts = {.topic = message_topic(m->message),
+                                        .payload = message_payload(m->message),
+                                        .origin = m->message->origin,
+                                        .published_ms =
+                                            m->message->published_ms,
+                                        .qos = m->qos};
+    return add_row(w, m->seq, m->id, &parts);
+}
+
+static bool look_at_record(void *ctx, const struct lane_item *item)
+{
+    struct message_parts parts = item->record.message;
+    parts.qos = backlog_record_qos(&item->record);
+    return add_row(ctx, ON_DISK + item->receipt.position, item->record.id,
+                   &parts);
+}
+
+static void lane_listed(void *ctx, int status, bool more, uint32_t next)
+{
+    struct queue_job *w = ctx;
+    w->busy = status != 0;
+    job_back(&w->job);
 }
 
 static void queue_run(void *owner, struct job *j)
 {
     struct queue_job *w = (struct queue_job *)j;
     struct machine_session s;
+    const struct lane *lane = NULL;
     w->machine = replica_machine(owner);
     w->found =
         machine_session_get(w->machine, request_parameter(j->request, 0), &s);
     if (w->found) {
         machine_queue_list(w->machine, s.id, w->after, look_at, w);
+        lane = backlog_of_session(w->machine, s.id);
     }
+    if (lane == NULL || w->inflight || is_full(w)) {
+        job_back(j);
+        return;
+    }
+    const struct lane_listing listing = {
+        .lane = (uint32_t)lane->row.key,
+        .from = w->after < ON_DISK ? lane->front : (uint32_t)(w->after + 1),
+        .item = look_at_record,
+        .done = lane_listed,
+        .ctx = w};
+    replica_list_lane(owner, &listing);
 }
 
 /* ---- the answer */
@@ -107,6 +155,11 @@ static void queue_done(struct request *q, struct job *j)
     const struct queue_job *w = (struct queue_job *)j;
     if (!w->found) {
         request_error(q, 404, "CLIENTID_NOT_FOUND", "Client ID not found");
+        return;
+    }
+    if (w->busy && w->count == 0) {
+        request_error(q, 503, "SERVICE_UNAVAILABLE",
+                      "too many backlogs are being read from disk; retry");
         return;
     }
     json_t *meta = json_object();
@@ -170,7 +223,7 @@ static void list(struct request *q, bool inflight)
     } else {
         w->payload_max =
             w->payload_max > PAYLOAD_MAX ? PAYLOAD_MAX : w->payload_max;
-        job_cluster(q->http, q, &w->job, queue_run, queue_done);
+        job_cluster_on(q->http, q, &w->job, queue_run, queue_done);
         return;
     }
     mem_free(w);

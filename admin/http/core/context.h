@@ -9,6 +9,7 @@
 #include "base/counter.h"
 #include "base/list.h"
 #include "broker/broker.h"
+#include "broker/state/backlog.h"
 #include "cluster/cluster.h"
 
 struct evhttp;
@@ -87,6 +88,7 @@ struct http {
     } nodes[CLUSTER_NODES_MAX + 1];     /* by id */
 
     struct gauges now, highest;
+    struct backlog_status backlog;        /* at most a second old */
     uint64_t plain[EXCHANGE_WORKERS_MAX]; /* of local_subscriptions */
     uint64_t samples[SAMPLES][SAMPLED_COUNT];
     size_t sample_count; /* ever taken */

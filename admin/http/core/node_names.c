@@ -3,6 +3,8 @@
 #include "admin/http/core/peers.h"
 #include "base/clock.h"
 #include "base/mem.h"
+#include "broker/auth/access.h"
+#include "broker/session/system.h"
 
 #include <stdio.h>
 
@@ -63,6 +65,7 @@ void node_learn(struct http *h, uint64_t node, const json_t *info)
     memcpy(known->name, name.p, name.len);
     known->name[name.len] = '\0';
     known->failures = 0;
+    system_set_peer_name(node, known->name);
 }
 
 static void name_told(struct request *q, struct job *j)
@@ -87,7 +90,10 @@ static void ask_name(struct http *h, struct request *q, uint64_t node)
 /* ---- members */
 void status_run(void *owner, struct job *j)
 {
-    replica_status(owner, &((struct status_job *)j)->status);
+    struct status_job *job = (struct status_job *)j;
+    const struct access *access = replica_access(owner);
+    replica_status(owner, &job->status);
+    job->starting = access != NULL && access_holds_logins(access);
 }
 
 static void refreshed(struct request *q, struct job *j)

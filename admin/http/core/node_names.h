@@ -27,6 +27,7 @@ const char *cluster_role_name(enum cluster_role role);
 struct status_job {
     struct job job;
     struct cluster_status status;
+    bool starting; /* bridges have not subscribed yet; logins are delayed */
 };
 void status_run(void *owner, struct job *j);
 

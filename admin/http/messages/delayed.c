@@ -10,6 +10,7 @@
 #include <stdio.h>
 
 #define PAYLOAD_SHOWN_MAX 2048u
+#define NAMED_PAYLOAD_MAX (1u << 20)
 #define SETTING_MAX       "delayed_max"
 
 /* ---- rows: a message, and when it comes again */
@@ -92,6 +93,8 @@ struct delayed_job {
     struct buf rows;
     uint64_t id; /* only this one */
     size_t payload_len;
+    struct bytes username, name; /* delayed_read_named() */
+    void (*then)(struct request *q, json_t *row);
 };
 
 static void delayed_drop(struct job *j)
@@ -217,6 +220,46 @@ void api_delayed_get_message(struct request *q)
         d->id = id;
         job_cluster(q->http, q, &d->job, get_run, get_done);
     }
+}
+
+static void named_run(void *owner, struct job *j)
+{
+    struct delayed_job *d = (struct delayed_job *)j;
+    struct delayed_view v;
+    d->now_ms = replica_now_ms(owner);
+    if (delayed_find(machine_delayed(replica_machine(owner)), d->username,
+                     d->name, &v)) {
+        row_put(&d->rows, &v, v.message.payload.len <= NAMED_PAYLOAD_MAX);
+        buf_add_u8(&d->rows, v.message.retain);
+    }
+}
+
+static void named_done(struct request *q, struct job *j)
+{
+    const struct delayed_job *d = (struct delayed_job *)j;
+    struct reader r = reader_of(buf_bytes(&d->rows));
+    struct delayed_row row;
+    json_t *o = NULL;
+    if (row_next(&r, &row)) {
+        o = row_json(q->http, &row, d->now_ms);
+        set(o, "retain", json_boolean(reader_u8(&r)));
+        if (row.message.payload.len > 0) {
+            set(o, "payload", json_base64(row.message.payload));
+            set(o, "payload_encoding", json_string("base64"));
+        }
+    }
+    d->then(q, o);
+}
+
+void delayed_read_named(struct request *q, struct bytes username,
+                        struct bytes name,
+                        void (*then)(struct request *q, json_t *row))
+{
+    struct delayed_job *d = delayed_job_create();
+    d->username = username;
+    d->name = name;
+    d->then = then;
+    job_cluster(q->http, q, &d->job, named_run, named_done);
 }
 
 /* ---- how many there are, and the limit: a setting of the cluster */

@@ -42,6 +42,13 @@ void delayed_walk_on(struct delayed_walk *w, const struct delayed *all);
 /* A JSON number of seconds, or a duration such as "1h30m", in milliseconds.
  * Returns false after answering 400 with the name of the field. */
 bool delayed_duration(struct request *q, const char *field, uint64_t *out_ms);
+/* Reads the message with this name, including a payload of up to 1 MiB, and
+ * passes its JSON row to `then`, or NULL if there is none. The strings must
+ * outlive the request. */
+void delayed_read_named(struct request *q, struct bytes username,
+                        struct bytes name,
+                        void (*then)(struct request *q, json_t *row));
+
 /* Parameters {node}/{msgid}; false when it was answered. */
 bool delayed_take_id(struct request *q, uint64_t *id);
 void delayed_not_found(struct request *q);

@@ -42,8 +42,8 @@ void group_row_put(struct buf *out, const struct group *g)
     buf_add_uvarint(out, g->member_count);
     buf_add_uvarint(out, online);
     buf_add_uvarint(out, group_waiting(g));
-    buf_add_uvarint(out, g->waiting_bytes);
-    buf_add_uvarint(out, g->entry_count - group_waiting(g));
+    buf_add_uvarint(out, group_waiting_bytes(g));
+    buf_add_uvarint(out, group_inflight(g));
     buf_add_uvarint(out, group_oldest_ms(g));
     put_policy(out, &g->policy);
     put_counts(out, &g->counts);

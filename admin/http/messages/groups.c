@@ -19,6 +19,7 @@ struct groups_job {
     struct page page;
     uint64_t total, now_ms;
     struct buf rows;     /* group_row_put() */
+    uint64_t letters;    /* stored dead letters of one group */
     struct buf members;  /* of one group */
     struct bytes wanted; /* one subscription; points into the request */
     struct buf setting;  /* its name; then its value */
@@ -128,6 +129,9 @@ static void get_run(void *owner, struct job *j)
     g->now_ms = replica_now_ms(owner);
     const struct group *group =
         groups_named(machine_groups(replica_machine(owner)), g->wanted);
+    const struct lane *letters =
+        lanes_find(machine_lanes(replica_machine(owner)), g->wanted);
+    g->letters = letters == NULL ? 0 : letters->count;
     if (group == NULL) {
         return;
     }
@@ -263,13 +267,14 @@ static void get_done(struct request *q, struct job *j)
     struct reader r = reader_of(buf_bytes(&g->rows));
     struct group_row row;
     bool there = group_row_next(&r, &row);
-    if (!there && g->setting.len == 0) {
+    if (!there && g->setting.len == 0 && g->letters == 0) {
         group_not_found(q);
         return;
     }
     struct show *s = request_state(q, sizeof *s, show_close);
     s->group = there ? group_row_json(&row, g->now_ms) : json_object();
     set(s->group, "subscription", json_bytes(request_parameter(q, 0)));
+    set(s->group, "dead_letters_stored", json_uint(g->letters));
     set(s->group, "setting",
         g->setting.len == 0 ? json_null()
                             : group_words_json(buf_bytes(&g->setting)));

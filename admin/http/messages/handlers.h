@@ -5,6 +5,12 @@
 
 struct request;
 
+/* dead_letters.c */
+void api_group_messages(struct request *q);
+void api_dead_letters_summary(struct request *q);
+void api_dead_letters_list(struct request *q);
+void api_dead_letters_change(struct request *q);
+
 /* delayed.c */
 void api_delayed_config(struct request *q);
 void api_delayed_configure(struct request *q);
@@ -19,6 +25,11 @@ void api_delayed_cancel_all(struct request *q);
 
 /* delayed_density.c */
 void api_delayed_density(struct request *q);
+
+/* delayed_names.c */
+void api_delayed_name_get(struct request *q);
+void api_delayed_name_put(struct request *q);
+void api_delayed_name_delete(struct request *q);
 
 /* groups.c */
 void api_groups_list(struct request *q);

@@ -2,12 +2,13 @@
 
 #include "admin/json/reply.h"
 #include "base/mem.h"
+#include "base/text.h"
 
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#define MESSAGE_SIZE 512u
+#define MESSAGE_SIZE 1024u
 
 struct alarms {
     alarm_told_fn *told;
@@ -30,6 +31,10 @@ const char *alarm_kind_name(enum alarm_kind kind)
         [ALARM_FILES] = "high_file_usage",
         [ALARM_DROPS] = "messages_dropped",
         [ALARM_CLOCK] = "clock_off",
+        [ALARM_CLUSTER_CONFLICT] = "cluster_conflict",
+        [ALARM_MEMORY_FULL] = "memory_full",
+        [ALARM_BACKLOG] = "backlog_high",
+        [ALARM_AUTHENTICATION] = "authentication_unavailable",
     };
     return names[kind];
 }
@@ -100,13 +105,24 @@ static struct alarm *find_or_add(struct alarms *all, enum alarm_kind kind,
     return a;
 }
 
+static char *escaped(const char *text)
+{
+    struct buf out = {0};
+    text_escape(&out, bytes_str(text));
+    buf_add_u8(&out, 0);
+    char *copy = mem_strdup((const char *)out.data);
+    buf_close(&out);
+    return copy;
+}
+
 void alarms_see(struct alarms *all, enum alarm_kind kind, const char *subject,
                 const char *fmt, ...)
 {
-    struct alarm *a = find_or_add(all, kind,
-                                  mem_printf("%s%s%s", alarm_kind_name(kind),
-                                             subject == NULL ? "" : "/",
-                                             subject == NULL ? "" : subject));
+    char *name =
+        mem_printf("%s%s%s", alarm_kind_name(kind), subject == NULL ? "" : "/",
+                   subject == NULL ? "" : subject);
+    struct alarm *a = find_or_add(all, kind, escaped(name));
+    mem_free(name);
     if (a == NULL) {
         return;
     }
@@ -116,7 +132,7 @@ void alarms_see(struct alarms *all, enum alarm_kind kind, const char *subject,
     (void)vsnprintf(text, sizeof text, fmt, ap);
     va_end(ap);
     mem_free(a->message);
-    a->message = mem_strdup(text);
+    a->message = escaped(text);
     a->seen = true;
 }
 

@@ -27,6 +27,10 @@ enum alarm_kind {
     ALARM_FILES,
     ALARM_DROPS,
     ALARM_CLOCK,
+    ALARM_CLUSTER_CONFLICT,
+    ALARM_MEMORY_FULL,
+    ALARM_BACKLOG,
+    ALARM_AUTHENTICATION,
     ALARM_KINDS
 };
 /* "no_quorum" … */
@@ -51,7 +55,8 @@ struct alarms;
 struct alarms *alarms_create(alarm_told_fn *told, void *ctx);
 void alarms_destroy(struct alarms *all);
 
-/* `subject` tells several of a kind apart; NULL: there is one. */
+/* `subject` tells several of a kind apart; NULL: there is one. Control and
+ * bidirectional characters in it and in the message are escaped. */
 void alarms_see(struct alarms *all, enum alarm_kind kind, const char *subject,
                 const char *fmt, ...) __attribute__((format(printf, 4, 5)));
 void alarms_settle(struct alarms *all, uint64_t now_ms);

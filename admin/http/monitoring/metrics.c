@@ -41,6 +41,7 @@ struct counts_job {
     struct job job;
     struct machine_counts counts;
     struct cluster_status status;
+    struct backlog_status backlog;
     uint64_t shared;
 };
 
@@ -52,6 +53,7 @@ static void counts_run(void *owner, struct job *j)
     size_t cursor = 0;
     const struct group *g = NULL;
     machine_counts(m, &c->counts);
+    backlog_status(m, &c->backlog);
     replica_status(owner, &c->status);
     while ((g = groups_next(groups, &cursor)) != NULL) {
         c->shared += g->member_count;
@@ -125,6 +127,7 @@ static void counted(struct request *q, struct job *j)
     g->retained = c->counts.retained;
     g->delayed = c->counts.delayed;
     h->status = c->status;
+    h->backlog = c->backlog;
     for (unsigned w = 0; w < broker_worker_count(h->broker); w++) {
         struct census_job *census = mem_zalloc(1, sizeof *census);
         census->worker = w;

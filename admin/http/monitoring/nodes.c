@@ -5,6 +5,7 @@
 #include "admin/http/core/peers.h"
 #include "admin/http/monitoring/handlers.h"
 #include "admin/http/monitoring/metrics.h"
+#include "base/budget.h"
 #include "base/clock.h"
 #include "base/mem.h"
 
@@ -19,26 +20,33 @@ static void status_told(struct request *q, struct job *j)
 {
     const struct cluster_status *s = &((struct status_job *)j)->status;
     const struct config *cfg = broker_config(q->http->broker);
-    bool serves = s->lease && s->incarnation != 0 && !q->http->stopping;
+    bool serves = s->lease && s->incarnation != 0 && !q->http->stopping &&
+                  !((struct status_job *)j)->starting;
     int status = serves ? 200 : 503;
     if (bytes_equal_str(query_get(&q->query, "format"), "json")) {
         request_reply(
             q, status,
-            json_pack("{s:s,s:s,s:s,s:s,s:s,s:s}", "node_name", cfg->node_name,
-                      "storage", s->full ? "full" : "ok", "cluster",
-                      cfg->cluster_name == NULL ? "" : cfg->cluster_name,
-                      "broker_status", serves ? "started" : "no_quorum",
-                      "app_status", serves ? "running" : "not_running",
-                      "rel_vsn", AVOCET_VERSION));
+            json_pack(
+                "{s:s,s:s,s:s,s:s,s:s,s:s,s:s}", "node_name", cfg->node_name,
+                "storage", s->full ? "full" : "ok", "memory",
+                s->refusal == CLUSTER_REFUSES_MEMORY ? "full" : "ok", "cluster",
+                cfg->cluster_name == NULL ? "" : cfg->cluster_name,
+                "broker_status", serves ? "started" : "no_quorum", "app_status",
+                serves ? "running" : "not_running", "rel_vsn", AVOCET_VERSION));
         return;
     }
     struct buf text = {0};
     buf_printf(&text, "Node %s is started\navocet is %s\n", cfg->node_name,
                serves ? "running" : "not running: no quorum");
     if (s->full) {
-        buf_add_str(&text, "the disk is full, or the store as large as "
-                           "storage_map_size allows: messages that have to be "
-                           "stored are refused\n");
+        buf_add_str(
+            &text,
+            "the disk is full, or the store has reached storage_map_size: "
+            "messages that must be stored are refused\n");
+    }
+    if (s->refusal == CLUSTER_REFUSES_MEMORY) {
+        buf_add_str(&text, "a node is at its memory limit: messages that must "
+                           "be stored are refused\n");
     }
     if (serves && !bytes_equal_str(buf_bytes(&q->path), "/status")) {
         buf_add_str(&text,
@@ -77,6 +85,23 @@ static void set(json_t *o, const char *name, json_t *value)
     json_object_set_new(o, name, value);
 }
 
+static void set_budgets(json_t *o, const struct http *h)
+{
+    const struct cluster_disk *disk = &h->status.disk;
+    set(o, "memory_budget", json_uint(budget_limit()));
+    set(o, "memory_budget_used", json_uint(budget_used()));
+    set(o, "disk_capacity", json_uint(disk->capacity));
+    set(o, "disk_used", json_uint(disk->used));
+    set(o, "disk_files", json_uint(disk->files));
+    set(o, "disk_available", json_uint(disk->available));
+    set(o, "disk_reserve", json_uint(disk->reserve));
+    set(o, "backlog_memory_bytes", json_uint(h->backlog.memory_bytes));
+    set(o, "backlog_memory_limit", json_uint(h->backlog.memory_max));
+    set(o, "backlog_disk_bytes", json_uint(h->backlog.disk_bytes));
+    set(o, "backlog_disk_limit", json_uint(h->backlog.disk_max));
+    set(o, "backlog_disk_messages", json_uint(h->backlog.disk_messages));
+}
+
 static json_t *info_json(struct http *h)
 {
     const struct config *cfg = broker_config(h->broker);
@@ -103,6 +128,7 @@ static json_t *info_json(struct http *h)
         json_uint((uint64_t)sysconf(_SC_PHYS_PAGES) *
                   (uint64_t)sysconf(_SC_PAGESIZE)));
     set(o, "memory_used", json_uint(nodes_memory_used()));
+    set_budgets(o, h);
     set(o, "workers", json_uint(broker_worker_count(h->broker)));
     set(o, "raft_role", json_string(cluster_role_name(h->status.role)));
     set(o, "term", json_uint(h->status.term));

@@ -3,10 +3,12 @@
 #include "admin/http/core/context.h"
 #include "admin/http/monitoring/alarms.h"
 #include "admin/http/monitoring/handlers.h"
+#include "admin/http/monitoring/metric_help.h"
 #include "admin/http/monitoring/metrics.h"
 #include "admin/http/monitoring/nodes.h"
 #include "admin/http/monitoring/prometheus_groups.h"
 #include "admin/http/monitoring/watch.h"
+#include "base/budget.h"
 #include "base/clock.h"
 #include "broker/expiry.h"
 #include "plugins/host/figures.h"
@@ -22,22 +24,31 @@ static void put_name(struct buf *out, const char *name)
     }
 }
 
-static void put(struct buf *out, const char *type, const char *name,
-                uint64_t value)
+void prometheus_describe(struct buf *out, const char *type, const char *name,
+                         const char *help)
 {
-    buf_add_str(out, "# TYPE ");
+    buf_add_str(out, "# HELP ");
+    put_name(out, name);
+    buf_printf(out, " %s\n# TYPE ", help != NULL ? help : "No description.");
     put_name(out, name);
     buf_printf(out, " %s\n", type);
+}
+
+static void put(struct buf *out, const char *type, const char *name,
+                uint64_t value, const char *help)
+{
+    prometheus_describe(out, type, name, help);
     put_name(out, name);
     buf_printf(out, " %llu\n", (unsigned long long)value);
 }
 
-static void put_latency(struct buf *out, const char *name, enum latency which)
+static void put_latency(struct buf *out, const char *name, enum latency which,
+                        const char *help)
 {
     struct latency_counts c;
     uint64_t n = 0;
     latency_sum(which, &c);
-    buf_printf(out, "# TYPE avocet_%s histogram\n", name);
+    prometheus_describe(out, "histogram", name, help);
     for (size_t i = 0; i < LATENCY_BUCKETS; i++) {
         n += c.in[i];
         buf_printf(out, "avocet_%s_bucket{le=\"%g\"} %llu\n", name,
@@ -58,18 +69,63 @@ static void put_cluster(struct buf *out, const struct http *h)
     for (size_t i = 0; i < s->member_count; i++) {
         running += s->members[i].live;
     }
-    put(out, "gauge", "cluster_nodes_running", running);
-    put(out, "gauge", "cluster_nodes_stopped", s->member_count - running);
-    put(out, "gauge", "cluster_leader", s->role == CLUSTER_LEADER);
-    put(out, "gauge", "cluster_lease", s->lease);
-    put(out, "gauge", "cluster_term", s->term);
-    put(out, "gauge", "cluster_commit_index", s->commit_index);
-    put(out, "gauge", "cluster_applied_index", s->applied_index);
-    put(out, "gauge", "cluster_checkpoint_index", s->checkpoint_index);
-    put(out, "gauge", "cluster_proposals_pending", s->proposals_pending);
+    put(out, "gauge", "cluster_nodes_running", running,
+        "Cluster members that are live.");
+    put(out, "gauge", "cluster_nodes_stopped", s->member_count - running,
+        "Cluster members that are not live.");
+    put(out, "gauge", "cluster_leader", s->role == CLUSTER_LEADER,
+        "1 if this node is the Raft leader.");
+    put(out, "gauge", "cluster_lease", s->lease,
+        "1 if this node has a quorum lease and can acknowledge messages.");
+    put(out, "gauge", "cluster_term", s->term, "Current Raft term.");
+    put(out, "gauge", "cluster_commit_index", s->commit_index,
+        "Index of the last committed Raft log entry.");
+    put(out, "gauge", "cluster_applied_index", s->applied_index,
+        "Index of the last applied Raft log entry.");
+    put(out, "gauge", "cluster_checkpoint_index", s->checkpoint_index,
+        "Raft log index of the last checkpoint.");
+    put(out, "gauge", "cluster_proposals_pending", s->proposals_pending,
+        "Proposals of this node that are not yet applied.");
     put(out, "gauge", "cluster_proposals_pending_bytes",
-        s->proposals_pending_bytes);
-    put(out, "gauge", "cluster_log_cache_bytes", s->log_cache_bytes);
+        s->proposals_pending_bytes, "Size of the pending proposals.");
+    put(out, "gauge", "cluster_log_cache_bytes", s->log_cache_bytes,
+        "Size of the Raft log entries cached in memory.");
+    put(out, "gauge", "cluster_refuses_disk",
+        s->refusal == CLUSTER_REFUSES_DISK,
+        "1 if messages are refused because the disk of a node is full.");
+    put(out, "gauge", "cluster_refuses_memory",
+        s->refusal == CLUSTER_REFUSES_MEMORY,
+        "1 if messages are refused because a node is at its memory limit.");
+}
+
+static void put_budgets(struct buf *out, const struct http *h)
+{
+    const struct cluster_disk *disk = &h->status.disk;
+    const struct backlog_status *backlog = &h->backlog;
+    put(out, "gauge", "memory_budget_bytes", budget_limit(),
+        "Effective memory_limit of this node.");
+    put(out, "gauge", "memory_budget_used_bytes", budget_used(),
+        "Memory counted against the limit; excludes mapped files.");
+    put(out, "gauge", "disk_capacity_bytes", disk->capacity,
+        "The smaller of the disk size and storage_map_size.");
+    put(out, "gauge", "disk_used_bytes", disk->used,
+        "Data in the store and the Raft log, without free pages.");
+    put(out, "gauge", "disk_files_bytes", disk->files,
+        "Size of the store and Raft log files, including free pages.");
+    put(out, "gauge", "disk_available_bytes", disk->available,
+        "Space that the store can still use, including the reserve.");
+    put(out, "gauge", "disk_reserve_bytes", disk->reserve,
+        "Space reserved for acknowledgements and deletions.");
+    put(out, "gauge", "backlog_memory_bytes", backlog->memory_bytes,
+        "Size of the queued messages held in memory.");
+    put(out, "gauge", "backlog_memory_limit_bytes", backlog->memory_max,
+        "Effective queue_memory_max.");
+    put(out, "gauge", "backlog_disk_bytes", backlog->disk_bytes,
+        "Size of the backlogs and dead letters on disk.");
+    put(out, "gauge", "backlog_disk_limit_bytes", backlog->disk_max,
+        "Effective queue_disk_max; 0 means no limit.");
+    put(out, "gauge", "backlog_disk_messages", backlog->disk_messages,
+        "Messages in backlogs on disk.");
 }
 
 static void put_gauges(struct buf *out, const struct http *h)
@@ -79,7 +135,8 @@ static void put_gauges(struct buf *out, const struct http *h)
     json_t *value;
     json_object_foreach(stats, name, value)
     {
-        put(out, "gauge", name, (uint64_t)json_integer_value(value));
+        put(out, "gauge", name, (uint64_t)json_integer_value(value),
+            metric_help(name));
     }
     json_decref(stats);
 }
@@ -96,7 +153,8 @@ static void put_certificate(void *ctx, const struct expiry *e)
 /* How many of each kind are active. */
 static void put_alarms(struct buf *out, const struct http *h)
 {
-    buf_add_str(out, "# TYPE avocet_alarm gauge\n");
+    prometheus_describe(out, "gauge", "alarm",
+                        "Active alarms of this node, by kind.");
     for (int kind = 0; kind < ALARM_KINDS; kind++) {
         buf_printf(out, "avocet_alarm{name=\"%s\"} %zu\n",
                    alarm_kind_name((enum alarm_kind)kind),
@@ -104,7 +162,8 @@ static void put_alarms(struct buf *out, const struct http *h)
     }
 }
 
-/* A name stands at the beginning of its line, or behind "# TYPE ". */
+/* A name stands at the beginning of its line, or after "# TYPE " or "# HELP ".
+ */
 static void put_renamed(struct buf *out, struct bytes text)
 {
     static const char own[] = "avocet_";
@@ -113,8 +172,7 @@ static void put_renamed(struct buf *out, struct bytes text)
     while (reader_left(&r) > 0) {
         const uint8_t *end = memchr(r.p, '\n', reader_left(&r));
         struct bytes line = reader_bytes(&r, (size_t)(end - r.p) + 1);
-        size_t at =
-            memcmp(line.p, type, sizeof type - 1) == 0 ? sizeof type - 1 : 0;
+        size_t at = line.p[0] == '#' ? sizeof type - 1 : 0;
         buf_add(out, line.p, at);
         at += sizeof own - 1;
         buf_add_str(out, "emqx_");
@@ -143,7 +201,8 @@ static void text_close(void *text)
 
 static void put_plugin(void *out, const char *name, uint64_t value)
 {
-    put(out, "counter", name, value);
+    put(out, "counter", name, value,
+        "A counter of a plugin; see the plugin's documentation.");
 }
 
 static void compose(struct request *q)
@@ -151,18 +210,26 @@ static void compose(struct request *q)
     const struct http *h = q->http;
     struct buf *out = request_state(q, sizeof *out, text_close);
     for (int c = 0; c < COUNTER_MAX; c++) {
-        put(out, "counter", counter_name((enum counter)c),
-            counter_sum((enum counter)c));
+        const char *name = counter_name((enum counter)c);
+        put(out, "counter", name, counter_sum((enum counter)c),
+            metric_help(name));
     }
-    put_latency(out, "commit_latency_seconds", LATENCY_COMMIT);
-    put_latency(out, "delivery_latency_seconds", LATENCY_DELIVERY);
+    put_latency(out, "commit_latency_seconds", LATENCY_COMMIT,
+                "Time from proposing a batch of commands to its commit.");
+    put_latency(out, "delivery_latency_seconds", LATENCY_DELIVERY,
+                "Time from publishing a message to its arrival at the "
+                "subscriber's worker.");
     figures_each(put_plugin, out);
     put_gauges(out, h);
     put_cluster(out, h);
-    put(out, "gauge", "vm_used_memory", nodes_memory_used());
+    put_budgets(out, h);
+    put(out, "gauge", "vm_used_memory", nodes_memory_used(),
+        "Resident memory in bytes, including mapped files.");
     put(out, "gauge", "vm_uptime_ms",
-        clock_boot_ms() - broker_started_ms(h->broker));
-    buf_add_str(out, "# TYPE avocet_certificate_days_left gauge\n");
+        clock_boot_ms() - broker_started_ms(h->broker),
+        "Milliseconds since this node started.");
+    prometheus_describe(out, "gauge", "certificate_days_left",
+                        "Days until a certificate expires.");
     expiry_each(put_certificate, out);
     put_alarms(out, h);
     prometheus_groups(q, reply);

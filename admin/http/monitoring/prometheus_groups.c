@@ -1,10 +1,11 @@
 /* Shared groups that keep messages, for Prometheus. Labels cost its memory: the
  * oldest GROUPS_SHOWN groups have their own, the others one together. */
+#include "admin/http/monitoring/prometheus_groups.h"
 #include "admin/http/core/context.h"
 #include "admin/http/messages/group_row.h"
-#include "admin/http/monitoring/prometheus_groups.h"
 
 #include "base/mem.h"
+#include "base/text.h"
 
 #include <stdlib.h>
 
@@ -12,7 +13,7 @@
 
 struct sampled_group {
     struct bytes subscription;
-    uint64_t depth;
+    uint64_t depth, bytes, consumers, inflight;
     uint64_t oldest_ms; /* when it was published; then its age in seconds */
     uint64_t delivered, redelivered, dropped, dead_letters;
 };
@@ -22,17 +23,22 @@ struct groups_job {
     uint64_t now_ms;
     struct buf rows;
     struct sampled_group others;
-    bool more; /* than GROUPS_SHOWN */
+    bool more;          /* than GROUPS_SHOWN */
+    struct buf letters; /* subscription, count */
 };
 
 static void groups_drop(struct job *j)
 {
     buf_close(&((struct groups_job *)j)->rows);
+    buf_close(&((struct groups_job *)j)->letters);
 }
 
 static struct sampled_group sample(const struct group_row *row)
 {
     struct sampled_group s = {.depth = row->waiting,
+                              .bytes = row->bytes,
+                              .consumers = row->online,
+                              .inflight = row->inflight,
                               .oldest_ms = row->oldest_ms,
                               .delivered = row->counts.delivered,
                               .redelivered = row->counts.redelivered,
@@ -50,6 +56,9 @@ static void add(struct sampled_group *sum, const struct group *g)
         sum->oldest_ms = oldest;
     }
     sum->depth += group_waiting(g);
+    sum->bytes += group_waiting_bytes(g);
+    sum->consumers += g->online;
+    sum->inflight += group_inflight(g);
     sum->delivered += g->counts.delivered;
     sum->redelivered += g->counts.redelivered;
     sum->dead_letters += g->counts.dead_letters;
@@ -63,6 +72,22 @@ static int by_age(const void *a, const void *b)
     uint64_t x = (*(const struct group *const *)a)->row.key;
     uint64_t y = (*(const struct group *const *)b)->row.key;
     return (x > y) - (x < y);
+}
+
+static void sample_letters(struct buf *out, const struct lanes *lanes)
+{
+    uint64_t others = 0;
+    for (size_t i = 0; i < lanes_named_count(lanes); i++) {
+        const struct lane *lane = lanes_named_at(lanes, i);
+        if (i < GROUPS_SHOWN) {
+            buf_add_blob(out, buf_bytes(&lane->name));
+            buf_add_u64(out, lane->count);
+        } else {
+            others += lane->count;
+        }
+    }
+    buf_add_blob(out, bytes_str("other"));
+    buf_add_u64(out, others);
 }
 
 static void run(void *owner, struct job *j)
@@ -88,6 +113,7 @@ static void run(void *owner, struct job *j)
         }
     }
     job->more = n > GROUPS_SHOWN;
+    sample_letters(&job->letters, machine_lanes(replica_machine(owner)));
     mem_free(all);
     job->now_ms = replica_now_ms(owner);
 }
@@ -96,28 +122,54 @@ static void run(void *owner, struct job *j)
 
 void prometheus_label(struct buf *out, struct bytes text)
 {
-    for (size_t i = 0; i < text.len; i++) {
-        if (text.p[i] == '\n') {
-            buf_add_str(out, "\\n");
-            continue;
-        }
-        if (text.p[i] == '"' || text.p[i] == '\\') {
+    struct buf safe = {0};
+    text_escape(&safe, text);
+    for (size_t i = 0; i < safe.len; i++) {
+        if (safe.data[i] == '"' || safe.data[i] == '\\') {
             buf_add_u8(out, '\\');
         }
-        buf_add_u8(out, text.p[i]);
+        buf_add_u8(out, safe.data[i]);
     }
+    buf_close(&safe);
 }
 
+static const struct series {
+    const char *name, *type;
+    size_t at;
+    const char *help;
+} all_series[] = {
+    {"shared_group_depth", "gauge", offsetof(struct sampled_group, depth),
+     "Messages waiting for a consumer."},
+    {"shared_group_bytes", "gauge", offsetof(struct sampled_group, bytes),
+     "Size of the messages waiting for a consumer."},
+    {"shared_group_oldest_age_seconds", "gauge",
+     offsetof(struct sampled_group, oldest_ms),
+     "Age of the oldest waiting message."},
+    {"shared_group_consumers", "gauge",
+     offsetof(struct sampled_group, consumers), "Members that are online."},
+    {"shared_group_inflight", "gauge", offsetof(struct sampled_group, inflight),
+     "Messages sent to a member and not yet acknowledged."},
+    {"shared_group_delivered", "counter",
+     offsetof(struct sampled_group, delivered),
+     "Messages assigned to a member."},
+    {"shared_group_redelivered", "counter",
+     offsetof(struct sampled_group, redelivered),
+     "Messages assigned to a member again."},
+    {"shared_group_dropped", "counter", offsetof(struct sampled_group, dropped),
+     "Messages discarded."},
+    {"shared_group_dead_letters", "counter",
+     offsetof(struct sampled_group, dead_letters),
+     "Messages that became dead letters."},
+};
+
 static void put_series(struct buf *out, const struct sampled_group *v, size_t n,
-                       const char *name, size_t at)
+                       const struct series *series)
 {
-    bool gauge = at <= offsetof(struct sampled_group, oldest_ms);
-    buf_printf(out, "# TYPE avocet_shared_group_%s %s\n", name,
-               gauge ? "gauge" : "counter");
+    prometheus_describe(out, series->type, series->name, series->help);
     for (size_t i = 0; i < n; i++) {
         uint64_t value;
-        memcpy(&value, (const char *)&v[i] + at, sizeof value);
-        buf_printf(out, "avocet_shared_group_%s{subscription=\"", name);
+        memcpy(&value, (const char *)&v[i] + series->at, sizeof value);
+        buf_printf(out, "avocet_%s{subscription=\"", series->name);
         prometheus_label(out, v[i].subscription);
         buf_printf(out, "\"} %llu\n", (unsigned long long)value);
     }
@@ -125,19 +177,22 @@ static void put_series(struct buf *out, const struct sampled_group *v, size_t n,
 
 static void put_all(struct buf *out, const struct sampled_group *v, size_t n)
 {
-    static const struct {
-        const char *name;
-        size_t at;
-    } series[] = {
-        {"depth", offsetof(struct sampled_group, depth)},
-        {"oldest_age_seconds", offsetof(struct sampled_group, oldest_ms)},
-        {"delivered", offsetof(struct sampled_group, delivered)},
-        {"redelivered", offsetof(struct sampled_group, redelivered)},
-        {"dropped", offsetof(struct sampled_group, dropped)},
-        {"dead_letters", offsetof(struct sampled_group, dead_letters)},
-    };
-    for (size_t i = 0; n > 0 && i < sizeof series / sizeof *series; i++) {
-        put_series(out, v, n, series[i].name, series[i].at);
+    for (size_t i = 0; n > 0 && i < sizeof all_series / sizeof *all_series;
+         i++) {
+        put_series(out, v, n, &all_series[i]);
+    }
+}
+
+static void put_letters(struct buf *out, struct bytes letters)
+{
+    struct reader r = reader_of(letters);
+    prometheus_describe(out, "gauge", "dead_letters_stored",
+                        "Stored dead letters per group; $delayed has the "
+                        "unmatched delayed messages.");
+    while (reader_left(&r) > 0) {
+        buf_add_str(out, "avocet_dead_letters_stored{subscription=\"");
+        prometheus_label(out, reader_blob(&r));
+        buf_printf(out, "\"} %llu\n", (unsigned long long)reader_u64(&r));
     }
 }
 
@@ -174,6 +229,7 @@ static void done(struct request *q, struct job *j)
     }
     struct buf *out = q->state;
     put_all(out, v, n);
+    put_letters(out, buf_bytes(&job->letters));
     buf_close(&names);
     q->next(q);
 }

@@ -4,7 +4,12 @@
 
 #include "admin/http/core/context.h"
 
-/* A label's value as the format wants it, without the quotes. */
+/* The HELP and TYPE lines of a metric; `name` is without the prefix. */
+void prometheus_describe(struct buf *out, const char *type, const char *name,
+                         const char *help);
+
+/* A label's value as the format wants it, without the quotes. Control and
+ * bidirectional characters are escaped. */
 void prometheus_label(struct buf *out, struct bytes text);
 /* Appends the groups that keep messages to the request's state, a struct buf,
  * then calls `then`. */

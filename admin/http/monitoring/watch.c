@@ -6,30 +6,16 @@
 #include "admin/http/core/node_names.h"
 #include "admin/http/core/peers.h"
 #include "admin/http/monitoring/alarms.h"
+#include "admin/http/monitoring/checks.h"
 #include "admin/http/monitoring/handlers.h"
-#include "admin/http/monitoring/nodes.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "broker/certificates.h"
-#include "broker/expiry.h"
 #include "broker/session/system.h"
-
-#include <stdio.h>
-#include <stdlib.h>
-#include <sys/resource.h>
-#include <sys/statvfs.h>
-#include <unistd.h>
-
-#define DROPPED_MS      60000u /* a loss is an alarm for so long */
-#define DISK_FREE_LEAST 0.05
-#define USED_MOST       0.9 /* of memory and of file descriptors */
-#define CLOCK_OFF_MS    5000
 
 struct watch {
     struct alarms *alarms;
-    uint64_t drops;      /* counted */
-    uint64_t dropped_ms; /* boot time when they rose last; 0: never */
+    struct checks *checks;
 };
 
 /* ---- saying so */
@@ -76,166 +62,18 @@ static void publish(struct http *h, const struct alarm *a)
 static void told(void *ctx, const struct alarm *a)
 {
     if (a->active) {
-        log_warning("alarm", "%s: %s", LOG_TEXT(a->name, strlen(a->name)),
-                    LOG_TEXT(a->message, strlen(a->message)));
+        log_warning("alarm", "%s: %s", a->name, a->message);
     } else {
-        log_notice("alarm", "over: %s", LOG_TEXT(a->name, strlen(a->name)));
+        log_notice("alarm", "cleared: %s", a->name);
     }
     publish(ctx, a);
 }
 
-/* ---- looking */
-
-static void see_cluster(struct http *h, struct alarms *all)
-{
-    const struct cluster_status *s = &h->status;
-    if (!s->lease && s->member_count == 0) {
-        alarms_see(all, ALARM_NO_QUORUM, NULL,
-                   "this node has no data and waits for a cluster: if it does "
-                   "not come by itself, run at a member: avocetctl cluster "
-                   "join %llu ADDRESS",
-                   (unsigned long long)http_self(h));
-    } else if (!s->lease) {
-        alarms_see(all, ALARM_NO_QUORUM, NULL,
-                   "this node confirms nothing: it reaches no majority of the "
-                   "cluster");
-    }
-    for (size_t i = 0; i < s->member_count; i++) {
-        const struct cluster_member *m = &s->members[i];
-        char scratch[32];
-        if (!m->live && m->id != http_self(h)) {
-            const char *name = node_name(h, m->id, scratch);
-            alarms_see(all, ALARM_NODE_DOWN, name, "%s (%s) does not answer",
-                       name, m->address);
-        }
-    }
-}
-
-/* Cluster time is what a majority's clocks say. */
-static void see_clock(const struct http *h, struct alarms *all)
-{
-    int64_t ahead_ms =
-        (int64_t)clock_wall_ms() - (int64_t)replica_now_ms(h->replica);
-    if (h->status.lease && llabs(ahead_ms) > CLOCK_OFF_MS) {
-        alarms_see(all, ALARM_CLOCK, NULL,
-                   "this machine's clock is %lld s %s the cluster's: see to "
-                   "its time service",
-                   llabs(ahead_ms) / 1000,
-                   ahead_ms > 0 ? "ahead of" : "behind");
-    }
-}
-
-static void see_disk(const struct http *h, struct alarms *all)
-{
-    const char *dir = broker_config(h->broker)->data_dir;
-    struct statvfs disk;
-    if (h->status.full) {
-        alarms_see(
-            all, ALARM_DISK_FULL, NULL,
-            "nothing more can be stored: make room on the disk of %s, or "
-            "raise storage_map_size",
-            dir);
-    }
-    if (statvfs(dir, &disk) != 0 || disk.f_blocks == 0) {
-        return;
-    }
-    double free = (double)disk.f_bavail / (double)disk.f_blocks;
-    if (free < DISK_FREE_LEAST) {
-        alarms_see(all, ALARM_DISK_LOW, NULL,
-                   "%.1f %% of the disk of %s are free: make room", free * 100,
-                   dir);
-    }
-}
-
-static void see_certificate(void *ctx, const struct expiry *e)
-{
-    int64_t left_s = e->end_s - (int64_t)(clock_wall_ms() / 1000);
-    if (left_s < CERTIFICATES_REMIND_DAYS * EXPIRY_DAY_S) {
-        alarms_see(ctx, ALARM_CERTIFICATE, e->name,
-                   left_s < 0 ? "the certificate in %s has ended: renew it"
-                              : "the certificate in %s ends soon: renew it",
-                   e->name);
-    }
-}
-
-/* Of the control group (version 2) that a container or service is in; 0: none.
- */
-static double group_memory(void)
-{
-    char line[512];
-    char group[256] = "";
-    unsigned long long limit = 0;
-    FILE *f = fopen("/proc/self/cgroup", "re");
-    if (f == NULL) {
-        return 0;
-    }
-    bool found = false;
-    while (!found && fgets(line, sizeof line, f) != NULL) {
-        found = sscanf(line, "0::%255s", group) == 1;
-    }
-    (void)fclose(f);
-    char *path = mem_printf("/sys/fs/cgroup%s/memory.max", group);
-    f = found ? fopen(path, "re") : NULL;
-    mem_free(path);
-    if (f != NULL) {
-        limit = fscanf(f, "%llu", &limit) == 1 ? limit : 0; /* or "max" */
-        (void)fclose(f);
-    }
-    return (double)limit;
-}
-
-static void see_resources(const struct http *h, struct alarms *all)
-{
-    double memory =
-        (double)sysconf(_SC_PHYS_PAGES) * (double)sysconf(_SC_PAGESIZE);
-    double group = group_memory();
-    memory = group > 0 && group < memory ? group : memory;
-    double used = (double)nodes_memory_used() / memory;
-    if (used > USED_MOST) {
-        alarms_see(all, ALARM_MEMORY, NULL,
-                   "this node uses %.0f %% of the memory that it may have",
-                   used * 100);
-    }
-    struct rlimit files;
-    uint64_t clients = counter_connected();
-    if (getrlimit(RLIMIT_NOFILE, &files) == 0 &&
-        (double)clients > USED_MOST * (double)files.rlim_cur) {
-        alarms_see(all, ALARM_FILES, NULL,
-                   "clients use %llu of %llu file descriptors: raise the limit",
-                   (unsigned long long)clients,
-                   (unsigned long long)files.rlim_cur);
-    }
-}
-
-/* Losses that more room, or faster consumers, would have spared. */
-static void see_drops(struct watch *w)
-{
-    uint64_t full = counter_sum(COUNTER_DELIVERY_DROPPED_QUEUE_FULL);
-    uint64_t slow = counter_sum(COUNTER_DELIVERY_DROPPED_QOS0);
-    uint64_t now_ms = clock_boot_ms();
-    if (full + slow != w->drops) {
-        w->drops = full + slow;
-        w->dropped_ms = now_ms;
-    }
-    if (w->dropped_ms != 0 && now_ms - w->dropped_ms < DROPPED_MS) {
-        alarms_see(
-            w->alarms, ALARM_DROPS, NULL,
-            "consumers are too slow, or away: since the start %llu messages "
-            "found a full queue (max_queued_messages; \"avocetctl slow\" tells "
-            "whose), %llu of QoS 0 a full connection",
-            (unsigned long long)full, (unsigned long long)slow);
-    }
-}
-
+/* ---- life */
 void watch_tick(struct http *h)
 {
     struct watch *w = h->watch;
-    see_cluster(h, w->alarms);
-    see_clock(h, w->alarms);
-    see_disk(h, w->alarms);
-    expiry_each(see_certificate, w->alarms);
-    see_resources(h, w->alarms);
-    see_drops(w);
+    checks_run(w->checks, h, w->alarms);
     alarms_settle(w->alarms, clock_wall_ms());
 }
 
@@ -248,12 +86,14 @@ struct watch *watch_create(struct http *h)
 {
     struct watch *w = mem_zalloc(1, sizeof *w);
     w->alarms = alarms_create(told, h);
+    w->checks = checks_create();
     return w;
 }
 
 void watch_destroy(struct watch *w)
 {
     alarms_destroy(w->alarms);
+    checks_destroy(w->checks);
     mem_free(w);
 }
 

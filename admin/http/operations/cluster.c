@@ -2,6 +2,7 @@
 #include "admin/http/core/context.h"
 #include "admin/http/core/node_names.h"
 #include "admin/http/operations/handlers.h"
+#include "base/error.h"
 #include "base/mem.h"
 
 #include <stdio.h>
@@ -19,8 +20,16 @@ static json_t *member_json(struct http *h, const struct cluster_member *m)
     set(o, "node", node_name_json(h, m->id));
     set(o, "address", json_bytes(bytes_str(m->address)));
     set(o, "voter", json_boolean(m->voter));
-    set(o, "live", json_boolean(m->live));
+    set(o, "role", json_string(m->replica ? "replica" : "voter"));
+    set(o, "state",
+        json_string(m->leaving   ? "leaving"
+                    : m->joining ? "joining"
+                                 : "active"));
+    /* Without a quorum no node can be declared down. */
+    set(o, "live", json_boolean(m->live && (h->status.lease || m->linked)));
     set(o, "linked", json_boolean(m->linked || self));
+    set(o, "behind",
+        json_boolean((h->status.behind & CLUSTER_NODE_BIT(m->id)) != 0));
     set(o, "incarnation", json_uint(m->incarnation));
     if (h->status.role == CLUSTER_LEADER) {
         set(o, "match_index", json_uint(m->match_index));
@@ -57,6 +66,13 @@ void api_cluster_get(struct request *q)
     set(o, "level", json_uint(s->level));
     set(o, "lease", json_boolean(s->lease));
     set(o, "removed", json_boolean(s->removed));
+    static const char *const refusals[] = {[CLUSTER_ACCEPTS] = NULL,
+                                           [CLUSTER_REFUSES_DISK] = "disk",
+                                           [CLUSTER_REFUSES_MEMORY] = "memory"};
+    set(o, "refusal", json_pack("s?", refusals[s->refusal]));
+    set(o, "refusal_node",
+        s->refusal_node == 0 ? json_null()
+                             : node_name_json(h, s->refusal_node));
     set(o, "members", members);
     request_reply(q, 200, o);
 }
@@ -64,7 +80,8 @@ void api_cluster_get(struct request *q)
 /* ---- changes: on the leader */
 struct change_job {
     struct job job;
-    enum { CHANGE_ADD, CHANGE_REMOVE, CHANGE_TRANSFER } what;
+    enum { CHANGE_ADD, CHANGE_REMOVE, CHANGE_TRANSFER, CHANGE_ROLE } what;
+    bool voter; /* CHANGE_ROLE */
     uint64_t id;
     char address[64];
     int rc;
@@ -81,6 +98,9 @@ static void change_run(void *owner, struct job *j)
     case CHANGE_REMOVE:
         c->rc = cluster_member_remove(cluster, c->id);
         return;
+    case CHANGE_ROLE:
+        c->rc = cluster_member_set_voter(cluster, c->id, c->voter);
+        return;
     case CHANGE_TRANSFER:
         c->rc = cluster_transfer(cluster, c->id);
         return;
@@ -90,7 +110,13 @@ static void change_run(void *owner, struct job *j)
 static void change_done(struct request *q, struct job *j)
 {
     const struct change_job *c = (struct change_job *)j;
-    if (c->rc != 0) {
+    if (c->rc == ERR_VERSION) {
+        request_error(q, 409, "CONFLICT",
+                      "replicas need feature level 2; upgrade all nodes first");
+    } else if (c->rc == ERR_NOTFOUND && c->what == CHANGE_TRANSFER) {
+        request_error(q, 404, "NOT_FOUND",
+                      "no such member, or it is not a voter");
+    } else if (c->rc != 0) {
         request_failed(q, c->rc);
     } else {
         /* It is begun; GET /cluster shows how it goes on. */
@@ -147,9 +173,8 @@ void api_cluster_join(struct request *q)
     change(q, &c);
 }
 
-void api_cluster_leave(struct request *q)
+static void change_member(struct request *q, struct change_job c)
 {
-    struct change_job c = {.what = CHANGE_REMOVE};
     if (!text_number(request_parameter(q, 0), &c.id) || c.id == 0 ||
         c.id > CLUSTER_NODES_MAX) {
         request_error(
@@ -159,6 +184,21 @@ void api_cluster_leave(struct request *q)
         return;
     }
     change(q, &c);
+}
+
+void api_cluster_leave(struct request *q)
+{
+    change_member(q, (struct change_job){.what = CHANGE_REMOVE});
+}
+
+void api_cluster_promote(struct request *q)
+{
+    change_member(q, (struct change_job){.what = CHANGE_ROLE, .voter = true});
+}
+
+void api_cluster_demote(struct request *q)
+{
+    change_member(q, (struct change_job){.what = CHANGE_ROLE});
 }
 
 void api_cluster_hand_over(struct request *q)

@@ -7,9 +7,11 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "storage/snapshot.h"
 
 #include <errno.h>
 #include <event2/buffer.h>
+#include <event2/bufferevent.h>
 #include <event2/event.h>
 #include <event2/http.h>
 #include <string.h>
@@ -24,6 +26,7 @@ struct export
     struct evhttp_request *client;
     struct event *readable;
     int fd;
+    struct snapshot_writer *checker; /* tells whether the stream was complete */
 };
 
 struct export_job {
@@ -36,17 +39,31 @@ static void export_free(struct export *x)
 {
     x->http->exporting = NULL;
     event_free(x->readable);
+    snapshot_writer_close(x->checker);
     (void)close(x->fd); /* read only; the writer notices */
     mem_free(x);
 }
 
+/* Makes the client's download fail. Omitting the last chunk is not enough: to
+ * an HTTP/1.0 client or proxy, a normal close ends the body. On Linux,
+ * connecting to AF_UNSPEC resets a TCP connection. */
+static void export_abort(struct export *x)
+{
+    const struct sockaddr none = {.sa_family = AF_UNSPEC};
+    struct evhttp_connection *connection =
+        evhttp_request_get_connection(x->client);
+    evhttp_connection_set_closecb(connection, NULL, NULL);
+    (void)connect(
+        bufferevent_getfd(evhttp_connection_get_bufferevent(connection)), &none,
+        sizeof none);
+    export_free(x);
+    evhttp_connection_free(connection); /* and its request */
+}
+
 void export_stop(struct http *h)
 {
-    struct export *x = h->exporting;
-    if (x != NULL) {
-        evhttp_connection_set_closecb(evhttp_request_get_connection(x->client),
-                                      NULL, NULL);
-        export_free(x);
+    if (h->exporting != NULL) {
+        export_abort(h->exporting);
     }
 }
 
@@ -75,8 +92,17 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
     int n = evbuffer_read(piece, fd, PIECE_BYTES);
     if (n > 0) {
         (void)event_del(x->readable);
+        /* An error is final, and snapshot_writer_finish() reports it. */
+        (void)snapshot_writer_feed(
+            x->checker, bytes_of(evbuffer_pullup(piece, -1), (size_t)n));
         evhttp_send_reply_chunk_with_cb(x->client, piece, on_taken, x);
-    } else if (n == 0 || errno != EAGAIN) {
+    } else if (n < 0 && errno == EAGAIN) {
+        /* Wait for more. */
+    } else if (snapshot_writer_finish(x->checker) != 0) {
+        log_warning("admin", "backup aborted: the client stopped reading for "
+                             "too long, or the store could not be read");
+        export_abort(x);
+    } else {
         struct evhttp_request *client = x->client;
         evhttp_connection_set_closecb(evhttp_request_get_connection(client),
                                       NULL, NULL);
@@ -91,6 +117,7 @@ static void begin(struct request *q, int fd)
     struct export *x = mem_zalloc(1, sizeof *x);
     x->http = q->http;
     x->fd = fd;
+    x->checker = snapshot_checker_open();
     x->client = request_stream(q, "application/octet-stream");
     x->readable =
         event_new(q->http->base, fd, EV_READ | EV_PERSIST, on_readable, x);

@@ -10,6 +10,8 @@ void api_cluster_get(struct request *q);
 void api_cluster_state(struct request *q);
 void api_cluster_join(struct request *q);
 void api_cluster_leave(struct request *q);
+void api_cluster_promote(struct request *q);
+void api_cluster_demote(struct request *q);
 void api_cluster_hand_over(struct request *q);
 
 /* configs.c */

@@ -1,6 +1,8 @@
 #include "admin/http/core/context.h"
 #include "admin/http/monitoring/metrics.h"
 
+#include "admin/http/monitoring/metric_help.h"
+
 #include <criterion/criterion.h>
 
 static json_int_t value(const json_t *o, const char *name)
@@ -39,4 +41,20 @@ Test(metrics, what_the_cluster_has_once_is_counted_once)
     json_decref(a);
     json_decref(b);
     json_decref(sum);
+}
+
+Test(metrics, every_counter_and_gauge_has_a_help_text)
+{
+    static struct http empty;
+    json_t *all = metrics_stats_json(&empty);
+    json_object_update_new(all, metrics_counters_json());
+    const char *name;
+    json_t *value;
+    json_object_foreach(all, name, value)
+    {
+        cr_expect_not_null(metric_help(name),
+                           "describe %s in admin/http/monitoring/metric_help.c",
+                           name);
+    }
+    json_decref(all);
 }

@@ -1,0 +1,245 @@
+/* Dead letters of shared groups, and delayed messages that matched no
+ * subscriber: listing, replaying and deleting them. */
+#include "admin/http/core/context.h"
+#include "admin/http/messages/handlers.h"
+#include "admin/http/messages/peek.h"
+#include "base/clock.h"
+#include "base/mem.h"
+#include "broker/mqtt/reason.h"
+#include "broker/mqtt/topic.h"
+#include "broker/state/letters.h"
+
+#define LETTERS_LEVEL 2u
+#define WAIT_MS       2000u /* for the leader to carry a request out */
+#define POLL_MS       10u
+
+/* Returns false after answering 400. */
+static bool find_name(struct request *q, struct bytes *name)
+{
+    struct topic_filter parsed;
+    if (q->parameters.count == 0) {
+        *name = bytes_str(LETTERS_UNMATCHED);
+        return true;
+    }
+    *name = request_parameter(q, 0);
+    if (topic_filter_parse(&parsed, *name) == 0 && parsed.group.len > 0) {
+        return true;
+    }
+    request_error(q, 400, "BAD_REQUEST",
+                  "invalid group \"%s\": use $share/NAME/FILTER or "
+                  "$queue/FILTER",
+                  BYTES_TEXT(*name));
+    return false;
+}
+
+void api_group_messages(struct request *q)
+{
+    struct bytes name;
+    if (find_name(q, &name)) {
+        peek_backlog(q, name);
+    }
+}
+
+void api_dead_letters_list(struct request *q)
+{
+    struct bytes name;
+    if (find_name(q, &name)) {
+        peek_dead_letters(q, name);
+    }
+}
+
+/* ---- GET /dead_letters: also of groups that no longer exist */
+
+struct summary {
+    struct job job;
+    struct page page;
+    uint64_t total;
+    struct buf rows;
+};
+
+static void summary_drop(struct job *j)
+{
+    buf_close(&((struct summary *)j)->rows);
+}
+
+static void summary_run(void *owner, struct job *j)
+{
+    struct summary *s = (struct summary *)j;
+    const struct lanes *lanes = machine_lanes(replica_machine(owner));
+    s->total = lanes_named_count(lanes);
+    for (uint64_t i = s->page.skip;
+         i < s->total && i < s->page.skip + s->page.limit; i++) {
+        const struct lane *lane = lanes_named_at(lanes, (size_t)i);
+        buf_add_blob(&s->rows, buf_bytes(&lane->name));
+        buf_add_u64(&s->rows, lane->count);
+        buf_add_u64(&s->rows, lane->bytes);
+    }
+}
+
+static json_t *next_summary(void *in)
+{
+    if (reader_left(in) == 0) {
+        return NULL;
+    }
+    json_t *o = json_object();
+    json_object_set_new(o, "subscription", json_bytes(reader_blob(in)));
+    json_object_set_new(o, "count", json_uint(reader_u64(in)));
+    json_object_set_new(o, "bytes", json_uint(reader_u64(in)));
+    return o;
+}
+
+static void summary_done(struct request *q, struct job *j)
+{
+    const struct summary *s = (const struct summary *)j;
+    struct reader in = reader_of(buf_bytes(&s->rows));
+    bool hasnext = s->page.skip + s->page.limit < s->total;
+    request_rows(q, page_meta(&s->page, s->total, hasnext), next_summary, &in);
+}
+
+void api_dead_letters_summary(struct request *q)
+{
+    struct page page;
+    if (request_page(q, &page)) {
+        struct summary *s = mem_zalloc(1, sizeof *s);
+        s->page = page;
+        s->job.drop = summary_drop;
+        job_cluster(q->http, q, &s->job, summary_run, summary_done);
+    }
+}
+
+/* ---- replaying and deleting */
+
+struct progress {
+    struct job job;
+    struct bytes name;
+    uint64_t scheduled;
+    uint64_t until_ms; /* boot time */
+    bool pending;
+};
+
+static void reply_changed(struct request *q, uint64_t count, bool pending)
+{
+    request_reply(q, pending ? 202 : 200,
+                  json_pack("{s:I,s:b}",
+                            q->method == HTTP_POST ? "replayed" : "deleted",
+                            (json_int_t)count, "pending", pending));
+}
+
+static void progress_run(void *owner, struct job *j)
+{
+    struct progress *p = (struct progress *)j;
+    const struct lane *lane =
+        lanes_find(machine_lanes(replica_machine(owner)), p->name);
+    p->pending = lane != NULL && lane->request_count > 0;
+}
+
+static void progress_done(struct request *q, struct job *j);
+
+static void check_progress(struct request *q, struct job *j)
+{
+    job_cluster(q->http, q, j, progress_run, progress_done);
+}
+
+static void progress_done(struct request *q, struct job *j)
+{
+    const struct progress *p = (const struct progress *)j;
+    if (p->pending && clock_boot_ms() < p->until_ms) {
+        job_pause(j, POLL_MS, check_progress);
+    } else {
+        reply_changed(q, p->scheduled, p->pending);
+    }
+}
+
+static void committed(struct request *q, struct job *j)
+{
+    const struct submit *s = (const struct submit *)j;
+    const struct bytes *name = q->state;
+    if (s->status != 0) {
+        request_unconfirmed(q);
+    } else if (s->ignored) {
+        reply_changed(q, 0, false);
+    } else if (s->reason == REASON_NO_MATCHING_SUBSCRIBERS) {
+        request_error(q, 409, "CONFLICT",
+                      "group \"%s\" has no consumer and is not declared; start "
+                      "a consumer, or declare the group, and retry",
+                      BYTES_TEXT(*name));
+    } else if (s->reason != REASON_SUCCESS) {
+        request_error(q, 503, "SERVICE_UNAVAILABLE",
+                      "too many replays or deletions are pending; retry later");
+    } else {
+        struct progress *p = mem_zalloc(1, sizeof *p);
+        *p = (struct progress){.name = *name,
+                               .scheduled = s->id,
+                               .until_ms = clock_boot_ms() + WAIT_MS};
+        request_hurry(q, REQUEST_TIMEOUT_MS);
+        check_progress(q, &p->job);
+    }
+}
+
+/* Returns false after answering 400. Skips an id that is already listed. */
+static bool add_id(struct request *q, struct buf *ids, struct bytes text)
+{
+    uint64_t id = 0;
+    struct reader listed = reader_of(buf_bytes(ids));
+    if (!text_hex(text, &id)) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "invalid id \"%s\"; use the id field of a dead letter",
+                      BYTES_TEXT(text));
+        return false;
+    }
+    while (reader_left(&listed) > 0) {
+        if (reader_u64(&listed) == id) {
+            return true;
+        }
+    }
+    if (ids->len / sizeof id == LANE_REQUESTS_MAX) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "too many ids; send at most %u per request",
+                      LANE_REQUESTS_MAX);
+        return false;
+    }
+    buf_add_u64(ids, id);
+    return true;
+}
+
+static bool collect_ids(struct request *q, struct buf *ids)
+{
+    const json_t *list = json_object_get(q->body, "ids");
+    bool valid = true;
+    for (size_t i = 0; valid && i < json_array_size(list); i++) {
+        const json_t *id = json_array_get(list, i);
+        valid = add_id(q, ids,
+                       bytes_of(json_string_value(id), json_string_length(id)));
+    }
+    for (size_t i = 0; valid && i < q->query.count; i++) {
+        if (bytes_equal_str(q->query.v[i].name, "id")) {
+            valid = add_id(q, ids, q->query.v[i].value);
+        }
+    }
+    return valid;
+}
+
+/* POST replays, DELETE deletes. */
+void api_dead_letters_change(struct request *q)
+{
+    struct bytes *name = request_state(q, sizeof *name, NULL);
+    struct buf ids = {0};
+    if (find_name(q, name) && collect_ids(q, &ids) &&
+        request_has_level(q, LETTERS_LEVEL, "managing dead letters")) {
+        bool selective = json_object_get(q->body, "ids") != NULL ||
+                         query_has(&q->query, "id");
+        struct command c = {.type = COMMAND_LETTERS,
+                            .letters = {.name = *name,
+                                        .replay = q->method == HTTP_POST,
+                                        .all = !selective,
+                                        .ids = buf_bytes(&ids)}};
+        if (selective && ids.len == 0) {
+            reply_changed(q, 0, false);
+        } else if (job_may_submit(q->http, 1, ids.len)) {
+            job_submit(q, &c, 0, committed);
+        } else {
+            request_unconfirmed(q);
+        }
+    }
+    buf_close(&ids);
+}

@@ -1,0 +1,222 @@
+/* PUT, GET and DELETE /mqtt/delayed/names/{name}: time-outs by name.
+ *
+ * The state machine keys a name by its MQTT user. The names of an API caller
+ * are stored without a user, as "key:CALLER/NAME" or "user:CALLER/NAME". MQTT
+ * clients cannot reach them, because their names cannot contain a '/'. */
+#include "admin/http/messages/delayed.h"
+#include "admin/http/messages/handlers.h"
+#include "admin/http/messages/publish.h"
+#include "broker/mqtt/reason.h"
+
+struct target {
+    struct bytes username; /* points into the query */
+    struct buf id;
+};
+
+static void target_close(void *state)
+{
+    buf_close(&((struct target *)state)->id);
+}
+
+static bool is_valid_name(struct bytes name)
+{
+    for (size_t i = 0; i < name.len; i++) {
+        if (strchr("/;+#", name.p[i]) != NULL) { /* also matches NUL */
+            return false;
+        }
+    }
+    return name.len <= SCHEDULE_ID_MAX && utf8_valid(name);
+}
+
+/* Sets the request's state. Returns NULL after answering. */
+static const struct target *find_target(struct request *q)
+{
+    struct bytes name = request_parameter(q, 0);
+    struct bytes username = query_get(&q->query, "username");
+    if (!is_valid_name(name)) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "invalid name \"%s\": use 1 to %u bytes of UTF-8 without "
+                      "/ ; + and #",
+                      BYTES_TEXT(name), SCHEDULE_ID_MAX);
+        return NULL;
+    }
+    if (username.p != NULL && q->role != ROLE_ADMINISTRATOR) {
+        request_error(q, 403, "UNAUTHORIZED_ROLE",
+                      "only an administrator may use ?username=");
+        return NULL;
+    }
+    if (!utf8_valid(username)) {
+        request_error(q, 400, "BAD_REQUEST", "invalid username \"%s\"",
+                      BYTES_TEXT(username));
+        return NULL;
+    }
+    struct target *t = request_state(q, sizeof *t, target_close);
+    t->username = username;
+    if (username.p == NULL) {
+        buf_add_str(&t->id, q->by_key ? "key:" : "user:");
+        buf_add(&t->id, q->who.data, q->who.len);
+        buf_add_u8(&t->id, '/');
+    }
+    buf_add(&t->id, name.p, name.len);
+    return t;
+}
+
+static void not_found(struct request *q)
+{
+    request_error(q, 404, "NOT_FOUND",
+                  "no delayed message is named \"%s\"; it may already be "
+                  "published, or belong to another user or API key",
+                  PARAMETER_TEXT(q, 0));
+}
+
+static void reply_row(struct request *q, json_t *row)
+{
+    if (row == NULL && q->method == HTTP_GET) {
+        not_found(q);
+        return;
+    }
+    if (row == NULL) { /* it was due at once */
+        row = json_pack("{s:b}", "published", true);
+    } else {
+        json_object_set(row, "due_at", json_object_get(row, "expected_at"));
+    }
+    json_object_set_new(row, "name", json_bytes(request_parameter(q, 0)));
+    request_reply(q, 200, row);
+}
+
+void api_delayed_name_get(struct request *q)
+{
+    const struct target *t = find_target(q);
+    if (t != NULL) {
+        delayed_read_named(q, t->username, buf_bytes(&t->id), reply_row);
+    }
+}
+
+static void submit(struct request *q, struct command *c, job_done_fn *done)
+{
+    const struct target *t = q->state;
+    c->publish.delayed = true;
+    c->publish.delayed_id = buf_bytes(&t->id);
+    c->publish.username = t->username;
+    if (job_may_submit(q->http, 1, c->publish.message.payload.len)) {
+        job_submit(q, c, 0, done);
+    } else {
+        request_error(q, 503, "SERVICE_UNAVAILABLE",
+                      "too many changes are waiting for a quorum; retry later");
+    }
+}
+
+/* ---- DELETE: a named message without a payload cancels */
+
+static void cancelled(struct request *q, struct job *j)
+{
+    const struct submit *s = (const struct submit *)j;
+    if (s->status != 0 || s->ignored) {
+        request_unconfirmed(q);
+    } else if (s->reason == REASON_NO_MATCHING_SUBSCRIBERS) {
+        not_found(q);
+    } else if (s->reason != REASON_SUCCESS) {
+        request_error(q, 503, "SERVICE_UNAVAILABLE", "cannot cancel: %s; retry",
+                      reason_text(s->reason));
+    } else {
+        request_no_content(q);
+    }
+}
+
+void api_delayed_name_delete(struct request *q)
+{
+    struct command c = {.type = COMMAND_PUBLISH,
+                        .publish = {.expiry_s = UINT32_MAX,
+                                    .message = {.topic = bytes_str("cancel")}}};
+    if (find_target(q) != NULL) {
+        submit(q, &c, cancelled);
+    }
+}
+
+/* ---- PUT */
+
+static bool refuse(struct request *q, const char *why)
+{
+    request_error(q, 400, "BAD_REQUEST", "%s", why);
+    return false;
+}
+
+static bool has(const struct request *q, const char *field)
+{
+    return json_object_get(q->body, field) != NULL;
+}
+
+static bool parse_due_time(struct request *q, struct command_publish *p)
+{
+    if (has(q, "delay_s") == has(q, "due_at")) {
+        return refuse(q, "give either delay_s (seconds from now) or due_at");
+    }
+    if (has(q, "delay_s")) {
+        return delayed_duration(q, "delay_s", &p->delay);
+    }
+    p->delay_absolute = true;
+    (void)json_get_time(q->body, "due_at", &p->delay); /* validated */
+    return p->delay <= q->now_ms + TOPIC_DELAY_MAX_MS ||
+           refuse(q, "due_at is more than ten years in the future");
+}
+
+static bool parse_repetition(struct request *q, struct command_publish *p)
+{
+    uint64_t every_ms = 0;
+    if (!has(q, "every_s")) {
+        return (!has(q, "times") && !has(q, "until")) ||
+               refuse(q, "times and until require every_s");
+    }
+    if (!delayed_duration(q, "every_s", &every_ms)) {
+        return false;
+    }
+    if (every_ms == 0 || every_ms % 1000 != 0) {
+        return refuse(q, "every_s must be a positive whole number of seconds");
+    }
+    p->every_s = (uint32_t)(every_ms / 1000);
+    p->times = (uint32_t)json_integer_value(json_object_get(q->body, "times"));
+    (void)json_get_time(q->body, "until", &p->until_ms); /* validated */
+    return true;
+}
+
+static void scheduled(struct request *q, struct job *j)
+{
+    const struct submit *s = (const struct submit *)j;
+    const struct target *t = q->state;
+    if (s->status != 0 || s->ignored) {
+        request_unconfirmed(q);
+    } else if (s->reason == REASON_IMPLEMENTATION_SPECIFIC && has(q, "until")) {
+        (void)refuse(q, "until is earlier than the first due time");
+    } else if (s->reason >= REASON_UNSPECIFIED) {
+        request_error(q, 503, "SERVICE_UNAVAILABLE",
+                      "the message was refused: %s; check the alarms and "
+                      "max_delayed_messages",
+                      reason_text(s->reason));
+    } else {
+        counter_add(COUNTER_MESSAGES_PUBLISH, 1);
+        counter_add(COUNTER_MESSAGES_PERSISTED, 1);
+        counter_add(COUNTER_MESSAGES_DELAYED, 1);
+        delayed_read_named(q, t->username, buf_bytes(&t->id), reply_row);
+    }
+}
+
+void api_delayed_name_put(struct request *q)
+{
+    if (find_target(q) == NULL || !request_wants_object(q)) {
+        return;
+    }
+    struct api_message m;
+    struct command_publish *p = &m.command.publish;
+    const char *error = api_message_parse(&m, q->body, &q->http->limits);
+    if (error != NULL) {
+        request_reply(q, 400, api_message_refusal(m.reason, error));
+    } else if (p->delayed) {
+        (void)refuse(q, "topic must be the destination, without $delayed/");
+    } else if (p->message.payload.len == 0) {
+        (void)refuse(q, "payload must not be empty; to cancel, use DELETE");
+    } else if (parse_due_time(q, p) && parse_repetition(q, p)) {
+        p->expiry_from_publish = q->http->limits.delayed_expiry_from_publish;
+        submit(q, &m.command, scheduled);
+    }
+    api_message_close(&m);
+}

@@ -1,0 +1,270 @@
+#include "admin/http/messages/peek.h"
+
+#include "admin/http/core/context.h"
+#include "base/mem.h"
+#include "broker/replica/backlog.h"
+#include "broker/state/groups/groups.h"
+#include "broker/state/letters.h"
+
+#define PAYLOAD_DEFAULT_MAX 16384u
+#define PAYLOAD_MAX         (1u << 20)
+#define RESPONSE_BYTES_MAX  (8u << 20) /* later rows come without payloads */
+#define BUSY_RETRY_MS       20u
+
+struct peek {
+    struct job job;
+    struct bytes name;
+    bool letters;
+    struct page page;
+    uint64_t payload_max; /* bytes */
+    bool with_payload, plain;
+    bool has_cursor;
+    uint64_t cursor; /* the id of the first dead letter to list */
+
+    bool started, found;
+    uint64_t total, skip, count;
+    uint32_t lane, position; /* where the next read begins */
+    bool more;               /* the lane continues there */
+    int status;              /* of the last read */
+    struct buf rows;
+};
+
+static void peek_drop(struct job *j)
+{
+    buf_close(&((struct peek *)j)->rows);
+}
+
+/* ---- on the cluster thread */
+
+static void add_message(struct peek *p, uint64_t id,
+                        const struct message_parts *m)
+{
+    bool shown = p->with_payload && m->payload.len <= p->payload_max &&
+                 p->rows.len < RESPONSE_BYTES_MAX;
+    buf_add_u64(&p->rows, id);
+    buf_add_blob(&p->rows, m->topic);
+    buf_add_u8(&p->rows, m->qos);
+    buf_add_u64(&p->rows, m->published_ms);
+    buf_add_uvarint(&p->rows, m->payload.len);
+    buf_add_u8(&p->rows, shown);
+    buf_add_blob(&p->rows, shown ? m->payload : (struct bytes){0});
+    p->count++;
+}
+
+static bool add_record(void *ctx, const struct lane_item *item)
+{
+    struct peek *p = ctx;
+    struct letter letter;
+    if (p->count == p->page.limit) {
+        return false;
+    }
+    if (p->skip > 0) {
+        p->skip--;
+    } else if (!p->letters) {
+        add_message(p, item->record.id, &item->record.message);
+    } else if (letter_decode(&letter, p->lane, item)) {
+        add_message(p, letter.id, &letter.message);
+        buf_add_u8(&p->rows, (uint8_t)letter.reason);
+        buf_add_u32(&p->rows, letter.deliveries);
+        buf_add_u64(&p->rows, letter.dead_ms);
+        buf_add_blob(&p->rows, letter.consumer);
+    }
+    return true;
+}
+
+static void add_entries(struct peek *p, const struct ordered *entries)
+{
+    size_t i = p->skip < entries->count ? (size_t)p->skip : entries->count;
+    p->skip -= i;
+    for (; i < entries->count && p->count < p->page.limit; i++) {
+        const struct group_entry *e = ordered_nth(entries, i);
+        const struct message *m = e->body->message;
+        const struct message_parts parts = {.topic = message_topic(m),
+                                            .payload = message_payload(m),
+                                            .qos = e->qos,
+                                            .published_ms = m->published_ms};
+        add_message(p, e->body->row.key, &parts);
+    }
+}
+
+static void seek(struct peek *p, const struct lane *lane)
+{
+    p->lane = (uint32_t)lane->row.key;
+    p->position = lane->front;
+    p->more = true;
+    if (p->has_cursor && p->cursor >> 32 == p->lane) {
+        p->position = (uint32_t)p->cursor;
+    } else if (p->skip >= lane->count) {
+        p->more = false;
+    } else if (lane->count == lane_span(lane)) { /* it has no holes */
+        p->position += (uint32_t)p->skip;
+        p->skip = 0;
+    }
+}
+
+static void start(struct peek *p, struct machine *m)
+{
+    const struct group *group = groups_named(machine_groups(m), p->name);
+    const struct lane *lane = NULL;
+    p->started = true;
+    if (p->letters) {
+        lane = lanes_find(machine_lanes(m), p->name);
+        p->total = lane == NULL ? 0 : lane->count;
+    } else if (group != NULL) {
+        lane = group->lane;
+        p->total = group_waiting(group);
+        add_entries(p, &group->waiting);
+        add_entries(p, &group->deferred);
+    }
+    p->found = group != NULL || lane != NULL ||
+               (p->letters && bytes_equal_str(p->name, LETTERS_UNMATCHED));
+    if (lane != NULL) {
+        seek(p, lane);
+    }
+}
+
+static void lane_listed(void *ctx, int status, bool more, uint32_t next)
+{
+    struct peek *p = ctx;
+    p->status = status;
+    if (status == 0) {
+        p->more = more;
+        p->position = next;
+    }
+    job_back(&p->job);
+}
+
+static void peek_run(void *owner, struct job *j)
+{
+    struct peek *p = (struct peek *)j;
+    if (!p->started) {
+        start(p, replica_machine(owner));
+    }
+    if (!p->more || p->count == p->page.limit) {
+        job_back(j);
+        return;
+    }
+    const struct lane_listing listing = {.lane = p->lane,
+                                         .from = p->position,
+                                         .item = add_record,
+                                         .done = lane_listed,
+                                         .ctx = p};
+    replica_list_lane(owner, &listing);
+}
+
+/* ---- the response */
+
+struct rows {
+    const struct peek *peek;
+    struct reader in;
+};
+
+static void set(json_t *o, const char *name, json_t *value)
+{
+    json_object_set_new(o, name, value);
+}
+
+static json_t *next_row(void *ctx)
+{
+    struct rows *r = ctx;
+    struct reader *in = &r->in;
+    if (reader_left(in) == 0) {
+        return NULL;
+    }
+    json_t *o = json_object();
+    set(o, r->peek->letters ? "id" : "msgid", json_id(reader_u64(in)));
+    set(o, "topic", json_bytes(reader_blob(in)));
+    set(o, "qos", json_uint(reader_u8(in)));
+    set(o, "publish_at", json_time(reader_u64(in)));
+    set(o, "payload_size", json_uint(reader_uvarint(in)));
+    bool shown = reader_u8(in) != 0;
+    struct bytes payload = reader_blob(in);
+    if (shown) {
+        set(o, "payload",
+            r->peek->plain ? json_bytes(payload) : json_base64(payload));
+    }
+    if (r->peek->letters) {
+        set(o, "reason", json_string(letter_reason_name(reader_u8(in))));
+        set(o, "deliveries", json_uint(reader_u32(in)));
+        set(o, "dead_at", json_time(reader_u64(in)));
+        struct bytes consumer = reader_blob(in);
+        set(o, "last_consumer",
+            consumer.len == 0 ? json_null() : json_bytes(consumer));
+    }
+    return o;
+}
+
+static void reply(struct request *q, const struct peek *p)
+{
+    struct rows rows = {.peek = p, .in = reader_of(buf_bytes(&p->rows))};
+    bool hasnext = p->letters ? p->more : p->page.skip + p->count < p->total;
+    json_t *meta = page_meta(&p->page, p->total, hasnext);
+    if (p->letters && hasnext) {
+        set(meta, "cursor", json_id((uint64_t)p->lane << 32 | p->position));
+    }
+    request_rows(q, meta, next_row, &rows);
+}
+
+static void peek_done(struct request *q, struct job *j);
+
+static void peek_again(struct request *q, struct job *j)
+{
+    job_cluster_on(q->http, q, j, peek_run, peek_done);
+}
+
+static void peek_done(struct request *q, struct job *j)
+{
+    const struct peek *p = (const struct peek *)j;
+    if (!p->found) {
+        request_error(q, 404, "NOT_FOUND", "shared group \"%s\" not found",
+                      BYTES_TEXT(p->name));
+    } else if (p->status != 0) {
+        job_pause(j, BUSY_RETRY_MS, peek_again); /* until the deadline */
+    } else if (p->more && p->count < p->page.limit) {
+        peek_again(q, j);
+    } else {
+        reply(q, p);
+    }
+}
+
+/* ---- the request */
+
+static void peek(struct request *q, struct bytes name, bool letters)
+{
+    char error[UNITS_ERROR_SIZE];
+    struct bytes form = query_get(&q->query, "payload");
+    struct bytes size = query_get(&q->query, "max_payload_bytes");
+    struct bytes cursor = query_get(&q->query, "cursor");
+    struct peek p = {.job.drop = peek_drop,
+                     .name = name,
+                     .letters = letters,
+                     .payload_max = PAYLOAD_DEFAULT_MAX,
+                     .with_payload = !bytes_equal_str(form, "none"),
+                     .plain = bytes_equal_str(form, "plain"),
+                     .has_cursor = cursor.len > 0};
+    if (!request_page(q, &p.page)) {
+        return;
+    }
+    if (p.has_cursor && !text_hex(cursor, &p.cursor)) {
+        request_bad_cursor(q, cursor);
+        return;
+    }
+    if (size.p != NULL && units_parse_size(size, &p.payload_max, error) != 0) {
+        request_error(q, 400, "BAD_REQUEST", "invalid max_payload_bytes: %s",
+                      error);
+        return;
+    }
+    p.payload_max = p.payload_max < PAYLOAD_MAX ? p.payload_max : PAYLOAD_MAX;
+    p.skip = p.has_cursor ? 0 : p.page.skip;
+    peek_again(q, mem_dup(&p, sizeof p));
+}
+
+void peek_backlog(struct request *q, struct bytes name)
+{
+    peek(q, name, false);
+}
+
+void peek_dead_letters(struct request *q, struct bytes name)
+{
+    peek(q, name, true);
+}

@@ -1,0 +1,285 @@
+#include "admin/http/monitoring/checks.h"
+
+#include "admin/http/core/node_names.h"
+#include "base/budget.h"
+#include "base/clock.h"
+#include "base/discard.h"
+#include "base/mem.h"
+#include "broker/certificates.h"
+#include "broker/expiry.h"
+
+#include <stdlib.h>
+#include <sys/resource.h>
+
+#define RECENT_MS            60000u /* an event keeps its alarm active so long */
+#define CLOCK_SKEW_MAX_MS    5000
+#define DISK_LOW_PERCENT     10u
+#define BACKLOG_HIGH_PERCENT 70u
+#define FILES_HIGH_PERCENT   90u
+#define DISCARDS_NAMED       3u
+#define QUEUE_NAME_SHOWN_MAX 64u
+
+#define SIZE_TEXT(bytes) units_format_size(bytes, (char[UNITS_TEXT_SIZE]){0})
+
+/* Remembers when a counter last rose. */
+struct event_watch {
+    uint64_t count;
+    uint64_t until_ms; /* boot time */
+};
+
+struct checks {
+    struct event_watch authentication, memory;
+    bool sampling; /* a struct sample is on the cluster thread */
+};
+
+struct checks *checks_create(void)
+{
+    return mem_zalloc(1, sizeof(struct checks));
+}
+
+void checks_destroy(struct checks *c)
+{
+    mem_free(c);
+}
+
+static bool rose_recently(struct event_watch *w, uint64_t count)
+{
+    uint64_t now_ms = clock_boot_ms();
+    if (count != w->count) {
+        w->count = count;
+        w->until_ms = now_ms + RECENT_MS;
+    }
+    return now_ms < w->until_ms;
+}
+
+/* ---- the cluster */
+
+static void check_cluster(struct http *h, struct alarms *alarms)
+{
+    const struct cluster_status *s = &h->status;
+    if (s->foreign_node != 0) {
+        char text[CLUSTER_CONFLICT_TEXT_SIZE];
+        cluster_describe_conflict(s, text, sizeof text);
+        alarms_see(alarms, ALARM_CLUSTER_CONFLICT, NULL, "%s", text);
+    }
+    if (s->founders_missing != 0) {
+        alarms_see(alarms, ALARM_NO_QUORUM, NULL,
+                   "this node is empty and waits for node %d: a new cluster is "
+                   "founded only when all listed nodes are running and empty",
+                   __builtin_ctzll(s->founders_missing));
+    } else if (!s->lease && s->member_count == 0) {
+        alarms_see(alarms, ALARM_NO_QUORUM, NULL,
+                   "this node has no data and is waiting to join a cluster; if "
+                   "it does not join, run on a member: avocetctl cluster join "
+                   "%llu ADDRESS",
+                   (unsigned long long)http_self(h));
+    } else if (!s->lease) {
+        alarms_see(alarms, ALARM_NO_QUORUM, NULL,
+                   "this node cannot reach a majority of the cluster and "
+                   "acknowledges no messages; check the other nodes and the "
+                   "network");
+    }
+    for (size_t i = 0; i < s->member_count; i++) {
+        const struct cluster_member *m = &s->members[i];
+        char scratch[32];
+        if (!m->live && m->id != http_self(h)) {
+            const char *name = node_name(h, m->id, scratch);
+            alarms_see(alarms, ALARM_NODE_DOWN, name,
+                       "node %s at %s is unreachable; start it, or remove it "
+                       "with: avocetctl cluster leave %llu",
+                       name, m->address, (unsigned long long)m->id);
+        }
+    }
+}
+
+static void check_clock(const struct http *h, struct alarms *alarms)
+{
+    int64_t ahead_ms =
+        (int64_t)clock_wall_ms() - (int64_t)replica_now_ms(h->replica);
+    if (h->status.lease && llabs(ahead_ms) > CLOCK_SKEW_MAX_MS) {
+        alarms_see(alarms, ALARM_CLOCK, NULL,
+                   "this host's clock is %lld s %s the cluster's; check its "
+                   "time synchronization (NTP)",
+                   llabs(ahead_ms) / 1000,
+                   ahead_ms > 0 ? "ahead of" : "behind");
+    }
+}
+
+static void check_certificate(void *alarms, const struct expiry *e)
+{
+    int64_t left_s = e->end_s - (int64_t)(clock_wall_ms() / 1000);
+    char when[UNITS_TEXT_SIZE];
+    if (left_s < (int64_t)CERTIFICATES_REMIND_DAYS * EXPIRY_DAY_S) {
+        uint64_t end_ms = e->end_s > 0 ? (uint64_t)e->end_s * 1000 : 0;
+        alarms_see(alarms, ALARM_CERTIFICATE, e->name,
+                   "the certificate in %s %s at %s; renew it and reload",
+                   e->name, left_s < 0 ? "expired" : "expires",
+                   units_format_time(end_ms, when));
+    }
+}
+
+/* ---- resources */
+
+static const char *refusing_node(struct http *h, char scratch[32])
+{
+    uint64_t node = h->status.refusal_node;
+    return node_name(h, node != 0 ? node : http_self(h), scratch);
+}
+
+static void check_disk(struct http *h, struct alarms *alarms)
+{
+    const struct cluster_disk *disk = &h->status.disk;
+    const struct backlog_status *backlog = &h->backlog;
+    char scratch[32];
+    if (h->status.full) {
+        alarms_see(alarms, ALARM_DISK_FULL, NULL,
+                   "the disk of node %s is full, so messages that must be "
+                   "stored are refused; let consumers drain their backlogs, "
+                   "free disk space, or raise storage_map_size",
+                   refusing_node(h, scratch));
+    }
+    if (disk->low ||
+        disk->available < disk->capacity / 100 * DISK_LOW_PERCENT) {
+        alarms_see(alarms, ALARM_DISK_LOW, NULL,
+                   "only %s of %s is available for %s; free disk space, or "
+                   "raise storage_map_size",
+                   SIZE_TEXT(disk->available), SIZE_TEXT(disk->capacity),
+                   broker_config(h->broker)->data_dir);
+    }
+    if (backlog->disk_max != 0 &&
+        backlog->disk_bytes >= backlog->disk_max / 100 * BACKLOG_HIGH_PERCENT) {
+        alarms_see(alarms, ALARM_BACKLOG, NULL,
+                   "backlogs use %s of queue_disk_max (%s); at the limit, "
+                   "publishers are refused and delayed messages wait; run "
+                   "avocetctl slow and avocetctl groups to find the consumers "
+                   "that are behind",
+                   SIZE_TEXT(backlog->disk_bytes),
+                   SIZE_TEXT(backlog->disk_max));
+    }
+}
+
+static void check_memory(struct checks *c, struct http *h,
+                         struct alarms *alarms)
+{
+    uint64_t used = budget_used();
+    uint64_t limit = budget_limit();
+    bool refused = rose_recently(
+        &c->memory, counter_sum(COUNTER_DROPPED_MEMORY_FULL) +
+                        counter_sum(COUNTER_CLIENT_REFUSED_MEMORY) +
+                        counter_sum(COUNTER_CLIENT_CLOSED_MEMORY) +
+                        counter_sum(COUNTER_SUBSCRIBE_REFUSED_MEMORY));
+    char scratch[32];
+    if (refused || used >= limit / 100 * BUDGET_RELAXED_PERCENT) {
+        alarms_see(alarms, ALARM_MEMORY, NULL,
+                   "this node uses %s of its memory limit of %s%s; raise "
+                   "memory_limit, or remove retained messages and sessions",
+                   SIZE_TEXT(used), SIZE_TEXT(limit),
+                   refused ? ", and refused work for lack of memory in the "
+                             "last minute"
+                           : "");
+    }
+    if (h->status.refusal == CLUSTER_REFUSES_MEMORY) {
+        alarms_see(alarms, ALARM_MEMORY_FULL, NULL,
+                   "node %s is at its memory limit, so messages that must be "
+                   "stored are refused; consumers can still drain; raise "
+                   "memory_limit on that node",
+                   refusing_node(h, scratch));
+    }
+}
+
+static void check_files(struct alarms *alarms)
+{
+    struct rlimit files;
+    uint64_t clients = counter_connected();
+    if (getrlimit(RLIMIT_NOFILE, &files) == 0 &&
+        clients * 100 / FILES_HIGH_PERCENT > files.rlim_cur) {
+        alarms_see(alarms, ALARM_FILES, NULL,
+                   "clients use %llu of %llu file descriptors; raise the limit "
+                   "(LimitNOFILE or ulimit -n)",
+                   (unsigned long long)clients,
+                   (unsigned long long)files.rlim_cur);
+    }
+}
+
+/* ---- messages and clients */
+
+static void check_discards(struct alarms *alarms)
+{
+    struct discard_record records[DISCARD_RECORDS_MAX];
+    struct buf list = {0};
+    size_t count = discard_list(clock_wall_ms() - RECENT_MS, records);
+    size_t found = 0;
+    for (size_t i = 0; i < count; i++) {
+        const struct discard_record *r = &records[i];
+        /* An operator who purges a queue needs no alarm about it. */
+        if (r->reason == COUNTER_DELIVERY_DROPPED_DRAINED ||
+            ++found > DISCARDS_NAMED) {
+            continue;
+        }
+        buf_printf(&list, "%s%llu for \"%s\" (%s)", found > 1 ? ", " : "",
+                   (unsigned long long)r->count,
+                   log_escape((char[QUEUE_NAME_SHOWN_MAX]){0},
+                              QUEUE_NAME_SHOWN_MAX, r->queue, r->queue_len),
+                   counter_name(r->reason));
+    }
+    if (found > DISCARDS_NAMED) {
+        buf_printf(&list, ", and %zu more in the log", found - DISCARDS_NAMED);
+    }
+    if (found > 0) {
+        alarms_see(alarms, ALARM_DROPS, NULL,
+                   "messages were discarded: %.*s; check these consumers and "
+                   "their queue limits",
+                   (int)list.len, (const char *)list.data);
+    }
+    buf_close(&list);
+}
+
+static void check_authentication(struct checks *c, struct alarms *alarms)
+{
+    if (rose_recently(&c->authentication,
+                      counter_sum(COUNTER_AUTHENTICATION_UNAVAILABLE))) {
+        alarms_see(alarms, ALARM_AUTHENTICATION, NULL,
+                   "an authentication backend was unavailable in the last "
+                   "minute, so clients were refused with \"server "
+                   "unavailable\"; the log names the plugin and the cause");
+    }
+}
+
+/* ---- figures of the state machine, which the next run uses */
+
+struct sample {
+    struct job job;
+    struct checks *checks;
+    struct backlog_status backlog;
+};
+
+static void sample_run(void *owner, struct job *j)
+{
+    struct sample *s = (struct sample *)j;
+    backlog_status(replica_machine(owner), &s->backlog);
+}
+
+static void sample_done(struct request *q, struct job *j)
+{
+    struct sample *s = (struct sample *)j;
+    j->http->backlog = s->backlog;
+    s->checks->sampling = false;
+}
+
+void checks_run(struct checks *c, struct http *h, struct alarms *alarms)
+{
+    check_cluster(h, alarms);
+    check_clock(h, alarms);
+    expiry_each(check_certificate, alarms);
+    check_disk(h, alarms);
+    check_memory(c, h, alarms);
+    check_files(alarms);
+    check_discards(alarms);
+    check_authentication(c, alarms);
+    if (!c->sampling) {
+        struct sample *s = mem_zalloc(1, sizeof *s);
+        s->checks = c;
+        c->sampling = true;
+        job_cluster(h, NULL, &s->job, sample_run, sample_done);
+    }
+}

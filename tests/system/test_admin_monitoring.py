@@ -1,0 +1,78 @@
+"""Alarms, budgets and the Prometheus output; backups that break off."""
+import base64
+import pathlib
+import re
+import shutil
+import socket
+import subprocess
+import unittest
+
+import mqtt
+from api_case import ApiCase
+from harness import Cluster, PASSWORD, wait_until
+
+MONITORING = pathlib.Path(__file__).parents[2] / "deploy/monitoring"
+
+
+class MonitoringTest(ApiCase):
+    options = ("max_queued_messages 2", "memory_limit 512MiB")
+
+    def test_every_metric_has_help(self):
+        self.call(200, "PUT", "/shared_groups/$share%2Fg%2Fa%E2%80%AE%22b", {"declared": True})
+        for query, prefix in (("", "avocet_"), ("?names=emqx", "emqx_")):
+            text = self.get("/prometheus/stats" + query)
+            described = dict(re.findall(r"^# HELP (\S+) (.* .*)$", text, re.M))
+            self.assertEqual(list(described), re.findall(r"^# TYPE (\S+)", text, re.M))
+            for name in re.findall(r"^([^#\s{]+)", text, re.M):
+                self.assertTrue(name.startswith(prefix), name)
+                self.assertTrue(name in described or name.rsplit("_", 1)[0] in described, name)
+            self.assertIn(r'consumers{subscription="$share/g/a\\xe2\\x80\\xae\"b"} 0',
+                          text.lower())
+
+    def test_budgets(self):
+        node, = self.get("/nodes")
+        self.assertEqual(node["memory_budget"], 512 << 20)
+        self.assertTrue(0 < node["memory_budget_used"] < node["memory_budget"])
+        self.assertTrue(0 < node["disk_available"] <= node["disk_capacity"])
+        self.assertIn(f"avocet_memory_budget_bytes {512 << 20}\n", self.get("/prometheus/stats"))
+        self.assertIsNone(self.get("/cluster")["refusal"])
+
+    def test_the_discard_alarm_names_the_queue_and_the_reason(self):
+        away = mqtt.Client(self.node.mqtt, "meter\u202e7", version=5, clean=False, expiry=600)
+        away.subscribe("full", qos=1)
+        away.disconnect()
+        self.node.api("/api/v5/publish/bulk", "POST",
+                      5 * [{"topic": "full", "payload": "x", "qos": 1}])
+        alarm, = wait_until(lambda: [a for a in self.get("/alarms")["data"]
+                                     if a["name"] == "messages_dropped"], 15, "the alarm")
+        self.assertIn(r'3 for "meter\xe2\x80\xae7" (delivery.dropped.queue_full)',
+                      alarm["message"].lower())
+
+    @unittest.skipUnless(shutil.which("promtool"), "needs promtool")
+    def test_the_shipped_alerts_are_valid(self):
+        subprocess.run(["promtool", "check", "rules", MONITORING / "avocet-alerts.yml"],
+                       check=True, capture_output=True, timeout=30)
+
+
+class BackupTest(unittest.TestCase):
+    def test_a_backup_that_breaks_off_is_an_error_even_without_chunks(self):
+        node, = self.enterContext(Cluster()).nodes
+        for i in range(32):
+            node.api("/api/v5/publish", "POST",
+                     {"topic": f"r/{i}", "payload": "x" * 900000, "retain": True})
+        stalled = self.enterContext(socket.socket())
+        stalled.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65536)
+        stalled.settimeout(20)
+        stalled.connect((node.host, node.http))
+        credentials = base64.b64encode(f"admin:{PASSWORD}".encode())
+        stalled.sendall(b"POST /api/v5/data/export HTTP/1.0\r\nContent-Length: 0\r\n"
+                        b"Authorization: Basic " + credentials + b"\r\n\r\n")
+        self.assertIn(b" 200 ", stalled.recv(100))
+        self.assertEqual(node.terminate(), 0)
+        with self.assertRaises(ConnectionResetError):
+            while stalled.recv(1 << 20):
+                pass
+
+
+if __name__ == "__main__":
+    unittest.main()
