@@ -140,6 +140,7 @@ class ServiceTest(unittest.TestCase):
         password = "test-password-1"
         tls = ["listener %d 127.0.0.1" % free_ports(1)[0]]
         tls += Certificates(str(self.dir)).listener()
+        tls.append("shared_group $share/workers/jobs declared=true")  # has metrics
         (self.dir / "conf.d/tls.conf").write_text("\n".join(tls) + "\n")
         self.start(password)
         self.assertEqual(self.hear(), "READY=1")
