@@ -384,13 +384,6 @@ bool rights_parse(struct buf *out, const json_t *acl,
     return true;
 }
 
-bool rights_pack(struct buf *out, const json_t *acl,
-                 const struct rights_names *names)
-{
-    char error[RIGHTS_ERROR_SIZE];
-    return rights_parse(out, acl, names, error);
-}
-
 /* ---- showing */
 static json_t *qos_json(uint8_t conditions)
 {

@@ -22,9 +22,6 @@
  * see rights_add(). With NULL they are resolved by rights_judge(). */
 bool rights_parse(struct buf *out, const json_t *acl,
                   const struct rights_names *names, char *error);
-/* The same without a message. */
-bool rights_pack(struct buf *out, const json_t *acl,
-                 const struct rights_names *names);
 
 /* Returns the packed rules as a JSON array. */
 json_t *rights_unpack(struct bytes packed);

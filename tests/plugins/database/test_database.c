@@ -169,5 +169,5 @@ Test(database, rules_can_be_left_to_others)
     host_end();
     const struct plugin_line wrong = {"user-database", "file", "x"};
     cr_assert_neq(host_with(&wrong, 1), 0);
-    cr_assert_not_null(strstr(error, "its only option is rules"), "%s", error);
+    cr_assert_not_null(strstr(error, "the only option is rules"), "%s", error);
 }
