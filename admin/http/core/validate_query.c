@@ -214,6 +214,19 @@ static bool check_undeclared(const struct context *c,
     return harmless;
 }
 
+/* Forms send the fields that were not filled in as "name=". An empty string is
+ * a real value only for a string parameter. */
+static bool is_left_blank(const struct context *c,
+                          const struct query_parameter *p,
+                          const json_t *parameter)
+{
+    const json_t *schema = json_object_get(parameter, "schema");
+    return p->value.len == 0 && json_object_get(c->operation, "body") == NULL &&
+           json_object_get(c->operation, "strict") == NULL &&
+           (parameter == NULL || schema_allows(schema, "boolean") ||
+            json_object_get(schema, "enum") != NULL);
+}
+
 bool validate_query(const json_t *spec, const json_t *operation,
                     struct query *query, struct validation *out)
 {
@@ -221,13 +234,21 @@ bool validate_query(const json_t *spec, const json_t *operation,
     if (json_object_get(operation, "any_query") != NULL) {
         return true;
     }
+    size_t kept = 0;
     for (size_t i = 0; i < query->count; i++) {
         const json_t *parameter = find_declared(&c, query->v[i].name);
-        bool valid = parameter != NULL ? check_declared(&c, query, i, parameter)
-                                       : check_undeclared(&c, &query->v[i]);
+        if (is_left_blank(&c, &query->v[i], parameter)) {
+            continue;
+        }
+        query->v[kept] = query->v[i];
+        bool valid = parameter != NULL
+                         ? check_declared(&c, query, kept, parameter)
+                         : check_undeclared(&c, &query->v[kept]);
         if (!valid) {
             return false;
         }
+        kept++;
     }
+    query->count = kept;
     return true;
 }
