@@ -10,6 +10,9 @@
 
 #include <assert.h>
 
+/* A queue with more slots shrinks again after a burst. */
+#define QUEUE_KEPT_SLOTS 4096u
+
 struct receiver *window_create(struct session *s)
 {
     assert(s->receiver == NULL);
@@ -207,6 +210,22 @@ static struct window_item *item_at(const struct window_queue *q, uint32_t i)
     return &q->v[(q->head + i) & (q->cap - 1)];
 }
 
+static void resize(struct session *s, uint32_t cap)
+{
+    struct window_queue *q = s->waiting;
+    assert(cap > q->count);
+    struct window_item *v = mem_alloc(cap * sizeof(*v));
+    for (uint32_t i = 0; i < q->count; i++) {
+        v[i] = *item_at(q, i);
+    }
+    mem_free(q->v);
+    ledger_subtract(ledger_of(s), q->cap * sizeof(*v));
+    ledger_add(ledger_of(s), cap * sizeof(*v));
+    q->v = v;
+    q->cap = cap;
+    q->head = 0;
+}
+
 static void push(struct session *s, const struct window_item *item)
 {
     uint64_t bytes_max = s->host->limits.inflight_bytes_max;
@@ -218,16 +237,7 @@ static void push(struct session *s, const struct window_item *item)
     }
     struct window_queue *q = s->waiting;
     if (q->count == q->cap) {
-        uint32_t cap = q->cap == 0 ? 8 : q->cap * 2;
-        struct window_item *v = mem_alloc(cap * sizeof(*v));
-        for (uint32_t i = 0; i < q->count; i++) {
-            v[i] = *item_at(q, i);
-        }
-        mem_free(q->v);
-        ledger_add(ledger_of(s), (cap - q->cap) * sizeof(*v));
-        q->v = v;
-        q->cap = cap;
-        q->head = 0;
+        resize(s, q->cap == 0 ? 8 : q->cap * 2);
     }
     *item_at(q, q->count) = *item;
     q->count++;
@@ -253,6 +263,8 @@ static struct window_item pop(struct session *s)
     count_out(s, &item);
     if (q->count == 0) {
         free_queue(s);
+    } else if (q->cap > QUEUE_KEPT_SLOTS && q->count < q->cap / 4) {
+        resize(s, q->cap / 2);
     }
     return item;
 }
