@@ -2,11 +2,11 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "broker/session/audit.h"
+#include "broker/session/flow/window_size.h"
 #include "broker/session/hooks.h"
 #include "broker/session/memory.h"
 #include "broker/session/returns.h"
 #include "broker/session/system_internal.h"
-#include "broker/session/window_size.h"
 
 #include <assert.h>
 #include <string.h>

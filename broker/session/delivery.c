@@ -2,8 +2,8 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/planted.h"
+#include "broker/session/flow/overflow.h"
 #include "broker/session/internal.h"
-#include "broker/session/overflow.h"
 
 #include <assert.h>
 #include <string.h>

@@ -15,7 +15,7 @@
  * everybody on those nodes. */
 #include "broker/session/forward.h"
 #include "base/mem.h"
-#include "broker/session/backpressure.h"
+#include "broker/session/flow/backpressure.h"
 
 #include <assert.h>
 

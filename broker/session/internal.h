@@ -21,7 +21,8 @@
  *   host.c       items from other threads, mesh, tick
  *   apart.c      who stays when the node is out of touch with the quorum
  *
- * The other files have headers of their own. Owner: the worker. */
+ * flow/ has the flow control towards subscribers. Its files and the rest have
+ * headers of their own. Owner: the worker. */
 #ifndef BROKER_SESSION_INTERNAL_H
 #define BROKER_SESSION_INTERNAL_H
 

@@ -13,7 +13,7 @@
 
 #include "base/list.h"
 #include "broker/mqtt/message.h"
-#include "broker/session/ledger.h"
+#include "broker/session/flow/ledger.h"
 
 #include <stdbool.h>
 #include <stddef.h>

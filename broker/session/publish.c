@@ -6,7 +6,7 @@
 #include "broker/mqtt/share.h"
 #include "broker/session/acks.h"
 #include "broker/session/audit.h"
-#include "broker/session/backpressure.h"
+#include "broker/session/flow/backpressure.h"
 #include "broker/session/forward.h"
 #include "broker/session/hooks.h"
 #include "broker/session/memory.h"

@@ -1,6 +1,6 @@
 #include "broker/session/returns.h"
+#include "broker/session/flow/window_size.h"
 #include "broker/session/internal.h"
-#include "broker/session/window_size.h"
 
 #include <assert.h>
 

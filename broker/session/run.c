@@ -2,7 +2,7 @@
  * before and nothing that differs per receiver. Such packets go out byte for
  * byte as they came in, so that each receiver gets the whole run by one copy.
  */
-#include "broker/session/backpressure.h"
+#include "broker/session/flow/backpressure.h"
 #include "broker/session/forward.h"
 
 #include <string.h>

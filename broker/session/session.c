@@ -1,10 +1,10 @@
 #include "base/mem.h"
 #include "broker/session/acks.h"
-#include "broker/session/backpressure.h"
-#include "broker/session/handback.h"
+#include "broker/session/flow/backpressure.h"
+#include "broker/session/flow/handback.h"
+#include "broker/session/flow/replay.h"
 #include "broker/session/internal.h"
 #include "broker/session/memory.h"
-#include "broker/session/replay.h"
 #include "broker/session/returns.h"
 
 #include <assert.h>

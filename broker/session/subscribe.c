@@ -2,9 +2,9 @@
 #include "base/mem.h"
 #include "broker/session/acks.h"
 #include "broker/session/audit.h"
+#include "broker/session/flow/replay.h"
 #include "broker/session/hooks.h"
 #include "broker/session/memory.h"
-#include "broker/session/replay.h"
 #include "broker/session/system_internal.h"
 
 #include <assert.h>

@@ -1,12 +1,12 @@
 #include "broker/session/system.h"
+#include "broker/session/flow/replay.h"
 #include "broker/session/forward.h"
-#include "broker/session/replay.h"
 
+#include "base/dictionary.h"
 #include "base/hash.h"
 #include "base/mem.h"
 #include "broker/session/system_internal.h"
 
-#include <pthread.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -302,19 +302,24 @@ void system_disconnected(struct session *s)
     end(s->host, st);
 }
 
-#define PEERS_MAX      64u
 #define PEER_NAME_SIZE 256u
 
-static pthread_mutex_t peer_names_lock = PTHREAD_MUTEX_INITIALIZER;
-static char peer_names[PEERS_MAX][PEER_NAME_SIZE];
+static struct dictionary peer_names = DICTIONARY_EMPTY; /* by node id */
+
+static struct bytes peer_key(const uint64_t *node)
+{
+    return bytes_of((const uint8_t *)node, sizeof(*node));
+}
 
 void system_set_peer_name(uint64_t node, const char *name)
 {
-    if (node < PEERS_MAX) {
-        (void)pthread_mutex_lock(&peer_names_lock);
-        (void)snprintf(peer_names[node], PEER_NAME_SIZE, "%s", name);
-        (void)pthread_mutex_unlock(&peer_names_lock);
-    }
+    dictionary_set(&peer_names, peer_key(&node), bytes_str(name));
+}
+
+static void copy_name(void *out, struct bytes name)
+{
+    (void)snprintf(out, PEER_NAME_SIZE, "%.*s", (int)name.len,
+                   (const char *)name.p);
 }
 
 static const char *node_name(const struct session_host *h, uint64_t node,
@@ -323,10 +328,7 @@ static const char *node_name(const struct session_host *h, uint64_t node,
     if (node == h->self_node) {
         return h->system->name;
     }
-    (void)pthread_mutex_lock(&peer_names_lock);
-    memcpy(out, peer_names[node % PEERS_MAX], PEER_NAME_SIZE);
-    (void)pthread_mutex_unlock(&peer_names_lock);
-    if (out[0] == '\0') {
+    if (!dictionary_get(&peer_names, peer_key(&node), copy_name, out)) {
         (void)snprintf(out, PEER_NAME_SIZE, "node%u", (unsigned)node);
     }
     return out;

@@ -1,12 +1,12 @@
 #include "base/discard.h"
 #include "base/mem.h"
-#include "broker/session/backpressure.h"
-#include "broker/session/handback.h"
+#include "broker/session/flow/backpressure.h"
+#include "broker/session/flow/handback.h"
+#include "broker/session/flow/overflow.h"
+#include "broker/session/flow/replay.h"
+#include "broker/session/flow/window_size.h"
 #include "broker/session/internal.h"
-#include "broker/session/overflow.h"
-#include "broker/session/replay.h"
 #include "broker/session/returns.h"
-#include "broker/session/window_size.h"
 
 #include <assert.h>
 

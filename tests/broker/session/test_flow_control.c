@@ -4,8 +4,8 @@
 
 #include "base/counter.h"
 #include "base/discard.h"
-#include "broker/session/backpressure.h"
-#include "broker/session/window_size.h"
+#include "broker/session/flow/backpressure.h"
+#include "broker/session/flow/window_size.h"
 
 #define KIB ((size_t)1024)
 

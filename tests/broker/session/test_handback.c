@@ -2,7 +2,7 @@
  */
 #include "harness.h"
 
-#include "broker/session/handback.h"
+#include "broker/session/flow/handback.h"
 
 #define GROUP 7u
 

@@ -1,7 +1,7 @@
-#include "broker/session/overflow.h"
+#include "broker/session/flow/overflow.h"
 
 #include "base/discard.h"
-#include "broker/session/backpressure.h"
+#include "broker/session/flow/backpressure.h"
 
 #include <assert.h>
 

@@ -5,8 +5,8 @@
  * Each worker adds its share to one total for the process, in steps of
  * LEDGER_SYNC_BYTES and at the end of each event-loop iteration. Limits apply
  * to that total. All sizes are bytes. Owner: the worker. */
-#ifndef BROKER_SESSION_LEDGER_H
-#define BROKER_SESSION_LEDGER_H
+#ifndef BROKER_SESSION_FLOW_LEDGER_H
+#define BROKER_SESSION_FLOW_LEDGER_H
 
 #include "base/hashmap.h"
 #include "broker/mqtt/message.h"

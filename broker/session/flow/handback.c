@@ -1,4 +1,4 @@
-#include "broker/session/handback.h"
+#include "broker/session/flow/handback.h"
 
 #include "broker/session/returns.h"
 

@@ -11,8 +11,8 @@
  * messages. Messages that the state machine stores for a persistent session or
  * a durable group are bounded there, and retained messages by replay.h.
  * Private to broker/session. Owner: the worker. */
-#ifndef BROKER_SESSION_OVERFLOW_H
-#define BROKER_SESSION_OVERFLOW_H
+#ifndef BROKER_SESSION_FLOW_OVERFLOW_H
+#define BROKER_SESSION_FLOW_OVERFLOW_H
 
 #include "broker/session/internal.h"
 

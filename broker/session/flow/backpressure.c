@@ -1,9 +1,9 @@
-#include "broker/session/backpressure.h"
+#include "broker/session/flow/backpressure.h"
 
 #include "base/discard.h"
 #include "base/mem.h"
+#include "broker/session/flow/overflow.h"
 #include "broker/session/forward.h"
-#include "broker/session/overflow.h"
 
 #include <assert.h>
 

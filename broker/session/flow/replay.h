@@ -9,8 +9,8 @@
  * the limits of that queue. QoS 1 and 2 for a persistent session come from the
  * state machine instead.
  * Private to broker/session. Owner: the worker. */
-#ifndef BROKER_SESSION_REPLAY_H
-#define BROKER_SESSION_REPLAY_H
+#ifndef BROKER_SESSION_FLOW_REPLAY_H
+#define BROKER_SESSION_FLOW_REPLAY_H
 
 #include "broker/session/internal.h"
 

@@ -1,4 +1,4 @@
-#include "broker/session/ledger.h"
+#include "broker/session/flow/ledger.h"
 
 #include <assert.h>
 #include <stdatomic.h>

@@ -13,8 +13,8 @@
  *
  * Without a pause the backlog grows up to the limits of overflow.h.
  * Private to broker/session. Owner: the worker. */
-#ifndef BROKER_SESSION_BACKPRESSURE_H
-#define BROKER_SESSION_BACKPRESSURE_H
+#ifndef BROKER_SESSION_FLOW_BACKPRESSURE_H
+#define BROKER_SESSION_FLOW_BACKPRESSURE_H
 
 #include "broker/session/internal.h"
 

@@ -1,7 +1,7 @@
-#include "broker/session/replay.h"
+#include "broker/session/flow/replay.h"
 
 #include "base/mem.h"
-#include "broker/session/overflow.h"
+#include "broker/session/flow/overflow.h"
 
 #include <assert.h>
 

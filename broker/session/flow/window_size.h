@@ -9,8 +9,8 @@
  * equal if max_inflight_messages is set, and for a member of a shared group,
  * which must not hoard messages that other members could process.
  * Private to broker/session. Owner: the worker. */
-#ifndef BROKER_SESSION_WINDOW_SIZE_H
-#define BROKER_SESSION_WINDOW_SIZE_H
+#ifndef BROKER_SESSION_FLOW_WINDOW_SIZE_H
+#define BROKER_SESSION_FLOW_WINDOW_SIZE_H
 
 #include "broker/session/internal.h"
 

@@ -6,8 +6,8 @@
  * against the window. A client is disconnected (0x97) when revoked deliveries
  * reach REVOKED_MAX or half of its Receive Maximum, or when the packet id of
  * one is needed again. Private to broker/session. Owner: the worker. */
-#ifndef BROKER_SESSION_HANDBACK_H
-#define BROKER_SESSION_HANDBACK_H
+#ifndef BROKER_SESSION_FLOW_HANDBACK_H
+#define BROKER_SESSION_FLOW_HANDBACK_H
 
 #include "broker/session/internal.h"
 
