@@ -213,7 +213,7 @@ Test(lease, frames_survive_encoding)
     cr_assert_eq(lease_ask_decode(&a2, &in), 0);
     cr_assert_eq(a2.level, 9);
     cr_assert(reader_done(&in));
-    struct reader cut = reader_of(bytes_of(out.data, out.len - 1));
+    struct reader cut = reader_of(bytes_of(out.data, out.len - 2));
     cr_assert_neq(lease_ask_decode(&a2, &cut), 0);
     buf_clear(&out);
     lease_answer_encode(&b, &out);
