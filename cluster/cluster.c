@@ -158,7 +158,9 @@ static bool end_turn(struct cluster *c)
     }
     bool more = apply_slices(c);
     note_progress(c, now_ms);
+    bool held = c->pressure.verdict.hold;
     cluster_pressure_step(c, now_ms);
+    more |= held != c->pressure.verdict.hold; /* for the next core_apply() */
     more |= cluster_deliver_to_self(c);
     hand_over(c);
     look_at_members(c, now_ms);
@@ -405,7 +407,8 @@ bool cluster_alone(const struct cluster *c)
 bool cluster_streaming(const struct cluster *c)
 {
     const struct cluster_pressure *p = &c->pressure;
-    bool urgent = p->behind || p->memory_low || p->verdict.wait;
+    bool urgent = p->behind || p->memory_low || p->verdict.wait ||
+                  p->verdict.hold;
     return !urgent && snapshots_sending(c->snapshots) &&
            !snapshots_waiting(c->snapshots) &&
            !core_checkpoint_overdue(c->core);

@@ -14,13 +14,17 @@
 #include "cluster/net/requests.h"
 #include "cluster/snapshot/snapshots.h"
 #include "cluster/space.h"
+#include "storage/ballast.h"
 
 struct event;
 
 struct cluster_pressure {
+    struct ballast *ballast;
     struct space_usage usage;
     struct space_verdict verdict;
     uint64_t measure_ms, reclaim_ms; /* when each is due next */
+    uint64_t ours_or_free;           /* disk bytes, at the last measurement */
+    uint64_t contested_ms;           /* until when the ballast is kept */
     bool behind, state_full, memory_low;
     _Atomic enum cluster_refusal refusal;
     uint64_t refusal_node;

@@ -10,6 +10,7 @@
 #include "cluster/net/endpoint.h"
 #include "cluster/options.h"
 #include "cluster/raft/consensus.h"
+#include "storage/ballast.h"
 #include "storage/compact.h"
 #include "storage/dir.h"
 #include "storage/snapshot.h"
@@ -472,6 +473,11 @@ int offline_compact(const struct offline_options *opt,
         (void)snprintf(error, 256, "%.160s holds no data to compact",
                        opt->data_dir);
         rc = ERR_NOTFOUND;
+    }
+    if (rc == 0) { /* the node creates it again */
+        struct ballast *ballast = ballast_open(opt->data_dir);
+        ballast_resize(ballast, 0);
+        ballast_close(ballast);
     }
     rc = rc != 0 ? rc : storage_compact(&log, report, error);
     rc = rc != 0 ? rc : storage_compact(&state, report, error);

@@ -221,6 +221,7 @@ int cluster_open(struct cluster **out, const struct cluster_options *opt,
     c->secret = opt->secret == NULL ? NULL : mem_strdup(opt->secret);
     c->data_dir = mem_strdup(opt->data_dir);
     c->state = opt->state;
+    c->pressure.ballast = ballast_open(opt->data_dir);
     c->pressure.usage.map_size = env_fit_map(opt->map_bytes);
     if (c->pressure.usage.map_size < opt->map_bytes) {
         log_notice("cluster",
@@ -278,6 +279,7 @@ void cluster_close(struct cluster *c)
         core_destroy(c->core); /* its writes were borrowed until here */
     }
     entry_log_close(c->log);
+    ballast_close(c->pressure.ballast);
     event_free(c->timer);
     event_base_free(c->base);
     buf_close(&c->install_meta);

@@ -7,6 +7,9 @@
 #define MEASURE_MS 100u
 /* While space is low, deletions reach the state file this often. */
 #define RECLAIM_MS 1000u
+/* Another program is filling the disk if it took this much so recently. */
+#define CONTESTED_BYTES ((uint64_t)1 << 20)
+#define CONTESTED_MS    1000u
 
 void cluster_measure_state(struct cluster *c, struct tables *state)
 {
@@ -21,9 +24,25 @@ void cluster_measure_state(struct cluster *c, struct tables *state)
 static void measure_disks(struct cluster *c)
 {
     struct space_usage *u = &c->pressure.usage;
+    u->ballast = ballast_size(c->pressure.ballast);
     space_measure_disk(&u->state, c->data_dir);
     space_measure_disk(&u->log, env_path(entry_log_env(c->log)));
     entry_log_usage(c->log, &u->log.file, &u->log.used);
+}
+
+/* A write of this node that fails for lack of space ends the waiting. */
+static void watch_others(struct cluster *c, uint64_t now_ms)
+{
+    struct cluster_pressure *p = &c->pressure;
+    struct space_usage *u = &p->usage;
+    uint64_t ours_or_free =
+        u->state.disk_free + u->state.file + u->log.file + u->ballast;
+    if (ours_or_free + CONTESTED_BYTES < p->ours_or_free) {
+        p->contested_ms = now_ms + CONTESTED_MS;
+    }
+    p->ours_or_free = ours_or_free;
+    u->contested = now_ms < p->contested_ms && !p->state_full &&
+                   !log_writer_full(c->writer);
 }
 
 static void log_disk_change(const struct cluster *c, bool low)
@@ -48,6 +67,7 @@ static void assess_disk(struct cluster *c, uint64_t now_ms)
     p->usage.pending = core_bytes_since_checkpoint(c->core);
     p->verdict = space_assess(&p->usage, was_low);
     core_set_log_budget(c->core, p->verdict.log_budget);
+    core_hold_log(c->core, p->verdict.hold);
     if (p->verdict.low != was_low) {
         log_disk_change(c, p->verdict.low);
     }
@@ -99,11 +119,16 @@ static void decide(struct cluster *c)
 void cluster_pressure_step(struct cluster *c, uint64_t now_ms)
 {
     struct cluster_pressure *p = &c->pressure;
-    if (now_ms >= p->measure_ms) {
+    bool measures = now_ms >= p->measure_ms;
+    if (measures) {
         p->measure_ms = now_ms + MEASURE_MS;
         measure_disks(c);
+        watch_others(c, now_ms);
     }
     assess_disk(c, now_ms);
+    if (measures) {
+        ballast_resize(p->ballast, p->verdict.ballast);
+    }
     p->memory_low = budget_is_tight();
     struct resource_report report = {
         .storage_capacity = p->verdict.capacity,

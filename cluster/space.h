@@ -4,6 +4,7 @@
  * is its own free pages plus what the file system has left, within
  * storage_map_size. The last part of that room is a reserve: new messages are
  * refused there, so that acknowledgements and deletions can still be written.
+ * A ballast file (storage/ballast.h) defends it against other programs.
  * Pure, except for space_measure_disk(). All sizes are in bytes. */
 #ifndef CLUSTER_SPACE_H
 #define CLUSTER_SPACE_H
@@ -23,6 +24,8 @@ struct space_store {
 struct space_usage {
     uint64_t map_size; /* storage_map_size: the limit of each file */
     struct space_store state, log;
+    uint64_t ballast; /* size of that file; it counts as free space */
+    bool contested;   /* another program would take what the ballast frees */
     uint64_t pending; /* applied log entries that no checkpoint covers yet */
 };
 
@@ -31,9 +34,11 @@ struct space_verdict {
     uint64_t reserve;    /* part of the capacity */
     uint64_t room;       /* what the state can still take, reserve included */
     uint64_t log_budget; /* old log entries that may be kept for other nodes */
+    uint64_t ballast;    /* the size that the ballast file should have */
     bool low;            /* only the reserve is left: refuse new messages */
     bool checkpoint;     /* cut a checkpoint now, to free or to measure space */
     bool wait;           /* publishers wait for that checkpoint */
+    bool hold; /* so does the log, or it would take the space for it */
 };
 
 /* Sets disk_size and disk_free for the file system of `path`. Leaves them

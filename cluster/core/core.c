@@ -349,8 +349,8 @@ static void checkpoint_ask(struct core *c)
     uint64_t commit = consensus_commit(c->raft);
     commit = commit > c->applied ? commit : c->applied; /* libraft's can fall */
     bytes -= consensus_bytes_after(c->raft, commit);
-    consensus_throttle(c->raft,
-                       !c->installing && bytes > 4 * c->opt.cache_bytes_max);
+    bool enough = c->held_since != 0 || bytes > 4 * c->opt.cache_bytes_max;
+    consensus_throttle(c->raft, !c->installing && enough);
 }
 
 bool core_apply(struct core *c, unsigned max)
@@ -591,6 +591,15 @@ bool core_checkpoint_overdue(const struct core *c)
 bool core_checkpoint_lags(const struct core *c)
 {
     return core_bytes_since_checkpoint(c) > 2 * c->opt.cache_bytes_max;
+}
+
+void core_hold_log(struct core *c, bool hold)
+{
+    if (!hold) {
+        c->held_since = 0;
+    } else if (c->held_since == 0) {
+        c->held_since = c->now;
+    }
 }
 
 void core_set_log_budget(struct core *c, uint64_t bytes)

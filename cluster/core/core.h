@@ -105,6 +105,10 @@ void core_published(struct core *c, uint64_t index);
 void core_position(struct core *c, struct buf *out);
 /* Index inside such a blob; 0 if it is none. */
 uint64_t core_position_index(struct bytes position);
+/* While held, the log waits for a checkpoint: a follower accepts no entries,
+ * and the leader adds none of its own proposals. A leader that is held for
+ * long hands over to a voter that has disk space. */
+void core_hold_log(struct core *c, bool hold);
 /* Disk space for log entries that only other members need, in bytes. */
 void core_set_log_budget(struct core *c, uint64_t bytes);
 /* A checkpoint with this position is durable: the log may be trimmed. What

@@ -47,6 +47,7 @@ struct core {
     uint64_t published;
     uint64_t checkpoint_index;
     bool checkpoint_asked;
+    uint64_t held_since; /* core_hold_log(); 0: the log is not held */
     uint64_t config_index;
     struct buf config;
     uint32_t origin;

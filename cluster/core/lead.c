@@ -278,6 +278,17 @@ static void tick_disk(struct core *c)
     if (c->transfer_to == 0 && waits > 2 * c->opt.cache_bytes_max) {
         (void)core_transfer(c, 0); /* without others nothing is committed */
     }
+    if (c->held_since == 0 || c->now < c->held_since + c->opt.lease_ms) {
+        return;
+    }
+    uint64_t voters = consensus_voters(c->raft) & c->roster.live & c->met;
+    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
+        const struct resource_report *r = &c->reports[id];
+        if ((voters & CLUSTER_NODE_BIT(id)) != 0 && !r->disk_low &&
+            !r->behind && core_transfer(c, id) == 0) {
+            return;
+        }
+    }
 }
 
 /* A node that was a cluster of one is in the configuration without an address
@@ -478,7 +489,7 @@ void core_lead_submit_own(struct core *c)
 {
     struct proposer *p = &c->proposer;
     const struct intake_node *in = &c->intake.nodes[c->opt.id];
-    if (!c->ready || !taking(c) || p->incarnation == 0 ||
+    if (!c->ready || !taking(c) || p->incarnation == 0 || c->held_since != 0 ||
         in->incarnation != p->incarnation) {
         return;
     }

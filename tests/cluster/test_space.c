@@ -74,3 +74,33 @@ Test(space, a_log_without_any_room_is_low)
     u.log.used = MIB(1);
     cr_assert(space_assess(&u, false).low);
 }
+
+Test(space, the_ballast_grows_with_the_state_and_goes_when_the_disk_is_full)
+{
+    struct space_usage u = disk(1, 1);
+    cr_assert_eq(space_assess(&u, false).ballast, 0);
+    u = disk(100, 100);
+    cr_assert_eq(space_assess(&u, false).ballast, MIB(128));
+    u = disk(5000, 5000);
+    cr_assert_eq(space_assess(&u, false).ballast, SPACE_RESERVE_MAX);
+    u.ballast = SPACE_RESERVE_MAX;
+    u.state.disk_free = 0;
+    cr_assert_eq(space_assess(&u, false).ballast, 0);
+    cr_assert_eq(space_assess(&u, false).room, SPACE_RESERVE_MAX);
+    u.contested = true;
+    cr_assert_eq(space_assess(&u, false).ballast, SPACE_RESERVE_MAX);
+    u.ballast = 0;
+    u.state.disk_free = SPACE_RESERVE_MAX;
+    cr_assert_eq(space_assess(&u, true).ballast, 0, "it does not flap");
+}
+
+Test(space, the_log_leaves_the_last_free_space_to_the_checkpoint)
+{
+    struct space_usage u = disk(9860, 9860);
+    u.log.used = u.log.file;
+    u.pending = MIB(6);
+    struct space_verdict v = space_assess(&u, true);
+    cr_assert(v.low && v.checkpoint && !v.hold);
+    u.pending = MIB(11);
+    cr_assert(space_assess(&u, true).hold);
+}

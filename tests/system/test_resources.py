@@ -1,11 +1,13 @@
 """A cluster that runs out of disk or memory refuses new messages, lets
 consumers drain, and recovers by itself."""
+import contextlib
 import os
 import subprocess
 import unittest
 
 import mqtt
 from harness import AVOCETD, Cluster, is_sanitized, wait_until
+from test_storage import data, small_disk
 
 QUOTA_EXCEEDED = 0x97
 SIZE = 100000
@@ -82,6 +84,29 @@ class DiskTest(Recovery):
             node.wait_serving()
             consumer = mqtt.Client(node.mqtt, "consumer", clean=False)
             self.assertTrue(consumer.connack.present)
+
+    def test_a_backlog_drains_after_another_program_filled_the_disk(self):
+        c = Cluster(1, options=["max_queue_memory 2000000"])
+        node = c.nodes[0]
+        with small_disk(data(node), 200), c:
+            consumer = mqtt.Client(node.mqtt, "consumer", clean=False)
+            consumer.subscribe("jobs", 1)
+            consumer.disconnect()
+            p = mqtt.Client(node.mqtt, "p", version=5, timeout=30)
+            for i in range(450):
+                self.assertEqual(publish(p, "jobs", b"%d:" % i + bytes(SIZE)), 0)
+            wait_until(lambda: os.path.exists(data(node, "ballast")), 5,
+                       "space is set aside")
+            with open(data(node, "other"), "wb", buffering=0) as f, \
+                    contextlib.suppress(OSError):
+                for _ in range(200):
+                    f.write(bytes(1 << 20))
+            consumer = mqtt.Client(node.mqtt, "consumer", clean=False, timeout=20)
+            for i in range(450):
+                self.assertEqual(consumer.message(20).payload,
+                                 b"%d:" % i + bytes(SIZE))
+            wait_until(lambda: publish(p, "jobs", b"again") == 0, 20,
+                       "publishing resumes")
 
 
 class MemoryTest(Recovery):

@@ -92,3 +92,19 @@ Test(resources, the_request_of_an_older_version_has_no_report)
     cr_assert_not(ask.resources.behind);
     buf_close(&b);
 }
+
+Test(resources, a_leader_whose_log_stays_held_hands_over)
+{
+    uint64_t held_id = leader_id();
+    core_hold_log(nodes[held_id].core, true);
+    cr_assert_eq(propose(held_id, 1), 0);
+    run(100);
+    cr_assert_eq(nodes[follower_id()].applied, 0);
+    run(LEASE + 500);
+    cr_assert_neq(leader_id(), held_id);
+    cr_assert_eq(nodes[leader_id()].applied, 1);
+    cr_assert_eq(nodes[held_id].applied, 0);
+    core_hold_log(nodes[held_id].core, false);
+    run(300);
+    cr_assert_eq(nodes[held_id].applied, 1);
+}
