@@ -183,7 +183,7 @@ class OperateTest(unittest.TestCase):
             self.assertIn(why, refused["message"])
         self.assertEqual(self.expect(200, b, "GET",
                                      "/configs/max_queued_messages")["value"],
-                         100000)
+                         0)
         self.expect(404, a, "GET", "/configs/nonsense")
         self.assertIn("(HTTP 400)", control(a, "config", "set", "node_id=5",
                                             code=1))
