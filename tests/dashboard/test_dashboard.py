@@ -2,9 +2,12 @@
 
     tests/dashboard/test_dashboard.py [--screenshots DIR] [unittest's options]
 """
+import glob
 import os
 import re
+import subprocess
 import sys
+import tempfile
 import unittest
 import urllib.error
 import urllib.request
@@ -17,8 +20,8 @@ SOURCES = os.path.join(os.path.dirname(os.path.abspath(__file__)),
 GROUP = "groups/%24share%2Fworkers%2Fjobs%2F%23"
 PAGES = ["overview", "nodes", "metrics", "alarms", "slow", "clients",
          "clients/worker-1", "subscriptions", "topics", "retained", "banned",
-         "logins", "groups", GROUP, "delayed", "try", "keys", "users", "audit", "trace",
-         "settings"]
+         "logins", "groups", GROUP, "delayed",
+         "try", "keys", "users", "audit", "trace", "settings"]
 pictures = None
 
 # Everything that can be used, as a set of descriptions.
@@ -231,6 +234,7 @@ class DashboardTest(unittest.TestCase):
 
     def test_an_mqtt_user_and_a_rule_are_added(self):
         self.go("logins")
+        self.wait(".notice", "are not enforced")
         self.click(".top button", "New user")
         self.wait("dialog input[type=text]").send_keys("greta")
         self.browser.find("dialog input[type=password]").send_keys("secret")
@@ -239,12 +243,19 @@ class DashboardTest(unittest.TestCase):
         self.click(".choice button", "User")
         self.click("button", "New rules")
         self.wait("dialog input").send_keys("greta")
-        self.browser.find("dialog textarea").send_keys("allow all home/#")
+        lines = self.browser.find("dialog textarea")
+        lines.send_keys("allow all home/# adress=10.0.0.0/8")
         self.click("dialog button", "Save")
-        self.wait("td code", "allow all home/#")
+        self.wait(".toast.bad", "Unknown or repeated condition")
+        lines.clear()
+        lines.send_keys("allow all home/# ipaddr=10.0.0.0/8 qos=0,1")
+        self.click("dialog button", "Save")
+        self.wait("td code", "allow all home/# qos=0,1 ipaddr=10.0.0.0/8")
         status, row = self.node.api("/api/v5/authorization/sources/"
                                     "built_in_database/rules/users/greta")
-        self.assertEqual((status, row["rules"][0]["topic"]), (200, "home/#"))
+        self.assertEqual((status, row["rules"]), (200, [{
+            "permission": "allow", "action": "all", "topic": "home/#",
+            "qos": [0, 1], "retain": "all", "ipaddr": "10.0.0.0/8"}]))
 
     def test_an_option_is_set_and_taken_back(self):
         self.go("settings")
@@ -256,7 +267,7 @@ class DashboardTest(unittest.TestCase):
         field.clear()
         field.send_keys("long")
         self.click("dialog button", "Save")
-        self.wait(".toast.bad", "a whole number")
+        self.wait(".toast.bad", "long")
         field.clear()
         field.send_keys("300")
         self.click("dialog button", "Save")
@@ -275,6 +286,66 @@ class DashboardTest(unittest.TestCase):
         self.wait(card + "p", "No clients remain", 20)
         self.click(card + "button", "Stop evacuation")
         self.wait(card + "button", "Evacuate clients")
+
+    def test_memory_disk_and_backlog_are_shown_with_their_limits(self):
+        self.go("nodes")
+        for name in ("Memory", "Disk", "In memory"):
+            self.assertRegex(self.wait(".facts div", name).text,
+                             r"\d \w*B of [\d,.]+ [MGT]iB")
+        self.assertIsNone(self.browser.find(".notice"))
+
+    def test_a_node_is_added_demoted_and_removed(self):
+        node = self.factory.cluster.add_blank()
+        self.addCleanup(self.factory.nodes.remove, node)
+        node.start()
+        self.addCleanup(node.kill)
+        self.go("nodes")
+        self.click(".top button", "Add node")
+        self.wait("dialog input[type=number]").send_keys("4")
+        self.browser.find("dialog input[type=text]").send_keys(
+            "127.0.0.1:%d" % node.peer, Keys.ENTER)
+        self.wait(".lead", "4 voting nodes", 30)
+        card = ".panel[data-node^=avocet4] "
+        self.press(card + "button", "Demote")
+        self.click("dialog button", "Demote")
+        self.wait(card + ".badge", "Replica", 30)
+        self.press(card + "button", "Remove node")
+        self.click("dialog button", "Remove node")
+        wait_until(lambda: len(self.browser.texts("[data-node]")) == 3, 30,
+                   "three nodes")
+
+    def press(self, selector, text):
+        """Clicks a button that a refresh may replace at any moment."""
+        wait_until(lambda: self.browser.click(selector, text), 30, text)
+
+    def test_a_backup_is_downloaded(self):
+        directory = self.enterContext(tempfile.TemporaryDirectory())
+        self.browser.driver.execute_cdp_cmd("Page.setDownloadBehavior", {
+            "behavior": "allow", "downloadPath": directory})
+        self.go("nodes")
+        self.click(".top button", "Back up")
+        self.click("dialog button", "Download")
+        backup, = wait_until(lambda: glob.glob(directory + "/*.backup"), 20,
+                             "the download")
+        config = directory + "/avocet.conf"
+        with open(config, "w") as f:
+            f.write("persistence_location %s/data\n" % directory)
+        restored = subprocess.run(
+            [self.node.command()[0], "--config", config, "--restore", backup],
+            capture_output=True, text=True, timeout=60)
+        self.assertEqual(restored.returncode, 0, restored.stderr)
+
+    def test_queued_messages_are_shown(self):
+        group = "%24queue%2Fmail"
+        self.node.api("/api/v5/shared_groups/" + group, "PUT",
+                      {"max_deliveries": 1})
+        consumer = mqtt.Client(self.node.mqtt, "mailer")
+        for text in ("first", "second"):
+            consumer.publish("mail", text, 1)
+        self.go("groups/" + group)
+        self.click("td button", "mail")
+        self.wait("dialog pre", "first")
+        self.click("dialog button", "Close")
 
     def test_a_delayed_message_is_moved_and_taken_back(self):
         topic = "dashboard/reminder"

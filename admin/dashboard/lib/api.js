@@ -84,6 +84,19 @@ export const post = (where, body) => call("POST", where, body);
 export const change = (where, body) => call("PUT", where, body);
 export const remove = (where) => call("DELETE", where);
 
+/** Downloads a binary response of any duration; fails if it breaks off. */
+export async function postForBlob(where) {
+  const answer = await fetch(`/api/v5${where}`, {
+    method: "POST",
+    headers: {Authorization: `Bearer ${session.token ?? ""}`},
+    credentials: "omit",
+  });
+  if (answer.ok) return answer.blob();
+  if (answer.status === 401) end("expired");
+  const {code, message} = await answer.json();
+  throw new ApiError(answer.status, code, message);
+}
+
 /** False when another password has to be set first. */
 export async function logIn(username, password) {
   const answer = await call("POST", "/login", {username, password});

@@ -24,7 +24,7 @@ export const compact = (n) => (Math.abs(n) < 100000 ? number(n) : short.format(n
 export const rate = (n) => (n > 0 && n < 10 ? tenth.format(n) : compact(n));
 
 export function bytes(n) {
-  const units = ["B", "KB", "MB", "GB", "TB"];
+  const units = ["B", "KiB", "MiB", "GiB", "TiB"];
   let i = 0;
   while (n >= 1024 && i < units.length - 1) {
     n /= 1024;

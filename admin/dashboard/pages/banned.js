@@ -33,7 +33,7 @@ export function banDialog({as, who}, done) {
           until: length.value === "0" ? "infinity" : Math.round(Date.now() / 1000) + Number(length.value),
         }),
         t("ban.done"))
-        .then(done),
+        .then((well) => well && done()),
   });
 }
 

@@ -88,7 +88,7 @@ function subscribeDialog(id, done) {
       attempt(
         () => api.post(`${api.path`/clients/${id}`}/subscribe`, {topic: topic.value, qos: Number(qos.value)}),
         t("saved"))
-        .then(done),
+        .then((well) => well && done()),
   });
 }
 

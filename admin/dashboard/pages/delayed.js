@@ -31,7 +31,7 @@ function moveDialog(message, due, done) {
     action: t("delayed.move"),
     submit: () =>
       attempt(() => api.change(pathOf(message), {expected_at: Date.parse(at.value)}), t("delayed.moved"))
-        .then(done),
+        .then((well) => well && done()),
   });
 }
 

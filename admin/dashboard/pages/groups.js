@@ -1,7 +1,8 @@
 import * as api from "../lib/api.js";
 import {meter} from "../lib/chart.js";
 import {h, show} from "../lib/dom.js";
-import {bytes, duration, number} from "../lib/format.js";
+import {bytes, duration, number, when} from "../lib/format.js";
+import {sizeColumn, topicColumn} from "../lib/messages.js";
 import {t, textOr} from "../lib/text.js";
 import {attempt, badge, button, check, code, confirm, dialog, facts, field, input, link, pagedTable, section, select, table} from "../lib/ui.js";
 
@@ -161,18 +162,29 @@ function groupPage(page, subscription) {
       },
     ],
   });
+  const queue = pagedTable({
+    label: t("groups.queue"),
+    none: t("queue.none"),
+    limit: 10,
+    key: (m) => m.msgid,
+    read: (index, limit) => api.get(`${pathOf(subscription)}/messages${api.query({page: index, limit})}`),
+    columns: [topicColumn, {title: t("published"), show: (m) => when(m.publish_at)}, sizeColumn],
+  });
+  const queuePanel = section(t("groups.queue"), queue.element);
   const refresh = async () => {
     group = await api.get(pathOf(subscription));
     const most = Math.max(1, ...(group.members ?? []).map((m) => m.inflight ?? 0));
     show(about, groupFacts(group));
     rows.update((group.members ?? []).map((m) => ({...m, most})));
+    queuePanel.hidden = !group.durable;
+    if (group.durable) await queue.refresh();
   };
   page.title(link("groups", t("menu.groups")), " / ", subscription);
   page.aside(api.mayChange() && [
     button(t("policy"), () => policyDialog(group, refresh)),
     button(t("drain"), () => drain(group, refresh)),
   ]);
-  page.root.append(section("", about), section(t("groups.members"), rows.element));
+  page.root.append(section("", about), section(t("groups.members"), rows.element), queuePanel);
   page.every(2, refresh);
 }
 

@@ -1,10 +1,12 @@
 // MQTT users that the cluster keeps, and what clients may do.
 import * as api from "../lib/api.js";
 import {h} from "../lib/dom.js";
+import {formatRule, parseRules} from "../lib/rules.js";
 import {t} from "../lib/text.js";
 import {attempt, badge, button, check, choice, code, confirm, dialog, field, input, pagedTable, search, section} from "../lib/ui.js";
 
-const USERS = "/authentication/password_based%3Abuilt_in_database/users";
+const DATABASE = "/authentication/password_based%3Abuilt_in_database";
+const USERS = `${DATABASE}/users`;
 const RULES = "/authorization/sources/built_in_database/rules";
 
 /* ---- users */
@@ -32,7 +34,7 @@ function userDialog(user, refresh) {
       attempt(
         () => user ? api.change(userPath(user), said()) : api.post(USERS, {user_id: name.value, ...said()}),
         t("saved"))
-        .then(refresh),
+        .then((well) => well && refresh()),
   });
 }
 
@@ -69,17 +71,6 @@ function userTable() {
 
 /* ---- rules: written as lines, "allow publish home/#" */
 
-const lineOf = (rule) => `${rule.permission} ${rule.action} ${rule.topic}`;
-
-/** Rules that were there before keep what a line does not say. */
-function rulesOf(text, before) {
-  const known = new Map(before.map((rule) => [lineOf(rule), rule]));
-  return text.split("\n").map((line) => line.trim()).filter(Boolean).map((line) => {
-    const [permission, action, ...topic] = line.split(" ");
-    return known.get(line) ?? {permission, action, topic: topic.join(" ")};
-  });
-}
-
 const nameOf = (row) => row.username ?? row.clientid;
 
 function save(kind, name, rules) {
@@ -90,7 +81,7 @@ function save(kind, name, rules) {
 function rulesDialog(kind, row, refresh) {
   const name = input({required: true, value: nameOf(row) ?? "", disabled: nameOf(row) !== undefined});
   const lines = h("textarea", {rows: 8, placeholder: "allow all home/${username}/#"});
-  lines.value = row.rules.map(lineOf).join("\n");
+  lines.value = row.rules.map(formatRule).join("\n");
   dialog({
     title: t("logins.rules"),
     body: [
@@ -99,7 +90,8 @@ function rulesDialog(kind, row, refresh) {
     ],
     action: t("save"),
     submit: () =>
-      attempt(() => save(kind, name.value, rulesOf(lines.value, row.rules)), t("saved")).then(refresh),
+      attempt(() => save(kind, name.value, parseRules(lines.value, row.rules)), t("saved"))
+        .then((well) => well && refresh()),
   });
 }
 
@@ -132,7 +124,7 @@ function ruleTable() {
                 title: t("logins.rules"),
                 kind: "long",
                 show: (row) =>
-                  row.rules.length === 0 ? "–" : row.rules.map((rule) => h("div", {}, code(lineOf(rule))))
+                  row.rules.length === 0 ? "–" : row.rules.map((rule) => h("div", {}, code(formatRule(rule))))
               },
               {
                 title: "",
@@ -168,10 +160,12 @@ export default {
       users.name,
       api.mayChange() &&
         button(t("users.new"), () => userDialog(undefined, users.refresh), {kind: "primary", icon: "plus"}));
+    const disabled = h("p", {class: "notice", role: "status", hidden: true}, t("logins.disabled"));
+    const checkEnabled = async () => disabled.hidden = (await api.get(DATABASE)).enable;
     page.root.append(
-      h("p", {class: "lead"}, t("logins.lead")), section("", users.element),
+      disabled, h("p", {class: "lead"}, t("logins.lead")), section("", users.element),
       h("section", {class: "panel"}, h("header", {}, h("h2", {}, t("logins.rules")), rules.tools),
         rules.element));
-    page.every(10, () => Promise.all([users.refresh(), rules.refresh()]));
+    page.every(10, () => Promise.all([users.refresh(), rules.refresh(), checkEnabled()]));
   },
 };

@@ -1,7 +1,9 @@
 import * as api from "../lib/api.js";
+import {backlogFacts, diskUsage, memoryUsage, refusalNotice} from "../lib/capacity.js";
 import {meter} from "../lib/chart.js";
 import {h, show} from "../lib/dom.js";
-import {bytes, duration, number} from "../lib/format.js";
+import {duration, number} from "../lib/format.js";
+import {addNodeDialog, backupDialog, memberButtons} from "../lib/membership.js";
 import {t} from "../lib/text.js";
 import {attempt, badge, button, code, confirm, dialog, dot, facts, field, input, section, select, table,} from "../lib/ui.js";
 
@@ -33,7 +35,7 @@ function evacuate(node, refresh) {
                       redirect_to: to.value,
                     }),
                     t("evacuate.done"))
-                    .then(refresh),
+                    .then((well) => well && refresh()),
   });
 }
 
@@ -53,14 +55,16 @@ function evacuation(node, {state, stats}, refresh) {
 }
 
 /** One node; `lag` is how many log entries it is behind. */
-function nodeCard(node, member, lag, leaving, refresh) {
+function nodeCard(node, member, lag, leaving, alone, refresh) {
   const runs = node.node_status === "running";
   const leads = node.raft_role === "leader";
-  const role = !runs ? badge(t("stopped"), "bad") :
+  const changing = member?.state && member.state !== "active";
+  const role = changing ? badge(t(`member.${member.state}`), "blue") : !runs ? badge(t("stopped"), "bad") :
     leaving          ? badge(t("evacuating"), "blue") :
-                       badge(t(`role.${node.raft_role}`), leads && "rust");
+                       badge(t(`role.${member?.role === "replica" ? "replica" : node.raft_role}`), leads && "rust");
   const mayLead = runs && !leads && !leaving && member?.voter && api.mayChange();
   const mayEmpty = runs && !leaving && member && api.mayChange();
+  const mayResize = member && !alone && api.mayChange();
   return h(
     "section", {class: "panel", "data-node": node.node, "aria-label": node.node},
     h("header", {}, h("h2", {}, runs ? dot("good", t("running")) : dot("bad", t("stopped")), node.node),
@@ -69,7 +73,8 @@ function nodeCard(node, member, lag, leaving, refresh) {
       [t("uptime"), duration(node.uptime)],
       [t("version"), node.version],
       [t("connections"), number(node.live_connections)],
-      [t("memory"), meter(node.memory_used / node.memory_total, bytes(node.memory_used))],
+      [t("memory"), memoryUsage(node)],
+      [t("disk"), diskUsage(node)],
       [t("load"), t("load.of", {load: node.load1.toFixed(2), workers: node.workers})],
       [t("term"), number(node.term)],
       [t("applied"), number(node.applied_index)],
@@ -78,9 +83,10 @@ function nodeCard(node, member, lag, leaving, refresh) {
     ]) :
            h("p", {class: "quiet"}, t("stopped.about")),
     leaving && evacuation(node, leaving, refresh),
-    (mayLead || mayEmpty) &&
+    (mayLead || mayEmpty || mayResize) &&
       h("p", {class: "after filters"}, mayLead && button(t("handover"), () => handOver(node, refresh)),
-        mayEmpty && button(t("evacuate"), () => evacuate(node, refresh))));
+        mayEmpty && button(t("evacuate"), () => evacuate(node, refresh)),
+        mayResize && memberButtons(member, refresh)));
 }
 
 const act = (listener, action, refresh) =>
@@ -159,9 +165,15 @@ export default {
     const listeners = listenersTable(() => refresh());
     const about = h("p", {class: "lead"});
     const title = h("span");
-    page.root.append(about, cards, section(title, listeners.element));
-    page.aside(
-      api.mayChange() && button(t("listener.add"), () => addListener(() => refresh()), {icon: "plus"}));
+    const refusal = refusalNotice();
+    const backlog = h("div");
+    page.root.append(
+      refusal.element, about, cards, section(t("backlog"), backlog), section(title, listeners.element));
+    page.aside(api.mayChange() && [
+      button(t("backup"), backupDialog),
+      button(t("member.add"), () => addNodeDialog(() => refresh()), {icon: "plus"}),
+      button(t("listener.add"), () => addListener(() => refresh()), {icon: "plus"}),
+    ]);
     let drawn;
     /** Cards stay as they are while something in them has the focus. */
     const acted = () => {
@@ -176,6 +188,8 @@ export default {
       const voters = cluster.members.filter((m) => m.voter).length;
       show(title, t("listeners.of", {node: cluster.self}));
       listeners.update(here);
+      refusal.update(cluster);
+      show(backlog, facts(backlogFacts(nodes.find((n) => n.node_id === cluster.self_id) ?? {})));
       show(about, t("cluster.about", {name: cluster.name, voters, may: Math.floor((voters - 1) / 2)}));
       const now = JSON.stringify([nodes, cluster.members, evacuations]);
       if (now === drawn || cards.contains(document.activeElement)) return;
@@ -185,7 +199,7 @@ export default {
         nodes.map(
           (n) => nodeCard(
             n, cluster.members.find((m) => m.id === n.node_id), newest - n.applied_index,
-            evacuations.find((e) => e.node === n.node), acted)));
+            evacuations.find((e) => e.node === n.node), cluster.members.length === 1, acted)));
     }
     page.every(2, refresh);
   },

@@ -1,4 +1,5 @@
 import * as api from "../lib/api.js";
+import {refusalNotice} from "../lib/capacity.js";
 import {meter, sparkline, timeChart} from "../lib/chart.js";
 import {h, setText, show} from "../lib/dom.js";
 import {bytes, compact, number, rate} from "../lib/format.js";
@@ -103,6 +104,7 @@ function nodesPanel() {
       {title: t("flow.out"), kind: "number", show: (n) => n.runs && rate(n.sent)},
       {title: t("connections"), kind: "number", show: (n) => n.runs && number(n.connections)},
       {title: t("memory"), kind: "number", show: (n) => n.runs && bytes(n.memory)},
+      {title: t("disk"), kind: "number", show: (n) => n.runs && n.disk !== undefined && bytes(n.disk)},
     ],
   });
   const update = (nodes, speedOf) => rows.update(nodes.map((n) => {
@@ -116,7 +118,8 @@ function nodesPanel() {
       received: speed.received,
       sent: speed.sent,
       connections: n.live_connections,
-      memory: n.memory_used,
+      memory: n.memory_budget_used ?? n.memory_used,
+      disk: n.disk_used,
     };
   }));
   return {element: section(t("menu.nodes"), rows.element), update};
@@ -165,11 +168,13 @@ function historyCharts() {
 }
 
 /** How things stand: a colour and a sentence. */
-function summary(nodes) {
+function summary(nodes, members) {
   const all = nodes.length;
   const down = nodes.filter((n) => n.node_status !== "running").length;
   const leader = nodes.find((n) => n.raft_role === "leader");
-  if (down * 2 >= all && down > 0) return ["bad", t("summary.noquorum", {down, all})];
+  const voters = nodes.filter((n) => members.some((m) => m.voter && m.id === n.node_id));
+  const running = voters.filter((n) => n.node_status === "running").length;
+  if (running * 2 <= voters.length && down > 0) return ["bad", t("summary.noquorum", {down, all})];
   if (down > 0) return ["rust", t("summary.down", {down, all})];
   if (all === 1) return ["good", t("summary.one")];
   if (leader === undefined) return ["rust", t("summary.noleader", {all})];
@@ -189,6 +194,7 @@ export default {
     const drops = dropsPanel();
     const histories = historyCharts();
     const said = h("p", {class: "lead said", role: "status"});
+    const refusal = refusalNotice();
     const live = [];  // points of the last minutes
     let before;
     let span = 0;  // s; 0: live
@@ -205,7 +211,7 @@ export default {
         drawLive();
       }));
     page.root.append(
-      said, flow.element, figures.element, h("div", {class: "columns"}, nodesList.element, drops.element),
+      refusal.element, said, flow.element, figures.element, h("div", {class: "columns"}, nodesList.element, drops.element),
       histories.element);
 
     function drawLive() {
@@ -230,8 +236,8 @@ export default {
     }
 
     async function refresh() {
-      const [counters, gauges, nodes] =
-        await Promise.all([api.get("/metrics"), api.get("/monitor_current"), api.get("/nodes")]);
+      const [counters, gauges, nodes, cluster] =
+        await Promise.all(["/metrics", "/monitor_current", "/nodes", "/cluster"].map(api.get));
       const now = {at: Date.now(), nodes: counters};
       const speedOf = before ? speeds(before, now) : new Map();
       if (before) {
@@ -246,7 +252,8 @@ export default {
       figures.update(gauges);
       nodesList.update(nodes, speedOf);
       drops.update(counters);
-      const [colour, sentence] = summary(nodes);
+      refusal.update(cluster);
+      const [colour, sentence] = summary(nodes, cluster.members);
       said.dataset.state = colour;
       setText(said, sentence);
       drawLive();

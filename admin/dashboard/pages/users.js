@@ -27,7 +27,7 @@ function userDialog(user, refresh) {
         () => user ? api.change(pathOf(user), change()) :
                      api.post("/users", {username: name.value, password: password.value, ...change()}),
         t("saved"))
-        .then(refresh),
+        .then((well) => well && refresh()),
   });
 }
 

@@ -1,0 +1,35 @@
+// Memory, disk and backlog use, from the rows of GET /nodes. During a rolling
+// upgrade, an older node lacks these fields; they are then left out.
+import {meter} from "./chart.js";
+import {h, setText} from "./dom.js";
+import {bytes, number} from "./format.js";
+import {t} from "./text.js";
+
+/** A limit of 0 means that there is none. */
+function usage(used, limit) {
+  if (used === undefined) return undefined;
+  return limit > 0 ? meter(used / limit, t("usage", {used: bytes(used), limit: bytes(limit)})) : bytes(used);
+}
+
+export const memoryUsage = (node) =>
+  usage(node.memory_budget_used, node.memory_budget) ?? usage(node.memory_used, node.memory_total);
+
+/** The budget is what the store holds plus what it can still get; other programs share the disk. */
+export const diskUsage = (node) => usage(node.disk_used, node.disk_used + node.disk_available);
+
+/** Name and value pairs. Backlogs are replicated, so any running node has the figures. */
+export const backlogFacts = (node) => [
+  [t("backlog.memory"), usage(node.backlog_memory_bytes, node.backlog_memory_limit)],
+  [t("backlog.disk"), usage(node.backlog_disk_bytes, node.backlog_disk_limit)],
+  [t("backlog.messages"), number(node.backlog_disk_messages)],
+];
+
+/** A notice that is visible while the cluster refuses to store messages. update() takes GET /cluster. */
+export function refusalNotice() {
+  const element = h("p", {class: "notice", role: "alert", hidden: true});
+  const update = ({refusal, refusal_node: node}) => {
+    element.hidden = !refusal;
+    setText(element, refusal ? t(`refusal.${refusal}`, {node: node ?? "–"}) : "");
+  };
+  return {element, update};
+}
