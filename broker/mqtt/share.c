@@ -3,6 +3,7 @@
 #include "base/error.h"
 #include "broker/mqtt/topic.h"
 
+#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -23,6 +24,10 @@ static const char *const overflows[] = {
     [SHARE_DROP_OLDEST] = "drop_oldest",
     [SHARE_DROP_NEWEST] = "drop_newest",
 };
+static const char *const reject_actions[] = {
+    [SHARE_ON_REJECT_DEAD_LETTER] = "dead_letter",
+    [SHARE_ON_REJECT_RETRY] = "retry",
+};
 static const char *const booleans[] = {"false", "true"};
 
 const char *share_strategy_name(unsigned strategy)
@@ -34,6 +39,8 @@ struct share_policy share_policy_default(void)
 {
     return (struct share_policy){
         .strategy = SHARE_ROUND_ROBIN,
+        .keep_dead_letters = true,
+        .level = 1,
         .dead_letter_max_age_s = SHARE_DEAD_LETTER_AGE_S,
         .dead_letter_max_bytes = SHARE_DEAD_LETTER_BYTES,
     };
@@ -94,56 +101,81 @@ static bool take_topic(struct bytes text, struct bytes *out)
 
 /* ---- words */
 
-static bool take_limit(struct share_policy *p, struct bytes name,
-                       struct bytes value, bool *known)
+enum word_type {
+    WORD_NAME,
+    WORD_BOOL,
+    WORD_U32,
+    WORD_U64,
+    WORD_TEXT,
+    WORD_TOPIC
+};
+
+#define WORD(member, type_, level_)                                            \
+    .name = #member, .type = (type_), .level = (level_),                       \
+    .offset = offsetof(struct share_policy, member)
+#define NAMES(array)                                                           \
+    .names = (array), .name_count = sizeof(array) / sizeof *(array)
+
+static const struct word {
+    const char *name;
+    enum word_type type;
+    uint8_t level;
+    size_t offset;
+    const char *const *names; /* WORD_NAME */
+    size_t name_count;
+} known_words[] = {
+    {WORD(ack_timeout_s, WORD_U32, 1)},
+    {WORD(dead_letter, WORD_TOPIC, 1)},
+    {WORD(dead_letter_max_age_s, WORD_U32, 2)},
+    {WORD(dead_letter_max_bytes, WORD_U64, 2)},
+    {WORD(declared, WORD_BOOL, 1)},
+    {WORD(grace_s, WORD_U32, 1)},
+    {WORD(keep_dead_letters, WORD_BOOL, 2)},
+    {WORD(key, WORD_TEXT, 1)},
+    {WORD(linger_s, WORD_U32, 2)},
+    {WORD(max_age_s, WORD_U32, 1)},
+    {WORD(max_bytes, WORD_U64, 1)},
+    {WORD(max_deliveries, WORD_U32, 1)},
+    {WORD(max_messages, WORD_U64, 1)},
+    {WORD(on_reject, WORD_NAME, 2), NAMES(reject_actions)},
+    {WORD(ordered, WORD_BOOL, 1)},
+    {WORD(overflow, WORD_NAME, 1), NAMES(overflows)},
+    {WORD(redeliver_qos2, WORD_BOOL, 2)},
+    {WORD(retry_max_s, WORD_U32, 2)},
+    {WORD(retry_min_s, WORD_U32, 2)},
+    {WORD(strategy, WORD_NAME, 1), NAMES(strategies)},
+};
+#define KNOWN_WORDS (sizeof known_words / sizeof *known_words)
+
+static const struct word *find_word(struct bytes name)
 {
-    if (bytes_equal_str(name, "max_messages")) {
-        return take_number(value, UINT64_MAX, &p->max_messages);
+    for (size_t i = 0; i < KNOWN_WORDS; i++) {
+        if (bytes_equal_str(name, known_words[i].name)) {
+            return &known_words[i];
+        }
     }
-    if (bytes_equal_str(name, "max_bytes")) {
-        return take_number(value, UINT64_MAX, &p->max_bytes);
-    }
-    if (bytes_equal_str(name, "max_age_s")) {
-        return take_u32(value, &p->max_age_s);
-    }
-    if (bytes_equal_str(name, "grace_s")) {
-        return take_u32(value, &p->grace_s);
-    }
-    if (bytes_equal_str(name, "ack_timeout_s")) {
-        return take_u32(value, &p->ack_timeout_s);
-    }
-    if (bytes_equal_str(name, "max_deliveries")) {
-        return take_u32(value, &p->max_deliveries);
-    }
-    *known = false;
-    return false;
+    return NULL;
 }
 
-static bool take_word(struct share_policy *p, struct bytes name,
-                      struct bytes value, bool *known)
+static bool take_value(struct share_policy *p, const struct word *w,
+                       struct bytes value)
 {
-    *known = true;
-    if (bytes_equal_str(name, "declared")) {
-        return take_bool(value, &p->declared);
+    void *member = (char *)p + w->offset;
+    p->level = w->level > p->level ? w->level : p->level;
+    if (w->type == WORD_NAME) {
+        return take_name(value, w->names, w->name_count, member);
     }
-    if (bytes_equal_str(name, "strategy")) {
-        return take_name(value, strategies, SHARE_STRATEGIES, &p->strategy);
+    if (w->type == WORD_BOOL) {
+        return take_bool(value, member);
     }
-    if (bytes_equal_str(name, "overflow")) {
-        return take_name(value, overflows,
-                         sizeof overflows / sizeof overflows[0], &p->overflow);
+    if (w->type == WORD_U32) {
+        return take_u32(value, member);
     }
-    if (bytes_equal_str(name, "ordered")) {
-        return take_bool(value, &p->ordered);
+    if (w->type == WORD_U64) {
+        return take_number(value, UINT64_MAX, member);
     }
-    if (bytes_equal_str(name, "key")) {
-        p->key = value;
-        return true;
-    }
-    if (bytes_equal_str(name, "dead_letter")) {
-        return take_topic(value, &p->dead_letter);
-    }
-    return take_limit(p, name, value, known);
+    *(struct bytes *)member = value;
+    return w->type == WORD_TEXT || take_topic(value, member);
 }
 
 /* The bytes up to `end`, which is taken as well. */
@@ -159,10 +191,34 @@ static struct bytes take_until(struct bytes *rest, char end)
 
 static int refuse(char *error, struct bytes word, const char *why)
 {
-    (void)snprintf(error, ERROR_SIZE, "'%.*s' of a shared group: %s",
-                   word.len < 100 ? (int)word.len : 100, (const char *)word.p,
+    (void)snprintf(error, ERROR_SIZE, "invalid group policy '%.*s': %s",
+                   word.len < 80 ? (int)word.len : 80, (const char *)word.p,
                    why);
     return ERR_INVALID;
+}
+
+static int refuse_value(char *error, struct bytes word, const struct word *w)
+{
+    static const char *const hints[] = {
+        [WORD_NAME] = "use ",
+        [WORD_BOOL] = "use true or false",
+        [WORD_U32] = "use a whole number from 0 to 4294967295",
+        [WORD_U64] = "use a whole number",
+        [WORD_TEXT] = "",
+        [WORD_TOPIC] = "use an ordinary topic name without wildcards",
+    };
+    struct buf hint = {0};
+    buf_add_str(&hint, hints[w->type]);
+    for (size_t i = 0; i < w->name_count; i++) {
+        const char *before = i == 0                  ? ""
+                             : i + 1 < w->name_count ? ", "
+                                                     : " or ";
+        buf_printf(&hint, "%s%s", before, w->names[i]);
+    }
+    buf_add_u8(&hint, 0);
+    int rc = refuse(error, word, (const char *)hint.data);
+    buf_close(&hint);
+    return rc;
 }
 
 int share_policy_apply(struct share_policy *p, struct bytes text, char *error)
@@ -171,19 +227,21 @@ int share_policy_apply(struct share_policy *p, struct bytes text, char *error)
     while (text.len > 0) {
         struct bytes word = take_until(&text, ' ');
         struct bytes value = word;
-        struct bytes name = take_until(&value, '=');
-        bool known = false;
-        if (!take_word(&changed, name, value, &known)) {
-            return refuse(error, word,
-                          known ? "this value is not possible"
-                                : "there is no such word");
+        const struct word *w = find_word(take_until(&value, '='));
+        if (w == NULL) {
+            return refuse(
+                error, word,
+                "unknown keyword; see shared_group in avocet.conf(5)");
+        }
+        if (!take_value(&changed, w, value)) {
+            return refuse_value(error, word, w);
         }
     }
     bool hashes = changed.strategy == SHARE_HASH_TOPIC ||
                   changed.strategy == SHARE_HASH_CLIENTID;
     if (changed.ordered && !hashes) {
         return refuse(error, bytes_str("ordered=true"),
-                      "it needs strategy=hash_topic or hash_clientid");
+                      "it requires strategy=hash_topic or hash_clientid");
     }
     *p = changed;
     return 0;
@@ -223,7 +281,8 @@ int share_setting_name(struct buf *out, struct bytes subscription)
 
 /* ---- values */
 
-#define WORDS_MAX 16u /* more than there are names */
+#define WORDS_MAX 24u
+_Static_assert(WORDS_MAX > KNOWN_WORDS, "every keyword fits");
 
 static bool is_blank(uint8_t c)
 {
@@ -274,7 +333,7 @@ static int add_words(struct buf *out, struct bytes *words, size_t n,
     qsort(words, n, sizeof *words, word_compare);
     for (size_t i = 0; i < n; i++) {
         if (i > 0 && bytes_equal(name_of(words[i]), name_of(words[i - 1]))) {
-            return refuse(error, words[i], "the word is there twice");
+            return refuse(error, words[i], "the keyword appears twice");
         }
         buf_add(out, " ", i > 0);
         buf_add(out, words[i].p, words[i].len);
@@ -291,7 +350,7 @@ int share_setting_value(struct buf *out, struct bytes subscription,
     struct bytes word = next_word(&words);
     for (; word.len > 0; word = next_word(&words)) {
         if (n == WORDS_MAX) {
-            return refuse(error, word, "there are too many words");
+            return refuse(error, word, "too many keywords");
         }
         declares = declares && !bytes_equal_str(name_of(word), "declared");
         v[n++] = word;
@@ -304,6 +363,10 @@ int share_setting_value(struct buf *out, struct bytes subscription,
     int rc = add_words(&text, v, n, error);
     if (rc == 0) {
         rc = share_policy_apply(&p, buf_bytes(&text), error);
+    }
+    if (rc == 0 && p.retry_max_s != 0 && p.retry_max_s < p.retry_min_s) {
+        rc = refuse(error, bytes_str("retry_max_s"),
+                    "it must not be less than retry_min_s");
     }
     if (rc == 0) {
         buf_add(out, text.data, text.len);

@@ -33,6 +33,12 @@ enum share_overflow {
     SHARE_DROP_NEWEST, /* the message itself; its publisher is not told */
 };
 
+/* What becomes of a message that a member answers with an error code. */
+enum share_on_reject {
+    SHARE_ON_REJECT_DEAD_LETTER, /* as [MQTT-4.8.2-6] demands */
+    SHARE_ON_REJECT_RETRY,
+};
+
 /* Text: words `name=value` with one space between them, in any order; the names
  * are those of the members. Numbers: decimal; 0: no limit, or never. */
 struct share_policy {
@@ -47,12 +53,22 @@ struct share_policy {
     uint32_t max_age_s;       /* a message waits no longer */
     uint64_t max_messages;    /* waiting ones */
     uint64_t max_bytes;       /* of waiting ones, message_size() */
+    /* These need machine level 2. */
+    uint32_t retry_min_s; /* delay before the first retry; it doubles … */
+    uint32_t retry_max_s; /* … up to this; 0: SHARE_RETRY_MAX_S */
+    uint32_t linger_s;    /* the group outlives its last member so long */
+    uint8_t on_reject;    /* dead_letter, retry */
+    bool redeliver_qos2;  /* an unconfirmed QoS 2 message goes to another member
+                           */
+    bool keep_dead_letters;
     uint32_t dead_letter_max_age_s; /* then a kept dead letter is deleted */
     uint64_t dead_letter_max_bytes; /* beyond it the oldest ones are */
+    uint8_t level; /* the machine level that the words so far have needed */
     struct bytes key;         /* name of a user property; views into the text */
     struct bytes dead_letter; /* a topic without spaces */
 };
 
+#define SHARE_RETRY_MAX_S       3600u
 #define SHARE_DEAD_LETTER_AGE_S (14u * 86400)
 #define SHARE_DEAD_LETTER_BYTES (UINT64_C(1) << 30)
 

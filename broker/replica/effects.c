@@ -365,6 +365,36 @@ static void on_group_deliver(void *ctx, const struct group_member *m,
     d->message = message_ref(msg);
 }
 
+static void on_group_offer(void *ctx, const struct group_member *m,
+                           uint64_t entry)
+{
+    struct replica *r = ctx;
+    const struct command_ack_range claim = {.session = m->group->row.key,
+                                            .first = entry,
+                                            .count = m->session,
+                                            .kind = COMMAND_ACK_GROUP_CLAIM};
+    if (is_ours(r, m->node)) {
+        command_ack_put(&r->claims, &claim);
+        r->claim_count++;
+    }
+}
+
+static void on_group_revoke(void *ctx, const struct group_member *m,
+                            uint64_t id)
+{
+    struct replica *r = ctx;
+    if (!is_ours(r, m->node)) {
+        return;
+    }
+    struct exchange_delivery *d =
+        replica_delivery(r, EXCHANGE_CONN_WORKER(m->conn));
+    d->kind = EXCHANGE_REVOKE;
+    d->conn = m->conn;
+    d->session = m->session;
+    d->seq = id;
+    d->group = m->durable ? 0 : m->group->row.key;
+}
+
 static bool on_publish(void *ctx, struct message *msg, uint64_t index)
 {
     struct replica *r = ctx;
@@ -432,8 +462,17 @@ static void on_dropped(void *ctx, int counter, uint64_t n)
 
 static void on_discarded(void *ctx, int counter, struct bytes queue, uint64_t n)
 {
-    if (tells_all(ctx)) {
+    struct replica *r = ctx;
+    if (!tells_all(r)) {
+        return;
+    }
+    if (counter != COUNTER_MESSAGES_DELAYED_UNMATCHED) {
         discard_note((enum counter)counter, queue, n);
+    } else if (replica_now_ms(r) >= r->unmatched_log_ms) {
+        r->unmatched_log_ms = replica_now_ms(r) + DISCARD_LOG_INTERVAL_MS;
+        log_warning("delayed",
+                    "a delayed message matched no subscriber; such "
+                    "messages are kept for a day and can be replayed");
     }
 }
 
@@ -444,6 +483,29 @@ static void on_session_ended(void *ctx, const struct machine_client *who)
         access_session_ended(r->access, who->client_id, who->username,
                              who->peer, who->listener);
     }
+}
+
+/* One worker of the cluster publishes the event: that of the client's next
+ * connection, so that "connected" follows it, or else one of the leader. */
+static void on_client_lost(void *ctx, const struct machine_lost *lost)
+{
+    struct replica *r = ctx;
+    const struct machine_client *c = &lost->client;
+    if (lost->next_node != 0 ? !is_ours(r, lost->next_node) : !tells_all(r)) {
+        return;
+    }
+    size_t len = c->client_id.len + c->username.len + c->peer.len;
+    struct exchange_lost *x = mem_alloc(sizeof(*x) + len);
+    *x = (struct exchange_lost){.item.type = EXCHANGE_LOST,
+                                .node = lost->node,
+                                .port = lost->port,
+                                .version = lost->version,
+                                .client_id_len = (uint32_t)c->client_id.len,
+                                .username_len = (uint32_t)c->username.len,
+                                .address_len = (uint32_t)c->peer.len};
+    bytes_put(bytes_put(bytes_put(x->text, c->client_id), c->username),
+              c->peer);
+    replica_post(r, EXCHANGE_CONN_WORKER(lost->next_conn), &x->item);
 }
 
 static void on_setting(void *ctx, struct bytes name, struct bytes value)
@@ -466,8 +528,11 @@ const struct machine_events replica_machine_events = {
     .dropped = on_dropped,
     .counted = on_counted,
     .session_ended = on_session_ended,
+    .client_lost = on_client_lost,
     .setting = on_setting,
     .discarded = on_discarded,
+    .group_offer = on_group_offer,
+    .group_revoke = on_group_revoke,
 };
 
 /* ---- the live set */

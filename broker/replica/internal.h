@@ -131,6 +131,10 @@ struct replica {
     /* leader's duties */
     unsigned fires_in_flight, expires_in_flight, works_in_flight;
 
+    struct buf claims; /* ranges of COMMAND_ACK_GROUP_CLAIM, of this turn */
+    uint32_t claim_count;
+    uint64_t unmatched_log_ms; /* cluster time of the next such log line */
+
     /* backlogs */
     struct disk_reader *reader; /* NULL while no state environment is open */
     unsigned refills_in_flight; /* reads and proposals of the current round */
@@ -225,6 +229,8 @@ void replica_refuse(struct replica *r, uint64_t conn, uint8_t reason);
 void replica_propose_part(struct replica *r, enum replica_part_kind kind,
                           struct bytes commands, uint32_t count, void *owner,
                           replica_done_fn *done);
+/* End of turn: proposes the claims of this node's group members. */
+void replica_propose_claims(struct replica *r);
 /* End of turn: hands what was built to the cluster. */
 void replica_propose_flush(struct replica *r);
 /* The payload was applied with these results. */

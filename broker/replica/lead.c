@@ -190,7 +190,7 @@ static void duty(struct replica *r, struct buf *out, unsigned *in_flight)
 static void fire(struct replica *r, uint64_t now, struct machine_judge *judge,
                  struct buf *out)
 {
-    unsigned max = judge == NULL ? REPLICA_FIRES_IN_FLIGHT : 1;
+    unsigned max = judge == NULL && !r->alone ? REPLICA_FIRES_IN_FLIGHT : 1;
     if (r->fires_in_flight < max && !*cluster_paused(r->cluster)) {
         (void)machine_propose_fire(r->machine, now, REPLICA_FIRE_MAX, judge,
                                    out);

@@ -94,6 +94,47 @@ static void take_batch_when_full(struct replica *r, struct exchange_batch *b)
     buf_close(&rest);
 }
 
+static void put_level_1_acks(const struct command_ack *ack, struct buf *out)
+{
+    struct reader reader = reader_of(ack->ranges);
+    struct command_ack_range range;
+    while (command_ack_next(&reader, &range)) {
+        if (range.kind == COMMAND_ACK_GROUP_UNSENT) {
+            range = (struct command_ack_range){.count = 1,
+                                               .kind = COMMAND_ACK_GROUP};
+        } else if (range.kind == COMMAND_ACK_GROUP_REJECTED) {
+            range.kind = COMMAND_ACK_GROUP;
+        } else if (range.kind == COMMAND_ACK_REJECTED) {
+            range.kind = COMMAND_ACK_DONE;
+        }
+        command_ack_put(out, &range);
+    }
+}
+
+/* Workers do not know the machine level. At level 1 a rejection is a plain
+ * acknowledgement, and "unsent" names no entry. */
+static void translate_to_level_1(struct exchange_batch *b)
+{
+    struct reader reader = reader_of(buf_bytes(&b->commands));
+    struct buf out = {0};
+    struct buf ranges = {0};
+    struct command c;
+    for (const uint8_t *start = reader.p; command_next(&reader, &c) == 1;
+         start = reader.p) {
+        if (c.type != COMMAND_ACK) {
+            buf_add(&out, start, (size_t)(reader.p - start));
+            continue;
+        }
+        buf_clear(&ranges);
+        put_level_1_acks(&c.ack, &ranges);
+        c.ack.ranges = buf_bytes(&ranges);
+        command_encode(&out, &c);
+    }
+    buf_close(&ranges);
+    buf_close(&b->commands);
+    b->commands = out;
+}
+
 void replica_take_batch(struct replica *r, struct exchange_batch *b)
 {
     if (b->incarnation != 0 && b->incarnation != r->incarnation) {
@@ -101,6 +142,9 @@ void replica_take_batch(struct replica *r, struct exchange_batch *b)
         b->status = ERR_UNKNOWN;
         replica_post(r, b->worker, &b->item);
         return;
+    }
+    if (machine_level(r->machine) < 2) {
+        translate_to_level_1(b);
     }
     if (cluster_refusal(r->cluster) != CLUSTER_ACCEPTS) {
         take_batch_when_full(r, b);
@@ -245,6 +289,21 @@ void replica_submit(struct replica *r, struct bytes command,
         return;
     }
     replica_propose_part(r, REPLICA_PART_SUBMIT, command, 1, ctx, done);
+}
+
+void replica_propose_claims(struct replica *r)
+{
+    if (r->claim_count > 0 && r->incarnation != 0) {
+        const struct command c = {
+            .type = COMMAND_ACK,
+            .ack = {buf_bytes(&r->claims), r->claim_count}};
+        struct buf out = {0};
+        command_encode(&out, &c);
+        replica_submit(r, buf_bytes(&out), NULL, NULL);
+        buf_close(&out);
+    }
+    buf_clear(&r->claims);
+    r->claim_count = 0;
 }
 
 void replica_propose_flush(struct replica *r)

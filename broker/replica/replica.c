@@ -395,6 +395,7 @@ static bool before_sleep(void *ctx)
     struct replica *r = ctx;
     pressure_step(r);
     replica_lead(r);
+    replica_propose_claims(r);
     replica_routes_flush(r);
     replica_subscribe_step(r);
     bool more = replica_bans_step(r);
@@ -680,6 +681,7 @@ void replica_destroy(struct replica *r)
     }
     mem_free(r->applied_wait);
     mem_free(r->results);
+    buf_close(&r->claims);
     mem_free((char *)(uintptr_t)r->state_env.path);
     mem_free(r->staging);
     mem_free(r->data_dir);

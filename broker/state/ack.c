@@ -37,10 +37,12 @@ static bool ack_session(struct machine *m, const struct command_ack_range *r)
     uint64_t end = 0;
     clip(&s->durable->queue, r, &from, &end);
     for (uint64_t seq = from; seq < end; seq++) {
-        if (r->kind == COMMAND_ACK_DONE || r->kind == COMMAND_ACK_REJECTED) {
+        if (r->kind == COMMAND_ACK_DONE) {
             (void)queue_finish(m, s, seq);
         } else if (r->kind == COMMAND_ACK_REFUSED) {
-            queue_refuse(m, s, seq);
+            queue_refuse(m, s, seq, COMMAND_ACK_GROUP_REFUSED);
+        } else if (r->kind == COMMAND_ACK_REJECTED) {
+            queue_refuse(m, s, seq, COMMAND_ACK_GROUP_REJECTED);
         } else {
             (void)queue_received(m, s, seq);
         }
@@ -53,17 +55,18 @@ static bool ack_session(struct machine *m, const struct command_ack_range *r)
 static bool ack_group(struct machine *m, const struct command_ack_range *r)
 {
     const struct session *s = session_by_id(m, r->count);
-    if (s != NULL) {
+    bool by_client = r->kind != COMMAND_ACK_GROUP_CLAIM &&
+                     r->kind != COMMAND_ACK_GROUP_UNSENT;
+    if (s != NULL && by_client) {
         session_heard(m, s);
     }
     if (groups_entry(m->groups, r->first) == NULL) {
         return false;
     }
-    if (r->kind == COMMAND_ACK_GROUP_REFUSED) {
-        machine_group_refuse(m, r->first, r->count);
-    } else if (r->kind == COMMAND_ACK_GROUP ||
-               r->kind == COMMAND_ACK_GROUP_REJECTED) {
+    if (r->kind == COMMAND_ACK_GROUP) {
         machine_group_finish(m, r->first, true);
+    } else {
+        machine_group_return(m, r->first, r->count, r->kind);
     }
     return true;
 }
@@ -75,6 +78,9 @@ void machine_do_ack(struct machine *m, const struct command_ack *a,
     struct command_ack_range range;
     bool used = false;
     while (command_ack_next(&r, &range)) {
+        if (range.kind >= COMMAND_ACK_REJECTED && machine_level(m) < 2) {
+            continue;
+        }
         used |= command_ack_is_group(range.kind) ? ack_group(m, &range)
                                                  : ack_session(m, &range);
     }

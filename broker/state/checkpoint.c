@@ -129,7 +129,7 @@ static int write_rows(struct rows *rows, struct tables *tables,
     counter_add(COUNTER_CHECKPOINTS, 1);
     counter_add(COUNTER_CHECKPOINT_ROWS, n);
     counter_add(COUNTER_CHECKPOINT_BYTES, bytes);
-    log_debug(MODULE, "written rows=%zu bytes=%llu ms=%llu", n,
+    log_debug(MODULE, "written rows=%zu bytes=%llu duration_ms=%llu", n,
               (unsigned long long)bytes,
               (unsigned long long)(clock_mono_ms() - start));
     return 0;

@@ -1,6 +1,6 @@
 /* Delayed messages: how they are taken in, taken back, moved, and published
  * when they are due. */
-#include "broker/state/machine_internal.h"
+#include "broker/state/letters_private.h"
 
 #include "base/counter.h"
 #include "base/planted.h"
@@ -138,8 +138,16 @@ static void publish_due(struct machine *m, const struct delayed_view *v,
     struct message *msg = message_create(parts);
     machine_counted(m, COUNTER_MESSAGES_DELAYED_FIRED);
     m->publisher = v->client_id;
-    (void)machine_route(m, msg, machine_new_id(m));
+    bool matched =
+        machine_route(m, msg, machine_new_id(m)) || machine_is_wanted(m, v->id);
     m->publisher = (struct bytes){0};
+    if (!matched && msg->qos > 0 && !msg->retain && machine_level(m) >= 2) {
+        machine_discarded(m, bytes_str(LETTERS_UNMATCHED),
+                          COUNTER_MESSAGES_DELAYED_UNMATCHED, 1);
+        letters_keep(m, bytes_str(LETTERS_UNMATCHED),
+                     &(struct letter){.reason = LETTER_NO_SUBSCRIBER,
+                                      .message = *parts});
+    }
     message_unref(msg);
 }
 
@@ -171,6 +179,7 @@ void machine_do_fire(struct machine *m, const struct command_fire *f,
     uint32_t max = f->max < MACHINE_FIRE_MAX ? f->max : MACHINE_FIRE_MAX;
     size_t bytes = 0;
     struct delayed_view v;
+    m->wanted = f->wanted;
     machine_rights_begin(m, &f->rights);
     for (uint32_t n = 0; n < max && bytes < MACHINE_FIRE_BYTES &&
                          delayed_first(m->delayed, until, &v);

@@ -2,7 +2,7 @@
  * stands in that session's queue until it is finished there. What is finished,
  * and what becomes a dead letter, waits for the end of the command, so that
  * groups are not entered twice. */
-#include "broker/state/machine_internal.h"
+#include "broker/state/letters_private.h"
 
 #include "base/counter.h"
 #include "base/mem.h"
@@ -16,8 +16,18 @@ static void on_assign(void *ctx, struct group_entry *e, struct group_member *gm,
     struct machine *m = ctx;
     uint8_t qos = e->handed;
     again = again && qos == 1;
+    if (e->offered) {
+        if (machine_is_self(m, gm->node) &&
+            m->opt.events->group_offer != NULL) {
+            m->opt.events->group_offer(m->opt.ctx, gm, e->row.key);
+        }
+        return;
+    }
     if (e->deliveries > 1) {
         machine_counted(m, COUNTER_SHARED_REDELIVERED);
+        if (e->group->policy.retry_min_s != 0) {
+            machine_counted(m, COUNTER_SHARED_RETRIED);
+        }
     }
     if (!gm->durable || qos == 0) {
         const struct session *s = session_by_id(m, gm->session);
@@ -49,12 +59,33 @@ static enum group_return on_unassign(void *ctx, struct group_entry *e,
     return queue_take_back(ctx, e->row.key);
 }
 
+static void on_detach(void *ctx, const struct group_entry *e)
+{
+    queue_detach(ctx, e->row.key);
+}
+
+static void on_revoke(void *ctx, const struct group_entry *e)
+{
+    struct machine *m = ctx;
+    const struct group_member *gm = e->member;
+    bool queued = gm->durable && e->handed > 0;
+    uint64_t id = queued ? queue_handed_seq(m, e->row.key) : e->row.key;
+    if (id != 0 && e->handed > 0 && machine_is_self(m, gm->node) &&
+        m->opt.events->group_revoke != NULL) {
+        m->opt.events->group_revoke(m->opt.ctx, gm, id);
+    }
+}
+
 static void on_changed(void *ctx, struct group *g, struct group_member *gm,
                        bool joined)
 {
     struct machine *m = ctx;
     if (gm != NULL || joined || g->durable) {
         m->opt.events->group_changed(m->opt.ctx, g, gm, joined);
+    }
+    if (gm == NULL && joined && group_is_abandoned(g)) {
+        /* For publishers it is gone already. */
+        m->opt.events->group_changed(m->opt.ctx, g, NULL, false);
     }
     if (gm != NULL || joined) {
         return;
@@ -116,7 +147,8 @@ static void mark(struct buf *out, const char *name, struct bytes value)
 }
 
 /* The message's own properties, and where it comes from. */
-static void letter_properties(struct buf *out, const struct group_entry *e)
+static void letter_properties(struct buf *out, const struct group_entry *e,
+                              enum letter_reason reason)
 {
     const struct message *msg = e->body->message;
     struct reader r = reader_of(message_properties(msg));
@@ -133,13 +165,14 @@ static void letter_properties(struct buf *out, const struct group_entry *e)
     mark(out, LETTER_GROUP, buf_bytes(&full));
     mark(out, LETTER_TOPIC, message_topic(msg));
     mark(out, LETTER_DELIVERIES, bytes_str(deliveries));
-    mark(out, LETTER_REASON, bytes_str("max_deliveries"));
+    mark(out, LETTER_REASON, bytes_str(letter_reason_name(reason)));
     buf_close(&full);
 }
 
-static bool on_dead(void *ctx, const struct group_entry *e)
+/* False if the policy has no topic that it may go to. */
+static bool publish_letter(struct machine *m, const struct group_entry *e,
+                           enum letter_reason reason)
 {
-    struct machine *m = ctx;
     const struct message *msg = e->body->message;
     struct bytes topic = e->group->policy.dead_letter;
     if (topic.len == 0 || bytes_equal(topic, message_topic(msg)) ||
@@ -147,18 +180,56 @@ static bool on_dead(void *ctx, const struct group_entry *e)
         return false;
     }
     struct buf properties = {0};
-    letter_properties(&properties, e);
+    letter_properties(&properties, e, reason);
     const struct message_parts parts = {.topic = topic,
                                         .properties = buf_bytes(&properties),
                                         .payload = message_payload(msg),
                                         .qos = msg->qos,
                                         .published_ms = m->at.stamp_ms};
     m->letters = mem_grow(m->letters, &m->letter_cap, m->letter_count + 1,
-                          sizeof(struct message *));
-    m->letters[m->letter_count++] = message_create(&parts);
+                          sizeof *m->letters);
+    m->letters[m->letter_count++] = (struct machine_letter){
+        .message = message_create(&parts),
+        .group = machine_level(m) >= 2 ? e->group->row.key : 0};
     buf_close(&properties);
+    return true;
+}
+
+static void keep_letter(struct machine *m, const struct group_entry *e,
+                        enum letter_reason reason, uint64_t session)
+{
+    const struct session *s = session_by_id(m, session);
+    const struct letter letter = {
+        .reason = reason,
+        .deliveries = e->deliveries,
+        .consumer =
+            s != NULL ? session_text(s, SESSION_CLIENT_ID) : (struct bytes){0},
+        .origin = {.node = e->node, .publisher = e->publisher},
+        .message = message_parts_of(e->body->message)};
+    struct buf name = {0};
+    groups_full(&name, e->group);
+    letters_keep(m, buf_bytes(&name), &letter);
+    buf_close(&name);
+}
+
+static bool on_bury(void *ctx, const struct group_entry *e,
+                    enum letter_reason reason, uint64_t session)
+{
+    struct machine *m = ctx;
+    bool keeps = machine_level(m) >= 2 && e->group->policy.keep_dead_letters;
+    if (keeps) {
+        keep_letter(m, e, reason, session);
+    }
+    if (!publish_letter(m, e, reason) && !keeps) {
+        return false;
+    }
     machine_counted(m, COUNTER_SHARED_DEAD_LETTERS);
     return true;
+}
+
+static bool on_dead(void *ctx, const struct group_entry *e)
+{
+    return on_bury(ctx, e, LETTER_MAX_DELIVERIES, 0);
 }
 
 /* ---- the groups' side */
@@ -177,6 +248,9 @@ struct groups_events machine_groups_events(struct machine *m)
         .changed = on_changed,
         .dropped = on_dropped,
         .dead = on_dead,
+        .bury = on_bury,
+        .detach = on_detach,
+        .revoke = on_revoke,
         .policy = on_policy,
         .ctx = m,
     };
@@ -194,10 +268,11 @@ void machine_group_finish(struct machine *m, uint64_t entry, bool late)
     finished_add(m, &(struct machine_finished){.entry = entry, .late = late});
 }
 
-void machine_group_refuse(struct machine *m, uint64_t entry, uint64_t session)
+void machine_group_return(struct machine *m, uint64_t entry, uint64_t session,
+                          enum command_ack_kind why)
 {
-    finished_add(
-        m, &(struct machine_finished){.entry = entry, .refused = session});
+    finished_add(m, &(struct machine_finished){
+                        .entry = entry, .session = session, .why = why});
 }
 
 void machine_group_heard(struct machine *m, const struct group_member *gm)
@@ -216,26 +291,47 @@ static void take_from_session(struct machine *m, const struct group_entry *e)
     }
 }
 
-/* It may speak of an earlier time, and have the message again by now. */
-static void refuse_one(struct machine *m, struct group_entry *e,
-                       uint64_t session)
+/* Only the node that has the member's connection can send to it. */
+static void claim_one(struct machine *m, struct group_entry *e,
+                      uint64_t session)
 {
+    const struct session *s = session_by_id(m, session);
+    if (s != NULL && s->node == m->at.node && session_online(m, s)) {
+        groups_claim(m->groups, e, session);
+    }
+}
+
+/* It may speak of an earlier time, and have the message again by now. */
+static void return_one(struct machine *m, struct group_entry *e,
+                       const struct machine_finished *f)
+{
+    if (f->why == COMMAND_ACK_GROUP_CLAIM) {
+        claim_one(m, e, f->session);
+        return;
+    }
     bool again = e->member != NULL && e->member->durable &&
-                 e->member->session == session;
-    if (!again || queue_take_back(m, e->row.key) != GROUP_RETURN_NOT) {
-        groups_refuse(m->groups, e, session);
+                 e->member->session == f->session;
+    if (again && queue_take_back(m, e->row.key) == GROUP_RETURN_NOT) {
+        return;
+    }
+    if (f->why == COMMAND_ACK_GROUP_REJECTED) {
+        groups_nack(m->groups, e, f->session);
+    } else if (f->why == COMMAND_ACK_GROUP_UNSENT) {
+        groups_unsent(m->groups, e, f->session);
+    } else {
+        groups_refuse(m->groups, e, f->session);
     }
 }
 
 static void finish_one(struct machine *m, const struct machine_finished *f)
 {
-    struct group_entry *e = groups_entry(m->groups, f->entry);
     struct group_member *gm = groups_member(m->groups, f->member);
     if (gm != NULL) {
         groups_heard(m->groups, gm);
     }
-    if (e != NULL && f->refused != 0) {
-        refuse_one(m, e, f->refused);
+    struct group_entry *e = groups_entry(m->groups, f->entry);
+    if (e != NULL && f->session != 0) {
+        return_one(m, e, f);
     } else if (e != NULL) {
         if (f->late) {
             take_from_session(m, e);
@@ -256,9 +352,11 @@ void machine_groups_finish(struct machine *m)
             finish_one(m, &f);
             continue;
         }
-        struct message *msg = m->letters[letters++];
-        (void)machine_route(m, msg, machine_new_id(m));
-        message_unref(msg);
+        const struct machine_letter letter = m->letters[letters++];
+        m->routing_skips = letter.group;
+        (void)machine_route(m, letter.message, machine_new_id(m));
+        m->routing_skips = 0;
+        message_unref(letter.message);
     }
     m->finished_count = 0;
     m->letter_count = 0;

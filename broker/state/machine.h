@@ -72,6 +72,17 @@ struct machine_client {
     struct bytes peer, listener; /* of its last connection */
 };
 
+/* A client whose node went down while it was connected. */
+struct machine_lost {
+    struct machine_client client;
+    uint64_t node;
+    uint16_t port;
+    uint8_t version;
+    /* The connection that takes over its client id at once; next_node 0: none.
+     */
+    uint64_t next_node, next_conn;
+};
+
 /* Effects. Every replica emits all of them (the receiver looks at `node`),
  * except deliver, opened, close_connection, pubrel and group_deliver, which
  * are emitted only for node == machine_options.self. */
@@ -120,6 +131,8 @@ struct machine_events {
     /* A session is over, with all that was its; by every replica. May be NULL.
      */
     void (*session_ended)(void *ctx, const struct machine_client *who);
+    /* By every replica, before opened() of the next connection. May be NULL. */
+    void (*client_lost)(void *ctx, const struct machine_lost *lost);
     /* A setting changed (value empty: removed). May be NULL. */
     void (*setting)(void *ctx, struct bytes name, struct bytes value);
     /* Follows dropped() if the messages belonged to a queue: a client id or a
@@ -127,7 +140,7 @@ struct machine_events {
     void (*discarded)(void *ctx, int counter, struct bytes queue, uint64_t n);
     /* This node's member is assigned a group entry, which is delivered only
      * after the node has proposed COMMAND_ACK_GROUP_CLAIM for it. So an entry
-     * without a claim was provably never sent. May be NULL at level 1. */
+     * without a claim was provably never sent. May be NULL. */
     void (*group_offer)(void *ctx, const struct group_member *m,
                         uint64_t entry);
     /* A delivery to this node's member has timed out and is no longer its own.
@@ -229,7 +242,8 @@ uint64_t machine_next_expire(struct machine *m);
 /* Append the command for what is due at now_ms, at most `max` of it, with what
  * `judge` says; false when nothing is due, or no question is left for it. With
  * a judge, at most one FIRE and one EXPIRE may be on their way: each knows only
- * what is due next. Messages of the API are not asked about. */
+ * what is due next. The same holds for FIRE with `is_wanted`. Messages of the
+ * API are not asked about. */
 bool machine_propose_fire(struct machine *m, uint64_t now_ms, uint32_t max,
                           struct machine_judge *judge, struct buf *out);
 bool machine_propose_expire(struct machine *m, uint64_t now_ms, uint32_t max,

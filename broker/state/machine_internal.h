@@ -78,8 +78,14 @@ struct machine_rights {
 struct machine_finished {
     uint64_t entry;   /* finished; 0: none */
     uint64_t member;  /* held, and has acknowledged something; 0: none */
-    uint64_t refused; /* by this session, which has no right to it; 0: none */
+    uint64_t session; /* returns the entry instead, for this reason; 0: none */
+    enum command_ack_kind why; /* a kind of groups, not COMMAND_ACK_GROUP */
     bool late;        /* acknowledged by one that it was taken back from */
+};
+/* A dead letter on its way to its group's dead_letter topic. */
+struct machine_letter {
+    struct message *message;
+    uint64_t group; /* does not get it; 0: none */
 };
 
 enum machine_right { RIGHT_UNKNOWN, RIGHT_REFUSED, RIGHT_ALLOWED };
@@ -119,7 +125,7 @@ struct machine {
     /* For the end of the command, see group_queue.c. */
     struct machine_finished *finished;
     size_t finished_count, finished_cap;
-    struct message **letters; /* dead ones */
+    struct machine_letter *letters;
     size_t letter_count, letter_cap;
     /* Client id of whoever publishes, if the command tells it. */
     struct bytes publisher;
@@ -134,6 +140,7 @@ struct machine {
     /* The message that is being routed was acknowledged earlier, so there is
      * no publisher to refuse. */
     bool routing_accepted;
+    uint64_t routing_skips; /* the id of a group; 0: none */
     struct bytes wanted; /* of the command; see machine_note_wanted() */
 
     /* Not replicated: where the leader looks for heads to shelve. */
@@ -276,8 +283,9 @@ bool machine_will_unknown(struct machine *m, const struct session *s);
 struct groups_events machine_groups_events(struct machine *m);
 /* Its group hears of it at the end of the command. */
 void machine_group_finish(struct machine *m, uint64_t entry, bool late);
-/* As above: this session has the entry, and no right to it. */
-void machine_group_refuse(struct machine *m, uint64_t entry, uint64_t session);
+/* As above: this session has the entry, and says something else of it. */
+void machine_group_return(struct machine *m, uint64_t entry, uint64_t session,
+                          enum command_ack_kind why);
 /* As above: the member (may be NULL) has acknowledged something. */
 void machine_group_heard(struct machine *m, const struct group_member *gm);
 /* That end. */

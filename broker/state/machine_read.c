@@ -241,7 +241,7 @@ void machine_announce(struct machine *m)
                 m->opt.ctx, g, container_of(it, struct group_member, link),
                 true);
         }
-        if (list_empty(&g->members)) {
+        if (list_empty(&g->members) && g->durable) {
             m->opt.events->group_changed(m->opt.ctx, g, NULL, true);
         }
     }

@@ -245,12 +245,35 @@ static void open_refuse(struct machine *m, const struct opening *o,
     close_connection(m, &o->owner, 0, reason);
 }
 
+/* The node of `s` is down. `next` takes over at once; NULL: none does. */
+static void tell_lost(struct machine *m, const struct session *s,
+                      const struct machine_owner *next)
+{
+    if (m->opt.events->client_lost == NULL) {
+        return;
+    }
+    const struct machine_lost lost = {
+        .client = {.client_id = session_text(s, SESSION_CLIENT_ID),
+                   .username = session_text(s, SESSION_USERNAME),
+                   .peer = session_text(s, SESSION_PEER),
+                   .listener = session_text(s, SESSION_LISTENER)},
+        .node = s->node,
+        .port = s->port,
+        .version = s->version,
+        .next_node = next != NULL ? next->node : 0,
+        .next_conn = next != NULL ? next->conn : 0};
+    m->opt.events->client_lost(m->opt.ctx, &lost);
+}
+
 static void session_open(struct machine *m, struct session *s,
                          const struct opening *o)
 {
     if (s != NULL && session_online(m, s)) {
         session_claim(m, s, o);
         return;
+    }
+    if (s != NULL && s->node != 0) {
+        tell_lost(m, s, &o->owner);
     }
     if (s != NULL && s->durable != NULL && s->node != 0) {
         queue_return(m, s, 0); /* nobody says what a lost node sent */
@@ -353,6 +376,13 @@ static void session_let_go(struct machine *m, struct session *s)
 
 void machine_session_lost(struct machine *m, struct session *s)
 {
+    const struct pending_open *p = s->pending;
+    if (p != NULL && machine_is_live(m, p->node, p->incarnation)) {
+        const struct machine_owner next = pending_owner(s);
+        tell_lost(m, s, &next);
+    } else {
+        tell_lost(m, s, NULL);
+    }
     session_touch(m, s);
     session_let_go(m, s);
 }

@@ -233,7 +233,10 @@ static void route_group(struct routing *r, struct group *g,
                         const struct group_origin *origin)
 {
     struct machine *m = r->m;
-    if (g->durable && r->msg->qos > 0) {
+    /* No publisher could repeat a message that was accepted earlier, so it
+     * waits for its acknowledgement in a transient group as well. */
+    bool queues = g->durable || (m->routing_accepted && g->member_count > 0);
+    if (queues && r->msg->qos > 0) {
         enum backlog_outcome outcome =
             backlog_enqueue_group(m, g, body_of(r), origin);
         r->matched |= outcome == BACKLOG_QUEUED;
@@ -265,7 +268,7 @@ static void route_groups(struct routing *r)
     }
     for (size_t i = 0; i < n; i++) {
         struct group *g = groups_get(m->groups, m->group_ids[i]);
-        if (g != NULL) {
+        if (g != NULL && g->row.key != m->routing_skips) {
             route_group(r, g, &origin);
         }
     }

@@ -136,7 +136,8 @@ size_t queue_drop(struct machine *m, struct session *s, size_t max)
     struct queue *q = &s->durable->queue;
     size_t n = 0;
     while (n < max && q->first < q->next) {
-        entry_finish(m, *slot_of(q, q->first));
+        entry_remove(m,
+                     *slot_of(q, q->first)); /* no group may take it as done */
         n++;
     }
     return n;
@@ -169,6 +170,21 @@ enum group_return queue_take_back(struct machine *m, uint64_t group_entry)
     return GROUP_RETURN_SEEN;
 }
 
+void queue_detach(struct machine *m, uint64_t group_entry)
+{
+    struct entry *e = u64map_remove(&m->group_entries, group_entry);
+    if (e != NULL) {
+        rows_touch(m->rows, &e->row);
+        e->flags &= (uint8_t)~ENTRY_GROUP;
+    }
+}
+
+uint64_t queue_handed_seq(const struct machine *m, uint64_t group_entry)
+{
+    const struct entry *e = u64map_get(&m->group_entries, group_entry);
+    return e != NULL && is_handed(&e->session->durable->queue, e) ? e->seq : 0;
+}
+
 /* The connection is gone: nobody acknowledges them any more. */
 static void taken_drop(struct machine *m, struct queue *q)
 {
@@ -191,14 +207,15 @@ bool queue_finish(struct machine *m, struct session *s, uint64_t seq)
     return true;
 }
 
-void queue_refuse(struct machine *m, struct session *s, uint64_t seq)
+void queue_refuse(struct machine *m, struct session *s, uint64_t seq,
+                  enum command_ack_kind why)
 {
     struct entry *e = entry_at(&s->durable->queue, seq);
     if (e == NULL || !is_handed(&s->durable->queue, e)) {
         return;
     }
     if ((e->flags & ENTRY_GROUP) != 0) {
-        machine_group_refuse(m, entry_group(e), s->row.key);
+        machine_group_return(m, entry_group(e), s->row.key, why);
         entry_remove(m, e);
     } else {
         entry_finish(m, e);
@@ -256,23 +273,25 @@ static uint64_t next_number(const struct queue *q)
     return q->handed + 1 < q->first ? q->first : q->handed + 1;
 }
 
-static bool window_open(const struct session *s)
+static bool window_open(const struct machine *m, const struct session *s)
 {
     const struct queue *q = &s->durable->queue;
     uint32_t window =
         s->receive_max < QUEUE_WINDOW_MIN ? QUEUE_WINDOW_MIN : s->receive_max;
-    return q->inflight < window && next_number(q) - q->first < QUEUE_SPAN;
+    uint64_t taken = machine_level(m) >= 2 ? q->taken : 0;
+    return q->inflight - taken < window &&
+           next_number(q) - q->first < QUEUE_SPAN;
 }
 
-bool queue_takes_any(const struct session *s)
+bool queue_takes_any(const struct machine *m, const struct session *s)
 {
     return queue_waiting(&s->durable->queue) == 0 &&
-           (s->queue_bytes_max == 0 || window_open(s));
+           (s->queue_bytes_max == 0 || window_open(m, s));
 }
 
 bool queue_stalled(const struct machine *m, const struct session *s)
 {
-    return s->durable->queue.waiting > 0 && window_open(s) &&
+    return s->durable->queue.waiting > 0 && window_open(m, s) &&
            session_served(m, s);
 }
 
@@ -299,6 +318,19 @@ static void drop_expired(struct machine *m, struct entry *e)
     entry_finish(m, e);
 }
 
+/* Packet ids follow from the numbers, so one that the client never acknowledges
+ * stops all others in the end. Only a new connection frees it. */
+static void free_packet_ids(struct machine *m, const struct session *s)
+{
+    const struct queue *q = &s->durable->queue;
+    if (q->taken > 0 && q->waiting > 0 &&
+        next_number(q) - q->first >= QUEUE_SPAN && machine_level(m) >= 2 &&
+        machine_is_self(m, s->node) && session_served(m, s)) {
+        m->opt.events->close_connection(m->opt.ctx, s->node, s->conn,
+                                        s->row.key, REASON_QUOTA_EXCEEDED);
+    }
+}
+
 void queue_hand_over(struct machine *m, struct session *s)
 {
     struct queue *q = &s->durable->queue;
@@ -315,7 +347,7 @@ void queue_hand_over(struct machine *m, struct session *s)
             drop_expired(m, e);
             continue;
         }
-        if (!window_open(s)) {
+        if (!window_open(m, s)) {
             break; /* numbers were passed */
         }
         waiting_sub(q, e);
@@ -323,6 +355,7 @@ void queue_hand_over(struct machine *m, struct session *s)
         q->handed = e->seq;
         deliver(m, s, e, (e->flags & ENTRY_AGAIN) != 0);
     }
+    free_packet_ids(m, s);
     if (q->lane != NULL) {
         lane_wake(q->lane);
     }
@@ -372,7 +405,7 @@ static bool is_full(const struct machine *m, const struct session *s,
     if (n->group_entry != 0 || n->accepted) {
         return false;
     }
-    if (queue_waiting(q) == 0 && window_open(s) && session_served(m, s)) {
+    if (queue_waiting(q) == 0 && window_open(m, s) && session_served(m, s)) {
         return false;
     }
     uint64_t bytes = q->waiting_bytes + message_size(n->body->message) +

@@ -12,6 +12,7 @@
 #ifndef BROKER_STATE_QUEUE_H
 #define BROKER_STATE_QUEUE_H
 
+#include "broker/state/command.h"
 #include "broker/state/groups/groups.h"
 #include "broker/state/store/bodies.h"
 #include "broker/state/store/lanes.h"
@@ -98,17 +99,24 @@ void queue_resume(struct machine *m, struct session *s);
 size_t queue_drop(struct machine *m, struct session *s, size_t max);
 /* Finishes one that was handed over; false when there is none. */
 bool queue_finish(struct machine *m, struct session *s, uint64_t seq);
-/* The same for one that the client has no right to: its group hears so. */
-void queue_refuse(struct machine *m, struct session *s, uint64_t seq);
+/* The same for one that the client has no right to, or has rejected: its group
+ * hears `why`. */
+void queue_refuse(struct machine *m, struct session *s, uint64_t seq,
+                  enum command_ack_kind why);
 /* PUBREC is committed; false when it is not an unfinished QoS 2 delivery. */
 bool queue_received(struct machine *m, struct session *s, uint64_t seq);
 /* Does what comes next find room, however large it is? */
-bool queue_takes_any(const struct session *s);
+bool queue_takes_any(const struct machine *m, const struct session *s);
 /* There is room in the window and somebody to serve, but something waits. */
 bool queue_stalled(const struct machine *m, const struct session *s);
 /* The entry that stands for this group entry is taken out again, unless its
  * QoS 2 delivery has begun. */
 enum group_return queue_take_back(struct machine *m, uint64_t group_entry);
+/* The entry that stands for this group entry is the session's own from now on.
+ */
+void queue_detach(struct machine *m, uint64_t group_entry);
+/* Its number, if it was handed over; else 0. */
+uint64_t queue_handed_seq(const struct machine *m, uint64_t group_entry);
 /* In the head and in the lane. */
 static inline uint64_t queue_waiting(const struct queue *q)
 {

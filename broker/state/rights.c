@@ -137,6 +137,19 @@ static bool ask_delayed(void *ctx, const struct delayed_view *v)
     return a->bytes < MACHINE_FIRE_BYTES;
 }
 
+struct wanting {
+    const struct machine *m;
+    uint32_t left;
+    struct buf list;
+};
+
+static bool note_wanted(void *ctx, const struct delayed_view *v)
+{
+    struct wanting *w = ctx;
+    machine_note_wanted(w->m, v->id, v->message.topic, &w->list);
+    return --w->left > 0;
+}
+
 bool machine_propose_fire(struct machine *m, uint64_t now_ms, uint32_t max,
                           struct machine_judge *judge, struct buf *out)
 {
@@ -148,14 +161,22 @@ bool machine_propose_fire(struct machine *m, uint64_t now_ms, uint32_t max,
     if (judge != NULL) {
         delayed_timeline(m->delayed, (struct pair){0}, now_ms, ask_delayed, &a);
     }
+    struct wanting w = {.m = m, .left = max};
+    if (m->opt.is_wanted != NULL && machine_level(m) >= 2 && max > 0) {
+        delayed_timeline(m->delayed, (struct pair){0}, now_ms, note_wanted, &w);
+    }
     bool some = judge == NULL || a.found > 0;
     if (some) {
         const struct command c = {
             .type = COMMAND_FIRE,
-            .fire = {.until_ms = now_ms, .max = max, .rights = rights_of(&a)},
+            .fire = {.until_ms = now_ms,
+                     .max = max,
+                     .rights = rights_of(&a),
+                     .wanted = buf_bytes(&w.list)},
         };
         command_encode(out, &c);
     }
+    buf_close(&w.list);
     buf_close(&a.list);
     return some;
 }

@@ -292,7 +292,7 @@ void session_review(struct machine *m, struct session *s)
     }
     bool ready =
         queue_stalled(m, s) || (!list_empty(&d->replays) &&
-                                queue_takes_any(s) && session_served(m, s));
+                                queue_takes_any(m, s) && session_served(m, s));
     if (ready == (d->wheel == SESSION_IN_READY)) {
         return;
     }

@@ -226,11 +226,12 @@ static void declare(struct machine *m, struct bytes scope, struct bytes text)
     }
 }
 
-static bool policy_valid(struct bytes text)
+static bool policy_valid(const struct machine *m, struct bytes text)
 {
     struct share_policy p = share_policy_default();
     char error[ERROR_SIZE];
-    return share_policy_apply(&p, text, error) == 0;
+    return share_policy_apply(&p, text, error) == 0 &&
+           p.level <= machine_level(m);
 }
 
 /* ---- changes */
@@ -306,7 +307,7 @@ void machine_do_setting(struct machine *m, const struct command_setting *c,
     struct setting *s = setting_find(m, c->name);
     struct bytes scope;
     if ((s == NULL && c->value.len == 0) ||
-        (scope_of(c->name, &scope) && !policy_valid(c->value))) {
+        (scope_of(c->name, &scope) && !policy_valid(m, c->value))) {
         result->ignored = true;
         return;
     }

@@ -118,7 +118,7 @@ size_t machine_replay(struct machine *m, struct session *s, size_t max)
 {
     const struct durable *d = s->durable;
     size_t cost = 0;
-    while (cost < max && !list_empty(&d->replays) && queue_takes_any(s)) {
+    while (cost < max && !list_empty(&d->replays) && queue_takes_any(m, s)) {
         cost += replay_step(m, s, max - cost);
     }
     session_review(m, s);
@@ -132,7 +132,7 @@ static void replay_begin(struct machine *m, struct subscription *sub)
 {
     struct session *s = sub->session;
     replay_start(m, sub);
-    if (m->replay_budget > 0 && queue_takes_any(s) &&
+    if (m->replay_budget > 0 && queue_takes_any(m, s) &&
         s->durable->replays.next == &sub->replay->link) {
         size_t cost = replay_step(m, s, m->replay_budget);
         m->replay_budget -= cost < m->replay_budget ? cost : m->replay_budget;

@@ -4,6 +4,7 @@
 
 #include "base/counter.h"
 #include "broker/mqtt/share.h"
+#include "broker/state/letters.h"
 
 typedef unsigned long long ull;
 
@@ -22,6 +23,9 @@ static const char *const policies[] = {
     "declared=true strategy=hash_topic ordered=true max_deliveries=2",
     "declared=true max_messages=5 overflow=drop_oldest",
     "strategy=hash_clientid ordered=true max_age_s=1 ack_timeout_s=1",
+    "ack_timeout_s=1 retry_min_s=1 retry_max_s=2 max_deliveries=3",
+    "strategy=hash_topic ordered=true retry_min_s=1 ack_timeout_s=1",
+    "ack_timeout_s=1 redeliver_qos2=true on_reject=retry",
 };
 enum { POLICIES = sizeof policies / sizeof policies[0] };
 
@@ -229,8 +233,36 @@ bool mq_group_rests(const struct mq_node *n)
     return true;
 }
 
+static bool note_dead(void *ctx, const struct lane_item *item)
+{
+    struct reader r = reader_of(item->record.message.payload);
+    mq_message(ctx, reader_u64(&r))->dead = true;
+    return true;
+}
+
+/* The reference's machine has all its records in memory. */
+static void read_dead_letters(struct mq_shared *s)
+{
+    struct lanes *lanes = machine_lanes(s->log.machine);
+    const struct lane *lane = lanes_find(lanes, bytes_str("$share/g/g/#"));
+    if (lane == NULL) {
+        return;
+    }
+    struct lane_read *read = lane_read_begin(lanes);
+    const struct lane_range all = {.lane = (uint32_t)lane->row.key,
+                                   .from = lane->front,
+                                   .span = lane_span(lane)};
+    uint32_t covered = 0;
+    if (lane_read_walk(read, &all, note_dead, s, &covered) != 0 ||
+        covered != all.span) {
+        sim_fail("the dead letters cannot be read");
+    }
+    lane_read_end(read);
+}
+
 void mq_group_verdict(struct mq_shared *s)
 {
+    read_dead_letters(s);
     size_t cursor = 0;
     uint64_t number = 0;
     uint64_t unseen = s->group.unseen;

@@ -314,7 +314,7 @@ class GroupsTest(unittest.TestCase):
         set_it = self.control("set", name, "max_messages=300")
         self.assertEqual(set_it.returncode, 0, set_it.stderr)
         wrong = self.control("set", name, "strategy=fair")
-        self.assertIn("this value is not possible", wrong.stderr)
+        self.assertIn("use round_robin, random", wrong.stderr)
         self.control("set", name, "strategy=sticky")  # the other word stays
         self.assertEqual(self.group(name)["setting"], {
             "declared": True, "max_messages": 300, "strategy": "sticky"})

@@ -1,5 +1,4 @@
-/* The queue of a durable group: what waits, what is with members, what comes
- * back from them. */
+/* The queue of a durable group: what waits, and what is with members. */
 #include "base/error.h"
 #include "base/mem.h"
 #include "broker/state/groups/internal.h"
@@ -46,6 +45,11 @@ void groups_refused_add(struct group_entry *e, uint64_t session)
     remember(&e->refused, session, GROUP_REFUSED_MAX);
 }
 
+bool groups_seen_by(const struct group_entry *e, uint64_t session)
+{
+    return remembers(e->seen, session);
+}
+
 bool groups_refused_by(const struct group_entry *e, uint64_t session)
 {
     return remembers(e->refused, session);
@@ -73,6 +77,7 @@ void groups_entry_free(struct groups *gs, struct group_entry *e)
         groups_key_settle(e);
     }
     e->group->entry_count--;
+    e->group->moved_ms = gs->now_ms;
     (void)u64map_remove(&gs->entries, e->row.key);
     rows_remove(gs->rows, &e->row);
     body_unref_queued(gs->bodies, e->body);
@@ -108,6 +113,15 @@ static bool ends_before(const void *element, const void *key)
     return x != y ? x < y : a->row.key < b->row.key;
 }
 
+/* By assigned_ms, then by id. */
+static bool earlier(const void *element, const void *key)
+{
+    const struct group_entry *a = element;
+    const struct group_entry *b = key;
+    return a->assigned_ms != b->assigned_ms ? a->assigned_ms < b->assigned_ms
+                                            : a->row.key < b->row.key;
+}
+
 void groups_entry_wait(struct groups *gs, struct group_entry *e)
 {
     struct group *g = e->group;
@@ -115,8 +129,12 @@ void groups_entry_wait(struct groups *gs, struct group_entry *e)
     e->handed = 0;
     e->member = NULL;
     list_init(&e->link);
-    ordered_insert(&g->waiting,
-                   ordered_seek(&g->waiting, entry_before, &e->row.key), e);
+    if (e->deferred) {
+        ordered_insert(&g->deferred, ordered_seek(&g->deferred, earlier, e), e);
+    } else {
+        ordered_insert(&g->waiting,
+                       ordered_seek(&g->waiting, entry_before, &e->row.key), e);
+    }
     g->waiting_bytes += message_size(e->body->message);
     bool expires = e->body->message->expires_ms != 0;
     if (expires) {
@@ -127,7 +145,7 @@ void groups_entry_wait(struct groups *gs, struct group_entry *e)
         groups_key_wait(e);
         groups_key_settle(e);
     }
-    if (expires || g->policy.max_age_s != 0) {
+    if (expires || e->deferred || g->policy.max_age_s != 0) {
         groups_group_arm(gs, g);
     }
 }
@@ -135,10 +153,16 @@ void groups_entry_wait(struct groups *gs, struct group_entry *e)
 void groups_entry_unwait(struct groups *gs, struct group_entry *e)
 {
     struct group *g = e->group;
-    struct ordered_pos pos =
-        ordered_seek(&g->waiting, entry_before, &e->row.key);
-    assert(ordered_at(&g->waiting, pos) == e);
-    ordered_remove(&g->waiting, pos);
+    struct ordered *set = e->deferred ? &g->deferred : &g->waiting;
+    struct ordered_pos pos = e->deferred
+                                 ? ordered_seek(set, earlier, e)
+                                 : ordered_seek(set, entry_before, &e->row.key);
+    assert(ordered_at(set, pos) == e);
+    ordered_remove(set, pos);
+    if (e->deferred) {
+        rows_touch(gs->rows, &e->row);
+        e->deferred = false;
+    }
     g->waiting_bytes -= message_size(e->body->message);
     if (e->body->message->expires_ms != 0) {
         ordered_remove(&g->expiring,
@@ -154,34 +178,29 @@ void groups_entry_unwait(struct groups *gs, struct group_entry *e)
 
 /* ---- with a member */
 
-static bool given_before(const struct group_entry *a,
-                         const struct group_entry *b)
-{
-    return a->assigned_ms != b->assigned_ms ? a->assigned_ms < b->assigned_ms
-                                            : a->row.key < b->row.key;
-}
-
 void groups_entry_give(struct group_entry *e, struct group_member *m)
 {
     e->member = m;
     struct list *prev = m->entries.prev;
     while (prev != &m->entries &&
-           given_before(e, container_of(prev, struct group_entry, link))) {
+           earlier(e, container_of(prev, struct group_entry, link))) {
         prev = prev->prev;
     }
     list_insert_between(prev, prev->next, &e->link);
     m->assigned++;
+    m->offers += e->offered;
     groups_member_review(m);
 }
 
-/* Takes it from its member; whether that has room now is the caller's. */
-static void entry_ungive(struct group_entry *e)
+void groups_entry_ungive(struct group_entry *e)
 {
     list_remove(&e->link);
     if (e->key != NULL) {
         groups_key_ungive(e);
     }
     e->member->assigned--;
+    e->member->offers -= e->offered;
+    e->offered = false;
     e->member = NULL;
 }
 
@@ -193,6 +212,12 @@ static void entry_assign(struct groups *gs, struct group_entry *e,
     e->state = GROUP_ENTRY_ASSIGNED;
     e->handed = (e->qos < m->qos ? e->qos : m->qos) & 3u;
     e->assigned_ms = gs->now_ms;
+    /* QoS 1 waits for earlier offers, so that it does not overtake them. */
+    e->offered = gs->level >= 2 && (e->handed == 2 || m->offers > 0);
+    if (m->probe_due) {
+        rows_touch(gs->rows, &m->row);
+        m->probe_due = false;
+    }
     if (e->deliveries < UINT16_MAX) {
         e->deliveries++;
     }
@@ -211,77 +236,6 @@ static void entry_assign(struct groups *gs, struct group_entry *e,
     /* Only now: QoS 2 that was handed to nobody has a deadline after all. */
     if (m->group->policy.ack_timeout_s != 0) {
         groups_member_arm(gs, m);
-    }
-}
-
-/* ---- what comes back */
-
-static void entry_dead(struct groups *gs, struct group_entry *e)
-{
-    if (gs->events.dead != NULL && gs->events.dead(gs->events.ctx, e)) {
-        e->group->counts.dead_letters++;
-        groups_entry_free(gs, e);
-    } else {
-        groups_entry_drop(gs, e, GROUP_DROP_DELIVERIES);
-    }
-}
-
-/* To the others, unless enough have tried. */
-static void entry_return(struct groups *gs, struct group_entry *e,
-                         uint64_t session, bool seen)
-{
-    uint32_t max = e->group->policy.max_deliveries;
-    if (!seen && e->deliveries > 0) {
-        e->deliveries--;
-    } else if (seen) {
-        groups_seen_add(e, session);
-        if (max != 0 && e->deliveries >= max) {
-            entry_dead(gs, e);
-            return;
-        }
-    }
-    groups_entry_wait(gs, e);
-}
-
-static enum group_return may_return(struct groups *gs, struct group_entry *e)
-{
-    if (e->member->durable) {
-        return gs->events.unassign(gs->events.ctx, e, e->member);
-    }
-    return e->handed == 2 ? GROUP_RETURN_NOT : GROUP_RETURN_SEEN;
-}
-
-void groups_entry_take_back(struct groups *gs, struct group_entry *e, bool gone)
-{
-    struct group_member *m = e->member;
-    rows_touch(gs->rows, &e->row);
-    enum group_return how = may_return(gs, e);
-    if (how == GROUP_RETURN_NOT && !gone) {
-        e->state = GROUP_ENTRY_STUCK;
-        if (e->key != NULL) {
-            groups_key_ungive(e);
-            groups_key_settle(e);
-        }
-        return;
-    }
-    entry_ungive(e);
-    if (how != GROUP_RETURN_NOT) {
-        entry_return(gs, e, m->session, how == GROUP_RETURN_SEEN);
-    } else if (m->durable) {
-        groups_entry_free(gs, e);
-    } else {
-        groups_entry_drop(gs, e, GROUP_DROP_MEMBER);
-    }
-}
-
-void groups_member_take_back(struct groups *gs, struct group_member *m,
-                             bool gone)
-{
-    LIST_FOREACH_SAFE (it, &m->entries) {
-        struct group_entry *e = container_of(it, struct group_entry, link);
-        if (gone || e->state == GROUP_ENTRY_ASSIGNED) {
-            groups_entry_take_back(gs, e, gone);
-        }
     }
 }
 
@@ -306,9 +260,18 @@ static bool is_wanted(const struct group_entry *e)
 
 /* What members have refused waits at the head for one that has not, and holds
  * nobody up, unless it is very much; without *to it ends: nobody is left. */
-static struct group_entry *next_of(const struct group *g,
+static struct group_entry *next_of(const struct groups *gs,
+                                   const struct group *g,
                                    struct group_member **to)
 {
+    *to = NULL;
+    if (group_is_abandoned(g)) {
+        return ordered_at(&g->waiting, ordered_first());
+    }
+    struct group_entry *probe = groups_next_probe(gs, g, to);
+    if (probe != NULL) {
+        return probe;
+    }
     if (g->keys != NULL) {
         return groups_keys_next(g, to);
     }
@@ -323,15 +286,30 @@ static struct group_entry *next_of(const struct group *g,
         if (*to != NULL) {
             return e;
         }
-        if (e->refused == NULL || passed == GROUP_PASSED_MAX) {
+        if (e->refused == NULL ||
+            (passed == GROUP_PASSED_MAX && gs->level < 2)) {
             return NULL;
         }
-        if (!is_wanted(e)) {
+        if (!is_wanted(e) || passed == GROUP_PASSED_MAX) {
             return e;
         }
         pos = ordered_next(&g->waiting, pos);
     }
     return NULL;
+}
+
+/* No member can get this entry now, and it is in the way. */
+static void set_aside(struct groups *gs, struct group_entry *e)
+{
+    rows_touch(gs->rows, &e->row);
+    groups_entry_unwait(gs, e);
+    if (group_is_abandoned(e->group)) {
+        groups_entry_bury(gs, e, LETTER_NO_CONSUMER, 0);
+    } else if (is_wanted(e)) {
+        groups_entry_defer(gs, e, GROUP_REFUSED_DEFER_MS);
+    } else {
+        groups_entry_bury(gs, e, LETTER_DENIED, 0);
+    }
 }
 
 void groups_serve(struct groups *gs, struct group *g)
@@ -342,17 +320,21 @@ void groups_serve(struct groups *gs, struct group *g)
     g->busy = true;
     struct group_member *to = NULL;
     struct group_entry *e = NULL;
-    while ((e = next_of(g, &to)) != NULL) {
+    while ((e = next_of(gs, g, &to)) != NULL) {
         enum group_drop why = GROUP_DROP_EXPIRED;
         bool ended = groups_entry_ended(gs, e, &why);
         if (!ended && to != NULL) {
             entry_assign(gs, e, to);
         } else if (gs->budget == 0) {
+            groups_group_arm(gs, g);
             break; /* groups_expire() goes on */
-        } else {
+        } else if (ended) {
             gs->budget--;
             groups_entry_unwait(gs, e);
-            groups_entry_drop(gs, e, ended ? why : GROUP_DROP_DENIED);
+            groups_entry_drop(gs, e, why);
+        } else {
+            gs->budget--;
+            set_aside(gs, e);
         }
     }
     g->busy = false;
@@ -390,16 +372,20 @@ static void drop_waiting(struct groups *gs, struct group_entry *e,
     groups_entry_drop(gs, e, why);
 }
 
-static struct group_entry *oldest(const struct group *g)
+struct group_entry *groups_oldest(const struct group *g)
 {
-    return ordered_at(&g->waiting, ordered_first());
+    struct group_entry *e = ordered_at(&g->waiting, ordered_first());
+    struct group_entry *retry = ordered_at(&g->deferred, ordered_first());
+    return e == NULL || (retry != NULL && retry->row.key < e->row.key) ? retry
+                                                                       : e;
 }
 
 /* The rest follows when REFILL has brought more of the lane. */
 static void drop_oldest(struct groups *gs, struct group *g)
 {
-    for (; is_over(g) && g->waiting.count > 0 && gs->budget > 0; gs->budget--) {
-        drop_waiting(gs, oldest(g), GROUP_DROP_FULL);
+    for (; is_over(g) && group_head_count(g) > 0 && gs->budget > 0;
+         gs->budget--) {
+        drop_waiting(gs, groups_oldest(g), GROUP_DROP_FULL);
     }
 }
 
@@ -435,6 +421,7 @@ void groups_add(struct groups *gs, struct group *g, uint64_t entry_id,
                 struct body *body, const struct group_origin *origin)
 {
     assert(body->message->qos > 0);
+    rows_persist(gs->rows, &g->row);
     struct group_entry *e = groups_entry_new(gs, g, entry_id, body);
     e->publisher = origin->publisher;
     e->node = (uint8_t)(origin->node % GROUP_NODES);
@@ -476,7 +463,7 @@ int groups_done(struct groups *gs, struct group *g, uint64_t entry_id)
     struct group_member *m = e->member;
     if (m != NULL) {
         rows_touch(gs->rows, &e->row); /* a checkpoint gets it as it was */
-        entry_ungive(e);
+        groups_entry_ungive(e);
         groups_member_review(m);
     } else {
         groups_entry_unwait(gs, e);
@@ -487,35 +474,11 @@ int groups_done(struct groups *gs, struct group *g, uint64_t entry_id)
     return 0;
 }
 
-void groups_refuse(struct groups *gs, struct group_entry *e, uint64_t session)
-{
-    struct group_member *m = e->member;
-    struct group *g = e->group;
-    rows_touch(gs->rows, &e->row);
-    groups_refused_add(e, session);
-    if (m == NULL || m->session != session) {
-        return; /* it was taken back before */
-    }
-    if (e->deliveries > 0) {
-        e->deliveries--;
-    }
-    bool ordered = e->key != NULL; /* then its messages are for one only */
-    entry_ungive(e);
-    groups_member_review(m);
-    if (ordered) {
-        groups_entry_drop(gs, e, GROUP_DROP_DENIED);
-    } else {
-        groups_entry_wait(gs, e);
-    }
-    groups_serve(gs, g);
-    groups_group_review(gs, g);
-}
-
 size_t groups_drain(struct groups *gs, struct group *g, size_t max)
 {
     size_t n = 0;
-    for (; n < max && g->waiting.count > 0; n++) {
-        drop_waiting(gs, oldest(g), GROUP_DROP_DRAINED);
+    for (; n < max && group_head_count(g) > 0; n++) {
+        drop_waiting(gs, groups_oldest(g), GROUP_DROP_DRAINED);
     }
     groups_group_review(gs, g);
     return n;

@@ -71,7 +71,15 @@ void groups_destroy(struct groups *gs)
 
 void groups_set_level(struct groups *gs, uint32_t level)
 {
+    if (gs->level == level) {
+        return;
+    }
     gs->level = level;
+    size_t cursor = 0;
+    struct group *g = NULL;
+    while ((g = groups_next(gs, &cursor)) != NULL) {
+        groups_take_policy(gs, g); /* QoS 2 has deadlines now */
+    }
 }
 
 void groups_begin(struct groups *gs, uint64_t index, uint64_t now_ms)
@@ -168,9 +176,18 @@ const char *group_drop_name(unsigned drop)
 
 uint64_t group_oldest_ms(const struct group *g)
 {
-    const struct group_entry *e =
-        g->waiting.count == 0 ? NULL : ordered_at(&g->waiting, ordered_first());
+    const struct group_entry *e = groups_oldest(g);
     return e == NULL ? 0 : e->body->message->published_ms;
+}
+
+bool group_is_stalled(struct group *g, uint64_t now_ms)
+{
+    uint64_t limit = g->policy.ack_timeout_s * UINT64_C(2000);
+    limit = limit > GROUP_STALL_MS ? limit : GROUP_STALL_MS;
+    if (g->moved_ms == 0 || g->waiting.count == 0 || g->online == 0) {
+        g->moved_ms = now_ms;
+    }
+    return now_ms > g->moved_ms + limit;
 }
 
 /* One allocation for both, at a->p; none for nothing. */
@@ -210,7 +227,7 @@ struct group *groups_group_new(struct groups *gs, uint64_t id,
 void groups_group_review(struct groups *gs, struct group *g)
 {
     if (g->busy || g->member_count > 0 || g->entry_count > 0 ||
-        g->lane != NULL || g->policy.declared) {
+        g->lane != NULL || g->left_ms != 0 || g->policy.declared) {
         return;
     }
     gs->events.changed(gs->events.ctx, g, NULL, false);
@@ -256,7 +273,7 @@ void groups_take_policy(struct groups *gs, struct group *g)
     if (p.ordered && g->keys == NULL) {
         groups_keys_open(g);
     }
-    if (p.declared) {
+    if (p.declared || (p.linger_s != 0 && g->member_count > 0)) {
         rows_persist(gs->rows, &g->row);
         durable_set(gs, g);
     }
@@ -328,10 +345,8 @@ static void member_set_room(struct group_member *m, bool room)
 
 void groups_member_review(struct group_member *m)
 {
-    uint32_t window = m->receive_max < GROUP_MEMBER_WINDOW
-                          ? m->receive_max
-                          : GROUP_MEMBER_WINDOW;
-    member_set_room(m, groups_member_serves(m) && m->assigned < window);
+    member_set_room(m, groups_member_serves(m) &&
+                           m->assigned < groups_member_window(m));
 }
 
 /* It serves now, or does not any more. */
@@ -351,7 +366,9 @@ void groups_member_hold(struct groups *gs, struct group_member *m, bool held)
     if (m->held != held) {
         rows_touch(gs->rows, &m->row);
         m->held = held;
+        m->probe_due = held && gs->level >= 2;
         gs->held += held ? 1 : (size_t)-1;
+        m->group->held += held ? 1 : (size_t)-1;
         member_serves(m);
     }
 }
@@ -428,6 +445,7 @@ void groups_member_link(struct groups *gs, struct group *g,
     list_insert_between(prev, prev->next, &m->link);
     g->member_count++;
     gs->held += m->held;
+    g->held += m->held;
     struct member_key key = {.session = m->session, .group = g};
     hashmap_add(&gs->by_session, &m->node_of, member_hash(&key));
     void *before = u64map_put(&gs->members, m->row.key, m);
@@ -472,8 +490,12 @@ struct group_member *groups_join(struct groups *gs, uint64_t group_id,
     if (stored) {
         rows_persist(gs->rows, &m->row);
     }
-    if (m->durable) {
+    if (m->durable || g->policy.linger_s != 0) {
         durable_set(gs, g);
+    }
+    if (g->left_ms != 0) {
+        rows_touch(gs->rows, &g->row);
+        g->left_ms = 0;
     }
     gs->events.changed(gs->events.ctx, g, m, true);
     groups_serve(gs, g);
@@ -488,14 +510,14 @@ static void take_back(struct groups *gs, struct group_member *m, bool gone)
     m->group->busy = false;
 }
 
-/* What went out at QoS 0 stands in no session's queue: nobody would send it
- * again, or say that it is done. */
+/* What went out at QoS 0, or is only offered, stands in no session's queue:
+ * nobody would send it again, or say that it is done. */
 static void take_back_unqueued(struct groups *gs, struct group_member *m)
 {
     m->group->busy = true;
     LIST_FOREACH_SAFE (it, &m->entries) {
         struct group_entry *e = container_of(it, struct group_entry, link);
-        if (e->handed == 0) {
+        if (e->handed == 0 || e->offered) {
             groups_entry_take_back(gs, e, false);
         }
     }
@@ -517,6 +539,12 @@ void groups_leave(struct groups *gs, struct group_member *m)
     g->member_count--;
     g->online -= m->online;
     gs->held--;
+    g->held--;
+    if (g->member_count == 0 && g->durable && g->policy.linger_s != 0) {
+        rows_touch(gs->rows, &g->row);
+        g->left_ms = gs->now_ms;
+        groups_group_arm(gs, g);
+    }
     groups_serve(gs, g);
     gs->events.changed(gs->events.ctx, g, m, false);
     rows_remove(gs->rows, &m->row);
@@ -551,9 +579,9 @@ void groups_member_offline(struct groups *gs, struct group_member *m)
     member_serves(m);
     if (m->durable && m->group->policy.grace_s != 0) {
         take_back_unqueued(gs, m);
-        groups_member_arm(gs, m);
     } else {
         take_back(gs, m, !m->durable);
     }
+    groups_member_arm(gs, m);
     groups_serve(gs, m->group);
 }

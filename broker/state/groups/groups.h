@@ -57,6 +57,7 @@ enum letter_reason {
 struct group_counts {
     uint64_t delivered;   /* assigned to a member */
     uint64_t redelivered; /* of those, not for the first time */
+    uint64_t retried;     /* were delayed before another delivery */
     uint64_t dead_letters;
     uint64_t dropped[GROUP_DROPS];
 };
@@ -83,11 +84,13 @@ struct group_member {
     uint32_t subscription_id;
     uint32_t receive_max;
     uint32_t assigned; /* unacknowledged messages of a durable group */
+    uint32_t offers;   /* of those, the ones that its node has not claimed */
     uint8_t qos;       /* granted */
     bool durable;      /* its session is durable */
     bool retain_as_published;
-    bool held;     /* it let a message time out: it gets no other until it
-                      acknowledges something or comes back */
+    bool held; /* it let a message time out: until it acknowledges something or
+                  comes back it gets no other but probes (probe.c) */
+    bool probe_due; /* it has got no probe since it was held */
     bool has_room; /* online, not held, and assigned is below its window */
     bool online;   /* it is counted in group.online */
     bool timed;    /* the timer runs */
@@ -110,7 +113,7 @@ struct group_entry {
     struct group_key *key;       /* of an ordered group; not once it is stuck */
     struct group_seen *seen;     /* who may have had it; NULL: nobody */
     struct group_seen *refused;  /* who has no right to it; NULL: nobody */
-    uint64_t assigned_ms;        /* to `member` */
+    uint64_t assigned_ms;        /* to `member`; if deferred, until when */
     uint32_t publisher;          /* hash of its client id */
     uint16_t deliveries;         /* how often it was handed out; stays at the
                                     highest */
@@ -118,7 +121,9 @@ struct group_entry {
     uint8_t qos : 2;             /* of the message */
     uint8_t handed : 2;          /* at which `member` got it, whatever that is
                                     granted since */
-    uint8_t state : 4;           /* enum group_entry_state */
+    uint8_t state : 2;           /* enum group_entry_state */
+    bool offered : 1;  /* assigned, but its member's node has not claimed it */
+    bool deferred : 1; /* waiting, in group.deferred */
 };
 
 struct group {
@@ -133,6 +138,9 @@ struct group {
     struct list members;        /* by id */
     size_t member_count;
     size_t online;           /* of those */
+    size_t held;             /* of those */
+    uint64_t left_ms;  /* while it lingers: when its last member left; else 0 */
+    uint64_t moved_ms; /* when it made progress last; of this node's life */
     struct lane *lane;       /* messages after the waiting ones; NULL: none */
     struct ordered deferred; /* entries that wait for a retry, by time and id */
     struct ordered ready;    /* members with room, by id */
@@ -170,6 +178,16 @@ static inline bool groups_is_served(const struct group *g)
 {
     return g->online > 0;
 }
+/* A transient group has entries only for messages that the log held: delayed
+ * ones and wills. Without members they become dead letters. */
+static inline bool group_is_abandoned(const struct group *g)
+{
+    return !g->durable && g->member_count == 0;
+}
+/* Messages wait and members are online, but none has been finished for
+ * GROUP_STALL_MS, or for two acknowledgement time-outs if that is longer. */
+#define GROUP_STALL_MS 30000u
+bool group_is_stalled(struct group *g, uint64_t now_ms);
 /* When the oldest waiting message was published (cluster time); 0: none. */
 uint64_t group_oldest_ms(const struct group *g);
 
@@ -210,6 +228,16 @@ struct groups_events {
      * goes to the policy's dead_letter, when the groups are done; else it is
      * dropped. May be NULL. */
     bool (*dead)(void *ctx, const struct group_entry *e);
+    /* These three are called from level 2 on. The entry ends as a dead letter;
+     * `session` had it last, or is 0. False: its policy discards it. */
+    bool (*bury)(void *ctx, const struct group_entry *e,
+                 enum letter_reason reason, uint64_t session);
+    /* A QoS 2 delivery in a session's queue, if any, goes on without the group.
+     */
+    void (*detach)(void *ctx, const struct group_entry *e);
+    /* An online member's delivery is about to be taken back: it has timed out.
+     */
+    void (*revoke)(void *ctx, const struct group_entry *e);
     /* The policy of a group; `out` is the default one. Its views are copied.
      * May be NULL. */
     void (*policy)(void *ctx, struct bytes name, struct bytes filter,
@@ -309,6 +337,14 @@ int groups_done(struct groups *gs, struct group *g, uint64_t entry_id);
  * gets it, or it waits for one. An ordered group drops it: the member may have
  * got later ones of its key by now. */
 void groups_refuse(struct groups *gs, struct group_entry *e, uint64_t session);
+/* These three do nothing unless the member of this session has the entry. It
+ * has answered with an error code: a dead letter, or a retry. */
+void groups_nack(struct groups *gs, struct group_entry *e, uint64_t session);
+/* Its connection ends without having sent it: another member gets it. */
+void groups_unsent(struct groups *gs, struct group_entry *e, uint64_t session);
+/* Its node is about to send an entry that was offered: `assign` is called
+ * again, with `offered` cleared. */
+void groups_claim(struct groups *gs, struct group_entry *e, uint64_t session);
 /* Drops the oldest waiting messages, at most `max`; returns how many. Frees the
  * group if nothing is left. */
 size_t groups_drain(struct groups *gs, struct group *g, size_t max);

@@ -19,6 +19,8 @@
 #define GROUP_DROPS_MAX   1000u /* by one command, on the way */
 #define GROUP_SEEN_MAX    16u
 #define GROUP_REFUSED_MAX 256u /* then nobody else is asked */
+#define GROUP_REFUSED_DEFER_MS 10000u /* for the refused ones beyond those */
+#define GROUP_DOUBT_MS         5000u  /* see entry_unconfirmed() */
 #define GROUP_PASSED_MAX  256u /* refused ones that wait before the others */
 
 struct groups {
@@ -66,6 +68,11 @@ void groups_member_link(struct groups *gs, struct group *g,
                         struct group_member *m);
 /* Has it room now? */
 void groups_member_review(struct group_member *m);
+static inline uint32_t groups_member_window(const struct group_member *m)
+{
+    return m->receive_max < GROUP_MEMBER_WINDOW ? m->receive_max
+                                                : GROUP_MEMBER_WINDOW;
+}
 /* May it get anything, once it has room? */
 static inline bool groups_member_serves(const struct group_member *m)
 {
@@ -87,16 +94,47 @@ void groups_entry_wait(struct groups *gs, struct group_entry *e);
 void groups_entry_unwait(struct groups *gs, struct group_entry *e);
 /* Makes it the member's. */
 void groups_entry_give(struct group_entry *e, struct group_member *m);
-/* What a member has not acknowledged goes back; `gone`: what cannot, ends. */
-void groups_entry_take_back(struct groups *gs, struct group_entry *e,
-                            bool gone);
-void groups_member_take_back(struct groups *gs, struct group_member *m,
-                             bool gone);
+/* Takes it from its member; whether that has room now is the caller's. */
+void groups_entry_ungive(struct group_entry *e);
+/* The waiting entry that would be dropped first; NULL if there is none. */
+struct group_entry *groups_oldest(const struct group *g);
+bool groups_seen_by(const struct group_entry *e, uint64_t session);
 void groups_seen_add(struct group_entry *e, uint64_t session);
 void groups_refused_add(struct group_entry *e, uint64_t session);
 bool groups_refused_by(const struct group_entry *e, uint64_t session);
 /* Gives what waits, oldest first, to whoever has room. */
 void groups_serve(struct groups *gs, struct group *g);
+
+/* ---- returns.c */
+/* What a member has not acknowledged goes back; `gone`: what cannot, ends. */
+void groups_entry_take_back(struct groups *gs, struct group_entry *e,
+                            bool gone);
+void groups_member_take_back(struct groups *gs, struct group_member *m,
+                             bool gone);
+/* Ends an entry that is neither waiting nor assigned as a dead letter. Before
+ * level 2 it is dropped instead. `session` had it last, or is 0. */
+void groups_entry_bury(struct groups *gs, struct group_entry *e,
+                       enum letter_reason reason, uint64_t session);
+/* Like groups_entry_wait(), but no member gets it for so long. */
+void groups_entry_defer(struct groups *gs, struct group_entry *e,
+                        uint64_t delay_ms);
+/* The time of a deferred entry has come. */
+void groups_entry_release(struct groups *gs, struct group_entry *e);
+/* It is deferred, and becomes a dead letter unless its last member speaks. */
+static inline bool groups_is_in_doubt(const struct group_entry *e)
+{
+    return e->deferred && e->handed == 2;
+}
+static inline uint64_t groups_last_seen(const struct group_entry *e)
+{
+    return e->seen == NULL ? 0 : e->seen->sessions[e->seen->count - 1];
+}
+
+/* ---- probe.c */
+/* A waiting entry for a member that is held, or NULL. */
+struct group_entry *groups_next_probe(const struct groups *gs,
+                                      const struct group *g,
+                                      struct group_member **to);
 
 /* ---- groups_pick.c */
 /* What the hash strategies go by. */
@@ -128,6 +166,8 @@ void groups_keys_room(struct group_member *m);
 /* The entry that is to be assigned next, and to whom. */
 struct group_entry *groups_keys_next(const struct group *g,
                                      struct group_member **to);
+/* Is it the first of its key, with nothing of that key in flight? */
+bool groups_key_is_free(const struct group_entry *e);
 /* Messages of this entry's key that its member has are to be taken back. */
 void groups_key_revoke(struct groups *gs, struct group_entry *e);
 bool groups_key_revoked(const struct groups *gs, const struct group_entry *e);

@@ -134,10 +134,11 @@ static void settle(struct group_key *k)
         }
         return;
     }
+    bool deferred = entry_of(k->waiting.next)->deferred; /* the key waits too */
     if (k->inflight == 0) {
-        k->owner = preferred(k);
+        k->owner = deferred ? NULL : preferred(k);
     }
-    if (k->owner == NULL) {
+    if (k->owner == NULL || deferred) {
         return;
     }
     struct ordered *own = &k->owner->keys;
@@ -218,6 +219,11 @@ void groups_key_ungive(struct group_entry *e)
     }
 }
 
+bool groups_key_is_free(const struct group_entry *e)
+{
+    return e->key->inflight == 0 && e->key->waiting.next == &e->link;
+}
+
 void groups_key_revoke(struct groups *gs, struct group_entry *e)
 {
     e->key->revocation = gs->revocation;
@@ -291,6 +297,25 @@ static void open_assigned(struct group *g, const struct group_member *m)
     }
 }
 
+static void each_waiting(struct group *g, void (*fn)(struct group_entry *e))
+{
+    const struct ordered *sets[] = {&g->waiting, &g->deferred};
+    for (size_t i = 0; i < sizeof sets / sizeof(struct ordered *); i++) {
+        struct ordered_pos pos = ordered_first();
+        struct group_entry *e = NULL;
+        while ((e = ordered_at(sets[i], pos)) != NULL) {
+            fn(e);
+            pos = ordered_next(sets[i], pos);
+        }
+    }
+}
+
+static void forget_key(struct group_entry *e)
+{
+    e->key = NULL;
+    list_init(&e->link);
+}
+
 void groups_keys_open(struct group *g)
 {
     assert(g->keys == NULL);
@@ -298,12 +323,7 @@ void groups_keys_open(struct group *g)
     LIST_FOREACH_LINK (it, &g->members) {
         open_assigned(g, container_of(it, struct group_member, link));
     }
-    struct ordered_pos pos = ordered_first();
-    struct group_entry *e = NULL;
-    while ((e = ordered_at(&g->waiting, pos)) != NULL) {
-        groups_key_wait(e);
-        pos = ordered_next(&g->waiting, pos);
-    }
+    each_waiting(g, groups_key_wait);
     size_t cursor = 0;
     uint64_t hash = 0;
     struct group_key *k = NULL;
@@ -314,13 +334,7 @@ void groups_keys_open(struct group *g)
 
 void groups_keys_close(struct group *g)
 {
-    struct ordered_pos pos = ordered_first();
-    struct group_entry *e = NULL;
-    while ((e = ordered_at(&g->waiting, pos)) != NULL) {
-        e->key = NULL;
-        list_init(&e->link);
-        pos = ordered_next(&g->waiting, pos);
-    }
+    each_waiting(g, forget_key);
     LIST_FOREACH_LINK (it, &g->members) {
         struct group_member *m = container_of(it, struct group_member, link);
         LIST_FOREACH_LINK (of, &m->entries) {

@@ -12,9 +12,17 @@
  * member is not stored. */
 #define ENTRY_STATE_MASK   0x0fu
 #define ENTRY_HANDED_SHIFT 4u
+#define ENTRY_OFFERED      0x40u
 #define ENTRY_VOLATILE     0x80u
 /* With a session behind it: it has refused the entry. */
 #define ENTRY_REFUSED (UINT64_C(1) << 62)
+/* Level 2 adds values only where the loader of level 1 accepts them, so that it
+ * gets far enough to report the level. This one goes with a member's
+ * changed_ms.
+ */
+#define MEMBER_PROBE_DUE (UINT64_C(1) << 62)
+/* In the list of a group's rotors, this stands for group.left_ms. */
+#define ROTOR_LEFT_MS 0u
 
 static void encode_group(void *ctx, const struct row *row, struct buf *out)
 {
@@ -23,7 +31,11 @@ static void encode_group(void *ctx, const struct row *row, struct buf *out)
     buf_add_blob(out, g->filter);
     buf_add_u8(out, g->durable ? 1 : 0);
     buf_add_uvarint(out, g->rotor);
-    for (size_t node = 0; g->rotors != NULL && node < GROUP_NODES; node++) {
+    if (g->left_ms != 0) {
+        buf_add_u8(out, ROTOR_LEFT_MS);
+        buf_add_uvarint(out, g->left_ms);
+    }
+    for (size_t node = 1; g->rotors != NULL && node < GROUP_NODES; node++) {
         if (g->rotors[node] != 0) {
             buf_add_u8(out, (uint8_t)node);
             buf_add_uvarint(out, g->rotors[node]);
@@ -48,7 +60,7 @@ static void encode_member(void *ctx, const struct row *row, struct buf *out)
     buf_add_uvarint(out, m->receive_max);
     buf_add_u64(out, m->identity);
     buf_add_uvarint(out, m->since);
-    buf_add_uvarint(out, m->changed_ms);
+    buf_add_uvarint(out, m->changed_ms | (m->probe_due ? MEMBER_PROBE_DUE : 0));
 }
 
 static void encode_entry(void *ctx, const struct row *row, struct buf *out)
@@ -61,11 +73,12 @@ static void encode_entry(void *ctx, const struct row *row, struct buf *out)
     buf_add_uvarint(out, e->member == NULL ? 0 : e->member->row.key);
     buf_add_u8(out, e->qos);
     unsigned state = e->state | (unsigned)e->handed << ENTRY_HANDED_SHIFT;
+    state |= e->offered ? ENTRY_OFFERED : 0;
     buf_add_u8(out, (uint8_t)(state | (volatile_member ? ENTRY_VOLATILE : 0)));
     buf_add_u8(out, e->node);
     buf_add_u32(out, e->publisher);
     buf_add_uvarint(out, e->deliveries);
-    buf_add_uvarint(out, e->member == NULL ? 0 : e->assigned_ms);
+    buf_add_uvarint(out, e->member != NULL || e->deferred ? e->assigned_ms : 0);
     for (size_t i = 0; e->seen != NULL && i < e->seen->count; i++) {
         buf_add_uvarint(out, e->seen->sessions[i]);
     }
@@ -91,6 +104,10 @@ static void rotors_take(struct reader *r, struct group *g)
         if (node >= GROUP_NODES || member == 0) {
             r->failed = true;
             return;
+        }
+        if (node == ROTOR_LEFT_MS) {
+            g->left_ms = member;
+            continue;
         }
         if (g->rotors == NULL) {
             g->rotors = mem_zalloc(GROUP_NODES, sizeof *g->rotors);
@@ -120,6 +137,7 @@ int groups_load_group(struct groups *gs, uint64_t id, struct bytes value)
     g->durable = durable != 0;
     g->rotor = rotor;
     g->rotors = rotors.rotors;
+    g->left_ms = gs->level >= 2 ? rotors.left_ms : 0;
     return 0;
 }
 
@@ -161,7 +179,8 @@ int groups_load_member(struct groups *gs, uint64_t id, struct bytes value)
     groups_member_set(m, &o);
     m->held = o.held;
     m->since = o.since;
-    m->changed_ms = o.changed_ms;
+    m->changed_ms = o.changed_ms & ~MEMBER_PROBE_DUE;
+    m->probe_due = (o.changed_ms & MEMBER_PROBE_DUE) != 0;
     groups_member_link(gs, g, m);
     return 0;
 }
@@ -169,7 +188,8 @@ int groups_load_member(struct groups *gs, uint64_t id, struct bytes value)
 /* An entry whose member was volatile, so that a restart has ended it. */
 static void entry_orphaned(struct groups *gs, struct group_entry *e)
 {
-    if (e->handed < 2) {
+    if (e->handed < 2 || e->offered) {
+        e->offered = false;
         rows_touch(gs->rows, &e->row);
         groups_entry_wait(gs, e);
         return;
@@ -189,6 +209,7 @@ struct entry_value {
     uint8_t handed;
     uint8_t state;
     bool volatile_member;
+    bool offered;
     struct reader seen;
 };
 
@@ -202,6 +223,7 @@ static bool entry_decode(const struct groups *gs, struct bytes value,
     out->qos = reader_u8(&r);
     uint8_t state = reader_u8(&r);
     out->volatile_member = (state & ENTRY_VOLATILE) != 0;
+    out->offered = (state & ENTRY_OFFERED) != 0;
     out->handed = state >> ENTRY_HANDED_SHIFT & 3u;
     out->state = state & ENTRY_STATE_MASK;
     out->node = reader_u8(&r);
@@ -212,7 +234,9 @@ static bool entry_decode(const struct groups *gs, struct bytes value,
     while (!r.failed && reader_left(&r) > 0) {
         (void)reader_uvarint(&r);
     }
-    return !r.failed && out->group != NULL && out->group->durable &&
+    return !r.failed && out->group != NULL &&
+           (out->group->durable || gs->level >= 2) &&
+           (!out->offered || out->state == GROUP_ENTRY_ASSIGNED) &&
            out->body != NULL && out->qos == out->body->message->qos &&
            out->qos > 0 && out->handed <= out->qos &&
            out->state <= GROUP_ENTRY_STUCK && out->node < GROUP_NODES &&
@@ -227,7 +251,9 @@ static void entry_fill(struct group_entry *e, const struct entry_value *v)
     e->publisher = v->publisher;
     e->node = v->node;
     e->handed = v->handed & 3u;
-    e->state = v->state & 15u;
+    e->state = v->state & 3u;
+    e->offered = v->offered;
+    e->deferred = v->member == 0 && v->assigned_ms != 0;
     struct reader seen = v->seen;
     while (reader_left(&seen) > 0) {
         uint64_t session = reader_uvarint(&seen);
@@ -257,6 +283,7 @@ int groups_load_entry(struct groups *gs, uint64_t id, struct bytes value)
     entry_fill(e, &v);
     if (v.member == 0) {
         groups_entry_wait(gs, e);
+        e->handed = e->deferred && v.handed == 2 ? 2 : 0; /* in doubt */
     } else if (m != NULL) {
         groups_entry_give(e, m);
     } else {

@@ -368,6 +368,14 @@ struct lane_receipt lane_receipt_of(uint32_t position, struct bytes value,
                                  .shelf = record->shelf};
 }
 
+/* When a cluster of one replays its log, a dead letter may lack the name of its
+ * consumer, and so be shorter than its receipt says. */
+static void release_disk(struct lanes *ls, uint64_t bytes)
+{
+    uint64_t *used = &ls->totals.disk_bytes;
+    *used -= bytes < *used ? bytes : *used;
+}
+
 static bool is_pinned(const struct lane *lane, uint32_t position)
 {
     return lane->pinned && position - lane->pin < lane->back - lane->pin;
@@ -392,7 +400,7 @@ void lane_remove(struct lane *lane, const struct lane_receipt *receipt)
     lane->bytes -= receipt->size;
     lane->crc_sum -= receipt->crc;
     ls->totals.queued -= lane_is_queue(lane);
-    ls->totals.disk_bytes -= disk_bytes_of(receipt->length);
+    release_disk(ls, disk_bytes_of(receipt->length));
 }
 
 void lanes_set_shelf(struct lanes *ls, const struct shelf_receipt *shelf)
@@ -405,7 +413,7 @@ void lanes_set_shelf(struct lanes *ls, const struct shelf_receipt *shelf)
     }
     row_cache_remove(&ls->cache, ROW_SHELF, shelf->id, false);
     ls->shelf_crc_sum -= shelf->crc;
-    ls->totals.disk_bytes -= disk_bytes_of(shelf->length) + ROW_OVERHEAD;
+    release_disk(ls, disk_bytes_of(shelf->length) + ROW_OVERHEAD);
 }
 
 bool lane_advance(struct lane *lane, uint32_t from, uint32_t span)

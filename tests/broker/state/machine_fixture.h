@@ -13,6 +13,7 @@
 #include "broker/state/backlog.h"
 #include "broker/state/machine.h"
 #include "storage/table.h"
+#include "tests/broker/state/effect.h"
 
 #include <criterion/criterion.h>
 #include <ftw.h>
@@ -22,33 +23,6 @@
 #include <unistd.h>
 
 #define NEVER UINT32_MAX
-
-enum effect_kind {
-    EFFECT_OPENED,
-    EFFECT_SUBSCRIPTION,
-    EFFECT_CLOSE,
-    EFFECT_DELIVER,
-    EFFECT_PUBREL,
-    EFFECT_GROUP_DELIVER,
-    EFFECT_PUBLISH,
-    EFFECT_ROUTE,
-    EFFECT_GROUP,
-    EFFECT_DROPPED,
-    EFFECT_SETTING,
-};
-
-struct effect {
-    enum effect_kind kind;
-    uint64_t node, conn, session, seq;
-    uint64_t n; /* entry, counter's amount, nodes of a route */
-    uint8_t qos, reason;
-    bool dup, retain, present, durable, joined;
-    uint32_t ids[4];
-    size_t id_count;
-    char topic[64]; /* or filter, name */
-    char payload[64];
-    uint64_t expires_ms, published_ms;
-};
 
 struct fixture {
     struct machine *m[2];
@@ -172,6 +146,26 @@ static void on_group_deliver(void *ctx, const struct group_member *m,
     effect_message(e, msg);
 }
 
+static void member_effect(void *ctx, enum effect_kind kind,
+                          const struct group_member *m, uint64_t id)
+{
+    struct effect *e = effect_add(((struct fixture_node *)ctx)->f, kind);
+    e->node = m->node;
+    e->conn = m->conn;
+    e->session = m->session;
+    e->n = id;
+}
+
+static void on_offer(void *ctx, const struct group_member *m, uint64_t entry)
+{
+    member_effect(ctx, EFFECT_OFFER, m, entry);
+}
+
+static void on_revoke(void *ctx, const struct group_member *m, uint64_t id)
+{
+    member_effect(ctx, EFFECT_REVOKE, m, id);
+}
+
 static bool common(const struct fixture_node *n)
 {
     return n->number == 0;
@@ -247,6 +241,8 @@ static const struct machine_events fixture_events = {
     .group_changed = on_group,
     .dropped = on_dropped,
     .setting = on_setting,
+    .group_offer = on_offer,
+    .group_revoke = on_revoke,
 };
 
 /* A row that an earlier checkpoint wrote. */
