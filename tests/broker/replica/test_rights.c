@@ -61,6 +61,20 @@ void access_serve(struct access *a,
 {
 }
 
+bool access_has_bridges(const struct access *a)
+{
+    return false;
+}
+
+bool access_poll_bridges(struct access *a, const struct bridge_node *node)
+{
+    return true;
+}
+
+void access_hold_logins(struct access *a, bool hold)
+{
+}
+
 void access_lead(struct access *a, bool leads)
 {
 }
