@@ -635,6 +635,9 @@ static void body_put(struct buf *out, const struct command *c)
     case COMMAND_LETTERS:
         letters_put(out, &c->letters);
         return;
+    case COMMAND_IMPORT:
+        buf_add_blob(out, c->import);
+        return;
     }
     assert(false && "not a command type");
 }
@@ -710,6 +713,9 @@ static bool body_take(struct reader *r, struct command *c)
         return true;
     case COMMAND_LETTERS:
         letters_take(r, &c->letters);
+        return true;
+    case COMMAND_IMPORT:
+        c->import = reader_blob(r);
         return true;
     }
     return false;

@@ -37,8 +37,9 @@ enum command_type {
     COMMAND_REFILL,  /* leader: records leave their lanes */
     COMMAND_SHELVE,  /* leader: heads of idle queues move to their lanes */
     COMMAND_LETTERS, /* administrator: replay or delete dead letters */
+    COMMAND_IMPORT,  /* administrator: state of another broker */
 };
-#define COMMAND_LAST COMMAND_LETTERS
+#define COMMAND_LAST COMMAND_IMPORT
 
 /* What the proposer was told when it asked whether messages whose publishers
  * are not there any more (delayed ones, wills) may go out. Apply never judges
@@ -280,6 +281,7 @@ struct command {
         struct command_refill refill;
         struct command_shelve shelve;
         struct command_letters letters;
+        struct bytes import; /* see import_record.h */
     };
 };
 

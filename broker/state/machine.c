@@ -3,6 +3,7 @@
 #include "base/error.h"
 #include "base/mem.h"
 #include "broker/state/backlog_private.h"
+#include "broker/state/import.h"
 #include "broker/state/letters_private.h"
 
 #include <assert.h>
@@ -264,6 +265,9 @@ static void dispatch(struct machine *m, const struct command *c,
         return;
     case COMMAND_LETTERS:
         machine_do_letters(m, &c->letters, result);
+        return;
+    case COMMAND_IMPORT:
+        import_apply(m, c->import, result);
         return;
     }
 }

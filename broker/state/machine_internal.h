@@ -201,6 +201,9 @@ void machine_do_closed(struct machine *m, const struct command_closed *c,
                        struct machine_result *result);
 void machine_do_kick(struct machine *m, const struct command_kick *k,
                      struct machine_result *result);
+/* The client's session, or NULL. One that the log does not know is ended. */
+struct session *machine_logged_session(struct machine *m,
+                                       struct bytes client_id);
 /* The node of an attached session is gone: as its CLOSED without DISCONNECT. */
 void machine_session_lost(struct machine *m, struct session *s);
 

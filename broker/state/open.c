@@ -223,6 +223,17 @@ static void session_evict(struct machine *m, struct session *s)
     close_connection(m, &old, id, REASON_SESSION_TAKEN_OVER);
 }
 
+struct session *machine_logged_session(struct machine *m,
+                                       struct bytes client_id)
+{
+    struct session *s = session_by_name(m, client_id);
+    if (s != NULL && (s->row.key & MACHINE_VOLATILE_BIT) != 0) {
+        session_evict(m, s);
+        return NULL;
+    }
+    return s;
+}
+
 bool machine_is_full(const struct machine *m, struct bytes client_id)
 {
     return sessions_full(m, true) && session_by_name(m, client_id) == NULL;
@@ -304,11 +315,7 @@ void machine_do_open(struct machine *m, const struct command_open *c,
         .session_id = machine_new_id(m),
         .will_id = machine_new_id(m),
     };
-    struct session *s = session_by_name(m, c->client_id);
-    if (s != NULL && (s->row.key & MACHINE_VOLATILE_BIT) != 0) {
-        session_evict(m, s);
-        s = NULL;
-    }
+    struct session *s = machine_logged_session(m, c->client_id);
     if (s == NULL && sessions_full(m, m->volatile_apply)) {
         machine_counted(m, COUNTER_CLIENT_REFUSED_LIMIT);
         open_refuse(m, &o, REASON_QUOTA_EXCEEDED, result);

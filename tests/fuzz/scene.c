@@ -3,6 +3,7 @@
 #include "base/error.h"
 #include "broker/state/backlog.h"
 #include "broker/state/machine_internal.h"
+#include "tests/broker/state/import_sample.h"
 #include "tests/fuzz/damage.h"
 #include "tests/support/silent_events.h"
 
@@ -238,6 +239,10 @@ static void command_fill(struct machine *m, struct cue *c, struct command *out)
         break;
     case COMMAND_LETTERS:
         out->letters = letters_of(m, c);
+        break;
+    case COMMAND_IMPORT:
+        import_sample(&c->list, c->how, c->client, filter);
+        out->import = buf_bytes(&c->list);
         break;
     }
 }

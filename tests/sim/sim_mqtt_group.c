@@ -5,6 +5,7 @@
 #include "base/counter.h"
 #include "broker/mqtt/share.h"
 #include "broker/state/letters.h"
+#include "tests/broker/state/import_sample.h"
 
 typedef unsigned long long ull;
 
@@ -122,10 +123,27 @@ static void operate_delayed(struct mq_node *n, struct rand *random)
     mq_submit(n, &c);
 }
 
+/* An operator imports sessions and queues of clients that never connect. The
+ * replicas must agree on them through crashes and snapshots. */
+static void operate_import(struct mq_node *n, struct rand *random)
+{
+    if (machine_level(replica_machine(n->replica)) < IMPORT_LEVEL ||
+        rand_below(random, 50) != 0) {
+        return;
+    }
+    struct buf record = {0};
+    import_sample(&record, 1 + (unsigned)rand_below(random, 3),
+                  bytes_str("imported"), bytes_str("imported/#"));
+    mq_submit(n, &(struct command){.type = COMMAND_IMPORT,
+                                   .import = buf_bytes(&record)});
+    buf_close(&record);
+}
+
 void mq_operate(struct mq_node *n, struct rand *random)
 {
     operate_delayed(n, random);
     operate_group(n, random);
+    operate_import(n, random);
 }
 
 /* ---- what the log says */

@@ -548,6 +548,7 @@ static void do_command(struct mq_step *st, const struct command *c,
     case COMMAND_REFILL:
     case COMMAND_SHELVE:
     case COMMAND_LETTERS:
+    case COMMAND_IMPORT:
         break;
     }
     routed_wills(st);

@@ -1,6 +1,7 @@
 /* Random command streams: replicas stay equal, loaded ones too, and what is
  * handed over obeys the rules of a session. */
 #include "tests/broker/state/backlog_fixture.h"
+#include "tests/broker/state/import_sample.h"
 
 #include "base/rand.h"
 
@@ -482,6 +483,18 @@ static void do_kick(void)
     put(1 + below(2), &cmd);
 }
 
+static void do_import(void)
+{
+    char name[8];
+    struct buf record = {0};
+    (void)snprintf(name, sizeof name, "c%u", (unsigned)below(CLIENTS));
+    import_sample(&record, (unsigned)below(16), bytes_str(name),
+                  bytes_str(filters[below(4)]));
+    put(1 + below(2), &(struct command){.type = COMMAND_IMPORT,
+                                        .import = buf_bytes(&record)});
+    buf_close(&record);
+}
+
 static void do_release(void)
 {
     const struct conn *c = any_open();
@@ -621,6 +634,9 @@ static void step(void)
 {
     if (w->f->at.level >= 2 && below(4) == 0) {
         do_backlog_round();
+    }
+    if (w->f->at.level >= 2 && below(10) == 0) {
+        do_import();
     }
     uint64_t what = below(100);
     if (what < 8) {
