@@ -54,6 +54,18 @@ class MonitoringTest(ApiCase):
                        check=True, capture_output=True, timeout=30)
 
 
+class BackendTest(unittest.TestCase):
+    def test_an_unavailable_authentication_backend_raises_an_alarm(self):
+        down = self.enterContext(socket.socket())  # bound, but not listening
+        down.bind(("127.0.0.1", 0))
+        options = ["plugin http", f"plugin_opt_auth_url http://127.0.0.1:{down.getsockname()[1]}/"]
+        node, = self.enterContext(Cluster(options=options)).nodes
+        client = mqtt.Client(node.mqtt, "c", version=5, username="ann", password="x")
+        self.assertEqual(client.connack.reason, 0x88)
+        wait_until(lambda: "authentication_unavailable" in
+                   [a["name"] for a in node.api("/api/v5/alarms")[1]["data"]], 15, "the alarm")
+
+
 class BackupTest(unittest.TestCase):
     def test_a_backup_that_breaks_off_is_an_error_even_without_chunks(self):
         node, = self.enterContext(Cluster()).nodes

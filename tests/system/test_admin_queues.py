@@ -6,6 +6,7 @@ import jsonschema
 
 import mqtt
 from api_case import ApiCase
+from harness import wait_until
 
 
 def group_path(subscription):
@@ -54,6 +55,59 @@ class QueueTest(ApiCase):
             payloads += [row["payload"] for row in page["data"]]
             position = page["meta"]["position"]
         self.assertEqual(payloads, [str(i) for i in range(100)])
+
+    def test_dead_letters_are_listed_replayed_and_deleted(self):
+        path = group_path("$share/g/jobs")
+        letters = path + "/dead_letters"
+        self.call(200, "PUT", path, {"declared": True, "dead_letter_max_bytes": "1MiB",
+                                     "dead_letter_max_age_s": "2h"})
+        policy = self.get(path)["policy"]
+        self.assertEqual((policy["dead_letter_max_bytes"], policy["dead_letter_max_age_s"]),
+                         (1 << 20, 7200))
+        self.assertEqual(self.get(letters)["data"], [])
+        worker = mqtt.Client(self.node.mqtt, "worker", version=5)
+        self.addCleanup(worker.close)
+        worker.subscribe("$share/g/jobs", qos=1)
+        self.publish("jobs", 6)
+        for _ in range(6):
+            rejected = worker.message(ack=False).id.to_bytes(2, "big") + b"\x80"
+            worker.send(mqtt.packet(mqtt.PUBACK, 0, rejected))
+        wait_until(lambda: self.get(path)["dead_letters_stored"] == 6, 10, "dead letters")
+        rows = self.get(letters + "?payload=plain")["data"]
+        self.check_schema("DeadLetter", rows)
+        self.check_schema("DeadLetterQueue", self.get("/dead_letters")["data"])
+        self.assertEqual([(r["payload"], r["reason"], r["last_consumer"]) for r in rows],
+                         [(str(i), "rejected", "worker") for i in range(6)])
+        self.assertIn('avocet_dead_letters_stored{subscription="$share/g/jobs"} 6',
+                      self.get("/prometheus/stats"))
+
+        self.assertEqual(self.call(200, "DELETE", f"{letters}?id={rows[1]['id']}").body["deleted"],
+                         1)
+        self.call(200, "POST", letters + "/replay", {"ids": [rows[3]["id"]]})
+        self.assertEqual(worker.message().payload, b"3")
+        self.assertEqual(self.call(200, "POST", letters + "/replay", {"ids": []}).body["replayed"],
+                         0)
+        first = self.get(letters + "?payload=plain&limit=2")
+        for rest in ("page=2", "cursor=" + first["meta"]["cursor"]):
+            second = self.get(f"{letters}?payload=plain&limit=2&{rest}")
+            self.assertEqual([row["payload"] for row in first["data"] + second["data"]],
+                             ["0", "2", "4", "5"])
+            self.assertFalse(second["meta"]["hasnext"])
+        self.assertEqual(self.call(200, "POST", letters + "/replay", {}).body["replayed"], 4)
+        self.assertEqual([worker.message().payload for _ in range(4)], [b"0", b"2", b"4", b"5"])
+        self.assertEqual(self.get(letters)["meta"]["count"], 0)
+
+    def test_an_unmatched_delayed_message_can_be_replayed(self):
+        path = "/mqtt/delayed/unmatched"
+        self.call(200, "PUT", "/mqtt/delayed/names/n",
+                  {"topic": "late", "payload": "x", "qos": 1, "delay_s": "50ms"})
+        row, = wait_until(lambda: self.get(path)["data"], 10, "the message is kept")
+        self.assertEqual((row["topic"], row["reason"]), ("late", "no_subscriber"))
+        reader = mqtt.Client(self.node.mqtt, "late", version=5)
+        self.addCleanup(reader.close)
+        reader.subscribe("late", qos=1)
+        self.call(200, "POST", path + "/replay", {})
+        self.assertEqual(reader.message().payload, b"x")
 
 
 if __name__ == "__main__":

@@ -6,16 +6,7 @@
 
 static void put_policy(struct buf *out, const struct share_policy *p)
 {
-    buf_add_u8(out, p->declared);
-    buf_add_u8(out, p->strategy);
-    buf_add_u8(out, p->overflow);
-    buf_add_u8(out, p->ordered);
-    buf_add_uvarint(out, p->max_deliveries);
-    buf_add_uvarint(out, p->grace_s);
-    buf_add_uvarint(out, p->ack_timeout_s);
-    buf_add_uvarint(out, p->max_age_s);
-    buf_add_uvarint(out, p->max_messages);
-    buf_add_uvarint(out, p->max_bytes);
+    buf_add(out, p, sizeof *p);
     buf_add_blob(out, p->key);
     buf_add_blob(out, p->dead_letter);
 }
@@ -24,6 +15,7 @@ static void put_counts(struct buf *out, const struct group_counts *c)
 {
     buf_add_uvarint(out, c->delivered);
     buf_add_uvarint(out, c->redelivered);
+    buf_add_uvarint(out, c->retried);
     buf_add_uvarint(out, c->dead_letters);
     for (unsigned i = 0; i < GROUP_DROPS; i++) {
         buf_add_uvarint(out, c->dropped[i]);
@@ -53,16 +45,7 @@ void group_row_put(struct buf *out, const struct group *g)
 
 static void take_policy(struct reader *r, struct share_policy *p)
 {
-    p->declared = reader_u8(r) != 0;
-    p->strategy = reader_u8(r);
-    p->overflow = reader_u8(r);
-    p->ordered = reader_u8(r) != 0;
-    p->max_deliveries = (uint32_t)reader_uvarint(r);
-    p->grace_s = (uint32_t)reader_uvarint(r);
-    p->ack_timeout_s = (uint32_t)reader_uvarint(r);
-    p->max_age_s = (uint32_t)reader_uvarint(r);
-    p->max_messages = reader_uvarint(r);
-    p->max_bytes = reader_uvarint(r);
+    memcpy(p, reader_bytes(r, sizeof *p).p, sizeof *p);
     p->key = reader_blob(r);
     p->dead_letter = reader_blob(r);
 }
@@ -71,6 +54,7 @@ static void take_counts(struct reader *r, struct group_counts *c)
 {
     c->delivered = reader_uvarint(r);
     c->redelivered = reader_uvarint(r);
+    c->retried = reader_uvarint(r);
     c->dead_letters = reader_uvarint(r);
     for (unsigned i = 0; i < GROUP_DROPS; i++) {
         c->dropped[i] = reader_uvarint(r);
@@ -136,6 +120,7 @@ json_t *group_row_json(const struct group_row *row, uint64_t now_ms)
     set(o, "inflight", json_uint(row->inflight));
     set(o, "delivered", json_uint(row->counts.delivered));
     set(o, "redelivered", json_uint(row->counts.redelivered));
+    set(o, "retried", json_uint(row->counts.retried));
     set(o, "dead_letters", json_uint(row->counts.dead_letters));
     set(o, "dropped", dropped);
     set(o, "policy", group_policy_json(&row->policy));
@@ -165,6 +150,16 @@ json_t *group_policy_json(const struct share_policy *p)
     set(o, "dead_letter", json_bytes(p->dead_letter));
     set(o, "ack_timeout_s", json_uint(p->ack_timeout_s));
     set(o, "grace_s", json_uint(p->grace_s));
+    set(o, "retry_min_s", json_uint(p->retry_min_s));
+    set(o, "retry_max_s", json_uint(p->retry_max_s));
+    set(o, "linger_s", json_uint(p->linger_s));
+    set(o, "on_reject",
+        json_string(p->on_reject == SHARE_ON_REJECT_RETRY ? "retry"
+                                                          : "dead_letter"));
+    set(o, "redeliver_qos2", json_boolean(p->redeliver_qos2));
+    set(o, "keep_dead_letters", json_boolean(p->keep_dead_letters));
+    set(o, "dead_letter_max_age_s", json_uint(p->dead_letter_max_age_s));
+    set(o, "dead_letter_max_bytes", json_uint(p->dead_letter_max_bytes));
     return o;
 }
 
@@ -207,6 +202,32 @@ json_t *group_words_json(struct bytes words)
     return o;
 }
 
+static bool ends_with(const char *name, const char *suffix)
+{
+    size_t len = strlen(name);
+    return len > strlen(suffix) &&
+           strcmp(name + len - strlen(suffix), suffix) == 0;
+}
+
+/* Reads "1MiB" or "2h" for a field in bytes or seconds. A stored policy has
+ * only plain numbers. */
+static bool parse_quantity(const char *name, const json_t *value, uint64_t *out)
+{
+    char error[UNITS_ERROR_SIZE];
+    struct bytes text =
+        bytes_of(json_string_value(value), json_string_length(value));
+    uint64_t ms = 0;
+    if (ends_with(name, "_bytes")) {
+        return units_parse_size(text, out, error) == 0;
+    }
+    if (!ends_with(name, "_s") ||
+        units_parse_duration(text, UNITS_SECOND_MS, &ms, error) != 0) {
+        return false;
+    }
+    *out = ms / UNITS_SECOND_MS;
+    return ms % UNITS_SECOND_MS == 0;
+}
+
 const char *group_words_of_json(struct buf *out, const json_t *object)
 {
     const char *name;
@@ -214,7 +235,10 @@ const char *group_words_of_json(struct buf *out, const json_t *object)
     json_object_foreach((json_t *)(uintptr_t)object, name, value)
     {
         buf_printf(out, "%s%s=", out->len > 0 ? " " : "", name);
-        if (json_is_integer(value)) {
+        uint64_t quantity = 0;
+        if (json_is_string(value) && parse_quantity(name, value, &quantity)) {
+            buf_printf(out, "%llu", (unsigned long long)quantity);
+        } else if (json_is_integer(value)) {
             buf_printf(out, "%lld", (long long)json_integer_value(value));
         } else if (json_is_boolean(value)) {
             buf_add_str(out, json_is_true(value) ? "true" : "false");

@@ -351,6 +351,16 @@ static void change(struct request *q, struct bytes value)
     buf_close(&name);
 }
 
+/* Answers 409 if a node of the cluster does not know one of the fields. */
+static bool is_supported(struct request *q, struct bytes words)
+{
+    char error[256];
+    struct share_policy policy = share_policy_default();
+    (void)share_policy_apply(&policy, words, error);
+    return policy.level <= 1 ||
+           request_has_level(q, policy.level, "this policy");
+}
+
 void api_groups_configure(struct request *q)
 {
     if (!request_wants_object(q)) {
@@ -372,7 +382,7 @@ void api_groups_configure(struct request *q)
         request_error(q, 400, "BAD_REQUEST",
                       "the policy is empty; set at least one field, or use "
                       "DELETE to remove it");
-    } else {
+    } else if (is_supported(q, buf_bytes(&value))) {
         change(q, buf_bytes(&value));
     }
     buf_close(&words);

@@ -34,6 +34,7 @@ const char *alarm_kind_name(enum alarm_kind kind)
         [ALARM_CLUSTER_CONFLICT] = "cluster_conflict",
         [ALARM_MEMORY_FULL] = "memory_full",
         [ALARM_BACKLOG] = "backlog_high",
+        [ALARM_GROUP_STALLED] = "group_stalled",
         [ALARM_AUTHENTICATION] = "authentication_unavailable",
     };
     return names[kind];

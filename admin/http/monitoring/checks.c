@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "broker/certificates.h"
 #include "broker/expiry.h"
+#include "broker/state/groups/groups.h"
 
 #include <stdlib.h>
 #include <sys/resource.h>
@@ -16,6 +17,7 @@
 #define DISK_LOW_PERCENT     10u
 #define BACKLOG_HIGH_PERCENT 70u
 #define FILES_HIGH_PERCENT   90u
+#define STALLED_GROUPS_MAX   32u /* alarms at one time */
 #define DISCARDS_NAMED       3u
 #define QUEUE_NAME_SHOWN_MAX 64u
 
@@ -29,7 +31,8 @@ struct event_watch {
 
 struct checks {
     struct event_watch authentication, memory;
-    bool sampling; /* a struct sample is on the cluster thread */
+    struct buf stalled; /* the last sample's: subscription, waiting, online */
+    bool sampling;      /* a struct sample is on the cluster thread */
 };
 
 struct checks *checks_create(void)
@@ -39,6 +42,7 @@ struct checks *checks_create(void)
 
 void checks_destroy(struct checks *c)
 {
+    buf_close(&c->stalled);
     mem_free(c);
 }
 
@@ -234,6 +238,22 @@ static void check_discards(struct alarms *alarms)
     buf_close(&list);
 }
 
+static void check_groups(const struct checks *c, struct alarms *alarms)
+{
+    struct reader in = reader_of(buf_bytes(&c->stalled));
+    while (reader_left(&in) > 0) {
+        struct bytes name = reader_blob(&in);
+        const char *text = BYTES_TEXT(name);
+        unsigned long long waiting = reader_u64(&in);
+        unsigned long long online = reader_u64(&in);
+        alarms_see(alarms, ALARM_GROUP_STALLED, text,
+                   "group \"%s\" makes no progress (waiting: %llu, consumers "
+                   "online: %llu); check that the consumers acknowledge, and "
+                   "set ack_timeout_s and max_deliveries",
+                   text, waiting, online);
+    }
+}
+
 static void check_authentication(struct checks *c, struct alarms *alarms)
 {
     if (rose_recently(&c->authentication,
@@ -251,18 +271,43 @@ struct sample {
     struct job job;
     struct checks *checks;
     struct backlog_status backlog;
+    struct buf stalled;
 };
+
+static void sample_groups(struct buf *out, const struct groups *groups,
+                          uint64_t now_ms)
+{
+    struct buf name = {0};
+    struct group *g;
+    size_t cursor = 0;
+    size_t count = 0;
+    /* group_is_stalled() tracks progress, so it must see every group. */
+    while ((g = groups_next(groups, &cursor)) != NULL) {
+        if (group_is_stalled(g, now_ms) && count++ < STALLED_GROUPS_MAX) {
+            buf_clear(&name);
+            groups_full(&name, g);
+            buf_add_blob(out, buf_bytes(&name));
+            buf_add_u64(out, group_waiting(g));
+            buf_add_u64(out, g->online);
+        }
+    }
+    buf_close(&name);
+}
 
 static void sample_run(void *owner, struct job *j)
 {
     struct sample *s = (struct sample *)j;
     backlog_status(replica_machine(owner), &s->backlog);
+    sample_groups(&s->stalled, machine_groups(replica_machine(owner)),
+                  replica_now_ms(owner));
 }
 
 static void sample_done(struct request *q, struct job *j)
 {
     struct sample *s = (struct sample *)j;
     j->http->backlog = s->backlog;
+    buf_close(&s->checks->stalled);
+    s->checks->stalled = s->stalled;
     s->checks->sampling = false;
 }
 
@@ -275,6 +320,7 @@ void checks_run(struct checks *c, struct http *h, struct alarms *alarms)
     check_memory(c, h, alarms);
     check_files(alarms);
     check_discards(alarms);
+    check_groups(c, alarms);
     check_authentication(c, alarms);
     if (!c->sampling) {
         struct sample *s = mem_zalloc(1, sizeof *s);

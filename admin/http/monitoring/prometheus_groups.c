@@ -15,7 +15,7 @@ struct sampled_group {
     struct bytes subscription;
     uint64_t depth, bytes, consumers, inflight;
     uint64_t oldest_ms; /* when it was published; then its age in seconds */
-    uint64_t delivered, redelivered, dropped, dead_letters;
+    uint64_t delivered, redelivered, retried, dropped, dead_letters;
 };
 
 struct groups_job {
@@ -42,6 +42,7 @@ static struct sampled_group sample(const struct group_row *row)
                               .oldest_ms = row->oldest_ms,
                               .delivered = row->counts.delivered,
                               .redelivered = row->counts.redelivered,
+                              .retried = row->counts.retried,
                               .dead_letters = row->counts.dead_letters};
     for (unsigned i = 0; i < GROUP_DROPS; i++) {
         s.dropped += row->counts.dropped[i];
@@ -61,6 +62,7 @@ static void add(struct sampled_group *sum, const struct group *g)
     sum->inflight += group_inflight(g);
     sum->delivered += g->counts.delivered;
     sum->redelivered += g->counts.redelivered;
+    sum->retried += g->counts.retried;
     sum->dead_letters += g->counts.dead_letters;
     for (unsigned i = 0; i < GROUP_DROPS; i++) {
         sum->dropped += g->counts.dropped[i];
@@ -155,6 +157,8 @@ static const struct series {
     {"shared_group_redelivered", "counter",
      offsetof(struct sampled_group, redelivered),
      "Messages assigned to a member again."},
+    {"shared_group_retried", "counter", offsetof(struct sampled_group, retried),
+     "Messages scheduled for a retry with back-off."},
     {"shared_group_dropped", "counter", offsetof(struct sampled_group, dropped),
      "Messages discarded."},
     {"shared_group_dead_letters", "counter",

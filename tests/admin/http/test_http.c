@@ -350,8 +350,9 @@ Test(http, a_wrong_policy_is_refused_with_a_sentence)
                  0);
     cr_assert_eq(r.status, 400);
     cr_assert_str_eq(json_string_value(json_object_get(r.body, "message")),
-                     "'strategy=fair' of a shared group: this value is not "
-                     "possible");
+                     "invalid group policy 'strategy=fair': use round_robin, "
+                     "random, least_inflight, sticky, hash_clientid, "
+                     "hash_topic or local");
     api_reply_close(&r);
     expect("PUT", GROUP, json_pack("{s:n}", "strategy"), 400);
     expect("PUT", GROUP, json_pack("{s:s}", "key", "a b=c"), 400);
