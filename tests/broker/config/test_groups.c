@@ -29,10 +29,11 @@ Test(config_groups, what_is_wrong_is_said_with_its_line)
                  "shared_group must start with $share, $share/NAME, "
                  "$share/NAME/FILTER or $queue/FILTER, not 'jobs/#'");
     expect_error("\nshared_group $share/a/b strategy=fair\n", 2,
-                 "'strategy=fair' of a shared group: this value is not "
-                 "possible");
+                 "invalid group policy 'strategy=fair': use round_robin, "
+                 "random, least_inflight, sticky, hash_clientid, hash_topic or "
+                 "local");
     expect_error("shared_group $share/a/b colour=red\n", 1,
-                 "'colour=red' of a shared group: there is no such word");
+                 "invalid group policy 'colour=red': unknown keyword");
     expect_error("shared_group $share/a\n", 1,
                  "shared_group requires at least one KEY=VALUE setting after "
                  "the subscription");
