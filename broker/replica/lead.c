@@ -4,6 +4,8 @@
 #include "broker/replica/backlog.h"
 #include "broker/replica/internal.h"
 
+#include <assert.h>
+
 /* ---- rights: access decides, apply is told */
 void replica_set_access(struct replica *r, struct access *access)
 {
@@ -171,6 +173,7 @@ static uint32_t count_commands(struct bytes batch)
     while (command_next(&reader, &c) == 1) {
         n++;
     }
+    assert(reader_done(&reader));
     return n;
 }
 

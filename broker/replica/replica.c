@@ -43,7 +43,7 @@ static int read_row(void *ctx, uint8_t table, uint64_t key, struct bytes *out)
 static bool is_wanted(void *ctx, struct bytes topic)
 {
     struct replica *r = ctx;
-    return replica_workers_for(r, topic) != 0;
+    return r->alone && replica_workers_for(r, topic) != 0;
 }
 
 /* At the end of a turn, and when there is something newer to read. */

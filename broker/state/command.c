@@ -32,6 +32,8 @@ enum {
     PUBLISH_EXPIRES = 1u << 5, /* while it waits */
     PUBLISH_CLIENT = 1u << 6,  /* not delayed, and its client id is told */
     PUBLISH_MASK = 0x7f,
+
+    FIRE_WANTED = 2, /* where the rights begin with 0 or 1 */
 };
 
 static unsigned flag(bool on, unsigned bit)
@@ -485,21 +487,23 @@ static void fire_put(struct buf *out, const struct command_fire *f)
 {
     buf_add_uvarint(out, f->until_ms);
     buf_add_uvarint(out, f->max);
-    duty_rights_put(out, &f->rights);
     if (f->wanted.len > 0) {
+        buf_add_u8(out, FIRE_WANTED);
         buf_add_blob(out, f->wanted);
     }
+    duty_rights_put(out, &f->rights);
 }
 
 static void fire_take(struct reader *r, struct command_fire *f)
 {
     f->until_ms = reader_uvarint(r);
     f->max = take_u32(r);
-    duty_rights_take(r, &f->rights);
-    if (reader_left(r) > 0) {
+    if (reader_left(r) > 0 && *r->p == FIRE_WANTED) {
+        (void)reader_u8(r);
         f->wanted = reader_blob(r);
         r->failed |= f->wanted.len == 0;
     }
+    duty_rights_take(r, &f->rights);
 }
 
 static void expire_put(struct buf *out, const struct command_expire *e)

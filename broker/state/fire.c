@@ -84,6 +84,9 @@ bool machine_publish_later(struct machine *m, const struct command_publish *p,
     uint64_t due_ms = due_of(m, p);
     /* One that repeats has its first time with the others. */
     bool later = due_ms > m->at.stamp_ms || p->every_s != 0;
+    /* One whose time has passed must not overtake those that wait for FIRE. */
+    later |= machine_level(m) >= 2 && p->delay_absolute &&
+             delayed_next(m->delayed) <= due_ms;
     if (p->until_ms != 0 && due_ms > p->until_ms) {
         result->reason = REASON_IMPLEMENTATION_SPECIFIC;
         return true;

@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "broker/mqtt/topic.h"
+#include "broker/state/backlog.h"
 
 enum { PROBE_MS = 500 };
 
@@ -225,8 +226,11 @@ static bool mqtt_rests(const void *m)
     const struct mq_node *n = m;
     struct machine_counts counts;
     machine_counts(replica_machine(n->replica), &counts);
+    struct backlog_status backlog;
+    backlog_status(replica_machine(n->replica), &backlog);
     return mq_clients_idle(n->shared) && counts.queued == 0 &&
-           counts.delayed == 0 && mq_group_rests(n);
+           backlog.disk_messages == 0 && counts.delayed == 0 &&
+           mq_group_rests(n);
 }
 
 static void mqtt_verdict(const void *m)

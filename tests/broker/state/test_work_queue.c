@@ -417,6 +417,51 @@ Test(work_queue, a_delayed_message_without_subscriber_is_kept_for_a_day)
     cr_assert_eq(read_letters(LETTERS_UNMATCHED), 0);
 }
 
+Test(work_queue, a_subscriber_that_only_the_proposer_knows_is_a_match)
+{
+    struct buf wanted = {0};
+    struct buf rights = {0};
+    for (unsigned job = 1; job <= 2; job++) {
+        uint64_t id = publish_job(job, "t/a", 1, 500).id;
+        command_right_put(&rights, &(struct command_right){id, true});
+        buf_clear(&wanted);
+        buf_add_uvarint(&wanted, id);
+    }
+    f->at.stamp_ms += 1000;
+    const struct command fire = {
+        .type = COMMAND_FIRE,
+        .fire = {.until_ms = f->at.stamp_ms,
+                 .max = 2,
+                 .rights = {true, buf_bytes(&rights), 2},
+                 .wanted = buf_bytes(&wanted)}};
+    (void)fixture_apply(f, 1, &fire);
+    cr_assert_eq(read_letters(LETTERS_UNMATCHED), 1);
+    cr_assert_eq(jobs[1].letters, 1);
+    buf_close(&wanted);
+    buf_close(&rights);
+}
+
+Test(work_queue, an_overdue_message_does_not_overtake_those_that_are_due)
+{
+    join(0, 1, false);
+    (void)publish_job(1, "t/a", 1, 500);
+    f->at.stamp_ms += 1000;
+    const struct command overdue = {
+        .type = COMMAND_PUBLISH,
+        .publish = {.delayed = true,
+                    .delay_absolute = true,
+                    .delay = f->at.stamp_ms - 100,
+                    .expiry_s = NEVER,
+                    .message = {.topic = bytes_str("t/a"),
+                                .payload = bytes_str("2"),
+                                .qos = 1}}};
+    (void)fixture_apply(f, 1, &overdue);
+    cr_assert_eq(effects_of(f, EFFECT_GROUP_DELIVER), 0);
+    fixture_fire(f, f->at.stamp_ms);
+    cr_assert_str_eq(effect_at(f, EFFECT_GROUP_DELIVER, 0)->payload, "1");
+    cr_assert_str_eq(effect_at(f, EFFECT_GROUP_DELIVER, 1)->payload, "2");
+}
+
 Test(work_queue, new_policies_wait_for_level_2)
 {
     world_close();
