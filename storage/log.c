@@ -8,7 +8,6 @@
 
 #include <assert.h>
 #include <endian.h>
-#include <pthread.h>
 #include <stdatomic.h>
 #include <string.h>
 
@@ -28,7 +27,8 @@ struct entry_log {
     uint64_t first; /* == next when empty */
     uint64_t next;
     _Atomic uint64_t file_bytes, used_bytes;
-    pthread_mutex_t map_lock; /* keeps the map in place during a scan */
+    /* Growing moves the map, which a scan reads: the later one gives way. */
+    _Atomic bool map_in_use;
 };
 
 static uint64_t entries_bytes(const struct entry_log *l, MDB_txn *txn)
@@ -162,7 +162,6 @@ int entry_log_open(struct entry_log **out, const struct env_options *opt,
 {
     struct entry_log *l = mem_zalloc(1, sizeof *l);
     *out = NULL;
-    (void)pthread_mutex_init(&l->map_lock, NULL);
     int rc = env_open(&l->env, opt, error);
     if (rc == 0) {
         rc = open_dbs(l);
@@ -184,7 +183,6 @@ void entry_log_close(struct entry_log *l)
         return;
     }
     env_close(l->env);
-    (void)pthread_mutex_destroy(&l->map_lock);
     mem_free(l);
 }
 
@@ -271,13 +269,15 @@ int entry_log_scan(struct entry_log *l, uint64_t from, uint64_t to,
 {
     assert(from <= to);
     MDB_cursor *cursor = NULL;
-    (void)pthread_mutex_lock(&l->map_lock);
+    if (atomic_exchange(&l->map_in_use, true)) {
+        return ERR_BUSY;
+    }
     int rc = reading_begin(l, &cursor);
     if (rc == 0) {
         rc = read_range(cursor, from, to, fn, ctx);
         reading_end(cursor);
     }
-    (void)pthread_mutex_unlock(&l->map_lock);
+    atomic_store(&l->map_in_use, false);
     return rc;
 }
 
@@ -499,9 +499,11 @@ int entry_log_commit(struct entry_log *l, const struct entry_log_batch *b)
     }
     int rc = commit(l, b);
     while (rc == ERR_FULL && b->n == 0) {
-        (void)pthread_mutex_lock(&l->map_lock);
+        if (atomic_exchange(&l->map_in_use, true)) {
+            break;
+        }
         rc = env_grow(l->env);
-        (void)pthread_mutex_unlock(&l->map_lock);
+        atomic_store(&l->map_in_use, false);
         rc = rc != 0 ? rc : commit(l, b);
     }
     return rc == ERR_FULL ? ERR_NOSPACE : rc;

@@ -38,9 +38,9 @@ int entry_log_read(struct entry_log *l, uint64_t from, uint64_t to,
                    int (*fn)(void *ctx, const struct entry_record *rec),
                    void *ctx);
 
-/* Like entry_log_read(), but for any thread, also while the log is written.
- * ERR_NOTFOUND when the range is no longer there in full; fn may have seen its
- * beginning. */
+/* Like entry_log_read(), but for one other thread, also while the log is
+ * written. ERR_NOTFOUND when the range is no longer there in full; fn may have
+ * seen its beginning. ERR_BUSY: try again later. */
 int entry_log_scan(struct entry_log *l, uint64_t from, uint64_t to,
                    int (*fn)(void *ctx, const struct entry_record *rec),
                    void *ctx);
@@ -59,7 +59,8 @@ int entry_log_rewind(struct entry_log *l, uint64_t last, uint64_t bytes,
  * that was cut first. A batch that changes nothing costs no transaction.
  * Returns 0, ERR_NOSPACE, ERR_IO or ERR_CORRUPT (the file is damaged); on an
  * error nothing was changed. A batch without records finds room also when the
- * address space has none left, so that a full log can be trimmed. */
+ * address space has none left, so that a full log can be trimmed; during an
+ * entry_log_scan() that takes another attempt. */
 struct entry_log_batch {
     bool vote_set;
     uint64_t term;

@@ -13,7 +13,7 @@ struct log_read {
     struct inbox_item item;
     uint64_t node, from, to;
     size_t bytes_max;
-    struct core_record *records; /* n is 0 if entry `from` was deleted */
+    struct core_record *records; /* n is 0 if they cannot be read now */
     size_t n, cap;
     struct buf payloads;
 };
