@@ -9,6 +9,7 @@
 #include "admin/http/messages/handlers.h"
 #include "admin/http/monitoring/handlers.h"
 #include "admin/http/operations/handlers.h"
+#include "admin/http/operations/import.h"
 
 #define READ(pattern, flags, handler)                                          \
     {                                                                          \
@@ -105,6 +106,8 @@ const struct route http_routes[] = {
 
     CHANGE(HTTP_POST, "/data/export", ROUTE_FRESH | ROUTE_USER_ONLY,
            api_data_export),
+    CHANGE(HTTP_POST, "/data/import", ROUTE_FRESH | ROUTE_UPLOAD,
+           api_data_import),
 
     READ("/clients", ROUTE_FRESH, api_clients_list),
     READ("/clients_v2", ROUTE_FRESH, api_clients_list_on),

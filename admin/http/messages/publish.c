@@ -24,6 +24,8 @@ struct api_limits api_limits_of(const struct config *cfg)
         .message_size_max = l->message_size_max,
         .topic_levels_max = l->topic_levels_max,
         .topic_length_max = l->topic_length_max,
+        .queued_max = l->queued_max,
+        .queued_bytes_max = l->queued_bytes_max,
         .retain_available = cfg->retain_available,
         .delayed_expiry_from_publish = l->delayed_expiry_from_publish,
     };
