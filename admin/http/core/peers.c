@@ -110,6 +110,9 @@ void peers_forward(struct request *q, uint64_t node)
 {
     struct buf path = {0};
     add_part(&path, request_path(q));
+    if (path.len > 1 && path.data[path.len - 1] == '/') {
+        path.len--; /* an older node does not ignore a trailing slash */
+    }
     if (q->query_text.len > 0) {
         buf_add_u8(&path, '?');
         add_part(&path, buf_bytes(&q->query_text));
