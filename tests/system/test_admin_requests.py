@@ -84,6 +84,7 @@ class RequestTest(ApiCase):
             message = reader.message()
             self.assertEqual((message.payload, message.qos), (payload, qos))
         self.call(404, "GET", "/mqtt/retainer/message/t%2F1")
+        self.refused('"t/#"', "POST", "/publish", {"topic": "t/#", "payload": "x"})
         for fields, text in (({"encoding": "hex"}, '"hex"'),
                              ({"payloadEncoding": "base64"}, "did you mean"),
                              ({"retained": True}, "retained"), ({"qos": 3}, "3 for qos")):

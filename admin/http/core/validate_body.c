@@ -182,7 +182,8 @@ static bool is_comment(const char *name)
 /* Would a sender expect this field to restrict or transform the request? */
 static bool changes_meaning(const char *name)
 {
-    static const char *const parts[] = {"encoding", "expir", "filter"};
+    static const char *const parts[] = {"encoding", "expir", "filter",
+                                        "dry_run"};
     size_t len = strlen(name);
     for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
         if (strcasestr(name, parts[i]) != NULL) {

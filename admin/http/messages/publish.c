@@ -389,12 +389,25 @@ static void count_message(const struct command_publish *p)
                 p->message.retain && p->message.payload.len > 0);
 }
 
+/* `place` says which message of a bulk request it is, or is empty. */
+static void refuse(struct request *q, const char *place, const json_t *message,
+                   uint8_t reason, const char *wrong)
+{
+    struct bytes topic = json_get_bytes(message, "topic");
+    char *text =
+        reason == REASON_TOPIC_NAME_INVALID && topic.len > 0
+            ? mem_printf("%s%s (topic \"%s\")", place, wrong, BYTES_TEXT(topic))
+            : mem_printf("%s%s", place, wrong);
+    request_reply(q, 400, api_message_refusal(reason, text));
+    mem_free(text);
+}
+
 void api_publish_post(struct request *q)
 {
     struct api_message p;
     const char *wrong = api_message_parse(&p, q->body, &q->http->limits);
     if (wrong != NULL) {
-        request_reply(q, 400, api_message_refusal(p.reason, wrong));
+        refuse(q, "", q->body, p.reason, wrong);
     } else if (!job_may_submit(q->http, 1,
                                p.command.publish.message.payload.len)) {
         busy(q);
@@ -415,9 +428,9 @@ static void bulk_close(void *state)
 static void refuse_all(struct request *q, size_t number, uint8_t reason,
                        const char *wrong)
 {
-    char text[256];
-    (void)snprintf(text, sizeof text, "message %zu: %s", number + 1, wrong);
-    request_reply(q, 400, api_message_refusal(reason, text));
+    char place[32];
+    (void)snprintf(place, sizeof place, "message %zu: ", number + 1);
+    refuse(q, place, message_of(q, number), reason, wrong);
 }
 
 /* Submits all, or none and says what is wrong. */
