@@ -88,6 +88,12 @@ struct mesh *mesh_create(const struct mesh_options *opt)
     return m;
 }
 
+void mesh_set_link_limit(struct mesh *m, size_t bytes)
+{
+    assert(bytes > 0);
+    m->opt.link_bytes_max = bytes;
+}
+
 void mesh_set_tls(struct mesh *m, struct channel_context *tls)
 {
     channel_context_unref(m->opt.tls);

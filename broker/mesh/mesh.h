@@ -67,6 +67,8 @@ struct mesh_options {
 
 struct mesh *mesh_create(const struct mesh_options *opt);
 void mesh_destroy(struct mesh *m);
+/* Replaces link_bytes_max; > 0. */
+void mesh_set_link_limit(struct mesh *m, size_t bytes);
 /* For connections that are dialled from now on. */
 void mesh_set_tls(struct mesh *m, struct channel_context *tls);
 

@@ -71,8 +71,10 @@ struct connections {
     size_t beginner_count, beginner_bytes;
     /* Input buffers: see connection_memory.c. */
     size_t input_bytes, input_limit; /* limit 0: none */
+    size_t headroom;        /* what the node has left below memory_limit */
     struct list claims;     /* waiting for a larger buffer; oldest first */
     uint64_t turn_began_ms; /* since when the first of them is first */
+    uint64_t recheck_ms;    /* when they are examined in any case */
     bool input_freed;       /* since the claims were last examined */
     uint64_t numbers; /* of the last connection id */
     bool awake;       /* host->now_ms is of this turn */

@@ -4,7 +4,11 @@
  * allows is "starved": it is not read until memory is free. The connection that
  * has waited longest may always proceed, so incomplete packets cannot block one
  * another. While any connection is starved, clients that hold a buffer without
- * completing their packet are disconnected. */
+ * completing their packet are disconnected.
+ *
+ * A complete packet is copied for the log, the links and the subscribers. So a
+ * large one also waits, even in first place, until the node has room for that.
+ */
 #include "broker/net/connection_private.h"
 
 #include "base/counter.h"
@@ -17,8 +21,10 @@
 /* The size of a read when even that is used up: what a paused session leaves
  * unconsumed has to be kept too. */
 #define SCARCE_READ_BYTES 4096u
+#define PACKET_COPIES     4u
+#define RECHECK_MS        20u
 #define STALL_MS          5000u  /* without progress */
-#define TURN_MS           30000u /* for the connection that exceeds the limit */
+#define TURN_MS           30000u /* in first place */
 
 static size_t outer_limit(const struct connections *cs)
 {
@@ -51,9 +57,15 @@ static struct connection *owner_of(struct list *link)
 static bool fits(struct connection *c, size_t used)
 {
     struct connections *cs = c->set;
-    size_t limit =
-        c->kept->need <= SMALL_PACKET_BYTES ? outer_limit(cs) : cs->input_limit;
-    return cs->input_limit == 0 || used + connection_growth(c) <= limit ||
+    bool small = c->kept->need <= SMALL_PACKET_BYTES;
+    if (cs->input_limit == 0) {
+        return true;
+    }
+    if (!small && c->kept->need > cs->headroom / PACKET_COPIES) {
+        return false;
+    }
+    return used + connection_growth(c) <=
+               (small ? outer_limit(cs) : cs->input_limit) ||
            (!list_empty(&cs->claims) && owner_of(cs->claims.next) == c);
 }
 
@@ -71,6 +83,8 @@ bool connection_may_grow(struct connection *c)
         list_push_back(&cs->claims, &claim->link);
         if (first) {
             cs->turn_began_ms = cs->host->now_ms;
+        }
+        if (first && fits(c, cs->input_bytes)) {
             return true;
         }
     }
@@ -98,9 +112,12 @@ void connection_forget_claim(struct connection *c)
 
 void connections_feed_starved(struct connections *cs)
 {
-    if (!cs->input_freed) {
+    /* The headroom changes without notice. */
+    if (list_empty(&cs->claims) ||
+        (!cs->input_freed && cs->host->now_ms < cs->recheck_ms)) {
         return;
     }
+    cs->recheck_ms = cs->host->now_ms + RECHECK_MS;
     cs->input_freed = false;
     size_t promised = cs->input_bytes;
     LIST_FOREACH_LINK (link, &cs->claims) {
@@ -129,13 +146,13 @@ static void close_if_stalled(void *ctx, struct keepalive_item *item)
     struct connections *cs = ctx;
     struct connection *c = container_of(item, struct connection, alive);
     if (c->state != CONNECTION_OPEN || !c->begun || c->held || c->resumed ||
-        c->starved || c->kept == NULL || c->kept->cap <= SCARCE_READ_BYTES) {
+        c->kept == NULL || c->kept->cap <= SCARCE_READ_BYTES) {
         return;
     }
     uint64_t now_ms = cs->host->now_ms;
     bool overdue =
         owner_of(cs->claims.next) == c && now_ms - cs->turn_began_ms >= TURN_MS;
-    if (overdue || (uint32_t)now_ms - c->seen_ms >= STALL_MS) {
+    if (overdue || (!c->starved && (uint32_t)now_ms - c->seen_ms >= STALL_MS)) {
         counter_add(COUNTER_CLIENT_CLOSED_MEMORY, 1);
         session_disconnect(c->session, REASON_QUOTA_EXCEEDED);
         connection_close(c);
@@ -146,6 +163,5 @@ void connections_close_stalled(struct connections *cs)
 {
     if (any_starved(cs)) {
         keepalive_foreach(&cs->wheel, close_if_stalled, cs);
-        cs->input_freed = true; /* the limit may have risen, too */
     }
 }

@@ -181,12 +181,19 @@ static void gather(struct worker *w)
 static void share_budget(struct worker *w)
 {
     uint64_t limit = budget_limit();
+    uint64_t used = budget_used();
     bool tight = budget_is_tight();
+    w->connections.headroom = used < limit ? limit - used : 0;
+    if (w->host.mesh != NULL) {
+        size_t share = limit / 8 / w->opt.workers;
+        size_t max = w->opt.mesh_bytes_max;
+        mesh_set_link_limit(w->host.mesh, share < max ? share : max);
+    }
     w->host.pool.ledger.limit = limit / (tight ? 16 : 4);
     w->connections.input_limit = limit / (tight ? 32 : 8) / w->opt.workers;
-    w->host.memory = !tight                  ? SESSION_MEMORY_AMPLE
-                     : budget_used() < limit ? SESSION_MEMORY_TIGHT
-                                             : SESSION_MEMORY_EXHAUSTED;
+    w->host.memory = !tight         ? SESSION_MEMORY_AMPLE
+                     : used < limit ? SESSION_MEMORY_TIGHT
+                                    : SESSION_MEMORY_EXHAUSTED;
 }
 
 static void on_wake(evutil_socket_t fd, short what, void *arg)
@@ -197,7 +204,9 @@ static void on_wake(evutil_socket_t fd, short what, void *arg)
 static void schedule_wake(struct worker *w)
 {
     struct timeval after = {.tv_usec = SESSION_PAUSE_CHECK_MS * 1000};
-    if ((w->host.pausing || w->draining) && !evtimer_pending(w->wake, NULL) &&
+    bool waits =
+        w->host.pausing || w->draining || !list_empty(&w->connections.claims);
+    if (waits && !evtimer_pending(w->wake, NULL) &&
         event_add(w->wake, &after) != 0) {
         fatal("net", "cannot add an event to the event base");
     }

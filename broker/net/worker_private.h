@@ -28,7 +28,7 @@ struct worker {
     struct tls_context **tls;          /* references; NULL: no TLS */
     unsigned next_worker;              /* for accepted sockets handed round */
     struct event *tick;
-    struct event *wake; /* ends the wait during a pause or a drain */
+    struct event *wake; /* ends the wait while something is polled for */
 
     bool ended;    /* the loop is left */
     bool draining; /* a stop waits for the consumers of shared groups */

@@ -100,6 +100,11 @@ class Budget(unittest.TestCase):
         self.assertEqual(consumer.subscribe("jobs", 1), [1])
         greedy[0].publish("jobs", "x", 1)
         self.assertEqual(consumer.message().payload, b"x")
+        # A large packet waits until the node has room for its copies.
+        large, = self.connections(1)
+        self.send_to_all([large], mqtt.packet(
+            mqtt.PUBLISH, 2, mqtt.text("t") + b"\0\1" + bytes(SIZE)), 0.5)
+        self.assertGreater(self.metric("client.held.memory"), 0)
 
 
 if __name__ == "__main__":

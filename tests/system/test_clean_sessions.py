@@ -1,7 +1,9 @@
 """Clean sessions and transient groups at default settings: they receive every
 acknowledged message, or they are disconnected."""
 import itertools
+import json
 import select
+import signal
 import struct
 import threading
 import time
@@ -141,8 +143,12 @@ class Bursts(Base):
 class NodeFailure(Base):
     nodes = 3
 
-    def test_the_wills_of_3000_devices_reach_a_monitor(self):
+    def test_wills_and_events_of_3000_devices_reach_monitors(self):
         monitor = self.subscriber("state/+")
+        events = self.subscriber(
+            "$SYS/brokers/avocet3@127.0.0.1/clients/+/disconnected", 0, node=1)
+        for node in self.cluster.nodes:  # each knows the names of the others
+            node.api("/api/v5/nodes")
         devices = [self.client(2, connect=False) for _ in range(3000)]
         for device, n in zip(devices, numbers(3000)):
             device.send(mqtt.packet(
@@ -152,6 +158,32 @@ class NodeFailure(Base):
             self.assertEqual(device.sock.recv(4), b"\x20\x02\0\0")
         self.cluster.nodes[2].kill()
         self.assertCountEqual(payloads(receive(monitor, 3000)), numbers(3000))
+        lost = [json.loads(p) for p in payloads(receive(events, 3000))]
+        self.assertCountEqual([e["clientid"].encode() for e in lost],
+                              numbers(3000))
+        self.assertEqual({e["reason"] for e in lost}, {"node_down"})
+
+
+class Groups(Base):
+    def test_a_message_goes_to_the_member_that_can_take_it(self):
+        self.subscriber("$share/g/size", version=5,
+                        properties=b"\x27" + struct.pack(">I", 100))
+        large = self.subscriber("$share/g/size")
+        publish_all(self.client(), [("size", bytes(200))] * 10)
+        self.assertEqual(len(receive(large, 10)), 10)
+
+
+class Shutdown(Base):
+    def test_a_stopping_node_waits_for_jobs_in_flight(self):
+        member = self.subscriber("$share/g/job", version=5)
+        self.client().publish("job", "x", 1)
+        job = member.message(ack=False)
+        self.node.process.send_signal(signal.SIGTERM)
+        self.assertIsNone(member.receive(0.5))
+        member.ack(mqtt.PUBACK, job.id)
+        self.assertEqual(member.expect(mqtt.DISCONNECT).reason, 0x8B)
+        member.close()
+        self.assertEqual(self.node.process.wait(20), 0)
 
 
 class Replay(Base):
