@@ -131,7 +131,16 @@ function(process_tests folder out)
 endfunction()
 find_program(PYTHON3 python3 PATHS /usr/bin NO_DEFAULT_PATH)
 if(TARGET avocetd AND PYTHON3)
+  # The longest file runs in parts.
+  foreach(part 1 2 3)
+    add_test(NAME system_faults_${part}
+      COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/system/test_faults.py)
+    set_tests_properties(system_faults_${part} PROPERTIES TIMEOUT 400
+      LABELS system COST 100
+      ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>;TEST_PART=${part}/3")
+  endforeach()
   process_tests(system names)
+  list(REMOVE_ITEM names faults)
   foreach(name ${names})
     add_test(NAME system_${name}
       COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/system/test_${name}.py)
@@ -204,6 +213,12 @@ if(TARGET avocetd AND PYTHON3)
     set_tests_properties(interop_${name} PROPERTIES TIMEOUT 400 LABELS interop
       ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
   endforeach()
+
+  # Long tests start first, so that short ones fill the gaps at the end.
+  set_tests_properties(system_admin system_admin_operate system_cluster
+    system_delayed system_groups system_storage dashboard deploy_chart
+    deploy_files deploy_upgrade interop_libraries interop_mosquitto_twin
+    PROPERTIES COST 50)
 endif()
 
 # Deterministic simulation.

@@ -715,5 +715,13 @@ class DiskTest(Faults):
         self.nothing_lost(audit.finish(), 200)
 
 
+def load_tests(loader, suites, pattern):
+    """TEST_PART=2/3 selects every third test, starting with the second, so that
+    ctest can run the parts side by side."""
+    part, parts = map(int, os.environ.get("TEST_PART", "1/1").split("/"))
+    tests = [test for suite in suites for test in suite]
+    return unittest.TestSuite(tests[part - 1::parts])
+
+
 if __name__ == "__main__":
     unittest.main(verbosity=2)
