@@ -20,7 +20,7 @@ SOURCES = os.path.join(os.path.dirname(os.path.abspath(__file__)),
 GROUP = "groups/%24share%2Fworkers%2Fjobs%2F%23"
 PAGES = ["overview", "nodes", "metrics", "alarms", "slow", "clients",
          "clients/worker-1", "subscriptions", "topics", "retained", "banned",
-         "logins", "groups", GROUP, "delayed",
+         "logins", "groups", GROUP, "delayed", "letters", "letters/%24delayed",
          "try", "keys", "users", "audit", "trace", "settings"]
 pictures = None
 
@@ -335,7 +335,7 @@ class DashboardTest(unittest.TestCase):
             capture_output=True, text=True, timeout=60)
         self.assertEqual(restored.returncode, 0, restored.stderr)
 
-    def test_queued_messages_are_shown(self):
+    def test_queued_messages_and_dead_letters_are_shown_and_replayed(self):
         group = "%24queue%2Fmail"
         self.node.api("/api/v5/shared_groups/" + group, "PUT",
                       {"max_deliveries": 1})
@@ -346,6 +346,26 @@ class DashboardTest(unittest.TestCase):
         self.click("td button", "mail")
         self.wait("dialog pre", "first")
         self.click("dialog button", "Close")
+
+        consumer.subscribe("$queue/mail", 1)
+        for _ in range(2 - len(consumer.early)):
+            consumer.expect(mqtt.PUBLISH)
+        consumer.close()
+        self.go("letters")
+        self.click("td a", "$queue/mail")
+        self.wait(".pager", "of 2")
+        self.wait("td", "Max deliveries reached")
+        self.wait("td", "mailer")
+        self.click("td button", "Delete")
+        self.click("dialog button", "Delete")
+        self.wait(".pager", "of 1")
+        self.click("td button", "Replay")
+        self.wait(".empty", "There are no dead letters")
+        consumer = mqtt.Client(self.node.mqtt, "mailer")
+        self.addCleanup(consumer.close)
+        consumer.subscribe("$queue/mail", 1)
+        replayed, = consumer.early or [consumer.message()]
+        self.assertEqual(replayed.payload, b"second")
 
     def test_a_delayed_message_is_moved_and_taken_back(self):
         topic = "dashboard/reminder"

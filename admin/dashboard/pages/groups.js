@@ -9,7 +9,10 @@ import {attempt, badge, button, check, code, confirm, dialog, facts, field, inpu
 const STRATEGIES =
   ["round_robin", "random", "least_inflight", "local", "sticky", "hash_topic", "hash_clientid"];
 
-const NUMBERS = ["max_messages", "max_age_s", "max_deliveries", "ack_timeout_s", "grace_s"];
+const NUMBERS = [
+  "max_messages", "max_age_s", "max_deliveries", "ack_timeout_s", "retry_min_s", "retry_max_s", "grace_s",
+  "linger_s"
+];
 const OVERFLOWS = ["reject", "drop_oldest", "drop_newest"];
 
 const pathOf = (subscription) => api.path`/shared_groups/${subscription}`;
@@ -109,7 +112,10 @@ const NEW = {
     max_age_s: 0,
     max_deliveries: 0,
     ack_timeout_s: 0,
+    retry_min_s: 0,
+    retry_max_s: 0,
     grace_s: 0,
+    linger_s: 0,
   },
 };
 
@@ -128,7 +134,7 @@ const groupFacts = (g) => facts([
   [t("inflight"), g.durable ? number(g.inflight) : undefined],
   [t("groups.delivered"), g.durable ? number(g.delivered) : undefined],
   [t("groups.redelivered"), g.durable ? number(g.redelivered) : undefined],
-  [t("groups.dead"), g.durable ? number(g.dead_letters) : undefined],
+  [t("groups.dead"), link(`letters/${encodeURIComponent(g.subscription)}`, number(g.dead_letters_stored))],
   [t("history.dropped"), g.durable ? number(Object.values(g.dropped).reduce((a, b) => a + b, 0)) : undefined],
 ]);
 
