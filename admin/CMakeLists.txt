@@ -5,17 +5,17 @@ file(GLOB json_sources CONFIGURE_DEPENDS json/*.c)
 file(GLOB_RECURSE client_sources CONFIGURE_DEPENDS avocetctl/*.c import/*.c)
 
 # JSON and URL helpers that the server and the client share.
-add_library(admin_json STATIC ${json_sources})
-target_link_libraries(admin_json PUBLIC base PkgConfig::JANSSON OpenSSL::Crypto)
+add_library(admin_json STATIC ${json_sources}
+  ${PROJECT_SOURCE_DIR}/plugins/kit/rights_json.c)
+target_link_libraries(admin_json PUBLIC plugins base PkgConfig::JANSSON OpenSSL::Crypto)
 
 # avocetctl without main(). It needs libcurl, so the daemon must not link it.
 list(REMOVE_ITEM client_sources ${CMAKE_CURRENT_SOURCE_DIR}/avocetctl/avocetctl.c)
 add_library(admin_client STATIC ${client_sources})
-target_link_libraries(admin_client PUBLIC admin_json plugins storage mqtt base
+target_link_libraries(admin_client PUBLIC admin_json plugins state storage base
   OpenSSL::SSL PkgConfig::CURL)
 
-add_library(admin_http STATIC ${http_sources}
-  ${PROJECT_SOURCE_DIR}/plugins/kit/rights_json.c)
+add_library(admin_http STATIC ${http_sources})
 target_link_libraries(admin_http PUBLIC admin_json broker PkgConfig::EVENT_SSL
   ${ARGON2_LIBRARY})
 include(dashboard/embed.cmake)
