@@ -2,6 +2,7 @@
 
 #include "base/bytes.h"
 #include "base/mem.h"
+#include "base/text.h"
 #include "plugins/passwd/record.h"
 
 #include <errno.h>
@@ -146,14 +147,56 @@ static int read_file(const char *file, struct buf *out, struct stat *st)
                                           : complain("cannot read", file);
 }
 
-/* Is it the user's line? */
+static struct bytes skip_spaces(struct bytes text)
+{
+    while (text.len > 0 && (text.p[0] == ' ' || text.p[0] == '\t')) {
+        text = bytes_of(text.p + 1, text.len - 1);
+    }
+    return text;
+}
+
+static bool skip_prefix(struct bytes *text, const char *prefix)
+{
+    size_t n = strlen(prefix);
+    if (text->len < n || memcmp(text->p, prefix, n) != 0) {
+        return false;
+    }
+    *text = bytes_of(text->p + n, text->len - n);
+    return true;
+}
+
+/* Matches every spelling of the user's line that a node accepts. */
 static bool is_users(struct bytes line, const char *user)
 {
-    size_t n = strlen(user);
-    while (line.len > 0 && (line.p[0] == ' ' || line.p[0] == '\t')) {
-        line = bytes_of(line.p + 1, line.len - 1);
+    (void)skip_prefix(&line, "\xEF\xBB\xBF"); /* byte order mark */
+    line = skip_spaces(line);
+    if (!skip_prefix(&line, user)) {
+        return false;
     }
-    return line.len > n && memcmp(line.p, user, n) == 0 && line.p[n] == ':';
+    line = skip_spaces(line);
+    return skip_prefix(&line, ":");
+}
+
+/* Converts a file that cannot be edited line by line: UTF-16, or one with lone
+ * carriage returns as line ends. */
+static int normalize(const char *file, struct buf *content)
+{
+    const uint8_t *p = content->data;
+    bool needed = content->len > 0 && p[0] >= 0xFE;
+    for (size_t i = 0; i < content->len && !needed; i++) {
+        needed = p[i] == '\r' && i + 1 < content->len && p[i + 1] != '\n';
+    }
+    if (!needed) {
+        return DONE;
+    }
+    struct buf text = {0};
+    int rc = text_decode_file(&text, buf_bytes(content));
+    buf_close(content);
+    *content = text;
+    if (rc != 0) {
+        fprintf(stderr, "avocetctl: %s is not valid UTF-16\n", file);
+    }
+    return rc == 0 ? DONE : FAILED;
 }
 
 /* Puts `line` (empty: nothing) where the user's line is, or at the end. Returns
@@ -253,14 +296,14 @@ end:
 static int check_user(const char *user)
 {
     bool wrong = user[0] == '\0' || user[0] == '#' || user[0] == ' ' ||
-                 strchr(user, ':') != NULL;
+                 user[strlen(user) - 1] == ' ' || strchr(user, ':') != NULL;
     for (const char *c = user; *c != '\0'; c++) {
         wrong = wrong || (unsigned char)*c < 0x20 || *c == 0x7F;
     }
     if (wrong) {
         fprintf(stderr, "avocetctl: invalid user name: it must not be empty, "
-                        "start with # or a space, or contain a colon or "
-                        "control characters\n");
+                        "start with #, start or end with a space, or contain a "
+                        "colon or control characters\n");
         return USAGE;
     }
     return DONE;
@@ -275,6 +318,9 @@ int passwd_edit(const struct passwd_edit *e)
     int rc = check_user(e->user);
     if (rc == DONE && !e->create) {
         rc = read_file(e->file, &before, &st);
+    }
+    if (rc == DONE) {
+        rc = normalize(e->file, &before);
     }
     if (rc == DONE && !e->remove) {
         rc = make_line(e, &line);

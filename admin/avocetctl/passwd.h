@@ -1,5 +1,6 @@
 /* avocetctl passwd: adds, changes and removes the users of a password file.
- * Every other line stays as it is, byte for byte. */
+ * Every other line stays as it is, byte for byte, except that UTF-16 and
+ * lone carriage returns are converted. */
 #ifndef ADMIN_AVOCETCTL_PASSWD_H
 #define ADMIN_AVOCETCTL_PASSWD_H
 
