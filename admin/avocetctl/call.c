@@ -51,13 +51,25 @@ int control_usage(const char *format, ...)
     return USAGE;
 }
 
+/* A command that makes many requests gets the same warning with each. */
+static void warn_once(const char *text)
+{
+    static json_t *printed;
+    if (printed == NULL) {
+        printed = json_object();
+    }
+    if (json_object_get(printed, text) == NULL) {
+        json_object_set_new(printed, text, json_true());
+        (void)control_error("warning: %s", text);
+    }
+}
+
 int control_check(const struct control *c, const struct api_reply *r)
 {
     const char *message =
         json_string_value(json_object_get(r->body, "message"));
     for (size_t i = 0; i < json_array_size(r->warnings); i++) {
-        (void)control_error("warning: %s",
-                            json_string_value(json_array_get(r->warnings, i)));
+        warn_once(json_string_value(json_array_get(r->warnings, i)));
     }
     if (r->status == 401 && c->api.password == NULL) {
         return control_error("the node requires a password; set "

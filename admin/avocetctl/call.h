@@ -20,7 +20,7 @@ struct control {
     const char *timeout;
     bool retain, base64;
     bool create, remove, scram;
-    bool once, force, dry_run;
+    bool once, force, dry_run, all;
     const char *topic, *client, *from, *to; /* of delayed messages */
     const char *username;
     const char *names[CERTS_NAMES_MAX]; /* each --name */

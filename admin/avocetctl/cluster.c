@@ -29,7 +29,8 @@ int ctl_nodes(const struct control *c)
         {"NODE", "node"},          {"ID", "node_id"},
         {"STATUS", "node_status"}, {"VERSION", "version"},
         {"UPTIME", "uptime"},      {"CONNECTIONS", "connections"},
-        {"MEMORY", "memory_used"}, {"LOAD1", "load1"}};
+        {"MEMORY", "memory_used"}, {"DISK FREE", "disk_available"},
+        {"LOAD1", "load1"}};
     return control_get_rows(c, "/nodes", columns, COUNT(columns));
 }
 
@@ -56,6 +57,13 @@ int ctl_cluster_status(const struct control *c)
         table_print(stdout, json_object_get(o, "members"), columns,
                     COUNT(columns));
         membership_warn(o);
+        const char *refusal = json_string_value(json_object_get(o, "refusal"));
+        if (refusal != NULL) {
+            (void)control_error(
+                "warning: the cluster is rejecting messages because it is "
+                "short of %s; see 'avocetctl alarms'",
+                refusal);
+        }
     }
     api_reply_close(&r);
     return rc;

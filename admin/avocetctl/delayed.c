@@ -1,5 +1,6 @@
 #include "admin/avocetctl/delayed.h"
 
+#include "admin/avocetctl/publish.h"
 #include "admin/avocetctl/values.h"
 #include "admin/json/text.h"
 #include "base/clock.h"
@@ -204,23 +205,110 @@ int delayed_cancel(const struct control *c)
     return rc;
 }
 
+/* Prints a usage error and returns false if the time is invalid. */
+static bool parse_new_time(struct due_time *out, const char *text)
+{
+    if (!values_due_time(out, "TIME", text, clock_wall_ms())) {
+        return false;
+    }
+    if (out->unix_ms < YEAR_1971_MS) {
+        (void)control_usage(
+            "'%s' is in 1970; use 'now' to publish the message immediately",
+            text);
+    }
+    return out->unix_ms >= YEAR_1971_MS;
+}
+
 int delayed_move(const struct control *c)
 {
     struct due_time due;
     int rc;
-    if (!values_due_time(&due, "TIME", c->words[1], clock_wall_ms())) {
+    if (!parse_new_time(&due, c->words[1])) {
         return USAGE;
-    }
-    if (due.unix_ms < YEAR_1971_MS) {
-        return control_usage("'%s' is in 1970; use 'now' to publish the "
-                             "message immediately",
-                             c->words[1]);
     }
     char *path = message_path(c, &rc);
     if (path != NULL) {
         rc = control_change(c, "PUT", path,
                             json_pack("{s:s}", "expected_at", due.text));
     }
+    mem_free(path);
+    return rc;
+}
+
+/* ---- named time-outs */
+
+/* The caller frees the result. */
+static char *timeout_path(const struct control *c)
+{
+    char *query = c->username != NULL
+                      ? control_path("?username=", c->username, "")
+                      : NULL;
+    char *path = control_path("/mqtt/delayed/names/", c->words[0],
+                              query != NULL ? query : "");
+    mem_free(query);
+    return path;
+}
+
+/* The API's fields for TIME and the settings after it. NULL after an error. */
+static json_t *timeout_schedule(const struct control *c)
+{
+    struct due_time due;
+    json_t *body =
+        values_object(c->words + 4, c->count - 4, "every times until");
+    if (body == NULL || !parse_new_time(&due, c->words[3]) ||
+        !values_number(body, "times", "times") ||
+        !values_deadline(body, "until", clock_wall_ms())) {
+        json_decref(body);
+        return NULL;
+    }
+    if (json_is_string(json_object_get(body, "until"))) { /* infinity */
+        (void)json_object_del(body, "until");
+    }
+    if (json_object_get(body, "every") != NULL) { /* the node parses it */
+        json_object_set(body, "every_s", json_object_get(body, "every"));
+        (void)json_object_del(body, "every");
+    }
+    json_object_set_new(body, due.text[0] == '+' ? "delay_s" : "due_at",
+                        json_string(due.text));
+    return body;
+}
+
+int timeouts_set(const struct control *c)
+{
+    json_t *message = NULL;
+    json_t *body = timeout_schedule(c);
+    int rc = body == NULL ? USAGE
+                          : ctl_message(c, c->words[1], c->words[2], &message);
+    if (rc != DONE) {
+        json_decref(body);
+        return rc;
+    }
+    (void)json_object_update_new(body, message);
+    struct api_reply r;
+    char *path = timeout_path(c);
+    rc = control_call(c, "PUT", path, body, &r);
+    if (rc == DONE && c->json) {
+        control_print_json(r.body);
+    } else if (rc == DONE) {
+        table_print_object(stdout, r.body);
+    }
+    api_reply_close(&r);
+    mem_free(path);
+    return rc;
+}
+
+int timeouts_show(const struct control *c)
+{
+    char *path = timeout_path(c);
+    int rc = control_get_object(c, path);
+    mem_free(path);
+    return rc;
+}
+
+int timeouts_cancel(const struct control *c)
+{
+    char *path = timeout_path(c);
+    int rc = control_change(c, "DELETE", path, NULL);
     mem_free(path);
     return rc;
 }

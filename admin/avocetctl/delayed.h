@@ -9,4 +9,9 @@ int delayed_show(const struct control *c);
 int delayed_cancel(const struct control *c);
 int delayed_move(const struct control *c);
 
+/* Named time-outs: delayed messages that are addressed by name. */
+int timeouts_set(const struct control *c);
+int timeouts_show(const struct control *c);
+int timeouts_cancel(const struct control *c);
+
 #endif

@@ -1,48 +1,27 @@
 #include "admin/avocetctl/format.h"
 
 #include "admin/json/reply.h"
+#include "base/text.h"
 #include "base/units.h"
 #include "base/utf8.h"
-
-#include <inttypes.h>
 
 #define LENGTH(array) (sizeof(array) / sizeof *(array))
 
 /* ---- text */
 
-static uint32_t code_point(const uint8_t *p, size_t len)
-{
-    uint32_t code = len == 1 ? p[0] : p[0] & (0xFFu >> (len + 1));
-    for (size_t i = 1; i < len; i++) {
-        code = code << 6 | (p[i] & 0x3Fu);
-    }
-    return code;
-}
-
-/* C1 controls, and characters that hide or reorder the text around them. */
-static bool is_invisible(uint32_t code)
-{
-    return (code >= 0x80 && code <= 0x9F) || code == 0x061C || code == 0x200B ||
-           code == 0x200E || code == 0x200F ||
-           (code >= 0x2028 && code <= 0x202E) ||
-           (code >= 0x2060 && code <= 0x2069) || code == 0xFEFF;
-}
-
 void format_escaped(struct buf *out, struct bytes text)
 {
-    for (size_t at = 0; at < text.len;) {
-        const uint8_t *p = text.p + at;
-        size_t len = *p < 0x80 ? 1 : utf8_character(p, text.len - at);
-        if (*p == '\n' || *p == '\r' || *p == '\t') {
-            buf_add_str(out, *p == '\n' ? "\\n" : *p == '\r' ? "\\r" : "\\t");
-        } else if (len == 0 || *p < 0x20 || *p == 0x7F) {
-            buf_printf(out, "\\x%02x", *p);
-        } else if (is_invisible(code_point(p, len))) {
-            buf_printf(out, "\\u%04" PRIx32, code_point(p, len));
-        } else {
-            buf_add(out, p, len);
+    size_t from = 0;
+    for (size_t at = 0; at < text.len; at++) {
+        uint8_t c = text.p[at];
+        if (c == '\n' || c == '\r' || c == '\t') {
+            text_escape(out, bytes_of(text.p + from, at - from));
+            buf_add_str(out, c == '\n' ? "\\n" : c == '\r' ? "\\r" : "\\t");
+            from = at + 1;
         }
-        at += len == 0 ? 1 : len;
+    }
+    if (from < text.len) {
+        text_escape(out, bytes_of(text.p + from, text.len - from));
     }
 }
 
@@ -97,6 +76,8 @@ static enum unit unit_of(const char *name)
         {"memory_used", BYTES},
         {"memory_total", BYTES},
         {"recv_oct", BYTES},
+        {"payload_size", BYTES},
+        {"disk_available", BYTES},
         {"send_oct", BYTES},
         {"uptime", MILLISECONDS},
         {"timespan", MILLISECONDS},

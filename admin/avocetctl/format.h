@@ -7,8 +7,7 @@
 
 #include <jansson.h>
 
-/* Replaces control characters, bidirectional and zero-width formatting
- * characters and invalid UTF-8 with escapes such as \n, \x1b and \u202e. */
+/* Like text_escape(), but with \n, \r and \t, which are common in payloads. */
 void format_escaped(struct buf *out, struct bytes text);
 
 /* Renders the API field `name`, escaped. The name selects the unit: "uptime"

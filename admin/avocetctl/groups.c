@@ -1,6 +1,7 @@
 #include "admin/avocetctl/groups.h"
 
 #include "base/mem.h"
+#include "base/units.h"
 
 #include <stdint.h>
 #include <string.h>
@@ -35,16 +36,47 @@ void groups_print(FILE *out, const json_t *group)
     }
 }
 
+/* The API takes plain seconds and bytes. NULL after a usage error. */
+static json_t *setting_value(struct bytes name, const char *text)
+{
+    char error[UNITS_ERROR_SIZE];
+    uint64_t n = 0;
+    bool seconds = name.len > 2 && memcmp(name.p + name.len - 2, "_s", 2) == 0;
+    bool bytes =
+        name.len > 6 && memcmp(name.p + name.len - 6, "_bytes", 6) == 0;
+    if (!seconds && !bytes) {
+        return json_string(text);
+    }
+    if ((seconds
+             ? units_parse_duration(bytes_str(text), UNITS_SECOND_MS, &n, error)
+             : units_parse_size(bytes_str(text), &n, error)) != 0) {
+        (void)control_usage("%.*s: %s", (int)name.len, name.p, error);
+        return NULL;
+    }
+    if (seconds && n % UNITS_SECOND_MS != 0) {
+        (void)control_usage("%.*s must be a whole number of seconds",
+                            (int)name.len, name.p);
+        return NULL;
+    }
+    return json_sprintf(
+        "%llu", (unsigned long long)(seconds ? n / UNITS_SECOND_MS : n));
+}
+
 bool groups_set_words(json_t *policy, char *const *words, int count)
 {
     for (int i = 0; i < count; i++) {
         const char *equals = strchr(words[i], '=');
         if (equals == NULL || equals == words[i]) {
+            (void)control_usage("expected NAME=VALUE instead of '%s'",
+                                words[i]);
             return false;
         }
-        (void)json_object_setn_new_nocheck(policy, words[i],
-                                           (size_t)(equals - words[i]),
-                                           json_string(equals + 1));
+        struct bytes name = bytes_of(words[i], (size_t)(equals - words[i]));
+        if (json_object_setn_new_nocheck(policy, words[i], name.len,
+                                         setting_value(name, equals + 1)) !=
+            0) {
+            return false;
+        }
     }
     return true;
 }
@@ -94,7 +126,7 @@ int groups_set(const struct control *c)
     json_t *policy = json_object();
     if (!groups_set_words(policy, c->words + 1, c->count - 1)) {
         json_decref(policy);
-        return control_usage("a setting must have the form NAME=VALUE");
+        return USAGE;
     }
     struct api_reply r;
     char *path = control_path(GROUPS "/", c->words[0], "");
@@ -108,4 +140,97 @@ int groups_set(const struct control *c)
     api_reply_close(&r);
     mem_free(path);
     return rc;
+}
+
+/* Prints one page of the list at `path`, which it frees. */
+static int list_at(const struct control *c, char *path,
+                   const struct column *columns, size_t count)
+{
+    struct control unfiltered = *c;
+    unfiltered.count = 0;
+    int rc = control_list(&unfiltered, path, columns, count);
+    mem_free(path);
+    return rc;
+}
+
+int groups_queue(const struct control *c)
+{
+    static const struct column columns[] = {{"TOPIC", "topic"},
+                                            {"QOS", "qos"},
+                                            {"PUBLISHED", "publish_at"},
+                                            {"SIZE", "payload_size"},
+                                            {"PAYLOAD", "payload"}};
+    return list_at(c, control_path(GROUPS "/", c->words[0], "/messages"),
+                   columns, COUNT(columns));
+}
+
+/* ---- dead letters */
+
+/* The caller frees the result. */
+static char *letters_path(const char *subscription, const char *suffix)
+{
+    if (strcmp(subscription, "$delayed") == 0) {
+        return mem_printf("/mqtt/delayed/unmatched%s", suffix);
+    }
+    char *after = mem_printf("/dead_letters%s", suffix);
+    char *path = control_path(GROUPS "/", subscription, after);
+    mem_free(after);
+    return path;
+}
+
+int dead_letters_list(const struct control *c)
+{
+    static const struct column queues[] = {{"SUBSCRIPTION", "subscription"},
+                                           {"MESSAGES", "count"},
+                                           {"SIZE", "bytes"}};
+    static const struct column letters[] = {{"ID", "id"},
+                                            {"TOPIC", "topic"},
+                                            {"REASON", "reason"},
+                                            {"DELIVERIES", "deliveries"},
+                                            {"LAST CONSUMER", "last_consumer"},
+                                            {"DEAD SINCE", "dead_at"},
+                                            {"PAYLOAD", "payload"}};
+    if (c->count == 0) {
+        return control_list(c, "/dead_letters", queues, COUNT(queues));
+    }
+    return list_at(c, letters_path(c->words[0], ""), letters, COUNT(letters));
+}
+
+/* `outcome` is the response's field with the number of messages. */
+static int change_letters(const struct control *c, const char *method,
+                          const char *suffix, const char *outcome)
+{
+    if (c->all == (c->count > 1)) {
+        return control_usage("specify either message IDs or --all");
+    }
+    json_t *body = c->all ? json_object() : json_pack("{s:[]}", "ids");
+    for (int i = 1; i < c->count; i++) {
+        json_array_append_new(json_object_get(body, "ids"),
+                              json_string(c->words[i]));
+    }
+    struct api_reply r;
+    char *path = letters_path(c->words[0], suffix);
+    int rc = control_call(c, method, path, body, &r);
+    if (rc == DONE && c->json) {
+        control_print_json(r.body);
+    } else if (rc == DONE) {
+        printf("%s: %" JSON_INTEGER_FORMAT "%s\n", outcome,
+               json_integer_value(json_object_get(r.body, outcome)),
+               json_is_true(json_object_get(r.body, "pending"))
+                   ? " (continuing in the background)"
+                   : "");
+    }
+    api_reply_close(&r);
+    mem_free(path);
+    return rc;
+}
+
+int dead_letters_replay(const struct control *c)
+{
+    return change_letters(c, "POST", "/replay", "replayed");
+}
+
+int dead_letters_delete(const struct control *c)
+{
+    return change_letters(c, "DELETE", "", "deleted");
 }

@@ -11,10 +11,15 @@ int groups_show(const struct control *c);
 int groups_set(const struct control *c);
 int groups_unset(const struct control *c);
 int groups_drain(const struct control *c);
+int groups_queue(const struct control *c);
+
+int dead_letters_list(const struct control *c);
+int dead_letters_replay(const struct control *c);
+int dead_letters_delete(const struct control *c);
 
 /* The group's numbers, its policy, its members. */
 void groups_print(FILE *out, const json_t *group);
-/* Puts words "NAME=VALUE" into a policy; false when one is none. */
+/* Puts words "NAME=VALUE" into a policy; false after a usage error. */
 bool groups_set_words(json_t *policy, char *const *words, int count);
 
 #endif

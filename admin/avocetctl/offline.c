@@ -71,3 +71,8 @@ int offline_exec_restore(const struct control *c)
     mem_free(order);
     return rc;
 }
+
+int offline_exec_compact(const struct control *c)
+{
+    return exec_daemon(c, "--compact");
+}

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #define PROGRESS_MS  500
-#define SILENCES_MAX 20    /* answers in a row without word of a node */
+#define SILENCES_MAX 20 /* answers in a row without word of a node */
 
 /* ---- options */
 static const struct column config_columns[] = {

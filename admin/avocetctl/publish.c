@@ -51,15 +51,16 @@ static int publish(const struct control *c, json_t *message)
     return rc;
 }
 
-int ctl_publish(const struct control *c)
+int ctl_message(const struct control *c, const char *topic, const char *text,
+                json_t **out)
 {
     struct buf payload = {0};
     int qos = c->qos != NULL ? c->qos[0] - '0' : 0;
-    if (!utf8_valid(bytes_str(c->words[0]))) {
+    if (!utf8_valid(bytes_str(topic))) {
         return control_usage("the topic is not valid UTF-8");
     }
-    if (strcmp(c->words[1], "-") != 0) {
-        buf_add_str(&payload, c->words[1]);
+    if (strcmp(text, "-") != 0) {
+        buf_add_str(&payload, text);
     } else if (read_input(&payload, c->base64 ? PAYLOAD_MAX / 2 * 3
                                               : PAYLOAD_MAX) != DONE) {
         buf_close(&payload);
@@ -70,7 +71,7 @@ int ctl_publish(const struct control *c)
     }
     /* The payload may be binary, so it is always sent as Base64. */
     json_t *message = json_object();
-    json_object_set_new(message, "topic", json_bytes(bytes_str(c->words[0])));
+    json_object_set_new(message, "topic", json_bytes(bytes_str(topic)));
     json_object_set_new(message, "payload",
                         c->base64 ? json_bytes(buf_bytes(&payload))
                                   : json_base64(buf_bytes(&payload)));
@@ -78,7 +79,15 @@ int ctl_publish(const struct control *c)
     json_object_set_new(message, "qos", json_integer(qos));
     json_object_set_new(message, "retain", json_boolean(c->retain));
     buf_close(&payload);
-    return publish(c, message);
+    *out = message;
+    return DONE;
+}
+
+int ctl_publish(const struct control *c)
+{
+    json_t *message = NULL;
+    int rc = ctl_message(c, c->words[0], c->words[1], &message);
+    return rc == DONE ? publish(c, message) : rc;
 }
 
 int ctl_retained_list(const struct control *c)

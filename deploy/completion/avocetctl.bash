@@ -36,7 +36,7 @@ _avocetctl()
     local next=
     if [[ $cur == -* ]]; then
         case "${typed[*]} " in
-        " ") next="--page --limit --topic --client --username --name --from --to --qos --retain --base64 --once --timeout --create --delete --scram --nodes --config --yes --force --dry-run --algorithm --salt-position --mac --iterations" ;;
+        " ") next="--page --limit --topic --client --username --name --from --to --qos --retain --base64 --once --timeout --create --delete --scram --nodes --config --yes --all --force --dry-run --algorithm --salt-position --mac --iterations" ;;
         "top "*) next="--once" ;;
         "alarms "*) next="--page --limit" ;;
         "audit "*) next="--page --limit" ;;
@@ -58,18 +58,30 @@ _avocetctl()
         "retained list "*) next="--page --limit" ;;
         "delayed list "*) next="--page --limit --topic --client --username --name --from --to" ;;
         "delayed cancel "*) next="--topic --client --username --name --from --to" ;;
+        "timeouts set "*) next="--username --qos --retain --base64" ;;
+        "timeouts show "*) next="--username" ;;
+        "timeouts cancel "*) next="--username" ;;
         "groups list "*) next="--page --limit" ;;
+        "groups queue "*) next="--page --limit" ;;
+        "dead-letters list "*) next="--page --limit" ;;
+        "dead-letters replay "*) next="--all" ;;
+        "dead-letters delete "*) next="--all" ;;
         "logins list "*) next="--page --limit" ;;
         "rules list "*) next="--page --limit" ;;
         "passwd "*) next="--create --delete --scram" ;;
         "certs "*) next="--name --nodes" ;;
         "backup "*) next="--force" ;;
         "restore "*) next="--config --yes" ;;
+        "compact "*) next="--config" ;;
+        "import emqx-users "*) next="--force --dry-run --algorithm --salt-position --mac --iterations" ;;
+        "import emqx-acl "*) next="--force --dry-run" ;;
+        "import dynamic-security "*) next="--force --dry-run" ;;
+        "import mosquitto-db "*) next="--dry-run" ;;
         esac
         next+=" --url --cafile --proxy --user --password-file --json --help --version"
     else
         case "${typed[*]}" in
-        "") next="help status nodes top alarms metrics audit traces bench call cluster evacuation config listeners clients slow subscriptions topics ban publish retained delayed groups logins rules users keys passwd certs backup restore" ;;
+        "") next="help status nodes top alarms metrics audit traces bench call cluster evacuation config listeners clients slow subscriptions topics ban publish retained delayed timeouts groups dead-letters logins rules users keys passwd certs backup restore compact import" ;;
         traces) next="list start show stop remove" ;;
         cluster) next="status join leave promote demote transfer recover" ;;
         evacuation) next="start status stop" ;;
@@ -81,12 +93,15 @@ _avocetctl()
         ban) next="list add remove" ;;
         retained) next="list show delete" ;;
         delayed) next="list show cancel move" ;;
-        groups) next="list show set unset drain" ;;
+        timeouts) next="set show cancel" ;;
+        groups) next="list show queue set unset drain" ;;
+        dead-letters) next="list replay delete" ;;
         logins) next="list add passwd remove" ;;
         rules) next="list set remove" ;;
         users) next="list add passwd remove" ;;
         keys) next="list add remove" ;;
-        "passwd" | "backup" | "restore") _filedir ;;
+        import) next="emqx-users emqx-acl dynamic-security mosquitto-db" ;;
+        "passwd" | "backup" | "restore" | "import emqx-users" | "import emqx-acl" | "import dynamic-security" | "import mosquitto-db") _filedir ;;
         "certs") _filedir -d ;;
         esac
     fi

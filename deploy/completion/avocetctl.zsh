@@ -15,12 +15,15 @@ _avocetctl_argument() {
     ban) _values 'subcommand' list add remove ;;
     retained) _values 'subcommand' list show delete ;;
     delayed) _values 'subcommand' list show cancel move ;;
-    groups) _values 'subcommand' list show set unset drain ;;
+    timeouts) _values 'subcommand' set show cancel ;;
+    groups) _values 'subcommand' list show queue set unset drain ;;
+    dead-letters) _values 'subcommand' list replay delete ;;
     logins) _values 'subcommand' list add passwd remove ;;
     rules) _values 'subcommand' list set remove ;;
     users) _values 'subcommand' list add passwd remove ;;
     keys) _values 'subcommand' list add remove ;;
-    "passwd" | "backup" | "restore") _files ;;
+    import) _values 'subcommand' emqx-users emqx-acl dynamic-security mosquitto-db ;;
+    "passwd" | "backup" | "restore" | "import emqx-users" | "import emqx-acl" | "import dynamic-security" | "import mosquitto-db") _files ;;
     "certs") _files -/ ;;
     *) _message 'argument' ;;
     esac
@@ -41,7 +44,7 @@ _avocetctl() {
         --limit'[Rows per page]:N:' \
         --topic'[Only messages whose topic matches FILTER]:FILTER:' \
         --client'[Only messages from this client]:CLIENTID:' \
-        --username'[Only messages from this MQTT user]:NAME:' \
+        --username'[Select the messages of this MQTT user]:NAME:' \
         \*--name'[For delayed\: only messages with this name]:NAME:' \
         --from'[Only messages due at or after TIME]:TIME:' \
         --to'[Only messages due at or before TIME]:TIME:' \
@@ -56,6 +59,7 @@ _avocetctl() {
         --nodes'[Create one certificate for each of N cluster nodes (1 to 63)]:N:' \
         --config'[Configuration file of the stopped node]:FILE:_files' \
         --yes'[Do not ask for confirmation]' \
+        --all'[Select every dead letter of the group]' \
         --force'[Overwrite what already exists]' \
         --dry-run'[Check the file and report what would be imported]' \
         --algorithm'[Password hash algorithm\: plain, md5, sha, sha256, sha512, pbkdf2 or bcrypt]:NAME:' \
@@ -85,7 +89,9 @@ _avocetctl() {
             publish\:"Publish a message"
             retained\:"list, show, delete"
             delayed\:"list, show, cancel, move"
-            groups\:"list, show, set, unset, drain"
+            timeouts\:"set, show, cancel"
+            groups\:"list, show, queue, set, unset, drain"
+            dead-letters\:"list, replay, delete"
             logins\:"list, add, passwd, remove"
             rules\:"list, set, remove"
             users\:"list, add, passwd, remove"
@@ -93,7 +99,9 @@ _avocetctl() {
             passwd\:"Set a user'\''s password in a password_file"
             certs\:"Create a CA and certificates for nodes and a client"
             backup\:"Write a backup of the cluster to a file"
-            restore\:"Start a new cluster from a backup"))' \
+            restore\:"Start a new cluster from a backup"
+            compact\:"Shrink the data files of a stopped node"
+            import\:"emqx-users, emqx-acl, dynamic-security, mosquitto-db"))' \
         '*::argument:_avocetctl_argument'
 }
 

@@ -72,7 +72,7 @@ Usage error.
 .B 3
 The node is unreachable.
 For
-.BR "cluster recover" " and " restore :
+.BR "cluster recover" ", " restore " and " compact :
 the configuration is invalid.
 .SH SEE ALSO
 .BR avocetd (8),

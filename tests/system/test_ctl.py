@@ -5,12 +5,13 @@ import re
 import shlex
 import subprocess
 import sys
+import tempfile
 import time
 import unittest
 
 import mqtt
 from ctl import AVOCETCTL, ctl
-from harness import Cluster
+from harness import Cluster, wait_until
 from webserver import WebServer
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -35,7 +36,7 @@ class HelpTest(unittest.TestCase):
         """Each gets as far as the request, which fails on the invalid URL."""
         for command in self.commands:
             on_files = re.match("FILE|DIRECTORY", command["arguments"] or "")
-            if on_files or command["name"] in ("cluster recover", "bench"):
+            if on_files or "config" in command["options"] or command["name"] == "bench":
                 continue
             for example in command["examples"].splitlines():
                 words = shlex.split(re.sub(r".*avocetctl |;\s.*| <.*", "", example))
@@ -71,6 +72,16 @@ class HelpTest(unittest.TestCase):
                 ("clients list --limit 1&x=y", "whole number")):
             with self.subTest(line):
                 self.assertIn(message, ctl(None, *shlex.split(line), code=2).stderr)
+
+
+class PasswordFileTest(unittest.TestCase):
+    def test_files_as_editors_save_them(self):
+        file = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "passwd")
+        for encoding, end in (("utf-8-sig", "\r\n"), ("utf-16", "\r\n"), ("utf-8", "\r")):
+            with self.subTest(encoding):
+                file.write_bytes(end.join(["ann : x", "bob:y", ""]).encode(encoding))
+                ctl(None, "passwd", "--delete", file, "ann")
+                self.assertEqual(file.read_text(), "bob:y\n")
 
 
 class HttpTest(unittest.TestCase):
@@ -122,13 +133,14 @@ class NodeTest(unittest.TestCase):
         shown = self.out("retained", "show", "read/1")
         self.assertRegex(shown, "payload +grüß dich\n")
         self.assertRegex(shown, r"publish_at +\d{4}-\d\d-\d\d \d\d:\d\d:\d\dZ\n")
-        self.out("groups", "set", "$share/g/read", "max_age_s=7200")
+        self.out("groups", "set", "$share/g/read", "max_age_s=2h", "max_bytes=64KiB")
         shown = self.out("groups", "show", "$share/g/read") + self.out("audit")
         self.assertRegex(shown, "max_age_s +2h\n")
+        self.assertRegex(shown, "max_bytes +64 KiB\n")
         self.assertNotIn("{", shown)
 
     def test_unusual_client_ids(self):
-        for name, shown in (("left\u202eright", r"left\u202eright"), ("..", "..")):
+        for name, shown in (("left\u202eright", r"left\xe2\x80\xaeright"), ("..", "..")):
             client = mqtt.Client(self.node.mqtt, name)
             self.addCleanup(client.close)
             self.assertIn(shown, self.out("clients", "show", name))
@@ -153,6 +165,44 @@ class NodeTest(unittest.TestCase):
         key = json.loads(self.out("keys", "add", "month", "expired_at=+30d", "--json"))
         self.assertGreater(key["expired_at"],
                            time.strftime("%F", time.gmtime(time.time() + 29 * 86400)))
+
+    def test_cancelling_by_name_leaves_the_other_messages(self):
+        for name in ("order-1", "order-2"):
+            self.out("publish", "$delayed/900;id=%s/orders/timeout" % name, "x")
+        self.assertEqual(self.out("delayed", "cancel", "--topic", "orders/#", "--name", "order-2"),
+                         "cancelled: 1\n")
+        self.assertEqual(re.findall(r"order-\d", self.out("delayed", "list")), ["order-1"])
+
+    def test_a_named_time_out_is_set_replaced_and_cancelled(self):
+        self.out("timeouts", "set", "t1", "named/1", "first", "+15m")
+        self.out("timeouts", "set", "t1", "named/1", "second", "2030-01-02", "every=1d", "times=3",
+                 "until=2031-01-01")
+        shown = self.out("timeouts", "show", "t1")
+        for line in ("payload +second", "due_at +2030-01-02 00:00:00Z", "delayed_every +1d",
+                     "delayed_until +2031-01-01"):
+            self.assertRegex(shown, line)
+        self.out("timeouts", "cancel", "t1", "--username", "another", code=1)
+        self.out("timeouts", "cancel", "t1")
+        self.out("timeouts", "show", "t1", code=1)
+
+    def test_dead_letters_are_listed_replayed_and_deleted(self):
+        group = "$share/g/letters"
+        self.out("groups", "set", group, "max_deliveries=1", "ack_timeout_s=1s")
+        for payload in ("first", "second"):
+            self.out("publish", "letters", payload, "--qos", "1")
+        self.assertRegex(self.out("groups", "queue", group), r"5 B +first\n.*6 B +second\n")
+        consumer = mqtt.Client(self.node.mqtt, "never-acknowledges")
+        consumer.subscribe(group, 1)
+        wait_until(lambda: re.search(r"letters +2 ", self.out("dead-letters", "list")), 20,
+                   "both are dead letters")
+        consumer.disconnect()
+        first = self.out("dead-letters", "list", group).splitlines()[1].split()
+        self.assertEqual(first[-1], "first")
+        self.out("dead-letters", "delete", group, code=2)
+        self.assertRegex(self.out("dead-letters", "delete", group, first[0]), "^deleted: 1")
+        self.assertRegex(self.out("dead-letters", "replay", group, "--all"), "^replayed: 1")
+        wait_until(lambda: "second" in self.out("groups", "queue", group), 10, "it is queued again")
+        self.assertNotIn("first", self.out("groups", "queue", group))
 
     def test_a_backup_does_not_overwrite_a_file_unasked(self):
         file = pathlib.Path(self.cluster.dir, "backup")

@@ -9,7 +9,7 @@ const struct ctl_section ctl_sections[] = {
     {"Clients", commands_clients},
     {"Messages", commands_messages},
     {"Authentication and authorization", commands_access},
-    {"Backup and migration", commands_data},
+    {"Data and migration", commands_data},
     {NULL, NULL},
 };
 

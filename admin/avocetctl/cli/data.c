@@ -1,7 +1,8 @@
-/* Command table: backup, restore and import. */
+/* Command table: backup, restore, compaction and import. */
 #include "admin/avocetctl/cli/commands.h"
 
 #include "admin/avocetctl/backup.h"
+#include "admin/avocetctl/import/import.h"
 #include "admin/avocetctl/offline.h"
 
 const struct ctl_command commands_data[] = {
@@ -35,6 +36,100 @@ const struct ctl_command commands_data[] = {
                    "Runs 'avocetd --restore'. It needs write access to the "
                    "node's files, but no password, and does not accept --url.",
         .examples = "sudo -u avocet avocetctl restore - <avocet.backup",
+    },
+    {
+        .name = "compact",
+        .options = OPTION(CONFIG),
+        .run = offline_exec_compact,
+        .summary = "Shrink the data files of a stopped node",
+        .details = "Returns unused space to the file system. Compact one node "
+                   "at a time: stop it, run this command, start it, and wait "
+                   "until it serves clients. It needs as much free disk space "
+                   "as the live data takes. Interrupting it is harmless.\n"
+                   "Runs 'avocetd --compact'. It needs write access to the "
+                   "node's files, but no password, and does not accept --url.",
+        .examples = "sudo -u avocet avocetctl compact",
+    },
+    {
+        .name = "import emqx-users",
+        .arguments = "FILE",
+        .options = OPTION(DRY_RUN) | OPTION(FORCE) | OPTION(ALGORITHM) |
+                   OPTION(SALT_POSITION) | OPTION(MAC) | OPTION(ITERATIONS),
+        .raw = true,
+        .run = import_emqx_users,
+        .summary = "Import users from an EMQX export (CSV or JSON)",
+        .details = "Each user has user_id, is_superuser, and either "
+                   "password_hash and salt or a plain password. The hashes are "
+                   "kept, so no device needs a new password. The export does "
+                   "not say how they were made: give the options that match "
+                   "password_hash_algorithm in EMQX, then test one login.\n"
+                   "If a row is invalid, or a user exists with other data and "
+                   "--force is not given, nothing is imported. Limits: 24 MiB, "
+                   "100,000 users and 10,000 plain passwords.",
+        .examples =
+            "avocetctl import emqx-users users.csv --dry-run\n"
+            "avocetctl import emqx-users users.csv --salt-position suffix\n"
+            "avocetctl import emqx-users users.json --algorithm pbkdf2 --mac "
+            "sha256 --iterations 4096",
+    },
+    {
+        .name = "import emqx-acl",
+        .arguments = "FILE",
+        .options = OPTION(DRY_RUN) | OPTION(FORCE),
+        .raw = true,
+        .run = import_emqx_acl,
+        .summary = "Import the rules of an EMQX acl.conf",
+        .details =
+            "The rules become the rules for 'all' in the built-in database, in "
+            "the same order. If there are more than 100 (one per topic), those "
+            "for a single user name or client ID move to its own list. "
+            "Different existing rules are replaced only with --force.\n"
+            "Conditions on zones, listeners or client attributes, and "
+            "placeholders other than ${username} and ${clientid}, cannot be "
+            "converted. Such an allow rule is skipped and listed. With such a "
+            "deny rule, nothing is imported. Limit: 16 MiB.",
+        .examples = "avocetctl import emqx-acl acl.conf --dry-run\n"
+                    "avocetctl import emqx-acl acl.conf",
+    },
+    {
+        .name = "import dynamic-security",
+        .arguments = "FILE",
+        .options = OPTION(DRY_RUN) | OPTION(FORCE),
+        .raw = true,
+        .run = import_dynamic_security,
+        .summary = "Import Mosquitto's dynamic-security.json",
+        .details =
+            "Each client becomes a user with the same password. Its roles, its "
+            "groups and the default access become one list of at most 100 "
+            "rules. The anonymous group becomes the rules for 'all', limited "
+            "to clients without a user name. Existing users and rules that "
+            "differ are replaced only with --force.\n"
+            "Disabled clients, and ACLs for unsubscribing or for $CONTROL, are "
+            "skipped and listed. Limit: 64 MiB.",
+        .examples = "avocetctl import dynamic-security "
+                    "/var/lib/mosquitto/dynamic-security.json",
+    },
+    {
+        .name = "import mosquitto-db",
+        .arguments = "FILE",
+        .options = OPTION(DRY_RUN),
+        .raw = true,
+        .run = import_mosquitto_db,
+        .summary = "Import Mosquitto's retained messages, sessions and queues",
+        .details = "Set up users and ACL rules first: a queued message that "
+                   "its client may not read is dropped on delivery.\n"
+                   "Stop Mosquitto, and import before its clients "
+                   "connect to Avocet. They then resume their sessions, with "
+                   "their subscriptions and queued QoS 1 and 2 messages. "
+                   "Nothing is published to current subscribers.\n"
+                   "Retained topics and sessions that exist in the cluster are "
+                   "kept and listed. An interrupted import can be run again "
+                   "without duplicating messages. Reads the files of Mosquitto "
+                   "1.6 and 2.0. Limits: 2 GiB, and 15 MiB per message.",
+        .examples =
+            "avocetctl import mosquitto-db /var/lib/mosquitto/mosquitto.db "
+            "--dry-run\n"
+            "avocetctl import mosquitto-db /var/lib/mosquitto/mosquitto.db",
     },
     {0},
 };

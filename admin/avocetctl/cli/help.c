@@ -5,7 +5,7 @@
 #include <stdio.h>
 
 #define WIDTH          80
-#define COMMAND_COLUMN 24
+#define COMMAND_COLUMN 27
 #define OPTION_COLUMN  29
 
 /* Prints `text` wrapped at WIDTH, starting with the cursor at `column`. Further
@@ -67,7 +67,7 @@ static void print_overview(void)
     print_options("Options for some commands", ~OPTIONS_GLOBAL);
     puts(
         "\nExit status: 0 success, 1 rejected or failed, 2 usage error, 3 node "
-        "unreachable\n(for 'cluster recover' and 'restore': invalid "
+        "unreachable\n(for commands with --config: invalid "
         "configuration).\n\n"
         "Run 'avocetctl help COMMAND' for its arguments, options and "
         "examples.");

@@ -91,6 +91,45 @@ const struct ctl_command commands_messages[] = {
             "avocetctl delayed move 00000000002a0000 '2030-01-02 08:00+01:00'",
     },
     {
+        .name = "timeouts set",
+        .arguments =
+            "NAME TOPIC PAYLOAD TIME [every=DURATION] [times=N] [until=TIME]",
+        .options =
+            OPTION(QOS) | OPTION(RETAIN) | OPTION(BASE64) | OPTION(USERNAME),
+        .run = timeouts_set,
+        .summary = "Schedule or replace a named delayed message",
+        .details =
+            "Setting the same NAME again replaces the message, which restarts "
+            "the time-out. With every=DURATION, it repeats. If PAYLOAD is '-', "
+            "it is read from standard input.\n"
+            "Each API user and API key has its own names; 'delayed list' shows "
+            "them as user:USER/NAME or key:KEY/NAME. With --username, an "
+            "administrator works on the names of an MQTT user.\n" HELP_TIME,
+        .examples =
+            "avocetctl timeouts set order-17 orders/timeout 17 +15m --qos 1\n"
+            "avocetctl timeouts set report reports/run daily 2030-01-02 "
+            "every=1d",
+    },
+    {
+        .name = "timeouts show",
+        .arguments = "NAME",
+        .options = OPTION(USERNAME),
+        .run = timeouts_show,
+        .summary = "Show a named delayed message",
+        .examples = "avocetctl timeouts show order-17\n"
+                    "avocetctl timeouts show order-17 --username shop",
+    },
+    {
+        .name = "timeouts cancel",
+        .arguments = "NAME",
+        .options = OPTION(USERNAME),
+        .run = timeouts_cancel,
+        .summary = "Cancel a named delayed message",
+        .details = "Exits with 1 if there is none, for example because it was "
+                   "already published.",
+        .examples = "avocetctl timeouts cancel order-17",
+    },
+    {
         .name = "groups list",
         .arguments = "[FILTER=VALUE]...",
         .options = OPTIONS_PAGING,
@@ -104,6 +143,14 @@ const struct ctl_command commands_messages[] = {
         .run = groups_show,
         .summary = "Show a group's counters, policy and members",
         .examples = "avocetctl groups show '$share/workers/jobs'",
+    },
+    {
+        .name = "groups queue",
+        .arguments = "SUBSCRIPTION",
+        .options = OPTIONS_PAGING,
+        .run = groups_queue,
+        .summary = "List a group's queued messages without consuming them",
+        .examples = "avocetctl groups queue '$share/workers/jobs' --limit 10",
     },
     {
         .name = "groups set",
@@ -136,6 +183,43 @@ const struct ctl_command commands_messages[] = {
         .summary = "Purge a group's queue",
         .details = "The queued messages are deleted without being delivered.",
         .examples = "avocetctl groups drain '$share/workers/jobs'",
+    },
+    {
+        .name = "dead-letters list",
+        .arguments = "[SUBSCRIPTION]",
+        .options = OPTIONS_PAGING,
+        .run = dead_letters_list,
+        .summary = "List messages that no consumer acknowledged",
+        .details = "Without SUBSCRIPTION, lists the groups that have dead "
+                   "letters. The name $delayed stands for delayed messages "
+                   "that matched no subscriber when they were due. Payloads "
+                   "above 16 KiB are not shown.",
+        .examples = "avocetctl dead-letters list\n"
+                    "avocetctl dead-letters list '$share/workers/jobs'\n"
+                    "avocetctl dead-letters list '$delayed'",
+    },
+    {
+        .name = "dead-letters replay",
+        .arguments = "SUBSCRIPTION [ID]...",
+        .options = OPTION(ALL),
+        .run = dead_letters_replay,
+        .summary = "Return dead letters to their group",
+        .details = "The group must have a consumer, or be declared with "
+                   "'groups set'. Messages under $delayed are published again.",
+        .examples =
+            "avocetctl dead-letters replay '$share/workers/jobs' --all\n"
+            "avocetctl dead-letters replay '$share/workers/jobs' "
+            "0000000300000001",
+    },
+    {
+        .name = "dead-letters delete",
+        .arguments = "SUBSCRIPTION [ID]...",
+        .options = OPTION(ALL),
+        .run = dead_letters_delete,
+        .summary = "Delete dead letters",
+        .examples = "avocetctl dead-letters delete '$share/workers/jobs' "
+                    "0000000300000001\n"
+                    "avocetctl dead-letters delete '$delayed' --all",
     },
     {0},
 };

@@ -42,7 +42,7 @@ const struct option_spec option_specs[OPTION_COUNT] = {
     [OPTION_CLIENT] = {"client", 0, "CLIENTID", AT(client),
                        "Only messages from this client."},
     [OPTION_USERNAME] = {"username", 0, "NAME", AT(username),
-                         "Only messages from this MQTT user."},
+                         "Select the messages of this MQTT user."},
     [OPTION_NAME] = {"name", 0, "NAME", AT(names),
                      "For delayed: only messages with this name. For certs: a "
                      "host name or IP address of the nodes; may be repeated."},
@@ -73,6 +73,8 @@ const struct option_spec option_specs[OPTION_COUNT] = {
                        "Configuration file of the stopped node. "
                        "Default: " OFFLINE_CONFIG_DEFAULT "."},
     [OPTION_YES] = {"yes", 0, NULL, AT(yes), "Do not ask for confirmation."},
+    [OPTION_ALL] = {"all", 0, NULL, AT(all),
+                    "Select every dead letter of the group."},
     [OPTION_FORCE] = {"force", 0, NULL, AT(force),
                       "Overwrite what already exists."},
     [OPTION_DRY_RUN] =

@@ -23,8 +23,8 @@ Test(avocetctl_table, names_do_nothing_to_the_terminal)
 {
     expect("a\x1b[2J", "a\\x1b[2J  1\n");
     expect("a\x7f\n", "a\\x7f\\n  1\n");
-    expect("\xc2\x9b\x32J\xc3\xa9", "\\u009b2J\xc3\xa9  1\n");
-    expect("a\xe2\x80\xaez\xe2\x80\xac", "a\\u202ez\\u202c  1\n");
+    expect("\xc2\x9b\x32J\xc3\xa9", "\\xc2\\x9b2J\xc3\xa9  1\n");
+    expect("a\xe2\x80\xaez\xe2\x80\xac", "a\\xe2\\x80\\xaez\\xe2\\x80\\xac  1\n");
 }
 
 #define TEN "0123456789"
