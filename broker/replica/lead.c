@@ -134,7 +134,7 @@ static void propose_setting(struct replica *r, const struct replica_setting *s)
     if (have.len > 0) {
         log_warning("config",
                     "%s is '%.*s' in the cluster and '%s' in this node's file: "
-                    "the cluster's value holds",
+                    "the cluster's value applies",
                     s->name, (int)have.len, (const char *)have.p, s->value);
         return;
     }

@@ -32,7 +32,7 @@ static int read_row(void *ctx, uint8_t table, uint64_t key, struct bytes *out)
     int rc = tables_view_get(r->view, table, key, out);
     if (rc == ERR_CORRUPT) {
         fatal("replica",
-              "%s is damaged: run avocetd --rejoin to get everything from the "
+              "%s is damaged: run avocetd --rejoin to copy the state from the "
               "other nodes, or restore a backup",
               r->state_env.path);
     }
@@ -73,8 +73,8 @@ static void apply(void *ctx, const struct cluster_entry *e)
                       p != NULL ? r->results : NULL, p != NULL ? p->count : 0);
     if (n < 0) {
         fatal("replica",
-              "log entry %llu cannot be applied (%s): this program is older "
-              "than the cluster's, or its log is damaged",
+              "log entry %llu cannot be applied (%s): this version of avocetd "
+              "is older than the cluster's, or its log is damaged",
               (unsigned long long)e->index, error_text(n));
     }
     r->log_bytes += e->payload.len;
@@ -132,8 +132,8 @@ static void incarnation_closed(void *ctx, uint64_t incarnation)
     replica_proposals_drop(r);
     replica_subscribe_closed(r);
     log_warning("cluster",
-                "this node was declared down (incarnation %llu): clients of "
-                "whom others have something are sent to other nodes",
+                "this node was declared down (incarnation %llu): clients with "
+                "replicated state are disconnected, to reconnect elsewhere",
                 (unsigned long long)incarnation);
     replica_send_incarnation(r, r->self, 0);
 }
@@ -355,8 +355,8 @@ static void receive(void *ctx, struct inbox_item *item)
         break;
     default:
         fatal("replica",
-              "an item of type %u came to the cluster thread, which "
-              "is one for workers",
+              "an item of type %u reached the cluster thread, but is "
+              "meant for a worker",
               (unsigned)item->type);
     }
 }
@@ -466,7 +466,7 @@ static int load_state(struct replica *r, struct tables_view *view,
     int rc = checkpoint_meta(meta, &blob);
     if (rc != 0) {
         snprintf(error, 256, "the state in %s cannot be used: %s", r->data_dir,
-                 rc == ERR_VERSION ? "another version of the program wrote it"
+                 rc == ERR_VERSION ? "another version of avocetd wrote it"
                                    : "its meta record is damaged");
         return rc;
     }
@@ -475,7 +475,7 @@ static int load_state(struct replica *r, struct tables_view *view,
     rc = machine_load(r->machine, view, why);
     if (rc != 0) {
         snprintf(error, 256,
-                 "%.60s: %.100s; run avocetd --rejoin to get everything from "
+                 "%.60s: %.100s; run avocetd --rejoin to copy the state from "
                  "the other nodes, or restore a backup",
                  r->data_dir, why);
     }

@@ -153,7 +153,8 @@ static void try_write(struct writer *w)
     int rc = write_rows(job->rows, job->tables, buf_bytes(&job->meta));
     if (rc == 0) {
         if (waited > 0) {
-            log_notice(MODULE, "there is space again: the state is written");
+            log_notice(MODULE,
+                       "disk space is available again: checkpoint written");
         }
         answer_write(w, 0);
         return;
@@ -166,8 +167,8 @@ static void try_write(struct writer *w)
     atomic_store_explicit(&w->full, true, memory_order_relaxed);
     log_error(MODULE,
               "no space to write the state (on the disk, or within "
-              "storage_map_size), the raft log grows until there is: trying "
-              "again in %llu ms",
+              "storage_map_size); the Raft log grows meanwhile; retrying "
+              "in %llu ms",
               (unsigned long long)w->retry_ms);
 }
 
@@ -194,8 +195,8 @@ static int load_staged(struct job *job)
     int rc = snapshot_swap(job->staging, job->env.path);
     if (rc != 0) {
         (void)snprintf(job->error, sizeof job->error,
-                       "cannot put %s in the place of %s: %s", job->staging,
-                       job->env.path, error_text(rc));
+                       "cannot move %s to %s: %s", job->staging, job->env.path,
+                       error_text(rc));
         return rc;
     }
     rc = tables_open(&job->tables, &job->env, job->error);
