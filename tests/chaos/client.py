@@ -175,7 +175,10 @@ class Client:
         return packet(CONNECT, 0, text("MQTT") +
                       bytes([5, self.will_flags | (0 if self.expiry else 2)]) +
                       b"\0\x3c" + varint(len(properties)) + properties +
-                      text(self.name) + self.will)
+                      text(self.client_id()) + self.will)
+
+    def client_id(self):
+        return self.name
 
     async def connected(self, wire):
         pass

@@ -28,6 +28,7 @@ answered; one without the second has an unknown result. MESSAGE is
     w MESSAGE KEY set|delete       the message writes a retained one
     g READ KEY                     a read of it begins
     h READ MESSAGE|-               and ends
+    j CONSUMER MESSAGE             a job is acknowledged with success
     q stop|go                      the slow readers do not read; they do again
     t MICROSECONDS                 how late the clients' own clock was
     ! SENTENCE                     the client itself saw what must not be

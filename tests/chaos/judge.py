@@ -12,6 +12,7 @@ import os
 import history
 from judge_delivery import Delivery
 from judge_failover import Failover
+from judge_jobs import Jobs
 from judge_latency import Latency
 from judge_rest import Delayed, Minority, Passing, Registers, Rights, Sessions
 
@@ -21,7 +22,7 @@ EXAMPLES = 5  # sentences kept of each invariant
 LEAST = {
     "w1": 100, "w2": 100, "w3": 100, "w4": 20, "w4 void": 1, "w5": 20, "w6": 20,
     "w7": 3, "w7 void": 1, "w8 void": 1, "w9": 10, "w10": 1,
-    "w11": 6000}
+    "w11": 6000, "w12": 100, "w12 dead letters": 1}
 
 
 class Run:
@@ -94,7 +95,7 @@ def judge(directory):
     run = Run(directory)
     judges = [run.delivery] + [J(run) for J in (
         Sessions, Passing, Minority, Rights, Delayed, Registers, Failover,
-        Latency, Clients)]
+        Latency, Jobs, Clients)]
     table = collections.defaultdict(list)
     for j in judges:
         for name in dir(j):

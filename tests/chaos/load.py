@@ -17,6 +17,7 @@ import sys
 
 import workloads
 import workloads_backlog
+import workloads_jobs
 import workloads_late
 from history import History, now
 
@@ -32,6 +33,7 @@ WORKLOADS = {
     "W9": workloads.forbidden,
     "W10": workloads.slow_readers,
     "W11": workloads_backlog.backlogs,
+    "W12": workloads_jobs.jobs,
 }
 PATIENCE = 800  # looks, of 10 ms and more, at something that does not move
 

@@ -16,6 +16,7 @@ COUNTS = (
     ("lost", "acknowledged and lost"),
     ("doubled", "doubled at QoS 2"),
     ("repeated", "repeated at QoS 1"),
+    ("dead_letters", "dead letters"),
     ("void", "cancelled or expired, and gone"),
     ("routed", "acknowledged after a SUBACK, and arrived"),
     ("reads", "retained messages read"),

@@ -12,6 +12,7 @@ import time
 from faults import FAULTS
 from history import now
 import mqtt
+import workloads_jobs
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 LOOK_S = 0.05
@@ -68,6 +69,8 @@ class Round:
                 self.step()
             self.serve()
             self.drain()
+            if "W12" in self.observed["workloads"]:
+                self.collect_dead_letters()
             self.compare()
             self.leave()
             self.compare()
@@ -147,6 +150,18 @@ class Round:
         unfinished = self.observed["load"]["unfinished"]
         assert not unfinished, "I13: no answer, though all healed, to %s" % \
             " ".join(unfinished)
+
+    def collect_dead_letters(self):
+        """I16: the groups finish their jobs. Their dead letters are noted and
+        deleted."""
+        letters = []
+        for group in workloads_jobs.GROUPS.values():
+            wait_for(lambda: workloads_jobs.is_idle(self.cluster.leader(), group),
+                     60, "I16: %s finishes its jobs" % group)
+            leader = self.cluster.leader()
+            letters += workloads_jobs.dead_letters(leader, group)
+            workloads_jobs.group_api(leader, group, "/dead_letters", "DELETE")
+        self.observed["dead_letters"] = letters
 
     def leave(self):
         """I10: with all sessions ended, nothing of them is left."""
