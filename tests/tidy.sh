@@ -55,7 +55,7 @@ includes broker/transport "broker/limits|base/tls|$mqtt"
 includes broker/net "broker/(transport|trace|session|mesh|route|limits)|base/tls|$mqtt"
 includes broker/config "broker/net|cluster/common|plugins/api|$mqtt"
 includes broker/auth "broker/(config|state)|plugins/(host|api)|$mqtt"
-includes broker/replica "broker/(auth|config|route|state|limits|filter)|cluster|plugins/(api|database)|storage|$mqtt"
+includes broker/replica "broker/(auth|config|route|state(/store)?|limits|filter)|cluster|plugins/(api|database)|storage|$mqtt"
 includes broker/bridge "plugins/(kit|api)|$mqtt"
 includes broker "broker/[a-z]+|cluster|storage|base/tls|base"
 below="(broker|cluster|plugins|storage|base)[a-z/]*"
@@ -73,6 +73,7 @@ includes admin/http/assets "admin/http/auth|$core"
 includes admin/http/clients "admin/http/messages|$core"
 includes admin/http/monitoring "admin/http/messages|$core"
 includes admin/http/operations "admin/http/(assets|monitoring)|$core"
+includes admin/http/v4 "admin/http/[a-z]+|$core"
 includes admin/http "admin/http/[a-z0-9]+|$core"
 includes admin/avocetd "admin/http|$below"
 complain "folders over 50 files" "$(files ':!tests/vectors' | xargs dirname | sort | uniq -c | awk '$1 > 50')"
@@ -89,8 +90,8 @@ complain "raft.h is for cluster/raft/ only" \
     "$(grep -rln '#include <raft.h>' --include='*.[ch]' base broker storage plugins admin cluster | grep -v '^cluster/raft/')"
 complain "banned calls" \
     "$(grep -rnE '\b(strcpy|strcat|sprintf|strtok|atoi|atol|gets|system)\(' --include='*.[ch]' base broker cluster storage plugins admin)"
-complain "locks are for base, broker/limits and broker/expiry.c only" \
-    "$(grep -rn 'pthread_mutex\|pthread_cond\|pthread_rwlock' --include='*.[ch]' base broker cluster storage plugins admin | grep -vE '^(base/|broker/limits/|broker/expiry\.c)')"
+complain "locks are for base, broker/limits, broker/expiry.c and broker/log_topic.c only" \
+    "$(grep -rn 'pthread_mutex\|pthread_cond\|pthread_rwlock' --include='*.[ch]' base broker cluster storage plugins admin | grep -vE '^(base/|broker/limits/|broker/(expiry|log_topic)\.c)')"
 complain "files over 800 lines" \
     "$(files '*.c' '*.h' '*.py' | grep -v tests/bench/mqttload.c | xargs wc -l | awk '$1 > 800 && $2 != "total"')"
 # Tests, with their folder; options; counters; constants.
