@@ -32,9 +32,7 @@ SESSIONS_PER_PROCESS = 10000  # each needs a file descriptor while it is connect
 MESSAGES_PER_SESSION = 100
 
 
-class Node(harness.Node):
-    program = brokers.AVOCETD
-
+class Node(brokers.Node):
     def command(self):
         limit = self.cluster.memory_bytes
         return (["prlimit", "--data=%d" % limit] if limit else []) + super().command()

@@ -16,6 +16,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(HERE))
 sys.path.insert(0, ROOT + "/tests/system")
 
+import harness  # noqa: E402
 import mqtt  # noqa: E402
 from harness import free_ports, wait_until  # noqa: E402
 
@@ -25,6 +26,15 @@ COUNTED = os.environ.get("AVOCETD", ROOT + "/build/dev/admin/avocetd")
 PROGRAMS = {"mosquitto": ["mosquitto", "-c"], "avocet": [AVOCETD, "--config"],
             "counted": [COUNTED, "--config"]}
 BROKER_CORE, LOAD_CORE = "0", "1"
+
+
+class Node(harness.Node):
+    """For a harness.Cluster, whose nodes have default limits and the HTTP API."""
+    program = AVOCETD
+
+    def is_leader(self, timeout=30):
+        """Password hashing has a low priority, so a busy node answers late."""
+        return super().is_leader(timeout)
 
 
 def make_certificate(directory):

@@ -27,12 +27,8 @@ PUBLISHERS = 8
 DOWNTIME_S = 3
 
 
-class Node(harness.Node):
-    program = brokers.AVOCETD
-
-
 class Cluster(harness.Cluster):
-    node = Node
+    node = brokers.Node
 
 
 class Steady:

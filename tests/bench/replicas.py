@@ -15,8 +15,7 @@ import harness
 import loads
 
 
-class Node(harness.Node):
-    program = brokers.AVOCETD
+class Node(brokers.Node):
     name = "avocet"
 
     @property
