@@ -1,4 +1,4 @@
-"""Runs the commands in the README and the manual.
+"""Runs the commands in the README and the manual, and checks their links.
 
 Each page's `sh` blocks run in order, in one shell, against a fresh cluster from
 deploy/quickstart.sh. Only the port numbers are changed. The lines of a `text`
@@ -87,6 +87,12 @@ def run_page(page, lane):
         return status, output.read_text(errors="replace")
 
 
+def anchors(page):
+    headings = re.findall(r"^#+ (.*)$", BLOCK.sub("", page.read_text()), re.M)
+    return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
+            for heading in headings}
+
+
 class CommandTest(unittest.TestCase):
     def test_commands_succeed_and_print_what_the_page_shows(self):
         """PAGE=NAME selects one page. VERBOSE=1 prints the output."""
@@ -124,6 +130,18 @@ class CommandTest(unittest.TestCase):
 
 
 class StructureTest(unittest.TestCase):
+    def test_links_lead_to_files_and_headings(self):
+        broken = []
+        for page in ALL_PAGES:
+            for link in re.findall(r"\]\((?!https?:)([^)]+)\)",
+                                   page.read_text()):
+                name, _, anchor = link.partition("#")
+                target = page.parent / name if name else page
+                if not target.exists() or (anchor and
+                                           anchor not in anchors(target)):
+                    broken.append(f"{page.relative_to(ROOT)}: {link}")
+        self.assertEqual(broken, [])
+
     def test_source_paths_exist(self):
         missing = []
         for page in (*PAGES, ROOT / "CONTRIBUTING.md"):
