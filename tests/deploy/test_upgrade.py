@@ -37,7 +37,9 @@ class UpgradeTest(stored_state.Checks):
         for node in self.cluster.nodes:
             node.program = OLD
         self.enterContext(self.cluster)
-        first = self.cluster.nodes[0]
+        for node in self.cluster.nodes:
+            node.api("/api/v5/cluster", timeout=60)  # the first password check is slow
+        first = self.cluster.leader()
         harness.wait_until(lambda: level(first) == OLD_LEVEL, 20, "the old level")
         stored_state.populate(first)
 
