@@ -86,7 +86,7 @@ static void check_cluster(struct http *h, struct alarms *alarms)
     for (size_t i = 0; i < s->member_count; i++) {
         const struct cluster_member *m = &s->members[i];
         char scratch[32];
-        if (!m->live && m->id != http_self(h)) {
+        if (!m->live && m->id != http_self(h) && !(m->joining && m->linked)) {
             const char *name = node_name(h, m->id, scratch);
             alarms_see(alarms, ALARM_NODE_DOWN, name,
                        "node %s at %s is unreachable; start it, or remove it "
