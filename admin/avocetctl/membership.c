@@ -137,6 +137,7 @@ static int await(const struct change *ch)
     const struct timespec pause = {.tv_nsec = POLL_MS * 1000000L};
     uint64_t start_ms = clock_mono_ms();
     struct progress p = {.reached_ms = start_ms};
+    show_progress(ch, NULL, &p);
     for (;;) {
         struct api_reply r;
         int rc = control_call(ch->control, "GET", "/cluster", NULL, &r);
