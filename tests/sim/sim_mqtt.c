@@ -215,8 +215,11 @@ static void mqtt_step(void *m, struct rand *random, bool calm)
 {
     struct mq_node *n = m;
     mq_clients_step(n, random, calm);
-    if (calm && cluster_is_leader(replica_cluster(n->replica)) &&
-        mq_clients_idle(n->shared)) {
+    if (!calm || !cluster_is_leader(replica_cluster(n->replica))) {
+        return;
+    }
+    mq_widen_heads(n);
+    if (mq_clients_idle(n->shared)) {
         probe(n);
     }
 }

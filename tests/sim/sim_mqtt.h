@@ -22,7 +22,7 @@
 #include "tests/sim/sim_world.h"
 
 enum {
-    MQ_CLIENTS = 18,
+    MQ_CLIENTS = 19,
     MQ_TOPICS = 15,
     MQ_TOPIC_S = 14, /* of the transient group */
     MQ_SUBS = 3,
@@ -56,6 +56,7 @@ struct mq_message {
     uint64_t holder;        /* connection of the group member that has it */
     uint64_t group_rank;    /* among the messages of an ordered group */
     bool group_seen;        /* a member got it */
+    bool group_acked;       /* a member has acknowledged it */
     bool dead;              /* a dead letter told of it */
     uint64_t before;        /* what its publisher said before it, there */
     uint64_t at;            /* when it was sent last … */
@@ -191,6 +192,8 @@ struct mq_group {
     uint64_t policy;   /* which one */
     uint64_t settings; /* so many were applied */
     bool timeouts;     /* one of them has */
+    bool poisoned;     /* members never acknowledge some messages */
+    bool rejected;     /* members answer some messages with an error */
     uint64_t unseen;   /* messages of another group, which may be dropped */
     bool ordered;      /* the only one says so */
     uint64_t rank;
@@ -262,6 +265,7 @@ void mq_write_connect(struct mq_conn *c, uint32_t expiry_s, uint64_t will);
 void mq_write_publish(struct mq_conn *c, const struct mq_message *m,
                       const struct mq_out *o, bool dup);
 void mq_write_ack(struct mq_conn *c, uint8_t type, uint16_t id);
+void mq_write_rejection(struct mq_conn *c, uint16_t id);
 void mq_write_subscribe(struct mq_conn *c, unsigned sub, bool wanted);
 void mq_write_disconnect(struct mq_conn *c);
 /* Of the answer to SUBSCRIBE and UNSUBSCRIBE. */
@@ -273,6 +277,8 @@ const char *mq_listener(const struct mq_role *role);
 /* ---- sim_mqtt_group.c */
 /* An operator changes policies, drains, takes back delayed messages … */
 void mq_operate(struct mq_node *n, struct rand *random);
+/* After the faults: a head of one message costs three commits for each. */
+void mq_widen_heads(struct mq_node *n);
 /* The reference comes to a policy, to a message for the group. */
 void mq_group_setting(struct mq_shared *s, const struct command_setting *c);
 void mq_group_routed(struct mq_shared *s, struct mq_message *m);

@@ -92,6 +92,10 @@ const struct mq_role mq_roles[MQ_CLIENTS] = {
     {.id = "v1", .receive_max = 9, .subs = {{"c/1", 2}}, .stays = true},
     {.id = "s0", .receive_max = 3, .subs = {{"$share/s/s/#", 2}}},
     {.id = "s1", .receive_max = 9, .subs = {{"$share/s/s/#", 2}}},
+    {.id = "g3",
+     .receive_max = 6,
+     .subs = {{"$share/g/g/#", 2}},
+     .churns = true},
 };
 
 typedef unsigned long long ull;

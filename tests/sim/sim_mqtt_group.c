@@ -27,6 +27,8 @@ static const char *const policies[] = {
     "ack_timeout_s=1 retry_min_s=1 retry_max_s=2 max_deliveries=3",
     "strategy=hash_topic ordered=true retry_min_s=1 ack_timeout_s=1",
     "ack_timeout_s=1 redeliver_qos2=true on_reject=retry",
+    "strategy=sticky ack_timeout_s=1 max_deliveries=2",
+    "strategy=hash_topic ordered=true ack_timeout_s=1 max_deliveries=2",
 };
 enum { POLICIES = sizeof policies / sizeof policies[0] };
 
@@ -59,6 +61,18 @@ static void set_heads(struct mq_node *n, struct rand *random)
         (struct command_setting){bytes_str("queue_memory_max"),
                                  bytes_str(memory[rand_below(random, 3)])};
     mq_submit(n, &c);
+}
+
+void mq_widen_heads(struct mq_node *n)
+{
+    const struct command c = {
+        .type = COMMAND_SETTING,
+        .setting = {bytes_str("queue_head_max"), bytes_str("32")}};
+    struct bytes now =
+        machine_setting(replica_machine(n->replica), c.setting.name);
+    if (now.len == 1) {
+        mq_submit(n, &c);
+    }
 }
 
 static void operate_group(struct mq_node *n, struct rand *random)
@@ -162,6 +176,11 @@ void mq_group_setting(struct mq_shared *s, const struct command_setting *c)
     struct mq_group *g = &s->group;
     g->settings++;
     g->timeouts = g->timeouts || p.ack_timeout_s != 0;
+    /* Only a policy that stays, and that gives up, gets rid of such messages.
+     */
+    bool stays = g->policy < POLICIES;
+    g->poisoned = stays && p.ack_timeout_s != 0 && p.max_deliveries != 0;
+    g->rejected = stays && p.on_reject == SHARE_ON_REJECT_DEAD_LETTER;
     /* Who reads late may have what was given up, behind what came next. */
     g->ordered = g->settings == 1 && p.ordered && p.max_deliveries == 0 &&
                  p.max_age_s == 0;
@@ -287,14 +306,15 @@ void mq_group_verdict(struct mq_shared *s)
     uint64_t last = 0;
     while (u64map_next(&s->log.group_expected, &cursor, &number) != NULL) {
         const struct mq_message *m = mq_message(s, number);
-        if (!m->group_seen && !m->dead) {
+        if (!m->group_acked && !m->dead) {
             unseen++;
             last = number;
         }
     }
     if (unseen > s->log.group_dropped) {
-        sim_fail("no member of the group got %llu messages (as %llu), and %llu "
-                 "were dropped",
-                 (ull)unseen, (ull)last, (ull)s->log.group_dropped);
+        sim_fail(
+            "%llu messages of the group (as %llu) are neither acknowledged "
+            "nor dead letters, and %llu were dropped",
+            (ull)unseen, (ull)last, (ull)s->log.group_dropped);
     }
 }

@@ -163,6 +163,7 @@ void mq_take_pubrel(struct mq_shared *s, struct mq_client *c,
     struct mq_held *h = find(c->held, c->held_n, p->id);
     if (h != NULL) {
         release_holder(s, c, h->message);
+        mq_message(s, h->message)->group_acked = true;
         *h = c->held[--c->held_n];
     }
     mq_write_ack(c->conn, PACKET_PUBCOMP, p->id);
@@ -180,7 +181,14 @@ void mq_acknowledge(struct mq_shared *s, struct mq_client *c,
             continue;
         }
         release_holder(s, c, h.message);
-        mq_write_ack(c->conn, PACKET_PUBACK, h.id);
+        struct mq_message *m = mq_message(s, h.message);
+        bool job = mq_matches("g/#", m->topic);
+        if (job && s->group.rejected && h.message % 13 == 0) {
+            mq_write_rejection(c->conn, h.id);
+        } else if (!job || !s->group.poisoned || h.message % 11 != 0) {
+            m->group_acked = true;
+            mq_write_ack(c->conn, PACKET_PUBACK, h.id);
+        }
     }
     c->unacked_n = kept;
 }

@@ -156,6 +156,13 @@ void mq_write_ack(struct mq_conn *c, uint8_t type, uint16_t id)
     mq_wake(c);
 }
 
+void mq_write_rejection(struct mq_conn *c, uint16_t id)
+{
+    packet_ack_encode(&c->up, MQTT_5_0, PACKET_PUBACK, id, REASON_UNSPECIFIED,
+                      (struct bytes){0});
+    mq_wake(c);
+}
+
 void mq_write_subscribe(struct mq_conn *c, unsigned sub, bool wanted)
 {
     const struct packet_filter f = {
