@@ -33,7 +33,8 @@ Test(config_groups, what_is_wrong_is_said_with_its_line)
                  "random, least_inflight, sticky, hash_clientid, hash_topic or "
                  "local");
     expect_error("shared_group $share/a/b colour=red\n", 1,
-                 "invalid group policy 'colour=red': unknown keyword");
+                 "invalid group policy 'colour=red': unknown keyword; see "
+                 "shared_group in avocet.conf(5)");
     expect_error("shared_group $share/a\n", 1,
                  "shared_group requires at least one KEY=VALUE setting after "
                  "the subscription");
