@@ -212,6 +212,11 @@ class AccessTest(Case):
         self.assertIn("--force", ctl(node, "import", "emqx-acl", other, code=1).stderr)
         self.assertIs(may(node.mqtt, "meter1", "pub", "m/other", "other"), False)
 
+    def test_more_users_than_the_database_holds_are_rejected_before_any_request(self):
+        rules = "".join('{allow, {user, "u%d"}, all, ["t"]}.\n' % i for i in range(100001))
+        done = ctl(None, "import", "emqx-acl", "-", stdin=rules, code=1)
+        self.assertIn("at most 100000", done.stderr)
+
     def test_rules_that_nothing_enforces_cause_a_warning(self):
         with Cluster(1) as c:
             for words in (("import", "emqx-acl", "-"), ("rules", "set", "all", "deny all #"),

@@ -84,9 +84,9 @@ const struct option_spec option_specs[OPTION_COUNT] = {
         {"algorithm", 0, "NAME", AT(algorithm),
          "Password hash algorithm: plain, md5, sha, sha256, sha512, pbkdf2 or "
          "bcrypt. Default: sha256; bcrypt hashes are detected."},
-    [OPTION_SALT_POSITION] =
-        {"salt-position", 0, "WHERE", AT(salt_position),
-         "Where the salt joins the password: prefix, suffix or disable."},
+    [OPTION_SALT_POSITION] = {"salt-position", 0, "WHERE", AT(salt_position),
+                              "Where the salt joins the password: prefix, "
+                              "suffix or disable. Default: prefix."},
     [OPTION_MAC] =
         {"mac", 0, "NAME", AT(mac),
          "Hash function of PBKDF2 (EMQX's mac_fun), such as sha256."},

@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/units.h"
+#include "plugins/database/database.h"
 
 #define IMPORT_USERS                                                           \
     "/authentication/password_based%3Abuilt_in_database/import_users"
@@ -211,12 +212,30 @@ static json_t *counts_of(const json_t *converted, json_int_t replaced)
         "replaced", replaced);
 }
 
+/* The node checks each batch alone, so it does not see the total. */
+static int check_totals(const json_t *converted)
+{
+    static const char *const kinds[] = {"logins", "users", "clients"};
+    for (size_t i = 0; i < COUNT(kinds); i++) {
+        size_t count = json_array_size(json_object_get(converted, kinds[i]));
+        if (count > DATABASE_MAX) {
+            return control_error("the file has %zu users or client IDs, but "
+                                 "the built-in database holds at most %u",
+                                 count, DATABASE_MAX);
+        }
+    }
+    return DONE;
+}
+
 static int store(const struct control *c, const json_t *converted,
                  const struct report *report)
 {
     struct pass check = {.control = c, .dry_run = true};
     struct pass apply = {.control = c};
-    int rc = send_all(&check, converted);
+    int rc = check_totals(converted);
+    if (rc == DONE) {
+        rc = send_all(&check, converted);
+    }
     if (rc != DONE) {
         return console_failed(rc, NULL);
     }
