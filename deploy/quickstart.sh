@@ -315,7 +315,7 @@ demo() {
     say ""
     say "Next steps (docs/getting-started.md):"
     say "   eval \"\$(deploy/quickstart.sh env)\"; avocetctl cluster status"
-    say "   mosquitto_sub -p $(mqtt_port 3) -t '#' -v &"
+    say "   mosquitto_sub -p $(mqtt_port 3) -t hello -C 1 &"
     say "   mosquitto_pub -p $(mqtt_port 1) -q 1 -t '\$delayed/10/hello' -m 'ten seconds later'"
     say "   deploy/quickstart.sh kill 2; deploy/quickstart.sh status; deploy/quickstart.sh start 2"
     say "   deploy/quickstart.sh stop"

@@ -104,7 +104,6 @@ function nodesPanel() {
       {title: t("flow.out"), kind: "number", show: (n) => n.runs && rate(n.sent)},
       {title: t("connections"), kind: "number", show: (n) => n.runs && number(n.connections)},
       {title: t("memory"), kind: "number", show: (n) => n.runs && bytes(n.memory)},
-      {title: t("disk"), kind: "number", show: (n) => n.runs && n.disk !== undefined && bytes(n.disk)},
     ],
   });
   const update = (nodes, speedOf) => rows.update(nodes.map((n) => {
@@ -119,7 +118,6 @@ function nodesPanel() {
       sent: speed.sent,
       connections: n.live_connections,
       memory: n.memory_budget_used ?? n.memory_used,
-      disk: n.disk_used,
     };
   }));
   return {element: section(t("menu.nodes"), rows.element), update};
