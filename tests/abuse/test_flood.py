@@ -524,7 +524,7 @@ class Http(Base):
     def test_bad_json(self):
         for body in (b"{", b"[]", b"null", b"1", b'"x"', b"{}", b"\xff\xfe",
                      b'{"topic":1}', b'{"topic":"t"}', b'{"topic":"t\\u0000"}',
-                     b'{"topic":"t","payload":1}',
+                     b'{"topic":"t","payload":null}',
                      b'{"topic":"t","payload":"x","qos":3}',
                      b'{"topic":"t","payload":"x","qos":-1}',
                      b'{"topic":"t","payload":"x","qos":1e99}',
