@@ -47,6 +47,7 @@ void session_host_close(struct session_host *h)
     system_close(h);
     buf_close(&st->scratch);
     buf_close(&st->properties);
+    buf_close(&st->cron);
     buf_close(&st->encoded);
     buf_close(&st->ranges);
     buf_close(&st->topic);

@@ -392,6 +392,9 @@ struct host_state {
     struct list held[HOLD_COUNT];
     struct buf scratch;    /* packets being encoded */
     struct buf properties; /* filtered lists */
+    struct buf cron;       /* the schedule of the PUBLISH in hand */
+    const char
+        *refusal; /* why that PUBLISH is refused; NULL: as its code says */
     struct buf encoded;    /* one command or list */
 
     /* fan-out over several filters */

@@ -6,6 +6,7 @@
 #include "broker/mqtt/share.h"
 #include "broker/session/acks.h"
 #include "broker/session/audit.h"
+#include "broker/session/delayed.h"
 #include "broker/session/flow/backpressure.h"
 #include "broker/session/forward.h"
 #include "broker/session/hooks.h"
@@ -141,7 +142,7 @@ static bool may_be_published(struct publishing *w)
         return false;
     }
     if (w->topic.kind == TOPIC_DELAYED &&
-        !schedule_take_properties(&w->topic, &w->packet.properties)) {
+        !delayed_parse(s, &w->topic, &w->packet.properties)) {
         return false;
     }
     if (topic_over_limits(s, w->topic.topic)) {
@@ -244,6 +245,7 @@ static int reject(struct publishing *w, uint8_t reason)
         acks_ready(s, p->qos == 1 ? PACKET_PUBACK : PACKET_PUBREC, p->id,
                    s->version == MQTT_5_0 ? reason : REASON_SUCCESS);
     }
+    host_state(s->host)->refusal = NULL;
     return TAKEN;
 }
 
@@ -424,22 +426,6 @@ static void begin_qos2(struct publishing *w)
 
 /* ---- through the log */
 
-static void add_schedule(struct command_publish *c, const struct publishing *w)
-{
-    const struct session *s = w->session;
-    const struct topic_publish *t = &w->topic;
-    c->delay = t->delay;
-    c->delay_absolute = t->absolute;
-    c->delayed_id = t->id;
-    c->every_s = t->every_s;
-    c->times = t->times;
-    c->until_ms = t->until_ms;
-    c->expiry_from_publish = s->host->limits.delayed_expiry_from_publish;
-    c->client_id = session_client_id(s);
-    c->username = session_username(s);
-    c->listener = bytes_str(s->listener_name);
-}
-
 static struct command publish_command(const struct publishing *w)
 {
     const struct session *s = w->session;
@@ -466,7 +452,7 @@ static struct command publish_command(const struct publishing *w)
             },
     };
     if (delayed) {
-        add_schedule(&c.publish, w);
+        delayed_describe(s, &w->topic, &c.publish);
     }
     return c;
 }

@@ -127,6 +127,7 @@ static void put_sentence(const struct session *s, struct buf *list,
     }
     /* A session gets a cause only as it ends. */
     const char *cause = s->extra != NULL ? s->extra->cause : NULL;
+    cause = cause != NULL ? cause : host_state(s->host)->refusal;
     property_put_bytes(
         list, PROPERTY_REASON_STRING,
         bytes_str(cause != NULL ? cause : sentence_of(type, reason)));
