@@ -14,7 +14,7 @@ set -euo pipefail
 build_packages=(cmake make gcc libc6-dev pkg-config libevent-dev liblmdb-dev
     libssl-dev libjansson-dev libargon2-dev libwslay-dev libjemalloc-dev
     libcurl4-openssl-dev libjose-dev libpcre2-dev libcrypt-dev
-    openssl mosquitto-clients curl ca-certificates)
+    openssl mosquitto-clients curl ca-certificates tzdata)
 package_packages=(dpkg-dev file)
 test_packages=("${package_packages[@]}" ninja-build lld libcriterion-dev libjwt-dev git
     python3 iproute2

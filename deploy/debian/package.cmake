@@ -22,7 +22,8 @@ set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
 string(JOIN ", " CPACK_DEBIAN_PACKAGE_DEPENDS
   "libraft0 (<< 0.23) | libraft0-is-in-bookworm-backports"
   "systemd | systemd-standalone-sysusers"
-  "systemd | systemd-standalone-tmpfiles")
+  "systemd | systemd-standalone-tmpfiles"
+  tzdata)
 set(CPACK_DEBIAN_PACKAGE_SUGGESTS "mosquitto-clients")
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 foreach(file conffiles postinst prerm postrm)
