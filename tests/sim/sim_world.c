@@ -14,7 +14,7 @@ uint64_t sim_digest;
 enum {
     CLOCK_START_MS = 1000000,
     TURN_APPLY = 64,
-    CALM_SECONDS = 60,
+    CALM_SECONDS = 180, /* a backlog behind a head of two drains slowly */
 };
 
 void sim_fail(const char *fmt, ...)
