@@ -17,7 +17,7 @@ import time
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 SOURCES = """\
 Types: deb
-URIs: http://deb.debian.org/debian
+URIs: %s
 Suites: trixie trixie-updates
 Components: main
 Signed-By: /usr/share/keyrings/debian-archive-keyring.gpg
@@ -30,8 +30,10 @@ class Image:
         subprocess.run(["cp", "-a", bare, path], check=True)
         shutil.copy("/etc/resolv.conf", path / "etc/resolv.conf")
         # As the official images have it.
-        (path / "etc/apt/sources.list").unlink(missing_ok=True)
-        (path / "etc/apt/sources.list.d/debian.sources").write_text(SOURCES)
+        one_line = path / "etc/apt/sources.list"  # "deb MIRROR SUITE main"
+        (path / "etc/apt/sources.list.d/debian.sources").write_text(
+            SOURCES % one_line.read_text().split()[1])
+        one_line.unlink()
 
     def command(self, words):
         user = ["--userspec=" + self.user] if self.user else []

@@ -86,7 +86,7 @@ fetch() {
         say "without the backports apt says what is missing"
         said=$(apt install --no-install-recommends /root/avocet.deb 2>&1) && die "it was installed"
         grep -q libraft0-is-in-bookworm-backports <<<"$said" || die "$said"
-        echo 'deb http://deb.debian.org/debian bookworm-backports main' >"$root/etc/apt/sources.list.d/backports.list"
+        sed 's/ bookworm / bookworm-backports /' "$root/etc/apt/sources.list" >"$root/etc/apt/sources.list.d/backports.list"
         apt update >/dev/null
     fi
     apt install --no-install-recommends --download-only /root/avocet.deb >/dev/null
