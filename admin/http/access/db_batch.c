@@ -162,7 +162,8 @@ static void lookup_run(void *owner, struct job *j)
 static bool check_capacity(struct request *q, const struct db_batch *b)
 {
     for (size_t kind = 0; kind < DATABASE_KINDS; kind++) {
-        size_t total = database_count(kind) + b->added[kind];
+        size_t total =
+            database_count((enum database_kind)kind) + b->added[kind];
         if (total > DATABASE_MAX) {
             request_error(q, 400, "EXCEED_LIMIT",
                           "the import would result in %zu entries of one kind; "
