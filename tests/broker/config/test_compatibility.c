@@ -26,8 +26,8 @@ Test(config_compatibility, byte_order_marks_and_line_ends)
     static const char *const files[] = {
         "\xEF\xBB\xBFuser a\r\n\r\nmax_keepalive 7\r\n",
         "\xEF\xBB\xBF# comment\ruser a\rmax_keepalive 7",
-        "\xC2\xA0user\xC2\xA0"
-        "a\xC2\xA0\nMAX_KeepAlive\t7\n"};
+        ("\xC2\xA0user\xC2\xA0"
+         "a\xC2\xA0\nMAX_KeepAlive\t7\n")};
     for (size_t i = 0; i < sizeof files / sizeof *files; i++) {
         expect_fine(files[i]);
         cr_assert_str_eq(config.user, "a");
