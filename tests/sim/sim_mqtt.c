@@ -224,6 +224,25 @@ static void mqtt_step(void *m, struct rand *random, bool calm)
     }
 }
 
+static bool note_queued(void *ctx, const struct machine_queued *q)
+{
+    *(bool *)ctx = true;
+    return false;
+}
+
+/* A delivery that timed out keeps its number for ever, and is not listed. */
+static bool has_queued(const struct machine *m)
+{
+    bool queued = false;
+    for (unsigned i = 0; i < MQ_CLIENTS; i++) {
+        struct machine_session s;
+        if (machine_session_get(m, bytes_str(mq_roles[i].id), &s)) {
+            machine_queue_list(m, s.id, 0, note_queued, &queued);
+        }
+    }
+    return queued;
+}
+
 static bool mqtt_rests(const void *m)
 {
     const struct mq_node *n = m;
@@ -231,7 +250,8 @@ static bool mqtt_rests(const void *m)
     machine_counts(replica_machine(n->replica), &counts);
     struct backlog_status backlog;
     backlog_status(replica_machine(n->replica), &backlog);
-    return mq_clients_idle(n->shared) && counts.queued == 0 &&
+    return mq_clients_idle(n->shared) &&
+           !has_queued(replica_machine(n->replica)) &&
            backlog.disk_messages == 0 && counts.delayed == 0 &&
            mq_group_rests(n);
 }

@@ -34,14 +34,13 @@ enum { POLICIES = sizeof policies / sizeof policies[0] };
 
 /* ---- the operator */
 
-static void set_policy(struct mq_node *n, uint64_t which)
+static void set_policy(struct mq_node *n, uint64_t scope, uint64_t which)
 {
     static const char *const names[] = {SHARE_SETTING, SHARE_SETTING "/g",
                                         SHARE_SETTING "/g/g/#"};
-    const struct command c = {
-        .type = COMMAND_SETTING,
-        .setting = {.name = bytes_str(names[which % 3]),
-                    .value = bytes_str(policies[which % POLICIES])}};
+    const struct command c = {.type = COMMAND_SETTING,
+                              .setting = {.name = bytes_str(names[scope]),
+                                          .value = bytes_str(policies[which])}};
     mq_submit(n, &c);
 }
 
@@ -82,7 +81,7 @@ static void operate_group(struct mq_node *n, struct rand *random)
         g->begun = true;
         set_heads(n, random);
         g->policy = rand_below(random, POLICIES + 3);
-        set_policy(n, g->policy < POLICIES ? g->policy * 3 : 0);
+        set_policy(n, 0, g->policy < POLICIES ? g->policy : 0);
     }
     if (rand_below(random, 300) == 0) {
         set_heads(n, random);
@@ -92,7 +91,8 @@ static void operate_group(struct mq_node *n, struct rand *random)
     }
     uint64_t what = rand_below(random, 400);
     if (what == 0) {
-        set_policy(n, rand_below(random, 3 * POLICIES));
+        uint64_t which = rand_below(random, 3 * POLICIES);
+        set_policy(n, which / POLICIES, which % POLICIES);
     } else if (what == 1) {
         const struct command c = {
             .type = COMMAND_DRAIN,
