@@ -5,9 +5,18 @@
 #define DIGITS_MAX      10u
 #define PROPERTY_PREFIX "delayed-"
 
-enum word { WORD_ID, WORD_EVERY, WORD_TIMES, WORD_UNTIL, WORDS };
+enum word {
+    WORD_ID,
+    WORD_EVERY,
+    WORD_TIMES,
+    WORD_UNTIL,
+    WORD_CRON,
+    WORD_TIMEZONE,
+    WORDS
+};
 
-static const char *const word_names[WORDS] = {"id", "every", "times", "until"};
+static const char *const word_names[WORDS] = {"id",    "every", "times",
+                                              "until", "cron",  "timezone"};
 
 /* WORDS when it is none. */
 static enum word word_of(struct bytes name)
@@ -69,6 +78,13 @@ static bool take_until(struct topic_publish *out, struct bytes value)
     return agrees && ms > 0;
 }
 
+static bool take_text(struct bytes *out, struct bytes value)
+{
+    bool agrees = out->len == 0 || bytes_equal(*out, value);
+    *out = value;
+    return agrees && value.len > 0;
+}
+
 static bool take_word(struct topic_publish *out, enum word word,
                       struct bytes value)
 {
@@ -81,6 +97,10 @@ static bool take_word(struct topic_publish *out, enum word word,
         return take_u32(&out->times, value, UINT32_MAX);
     case WORD_UNTIL:
         return take_until(out, value);
+    case WORD_CRON:
+        return take_text(&out->cron, value);
+    case WORD_TIMEZONE:
+        return take_text(&out->timezone, value);
     case WORDS:
         break;
     }
@@ -90,7 +110,11 @@ static bool take_word(struct topic_publish *out, enum word word,
 /* An end without a repetition is a mistake that its maker should hear of. */
 static bool is_complete(const struct topic_publish *t)
 {
-    return t->every_s > 0 || (t->times == 0 && t->until_ms == 0);
+    if (t->cron.len > 0) {
+        return t->every_s == 0;
+    }
+    return t->timezone.len == 0 &&
+           (t->every_s > 0 || (t->times == 0 && t->until_ms == 0));
 }
 
 /* The part before the first `c`, which *rest is behind; all of it, and false,
@@ -118,7 +142,8 @@ bool schedule_take_words(struct topic_publish *out, struct bytes words)
             return false;
         }
         enum word word = word_of(name);
-        if ((seen >> word & 1u) != 0 || !take_word(out, word, value)) {
+        if (word >= WORD_CRON || (seen >> word & 1u) != 0 ||
+            !take_word(out, word, value)) {
             return false;
         }
         seen |= 1u << word;

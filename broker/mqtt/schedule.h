@@ -5,7 +5,9 @@
  *
  * A name has 1 to SCHEDULE_ID_MAX bytes, none of them of "/;+#". The others are
  * whole numbers from 1: seconds, how often in all, UNIX seconds. The last two
- * need `every`. */
+ * need `every` or a cron schedule. That is the user property delayed-cron, with
+ * an optional delayed-timezone; it excludes `every`, and the caller compiles
+ * it. */
 #ifndef BROKER_MQTT_SCHEDULE_H
 #define BROKER_MQTT_SCHEDULE_H
 

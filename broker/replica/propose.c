@@ -135,6 +135,18 @@ static void translate_to_level_1(struct exchange_batch *b)
     b->commands = out;
 }
 
+static bool has_cron(const struct exchange_batch *b)
+{
+    struct reader reader = reader_of(buf_bytes(&b->commands));
+    struct command c;
+    while (command_next(&reader, &c) == 1) {
+        if (c.type == COMMAND_PUBLISH && c.publish.cron.len > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void replica_take_batch(struct replica *r, struct exchange_batch *b)
 {
     if (b->incarnation != 0 && b->incarnation != r->incarnation) {
@@ -146,7 +158,8 @@ void replica_take_batch(struct replica *r, struct exchange_batch *b)
     if (machine_level(r->machine) < 2) {
         translate_to_level_1(b);
     }
-    if (cluster_refusal(r->cluster) != CLUSTER_ACCEPTS) {
+    if (cluster_refusal(r->cluster) != CLUSTER_ACCEPTS ||
+        (machine_level(r->machine) < 2 && has_cron(b))) {
         take_batch_when_full(r, b);
         return;
     }
@@ -282,9 +295,8 @@ void replica_submit(struct replica *r, struct bytes command,
 {
     struct reader reader = reader_of(command);
     struct command c;
-    if (done != NULL && cluster_refusal(r->cluster) != CLUSTER_ACCEPTS &&
-        command_next(&reader, &c) == 1 && c.type == COMMAND_PUBLISH &&
-        replica_refuses_publish(r, &c.publish)) {
+    if (done != NULL && command_next(&reader, &c) == 1 &&
+        c.type == COMMAND_PUBLISH && replica_refuses_publish(r, &c.publish)) {
         done(ctx, 0, &(struct machine_result){.reason = REASON_QUOTA_EXCEEDED});
         return;
     }

@@ -31,7 +31,8 @@ enum {
     PUBLISH_ABSOLUTE = 1u << 4,
     PUBLISH_EXPIRES = 1u << 5, /* while it waits */
     PUBLISH_CLIENT = 1u << 6,  /* not delayed, and its client id is told */
-    PUBLISH_MASK = 0x7f,
+    PUBLISH_CRON = 1u << 7,
+    PUBLISH_MASK = 0xff,
 
     FIRE_WANTED = 2, /* where the rights begin with 0 or 1 */
 };
@@ -374,6 +375,7 @@ static void publish_put(struct buf *out, const struct command_publish *p)
              flag(p->delayed, PUBLISH_DELAYED) |
              flag(p->delay_absolute, PUBLISH_ABSOLUTE) |
              flag(p->expiry_from_publish, PUBLISH_EXPIRES) |
+             flag(p->cron.len > 0, PUBLISH_CRON) |
              flag(!p->delayed && p->client_id.len > 0, PUBLISH_CLIENT);
     buf_add_u8(out, (uint8_t)flags);
     buf_add_uvarint(out, p->session);
@@ -391,6 +393,9 @@ static void publish_put(struct buf *out, const struct command_publish *p)
         buf_add_blob(out, p->listener);
     } else if (p->client_id.len > 0) {
         buf_add_blob(out, p->client_id);
+    }
+    if (p->cron.len > 0) {
+        buf_add_blob(out, p->cron);
     }
     buf_add_blob(out, p->message.topic);
     buf_add_blob(out, p->message.properties);
@@ -420,6 +425,10 @@ static void publish_take(struct reader *r, struct command_publish *p)
         p->listener = reader_blob(r);
     } else if ((flags & PUBLISH_CLIENT) != 0) {
         p->client_id = reader_blob(r);
+    }
+    if ((flags & PUBLISH_CRON) != 0) {
+        p->cron = reader_blob(r);
+        r->failed = r->failed || !p->delayed || p->cron.len == 0;
     }
     p->message.topic = reader_blob(r);
     p->message.properties = reader_blob(r);

@@ -53,12 +53,14 @@ struct delayed {
 
 #define LEFT_AT           8u
 #define FLAG_FROM_PUBLISH 0x01u
+#define FLAG_CRON         0x02u /* a schedule follows the message */
 
 static void value_encode(struct buf *out, const struct delayed_view *v)
 {
     buf_add_u64(out, v->due_ms);
     buf_add_u32(out, v->left);
-    buf_add_u8(out, v->expiry_from_publish ? FLAG_FROM_PUBLISH : 0);
+    buf_add_u8(out, (uint8_t)((v->expiry_from_publish ? FLAG_FROM_PUBLISH : 0) |
+                              (v->cron.len > 0 ? FLAG_CRON : 0)));
     buf_add_u32(out, v->expiry_s);
     buf_add_uvarint(out, v->every_s);
     buf_add_uvarint(out, v->until_ms);
@@ -67,6 +69,9 @@ static void value_encode(struct buf *out, const struct delayed_view *v)
     buf_add_blob(out, v->username);
     buf_add_blob(out, v->listener);
     message_parts_encode(out, &v->message);
+    if (v->cron.len > 0) {
+        buf_add_blob(out, v->cron);
+    }
 }
 
 static int value_decode(struct bytes value, uint64_t id,
@@ -86,8 +91,12 @@ static int value_decode(struct bytes value, uint64_t id,
     out->client_id = reader_blob(&r);
     out->username = reader_blob(&r);
     out->listener = reader_blob(&r);
-    bool valid = message_decode(&out->message, &r) == 0 && reader_done(&r) &&
-                 every_s <= UINT32_MAX && (flags & ~FLAG_FROM_PUBLISH) == 0;
+    bool valid = message_decode(&out->message, &r) == 0;
+    if ((flags & FLAG_CRON) != 0) {
+        out->cron = reader_blob(&r);
+    }
+    valid = valid && reader_done(&r) && every_s <= UINT32_MAX &&
+            (flags & ~(FLAG_FROM_PUBLISH | FLAG_CRON)) == 0;
     return valid ? 0 : ERR_CORRUPT;
 }
 

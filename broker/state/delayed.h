@@ -26,7 +26,9 @@ struct delayed_view {
     uint64_t due_ms;          /* cluster time */
     uint32_t expiry_s;        /* message expiry; 0xFFFFFFFF: none */
     bool expiry_from_publish; /* else from firing */
-    uint32_t every_s;         /* 0: fires once */
+    uint32_t every_s;         /* 0: fires once, unless: */
+    struct bytes
+        cron; /* repeats by this schedule instead (broker/mqtt/cron.h) */
     uint32_t left;            /* how often it still fires; 0: no end */
     uint64_t until_ms;        /* cluster time, not after it; 0: no end */
     struct bytes name;        /* among its user's; empty: none */

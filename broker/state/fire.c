@@ -4,6 +4,7 @@
 
 #include "base/counter.h"
 #include "base/planted.h"
+#include "broker/mqtt/cron.h"
 
 /* Longer delays are cut here: no sum with a stamp overflows. */
 #define DELAY_MAX_MS (UINT64_C(1) << 60)
@@ -38,6 +39,7 @@ static void add(struct machine *m, const struct command_publish *p, uint64_t id,
         .expiry_s = p->expiry_s,
         .expiry_from_publish = p->expiry_from_publish,
         .every_s = p->every_s,
+        .cron = p->cron,
         .left = p->times,
         .until_ms = p->until_ms,
         .name = p->delayed_id,
@@ -82,12 +84,17 @@ bool machine_publish_later(struct machine *m, const struct command_publish *p,
         return true;
     }
     uint64_t due_ms = due_of(m, p);
+    if (p->cron.len > 0) { /* its first time from then on */
+        due_ms = cron_next(p->cron, due_ms > m->at.stamp_ms ? due_ms - 1
+                                                            : m->at.stamp_ms);
+    }
     /* One that repeats has its first time with the others. */
     bool later = due_ms > m->at.stamp_ms || p->every_s != 0;
     /* One whose time has passed must not overtake those that wait for FIRE. */
     later |= machine_level(m) >= 2 && p->delay_absolute &&
              delayed_next(m->delayed) <= due_ms;
-    if (p->until_ms != 0 && due_ms > p->until_ms) {
+    if ((p->until_ms != 0 && due_ms > p->until_ms) ||
+        (p->cron.len > 0 && due_ms == 0)) {
         result->reason = REASON_IMPLEMENTATION_SPECIFIC;
         return true;
     }
@@ -117,18 +124,23 @@ static uint64_t expires_of(const struct machine *m,
     return v->message.published_ms + (uint64_t)v->expiry_s * 1000;
 }
 
-/* It stays for its next time, or goes. Times that have passed meanwhile are
- * left out; the next one is where it would have been. */
-static void go_on(struct machine *m, const struct delayed_view *v, bool expired)
+/* Times that have passed meanwhile are left out; the next one is where it would
+ * have been. 0: it does not repeat. */
+static uint64_t next_time(const struct machine *m, const struct delayed_view *v)
 {
     uint64_t every_ms = (uint64_t)v->every_s * 1000;
-    if (every_ms == 0 || v->left == 1 || expired) {
-        delayed_remove(m->delayed, v->id);
-        return;
+    if (every_ms == 0) {
+        return v->cron.len > 0 ? cron_next(v->cron, m->at.stamp_ms) : 0;
     }
     uint64_t passed = (m->at.stamp_ms - v->due_ms) / every_ms;
-    uint64_t next = v->due_ms + (passed + 1) * every_ms;
-    if (v->until_ms != 0 && next > v->until_ms) {
+    return v->due_ms + (passed + 1) * every_ms;
+}
+
+/* It stays for its next time, or goes. */
+static void go_on(struct machine *m, const struct delayed_view *v, bool expired)
+{
+    uint64_t next = v->left == 1 || expired ? 0 : next_time(m, v);
+    if (next == 0 || (v->until_ms != 0 && next > v->until_ms)) {
         delayed_remove(m->delayed, v->id);
     } else {
         delayed_repeat(m->delayed, v->id, next);

@@ -681,6 +681,7 @@ struct publish_options {
     uint64_t delay_ms, until_ms;
     const char *name, *username; /* of a delayed one */
     uint32_t every_s, times;
+    struct bytes cron;
     bool expiry_from_publish;
 };
 #define PUBLISH(f, ...)                                                        \
@@ -698,6 +699,7 @@ fixture_do_publish(struct fixture *f, const struct publish_options *o)
                     .delay = o->delay_ms,
                     .delayed_id = bytes_str(o->name),
                     .every_s = o->every_s,
+                    .cron = o->cron,
                     .times = o->times,
                     .until_ms = o->until_ms,
                     .expiry_from_publish = o->expiry_from_publish,

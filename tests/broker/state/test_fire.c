@@ -1,3 +1,4 @@
+#include "broker/mqtt/cron.h"
 #include "tests/broker/state/machine_fixture.h"
 
 static struct fixture *f;
@@ -244,6 +245,24 @@ Test(fire, one_that_repeats_ends_at_its_time)
         PUBLISH(f, .topic = "t", .payload = "x", .delayed = true,
                 .delay_ms = 10000, .every_s = 10, .until_ms = 1015000);
     cr_assert_eq(r.reason, REASON_IMPLEMENTATION_SPECIFIC, "it never begins");
+}
+
+Test(fire, a_cron_schedule_survives_a_reload_and_downtime)
+{
+    struct buf cron = {0};
+    cr_assert_null(cron_compile(&cron, bytes_str("*/2 * * * *"), bytes_str(""),
+                                bytes_str(""), 1000000));
+    (void)PUBLISH(f, .topic = "t", .payload = "x", .delayed = true,
+                  .delay_ms = 100000, .cron = buf_bytes(&cron), .times = 3);
+    buf_close(&cron);
+    cr_assert_eq(machine_next_fire(f->m[0]), 1200000, "after the delay");
+    cr_assert_eq(fired_at(1200000), 1);
+    fixture_reload(f, 0);
+    cr_assert_eq(machine_next_fire(f->m[0]), 1320000);
+    cr_assert_eq(fired_at(2000000), 1, "once for all that were missed");
+    cr_assert_eq(machine_next_fire(f->m[0]), 2040000);
+    cr_assert_eq(fired_at(2040000), 1);
+    cr_assert_eq(machine_next_fire(f->m[0]), UINT64_MAX);
 }
 
 /* ---- expiry */
