@@ -125,7 +125,8 @@ static size_t stored_rows(enum row_table table)
     struct tables_view *view = NULL;
     fixture_forget(f);
     cr_assert_eq(tables_view_open(f->tables[1], &view), 0);
-    cr_assert_eq(tables_view_foreach(view, table, count_row, &count), 0);
+    cr_assert_eq(tables_view_foreach(view, (uint8_t)table, count_row, &count),
+                 0);
     tables_view_close(view);
     return count;
 }
