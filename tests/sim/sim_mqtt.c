@@ -303,7 +303,7 @@ static void mqtt_forget(void *shared)
 
 const struct sim_machine sim_mqtt = {
     .name = "mqtt",
-    .entry_bytes_max = 1 << 16,
+    .entry_bytes_max = 2 * LANE_READ_BYTES,
     .create = mqtt_create,
     .load = mqtt_load,
     .destroy = mqtt_destroy,
