@@ -44,7 +44,7 @@ static int64_t first_day_of(int year, int month)
 
 static int peek(const struct reader *r)
 {
-    return reader_left(r) > 0 ? r->p[0] : 0;
+    return !r->failed && reader_left(r) > 0 ? r->p[0] : 0;
 }
 
 static bool skip(struct reader *r, char c)
