@@ -80,4 +80,7 @@ void delayed_describe(const struct session *s, const struct topic_publish *t,
     c->client_id = session_client_id(s);
     c->username = session_username(s);
     c->listener = bytes_str(s->listener_name);
+    if (t->cron.len > 0) {
+        c->cron = buf_bytes(&host_state(s->host)->cron);
+    }
 }
