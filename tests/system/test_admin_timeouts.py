@@ -66,7 +66,7 @@ class TimeoutTest(ApiCase):
                 ({"delay_s": -5}, "delay_s"), ({"delay_s": None, "due_at": 900}, "due_at"),
                 ({"delay_s": None, "delay": 5}, "did you mean delay_s"), ({"times": 2}, "every_s"),
                 ({"every_s": 60, "until": "+1m"}, "until"), ({"payload": ""}, "DELETE"),
-                ({"cron": "* * * * *"}, "cron"), ({"topic": "$delayed/5/a"}, "destination")):
+                ({"cron": "* * *"}, "five fields"), ({"topic": "$delayed/5/a"}, "destination")):
             self.refused(text, "PUT", NAMES + "bad", dict(LATER, **fields))
         self.refused("invalid name", "PUT", NAMES + "a%2Fb", LATER)
         self.call(404, "GET", NAMES + "bad")

@@ -6,6 +6,7 @@
 #include "admin/http/messages/handlers.h"
 #include "admin/http/messages/message_row.h"
 #include "base/mem.h"
+#include "broker/mqtt/cron.h"
 
 #include <stdio.h>
 
@@ -17,6 +18,7 @@
 struct delayed_row {
     struct message_row message;
     struct bytes name;
+    struct cron_source cron;
     uint32_t every_s, left;
     uint64_t until_ms;
 };
@@ -35,6 +37,9 @@ static void row_put(struct buf *out, const struct delayed_view *v, bool payload)
     };
     message_row_put(out, &row);
     buf_add_blob(out, v->name);
+    struct cron_source cron = cron_source(v->cron);
+    buf_add_blob(out, cron.expression);
+    buf_add_blob(out, cron.zone);
     buf_add_u32(out, v->every_s);
     buf_add_u32(out, v->left);
     buf_add_u64(out, v->until_ms);
@@ -46,6 +51,8 @@ static bool row_next(struct reader *r, struct delayed_row *out)
         return false;
     }
     out->name = reader_blob(r);
+    out->cron.expression = reader_blob(r);
+    out->cron.zone = reader_blob(r);
     out->every_s = reader_u32(r);
     out->left = reader_u32(r);
     out->until_ms = reader_u64(r);
@@ -77,6 +84,10 @@ static json_t *row_json(struct http *h, const struct delayed_row *row,
     set(o, "delayed_id",
         row->name.len == 0 ? json_null() : json_bytes(row->name));
     set(o, "delayed_every", number_or_null(row->every_s));
+    if (row->cron.expression.len > 0) {
+        set(o, "delayed_cron", json_bytes(row->cron.expression));
+        set(o, "delayed_timezone", json_bytes(row->cron.zone));
+    }
     set(o, "delayed_times", number_or_null(row->left));
     set(o, "delayed_until", json_time(row->until_ms));
     return o;

@@ -7,6 +7,7 @@
 #include "admin/http/messages/handlers.h"
 #include "admin/http/messages/publish.h"
 #include "broker/mqtt/reason.h"
+#include "broker/session/delayed.h"
 
 struct target {
     struct bytes username; /* points into the query */
@@ -148,6 +149,9 @@ static bool has(const struct request *q, const char *field)
 
 static bool parse_due_time(struct request *q, struct command_publish *p)
 {
+    if (has(q, "cron") && !has(q, "delay_s") && !has(q, "due_at")) {
+        return true; /* the schedule starts now */
+    }
     if (has(q, "delay_s") == has(q, "due_at")) {
         return refuse(q, "give either delay_s (seconds from now) or due_at");
     }
@@ -160,12 +164,33 @@ static bool parse_due_time(struct request *q, struct command_publish *p)
            refuse(q, "due_at is more than ten years in the future");
 }
 
-static bool parse_repetition(struct request *q, struct command_publish *p)
+static bool parse_cron(struct request *q, struct api_message *m)
 {
+    if (has(q, "every_s")) {
+        return refuse(q, "give either every_s or cron");
+    }
+    const char *error =
+        delayed_compile_cron(&m->cron, json_get_bytes(q->body, "cron"),
+                             json_get_bytes(q->body, "timezone"), q->now_ms);
+    m->command.publish.cron = buf_bytes(&m->cron);
+    return error == NULL || refuse(q, error);
+}
+
+static bool parse_repetition(struct request *q, struct api_message *m)
+{
+    struct command_publish *p = &m->command.publish;
     uint64_t every_ms = 0;
+    p->times = (uint32_t)json_integer_value(json_object_get(q->body, "times"));
+    (void)json_get_time(q->body, "until", &p->until_ms); /* validated */
+    if (has(q, "cron")) {
+        return parse_cron(q, m);
+    }
+    if (has(q, "timezone")) {
+        return refuse(q, "timezone requires cron");
+    }
     if (!has(q, "every_s")) {
         return (!has(q, "times") && !has(q, "until")) ||
-               refuse(q, "times and until require every_s");
+               refuse(q, "times and until require every_s or cron");
     }
     if (!delayed_duration(q, "every_s", &every_ms)) {
         return false;
@@ -174,8 +199,6 @@ static bool parse_repetition(struct request *q, struct command_publish *p)
         return refuse(q, "every_s must be a positive whole number of seconds");
     }
     p->every_s = (uint32_t)(every_ms / 1000);
-    p->times = (uint32_t)json_integer_value(json_object_get(q->body, "times"));
-    (void)json_get_time(q->body, "until", &p->until_ms); /* validated */
     return true;
 }
 
@@ -190,8 +213,10 @@ static void scheduled(struct request *q, struct job *j)
     } else if (s->reason >= REASON_UNSPECIFIED) {
         request_error(q, 503, "SERVICE_UNAVAILABLE",
                       "the message was refused: %s; check the alarms and "
-                      "max_delayed_messages",
-                      reason_text(s->reason));
+                      "max_delayed_messages%s",
+                      reason_text(s->reason),
+                      has(q, "cron") ? ", and that all nodes are upgraded"
+                                     : "");
     } else {
         counter_add(COUNTER_MESSAGES_PUBLISH, 1);
         counter_add(COUNTER_MESSAGES_PERSISTED, 1);
@@ -214,7 +239,7 @@ void api_delayed_name_put(struct request *q)
         (void)refuse(q, "topic must be the destination, without $delayed/");
     } else if (p->message.payload.len == 0) {
         (void)refuse(q, "payload must not be empty; to cancel, use DELETE");
-    } else if (parse_due_time(q, p) && parse_repetition(q, p)) {
+    } else if (parse_due_time(q, p) && parse_repetition(q, &m)) {
         p->expiry_from_publish = q->http->limits.delayed_expiry_from_publish;
         submit(q, &m.command, scheduled);
     }

@@ -4,9 +4,11 @@
 
 #include "admin/http/core/context.h"
 #include "admin/http/messages/handlers.h"
+#include "base/clock.h"
 #include "base/mem.h"
 #include "broker/mqtt/property.h"
 #include "broker/mqtt/reason.h"
+#include "broker/session/delayed.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -207,8 +209,17 @@ static const char *set_schedule(struct api_message *out,
     }
     if (!schedule_take_properties(t, &list)) {
         out->reason = REASON_TOPIC_NAME_INVALID;
-        return "delayed-id, delayed-every, delayed-times or delayed-until is "
-               "malformed, or differs from the topic";
+        return "a delayed-* user property is malformed, or conflicts with "
+               "another one or with the topic";
+    }
+    if (t->cron.len > 0) {
+        const char *error = delayed_compile_cron(&out->cron, t->cron,
+                                                 t->timezone, clock_wall_ms());
+        if (error != NULL) {
+            out->reason = REASON_TOPIC_NAME_INVALID;
+            return error;
+        }
+        p->cron = buf_bytes(&out->cron);
     }
     if (t->id.len > 0) { /* it may stand in what is stripped now */
         memcpy(out->delayed_id, t->id.p, t->id.len);
@@ -293,6 +304,7 @@ const char *api_message_parse(struct api_message *out, const json_t *object,
 
 void api_message_close(struct api_message *p)
 {
+    buf_close(&p->cron);
     buf_close(&p->payload);
     buf_close(&p->properties);
 }

@@ -13,6 +13,7 @@ struct config;
 
 struct api_message {
     struct command command;
+    struct buf cron;                /* compiled */
     struct buf payload, properties; /* what the command points to */
     char delayed_id[SCHEDULE_ID_MAX];
     uint8_t reason; /* of what is wrong */
