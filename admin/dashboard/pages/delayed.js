@@ -100,7 +100,8 @@ const pinOf = (m) => ({
 
 /* ---- the list */
 
-const repeats = (m) => m.delayed_every && t("delayed.again", {every: duration(m.delayed_every * 1000)});
+const repeats = (m) => m.delayed_cron ? `${m.delayed_cron} (${m.delayed_timezone})` :
+                                        m.delayed_every && t("delayed.again", {every: duration(m.delayed_every * 1000)});
 
 function messageList(refresh) {
   return table({
@@ -120,7 +121,7 @@ function messageList(refresh) {
         show: (m) =>
           [h("button", {type: "button", class: "text", onclick: () => attempt(() => openMessage(m, refresh))},
              code(m.topic)),
-           m.delayed_id && [" ", badge(m.delayed_id)], m.delayed_every && [" ", badge(repeats(m), "blue")]]
+           m.delayed_id && [" ", badge(m.delayed_id)], repeats(m) && [" ", badge(repeats(m), "blue")]]
       },
       {title: t("client"), kind: "long", show: (m) => m.from_clientid || "–"},
       {title: "QoS", kind: "number", show: (m) => m.qos},
