@@ -15,6 +15,10 @@ bool replica_refuses_publish(const struct replica *r,
                              const struct command_publish *publish)
 {
     enum cluster_refusal refusal = cluster_refusal(r->cluster);
+    if (publish->cron.len > 0 && machine_level(r->machine) < 2) {
+        counter_add(COUNTER_MESSAGES_DROPPED, 1);
+        return true; /* an older node could not decode it */
+    }
     /* A refused repeat of a QoS 2 message would free its packet id for the
      * client but not for the machine, which would drop the next message with
      * that id. */
