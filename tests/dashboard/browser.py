@@ -52,11 +52,6 @@ class Browser:
     def find(self, selector, text=None):
         return self.run(FIND, selector, text)
 
-    def click(self, selector, text):
-        """Finds and clicks in one step. Returns whether it was there."""
-        return self.run("const e = (function () {%s})(...arguments);"
-                        "e?.click(); return e !== null;" % FIND, selector, text)
-
     def texts(self, selector):
         return self.run("return [...document.querySelectorAll(arguments[0])]"
                         ".map((e) => e.textContent)", selector)

@@ -2,6 +2,7 @@
 
     tests/dashboard/test_dashboard.py [--screenshots DIR] [unittest's options]
 """
+import contextlib
 import glob
 import os
 import re
@@ -11,6 +12,8 @@ import tempfile
 import unittest
 import urllib.error
 import urllib.request
+
+from selenium.common.exceptions import StaleElementReferenceException
 
 from browser import Browser, Keys
 from factory import Factory, PASSWORD, mqtt, wait_until
@@ -81,7 +84,12 @@ class DashboardTest(unittest.TestCase):
             self.fail("%s in\n%s" % (e, self.browser.body()))
 
     def click(self, selector, text=None):
-        self.wait(selector, text).click()
+        """A refresh can replace the element between finding and clicking."""
+        def clicked():
+            with contextlib.suppress(StaleElementReferenceException):
+                self.wait(selector, text).click()
+                return True
+        wait_until(clicked, 20, "a click on %s with %r" % (selector, text))
 
     def go(self, page):
         """Opens a page and waits until it has asked the API."""
@@ -290,8 +298,10 @@ class DashboardTest(unittest.TestCase):
     def test_memory_disk_and_backlog_are_shown_with_their_limits(self):
         self.go("nodes")
         for name in ("Memory", "Disk", "In memory"):
-            self.assertRegex(self.wait(".facts div", name).text,
-                             r"\d \w*B of [\d,.]+ [MGT]iB")
+            self.wait(".facts div", name)
+            text = next(fact for fact in self.browser.texts(".facts div")
+                        if fact.startswith(name))
+            self.assertRegex(text, r"\d \w*B of [\d,.]+ [MGT]iB")
         self.assertIsNone(self.browser.find(".notice"))
 
     def test_a_node_is_added_demoted_and_removed(self):
@@ -306,17 +316,13 @@ class DashboardTest(unittest.TestCase):
             "127.0.0.1:%d" % node.peer, Keys.ENTER)
         self.wait(".lead", "4 voting nodes", 30)
         card = ".panel[data-node^=avocet4] "
-        self.press(card + "button", "Demote")
+        self.click(card + "button", "Demote")
         self.click("dialog button", "Demote")
         self.wait(card + ".badge", "Replica", 30)
-        self.press(card + "button", "Remove node")
+        self.click(card + "button", "Remove node")
         self.click("dialog button", "Remove node")
         wait_until(lambda: len(self.browser.texts("[data-node]")) == 3, 30,
                    "three nodes")
-
-    def press(self, selector, text):
-        """Clicks a button that a refresh may replace at any moment."""
-        wait_until(lambda: self.browser.click(selector, text), 30, text)
 
     def test_a_backup_is_downloaded(self):
         directory = self.enterContext(tempfile.TemporaryDirectory())
