@@ -94,8 +94,9 @@ def measure(poison_every, args):
     good = accepted - poison
     waits_ms = [(done[job] - sent[job]) / 1000 for job in good if job in done]
     percentiles = statistics.quantiles(waits_ms, n=100)
+    seconds = (max(sent.values()) - min(sent.values())) / 1e6
     print("| %.0f | %d of %d | %d of %d | %.1f | %.1f | %.0f |" % (
-        len(accepted) / args.seconds, len(waits_ms), len(good), len(poison & letters), len(poison),
+        len(accepted) / seconds, len(waits_ms), len(good), len(poison & letters), len(poison),
         percentiles[49], percentiles[98], max(waits_ms)), flush=True)
     return len(waits_ms) == len(good) and poison <= letters
 
