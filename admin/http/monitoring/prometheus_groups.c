@@ -124,15 +124,19 @@ static void run(void *owner, struct job *j)
 
 void prometheus_label(struct buf *out, struct bytes text)
 {
-    struct buf safe = {0};
-    text_escape(&safe, text);
-    for (size_t i = 0; i < safe.len; i++) {
-        if (safe.data[i] == '"' || safe.data[i] == '\\') {
-            buf_add_u8(out, '\\');
+    for (size_t i = 0, len = 0; i < text.len; i += len) {
+        uint8_t c = text.p[i];
+        len = text_printable(text.p + i, text.len - i);
+        if (c == '\n') {
+            buf_add_str(out, "\\n"); /* the format has an escape for it */
+        } else if (len == 0) {
+            buf_printf(out, "\\\\x%02x", c);
+        } else {
+            buf_add_str(out, c == '"' || c == '\\' ? "\\" : "");
+            buf_add(out, text.p + i, len);
         }
-        buf_add_u8(out, safe.data[i]);
+        len += len == 0;
     }
-    buf_close(&safe);
 }
 
 static const struct series {
