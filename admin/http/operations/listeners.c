@@ -32,7 +32,7 @@ struct place {
 static bool look_up(const struct http *h, size_t i, struct place *out)
 {
     const struct listeners *all = h->listeners;
-    bool stopped = (all->stopped >> i & 1u) != 0;
+    bool stopped = all->stopped[i];
     if (i < listeners_of_file(h)) {
         const struct listener_options *l =
             &broker_config(h->broker)->listeners[i];
@@ -170,12 +170,7 @@ static void action_done(struct request *q, struct job *j)
         return;
     }
     struct http *h = q->http;
-    uint32_t bit = 1u << a->listener;
-    if (a->action == ACTION_STOP || *failed) {
-        h->listeners->stopped |= bit;
-    } else {
-        h->listeners->stopped &= ~bit;
-    }
+    h->listeners->stopped[a->listener] = a->action == ACTION_STOP || *failed;
     if (*failed) {
         request_error(q, 503, "SERVICE_UNAVAILABLE",
                       "cannot start the listener: its address is in use");
@@ -224,20 +219,20 @@ void listeners_refuse(struct http *h)
     for (size_t i = 0; i < WORKER_LISTENERS_MAX; i++) {
         struct place p;
         if (look_up(h, i, &p) && p.running && p.port != 0) {
-            h->listeners->refused |= 1u << i;
+            h->listeners->refused[i] = true;
+            h->listeners->stopped[i] = true;
             act(h, NULL, i, ACTION_STOP, acted);
         }
     }
-    h->listeners->stopped |= h->listeners->refused;
 }
 
 void listeners_accept(struct http *h)
 {
     for (size_t i = 0; i < WORKER_LISTENERS_MAX; i++) {
-        if ((h->listeners->refused >> i & 1u) != 0) {
+        if (h->listeners->refused[i]) {
+            h->listeners->refused[i] = false;
+            h->listeners->stopped[i] = false;
             act(h, NULL, i, ACTION_START, acted);
         }
     }
-    h->listeners->stopped &= ~h->listeners->refused;
-    h->listeners->refused = 0;
 }

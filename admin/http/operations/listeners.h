@@ -19,9 +19,10 @@ struct added {
 
 struct listeners {
     struct added v[WORKER_LISTENERS_MAX]; /* by place, behind the file's */
-    uint32_t stopped;                     /* bits, by place */
-    uint32_t refused; /* those that listeners_refuse() stopped */
-    bool looking;     /* at the records */
+    bool stopped[WORKER_LISTENERS_MAX];   /* by place */
+    bool refused[WORKER_LISTENERS_MAX]; /* those that listeners_refuse() stopped
+                                         */
+    bool looking;                       /* at the records */
 };
 
 struct listeners *listeners_create(void);

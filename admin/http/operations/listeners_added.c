@@ -97,8 +97,8 @@ static void close_one(struct http *h, size_t place)
     struct added *a = &h->listeners->v[place];
     close_everywhere(h, place);
     log_notice("admin", "listener %s removed", a->spec.name);
-    h->listeners->stopped &= ~(1u << place);
-    h->listeners->refused &= ~(1u << place);
+    h->listeners->stopped[place] = false;
+    h->listeners->refused[place] = false;
     *a = (struct added){0};
 }
 
