@@ -14,6 +14,10 @@
 #include <unistd.h>
 
 #define ARENA_GROWTH_MAX ((size_t)16 << 20)
+#define STATS_IDLE_MS    5000u
+
+/* The fields of /proc/self/statm. */
+enum { SIZE, RESIDENT, SHARED, TEXT, LIB, DATA, FIELDS };
 
 /* jemalloc's control interface; NULL in programs that do not link jemalloc. */
 extern int mallctl(const char *name, void *old_value, size_t *old_size,
@@ -23,6 +27,7 @@ extern int mallctl(const char *name, void *old_value, size_t *old_size,
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static int statm_fd = -1; /* stays open: descriptors may run out later */
 static uint64_t address_limit;
+static uint64_t next_stats_ms;
 
 static _Atomic uint64_t limit; /* 0: not set yet */
 static _Atomic uint64_t used;
@@ -82,37 +87,53 @@ static uint64_t allocator_stat(const char *name)
     return known ? value : 0;
 }
 
-static uint64_t measure(void)
-{
-    if (mallctl != NULL) { /* refreshes the statistics */
-        uint64_t epoch = 1;
-        (void)mallctl("epoch", NULL, NULL, &epoch, sizeof epoch);
-    }
-    char text[160] = {0};
-    if (pread(statm_fd, text, sizeof text - 1, 0) <= 0) { /* no /proc */
-        return allocator_stat("stats.active");
-    }
-    enum { SIZE, RESIDENT, SHARED, TEXT, LIB, DATA, FIELDS };
-    uint64_t statm[FIELDS];
-    char *at = text;
-    for (size_t i = 0; i < FIELDS; i++) {
-        statm[i] = strtoull(at, &at, 10) * page_size();
-    }
-    /* Arena 4096 is MALLCTL_ARENAS_ALL. */
-    uint64_t dirty = allocator_stat("stats.arenas.4096.pdirty") * page_size();
-    uint64_t resident = minus(statm[RESIDENT], statm[SHARED] + dirty);
-    uint64_t address =
-        minus(statm[DATA], dirty + allocator_stat("stats.retained"));
-    /* Address space counts from where it has less room left than memory. */
-    address = minus(address, address_limit - atomic_load(&limit));
-    return resident > address ? resident : address;
-}
-
 static uint64_t coarse_ms(void)
 {
     struct timespec ts = {0};
     (void)clock_gettime(CLOCK_MONOTONIC_COARSE, &ts);
     return (uint64_t)ts.tv_sec * 1000 + (uint64_t)ts.tv_nsec / 1000000;
+}
+
+/* This walks all arenas, which costs as much as a few hundred messages. */
+static void refresh_allocator_stats(void)
+{
+    uint64_t epoch = 1;
+    if (mallctl != NULL) {
+        (void)mallctl("epoch", NULL, NULL, &epoch, sizeof epoch);
+    }
+    next_stats_ms = coarse_ms() + STATS_IDLE_MS;
+}
+
+static uint64_t usage_of(const uint64_t *statm, uint64_t dirty,
+                         uint64_t retained)
+{
+    uint64_t resident = minus(statm[RESIDENT], statm[SHARED] + dirty);
+    uint64_t address = minus(statm[DATA], dirty + retained);
+    /* Address space counts from where it has less room left than memory. */
+    address = minus(address, address_limit - atomic_load(&limit));
+    return resident > address ? resident : address;
+}
+
+static uint64_t measure(void)
+{
+    char text[160] = {0};
+    if (pread(statm_fd, text, sizeof text - 1, 0) <= 0) { /* no /proc */
+        refresh_allocator_stats();
+        return allocator_stat("stats.active");
+    }
+    uint64_t statm[FIELDS];
+    char *at = text;
+    for (size_t i = 0; i < FIELDS; i++) {
+        statm[i] = strtoull(at, &at, 10) * page_size();
+    }
+    /* Far from the limit, older statistics cannot change the verdict. */
+    if (usage_of(statm, 0, 0) >= atomic_load(&limit) / 2 ||
+        coarse_ms() >= next_stats_ms) {
+        refresh_allocator_stats();
+    }
+    /* Arena 4096 is MALLCTL_ARENAS_ALL. */
+    uint64_t dirty = allocator_stat("stats.arenas.4096.pdirty") * page_size();
+    return usage_of(statm, dirty, allocator_stat("stats.retained"));
 }
 
 static void sample_locked(void)

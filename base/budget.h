@@ -26,7 +26,8 @@ uint64_t budget_limit(void);
 
 /* Anonymous memory in use, without mapped files and without the free pages that
  * the allocator keeps. Under RLIMIT_DATA, address space counts if it is the
- * scarcer resource. The value is up to BUDGET_SAMPLE_MS old. */
+ * scarcer resource. The value is up to BUDGET_SAMPLE_MS old; below half the
+ * limit it may be a few seconds old. */
 uint64_t budget_used(void);
 
 /* True from when usage reaches BUDGET_TIGHT_PERCENT of the limit until it falls
