@@ -42,6 +42,8 @@
 #include "broker/session/session.h"
 #include "broker/state/command.h"
 
+#include <assert.h>
+
 #define SESSION_NODE_BIT(id) (UINT64_C(1) << ((id)&63u))
 
 /* Publishers that need the log are held while this much is proposed. */
@@ -174,6 +176,7 @@ struct publisher {
     struct pause pause;      /* HOLD_SLOW */
     const void *last_filter; /* that a message matched; only compared */
     bool several_filters;
+    bool one_route; /* its route leads to one filter on one worker */
 };
 
 /* What a session needs once it was sent a message of QoS >= 1. */
@@ -698,8 +701,17 @@ void window_replay(struct session *s, struct message *m, uint8_t qos,
                    uint32_t subscription_id);
 void window_queue_qos0(struct session *s, struct publication *p,
                        const struct delivery *d);
+void window_leave_shared(struct session *s, const struct inflight_shared *sh);
 /* A delivery in flight stops counting against the window. */
-void window_leave(struct session *s, const struct inflight_entry *e);
+INLINED void window_leave(struct session *s, const struct inflight_entry *e)
+{
+    assert(!e->revoked && s->unacked > 0);
+    s->unacked--;
+    s->receiver->unacked_bytes -= e->bytes;
+    if (e->kind == INFLIGHT_SHARED) {
+        window_leave_shared(s, e->shared);
+    }
+}
 /* Removes the waiting items for which `fn` returns true. */
 typedef bool window_filter(struct session *s, const struct window_item *item,
                            const void *ctx);

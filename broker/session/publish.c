@@ -345,6 +345,7 @@ static const struct router_match *find_route(struct publishing *w)
         return &pub->route;
     }
     const struct router_match *match = router_match(r, w->topic.topic);
+    backpressure_track(pub, match);
     if (plain && w->same_topic && match->count <= ROUTE_ENTRIES) {
         pub->route = *match;
         for (size_t i = 0; i < match->count; i++) {
@@ -644,7 +645,7 @@ static int publish_transient(struct publishing *w,
     }
     count_received(w);
     begin_qos2(w);
-    backpressure_begin(s, match);
+    backpressure_begin(s);
     bool found = route_here(w, &m, match, waiter) || nodes != 0;
     host_state(h)->publishing = 0;
     if (!found) {
@@ -698,7 +699,6 @@ static int route(struct publishing *w)
         return rc;
     }
     const struct router_match *match = find_route(w);
-    backpressure_track(w->publisher, match);
     rc = takes_log(w, match) ? publish_log(w, match)
                              : publish_transient(w, match);
     if (rc >= 0 && rc != TAKEN_NOT &&

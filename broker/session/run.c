@@ -224,8 +224,7 @@ size_t run_take(struct session *s, struct bytes in, int *taken)
     s->publisher->messages += r.count;
     s->received_packets += r.count;
     s->received_bytes += r.packets.len;
-    backpressure_track(s->publisher, route);
-    backpressure_begin(s, route);
+    backpressure_begin(s);
     fanout(&r, route->entries[0]);
     if (route->workers != 0) {
         forward(&r, route->workers);

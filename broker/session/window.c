@@ -33,14 +33,14 @@ static struct ledger *ledger_of(const struct session *s)
     return &s->host->pool.ledger;
 }
 
-static bool outbox_has_room(const struct session *s)
+INLINED bool outbox_has_room(const struct session *s)
 {
     size_t bytes = s->out->bytes;
     return bytes <= s->host->limits.outbox_bytes_max &&
            (bytes <= OUTBOX_PRESSURE_BYTES || !ledger_of(s)->pressure);
 }
 
-static bool has_room(const struct session *s)
+INLINED bool has_room(const struct session *s)
 {
     const struct session_limits *l = &s->host->limits;
     uint32_t revoked = s->receiver == NULL ? 0 : s->receiver->revoked;
@@ -89,16 +89,11 @@ static inline struct inflight_entry *begin(struct session *s,
     return e;
 }
 
-void window_leave(struct session *s, const struct inflight_entry *e)
+void window_leave_shared(struct session *s, const struct inflight_shared *sh)
 {
-    assert(!e->revoked && s->unacked > 0);
-    s->unacked--;
-    s->receiver->unacked_bytes -= e->bytes;
-    if (e->kind == INFLIGHT_SHARED) {
-        host_state(s->host)->shared_unacked--;
-        if (e->shared->entry == 0) {
-            ledger_release(ledger_of(s), e->shared->message);
-        }
+    host_state(s->host)->shared_unacked--;
+    if (sh->entry == 0) {
+        ledger_release_sole(ledger_of(s), sh->message);
     }
 }
 
@@ -125,7 +120,7 @@ INLINED void send_transient(struct session *s, struct publication *p,
     begin(s, p, d, shared != NULL ? INFLIGHT_SHARED : INFLIGHT_PLAIN)->shared =
         shared;
     if (shared != NULL && shared->entry == 0) {
-        ledger_hold(ledger_of(s), shared->message);
+        ledger_hold_sole(ledger_of(s), shared->message);
     }
 }
 

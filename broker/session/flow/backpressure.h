@@ -37,31 +37,29 @@ struct lag {
     uint64_t dropped_qos0, dropped_full; /* not yet in the discard log */
 };
 
-/* Call for every message of a publisher that has a route. */
+/* Call whenever a publisher's route has been looked up. */
 static inline void backpressure_track(struct publisher *p,
                                       const struct router_match *match)
 {
-    if (match->count == 0) {
-        return;
+    if (match->count > 0) {
+        p->several_filters |=
+            match->count > 1 ||
+            (p->last_filter != NULL && p->last_filter != match->entries[0]);
+        p->last_filter = match->entries[0];
     }
-    p->several_filters |=
-        match->count > 1 ||
-        (p->last_filter != NULL && p->last_filter != match->entries[0]);
-    p->last_filter = match->entries[0];
+    uint64_t others = match->workers;
+    bool one_worker = match->receivers ? others == 0 : !(others & (others - 1));
+    p->one_route = one_worker && !p->several_filters && match->nodes == 0 &&
+                   !match->groups && !match->durable;
 }
 
 /* Call before a message of `s` is routed past the log. */
-static inline void backpressure_begin(struct session *s,
-                                      const struct router_match *match)
+static inline void backpressure_begin(struct session *s)
 {
     struct host_state *st = host_state(s->host);
-    uint64_t others = match->workers;
-    bool one_worker = match->receivers ? others == 0 : !(others & (others - 1));
     st->pause.subscriber = 0;
     st->publishing = s->conn;
-    st->one_route = one_worker && !s->publisher->several_filters &&
-                    s->subscriptions.count == 0 && match->nodes == 0 &&
-                    !match->groups && !match->durable;
+    st->one_route = s->publisher->one_route && s->subscriptions.count == 0;
 }
 
 /* Call after the backlog of `s` has grown. If the publisher of the current

@@ -11,7 +11,8 @@
 #include "base/hashmap.h"
 #include "broker/mqtt/message.h"
 
-#define LEDGER_SYNC_BYTES (256u << 10)
+#define LEDGER_SYNC_BYTES  (256u << 10)
+#define LEDGER_SMALL_BYTES 1024u
 /* What the allocator and the ledger's own table add to each message. */
 #define LEDGER_MESSAGE_OVERHEAD ((size_t)48)
 
@@ -45,6 +46,27 @@ static inline void ledger_subtract(struct ledger *l, size_t bytes)
 /* These only count; the caller keeps its own reference in between. */
 void ledger_hold(struct ledger *l, const struct message *m);
 void ledger_release(struct ledger *l, const struct message *m);
+
+/* The same for a message that rarely has another holder, such as one in flight
+ * to the member of a group. A small one skips the table and may count twice. */
+static inline void ledger_hold_sole(struct ledger *l, const struct message *m)
+{
+    if (message_size(m) > LEDGER_SMALL_BYTES) {
+        ledger_hold(l, m);
+    } else {
+        ledger_add(l, message_size(m) + LEDGER_MESSAGE_OVERHEAD);
+    }
+}
+
+static inline void ledger_release_sole(struct ledger *l,
+                                       const struct message *m)
+{
+    if (message_size(m) > LEDGER_SMALL_BYTES) {
+        ledger_release(l, m);
+    } else {
+        ledger_subtract(l, message_size(m) + LEDGER_MESSAGE_OVERHEAD);
+    }
+}
 
 /* True if the total is above `bytes`, and this worker holds at least the
  * average of the `workers`. One worker always does. */
