@@ -256,6 +256,10 @@ static int check(struct jwt *j, const struct option_list *keys,
         if (keys_add_file(&j->keys, keys->v[i], error, error_size) != 0) {
             return -1;
         }
+        if (j->keys.v[j->keys.count - 1].short_rsa != NULL) {
+            j->host->log(j->host, AVOCET_LOG_WARNING,
+                         "an RSA key has fewer than 2048 bits; replace it");
+        }
     }
     return 0;
 }

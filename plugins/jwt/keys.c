@@ -64,6 +64,7 @@ void keys_close(struct keys *keys)
                            json_string_length(secret));
         }
         json_decref(keys->v[i].jwk);
+        EVP_PKEY_free(keys->v[i].short_rsa);
         mem_free(keys->v[i].id);
     }
     mem_free(keys->v);
@@ -128,10 +129,28 @@ static EVP_PKEY *decode_pem(struct bytes pem)
     return pkey;
 }
 
+/* Configurations of release 0.1.0 may name such a key, and must still work. */
+static bool add_short_rsa(struct keys *keys, unsigned algorithm, EVP_PKEY *pkey)
+{
+    const char *name = algorithm_of(algorithm)->name;
+    int bits = EVP_PKEY_get_bits(pkey);
+    if (name[0] != 'R' || !EVP_PKEY_is_a(pkey, "RSA") ||
+        bits >= KEYS_RSA_BITS_MIN) {
+        return false;
+    }
+    append(keys, (struct key){.short_rsa = pkey,
+                              .algorithms = algorithm,
+                              .signature_size = ((size_t)bits + 7) / 8});
+    return true;
+}
+
 static const char *add_pem(struct keys *keys, unsigned algorithm,
                            struct bytes pem)
 {
     EVP_PKEY *pkey = decode_pem(pem);
+    if (pkey != NULL && add_short_rsa(keys, algorithm, pkey)) {
+        return NULL; /* the set owns pkey */
+    }
     const char *problem =
         pkey != NULL ? add_public(keys, pkey, algorithm, NULL)
         : contains(pem, "PRIVATE KEY-----")

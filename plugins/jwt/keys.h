@@ -9,6 +9,7 @@
 #include "base/bytes.h"
 
 #include <jansson.h>
+#include <openssl/types.h>
 
 #define KEYS_MAX          256u   /* of one set */
 #define KEYS_FILE_MAX     16384u /* bytes */
@@ -16,6 +17,7 @@
 
 struct key {
     json_t *jwk;           /* only the key material, as libjose reads it */
+    EVP_PKEY *short_rsa;   /* instead of jwk: too short for libjose */
     char *id;              /* "kid"; NULL: none */
     unsigned algorithms;   /* bits of keys_algorithm() */
     size_t signature_size; /* bytes */
@@ -32,7 +34,8 @@ unsigned keys_algorithm(struct bytes name);
 bool keys_algorithm_is_public(unsigned algorithm);
 
 /* Adds the key of a line "ALGORITHM FILE". The file holds a shared secret, or a
- * public key or certificate in PEM. Returns 0, or -1 with a message. */
+ * public key or certificate in PEM. An RSA key below KEYS_RSA_BITS_MIN is
+ * accepted for RS algorithms. Returns 0, or -1 with a message. */
 int keys_add_file(struct keys *keys, const char *line, char *error,
                   size_t error_size);
 

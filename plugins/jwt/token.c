@@ -6,6 +6,7 @@
 #include <jose/b64.h>
 #include <jose/jws.h>
 #include <openssl/err.h>
+#include <openssl/evp.h>
 #include <strings.h>
 
 /* ---- parsing */
@@ -96,12 +97,41 @@ static void ignore_error(void *misc, const char *file, int line, uint64_t code,
 {
 }
 
+/* RSASSA-PKCS1-v1_5 (RFC 7518 §3.3) with a key that libjose refuses. */
+static bool is_signed_by_short_rsa(const struct token *t, EVP_PKEY *pkey)
+{
+    const json_t *header = json_object_get(t->jws, "protected");
+    const json_t *payload = json_object_get(t->jws, "payload");
+    const EVP_MD *digest =
+        t->algorithm == keys_algorithm(bytes_str("RS256"))   ? EVP_sha256()
+        : t->algorithm == keys_algorithm(bytes_str("RS384")) ? EVP_sha384()
+                                                             : EVP_sha512();
+    uint8_t signature[KEYS_RSA_BITS_MIN / 8];
+    size_t size = jose_b64_dec(json_object_get(t->jws, "signature"), signature,
+                               sizeof signature);
+    EVP_MD_CTX *ctx = EVP_MD_CTX_new();
+    bool valid = ctx != NULL && size <= sizeof signature &&
+                 EVP_DigestVerifyInit(ctx, NULL, digest, NULL, pkey) == 1 &&
+                 EVP_DigestVerifyUpdate(ctx, json_string_value(header),
+                                        json_string_length(header)) == 1 &&
+                 EVP_DigestVerifyUpdate(ctx, ".", 1) == 1 &&
+                 EVP_DigestVerifyUpdate(ctx, json_string_value(payload),
+                                        json_string_length(payload)) == 1 &&
+                 EVP_DigestVerifyFinal(ctx, signature, size) == 1;
+    EVP_MD_CTX_free(ctx);
+    ERR_clear_error();
+    return valid;
+}
+
 static bool is_signed_by(const struct token *t, const struct key *key)
 {
     const json_t *signature = json_object_get(t->jws, "signature");
     if ((key->algorithms & t->algorithm) == 0 ||
         jose_b64_dec(signature, NULL, 0) != key->signature_size) {
         return false;
+    }
+    if (key->short_rsa != NULL) {
+        return is_signed_by_short_rsa(t, key->short_rsa);
     }
     jose_cfg_t *cfg = jose_cfg();
     if (cfg == NULL) {

@@ -153,7 +153,7 @@ Test(token, a_key_that_could_never_verify_is_rejected_when_loaded)
 {
     make_keys(0, EVP_RSA_gen(1024));
     make_keys(1, EVP_EC_gen("P-256"));
-    expect_unusable("RS256", public_key[0], "at least 2048 bits");
+    expect_unusable("PS256", public_key[0], "at least 2048 bits");
     expect_unusable("ES256", public_key[0], "does not match the algorithm");
     expect_unusable("RS256", public_key[1], "does not match the algorithm");
     expect_unusable("ES384", public_key[1], "does not match the algorithm");
@@ -163,6 +163,18 @@ Test(token, a_key_that_could_never_verify_is_rejected_when_loaded)
         "ES256", "-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----\n",
         "no valid public key");
     cr_assert_eq(keys.count, 0);
+}
+
+Test(token, a_short_rsa_key_from_a_file_still_verifies)
+{
+    make_keys(0, EVP_RSA_gen(1024));
+    make_keys(1, EVP_RSA_gen(1024));
+    cr_assert_eq(add("RS256", public_key[0]), 0, "%s", error);
+    cr_assert_eq(add("RS512", public_key[0]), 0, "%s", error);
+    cr_assert(is_good(made(JWT_ALG_RS256, private_key[0])));
+    cr_assert(is_good(made(JWT_ALG_RS512, private_key[0])));
+    cr_assert_not(is_good(made(JWT_ALG_RS384, private_key[0])));
+    cr_assert_not(is_good(made(JWT_ALG_RS256, private_key[1])));
 }
 
 Test(token, a_long_secret_works)
