@@ -709,7 +709,7 @@ class DiskTest(Faults):
         self.assertGreater(after - before, 50, "the cluster stands still")
         os.unlink(balloon)
         with open(victim.log, errors="replace") as f:
-            self.assertIn("no space left", f.read())
+            self.assertIn("the disk of %s is full" % data, f.read())
         self.assertTrue(victim.alive(), victim.tail())
         victim.wait_serving(30)
         self.nothing_lost(audit.finish(), 200)
