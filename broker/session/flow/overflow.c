@@ -41,6 +41,15 @@ static bool node_is_overrun(const struct session *s)
            backlog_bytes(s) >= OVERFLOW_SHED_MIN_BYTES;
 }
 
+/* `excess` counts the messages beyond max_queued_messages. Their size is
+ * estimated from the average of the queue. */
+static bool grace_is_used_up(const struct window_queue *q, uint64_t excess)
+{
+    assert(q->live > 0);
+    return excess >= OVERFLOW_GRACE ||
+           excess * (q->bytes / q->live) >= OVERFLOW_GRACE_BYTES;
+}
+
 enum overflow overflow_check(struct session *s, const struct message *m)
 {
     const struct session_limits *l = &s->host->limits;
@@ -49,7 +58,7 @@ enum overflow overflow_check(struct session *s, const struct message *m)
         return OVERFLOW_NONE; /* one message fits, whatever its size */
     }
     if (l->queued_max != 0 && q->live >= l->queued_max &&
-        (q->live - l->queued_max >= OVERFLOW_GRACE ||
+        (grace_is_used_up(q, q->live - l->queued_max) ||
          !backpressure_is_catching_up(s))) {
         return OVERFLOW_DROP;
     }

@@ -5,6 +5,7 @@
 #include "base/counter.h"
 #include "base/discard.h"
 #include "broker/session/flow/backpressure.h"
+#include "broker/session/flow/overflow.h"
 #include "broker/session/flow/window_size.h"
 
 #define KIB ((size_t)1024)
@@ -100,6 +101,21 @@ Test(flow_control, a_queue_beyond_its_bytes_ends_the_connection)
                               "stuck"));
     cr_assert_eq(records[0].count, 8);
     cr_assert_eq(counter_sum(COUNTER_DELIVERY_DROPPED_QUEUE_FULL), 8);
+}
+
+Test(flow_control, the_grace_above_a_message_limit_is_bounded_in_bytes)
+{
+    rig.host.limits.queued_max = 8;
+    struct client *s = subscriber("stuck", "t", 1);
+    static char large[512 * KIB];
+    memset(large, 'x', sizeof(large) - 1);
+    /* One message from each publisher: pausing it afterwards does not help. */
+    size_t accepted = 4 + 8 + OVERFLOW_GRACE_BYTES / sizeof(large);
+    for (size_t i = 0; i < accepted + 10; i++) {
+        publish(connected(MQTT_5_0, "p"), "t", large, 1, 1);
+    }
+    cr_assert_not(s->closed);
+    cr_assert_eq(info_of(s).dropped_queue_full, 10);
 }
 
 Test(flow_control, nothing_follows_the_disconnect_of_its_own_publisher)
