@@ -194,6 +194,7 @@ struct mq_group {
     bool timeouts;     /* one of them has */
     bool poisoned;     /* members never acknowledge some messages */
     bool rejected;     /* members answer some messages with an error */
+    bool repeats_qos2; /* redeliver_qos2 was proposed for all groups */
     uint64_t unseen;   /* messages of another group, which may be dropped */
     bool ordered;      /* the only one says so */
     uint64_t rank;

@@ -41,6 +41,8 @@ static void set_policy(struct mq_node *n, uint64_t scope, uint64_t which)
     const struct command c = {.type = COMMAND_SETTING,
                               .setting = {.name = bytes_str(names[scope]),
                                           .value = bytes_str(policies[which])}};
+    n->shared->group.repeats_qos2 |=
+        scope == 0 && strstr(policies[which], "redeliver_qos2=true") != NULL;
     mq_submit(n, &c);
 }
 

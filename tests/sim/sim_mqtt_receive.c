@@ -79,7 +79,7 @@ static void take_new(struct mq_shared *s, struct mq_client *c,
     }
     (void)u64map_put(&c->seen, p->message, (void *)(times + 1));
     if (m->topic == MQ_TOPIC_S) {
-        if (m->group_seen && m->qos == 2) {
+        if (m->group_seen && m->qos == 2 && !s->group.repeats_qos2) {
             sim_fail("message %llu came twice to the group", (ull)p->message);
         }
         m->group_seen = true;
