@@ -8,10 +8,12 @@ limit=95
 build=build/coverage
 cmake --preset coverage >/dev/null 2>&1 || cmake --preset coverage --fresh >/dev/null
 mapfile -t targets < <(cd tests && printf '%s\n' broker/{mqtt,filter}/test_*.c | sed 's#/#_#g; s#\.c$##')
+targets+=(broker_session_test_cron) # tests cron.c and timezone.c with the system's zone files
+pattern='^broker_(mqtt_|filter_|session_test_cron$)'
 cmake --build "$build" -j "$(nproc)" --target "${targets[@]}" >/dev/null
 find "$build" -name '*.gcda' -delete
-ctest --test-dir "$build" -R '^broker_(mqtt|filter)_' -j "$(nproc)" >/dev/null || {
-    echo "the tests of the codec fail: ctest --test-dir $build -R '^broker_(mqtt|filter)_'"
+ctest --test-dir "$build" -R "$pattern" -j "$(nproc)" >/dev/null || {
+    echo "the tests of the codec fail: ctest --test-dir $build -R '$pattern'"
     exit 1
 }
 

@@ -180,6 +180,23 @@ Test(schedule, properties_that_differ_or_are_malformed_are_refused)
     cr_assert_not(takes(&p, "$delayed/5/t", PAIRS("delayed-times", "3")));
 }
 
+Test(schedule, cron_excludes_every_and_a_time_zone_needs_cron)
+{
+    struct topic_publish p;
+    const char *topic = "$delayed/0;id=a/t";
+    cr_assert(takes(&p, topic,
+                    PAIRS("delayed-cron", "@daily", "delayed-timezone", "UTC",
+                          "delayed-times", "3")));
+    cr_assert(bytes_equal_str(p.cron, "@daily"));
+    cr_assert(bytes_equal_str(p.timezone, "UTC"));
+    cr_assert_not(takes(&p, topic, PAIRS("delayed-cron", "")));
+    cr_assert_not(takes(&p, topic, PAIRS("delayed-timezone", "UTC")));
+    cr_assert_not(takes(&p, topic,
+                        PAIRS("delayed-cron", "@daily", "delayed-every", "5")));
+    cr_assert_not(takes(
+        &p, topic, PAIRS("delayed-cron", "@daily", "delayed-cron", "@hourly")));
+}
+
 Test(schedule, its_properties_are_taken_out_of_a_list)
 {
     struct buf list = {0};
