@@ -5,6 +5,8 @@
 #include "broker/mqtt/reason.h"
 #include "broker/mqtt/topic.h"
 
+#include <assert.h>
+
 /* A name from a certificate, a proxy or a plugin must be UTF-8 without control
  * characters (below 0x20, 0x7F, and C2 80 to C2 9F), because it appears in
  * ACLs, logs and the dashboard. */
@@ -207,6 +209,7 @@ static uint8_t exchange(void *ctx, const struct session_identity *who,
             reason_of_exchange(answer, who->username, buf_bytes(&username));
     }
     if (must_hold(a, reason, who, question)) {
+        assert(question != NULL);
         struct exchange_access *reply =
             access_reply_create(question->conn, question->ticket);
         buf_add(&reply->data, step->reply->data, step->reply->len);
