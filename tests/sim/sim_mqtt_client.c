@@ -604,11 +604,18 @@ static void act(struct mq_shared *s, struct mq_client *c, struct rand *random,
     }
 }
 
+/* In steps, which all nodes take: more nodes take them in less time. */
+static uint64_t patience(const struct mq_node *n, bool calm)
+{
+    uint64_t scale = n->node->sim->opt.nodes > 5 ? 2 : 1;
+    return calm ? SILENT_CALM_MAX * scale : SILENT_MAX;
+}
+
 /* It is connected to another node, or believes so. */
 static void elsewhere(struct mq_node *n, struct mq_client *c,
                       struct rand *random, bool calm)
 {
-    uint64_t limit = calm ? SILENT_CALM_MAX : SILENT_MAX;
+    uint64_t limit = patience(n, calm);
     if (c->conn->node == NULL) {
         read_some(n->shared, c, UINT64_MAX); /* it was sent before */
         hang_up(n->shared, c);
@@ -642,7 +649,7 @@ void mq_clients_step(struct mq_node *n, struct rand *random, bool calm)
             }
         } else if (c->conn->node == n) {
             c->silent += client_idle(n->shared, c) ? 0 : 1;
-            if (c->silent > (calm ? SILENT_CALM_MAX : SILENT_MAX)) {
+            if (c->silent > patience(n, calm)) {
                 hang_up(n->shared, c);
             } else {
                 act(n->shared, c, random, calm);
