@@ -299,9 +299,10 @@ class ThreeNodesTest(BridgeTest):
             sender.publish("up/n/%d" % i, qos=1)
         self.await_topics(there, {"up/n/%d" % i for i in range(200)})
         sender.subscribe("$SYS/broker/connection/+/state")
-        self.await_topics(sender, {
-            "$SYS/broker/connection/%s.%s/state" % (socket.gethostname(), name)
-            for name in ("north", "safe")})
+        states = {"$SYS/broker/connection/%s.%s/state" % (socket.gethostname(), name)
+                  for name in ("north", "safe")}
+        # A state that changes during the SUBSCRIBE arrives before the SUBACK.
+        self.await_topics(sender, states - {m.topic for m in sender.early})
         leader.start()
         leader.wait_serving()
 

@@ -398,6 +398,7 @@ class WebhookTest(PluginTest):
     @classmethod
     def options(cls):
         cls.told = []
+        cls.refused = []
         cls.status = 200
         cls.web = WebServer(lambda r: cls.take(r))
         return ["plugin webhook", "plugin_opt_url " + cls.web.url("/events"),
@@ -412,9 +413,12 @@ class WebhookTest(PluginTest):
 
     @classmethod
     def take(cls, request):
-        if cls.status == 200:
+        status = cls.status
+        if status == 200:
             cls.told += json.loads(request.body)
-        return cls.status, b""
+        elif status == 400:
+            cls.refused += json.loads(request.body)
+        return status, b""
 
     def setUp(self):
         type(self).status = 200
@@ -480,6 +484,9 @@ class WebhookTest(PluginTest):
         before = self.count("webhook_refused") or 0
         c = self.client("u")
         c.publish("hook/no", qos=1)
+        # The count also includes the disconnects of the previous test.
+        wait_until(lambda: any(e.get("topic") == "hook/no" for e in self.refused),
+                   10, "the server has refused the message")
         wait_until(lambda: self.count("webhook_refused") >= before + 2, 10,
                    "both events are refused")
         type(self).status = 200
