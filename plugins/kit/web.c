@@ -29,8 +29,9 @@ struct web {
 static void finish(struct web *w, struct web_request *r,
                    const struct web_reply *reply)
 {
-    r->done(r, reply);
+    /* The slot is free before a client can react to the result. */
     atomic_fetch_sub(&w->waiting, 1);
+    r->done(r, reply);
 }
 
 static void fail(struct web *w, struct web_request *r, const char *why)
