@@ -38,6 +38,10 @@ done
 for plugin in passwd acl psk subscribe http jwt rewrite webhook; do
     includes "plugins/$plugin" "plugins/kit|plugins/api|base"
 done
+includes plugins/sinks base
+for destination in common http postgresql kafka; do
+    includes "plugins/sinks/$destination" "plugins/sinks(/common)?|plugins/kit|base"
+done
 includes plugins/database "plugins/passwd|plugins/kit|plugins/api|base"
 mqtt="broker/mqtt|base"
 includes broker/mqtt base

@@ -1,0 +1,117 @@
+/* The interface between the broker and a sink's destination. Each type of
+ * destination is a shared object, lib/avocet/sink_TYPE.so, that exports one
+ * `struct sink_destination`. The interface is private and is not installed.
+ *
+ * The broker owns the queue, retries, back-off and dead letters. A destination
+ * only writes a batch and reports what happened to each message. It writes no
+ * log lines. A loaded shared object is never unloaded.
+ *
+ * Every `error` is a buffer of SINK_ERROR_SIZE bytes. It receives one line of
+ * printable UTF-8 that contains no secret. */
+#ifndef PLUGINS_SINKS_SINK_H
+#define PLUGINS_SINKS_SINK_H
+
+#include "base/bytes.h"
+
+#include <jansson.h>
+
+#define SINK_INTERFACE_VERSION  1u
+#define SINK_DESTINATION_SYMBOL "avocet_sink_destination"
+
+#define SINK_BATCH_MAX          1000u /* messages */
+#define SINK_ID_MAX             64u   /* bytes, without the terminator */
+#define SINK_ERROR_SIZE         320u
+#define SINK_RETRY_AFTER_MAX_MS 3600000u
+#define SINK_REDACTED           "******" /* replaces a secret */
+
+struct sink_property {
+    struct bytes name, value; /* UTF-8 without NUL */
+};
+
+/* The views are valid during deliver(). An empty view is an absent property. */
+struct sink_message {
+    /* The same for every retry, on every node. It consists of letters, digits
+     * and '-'. */
+    const char *id;
+    struct bytes topic; /* UTF-8 without NUL */
+    struct bytes payload;
+    uint8_t qos;
+    bool retain;
+    uint64_t published_ms;       /* UNIX time */
+    struct bytes content_type;   /* UTF-8 without NUL */
+    struct bytes response_topic; /* UTF-8 without NUL */
+    struct bytes correlation_data;
+    const struct sink_property *user_properties;
+    size_t user_property_count;
+};
+
+struct sink_batch {
+    const struct sink_message *messages;
+    size_t count; /* 1 to SINK_BATCH_MAX */
+    /* Messages with the same topic must first arrive in the batch's order. If
+     * one of them gets SINK_RETRY, so do all later ones with that topic. */
+    bool ordered;
+};
+
+enum sink_outcome {
+    /* The destination is unavailable or misconfigured, or the outcome is
+     * unknown. This is not the message's fault and uses up no attempt. */
+    SINK_RETRY,
+    SINK_DELIVERED, /* the destination has confirmed the message */
+    SINK_REJECTED,  /* the destination will never accept this message */
+};
+
+struct sink_result {
+    /* One for each message. The caller provides the array. */
+    enum sink_outcome *outcomes;
+    /* The destination asks for this pause before the next batch. 0: no request.
+     * At most SINK_RETRY_AFTER_MAX_MS. */
+    uint32_t retry_after_ms;
+    /* The cause of the first SINK_RETRY and of the first SINK_REJECTED. Empty
+     * if no message has that outcome. */
+    char retry_error[SINK_ERROR_SIZE];
+    char reject_error[SINK_ERROR_SIZE];
+};
+
+/* `settings` is a JSON object with the destination's own fields only: the
+ * caller removes "type", "filter" and the other fields that all sinks have. No
+ * function changes it or keeps a reference to it. */
+struct sink_destination {
+    uint32_t version; /* SINK_INTERFACE_VERSION */
+    const char *type; /* "http", "postgresql" or "kafka" */
+
+    /* ---- Any thread. These two use neither the network nor files. */
+
+    /* Returns 0, or -1 with an error that names the field. Unknown fields are
+     * errors. So is SINK_REDACTED in place of a secret. */
+    int (*validate)(const json_t *settings, char *error);
+    /* Returns a new object with the same fields, in which SINK_REDACTED
+     * replaces each secret, also inside a URL or a connection string. Only this
+     * copy may be shown or logged. `settings` must be valid. */
+    json_t *(*redact)(const json_t *settings);
+
+    /* ---- The sink's own thread. These block, for a time that the
+     * destination's "timeout_s" setting bounds for each request. */
+
+    /* Does not wait for a connection: deliver() and test() connect, and
+     * reconnect after a failure. Returns NULL with an error if the settings are
+     * invalid or a file that they name is unusable. `name` is the sink's. */
+    void *(*open)(const char *name, const json_t *settings, char *error);
+    /* Sets every field of `result` and every outcome. */
+    void (*deliver)(void *instance, const struct sink_batch *batch,
+                    struct sink_result *result);
+    /* Checks the address, the credentials and the table or topic, and stores
+     * nothing. An HTTP service receives a request that is marked as a test.
+     * Returns 0, or -1 with an error. */
+    int (*test)(void *instance, char *error);
+    /* Any thread, between open() and close(). The running deliver() or test()
+     * and all later ones return promptly; unconfirmed messages get SINK_RETRY.
+     * Only a host name lookup by libpq cannot be interrupted. */
+    void (*interrupt)(void *instance);
+    void (*close)(void *instance);
+};
+
+__attribute__((visibility(
+    "default"))) extern const struct sink_destination avocet_sink_destination;
+
+#endif
