@@ -8,7 +8,8 @@
   backlog.py throughput [SECONDS]  durable throughput beside the previous release
 
 Sizes take the suffixes k, M and G (powers of 1,000); the default is the full size. AVOCETD and
-MQTTLOAD name the programs (default: presets release and dev). Data goes to TMPDIR."""
+MQTTLOAD name the programs (default: presets release and dev), and RELEASED the previous release
+(default: built from the Git history). Data goes to TMPDIR."""
 import argparse
 import contextlib
 import json
@@ -30,6 +31,8 @@ GROUP = "$share/backlogg0/backlog/0"  # as mqttload names it
 IN_GROUP = ["--shared", "--id", "backlog", "--prefix", "backlog", "-t", "1", "-S", "16", "-P", "16"]
 SESSIONS_PER_PROCESS = 10000  # each needs a file descriptor while it is connected
 MESSAGES_PER_SESSION = 100
+DURABLE_LOADS = {"sessions": loads.DURABLE + loads.FAST,
+                 "group": ["share"] + loads.DURABLE[1:] + loads.FAST}
 
 
 class Node(brokers.Node):
@@ -40,6 +43,12 @@ class Node(brokers.Node):
     def disk_bytes(self):
         return sum(os.stat(os.path.join(folder, name)).st_blocks * 512
                    for folder, _, names in os.walk(self.dir + "/data") for name in names)
+
+    def cpu_s(self):
+        """User and system time of the running process."""
+        with open("/proc/%d/stat" % self.process.pid, encoding="ascii") as stat:
+            fields = stat.read().rpartition(")")[2].split()
+        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
     def restart(self):
         """Starts the stopped node. Returns the seconds until it serves clients."""
@@ -159,6 +168,15 @@ def report_disk(node, messages):
     report("disk of one node", "%.0f MiB, %.0f bytes a message" % (used / MIB, used / messages))
 
 
+@contextlib.contextmanager
+def report_cpu(stage, node, messages):
+    """Unlike a rate, CPU time depends little on other work on the machine."""
+    before_s = node.cpu_s()
+    yield
+    report("CPU time of the node, " + stage,
+           "%.2f µs a message" % ((node.cpu_s() - before_s) / messages * 1e6))
+
+
 def report_restarts(node):
     node.kill()
     report("restart after SIGKILL", "%.2f s" % node.restart())
@@ -189,10 +207,12 @@ def group(messages, args):
     with Cluster(1, args) as cluster:
         cluster.declare_group()
         with Backlog(messages, 128, IN_GROUP, cluster.nodes) as backlog:
-            backlog.fill()
+            with report_cpu("fill", cluster.nodes[0], messages):
+                backlog.fill()
             report_disk(cluster.nodes[0], messages)
             report_restarts(cluster.nodes[0])
-            report_rates(backlog.drain())
+            with report_cpu("drain", cluster.nodes[0], messages):
+                report_rates(backlog.drain())
         cluster.report_memory()
 
 
@@ -211,15 +231,18 @@ def sessions(count, args):
 
         # All at once: each session gets a message in turn, the worst case for the disk.
         began = time.monotonic()
-        for part in parts:
-            part.proceed()
-        for part in parts:
-            part.wait_paused()
+        with report_cpu("fill", cluster.nodes[0], messages):
+            for part in parts:
+                part.proceed()
+            for part in parts:
+                part.wait_paused()
         fill_s = time.monotonic() - began
+        cluster.report_memory()
         report_disk(cluster.nodes[0], messages)
         report_restarts(cluster.nodes[0])
 
-        results = [part.drain() for part in parts]
+        with report_cpu("drain", cluster.nodes[0], messages):
+            results = [part.drain() for part in parts]
         total = {key: sum(result[key] for result in results)
                  for key in ("delivered", "lost", "duplicates", "replay_s")}
         report_rates(dict(total, fill_per_s=messages / fill_s,
@@ -270,24 +293,33 @@ def join(backlog_bytes, args):
         cluster.report_memory()
 
 
+def released_program():
+    return os.environ.get("RELEASED") or subprocess.run(
+        [brokers.ROOT + "/tests/deploy/released.sh", "Release"], check=True,
+        stdout=subprocess.PIPE, text=True).stdout.strip() or sys.exit(1)
+
+
+def compare_with_release(load, count, seconds, rounds):
+    results = {"released": [], "avocet": []}
+    for _ in range(rounds):
+        for name, runs in results.items():
+            with brokers.cluster(count, name) as nodes:
+                runs.append(brokers.load(load, nodes, core="", seconds=seconds))
+    for key, unit in (loads.RATE, loads.CPU):
+        before, now = ([result[key] for result in runs] for runs in results.values())
+        report(unit + ", previous release", brokers.spread(before))
+        change = statistics.median(now) / statistics.median(before) - 1
+        report(unit + ", this version", "%s, %+.1f %%" % (brokers.spread(now), 100 * change))
+
+
 def throughput(seconds, args):
-    released = subprocess.run([brokers.ROOT + "/tests/deploy/released.sh", "Release"], check=True,
-                              stdout=subprocess.PIPE, text=True).stdout.strip()
-    brokers.PROGRAMS["released"] = [released or sys.exit(1), "--config"]
-    for count in (1, 3):
-        print(f"durable QoS 1, 128 bytes, 16 pairs, {count} node(s): median (range) of "
-              f"{args.rounds} alternating rounds of {seconds} s")
-        results = {"released": [], "avocet": []}
-        for _ in range(args.rounds):
-            for name, rounds in results.items():
-                with brokers.cluster(count, name) as nodes:
-                    rounds.append(brokers.load(loads.DURABLE + loads.FAST, nodes, core="",
-                                               seconds=seconds))
-        for key, unit in (loads.RATE, loads.CPU):
-            before, now = ([result[key] for result in rounds] for rounds in results.values())
-            report(unit + ", previous release", brokers.spread(before))
-            change = statistics.median(now) / statistics.median(before) - 1
-            report(unit + ", this version", "%s, %+.1f %%" % (brokers.spread(now), 100 * change))
+    brokers.PROGRAMS["released"] = [released_program(), "--config"]
+    for subscribers in args.subscribers or DURABLE_LOADS:
+        for count in args.nodes or (1, 3):
+            print(f"durable QoS 1, 128 bytes, 16 publishers to 16 subscribers ({subscribers}), "
+                  f"{count} node(s): median (range) of {args.rounds} alternating rounds of "
+                  f"{seconds} s")
+            compare_with_release(DURABLE_LOADS[subscribers], count, seconds, args.rounds)
 
 
 BENCHMARKS = {
@@ -316,6 +348,10 @@ def main():
                         help="capped: prlimit --data of each node (default: 1G)")
     parser.add_argument("--rate", type=size, default="20k", help="join: messages/s (default: 20k)")
     parser.add_argument("--rounds", type=int, default=5, help="throughput: rounds (default: 5)")
+    parser.add_argument("--subscribers", action="append", choices=DURABLE_LOADS,
+                        help="throughput: persistent sessions or one group (default: both)")
+    parser.add_argument("--nodes", action="append", type=int, metavar="COUNT",
+                        help="throughput: size of the cluster (default: 1 and 3)")
     args = parser.parse_args()
     run, full_sizes = BENCHMARKS[args.benchmark]
     for amount in args.sizes or map(size, full_sizes):
