@@ -257,8 +257,11 @@ static int check(struct jwt *j, const struct option_list *keys,
             return -1;
         }
         if (j->keys.v[j->keys.count - 1].short_rsa != NULL) {
-            j->host->log(j->host, AVOCET_LOG_WARNING,
-                         "an RSA key has fewer than 2048 bits; replace it");
+            char line[64];
+            (void)snprintf(line, sizeof line,
+                           "an RSA key has fewer than %d bits; replace it",
+                           KEYS_RSA_BITS_MIN);
+            j->host->log(j->host, AVOCET_LOG_WARNING, line);
         }
     }
     return 0;

@@ -17,14 +17,21 @@ enum family { HMAC_SECRET, RSA_KEY, EC_KEY_PAIR };
 static const struct algorithm {
     const char *name;
     enum family family;
-    int bits; /* of the digest for HMAC, of the curve for EC */
+    int curve_bits;
+    const EVP_MD *(*digest)(void);
 } algorithms[] = {
-    {"HS256", HMAC_SECRET, 256}, {"HS384", HMAC_SECRET, 384},
-    {"HS512", HMAC_SECRET, 512}, {"RS256", RSA_KEY, 0},
-    {"RS384", RSA_KEY, 0},       {"RS512", RSA_KEY, 0},
-    {"PS256", RSA_KEY, 0},       {"PS384", RSA_KEY, 0},
-    {"PS512", RSA_KEY, 0},       {"ES256", EC_KEY_PAIR, 256},
-    {"ES384", EC_KEY_PAIR, 384}, {"ES512", EC_KEY_PAIR, 521},
+    {"HS256", HMAC_SECRET, 0, EVP_sha256},
+    {"HS384", HMAC_SECRET, 0, EVP_sha384},
+    {"HS512", HMAC_SECRET, 0, EVP_sha512},
+    {"RS256", RSA_KEY, 0, EVP_sha256},
+    {"RS384", RSA_KEY, 0, EVP_sha384},
+    {"RS512", RSA_KEY, 0, EVP_sha512},
+    {"PS256", RSA_KEY, 0, EVP_sha256},
+    {"PS384", RSA_KEY, 0, EVP_sha384},
+    {"PS512", RSA_KEY, 0, EVP_sha512},
+    {"ES256", EC_KEY_PAIR, 256, EVP_sha256},
+    {"ES384", EC_KEY_PAIR, 384, EVP_sha384},
+    {"ES512", EC_KEY_PAIR, 521, EVP_sha512},
 };
 
 #define ALGORITHM_COUNT (sizeof algorithms / sizeof algorithms[0])
@@ -47,6 +54,11 @@ static const struct algorithm *algorithm_of(unsigned bit)
 bool keys_algorithm_is_public(unsigned algorithm)
 {
     return algorithm != 0 && algorithm_of(algorithm)->family != HMAC_SECRET;
+}
+
+const EVP_MD *keys_algorithm_digest(unsigned algorithm)
+{
+    return algorithm_of(algorithm)->digest();
 }
 
 static void append(struct keys *keys, struct key key)
@@ -79,7 +91,7 @@ static unsigned algorithms_for(const EVP_PKEY *pkey)
         const struct algorithm *a = &algorithms[i];
         if ((a->family == RSA_KEY && EVP_PKEY_is_a(pkey, "RSA")) ||
             (a->family == EC_KEY_PAIR && EVP_PKEY_is_a(pkey, "EC") &&
-             EVP_PKEY_get_bits(pkey) == a->bits)) {
+             EVP_PKEY_get_bits(pkey) == a->curve_bits)) {
             bits |= 1U << i;
         }
     }
@@ -166,8 +178,8 @@ static const char *add_secret(struct keys *keys, unsigned algorithm,
                               struct bytes secret)
 {
     uint8_t digest[EVP_MAX_MD_SIZE];
-    int bits = algorithm_of(algorithm)->bits;
-    size_t size = (size_t)bits / 8;
+    const EVP_MD *method = keys_algorithm_digest(algorithm);
+    size_t size = (size_t)EVP_MD_get_size(method);
     if (contains(secret, "-----BEGIN ")) {
         return "the file is in PEM, but this algorithm needs a shared secret";
     }
@@ -178,9 +190,6 @@ static const char *add_secret(struct keys *keys, unsigned algorithm,
     /* HMAC hashes a long secret first (RFC 2104 §2); libjose limits its size.
      */
     if (secret.len > HMAC_BLOCK_MAX) {
-        const EVP_MD *method = bits == 256   ? EVP_sha256()
-                               : bits == 384 ? EVP_sha384()
-                                             : EVP_sha512();
         if (EVP_Digest(secret.p, secret.len, digest, NULL, method, NULL) != 1) {
             return "cannot hash the secret";
         }

@@ -32,6 +32,8 @@ struct keys {
 unsigned keys_algorithm(struct bytes name);
 /* Does the algorithm use a public key rather than a shared secret? */
 bool keys_algorithm_is_public(unsigned algorithm);
+/* The hash function of a supported algorithm. */
+const EVP_MD *keys_algorithm_digest(unsigned algorithm);
 
 /* Adds the key of a line "ALGORITHM FILE". The file holds a shared secret, or a
  * public key or certificate in PEM. An RSA key below KEYS_RSA_BITS_MIN is

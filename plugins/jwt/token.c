@@ -102,10 +102,7 @@ static bool is_signed_by_short_rsa(const struct token *t, EVP_PKEY *pkey)
 {
     const json_t *header = json_object_get(t->jws, "protected");
     const json_t *payload = json_object_get(t->jws, "payload");
-    const EVP_MD *digest =
-        t->algorithm == keys_algorithm(bytes_str("RS256"))   ? EVP_sha256()
-        : t->algorithm == keys_algorithm(bytes_str("RS384")) ? EVP_sha384()
-                                                             : EVP_sha512();
+    const EVP_MD *digest = keys_algorithm_digest(t->algorithm);
     uint8_t signature[KEYS_RSA_BITS_MIN / 8];
     size_t size = jose_b64_dec(json_object_get(t->jws, "signature"), signature,
                                sizeof signature);
