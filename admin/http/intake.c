@@ -27,7 +27,7 @@ static void arm_deadline(struct http *h)
     LIST_FOREACH_LINK (it, &h->requests) {
         const struct request *q = container_of(it, struct request, link);
         if (q->answered) {
-            continue; /* only its jobs are still out */
+            continue; /* only its jobs are pending */
         }
         uint64_t now = clock_boot_ms();
         uint64_t wait = q->deadline_ms > now ? q->deadline_ms - now : 1;
@@ -39,8 +39,9 @@ static void arm_deadline(struct http *h)
     (void)event_del(h->deadline);
 }
 
-/* A publisher hears it in the form that it knows. What was asked for may go on
- * for as long as there is no quorum: it keeps nobody else out. */
+/* Answers a request that timed out; a publish gets its usual response format.
+ * Its commands may stay pending for as long as there is no quorum, so it no
+ * longer counts against HTTP_REQUESTS_MAX. */
 static void answer_one_late(struct request *q)
 {
     int http = 503;
@@ -157,11 +158,11 @@ static enum http_method method_of(enum evhttp_cmd_type type)
     case EVHTTP_REQ_DELETE:
         return HTTP_DELETE;
     default:
-        return HTTP_GET; /* and HEAD: no others are allowed */
+        return HTTP_GET; /* or HEAD; libevent rejects other methods */
     }
 }
 
-/* Was it sent to an address that only this machine has? */
+/* Did the request arrive on a loopback address? */
 static bool is_loopback(struct evhttp_request *client)
 {
     struct endpoint to = {.len = sizeof to.addr};
@@ -172,7 +173,7 @@ static bool is_loopback(struct evhttp_request *client)
            endpoint_is_loopback(&to);
 }
 
-/* False when it was answered. */
+/* Checks the Host and Origin headers. Returns false after answering 403. */
 static bool is_welcome(struct http *h, struct evhttp_request *client)
 {
     char own[256] = "";

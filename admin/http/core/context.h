@@ -14,15 +14,14 @@
 
 struct evhttp;
 
-#define HTTP_REQUESTS_MAX    256u  /* that wait for an answer */
-#define HTTP_LATE_MAX        8192u /* answered, and their commands not done */
+#define HTTP_REQUESTS_MAX    256u  /* awaiting a response */
+#define HTTP_LATE_MAX        8192u /* timed out, with commands pending */
 #define HTTP_CONNECTIONS_MAX 256u
-/* Rows looked at per turn of the cluster thread or a worker. */
+/* Rows scanned per event-loop iteration of the cluster thread or a worker. */
 #define HTTP_SLICE          1000u
 #define HTTP_NODE_NAME_SIZE 128u
 
-/* Values that only the clock can tell: highest since the start, and a ring of
- * counters once a second for rates. */
+/* Counters are sampled once a second into a ring, to compute rates. */
 #define SAMPLES 11u
 enum sampled {
     SAMPLED_RECEIVED,
@@ -40,7 +39,7 @@ struct gauges {
 /* The account that the node was started with. */
 struct own_account {
     struct buf record;   /* $argon2id$… */
-    bool one_time;       /* made: only until the cluster has another */
+    bool one_time;       /* generated; valid until a password is set */
     struct buf unsynced; /* the configured password; see password_reset.h */
     bool syncing;
 };
@@ -57,7 +56,7 @@ struct http {
     struct agent *agent;
     struct auth *auth;
     struct hasher *hasher;
-    unsigned hashing; /* passwords that wait for it */
+    unsigned hashing; /* passwords queued for the hasher */
     struct own_account own;
     json_t *file_keys;      /* key_file_load() */
     bool anonymous_metrics; /* admin_prometheus_anonymous */
@@ -72,11 +71,11 @@ struct http {
 
     struct connections *connections;
     struct list requests;             /* by deadline */
-    size_t request_count, late_count; /* all; those that were answered late */
+    size_t request_count, late_count; /* all; those that timed out */
     struct list turns;                /* turn_take() */
-    unsigned calls; /* jobs under way that come back in bounded time */
-    size_t submits, submit_bytes; /* commands under way */
-    bool stopping;                /* answers what runs */
+    unsigned calls;               /* pending jobs that finish in bounded time */
+    size_t submits, submit_bytes; /* commands in flight */
+    bool stopping;                /* only finishes pending requests */
     bool closing;                 /* the agent is being closed */
     uint64_t stop_at_ms;
 
@@ -84,14 +83,14 @@ struct http {
     struct node_known {
         char name[HTTP_NODE_NAME_SIZE]; /* "": not known */
         uint64_t asked_ms;              /* 0: never */
-        unsigned failures;              /* since it answered */
+        unsigned failures;              /* since its last response */
     } nodes[CLUSTER_NODES_MAX + 1];     /* by id */
 
     struct gauges now, highest;
     struct backlog_status backlog;        /* at most a second old */
     uint64_t plain[EXCHANGE_WORKERS_MAX]; /* of local_subscriptions */
     uint64_t samples[SAMPLES][SAMPLED_COUNT];
-    size_t sample_count; /* ever taken */
+    size_t sample_count; /* since the start */
 
     struct history *history;
     struct watch *watch;
@@ -99,7 +98,7 @@ struct http {
     struct listeners *listeners;
     struct evacuation *evacuation;
     struct buf options;       /* config_items() of the node's file */
-    struct api_limits limits; /* in force, of what is published */
+    struct api_limits limits; /* effective limits for publishing */
     struct export *exporting; /* one at a time; NULL: none */
 };
 
