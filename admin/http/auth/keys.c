@@ -223,15 +223,7 @@ static void create_turn(struct request *q)
 
 void api_keys_create(struct request *q)
 {
-    if (!request_wants_object(q)) {
-        return;
-    }
-    if (!record_name_valid(json_get_bytes(q->body, "name"), AUTH_NAME_MAX)) {
-        request_error(q, 400, "BAD_REQUEST",
-                      "invalid name \"%s\": use 1 to 64 letters, digits, '-', "
-                      "'_', '.' or '@'",
-                      FIELD_TEXT(q, "name"));
-    } else {
+    if (record_wants_name(q, "name", AUTH_NAME_MAX)) {
         turn_take(q, create_turn);
     }
 }

@@ -174,16 +174,10 @@ static void create_turn(struct request *q)
 
 void api_users_create(struct request *q)
 {
-    if (!request_wants_object(q)) {
+    if (!record_wants_name(q, "username", AUTH_NAME_MAX)) {
         return;
     }
-    if (!record_name_valid(json_get_bytes(q->body, "username"),
-                           AUTH_NAME_MAX)) {
-        request_error(q, 400, "BAD_REQUEST",
-                      "invalid username \"%s\": use 1 to 64 letters, digits, "
-                      "'-', '_', '.' or '@'",
-                      FIELD_TEXT(q, "username"));
-    } else if (json_get_bytes(q->body, "password").p == NULL) {
+    if (json_get_bytes(q->body, "password").p == NULL) {
         request_error(q, 400, "BAD_REQUEST", "password is required");
     } else {
         turn_take(q, create_turn);

@@ -23,6 +23,21 @@ bool record_name_valid(struct bytes name, size_t max)
     return name.len > 0 && name.len <= max;
 }
 
+bool record_wants_name(struct request *q, const char *field, size_t max)
+{
+    if (!request_wants_object(q)) {
+        return false;
+    }
+    bool valid = record_name_valid(json_get_bytes(q->body, field), max);
+    if (!valid) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "invalid %s \"%s\": use 1 to %zu letters, digits, '-', "
+                      "'_', '.' or '@'",
+                      field, FIELD_TEXT(q, field), max);
+    }
+    return valid;
+}
+
 /* ---- reading */
 static void start(struct http *h, struct request *q, const char *kind,
                   const struct bytes *name, job_done_fn *done)

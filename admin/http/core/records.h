@@ -38,5 +38,8 @@ void record_setting(struct buf *out, const char *kind, struct bytes name);
 
 /* 1 to `max` letters, digits, '-', '_', '.' or '@'. */
 bool record_name_valid(struct bytes name, size_t max);
+/* Answers 400 and returns false unless the body is an object whose member
+ * `field` is such a name. */
+bool record_wants_name(struct request *q, const char *field, size_t max);
 
 #endif
