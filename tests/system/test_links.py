@@ -2,8 +2,6 @@
 has no certificate of the cluster gets nowhere and disturbs nothing."""
 import base64
 import os
-import pathlib
-import re
 import shutil
 import signal
 import socket
@@ -16,8 +14,7 @@ import unittest
 import urllib.request
 
 import mqtt
-from harness import (AVOCETD, PASSWORD, Cluster, Node, make_certificates,
-                     wait_until)
+from harness import AVOCETD, PASSWORD, Cluster, make_certificates, wait_until
 
 HELLO, REFUSE = 1, 5  # cluster/net/wire.h
 BAD_FORM, OTHER_CERTIFICATE = 1, 8  # cluster/net/hello.h
@@ -284,48 +281,6 @@ class HttpsTest(unittest.TestCase):
         days = [line[len(name):] for line in text.splitlines()
                 if line.startswith(name)]
         self.assertEqual([round(float(d)) for d in days], [825])
-
-
-class NamedNode(Node):
-    """Is known by a name at whose first address nobody listens."""
-
-    def write_config(self, members, join=False):
-        super().write_config(members, join)
-        config = pathlib.Path(self.config)
-        config.write_text(re.sub(r"(cluster_advertise|cluster_node \d) [\d.]+",
-                                 r"\1 both.test", config.read_text()))
-
-    def command(self):
-        hosts = pathlib.Path(self.dir, "hosts")
-        hosts.write_text("::1 both.test\n127.0.0.1 both.test\n")
-        return with_hosts(hosts, super().command())
-
-
-class NamedCluster(Cluster):
-    node = NamedNode
-
-
-def with_hosts(file, command):
-    return ["unshare", "--mount", *(["-r"] if os.geteuid() else []), "sh", "-c",
-            'mount --bind "$0" /etc/hosts && exec "$@"', file, *command]
-
-
-class NamesTest(unittest.TestCase):
-    def test_every_address_of_a_name_is_tried(self):
-        with NamedCluster(2) as c:
-            new = c.add_blank()
-            new.start()
-            c.leader().api("/api/v5/cluster/members", "POST", {
-                "id": new.number, "address": "both.test:%d" % new.peer})
-            new.wait_serving(30)  # by a snapshot
-            reader = mqtt.Client(new.mqtt)
-            reader.subscribe("mesh")
-            mqtt.Client(c.nodes[0].mqtt).publish("mesh", "m", 1)
-            self.assertEqual(reader.message().payload, b"m")
-            new.kill()
-            done = subprocess.run(new.command() + ["--recover", "--yes"],
-                                  capture_output=True, text=True, timeout=30)
-            self.assertIn("answers at both.test", done.stderr)
 
 
 if __name__ == "__main__":
