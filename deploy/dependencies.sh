@@ -14,6 +14,7 @@ set -euo pipefail
 build_packages=(cmake make gcc libc6-dev pkg-config libevent-dev liblmdb-dev
     libssl-dev libjansson-dev libargon2-dev libwslay-dev libjemalloc-dev
     libcurl4-openssl-dev libjose-dev libpcre2-dev libcrypt-dev
+    libpq-dev librdkafka-dev
     openssl mosquitto-clients curl ca-certificates tzdata)
 package_packages=(dpkg-dev file)
 test_packages=("${package_packages[@]}" ninja-build lld libcriterion-dev libjwt-dev git
@@ -22,7 +23,7 @@ test_packages=("${package_packages[@]}" ninja-build lld libcriterion-dev libjwt-
     python3-paho-mqtt libpaho-mqtt-dev node-mqtt nodejs libmqtt-client-java
     default-jdk-headless golang-go golang-github-eclipse-paho.mqtt.golang-dev
     chromium chromium-driver python3-selenium clang libclang-rt-dev
-    clang-format clang-tidy flake8 mypy eslint)
+    clang-format clang-tidy kcat flake8 mypy eslint)
 
 mode=${1:-}
 
@@ -165,12 +166,12 @@ build) install_missing "${build_packages[@]}" ;;
 package) install_missing "${build_packages[@]}" "${package_packages[@]}" ;;
 test)
     install_missing "${build_packages[@]}" "${test_packages[@]}"
-    install_stopped mosquitto haproxy prometheus
+    install_stopped mosquitto haproxy prometheus postgresql
     ;;
 all)
     install_missing "${build_packages[@]}" "${test_packages[@]}" \
         gnuplot-nox
-    install_stopped mosquitto haproxy prometheus
+    install_stopped mosquitto haproxy prometheus postgresql
     ;;
 *) die "usage: $0 build|package|test|all" ;;
 esac

@@ -52,3 +52,5 @@ set_target_properties(mqtt_shared PROPERTIES POSITION_INDEPENDENT_CODE ON
   C_VISIBILITY_PRESET hidden)
 shared_plugin(${PROJECT_SOURCE_DIR}/broker/bridge "options" OpenSSL::SSL)
 target_link_libraries(bridge_plugin PRIVATE mqtt_shared)
+
+add_subdirectory(sinks)

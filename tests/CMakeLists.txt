@@ -37,6 +37,7 @@ foreach(name http jwt rewrite webhook)
 endforeach()
 # The JWT tests sign their tokens with libjwt.
 list(APPEND unit_libraries_plugins/jwt PkgConfig::JWT)
+unit_libraries(plugins/sinks sink_http sink_postgresql sink_kafka base)
 unit_libraries(plugins/kit plugins jwt_objects)
 unit_libraries(broker broker admin_client)
 unit_libraries(broker/bridge plugins mqtt bridge_objects)
@@ -145,6 +146,19 @@ if(TARGET avocetd AND PYTHON3)
     add_test(NAME system_${name}
       COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/system/test_${name}.py)
     set_tests_properties(system_${name} PROPERTIES TIMEOUT 400 LABELS system
+      ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
+  endforeach()
+
+  # The destinations of sinks, against real servers.
+  add_executable(sink_driver sinks/driver.c)
+  target_link_libraries(sink_driver PRIVATE base PkgConfig::JANSSON ${CMAKE_DL_LIBS})
+  add_dependencies(sink_driver sink_http_plugin sink_postgresql_plugin
+    sink_kafka_plugin)
+  process_tests(sinks names)
+  foreach(name ${names})
+    add_test(NAME sinks_${name}
+      COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/sinks/test_${name}.py)
+    set_tests_properties(sinks_${name} PROPERTIES TIMEOUT 400 LABELS system
       ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
   endforeach()
 
@@ -311,3 +325,4 @@ foreach(file ${fuzz_sources})
   endif()
 endforeach()
 target_link_libraries(fuzz_session PRIVATE sim_objects)
+target_link_libraries(fuzz_sink_settings PRIVATE sink_http sink_postgresql sink_kafka base)

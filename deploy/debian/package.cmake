@@ -24,7 +24,7 @@ string(JOIN ", " CPACK_DEBIAN_PACKAGE_DEPENDS
   "systemd | systemd-standalone-sysusers"
   "systemd | systemd-standalone-tmpfiles"
   tzdata)
-set(CPACK_DEBIAN_PACKAGE_SUGGESTS "mosquitto-clients")
+set(CPACK_DEBIAN_PACKAGE_SUGGESTS "mosquitto-clients, libpq5, librdkafka1")
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 foreach(file conffiles postinst prerm postrm)
   list(APPEND CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA

@@ -106,7 +106,7 @@ struct sink_destination {
     int (*test)(void *instance, char *error);
     /* Any thread, between open() and close(). The running deliver() or test()
      * and all later ones return promptly; unconfirmed messages get SINK_RETRY.
-     * Only a host name lookup by libpq cannot be interrupted. */
+     * libpq and librdkafka still finish a host name lookup. */
     void (*interrupt)(void *instance);
     void (*close)(void *instance);
 };

@@ -1,0 +1,99 @@
+#include "plugins/sinks/common/result.h"
+
+#include "base/text.h"
+
+#include <assert.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+int sink_error(char *error, const char *format, ...)
+{
+    char text[SINK_ERROR_SIZE];
+    va_list arguments;
+    va_start(arguments, format);
+    (void)vsnprintf(text, sizeof text, format, arguments);
+    va_end(arguments);
+
+    size_t used = 0;
+    for (const char *p = text; *p != '\0';) {
+        size_t spaces = strspn(p, " \t\r\n");
+        size_t size = text_printable((const uint8_t *)p, strlen(p));
+        if (spaces > 0) {
+            p += spaces;
+            if (used > 0 && *p != '\0') {
+                error[used++] = ' ';
+            }
+        } else if (size == 0) {
+            error[used++] = '?';
+            p++;
+        } else {
+            memcpy(error + used, p, size);
+            used += size;
+            p += size;
+        }
+    }
+    error[used] = '\0';
+    return -1;
+}
+
+void sink_result_init(struct sink_result *result,
+                      const struct sink_batch *batch)
+{
+    assert(batch->count >= 1 && batch->count <= SINK_BATCH_MAX);
+    for (size_t i = 0; i < batch->count; i++) {
+        result->outcomes[i] = SINK_RETRY;
+    }
+    result->retry_after_ms = 0;
+    result->retry_error[0] = '\0';
+    result->reject_error[0] = '\0';
+}
+
+void sink_result_reject(struct sink_result *result, size_t index,
+                        const char *cause)
+{
+    result->outcomes[index] = SINK_REJECTED;
+    if (result->reject_error[0] == '\0') {
+        (void)sink_error(result->reject_error, "%s", cause);
+    }
+}
+
+void sink_result_explain_retry(struct sink_result *result, const char *cause)
+{
+    if (result->retry_error[0] == '\0') {
+        (void)sink_error(result->retry_error, "%s", cause);
+    }
+}
+
+struct position {
+    struct bytes topic;
+    size_t index;
+};
+
+static int compare_positions(const void *left, const void *right)
+{
+    const struct position *a = left;
+    const struct position *b = right;
+    if (a->topic.len != b->topic.len) {
+        return a->topic.len < b->topic.len ? -1 : 1;
+    }
+    int order = memcmp(a->topic.p, b->topic.p, a->topic.len);
+    return order != 0 ? order : (a->index > b->index) - (a->index < b->index);
+}
+
+void sink_batch_link_topics(const struct sink_batch *batch, size_t *next)
+{
+    struct position sorted[SINK_BATCH_MAX];
+    assert(batch->count <= SINK_BATCH_MAX);
+    for (size_t i = 0; i < batch->count; i++) {
+        assert(batch->messages[i].topic.len > 0);
+        sorted[i] = (struct position){batch->messages[i].topic, i};
+        next[i] = 0;
+    }
+    qsort(sorted, batch->count, sizeof sorted[0], compare_positions);
+    for (size_t i = 1; i < batch->count; i++) {
+        if (bytes_equal(sorted[i - 1].topic, sorted[i].topic)) {
+            next[sorted[i - 1].index] = sorted[i].index;
+        }
+    }
+}

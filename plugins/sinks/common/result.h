@@ -1,0 +1,27 @@
+/* Error texts and outcomes of a batch. Pure. */
+#ifndef PLUGINS_SINKS_COMMON_RESULT_H
+#define PLUGINS_SINKS_COMMON_RESULT_H
+
+#include "plugins/sinks/sink.h"
+
+#define SINK_INTERRUPTED "the sink is stopping"
+
+/* Formats one line into `error` (SINK_ERROR_SIZE bytes). Runs of white space
+ * become one space, and other unsafe bytes become '?'. Returns -1. */
+int sink_error(char *error, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+
+/* Gives every message SINK_RETRY, and clears the other fields. */
+void sink_result_init(struct sink_result *result,
+                      const struct sink_batch *batch);
+
+/* These two keep the first cause that they are given. */
+void sink_result_reject(struct sink_result *result, size_t index,
+                        const char *cause);
+void sink_result_explain_retry(struct sink_result *result, const char *cause);
+
+/* Sets next[i] to the index of the next message with the topic of message i, or
+ * to 0 if there is none. */
+void sink_batch_link_topics(const struct sink_batch *batch, size_t *next);
+
+#endif

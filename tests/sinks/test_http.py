@@ -1,0 +1,173 @@
+"""The HTTP destination against a local service."""
+import base64
+import email.utils
+import hashlib
+import hmac
+import json
+import ssl
+import threading
+import time
+import unittest
+
+from driver import DestinationCase, PATIENCE_S, message, numbered
+from http_service import Service
+
+
+def id_of(request):
+    return request.headers["Avocet-Message-Id"]
+
+
+class HttpTest(DestinationCase):
+    kind = "http"
+
+    def serve(self, *arguments, **options):
+        return self.enterContext(Service(*arguments, **options))
+
+    def test_envelope_has_text_or_base64(self):
+        service = self.serve()
+        sink = self.open(url=service.url + "/in", concurrency=1)
+        self.expect(sink.deliver([
+            message("a", 'say "é"\0', "x/y", content_type="text/plain",
+                    properties=[["k", "1"], ["k", "2"]]),
+            message("b", b"\xff\x00")]), "DD")
+        first, second = service.requests
+        self.assertEqual((first.path, first.headers["Content-Type"]), ("/in", "application/json"))
+        self.assertEqual(json.loads(first.body), {
+            "id": "a", "topic": "x/y", "payload": 'say "é"\0', "payload_encoding": "plain",
+            "qos": 1, "retain": False, "published_at": "2023-11-14T22:13:20.123Z",
+            "content_type": "text/plain",
+            "user_properties": [{"name": "k", "value": "1"}, {"name": "k", "value": "2"}]})
+        envelope = json.loads(second.body)
+        self.assertEqual((envelope["payload_encoding"], envelope["payload"]), ("base64", "/wA="))
+
+    def test_raw_payload_is_unchanged(self):
+        service = self.serve()
+        sink = self.open(url=service.url, format="raw", concurrency=1)
+        large = bytes(range(256)) * 8192
+        self.expect(sink.deliver([message(1, large, content_type="image/png; a=b"), message(2),
+                                  message(3, "x", content_type="a\r\nEvil: 1")]), "DDD")
+        self.assertEqual([(r.body, r.headers["Content-Type"]) for r in service.requests], [
+            (large, "image/png; a=b"), (b"", "application/octet-stream"),
+            (b"x", "application/octet-stream")])
+
+    def test_values_are_escaped_in_url_and_headers(self):
+        service = self.serve()
+        sink = self.open(url=service.url + "/o/${topic.2}?t=${topic}",
+                         headers={"X-Who": "is ${property.who}", "X-None": "${property.none}"})
+        self.expect(sink.deliver([
+            message(1, topic="o/a?b&c %\r\né", properties=[["who", "x\r\nEvil: 1"]]),
+            message(2, topic="o/.."), message(3, topic="o"), message(4, topic="o/"),
+            message(5, topic="o/" + "x" * 8000),
+            message(6, topic="o/1", properties=[["who", " " * 30000]])]), "DXXXXX", "url")
+        request, = service.requests
+        level = "a%3Fb%26c%20%25%0D%0A%C3%A9"
+        self.assertEqual(request.path, f"/o/{level}?t=o%2F{level}")
+        self.assertEqual(request.headers["X-Who"], "is x%0D%0AEvil:%201")
+        self.assertEqual(request.headers["Avocet-Topic"], "o/a?b&c%20%25%0D%0A%C3%A9")
+        self.assertNotIn("X-None", request.headers)
+
+    def test_signature_and_credentials(self):
+        service = self.serve()
+        sink = self.open(url=service.url.replace("//", "//me:p%40ss@"), hmac_secret="s3cret")
+        before = int(time.time())
+        self.expect(sink.deliver([message("id-1", "hello", "a b")]), "D")
+        (_, headers, body), = service.requests
+        self.assertTrue(before <= int(headers["Avocet-Timestamp"]) <= time.time())
+        signed = f"{headers['Avocet-Timestamp']}\nid-1\na%20b\n".encode() + body
+        self.assertEqual(headers["Avocet-Signature"],
+                         "sha256=" + hmac.new(b"s3cret", signed, hashlib.sha256).hexdigest())
+        self.assertEqual(headers["Authorization"], "Basic " + base64.b64encode(b"me:p@ss").decode())
+
+    def test_statuses(self):
+        service = self.serve(lambda request: int(id_of(request)))
+        sink = self.open(url=service.url)
+        for outcome, statuses in [("D", [200, 202, 204]), ("X", [400, 409, 413, 414, 422, 431]),
+                                  ("R", [401, 403, 404, 405, 408, 410, 415, 429, 500, 502, 503])]:
+            for status in statuses:
+                self.expect(sink.deliver([message(status)]), outcome,
+                            "" if outcome == "D" else f"status {status}")
+        sink = self.open(url=service.url, reject_statuses=[404])
+        self.expect(sink.deliver([message(404), message(400), message(200)]), "XRD")
+
+    def test_failure_holds_back_only_its_topic_and_only_if_ordered(self):
+        service = self.serve(lambda request: int(id_of(request)))
+        sink = self.open(url=service.url, concurrency=1)
+        batch = [message(500, topic="a"), message(400, topic="b"), message(201, topic="a"),
+                 message(202, topic="b")]
+        self.expect(sink.deliver(batch, ordered=True), "RXRD")
+        self.assertEqual([id_of(r) for r in service.requests], ["500", "400", "202"])
+        self.expect(sink.deliver(batch), "RXDD")
+
+    def test_ordered_topics_run_in_parallel(self):
+        barrier = threading.Barrier(4, timeout=PATIENCE_S)
+
+        def wait_for_all_topics(request):
+            barrier.wait()
+            return 200
+        service = self.serve(wait_for_all_topics)
+        batch = [message(n, topic=f"t/{n // 25}") for n in range(100)]
+        self.expect(self.open(url=service.url).deliver(batch, ordered=True), "D" * 100)
+        ids = [int(id_of(r)) for r in service.requests]
+        self.assertEqual(sorted(ids, key=lambda n: n // 25), list(range(100)))
+
+    def test_failing_service_does_not_get_the_whole_batch(self):
+        for status, requests in [(500, 16), (503, 1), (429, 1)]:
+            service = self.serve(lambda request: status)
+            self.expect(self.open(url=service.url, concurrency=1).deliver(numbered(99)), "R" * 99)
+            self.assertEqual(len(service.requests), requests)
+
+    def test_retry_after(self):
+        service = self.serve(lambda request: (503, {"Retry-After": request.body.decode()}))
+        sink = self.open(url=service.url, format="raw")
+        for value, pause_ms in [("7", 7000), ("99999999", 3600000), ("soon", 0),
+                                (email.utils.formatdate(time.time() - 99, usegmt=True), 0),
+                                (email.utils.formatdate(time.time() + 9999, usegmt=True), 3600000)]:
+            self.assertEqual(sink.deliver([message(1, value)]).retry_after_ms, pause_ms, value)
+
+    def test_no_redirect_and_no_proxy_from_the_environment(self):
+        other = self.serve()
+        service = self.serve(lambda request: (307, {"Location": other.url}))
+        sink = self.open({"http_proxy": other.url, "ALL_PROXY": other.url, "no_proxy": ""},
+                         url=service.url)
+        self.expect(sink.deliver(numbered(1)), "R", "redirects are not followed")
+        self.assertEqual(other.requests, [])
+        self.expect(self.open(url=service.url + "/x", proxy=other.url).deliver(numbered(1)), "D")
+        self.assertEqual(other.requests[0].path, service.url + "/x")
+
+    def test_unreachable_service_is_reported_without_secrets(self):
+        for listen, cause in [(False, "connect"), (True, "timed out")]:
+            port = self.reserve_port(listen).getsockname()[1]
+            result = self.open(url=f"http://u:hidden@127.0.0.1:{port}/?key=hidden",
+                               **({"timeout_s": 1} if listen else {})).deliver(numbered(20))
+            self.expect(result, "R" * 20, cause)
+            self.assertNotIn("hidden", result.retry_error)
+
+    def test_interrupt(self):
+        silent = self.reserve_port(listen=True)
+        self.expect_interruption(self.open(url="http://%s:%d" % silent.getsockname()), silent)
+
+    def test_tls(self):
+        path = self.make_certificates().path
+        context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=path("ca.pem"))
+        context.load_cert_chain(path("server.pem"), path("server.key"))
+        context.verify_mode = ssl.CERT_REQUIRED
+        url = self.serve(tls=context).url
+        client = dict(certfile=path("client.pem"), keyfile=path("client.key"))
+        self.expect(self.open(url=url, cafile=path("ca.pem"), **client).deliver(numbered(2)), "DD")
+        self.expect(self.open(url=url, cafile=path("ca.pem")).deliver(numbered(1)), "R")
+        self.expect(self.open(url=url, cafile=path("stranger.pem"), **client).deliver(numbered(1)),
+                    "R", "certificate")
+        self.assertIn("cannot read cafile", self.try_open(dict(url=url, cafile=path("none")))[1])
+
+    def test_test_call_is_marked(self):
+        service = self.serve()
+        sink = self.open(url=service.url + "/${topic.2}")
+        self.assertEqual(sink.test(), "")
+        request, = service.requests
+        self.assertEqual((request.path, request.headers["Avocet-Test"]), ("/test", "true"))
+        service.answer = lambda request: 401
+        self.assertIn("401", sink.test())
+
+
+if __name__ == "__main__":
+    unittest.main()
