@@ -63,15 +63,16 @@ class Broker:
         self.port, self.peer = free_ports(2)
 
     def config(self):
-        lines = ["listener %d 127.0.0.1" % self.port, "allow_anonymous true",
-                 "max_inflight_messages 65535", "max_queued_messages 1000000"]
+        lines = ["listener %d 127.0.0.1" % self.port, "allow_anonymous true"]
         lines += make_certificate(self.dir) if self.tls else []
         lines += self.options(self) if self.options else []
+        if self.name in ("mosquitto", "base"):
+            # Their default of 1,000 drops messages under most of the loads.
+            lines += ["max_queued_messages 1000000"]
         if self.name == "mosquitto":
             lines += ["log_type none", "set_tcp_nodelay true"]
         else:
             lines += ["log_type error", "worker_threads %d" % self.workers,
-                      "max_output_bytes 268435456",
                       "persistence_location %s/data" % self.dir]
         if self.members:
             lines += ["node_id %d" % self.number,

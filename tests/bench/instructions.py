@@ -58,7 +58,10 @@ class Counted(brokers.Broker):
     def config(self):
         path = super().config()
         with open(path, "a") as f:
-            f.write("storage_map_size 1073741824\nsys_interval 0\n")
+            # The default window adapts to round-trip times, which callgrind
+            # distorts. A fixed one keeps the count independent of the machine.
+            f.write("storage_map_size 1073741824\nsys_interval 0\n"
+                    "max_inflight_messages 65535\n")
         return path
 
     def command(self):

@@ -26,24 +26,61 @@ def busy_poll(broker):
     return [] if broker.name == "mosquitto" else ["busy_poll 200"]
 
 
-# `options`: what makes lines of the broker's configuration.
-Load = namedtuple("Load", "title arguments figures options",
-                  defaults=[(CPU, RATE), None])
+def no_gathering(broker):
+    return ["gather_interval 0"] if broker.name == "avocet" else []
+
+
+# `options`: returns the configuration lines that differ from the defaults.
+# `bursts`: the load benefits from the same-topic fast path.
+Load = namedtuple("Load", "title arguments figures options bursts",
+                  defaults=[(CPU, RATE), None, False])
+
+# 5,000 connections and 20,000 messages a second, each in a packet of its own.
+FLEET = ["-t", "5000", "-s", "256", "-r", "20000", "-V", "5"]
+TELEMETRY = FLEET + ["-P", "5000", "--filter", "all"]
+COMMANDS = FLEET + ["-S", "5000", "-q", "1", "-w", "100"]
+DEVICES = [
+    Load("5,000 to one, QoS 1", ["pub-sub", *TELEMETRY, "-q", "1"], [CPU, P50]),
+    Load("5,000 to one, QoS 1, gather_interval 0",
+         ["pub-sub", *TELEMETRY, "-q", "1"], [CPU, P50], no_gathering),
+    Load("5,000 to one, QoS 0", ["pub-sub", *TELEMETRY], [CPU, P50]),
+    Load("5,000 to a group of 8, QoS 1",
+         ["share", *TELEMETRY, "-q", "1", "-S", "8"], [CPU, P50]),
+    Load("one to 5,000, QoS 1", ["pub-sub", *COMMANDS], [CPU, P50]),
+    Load("5,000 to one, QoS 1, TLS 1.3",
+         ["pub-sub", *TELEMETRY, "-q", "1", *TLS], [CPU, P50]),
+    Load("16 to 5,000 persistent sessions, QoS 1",
+         ["pub-sub", *COMMANDS, "-P", "16", "--persistent"], [CPU, P50]),
+]
 
 LOADS = [
-    Load("point to point, QoS 0", ["pub-sub", "--credit", "4000"]),
+    Load("point to point, QoS 1, 500 outstanding",
+         ["pub-sub", "-q", "1", "-w", "64", "--credit", "500"]),
+    Load("point to point, QoS 2 (5.0), 500 outstanding",
+         ["pub-sub", "-q", "2", "-w", "64", "-V", "5", "--credit", "500"]),
+    Load("fan-in 100 to 1, QoS 1, window 16",
+         ["pub-sub", "-P", "100", "-t", "1", "-q", "1", "-w", "16", "--credit",
+          "1000"]),
+    Load("1,000 topics, QoS 1 (5.0), 256 B",
+         ["pub-sub", "-t", "1000", "-s", "256", "--filter", "all", "-q", "1",
+          "-V", "5", "--credit", "500"]),
+    Load("point to point, QoS 1, 64 KiB",
+         ["pub-sub", "-s", "65536", "-q", "1", "-w", "8", "--credit", "16"]),
+    Load("request-response, QoS 1",
+         ["pub-sub", "-q", "1", "-w", "1", "--credit", "1"], [CPU, P50]),
+    Load("point to point, QoS 0", ["pub-sub", "--credit", "4000"], bursts=True),
     Load("point to point, QoS 1, window 64",
          ["pub-sub", "-q", "1", "--credit", "64"]),
     Load("point to point, QoS 2 (5.0), window 64",
          ["pub-sub", "-q", "2", "-V", "5", "--credit", "64"]),
     Load("fan-out 1 to 100, QoS 0",
-         ["pub-sub", "-S", "100", "-t", "1", "--credit", "200"]),
+         ["pub-sub", "-S", "100", "-t", "1", "--credit", "200"], bursts=True),
     Load("fan-out 1 to 1,000, QoS 0",
-         ["pub-sub", "-S", "1000", "-t", "1", "--credit", "200"]),
+         ["pub-sub", "-S", "1000", "-t", "1", "--credit", "200"], bursts=True),
     Load("fan-in 100 to 1, QoS 1",
          ["pub-sub", "-P", "100", "-t", "1", "-q", "1", "--credit", "1000"]),
     Load("50 pairs, QoS 0",
-         ["pub-sub", "-P", "50", "-S", "50", "--credit", "4000"]),
+         ["pub-sub", "-P", "50", "-S", "50", "--credit", "4000"], bursts=True),
     Load("50 pairs, QoS 1, 256 B",
          ["pub-sub", "-P", "50", "-S", "50", "-q", "1", "-s", "256",
           "--credit", "3200"]),
@@ -57,9 +94,10 @@ LOADS = [
          ["pub-sub", "-q", "1", "--credit", "64"] + TLS),
     Load("ACL of 1,000 lines, point to point, QoS 0",
          ["pub-sub", "--credit", "4000", "--user", "bench", "--prefix",
-          "bench"], [CPU], acl),
+          "bench"], [CPU], acl, bursts=True),
     Load("100,000 retained messages, one wildcard subscribes",
-         ["retain", "-n", "100000"], [("replay_per_s", "msg/s")]),
+         ["retain", "-n", "100000"],
+         [("cpu_us_per_replayed", "µs/msg"), ("replay_per_s", "msg/s")]),
     Load("1,000 offline sessions, 100 messages each",
          ["persist", "-S", "1000", "-P", "10", "-n", "100000", "-q", "1"],
          [("fill_per_s", "filled/s"), ("replay_per_s", "drained/s")]),
@@ -71,7 +109,7 @@ LOADS = [
           ("connects_per_s", "connects/s")]),
     Load("one publisher without limit, QoS 0",
          ["pub-sub", "--sndbuf", "65536", "--drain", "2"],
-         [("delivered_share", "% delivered"), RATE]),
+         [("delivered_share", "% delivered"), RATE], bursts=True),
     Load("10,000 msg/s, QoS 1", ["pub-sub", "-q", "1", "-r", "10000"],
          [P50, P99]),
     Load("10,000 msg/s, QoS 1, busy_poll 200",

@@ -37,15 +37,15 @@ def times_better(unit, theirs, ours):
     return "%.3g" % better if better > 0.995 else "1/%.3g" % (1 / better)
 
 
-def rows(a):
+def rows(a, chosen=loads.LOADS):
     names = ["mosquitto", "avocet"]
     if a.base:
         names[0] = "base"
         brokers.PROGRAMS["base"] = [a.base, "--config"]
-    for load in loads.LOADS:
+    for load in chosen:
         if a.only not in load.title:
             continue
         for unit, values in measure(load, names, a).items():
-            yield ["%s, %s" % (load.title, unit)] + [
+            yield ["%s%s, %s" % (load.title, " †" * load.bursts, unit)] + [
                 brokers.spread(v) for v in values] + [
                 times_better(unit, *map(statistics.median, values))]

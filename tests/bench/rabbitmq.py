@@ -1,0 +1,141 @@
+"""Three Avocet nodes beside three RabbitMQ nodes with quorum queues.
+
+RabbitMQ is optional. RABBITMQ_SERVER names its start script; the default is rabbitmq-server
+in PATH. Every listener, including epmd and the Erlang distribution, is bound to loopback.
+"""
+import contextlib
+import os
+import secrets
+import shutil
+import signal
+import socket
+import statistics
+import subprocess
+import sys
+import tempfile
+import types
+
+import brokers
+import loads
+import mosquitto
+
+HEAD = ["durable QoS 1, 128 B, three nodes", "RabbitMQ", "Avocet", "times better"]
+NODES = 3
+START_TIMEOUT_S = 180
+LOADS = [
+    loads.Load("full speed", loads.FAST, [loads.RATE, loads.CPU]),
+    loads.Load("2,000 msg/s", loads.PAIRS + ["-r", "2000"], [loads.CPU, loads.P50]),
+    loads.Load("500 msg/s", loads.PAIRS + ["-r", "500"], [loads.CPU, loads.P50]),
+]
+CONFIG = """\
+listeners.tcp = none
+distribution.listener.interface = 127.0.0.1
+mqtt.listeners.tcp.1 = 127.0.0.1:%d
+mqtt.allow_anonymous = true
+mqtt.durable_queue_type = quorum
+mqtt.prefetch = 1000
+cluster_formation.peer_discovery_backend = classic_config
+"""
+
+
+def node_name(number):
+    return "bench%d@localhost" % number
+
+
+def accepts(port):
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
+def write(path, text):
+    with open(os.open(path, os.O_WRONLY | os.O_CREAT, 0o600), "w") as file:
+        file.write(text)
+
+
+@contextlib.contextmanager
+def process_group(command, environment, log):
+    """Runs a command, and kills it and its children on exit."""
+    with open(log, "ab") as output:
+        process = subprocess.Popen(command, env=environment, stdin=subprocess.DEVNULL,
+                                   stdout=output, stderr=output, process_group=0)
+    try:
+        yield process
+    finally:
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(process.pid, signal.SIGKILL)
+        process.wait()
+
+
+@contextlib.contextmanager
+def node(server, number, environment):
+    """Yields a running node, with the attributes that brokers.load() needs."""
+    home = "%s/%d" % (environment["HOME"], number)
+    os.mkdir(home)
+    port, distribution = brokers.free_ports(2)
+    write(home + "/plugins", "[rabbitmq_mqtt].\n")
+    write(home + "/rabbitmq.conf", CONFIG % port + "".join(
+        "cluster_formation.classic_config.nodes.%d = %s\n" % (n, node_name(n))
+        for n in range(1, number + 1)))
+    own = {"NODENAME": node_name(number), "DIST_PORT": str(distribution),
+           "CONFIG_FILE": home + "/rabbitmq.conf", "CONF_ENV_FILE": home + "/env",
+           "ADVANCED_CONFIG_FILE": home + "/advanced.config",
+           "ENABLED_PLUGINS_FILE": home + "/plugins", "MNESIA_BASE": home + "/data",
+           "LOG_BASE": home + "/log", "PID_FILE": home + "/pid"}
+    environment = {**environment, **{"RABBITMQ_" + key: value for key, value in own.items()}}
+    with process_group([server], environment, home + "/output") as script:
+        def serves():
+            if script.poll() is not None:
+                with open(home + "/output") as output:
+                    sys.exit("RabbitMQ exited:\n" + output.read())
+            return accepts(port)
+
+        brokers.wait_until(serves, START_TIMEOUT_S, "RabbitMQ node %d serves" % number)
+        with open(home + "/pid") as file:
+            emulator = types.SimpleNamespace(pid=int(file.read()))
+        yield types.SimpleNamespace(name="rabbitmq", port=port, process=emulator)
+
+
+@contextlib.contextmanager
+def cluster(server):
+    with contextlib.ExitStack() as stack:
+        home = stack.enter_context(tempfile.TemporaryDirectory(prefix="avocet-bench-"))
+        write(home + "/.erlang.cookie", secrets.token_hex(16))
+        epmd_port, = brokers.free_ports(1)
+        environment = {"HOME": home, "LANG": "C.UTF-8",
+                       "PATH": os.path.dirname(server) + os.pathsep + os.environ["PATH"],
+                       "ERL_EPMD_ADDRESS": "127.0.0.1", "ERL_EPMD_PORT": str(epmd_port),
+                       "ERL_FLAGS": "-kernel inet_dist_use_interface {127,0,0,1}"}
+        # Otherwise the first node would start an epmd that outlives it.
+        stack.enter_context(process_group(["epmd"], environment, home + "/epmd"))
+        brokers.wait_until(lambda: accepts(epmd_port), START_TIMEOUT_S, "epmd serves")
+        yield [stack.enter_context(node(server, number, environment))
+               for number in range(1, NODES + 1)]
+
+
+def measure(nodes, chosen, options):
+    """Returns {title: [result of each round]}."""
+    # A fixed client id prefix and topic reuse the queues, so that idle ones do not pile up.
+    same = ["--id", "bench", "--prefix", "bench", "--warmup", "1"]
+    return {load.title: [brokers.load(loads.DURABLE + load.arguments + same, nodes, core="",
+                                      seconds=options.seconds) for _ in range(options.rounds)]
+            for load in chosen}
+
+
+def rows(options):
+    server = shutil.which(os.environ.get("RABBITMQ_SERVER", "rabbitmq-server"))
+    if server is None:
+        print("skipped: rabbitmq-server is not in PATH, and RABBITMQ_SERVER does not name it")
+        return
+    chosen = [load for load in LOADS if options.only in load.title]
+    if not chosen:
+        return
+    with cluster(server) as nodes:
+        theirs = measure(nodes, chosen, options)
+    with brokers.cluster(NODES) as nodes:
+        ours = measure(nodes, chosen, options)
+    for load in chosen:
+        for key, unit in load.figures:
+            values = [[mosquitto.figure(result, key) for result in results[load.title]]
+                      for results in (theirs, ours)]
+            yield ["%s, %s" % (load.title, unit), *map(brokers.spread, values),
+                   mosquitto.times_better(unit, *map(statistics.median, values))]
