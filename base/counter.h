@@ -180,6 +180,7 @@
     X(CLIENT_CLOSED_MEMORY, "client.closed.memory")                            \
     X(CLIENT_HELD_MEMORY, "client.held.memory")                                \
     X(CLIENT_HELD_SLOW_SUBSCRIBER, "client.held.slow_subscriber")              \
+    X(WORKER_GATHER_SLEEPS, "worker.gather_sleeps")                            \
     X(SUBSCRIBE_REFUSED_MEMORY, "subscribe.refused.memory")                    \
     X(CLIENT_CLOSED_UNACKNOWLEDGED, "client.closed.unacknowledged")            \
     X(ADMIN_REFUSED_CONNECTIONS, "admin.refused.connections")

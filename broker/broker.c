@@ -306,6 +306,7 @@ static void create_worker(struct broker *b, unsigned n)
         .mesh_bytes_max = BROKER_MESH_BYTES_MAX,
         .gather_us = 200,
         .busy_poll_us = cfg->busy_poll_us,
+        .gather_interval_us = cfg->gather_interval_us,
     };
     b->workers[n] = worker_create(&opt);
 }

@@ -65,6 +65,7 @@ struct config {
     bool retain_available;   /* of all listeners; it is in their policies */
     unsigned worker_threads; /* 0: one per core */
     unsigned busy_poll_us;
+    unsigned gather_interval_us; /* 0: off */
     struct session_limits limits;
 
     /* log */

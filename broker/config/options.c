@@ -112,6 +112,8 @@ const struct config_option config_options[] = {
      .min = 1, .max = 2},
     {"enforce_receive_maximum", CONFIG_BOOL_NOT, CONFIG_CLUSTER,
      OF_CONFIG(limits.receive_max_lenient)},
+    {"gather_interval", CONFIG_U32, CONFIG_RESTART,
+     OF_CONFIG(gather_interval_us), .max = 5000},
     {"global_max_clients", CONFIG_MOST64,
      CONFIG_CLUSTER | CONFIG_RESTART | CONFIG_LIMIT, OF_CONFIG(clients_max),
      .max = UINT64_MAX, .setting = "clients_max"},

@@ -76,6 +76,7 @@ struct connections {
     uint64_t turn_began_ms; /* since when the first of them is first */
     uint64_t recheck_ms;    /* when they are examined in any case */
     bool input_freed;       /* since the claims were last examined */
+    uint64_t sporadic_reads; /* see pacer.h */
     uint64_t numbers; /* of the last connection id */
     bool awake;       /* host->now_ms is of this turn */
     bool busy;        /* something was read in this round */

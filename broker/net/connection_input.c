@@ -2,6 +2,7 @@
 
 #include "base/counter.h"
 #include "base/mem.h"
+#include "broker/net/pacer.h"
 
 #include <assert.h>
 #include <string.h>
@@ -203,6 +204,8 @@ static void received(struct connection *c, size_t n)
 {
     c->set->busy = true;
     counter_add(COUNTER_BYTES_RECEIVED, n);
+    uint32_t silent_ms = (uint32_t)c->set->host->now_ms - c->seen_ms;
+    c->set->sporadic_reads += c->begun && silent_ms >= PACER_SILENCE_MS;
     if (c->begun && n >= PROGRESS_MIN) {
         c->seen_ms = (uint32_t)c->set->host->now_ms;
     }

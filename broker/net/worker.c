@@ -14,6 +14,7 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 #define POOL_KEEP_BYTES      (16u * 1024 * 1024)
@@ -242,10 +243,27 @@ static bool spin(struct worker *w)
     return false;
 }
 
+/* Sleeps while input accumulates, if the pacer asks for that. The inbox stays
+ * awake, so other threads do not pay for a wake-up either. */
+static bool pace(struct worker *w)
+{
+    struct pacer_totals totals = {.sporadic_reads =
+                                      w->connections.sporadic_reads,
+                                  .messages = w->host.messages};
+    uint32_t delay_us = pacer_delay_us(&w->pacer, totals, clock_mono_us());
+    if (delay_us == 0) {
+        return false;
+    }
+    struct timespec delay = {.tv_nsec = (long)delay_us * 1000};
+    (void)nanosleep(&delay, NULL); /* an early end only gathers less */
+    counter_add(COUNTER_WORKER_GATHER_SLEEPS, 1);
+    return true;
+}
+
 static void wait(struct worker *w)
 {
     w->connections.awake = false;
-    if (connections_pending(&w->connections)) {
+    if (connections_pending(&w->connections) || pace(w)) {
         return;
     }
     bool spinning = w->opt.busy_poll_us > 0;
@@ -388,6 +406,7 @@ struct worker *worker_create(const struct worker_options *opt)
         w->opt.admission = w->own_admission;
     }
     atomic_flag_clear(&w->stop_asked);
+    pacer_init(&w->pacer, opt->busy_poll_us > 0 ? 0 : opt->gather_interval_us);
     w->base = new_base();
     w->inbox = inbox_create(w->base, on_item, w);
     w->opener = opener_create(opt->number);

@@ -105,6 +105,8 @@ struct worker_options {
     size_t mesh_bytes_max;
     unsigned gather_us;    /* 200 */
     unsigned busy_poll_us; /* 0: off */
+    /* See pacer.h. 0: off; also off with busy_poll_us. */
+    unsigned gather_interval_us;
 };
 
 /* Makes the worker and its inbox; binds nothing yet. The options are copied:

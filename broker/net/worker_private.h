@@ -6,6 +6,7 @@
 #include "broker/net/connection.h"
 #include "broker/net/listener.h"
 #include "broker/net/opener.h"
+#include "broker/net/pacer.h"
 
 #include <stdatomic.h>
 
@@ -40,6 +41,7 @@ struct worker {
 
     uint64_t slept_at_us; /* end of the last turn with work */
     bool spins;           /* the last gap was short */
+    struct pacer pacer;
 };
 
 /* Copies what the options say of listeners, and what belongs to them. */

@@ -69,8 +69,9 @@ void session_host_close(struct session_host *h)
 
 /* ---- end of the gather */
 
-static void count_messages(struct host_state *st)
+static void count_messages(struct session_host *h)
 {
+    struct host_state *st = host_state(h);
     static const enum counter received[] = {COUNTER_MESSAGES_QOS0_RECEIVED,
                                             COUNTER_MESSAGES_QOS1_RECEIVED,
                                             COUNTER_MESSAGES_QOS2_RECEIVED};
@@ -87,6 +88,7 @@ static void count_messages(struct host_state *st)
         st->received[qos] = 0;
         st->sent[qos] = 0;
     }
+    h->messages += in + out;
     counter_add(COUNTER_MESSAGES_RECEIVED, in);
     counter_add(COUNTER_PAYLOAD_BYTES_RECEIVED, st->payload_received);
     counter_add(COUNTER_PAYLOAD_BYTES_SENT, st->payload_sent);
@@ -133,7 +135,7 @@ void session_host_flush(struct session_host *h)
         batch_post(h);
     }
     returns_post(h, false);
-    count_messages(st);
+    count_messages(h);
     if (!list_empty(&st->held[HOLD_LOG]) && !batch_full(h)) {
         hold_release_all(h, HOLD_LOG);
     }

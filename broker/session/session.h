@@ -238,6 +238,7 @@ struct session_host {
     uint64_t now_ms;       /* CLOCK_BOOTTIME at the start of the turn */
     struct u64map by_conn; /* conn -> struct session * */
     uint64_t applied;      /* log index this worker has seen applied */
+    uint64_t messages;     /* received and sent, up to the last flush */
 
     /* being gathered in this turn; session_host_flush() posts them */
     struct exchange_batch *batch;

@@ -288,6 +288,8 @@ static const struct {
     {"topics.max", "Maximum of topics_count since the start."},
     {"websocket.frames.refused", "Invalid WebSocket frames received."},
     {"will.published", "Will messages published."},
+    {"worker.gather_sleeps",
+     "Times a busy worker thread slept to gather input (gather_interval)."},
 };
 
 const char *metric_help(const char *name)

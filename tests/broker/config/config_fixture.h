@@ -166,6 +166,7 @@ static const struct number {
             min, max, NULL                                                     \
     }
     NUMBER("busy_poll", busy_poll_us, 0, 10000),
+    NUMBER("gather_interval", gather_interval_us, 0, 5000),
     QUANTITY("client_byte_rate", limits.client_bytes_rate, 0, UINT64_MAX,
              "bytes"),
     NUMBER("client_message_rate", limits.client_messages_rate, 0, UINT32_MAX),

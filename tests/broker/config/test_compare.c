@@ -83,6 +83,7 @@ Test(config_compare, each_option_of_the_start_is_warned_of)
                    {"cluster_lease", "1501"},
                    {"cluster_name", "x"},
                    {"cluster_secret_file", "{dir}/a"},
+                   {"gather_interval", "5"},
                    {"global_max_clients", "5"},
                    {"max_delayed_messages", "5"},
                    {"max_retained_bytes", "5"},

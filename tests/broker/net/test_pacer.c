@@ -1,0 +1,115 @@
+#include "broker/net/pacer.h"
+
+#include <criterion/criterion.h>
+
+#define INTERVAL_US 750U
+#define WORK_US     25U /* of one iteration */
+#define SECOND_US   UINT64_C(1000000)
+
+/* Devices and streams send at a fixed rate. A requester sends one message in
+ * each iteration, so its rate depends on the worker. */
+struct traffic {
+    uint64_t devices_per_s, stream_per_s;
+    bool requester;
+};
+
+struct outcome {
+    uint64_t iterations, slept_us;
+};
+
+static struct pacer pacer;
+static struct pacer_totals totals;
+static uint64_t now_us;
+
+static void setup(void)
+{
+    pacer_init(&pacer, INTERVAL_US);
+    now_us = SECOND_US;
+}
+
+TestSuite(pacer, .init = setup);
+
+static uint64_t arrivals(uint64_t per_s, uint64_t since_us)
+{
+    return now_us * per_s / SECOND_US - since_us * per_s / SECOND_US;
+}
+
+static struct outcome run(struct traffic t, uint64_t duration_us)
+{
+    struct outcome out = {0};
+    uint64_t end_us = now_us + duration_us;
+    while (now_us < end_us) {
+        uint64_t since_us = now_us;
+        uint32_t delay_us = pacer_delay_us(&pacer, totals, now_us);
+        cr_assert_leq(delay_us, INTERVAL_US);
+        now_us += delay_us + WORK_US;
+        uint64_t reads = arrivals(t.devices_per_s, since_us);
+        totals.sporadic_reads += reads;
+        totals.messages +=
+            reads + arrivals(t.stream_per_s, since_us) + t.requester;
+        out.iterations++;
+        out.slept_us += delay_us;
+    }
+    return out;
+}
+
+static const struct traffic fleet = {.devices_per_s = 20000};
+
+Test(pacer, gathers_most_of_the_time_for_a_busy_fleet)
+{
+    cr_assert_gt(run(fleet, 2 * SECOND_US).slept_us, 2 * SECOND_US * 9 / 10);
+}
+
+Test(pacer, never_delays_a_quiet_worker)
+{
+    struct traffic few = {.devices_per_s = 3000};
+    cr_assert_eq(run(few, SECOND_US).slept_us, 0);
+}
+
+Test(pacer, never_delays_streams_or_requests_alone)
+{
+    struct traffic t = {.stream_per_s = 100000, .requester = true};
+    cr_assert_eq(run(t, SECOND_US).slept_us, 0);
+}
+
+Test(pacer, is_off_with_an_interval_of_zero)
+{
+    pacer_init(&pacer, 0);
+    cr_assert_eq(run(fleet, SECOND_US).slept_us, 0);
+}
+
+Test(pacer, keeps_gathering_beside_a_stream_with_a_fixed_rate)
+{
+    struct traffic t = {.devices_per_s = 20000, .stream_per_s = 20000};
+    cr_assert_gt(run(t, SECOND_US).slept_us, SECOND_US * 8 / 10);
+}
+
+Test(pacer, stops_within_two_periods_when_the_load_ends)
+{
+    (void)run(fleet, SECOND_US / 4);
+    cr_assert(pacer.gathering);
+    uint64_t slept_us = run((struct traffic){0}, SECOND_US).slept_us;
+    cr_assert_leq(slept_us, UINT64_C(2) * (PACER_PERIOD_US + INTERVAL_US));
+}
+
+Test(pacer, backs_off_for_a_requester_and_resumes_without_it)
+{
+    struct traffic mixed = {.devices_per_s = 20000, .requester = true};
+    (void)run(fleet, SECOND_US / 4);
+    (void)run(mixed, 2 * SECOND_US);
+    uint64_t undelayed = 4 * SECOND_US / WORK_US;
+    cr_assert_gt(run(mixed, 4 * SECOND_US).iterations, undelayed * 97 / 100);
+    (void)run(fleet, 2 * SECOND_US);
+    cr_assert_gt(run(fleet, SECOND_US).slept_us, SECOND_US * 9 / 10);
+}
+
+Test(pacer, counts_the_work_of_an_iteration_towards_the_interval)
+{
+    (void)run(fleet, SECOND_US / 4);
+    now_us += pacer_delay_us(&pacer, totals, now_us);
+    now_us += 500;
+    cr_assert_eq(pacer_delay_us(&pacer, totals, now_us), INTERVAL_US - 500);
+    now_us += UINT64_C(2) * INTERVAL_US;
+    cr_assert_eq(pacer_delay_us(&pacer, totals, now_us), 0);
+    cr_assert(pacer.gathering);
+}
