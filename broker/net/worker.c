@@ -191,6 +191,10 @@ static void share_budget(struct worker *w)
         mesh_set_link_limit(w->host.mesh, share < max ? share : max);
     }
     w->host.pool.ledger.limit = limit / (tight ? 16 : 4);
+    /* A batch must not look like the backlog of a slow subscriber. */
+    size_t batch = w->host.limits.outbox_bytes_max / 2;
+    w->host.pool.batch_bytes =
+        batch < OUTBOX_BATCH_BYTES ? batch : OUTBOX_BATCH_BYTES;
     w->connections.input_limit = limit / (tight ? 32 : 8) / w->opt.workers;
     w->host.memory = !tight         ? SESSION_MEMORY_AMPLE
                      : used < limit ? SESSION_MEMORY_TIGHT

@@ -190,6 +190,13 @@ void outbox_add(struct outbox *o, const void *p, size_t n)
     }
 }
 
+static bool may_batch(const struct outbox *o)
+{
+    const struct outbox_pool *p = o->pool;
+    return !p->ledger.pressure && p->ledger.bytes < p->batch_bytes &&
+           o->bytes < p->batch_bytes;
+}
+
 /* The payload of `m` goes out behind what there is so far. */
 static void add_reference(struct outbox *o, struct message *m)
 {
@@ -214,7 +221,8 @@ static void add_reference(struct outbox *o, struct message *m)
     ledger_hold(&o->pool->ledger, m);
     o->tail = s->bytes + offset + sizeof *c;
     o->bytes += payload.len;
-    if (o->bytes >= OUTBOX_WRITE_AT && o->pool->write != NULL) {
+    if (o->bytes >= OUTBOX_WRITE_AT && !may_batch(o) &&
+        o->pool->write != NULL) {
         o->pool->write(o);
     }
 }

@@ -28,6 +28,10 @@
  * leave the cache before the kernel copies it. */
 #define OUTBOX_WRITE_AT (64u * 1024)
 
+/* Several large payloads in one write need fewer TCP segments and wake-ups.
+ * This is the upper limit of outbox_pool.batch_bytes. */
+#define OUTBOX_BATCH_BYTES (768u << 10)
+
 /* Under memory pressure (ledger.h), an outbox that holds more gets no more
  * messages. */
 #define OUTBOX_PRESSURE_BYTES (128u << 10)
@@ -43,6 +47,9 @@ struct outbox_pool {
     struct list acks;
     /* Writes what it can in mid-turn (NULL: nobody does). Must not append. */
     void (*write)(struct outbox *o);
+    /* Referenced payloads wait for the flush, even above OUTBOX_WRITE_AT, while
+     * the worker holds less than this for all its subscribers. 0: never. */
+    size_t batch_bytes;
     struct ledger ledger; /* counts the buffers and payloads in use */
 };
 

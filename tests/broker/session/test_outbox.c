@@ -313,3 +313,35 @@ Test(outbox, what_is_more_than_fits_the_cache_is_written_in_mid_turn)
     message_unref(m);
     outbox_close(&o);
 }
+
+Test(outbox, large_payloads_are_batched_up_to_a_limit_for_the_worker)
+{
+    pool.write = write_all;
+    pool.batch_bytes = 250000;
+    written = 0;
+    struct outbox a;
+    struct outbox b;
+    outbox_init(&a, &pool);
+    outbox_init(&b, &pool);
+    struct message_delivery d = {.version = MQTT_3_1_1};
+    struct message *m[3];
+    for (size_t i = 0; i < 3; i++) {
+        m[i] = message_of(100000);
+    }
+    size_t one = message_publish_size(m[0], &d);
+    outbox_publish(&a, m[0], &d);
+    outbox_publish(&a, m[1], &d);
+    cr_assert_eq(written, 0);
+    outbox_publish(&b, m[2], &d);
+    cr_assert_eq(written, one);
+    outbox_publish(&a, m[0], &d);
+    cr_assert_eq(written, 4 * one);
+    pool.ledger.pressure = true;
+    outbox_publish(&a, m[0], &d);
+    cr_assert_eq(written, 5 * one);
+    for (size_t i = 0; i < 3; i++) {
+        message_unref(m[i]);
+    }
+    outbox_close(&a);
+    outbox_close(&b);
+}
