@@ -254,6 +254,36 @@ void filter_index_match(const struct filter_index *idx, struct bytes topic,
     filter_trie_match(&idx->trie, &path, out);
 }
 
+void filter_index_prefetch(const struct filter_index *idx,
+                           const struct bytes *topics, size_t count)
+{
+    assert(count <= FILTER_PREFETCH_MAX);
+    uint32_t tags[FILTER_PREFETCH_MAX * SHAPE_PROBES_MAX];
+    size_t tag_count = 0;
+    for (size_t t = 0; t < count; t++) {
+        struct filter_path path;
+        struct shape_probe probes[SHAPE_PROBES_MAX];
+        size_t n = filter_path_of_topic(&path, topics[t])
+                       ? shape_probes(&idx->shapes, &path, probes)
+                       : 0;
+        for (size_t i = 0; i < n; i++) {
+            uint32_t tag = key_tag(probes[i].key);
+            struct slot_cursor c = filter_slots_home(&idx->slots, tag);
+            __builtin_prefetch(&c.table->slots[c.at]);
+            tags[tag_count++] = tag;
+        }
+    }
+    for (size_t i = 0; i < tag_count; i++) {
+        struct slot_cursor c = filter_slots_home(&idx->slots, tags[i]);
+        uint32_t ref = slot_cursor_seek(&c, tags[i]);
+        if (ref != 0) {
+            const struct filter_node *node = filter_node_at(idx, ref);
+            __builtin_prefetch(node);
+            __builtin_prefetch(node_text(idx, node));
+        }
+    }
+}
+
 static int table_foreach(const struct filter_index *idx,
                          const struct slot_table *table,
                          int (*fn)(void *ctx, struct filter_node *node),

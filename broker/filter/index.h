@@ -66,6 +66,12 @@ void filter_matches_close(struct filter_matches *m);
 void filter_index_match(const struct filter_index *idx, struct bytes topic,
                         struct filter_matches *out);
 
+/* Starts to load what filter_index_match() will read for these topics into the
+ * CPU cache. They may be any bytes, 1 to UINT16_MAX each. */
+#define FILTER_PREFETCH_MAX 16u
+void filter_index_prefetch(const struct filter_index *idx,
+                           const struct bytes *topics, size_t count);
+
 /* Visits every filter; fn returns 0 to go on. No change meanwhile. */
 int filter_index_foreach(const struct filter_index *idx,
                          int (*fn)(void *ctx, struct filter_node *node),

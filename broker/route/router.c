@@ -434,6 +434,12 @@ const struct router_match *router_match(struct router *r, struct bytes topic)
     return &r->match;
 }
 
+void router_prefetch(const struct router *r, const struct bytes *topics,
+                     size_t count)
+{
+    filter_index_prefetch(r->index, topics, count);
+}
+
 uint64_t router_generation(const struct router *r)
 {
     return r->generation;

@@ -139,6 +139,9 @@ struct router_match {
     const struct router_entry *only; /* that has; NULL where several have */
 };
 const struct router_match *router_match(struct router *r, struct bytes topic);
+/* See filter_index_prefetch(). */
+void router_prefetch(const struct router *r, const struct bytes *topics,
+                     size_t count);
 
 /* Changes whenever any match might change: caches keyed by topic compare it. */
 uint64_t router_generation(const struct router *r);

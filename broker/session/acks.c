@@ -190,7 +190,7 @@ int acks_take_pubrel(struct session *s, const struct packet_header *h,
     }
     counter_add(COUNTER_PACKETS_PUBREL_RECEIVED, 1);
     struct packet_ack p;
-    int rc = packet_ack_decode(&p, PACKET_PUBREL, s->version, body, true);
+    int rc = acks_decode(&p, s, PACKET_PUBREL, body);
     if (rc != 0) {
         return rc;
     }

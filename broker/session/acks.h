@@ -27,4 +27,18 @@ int acks_take_pubrel(struct session *s, const struct packet_header *h,
                      struct bytes body);
 void acks_released(struct session *s, uint16_t id, uint8_t reason);
 
+/* packet_ack_decode() for a client's packet, but faster for the usual form
+ * with only a packet id. Leaves out->properties undefined. */
+static inline int acks_decode(struct packet_ack *out, const struct session *s,
+                              uint8_t type, struct bytes body)
+{
+    if (body.len != 2 || (body.p[0] | body.p[1]) == 0) {
+        return packet_ack_decode(out, type, s->version, body, true);
+    }
+    out->type = type;
+    out->id = (uint16_t)((unsigned)body.p[0] << 8 | body.p[1]);
+    out->reason = REASON_SUCCESS;
+    return 0;
+}
+
 #endif

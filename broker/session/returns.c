@@ -1,4 +1,5 @@
 #include "broker/session/returns.h"
+#include "broker/session/acks.h"
 #include "broker/session/flow/window_size.h"
 #include "broker/session/internal.h"
 
@@ -159,21 +160,12 @@ int returns_take_puback(struct session *s, const struct packet_header *h,
                         struct bytes body)
 {
     host_state(s->host)->pubacks_received++;
-    uint16_t id = 0;
-    uint8_t reason = REASON_SUCCESS;
-    if (body.len == 2) { /* the short form, which nearly all have */
-        id = (uint16_t)((unsigned)body.p[0] << 8 | body.p[1]);
+    struct packet_ack p;
+    int rc = acks_decode(&p, s, h->type, body);
+    if (rc != 0) {
+        return rc;
     }
-    if (id == 0) {
-        struct packet_ack p;
-        int rc = packet_ack_decode(&p, h->type, s->version, body, true);
-        if (rc != 0) {
-            return rc;
-        }
-        id = p.id;
-        reason = p.reason;
-    }
-    struct inflight_entry *e = window_find(s, id);
+    struct inflight_entry *e = window_find(s, p.id);
     if (e == NULL) {
         counter_add(COUNTER_ACKS_MISSED, 1);
         return TAKEN;
@@ -181,8 +173,31 @@ int returns_take_puback(struct session *s, const struct packet_header *h,
     if (e->state != INFLIGHT_PUBACK) {
         return -REASON_PROTOCOL_ERROR;
     }
-    finish(s, e, reason); /* a refusal counts as well [MQTT-4.4.0-2] */
+    finish(s, e, p.reason); /* a refusal counts as well [MQTT-4.4.0-2] */
     return TAKEN;
+}
+
+size_t returns_take_pubacks(struct session *s, struct bytes in)
+{
+    size_t at = 0;
+    while (in.len - at >= RETURNS_PUBACK_SIZE &&
+           s->state == SESSION_CONNECTED) {
+        const uint8_t *p = in.p + at;
+        if (p[0] != PACKET_PUBACK << 4 || p[1] != 2) {
+            break;
+        }
+        struct inflight_entry *e =
+            window_find(s, (uint16_t)((unsigned)p[2] << 8 | p[3]));
+        if (e == NULL || e->state != INFLIGHT_PUBACK) {
+            break;
+        }
+        finish(s, e, REASON_SUCCESS);
+        at += RETURNS_PUBACK_SIZE;
+    }
+    host_state(s->host)->pubacks_received += at / RETURNS_PUBACK_SIZE;
+    s->received_packets += at / RETURNS_PUBACK_SIZE;
+    s->received_bytes += at;
+    return at;
 }
 
 static int take_pubrec(struct session *s, const struct packet_ack *p,
@@ -237,7 +252,7 @@ int returns_take_qos2(struct session *s, const struct packet_header *h,
                        : COUNTER_PACKETS_PUBCOMP_RECEIVED,
                 1);
     struct packet_ack p;
-    int rc = packet_ack_decode(&p, h->type, s->version, body, true);
+    int rc = acks_decode(&p, s, h->type, body);
     if (rc != 0) {
         return rc;
     }

@@ -8,6 +8,11 @@
 
 int returns_take_puback(struct session *s, const struct packet_header *h,
                         struct bytes body);
+/* Consumes the PUBACKs at the front of `in` that have the short form and
+ * complete a delivery. Returns their size in bytes. Any other packet is left
+ * for its handler. */
+#define RETURNS_PUBACK_SIZE 4U
+size_t returns_take_pubacks(struct session *s, struct bytes in);
 /* PUBREC, PUBCOMP. */
 int returns_take_qos2(struct session *s, const struct packet_header *h,
                       struct bytes body);

@@ -1,4 +1,5 @@
 #include "base/mem.h"
+#include "broker/route/prefetch.h"
 #include "broker/session/acks.h"
 #include "broker/session/flow/backpressure.h"
 #include "broker/session/flow/handback.h"
@@ -171,6 +172,13 @@ static enum input_step input_failed(struct session *s, int rc)
     return STEP_CLOSE;
 }
 
+/* By the first byte; these flags are valid in every protocol version. */
+static inline bool is_usual_ack(uint8_t first)
+{
+    return first == PACKET_PUBACK << 4 || first == PACKET_PUBREC << 4 ||
+           first == (PACKET_PUBREL << 4 | 2) || first == PACKET_PUBCOMP << 4;
+}
+
 /* The fixed header of the packet at the front, checked: > 0 its size, 0 more
  * bytes are needed, < 0 minus a reason. */
 static inline int take_header(const struct session *s, struct packet_header *h,
@@ -183,7 +191,7 @@ static inline int take_header(const struct session *s, struct packet_header *h,
         h->size = 2;
         /* PUBLISH without DUP, and its QoS is one: 0x30 to 0x35. */
         bool usual_publish = (uint8_t)(in.p[0] - (PACKET_PUBLISH << 4)) < 6;
-        if (usual_publish || in.p[0] == PACKET_PUBACK << 4) {
+        if (usual_publish || is_usual_ack(in.p[0])) {
             return 2;
         }
     } else {
@@ -217,6 +225,12 @@ static enum input_step input_step(struct session *s, struct bytes in,
         *size = run_take(s, in, &taken);
         if (*size > 0) {
             return input_step_of(s, taken);
+        }
+    } else if (in.len > 0 && in.p[0] == PACKET_PUBACK << 4 &&
+               size_limit(s) >= RETURNS_PUBACK_SIZE) {
+        *size = returns_take_pubacks(s, in);
+        if (*size > 0) {
+            return STEP_NEXT;
         }
     }
     struct packet_header h;
@@ -253,7 +267,14 @@ enum session_verdict session_input(struct session *s, const uint8_t *p,
     }
     rights_refresh(s->host);
     struct bytes in = bytes_of(p, len);
+    bool prefetches = len >= PREFETCH_BYTES_MIN &&
+                      s->state == SESSION_CONNECTED &&
+                      router_filters(s->host->router) >= PREFETCH_FILTERS_MIN;
+    size_t unscanned = prefetches ? len : 0; /* bytes at the end of `in` */
     while (s->state != SESSION_CLOSING) {
+        if (in.len <= unscanned && in.len > 0) {
+            unscanned = in.len - prefetch_routes(s->host->router, in);
+        }
         size_t size = 0;
         enum input_step step = input_step(s, in, &size);
         if (step == STEP_CLOSE) {
