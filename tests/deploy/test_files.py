@@ -90,6 +90,9 @@ class PackageTest(Files):
             "usr/lib/avocet/http.so": 0o644,
             "usr/lib/avocet/jwt.so": 0o644,
             "usr/lib/avocet/rewrite.so": 0o644,
+            "usr/lib/avocet/sink_http.so": 0o644,
+            "usr/lib/avocet/sink_kafka.so": 0o644,
+            "usr/lib/avocet/sink_postgresql.so": 0o644,
             "usr/lib/avocet/webhook.so": 0o644,
             "usr/lib/systemd/system/avocet.service": 0o644,
             "usr/lib/sysusers.d/avocet.conf": 0o644,
@@ -134,6 +137,14 @@ class PackageTest(Files):
                       depends)
         self.assertRegex(depends, r"libraft0 \(>= 0\.22")
         self.assertIn("libc6", depends)
+
+    def test_it_only_suggests_the_libraries_of_sinks(self):
+        fields = dict(re.findall(r"^(\w+): (.*)$", self.text("DEBIAN/control"), re.M))
+        self.assertNotRegex(fields["Depends"], "libpq|librdkafka")
+        self.assertIn("libpq5, librdkafka1", fields["Suggests"])
+        needed = run("ldd", self.root / "usr/sbin/avocetd").stdout
+        self.assertIn("libc.so", needed)
+        self.assertNotRegex(needed, "libpq|librdkafka|libcurl")
 
     def test_the_first_configuration_is_for_this_machine_only(self):
         lines = self.text("etc/avocet/avocet.conf").splitlines()
