@@ -63,6 +63,7 @@ struct share_policy {
     bool keep_dead_letters;
     uint32_t dead_letter_max_age_s; /* then a kept dead letter is deleted */
     uint64_t dead_letter_max_bytes; /* beyond it the oldest ones are */
+    bool sink;     /* the group is a sink's; no text can set this */
     uint8_t level; /* the machine level that the words so far have needed */
     struct bytes key;         /* name of a user property; views into the text */
     struct bytes dead_letter; /* a topic without spaces */

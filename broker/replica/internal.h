@@ -176,6 +176,9 @@ struct replica {
 
     replica_request_fn *on_request;
     void *on_request_ctx;
+    void (*on_turn)(void *ctx);
+    void *on_turn_ctx;
+    uint64_t tickets, ticket_reached; /* of replica_routes_barrier() */
 
     uint64_t log_bytes; /* applied since the last checkpoint was cut */
     uint64_t applying_index;

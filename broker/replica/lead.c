@@ -234,10 +234,21 @@ static void arm_timer(struct replica *r, uint64_t now_ms)
     event_add(r->timer, &tv);
 }
 
+bool replica_leads(const struct replica *r)
+{
+    return r->incarnation != 0 && !r->installing &&
+           cluster_is_leader(r->cluster);
+}
+
+void replica_on_turn(struct replica *r, void (*fn)(void *ctx), void *ctx)
+{
+    r->on_turn = fn;
+    r->on_turn_ctx = ctx;
+}
+
 void replica_lead(struct replica *r)
 {
-    if (r->incarnation == 0 || r->installing ||
-        !cluster_is_leader(r->cluster)) {
+    if (!replica_leads(r)) {
         return;
     }
     uint64_t now = replica_now_ms(r);

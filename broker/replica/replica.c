@@ -157,9 +157,33 @@ static void role_changed(void *ctx, enum cluster_role role, uint64_t leader,
     }
 }
 
+/* Marks the cookies of replica_routes_barrier(). */
+#define TICKET_BIT (UINT64_C(1) << 62)
+
 static void barrier_done(void *ctx, uint64_t cookie, bool ok)
 {
-    replica_subscribe_barrier(ctx, cookie, ok);
+    struct replica *r = ctx;
+    if ((cookie & TICKET_BIT) == 0) {
+        replica_subscribe_barrier(r, cookie, ok);
+    } else if (ok && cookie > r->ticket_reached) {
+        r->ticket_reached = cookie;
+    }
+}
+
+uint64_t replica_routes_barrier(struct replica *r)
+{
+    uint64_t ticket = TICKET_BIT | ++r->tickets;
+    if (r->alone) {
+        r->ticket_reached = ticket;
+    } else if (r->incarnation != 0) {
+        cluster_barrier(r->cluster, cluster_applied(r->cluster), ticket);
+    }
+    return ticket;
+}
+
+bool replica_routes_reached(const struct replica *r, uint64_t ticket)
+{
+    return r->ticket_reached >= ticket;
 }
 
 static void checkpoint_wanted(void *ctx)
@@ -395,6 +419,9 @@ static bool before_sleep(void *ctx)
     struct replica *r = ctx;
     pressure_step(r);
     replica_lead(r);
+    if (r->on_turn != NULL) {
+        r->on_turn(r->on_turn_ctx);
+    }
     replica_propose_claims(r);
     replica_routes_flush(r);
     replica_subscribe_step(r);

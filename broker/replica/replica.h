@@ -68,6 +68,17 @@ uint64_t replica_now_ms(const struct replica *r); /* cluster time */
 void replica_set_access(struct replica *r, struct access *access);
 struct access *replica_access(const struct replica *r); /* may be NULL */
 
+/* True while this node is the leader and may propose from its state. */
+bool replica_leads(const struct replica *r);
+/* Calls `fn` once in each event-loop iteration, and on the leader at least once
+ * a second. One handler; set it before replica_start(). */
+void replica_on_turn(struct replica *r, void (*fn)(void *ctx), void *ctx);
+/* Returns a ticket. Once replica_routes_reached() is true for it, every live
+ * node routes by what this node has applied now. That may never happen if this
+ * node loses its quorum. */
+uint64_t replica_routes_barrier(struct replica *r);
+bool replica_routes_reached(const struct replica *r, uint64_t ticket);
+
 /* Proposes one command; `done` is called on the cluster thread when it was
  * applied here (status 0), or its outcome is unknown. */
 typedef void replica_done_fn(void *ctx, int status,

@@ -279,6 +279,7 @@ static struct exchange_route *group_route(struct replica *r, unsigned worker,
     }
     e->group = g->row.key;
     e->durable = g->durable;
+    e->sink = g->policy.sink;
     e->strategy = g->policy.strategy;
     return e;
 }

@@ -241,6 +241,7 @@ struct exchange_route {
                          the group is durable now; one that is not is forgotten
                          with its last member, a durable one when told that it is
                          durable no more */
+    bool sink;        /* groups: a sink's */
     uint8_t strategy; /* enum share_strategy */
     struct bytes key; /* groups: the policy's; view into text */
     struct bytes full; /* durable groups: $share/NAME/FILTER; view into text */

@@ -366,10 +366,23 @@ static void group_remove(struct router *r, struct group_place *place)
     mem_free(place);
 }
 
+/* A filter's sinks come before its other groups, so that a match looks at the
+ * first one only. */
+static void sort_group(struct router_entry *e, struct router_group *g)
+{
+    struct router_group **place = &e->groups;
+    group_unlink(g);
+    while (!g->sink && *place != NULL && (*place)->sink) {
+        place = &(*place)->next;
+    }
+    group_link(place, g);
+}
+
 static void update_group(struct router *r, const struct exchange_route *route)
 {
     struct group_place *place = u64map_get(&r->groups, route->group);
-    if (place == NULL) {
+    bool is_new = place == NULL;
+    if (is_new) {
         if (route->kind == EXCHANGE_ROUTE_LEAVE) {
             return;
         }
@@ -377,9 +390,13 @@ static void update_group(struct router *r, const struct exchange_route *route)
     }
     struct filter_node *node = place->node;
     struct router_entry *e = entry_of(node);
+    bool was_sink = place->group->sink;
     e->durable_groups -= place->group->durable;
     router_group_settings(place->group, route);
     e->durable_groups += place->group->durable;
+    if (is_new || place->group->sink != was_sink) {
+        sort_group(e, place->group);
+    }
     if (route->kind == EXCHANGE_ROUTE_JOIN) {
         router_group_join(place->group, route);
     } else if (route->kind == EXCHANGE_ROUTE_LEAVE) {
@@ -421,7 +438,10 @@ const struct router_match *router_match(struct router *r, struct bytes topic)
         m.nodes |= e->nodes;
         m.workers |= e->workers;
         m.durable |= e->durable || e->durable_groups > 0 || durable_here(e);
-        m.groups |= e->groups != NULL;
+        if (e->groups != NULL) {
+            m.groups = true;
+            m.sink |= e->groups->sink;
+        }
         if (e->receiver_count > 0) {
             m.only = m.receivers ? NULL : e;
             m.receivers = true;

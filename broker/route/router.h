@@ -59,6 +59,7 @@ struct router_group {
     struct router_group *next, **place; /* of the same filter */
     uint64_t id;
     bool durable;
+    bool sink;        /* it stores QoS 0 messages too */
     uint8_t strategy; /* enum share_strategy */
     struct buf key;   /* of SHARE_HASH_TOPIC: name of a user property */
     struct buf full;  /* durable: its name and filter, as subscribed */
@@ -134,6 +135,7 @@ struct router_match {
     size_t count;
     uint64_t nodes, workers; /* union */
     bool durable;            /* a durable subscription or durable group */
+    bool sink;               /* a sink's group, which QoS 0 reaches too */
     bool groups;             /* some entry has groups */
     bool receivers;          /* some entry has receivers here */
     const struct router_entry *only; /* that has; NULL where several have */

@@ -118,6 +118,7 @@ void router_group_settings(struct router_group *g,
                            const struct exchange_route *route)
 {
     g->durable = route->durable;
+    g->sink = route->sink;
     buf_clear(&g->key);
     buf_add(&g->key, route->key.p, route->key.len);
     buf_clear(&g->full);

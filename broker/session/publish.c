@@ -383,7 +383,7 @@ static bool takes_log(struct publishing *w, const struct router_match *match)
 {
     const struct packet_publish *p = &w->packet;
     return p->retain || w->topic.kind == TOPIC_DELAYED ||
-           (p->qos >= 1 && match->durable) ||
+           (match->durable && (p->qos >= 1 || match->sink)) ||
            (p->qos == 2 && w->session->durable) || is_pending(w, PENDING_LOG);
 }
 

@@ -88,11 +88,13 @@ struct head_size backlog_group_refill_size(const struct machine *m,
      * keys are busy, or they wait for a retry. Others may be in the lane. */
     bool starved = g->ready.count > 0 && group_head_count(g) > 0 &&
                    g->policy.strategy != SHARE_STICKY;
-    if (starved && memory_used(m) <= memory_max(m)) {
+    /* What a sink is writing stays in the head until it is confirmed. */
+    if ((starved && memory_used(m) <= memory_max(m)) ||
+        (g->policy.sink && memory_is_ample(m))) {
         return capped(m, large_head);
     }
-    if (groups_is_served(g) || g->policy.max_age_s != 0 ||
-        g->policy.overflow == SHARE_DROP_OLDEST) {
+    if (groups_is_served(g) || group_is_abandoned(g) ||
+        g->policy.max_age_s != 0 || g->policy.overflow == SHARE_DROP_OLDEST) {
         return backlog_refill_size(m);
     }
     return capped(m, minimal_head);

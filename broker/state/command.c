@@ -1,6 +1,7 @@
 #include "broker/state/command.h"
 
 #include "base/error.h"
+#include "broker/state/command_backlog.h"
 
 #include <assert.h>
 
@@ -543,38 +544,6 @@ static void settle_take(struct reader *r, struct command_settle *s)
     duty_rights_take(r, &s->rights);
 }
 
-static void refill_put(struct buf *out, const struct command_refill *f)
-{
-    buf_add_uvarint(out, f->epoch);
-    buf_add_blob(out, f->shelves);
-    buf_add_blob(out, f->runs);
-    buf_add_blob(out, f->wanted);
-}
-
-static void refill_take(struct reader *r, struct command_refill *f)
-{
-    f->epoch = reader_uvarint(r);
-    f->shelves = reader_blob(r);
-    f->runs = reader_blob(r);
-    f->wanted = reader_blob(r);
-}
-
-static void letters_put(struct buf *out, const struct command_letters *l)
-{
-    buf_add_blob(out, l->name);
-    buf_add_uvarint(out, l->replay);
-    buf_add_uvarint(out, l->all);
-    buf_add_blob(out, l->ids);
-}
-
-static void letters_take(struct reader *r, struct command_letters *l)
-{
-    l->name = reader_blob(r);
-    l->replay = take_max(r, 1) != 0;
-    l->all = take_max(r, 1) != 0;
-    l->ids = reader_blob(r);
-}
-
 static void body_put(struct buf *out, const struct command *c)
 {
     switch (c->type) {
@@ -640,16 +609,19 @@ static void body_put(struct buf *out, const struct command *c)
         message_parts_encode(out, &c->pass.message);
         return;
     case COMMAND_REFILL:
-        refill_put(out, &c->refill);
+        command_refill_encode(out, &c->refill);
         return;
     case COMMAND_SHELVE:
         buf_add_blob(out, c->shelve.queues);
         return;
     case COMMAND_LETTERS:
-        letters_put(out, &c->letters);
+        command_letters_encode(out, &c->letters);
         return;
     case COMMAND_IMPORT:
         buf_add_blob(out, c->import);
+        return;
+    case COMMAND_SINK:
+        command_sink_encode(out, &c->sink);
         return;
     }
     assert(false && "not a command type");
@@ -719,16 +691,19 @@ static bool body_take(struct reader *r, struct command *c)
         r->failed |= message_decode(&c->pass.message, r) != 0;
         return true;
     case COMMAND_REFILL:
-        refill_take(r, &c->refill);
+        command_refill_decode(r, &c->refill);
         return true;
     case COMMAND_SHELVE:
         c->shelve.queues = reader_blob(r);
         return true;
     case COMMAND_LETTERS:
-        letters_take(r, &c->letters);
+        command_letters_decode(r, &c->letters);
         return true;
     case COMMAND_IMPORT:
         c->import = reader_blob(r);
+        return true;
+    case COMMAND_SINK:
+        command_sink_decode(r, &c->sink);
         return true;
     }
     return false;

@@ -38,8 +38,9 @@ enum command_type {
     COMMAND_SHELVE,  /* leader: heads of idle queues move to their lanes */
     COMMAND_LETTERS, /* administrator: replay or delete dead letters */
     COMMAND_IMPORT,  /* administrator: state of another broker */
+    COMMAND_SINK,    /* leader: a destination has handled a batch */
 };
-#define COMMAND_LAST COMMAND_IMPORT
+#define COMMAND_LAST COMMAND_SINK
 
 /* What the proposer was told when it asked whether messages whose publishers
  * are not there any more (delayed ones, wills) may go out. Apply never judges
@@ -258,6 +259,16 @@ struct command_letters {
     struct bytes ids; /* unless `all`: u64 each, at most LANE_REQUESTS_MAX */
 };
 
+/* Lists of group entry ids (uvarints); those that no longer wait are skipped.
+ * The result's id is the number of entries that were finished. */
+#define COMMAND_SINK_ENTRIES_MAX 1000u /* in each list */
+#define COMMAND_SINK_ERROR_MAX   512u  /* bytes */
+struct command_sink {
+    struct bytes delivered;
+    struct bytes rejected; /* they become dead letters */
+    struct bytes error;    /* of those; printable UTF-8 */
+};
+
 /* A decoded command; views point into the batch. */
 struct command {
     enum command_type type;
@@ -283,6 +294,7 @@ struct command {
         struct command_refill refill;
         struct command_shelve shelve;
         struct command_letters letters;
+        struct command_sink sink;
         struct bytes import; /* see import_record.h */
     };
 };

@@ -204,6 +204,8 @@ static void keep_letter(struct machine *m, const struct group_entry *e,
         .deliveries = e->deliveries,
         .consumer =
             s != NULL ? session_text(s, SESSION_CLIENT_ID) : (struct bytes){0},
+        .error =
+            reason == LETTER_REJECTED ? m->letter_error : (struct bytes){0},
         .origin = {.node = e->node, .publisher = e->publisher},
         .message = message_parts_of(e->body->message)};
     struct buf name = {0};

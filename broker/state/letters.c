@@ -32,6 +32,9 @@ static bool decode(struct letter *out, const struct lane_record *record)
     out->consumer = reader_blob(&r);
     out->origin.node = reader_u8(&r);
     out->origin.publisher = reader_u32(&r);
+    if (reader_left(&r) > 0) {
+        out->error = reader_blob(&r);
+    }
     return reader_done(&r) && reason < LETTER_REASONS && out->message.qos > 0 &&
            topic_name_valid(out->message.topic);
 }
@@ -58,6 +61,9 @@ void letters_keep(struct machine *m, struct bytes name,
     buf_add_blob(&m->note, letter->consumer);
     buf_add_u8(&m->note, (uint8_t)letter->origin.node);
     buf_add_u32(&m->note, letter->origin.publisher);
+    if (letter->error.len > 0) {
+        buf_add_blob(&m->note, letter->error);
+    }
     const struct lane_record record = {.id = machine_new_id(m),
                                        .time_ms = m->at.stamp_ms,
                                        .note = buf_bytes(&m->note),

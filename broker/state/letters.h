@@ -21,6 +21,7 @@ struct letter {
     enum letter_reason reason;
     uint32_t deliveries;
     struct bytes consumer; /* client id of the last one; may be empty */
+    struct bytes error;    /* of a sink's destination; may be empty */
     struct group_origin origin;
     struct message_parts message;
 };

@@ -5,6 +5,7 @@
 #include "broker/state/backlog_private.h"
 #include "broker/state/import.h"
 #include "broker/state/letters_private.h"
+#include "broker/state/sinks_private.h"
 
 #include <assert.h>
 
@@ -268,6 +269,9 @@ static void dispatch(struct machine *m, const struct command *c,
         return;
     case COMMAND_IMPORT:
         import_apply(m, c->import, result);
+        return;
+    case COMMAND_SINK:
+        machine_do_sink(m, &c->sink, result);
         return;
     }
 }

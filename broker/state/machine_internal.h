@@ -127,6 +127,8 @@ struct machine {
     size_t finished_count, finished_cap;
     struct machine_letter *letters;
     size_t letter_count, letter_cap;
+    /* Why a sink's destination has rejected the entries being buried. */
+    struct bytes letter_error;
     /* Client id of whoever publishes, if the command tells it. */
     struct bytes publisher;
     /* How many expired messages this command may still drop. */
@@ -146,6 +148,8 @@ struct machine {
     /* Not replicated: where the leader looks for heads to shelve. */
     struct list idle_queues; /* struct queue.idle */
     uint64_t group_scan_ms;
+
+    uint64_t sink_generation; /* not replicated; see sink_generation() */
 
     /* Scratch of one apply. */
     struct buf note;

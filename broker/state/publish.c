@@ -16,6 +16,7 @@ struct routing {
     struct message *msg;
     uint64_t id;
     struct body *body;
+    struct body *upgraded; /* a QoS 0 message at QoS 1, for sinks */
     bool matched; /* a receiver that all replicas know has it */
     bool missed;  /* a queue was at its bound */
     uint8_t reason;
@@ -229,6 +230,29 @@ static struct group_origin origin_of(const struct routing *r)
                                  .publisher = (uint32_t)machine_identity(id)};
 }
 
+/* A sink stores QoS 0 messages too, as QoS 1. Their publishers cannot be
+ * refused, so a full disk drops them. */
+static void route_qos0_to_sink(struct routing *r, struct group *g,
+                               const struct group_origin *origin)
+{
+    struct machine *m = r->m;
+    if (!m->routing_accepted && backlog_disk_is_full(m) &&
+        backlog_blocks_group(m, g)) {
+        g->counts.dropped[GROUP_DROP_FULL]++;
+        machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_BACKLOG_FULL, 1);
+        return;
+    }
+    if (r->upgraded == NULL) {
+        struct message_parts parts = message_parts_of(r->msg);
+        parts.qos = 1;
+        struct message *msg = message_create(&parts);
+        r->upgraded = body_add(m->bodies, machine_new_id(m), msg);
+        message_unref(msg);
+    }
+    r->matched |=
+        backlog_enqueue_group(m, g, r->upgraded, origin) == BACKLOG_QUEUED;
+}
+
 static void route_group(struct routing *r, struct group *g,
                         const struct group_origin *origin)
 {
@@ -268,9 +292,17 @@ static void route_groups(struct routing *r)
     }
     for (size_t i = 0; i < n; i++) {
         struct group *g = groups_get(m->groups, m->group_ids[i]);
-        if (g != NULL && g->row.key != m->routing_skips) {
+        if (g == NULL || g->row.key == m->routing_skips) {
+            continue;
+        }
+        if (g->policy.sink && r->msg->qos == 0) {
+            route_qos0_to_sink(r, g, &origin);
+        } else {
             route_group(r, g, &origin);
         }
+    }
+    if (r->upgraded != NULL) {
+        body_unref(m->bodies, r->upgraded);
     }
 }
 

@@ -4,6 +4,7 @@
 
 #include "base/error.h"
 #include "base/mem.h"
+#include "broker/state/sinks_private.h"
 
 #include <stdlib.h>
 
@@ -169,6 +170,8 @@ void settings_policy(const struct machine *m, struct bytes name,
     buf_add(&key, filter.p, filter.len);
     policy_add(out, machine_setting(m, buf_bytes(&key)));
     buf_close(&key);
+    out->sink = sink_owns_group(m, name, filter);
+    out->declared |= out->sink;
 }
 
 /* Does the setting say something of this group? */
@@ -299,6 +302,7 @@ static void setting_review(struct machine *m, const struct command_setting *c)
     } else if (m->limits.shared_queue_max != queue_max) {
         policies_review(m, scope); /* of all groups */
     }
+    sink_setting_changed(m, c);
 }
 
 void machine_do_setting(struct machine *m, const struct command_setting *c,
@@ -306,7 +310,7 @@ void machine_do_setting(struct machine *m, const struct command_setting *c,
 {
     struct setting *s = setting_find(m, c->name);
     struct bytes scope;
-    if ((s == NULL && c->value.len == 0) ||
+    if ((s == NULL && c->value.len == 0) || !sink_setting_allowed(m, c) ||
         (scope_of(c->name, &scope) && !policy_valid(m, c->value))) {
         result->ignored = true;
         return;

@@ -3,6 +3,7 @@
 #include "broker/state/machine_internal.h"
 
 #include "base/mem.h"
+#include "broker/state/sinks_private.h"
 
 #define REPLAY_STEP 256u /* retained messages queued at once */
 /* Topics that may be looked at for the price of a message that is queued. */
@@ -172,6 +173,9 @@ static uint8_t subscribe_one(struct machine *m, struct session *s,
     struct topic_filter t;
     if (topic_filter_parse(&t, c->full) != 0) {
         return REASON_TOPIC_FILTER_INVALID;
+    }
+    if (sink_owns_group(m, t.group, t.filter)) {
+        return REASON_NOT_AUTHORIZED;
     }
     if (t.group.len > 0) {
         return join(m, s, &t, c, client_id);

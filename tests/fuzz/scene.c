@@ -3,6 +3,7 @@
 #include "base/error.h"
 #include "broker/state/backlog.h"
 #include "broker/state/machine_internal.h"
+#include "broker/state/sinks.h"
 #include "tests/broker/state/import_sample.h"
 #include "tests/fuzz/damage.h"
 #include "tests/support/silent_events.h"
@@ -158,6 +159,32 @@ static struct command_letters letters_of(struct machine *m, struct cue *c)
                                     buf_bytes(&c->list)};
 }
 
+static bool list_entry(void *list, const struct group_entry *e)
+{
+    buf_add_uvarint(list, e->row.key);
+    return false;
+}
+
+/* Creates or deletes the sink, or finishes its first entry. */
+static void sink_step(struct machine *m, struct cue *c, struct command *out)
+{
+    const struct group *g = sink_group(m, bytes_str("s"));
+    if (g == NULL) {
+        sink_record_encode(&c->list,
+                           &(struct sink_record){.filter = bytes_str("#")});
+    }
+    if (g == NULL || bit(c, 1)) {
+        out->type = COMMAND_SETTING;
+        out->setting = (struct command_setting){bytes_str(SINK_SETTING "s"),
+                                                buf_bytes(&c->list)};
+        return;
+    }
+    sink_entries(g, 0, list_entry, &c->list);
+    out->sink = (struct command_sink){.error = c->client};
+    *(bit(c, 0) ? &out->sink.rejected : &out->sink.delivered) =
+        buf_bytes(&c->list);
+}
+
 static void command_fill(struct machine *m, struct cue *c, struct command *out)
 {
     const struct machine_session *s = &c->session;
@@ -243,6 +270,9 @@ static void command_fill(struct machine *m, struct cue *c, struct command *out)
     case COMMAND_IMPORT:
         import_sample(&c->list, c->how, c->client, filter);
         out->import = buf_bytes(&c->list);
+        break;
+    case COMMAND_SINK:
+        sink_step(m, c, out);
         break;
     }
 }

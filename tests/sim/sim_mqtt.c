@@ -215,6 +215,7 @@ static void mqtt_step(void *m, struct rand *random, bool calm)
 {
     struct mq_node *n = m;
     mq_clients_step(n, random, calm);
+    mq_sink_write(n, random);
     if (!calm || !cluster_is_leader(replica_cluster(n->replica))) {
         return;
     }
@@ -278,6 +279,7 @@ static void mqtt_verdict(const void *m)
     if (!n->shared->checked) {
         n->shared->checked = true;
         mq_clients_verdict(n->shared);
+        mq_sink_verdict(n->shared);
     }
 }
 

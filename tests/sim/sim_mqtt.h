@@ -8,6 +8,7 @@
  *   sim_mqtt_wire.c    their packets
  *   sim_mqtt_rights.c  who may publish late
  *   sim_mqtt_group.c   the durable group and its policies
+ *   sim_mqtt_sink.c    a sink and its destination
  *   sim_mqtt_log.c     what the log promised: the reference, by log position
  *   sim_mqtt_delayed.c the same of delayed messages
  *
@@ -19,6 +20,7 @@
 #include "broker/replica/replica.h"
 #include "broker/session/session.h"
 #include "broker/state/machine.h"
+#include "broker/state/store/lane_read.h"
 #include "tests/sim/sim_world.h"
 
 enum {
@@ -58,6 +60,9 @@ struct mq_message {
     bool group_seen;        /* a member got it */
     bool group_acked;       /* a member has acknowledged it */
     bool dead;              /* a dead letter told of it */
+    bool sink_expected;     /* it was routed while the sink existed */
+    bool sink_done;         /* the sink delivered it, or has it as a letter */
+    uint64_t sink_id;       /* that the sink's destination saw; 0: none */
     uint64_t before;        /* what its publisher said before it, there */
     uint64_t at;            /* when it was sent last … */
     uint64_t conn;          /* … and on which connection */
@@ -178,6 +183,7 @@ struct mq_log {
     uint32_t last[MQ_CLIENTS][MQ_TOPICS][3]; /* number */
     uint64_t attached;
     bool group; /* the durable group is there, for good */
+    bool sink;  /* the sink exists */
     uint64_t group_dropped;
     struct u64map group_expected;
     /* What the machine did with the entry being looked at. */
@@ -287,7 +293,19 @@ bool mq_group_drops(int counter);
 /* A member's connection gets it, as new. */
 void mq_group_take(struct mq_shared *s, uint64_t token, uint64_t number);
 bool mq_group_rests(const struct mq_node *n);
+/* Calls `fn`, with `s`, for each dead letter of a group in the reference. */
+void mq_read_dead_letters(struct mq_shared *s, const char *group,
+                          bool (*fn)(void *s, const struct lane_item *item));
 void mq_group_verdict(struct mq_shared *s);
+
+/* ---- sim_mqtt_sink.c */
+void mq_sink_operate(struct mq_node *n, struct rand *random);
+/* On the leader: the destination confirms, rejects or fails some messages. */
+void mq_sink_write(struct mq_node *n, struct rand *random);
+/* The reference comes to a setting (true if it is the sink's), to a message. */
+bool mq_sink_setting(struct mq_shared *s, const struct command_setting *c);
+void mq_sink_routed(const struct mq_shared *s, struct mq_message *m);
+void mq_sink_verdict(struct mq_shared *s);
 
 /* ---- sim_mqtt_client.c */
 void mq_clients_begin(struct mq_shared *s);

@@ -160,6 +160,7 @@ void mq_operate(struct mq_node *n, struct rand *random)
     operate_delayed(n, random);
     operate_group(n, random);
     operate_import(n, random);
+    mq_sink_operate(n, random);
 }
 
 /* ---- what the log says */
@@ -280,10 +281,11 @@ static bool note_dead(void *ctx, const struct lane_item *item)
 }
 
 /* The reference's machine has all its records in memory. */
-static void read_dead_letters(struct mq_shared *s)
+void mq_read_dead_letters(struct mq_shared *s, const char *group,
+                          bool (*fn)(void *s, const struct lane_item *item))
 {
     struct lanes *lanes = machine_lanes(s->log.machine);
-    const struct lane *lane = lanes_find(lanes, bytes_str("$share/g/g/#"));
+    const struct lane *lane = lanes_find(lanes, bytes_str(group));
     if (lane == NULL) {
         return;
     }
@@ -292,7 +294,7 @@ static void read_dead_letters(struct mq_shared *s)
                                    .from = lane->front,
                                    .span = lane_span(lane)};
     uint32_t covered = 0;
-    if (lane_read_walk(read, &all, note_dead, s, &covered) != 0 ||
+    if (lane_read_walk(read, &all, fn, s, &covered) != 0 ||
         covered != all.span) {
         sim_fail("the dead letters cannot be read");
     }
@@ -301,7 +303,7 @@ static void read_dead_letters(struct mq_shared *s)
 
 void mq_group_verdict(struct mq_shared *s)
 {
-    read_dead_letters(s);
+    mq_read_dead_letters(s, "$share/g/g/#", note_dead);
     size_t cursor = 0;
     uint64_t number = 0;
     uint64_t unseen = s->group.unseen;

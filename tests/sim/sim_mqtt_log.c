@@ -265,6 +265,7 @@ static void routed(struct mq_step *st, uint64_t number)
     for (unsigned i = 0; i < MQ_CLIENTS; i++) {
         route_to(st, i, number, m);
     }
+    mq_sink_routed(st->shared, m);
     if (st->log->group && mq_matches("g/#", m->topic)) {
         (void)u64map_put(&st->log->group_expected, number, m);
         mq_group_routed(st->shared, m);
@@ -537,7 +538,9 @@ static void do_command(struct mq_step *st, const struct command *c,
         mq_delayed_move(st, &c->move, r->ignored);
         break;
     case COMMAND_SETTING:
-        mq_group_setting(st->shared, &c->setting);
+        if (!mq_sink_setting(st->shared, &c->setting)) {
+            mq_group_setting(st->shared, &c->setting);
+        }
         break;
     case COMMAND_INTEREST:
     case COMMAND_ACK:
@@ -549,6 +552,7 @@ static void do_command(struct mq_step *st, const struct command *c,
     case COMMAND_SHELVE:
     case COMMAND_LETTERS:
     case COMMAND_IMPORT:
+    case COMMAND_SINK:
         break;
     }
     routed_wills(st);

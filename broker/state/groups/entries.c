@@ -268,6 +268,9 @@ static struct group_entry *next_of(const struct groups *gs,
     if (group_is_abandoned(g)) {
         return ordered_at(&g->waiting, ordered_first());
     }
+    if (g->policy.sink) {
+        return NULL; /* the leader reads what waits */
+    }
     struct group_entry *probe = groups_next_probe(gs, g, to);
     if (probe != NULL) {
         return probe;

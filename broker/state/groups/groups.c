@@ -291,6 +291,17 @@ void groups_review_policy(struct groups *gs, struct group *g)
     groups_group_review(gs, g);
 }
 
+void groups_undeclare(struct groups *gs, struct group *g)
+{
+    groups_take_policy(gs, g);
+    if (!g->policy.declared && g->member_count == 0) {
+        rows_touch(gs->rows, &g->row);
+        g->durable = false;
+        g->left_ms = 0;
+    }
+    groups_review_policy(gs, g);
+}
+
 static struct group *group_make(struct groups *gs, uint64_t id,
                                 const struct group_name *key, bool stored)
 {

@@ -176,7 +176,7 @@ static inline uint64_t group_inflight(const struct group *g)
 }
 static inline bool groups_is_served(const struct group *g)
 {
-    return g->online > 0;
+    return g->online > 0 || g->policy.sink;
 }
 /* A transient group has entries only for messages that the log held: delayed
  * ones and wills. Without members they become dead letters. */
@@ -279,6 +279,11 @@ void groups_review_policy(struct groups *gs, struct group *g);
 struct group *groups_declare(struct groups *gs, uint64_t id, struct bytes name,
                              struct bytes filter);
 
+/* As groups_review_policy(), when a sink is deleted. Unless a policy or a
+ * member keeps the group, it takes no more messages and its own become dead
+ * letters. */
+void groups_undeclare(struct groups *gs, struct group *g);
+
 /* Joins or replaces (same session, same group): options are updated. `id` is
  * for a new member, `group_id` for a new group. Of the options, session, node,
  * conn, durable, qos, retain_as_published, subscription_id, receive_max,
@@ -345,6 +350,9 @@ void groups_unsent(struct groups *gs, struct group_entry *e, uint64_t session);
 /* Its node is about to send an entry that was offered: `assign` is called
  * again, with `offered` cleared. */
 void groups_claim(struct groups *gs, struct group_entry *e, uint64_t session);
+/* A sink's destination has confirmed this waiting entry, or has rejected it,
+ * which makes it a dead letter. Frees the group if nothing is left. */
+void groups_consume(struct groups *gs, struct group_entry *e, bool rejected);
 /* Drops the oldest waiting messages, at most `max`; returns how many. Frees the
  * group if nothing is left. */
 size_t groups_drain(struct groups *gs, struct group *g, size_t max);

@@ -232,6 +232,22 @@ void groups_unsent(struct groups *gs, struct group_entry *e, uint64_t session)
     go_on(gs, m);
 }
 
+void groups_consume(struct groups *gs, struct group_entry *e, bool rejected)
+{
+    struct group *g = e->group;
+    rows_touch(gs->rows, &e->row);
+    groups_entry_unwait(gs, e);
+    if (rejected) {
+        e->deliveries = 1;
+        groups_entry_bury(gs, e, LETTER_REJECTED, 0);
+    } else {
+        g->counts.delivered++;
+        groups_entry_free(gs, e);
+    }
+    groups_serve(gs, g);
+    groups_group_review(gs, g);
+}
+
 void groups_claim(struct groups *gs, struct group_entry *e, uint64_t session)
 {
     struct group_member *m = e->member;
