@@ -125,7 +125,8 @@ room(transport broker/transport limits mqtt tls PkgConfig::EVENT OpenSSL::SSL
   ${WSLAY_LIBRARY})
 room(net broker/net transport trace session PkgConfig::EVENT)
 room(broker broker
-  net session route state cluster storage plugins mqtt tls base PkgConfig::PCRE2 m)
+  net session route state cluster storage plugins mqtt tls base PkgConfig::PCRE2
+  PkgConfig::JANSSON m)
 
 add_subdirectory(plugins)
 add_subdirectory(admin)

@@ -10,6 +10,8 @@
 #include "base/mem.h"
 #include "broker/auth/access.h"
 #include "broker/limits/admission.h"
+#include "broker/sinks/file.h"
+#include "broker/sinks/sinks.h"
 #include "broker/sys.h"
 #include "storage/dir.h"
 
@@ -46,6 +48,7 @@ struct settings {
     struct session_listener policies[CONFIG_LISTENERS_MAX];
     struct tls_context *tls[CONFIG_LISTENERS_MAX]; /* NULL: no TLS */
     struct channel_context *peers; /* between nodes; NULL: no TLS */
+    struct sink_file *sinks;       /* NULL: the file has none */
 };
 
 struct broker {
@@ -55,6 +58,7 @@ struct broker {
     struct replica *replica;
     int data_lock; /* dir_lock() of data_dir, or -1 */
     struct sys *sys;
+    struct sinks *sinks;
     unsigned worker_count;
     struct worker *workers[EXCHANGE_WORKERS_MAX];
     struct listener_options listeners[CONFIG_LISTENERS_MAX]; /* as bound */
@@ -76,6 +80,7 @@ static void settings_close(struct settings *s)
         tls_context_unref(s->tls[i]);
     }
     channel_context_unref(s->peers);
+    sink_file_close(s->sinks);
     if (s->access != NULL) {
         access_stop(s->access);
     }
@@ -140,6 +145,7 @@ static int settings_open(struct settings **out, const struct config *cfg,
         }
     }
     rc = rc != 0 ? rc : open_peers(s, error);
+    rc = rc != 0 ? rc : sink_file_open(&s->sinks, cfg, error);
     if (rc != 0) {
         settings_close(s);
         return rc;
@@ -407,6 +413,8 @@ int broker_open(struct broker **out, const struct config *cfg, char *error)
         return rc;
     }
     connect_workers(b);
+    b->sinks = sinks_create(b->replica);
+    sinks_set_file(b->sinks, b->settings->sinks);
     *out = b;
     return 0;
 }
@@ -440,6 +448,7 @@ void broker_stop(struct broker *b, bool graceful)
     for (unsigned w = 0; w < b->worker_count; w++) {
         worker_join(b->workers[w]);
     }
+    sinks_stop(b->sinks, graceful);
     replica_stop(b->replica, graceful);
     /* No late answer finds an inbox that is gone. */
     access_stop(b->settings->access);
@@ -458,6 +467,7 @@ void broker_close(struct broker *b)
     }
     admission_destroy(b->admission);
     replica_destroy(b->replica);
+    sinks_destroy(b->sinks);
     if (b->data_lock >= 0) {
         (void)close(b->data_lock); /* nothing was written to it */
     }
@@ -471,6 +481,7 @@ void broker_close(struct broker *b)
 struct settings_call {
     struct exchange_call call;
     const struct settings *settings;
+    struct sinks *sinks;
 };
 
 static void apply_worker(void *owner, struct exchange_call *call)
@@ -491,15 +502,17 @@ static void apply_replica(void *owner, struct exchange_call *call)
         container_of(call, struct settings_call, call)->settings;
     replica_set_access(owner, s->access);
     cluster_set_tls(replica_cluster(owner), s->peers);
+    sinks_set_file(container_of(call, struct settings_call, call)->sinks,
+                   s->sinks);
 }
 
 static void settings_call(struct inbox *to, struct settings_call *c,
                           void (*fn)(void *, struct exchange_call *),
                           struct inbox *back, const struct settings *settings)
 {
-    *c = (struct settings_call){
-        .call = {.item = {.type = EXCHANGE_CALL}, .fn = fn, .reply_to = back},
-        .settings = settings};
+    c->call = (struct exchange_call){
+        .item = {.type = EXCHANGE_CALL}, .fn = fn, .reply_to = back};
+    c->settings = settings;
     inbox_post(to, &c->call.item);
 }
 
@@ -517,6 +530,7 @@ static void apply_to(struct broker *b, const struct settings *s, unsigned n)
     struct inbox *back = inbox_create(NULL, call_back, &waiting);
     for (unsigned i = 0; i < n; i++) {
         bool worker = i < b->worker_count;
+        calls[i].sinks = b->sinks;
         settings_call(
             worker ? worker_inbox(b->workers[i]) : replica_inbox(b->replica),
             &calls[i], worker ? apply_worker : apply_replica, back, s);
@@ -604,6 +618,11 @@ int broker_reload(struct broker *b, const struct config *cfg, char *error)
 struct replica *broker_replica(struct broker *b)
 {
     return b->replica;
+}
+
+struct sinks *broker_sinks(struct broker *b)
+{
+    return b->sinks;
 }
 
 unsigned broker_worker_count(const struct broker *b)

@@ -7,6 +7,7 @@
 #include "broker/replica/replica.h"
 
 struct broker;
+struct sinks;
 
 /* Would a broker with this configuration start, as far as its files tell
  * (plugins and what they read, certificates)? Opens and closes them; binds and
@@ -36,6 +37,7 @@ void broker_take_shared(struct broker *b);
 const struct config *broker_config_now(const struct broker *b);
 
 struct replica *broker_replica(struct broker *b);
+struct sinks *broker_sinks(struct broker *b);
 unsigned broker_worker_count(const struct broker *b);
 struct worker *broker_worker(struct broker *b, unsigned i);
 /* The port that listener i is bound to. */

@@ -325,4 +325,5 @@ foreach(file ${fuzz_sources})
   endif()
 endforeach()
 target_link_libraries(fuzz_session PRIVATE sim_objects)
+add_dependencies(fuzz_sink_definition sink_http_plugin) # which it loads
 target_link_libraries(fuzz_sink_settings PRIVATE sink_http sink_postgresql sink_kafka base)

@@ -10,6 +10,7 @@
 #include "admin/http/monitoring/handlers.h"
 #include "admin/http/operations/handlers.h"
 #include "admin/http/operations/import.h"
+#include "admin/http/sinks/handlers.h"
 
 #define READ(pattern, flags, handler)                                          \
     {                                                                          \
@@ -219,6 +220,15 @@ const struct route http_routes[] = {
     CHANGE(HTTP_POST, UNMATCHED "/replay", ROUTE_FRESH,
            api_dead_letters_change),
     CHANGE(HTTP_DELETE, UNMATCHED, ROUTE_FRESH, api_dead_letters_change),
+
+    CHANGE(HTTP_GET, "/sinks", ROUTE_MEMBERS, api_sinks_list),
+    CHANGE(HTTP_GET, "/sinks/{name}", ROUTE_MEMBERS, api_sinks_get),
+    CHANGE(HTTP_PUT, "/sinks/{name}", ROUTE_MEMBERS, api_sinks_put),
+    CHANGE(HTTP_DELETE, "/sinks/{name}", ROUTE_MEMBERS, api_sinks_delete),
+    CHANGE(HTTP_POST, "/sinks/{name}/pause", ROUTE_MEMBERS, api_sinks_pause),
+    CHANGE(HTTP_POST, "/sinks/{name}/resume", ROUTE_MEMBERS, api_sinks_resume),
+    CHANGE(HTTP_POST, "/sinks/{name}/test", ROUTE_FRESH, api_sinks_test),
+
     READ(PLUGINS, 0, api_plugins_call),
     CHANGE(HTTP_POST, PLUGINS, 0, api_plugins_call),
     CHANGE(HTTP_PUT, PLUGINS, 0, api_plugins_call),

@@ -89,6 +89,7 @@ struct config {
                                            (global_max_clients) */
     struct config_group *groups;        /* of shared_group lines */
     size_t group_count, group_cap;
+    struct plugin_realm sinks; /* of sink lines; `plugin` is a sink's name */
     /* Bounds of backlogs, the same on all nodes; 0: automatic. */
     uint64_t queue_memory_max;  /* bytes of all queued messages in memory */
     uint64_t queue_disk_max;    /* bytes of all backlogs on disk */

@@ -182,6 +182,7 @@ void config_read_stream(struct config_parser *p, FILE *f, const char *name)
     p->listener = &p->standard.options;
     p->plugin = NULL;
     p->bridging = false;
+    p->in_sink = false;
     struct buf text = {0};
     const char *reason = read_text(f, &text);
     if (reason != NULL) {

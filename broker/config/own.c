@@ -172,5 +172,6 @@ void config_close(struct config *c)
     }
     c->listener_count = 0;
     groups_close(c);
+    config_realm_close(&c->sinks);
     files_close(c);
 }

@@ -63,6 +63,7 @@ struct config_parser {
     struct listener_options *listener; /* that options belong to */
     struct config_plugin *plugin;      /* that plugin_opt_ belongs to */
     bool bridging;                     /* behind a connection line */
+    bool in_sink;                      /* after a sink line */
 
     /* the whole */
     struct config_standard standard;
@@ -280,6 +281,10 @@ void config_take_cluster_node(struct config_parser *p, char **words, size_t n);
 void config_take_delayed_expiry(struct config_parser *p, char **words,
                                 size_t n);
 void config_take_shared_group(struct config_parser *p, char **words, size_t n);
+
+/* ---- sinks (sinks.c) */
+void config_take_sink(struct config_parser *p, char **words, size_t n);
+void config_take_sink_option(struct config_parser *p, char **words, size_t n);
 
 /* ---- what a configuration owns (config_own.c) */
 void config_listener_close(struct listener_options *l);

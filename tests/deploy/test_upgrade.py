@@ -106,6 +106,11 @@ class UpgradeTest(stored_state.Checks):
             self.extend_backlog(node, 200)
             time.sleep(0.5)
         self.assertEqual(level(first), OLD_LEVEL)
+        self.make_leader(third)
+        status, refusal = first.api("/api/v5/sinks/early", "PUT", {
+            "type": "http", "filter": "unused", "url": "http://127.0.0.1/"})
+        self.assertEqual(status, 409, refusal)
+        self.assertIn("needs cluster feature level 2", refusal["message"])
 
         self.install(NEW, third)
         for node in self.cluster.nodes:

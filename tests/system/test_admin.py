@@ -490,6 +490,9 @@ class AdminTest(unittest.TestCase):
         self.expect(200, node, "POST", "/api_key", {"name": "key"})
         self.expect(200, node, "PUT", "/mqtt/delayed/names/key", {
             "topic": "later", "payload": "x", "delay_s": 600})
+        self.expect(200, node, "PUT", "/sinks/key", {
+            "type": "http", "filter": "unused", "url": "http://127.0.0.1/", "paused": True})
+        self.addCleanup(self.expect, 204, node, "DELETE", "/sinks/key")
         self.ban(node, "clientid", "nobody")
         authenticator = "password_based:built_in_database"
         self.expect(201, node, "POST", "/authentication/%s/users"

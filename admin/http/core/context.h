@@ -100,6 +100,7 @@ struct http {
     struct buf options;       /* config_items() of the node's file */
     struct api_limits limits; /* effective limits for publishing */
     struct export *exporting; /* one at a time; NULL: none */
+    unsigned sink_tests;      /* that are running */
 };
 
 static inline uint64_t http_self(const struct http *h)

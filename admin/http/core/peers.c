@@ -108,6 +108,11 @@ static void add_part(struct buf *out, struct bytes part)
 
 void peers_forward(struct request *q, uint64_t node)
 {
+    peers_forward_within(q, node, ASK_TIMEOUT_MS);
+}
+
+void peers_forward_within(struct request *q, uint64_t node, unsigned timeout_ms)
+{
     struct buf path = {0};
     add_part(&path, request_path(q));
     if (path.len > 1 && path.data[path.len - 1] == '/') {
@@ -120,7 +125,8 @@ void peers_forward(struct request *q, uint64_t node)
     struct ask_what what = {.node = node,
                             .method = q->method,
                             .path = buf_bytes(&path),
-                            .body = json_incref(q->body)};
+                            .body = json_incref(q->body),
+                            .timeout_ms = timeout_ms};
     job_ask(q->http, q, &what, forwarded);
     buf_close(&path);
 }

@@ -27,5 +27,7 @@ void peers_tell(struct request *q, uint64_t nodes, enum http_method method,
 uint64_t peers_live(const struct http *h);
 /* Another node answers this request instead. */
 void peers_forward(struct request *q, uint64_t node);
+void peers_forward_within(struct request *q, uint64_t node,
+                          unsigned timeout_ms);
 
 #endif

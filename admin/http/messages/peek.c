@@ -68,6 +68,7 @@ static bool add_record(void *ctx, const struct lane_item *item)
         buf_add_u32(&p->rows, letter.deliveries);
         buf_add_u64(&p->rows, letter.dead_ms);
         buf_add_blob(&p->rows, letter.consumer);
+        buf_add_blob(&p->rows, letter.error);
     }
     return true;
 }
@@ -190,6 +191,8 @@ static json_t *next_row(void *ctx)
         struct bytes consumer = reader_blob(in);
         set(o, "last_consumer",
             consumer.len == 0 ? json_null() : json_bytes(consumer));
+        struct bytes error = reader_blob(in);
+        set(o, "error", error.len == 0 ? json_null() : json_bytes(error));
     }
     return o;
 }

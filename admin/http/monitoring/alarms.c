@@ -36,6 +36,7 @@ const char *alarm_kind_name(enum alarm_kind kind)
         [ALARM_BACKLOG] = "backlog_high",
         [ALARM_GROUP_STALLED] = "group_stalled",
         [ALARM_AUTHENTICATION] = "authentication_unavailable",
+        [ALARM_SINK_FAILING] = "sink_failing",
     };
     return names[kind];
 }

@@ -32,6 +32,7 @@ enum alarm_kind {
     ALARM_BACKLOG,
     ALARM_GROUP_STALLED,
     ALARM_AUTHENTICATION,
+    ALARM_SINK_FAILING,
     ALARM_KINDS
 };
 /* "no_quorum" … */

@@ -7,7 +7,9 @@
 #include "base/mem.h"
 #include "broker/certificates.h"
 #include "broker/expiry.h"
+#include "broker/sinks/sinks.h"
 #include "broker/state/groups/groups.h"
+#include "broker/state/sinks.h"
 
 #include <stdlib.h>
 #include <sys/resource.h>
@@ -32,6 +34,7 @@ struct event_watch {
 struct checks {
     struct event_watch authentication, memory;
     struct buf stalled; /* the last sample's: subscription, waiting, online */
+    struct buf sinks;   /* those that are retrying: name, error, backlog */
     bool sampling;      /* a struct sample is on the cluster thread */
 };
 
@@ -43,6 +46,7 @@ struct checks *checks_create(void)
 void checks_destroy(struct checks *c)
 {
     buf_close(&c->stalled);
+    buf_close(&c->sinks);
     mem_free(c);
 }
 
@@ -254,6 +258,21 @@ static void check_groups(const struct checks *c, struct alarms *alarms)
     }
 }
 
+static void check_sinks(const struct checks *c, struct alarms *alarms)
+{
+    struct reader in = reader_of(buf_bytes(&c->sinks));
+    while (reader_left(&in) > 0) {
+        struct bytes name = reader_blob(&in);
+        struct bytes error = reader_blob(&in);
+        const char *text = BYTES_TEXT(name);
+        unsigned long long backlog = reader_u64(&in);
+        alarms_see(alarms, ALARM_SINK_FAILING, text,
+                   "sink \"%s\" cannot deliver and keeps retrying (backlog: "
+                   "%llu); check its destination: %.*s",
+                   text, backlog, (int)error.len, (const char *)error.p);
+    }
+}
+
 static void check_authentication(struct checks *c, struct alarms *alarms)
 {
     if (rose_recently(&c->authentication,
@@ -271,7 +290,7 @@ struct sample {
     struct job job;
     struct checks *checks;
     struct backlog_status backlog;
-    struct buf stalled;
+    struct buf stalled, sinks;
 };
 
 static void sample_groups(struct buf *out, const struct groups *groups,
@@ -294,12 +313,28 @@ static void sample_groups(struct buf *out, const struct groups *groups,
     buf_close(&name);
 }
 
+static void sample_sink(void *ctx, struct bytes name,
+                        const struct sink_record *record)
+{
+    struct sample *s = ctx;
+    const struct http *h = s->job.http;
+    const struct sink_status status =
+        sinks_status(broker_sinks(h->broker), name);
+    if (status.state == SINK_RETRYING) {
+        buf_add_blob(&s->sinks, name);
+        buf_add_blob(&s->sinks, bytes_str(status.error));
+        buf_add_u64(&s->sinks, group_waiting(sink_group(
+                                   replica_machine(h->replica), name)));
+    }
+}
+
 static void sample_run(void *owner, struct job *j)
 {
     struct sample *s = (struct sample *)j;
     backlog_status(replica_machine(owner), &s->backlog);
     sample_groups(&s->stalled, machine_groups(replica_machine(owner)),
                   replica_now_ms(owner));
+    sink_each(replica_machine(owner), sample_sink, s);
 }
 
 static void sample_done(struct request *q, struct job *j)
@@ -308,6 +343,8 @@ static void sample_done(struct request *q, struct job *j)
     j->http->backlog = s->backlog;
     buf_close(&s->checks->stalled);
     s->checks->stalled = s->stalled;
+    buf_close(&s->checks->sinks);
+    s->checks->sinks = s->sinks;
     s->checks->sampling = false;
 }
 
@@ -321,6 +358,7 @@ void checks_run(struct checks *c, struct http *h, struct alarms *alarms)
     check_files(alarms);
     check_discards(alarms);
     check_groups(c, alarms);
+    check_sinks(c, alarms);
     check_authentication(c, alarms);
     if (!c->sampling) {
         struct sample *s = mem_zalloc(1, sizeof *s);

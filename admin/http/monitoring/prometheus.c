@@ -7,6 +7,7 @@
 #include "admin/http/monitoring/metrics.h"
 #include "admin/http/monitoring/nodes.h"
 #include "admin/http/monitoring/prometheus_groups.h"
+#include "admin/http/monitoring/prometheus_sinks.h"
 #include "admin/http/monitoring/watch.h"
 #include "base/budget.h"
 #include "base/clock.h"
@@ -194,6 +195,11 @@ static void reply(struct request *q)
     }
 }
 
+static void add_sinks(struct request *q)
+{
+    prometheus_sinks(q, reply);
+}
+
 static void text_close(void *text)
 {
     buf_close(text);
@@ -232,7 +238,7 @@ static void compose(struct request *q)
                         "Days until a certificate expires.");
     expiry_each(put_certificate, out);
     put_alarms(out, h);
-    prometheus_groups(q, reply);
+    prometheus_groups(q, add_sinks);
 }
 
 void api_prometheus_stats(struct request *q)

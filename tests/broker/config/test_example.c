@@ -92,7 +92,7 @@ static char *lines_before(const char *name)
         "cluster_cafile {dir}/before/file\n"
         "admin_certfile {dir}/before/file\n"
         "admin_keyfile {dir}/before/file\n"
-        "cluster_listener 127.0.0.1:1\n%sconnection before\n"
+        "cluster_listener 127.0.0.1:1\n%sconnection before\nsink before\n"
         "listener 1999\n%s",
         load_it ? "example" : "other", node ? "" : "cluster_node 1 a:1\n",
         psk ? ""

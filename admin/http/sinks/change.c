@@ -1,0 +1,168 @@
+/* Creates, changes, pauses, resumes and deletes sinks. Each change reads the
+ * stored sink first, so the leader makes them one after the other. */
+#include "admin/http/sinks/draft.h"
+#include "admin/http/sinks/handlers.h"
+#include "admin/http/sinks/leader.h"
+#include "base/mem.h"
+
+#define POLL_MS 2u
+
+/* ---- after the commit: a message that is published after the response must
+ * reach the sink, so the response waits until every node routes to it */
+
+struct barrier {
+    struct job job;
+    uint64_t ticket;
+    bool reached;
+};
+
+static void barrier_run(void *owner, struct job *j)
+{
+    struct barrier *b = (struct barrier *)j;
+    if (b->ticket == 0) {
+        b->ticket = replica_routes_barrier(owner);
+    }
+    b->reached = replica_routes_reached(owner, b->ticket);
+}
+
+static void barrier_done(struct request *q, struct job *j);
+
+static void check_barrier(struct request *q, struct job *j)
+{
+    job_cluster(q->http, q, j, barrier_run, barrier_done);
+}
+
+static void barrier_done(struct request *q, struct job *j)
+{
+    if (((struct barrier *)j)->reached) {
+        sinks_reply_one(q);
+    } else {
+        job_pause(j, POLL_MS, check_barrier); /* until the request's deadline */
+    }
+}
+
+static void committed(struct request *q, struct job *j)
+{
+    const struct submit *s = (const struct submit *)j;
+    if (s->status != 0) {
+        request_unconfirmed(q);
+    } else if (q->method == HTTP_DELETE) {
+        request_no_content(q);
+    } else if (s->ignored) {
+        request_error(q, 409, "CONFLICT",
+                      "the sinks were changed at the same time; retry");
+    } else if (q->method == HTTP_PUT) {
+        struct barrier *b = mem_zalloc(1, sizeof *b);
+        check_barrier(q, &b->job);
+    } else {
+        sinks_reply_one(q);
+    }
+}
+
+/* A NULL record deletes the sink. */
+static void store(struct request *q, const struct sink_record *record)
+{
+    struct buf encoded = {0};
+    struct command command;
+    sink_propose_record(&encoded, request_parameter(q, 0), record);
+    struct reader r = reader_of(buf_bytes(&encoded));
+    if (command_next(&r, &command) == 1 &&
+        job_may_submit(q->http, 1, encoded.len)) {
+        job_submit(q, &command, 0, committed);
+    } else {
+        request_unconfirmed(q);
+    }
+    buf_close(&encoded);
+}
+
+/* Calls the handler in the request's state with the stored sinks. */
+static void read_sinks(struct request *q)
+{
+    sink_samples_read(q->http, q, *(job_done_fn **)q->state);
+}
+
+static void begin(struct request *q, job_done_fn *handler)
+{
+    if (sink_request_is_local(q)) {
+        *(job_done_fn **)request_state(q, sizeof handler, NULL) = handler;
+        turn_take(q, read_sinks);
+    }
+}
+
+/* ---- PUT */
+
+static void put(struct request *q, struct job *j)
+{
+    const struct sink_sample *stored =
+        sink_samples_find(j, request_parameter(q, 0));
+    struct sink_record record;
+    struct buf value = {0};
+    if (!request_has_level(q, SINK_LEVEL, "a sink") ||
+        !sink_draft_read(q, stored, &value, &record)) {
+        /* answered */
+    } else if (stored == NULL &&
+               ((struct sink_samples *)j)->count >= SINKS_MAX) {
+        request_error(q, 409, "CONFLICT",
+                      "a cluster can have at most %u sinks; delete one first",
+                      SINKS_MAX);
+    } else if (stored != NULL &&
+               !bytes_equal(stored->record.filter, record.filter)) {
+        request_error(q, 409, "CONFLICT",
+                      "the filter of sink \"%s\" is \"%s\" and cannot change, "
+                      "because its backlog belongs to it; create a second "
+                      "sink, and delete this one when its backlog is empty",
+                      stored->name, BYTES_TEXT(stored->record.filter));
+    } else {
+        store(q, &record);
+    }
+    buf_close(&value);
+}
+
+void api_sinks_put(struct request *q)
+{
+    begin(q, put);
+}
+
+/* ---- pause, resume and DELETE */
+
+static void set_paused(struct request *q, const struct job *j, bool paused)
+{
+    const struct sink_sample *stored = sink_samples_require(q, j);
+    if (stored != NULL) {
+        struct sink_record record = stored->record;
+        record.paused = paused;
+        store(q, &record);
+    }
+}
+
+static void pause_sink(struct request *q, struct job *j)
+{
+    set_paused(q, j, true);
+}
+
+static void resume_sink(struct request *q, struct job *j)
+{
+    set_paused(q, j, false);
+}
+
+static void delete_sink(struct request *q, struct job *j)
+{
+    if (sink_samples_require(q, j) != NULL) {
+        store(q, NULL);
+    }
+}
+
+void api_sinks_pause(struct request *q)
+{
+    begin(q, pause_sink);
+}
+
+void api_sinks_resume(struct request *q)
+{
+    begin(q, resume_sink);
+}
+
+void api_sinks_delete(struct request *q)
+{
+    begin(q, delete_sink);
+}

@@ -1,0 +1,70 @@
+#include "broker/sinks/batch.h"
+
+#include "base/mem.h"
+#include "broker/mqtt/property.h"
+
+#include <assert.h>
+
+#define HEX_DIGITS 16u /* of 64 bits */
+
+static void put_hex(char *out, uint64_t value)
+{
+    for (size_t i = HEX_DIGITS; i-- > 0; value >>= 4) {
+        out[i] = "0123456789abcdef"[value & 0xfu];
+    }
+    out[HEX_DIGITS] = '\0';
+}
+
+static void read_properties(struct sink_batch_buffer *b,
+                            struct sink_message *out, struct bytes list)
+{
+    struct reader r = reader_of(list);
+    struct property p;
+    while (reader_left(&r) > 0 && property_next(&r, &p)) {
+        if (p.id == PROPERTY_CONTENT_TYPE) {
+            out->content_type = p.value;
+        } else if (p.id == PROPERTY_RESPONSE_TOPIC) {
+            out->response_topic = p.value;
+        } else if (p.id == PROPERTY_CORRELATION_DATA) {
+            out->correlation_data = p.value;
+        } else if (p.id == PROPERTY_USER) {
+            b->properties =
+                mem_grow(b->properties, &b->property_cap, b->property_count + 1,
+                         sizeof *b->properties);
+            b->properties[b->property_count++] =
+                (struct sink_property){p.value, p.pair};
+            out->user_property_count++;
+        }
+    }
+}
+
+struct sink_batch sink_batch_build(struct sink_batch_buffer *b,
+                                   const struct sink_item *items, size_t count,
+                                   bool ordered)
+{
+    assert(count > 0 && count <= SINK_BATCH_MAX);
+    b->property_count = 0;
+    for (size_t i = 0; i < count; i++) {
+        const struct message *m = items[i].message;
+        put_hex(b->ids[i], m->published_ms);
+        put_hex(b->ids[i] + HEX_DIGITS, items[i].id);
+        b->messages[i] = (struct sink_message){.id = b->ids[i],
+                                               .topic = message_topic(m),
+                                               .payload = message_payload(m),
+                                               .qos = m->qos,
+                                               .retain = m->retain,
+                                               .published_ms = m->published_ms};
+        read_properties(b, &b->messages[i], message_properties(m));
+    }
+    /* Only now has the array stopped moving. */
+    for (size_t i = 0, first = 0; first < b->property_count; i++) {
+        b->messages[i].user_properties = b->properties + first;
+        first += b->messages[i].user_property_count;
+    }
+    return (struct sink_batch){b->messages, count, ordered};
+}
+
+void sink_batch_buffer_close(struct sink_batch_buffer *b)
+{
+    mem_free(b->properties);
+}

@@ -1,0 +1,233 @@
+#include "broker/sinks/definition.h"
+
+#include "base/mem.h"
+#include "broker/sinks/destination.h"
+
+#include <stdio.h>
+
+/* The fields of a record's options that no destination gets. */
+static const char *const common_fields[] = {"type", "ordered", "batch_size",
+                                            "retry_min_ms", "retry_max_ms"};
+/* The fields of a request that are not stored among the options. */
+static const char *const outer_fields[] = {"filter", "paused", "name", "group",
+                                           "status"};
+#define COUNT(array) (sizeof(array) / sizeof *(array))
+
+static int fail(char *error, const char *text)
+{
+    (void)snprintf(error, SINK_ERROR_SIZE, "%s", text);
+    return -1;
+}
+
+static json_t *parse_options(struct bytes options)
+{
+    return json_loadb((const char *)options.p, options.len, 0, NULL);
+}
+
+/* ---- loading */
+
+static int read_boolean(const json_t *object, const char *name, bool *out,
+                        char *error)
+{
+    const json_t *value = json_object_get(object, name);
+    if (value != NULL && !json_is_boolean(value)) {
+        (void)snprintf(error, SINK_ERROR_SIZE, "%s must be true or false",
+                       name);
+        return -1;
+    }
+    *out = value != NULL ? json_is_true(value) : *out;
+    return 0;
+}
+
+static int read_integer(const json_t *object, const char *name, uint32_t max,
+                        uint32_t *out, char *error)
+{
+    const json_t *value = json_object_get(object, name);
+    json_int_t n = json_integer_value(value);
+    if (value != NULL && (n < 1 || n > max)) {
+        (void)snprintf(error, SINK_ERROR_SIZE,
+                       "%s must be an integer from 1 to %u", name, max);
+        return -1;
+    }
+    *out = value != NULL ? (uint32_t)n : *out;
+    return 0;
+}
+
+static int read_common(struct sink_definition *d, const json_t *options,
+                       char *error)
+{
+    d->batch_size = SINK_BATCH_DEFAULT;
+    d->retry_min_ms = SINK_RETRY_MIN_DEFAULT;
+    d->retry_max_ms = SINK_RETRY_MAX_DEFAULT;
+    if (read_boolean(options, "ordered", &d->ordered, error) != 0 ||
+        read_integer(options, "batch_size", SINK_BATCH_MAX, &d->batch_size,
+                     error) != 0 ||
+        read_integer(options, "retry_min_ms", SINK_RETRY_AFTER_MAX_MS,
+                     &d->retry_min_ms, error) != 0 ||
+        read_integer(options, "retry_max_ms", SINK_RETRY_AFTER_MAX_MS,
+                     &d->retry_max_ms, error) != 0) {
+        return -1;
+    }
+    if (d->retry_min_ms > d->retry_max_ms) {
+        (void)snprintf(error, SINK_ERROR_SIZE,
+                       "retry_min_ms (%u) must not exceed retry_max_ms (%u)",
+                       d->retry_min_ms, d->retry_max_ms);
+        return -1;
+    }
+    return 0;
+}
+
+int sink_definition_load(struct sink_definition *out, struct bytes options,
+                         char *error)
+{
+    *out = (struct sink_definition){.settings = parse_options(options)};
+    if (!json_is_object(out->settings)) {
+        return fail(error, "no field may contain a NUL character");
+    }
+    const char *type =
+        json_string_value(json_object_get(out->settings, "type"));
+    if (type == NULL) {
+        return fail(error, "type is required: http, postgresql or kafka");
+    }
+    if (read_common(out, out->settings, error) != 0) {
+        return -1;
+    }
+    out->destination = sink_destination_load(type, error);
+    if (out->destination == NULL) {
+        return -1;
+    }
+    for (size_t i = 0; i < COUNT(common_fields); i++) {
+        (void)json_object_del(out->settings, common_fields[i]);
+    }
+    return out->destination->validate(out->settings, error);
+}
+
+void sink_definition_close(struct sink_definition *d)
+{
+    json_decref(d->settings);
+    *d = (struct sink_definition){0};
+}
+
+/* ---- from a request */
+
+/* Where `given` has the value of `shown`, it gets that of `secret`. */
+static void restore_members(json_t *given, const json_t *shown,
+                            const json_t *secret)
+{
+    const char *name = NULL;
+    json_t *value = NULL;
+    json_object_foreach(given, name, value)
+    {
+        if (json_equal(value, json_object_get(shown, name))) {
+            (void)json_object_set(given, name, json_object_get(secret, name));
+        }
+    }
+}
+
+static void restore_secrets(json_t *options, const struct sink_record *stored)
+{
+    char error[SINK_ERROR_SIZE];
+    struct sink_definition old;
+    const char *type = json_string_value(json_object_get(options, "type"));
+    if (sink_definition_load(&old, stored->options, error) == 0 &&
+        type != NULL && strcmp(type, old.destination->type) == 0) {
+        json_t *shown = old.destination->redact(old.settings);
+        const char *name = NULL;
+        json_t *value = NULL;
+        json_object_foreach(options, name, value)
+        {
+            restore_members(value, json_object_get(shown, name),
+                            json_object_get(old.settings, name));
+        }
+        restore_members(options, shown, old.settings);
+        json_decref(shown);
+    }
+    sink_definition_close(&old);
+}
+
+/* Equal definitions give equal texts. The caller frees the text. */
+static char *dump_options(const json_t *body, const struct sink_record *stored)
+{
+    json_t *options = json_deep_copy(body);
+    for (size_t i = 0; i < COUNT(outer_fields); i++) {
+        (void)json_object_del(options, outer_fields[i]);
+    }
+    if (stored != NULL) {
+        restore_secrets(options, stored);
+    }
+    char *text = json_dumps(options, JSON_COMPACT | JSON_SORT_KEYS);
+    json_decref(options);
+    return text;
+}
+
+static int read_filter(const json_t *body, struct bytes *out, char *error)
+{
+    const json_t *filter = json_object_get(body, "filter");
+    if (!json_is_string(filter)) {
+        return fail(error,
+                    "filter is required: a topic filter such as orders/#");
+    }
+    *out = bytes_of(json_string_value(filter), json_string_length(filter));
+    if (!sink_filter_valid(*out)) {
+        (void)snprintf(error, SINK_ERROR_SIZE,
+                       "filter must be a valid topic filter of at most %u "
+                       "bytes, and not under $SYS, $share, $queue or $delayed",
+                       SINK_FILTER_MAX);
+        return -1;
+    }
+    return 0;
+}
+
+static int check_options(struct bytes options, char *error)
+{
+    if (options.len > SINK_OPTIONS_MAX) {
+        (void)snprintf(error, SINK_ERROR_SIZE,
+                       "the definition has %zu bytes; the limit is %u",
+                       options.len, SINK_OPTIONS_MAX);
+        return -1;
+    }
+    struct sink_definition d;
+    int rc = sink_definition_load(&d, options, error);
+    sink_definition_close(&d);
+    return rc;
+}
+
+int sink_definition_encode(struct buf *out, const json_t *body,
+                           const struct sink_record *stored, char *error)
+{
+    struct sink_record record = {.paused = stored != NULL && stored->paused};
+    if (read_filter(body, &record.filter, error) != 0 ||
+        read_boolean(body, "paused", &record.paused, error) != 0) {
+        return -1;
+    }
+    char *text = dump_options(body, stored);
+    record.options = bytes_str(text);
+    int rc = check_options(record.options, error);
+    if (rc == 0) {
+        sink_record_encode(out, &record);
+    }
+    mem_free(text);
+    return rc;
+}
+
+/* ---- showing */
+
+json_t *sink_definition_show(const struct sink_record *record)
+{
+    char error[SINK_ERROR_SIZE];
+    struct sink_definition d;
+    json_t *options = parse_options(record->options);
+    bool valid = sink_definition_load(&d, record->options, error) == 0;
+    json_t *shown =
+        json_pack("{s:O?,s:s%,s:b,s:b,s:i,s:i,s:i}", "type",
+                  json_object_get(options, "type"), "filter", record->filter.p,
+                  record->filter.len, "paused", record->paused, "ordered",
+                  d.ordered, "batch_size", (int)d.batch_size, "retry_min_ms",
+                  (int)d.retry_min_ms, "retry_max_ms", (int)d.retry_max_ms);
+    if (valid) {
+        (void)json_object_update_new(shown, d.destination->redact(d.settings));
+    }
+    json_decref(options);
+    sink_definition_close(&d);
+    return shown;
+}

@@ -1,0 +1,43 @@
+/* A sink's definition: the JSON object that an administrator gives, the record
+ * that the cluster stores, and the copy without secrets that may be shown.
+ *
+ * Every `error` is a buffer of SINK_ERROR_SIZE bytes and gets no secret. These
+ * functions load the destination's shared object, so the cluster thread and the
+ * workers must not call them. */
+#ifndef BROKER_SINKS_DEFINITION_H
+#define BROKER_SINKS_DEFINITION_H
+
+#include "broker/state/sinks.h"
+#include "plugins/sinks/sink.h"
+
+#define SINK_OPTIONS_MAX       (64u << 10) /* bytes of JSON */
+#define SINK_BATCH_DEFAULT     500u
+#define SINK_RETRY_MIN_DEFAULT 100u   /* ms */
+#define SINK_RETRY_MAX_DEFAULT 30000u /* ms */
+
+/* The `options` of a record, parsed and validated. */
+struct sink_definition {
+    const struct sink_destination *destination;
+    json_t *settings; /* the destination's own fields; owned */
+    bool ordered;
+    uint32_t batch_size, retry_min_ms, retry_max_ms;
+};
+
+/* Returns 0, or -1 with an error. Close the definition in both cases. */
+int sink_definition_load(struct sink_definition *out, struct bytes options,
+                         char *error);
+void sink_definition_close(struct sink_definition *d);
+
+/* Validates `body` and appends the encoded struct sink_record. `stored` is the
+ * sink that it replaces, or NULL. It supplies `paused` if the body has none,
+ * and each secret that the body has in its redacted form. The fields "name",
+ * "group" and "status" of a GET response are ignored. Returns 0, or -1 with an
+ * error. */
+int sink_definition_encode(struct buf *out, const json_t *body,
+                           const struct sink_record *stored, char *error);
+
+/* Returns a new object with the record's fields, and SINK_REDACTED in place of
+ * secrets. If the destination cannot be loaded, its fields are left out. */
+json_t *sink_definition_show(const struct sink_record *record);
+
+#endif

@@ -1,0 +1,21 @@
+/* The sinks of a node's configuration file. The leader stores those that the
+ * cluster lacks, and updates those that came from a file. It leaves a sink
+ * alone once the HTTP API has changed it, and never deletes one. */
+#ifndef BROKER_SINKS_FILE_H
+#define BROKER_SINKS_FILE_H
+
+#include "broker/config/config.h"
+
+struct replica;
+struct sink_file;
+
+/* Validates the sinks, which loads their destinations. Returns 0, or
+ * ERR_INVALID with a message in `error` (256 bytes). *out is NULL if there are
+ * none. */
+int sink_file_open(struct sink_file **out, const struct config *cfg,
+                   char *error);
+/* On the leader's cluster thread, at SINK_LEVEL. */
+void sink_file_propose(const struct sink_file *f, struct replica *r);
+void sink_file_close(struct sink_file *f); /* accepts NULL */
+
+#endif

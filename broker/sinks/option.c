@@ -1,0 +1,109 @@
+#include "broker/sinks/option.h"
+
+#include "base/mem.h"
+
+#include <stdbool.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define DIGITS_MAX 15u
+
+static bool is_boolean(const char *key)
+{
+    return strcmp(key, "paused") == 0 || strcmp(key, "ordered") == 0 ||
+           strcmp(key, "tls") == 0;
+}
+
+static bool is_integer(const char *key)
+{
+    const char *unit = strrchr(key, '_');
+    if (unit == NULL) {
+        return strcmp(key, "concurrency") == 0;
+    }
+    return strcmp(unit, "_s") == 0 || strcmp(unit, "_ms") == 0 ||
+           strcmp(unit, "_size") == 0 || strcmp(unit, "_bytes") == 0;
+}
+
+static json_t *parse_boolean(const char *text)
+{
+    bool on = strcmp(text, "true") == 0;
+    return on || strcmp(text, "false") == 0 ? json_boolean(on) : NULL;
+}
+
+static json_t *parse_integer(const char *text)
+{
+    size_t digits = strspn(text, "0123456789");
+    bool valid = digits > 0 && digits <= DIGITS_MAX && text[digits] == '\0';
+    return valid ? json_integer(strtoll(text, NULL, 10)) : NULL;
+}
+
+static json_t *parse_list(const char *text, json_t *(*parse)(const char *text))
+{
+    json_t *list = json_array();
+    for (;;) {
+        text += strspn(text, " ");
+        size_t len = strcspn(text, ",");
+        char *item = mem_strndup(text, len);
+        int rc = json_array_append_new(list, parse(item));
+        mem_free(item);
+        if (rc != 0) {
+            json_decref(list);
+            return NULL;
+        }
+        if (text[len] == '\0') {
+            return list;
+        }
+        text += len + 1;
+    }
+}
+
+static const char *set_member(json_t *object, const char *key, size_t len,
+                              const char *value)
+{
+    if (json_object_getn(object, key, len) == NULL) {
+        (void)json_object_setn_new(object, key, len, json_object());
+    }
+    json_t *inner = json_object_getn(object, key, len);
+    if (!json_is_object(inner)) {
+        return "names a member of an option that is not an object";
+    }
+    return json_object_set_new(inner, key + len + 1, json_string(value)) == 0
+               ? NULL
+               : "must be valid UTF-8";
+}
+
+const char *sink_option_set(json_t *object, const char *key, const char *value)
+{
+    const char *dot = strchr(key, '.');
+    const char *expected = "must be valid UTF-8";
+    json_t *parsed = NULL;
+    if (dot != NULL) {
+        return set_member(object, key, (size_t)(dot - key), value);
+    }
+    if (is_boolean(key)) {
+        expected = "must be true or false";
+        parsed = parse_boolean(value);
+    } else if (is_integer(key)) {
+        expected = "must be a whole number without a unit";
+        parsed = parse_integer(value);
+    } else if (strcmp(key, "parameters") == 0) {
+        parsed = parse_list(value, json_string);
+    } else if (strcmp(key, "reject_statuses") == 0) {
+        expected = "must be whole numbers, separated by commas";
+        parsed = parse_list(value, parse_integer);
+    } else {
+        parsed = json_string(value);
+    }
+    return json_object_set_new(object, key, parsed) == 0 ? NULL : expected;
+}
+
+void sink_option_remove(json_t *object, const char *key)
+{
+    const char *dot = strchr(key, '.');
+    if (dot == NULL) {
+        (void)json_object_del(object, key);
+    } else {
+        (void)json_object_del(
+            json_object_getn(object, key, (size_t)(dot - key)), dot + 1);
+    }
+}

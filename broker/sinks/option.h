@@ -1,0 +1,24 @@
+/* Converts a sink's options from text, as the configuration file and avocetctl
+ * have them, to the JSON of the HTTP API. The key decides the type, so that a
+ * password of digits stays a string:
+ *
+ *   paused, ordered, tls                       true or false
+ *   concurrency, *_s, *_ms, *_size, *_bytes    an integer
+ *   parameters                                 strings, separated by commas
+ *   reject_statuses                            integers, separated by commas
+ *   OBJECT.MEMBER, such as headers.X-Api-Key   a string in that object
+ *   any other key                              a string
+ *
+ * Pure. */
+#ifndef BROKER_SINKS_OPTION_H
+#define BROKER_SINKS_OPTION_H
+
+#include <jansson.h>
+
+/* Sets the option in `object`. Returns NULL, or a static text that says what
+ * the value must be, such as "must be true or false". */
+const char *sink_option_set(json_t *object, const char *key, const char *value);
+/* Removes the option, or the member that the key names. */
+void sink_option_remove(json_t *object, const char *key);
+
+#endif

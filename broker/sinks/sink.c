@@ -1,0 +1,300 @@
+#include "broker/sinks/sink.h"
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "broker/replica/replica.h"
+#include "broker/sinks/runner.h"
+
+#include <assert.h>
+#include <stdio.h>
+
+#define RATE_PERIOD_MS  2000u
+#define LOG_INTERVAL_MS 10000u /* between two warnings of one sink */
+#define FEED_MAX        512u   /* messages in one item of the runner's inbox */
+
+_Static_assert(SINK_BATCH_MAX <= COMMAND_SINK_ENTRIES_MAX,
+               "one command finishes a batch");
+
+struct sink {
+    struct replica *replica;
+    char *name;
+    bool wanted; /* it exists, and this node is the leader */
+    bool paused;
+    uint64_t group; /* id */
+    struct buf options;
+
+    struct sink_runner *runner; /* NULL: none */
+    bool stopping;
+    uint64_t interrupt_ms; /* while stopping; monotonic */
+    uint64_t cursor;       /* the last entry that was fed */
+    size_t fed, fed_bytes; /* what the runner holds */
+    unsigned proposals;    /* not yet applied */
+
+    struct sink_status status;
+    uint64_t sample_ms, sample_delivered; /* of the rate; monotonic */
+    uint64_t next_log_ms;                 /* monotonic */
+    bool failure_logged;
+};
+
+struct sink *sink_create(struct replica *r, struct bytes name)
+{
+    struct sink *s = mem_zalloc(1, sizeof *s);
+    s->replica = r;
+    s->name = mem_strndup((const char *)name.p, name.len);
+    return s;
+}
+
+void sink_destroy(struct sink *s)
+{
+    assert(sink_is_finished(s));
+    buf_close(&s->options);
+    mem_free(s->name);
+    mem_free(s);
+}
+
+/* ---- reports of the runner */
+
+static void on_applied(void *ctx, int status,
+                       const struct machine_result *result)
+{
+    struct sink *s = ctx;
+    s->proposals--; /* if it was lost, feed() finds the entries again */
+}
+
+static void propose_results(struct sink *s, const struct sink_report *report)
+{
+    char error[COMMAND_SINK_ERROR_MAX] = "";
+    struct buf out = {0};
+    if (report->rejected_count > 1) {
+        (void)snprintf(error, sizeof error,
+                       "%zu messages of its batch were rejected; the first: %s",
+                       report->rejected_count, report->reject_error);
+    } else if (report->rejected_count == 1) {
+        (void)snprintf(error, sizeof error, "%s", report->reject_error);
+    }
+    command_encode(&out,
+                   &(struct command){.type = COMMAND_SINK,
+                                     .sink = {buf_bytes(&report->delivered),
+                                              buf_bytes(&report->rejected),
+                                              bytes_str(error)}});
+    s->proposals++;
+    replica_submit(s->replica, buf_bytes(&out), on_applied, s);
+    buf_close(&out);
+}
+
+static void note_error(struct sink *s, const struct sink_report *report)
+{
+    bool retries = report->retry_error[0] != '\0';
+    const char *error = retries ? report->retry_error : report->reject_error;
+    if (error[0] == '\0') {
+        return;
+    }
+    (void)snprintf(s->status.error, sizeof s->status.error, "%s", error);
+    s->status.error_ms = replica_now_ms(s->replica);
+    if (clock_mono_ms() >= s->next_log_ms) {
+        s->next_log_ms = clock_mono_ms() + LOG_INTERVAL_MS;
+        s->failure_logged |= retries;
+        log_warning("sink", "%s sink=%s error=\"%s\"",
+                    retries ? "cannot deliver; retrying"
+                            : "rejected messages become dead letters",
+                    s->name, LOG_TEXT(error, strlen(error)));
+    }
+}
+
+static void note_status(struct sink *s, const struct sink_report *report)
+{
+    note_error(s, report);
+    s->status.retries += report->retry_count;
+    s->status.state = report->failing ? SINK_RETRYING : SINK_RUNNING;
+    if (s->failure_logged && !report->failing) {
+        s->failure_logged = false;
+        log_notice("sink", "no longer retrying sink=%s", s->name);
+    }
+}
+
+static void on_report(void *owner, struct exchange_call *call)
+{
+    struct sink_report *report = (struct sink_report *)call;
+    struct sink *s = call->arg;
+    if (report->delivered.len > 0 || report->rejected.len > 0) {
+        propose_results(s, report);
+    }
+    s->fed -= report->released;
+    s->fed_bytes -= report->released_bytes;
+    if (report->ended) {
+        sink_runner_destroy(s->runner);
+        s->runner = NULL;
+    } else if (!s->stopping) { /* an interrupted batch is no failure */
+        note_status(s, report);
+    }
+    sink_report_free(report);
+}
+
+/* ---- starting and stopping */
+
+static void start_runner(struct sink *s)
+{
+    const struct sink_runner_options opt = {.name = s->name,
+                                            .options = buf_bytes(&s->options),
+                                            .inbox = replica_inbox(s->replica),
+                                            .on_report = on_report,
+                                            .ctx = s};
+    s->stopping = false;
+    s->cursor = 0;
+    s->fed = 0;
+    s->fed_bytes = 0;
+    s->runner = sink_runner_start(&opt);
+    log_info("sink", "started sink=%s", s->name);
+}
+
+static void stop_runner(struct sink *s, uint32_t grace_ms)
+{
+    uint64_t deadline_ms = clock_mono_ms() + grace_ms;
+    s->status.state = SINK_STARTING;
+    if (s->runner == NULL) {
+        return;
+    }
+    if (!s->stopping) {
+        s->stopping = true;
+        s->interrupt_ms = deadline_ms;
+        sink_runner_stop(s->runner);
+    } else if (deadline_ms < s->interrupt_ms) {
+        s->interrupt_ms = deadline_ms;
+    }
+}
+
+void sink_configure(struct sink *s, const struct sink_record *record)
+{
+    const struct group *g =
+        sink_group(replica_machine(s->replica), bytes_str(s->name));
+    assert(g != NULL);
+    if (g->row.key != s->group || record->paused != s->paused ||
+        !bytes_equal(record->options, buf_bytes(&s->options))) {
+        stop_runner(s, SINK_STOP_GRACE_MS);
+    }
+    if (g->row.key != s->group || !s->wanted) {
+        s->status = (struct sink_status){0};
+        s->sample_ms = clock_mono_ms();
+        s->sample_delivered = g->counts.delivered;
+    }
+    s->wanted = true;
+    s->paused = record->paused;
+    s->group = g->row.key;
+    buf_clear(&s->options);
+    buf_add(&s->options, record->options.p, record->options.len);
+}
+
+void sink_withdraw(struct sink *s, uint32_t grace_ms)
+{
+    s->wanted = false;
+    stop_runner(s, grace_ms);
+}
+
+/* ---- feeding */
+
+struct feeding {
+    struct sink *sink;
+    uint64_t now_ms; /* cluster time */
+    size_t count;
+    struct sink_item items[FEED_MAX];
+};
+
+static void flush(struct feeding *f)
+{
+    if (f->count > 0) {
+        sink_runner_feed(f->sink->runner, f->items, f->count);
+        f->count = 0;
+    }
+}
+
+static bool feed_entry(void *ctx, const struct group_entry *e)
+{
+    struct feeding *f = ctx;
+    struct sink *s = f->sink;
+    struct message *m = e->body->message;
+    if (s->fed >= SINK_WINDOW || s->fed_bytes >= SINK_WINDOW_BYTES) {
+        return false;
+    }
+    s->cursor = e->row.key;
+    if (m->expires_ms != 0 && m->expires_ms <= f->now_ms) {
+        return true; /* the machine is about to drop it */
+    }
+    if (f->count == FEED_MAX) {
+        flush(f);
+    }
+    f->items[f->count++] = (struct sink_item){
+        .entry = e->row.key, .id = e->body->row.key, .message = message_ref(m)};
+    s->fed++;
+    s->fed_bytes += message_size(m);
+    return true;
+}
+
+static void feed(struct sink *s, const struct group *g)
+{
+    const struct group_entry *first = ordered_at(&g->waiting, ordered_first());
+    struct feeding f; /* not zeroed: it is large, and this runs often */
+    f.sink = s;
+    f.now_ms = replica_now_ms(s->replica);
+    f.count = 0;
+    sink_runner_update(
+        s->runner, first != NULL ? first->row.key : s->cursor + 1, f.now_ms);
+    if (s->fed == 0 && s->proposals == 0) {
+        s->cursor = 0; /* whatever waits now is unconfirmed */
+    }
+    sink_entries(g, s->cursor, feed_entry, &f);
+    flush(&f);
+}
+
+static void sample_rate(struct sink *s, const struct group *g, uint64_t now_ms)
+{
+    if (now_ms - s->sample_ms >= RATE_PERIOD_MS) {
+        s->status.rate = (double)(g->counts.delivered - s->sample_delivered) *
+                         1000.0 / (double)(now_ms - s->sample_ms);
+        s->sample_ms = now_ms;
+        s->sample_delivered = g->counts.delivered;
+    }
+}
+
+void sink_step(struct sink *s)
+{
+    uint64_t now_ms = clock_mono_ms();
+    if (s->runner != NULL && s->stopping && now_ms >= s->interrupt_ms) {
+        sink_runner_interrupt(s->runner);
+    }
+    if (!s->wanted) {
+        return;
+    }
+    const struct group *g =
+        groups_get(machine_groups(replica_machine(s->replica)), s->group);
+    assert(g != NULL);
+    sample_rate(s, g, now_ms);
+    if (s->runner == NULL && s->proposals == 0 && !s->paused) {
+        start_runner(s);
+    }
+    if (s->runner != NULL && !s->stopping) {
+        feed(s, g);
+    }
+}
+
+/* ---- reading */
+
+const char *sink_name(const struct sink *s)
+{
+    return s->name;
+}
+
+const struct sink_status *sink_status(const struct sink *s)
+{
+    return &s->status;
+}
+
+bool sink_has_runner(const struct sink *s)
+{
+    return s->runner != NULL;
+}
+
+bool sink_is_finished(const struct sink *s)
+{
+    return !s->wanted && s->runner == NULL && s->proposals == 0;
+}

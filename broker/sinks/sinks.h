@@ -1,0 +1,44 @@
+/* Runs the cluster's sinks while this node is the leader, each on a thread of
+ * its own. broker/state/sinks.h describes their replicated state.
+ *
+ *   sinks.c        follows the settings and the leadership
+ *   sink.c         one sink: feeds its runner, proposes its results
+ *   runner.c       its thread; window.c and batch.c are the pure parts
+ *   definition.c   validation and redaction; option.c and file.c read text
+ *   destination.c  the shared objects; probe.c makes a test call
+ *
+ * Owner: the cluster thread, unless stated otherwise. */
+#ifndef BROKER_SINKS_SINKS_H
+#define BROKER_SINKS_SINKS_H
+
+#include "plugins/sinks/sink.h"
+
+struct replica;
+struct sink_file;
+struct sinks;
+
+enum sink_state { SINK_STARTING, SINK_RUNNING, SINK_RETRYING };
+
+/* What only the leader knows of a sink, since it became the leader. */
+struct sink_status {
+    enum sink_state state;
+    double rate;       /* messages delivered per second */
+    uint64_t retries;  /* failed attempts, counted per message */
+    uint64_t error_ms; /* cluster time of `error`; 0: there was none */
+    char error[SINK_ERROR_SIZE];
+};
+
+/* Before replica_start(). */
+struct sinks *sinks_create(struct replica *r);
+/* The sinks of the configuration file, or NULL. `file` must be valid until the
+ * next call or sinks_stop(). Also before replica_start(). */
+void sinks_set_file(struct sinks *all, const struct sink_file *file);
+/* Zeros if this node does not run the sink. */
+struct sink_status sinks_status(const struct sinks *all, struct bytes name);
+/* On another thread, before replica_stop(). Returns when all sink threads have
+ * ended. If `graceful`, their current batches get a moment to finish. */
+void sinks_stop(struct sinks *all, bool graceful);
+/* After replica_destroy(). Accepts NULL. */
+void sinks_destroy(struct sinks *all);
+
+#endif

@@ -1,0 +1,38 @@
+#include "broker/sinks/option.h"
+
+#include <criterion/criterion.h>
+
+Test(option, the_key_decides_the_type)
+{
+    static const char *const options[][2] = {
+        {"password", "123456"},        {"timeout_s", "5"},
+        {"ordered", "true"},           {"headers.X.Y", "true"},
+        {"headers.Gone", "x"},         {"parameters", "id, topic"},
+        {"reject_statuses", "400,404"}};
+    json_t *found = json_object();
+    for (size_t i = 0; i < sizeof options / sizeof *options; i++) {
+        cr_assert_null(sink_option_set(found, options[i][0], options[i][1]));
+    }
+    sink_option_remove(found, "headers.Gone");
+    json_t *expected =
+        json_pack("{s:s,s:i,s:b,s:{s:s},s:[s,s],s:[i,i]}", "password", "123456",
+                  "timeout_s", 5, "ordered", 1, "headers", "X.Y", "true",
+                  "parameters", "id", "topic", "reject_statuses", 400, 404);
+    cr_assert(json_equal(found, expected));
+    json_decref(expected);
+    json_decref(found);
+}
+
+Test(option, a_wrong_value_sets_nothing)
+{
+    json_t *o = json_pack("{s:s}", "url", "x");
+    cr_assert_str_eq(sink_option_set(o, "tls", "yes"), "must be true or false");
+    cr_assert_not_null(sink_option_set(o, "timeout_s", "5s"));
+    cr_assert_not_null(
+        sink_option_set(o, "batch_size", "99999999999999999999"));
+    cr_assert_not_null(sink_option_set(o, "reject_statuses", "400,x"));
+    cr_assert_not_null(sink_option_set(o, "table", "\xff"));
+    cr_assert_not_null(sink_option_set(o, "url.member", "x"));
+    cr_assert_eq(json_object_size(o), 1);
+    json_decref(o);
+}
