@@ -11,7 +11,8 @@ target_link_libraries(admin_json PUBLIC plugins base PkgConfig::JANSSON OpenSSL:
 
 # avocetctl without main(). It needs libcurl, so the daemon must not link it.
 list(REMOVE_ITEM client_sources ${CMAKE_CURRENT_SOURCE_DIR}/avocetctl/avocetctl.c)
-add_library(admin_client STATIC ${client_sources})
+add_library(admin_client STATIC ${client_sources}
+  ${PROJECT_SOURCE_DIR}/broker/sinks/option.c)
 target_link_libraries(admin_client PUBLIC admin_json plugins state storage base
   OpenSSL::SSL PkgConfig::CURL)
 

@@ -189,6 +189,7 @@ int dead_letters_list(const struct control *c)
                                             {"DELIVERIES", "deliveries"},
                                             {"LAST CONSUMER", "last_consumer"},
                                             {"DEAD SINCE", "dead_at"},
+                                            {"ERROR", "error"},
                                             {"PAYLOAD", "payload"}};
     if (c->count == 0) {
         return control_list(c, "/dead_letters", queues, COUNT(queues));

@@ -66,6 +66,7 @@ _avocetctl()
         "dead-letters list "*) next="--page --limit" ;;
         "dead-letters replay "*) next="--all" ;;
         "dead-letters delete "*) next="--all" ;;
+        "sinks list "*) next="--page --limit" ;;
         "logins list "*) next="--page --limit" ;;
         "rules list "*) next="--page --limit" ;;
         "passwd "*) next="--create --delete --scram" ;;
@@ -81,7 +82,7 @@ _avocetctl()
         next+=" --url --cafile --proxy --user --password-file --json --help --version"
     else
         case "${typed[*]}" in
-        "") next="help status nodes top alarms metrics audit traces bench call cluster evacuation config listeners clients slow subscriptions topics ban publish retained delayed timeouts groups dead-letters logins rules users keys passwd certs backup restore compact import" ;;
+        "") next="help status nodes top alarms metrics audit traces bench call cluster evacuation config listeners clients slow subscriptions topics ban publish retained delayed timeouts groups dead-letters sinks logins rules users keys passwd certs backup restore compact import" ;;
         traces) next="list start show stop remove" ;;
         cluster) next="status join leave promote demote transfer recover" ;;
         evacuation) next="start status stop" ;;
@@ -96,6 +97,7 @@ _avocetctl()
         timeouts) next="set show cancel" ;;
         groups) next="list show queue set unset drain" ;;
         dead-letters) next="list replay delete" ;;
+        sinks) next="list show set test pause resume delete" ;;
         logins) next="list add passwd remove" ;;
         rules) next="list set remove" ;;
         users) next="list add passwd remove" ;;

@@ -18,6 +18,7 @@ _avocetctl_argument() {
     timeouts) _values 'subcommand' set show cancel ;;
     groups) _values 'subcommand' list show queue set unset drain ;;
     dead-letters) _values 'subcommand' list replay delete ;;
+    sinks) _values 'subcommand' list show set test pause resume delete ;;
     logins) _values 'subcommand' list add passwd remove ;;
     rules) _values 'subcommand' list set remove ;;
     users) _values 'subcommand' list add passwd remove ;;
@@ -92,6 +93,7 @@ _avocetctl() {
             timeouts\:"set, show, cancel"
             groups\:"list, show, queue, set, unset, drain"
             dead-letters\:"list, replay, delete"
+            sinks\:"list, show, set, test, pause, resume, delete"
             logins\:"list, add, passwd, remove"
             rules\:"list, set, remove"
             users\:"list, add, passwd, remove"

@@ -1,0 +1,67 @@
+#include "admin/avocetctl/sinks.h"
+#include "admin/avocetctl/cli/commands.h"
+
+const struct ctl_command commands_sinks[] = {
+    {
+        .name = "sinks list",
+        .options = OPTIONS_PAGING,
+        .run = sinks_list,
+        .summary = "List sinks with their state, backlog and last error",
+        .examples = "avocetctl sinks list",
+    },
+    {
+        .name = "sinks show",
+        .arguments = "NAME",
+        .run = sinks_show,
+        .summary = "Show a sink's options and status, without secrets",
+        .examples = "avocetctl sinks show orders",
+    },
+    {
+        .name = "sinks set",
+        .arguments = "NAME KEY=VALUE...",
+        .run = sinks_set,
+        .summary = "Create or change a sink",
+        .details =
+            "A new sink needs type (http, postgresql or kafka), filter, and "
+            "the options of its destination; see sinks.md. Options that you "
+            "do not name keep their values, and KEY= removes one. The filter "
+            "cannot change.\n"
+            "KEY=@FILE reads the value from a file, and KEY=@- from standard "
+            "input. Passwords must be given this way. headers.NAME=VALUE sets "
+            "one HTTP header. The items of a list are separated by commas.",
+        .examples = "avocetctl sinks set orders type=http "
+                    "'filter=orders/+/close' url=https://shop.example/orders\n"
+                    "avocetctl sinks set orders hmac_secret=@secret.txt "
+                    "ordered=true",
+    },
+    {
+        .name = "sinks test",
+        .arguments = "NAME",
+        .run = sinks_test,
+        .summary = "Check that a node can reach a sink's destination",
+        .details = "The node that avocetctl connects to makes the test.",
+        .examples = "avocetctl sinks test orders",
+    },
+    {
+        .name = "sinks pause",
+        .arguments = "NAME",
+        .run = sinks_pause,
+        .summary = "Stop a sink's deliveries; its backlog keeps growing",
+        .examples = "avocetctl sinks pause orders",
+    },
+    {
+        .name = "sinks resume",
+        .arguments = "NAME",
+        .run = sinks_resume,
+        .summary = "Resume a paused sink",
+        .examples = "avocetctl sinks resume orders",
+    },
+    {
+        .name = "sinks delete",
+        .arguments = "NAME",
+        .run = sinks_delete,
+        .summary = "Delete a sink; its backlog becomes dead letters",
+        .examples = "avocetctl sinks delete orders",
+    },
+    {0},
+};

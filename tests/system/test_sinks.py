@@ -1,0 +1,359 @@
+"""Sinks lose no message through outages, rejections, changes and failovers. The
+destination is a local HTTP server."""
+import collections
+import json
+import signal
+import subprocess
+import tempfile
+import threading
+import unittest
+import urllib.parse
+
+import mqtt
+from api_case import ApiCase
+from consumers import publish_all
+from ctl import ctl
+from harness import AVOCETD, Cluster, wait_until
+from webserver import WebServer
+
+PATIENCE_S = 60
+SECRET = "open-sesame-4711"
+
+
+class Service:
+    """Responds with `status`, or with 400 to a payload in `rejected`, or with 500 to one in
+    `failing`. While `gate` is clear, it accepts messages but does not respond."""
+
+    def __init__(self, test):
+        self.status = 200
+        self.rejected, self.failing = set(), set()
+        self.gate = threading.Event()
+        self.gate.set()
+        self.accepted = []  # envelopes
+        self.ids = collections.defaultdict(set)  # of every attempt, by payload
+        self.server = WebServer(self.answer)
+        self.url = self.server.url("/in")
+        test.addCleanup(self.server.stop)
+        test.addCleanup(self.gate.set)
+
+    def answer(self, request):
+        envelope = json.loads(request.body)
+        payload = envelope["payload"]
+        self.ids[payload].add(envelope["id"])
+        status = 400 if payload in self.rejected else self.status
+        status = 500 if payload in self.failing else status
+        if status == 200 and "Avocet-Test" not in request.headers:
+            self.accepted.append(envelope)
+        self.gate.wait(PATIENCE_S)
+        return status, b""
+
+    def payloads(self):
+        return [envelope["payload"] for envelope in self.accepted]
+
+    def wait_for(self, payloads):
+        wait_until(lambda: set(payloads) <= set(self.payloads()), PATIENCE_S, "all messages")
+
+
+def numbers(first, end):
+    return [str(n) for n in range(first, end)]
+
+
+def status_of(node, name):
+    """Empty while no leader responds."""
+    code, sink = node.api("/api/v5/sinks/" + name)
+    return sink["status"] if code == 200 else {}
+
+
+def wait_for_status(node, name, **expected):
+    return wait_until(lambda: expected.items() <= (s := status_of(node, name)).items() and s,
+                      PATIENCE_S, f"sink {name} has {expected}")
+
+
+class SinkCase(ApiCase):
+    """Each test has its own sink, topic and service."""
+
+    def setUp(self):
+        self.name = self.topic = self._testMethodName[5:45]
+        self.path = "/sinks/" + self.name
+        self.service = Service(self)
+
+    def definition(self, **fields):
+        return {"type": "http", "filter": self.topic + "/#", "url": self.service.url,
+                "retry_max_ms": 200, "timeout_s": PATIENCE_S, **fields}
+
+    def create(self, **fields):
+        sink = self.call(200, "PUT", self.path, self.definition(**fields)).body
+        self.group = "/shared_groups/" + urllib.parse.quote(sink["group"], safe="")
+        self.addCleanup(lambda: self.node.api(self.prefix + self.path, "DELETE"))
+        return sink
+
+    def publish(self, payloads, level="a", qos=1):
+        publish_all(self.node.mqtt, "", f"{self.topic}/{level}", payloads, qos)
+
+    def wait_for(self, **expected):
+        return wait_for_status(self.node, self.name, **expected)
+
+    def letters(self):
+        return self.get(self.group + "/dead_letters?payload=plain&limit=1000")["data"]
+
+
+class DeliveryTest(SinkCase):
+    node_count = 3
+    # A sink is not subject to these. The small head sends backlogs to disk.
+    options = ["shared_group $share ack_timeout_s=1 max_deliveries=1", "max_queue_head_messages 64"]
+
+    def test_every_qos_arrives_once_from_every_node(self):
+        self.create()
+        expected = []
+        for node in self.nodes:
+            for qos in range(3):
+                payloads = [f"{node.number}-{qos}-{n}" for n in range(20)]
+                publish_all(node.mqtt, "", self.topic + "/a", payloads, qos)
+                expected += payloads
+        self.wait_for(delivered=len(expected), backlog=0, state="running", last_error=None)
+        self.assertCountEqual(self.service.payloads(), expected)
+        self.assertEqual(len({e["id"] for e in self.service.accepted}), len(expected))
+
+    def test_a_delayed_message_fires_into_it(self):
+        self.create()
+        self.call(200, "POST", "/publish",
+                  {"topic": f"$delayed/1/{self.topic}/7/close", "payload": "time-out"})
+        self.service.wait_for(["time-out"])
+        self.assertEqual(self.service.accepted[0]["topic"], self.topic + "/7/close")
+
+    def test_an_outage_only_grows_the_backlog(self):
+        def alarms():
+            return [a for a in self.get("/alarms")["data"]
+                    if a["name"] == "sink_failing/" + self.name]
+
+        self.service.status = 503
+        self.create(ordered=True)
+        self.publish(numbers(0, 300))
+        alarm, = wait_until(alarms, PATIENCE_S, "the alarm")
+        self.assertIn("503", alarm["message"])
+        for node in self.nodes:
+            status = wait_for_status(node, self.name, state="retrying", backlog=300, dead_letters=0)
+            self.assertIn("503", status["last_error"])
+        metrics = self.cluster.leader().api("/api/v5/prometheus/stats")[1]
+        self.assertIn(f'avocet_sink_backlog{{sink="{self.name}"}} 300\n', metrics)
+        self.assertIn(f'avocet_sink_failing{{sink="{self.name}"}} 1\n', metrics)
+
+        self.service.status = 200
+        self.wait_for(state="running", backlog=0, dead_letters=0)
+        self.assertEqual(self.service.payloads(), numbers(0, 300))
+        self.assertEqual({len(ids) for ids in self.service.ids.values()}, {1})
+        wait_until(lambda: not alarms(), PATIENCE_S, "the alarm ends")
+
+    def test_a_rejection_becomes_a_dead_letter(self):
+        self.service.rejected = {"3"}
+        self.create(ordered=True)
+        self.publish(numbers(0, 10))
+        self.wait_for(backlog=0, delivered=9, rejected=1, dead_letters=1)
+        letter, = self.letters()
+        self.assertEqual((letter["payload"], letter["reason"]), ("3", "rejected"))
+        self.assertIn("400", letter["error"])
+
+        self.service.rejected = set()
+        self.node.api(self.prefix + self.group + "/dead_letters/replay", "POST", {})
+        self.wait_for(delivered=10, dead_letters=0)
+
+    def test_a_failing_message_delays_only_its_topic(self):
+        self.service.failing = {"stuck"}
+        self.create(ordered=True)
+        self.publish(["stuck", "behind"], "a")
+        self.publish(numbers(0, 20), "b")
+        self.wait_for(delivered=20, backlog=2, state="retrying")
+        self.assertEqual(self.service.payloads(), numbers(0, 20))
+        self.call(204, "POST", self.group + "/drain")
+        self.wait_for(backlog=0, state="running")
+
+    def test_pause_and_a_change_keep_the_backlog(self):
+        self.create()
+        self.assertEqual(self.call(200, "POST", self.path + "/pause").body["status"]["state"],
+                         "paused")
+        self.publish(numbers(0, 100))
+        other = Service(self)
+        sink = self.call(200, "PUT", self.path, self.definition(url=other.url)).body
+        self.assertEqual((sink["paused"], sink["status"]["backlog"]), (True, 100))
+        self.call(200, "POST", self.path + "/resume")
+        self.wait_for(backlog=0)
+        self.assertCountEqual(other.payloads(), numbers(0, 100))
+        self.assertEqual(self.service.payloads(), [])
+
+    def test_a_change_interrupts_a_hanging_destination(self):
+        self.service.gate.clear()
+        self.create(timeout_s=300)
+        self.publish(["x"])
+        self.service.wait_for(["x"])
+        other = Service(self)
+        self.call(200, "PUT", self.path, self.definition(url=other.url))
+        other.wait_for(["x"])
+        self.assertEqual(other.ids, self.service.ids)
+
+    def test_deleting_it_keeps_its_backlog_as_dead_letters(self):
+        self.create(paused=True)
+        self.publish(numbers(0, 200))
+        self.call(204, "DELETE", self.path)
+        self.call(404, "GET", self.path)
+        wait_until(lambda: len(self.letters()) == 200, PATIENCE_S, "the dead letters")
+        self.assertEqual({letter["reason"] for letter in self.letters()}, {"no_consumer"})
+
+    def test_a_client_cannot_join_its_group(self):
+        client = mqtt.Client(self.node.mqtt, "thief", version=5)
+        self.assertEqual(list(client.subscribe(self.create()["group"], qos=1)), [0x87])
+        self.publish(["x"])
+        self.wait_for(delivered=1)
+        client.disconnect()
+
+
+class FailoverTest(SinkCase):
+    node_count = 3
+
+    def test_another_node_goes_on_after_kill_9(self):
+        self.create(ordered=True, batch_size=20)
+        self.publish(numbers(0, 50))
+        self.wait_for(backlog=0)
+        self.service.gate.clear()
+        self.publish(numbers(50, 300))
+        self.service.wait_for(["50"])  # written, but not confirmed
+        before = status_of(self.node, self.name)["node"]
+        next(n for n in self.nodes if before.startswith(f"avocet{n.number}@")).kill()
+        self.service.gate.set()
+
+        self.node = next(n for n in self.nodes if n.alive())
+        self.assertNotEqual(self.wait_for(backlog=0)["node"], before)
+        self.assertEqual(list(dict.fromkeys(self.service.payloads())), numbers(0, 300))
+        self.assertGreater(self.service.payloads().count("50"), 1)
+        self.assertEqual({len(ids) for ids in self.service.ids.values()}, {1})
+
+
+class ApiTest(SinkCase):
+    def test_bad_definitions_are_refused_with_their_cause(self):
+        for text, change in (
+                ("unknown or not installed", {"type": "../http"}),
+                ("type is required", {"type": 1}),
+                ("filter must be", {"filter": "a/#/b"}), ("filter must be", {"filter": "$SYS/#"}),
+                ("filter is required", {"filter": 5}), ("batch_size", {"batch_size": 1001}),
+                ("retry_min_ms (300)", {"retry_min_ms": 300}), ("ordered", {"ordered": "yes"}),
+                ("colour", {"colour": "red"}), ("NUL", {"url": "http://a/\0"}),
+                ("renamed", {"name": "other"}), ("the limit is", {"url": "x" * 70000})):
+            self.refused(text, "PUT", self.path, self.definition(**change))
+        self.refused("invalid sink name", "PUT", "/sinks/a%2Fb", self.definition())
+        for method, suffix in (("GET", ""), ("DELETE", ""), ("POST", "/pause"), ("POST", "/test")):
+            self.refused("not found", method, self.path + suffix, status=404)
+        self.create()
+        self.refused("cannot change", "PUT", self.path, self.definition(filter="x"), status=409)
+
+    def test_only_administrators_have_access(self):
+        self.create()
+        key = self.call(200, "POST", "/api_key", {"name": "viewer", "role": "viewer"}).body
+        for method, path in (("GET", "/sinks"), ("GET", self.path), ("PUT", self.path),
+                             ("DELETE", self.path), ("POST", self.path + "/pause"),
+                             ("POST", self.path + "/resume"), ("POST", self.path + "/test")):
+            self.call(403, method, path, user=(key["api_key"], key["api_secret"]))
+
+    def test_secrets_are_never_shown_and_survive_a_round_trip(self):
+        self.service.status = 503
+        url = self.service.url.replace("//", f"//user:{SECRET}@") + "?key=" + SECRET
+        created = self.create(url=url, hmac_secret=SECRET, headers={"X-Key": SECRET})
+        shown = self.get(self.path)
+        shown["headers"]["X-New"] = "new"
+        self.call(200, "PUT", self.path, shown)
+        self.refused("url", "PUT", self.path, {**shown, "url": shown["url"].replace("/in", "/x")})
+        self.publish(["x"])
+        self.wait_for(state="retrying")
+        request = self.service.server.seen[-1]
+        self.assertEqual((request.path, request.headers["X-Key"], request.headers["X-New"]),
+                         ("/in?key=" + SECRET, SECRET, "new"))
+        with open(self.node.log) as log:
+            everything = [created, log.read(), self.call(200, "POST", self.path + "/test").body]
+        everything += map(self.get, ("/sinks", "/audit", "/alarms", "/configs", "/shared_groups",
+                                     "/prometheus/stats"))
+        self.assertNotIn(SECRET, json.dumps(everything))
+
+    def test_a_test_call_stores_nothing(self):
+        self.assertTrue(self.call(200, "POST", self.path + "/test", self.definition()).body["ok"])
+        self.call(404, "GET", self.path)
+        self.service.status = 401
+        self.create()
+        result = self.call(200, "POST", self.path + "/test").body
+        self.assertFalse(result["ok"])
+        self.assertIn("401", result["error"])
+
+    def test_avocetctl(self):
+        def sinks(verb, *words, **options):
+            return ctl(self.node, "sinks", verb, self.name, *words, **options)
+
+        sinks("set", "type=http", f"filter={self.topic}/#", "url=" + self.service.url,
+              "headers.X-Key=@-", "headers.X-Old=1", stdin=SECRET + "\n")
+        refusal = sinks("set", "hmac_secret=" + SECRET, code=2).stderr
+        self.assertIn("hmac_secret=@FILE", refusal)
+        sinks("pause")
+        sinks("set", "batch_size=7", "headers.X-Old=")
+        shown = sinks("show").stdout
+        self.assertRegex(shown, r"batch_size +7\n")
+        self.assertNotIn(SECRET, shown + refusal)
+        self.assertRegex(ctl(self.node, "sinks", "list").stdout, self.name + r" +http .* paused +0")
+        sinks("resume")
+        sinks("test")
+        headers = self.service.server.seen[-1].headers
+        self.assertEqual((headers["X-Key"], headers["X-Old"]), (SECRET, None))
+        self.service.status = 404
+        self.assertIn("404", sinks("test", code=1).stderr)
+        sinks("delete")
+        sinks("show", code=1)
+
+
+class FileTest(unittest.TestCase):
+    @staticmethod
+    def lines(url):
+        return ["sink orders", "sink_opt_type http", "sink_opt_filter orders/#",
+                "sink_opt_url " + url, "sink_opt_retry_max_ms 200"]
+
+    def test_the_file_defines_a_sink_until_the_api_changes_it(self):
+        def reload(url):
+            cluster.options = self.lines(url)
+            node.write_config(cluster.nodes)
+            node.process.send_signal(signal.SIGHUP)
+
+        first, second = Service(self), Service(self)
+        first.status = 503
+        with Cluster(options=self.lines(first.url)) as cluster:
+            node, = cluster.nodes
+            wait_for_status(node, "orders", state="running")
+            publish_all(node.mqtt, "", "orders/1", ["x"])
+            wait_for_status(node, "orders", state="retrying")
+            node.kill()
+            node.start()
+            node.wait_serving()
+            wait_for_status(node, "orders", state="retrying", backlog=1)
+            reload(second.url)
+            second.wait_for(["x"])
+            self.assertEqual(second.ids, first.ids)
+
+            ctl(node, "sinks", "set", "orders", "ordered=true")
+            reload(first.url)
+            wait_until(lambda: "set through the HTTP API" in node.tail(), PATIENCE_S, "a warning")
+            self.assertEqual(node.api("/api/v5/sinks/orders")[1]["url"], second.url)
+
+            second.gate.clear()
+            publish_all(node.mqtt, "", "orders/1", ["y"])
+            second.wait_for(["y"])
+            self.assertEqual(node.terminate(), 0, "a hanging destination delays no shutdown")
+
+    def test_mistakes_are_reported(self):
+        valid = self.lines("http://127.0.0.1/")
+        for text, lines in (("must follow a sink line", valid[1:]),
+                            ("already defined", valid + valid), ("already set", valid + valid[-1:]),
+                            ("sink orders (line 1): url", valid[:3]),
+                            ("sink_opt_ordered must be true", valid + ["sink_opt_ordered 1"])):
+            with tempfile.NamedTemporaryFile("w", suffix=".conf") as file:
+                print(*lines, sep="\n", file=file, flush=True)
+                done = subprocess.run([AVOCETD, "--test-config", "--config", file.name],
+                                      capture_output=True, text=True, timeout=PATIENCE_S)
+            self.assertNotEqual(done.returncode, 0)
+            self.assertIn(text, done.stderr)
+
+
+if __name__ == "__main__":
+    unittest.main()
