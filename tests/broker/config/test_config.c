@@ -82,7 +82,7 @@ Test(config, the_rest_has_its_documented_defaults)
     expect_fine("");
     cr_assert_eq(config.worker_threads, 0);
     cr_assert_eq(config.busy_poll_us, 0);
-    cr_assert_eq(config.gather_interval_us, 750);
+    cr_assert_eq(config.gather_interval_us, 500);
     cr_assert_eq(config.log_mask, LOG_MASK_DEFAULT);
     cr_assert(config.log_stderr);
     cr_assert_not(config.log_stdout);
