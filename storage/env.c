@@ -277,19 +277,24 @@ static int sync_entries(const struct env_options *opt)
     return rc != 0 ? rc : dir_sync_parent(opt->path);
 }
 
+int env_put_version(MDB_txn *txn, uint32_t version)
+{
+    MDB_dbi db = 0;
+    uint8_t value[4];
+    (void)bytes_put_u32(value, version);
+    int rc = env_db(txn, FORMAT_DB, 0, &db);
+    return rc != 0 ? rc
+                   : env_put_checked(txn, db, FORMAT_VERSION,
+                                     bytes_of(value, sizeof value));
+}
+
 static int write_stamp(MDB_txn *txn, const struct env_options *opt)
 {
     MDB_dbi db = 0;
-    struct buf version = {0};
-    buf_add_u32(&version, opt->version);
     int rc = env_db(txn, FORMAT_DB, MDB_CREATE, &db);
     rc = rc != 0 ? rc
                  : env_put_checked(txn, db, FORMAT_KIND, bytes_str(opt->kind));
-    rc = rc != 0
-             ? rc
-             : env_put_checked(txn, db, FORMAT_VERSION, buf_bytes(&version));
-    buf_close(&version);
-    return rc;
+    return rc != 0 ? rc : env_put_version(txn, opt->version);
 }
 
 /* Whether anything at all is in the environment. */
@@ -344,11 +349,13 @@ static int read_stamp(MDB_txn *txn, const struct env_options *opt,
                        opt->path, *found, opt->version_min, opt->version);
         return ERR_VERSION;
     }
-    if (*found > opt->version) {
+    uint32_t newest =
+        opt->version_max > opt->version ? opt->version_max : opt->version;
+    if (*found > newest) {
         (void)snprintf(error, ERROR_SIZE,
                        "%.120s was written by a newer version (format %u, "
                        "supported: up to %u); install that version or newer",
-                       opt->path, *found, opt->version);
+                       opt->path, *found, newest);
         return ERR_VERSION;
     }
     return 0;
@@ -366,7 +373,7 @@ static int check_stamp(struct env *e, const struct env_options *opt,
         return rc;
     }
     rc = read_stamp(txn, opt, &found, error);
-    bool stays = found == opt->version || (found != 0 && opt->stamp_stays);
+    bool stays = found >= opt->version || (found != 0 && opt->stamp_stays);
     if (rc != 0 || stays) {
         mdb_txn_abort(txn);
         return rc;

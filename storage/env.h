@@ -21,6 +21,7 @@ struct env_options {
     uint32_t version;     /* format version: an older one opens, a newer one is
                              refused with ERR_VERSION and a sentence … */
     uint32_t version_min; /* … and so is one older than this; 0: none is */
+    uint32_t version_max; /* a newer one up to this opens and keeps its stamp */
     bool stamp_stays;     /* on an older one: for who only looks */
     size_t map_bytes;     /* address space, e.g. 256 GiB; sparse */
     bool sync;            /* false only in tests */

@@ -22,6 +22,9 @@ int env_begin(struct env *e, unsigned flags, MDB_txn **out);
 int env_db(MDB_txn *txn, const char *name, unsigned flags, MDB_dbi *out);
 int env_commit(MDB_txn *txn);
 
+/* Stamps a newer format version, which older programs then refuse. */
+int env_put_version(MDB_txn *txn, uint32_t version);
+
 /* Before a transaction, by the one thread that writes: keeps blocks ready that
  * were written once. A sync of new blocks waits for the file system's journal,
  * and so for whatever else is written there: a hundred ms, now and then. */

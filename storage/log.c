@@ -4,6 +4,7 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "storage/env_lmdb.h"
+#include "storage/journal.h"
 #include "storage/read_ahead.h"
 
 #include <assert.h>
@@ -13,11 +14,13 @@
 
 /* Database "entries": index -> term u64, crc u32, type u8, payload.
  * Database "raft": "vote" -> term u64, voted_for u64; "next" -> u64, the index
- * that follows when there is no entry.
+ * that follows when there is no entry; "journal" -> u64, the generation of the
+ * journal whose entries follow those here.
  * Database "meta": the caller's small values. */
 #define ENTRY_HEADER 13u
 #define RAFT_VOTE    "vote"
 #define RAFT_NEXT    "next"
+#define RAFT_JOURNAL "journal"
 
 struct entry_log {
     struct env *env;
@@ -26,6 +29,10 @@ struct entry_log {
     MDB_dbi meta;
     uint64_t first; /* == next when empty */
     uint64_t next;
+    uint64_t journal_first;          /* the entries before it are in LMDB */
+    struct journal *_Atomic journal; /* NULL: none */
+    uint64_t generation;             /* of the journal */
+    bool sync;
     _Atomic uint64_t file_bytes, used_bytes;
     /* Growing moves the map, which a scan reads: the later one gives way. */
     _Atomic bool map_in_use;
@@ -41,8 +48,9 @@ static uint64_t entries_bytes(const struct entry_log *l, MDB_txn *txn)
 
 static void set_usage(struct entry_log *l, uint64_t used)
 {
-    atomic_store(&l->file_bytes, env_used_bytes(l->env));
-    atomic_store(&l->used_bytes, used);
+    uint64_t journal = l->journal != NULL ? JOURNAL_BYTES : 0;
+    atomic_store(&l->file_bytes, env_used_bytes(l->env) + journal);
+    atomic_store(&l->used_bytes, used + journal);
 }
 
 void entry_log_usage(const struct entry_log *l, uint64_t *file, uint64_t *used)
@@ -137,6 +145,30 @@ static int read_bounds(struct entry_log *l, MDB_txn *txn)
     return rc != 0 ? rc : l->next == 0 ? ERR_CORRUPT : 0;
 }
 
+static const struct entry_record *journaled(const struct entry_log *l,
+                                            size_t *n)
+{
+    *n = 0;
+    return l->journal != NULL ? journal_records(l->journal, n) : NULL;
+}
+
+/* Only reads it, so that a node starts on a full disk. */
+static int open_journal(struct entry_log *l, MDB_txn *txn)
+{
+    struct journal *j = NULL;
+    l->journal_first = l->next;
+    int rc = read_number(txn, l->raft, RAFT_JOURNAL, &l->generation);
+    if (rc != 0) {
+        return rc == ERR_NOTFOUND ? 0 : rc;
+    }
+    rc = journal_open(&j, env_path(l->env), l->generation, l->sync);
+    l->journal = j;
+    size_t n = 0;
+    const struct entry_record *records = journaled(l, &n);
+    l->next += n;
+    return n > 0 && records[0].index != l->journal_first ? ERR_CORRUPT : rc;
+}
+
 static int open_dbs(struct entry_log *l)
 {
     MDB_txn *txn = NULL;
@@ -149,6 +181,7 @@ static int open_dbs(struct entry_log *l)
     rc = rc != 0 ? rc : env_db(txn, "meta", MDB_CREATE, &l->meta);
     rc = rc != 0 ? rc : env_check_databases(txn, 3);
     rc = rc != 0 ? rc : read_bounds(l, txn);
+    rc = rc != 0 ? rc : open_journal(l, txn);
     if (rc != 0) {
         mdb_txn_abort(txn);
         return rc;
@@ -161,8 +194,11 @@ int entry_log_open(struct entry_log **out, const struct env_options *opt,
                    char *error)
 {
     struct entry_log *l = mem_zalloc(1, sizeof *l);
+    struct env_options either = *opt;
+    either.version_max = ENTRY_LOG_JOURNAL_VERSION;
+    l->sync = opt->sync;
     *out = NULL;
-    int rc = env_open(&l->env, opt, error);
+    int rc = env_open(&l->env, &either, error);
     if (rc == 0) {
         rc = open_dbs(l);
         if (rc != 0) {
@@ -182,6 +218,7 @@ void entry_log_close(struct entry_log *l)
     if (l == NULL) {
         return;
     }
+    journal_close(l->journal);
     env_close(l->env);
     mem_free(l);
 }
@@ -200,15 +237,17 @@ void entry_log_bounds(const struct entry_log *l, uint64_t *first,
     *last = l->next - 1;
 }
 
-static int read_range(MDB_cursor *cursor, uint64_t from, uint64_t to,
+/* Advances *from; ERR_NOTFOUND: LMDB does not have that entry. */
+static int read_range(MDB_cursor *cursor, uint64_t *from, uint64_t to,
                       int (*fn)(void *ctx, const struct entry_record *rec),
                       void *ctx)
 {
-    MDB_val key = env_val(&from, sizeof from);
+    MDB_val key = env_val(from, sizeof *from);
     MDB_val val;
     struct read_ahead ahead = {0};
     int rc = mdb_cursor_get(cursor, &key, &val, MDB_SET_KEY);
-    for (uint64_t index = from;; index++) {
+    for (;; ++*from) {
+        uint64_t index = *from;
         if (rc != 0) {
             return env_error(rc);
         }
@@ -274,8 +313,12 @@ int entry_log_scan(struct entry_log *l, uint64_t from, uint64_t to,
     }
     int rc = reading_begin(l, &cursor);
     if (rc == 0) {
-        rc = read_range(cursor, from, to, fn, ctx);
+        rc = read_range(cursor, &from, to, fn, ctx);
         reading_end(cursor);
+    }
+    struct journal *j = l->journal;
+    if (rc == ERR_NOTFOUND && j != NULL) {
+        rc = journal_scan(j, from, to, fn, ctx);
     }
     atomic_store(&l->map_in_use, false);
     return rc;
@@ -285,16 +328,27 @@ int entry_log_rewind(struct entry_log *l, uint64_t last, uint64_t bytes,
                      uint64_t *first)
 {
     assert(last >= l->first && last < l->next);
+    size_t n = 0;
+    const struct entry_record *records = journaled(l, &n);
+    for (*first = last; *first > l->journal_first; --*first) {
+        size_t size =
+            ENTRY_HEADER + records[*first - 1 - l->journal_first].payload.len;
+        if (size > bytes) {
+            return 0;
+        }
+        bytes -= size;
+    }
     MDB_cursor *cursor = NULL;
     int rc = reading_begin(l, &cursor);
     if (rc != 0) {
         return rc;
     }
-    MDB_val key = env_val(&last, sizeof last);
+    uint64_t before = *first - 1;
+    MDB_val key = env_val(&before, sizeof before);
     MDB_val val;
-    rc = mdb_cursor_get(cursor, &key, &val, MDB_SET);
-    for (*first = last; rc == 0 && *first > l->first; --*first) {
-        rc = mdb_cursor_get(cursor, &key, &val, MDB_PREV);
+    for (MDB_cursor_op op = MDB_SET; *first > l->first;
+         --*first, op = MDB_PREV) {
+        rc = mdb_cursor_get(cursor, &key, &val, op);
         if (rc != 0 || val.mv_size > bytes) {
             break;
         }
@@ -330,7 +384,8 @@ int entry_log_vote(struct entry_log *l, uint64_t *term, uint64_t *voted_for)
 struct change {
     MDB_txn *txn;
     uint64_t first;
-    uint64_t next;
+    uint64_t next; /* in LMDB */
+    bool flushes;  /* the journal's entries move to LMDB */
 };
 
 static int put_vote(const struct entry_log *l, MDB_txn *txn, uint64_t term,
@@ -344,11 +399,12 @@ static int put_vote(const struct entry_log *l, MDB_txn *txn, uint64_t term,
     return rc;
 }
 
-static int put_next(const struct entry_log *l, MDB_txn *txn, uint64_t next)
+static int put_number(const struct entry_log *l, MDB_txn *txn, const char *name,
+                      uint64_t value)
 {
     struct buf b = {0};
-    buf_add_u64(&b, next);
-    int rc = env_put_checked(txn, l->raft, RAFT_NEXT, buf_bytes(&b));
+    buf_add_u64(&b, value);
+    int rc = env_put_checked(txn, l->raft, name, buf_bytes(&b));
     buf_close(&b);
     return rc;
 }
@@ -434,11 +490,30 @@ static int trim(const struct entry_log *l, struct change *c, uint64_t to)
     return rc;
 }
 
+/* Moves the journal's entries to LMDB, except those that `b` deletes anyway. */
+static int flush_journal(const struct entry_log *l, struct change *c,
+                         const struct entry_log_batch *b)
+{
+    size_t n = 0;
+    const struct entry_record *records = journaled(l, &n);
+    int rc = put_number(l, c->txn, RAFT_JOURNAL, l->generation + 1);
+    if (rc != 0 || n == 0 || b->wipe) {
+        return rc;
+    }
+    if (b->trim_to >= c->next && b->truncate_from == 0) {
+        size_t trimmed = b->trim_to < l->next ? b->trim_to + 1 - c->next : n;
+        rc = wipe(l, c, c->next + trimmed);
+        records += trimmed;
+        n -= trimmed;
+    }
+    return rc != 0 ? rc : append_all(l, c, records, n);
+}
+
 static int apply(const struct entry_log *l, struct change *c,
                  const struct entry_log_batch *b)
 {
-    int rc = 0;
-    if (b->vote_set) {
+    int rc = c->flushes ? flush_journal(l, c, b) : 0;
+    if (rc == 0 && b->vote_set) {
         rc = put_vote(l, c->txn, b->term, b->voted_for);
     }
     if (rc == 0 && b->wipe) {
@@ -453,23 +528,38 @@ static int apply(const struct entry_log *l, struct change *c,
         rc = env_put_checked(c->txn, l->meta, b->meta, b->meta_value);
     }
     if (rc == 0 && c->first == c->next) {
-        rc = put_next(l, c->txn, c->next);
+        rc = put_number(l, c->txn, RAFT_NEXT, c->next);
     }
     return rc;
 }
 
-static bool changes_nothing(const struct entry_log *l,
-                            const struct entry_log_batch *b)
+static bool cuts(const struct entry_log *l, const struct entry_log_batch *b)
 {
-    bool cuts = b->truncate_from != 0 && b->truncate_from < l->next;
-    bool trims = b->trim_to >= l->first && l->first < l->next;
-    return !b->vote_set && !b->wipe && !cuts && b->n == 0 && !trims &&
-           b->meta == NULL;
+    return b->wipe || (b->truncate_from != 0 && b->truncate_from < l->next);
+}
+
+static bool only_appends(const struct entry_log *l,
+                         const struct entry_log_batch *b)
+{
+    bool trims = b->trim_to >= l->first && (l->first < l->next || b->n > 0);
+    return !b->vote_set && !cuts(l, b) && !trims && b->meta == NULL;
+}
+
+static bool trims_journal(const struct entry_log *l,
+                          const struct entry_log_batch *b)
+{
+    return b->trim_to >= l->journal_first && l->journal_first < l->next;
 }
 
 static int commit(struct entry_log *l, const struct entry_log_batch *b)
 {
-    struct change c = {.first = l->first, .next = l->next};
+    struct change c = {.first = l->first, .next = l->journal_first};
+    c.flushes =
+        l->journal != NULL && (b->n > 0 || cuts(l, b) || trims_journal(l, b));
+    if (c.flushes) {
+        /* A commit that reports an error may still have reached the disk. */
+        journal_seal(l->journal);
+    }
     env_write_ahead(l->env);
     int rc = env_begin(l->env, 0, &c.txn);
     if (rc != 0) {
@@ -482,21 +572,24 @@ static int commit(struct entry_log *l, const struct entry_log_batch *b)
     }
     uint64_t used = entries_bytes(l, c.txn);
     rc = env_commit(c.txn);
-    if (rc == 0) {
-        set_usage(l, used);
-        l->first = c.first;
-        l->next = c.next;
+    if (rc != 0) {
+        return rc;
     }
-    return rc;
+    if (c.flushes) {
+        journal_restart(l->journal, ++l->generation);
+    }
+    size_t n = 0;
+    (void)journaled(l, &n);
+    set_usage(l, used);
+    l->first = c.first;
+    l->journal_first = c.next;
+    l->next = c.next + n;
+    return 0;
 }
 
 /* Deleting takes room as well, since LMDB writes pages anew. */
-int entry_log_commit(struct entry_log *l, const struct entry_log_batch *b)
+static int commit_to_lmdb(struct entry_log *l, const struct entry_log_batch *b)
 {
-    assert(!b->wipe || b->wipe_next > 0);
-    if (changes_nothing(l, b)) {
-        return 0;
-    }
     int rc = commit(l, b);
     while (rc == ERR_FULL && b->n == 0) {
         if (atomic_exchange(&l->map_in_use, true)) {
@@ -507,6 +600,63 @@ int entry_log_commit(struct entry_log *l, const struct entry_log_batch *b)
         rc = rc != 0 ? rc : commit(l, b);
     }
     return rc == ERR_FULL ? ERR_NOSPACE : rc;
+}
+
+int entry_log_commit(struct entry_log *l, const struct entry_log_batch *b)
+{
+    assert(!b->wipe || b->wipe_next > 0);
+    if (only_appends(l, b) && b->n == 0) {
+        return 0;
+    }
+    if (only_appends(l, b) && l->journal != NULL) {
+        assert(b->records[0].index == l->next);
+        int rc = journal_append(l->journal, b->records, b->n);
+        l->next += rc == 0 ? b->n : 0;
+        if (rc != ERR_FULL && rc != ERR_NOSPACE) {
+            return rc;
+        }
+    }
+    int rc = commit_to_lmdb(l, b);
+    if (rc == ERR_NOSPACE && b->n == 0 && trims_journal(l, b) &&
+        l->first < l->journal_first) {
+        /* Frees the pages that the next attempt needs for the journal. */
+        const struct entry_log_batch part = {.trim_to = l->journal_first - 1};
+        int freed = commit_to_lmdb(l, &part);
+        rc = freed != 0 ? freed : rc;
+    }
+    return rc;
+}
+
+int entry_log_add_journal(struct entry_log *l)
+{
+    if (l->journal != NULL) {
+        return 0;
+    }
+    struct journal *j = NULL;
+    MDB_txn *txn = NULL;
+    int rc = journal_create(&j, env_path(l->env), l->sync);
+    rc = rc != 0 ? rc : env_begin(l->env, 0, &txn);
+    if (rc != 0) {
+        journal_close(j);
+        return rc;
+    }
+    uint64_t used = entries_bytes(l, txn);
+    rc = env_put_version(txn, ENTRY_LOG_JOURNAL_VERSION);
+    rc = rc != 0 ? rc : put_number(l, txn, RAFT_JOURNAL, 1);
+    if (rc == 0) {
+        rc = env_commit(txn);
+    } else {
+        mdb_txn_abort(txn);
+    }
+    if (rc != 0) {
+        journal_close(j);
+        return rc == ERR_FULL ? ERR_NOSPACE : rc;
+    }
+    l->generation = 1;
+    journal_restart(j, l->generation);
+    l->journal = j;
+    set_usage(l, used);
+    return 0;
 }
 
 /* ---- small named values */

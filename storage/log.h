@@ -1,6 +1,7 @@
-/* The raft log on disk: entries by index, and {term, vote}. Each call is one
- * durable LMDB transaction unless said otherwise (group commit is the caller's:
- * it passes everything that gathered).
+/* The raft log on disk: entries by index, and {term, vote}. Each call is
+ * atomic and durable unless said otherwise (group commit is the caller's: it
+ * passes everything that gathered). The newest entries may be in a journal
+ * (journal.h), and all else is in LMDB.
  * Owner: the log thread (start-up reads: before that thread runs). */
 #ifndef STORAGE_LOG_H
 #define STORAGE_LOG_H
@@ -21,6 +22,13 @@ int entry_log_open(struct entry_log **out, const struct env_options *opt,
                    char *error);
 void entry_log_close(struct entry_log *l);
 struct env *entry_log_env(struct entry_log *l);
+
+/* The format version of a log that has a journal. */
+#define ENTRY_LOG_JOURNAL_VERSION 2u
+/* From now on, small appends go to a journal, also after reopening. Programs
+ * without one can no longer open the log. Does nothing if it has one. After
+ * ERR_NOSPACE the log works as before; ERR_IO, ERR_CORRUPT. */
+int entry_log_add_journal(struct entry_log *l);
 
 /* Size of the data file, and bytes of it that hold entries, as of the last
  * commit. Any thread. */
@@ -58,9 +66,10 @@ int entry_log_rewind(struct entry_log *l, uint64_t last, uint64_t bytes,
  * empty keeps its place: the next entry is the one after its last, or the one
  * that was cut first. A batch that changes nothing costs no transaction.
  * Returns 0, ERR_NOSPACE, ERR_IO or ERR_CORRUPT (the file is damaged); on an
- * error nothing was changed. A batch without records finds room also when the
- * address space has none left, so that a full log can be trimmed; during an
- * entry_log_scan() that takes another attempt. */
+ * error nothing was changed, except that a part may have been trimmed, and that
+ * the records may be there after a restart. A batch without records finds room
+ * also when the address space has none left, so that a full log can be trimmed;
+ * during an entry_log_scan() that takes another attempt. */
 struct entry_log_batch {
     bool vote_set;
     uint64_t term;

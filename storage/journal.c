@@ -1,0 +1,349 @@
+#include "storage/journal.h"
+
+#include "base/error.h"
+#include "base/hash.h"
+#include "base/mem.h"
+#include "base/planted.h"
+#include "storage/dir.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdatomic.h>
+#include <string.h>
+#include <unistd.h>
+
+#define SECTOR_BYTES ((size_t)512)
+#define SECTOR_DATA  ((size_t)500)
+#define SECTOR_CRC   (SECTOR_DATA + 8)
+/* Frames never share a block, which a disk may rewrite as a whole. */
+#define BLOCK_BYTES   ((size_t)4096)
+#define FRAME_HEADER  ((size_t)12)
+#define RECORD_HEADER ((size_t)13)
+#define RECORDS_MAX   ((size_t)16384)
+
+struct journal {
+    int fd;
+    bool sync;
+    bool sealed; /* no appends in this generation */
+    uint64_t generation;
+    size_t offset;      /* of the next frame in the file */
+    uint8_t *io_memory; /* holds `io` */
+    uint8_t *io;        /* JOURNAL_FRAME_MAX bytes, aligned for direct I/O */
+    uint8_t *frames;    /* JOURNAL_BYTES; the records point into it */
+    size_t frames_len;
+    struct entry_record *records; /* RECORDS_MAX */
+    /* A scan reads the first n records. After a restart they are not
+     * overwritten until it has ended. */
+    _Atomic size_t n;
+    _Atomic bool scanning;
+};
+
+static uint8_t *put_u64(uint8_t *out, uint64_t value)
+{
+    out = bytes_put_u32(out, (uint32_t)(value >> 32));
+    return bytes_put_u32(out, (uint32_t)value);
+}
+
+/* ---- sectors */
+
+static size_t size_on_disk(size_t frame_len)
+{
+    size_t bytes = (frame_len + SECTOR_DATA - 1) / SECTOR_DATA * SECTOR_BYTES;
+    return (bytes + BLOCK_BYTES - 1) / BLOCK_BYTES * BLOCK_BYTES;
+}
+
+static uint32_t sector_crc(const uint8_t *sector, size_t offset)
+{
+    return hash_crc32c((uint32_t)offset, sector, SECTOR_CRC);
+}
+
+/* Fills `size` bytes of j->io with the sectors for `offset` in the file. */
+static void encode_sectors(struct journal *j, struct bytes data, size_t offset,
+                           size_t size)
+{
+    assert(size <= JOURNAL_FRAME_MAX);
+    for (size_t at = 0; at < size; at += SECTOR_BYTES) {
+        uint8_t *sector = j->io + at;
+        size_t len = data.len < SECTOR_DATA ? data.len : SECTOR_DATA;
+        memcpy(sector, data.p, len);
+        memset(sector + len, 0, SECTOR_DATA - len);
+        data = bytes_of(data.p + len, data.len - len);
+        uint8_t *crc = put_u64(sector + SECTOR_DATA, j->generation);
+        (void)bytes_put_u32(crc, sector_crc(sector, offset + at));
+    }
+    assert(data.len == 0);
+}
+
+/* Copies the data of `size` bytes of sectors in j->io to `out`. ERR_NOTFOUND:
+ * one is of an older generation. */
+static int decode_sectors(const struct journal *j, size_t size, uint8_t *out)
+{
+    for (size_t at = 0; at < size; at += SECTOR_BYTES, out += SECTOR_DATA) {
+        const uint8_t *sector = j->io + at;
+        struct reader r = reader_of(
+            bytes_of(sector + SECTOR_DATA, SECTOR_BYTES - SECTOR_DATA));
+        uint64_t generation = reader_u64(&r);
+        if (reader_u32(&r) != sector_crc(sector, j->offset + at) ||
+            generation > j->generation) {
+            return ERR_CORRUPT;
+        }
+        if (generation < j->generation) {
+            return ERR_NOTFOUND;
+        }
+        memcpy(out, sector, SECTOR_DATA);
+    }
+    return 0;
+}
+
+/* ---- the file */
+
+/* Direct I/O saves a third of an append's CPU time. A file system may refuse it
+ * here, or at the first transfer. */
+static void set_direct(int fd, bool direct)
+{
+    (void)fcntl(fd, F_SETFL, direct ? O_DIRECT : 0);
+}
+
+static int write_blocks(struct journal *j, size_t offset, size_t size)
+{
+    ssize_t n = pwrite(j->fd, j->io, size, (off_t)offset);
+    if (n < 0 && errno == EINVAL) {
+        set_direct(j->fd, false);
+        n = pwrite(j->fd, j->io, size, (off_t)offset);
+    }
+    if (n < 0) {
+        return errno == EFBIG ? ERR_NOSPACE : dir_error(errno);
+    }
+    return (size_t)n == size ? 0 : ERR_NOSPACE;
+}
+
+static int read_blocks(struct journal *j, size_t size)
+{
+    ssize_t n = pread(j->fd, j->io, size, (off_t)j->offset);
+    if (n < 0) {
+        return dir_error(errno);
+    }
+    return (size_t)n == size ? 0 : ERR_CORRUPT;
+}
+
+static int sync_file(const struct journal *j)
+{
+    if (!j->sync || PLANTED(skip_sync)) {
+        return 0;
+    }
+    return fdatasync(j->fd) == 0 ? 0 : dir_error(errno);
+}
+
+static struct journal *journal_new(int fd, uint64_t generation, bool sync)
+{
+    struct journal *j = mem_alloc(sizeof *j);
+    *j = (struct journal){
+        .fd = fd,
+        .sync = sync,
+        .sealed = true,
+        .generation = generation,
+        .io_memory = mem_alloc(JOURNAL_FRAME_MAX + BLOCK_BYTES),
+        .frames = mem_alloc(JOURNAL_BYTES),
+        .records = mem_alloc(RECORDS_MAX * sizeof(struct entry_record)),
+    };
+    j->io = j->io_memory + BLOCK_BYTES - (uintptr_t)j->io_memory % BLOCK_BYTES;
+    return j;
+}
+
+void journal_close(struct journal *j)
+{
+    if (j == NULL) {
+        return;
+    }
+    (void)close(j->fd); /* every write was synced */
+    mem_free(j->io_memory);
+    mem_free(j->frames);
+    mem_free(j->records);
+    mem_free(j);
+}
+
+/* Every block is written once, so that an append changes no metadata. */
+static int format(struct journal *j, const char *directory)
+{
+    int rc = 0;
+    for (size_t at = 0; rc == 0 && at < JOURNAL_BYTES;
+         at += JOURNAL_FRAME_MAX) {
+        encode_sectors(j, bytes_of(j->frames, 0), at, JOURNAL_FRAME_MAX);
+        rc = write_blocks(j, at, JOURNAL_FRAME_MAX);
+    }
+    rc = rc != 0 ? rc : sync_file(j);
+    return rc != 0 || !j->sync ? rc : dir_sync(directory);
+}
+
+int journal_create(struct journal **out, const char *directory, bool sync)
+{
+    char *path = mem_printf("%s/" JOURNAL_FILE, directory);
+    int fd = open(path, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    int rc = fd < 0 ? dir_error(errno) : 0;
+    struct journal *j = NULL;
+    if (rc == 0) {
+        j = journal_new(fd, 0, sync);
+        rc = format(j, directory);
+    }
+    if (rc == 0) {
+        set_direct(fd, true);
+    } else {
+        journal_close(j);
+        j = NULL;
+        (void)unlink(path);
+    }
+    mem_free(path);
+    *out = j;
+    return rc;
+}
+
+/* ---- frames */
+
+/* Adds the records of the frame of `len` bytes at the end of j->frames. */
+static int accept_frame(struct journal *j, size_t len)
+{
+    struct reader r = reader_of(bytes_of(j->frames + j->frames_len, len));
+    (void)reader_u32(&r);
+    uint64_t index = reader_u64(&r);
+    size_t n = j->n;
+    if (n == RECORDS_MAX || (n > 0 && index != j->records[n - 1].index + 1)) {
+        return ERR_CORRUPT;
+    }
+    do {
+        struct entry_record rec = {.index = index++};
+        rec.term = reader_u64(&r);
+        rec.type = reader_u8(&r);
+        rec.payload = reader_bytes(&r, reader_u32(&r));
+        j->records[n++] = rec;
+    } while (!r.failed && reader_left(&r) > 0 && n < RECORDS_MAX);
+    j->n = n;
+    j->frames_len += len;
+    j->offset += size_on_disk(len);
+    return reader_done(&r) ? 0 : ERR_CORRUPT;
+}
+
+static bool fits(const struct journal *j, size_t size)
+{
+    return size <= JOURNAL_FRAME_MAX && size <= JOURNAL_BYTES - j->offset;
+}
+
+/* ERR_NOTFOUND: no whole frame follows. */
+static int load_frame(struct journal *j)
+{
+    uint8_t *frame = j->frames + j->frames_len;
+    int rc = read_blocks(j, BLOCK_BYTES);
+    rc = rc != 0 ? rc : decode_sectors(j, SECTOR_BYTES, frame);
+    if (rc != 0) {
+        return rc;
+    }
+    struct reader r = reader_of(bytes_of(frame, SECTOR_DATA));
+    size_t len = reader_u32(&r);
+    if (len < FRAME_HEADER || len > JOURNAL_FRAME_MAX ||
+        !fits(j, size_on_disk(len))) {
+        return ERR_CORRUPT;
+    }
+    rc = read_blocks(j, size_on_disk(len));
+    rc = rc != 0 ? rc : decode_sectors(j, size_on_disk(len), frame);
+    return rc != 0 ? rc : accept_frame(j, len);
+}
+
+int journal_open(struct journal **out, const char *directory,
+                 uint64_t generation, bool sync)
+{
+    *out = NULL;
+    char *path = mem_printf("%s/" JOURNAL_FILE, directory);
+    int fd = open(path, O_RDWR | O_CLOEXEC);
+    int rc = fd >= 0 ? 0 : errno == ENOENT ? ERR_CORRUPT : dir_error(errno);
+    mem_free(path);
+    if (rc != 0) {
+        return rc;
+    }
+    struct journal *j = journal_new(fd, generation, sync);
+    while (rc == 0 && j->offset < JOURNAL_BYTES) {
+        rc = load_frame(j);
+    }
+    /* The process may have ended between a write and its sync. */
+    rc = rc == 0 || rc == ERR_NOTFOUND ? sync_file(j) : rc;
+    if (rc != 0) {
+        journal_close(j);
+        return rc;
+    }
+    set_direct(fd, true);
+    *out = j;
+    return 0;
+}
+
+void journal_restart(struct journal *j, uint64_t generation)
+{
+    assert(generation > j->generation);
+    j->n = 0;
+    j->generation = generation;
+    j->sealed = false;
+    j->offset = 0;
+    j->frames_len = 0;
+}
+
+void journal_seal(struct journal *j)
+{
+    j->sealed = true;
+}
+
+int journal_append(struct journal *j, const struct entry_record *records,
+                   size_t n)
+{
+    assert(n > 0);
+    size_t len = FRAME_HEADER;
+    for (size_t i = 0; i < n; i++) {
+        assert(records[i].index == records[0].index + i);
+        len += RECORD_HEADER + records[i].payload.len;
+    }
+    size_t size = size_on_disk(len);
+    if (j->sealed || !fits(j, size) || n > RECORDS_MAX - j->n ||
+        (j->n == 0 && j->scanning)) {
+        return ERR_FULL;
+    }
+    uint8_t *frame = j->frames + j->frames_len;
+    uint8_t *out = bytes_put_u32(frame, (uint32_t)len);
+    out = put_u64(out, records[0].index);
+    for (size_t i = 0; i < n; i++) {
+        out = put_u64(out, records[i].term);
+        *out++ = records[i].type;
+        out = bytes_put_u32(out, (uint32_t)records[i].payload.len);
+        out = bytes_put(out, records[i].payload);
+    }
+    encode_sectors(j, bytes_of(frame, len), j->offset, size);
+    int rc = write_blocks(j, j->offset, size);
+    rc = rc != 0 ? rc : sync_file(j);
+    if (rc != 0) {
+        /* Another frame in this place could mix with what was written. */
+        journal_seal(j);
+        return rc;
+    }
+    rc = accept_frame(j, len);
+    assert(rc == 0);
+    return 0;
+}
+
+const struct entry_record *journal_records(const struct journal *j, size_t *n)
+{
+    *n = j->n;
+    return j->records;
+}
+
+int journal_scan(struct journal *j, uint64_t from, uint64_t to,
+                 int (*fn)(void *ctx, const struct entry_record *rec),
+                 void *ctx)
+{
+    int rc = 0;
+    bool other = atomic_exchange(&j->scanning, true);
+    assert(!other);
+    size_t n = j->n;
+    uint64_t first = n > 0 ? j->records[0].index : 0;
+    for (uint64_t index = from; rc == 0 && index <= to; index++) {
+        bool held = index >= first && index - first < n;
+        rc = held ? fn(ctx, &j->records[index - first]) : ERR_NOTFOUND;
+    }
+    j->scanning = false;
+    return rc;
+}

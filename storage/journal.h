@@ -1,0 +1,55 @@
+/* A small preallocated file in front of the log's LMDB environment. An append
+ * costs one write and one sync, where an LMDB commit rewrites several pages and
+ * syncs twice. The log moves the entries into LMDB in bulk, and then restarts
+ * the journal with the next generation number, which LMDB stores.
+ *
+ * Format: sectors of 512 bytes. Each has 500 bytes of data, its generation
+ * (u64), and a CRC-32C of both and of its position. An append is one frame that
+ * starts at a 4 KiB boundary: its length (u32), the first index (u64), and per
+ * entry the term (u64), the type (u8) and the payload (u32 length, bytes).
+ *
+ * A disk writes a sector whole or not at all. So a frame with a sector of an
+ * older generation was cut off by a crash and never acknowledged, and a wrong
+ * checksum is damage, even in the last frame.
+ *
+ * Owner: the log's thread, except for journal_scan(). */
+#ifndef STORAGE_JOURNAL_H
+#define STORAGE_JOURNAL_H
+
+#include "storage/log.h"
+
+#define JOURNAL_FILE  "journal"
+#define JOURNAL_BYTES (2u << 20)
+/* A larger append goes to LMDB, which is cheaper than writing it twice. */
+#define JOURNAL_FRAME_MAX (64u << 10)
+
+struct journal;
+
+/* Replaces the file in `directory` with an empty one, durably if `sync`. The
+ * journal accepts appends after journal_restart(). ERR_NOSPACE, ERR_IO. */
+int journal_create(struct journal **out, const char *directory, bool sync);
+/* Loads the entries of `generation`, and makes them durable. The journal
+ * accepts appends after journal_restart(). ERR_CORRUPT, also if the file is
+ * missing or has a later generation; ERR_DENIED, ERR_IO. */
+int journal_open(struct journal **out, const char *directory,
+                 uint64_t generation, bool sync);
+/* NULL is allowed. */
+void journal_close(struct journal *j);
+
+/* Drops all entries. `generation` is higher than any in the file. */
+void journal_restart(struct journal *j, uint64_t generation);
+/* Refuses appends until journal_restart(). */
+void journal_seal(struct journal *j);
+/* Makes `n` > 0 consecutive records durable, which follow those it holds.
+ * ERR_FULL: they do not fit. After ERR_NOSPACE or ERR_IO they may or may not
+ * be on disk, and the journal is sealed. */
+int journal_append(struct journal *j, const struct entry_record *records,
+                   size_t n);
+/* The entries, valid until the next append or restart. */
+const struct entry_record *journal_records(const struct journal *j, size_t *n);
+/* As entry_log_scan(), from one thread at a time. */
+int journal_scan(struct journal *j, uint64_t from, uint64_t to,
+                 int (*fn)(void *ctx, const struct entry_record *rec),
+                 void *ctx);
+
+#endif

@@ -1,0 +1,320 @@
+#include "base/error.h"
+#include "base/rand.h"
+#include "storage/journal.h"
+#include "tests/storage/scratch.h"
+
+#define SECTOR      ((size_t)512)
+#define BLOCK       ((size_t)4096)
+#define PAYLOAD_MAX ((size_t)40000)
+#define BATCH_MAX   ((size_t)4)
+#define INDEX_MAX   ((size_t)20000)
+
+static struct entry_log *raft_log;
+static struct env_options opt;
+static char path[128];
+
+/* What the log should hold: each payload follows from these and its index. */
+static struct {
+    uint64_t first, next;
+    uint64_t term[INDEX_MAX];
+    size_t len[INDEX_MAX];
+} model;
+static uint8_t noise[PAYLOAD_MAX + 256];
+
+static int try_reopen(void)
+{
+    entry_log_close(raft_log);
+    return entry_log_open(&raft_log, &opt, error_line);
+}
+
+static void reopen(void)
+{
+    cr_assert_eq(try_reopen(), 0, "%s", error_line);
+}
+
+static void set_up(void)
+{
+    struct rand r;
+    rand_seed(&r, 1);
+    for (size_t i = 0; i < sizeof noise; i++) {
+        noise[i] = (uint8_t)rand_below(&r, 256);
+    }
+    scratch_make();
+    opt = scratch_options("log", "log");
+    (void)snprintf(path, sizeof path, "%s", opt.path);
+    opt.path = path;
+    opt.version = 1;
+    model.first = 1;
+    model.next = 1;
+    reopen();
+    cr_assert_eq(entry_log_add_journal(raft_log), 0);
+}
+
+static void tear_down(void)
+{
+    entry_log_close(raft_log);
+    scratch_remove();
+}
+
+TestSuite(journal, .init = set_up, .fini = tear_down);
+
+static struct entry_record record_of(uint64_t index, uint64_t term, size_t len)
+{
+    return (struct entry_record){
+        .index = index,
+        .term = term,
+        .type = (uint8_t)index,
+        .payload = bytes_of(noise + (index + term) % 256, len)};
+}
+
+/* Commits `b` with `n` entries of `len` bytes, and updates the model. */
+static int commit(struct entry_log_batch b, size_t n, uint64_t term, size_t len)
+{
+    struct entry_record records[BATCH_MAX];
+    uint64_t next = b.wipe ? b.wipe_next : model.next;
+    next = b.truncate_from != 0 ? b.truncate_from : next;
+    uint64_t first = b.wipe || next < model.first ? next : model.first;
+    cr_assert(n <= BATCH_MAX && next + n < INDEX_MAX);
+    for (size_t i = 0; i < n; i++) {
+        records[i] = record_of(next + i, term, len);
+    }
+    b.records = records;
+    b.n = n;
+    int rc = entry_log_commit(raft_log, &b);
+    if (rc != 0) {
+        return rc;
+    }
+    for (size_t i = 0; i < n; i++, next++) {
+        model.term[next] = term;
+        model.len[next] = len;
+    }
+    first = b.trim_to >= first ? b.trim_to + 1 : first;
+    model.first = first < next ? first : next;
+    model.next = next;
+    return 0;
+}
+
+static void append(size_t len)
+{
+    cr_assert_eq(commit((struct entry_log_batch){0}, 1, 1, len), 0);
+}
+
+static int check_record(void *ctx, const struct entry_record *rec)
+{
+    uint64_t *index = ctx;
+    struct entry_record want =
+        record_of(*index, model.term[*index], model.len[*index]);
+    bool same = rec->index == want.index && rec->term == want.term &&
+                rec->type == want.type &&
+                bytes_equal(rec->payload, want.payload);
+    ++*index;
+    return same ? 0 : ERR_INVALID;
+}
+
+static void check_log(void)
+{
+    uint64_t first = 0;
+    uint64_t last = 0;
+    entry_log_bounds(raft_log, &first, &last);
+    cr_assert(first == model.first && last + 1 == model.next);
+    cr_assert_eq(entry_log_read(raft_log, first, last, check_record, &first),
+                 0);
+    cr_assert_eq(first, model.next);
+}
+
+static void transfer(bool writes, uint8_t *data, size_t len, size_t offset)
+{
+    int fd = open(scratch_path("log/" JOURNAL_FILE), O_RDWR);
+    ssize_t n = writes ? pwrite(fd, data, len, (off_t)offset)
+                       : pread(fd, data, len, (off_t)offset);
+    cr_assert(n == (ssize_t)len && close(fd) == 0);
+}
+
+static size_t transactions(void)
+{
+    MDB_envinfo info;
+    entry_log_close(raft_log);
+    raft_log = NULL;
+    struct poke p = poke_begin(path, "raft", 0);
+    cr_assert_eq(mdb_env_info(p.env, &info), 0);
+    poke_end(&p);
+    reopen();
+    return info.me_last_txnid;
+}
+
+Test(journal, small_appends_rarely_reach_lmdb)
+{
+    size_t before = transactions();
+    for (unsigned i = 0; i < 2000; i++) {
+        append(200);
+    }
+    cr_assert_leq(transactions() - before, 5);
+    check_log();
+}
+
+Test(journal, only_a_log_with_a_journal_is_closed_to_older_programs)
+{
+    struct env *e = NULL;
+    entry_log_close(raft_log);
+    cr_assert_eq(env_open(&e, &opt, error_line), ERR_VERSION);
+    opt.path = scratch_path("plain");
+    cr_assert_eq(entry_log_open(&raft_log, &opt, error_line), 0);
+    append(10);
+    entry_log_close(raft_log);
+    raft_log = NULL;
+    cr_assert_eq(env_open(&e, &opt, error_line), 0, "%s", error_line);
+    env_close(e);
+}
+
+Test(journal, a_torn_append_is_dropped_whichever_sector_is_missing)
+{
+    static uint8_t old[2 * BLOCK];
+    for (size_t missing = 0; missing < sizeof old; missing += SECTOR) {
+        reopen();
+        append(100); /* goes to LMDB, and restarts the journal */
+        append(100);
+        transfer(false, old, sizeof old, BLOCK);
+        append(6000);
+        transfer(true, old + missing, SECTOR, BLOCK + missing);
+        model.next--;
+        reopen();
+        check_log();
+    }
+}
+
+Test(journal, the_rest_of_a_torn_append_never_completes_a_later_one)
+{
+    static uint8_t old[SECTOR];
+    static uint8_t torn[SECTOR];
+    transfer(false, old, SECTOR, 0);
+    append(1000);
+    transfer(false, torn, SECTOR, SECTOR);
+    transfer(true, old, SECTOR, 0);
+    model.next--;
+    reopen();
+    cr_assert_eq(commit((struct entry_log_batch){0}, 1, 2, 1000), 0);
+    cr_assert_eq(commit((struct entry_log_batch){0}, 1, 2, 1000), 0);
+    transfer(true, torn, SECTOR, SECTOR);
+    model.next--;
+    reopen();
+    check_log();
+}
+
+Test(journal, damage_does_not_pass_for_a_torn_append)
+{
+    append(700);
+    append(700);
+    for (size_t at = 0; at < 2 * BLOCK; at += 37) {
+        uint8_t byte = 0;
+        transfer(false, &byte, 1, at);
+        byte ^= 4;
+        transfer(true, &byte, 1, at);
+        cr_assert_eq(try_reopen(), ERR_CORRUPT, "byte %zu", at);
+        cr_assert_not_null(strstr(error_line, "--rejoin"));
+        byte ^= 4;
+        transfer(true, &byte, 1, at);
+    }
+    reopen();
+    check_log();
+    static uint8_t zeros[BLOCK];
+    transfer(true, zeros, BLOCK, BLOCK);
+    cr_assert_eq(try_reopen(), ERR_CORRUPT);
+}
+
+Test(journal, a_short_or_missing_journal_is_damage)
+{
+    append(100);
+    append(100);
+    cr_assert_eq(truncate(scratch_path("log/" JOURNAL_FILE), BLOCK), 0);
+    cr_assert_eq(try_reopen(), ERR_CORRUPT);
+    cr_assert_eq(unlink(scratch_path("log/" JOURNAL_FILE)), 0);
+    cr_assert_eq(try_reopen(), ERR_CORRUPT);
+}
+
+Test(journal, a_damaged_name_does_not_hide_the_journal)
+{
+    append(100);
+    poke_file(path, "journal", poke_misspell);
+    cr_assert_eq(try_reopen(), ERR_CORRUPT);
+}
+
+Test(journal, rewinding_counts_entries_in_both_places)
+{
+    uint64_t first = 0;
+    reopen();
+    cr_assert_eq(commit((struct entry_log_batch){0}, 3, 1, 87), 0);
+    cr_assert_eq(commit((struct entry_log_batch){0}, 3, 1, 87), 0);
+    for (uint64_t bytes = 0; bytes < 700; bytes += 50) {
+        cr_assert_eq(entry_log_rewind(raft_log, 6, bytes, &first), 0);
+        cr_assert_eq(first, bytes >= 500 ? 1 : 6 - bytes / 100);
+    }
+}
+
+/* The log's thread goes on while the scan looks at its first entry. */
+static int check_while_written(void *ctx, const struct entry_record *rec)
+{
+    if (rec->index == 1) {
+        cr_assert_eq(commit((struct entry_log_batch){0}, 4, 2, PAYLOAD_MAX), 0);
+        append(500);
+        append(500);
+    }
+    return check_record(ctx, rec);
+}
+
+Test(journal, a_scan_keeps_its_entries_while_they_move_to_lmdb)
+{
+    uint64_t index = 1;
+    append(100);
+    append(100);
+    cr_assert_eq(entry_log_scan(raft_log, 1, 2, check_while_written, &index),
+                 0);
+    check_log();
+}
+
+Test(journal, a_full_store_keeps_its_entries_and_can_be_trimmed)
+{
+    opt.map_bytes = (size_t)3 << 20;
+    reopen();
+    int rc = 0;
+    while (rc == 0) {
+        rc = commit((struct entry_log_batch){0}, 1, 1, 3000);
+    }
+    cr_assert_eq(rc, ERR_NOSPACE);
+    check_log();
+    reopen();
+    check_log();
+    for (uint64_t keep = 3; keep > 0; keep--) {
+        struct entry_log_batch trim = {.trim_to = model.next - keep - 1};
+        cr_assert_eq(commit(trim, 0, 0, 0), 0);
+    }
+    append(3000);
+    reopen();
+    check_log();
+}
+
+Test(journal, random_batches_and_restarts_agree_with_a_model)
+{
+    struct rand r;
+    rand_seed(&r, 7);
+    for (uint64_t term = 1; term < 3000; term++) {
+        struct entry_log_batch b = {.term = term};
+        uint64_t held = model.next - model.first;
+        uint64_t recent = held < 12 ? held : 12;
+        b.vote_set = rand_below(&r, 30) == 0;
+        if (rand_below(&r, 200) == 0) {
+            b.wipe = true;
+            b.wipe_next = model.next + rand_below(&r, 3);
+        } else if (recent > 0 && rand_below(&r, 25) == 0) {
+            b.truncate_from = model.next - 1 - rand_below(&r, recent);
+        }
+        if (rand_below(&r, 15) == 0) {
+            b.trim_to = model.first + rand_below(&r, held + 3) - 1;
+        }
+        size_t len = rand_below(&r, rand_below(&r, 8) ? 1100 : PAYLOAD_MAX);
+        cr_assert_eq(commit(b, rand_below(&r, BATCH_MAX + 1), term, len), 0);
+        if (rand_below(&r, 20) == 0) {
+            reopen();
+        }
+        check_log();
+    }
+}
