@@ -217,6 +217,26 @@ static void schedule_wake(struct worker *w)
     }
 }
 
+/* Acknowledgements that are overdue wait for an item in the inbox instead. */
+static void schedule_acks(struct worker *w)
+{
+    const struct session_host *h = &w->host;
+    if (h->acks_due_ms <= h->now_ms) {
+        if (w->acks_scheduled) {
+            w->acks_scheduled = false;
+            (void)event_del(w->acks_due);
+        }
+        return;
+    }
+    w->acks_scheduled = true;
+    struct timeval after = {
+        .tv_usec = (suseconds_t)(h->acks_due_ms - h->now_ms) * 1000};
+    if (!evtimer_pending(w->acks_due, NULL) &&
+        event_add(w->acks_due, &after) != 0) {
+        fatal("net", "cannot add an event to the event base");
+    }
+}
+
 static void end_turn(struct worker *w)
 {
     connections_end_sessions(&w->connections);
@@ -229,6 +249,7 @@ static void end_turn(struct worker *w)
     share_budget(w);
     session_host_shed(&w->host);
     schedule_wake(w);
+    schedule_acks(w);
 }
 
 /* Polls without sleeping for a while, where the last gap was that short. True
@@ -372,6 +393,7 @@ static void open_host(struct worker *w)
     h->worker = opt->number;
     h->workers = opt->workers;
     h->cluster = opt->cluster;
+    h->ack_delay_ms = SESSION_ACK_DELAY_MS;
     h->limits = opt->limits;
     h->listeners = opt->policies != NULL ? opt->policies : w->policies;
     h->access = opt->access;
@@ -416,7 +438,8 @@ struct worker *worker_create(const struct worker_options *opt)
     w->opener = opener_create(opt->number);
     w->tick = event_new(w->base, -1, EV_PERSIST, on_tick, w);
     w->wake = evtimer_new(w->base, on_wake, w);
-    if (w->tick == NULL || w->wake == NULL) {
+    w->acks_due = evtimer_new(w->base, on_wake, w);
+    if (w->tick == NULL || w->wake == NULL || w->acks_due == NULL) {
         fatal("net", "cannot create an event");
     }
     open_host(w);
@@ -521,6 +544,7 @@ void worker_destroy(struct worker *w)
     outbox_pool_close(&w->host.pool);
     event_free(w->tick);
     event_free(w->wake);
+    event_free(w->acks_due);
     event_base_free(w->base);
     worker_free_listeners(w);
     admission_destroy(w->own_admission);

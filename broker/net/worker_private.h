@@ -30,6 +30,8 @@ struct worker {
     unsigned next_worker;              /* for accepted sockets handed round */
     struct event *tick;
     struct event *wake; /* ends the wait while something is polled for */
+    struct event *acks_due; /* ends it at session_host.acks_due_ms */
+    bool acks_scheduled;
 
     bool ended;    /* the loop is left */
     bool draining; /* a stop waits for the consumers of shared groups */

@@ -4,6 +4,7 @@
 #include "base/planted.h"
 #include "broker/session/acks.h"
 #include "broker/session/forward.h"
+#include "broker/session/returns.h"
 
 #include <assert.h>
 
@@ -58,7 +59,11 @@ void batch_post(struct session_host *h)
     h->batch_bytes_in_flight += b->commands.len;
     h->batches_in_flight++;
     b->sent_ms = h->now_ms;
-    inbox_post(h->cluster, &b->item);
+    /* One post, so that both reach the same proposal. */
+    struct exchange_batch *acks = returns_take_batch(h);
+    struct inbox_item *last = acks != NULL ? &acks->item : &b->item;
+    b->item.next = last;
+    inbox_post_chain(h->cluster, &b->item, last);
 }
 
 /* The outcome is unknown: an acknowledgement could be a lie, silence makes the

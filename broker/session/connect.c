@@ -668,8 +668,7 @@ void connect_close(struct session *s)
         rights_count_denied();
     }
     /* What this connection proposed stands before its end. */
-    returns_close(s);
-    returns_post(s->host, true);
+    returns_post_now(s);
     batch_post(s->host);
     struct command_closed c = {
         .session = s->id,

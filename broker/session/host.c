@@ -134,7 +134,7 @@ void session_host_flush(struct session_host *h)
     if (!batch_gathers(h)) {
         batch_post(h);
     }
-    returns_post(h, false);
+    returns_post(h);
     count_messages(h);
     if (!list_empty(&st->held[HOLD_LOG]) && !batch_full(h)) {
         hold_release_all(h, HOLD_LOG);

@@ -5,6 +5,15 @@
 
 #include <assert.h>
 
+/* Acknowledgements that nothing waits for are deferred, so that they share the
+ * commit of the next publish. Each has a weight, and they are proposed once the
+ * weights add up to a quarter of a window in the state machine. */
+#define WEIGHT_URGENT   256u
+#define WEIGHT_SESSION  4u    /* its window is at least 256 */
+#define WEIGHT_BYTES    1024u /* of payload that add 1 */
+#define MEMBER_WINDOW   32u /* assumed at most: the worker's window may grow */
+#define BURST_IN_FLIGHT 4u  /* as many suggest that more messages wait */
+
 /* ---- for the machine: gathered ranges */
 
 static void put_range(struct session_host *h, const struct command_ack_range *r)
@@ -30,7 +39,8 @@ void returns_close(struct session *s)
     list_remove(&r->link);
 }
 
-void returns_add(struct session *s, uint64_t seq, enum command_ack_kind kind)
+INLINED void add_to_range(struct session *s, uint64_t seq,
+                          enum command_ack_kind kind)
 {
     struct returns_range *r = &window_state(s)->returns;
     if (r->count > 0 && r->kind == kind && seq == r->first + r->count) {
@@ -44,12 +54,25 @@ void returns_add(struct session *s, uint64_t seq, enum command_ack_kind kind)
     list_push_back(&host_state(s->host)->returning, &r->link);
 }
 
-void returns_group(struct session_host *h, uint64_t group, uint64_t entry,
-                   uint64_t session, enum command_ack_kind kind)
+void returns_add(struct session *s, uint64_t seq, enum command_ack_kind kind)
+{
+    add_to_range(s, seq, kind);
+    s->host->acks_weight = WEIGHT_URGENT;
+}
+
+static void put_group(struct session_host *h, uint64_t group, uint64_t entry,
+                      uint64_t session, enum command_ack_kind kind)
 {
     struct command_ack_range range = {
         .session = group, .first = entry, .count = session, .kind = kind};
     put_range(h, &range);
+}
+
+void returns_group(struct session_host *h, uint64_t group, uint64_t entry,
+                   uint64_t session, enum command_ack_kind kind)
+{
+    put_group(h, group, entry, session, kind);
+    h->acks_weight = WEIGHT_URGENT;
 }
 
 void returns_add_group(struct session_host *h, uint64_t group, uint64_t entry)
@@ -77,7 +100,7 @@ static void close_ranges(struct host_state *st)
 }
 
 /* One command; a batch without waiters is one of acknowledgements. */
-static void post_ranges(struct session_host *h)
+static struct exchange_batch *take_ranges(struct session_host *h)
 {
     struct host_state *st = host_state(h);
     struct exchange_batch *b = batch_create(h);
@@ -90,20 +113,43 @@ static void post_ranges(struct session_host *h)
     st->range_count = 0;
     st->acks_flying++;
     h->acks_in_flight = true;
-    inbox_post(h->cluster, &b->item);
+    return b;
 }
 
-void returns_post(struct session_host *h, bool now)
+struct exchange_batch *returns_take_batch(struct session_host *h)
 {
     struct host_state *st = host_state(h);
-    if (!now && h->acks_in_flight && st->range_count < RETURNS_RANGES_MAX) {
+    if (h->acks_in_flight && st->range_count < RETURNS_RANGES_MAX) {
+        return NULL;
+    }
+    close_ranges(st);
+    h->acks_weight = 0;
+    h->acks_due_ms = 0;
+    return st->range_count > 0 ? take_ranges(h) : NULL;
+}
+
+void returns_post(struct session_host *h)
+{
+    if (h->acks_weight == 0) {
         return;
     }
-    if (!now) {
-        close_ranges(st);
+    if (h->acks_due_ms == 0) {
+        h->acks_due_ms = h->now_ms + h->ack_delay_ms;
     }
-    if (st->range_count > 0) {
-        post_ranges(h);
+    if (h->acks_weight < WEIGHT_URGENT && h->now_ms < h->acks_due_ms) {
+        return;
+    }
+    struct exchange_batch *b = returns_take_batch(h);
+    if (b != NULL) {
+        inbox_post(h->cluster, &b->item);
+    }
+}
+
+void returns_post_now(struct session *s)
+{
+    returns_close(s);
+    if (host_state(s->host)->range_count > 0) {
+        inbox_post(s->host->cluster, &take_ranges(s->host)->item);
     }
 }
 
@@ -128,6 +174,22 @@ bool returns_batch_back(struct session_host *h, struct exchange_batch *b)
 
 /* ---- what the client acknowledges */
 
+INLINED void add_weight(struct session *s, const struct inflight_entry *e,
+                        bool rejected)
+{
+    if (s->host->acks_weight >= WEIGHT_URGENT) {
+        return;
+    }
+    uint32_t weight = WEIGHT_SESSION;
+    if (rejected || e->revoked || s->unacked >= BURST_IN_FLIGHT) {
+        weight = WEIGHT_URGENT;
+    } else if (e->kind == INFLIGHT_SHARED) {
+        uint32_t window = s->window < MEMBER_WINDOW ? s->window : MEMBER_WINDOW;
+        weight = (4 * WEIGHT_URGENT + window - 1) / window;
+    }
+    s->host->acks_weight += weight + e->bytes / WEIGHT_BYTES;
+}
+
 /* The message is finished: its id and its place in the window are free. */
 INLINED void finish(struct session *s, struct inflight_entry *e, uint8_t reason)
 {
@@ -140,13 +202,15 @@ INLINED void finish(struct session *s, struct inflight_entry *e, uint8_t reason)
         window_size_acknowledged(s);
     }
     if (e->kind == INFLIGHT_DURABLE) {
-        returns_add(s, e->seq,
-                    rejected ? COMMAND_ACK_REJECTED : COMMAND_ACK_DONE);
+        add_to_range(s, e->seq,
+                     rejected ? COMMAND_ACK_REJECTED : COMMAND_ACK_DONE);
+        add_weight(s, e, rejected);
     } else if (e->kind == INFLIGHT_SHARED) {
         if (e->shared->entry != 0) {
-            returns_group(s->host, e->shared->group, e->shared->entry, s->id,
-                          rejected ? COMMAND_ACK_GROUP_REJECTED
-                                   : COMMAND_ACK_GROUP);
+            put_group(s->host, e->shared->group, e->shared->entry, s->id,
+                      rejected ? COMMAND_ACK_GROUP_REJECTED
+                               : COMMAND_ACK_GROUP);
+            add_weight(s, e, rejected);
         }
         shared_free(e->shared);
     }

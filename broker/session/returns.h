@@ -29,8 +29,13 @@ void returns_add_member(struct session *s, uint64_t group, uint64_t entry);
 void returns_refuse_member(struct session *s, uint64_t group, uint64_t entry);
 /* Moves the session's open range into the command being built. */
 void returns_close(struct session *s);
-/* Proposes what gathered, if it is time, or `now`. */
-void returns_post(struct session_host *h, bool now);
+/* Proposes what gathered, if it is urgent or was deferred for long enough. */
+void returns_post(struct session_host *h);
+/* Proposes the session's acknowledgements, ahead of its next command. */
+void returns_post_now(struct session *s);
+/* What gathered, for the caller to post along with other commands. NULL:
+ * nothing, or it waits for the previous batch to come back. */
+struct exchange_batch *returns_take_batch(struct session_host *h);
 /* A batch came back: true if it was one of acknowledgements. */
 bool returns_batch_back(struct session_host *h, struct exchange_batch *b);
 

@@ -245,6 +245,9 @@ struct session_host {
     unsigned batches_in_flight;
     struct exchange_batch *acks; /* at most one ack batch in flight */
     bool acks_in_flight;
+    uint32_t acks_weight;  /* of those not yet posted; see returns.c */
+    uint32_t ack_delay_ms; /* how long they may wait for a publish's commit */
+    uint64_t acks_due_ms;  /* not 0: call session_host_flush() then */
     struct exchange_forward *forwards[EXCHANGE_WORKERS_MAX];
     uint64_t batch_bytes_in_flight; /* admission: see session_blocked() */
 
@@ -265,6 +268,8 @@ struct session_host {
 };
 
 #define SESSION_PAUSE_CHECK_MS 10u
+/* A node's session_host.ack_delay_ms. */
+#define SESSION_ACK_DELAY_MS 20u
 
 void session_host_init(struct session_host *h);
 void session_host_close(struct session_host *h);

@@ -5,6 +5,7 @@
 #include "broker/session/flow/replay.h"
 #include "broker/session/hooks.h"
 #include "broker/session/memory.h"
+#include "broker/session/returns.h"
 #include "broker/session/system_internal.h"
 
 #include <assert.h>
@@ -137,6 +138,7 @@ static uint32_t cost(const struct exchange_subscribe *x)
 static void post(struct session *s, struct exchange_subscribe *x)
 {
     host_state(s->host)->requested += cost(x);
+    returns_post_now(s); /* or leaving a group would redeliver those */
     inbox_post(s->host->cluster, &x->item);
 }
 

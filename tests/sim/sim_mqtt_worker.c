@@ -260,6 +260,11 @@ void mq_worker_turn(struct mq_worker *w)
     }
     end_closing(w);
     session_host_flush(&w->host);
+    if (w->host.acks_due_ms > w->host.now_ms) {
+        struct sim *s = sim_current;
+        uint64_t wait_ms = w->host.acks_due_ms - w->host.now_ms;
+        sim_wake_at(s->running, s->thread, s->now + wait_ms * SIM_MS);
+    }
     mesh_flush(w->host.mesh);
     for (size_t i = 0; i < w->conn_n; i++) {
         write_some(w->conns[i], SOCKET_BYTES);
@@ -332,6 +337,7 @@ void mq_worker_open(struct mq_worker *w, struct mq_node *n, unsigned number)
         .worker = number,
         .workers = MQ_WORKERS,
         .cluster = replica_inbox(n->replica),
+        .ack_delay_ms = SESSION_ACK_DELAY_MS,
         .limits = limits,
         .listeners = &listener,
         .access = access,
