@@ -15,6 +15,9 @@
 /* Commands wait so long although others could commit them: their disks are full
  * too. */
 #define STANDSTILL_MS 1000u
+/* Below this feature level a node can still be downgraded to a version that
+ * cannot read the log's journal. */
+#define JOURNAL_LEVEL 2u
 
 void cluster_enter(struct cluster *c)
 {
@@ -62,6 +65,10 @@ static void look_at_members(struct cluster *c, uint64_t now_ms)
     struct cluster_status status;
     core_status(c->core, &status);
     c->sole = status.member_count == 1;
+    if (!c->journaled && status.level >= JOURNAL_LEVEL) {
+        c->journaled = true;
+        log_writer_add_journal(c->writer);
+    }
     add_listed(c, &status);
     links_members(c->links, status.members, status.member_count);
 }
@@ -70,6 +77,7 @@ static bool apply_slices(struct cluster *c)
 {
     uint64_t end_us = clock_mono_us() + APPLY_BUDGET_US;
     while (core_apply(c->core, APPLY_SLICE)) {
+        cluster_round_step(c);
         if (clock_mono_us() >= end_us) {
             return true;
         }
@@ -156,6 +164,9 @@ static bool end_turn(struct cluster *c)
     if (clock_boot_ms() >= c->timeout_ms) {
         core_timeout(c->core);
     }
+    if (core_role(c->core) != CLUSTER_LEADER) {
+        cluster_round_step(c); /* the disk works while entries are applied */
+    }
     bool more = apply_slices(c);
     note_progress(c, now_ms);
     bool held = c->pressure.verdict.hold;
@@ -164,6 +175,7 @@ static bool end_turn(struct cluster *c)
     more |= cluster_deliver_to_self(c);
     hand_over(c);
     look_at_members(c, now_ms);
+    cluster_round_step(c);
     links_flush(c->links);
     publish(c);
     count(c);
@@ -200,7 +212,7 @@ static void arm_timer(struct cluster *c)
     if (c->stop) {
         wait = earlier(wait, c->stop_ms <= now ? 0 : c->stop_ms - now);
     }
-    wait = earlier(wait, 60000); /* fits any time_t */
+    wait = earlier(wait, c->round.due_us != 0 ? 1 : 60000); /* fits time_t */
     struct timeval tv = {.tv_sec = (time_t)(wait / 1000),
                          .tv_usec = (suseconds_t)(wait % 1000 * 1000)};
     if (event_add(c->timer, &tv) != 0) {
@@ -219,7 +231,11 @@ void cluster_run(struct cluster *c, bool (*before_sleep)(void *ctx),
         }
         arm_timer(c);
         busy |= before_sleep != NULL && before_sleep(ctx);
-        busy |= !inbox_sleep(c->inbox);
+        /* A link that failed, or before_sleep, may have caused a write. */
+        if (c->round.due_us == 0) {
+            log_writer_flush(c->writer);
+        }
+        busy = busy || cluster_round_sleep(c) || !inbox_sleep(c->inbox);
         /* before_sleep may have begun a turn: what the sleep ends with belongs
          * to another, with a time of its own. */
         c->in_turn = false;

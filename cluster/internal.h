@@ -8,6 +8,7 @@
 #include "cluster/cluster.h"
 #include "cluster/core/core.h"
 #include "cluster/log/reader.h"
+#include "cluster/log/round_pacer.h"
 #include "cluster/log/writer.h"
 #include "cluster/net/gate.h"
 #include "cluster/net/link.h"
@@ -29,6 +30,14 @@ struct cluster_pressure {
     _Atomic enum cluster_refusal refusal;
     uint64_t refusal_node;
     _Atomic bool paused;
+};
+
+struct cluster_round {
+    bool paced; /* entries may wait for more */
+    struct round_pacer pacer;
+    uint64_t due_us; /* monotonic; 0: nothing waits */
+    uint64_t peers;  /* that `appends` has frames for */
+    struct buf appends[CLUSTER_NODES_MAX + 1];
 };
 
 struct cluster {
@@ -61,6 +70,7 @@ struct cluster {
     uint64_t timeout_ms;          /* when core_timeout() is due, boot ms */
     uint64_t members_ms;          /* of the last look at the membership */
     bool sole;                    /* the only member, as of then */
+    bool journaled;               /* the log was asked to use a journal */
     uint64_t applied, applied_ms; /* when that index was last seen to rise */
 
     bool led, leased; /* at the end of the last turn */
@@ -74,6 +84,7 @@ struct cluster {
     struct buf to_self; /* frames of requests to this node itself */
 
     struct cluster_pressure pressure;
+    struct cluster_round round;
 
     _Atomic uint64_t lease;
     _Atomic int64_t time_offset;
@@ -93,6 +104,18 @@ void cluster_measure_state(struct cluster *c, struct tables *state);
 void cluster_pressure_step(struct cluster *c, uint64_t now_ms);
 void cluster_pressure_status(const struct cluster *c,
                              struct cluster_status *out);
+
+/* ---- rounds.c */
+/* As core_world.write and core_world.send_append. */
+void cluster_round_write(struct cluster *c, const struct core_write *w);
+bool cluster_round_append(struct cluster *c, uint64_t node, struct bytes frame);
+/* The link to `node` went down. */
+void cluster_round_forget(struct cluster *c, uint64_t node);
+/* Passes on what was held back, unless it is to wait until round.due_us. */
+void cluster_round_step(struct cluster *c);
+/* Sleeps until round.due_us and returns true, if nothing else is expected. */
+bool cluster_round_sleep(struct cluster *c);
+void cluster_round_close(struct cluster *c);
 
 /* ---- cluster_world.c */
 struct core_world cluster_world(struct cluster *c);

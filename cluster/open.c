@@ -38,6 +38,7 @@ static void open_base(struct cluster *c)
         fatal("cluster", "cannot create a timer");
     }
     c->inbox = inbox_create(c->base, cluster_on_message, c);
+    c->round.paced = true;
 }
 
 static int open_log(struct cluster *c, const struct cluster_options *opt,
@@ -284,6 +285,7 @@ void cluster_close(struct cluster *c)
     event_base_free(c->base);
     buf_close(&c->install_meta);
     buf_close(&c->to_self);
+    cluster_round_close(c);
     mem_free(c->name);
     mem_free(c->secret);
     mem_free(c->data_dir);

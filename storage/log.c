@@ -190,12 +190,18 @@ static int open_dbs(struct entry_log *l)
     return env_commit(txn);
 }
 
+struct env_options entry_log_env_options(const struct env_options *opt)
+{
+    struct env_options out = *opt;
+    out.version_max = ENTRY_LOG_JOURNAL_VERSION;
+    return out;
+}
+
 int entry_log_open(struct entry_log **out, const struct env_options *opt,
                    char *error)
 {
     struct entry_log *l = mem_zalloc(1, sizeof *l);
-    struct env_options either = *opt;
-    either.version_max = ENTRY_LOG_JOURNAL_VERSION;
+    const struct env_options either = entry_log_env_options(opt);
     l->sync = opt->sync;
     *out = NULL;
     int rc = env_open(&l->env, &either, error);

@@ -17,6 +17,8 @@ struct entry_record {
     struct bytes payload;
 };
 
+/* `opt` for env_open() of a log, with or without a journal. */
+struct env_options entry_log_env_options(const struct env_options *opt);
 /* Opens or creates; on success the log owns the environment. */
 int entry_log_open(struct entry_log **out, const struct env_options *opt,
                    char *error);

@@ -29,6 +29,9 @@ struct core_world {
     void (*write)(void *ctx, const struct core_write *w);
     /* Best effort, in order per peer while its link is up. Frame borrowed. */
     void (*send)(void *ctx, uint64_t node, struct bytes frame);
+    /* Leader: as send, but the frame may wait for a few milliseconds while
+     * those of send overtake it. Returns whether it may. NULL: use send. */
+    bool (*send_append)(void *ctx, uint64_t node, struct bytes frame);
     /* Bytes sent to this peer that its link has not taken yet. */
     uint64_t (*waiting)(void *ctx, uint64_t node);
     /* Leader: stream a snapshot of a checkpoint >= at_least to this peer; one

@@ -679,6 +679,11 @@ uint64_t core_applied(const struct core *c)
     return c->applied;
 }
 
+bool core_owes_commit(const struct core *c)
+{
+    return c->push != 0;
+}
+
 uint64_t core_pending(const struct core *c)
 {
     return c->proposer.next - c->proposer.first;

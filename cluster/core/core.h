@@ -157,6 +157,9 @@ const struct resource_summary *core_resources(const struct core *c);
 void core_status(const struct core *c, struct cluster_status *out);
 enum cluster_role core_role(const struct core *c);
 uint64_t core_applied(const struct core *c);
+/* Leader: a live node has yet to acknowledge a committed entry, and to be told
+ * that it is committed. */
+bool core_owes_commit(const struct core *c);
 /* Own proposals that are not applied. */
 uint64_t core_pending(const struct core *c);
 /* Until when (boot_ms) this node may acknowledge; 0: not. */

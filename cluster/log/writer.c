@@ -19,7 +19,7 @@
  * meanwhile wait for it, well below a millisecond. */
 #define TRIM_SLICE 500u
 
-enum job_type { JOB_WRITE, JOB_INCARNATION, JOB_STOP };
+enum job_type { JOB_WRITE, JOB_INCARNATION, JOB_JOURNAL, JOB_STOP };
 
 struct job {
     struct inbox_item item;
@@ -33,6 +33,7 @@ struct log_writer {
     struct inbox *in;
     struct thread *thread;
     _Atomic bool full;
+    struct inbox_item *unposted_first, *unposted_last;
     /* below: the log thread's */
     struct inbox_item *first; /* waiting jobs, oldest first */
     struct inbox_item **last; /* where the next one is linked */
@@ -46,9 +47,36 @@ static struct job *job_of(struct inbox_item *item)
     return (struct job *)(void *)item; /* its first member */
 }
 
+/* Never tried again: what a failed sync has dropped is not found by the next
+ * one. */
+static _Noreturn void fail(struct log_writer *w, int rc)
+{
+    fatal("cluster",
+          "%s cannot be written (%s): its contents are uncertain, so "
+          "this node stops; check the disk and start the node again, "
+          "after avocetd --rejoin if the disk was damaged",
+          env_path(entry_log_env(w->log)), error_text(rc));
+}
+
+static void add_journal(struct log_writer *w)
+{
+    int rc = entry_log_add_journal(w->log);
+    if (rc == ERR_NOSPACE) {
+        log_warning("cluster", "no space for the log's journal: commits are "
+                               "slower until the next start");
+    } else if (rc != 0) {
+        fail(w, rc);
+    }
+}
+
 static void on_job(void *ctx, struct inbox_item *item)
 {
     struct log_writer *w = ctx;
+    if (item->type == JOB_JOURNAL) {
+        add_journal(w);
+        mem_free(item);
+        return;
+    }
     if (item->type == JOB_STOP) {
         w->stop = true;
         mem_free(item);
@@ -134,13 +162,7 @@ static bool commit(struct log_writer *w, uint64_t incarnation)
             return true;
         }
         if (rc != ERR_NOSPACE) {
-            /* Never tried again: what a failed sync has dropped is not found by
-             * the next one. */
-            fatal("cluster",
-                  "%s cannot be written (%s): its contents are uncertain, so "
-                  "this node stops; check the disk and start the node again, "
-                  "after avocetd --rejoin if the disk was damaged",
-                  env_path(entry_log_env(w->log)), error_text(rc));
+            fail(w, rc);
         }
         atomic_store(&w->full, true);
         if (!waited) {
@@ -262,7 +284,23 @@ static void post(struct log_writer *w, enum job_type type,
         job->write = *write;
     }
     job->incarnation = incarnation;
-    inbox_post(w->in, &job->item);
+    if (w->unposted_first == NULL) {
+        w->unposted_first = &job->item;
+    } else {
+        w->unposted_last->next = &job->item;
+    }
+    w->unposted_last = &job->item;
+    if (type != JOB_WRITE) {
+        log_writer_flush(w);
+    }
+}
+
+void log_writer_flush(struct log_writer *w)
+{
+    if (w->unposted_first != NULL) {
+        inbox_post_chain(w->in, w->unposted_first, w->unposted_last);
+        w->unposted_first = NULL;
+    }
 }
 
 void log_writer_write(struct log_writer *w, const struct core_write *write)
@@ -280,6 +318,11 @@ void log_writer_incarnation(struct log_writer *w, uint64_t incarnation)
 {
     assert(incarnation != 0);
     post(w, JOB_INCARNATION, NULL, incarnation);
+}
+
+void log_writer_add_journal(struct log_writer *w)
+{
+    post(w, JOB_JOURNAL, NULL, 0);
 }
 
 void log_writer_stop(struct log_writer *w)

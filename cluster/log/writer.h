@@ -29,11 +29,15 @@ struct log_writer;
 
 /* `done` gets the completions and outlives the writer. */
 struct log_writer *log_writer_start(struct entry_log *log, struct inbox *done);
-/* Copies the struct, borrows records and payloads until it is reported. */
+/* Copies the struct, borrows records and payloads until it is reported. The
+ * write starts with log_writer_flush(), or with any of the requests below. */
 void log_writer_write(struct log_writer *w, const struct core_write *write);
+void log_writer_flush(struct log_writer *w);
 /* A commit waits for space. Any thread. */
 bool log_writer_full(const struct log_writer *w);
 void log_writer_incarnation(struct log_writer *w, uint64_t incarnation);
+/* See entry_log_add_journal(). On a full disk the log goes on without one. */
+void log_writer_add_journal(struct log_writer *w);
 /* Everything given is durable (unless the disk is full) when it returns. */
 void log_writer_stop(struct log_writer *w);
 

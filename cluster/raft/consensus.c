@@ -57,6 +57,7 @@ void consensus_send_cached(struct consensus *c, uint64_t node,
                            struct consensus_message *m, uint64_t n)
 {
     uint64_t end = m->index + n;
+    bool delayed = false;
     do {
         if (n > 0 && link_busy(c, node)) {
             return;
@@ -81,11 +82,13 @@ void consensus_send_cached(struct consensus *c, uint64_t node,
             consensus_record_encode(frame, &r);
             m->index_term = e->term;
         }
-        frame_send(c, node, frame);
+        delayed = frames_send_append(&c->outbox, node, buf_bytes(frame));
         m->index += m->count;
     } while (m->index < end);
-    /* It can commit no further than the entries it has. */
-    c->told[node] = m->other < end ? m->other : end;
+    if (!delayed) {
+        /* It can commit no further than the entries it has. */
+        c->told[node] = m->other < end ? m->other : end;
+    }
 }
 
 /* Two whose timers end together grant each other the pre-vote (Raft 9.6), split
@@ -101,6 +104,25 @@ static void break_tie(struct consensus *c, uint64_t to,
     }
 }
 
+/* Every commit is announced by an empty append. Its answer tells the leader
+ * nothing, unless it is the only sign that this node is alive. */
+static bool is_redundant(struct consensus *c, const struct consensus_message *m)
+{
+    if (m->type != CONSENSUS_APPEND_RESULT) {
+        return false;
+    }
+    bool positive = m->other == 0;
+    if (positive && c->heartbeat && m->term == c->confirmed.term &&
+        m->index == c->confirmed.index &&
+        c->now < c->confirmed.at + c->opt.heartbeat_ms / 4) {
+        return true;
+    }
+    c->confirmed.term = positive ? m->term : 0;
+    c->confirmed.index = m->index;
+    c->confirmed.at = c->now;
+    return false;
+}
+
 static void message_send(struct consensus *c, const struct raft_message *in)
 {
     uint64_t node = in->server_id;
@@ -114,6 +136,9 @@ static void message_send(struct consensus *c, const struct raft_message *in)
     }
     struct consensus_message m;
     consensus_message_of(in, &m);
+    if (is_redundant(c, &m)) {
+        return;
+    }
     break_tie(c, in->server_id, &m);
     if (m.type == CONSENSUS_VOTE_RESULT &&
         (m.flags & CONSENSUS_FLAG_YES) == 0) {
@@ -447,8 +472,10 @@ static int append_receive(struct consensus *c, uint64_t node,
     int rc = reader_done(&body) ? 0 : ERR_CORRUPT;
     if (rc == 0) {
         c->incoming = block;
+        c->heartbeat = m->count == 0;
         append_clip(c, m);
         append_pieces(c, node, m);
+        c->heartbeat = false;
         c->incoming = NULL;
     }
     log_block_unref(block);
@@ -507,6 +534,7 @@ void consensus_link(struct consensus *c, uint64_t node, bool up)
         c->linked |= CLUSTER_NODE_BIT(node);
     }
     c->told[node] = 0;
+    c->confirmed.term = 0;
     c->replays[node].active = false;
 }
 
@@ -686,5 +714,8 @@ void consensus_push_commit(struct consensus *c, uint64_t node)
                                   .index = match,
                                   .index_term = e->term,
                                   .other = commit};
-    consensus_send_cached(c, node, &m, 0);
+    struct buf *frame = consensus_frame_begin(c);
+    consensus_message_encode(frame, &m);
+    frame_send(c, node, frame);
+    c->told[node] = reach;
 }

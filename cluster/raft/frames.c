@@ -112,6 +112,15 @@ void frames_send(struct frames *o, uint64_t node, struct bytes frame)
     o->held++;
 }
 
+bool frames_send_append(struct frames *o, uint64_t node, struct bytes frame)
+{
+    if (o->vote_op <= o->written && o->world->send_append != NULL) {
+        return o->world->send_append(o->world->ctx, node, frame);
+    }
+    frames_send(o, node, frame);
+    return false;
+}
+
 void frames_written(struct frames *o, uint64_t op)
 {
     if (op > o->written) {

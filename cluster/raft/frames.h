@@ -49,6 +49,9 @@ void frames_write(struct frames *o, struct frames_write_op *w);
 #define FRAMES_HELD_MAX 256u
 void frames_send(struct frames *o, uint64_t node, struct bytes frame);
 
+/* The same through core_world.send_append; true if others may overtake it. */
+bool frames_send_append(struct frames *o, uint64_t node, struct bytes frame);
+
 /* Marks everything up to op as durable and sends what waited for it. */
 void frames_written(struct frames *o, uint64_t op);
 /* The next durable write, or NULL; frames_free() it before the next call. */

@@ -76,6 +76,10 @@ struct consensus {
     struct raft_snapshot_metadata install;
     uint64_t timeout_at;   /* of the last TIMEOUT event */
     uint64_t leader_heard; /* an append of the current term, or a later one */
+    struct {
+        uint64_t term, index, at; /* term 0: none */
+    } confirmed;                  /* the last positive answer to the leader */
+    bool heartbeat;               /* the append at work has no entries */
     uint64_t yields_until; /* to another candidate, see break_tie() */
     bool stepping;
     struct log_block *incoming; /* holds the entries of the event at work */

@@ -171,7 +171,9 @@ class Disk:
         self.mount()
 
     def damage(self, r):
-        path = os.path.join(self.point, r.choice(("log", "state")), "data.mdb")
+        paths = [os.path.join(self.point, name) for name in
+                 ("log/data.mdb", "log/journal", "state/data.mdb")]
+        path = r.choice([p for p in paths if os.path.exists(p)])
         size = os.path.getsize(path)
         if r.random() < 0.2:
             os.truncate(path, r.randrange(size))

@@ -143,21 +143,24 @@ class PastTest(Storage):
                    m["match_index"] >= state["commit_index"]
                    for m in state["members"])
 
-    def damage(self, path, what):
-        with open(path, "r+b") as f:
-            content = f.read()
-            at = content.find(what)
-            self.assertGreater(at, 0)
-            while at > 0:
-                f.seek(at)
-                f.write(b"?")
-                at = content.find(what, at + 1)
+    def damage(self, directory, what):
+        found = 0
+        for name in os.listdir(directory):
+            with open(os.path.join(directory, name), "r+b") as f:
+                content = f.read()
+                at = content.find(what)
+                while at > 0:
+                    found += 1
+                    f.seek(at)
+                    f.write(b"?")
+                    at = content.find(what, at + 1)
+        self.assertGreater(found, 0)
 
     def test_damage_is_found_at_the_start(self):
         for place, graceful in (("log", False), ("state", True)):
             node = self.cluster.followers()[0]
             fill(self.cluster.leader(), 1)
-            path, written = data(node, place + "/data.mdb"), b"0:xxxxxxxx"
+            path, written = data(node, place), b"0:xxxxxxxx"
             if graceful:  # then all is in the state
                 self.assertEqual(node.terminate(), 0)
             else:

@@ -54,8 +54,9 @@ static struct core_record record(uint64_t index)
         .index = index, .term = 2, .type = 1, .payload = bytes_str("payload")};
 }
 
-static void await_op(uint64_t op)
+static void await_op(struct log_writer *w, uint64_t op)
 {
+    log_writer_flush(w);
     while (done_op < op) {
         cr_assert(inbox_wait(done, 10000), "no completion");
     }
@@ -79,7 +80,7 @@ Test(log_writer, what_is_reported_is_on_the_disk)
                                .records = records,
                                .n = 2};
     log_writer_write(w, &write);
-    await_op(1);
+    await_op(w, 1);
     log_writer_stop(w);
 
     entry_log_close(raft_log);
@@ -134,8 +135,9 @@ Test(log_writer, much_is_deleted_in_slices)
     struct core_write write = {.op = 1, .records = records, .n = WRITES};
     struct core_write trim = {.op = 2, .trim_to = WRITES - 10};
     log_writer_write(w, &write);
-    await_op(1);
+    await_op(w, 1);
     log_writer_write(w, &trim);
+    log_writer_flush(w);
     for (int i = 0; i < 10000 && counter_sum(COUNTER_LOG_COMMITS) < 11; i++) {
         (void)inbox_wait(done, 1);
     }
@@ -166,7 +168,7 @@ Test(log_writer, steps_that_do_not_fit_one_transaction_keep_their_order)
     for (size_t i = 0; i < sizeof writes / sizeof *writes; i++) {
         log_writer_write(w, &writes[i]);
     }
-    await_op(5);
+    await_op(w, 5);
     log_writer_stop(w);
     uint64_t first = 0;
     uint64_t last = 0;
@@ -206,7 +208,7 @@ Test(log_writer, what_the_disk_has_no_room_for_is_never_reported)
     struct core_write does_not = {.op = 2, .records = &rec, .n = 1};
     struct log_writer *w = log_writer_start(raft_log, done);
     log_writer_write(w, &fits);
-    await_op(1);
+    await_op(w, 1);
     log_writer_write(w, &does_not);
     log_writer_stop(w);
     while (inbox_drain(done)) {

@@ -472,3 +472,23 @@ Test(consensus, nobody_yields_to_a_log_that_cannot_win)
     cr_assert_eq(consensus_role(peers[3].raft), CLUSTER_LEADER);
     all_destroy();
 }
+
+Test(consensus, the_announcement_of_a_commit_is_not_answered)
+{
+    all_create(3);
+    cr_assert(elect(1, 5000));
+    pump(200);
+    cr_assert(submit(1, "A"));
+    pump(4);
+    uint64_t commit = consensus_commit(peers[1].raft);
+    cr_assert_eq(consensus_commit(peers[2].raft), commit - 1);
+    size_t before = next;
+    consensus_push_commit(peers[1].raft, 2);
+    pump(2);
+    cr_assert_eq(consensus_commit(peers[2].raft), commit);
+    cr_assert_eq(next, before + 1);
+    pump(10 * ELECTION);
+    cr_assert_eq(consensus_role(peers[1].raft), CLUSTER_LEADER,
+                 "heartbeats are");
+    all_destroy();
+}

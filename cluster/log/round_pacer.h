@@ -1,0 +1,37 @@
+/* Decides when the leader starts the next round of replication. A round costs
+ * every node a sync and several wake-ups, however few entries it has. So while
+ * entries arrive faster than rounds end, rounds start at most once in twice
+ * their duration, and at least every ROUND_SPACING_MAX_US. A quiet cluster and
+ * a client that waits for each acknowledgement are not delayed.
+ * Pure. Times are monotonic microseconds. Zero-initialised is valid. */
+#ifndef CLUSTER_LOG_ROUND_PACER_H
+#define CLUSTER_LOG_ROUND_PACER_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#define ROUND_SPACING_MAX_US 2000u
+/* Payloads of this size are worth a round of their own. */
+#define ROUND_BYTES_MAX (32u << 10)
+
+struct round_pacer {
+    uint64_t entries, bytes, last; /* that wait; `last` is an index */
+    bool overlapped;               /* they came while a round ran */
+    bool busy;                     /* the previous round suggests more */
+    uint64_t started, started_us;  /* last index and start of that round */
+    uint64_t timed, timed_us;      /* the same of one that is timed; 0: none */
+    uint64_t round_us;             /* moving average */
+};
+
+/* Entries up to index `last` were appended. */
+void round_pacer_add(struct round_pacer *p, uint64_t last, size_t entries,
+                     size_t bytes);
+/* Returns the time until which they wait, which is after now_us. With 0 none
+ * wait any longer, and the caller starts their round. `applied` is an index. */
+uint64_t round_pacer_step(struct round_pacer *p, uint64_t applied,
+                          uint64_t now_us);
+/* Every round that was started has ended. */
+bool round_pacer_idle(const struct round_pacer *p, uint64_t applied);
+
+#endif

@@ -1,0 +1,75 @@
+#include "cluster/log/round_pacer.h"
+
+#include <criterion/criterion.h>
+#include <string.h>
+
+#define STEP_US 10u
+#define RUN_US  1000000u
+
+struct outcome {
+    uint64_t entries, rounds, longest_wait_us;
+};
+
+/* One second in which a round takes round_us, and entries of `bytes` arrive
+ * every gap_us; with 0, as soon as the previous one is applied. */
+static struct outcome run(uint64_t round_us, uint64_t gap_us, size_t bytes)
+{
+    static uint64_t applied_at[(RUN_US + 100000) / STEP_US];
+    struct round_pacer p = {0};
+    struct outcome o = {0};
+    uint64_t applied = 0;
+    uint64_t started = 0;
+    uint64_t waiting_since = 0;
+    memset(applied_at, 0, sizeof applied_at);
+    for (uint64_t now = STEP_US; now < RUN_US; now += STEP_US) {
+        applied =
+            applied_at[now / STEP_US] ? applied_at[now / STEP_US] : applied;
+        if (gap_us == 0 ? applied == o.entries : now % gap_us == 0) {
+            waiting_since = started == o.entries ? now : waiting_since;
+            round_pacer_add(&p, ++o.entries, 1, bytes);
+        }
+        uint64_t due = round_pacer_step(&p, applied, now);
+        cr_assert(due == 0 || (due > now && started < o.entries));
+        if (due == 0 && started < o.entries) {
+            started = o.entries;
+            applied_at[(now + round_us) / STEP_US] = started;
+            o.rounds++;
+            if (now - waiting_since > o.longest_wait_us) {
+                o.longest_wait_us = now - waiting_since;
+            }
+        }
+    }
+    return o;
+}
+
+Test(round_pacer, a_quiet_cluster_is_not_delayed)
+{
+    cr_assert_eq(run(600, 2000, 200).longest_wait_us, 0);
+}
+
+Test(round_pacer, a_client_that_waits_for_each_acknowledgement_is_not_delayed)
+{
+    cr_assert_eq(run(600, 0, 200).longest_wait_us, 0);
+}
+
+Test(round_pacer, entries_that_arrive_faster_than_rounds_end_share_them)
+{
+    struct outcome o = run(600, 500, 200);
+    cr_assert_lt(o.rounds, o.entries / 2);
+    cr_assert_leq(o.longest_wait_us, ROUND_SPACING_MAX_US);
+}
+
+Test(round_pacer, a_fast_disk_means_a_short_wait)
+{
+    cr_assert_leq(run(100, 50, 200).longest_wait_us, 300);
+}
+
+Test(round_pacer, rounds_over_a_slow_network_still_overlap)
+{
+    cr_assert_leq(run(30000, 500, 200).longest_wait_us, ROUND_SPACING_MAX_US);
+}
+
+Test(round_pacer, large_entries_do_not_wait)
+{
+    cr_assert_eq(run(600, 100, ROUND_BYTES_MAX).longest_wait_us, 0);
+}
