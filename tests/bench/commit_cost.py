@@ -1,0 +1,89 @@
+#!/usr/bin/env python3
+"""Cost of a durable message on three nodes at default settings, beside the previous release.
+
+    tests/bench/commit_cost.py                   500/s, 2,000/s and full speed
+    tests/bench/commit_cost.py --sync-ms 5 500   with each fsync slowed by 5 ms
+
+Device figures cover the whole block device under TMPDIR, so they need a quiet machine.
+"""
+import argparse
+import os
+import statistics
+import struct
+import subprocess
+import sys
+import tempfile
+
+import brokers
+
+NODES = 3
+LOAD = ["pub-sub", "--persistent", "-P", "16", "-S", "16", "-q", "1", "-s", "128"]
+FULL_SPEED = ["-w", "256", "--credit", "4096"]
+WARMUP_S = 0.5
+FAULTY_DISK = brokers.ROOT + "/build/dev/tests/libfaulty_disk.so"
+
+
+def device_counters():
+    """Write requests (cache flushes included) and bytes of the device under TMPDIR."""
+    device = os.stat(tempfile.gettempdir()).st_dev
+    with open("/sys/dev/block/%d:%d/stat" % (os.major(device), os.minor(device))) as stat:
+        fields = stat.read().split()
+    return int(fields[4]), 512 * int(fields[6])
+
+
+def measure(name, rate, seconds):
+    with brokers.cluster(NODES, name) as nodes:
+        os.sync()
+        writes, written = device_counters()
+        result = brokers.load(LOAD + (["-r", str(rate)] if rate else FULL_SPEED), nodes,
+                              core="", seconds=seconds)
+        writes_after, written_after = device_counters()
+    per_node = NODES * result["delivered_per_s"] * (seconds + WARMUP_S)
+    return {"messages/s": result["delivered_per_s"],
+            "CPU µs per message, all nodes": result["cpu_us_per_delivered"],
+            "KB written per message and node": (written_after - written) / 1000 / per_node,
+            "writes per message and node": (writes_after - writes) / per_node,
+            "median latency, ms": result["latency_us"]["p50"] / 1000,
+            "p99 latency, ms": result["latency_us"]["p99"] / 1000}
+
+
+def compare(rate, args):
+    results = {"released": [], "avocet": []}
+    for _ in range(args.rounds):
+        for name, rounds in results.items():
+            rounds.append(measure(name, rate, args.seconds))
+    print("\n| %s | Previous release | This version | Ratio |\n|---|---|---|---|"
+          % ("%d/s" % rate if rate else "full speed"))
+    for figure in results["avocet"][0]:
+        before, now = ([r[figure] for r in rounds] for rounds in results.values())
+        print("| %s | %s | %s | %.2f |" % (figure, brokers.spread(before), brokers.spread(now),
+                                           statistics.median(now) / statistics.median(before)),
+              flush=True)
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__,
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("rates", type=int, nargs="*", default=[500, 2000, 0],
+                        help="messages/s; 0 is full speed")
+    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--seconds", type=int, default=12, help="a checkpoint is due every 10")
+    parser.add_argument("--sync-ms", type=int, default=0, help="added to every sync")
+    parser.add_argument("--released", help="avocetd of the previous release; default: build it")
+    args = parser.parse_args()
+    released = args.released or subprocess.run(
+        [brokers.ROOT + "/tests/deploy/released.sh", "Release"], check=True,
+        stdout=subprocess.PIPE, text=True).stdout.strip()
+    brokers.PROGRAMS["released"] = [released or sys.exit(1), "--config"]
+    with tempfile.NamedTemporaryFile(prefix="avocet-bench-") as disk:
+        disk.write(struct.pack("=ii", 0, args.sync_ms))
+        disk.flush()
+        for name in ("released", "avocet") if args.sync_ms else ():
+            brokers.PROGRAMS[name][:0] = ["env", "LD_PRELOAD=" + FAULTY_DISK,
+                                          "FAULTY_DISK=" + disk.name]
+        for rate in args.rates:
+            compare(rate, args)
+
+
+if __name__ == "__main__":
+    main()
