@@ -35,6 +35,7 @@ struct sink_runner {
     struct sink_window window;
     struct sink_batch_buffer buffer;
     enum sink_outcome outcomes[SINK_BATCH_MAX];
+    char reject_errors[SINK_BATCH_MAX][SINK_ERROR_SIZE];
 };
 
 /* ---- reports */
@@ -113,7 +114,8 @@ static void write_batch(struct sink_runner *r, const struct sink_item *items,
 {
     const struct sink_batch batch =
         sink_batch_build(&r->buffer, items, count, r->window.ordered);
-    struct sink_result result = {.outcomes = r->outcomes};
+    struct sink_result result = {.outcomes = r->outcomes,
+                                 .reject_errors = r->reject_errors};
     r->connection.destination->deliver(r->connection.instance, &batch, &result);
 
     struct sink_report *report = report_create(r);
@@ -122,7 +124,7 @@ static void write_batch(struct sink_runner *r, const struct sink_item *items,
             buf_add_uvarint(&report->delivered, items[i].entry);
         } else if (r->outcomes[i] == SINK_REJECTED) {
             buf_add_uvarint(&report->rejected, items[i].entry);
-            report->rejected_count++;
+            buf_add_blob(&report->rejected, bytes_str(r->reject_errors[i]));
         } else {
             report->retry_count++;
         }

@@ -11,9 +11,10 @@ struct sink_runner;
 
 /* Sent after opening, after each batch, and at the end. */
 struct sink_report {
-    struct exchange_call call;      /* first; `arg` is the runner's `ctx` */
-    struct buf delivered, rejected; /* lists for struct command_sink */
-    size_t rejected_count, retry_count;
+    struct exchange_call call; /* first; `arg` is the runner's `ctx` */
+    struct buf delivered;      /* entry ids, as uvarints */
+    struct buf rejected; /* for each: its entry id, and a blob of its error */
+    size_t retry_count;
     size_t released, released_bytes; /* messages that have left the window */
     bool failing; /* it cannot be opened, or messages wait for a retry */
     bool ended;   /* the last report: destroy the runner */

@@ -15,6 +15,8 @@
 
 _Static_assert(SINK_BATCH_MAX <= COMMAND_SINK_ENTRIES_MAX,
                "one command finishes a batch");
+_Static_assert(SINK_ERROR_SIZE <= COMMAND_SINK_ERROR_MAX,
+               "a command has room for an error");
 
 struct sink {
     struct replica *replica;
@@ -62,25 +64,31 @@ static void on_applied(void *ctx, int status,
     s->proposals--; /* if it was lost, feed() finds the entries again */
 }
 
-static void propose_results(struct sink *s, const struct sink_report *report)
+static void propose(struct sink *s, const struct command_sink *results)
 {
-    char error[COMMAND_SINK_ERROR_MAX] = "";
     struct buf out = {0};
-    if (report->rejected_count > 1) {
-        (void)snprintf(error, sizeof error,
-                       "%zu messages of its batch were rejected; the first: %s",
-                       report->rejected_count, report->reject_error);
-    } else if (report->rejected_count == 1) {
-        (void)snprintf(error, sizeof error, "%s", report->reject_error);
-    }
     command_encode(&out,
-                   &(struct command){.type = COMMAND_SINK,
-                                     .sink = {buf_bytes(&report->delivered),
-                                              buf_bytes(&report->rejected),
-                                              bytes_str(error)}});
+                   &(struct command){.type = COMMAND_SINK, .sink = *results});
     s->proposals++;
     replica_submit(s->replica, buf_bytes(&out), on_applied, s);
     buf_close(&out);
+}
+
+static void propose_results(struct sink *s, const struct sink_report *report)
+{
+    struct reader rejected = reader_of(buf_bytes(&report->rejected));
+    if (report->delivered.len > 0) {
+        propose(s, &(struct command_sink){.delivered =
+                                              buf_bytes(&report->delivered)});
+    }
+    while (reader_left(&rejected) > 0) {
+        const uint8_t *entry = rejected.p;
+        (void)reader_uvarint(&rejected);
+        struct command_sink one = {
+            .rejected = bytes_of(entry, (size_t)(rejected.p - entry))};
+        one.error = reader_blob(&rejected);
+        propose(s, &one);
+    }
 }
 
 static void note_error(struct sink *s, const struct sink_report *report)
@@ -117,9 +125,7 @@ static void on_report(void *owner, struct exchange_call *call)
 {
     struct sink_report *report = (struct sink_report *)call;
     struct sink *s = call->arg;
-    if (report->delivered.len > 0 || report->rejected.len > 0) {
-        propose_results(s, report);
-    }
+    propose_results(s, report);
     s->fed -= report->released;
     s->fed_bytes -= report->released_bytes;
     if (report->ended) {

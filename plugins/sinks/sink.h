@@ -64,6 +64,8 @@ enum sink_outcome {
 struct sink_result {
     /* One for each message. The caller provides the array. */
     enum sink_outcome *outcomes;
+    /* Likewise, or NULL. A message with SINK_REJECTED gets its cause. */
+    char (*reject_errors)[SINK_ERROR_SIZE];
     /* The destination asks for this pause before the next batch. 0: no request.
      * At most SINK_RETRY_AFTER_MAX_MS. */
     uint32_t retry_after_ms;

@@ -21,12 +21,12 @@ SECRET = "open-sesame-4711"
 
 
 class Service:
-    """Responds with `status`, or with 400 to a payload in `rejected`, or with 500 to one in
-    `failing`. While `gate` is clear, it accepts messages but does not respond."""
+    """Responds with `status`, unless `statuses` has another one for the payload.
+    While `gate` is clear, it accepts messages but does not respond."""
 
     def __init__(self, test):
         self.status = 200
-        self.rejected, self.failing = set(), set()
+        self.statuses = {}
         self.gate = threading.Event()
         self.gate.set()
         self.accepted = []  # envelopes
@@ -40,8 +40,7 @@ class Service:
         envelope = json.loads(request.body)
         payload = envelope["payload"]
         self.ids[payload].add(envelope["id"])
-        status = 400 if payload in self.rejected else self.status
-        status = 500 if payload in self.failing else status
+        status = self.statuses.get(payload, self.status)
         if status == 200 and "Avocet-Test" not in request.headers:
             self.accepted.append(envelope)
         self.gate.wait(PATIENCE_S)
@@ -98,21 +97,9 @@ class SinkCase(ApiCase):
 
 
 class DeliveryTest(SinkCase):
-    node_count = 3
+    """One node, so that no election can cause a duplicate."""
     # A sink is not subject to these. The small head sends backlogs to disk.
     options = ["shared_group $share ack_timeout_s=1 max_deliveries=1", "max_queue_head_messages 64"]
-
-    def test_every_qos_arrives_once_from_every_node(self):
-        self.create()
-        expected = []
-        for node in self.nodes:
-            for qos in range(3):
-                payloads = [f"{node.number}-{qos}-{n}" for n in range(20)]
-                publish_all(node.mqtt, "", self.topic + "/a", payloads, qos)
-                expected += payloads
-        self.wait_for(delivered=len(expected), backlog=0, state="running", last_error=None)
-        self.assertCountEqual(self.service.payloads(), expected)
-        self.assertEqual(len({e["id"] for e in self.service.accepted}), len(expected))
 
     def test_a_delayed_message_fires_into_it(self):
         self.create()
@@ -131,10 +118,8 @@ class DeliveryTest(SinkCase):
         self.publish(numbers(0, 300))
         alarm, = wait_until(alarms, PATIENCE_S, "the alarm")
         self.assertIn("503", alarm["message"])
-        for node in self.nodes:
-            status = wait_for_status(node, self.name, state="retrying", backlog=300, dead_letters=0)
-            self.assertIn("503", status["last_error"])
-        metrics = self.cluster.leader().api("/api/v5/prometheus/stats")[1]
+        self.wait_for(state="retrying", backlog=300, dead_letters=0)
+        metrics = self.get("/prometheus/stats")
         self.assertIn(f'avocet_sink_backlog{{sink="{self.name}"}} 300\n', metrics)
         self.assertIn(f'avocet_sink_failing{{sink="{self.name}"}} 1\n', metrics)
 
@@ -145,20 +130,20 @@ class DeliveryTest(SinkCase):
         wait_until(lambda: not alarms(), PATIENCE_S, "the alarm ends")
 
     def test_a_rejection_becomes_a_dead_letter(self):
-        self.service.rejected = {"3"}
-        self.create(ordered=True)
+        self.service.statuses = {"3": 400, "4": 422}
+        self.create(ordered=True, paused=True)
         self.publish(numbers(0, 10))
-        self.wait_for(backlog=0, delivered=9, rejected=1, dead_letters=1)
-        letter, = self.letters()
-        self.assertEqual((letter["payload"], letter["reason"]), ("3", "rejected"))
-        self.assertIn("400", letter["error"])
+        self.call(200, "POST", self.path + "/resume")  # they form one batch
+        self.wait_for(backlog=0, delivered=8, rejected=2, dead_letters=2)
+        self.assertEqual([(x["payload"], x["reason"], x["error"][-3:]) for x in self.letters()],
+                         [("3", "rejected", "400"), ("4", "rejected", "422")])
 
-        self.service.rejected = set()
+        self.service.statuses = {}
         self.node.api(self.prefix + self.group + "/dead_letters/replay", "POST", {})
         self.wait_for(delivered=10, dead_letters=0)
 
     def test_a_failing_message_delays_only_its_topic(self):
-        self.service.failing = {"stuck"}
+        self.service.statuses = {"stuck": 500}
         self.create(ordered=True)
         self.publish(["stuck", "behind"], "a")
         self.publish(numbers(0, 20), "b")
@@ -179,6 +164,21 @@ class DeliveryTest(SinkCase):
         self.wait_for(backlog=0)
         self.assertCountEqual(other.payloads(), numbers(0, 100))
         self.assertEqual(self.service.payloads(), [])
+
+    def test_an_unusable_file_is_an_outage(self):
+        self.create(url="https://127.0.0.1:%d/" % self.service.server.port,
+                    cafile=self.cluster.dir + "/missing.crt")
+        self.publish(["x"])
+        self.assertIn("cafile", self.wait_for(state="retrying", backlog=1)["last_error"])
+        self.call(200, "PUT", self.path, self.definition())
+        self.service.wait_for(["x"])
+
+    def test_each_firing_of_a_repeating_message_has_its_own_id(self):
+        self.create()
+        self.call(200, "POST", "/publish", {
+            "topic": f"$delayed/1ms;every=1;times=2/{self.topic}/a", "payload": "tick", "qos": 1})
+        self.wait_for(delivered=2)
+        self.assertEqual(len(self.service.ids["tick"]), 2)
 
     def test_a_change_interrupts_a_hanging_destination(self):
         self.service.gate.clear()
@@ -206,8 +206,25 @@ class DeliveryTest(SinkCase):
         client.disconnect()
 
 
-class FailoverTest(SinkCase):
+class ClusterTest(SinkCase):
     node_count = 3
+
+    def test_every_node_feeds_it_at_every_qos_and_shows_its_state(self):
+        self.service.status = 503
+        self.create()
+        expected = []
+        for node in self.nodes:
+            for qos in range(3):
+                payloads = [f"{node.number}-{qos}-{n}" for n in range(20)]
+                publish_all(node.mqtt, "", self.topic + "/a", payloads, qos)
+                expected += payloads
+        for node in self.nodes:
+            status = wait_for_status(node, self.name, state="retrying", backlog=len(expected))
+            self.assertIn("503", status["last_error"])
+        self.service.status = 200
+        self.wait_for(backlog=0)
+        self.assertEqual(set(self.service.payloads()), set(expected))
+        self.assertEqual(len({e["id"] for e in self.service.accepted}), len(expected))
 
     def test_another_node_goes_on_after_kill_9(self):
         self.create(ordered=True, batch_size=20)
@@ -216,8 +233,11 @@ class FailoverTest(SinkCase):
         self.service.gate.clear()
         self.publish(numbers(50, 300))
         self.service.wait_for(["50"])  # written, but not confirmed
-        before = status_of(self.node, self.name)["node"]
-        next(n for n in self.nodes if before.startswith(f"avocet{n.number}@")).kill()
+        before = self.wait_for(backlog=250)["node"]
+        victim = next(n for n in self.nodes if before.startswith(f"avocet{n.number}@"))
+        victim.kill()
+        self.addCleanup(victim.wait_serving)
+        self.addCleanup(victim.start)
         self.service.gate.set()
 
         self.node = next(n for n in self.nodes if n.alive())

@@ -53,6 +53,9 @@ void sink_result_reject(struct sink_result *result, size_t index,
                         const char *cause)
 {
     result->outcomes[index] = SINK_REJECTED;
+    if (result->reject_errors != NULL) {
+        (void)sink_error(result->reject_errors[index], "%s", cause);
+    }
     if (result->reject_error[0] == '\0') {
         (void)sink_error(result->reject_error, "%s", cause);
     }
