@@ -27,6 +27,13 @@ BUGS = {
     "will_at_once": 2,
     "end_as_candidate": 2,
 }
+# Bugs that need a sequence of events too rare for a round.
+# name -> the unit test program and the test that finds it
+UNIT_TESTS = {
+    "stale_refill": (
+        "broker_state_test_backlog",
+        "backlog/a_late_refill_is_void_when_its_positions_are_in_use_again"),
+}
 
 
 def found_by(line):
@@ -34,10 +41,24 @@ def found_by(line):
     return line.partition("violated: ")[2].strip()
 
 
+def built(run, *path):
+    return os.path.join(os.path.dirname(os.path.abspath(run)), "..", "..",
+                        "build", PRESET, *path)
+
+
+def run_unit_test(run, name):
+    """The test's name, if it passes without the bug and fails with it."""
+    program, test = UNIT_TESTS[name]
+    passes = [subprocess.run([built(run, "tests", program), "--filter", test],
+                             env=dict(os.environ, PLANTED_BUG=bug),
+                             capture_output=True).returncode == 0
+              for bug in ("", name)]
+    return test if passes == [True, False] else ""
+
+
 def run_one(run, directory, name, seed):
     env = dict(os.environ, PLANTED_BUG=name,
-               AVOCETD=os.path.join(os.path.dirname(os.path.abspath(run)), "..",
-                                    "..", "build", PRESET, "admin", "avocetd"))
+               AVOCETD=built(run, "admin", "avocetd"))
     done = subprocess.run(
         [sys.executable, run, "--dir", os.path.join(directory, name, str(seed)),
          "--profile", "ci", "--round", str(BUGS[name]), "--seed", str(seed)],
@@ -49,7 +70,13 @@ def run_one(run, directory, name, seed):
 def run_all(run, directory, names, seed):
     """Prints a table; how many were missed."""
     missed = 0
-    for name in names or BUGS:
+    names = names or [*BUGS, *UNIT_TESTS]
+    for name in names:
+        if name in UNIT_TESTS:
+            by = run_unit_test(run, name)
+            missed += not by
+            print("%-22s unit test  %s" % (name, by or "NOT FOUND"), flush=True)
+            continue
         for tries in range(1, TRIES + 1):
             by = run_one(run, directory, name, seed + tries)
             if by:
@@ -57,5 +84,5 @@ def run_all(run, directory, names, seed):
         missed += not by
         print("%-22s round %d, try %d  %s" % (
             name, BUGS[name], tries, by or "NOT FOUND"), flush=True)
-    print("%d of %d found" % (len(names or BUGS) - missed, len(names or BUGS)))
+    print("%d of %d found" % (len(names) - missed, len(names)))
     return missed
