@@ -149,7 +149,7 @@ first_start() {
     check "data" "700 avocet avocet" "$(run stat -c '%a %U %G' /var/lib/avocet)"
     check "password" "600 avocet avocet" "$(run stat -c '%a %U %G' /var/lib/avocet/admin-password)"
     check "keys" "750 root avocet" "$(run stat -c '%a %U %G' /etc/avocet/tls)"
-    run journalctl --no-pager -u avocet | grep -q 'it is in /var/lib/avocet/admin-password' ||
+    run journalctl --no-pager -u avocet | grep -q 'one-time password for the user admin in /var/lib/avocet/admin-password' ||
         die "the log does not say where the password is"
     echo "my own secret" >"$root/root/password"
     run avocetctl --password-file /var/lib/avocet/admin-password users passwd admin <"$root/root/password" >/dev/null

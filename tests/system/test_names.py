@@ -43,8 +43,9 @@ class NamedNode(Node):
                                  config.read_text()))
 
     def is_linked_to_all(self):
-        return all(member["linked"] and member["live"]
-                   for member in self.api("/api/v5/cluster")[1]["members"])
+        status, cluster = self.api("/api/v5/cluster", timeout=30)
+        return status == 200 and all(member["linked"] and member["live"]
+                                     for member in cluster["members"])
 
 
 class NamedCluster(Cluster):

@@ -247,6 +247,7 @@ Test(tls, who_does_not_speak_it_is_turned_away)
     char got[20];
     cr_assert_eq(read(fd, got, sizeof got), 0);
     close(fd);
+    turn(); /* discards the bytes that OpenSSL 3.5 leaves unread */
     turn();
     cr_assert_eq(cs.count, 0);
     cr_assert_eq(refused(), 1);
