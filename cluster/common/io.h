@@ -5,6 +5,12 @@
 
 #include "cluster/common/types.h"
 
+struct core_record {
+    uint64_t index, term;
+    uint8_t type;
+    struct bytes payload;
+};
+
 /* What is to be made durable, as one transaction, in the order of the calls.
  * `op` numbers rise; after it is durable call core_written(op) (several may be
  * covered by one call with the highest). Pointers stay valid until then. */
@@ -15,11 +21,7 @@ struct core_write {
     bool wipe; /* forget the log; it continues at wipe_next */
     uint64_t wipe_next;
     uint64_t truncate_from; /* 0: nothing */
-    const struct core_record {
-        uint64_t index, term;
-        uint8_t type;
-        struct bytes payload;
-    } * records;
+    const struct core_record *records;
     size_t n;
     uint64_t trim_to; /* delete everything <= this; 0: nothing */
 };

@@ -6,12 +6,14 @@
 
 #include "cluster/raft/log_cache.h"
 
+struct log_size {
+    uint64_t index;
+    uint64_t before; /* the cache's running sum before this entry */
+};
+
 /* Zero-initialize before use. */
 struct log_sizes {
-    struct log_size {
-        uint64_t index;
-        uint64_t before; /* the cache's running sum before this entry */
-    } * samples;         /* by rising index */
+    struct log_size *samples; /* by rising index */
     size_t n, cap;
 };
 

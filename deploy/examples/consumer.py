@@ -33,7 +33,7 @@ def on_message(_client, _userdata, message):
 
 
 host, port, name = sys.argv[1:]
-client = mqtt.Client(name, clean_session=False)
+client = mqtt.Client(client_id=name, clean_session=False)
 client.on_connect = on_connect
 client.on_message = on_message
 # The keep alive must exceed the longest job: nothing is read during one.

@@ -13,11 +13,15 @@ and writes.
 import os
 import sys
 import threading
+import warnings
 from urllib.parse import urlsplit
 
 import paho.mqtt.client as paho
 from paho.mqtt.properties import Properties
 from paho.mqtt.packettypes import PacketTypes
+
+# Paho 2 warns about the callbacks of Paho 1, the only ones that both versions have.
+warnings.filterwarnings("ignore", "Callback API version 1")
 
 VERSIONS = {"3.1": paho.MQTTv31, "3.1.1": paho.MQTTv311, "5": paho.MQTTv5}
 

@@ -8,6 +8,7 @@ of a table are run in their order, against one pair of brokers.
 """
 import re
 import shutil
+import subprocess
 import tempfile
 import threading
 import unittest
@@ -93,6 +94,23 @@ DIFFERENCES = {
     "a message that matches twice is answered alike":
         "one message at the highest QoS in 5.0, too [MQTT-3.3.4-2]",
 }
+
+
+def mosquitto_version():
+    program = shutil.which("mosquitto") or "/usr/sbin/mosquitto"
+    usage = subprocess.run([program, "-h"], capture_output=True, text=True, timeout=30).stdout
+    return tuple(map(int, re.search(r"version (\d+)\.(\d+)\.(\d+)", usage).groups()))
+
+
+# Debian 12 has Mosquitto 2.0.11, and Debian 13 has 2.0.21.
+if mosquitto_version() > (2, 0, 11):
+    del DIFFERENCES["a second connection with the same id ends the first"]
+    DIFFERENCES.update(dict.fromkeys([
+        "a keep alive above the limit is overridden",
+        "no keep alive is overridden",
+    ], "an MQTT 3.x client above max_keepalive is accepted; Mosquitto refuses it"))
+    DIFFERENCES["a publish to an empty topic ends the connection"] = \
+        "0x82 protocol error instead of 0x81 malformed packet"
 
 LOGIN_CONF = """
 set_tcp_nodelay true

@@ -51,7 +51,7 @@ class LinksTest(unittest.TestCase):
         return context
 
     def make_expired(self):
-        """A certificate of the cluster's authority for node 2, of yesterday."""
+        """A certificate of the cluster's authority for node 2, that expires at once."""
         def path(name):
             return os.path.join(self.tls, name)
 
@@ -61,7 +61,7 @@ class LinksTest(unittest.TestCase):
                 ["req", "-newkey", "ec", "-pkeyopt",
                  "ec_paramgen_curve:prime256v1", "-nodes", "-subj", "/CN=old",
                  "-keyout", path("old.key"), "-out", path("old.csr")],
-                ["x509", "-req", "-days", "-1", "-in", path("old.csr"), "-CA",
+                ["x509", "-req", "-days", "0", "-in", path("old.csr"), "-CA",
                  path("ca.crt"), "-CAkey", path("ca.key"), "-CAcreateserial",
                  "-extfile", path("old.ext"), "-out", path("old.crt")]):
             subprocess.run(["openssl", *words], check=True, timeout=30,

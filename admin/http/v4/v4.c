@@ -95,6 +95,8 @@ static bool user_body(struct request *q)
 
 /* ---- endpoints */
 
+/* Versions of clang-format disagree on these macros. */
+/* clang-format off */
 #define GET(pattern, target, result, row)                                      \
     {                                                                          \
         {NULL, translate_response}, HTTP_GET, result, pattern, target, row     \
@@ -103,6 +105,7 @@ static bool user_body(struct request *q)
     {                                                                          \
         {body, translate_response}, method, result, pattern, target, row       \
     }
+/* clang-format on */
 
 static const struct endpoint endpoints[] = {
     CHANGE(HTTP_POST, "/mqtt/publish", "/publish/bulk", publish_body,
