@@ -130,6 +130,8 @@ class Client:
         self.next_url()
 
     def on_disconnect(self, mqtt, userdata, code, properties=None):
+        if not self.ever:  # how Paho 2 reports a TLS alert after the handshake
+            refused("closed")
         if code == paho.MQTT_ERR_SUCCESS:
             say("disconnected")
             return
