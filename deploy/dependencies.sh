@@ -15,10 +15,10 @@ build_packages=(cmake make gcc libc6-dev pkg-config libevent-dev liblmdb-dev
     libssl-dev libjansson-dev libargon2-dev libwslay-dev libjemalloc-dev
     libcurl4-openssl-dev libjose-dev libpcre2-dev libcrypt-dev
     libpq-dev librdkafka-dev
-    openssl mosquitto-clients curl ca-certificates tzdata)
+    openssl mosquitto-clients curl ca-certificates tzdata python3)
 package_packages=(dpkg-dev file)
 test_packages=("${package_packages[@]}" ninja-build lld libcriterion-dev libjwt-dev git
-    python3 iproute2
+    iproute2
     procps python3-yaml python3-jsonschema shellcheck systemd man-db valgrind
     python3-paho-mqtt libpaho-mqtt-dev node-mqtt nodejs libmqtt-client-java
     default-jdk-headless golang-go golang-github-eclipse-paho.mqtt.golang-dev
@@ -170,7 +170,7 @@ test)
     ;;
 all)
     install_missing "${build_packages[@]}" "${test_packages[@]}" \
-        gnuplot-nox
+        gnuplot-nox apache2-utils
     install_stopped mosquitto haproxy prometheus postgresql
     ;;
 *) die "usage: $0 build|package|test|all" ;;

@@ -265,6 +265,41 @@ print_env() {
 }
 
 # ---- the demonstration
+# api METHOD PATH [BODY]: calls node 2. The password stays off the command line.
+api() {
+    printf 'header = "Authorization: Basic %s"\n' "$(printf 'admin:%s' "$(cat "$home/admin-password")" | base64 -w 0)" |
+        curl -fsS --noproxy '*' --max-time 30 -K - -X "$1" -H 'Content-Type: application/json' \
+            ${3:+-d "$3"} "http://127.0.0.1:$(http_port 2)/api/v5$2"
+}
+
+# $1 is a file for the output of the service.
+demo_sink() {
+    local service port='' i
+    : >"$1"
+    HMAC_SECRET='' timeout 60 python3 "$root/deploy/examples/order_service.py" --count 1 >"$1" &
+    service=$!
+    while [ -z "$port" ] && kill -0 "$service" 2>/dev/null; do
+        sleep 0.1
+        port=$(sed -n 's/^listening on port //p' "$1")
+    done
+    [ -n "$port" ] || die "deploy/examples/order_service.py did not start"
+    say "   Started deploy/examples/order_service.py on port $port."
+    api PUT /sinks/demo '{"type": "http", "filter": "demo/+/close", "url": "http://127.0.0.1:'"$port"'/close"}' >/dev/null ||
+        die "cannot create the sink"
+    say "   Created a sink for demo/+/close:  PUT /api/v5/sinks/demo"
+    api PUT /mqtt/delayed/names/order-43 '{"topic": "demo/43/close", "payload": "not paid in time", "qos": 1, "delay_s": 2}' >/dev/null ||
+        die "cannot schedule the time-out"
+    say "   Scheduled a time-out in 2 seconds: PUT /api/v5/mqtt/delayed/names/order-43"
+    wait "$service" || die "the time-out did not reach the service"
+    say "   The service was called, and printed: $(tail -n 1 "$1")"
+    # Deleting the sink before it has acknowledged the message would make that a dead letter.
+    for ((i = 0; i < 50; i++)); do
+        [[ $(api GET /sinks/demo) == *'"backlog":0,'* ]] && break
+        sleep 0.1
+    done
+    api DELETE /sinks/demo || die "cannot delete the sink"
+}
+
 demo() {
     local n tmp sub_a sub_b got
     for n in "${nodes[@]}"; do
@@ -311,6 +346,10 @@ demo() {
     mosquitto_pub -p "$(mqtt_port 1)" -q 1 -r -t 'sensors/1/temperature' -m '21.5'
     got=$(mosquitto_sub -p "$(mqtt_port 3)" -t 'sensors/#' -C 1 -W 5 -v) || die "the retained message did not arrive"
     say "   Published to node 1, read from node 3: $got"
+
+    say ""
+    say "4. Sinks: a backend without an MQTT client is called when its time-out fires."
+    demo_sink "$tmp/service"
 
     say ""
     say "Next steps (docs/getting-started.md):"
