@@ -117,6 +117,12 @@ LOADS = [
 ]
 BY_TITLE = {load.title: load for load in LOADS}
 
+
+def label(load):
+    """Its title in a table: a dagger marks the same-topic fast path."""
+    return load.title + " †" * load.bursts
+
+
 # Title, messages in the smaller of two runs, receivers of each, and how many
 # instructions a delivery may take: a test.
 INSTRUCTIONS = [
@@ -190,7 +196,7 @@ GROWTH = [
      [(n, ["pub-sub", "-S", str(max(1, n // 1000)), "-K", "1000", "-t",
            str(n), "--filter", "mix", "--random-topics", "--credit", "1000"])
       for n in (1000, 10000, 100000, 1000000)]),
-    ("matches", "subscriptions that match", "µs per delivered message",
+    ("matches", "subscriptions that match †", "µs per delivered message",
      "cpu_us_per_delivered",
      [(n, ["pub-sub", "-S", str(n), "-t", "1", "--credit", "200"])
       for n in (1, 10, 100, 1000)]),

@@ -46,6 +46,6 @@ def rows(a, chosen=loads.LOADS):
         if a.only not in load.title:
             continue
         for unit, values in measure(load, names, a).items():
-            yield ["%s%s, %s" % (load.title, " †" * load.bursts, unit)] + [
+            yield ["%s, %s" % (loads.label(load), unit)] + [
                 brokers.spread(v) for v in values] + [
                 times_better(unit, *map(statistics.median, values))]

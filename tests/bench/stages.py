@@ -23,8 +23,8 @@ STAGES = [
     ("TLS", r"libssl|libcrypto"),
 ]
 SHOWN = ["read", "decode", "route", "queue", "encode", "write", "all"]
-HEAD = ["instructions for each message", *SHOWN, "µs", "the kernel's part",
-        "relay, µs", "times the relay"]
+HEAD = ["instructions for each message", *SHOWN, "the kernel's part",
+        "times the relay"]
 
 RELAY = os.environ.get("RELAY", os.path.dirname(brokers.MQTTLOAD) + "/relay")
 
@@ -106,14 +106,13 @@ def beside_relay(profile, a):
     mode, *own = profile.relay
     plain = [x for x in load.arguments if x not in loads.TLS]
     least, _ = cost(Relay(mode), own or plain, a)
-    return [brokers.text(us), "%.0f %%" % (100 * kernel / us),
-            brokers.text(least), "%.2g" % (us / least)]
+    return ["%.0f %%" % (100 * kernel / us), "%.2g" % (us / least)]
 
 
 def rows(a):
     profiles = [p for p in loads.PROFILES if a.only in p.title]
     counts = count_all(profiles)
     for p in profiles:
-        yield [p.title,
+        yield [loads.label(loads.BY_TITLE[p.title]),
                *("%.0f" % abs(counts[p.title].get(s, 0)) for s in SHOWN),
-               *(beside_relay(p, a) if p.relay else [""] * 4)]
+               *(beside_relay(p, a) if p.relay else [""] * 2)]

@@ -67,6 +67,6 @@ def rows(a):
             counts = dict(zip(WORKERS, pool.map(
                 lambda n: counted(load, messages, n), WORKERS)))
         for n, found in counts.items():
-            yield ["%s: %d" % (title, n), "%.0f" % found["all"],
+            yield ["%s: %d" % (loads.label(load), n), "%.0f" % found["all"],
                    *("%.2f" % max(0, found[k]) for k in ("own", "shared")),
                    us.get(n, "not measured")]
