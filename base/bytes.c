@@ -25,16 +25,15 @@ bool bytes_equal_secret(struct bytes a, struct bytes b)
 uint64_t reader_uvarint(struct reader *r)
 {
     uint64_t value = 0;
-    for (unsigned shift = 0; shift < 64; shift += 7) {
-        uint8_t byte = reader_u8(r);
-        if (r->failed) {
-            return 0;
-        }
+    const uint8_t *p = r->failed ? r->end : r->p;
+    for (unsigned shift = 0; shift < 64 && p != r->end; shift += 7) {
+        uint8_t byte = *p++;
         if (shift == 63 && byte > 1) {
             break; /* does not fit into 64 bits */
         }
         value |= (uint64_t)(byte & 0x7fu) << shift;
         if ((byte & 0x80u) == 0) {
+            r->p = p;
             return value;
         }
     }

@@ -66,8 +66,7 @@ struct group_entry *groups_entry_new(struct groups *gs, struct group *g,
     e->qos = body->message->qos & 3u;
     list_init(&e->link);
     g->entry_count++;
-    void *before = u64map_put(&gs->entries, id, e);
-    assert(before == NULL);
+    id_index_add(&gs->entries, id, e);
     return e;
 }
 
@@ -78,7 +77,7 @@ void groups_entry_free(struct groups *gs, struct group_entry *e)
     }
     e->group->entry_count--;
     e->group->moved_ms = gs->now_ms;
-    (void)u64map_remove(&gs->entries, e->row.key);
+    (void)id_index_remove(&gs->entries, e->row.key);
     rows_remove(gs->rows, &e->row);
     body_unref_queued(gs->bodies, e->body);
     mem_free(e->seen);

@@ -49,7 +49,7 @@ void groups_destroy(struct groups *gs)
     }
     cursor = 0;
     struct group_entry *e = NULL;
-    while ((e = u64map_next(&gs->entries, &cursor, &id)) != NULL) {
+    while ((e = id_index_next(&gs->entries, &cursor)) != NULL) {
         mem_free(e->seen);
         mem_free(e->refused);
         mem_free(e);
@@ -63,7 +63,7 @@ void groups_destroy(struct groups *gs)
     hashmap_close(&gs->by_session);
     u64map_close(&gs->by_id);
     u64map_close(&gs->members);
-    u64map_close(&gs->entries);
+    id_index_close(&gs->entries);
     wheel_destroy(gs->members_due);
     wheel_destroy(gs->groups_due);
     mem_free(gs);
@@ -157,7 +157,7 @@ struct group_member *groups_member(const struct groups *gs, uint64_t id)
 
 struct group_entry *groups_entry(const struct groups *gs, uint64_t id)
 {
-    return u64map_get(&gs->entries, id);
+    return id_index_get(&gs->entries, id);
 }
 
 const char *group_drop_name(unsigned drop)

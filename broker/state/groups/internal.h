@@ -13,6 +13,7 @@
 
 #include "base/hashmap.h"
 #include "broker/state/groups/groups.h"
+#include "broker/state/store/id_index.h"
 
 #define GROUP_NODES       64u
 #define GROUP_NEVER       UINT64_MAX
@@ -31,7 +32,7 @@ struct groups {
     struct hashmap by_session; /* members by (group, session) */
     struct u64map by_id;
     struct u64map members;
-    struct u64map entries;
+    struct id_index entries;
     struct wheel *members_due;
     struct wheel *groups_due;
     uint64_t index, now_ms; /* of the command */

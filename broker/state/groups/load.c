@@ -327,7 +327,7 @@ void groups_rows(const struct groups *gs, rows_visit_fn *fn, void *ctx)
     }
     cursor = 0;
     const struct group_entry *e = NULL;
-    while ((e = u64map_next(&gs->entries, &cursor, &id)) != NULL) {
+    while ((e = id_index_next(&gs->entries, &cursor)) != NULL) {
         fn(ctx, &e->row);
     }
 }

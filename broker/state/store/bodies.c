@@ -2,6 +2,7 @@
 
 #include "base/error.h"
 #include "base/mem.h"
+#include "broker/state/store/id_index.h"
 
 #include <assert.h>
 
@@ -11,7 +12,7 @@
 
 struct bodies {
     struct rows *rows;
-    struct u64map map; /* by id */
+    struct id_index map;
     uint64_t bytes;
     uint64_t queued_bytes;
 };
@@ -42,12 +43,11 @@ void bodies_destroy(struct bodies *b)
         return;
     }
     size_t cursor = 0;
-    uint64_t id = 0;
     struct body *body = NULL;
-    while ((body = u64map_next(&b->map, &cursor, &id)) != NULL) {
+    while ((body = id_index_next(&b->map, &cursor)) != NULL) {
         body_free(body);
     }
-    u64map_close(&b->map);
+    id_index_close(&b->map);
     mem_free(b);
 }
 
@@ -57,8 +57,7 @@ static struct body *body_new(struct bodies *b, uint64_t id, struct message *m)
     body->refs = 0;
     body->queued = 0;
     body->message = m;
-    void *before = u64map_put(&b->map, id, body);
-    assert(before == NULL);
+    id_index_add(&b->map, id, body);
     b->bytes += message_size(m);
     return body;
 }
@@ -82,7 +81,7 @@ struct body *body_ref(struct body *body)
 static void body_drop(struct bodies *b, struct body *body)
 {
     rows_remove(b->rows, &body->row);
-    void *before = u64map_remove(&b->map, body->row.key);
+    void *before = id_index_remove(&b->map, body->row.key);
     assert(before == body);
     b->bytes -= message_size(body->message);
     body_free(body);
@@ -125,7 +124,7 @@ uint64_t bodies_queued_bytes(const struct bodies *b)
 
 struct body *bodies_get(const struct bodies *b, uint64_t id)
 {
-    return u64map_get(&b->map, id);
+    return id_index_get(&b->map, id);
 }
 
 int bodies_load(struct bodies *b, uint64_t id, struct bytes value)
@@ -148,9 +147,8 @@ void bodies_sweep(struct bodies *b)
     size_t n = 0;
     size_t cap = 0;
     size_t cursor = 0;
-    uint64_t id = 0;
     struct body *body = NULL;
-    while ((body = u64map_next(&b->map, &cursor, &id)) != NULL) {
+    while ((body = id_index_next(&b->map, &cursor)) != NULL) {
         if (body->refs == 0) {
             unused = mem_grow(unused, &cap, n + 1, sizeof(struct body *));
             unused[n++] = body;
@@ -175,9 +173,8 @@ uint64_t bodies_bytes(const struct bodies *b)
 void bodies_rows(const struct bodies *b, rows_visit_fn *fn, void *ctx)
 {
     size_t cursor = 0;
-    uint64_t id = 0;
     const struct body *body = NULL;
-    while ((body = u64map_next(&b->map, &cursor, &id)) != NULL) {
+    while ((body = id_index_next(&b->map, &cursor)) != NULL) {
         fn(ctx, &body->row);
     }
 }
