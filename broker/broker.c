@@ -257,6 +257,8 @@ static int open_replica(struct broker *b, char *error)
                     .replica = config_is_replica(cfg),
                     .election_ms = cfg->election_ms,
                     .heartbeat_ms = cfg->heartbeat_ms,
+                    .paced =
+                        cfg->gather_interval_us > 0 && cfg->busy_poll_us == 0,
                     .lease_ms = cfg->lease_ms,
                     .map_bytes = cfg->map_bytes,
                     .level = BROKER_MACHINE_LEVEL},

@@ -35,6 +35,7 @@ struct cluster_options {
     size_t bootstrap_n; /* 0 with listen set: wait until an operator adds it */
     bool replica;       /* an empty node joins without a vote */
     unsigned election_ms, heartbeat_ms, lease_ms; /* 0: defaults */
+    bool paced; /* entries may wait to share a round; see log/round_pacer.h */
     size_t map_bytes;                             /* per LMDB environment */
     size_t entry_bytes_max; /* largest command; 0: CLUSTER_ENTRY_BYTES_MAX */
     size_t cache_bytes_max; /* see core_options; 0: a sixteenth of the memory

@@ -38,7 +38,6 @@ static void open_base(struct cluster *c)
         fatal("cluster", "cannot create a timer");
     }
     c->inbox = inbox_create(c->base, cluster_on_message, c);
-    c->round.paced = true;
 }
 
 static int open_log(struct cluster *c, const struct cluster_options *opt,
@@ -82,6 +81,7 @@ static void open_parts(struct cluster *c, const struct cluster_options *opt)
 {
     uint64_t seed = 0;
     rand_secret(&seed, sizeof seed);
+    c->round.paced = opt->paced;
     c->requests = requests_create(seed, c->events->answer, c->events_ctx);
     struct links_options links = {
         .base = c->base,
