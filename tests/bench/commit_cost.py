@@ -26,7 +26,10 @@ FAULTY_DISK = brokers.ROOT + "/build/dev/tests/libfaulty_disk.so"
 def device_counters():
     """Write requests (cache flushes included) and bytes of the device under TMPDIR."""
     device = os.stat(tempfile.gettempdir()).st_dev
-    with open("/sys/dev/block/%d:%d/stat" % (os.major(device), os.minor(device))) as stat:
+    path = "/sys/dev/block/%d:%d/stat" % (os.major(device), os.minor(device))
+    if not os.path.exists(path):
+        sys.exit("%s is not on a block device; set TMPDIR" % tempfile.gettempdir())
+    with open(path) as stat:
         fields = stat.read().split()
     return int(fields[4]), 512 * int(fields[6])
 
