@@ -14,6 +14,11 @@
 #define DIRTY_BEHIND     (32u << 20)
 /* Bytes of lane rows in memory, written or not. */
 #define CACHED_BEHIND (128u << 20)
+/* Bytes in write buffers beyond their limit. */
+#define BUFFERED_BEHIND (8u << 20)
+/* Lanes with a page that the next checkpoint must rewrite. At this number the
+ * leader's rounds wait for that checkpoint to begin. */
+#define DIRTY_LANES_MAX 8192u
 
 /* The automatic bounds, as shares of what the smallest voter has. A staged
  * snapshot needs as much disk space again. */
@@ -40,8 +45,10 @@ bool replica_backlog_needs_checkpoint(struct replica *r)
 
 bool replica_backlog_is_behind(struct replica *r)
 {
-    const struct lanes_totals *totals = lanes_totals(machine_lanes(r->machine));
+    const struct lanes *lanes = machine_lanes(r->machine);
+    const struct lanes_totals *totals = lanes_totals(lanes);
     return rows_dirty_bytes(machine_rows(r->machine)) >= DIRTY_BEHIND ||
+           lanes_buffer_excess(lanes) >= BUFFERED_BEHIND ||
            totals->memory_bytes >= CACHED_BEHIND + totals->pinned_bytes;
 }
 
@@ -116,13 +123,20 @@ static void on_fetched(void *ctx, struct lane_read *read)
     lane_read_end(read);
 }
 
+/* On a full disk the rounds must go on, because they free the space. */
+static bool waits_for_checkpoint(struct replica *r)
+{
+    return lanes_dirty_count(machine_lanes(r->machine)) >= DIRTY_LANES_MAX &&
+           !checkpoint_full(r->checkpoint);
+}
+
 void replica_backlog_lead(struct replica *r, uint64_t now_ms)
 {
     if (machine_level(r->machine) < 2) {
         return;
     }
     review_bounds(r, now_ms);
-    if (r->refills_in_flight > 0) {
+    if (r->refills_in_flight > 0 || waits_for_checkpoint(r)) {
         return;
     }
     struct lane_read *read = backlog_plan(r->machine, now_ms);

@@ -19,6 +19,10 @@ static const struct head_size minimal_head = {16, 16u << 10};
 #define DISK_SHARE_SHORT 85u
 #define SHORT_BACKLOG    1000u
 
+/* The journal of the write buffers is a few times their size, and is not
+ * counted in queue_disk_max. */
+#define BUFFER_DISK_DIVISOR 32u
+
 /* The default of max_queued_messages before machine level 2. */
 #define OLD_QUEUE_MAX 1000u
 
@@ -53,6 +57,13 @@ bool backlog_wants_shelving(const struct machine *m)
     return machine_level(m) >= 2 && memory_used(m) > memory_max(m) / 8 * 5;
 }
 
+void backlog_review_limits(struct machine *m)
+{
+    uint64_t bytes = memory_max(m) / 8 * 3;
+    uint64_t disk = m->limits.queue_disk_max / BUFFER_DISK_DIVISOR;
+    lanes_set_buffer_limit(m->lanes, disk != 0 && disk < bytes ? disk : bytes);
+}
+
 static struct head_size capped(const struct machine *m, struct head_size size)
 {
     uint64_t max = m->limits.queue_head_max;
@@ -69,10 +80,10 @@ static struct head_size tight_size(const struct machine *m)
 /* The size up to which new messages go straight to a head. */
 static struct head_size append_size(const struct machine *m, bool served)
 {
-    if (memory_is_ample(m)) {
-        return capped(m, large_head);
+    if (!served && memory_used(m) > memory_max(m) / 4) {
+        return (struct head_size){0};
     }
-    return served ? capped(m, tight_size(m)) : (struct head_size){0};
+    return capped(m, memory_is_ample(m) ? large_head : tight_size(m));
 }
 
 struct head_size backlog_refill_size(const struct machine *m)
@@ -296,7 +307,11 @@ void backlog_append_session(struct machine *m, struct session *s,
                             const struct queue_new *n)
 {
     const struct lane_record record = backlog_session_record(m, n);
-    append(m, backlog_session_lane(m, s), &record);
+    struct lane *lane = backlog_session_lane(m, s);
+    append(m, lane, &record);
+    if (s->node != 0) {
+        lane_wake(lane);
+    }
 }
 
 void backlog_note_idle(struct machine *m, struct session *s)

@@ -13,6 +13,9 @@ struct head_size {
 
 /* ---- backlog.c */
 
+/* Call when m->limits has changed, and once for a new machine. */
+void backlog_review_limits(struct machine *m);
+
 enum backlog_route {
     BACKLOG_TO_HEAD,
     BACKLOG_TO_LANE,

@@ -29,6 +29,7 @@ struct machine *machine_create(const struct machine_options *opt)
     rows_add(m->rows, &m->row, ROW_MACHINE, 1);
     m->bodies = bodies_create(m->rows);
     m->lanes = lanes_create(m->rows);
+    backlog_review_limits(m);
     list_init(&m->idle_queues);
     m->retained = retained_create(m->rows, m->bodies);
     const struct delayed_options delayed = {.read = opt->read, .ctx = opt->ctx};

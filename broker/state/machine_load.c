@@ -225,7 +225,7 @@ int machine_load(struct machine *m, struct tables_view *v, char *error)
         }
     }
     int status = backlog_link(m);
-    status = status != 0 ? status : lanes_load_pinned(m->lanes, v);
+    status = status != 0 ? status : lanes_load_tails(m->lanes, v);
     if (status != 0) {
         (void)snprintf(error, ERROR_SIZE,
                        "state: a backlog cannot be loaded: %s",

@@ -4,6 +4,7 @@
 
 #include "base/error.h"
 #include "base/mem.h"
+#include "broker/state/backlog_private.h"
 #include "broker/state/sinks_private.h"
 
 #include <stdlib.h>
@@ -110,6 +111,7 @@ static void limits_review(struct machine *m)
         .backlog_bytes_max = limit(m, "backlog_bytes_max"),
         .queue_head_max = limit(m, "queue_head_max"),
     };
+    backlog_review_limits(m);
 }
 
 /* ---- policies of groups, see broker/mqtt/share.h */

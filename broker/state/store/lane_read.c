@@ -17,6 +17,28 @@ struct lane_read *lane_read_begin(struct lanes *ls)
     return read;
 }
 
+static uint64_t first_key(const struct lane_range *range)
+{
+    return (uint64_t)range->lane << 32 | range->from;
+}
+
+static void list_cached_shelves(struct lane_read *read,
+                                const struct lane_range *range)
+{
+    for (uint32_t n = 0; n < range->span; n++) {
+        const struct cached_row *row = row_cache_get(
+            &read->lanes->cache, ROW_RECORD, first_key(range) + n);
+        struct lane_record record;
+        if (row != NULL && lane_record_decode(&record, cached_row_value(row)) &&
+            record.shelf != 0) {
+            read->shelves =
+                mem_grow(read->shelves, &read->shelf_cap, read->shelf_count + 1,
+                         sizeof *read->shelves);
+            read->shelves[read->shelf_count++] = record.shelf;
+        }
+    }
+}
+
 void lane_read_add(struct lane_read *read, const struct lane_range *range)
 {
     read->ranges = mem_grow(read->ranges, &read->cap, read->count + 1,
@@ -26,6 +48,15 @@ void lane_read_add(struct lane_read *read, const struct lane_range *range)
     if ((uint64_t)range->from + range->span > (uint64_t)UINT32_MAX + 1) {
         added->span = UINT32_MAX - range->from + 1;
     }
+    struct lane *lane = lanes_get(read->lanes, range->lane);
+    assert(lane != NULL);
+    if (lane->back - (added->from + added->span) < lane->buffer.count) {
+        lane_buffer_flush(lane);
+    }
+    if (lane->buffer.flushed_generation > rows_written(read->lanes->rows)) {
+        list_cached_shelves(read, added);
+    }
+    added->shelves_end = read->shelf_count;
 }
 
 void lane_read_end(struct lane_read *read)
@@ -37,12 +68,8 @@ void lane_read_end(struct lane_read *read)
     }
     buf_close(&read->values);
     mem_free(read->ranges);
+    mem_free(read->shelves);
     mem_free(read);
-}
-
-static uint64_t first_key(const struct lane_range *range)
-{
-    return (uint64_t)range->lane << 32 | range->from;
 }
 
 /* ---- the reader's thread */
@@ -62,8 +89,8 @@ static void keep(struct lane_read *read, enum row_table table, uint64_t key,
     (void)u64map_put(&read->offsets[table - ROW_RECORD], key, (void *)offset);
 }
 
-static int fetch_shelf(const struct fetching *f, enum row_table table,
-                       uint64_t shelf)
+static int fetch_row(const struct fetching *f, enum row_table table,
+                     uint64_t shelf)
 {
     if (u64map_get(&f->read->offsets[table - ROW_RECORD], shelf) != NULL) {
         return 0;
@@ -77,16 +104,27 @@ static int fetch_shelf(const struct fetching *f, enum row_table table,
     return rc == ERR_NOTFOUND ? 0 : rc;
 }
 
+static int fetch_shelf(const struct fetching *f, uint64_t shelf)
+{
+    int rc = fetch_row(f, ROW_SHELF, shelf);
+    return rc != 0 ? rc : fetch_row(f, ROW_SHELF_REFS, shelf);
+}
+
+static bool has_enough(const struct fetching *f)
+{
+    size_t used = f->read->values.len;
+    return used >= LANE_READ_BYTES ||
+           (used > f->start && used - f->start >= f->range->max_bytes);
+}
+
 static int fetch_record(void *ctx, uint64_t key, struct bytes value)
 {
     const struct fetching *f = ctx;
     uint64_t offset = key - first_key(f->range);
-    size_t used = f->read->values.len;
     if (offset >= f->range->span) {
         return SCAN_DONE;
     }
-    if (used >= LANE_READ_BYTES ||
-        (used > f->start && used - f->start >= f->range->max_bytes)) {
+    if (has_enough(f)) {
         f->range->fetched = (uint32_t)offset;
         return SCAN_DONE;
     }
@@ -95,11 +133,7 @@ static int fetch_record(void *ctx, uint64_t key, struct bytes value)
         return ERR_CORRUPT;
     }
     keep(f->read, ROW_RECORD, key, value);
-    if (record.shelf == 0) {
-        return 0;
-    }
-    int rc = fetch_shelf(f, ROW_SHELF, record.shelf);
-    return rc != 0 ? rc : fetch_shelf(f, ROW_SHELF_REFS, record.shelf);
+    return record.shelf != 0 ? fetch_shelf(f, record.shelf) : 0;
 }
 
 void lane_read_fetch(struct lane_read *read, struct tables_view *view)
@@ -115,7 +149,12 @@ void lane_read_fetch(struct lane_read *read, struct tables_view *view)
         f.range->fetched = f.range->span;
         int rc = tables_view_scan(view, ROW_RECORD, first_key(f.range),
                                   fetch_record, &f);
-        read->status = rc == SCAN_DONE ? 0 : rc;
+        rc = rc == SCAN_DONE ? 0 : rc;
+        for (size_t n = i > 0 ? read->ranges[i - 1].shelves_end : 0;
+             rc == 0 && n < f.range->shelves_end && !has_enough(&f); n++) {
+            rc = fetch_shelf(&f, read->shelves[n]);
+        }
+        read->status = rc;
     }
 }
 

@@ -22,6 +22,7 @@ struct lane_range {
     uint64_t max_bytes;  /* the fetch stops once it has this much */
     uint32_t fetched;    /* leading positions that the fetch has covered */
     unsigned purpose;    /* the caller's */
+    size_t shelves_end;  /* its part of lane_read.shelves ends here */
 };
 
 struct lane_read {
@@ -29,6 +30,10 @@ struct lane_read {
     uint64_t epoch;
     struct lane_range *ranges;
     size_t count, cap;
+    /* Shelves of records that have just left a write buffer. Those records are
+     * not on the disk yet, so the fetch would not come across their shelves. */
+    uint64_t *shelves;
+    size_t shelf_count, shelf_cap;
     int status; /* of the fetch: 0, ERR_CORRUPT or ERR_IO */
     struct buf values;
     struct u64map offsets[ROW_CACHE_TABLES]; /* into `values`, plus 1 */

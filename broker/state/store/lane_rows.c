@@ -37,6 +37,8 @@ void lanes_encode_row(void *ctx, const struct row *row, struct buf *out)
 {
     if (row->key == 0) {
         encode_totals(container_of(row, const struct lanes, row), out);
+    } else if (row->key >= LANE_JOURNAL_KEY) {
+        lane_journal_encode(row, out);
     } else {
         encode_lane(container_of(row, const struct lane, row), out);
     }
@@ -86,9 +88,13 @@ int lanes_load(struct lanes *ls, uint64_t key, struct bytes value)
     if (key == 0) {
         return load_totals(ls, &r);
     }
+    if (key >= LANE_JOURNAL_KEY) {
+        return ls->enabled_ms != 0 ? lane_journal_load(ls, key, value)
+                                   : ERR_CORRUPT;
+    }
     uint8_t kind = reader_u8(&r);
     struct bytes name = reader_blob(&r);
-    if (r.failed || ls->enabled_ms == 0 || key > UINT32_MAX ||
+    if (r.failed || ls->enabled_ms == 0 ||
         kind >= LANE_KINDS || (kind == LANE_NAMED) != (name.len > 0) ||
         lanes_get(ls, (uint32_t)key) != NULL || lanes_find(ls, name) != NULL) {
         return ERR_CORRUPT;
@@ -135,12 +141,15 @@ static int load_tail(struct lane *lane, struct tables_view *view)
     return 0;
 }
 
-int lanes_load_pinned(struct lanes *ls, struct tables_view *view)
+int lanes_load_tails(struct lanes *ls, struct tables_view *view)
 {
     size_t cursor = 0;
     struct lane *lane = NULL;
     int rc = 0;
     while (rc == 0 && (lane = lanes_next(ls, &cursor)) != NULL) {
+        if (!lane_buffer_is_consistent(lane)) {
+            return ERR_CORRUPT;
+        }
         rc = lane->pinned ? load_tail(lane, view) : 0;
     }
     return rc;

@@ -8,7 +8,6 @@
 /* Leaves room for prepending, so that positions seldom wrap. */
 #define FIRST_POSITION (UINT32_C(1) << 31)
 #define EVICT_SLICE    4096u
-#define PAGE_BYTES     4096u
 #define ROW_OVERHEAD   32u
 
 struct lanes *lanes_create(struct rows *rs)
@@ -16,6 +15,7 @@ struct lanes *lanes_create(struct rows *rs)
     struct lanes *ls = mem_zalloc(1, sizeof *ls);
     ls->rows = rs;
     row_cache_init(&ls->cache, rs);
+    lane_buffers_init(&ls->buffers);
     list_init(&ls->awake);
     ls->timers = wheel_create(0);
     rows_set_encoder(rs, ROW_LANE, lanes_encode_row, NULL);
@@ -26,6 +26,7 @@ static void lane_free(struct lane *lane)
 {
     buf_close(&lane->name);
     mem_free(lane->requests);
+    mem_free(lane->buffer.values);
     mem_free(lane);
 }
 
@@ -37,6 +38,7 @@ void lanes_destroy(struct lanes *ls)
         lane_free(lane);
     }
     row_cache_close(&ls->cache);
+    lane_buffers_close(&ls->buffers);
     u64map_close(&ls->by_number);
     u64map_close(&ls->stored);
     ordered_close(&ls->by_name);
@@ -202,6 +204,7 @@ void lane_orphan(struct lane *lane)
 static void lane_close(struct lane *lane)
 {
     struct lanes *ls = lane->lanes;
+    assert(lane->buffer.count == 0);
     lane_orphan(lane);
     list_remove(&lane->work);
     if (lane->timer_runs) {
@@ -219,9 +222,9 @@ static void lane_close(struct lane *lane)
 static uint64_t disk_bytes_of(uint64_t length)
 {
     uint64_t bytes = length + ROW_OVERHEAD;
-    return bytes <= PAGE_BYTES / 2
+    return bytes <= LANE_PAGE_BYTES / 2
                ? bytes
-               : (bytes + PAGE_BYTES - 1) / PAGE_BYTES * PAGE_BYTES;
+               : (bytes + LANE_PAGE_BYTES - 1) / LANE_PAGE_BYTES * LANE_PAGE_BYTES;
 }
 
 static size_t size_of(const struct message_parts *m)
@@ -283,6 +286,21 @@ void lanes_end_command(struct lanes *ls)
     ls->totals.memory_bytes = ls->cache.bytes;
 }
 
+static void store(struct lane *lane, uint32_t position, struct bytes value)
+{
+    struct lanes *ls = lane->lanes;
+    if (position == lane->back - 1 && lane_buffer_add(lane, value)) {
+        return;
+    }
+    lane_buffer_flush(lane);
+    struct cached_row *row =
+        row_cache_add(&ls->cache, ROW_RECORD, lane_key(lane, position), value);
+    if (lane->pinned) {
+        row_cache_pin(row, &lane->pinned_rows);
+        ls->totals.pinned_bytes += value.len;
+    }
+}
+
 static void put(struct lane *lane, uint32_t position,
                 const struct lane_record *record)
 {
@@ -297,12 +315,7 @@ static void put(struct lane *lane, uint32_t position,
         message_parts_encode(&ls->scratch, &record->message);
     }
     struct bytes value = buf_bytes(&ls->scratch);
-    struct cached_row *row =
-        row_cache_add(&ls->cache, ROW_RECORD, lane_key(lane, position), value);
-    if (lane->pinned) {
-        row_cache_pin(row, &lane->pinned_rows);
-        ls->totals.pinned_bytes += value.len;
-    }
+    store(lane, position, value);
     lane->count++;
     lane->bytes += size_of(&record->message);
     lane->crc_sum += hash_crc32c(0, value.p, value.len);
@@ -312,7 +325,9 @@ static void put(struct lane *lane, uint32_t position,
     if (record->time_ms != 0 && !lane->timer_runs && !lane->trim_due) {
         lane_trim_at(lane, record->time_ms);
     }
-    lane_wake(lane);
+    if (lane->kind != LANE_SESSION || record->time_ms != 0) {
+        lane_wake(lane);
+    }
 }
 
 void lane_append(struct lane *lane, const struct lane_record *record)
@@ -387,6 +402,7 @@ void lane_remove(struct lane *lane, const struct lane_receipt *receipt)
     uint32_t position = receipt->position;
     assert(lane->count > 0 && position - lane->front < lane_span(lane));
     touch(lane);
+    lane_buffer_flush(lane);
     if (is_pinned(lane, position)) {
         assert(position == lane->pin);
         ls->totals.pinned_bytes -= lane_pinned_value(lane, position).len;
@@ -436,6 +452,7 @@ void lane_pin(struct lane *lane)
     assert(lane_is_queue(lane));
     if (!lane->pinned) {
         touch(lane);
+        lane_buffer_flush(lane);
         lane->pinned = true;
         lane->pin = lane->back;
     }
@@ -535,7 +552,8 @@ void lane_trim_at(struct lane *lane, uint64_t due_ms)
 
 bool lanes_step(struct lanes *ls)
 {
-    bool more = row_cache_evict(&ls->cache, EVICT_SLICE);
+    bool more = lane_buffers_step(ls);
+    more |= row_cache_evict(&ls->cache, EVICT_SLICE);
     ls->totals.memory_bytes = ls->cache.bytes;
     return more;
 }

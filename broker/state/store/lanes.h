@@ -2,6 +2,7 @@
  * costs memory for its counters only, whatever its length.
  *
  *   ROW_LANE        lane number              counters; key 0: the totals
+ *                   from 1 << 32 on          the journal (lane_buffer.h)
  *   ROW_RECORD      number << 32 | position  one message, or its shelf id
  *   ROW_SHELF       shelf id                 a message that records share
  *   ROW_SHELF_REFS  shelf id                 how many records refer to it
@@ -46,6 +47,18 @@ struct lane_request {
     bool replay;
 };
 
+/* A lane's last records while they wait to be written; see lane_buffer.h. */
+struct lane_buffer {
+    struct list link; /* unless it is empty */
+    uint8_t *values;
+    size_t length;
+    uint32_t count;
+    uint32_t end;                /* the position after its last record */
+    uint64_t journal_key;        /* of the page with its first record */
+    uint64_t dirty_generation;   /* when the lane's rows last changed */
+    uint64_t flushed_generation; /* when records last left the buffer */
+};
+
 struct lane {
     struct row row; /* key: the lane number */
     struct lanes *lanes;
@@ -73,6 +86,8 @@ struct lane {
     bool timer_runs;
     bool trim_due;
     bool trimming; /* the last look found only records to trim */
+
+    struct lane_buffer buffer; /* not replicated */
 };
 
 /* One message in a lane. When decoded, the views point into the row's value. */
@@ -138,7 +153,9 @@ struct lane *lanes_open_named(struct lanes *ls, struct bytes name);
 /* Detaches the lane from its owner or name. */
 void lane_orphan(struct lane *lane);
 
-/* The lane must have fewer than LANE_COUNT_MAX positions in use. */
+/* The lane must have fewer than LANE_COUNT_MAX positions in use. These wake it,
+ * except for a session's record without a time: most such sessions are offline.
+ */
 void lane_append(struct lane *lane, const struct lane_record *record);
 void lane_prepend(struct lane *lane, const struct lane_record *record);
 /* Call at the end of each command: later records share nothing with these. */
@@ -194,16 +211,24 @@ void lane_wake(struct lane *lane);
 struct list *lanes_awake(struct lanes *ls, uint64_t now_ms);
 /* Sets trim_due and wakes the lane no later than this cluster time. */
 void lane_trim_at(struct lane *lane, uint64_t due_ms);
-/* Frees some rows that a checkpoint has written. True if more are left. */
+/* Bytes of records that may wait in write buffers (lane_buffer.h), and how far
+ * the buffers are beyond that until lanes_step() has caught up. */
+void lanes_set_buffer_limit(struct lanes *ls, uint64_t bytes);
+uint64_t lanes_buffer_excess(const struct lanes *ls);
+/* The number of lanes of which the next checkpoint must rewrite a page. */
+uint64_t lanes_dirty_count(const struct lanes *ls);
+/* Flushes some write buffers, and frees some rows that a checkpoint has
+ * written. True if more can be done now. */
 bool lanes_step(struct lanes *ls);
 
 /* ---- loading and hashing */
 
 /* Loads one row of ROW_LANE, in order of key. Returns 0 or ERR_CORRUPT. */
 int lanes_load(struct lanes *ls, uint64_t key, struct bytes value);
-/* Then reads the pinned tails. Returns 0 or an error of the view. */
-int lanes_load_pinned(struct lanes *ls, struct tables_view *view);
-/* Visits the rows of ROW_LANE. */
+/* Then checks the write buffers and reads the pinned tails. Returns 0,
+ * ERR_CORRUPT or an error of the view. */
+int lanes_load_tails(struct lanes *ls, struct tables_view *view);
+/* Visits the replicated rows of ROW_LANE. */
 void lanes_rows(const struct lanes *ls, rows_visit_fn *fn, void *ctx);
 
 #endif

@@ -1,10 +1,13 @@
-/* Private to lanes.c, lane_rows.c and lane_read.c. */
+/* Private to lanes.c, lane_buffer.c, lane_rows.c and lane_read.c. */
 #ifndef BROKER_STATE_STORE_LANES_PRIVATE_H
 #define BROKER_STATE_STORE_LANES_PRIVATE_H
 
+#include "broker/state/store/lane_buffer.h"
 #include "broker/state/store/lanes.h"
 #include "broker/state/store/ordered.h"
 #include "broker/state/store/row_cache.h"
+
+#define LANE_PAGE_BYTES 4096u /* of the state environment */
 
 struct lanes {
     struct row row; /* ROW_LANE, key 0; exists once enabled_ms is set */
@@ -17,6 +20,7 @@ struct lanes {
 
     struct rows *rows;
     struct row_cache cache;
+    struct lane_buffers buffers;
     struct u64map by_number;
     struct ordered by_name;
     /* Large messages that this command has stored, by message id: the row of

@@ -167,6 +167,11 @@ void rows_resize(struct rows *rs, struct row *r, size_t bytes)
     r->size = size;
 }
 
+void rows_charge(struct rows *rs, size_t bytes)
+{
+    rs->bytes += bytes;
+}
+
 /* ---- the frozen generation */
 
 /* Moves what was encoded into scratch to where it stays. */

@@ -88,6 +88,9 @@ void rows_delete(struct rows *rs, enum row_table table, uint64_t key);
 /* A better estimate of the value's size than the table's usual one; encoding
  * corrects it anyway. */
 void rows_resize(struct rows *rs, struct row *r, size_t bytes);
+/* Adds to rows_dirty_bytes() until the generation ends: what a write costs
+ * beyond its row, such as a page that it has to itself. */
+void rows_charge(struct rows *rs, size_t bytes);
 
 /* Appends the row's value as it is now; changes nothing. */
 void rows_encode(const struct rows *rs, const struct row *r, struct buf *out);

@@ -135,6 +135,7 @@ static void expect_no_lanes(void)
 {
     cr_assert_eq(fixture_backlog(f).lanes, 0);
     cr_assert_eq(fixture_backlog(f).disk_bytes, 0);
+    fixture_forget(f); /* the journal's end is noticed after a checkpoint */
     cr_assert_eq(stored_rows(ROW_LANE), 1, "only the totals");
     cr_assert_eq(stored_rows(ROW_RECORD), 0);
     cr_assert_eq(stored_rows(ROW_SHELF), 0);
@@ -313,6 +314,117 @@ Test(backlog, a_session_that_ends_before_its_refill_leaves_nothing)
     buf_close(&batch);
     cr_assert_geq(fixture_refill(f), 2, "in slices");
     expect_no_lanes();
+}
+
+/* ---- write buffers */
+
+static void absent_fleet(unsigned count)
+{
+    char name[16];
+    for (unsigned i = 0; i < count; i++) {
+        (void)snprintf(name, sizeof name, "c%u", i);
+        absent(name, "t");
+    }
+}
+
+static void expect_fleet_gets(unsigned count, unsigned last)
+{
+    char name[16];
+    for (unsigned i = 0; i < count; i++) {
+        (void)snprintf(name, sizeof name, "c%u", i);
+        resume(name);
+        consume();
+        expect_got(1, last);
+    }
+}
+
+static struct lanes *stored_lanes(void)
+{
+    return machine_lanes(f->m[1]);
+}
+
+Test(backlog, slow_lanes_share_pages_and_survive_a_restart)
+{
+    enum { CLIENTS = 100, MESSAGES = 60 };
+    (void)fixture_setting(f, "queue_memory_max", "100000");
+    absent_fleet(CLIENTS);
+    uint64_t rewritten = 0;
+    for (unsigned number = 1; number <= MESSAGES; number++) {
+        publish(number, number);
+        rewritten += lanes_dirty_count(stored_lanes());
+        fixture_forget(f);
+        cr_assert_eq(lanes_buffer_excess(stored_lanes()), 0);
+        if (number % 7 == 0) {
+            rewritten += lanes_dirty_count(stored_lanes());
+            fixture_check(f);
+        }
+    }
+    cr_assert_gt(stored_rows(ROW_RECORD), CLIENTS * MESSAGES / 2);
+    cr_assert_lt(rewritten, CLIENTS * MESSAGES / 8);
+    expect_fleet_gets(CLIENTS, MESSAGES);
+    expect_no_lanes();
+}
+
+Test(backlog, a_buffered_record_finds_its_shared_message_on_the_disk)
+{
+    (void)fixture_setting(f, "queue_memory_max", "100000");
+    absent_fleet(3);
+    for (unsigned number = 1; number <= 6; number++) {
+        (void)publish_sized("t", number, 1000, 0);
+    }
+    fixture_check(f);
+    cr_assert_eq(stored_rows(ROW_RECORD), 0);
+    cr_assert_eq(stored_rows(ROW_SHELF), 4);
+    char name[16];
+    for (unsigned i = 0; i < 3; i++) {
+        (void)snprintf(name, sizeof name, "c%u", i);
+        resume(name);
+        for (size_t round = 0; round < 4; round++) { /* without a checkpoint */
+            acknowledge();
+            (void)fixture_refill_once(f);
+            collect();
+        }
+        acknowledge();
+        expect_got(1, 6);
+    }
+    expect_no_lanes();
+}
+
+Test(backlog, a_broadcast_reaches_many_lanes_over_several_checkpoints)
+{
+    enum { CLIENTS = 8000, PAGES_MAX = 6200 };
+    (void)fixture_setting(f, "queue_memory_max", "1");
+    absent_fleet(CLIENTS);
+    publish(1, 2);
+    cr_assert_lt(lanes_dirty_count(stored_lanes()), PAGES_MAX);
+    for (size_t n = 0; lanes_buffer_excess(stored_lanes()) > 0; n++) {
+        cr_assert_lt(n, 3u);
+        fixture_forget(f);
+        cr_assert_lt(lanes_dirty_count(stored_lanes()), PAGES_MAX);
+    }
+    cr_assert_eq(fixture_backlog(f).disk_messages, 2 * CLIENTS - 1);
+    cr_assert_eq(stored_rows(ROW_RECORD), 2 * CLIENTS - 1);
+}
+
+Test(backlog, one_idle_buffer_does_not_let_the_journal_grow)
+{
+    enum { JOURNAL_PAGES_MAX = 30 }; /* three times the buffers' 37,500 bytes */
+    (void)fixture_setting(f, "queue_memory_max", "100000");
+    absent("idle", "u");
+    absent("busy", "t");
+    for (unsigned number = 1; number <= 3; number++) {
+        (void)publish_sized("u", number, 1, 0);
+    }
+    for (unsigned number = 1; number <= 250; number++) {
+        (void)publish_sized("t", number, 1500, 0);
+        if (number % 4 == 0) {
+            cr_assert_leq(stored_rows(ROW_LANE), 3 + JOURNAL_PAGES_MAX);
+        }
+    }
+    fixture_check(f);
+    resume("idle");
+    consume();
+    expect_got(1, 3);
 }
 
 /* ---- expiry */
