@@ -7,6 +7,8 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#define BUF_LARGE (1u << 20)
+#define BUF_SLACK (16u << 10)
 #define BUF_MIN 64u
 
 bool bytes_equal_secret(struct bytes a, struct bytes b)
@@ -58,6 +60,8 @@ uint8_t *buf_reserve(struct buf *b, size_t more)
         fatal("bytes", "size overflow, len=%zu more=%zu", b->len, more);
     }
     if (b->data == NULL || need > b->cap) {
+        /* A few bytes after a large value must not double the buffer. */
+        need += more >= BUF_LARGE && need < SIZE_MAX / 2 ? BUF_SLACK : 0;
         b->data =
             mem_grow(b->data, &b->cap, need < BUF_MIN ? BUF_MIN : need, 1);
     }
