@@ -43,11 +43,20 @@ bool replica_backlog_needs_checkpoint(struct replica *r)
     return rows_dirty_bytes(machine_rows(r->machine)) >= DIRTY_CHECKPOINT;
 }
 
+/* Two generations are in memory at a time, one of them in three copies. */
+static uint64_t dirty_max(const struct replica *r)
+{
+    struct backlog_status status;
+    backlog_status(r->machine, &status);
+    return status.memory_max < BACKLOG_MEMORY_DEFAULT / 2 ? DIRTY_CHECKPOINT
+                                                          : DIRTY_BEHIND;
+}
+
 bool replica_backlog_is_behind(struct replica *r)
 {
     const struct lanes *lanes = machine_lanes(r->machine);
     const struct lanes_totals *totals = lanes_totals(lanes);
-    return rows_dirty_bytes(machine_rows(r->machine)) >= DIRTY_BEHIND ||
+    return rows_dirty_bytes(machine_rows(r->machine)) >= dirty_max(r) ||
            lanes_buffer_excess(lanes) >= BUFFERED_BEHIND ||
            totals->memory_bytes >= CACHED_BEHIND + totals->pinned_bytes;
 }

@@ -119,6 +119,20 @@ struct head_size backlog_session_head(const struct machine *m,
     if (memory_used(m) > memory_max(m)) {
         /* Large windows of many clients must not exceed the bound either. */
         head.count += q->inflight / 2;
+        head.bytes +=
+            q->inflight_bytes > small_head.bytes ? q->inflight_bytes : 0;
+    }
+    return head;
+}
+
+struct head_size backlog_group_head(const struct machine *m,
+                                    const struct group *g)
+{
+    struct head_size head = {group_head_count(g), g->waiting_bytes};
+    /* The same for many members. One that hangs does not stop the others. */
+    if (memory_used(m) > memory_max(m) &&
+        g->assigned_bytes > memory_max(m) / 2 + GROUP_MEMBER_WINDOW_BYTES) {
+        head.bytes += g->assigned_bytes;
     }
     return head;
 }
@@ -174,11 +188,12 @@ static struct queue_view view_session(const struct machine *m,
                                .bounded = s->queue_bytes_max == 0};
 }
 
-static struct queue_view view_group(const struct group *g)
+static struct queue_view view_group(const struct machine *m,
+                                    const struct group *g)
 {
     const struct share_policy *p = &g->policy;
     return (struct queue_view){.lane = g->lane,
-                               .head = {group_head_count(g), g->waiting_bytes},
+                               .head = backlog_group_head(m, g),
                                .served = groups_is_served(g),
                                .reserved = p->declared,
                                .bounded = !p->declared && p->max_bytes == 0};
@@ -357,7 +372,7 @@ bool backlog_group_note(struct bytes note, struct group_origin *out)
 
 bool backlog_blocks_group(const struct machine *m, const struct group *g)
 {
-    const struct queue_view q = view_group(g);
+    const struct queue_view q = view_group(m, g);
     return g->durable && q.reserved && needs_lane(m, &q);
 }
 
@@ -365,7 +380,7 @@ enum backlog_outcome backlog_enqueue_group(struct machine *m, struct group *g,
                                            struct body *body,
                                            const struct group_origin *origin)
 {
-    const struct queue_view q = view_group(g);
+    const struct queue_view q = view_group(m, g);
     const struct message *msg = body->message;
     uint64_t id = machine_new_id(m);
     bool accepted = m->routing_accepted && (q.served || q.reserved);

@@ -39,8 +39,8 @@ static struct head_size head_room(const struct machine *m,
 {
     if (lane->kind == LANE_GROUP) {
         const struct group *g = groups_get(m->groups, lane->owner);
-        const struct head_size head = {group_head_count(g), g->waiting_bytes};
-        return room_of(head, backlog_group_refill_size(m, g));
+        return room_of(backlog_group_head(m, g),
+                       backlog_group_refill_size(m, g));
     }
     const struct session *s = session_by_id(m, lane->owner);
     if (lane->kind != LANE_SESSION || !session_served(m, s)) {
@@ -136,7 +136,7 @@ struct building {
 
     /* The current run. */
     struct refill_run run;
-    struct buf records;
+    size_t run_offset; /* in `runs` */
     bool with_values;
     uint64_t bytes_left; /* of messages; one may exceed it */
     uint64_t cutoff_ms;  /* REFILL_TRIM: a record with this time goes too */
@@ -196,7 +196,7 @@ static bool add_record(void *ctx, const struct lane_item *item)
         machine_note_wanted(b->m, item->record.id, item->record.message.topic,
                             &b->wanted);
     }
-    refill_put_record(&b->records, &item->receipt, value);
+    refill_put_record(&b->runs, &item->receipt, value);
     b->bytes += bytes;
     b->bytes_left -= min_u64(b->bytes_left, item->receipt.size);
     b->run.count++;
@@ -210,7 +210,8 @@ static void begin_run(struct building *b, const struct machine *m,
     b->run = (struct refill_run){.lane = range->lane,
                                  .action = (enum refill_action)range->purpose,
                                  .from = range->from};
-    buf_clear(&b->records);
+    b->run_offset = b->runs.len;
+    refill_put_run(&b->runs, &b->run);
     b->met_live = false;
     b->with_values = true;
     b->bytes_left = range->max_bytes;
@@ -225,6 +226,17 @@ static void begin_run(struct building *b, const struct machine *m,
     } else if (b->run.action == REFILL_REQUEST) {
         b->with_values = lane->requests[0].replay;
         b->bytes_left = UINT64_MAX;
+    }
+}
+
+/* Writes the run's header again, now with its size, or drops the run. */
+static void complete_run(struct building *b, bool keep)
+{
+    size_t end = b->runs.len;
+    b->runs.len = b->run_offset;
+    if (keep) {
+        refill_put_run(&b->runs, &b->run);
+        b->runs.len = end;
     }
 }
 
@@ -286,10 +298,7 @@ int backlog_propose(struct machine *m, const struct lane_read *read,
         }
         begin_run(&b, m, lane, range, now_ms);
         rc = lane_read_walk(read, range, add_record, &b, &b.run.span);
-        if (b.run.span > 0 || range->span == 0) {
-            refill_put_run(&b.runs, &b.run);
-            buf_add(&b.runs, b.records.data, b.records.len);
-        }
+        complete_run(&b, b.run.span > 0 || range->span == 0);
         end_run(&b, lane, now_ms);
     }
     if (rc != 0) {
@@ -297,7 +306,6 @@ int backlog_propose(struct machine *m, const struct lane_read *read,
     }
     encode_refill(&b, read->epoch, out);
     u64map_close(&b.shelves);
-    buf_close(&b.records);
     buf_close(&b.runs);
     buf_close(&b.wanted);
     return rc;

@@ -50,9 +50,11 @@ bool backlog_blocks_group(const struct machine *m, const struct group *g);
 struct head_size backlog_refill_size(const struct machine *m);
 struct head_size backlog_group_refill_size(const struct machine *m,
                                            const struct group *g);
-/* What the head of a session holds, measured against that size. */
+/* What the head of a queue holds, measured against that size. */
 struct head_size backlog_session_head(const struct machine *m,
                                       const struct session *s);
+struct head_size backlog_group_head(const struct machine *m,
+                                    const struct group *g);
 bool backlog_wants_shelving(const struct machine *m);
 
 /* Convert between queue entries and lane records. The record and `note` live

@@ -94,11 +94,28 @@ static void waiting_sub(struct queue *q, const struct entry *e)
     q->waiting_bytes -= message_size(e->body->message);
 }
 
+static size_t window_bytes_of(const struct entry *e)
+{
+    return (e->flags & ENTRY_TAKEN) != 0 ? 0 : message_size(e->body->message);
+}
+
+static void inflight_add(struct queue *q, const struct entry *e)
+{
+    q->inflight++;
+    q->inflight_bytes += window_bytes_of(e);
+}
+
+static void inflight_sub(struct queue *q, const struct entry *e)
+{
+    q->inflight--;
+    q->inflight_bytes -= window_bytes_of(e);
+}
+
 static void entry_remove(struct machine *m, struct entry *e)
 {
     struct queue *q = &e->session->durable->queue;
     if (is_handed(q, e)) {
-        q->inflight--;
+        inflight_sub(q, e);
     } else {
         waiting_sub(q, e);
     }
@@ -165,6 +182,7 @@ enum group_return queue_take_back(struct machine *m, uint64_t group_entry)
     }
     rows_touch(m->rows, &e->row);
     (void)u64map_remove(&m->group_entries, group_entry);
+    q->inflight_bytes -= window_bytes_of(e);
     e->flags |= ENTRY_TAKEN;
     q->taken++;
     return GROUP_RETURN_SEEN;
@@ -278,9 +296,11 @@ static bool window_open(const struct machine *m, const struct session *s)
     const struct queue *q = &s->durable->queue;
     uint32_t window =
         s->receive_max < QUEUE_WINDOW_MIN ? QUEUE_WINDOW_MIN : s->receive_max;
-    uint64_t taken = machine_level(m) >= 2 ? q->taken : 0;
-    return q->inflight - taken < window &&
-           next_number(q) - q->first < QUEUE_SPAN;
+    bool has_room = machine_level(m) >= 2
+                        ? q->inflight - q->taken < window &&
+                              q->inflight_bytes < QUEUE_WINDOW_BYTES
+                        : q->inflight < window;
+    return has_room && next_number(q) - q->first < QUEUE_SPAN;
 }
 
 bool queue_takes_any(const struct machine *m, const struct session *s)
@@ -351,7 +371,7 @@ void queue_hand_over(struct machine *m, struct session *s)
             break; /* numbers were passed */
         }
         waiting_sub(q, e);
-        q->inflight++;
+        inflight_add(q, e);
         q->handed = e->seq;
         deliver(m, s, e, (e->flags & ENTRY_AGAIN) != 0);
     }
@@ -373,7 +393,7 @@ void queue_return(struct machine *m, struct session *s, uint64_t unsent_from)
     for (; q->handed > q->sent; q->handed--) {
         const struct entry *e = entry_at(q, q->handed);
         if (e != NULL) {
-            q->inflight--;
+            inflight_sub(q, e);
             q->waiting++;
             q->waiting_bytes += message_size(e->body->message);
         }
@@ -462,7 +482,7 @@ static void entry_enter(struct machine *m, struct entry *e)
     struct queue *q = &e->session->durable->queue;
     *slot_of(q, e->seq) = e;
     if (is_handed(q, e)) {
-        q->inflight++;
+        inflight_add(q, e);
     } else {
         q->waiting++;
         q->waiting_bytes += message_size(e->body->message);

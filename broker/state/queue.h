@@ -23,6 +23,9 @@ struct session;
 
 #define QUEUE_SPAN       COMMAND_DELIVERY_IDS
 #define QUEUE_WINDOW_MIN 256u /* handed over even to small windows */
+/* From level 2 on, nothing is handed over once this many bytes are in flight.
+ */
+#define QUEUE_WINDOW_BYTES (16u << 20)
 
 enum {
     ENTRY_RETAIN = 1u << 0,
@@ -56,6 +59,7 @@ struct queue {
     uint64_t sent;     /* the last one that an earlier owner may have sent */
     uint64_t inflight; /* handed over and unfinished */
     uint64_t taken;    /* of those, ENTRY_TAKEN */
+    uint64_t inflight_bytes; /* message_size(), without ENTRY_TAKEN */
     uint64_t waiting, waiting_bytes;
     uint64_t dropped; /* in the session's life */
     struct lane *lane; /* messages after the waiting ones; NULL: none */

@@ -187,6 +187,8 @@ void groups_entry_give(struct group_entry *e, struct group_member *m)
     }
     list_insert_between(prev, prev->next, &e->link);
     m->assigned++;
+    m->assigned_bytes += message_size(e->body->message);
+    e->group->assigned_bytes += message_size(e->body->message);
     m->offers += e->offered;
     groups_member_review(m);
 }
@@ -198,6 +200,8 @@ void groups_entry_ungive(struct group_entry *e)
         groups_key_ungive(e);
     }
     e->member->assigned--;
+    e->member->assigned_bytes -= message_size(e->body->message);
+    e->group->assigned_bytes -= message_size(e->body->message);
     e->member->offers -= e->offered;
     e->offered = false;
     e->member = NULL;

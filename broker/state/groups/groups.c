@@ -69,6 +69,11 @@ void groups_destroy(struct groups *gs)
     mem_free(gs);
 }
 
+static uint64_t window_bytes(const struct groups *gs)
+{
+    return gs->level >= 2 ? GROUP_MEMBER_WINDOW_BYTES : UINT64_MAX;
+}
+
 void groups_set_level(struct groups *gs, uint32_t level)
 {
     if (gs->level == level) {
@@ -78,6 +83,10 @@ void groups_set_level(struct groups *gs, uint32_t level)
     size_t cursor = 0;
     struct group *g = NULL;
     while ((g = groups_next(gs, &cursor)) != NULL) {
+        g->window_bytes = window_bytes(gs);
+        LIST_FOREACH_LINK (it, &g->members) {
+            groups_member_review(container_of(it, struct group_member, link));
+        }
         groups_take_policy(gs, g); /* QoS 2 has deadlines now */
     }
 }
@@ -217,6 +226,7 @@ struct group *groups_group_new(struct groups *gs, uint64_t id,
     g->filter = key->filter;
     texts_copy(&g->name, &g->filter);
     g->policy = share_policy_default();
+    g->window_bytes = window_bytes(gs);
     list_init(&g->members);
     hashmap_add(&gs->by_name, &g->node, name_hash(key));
     void *before = u64map_put(&gs->by_id, id, g);
@@ -356,8 +366,8 @@ static void member_set_room(struct group_member *m, bool room)
 
 void groups_member_review(struct group_member *m)
 {
-    member_set_room(m, groups_member_serves(m) &&
-                           m->assigned < groups_member_window(m));
+    member_set_room(m,
+                    groups_member_serves(m) && groups_member_window_is_open(m));
 }
 
 /* It serves now, or does not any more. */

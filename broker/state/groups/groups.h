@@ -22,6 +22,9 @@
 #include "broker/state/store/ordered.h"
 
 #define GROUP_MEMBER_WINDOW 100u /* unacknowledged messages per member */
+/* From level 2 on, a member gets no further message once its unacknowledged
+ * ones have this many bytes. */
+#define GROUP_MEMBER_WINDOW_BYTES (16u << 20)
 
 struct group;
 struct group_key;
@@ -81,6 +84,7 @@ struct group_member {
                           one is the sticky strategy's choice */
     uint64_t changed_ms;             /* when it came online, or went */
     uint64_t delivered, redelivered; /* as struct group_counts */
+    uint64_t assigned_bytes;         /* message_size() of `assigned` */
     uint32_t subscription_id;
     uint32_t receive_max;
     uint32_t assigned; /* unacknowledged messages of a durable group */
@@ -148,6 +152,8 @@ struct group {
     struct ordered expiring; /* those of them that expire, by time and id */
     struct group_keys *keys; /* NULL: not ordered */
     uint64_t waiting_bytes;  /* of `waiting` and `deferred` */
+    uint64_t assigned_bytes; /* of all members */
+    uint64_t window_bytes;   /* of each member; depends on the level */
     uint64_t entry_count;    /* waiting and assigned */
     struct wheel_item timer; /* not after the next message's end */
     uint32_t filter_place; /* among its filter's groups, from 1; 0: in none. For

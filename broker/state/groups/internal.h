@@ -69,10 +69,10 @@ void groups_member_link(struct groups *gs, struct group *g,
                         struct group_member *m);
 /* Has it room now? */
 void groups_member_review(struct group_member *m);
-static inline uint32_t groups_member_window(const struct group_member *m)
+static inline bool groups_member_window_is_open(const struct group_member *m)
 {
-    return m->receive_max < GROUP_MEMBER_WINDOW ? m->receive_max
-                                                : GROUP_MEMBER_WINDOW;
+    return m->assigned < m->receive_max && m->assigned < GROUP_MEMBER_WINDOW &&
+           m->assigned_bytes < m->group->window_bytes;
 }
 /* May it get anything, once it has room? */
 static inline bool groups_member_serves(const struct group_member *m)

@@ -7,7 +7,7 @@
 static bool wants_probe(const struct group_member *m)
 {
     return m->held && m->node != 0 && (m->probe_due || m->assigned == 0) &&
-           m->assigned < groups_member_window(m);
+           groups_member_window_is_open(m);
 }
 
 static bool has_serving_member(const struct group *g)

@@ -94,8 +94,8 @@ int lanes_load(struct lanes *ls, uint64_t key, struct bytes value)
     }
     uint8_t kind = reader_u8(&r);
     struct bytes name = reader_blob(&r);
-    if (r.failed || ls->enabled_ms == 0 ||
-        kind >= LANE_KINDS || (kind == LANE_NAMED) != (name.len > 0) ||
+    if (r.failed || ls->enabled_ms == 0 || kind >= LANE_KINDS ||
+        (kind == LANE_NAMED) != (name.len > 0) ||
         lanes_get(ls, (uint32_t)key) != NULL || lanes_find(ls, name) != NULL) {
         return ERR_CORRUPT;
     }

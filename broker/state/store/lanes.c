@@ -8,6 +8,7 @@
 /* Leaves room for prepending, so that positions seldom wrap. */
 #define FIRST_POSITION (UINT32_C(1) << 31)
 #define EVICT_SLICE    4096u
+#define SCRATCH_KEEP   (1u << 20)
 #define ROW_OVERHEAD   32u
 
 struct lanes *lanes_create(struct rows *rs)
@@ -222,9 +223,9 @@ static void lane_close(struct lane *lane)
 static uint64_t disk_bytes_of(uint64_t length)
 {
     uint64_t bytes = length + ROW_OVERHEAD;
-    return bytes <= LANE_PAGE_BYTES / 2
-               ? bytes
-               : (bytes + LANE_PAGE_BYTES - 1) / LANE_PAGE_BYTES * LANE_PAGE_BYTES;
+    return bytes <= LANE_PAGE_BYTES / 2 ? bytes
+                                        : (bytes + LANE_PAGE_BYTES - 1) /
+                                              LANE_PAGE_BYTES * LANE_PAGE_BYTES;
 }
 
 static size_t size_of(const struct message_parts *m)
@@ -282,6 +283,9 @@ void lanes_end_command(struct lanes *ls)
 {
     if (ls->stored.count > 0) {
         u64map_close(&ls->stored);
+    }
+    if (ls->scratch.cap > SCRATCH_KEEP) {
+        buf_close(&ls->scratch);
     }
     ls->totals.memory_bytes = ls->cache.bytes;
 }

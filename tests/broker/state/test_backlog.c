@@ -316,6 +316,62 @@ Test(backlog, a_session_that_ends_before_its_refill_leaves_nothing)
     expect_no_lanes();
 }
 
+/* ---- large messages */
+
+enum { LARGE = 6 << 20, LARGE_COUNT = 8 };
+
+static void publish_large(void)
+{
+    for (unsigned number = 1; number <= LARGE_COUNT; number++) {
+        (void)publish_sized("t", number, LARGE, 0);
+        collect();
+    }
+}
+
+static void expect_three_in_flight(void)
+{
+    while (fixture_refill_once(f)) {
+        collect();
+    }
+    cr_assert_eq(got.count, 3, "%zu are in flight", got.count);
+    cr_assert_geq(fixture_backlog(f).disk_messages, 3);
+    fixture_check(f);
+    consume();
+    expect_got(1, LARGE_COUNT);
+}
+
+Test(backlog, a_session_has_a_window_in_bytes)
+{
+    absent("a", "t");
+    publish_large();
+    resume("a");
+    expect_three_in_flight();
+}
+
+Test(backlog, a_member_has_a_window_in_bytes)
+{
+    (void)fixture_setting(f, SETTING, "declared=true");
+    join_group();
+    publish_large();
+    expect_three_in_flight();
+}
+
+Test(backlog, the_windows_of_many_members_stay_near_the_memory_bound)
+{
+    char name[16];
+    (void)fixture_setting(f, "queue_memory_max", "1000000");
+    (void)fixture_setting(f, SETTING, "declared=true");
+    for (unsigned i = 0; i < LARGE_COUNT; i++) {
+        (void)snprintf(name, sizeof name, "w%u", i);
+        uint64_t session =
+            OPEN(f, .node = 1, .conn = ++next_conn, .client = name);
+        (void)SUBSCRIBE(f, .node = 1, .conn = next_conn, .session = session,
+                        .filter = GROUP, .qos = 1);
+    }
+    publish_large();
+    expect_three_in_flight();
+}
+
 /* ---- write buffers */
 
 static void absent_fleet(unsigned count)
