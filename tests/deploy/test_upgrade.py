@@ -10,10 +10,12 @@ from audit import Audit
 OLD = stored_state.released_daemon()
 NEW = harness.AVOCETD
 OLD_LEVEL, NEW_LEVEL = 1, 2
+QUOTA_EXCEEDED = 0x97
 BACKLOG = 5000
 BACKLOG_GROUP = "$share/archive/backlog"
-# By default, the previous release drops a session's messages beyond 1,000.
-OPTIONS = stored_state.OPTIONS + ["max_queued_messages 100000"]
+# The nodes run with default limits, so until the upgrade ends a session holds 1,000 messages.
+SESSION_BACKLOG = 200
+STEP_BACKLOG = 200
 
 
 def level(node):
@@ -30,10 +32,22 @@ def backlog(first, count):
     return [b"%d " % i + b"x" * 200 for i in range(first, first + count)]
 
 
+def schedule_cron(node):
+    """Returns the reason code of an attempt over MQTT, and whether one over HTTP succeeded.
+    The schedules begin in a year."""
+    client = mqtt.Client(node.mqtt, version=5)
+    cron = b"\x26" + mqtt.text("delayed-cron") + mqtt.text("@daily")
+    reason = client.publish("$delayed/31536000/report", "x", 1, properties=cron).reason
+    client.disconnect()
+    status, _ = node.api("/api/v5/mqtt/delayed/names/report", "PUT",
+                         {"topic": "report", "payload": "x", "cron": "@daily", "delay_s": 31536000})
+    return reason, status == 200
+
+
 @unittest.skipUnless(OLD, "the previous release is not in the git history")
 class UpgradeTest(stored_state.Checks):
     def setUp(self):
-        self.cluster = harness.Cluster(3, options=OPTIONS)
+        self.cluster = harness.Cluster(3, options=stored_state.OPTIONS)
         for node in self.cluster.nodes:
             node.program = OLD
         self.enterContext(self.cluster)
@@ -44,11 +58,13 @@ class UpgradeTest(stored_state.Checks):
         stored_state.populate(first)
 
         control(first, "groups", "set", BACKLOG_GROUP, "strategy=round_robin")
+        self.published = 0
+        self.extend_backlog(first, BACKLOG - SESSION_BACKLOG)
+        self.before_session = self.published
         absent = stored_state.persistent(first, "absent")
         absent.subscribe("backlog", 1)
         absent.disconnect()
-        self.published = 0
-        self.extend_backlog(first, BACKLOG)
+        self.extend_backlog(first, SESSION_BACKLOG)
 
     def extend_backlog(self, node, count):
         publisher = mqtt.Client(node.mqtt, "backlog", version=5)
@@ -64,7 +80,8 @@ class UpgradeTest(stored_state.Checks):
 
     def assert_everything_is_kept(self, node):
         self.assert_state(node)
-        self.assert_receives(self.resume(node, "absent"), backlog(0, self.published))
+        self.assert_receives(self.resume(node, "absent"),
+                             backlog(0, self.published)[self.before_session:])
         worker = mqtt.Client(node.mqtt, "archiver", version=5)
         worker.subscribe(BACKLOG_GROUP, 1)
         self.assert_receives(worker, backlog(0, self.published))
@@ -103,7 +120,7 @@ class UpgradeTest(stored_state.Checks):
         for program, node in ((NEW, first), (NEW, second), (OLD, first), (NEW, first)):
             self.install(program, node)
             self.make_leader(node)
-            self.extend_backlog(node, 200)
+            self.extend_backlog(node, STEP_BACKLOG)
             time.sleep(0.5)
         self.assertEqual(level(first), OLD_LEVEL)
         self.make_leader(third)
@@ -111,6 +128,8 @@ class UpgradeTest(stored_state.Checks):
             "type": "http", "filter": "unused", "url": "http://127.0.0.1/"})
         self.assertEqual(status, 409, refusal)
         self.assertIn("needs cluster feature level 2", refusal["message"])
+        # An old node could not decode a cron schedule.
+        self.assertEqual(schedule_cron(first), (QUOTA_EXCEEDED, False))
 
         self.install(NEW, third)
         for node in self.cluster.nodes:
@@ -135,12 +154,13 @@ class UpgradeTest(stored_state.Checks):
         first.start()
         first.wait_serving(60)
         self.assert_everything_is_kept(first)
+        self.assertEqual(schedule_cron(first), (0, True))
 
     def test_snapshots_pass_between_the_versions(self):
         first, second, third = self.cluster.nodes
         for leader, program, receiver in ((first, NEW, second), (second, OLD, third)):
             self.make_leader(leader)
-            self.extend_backlog(leader, 200)
+            self.extend_backlog(leader, STEP_BACKLOG)
             self.install(program, receiver, empty_disk=True)
             with open(leader.log) as log:
                 self.assertRegex(log.read(), r"snapshot sent .*node=%d\b" % receiver.number)

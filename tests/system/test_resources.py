@@ -18,10 +18,10 @@ def publish(client, topic, payload, retain=False):
     return client.expect(mqtt.PUBACK).reason
 
 
-def retain_until_refused(node, limit):
-    """Returns the number of retained messages that were accepted."""
+def retain_until_refused(node, limit, first=0):
+    """Returns the number of retained messages that there are then."""
     p = mqtt.Client(node.mqtt, "filler", version=5, timeout=30)
-    for i in range(limit):
+    for i in range(first, limit):
         if publish(p, "kept/%d" % i, bytes(SIZE), True) == QUOTA_EXCEEDED:
             p.disconnect()
             return i
@@ -30,6 +30,12 @@ def retain_until_refused(node, limit):
 
 def metric(node, name):
     return node.api("/api/v5/metrics?aggregate=true")[1][name]
+
+
+def alarms(node):
+    """The messages of the active alarms, by name."""
+    answer = node.api("/api/v5/alarms?activated=true", timeout=60)[1]
+    return {alarm["name"]: alarm["message"] for alarm in answer["data"]}
 
 
 class Recovery(unittest.TestCase):
@@ -109,6 +115,26 @@ class DiskTest(Recovery):
                        "publishing resumes")
 
 
+class BacklogTest(unittest.TestCase):
+    def test_a_backlog_near_its_bound_raises_an_alarm_until_it_is_drained(self):
+        with Cluster(1, options=["max_queue_memory 100000",
+                                 "max_queue_disk 2000000"]) as c:
+            node = c.nodes[0]
+            consumer = mqtt.Client(node.mqtt, "consumer", clean=False)
+            consumer.subscribe("jobs", 1)
+            consumer.disconnect()
+            self.assertNotIn("backlog_high", alarms(node))
+            p = mqtt.Client(node.mqtt, "p", version=5, timeout=30)
+            for _ in range(16):  # one in memory, and 77 % of the disk bound
+                self.assertEqual(publish(p, "jobs", bytes(SIZE)), 0)
+            wait_until(lambda: "backlog_high" in alarms(node), 30, "the alarm")
+            consumer = mqtt.Client(node.mqtt, "consumer", clean=False, timeout=30)
+            for _ in range(16):
+                self.assertEqual(len(consumer.message(30).payload), SIZE)
+            wait_until(lambda: "backlog_high" not in alarms(node), 30,
+                       "the alarm ends")
+
+
 class MemoryTest(Recovery):
     @unittest.skipIf(is_sanitized(), "the sanitizer's memory counts as used")
     def test_one_node_near_its_budget_protects_itself(self):
@@ -121,7 +147,16 @@ class MemoryTest(Recovery):
             self.assertGreater(retained, 100)
             self.assertGreater(
                 metric(c.nodes[0], "messages.dropped.memory_full"), 0)
+
+            def fill_and_find_alarm():  # a checkpoint frees some memory
+                nonlocal retained
+                retained = retain_until_refused(c.nodes[0], 900, retained)
+                return alarms(c.nodes[0]).get("memory_full")
+            self.assertIn("avocet3@",
+                          wait_until(fill_and_find_alarm, 60, "the alarm"))
             self.drain_and_recover(c.nodes[2], retained)
+            wait_until(lambda: "memory_full" not in alarms(c.nodes[0]), 30,
+                       "the alarm ends")
 
 
 class AddressSpaceTest(unittest.TestCase):
