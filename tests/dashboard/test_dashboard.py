@@ -17,6 +17,7 @@ from selenium.common.exceptions import StaleElementReferenceException
 
 from browser import Browser, Keys
 from factory import Factory, PASSWORD, mqtt, wait_until
+from webserver import WebServer
 
 SOURCES = os.path.join(os.path.dirname(os.path.abspath(__file__)),
                        "..", "..", "admin", "dashboard")
@@ -24,7 +25,7 @@ GROUP = "groups/%24share%2Fworkers%2Fjobs%2F%23"
 PAGES = ["overview", "nodes", "metrics", "alarms", "slow", "clients",
          "clients/worker-1", "subscriptions", "topics", "retained", "banned",
          "logins", "groups", GROUP, "delayed", "letters", "letters/%24delayed",
-         "try", "keys", "users", "audit", "trace", "settings"]
+         "sinks", "try", "keys", "users", "audit", "trace", "settings"]
 pictures = None
 
 # Everything that can be used, as a set of descriptions.
@@ -372,6 +373,57 @@ class DashboardTest(unittest.TestCase):
         consumer.subscribe("$queue/mail", 1)
         replayed, = consumer.early or [consumer.message()]
         self.assertEqual(replayed.payload, b"second")
+
+    def test_a_sink_is_created_tested_paused_and_deleted(self):
+        service = WebServer(lambda request: (503, b""))
+        self.addCleanup(service.stop)
+        publisher = mqtt.Client(self.node.mqtt, "sink-publisher")
+        self.addCleanup(publisher.close)
+        self.go("sinks")
+        self.click(".top button", "New sink")
+        for name, text in (("name", "shop"), ("filter", "shop/<b>"),
+                           ("url", service.url("/in?key=hidden"))):
+            self.wait("dialog input[name=%s]" % name).send_keys(text)
+        more = self.browser.find("dialog textarea")
+        more.send_keys('{"retry_max": 200}')
+        self.click("dialog button", "Create")
+        self.wait(".toast.bad", "unknown field 'retry_max'")
+        more.clear()
+        more.send_keys('{"retry_max_ms": 200}')
+        self.click("dialog button", "Test")
+        self.wait(".toast.bad", "status 503")
+        self.click("dialog button", "Create")
+        self.wait("td", "shop/<b>")
+
+        publisher.publish("shop/<b>", "x", 1)
+        self.wait("td .badge", "Retrying")
+        self.wait("td[data-label='Last error']", "status 503")
+        self.assertEqual(self.browser.run(
+            "return document.querySelector('td[data-label=Backlog]')"
+            ".firstChild.textContent"), "1")
+        self.keep("sinks/shop", "en", "light", 1360)
+        self.click("td button", "Pause")
+        self.wait("td .badge", "Paused")
+        service.answer = lambda request: (200, b"")
+        self.click("td button", "Test")
+        self.wait(".toast.good", "The test of shop succeeded")
+        self.click("td button", "Resume")
+        self.wait("td .badge", "Running")
+        wait_until(lambda: self.browser.texts("td[data-label=Backlog]") == ["0"],
+                   30, "an empty backlog")
+        self.assertNotIn("hidden", self.browser.body())
+
+        service.answer = lambda request: (422, b"")
+        publisher.publish("shop/<b>", "bad", 1)
+        self.click("td a", "1")
+        self.wait("td[data-label=Reason]", "status 422")
+        self.click(".top button", "Delete all")
+        self.click("dialog button", "Delete")
+        self.wait(".empty", "There are no dead letters")
+        self.go("sinks")
+        self.click("td button", "Delete")
+        self.click("dialog button", "Delete")
+        self.wait(".empty", "There are no sinks")
 
     def test_a_delayed_message_is_moved_and_taken_back(self):
         topic = "dashboard/reminder"

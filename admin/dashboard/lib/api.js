@@ -32,7 +32,7 @@ function end(why) {
   ended(why);
 }
 
-async function send(method, path, body, parse = JSON.parse) {
+async function send(method, path, body, parse = JSON.parse, timeoutMs = TIMEOUT_MS) {
   const headers = {Authorization: `Bearer ${session.token ?? ""}`};
   if (body !== undefined) headers["Content-Type"] = "application/json";
   try {
@@ -41,7 +41,7 @@ async function send(method, path, body, parse = JSON.parse) {
       headers,
       body: body === undefined ? undefined : JSON.stringify(body),
       credentials: "omit",  // or the browser itself would ask for a password
-      signal: AbortSignal.timeout(TIMEOUT_MS),
+      signal: AbortSignal.timeout(timeoutMs),
     });
     const text = await answer.text();
     return {
@@ -54,8 +54,8 @@ async function send(method, path, body, parse = JSON.parse) {
   }
 }
 
-async function call(method, path, body, parse) {
-  const {status, ok, json} = await send(method, path, body, parse);
+async function call(method, path, body, parse, timeoutMs) {
+  const {status, ok, json} = await send(method, path, body, parse, timeoutMs);
   if (ok) return json;
   if (status === 401 && path !== "/login" && loggedIn()) end("expired");
   throw new ApiError(status, json?.code ?? "", json?.message ?? String(status));
@@ -80,7 +80,7 @@ export function query(values) {
 export const get = (where) => call("GET", where);
 /** An answer that is no JSON. */
 export const getText = (where) => call("GET", where, undefined, String);
-export const post = (where, body) => call("POST", where, body);
+export const post = (where, body, timeoutMs) => call("POST", where, body, undefined, timeoutMs);
 export const change = (where, body) => call("PUT", where, body);
 export const remove = (where) => call("DELETE", where);
 

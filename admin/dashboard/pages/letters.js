@@ -48,7 +48,11 @@ function lettersPage(page, name) {
     read: (index, limit) => api.get(path + api.query({page: index, limit})),
     columns: [
       topicColumn,
-      {title: t("letters.reason"), show: (letter) => textOr(`letter.${letter.reason}`, letter.reason)},
+      {
+        title: t("letters.reason"),
+        show: (letter) =>
+          [textOr(`letter.${letter.reason}`, letter.reason), letter.error && h("small", {}, letter.error)],
+      },
       {title: t("letters.deliveries"), kind: "number", show: (letter) => number(letter.deliveries)},
       {title: t("letters.consumer"), show: (letter) => letter.last_consumer ?? "–"},
       {title: t("since"), show: (letter) => when(letter.dead_at)},

@@ -1,0 +1,178 @@
+// Sinks: their state, and the controls to create, pause, test and delete them.
+import * as api from "../lib/api.js";
+import {h, show} from "../lib/dom.js";
+import {duration, number, rate, when} from "../lib/format.js";
+import {t, textOr} from "../lib/text.js";
+import {
+  attempt, badge, button, check, code, confirm, dialog, field, input, link, pagedTable, say, section, select,
+} from "../lib/ui.js";
+
+// A node waits up to 8 s for the destination, which is as long as other requests may take in all.
+const TEST_TIMEOUT_MS = 20000;
+const STATE_KINDS = {running: "good", retrying: "bad", starting: "blue"};
+
+// For each type: the settings that have their own input, and an example of the others.
+const TYPES = {
+  http: {
+    label: "HTTP",
+    inputs: {
+      url: {required: true, placeholder: "https://shop.example.com/orders/close"},
+      hmac_secret: {type: "password", autocomplete: "new-password"},
+    },
+    more: {headers: {Authorization: "Bearer TOKEN"}},
+  },
+  postgresql: {
+    label: "PostgreSQL",
+    inputs: {
+      connection: {required: true, placeholder: "host=db dbname=iot user=avocet"},
+      password: {type: "password", autocomplete: "new-password"},
+      table: {placeholder: "avocet_messages"},
+    },
+    more: {timeout_s: 30},
+  },
+  kafka: {
+    label: "Kafka",
+    inputs: {
+      bootstrap_servers: {required: true, placeholder: "kafka1:9092,kafka2:9092"},
+      topic: {required: true, placeholder: "mqtt.${topic.1}"},
+      key: {placeholder: "${topic}"},
+    },
+    more: {tls: true},
+  },
+};
+
+const pathOf = (name) => api.path`/sinks/${name}`;
+
+async function test(name, definition) {
+  say(t("sinks.testing", {name}));
+  await attempt(async () => {
+    const result = await api.post(`${pathOf(name)}/test`, definition, TEST_TIMEOUT_MS);
+    if (!result.ok) throw new Error(result.error);
+  }, t("sinks.tested", {name}));
+}
+
+function parseMore(text) {
+  try {
+    const value = JSON.parse(text.trim() || "{}");
+    if (value?.constructor === Object) return value;
+  } catch {
+    // The parser's message would quote the text, which may contain a secret.
+  }
+  throw new Error(t("sinks.more.invalid"));
+}
+
+// PUT replaces a sink, which this dialog must not do by accident.
+async function requireUnused(name) {
+  const exists = await api.get(`/sinks${api.query({limit: 100})}`)
+    .then(({data}) => data.some((sink) => sink.name === name));
+  if (exists) throw new Error(t("sinks.exists", {name}));
+}
+
+function newDialog(refresh) {
+  const name = input({name: "name", required: true, maxlength: 64, pattern: "[A-Za-z0-9_.\\-]+"});
+  const filter = input({name: "filter", required: true, placeholder: "orders/+/close"});
+  const ordered = check(t("sinks.ordered"));
+  const more = h("textarea", {rows: 3, spellcheck: "false"});
+  const typeFields = h("div", {class: "form"});
+  const type = select(Object.entries(TYPES).map(([value, {label}]) => [value, label]), {
+    value: "http",
+    onchange: () => showType(),
+  });
+  const showType = () => {
+    show(typeFields, Object.entries(TYPES[type.value].inputs).map(
+      ([key, attributes]) => field(t(`sinks.field.${key}`), input({name: key, ...attributes}))));
+    more.placeholder = JSON.stringify(TYPES[type.value].more);
+  };
+  const definition = () => ({
+    ordered: ordered.querySelector("input").checked,
+    ...parseMore(more.value),
+    ...Object.fromEntries([...typeFields.querySelectorAll("input")]
+      .filter(({value}) => value !== "").map((control) => [control.name, control.value])),
+    type: type.value,
+    filter: filter.value,
+  });
+  showType();
+  dialog({
+    title: t("sinks.new"),
+    wide: true,
+    body: [
+      h("div", {class: "form"},
+        field(t("name"), name), field(t("type"), type), field(t("sinks.filter"), filter)),
+      typeFields,
+      ordered,
+      field(t("sinks.more"), more, t("sinks.more.hint")),
+      h("div", {}, button(
+        t("sinks.test"), () => name.form.reportValidity() && attempt(() => test(name.value, definition())))),
+    ],
+    action: t("sinks.create"),
+    submit: () => attempt(async () => {
+      const body = definition();
+      await requireUnused(name.value);
+      await api.change(pathOf(name.value), body);
+      refresh();
+    }, t("saved")),
+  });
+}
+
+function actions(sink, refresh) {
+  const verb = sink.paused ? "resume" : "pause";
+  const run = (request, done) => attempt(request, done).then(refresh);
+  return [
+    button(t(`sinks.${verb}`), () => run(() => api.post(`${pathOf(sink.name)}/${verb}`)), {kind: "quiet"}),
+    button(t("sinks.test"), () => test(sink.name), {kind: "quiet"}),
+    button(t("delete"), () => confirm(
+      t("sinks.delete"), t("sinks.delete.ask", {name: sink.name, n: number(sink.status.backlog)}), t("delete"),
+      () => run(() => api.remove(pathOf(sink.name)), t("sinks.deleted"))), {kind: "quiet"}),
+  ];
+}
+
+const columns = [
+  {
+    title: t("name"),
+    kind: "long",
+    show: (sink) => [code(sink.name), h("small", {}, `${sink.filter} → ${TYPES[sink.type]?.label ?? sink.type}`)],
+  },
+  {
+    title: t("state"),
+    show: ({status}) => [
+      badge(textOr(`sinks.state.${status.state}`, status.state), STATE_KINDS[status.state]),
+      status.node && h("small", {}, status.node),
+    ],
+  },
+  {
+    title: t("sinks.backlog"),
+    kind: "number",
+    show: ({status}) =>
+      [number(status.backlog), status.backlog > 0 && h("small", {}, duration(status.oldest_age_s * 1000))],
+  },
+  {title: t("sinks.rate"), kind: "number", show: ({status}) => rate(status.rate)},
+  {
+    title: t("menu.letters"),
+    kind: "number",
+    show: (sink) => link(`letters/${encodeURIComponent(sink.group)}`, number(sink.status.dead_letters)),
+  },
+  {
+    title: t("sinks.error"),
+    kind: "long",
+    show: ({status}) => status.last_error ? [status.last_error, h("small", {}, when(status.last_error_at))] : "–",
+  },
+];
+
+export default {
+  group: "work",
+  place: 4,
+  icon: "sinks",
+  administrators: true,
+  open(page) {
+    const rows = pagedTable({
+      label: t("menu.sinks"),
+      none: t("sinks.none"),
+      key: (sink) => sink.name,
+      read: (index, limit) => api.get(`/sinks${api.query({page: index, limit})}`),
+      columns: [...columns, {title: "", kind: "actions", show: (sink) => actions(sink, rows.restart)}],
+    });
+    page.aside(button(t("sinks.new"), () => newDialog(rows.restart), {kind: "primary", icon: "plus"}));
+    page.root.append(h("p", {class: "lead"}, t("sinks.about")), section("", rows.element));
+    page.every(2, rows.refresh);
+  },
+};
