@@ -148,7 +148,7 @@ class UpgradeTest(stored_state.Checks):
         first.program = OLD
         first.start()
         self.assertNotEqual(first.process.wait(30), 0)
-        self.assertIn("works at level 2, this program knows 1: install the newer version",
+        self.assertIn("was written by a newer version",
                       first.tail())
         first.program = NEW
         first.start()
