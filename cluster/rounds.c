@@ -33,7 +33,8 @@ static void send_held(struct cluster *c, uint64_t node)
 bool cluster_round_append(struct cluster *c, uint64_t node, struct bytes frame)
 {
     struct buf *held = &c->round.appends[node];
-    if (!c->round.paced || held->len + frame.len > 2 * ROUND_BYTES_MAX) {
+    if (!c->round.paced ||
+        held->len + frame.len > (size_t)2 * ROUND_BYTES_MAX) {
         send_held(c, node);
         links_send(c->links, node, WIRE_CORE, frame);
         return false;
