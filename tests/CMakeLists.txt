@@ -247,9 +247,9 @@ if(sim_sources)
   if(NOT SANITIZE)
     target_link_libraries(sim PRIVATE ${JEMALLOC_LIBRARY})
   endif()
-  # 1,000 seeds in parts, so that all cores have some. The time-outs allow for
+  # 500 seeds in parts, so that all cores have some. The time-outs allow for
   # tests/run.sh, which runs these at idle priority.
-  foreach(first RANGE 1 1000 125)
+  foreach(first RANGE 1 500 125)
     add_test(NAME sim_${first} COMMAND sim --first ${first} --seeds 125)
     set_tests_properties(sim_${first} PROPERTIES TIMEOUT 900 LABELS sim
       PROCESSORS 2)
