@@ -143,10 +143,10 @@ class Postgresql(postgres.Postgres):
 
 class Kafka(kafka.MockKafka):
     loader = "kcat"
-    PARTITIONS = 32  # a partition of the mock cluster keeps only 5 MB
 
-    def __init__(self):
+    def __init__(self, count):
         super().__init__()
+        self.partitions = max(32, count // 4000)  # each keeps only 5 MB
         self.topics = 0
         self.clear()
 
@@ -160,6 +160,9 @@ class Kafka(kafka.MockKafka):
         self.set_delay(2000 if slow else 0)
 
     def received(self):
+        offsets = set(self.consume(self.settings["topic"], "-f", "%p:%o\\n").decode().split())
+        starts = {offset.split(":")[0] + ":0" for offset in offsets}
+        assert starts <= offsets, "the mock cluster has dropped old records"
         lines = self.consume(self.settings["topic"], "-f", "%s,%h\\n").decode().splitlines()
         return [(line.split(",")[1].removeprefix("avocet-message-id="), number_of(line))
                 for line in lines]
@@ -168,7 +171,7 @@ class Kafka(kafka.MockKafka):
         self.topics += 1
         self.settings = {"type": "kafka", "bootstrap_servers": self.servers,
                          "topic": f"bench-{self.topics}"}
-        self.create_topic(self.settings["topic"], self.PARTITIONS)
+        self.create_topic(self.settings["topic"], self.partitions)
 
     def load(self, count):
         with tempfile.NamedTemporaryFile("w") as file:

@@ -29,10 +29,10 @@ class Cluster(harness.Cluster):
     node = brokers.Node
 
 
-def open_destination(kind, unique):
+def open_destination(kind, count, unique):
     if kind == "postgresql":
         return destinations.Postgresql(unique)
-    return destinations.Http() if kind == "http" else destinations.Kafka()
+    return destinations.Http() if kind == "http" else destinations.Kafka(count)
 
 
 def encode_publish(number):
@@ -140,8 +140,8 @@ def inject_faults(cluster, destination, outage_s):
 def faults(kind, args):
     duration_s = args.outage + 7 * PHASE_S
     print(f"{kind}: {args.messages:,} messages in {duration_s} s, three nodes")
-    with (open_destination(kind, unique=False) as destination, Cluster(3) as cluster,
-          concurrent.futures.ThreadPoolExecutor() as pool):
+    with (open_destination(kind, args.messages, unique=False) as destination,
+          Cluster(3) as cluster, concurrent.futures.ThreadPoolExecutor() as pool):
         call(cluster, "PUT", body={"filter": "bench/#", **destination.settings})
         publisher = pool.submit(publish, cluster.nodes, args.messages, duration_s)
         inject_faults(cluster, destination, args.outage)
@@ -166,7 +166,8 @@ def drain(cluster, destination, count):
 def throughput(kind, args):
     print(f"{kind}: {args.messages:,} messages, {args.nodes} node(s), "
           f"median (range) of {args.rounds} alternating rounds")
-    with open_destination(kind, unique=True) as destination, Cluster(args.nodes) as cluster:
+    with (open_destination(kind, args.messages, unique=True) as destination,
+          Cluster(args.nodes) as cluster):
         sink, loader = [], []
         for _ in range(args.rounds):
             sink.append(args.messages / drain(cluster, destination, args.messages))
