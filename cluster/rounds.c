@@ -53,7 +53,7 @@ void cluster_round_forget(struct cluster *c, uint64_t node)
 void cluster_round_step(struct cluster *c)
 {
     struct cluster_round *r = &c->round;
-    if (r->paced && core_role(c->core) == CLUSTER_LEADER) {
+    if (r->paced && !c->sole && core_role(c->core) == CLUSTER_LEADER) {
         r->due_us =
             round_pacer_step(&r->pacer, core_applied(c->core), clock_mono_us());
     } else {

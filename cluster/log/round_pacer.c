@@ -34,7 +34,7 @@ uint64_t round_pacer_step(struct round_pacer *p, uint64_t applied,
     p->overlapped = p->overlapped || !round_pacer_idle(p, applied);
     uint64_t due_us = p->started_us + capped(2 * p->round_us);
     if ((p->busy || p->overlapped) && now_us < due_us &&
-        p->bytes < ROUND_BYTES_MAX) {
+        p->bytes + p->started_bytes < ROUND_BYTES_MAX) {
         return due_us;
     }
     if (p->timed == 0) {
@@ -44,6 +44,7 @@ uint64_t round_pacer_step(struct round_pacer *p, uint64_t applied,
     p->busy = p->overlapped || p->entries > 1;
     p->started = p->last;
     p->started_us = now_us;
+    p->started_bytes = p->bytes;
     p->overlapped = false;
     p->entries = 0;
     p->bytes = 0;

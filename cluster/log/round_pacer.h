@@ -12,8 +12,9 @@
 #include <stdint.h>
 
 #define ROUND_SPACING_MAX_US 2000u
-/* Payloads of this size are worth a round of their own. */
-#define ROUND_BYTES_MAX (32u << 10)
+/* Payloads of this size in two successive rounds are worth their cost. Such
+ * traffic is often limited by a window, and waiting would slow it down. */
+#define ROUND_BYTES_MAX (4u << 10)
 
 struct round_pacer {
     uint64_t entries, bytes, last; /* that wait; `last` is an index */
@@ -21,6 +22,7 @@ struct round_pacer {
     bool busy;                     /* the previous round suggests more */
     uint64_t started, started_us;  /* last index and start of that round */
     uint64_t timed, timed_us;      /* the same of one that is timed; 0: none */
+    uint64_t started_bytes;        /* of the previous round */
     uint64_t round_us;             /* moving average */
 };
 

@@ -73,3 +73,12 @@ Test(round_pacer, large_entries_do_not_wait)
 {
     cr_assert_eq(run(600, 100, ROUND_BYTES_MAX).longest_wait_us, 0);
 }
+
+Test(round_pacer, a_small_entry_after_a_large_round_does_not_wait)
+{
+    struct round_pacer p = {.round_us = 600};
+    round_pacer_add(&p, 20, 20, ROUND_BYTES_MAX);
+    cr_assert_eq(round_pacer_step(&p, 0, 10000), 0);
+    round_pacer_add(&p, 21, 1, 100);
+    cr_assert_eq(round_pacer_step(&p, 0, 10100), 0);
+}
