@@ -41,6 +41,8 @@ class MonitoringTest(ApiCase):
         away = mqtt.Client(self.node.mqtt, "meter\u202e7", version=5, clean=False, expiry=600)
         away.subscribe("full", qos=1)
         away.disconnect()
+        wait_until(lambda: not self.get("/clients/meter%E2%80%AE7")["connected"], 15,
+                   "the session is offline")
         self.node.api("/api/v5/publish/bulk", "POST",
                       5 * [{"topic": "full", "payload": "x", "qos": 1}])
         alarm, = wait_until(lambda: [a for a in self.get("/alarms")["data"]
