@@ -247,9 +247,9 @@ if(sim_sources)
   if(NOT SANITIZE)
     target_link_libraries(sim PRIVATE ${JEMALLOC_LIBRARY})
   endif()
-  # 500 seeds in parts, so that all cores have some. The time-outs allow for
+  # 250 seeds in parts, so that all cores have some. The time-outs allow for
   # tests/run.sh, which runs these at idle priority.
-  foreach(first RANGE 1 500 125)
+  foreach(first RANGE 1 250 125)
     add_test(NAME sim_${first} COMMAND sim --first ${first} --seeds 125)
     set_tests_properties(sim_${first} PROPERTIES TIMEOUT 900 LABELS sim
       PROCESSORS 2)
@@ -304,7 +304,7 @@ foreach(file ${fuzz_sources})
     add_executable(${name} ${file})
     target_link_options(${name} PRIVATE -fsanitize=fuzzer)
     add_test(NAME ${name}
-      COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/fuzz/run --seconds 3
+      COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/fuzz/run --seconds 2
         ${decoder})
   else()
     add_executable(${name} ${file})

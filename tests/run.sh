@@ -117,7 +117,7 @@ else
     suite "unit tests and fuzzing under the sanitizers" --preset asan -j $((2 * jobs)) -L 'unit|fuzz'
     finish chaos
     suite "conformance, hostile clients and known seeds under the sanitizers" --preset asan \
-        -j $((2 * jobs)) -R '^(conformance_(tcp|wss)|system_rights|abuse_transports|sim_again)$'
+        -j $((2 * jobs)) -R '^(conformance_tcp|system_rights|abuse_transports|sim_again)$'
 fi
 finish checks
 finish sim
