@@ -436,3 +436,16 @@ Test(filter_index, nodes_do_not_move)
     free(nodes);
     filter_index_destroy(idx);
 }
+
+Test(filter_index, prefetching_accepts_any_topic_and_changes_no_match)
+{
+    struct filter_index *idx = filter_index_create(8);
+    (void)add(idx, "a/b");
+    (void)add(idx, "a/+");
+    const struct bytes topics[] = {bytes_str("a/b"), bytes_str("x/y"),
+                                   bytes_str("a/#"), bytes_str("/")};
+    filter_index_prefetch(idx, topics, sizeof topics / sizeof *topics);
+    cr_assert_eq(count_matches(idx, "a/b"), 2);
+    cr_assert_eq(count_matches(idx, "x/y"), 0);
+    filter_index_destroy(idx);
+}
