@@ -25,7 +25,7 @@ struct sink_samples {
 
 /* `done` gets a struct sink_samples. `q` may be NULL. */
 void sink_samples_read(struct http *h, struct request *q, job_done_fn *done);
-/* NULL if there is none of that name. */
+/* NULL if no sink has that name. */
 const struct sink_sample *sink_samples_find(const struct job *samples,
                                             struct bytes name);
 /* The sink that the request's path names; NULL after answering 404. */

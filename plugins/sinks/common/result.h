@@ -21,7 +21,7 @@ void sink_result_reject(struct sink_result *result, size_t index,
 void sink_result_explain_retry(struct sink_result *result, const char *cause);
 
 /* Sets next[i] to the index of the next message with the topic of message i, or
- * to 0 if there is none. */
+ * to 0 for the last one. */
 void sink_batch_link_topics(const struct sink_batch *batch, size_t *next);
 
 #endif
