@@ -25,10 +25,15 @@
 /* Read by jemalloc: what was freed goes back to the system on a thread of its
  * own, so that no worker spends its time on that, and within a second: blocks
  * that one thread makes and another one frees would else pile up in a flood.
- * Large blocks (to hash passwords in) not at once either. */
+ * Large blocks (to hash passwords in) not at once either.
+ *
+ * Freed neighbours merge, and by default jemalloc does not split a free extent
+ * for a request below 1/64 of its size. Bursts of messages above 16 KiB would
+ * then take new pages until the old ones decay. */
 extern const char *malloc_conf;
 const char *malloc_conf = "background_thread:true,max_background_threads:1,"
-                          "oversize_threshold:0,dirty_decay_ms:1000";
+                          "oversize_threshold:0,dirty_decay_ms:1000,"
+                          "lg_extent_max_active_fit:64";
 
 struct arguments {
     const char *config;
