@@ -133,16 +133,17 @@ class Limits(Base):
     def test_sessions_that_are_to_stay_for_ever(self):
         expiry = b"\x11" + struct.pack(">I", FOR_EVER)
         names = ["settler%d" % i for i in range(250)]
-        before = self.stats("cluster_sessions.count")
-        refused = 0
-        for at in range(0, 250, 10):
-            sockets = [raw(self.port, connect(n, 0, expiry))
-                       for n in names[at:at + 10]]
-            for s in sockets:
-                refused += s.recv(4)[3] == QUOTA
-                s.close()
-        self.assertEqual(refused, 50)
-        self.assertRise("client.refused.limit", refused)
+        before = 2  # the witness's sessions count against the limit
+        wait_until(lambda: self.stats("cluster_sessions.count") == before, 5,
+                   "the sessions of earlier tests are gone")
+        reasons = []
+        # One at a time: a single node counts a clean session only against
+        # stored sessions that are already committed.
+        for name in names:
+            with raw(self.port, connect(name, 0, expiry)) as s:
+                reasons.append(s.recv(4)[3])
+        self.assertEqual(reasons, [0] * 198 + [QUOTA] * 52)
+        self.assertRise("client.refused.limit", 52)
         known = self.client(names[0], version=5, clean=False)
         self.assertTrue(known.connack.present)
         known.close()
