@@ -2,6 +2,7 @@
 import contextlib
 import ctypes
 import json
+import os
 import socket
 import struct
 import subprocess
@@ -19,6 +20,22 @@ def call(name, *arguments, returns=ctypes.c_int):
     return ctypes.c_void_p(result) if returns is ctypes.c_void_p else result
 
 
+def disable_nagle(ports):
+    """Sets TCP_NODELAY on this process's listeners; their connections inherit it.
+
+    Kafka brokers set it. The mock does not, so it delays all but the first response
+    to a batch by the client's delayed acknowledgement, about 40 ms."""
+    found = set()
+    for fd in map(int, os.listdir("/proc/self/fd")):
+        with (contextlib.suppress(OSError),
+              socket.fromfd(fd, socket.AF_INET, socket.SOCK_STREAM) as listener):
+            if (listener.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN)
+                    and listener.getsockname()[1] in ports):
+                listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                found.add(listener.getsockname()[1])
+    assert found == ports, (found, ports)
+
+
 class MockKafka:
     """The brokers listen on loopback. A partition keeps only its last 5 MB."""
 
@@ -32,6 +49,7 @@ class MockKafka:
         self.brokers = range(1, brokers + 1)
         self.servers = call("mock_cluster_bootstraps", self.cluster,
                             returns=ctypes.c_char_p).decode()
+        disable_nagle({int(server.split(":")[1]) for server in self.servers.split(",")})
 
     def __enter__(self):
         return self
