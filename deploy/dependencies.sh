@@ -18,7 +18,7 @@ build_packages=(cmake make gcc libc6-dev pkg-config libevent-dev liblmdb-dev
     openssl mosquitto-clients curl ca-certificates tzdata python3)
 package_packages=(dpkg-dev file)
 test_packages=("${package_packages[@]}" ninja-build lld libcriterion-dev libjwt-dev git
-    iproute2
+    iproute2 e2fsprogs mount
     procps python3-yaml python3-jsonschema shellcheck systemd man-db valgrind
     python3-paho-mqtt libpaho-mqtt-dev node-mqtt nodejs libmqtt-client-java
     default-jdk-headless golang-go golang-github-eclipse-paho.mqtt.golang-dev

@@ -93,7 +93,7 @@ static int start(struct scripted_state *s, const struct avocet_client *client,
 
 static void tick(void *state)
 {
-    static unsigned ticks; /* never two at a time */
+    static volatile unsigned ticks; /* never two at a time */
     ticks++;
 }
 

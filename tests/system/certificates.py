@@ -31,6 +31,8 @@ class Certificates:
 
     def authority(self, name, common_name):
         self.openssl("req", "-x509", *self.EC, "-nodes", "-days", "2",
+                     # Python 3.13 refuses an authority without it.
+                     "-addext", "keyUsage=critical,keyCertSign,cRLSign",
                      "-subj", "/CN=" + common_name, "-keyout",
                      self.path(name + ".key"), "-out", self.path(name + ".pem"))
 
