@@ -55,6 +55,11 @@ static inline uint8_t *bytes_put_u32(uint8_t *out, uint32_t v)
     return out + 4;
 }
 
+static inline uint8_t *bytes_put_u64(uint8_t *out, uint64_t v)
+{
+    return bytes_put_u32(bytes_put_u32(out, (uint32_t)(v >> 32)), (uint32_t)v);
+}
+
 static inline uint8_t *bytes_put(uint8_t *out, struct bytes v)
 {
     if (v.len > 0) {

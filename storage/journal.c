@@ -39,12 +39,6 @@ struct journal {
     _Atomic bool scanning;
 };
 
-static uint8_t *put_u64(uint8_t *out, uint64_t value)
-{
-    out = bytes_put_u32(out, (uint32_t)(value >> 32));
-    return bytes_put_u32(out, (uint32_t)value);
-}
-
 /* ---- sectors */
 
 static size_t size_on_disk(size_t frame_len)
@@ -69,7 +63,7 @@ static void encode_sectors(struct journal *j, struct bytes data, size_t offset,
         memcpy(sector, data.p, len);
         memset(sector + len, 0, SECTOR_DATA - len);
         data = bytes_of(data.p + len, data.len - len);
-        uint8_t *crc = put_u64(sector + SECTOR_DATA, j->generation);
+        uint8_t *crc = bytes_put_u64(sector + SECTOR_DATA, j->generation);
         (void)bytes_put_u32(crc, sector_crc(sector, offset + at));
     }
     assert(data.len == 0);
@@ -207,7 +201,8 @@ static int accept_frame(struct journal *j, size_t len)
     (void)reader_u32(&r);
     uint64_t index = reader_u64(&r);
     size_t n = j->n;
-    if (n == RECORDS_MAX || (n > 0 && index != j->records[n - 1].index + 1)) {
+    if (n == RECORDS_MAX || index > INT64_MAX ||
+        (n > 0 && index != j->records[n - 1].index + 1)) {
         return ERR_CORRUPT;
     }
     do {
@@ -305,9 +300,9 @@ int journal_append(struct journal *j, const struct entry_record *records,
     }
     uint8_t *frame = j->frames + j->frames_len;
     uint8_t *out = bytes_put_u32(frame, (uint32_t)len);
-    out = put_u64(out, records[0].index);
+    out = bytes_put_u64(out, records[0].index);
     for (size_t i = 0; i < n; i++) {
-        out = put_u64(out, records[i].term);
+        out = bytes_put_u64(out, records[i].term);
         *out++ = records[i].type;
         out = bytes_put_u32(out, (uint32_t)records[i].payload.len);
         out = bytes_put(out, records[i].payload);

@@ -5,21 +5,13 @@
 
 static const uint32_t position_magic = 0x41565031; /* "AVP1" */
 
-static uint8_t *put_u64(uint8_t *out, uint64_t v)
-{
-    for (int shift = 56; shift >= 0; shift -= 8) {
-        *out++ = (uint8_t)(v >> shift);
-    }
-    return out;
-}
-
 void entry_encode(const struct entry *e, uint8_t *out)
 {
     *out++ = e->kind;
     *out++ = (uint8_t)e->node;
-    out = put_u64(out, e->stamp_ms);
-    out = put_u64(out, e->incarnation);
-    out = put_u64(out, e->number);
+    out = bytes_put_u64(out, e->stamp_ms);
+    out = bytes_put_u64(out, e->incarnation);
+    out = bytes_put_u64(out, e->number);
     if (e->payload.len > 0) {
         memcpy(out, e->payload.p, e->payload.len);
     }
