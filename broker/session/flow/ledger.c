@@ -35,7 +35,7 @@ void ledger_hold(struct ledger *l, const struct message *m)
     uintptr_t holds = holds_of(l, m);
     set_holds(l, m, holds + 1);
     if (holds == 0) {
-        ledger_add(l, message_size(m) + LEDGER_MESSAGE_OVERHEAD);
+        ledger_add(l, ledger_cost(m));
     }
 }
 
@@ -48,7 +48,7 @@ void ledger_release(struct ledger *l, const struct message *m)
         return;
     }
     (void)u64map_remove(&l->holders, (uintptr_t)m);
-    ledger_subtract(l, message_size(m) + LEDGER_MESSAGE_OVERHEAD);
+    ledger_subtract(l, ledger_cost(m));
     if (l->holders.count == 0 && l->holders.cap > HOLDERS_KEPT_SLOTS) {
         u64map_close(&l->holders);
     }

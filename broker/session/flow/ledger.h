@@ -43,6 +43,11 @@ static inline void ledger_subtract(struct ledger *l, size_t bytes)
     l->bytes -= bytes;
 }
 
+static inline size_t ledger_cost(const struct message *m)
+{
+    return message_size(m) + LEDGER_MESSAGE_OVERHEAD;
+}
+
 /* These only count; the caller keeps its own reference in between. */
 void ledger_hold(struct ledger *l, const struct message *m);
 void ledger_release(struct ledger *l, const struct message *m);
@@ -54,7 +59,7 @@ static inline void ledger_hold_sole(struct ledger *l, const struct message *m)
     if (message_size(m) > LEDGER_SMALL_BYTES) {
         ledger_hold(l, m);
     } else {
-        ledger_add(l, message_size(m) + LEDGER_MESSAGE_OVERHEAD);
+        ledger_add(l, ledger_cost(m));
     }
 }
 
@@ -64,7 +69,7 @@ static inline void ledger_release_sole(struct ledger *l,
     if (message_size(m) > LEDGER_SMALL_BYTES) {
         ledger_release(l, m);
     } else {
-        ledger_subtract(l, message_size(m) + LEDGER_MESSAGE_OVERHEAD);
+        ledger_subtract(l, ledger_cost(m));
     }
 }
 

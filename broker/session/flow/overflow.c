@@ -107,7 +107,10 @@ void overflow_disconnect(struct session *s)
         return;
     }
     session_extra(s)->overflowed = true;
-    s->extra->cause = "the client's queue overflowed; messages were discarded";
+    s->extra->cause =
+        s->durable ? "the client's output takes too much memory; its session "
+                     "keeps its stored messages"
+                   : "the client's queue overflowed; messages were discarded";
     counter_add(COUNTER_CLIENT_CLOSED_QUEUE_FULL, 1);
     session_end(s, REASON_QUOTA_EXCEEDED);
 }
