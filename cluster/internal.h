@@ -109,7 +109,7 @@ void cluster_pressure_status(const struct cluster *c,
 /* As core_world.write and core_world.send_append. */
 void cluster_round_write(struct cluster *c, const struct core_write *w);
 bool cluster_round_append(struct cluster *c, uint64_t node, struct bytes frame);
-/* The link to `node` went down. */
+/* Drops the appends held for `node`: they were sent, or its link went down. */
 void cluster_round_forget(struct cluster *c, uint64_t node);
 /* Passes on what was held back, unless it is to wait until round.due_us. */
 void cluster_round_step(struct cluster *c);

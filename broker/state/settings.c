@@ -166,11 +166,7 @@ void settings_policy(const struct machine *m, struct bytes name,
     buf_add(&key, SHARE_SETTING, sizeof SHARE_SETTING - 1);
     policy_add(out, machine_setting(m, buf_bytes(&key)));
     /* A default for all groups must not keep a deleted sink's group. */
-    const struct bytes prefix = bytes_str(SINK_GROUP_PREFIX);
-    if (machine_level(m) >= SINK_LEVEL && name.len > prefix.len &&
-        bytes_equal(bytes_of(name.p, prefix.len), prefix)) {
-        out->declared = false;
-    }
+    out->declared &= !sink_reserves_group(m, name);
     buf_add_u8(&key, '/');
     buf_add(&key, name.p, name.len);
     policy_add(out, machine_setting(m, buf_bytes(&key)));

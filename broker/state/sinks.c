@@ -122,6 +122,13 @@ const struct group *sink_group(const struct machine *m, struct bytes name)
                                        : NULL;
 }
 
+bool sink_reserves_group(const struct machine *m, struct bytes group)
+{
+    struct bytes name;
+    return machine_level(m) >= SINK_LEVEL &&
+           strip_prefix(group, SINK_GROUP_PREFIX, &name) && name.len > 0;
+}
+
 bool sink_owns_group(const struct machine *m, struct bytes group,
                      struct bytes filter)
 {

@@ -10,6 +10,9 @@ bool sink_setting_allowed(const struct machine *m,
                           const struct command_setting *c);
 /* After any setting has changed: creates or ends the sink's group. */
 void sink_setting_changed(struct machine *m, const struct command_setting *c);
+/* Does the group's name have the form of a sink's, whether that exists or not?
+ */
+bool sink_reserves_group(const struct machine *m, struct bytes group);
 /* Is this the group of an existing sink? */
 bool sink_owns_group(const struct machine *m, struct bytes group,
                      struct bytes filter);
