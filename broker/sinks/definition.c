@@ -56,7 +56,6 @@ static int read_integer(const json_t *object, const char *name, uint32_t max,
 static int read_common(struct sink_definition *d, const json_t *options,
                        char *error)
 {
-    d->batch_size = SINK_BATCH_DEFAULT;
     d->retry_min_ms = SINK_RETRY_MIN_DEFAULT;
     d->retry_max_ms = SINK_RETRY_MAX_DEFAULT;
     if (read_boolean(options, "ordered", &d->ordered, error) != 0 ||
@@ -95,6 +94,9 @@ int sink_definition_load(struct sink_definition *out, struct bytes options,
     out->destination = sink_destination_load(type, error);
     if (out->destination == NULL) {
         return -1;
+    }
+    if (out->batch_size == 0) {
+        out->batch_size = out->destination->default_batch_size;
     }
     for (size_t i = 0; i < COUNT(common_fields); i++) {
         (void)json_object_del(out->settings, common_fields[i]);

@@ -11,7 +11,6 @@
 #include "plugins/sinks/sink.h"
 
 #define SINK_OPTIONS_MAX       (64u << 10) /* bytes of JSON */
-#define SINK_BATCH_DEFAULT     500u
 #define SINK_RETRY_MIN_DEFAULT 100u   /* ms */
 #define SINK_RETRY_MAX_DEFAULT 30000u /* ms */
 

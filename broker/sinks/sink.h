@@ -9,7 +9,7 @@
 
 /* What a runner holds at most, so that it has the next batches at hand. One
  * message may exceed the bytes. */
-#define SINK_WINDOW       4096u
+#define SINK_WINDOW       8192u
 #define SINK_WINDOW_BYTES (16u << 20)
 /* How long a batch may go on after a pause, a change or a shutdown. */
 #define SINK_STOP_GRACE_MS 2000u

@@ -261,7 +261,7 @@ struct command_letters {
 
 /* Lists of group entry ids (uvarints); those that no longer wait are skipped.
  * The result's id is the number of entries that were finished. */
-#define COMMAND_SINK_ENTRIES_MAX 1000u /* in each list */
+#define COMMAND_SINK_ENTRIES_MAX 4000u /* in each list */
 #define COMMAND_SINK_ERROR_MAX   512u  /* bytes */
 struct command_sink {
     struct bytes delivered;

@@ -18,7 +18,7 @@
 #define SINK_INTERFACE_VERSION  1u
 #define SINK_DESTINATION_SYMBOL "avocet_sink_destination"
 
-#define SINK_BATCH_MAX          1000u /* messages */
+#define SINK_BATCH_MAX          4000u /* messages */
 #define SINK_ID_MAX             64u   /* bytes, without the terminator */
 #define SINK_ERROR_SIZE         320u
 #define SINK_RETRY_AFTER_MAX_MS 3600000u
@@ -81,6 +81,7 @@ struct sink_result {
 struct sink_destination {
     uint32_t version; /* SINK_INTERFACE_VERSION */
     const char *type; /* "http", "postgresql" or "kafka" */
+    uint32_t default_batch_size; /* 1 to SINK_BATCH_MAX */
 
     /* ---- Any thread. These two use neither the network nor files. */
 

@@ -3,6 +3,7 @@ import contextlib
 import ctypes
 import json
 import os
+import pathlib
 import socket
 import struct
 import subprocess
@@ -27,6 +28,8 @@ def disable_nagle(ports):
     to a batch by the client's delayed acknowledgement, about 40 ms."""
     found = set()
     for fd in map(int, os.listdir("/proc/self/fd")):
+        if not pathlib.Path(f"/proc/self/fd/{fd}").is_socket():
+            continue
         with (contextlib.suppress(OSError),
               socket.fromfd(fd, socket.AF_INET, socket.SOCK_STREAM) as listener):
             if (listener.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN)

@@ -253,7 +253,7 @@ class ApiTest(SinkCase):
                 ("unknown or not installed", {"type": "../http"}),
                 ("type is required", {"type": 1}),
                 ("filter must be", {"filter": "a/#/b"}), ("filter must be", {"filter": "$SYS/#"}),
-                ("filter is required", {"filter": 5}), ("batch_size", {"batch_size": 1001}),
+                ("filter is required", {"filter": 5}), ("batch_size", {"batch_size": 4001}),
                 ("retry_min_ms (300)", {"retry_min_ms": 300}), ("ordered", {"ordered": "yes"}),
                 ("colour", {"colour": "red"}), ("NUL", {"url": "http://a/\0"}),
                 ("renamed", {"name": "other"}), ("the limit is", {"url": "x" * 70000})):

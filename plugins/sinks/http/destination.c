@@ -325,6 +325,7 @@ static void interrupt(void *instance)
 const struct sink_destination avocet_sink_destination = {
     .version = SINK_INTERFACE_VERSION,
     .type = "http",
+    .default_batch_size = 500,
     .validate = validate,
     .redact = http_settings_redact,
     .open = open_sink,

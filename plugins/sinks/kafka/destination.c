@@ -289,6 +289,8 @@ static void interrupt(void *instance)
 const struct sink_destination avocet_sink_destination = {
     .version = SINK_INTERFACE_VERSION,
     .type = "kafka",
+    /* Each partition of a batch takes a request of its own. */
+    .default_batch_size = SINK_BATCH_MAX,
     .validate = validate,
     .redact = kafka_settings_redact,
     .open = open_sink,

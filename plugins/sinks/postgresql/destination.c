@@ -352,6 +352,7 @@ static void close_sink(void *instance)
 const struct sink_destination avocet_sink_destination = {
     .version = SINK_INTERFACE_VERSION,
     .type = "postgresql",
+    .default_batch_size = 500,
     .validate = validate,
     .redact = postgresql_settings_redact,
     .open = open_sink,

@@ -126,12 +126,12 @@ static const char *deliver(struct sink_chunks *chunks, const char *payloads,
 
 Test(chunks, isolates_a_bad_message_in_few_writes)
 {
-    char payloads[SINK_BATCH_MAX + 1] = "";
-    for (size_t bad = 0; bad < SINK_BATCH_MAX; bad += 111) {
+    char payloads[1000 + 1] = "";
+    for (size_t bad = 0; bad < 1000; bad += 111) {
         struct fake fake = {.capacity = SINK_BATCH_MAX};
         struct sink_chunks chunks = {write_fake, &fake, UINT32_MAX,
                                      SINK_BATCH_MAX};
-        memset(payloads, '.', SINK_BATCH_MAX);
+        memset(payloads, '.', 1000);
         payloads[bad] = 'x';
         const char *outcomes = deliver(&chunks, payloads, true);
         cr_expect_str_eq(outcomes, payloads);
