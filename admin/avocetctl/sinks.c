@@ -90,7 +90,8 @@ static bool is_secret(const char *key, const char *value)
  * NULL after printing an error. The caller frees the text. */
 static char *read_value(const char *path)
 {
-    FILE *f = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
+    bool is_stdin = strcmp(path, "-") == 0;
+    FILE *f = is_stdin ? stdin : fopen(path, "re");
     if (f == NULL) {
         (void)control_error("cannot read %s: %s", path, strerror(errno));
         return NULL;
@@ -98,7 +99,7 @@ static char *read_value(const char *path)
     char *text = mem_zalloc(1, VALUE_MAX + 2);
     size_t len = fread(text, 1, VALUE_MAX + 1, f);
     const char *wrong = ferror(f) != 0 ? strerror(errno) : NULL;
-    if (f != stdin) {
+    if (!is_stdin) {
         (void)fclose(f); /* it was only read */
     }
     if (wrong == NULL && (len > VALUE_MAX || strlen(text) != len)) {
