@@ -10,6 +10,7 @@
 
 #define RING_MIN  8u
 #define RING_KEEP 1024u /* a bigger ring is freed when the queue is empty */
+#define PREFETCH_STEP UINT64_C(3) /* entries */
 
 void queue_init(struct queue *q)
 {
@@ -25,6 +26,22 @@ static struct entry **slot_of(const struct queue *q, uint64_t seq)
 static struct entry *entry_at(const struct queue *q, uint64_t seq)
 {
     return seq < q->first || seq >= q->next ? NULL : *slot_of(q, seq);
+}
+
+/* A busy queue is worked through in order, long after its entries have left the
+ * cache. Each step loads what the next one needs to find its address. */
+static void prefetch_behind(const struct queue *q, uint64_t seq)
+{
+    if (q->next - seq <= PREFETCH_STEP * 3) {
+        return;
+    }
+    const struct entry *middle = *slot_of(q, seq + PREFETCH_STEP * 2);
+    const struct entry *near = *slot_of(q, seq + PREFETCH_STEP);
+    __builtin_prefetch(*slot_of(q, seq + PREFETCH_STEP * 3));
+    if (middle != NULL && near != NULL) {
+        __builtin_prefetch(middle->body);
+        __builtin_prefetch(near->body->message);
+    }
 }
 
 /* Room for the numbers [first, next]. */
@@ -221,6 +238,7 @@ bool queue_finish(struct machine *m, struct session *s, uint64_t seq)
     if (e == NULL || !is_handed(q, e)) {
         return false;
     }
+    prefetch_behind(q, seq);
     entry_finish(m, e);
     return true;
 }
@@ -359,6 +377,7 @@ void queue_hand_over(struct machine *m, struct session *s)
     }
     while (queue_stalled(m, s)) {
         struct entry *e = next_waiting(q);
+        prefetch_behind(q, e->seq);
         if (is_expired(m, e)) {
             if (m->expire_budget == 0) {
                 break;

@@ -8,12 +8,17 @@
 /* Users number other things from the same counter. */
 #define SLOTS_PER_ENTRY 4u
 
+/* ID_INDEX_RECENT_MAX divided by the golden ratio, which spreads the beginnings
+ * of successive runs evenly. */
+#define RUN_STRIDE 162013u
+
 static struct u64map_slot *slot_of(const struct id_index *index, uint64_t id)
 {
-    return &index->recent[id & (index->cap - 1)];
+    uint64_t position = (id >> 16) * RUN_STRIDE + (id & UINT16_MAX);
+    return &index->recent[position & (index->cap - 1)];
 }
 
-/* Ids that differ modulo cap also differ modulo twice that. */
+/* Positions that differ modulo cap also differ modulo twice that. */
 static void grow(struct id_index *index)
 {
     struct u64map_slot *old = index->recent;

@@ -1,6 +1,7 @@
 /* Pointers by id, for ids that count upwards and entries that are mostly short-
  * lived. The newest entries stand in an array in the order of their ids, which
- * spares them the cache misses of a hash table. Any other ids work as well.
+ * spares them the cache misses of a hash table. The ids of each log entry are a
+ * run that begins at a multiple of 65,536. Any other ids work as well.
  * Zero-initialised is empty and valid. Owner: one thread. */
 #ifndef BROKER_STATE_STORE_ID_INDEX_H
 #define BROKER_STATE_STORE_ID_INDEX_H
@@ -11,7 +12,7 @@
 #define ID_INDEX_RECENT_MAX ((size_t)1 << 18)
 
 struct id_index {
-    struct u64map_slot *recent; /* by id modulo cap */
+    struct u64map_slot *recent; /* see slot_of() */
     size_t cap;                 /* 0 or a power of two */
     struct u64map older;        /* displaced from there */
     size_t count;

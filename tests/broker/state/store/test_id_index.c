@@ -40,3 +40,15 @@ Test(id_index, agrees_with_an_array)
     cr_assert_eq(count, 0);
     id_index_close(&index);
 }
+
+Test(id_index, the_runs_of_log_entries_rarely_collide)
+{
+    struct id_index index = {0};
+    for (uint64_t entry = 1000; entry < 1100; entry++) {
+        for (uint64_t i = 0; i < 500; i++) {
+            id_index_add(&index, (entry << 16) + i, &index);
+        }
+    }
+    cr_assert_lt(index.older.count, index.count / 10);
+    id_index_close(&index);
+}
