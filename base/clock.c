@@ -2,7 +2,7 @@
 
 #include "base/log.h"
 
-#include <stdio.h>
+#include <string.h>
 #include <time.h>
 
 #define NS_PER_S  1000000000u
@@ -48,9 +48,19 @@ const char *clock_rfc3339(uint64_t wall_ms, char *out)
     const uint64_t last = 253402300799999u;
     uint64_t ms = wall_ms > last ? last : wall_ms;
     time_t seconds = (time_t)(ms / 1000u);
-    struct tm tm = {0};
-    (void)gmtime_r(&seconds, &tm); /* cannot fail within these years */
-    size_t n = strftime(out, 32, "%Y-%m-%dT%H:%M:%S", &tm);
-    (void)snprintf(out + n, 32 - n, ".%03uZ", (unsigned)(ms % 1000u));
+    /* Sinks format the time of every message, mostly within one second. */
+    static _Thread_local time_t cached_seconds = -1;
+    static _Thread_local char cached[sizeof "1970-01-01T00:00:00.000Z"];
+    if (seconds != cached_seconds) {
+        struct tm tm = {0};
+        (void)gmtime_r(&seconds, &tm); /* cannot fail within these years */
+        (void)strftime(cached, sizeof cached, "%Y-%m-%dT%H:%M:%S.000Z", &tm);
+        cached_seconds = seconds;
+    }
+    memcpy(out, cached, sizeof cached);
+    char *digit = out + sizeof cached - sizeof "Z";
+    for (ms %= 1000u; ms > 0; ms /= 10) {
+        *--digit = (char)('0' + ms % 10);
+    }
     return out;
 }

@@ -45,6 +45,8 @@ Test(clock, rfc3339_writes_milliseconds_in_utc)
     cr_assert_str_eq(clock_rfc3339(0, out), "1970-01-01T00:00:00.000Z");
     cr_assert_str_eq(clock_rfc3339(1769860800123, out),
                      "2026-01-31T12:00:00.123Z");
+    cr_assert_str_eq(clock_rfc3339(1769860800007, out),
+                     "2026-01-31T12:00:00.007Z");
     cr_assert_str_eq(clock_rfc3339(1709164799999, out),
                      "2024-02-28T23:59:59.999Z");
 }
