@@ -5,7 +5,7 @@
   set_slow       a destination that confirms fewer messages than are published
   received       the (id, number) of every message that has arrived, with duplicates
   clear          forgets them
-  load           writes messages with the destination's own loader; returns the seconds"""
+  loaders        by name, functions that write a number of messages and return the seconds"""
 import json
 import pathlib
 import signal
@@ -40,14 +40,16 @@ def number_of(payload):
 
 def timed(*command):
     began = time.monotonic()
-    subprocess.run(command, check=True, stdout=subprocess.DEVNULL, timeout=600)
+    # With its own time-out, subprocess polls for the end only every 50 ms.
+    subprocess.run(["timeout", "600", *command], check=True, stdout=subprocess.DEVNULL)
     return time.monotonic() - began
 
 
 class Http:
-    loader = "ab"
+    HEADERS = ["-H", f"Avocet-Message-Id: {SAMPLE_ID}", "-H", "Avocet-Topic: bench/000"]
 
     def __enter__(self):
+        self.loaders = {"curl": self.run_curl, "ab": self.run_ab}
         self.dir = tempfile.TemporaryDirectory(prefix="avocet-bench-")
         self.log = pathlib.Path(self.dir.name, "requests")
         self.port, = harness.free_ports(1)
@@ -80,23 +82,30 @@ class Http:
     def clear(self):
         self.log.write_bytes(b"")
 
-    def load(self, count):
+    def write_body(self):
         body = pathlib.Path(self.dir.name, "body")
         body.write_text(json.dumps(
             {"id": SAMPLE_ID, "topic": topic_of(0), "payload_encoding": "plain",
              "payload": payload_of(0), "qos": 1, "retain": False, "published_at": SAMPLE_TIME},
             separators=",:"))
-        return timed("ab", "-q", "-k", "-c", "8", "-n", str(count), "-p", body,
-                     "-T", "application/json", "-H", f"Avocet-Message-Id: {SAMPLE_ID}",
-                     "-H", f"Avocet-Topic: {topic_of(0)}", self.settings["url"])
+        return body
+
+    def run_curl(self, count):
+        return timed("curl", "--disable", "--no-progress-meter", "--noproxy", "*", "--parallel",
+                     "--parallel-immediate", "--parallel-max", "8", *self.HEADERS,
+                     "--json", f"@{self.write_body()}", f"{self.settings['url']}?[1-{count}]")
+
+    def run_ab(self, count):
+        return timed("ab", "-q", "-k", "-c", "8", "-n", str(count), "-p", self.write_body(),
+                     "-T", "application/json", *self.HEADERS, self.settings["url"])
 
 
 class Postgresql(postgres.Postgres):
     """With `unique`, the table is the default one. Without, it keeps duplicates."""
-    loader = "pgbench"
 
     def __init__(self, unique):
         super().__init__()
+        self.loaders = {"pgbench": self.run_pgbench}
         self.unique = unique
         self.settings = {"type": "postgresql", "connection": self.connection,
                          "password": postgres.PASSWORD, "table": "messages"}
@@ -126,7 +135,7 @@ class Postgresql(postgres.Postgres):
     def clear(self):
         self.sql("TRUNCATE messages; CHECKPOINT", user="admin")
 
-    def load(self, count):
+    def run_pgbench(self, count):
         script = pathlib.Path(self.dir, "batch.sql")
         insert = ("\\set id :id + 1\n"
                   "INSERT INTO messages VALUES (:id, :topic, :payload, :qos, :retain, :time, NULL,"
@@ -142,11 +151,10 @@ class Postgresql(postgres.Postgres):
 
 
 class Kafka(kafka.MockKafka):
-    loader = "kcat"
-
     def __init__(self, count):
         super().__init__()
-        self.partitions = max(32, count // 4000)  # each keeps only 5 MB
+        self.partitions = max(32, count // 8000)  # each keeps only 5 MB
+        self.loaders = {"kcat": self.run_kcat}
         self.topics = 0
         self.clear()
 
@@ -173,7 +181,7 @@ class Kafka(kafka.MockKafka):
                          "topic": f"bench-{self.topics}"}
         self.create_topic(self.settings["topic"], self.partitions)
 
-    def load(self, count):
+    def run_kcat(self, count):
         with tempfile.NamedTemporaryFile("w") as file:
             file.writelines(f"{topic_of(n)}:{payload_of(n)}\n" for n in range(count))
             file.flush()

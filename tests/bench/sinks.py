@@ -168,18 +168,20 @@ def throughput(kind, args):
           f"median (range) of {args.rounds} alternating rounds")
     with (open_destination(kind, args.messages, unique=True) as destination,
           Cluster(args.nodes) as cluster):
-        sink, loader = [], []
+        rates = {name: [] for name in ("sink", *destination.loaders)}
         for _ in range(args.rounds):
-            sink.append(args.messages / drain(cluster, destination, args.messages))
+            rates["sink"].append(args.messages / drain(cluster, destination, args.messages))
             check(destination, args.messages)
             destination.clear()
-            loader.append(args.messages / destination.load(args.messages))
-            assert len(destination.received()) == args.messages
-            destination.clear()
-    for name, rates in (("sink", sink), (destination.loader, loader)):
-        print(f"  {name:<8} {statistics.median(rates):>9,.0f}/s "
-              f"({min(rates):,.0f} to {max(rates):,.0f})")
-    print(f"  ratio    {statistics.median(sink) / statistics.median(loader):>9.2f}", flush=True)
+            for name, load in destination.loaders.items():
+                rates[name].append(args.messages / load(args.messages))
+                assert len(destination.received()) == args.messages
+                destination.clear()
+    for name, rounds in rates.items():
+        ratio = statistics.median(rates["sink"]) / statistics.median(rounds)
+        print(f"  {name:<8} {statistics.median(rounds):>9,.0f}/s ({min(rounds):,.0f} to "
+              f"{max(rounds):,.0f})" + ("" if name == "sink" else f"   ratio {ratio:.2f}"),
+              flush=True)
 
 
 def main():
