@@ -365,6 +365,7 @@ static void batch_applied(struct replica *r, struct exchange_batch *b,
         assert(at < n);
         b->results[i].reason = results[at].reason;
         b->results[i].routed = results[at].routed;
+        b->results[i].missed = results[at].missed;
         b->results[i].ignored = results[at].ignored;
         b->results[i].id = results[at].id;
         at++;

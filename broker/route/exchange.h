@@ -67,7 +67,7 @@ struct exchange_batch {
     uint64_t index;   /* log index at which it was applied */
     struct exchange_result {
         uint8_t reason;
-        bool routed, ignored; /* struct machine_result */
+        bool routed, missed, ignored; /* struct machine_result */
         uint64_t id;
     } * results;             /* count elements when status is 0 */
     struct exchange_waiter { /* the worker's own; others see whether there are

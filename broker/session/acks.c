@@ -174,12 +174,19 @@ static void send_pubcomp(struct session *s, uint16_t id, uint8_t reason)
 }
 
 /* The machine holds the id: the release is a command like the message. */
-static void propose_release(struct session *s, uint16_t id)
+static void propose_release(struct session *s, uint16_t id,
+                            enum batch_waiter kind, uint32_t slot)
 {
     struct command c = {
         .type = COMMAND_RELEASE,
         .release = {.session = s->id, .conn = s->conn, .packet_id = id}};
-    batch_add(s->host, s->conn, &c, BATCH_RELEASE, id);
+    batch_add(s->host, s->conn, &c, kind, slot);
+}
+
+void acks_release_and_refuse(struct session *s, uint32_t slot)
+{
+    assert(slot_exists(s->publisher, slot));
+    propose_release(s, slot_at(s->publisher, slot)->id, BATCH_REFUSAL, slot);
 }
 
 int acks_take_pubrel(struct session *s, const struct packet_header *h,
@@ -203,7 +210,7 @@ int acks_take_pubrel(struct session *s, const struct packet_header *h,
         if (e != NULL) {
             e->state = INFLIGHT_RELEASING;
         }
-        propose_release(s, p.id);
+        propose_release(s, p.id, BATCH_RELEASE, p.id);
         return TAKEN;
     }
     if (e == NULL || e->state != INFLIGHT_RECORDED) {

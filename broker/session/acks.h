@@ -25,6 +25,9 @@ uint32_t acks_open(const struct session *s);
 bool acks_id_busy(const struct session *s, uint16_t id);
 int acks_take_pubrel(struct session *s, const struct packet_header *h,
                      struct bytes body);
+/* Refuses a QoS 2 message whose packet id the machine has stored. The client
+ * may reuse the id after the PUBREC, so that waits until the id is released. */
+void acks_release_and_refuse(struct session *s, uint32_t slot);
 void acks_released(struct session *s, uint16_t id, uint8_t reason);
 
 /* packet_ack_decode() for a client's packet, but faster for the usual form

@@ -113,6 +113,10 @@ static void answer(struct session *s, const struct exchange_batch *b,
     }
     if (w->kind == BATCH_UNANSWERED) {
         acks_unanswered(s, w->slot, PENDING_LOG);
+    } else if (w->kind == BATCH_REFUSAL) {
+        acks_answer(s, w->slot, REASON_QUOTA_EXCEEDED);
+    } else if (r->missed) {
+        acks_release_and_refuse(s, w->slot);
     } else {
         acks_answer(s, w->slot, reason_of(s, r));
     }

@@ -771,6 +771,7 @@ enum batch_waiter {
     BATCH_PUBLISH,    /* slot of acks.c */
     BATCH_UNANSWERED, /* QoS 0: hash of the topic */
     BATCH_RELEASE,    /* packet id */
+    BATCH_REFUSAL,    /* slot of acks.c; the command is a RELEASE */
     BATCH_PASS,       /* nobody: a message that goes back to its group */
 };
 /* Adds a command; `slot` and `kind` come back with it. */

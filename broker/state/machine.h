@@ -183,6 +183,8 @@ struct machine_result {
     uint8_t reason; /* 0x00, 0x10, 0x90, 0x92 (unknown id), 0x97 (over a limit:
                        refused, or `routed` all the same) */
     bool routed;    /* PUBLISH: whatever the reason, receivers got it */
+    bool missed;    /* PUBLISH, 5.0: only full queues matched, but the packet id
+                       is stored. Release it, and then refuse the message. */
     bool ignored;   /* not the owner at this log position, unknown …; an OPEN
                        that was refused (0x89, 0x97) */
     uint64_t id;    /* PUBLISH: message id; delayed: its id; KICK: the

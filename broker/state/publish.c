@@ -443,6 +443,7 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
     if (!result->routed || (lost && p->packet_id == 0)) {
         return REASON_QUOTA_EXCEEDED;
     }
+    result->missed = lost && whole;
     return r.reason;
 }
 

@@ -107,6 +107,21 @@ class BoundTest(Base):
             self.assertEqual(counter(cluster, "delivery.dropped.backlog_full"), 3)
             wait_until(lambda: "abandoned" in node.tail(), 5, "a log line with the queue's name")
 
+    def test_a_persistent_qos_2_publisher_is_told_and_may_reuse_its_packet_id(self):
+        with Cluster(1, options=["max_queued_messages 1"]) as cluster:
+            node = cluster.nodes[0]
+            subscribe_and_leave(node, "absent", "t", 2)
+            wait_until(lambda: not node.api("/api/v5/clients/absent")[1]["connected"], 10, "gone")
+            publisher = mqtt.Client(node.mqtt, "p", version=5, clean=False, expiry=60)
+            self.addCleanup(publisher.close)
+            self.assertEqual(publisher.publish("t", "kept", 2, id=7).reason, 0)
+            self.assertEqual(publisher.publish("t", "missed", 2, id=7).reason, 0x97)
+            reader = mqtt.Client(node.mqtt, "reader")
+            self.addCleanup(reader.close)
+            reader.subscribe("t", 2)
+            self.assertEqual(publisher.publish("t", "again", 2, id=7).reason, 0)
+            self.assertEqual(reader.message().payload, b"again")
+
     def test_a_full_group_disconnects_an_mqtt_3_publisher_without_puback(self):
         with Cluster(1, options=["shared_group $share/g/t max_messages=2"]) as cluster:
             node = cluster.nodes[0]
