@@ -154,22 +154,22 @@ static rd_kafka_headers_t *headers_of(const struct sink_message *message)
 }
 
 static rd_kafka_resp_err_t produce(struct kafka_producer *producer,
-                                   const char *topic, const char *key_template,
+                                   const char *key_template,
                                    const struct sink_message *message,
                                    rd_kafka_resp_err_t *report)
 {
-    struct buf key = {0};
-    bool has_key = sink_template_expand(&key, key_template, message,
+    struct buf *key = &producer->text;
+    buf_clear(key);
+    bool has_key = sink_template_expand(key, key_template, message,
                                         SINK_ENCODE_NONE, NULL);
     rd_kafka_headers_t *headers = headers_of(message);
     rd_kafka_resp_err_t code = rd_kafka_producev(
-        producer->handle, RD_KAFKA_V_TOPIC(topic),
-        RD_KAFKA_V_KEY(has_key ? non_null(buf_bytes(&key)) : NULL,
-                       has_key ? key.len : 0),
+        producer->handle, RD_KAFKA_V_RKT(producer->topic),
+        RD_KAFKA_V_KEY(has_key ? non_null(buf_bytes(key)) : NULL,
+                       has_key ? key->len : 0),
         RD_KAFKA_V_VALUE(non_null(message->payload), message->payload.len),
         RD_KAFKA_V_HEADERS(headers), RD_KAFKA_V_MSGFLAGS(RD_KAFKA_MSG_F_COPY),
         RD_KAFKA_V_OPAQUE(report), RD_KAFKA_V_END);
-    buf_close(&key);
     if (code != RD_KAFKA_RESP_ERR_NO_ERROR) {
         rd_kafka_headers_destroy(headers); /* only success takes ownership */
         return code;
@@ -178,22 +178,48 @@ static rd_kafka_resp_err_t produce(struct kafka_producer *producer,
     return RD_KAFKA_RESP_ERR__IN_PROGRESS;
 }
 
+static void release_topic(struct kafka_producer *producer)
+{
+    if (producer->topic != NULL) {
+        rd_kafka_topic_destroy(producer->topic);
+        producer->topic = NULL;
+    }
+}
+
+/* Makes producer->topic the topic that producer->text names. */
+static rd_kafka_resp_err_t select_topic(struct kafka_producer *producer)
+{
+    struct buf *text = &producer->text;
+    if (producer->topic != NULL &&
+        bytes_equal(buf_bytes(text),
+                    bytes_str(rd_kafka_topic_name(producer->topic)))) {
+        return RD_KAFKA_RESP_ERR_NO_ERROR;
+    }
+    if (!kafka_topic_is_valid(buf_bytes(text))) {
+        return RD_KAFKA_RESP_ERR__BAD_MSG;
+    }
+    buf_add_u8(text, 0);
+    const char *name = (const char *)text->data;
+    (void)json_object_set_new_nocheck(producer->topics, name, json_null());
+    release_topic(producer);
+    producer->topic = rd_kafka_topic_new(producer->handle, name, NULL);
+    return producer->topic != NULL ? RD_KAFKA_RESP_ERR_NO_ERROR
+                                   : rd_kafka_last_error();
+}
+
 void kafka_producer_send(struct kafka_producer *producer,
                          const struct kafka_settings *settings,
                          const struct sink_message *message,
                          rd_kafka_resp_err_t *report)
 {
-    struct buf topic = {0};
-    *report = RD_KAFKA_RESP_ERR__BAD_MSG;
-    if (sink_template_expand(&topic, settings->topic, message, SINK_ENCODE_DOTS,
-                             NULL) &&
-        kafka_topic_is_valid(buf_bytes(&topic))) {
-        buf_add_u8(&topic, 0);
-        const char *name = (const char *)topic.data;
-        (void)json_object_set_new_nocheck(producer->topics, name, json_null());
-        *report = produce(producer, name, settings->key, message, report);
+    buf_clear(&producer->text);
+    *report = sink_template_expand(&producer->text, settings->topic, message,
+                                   SINK_ENCODE_DOTS, NULL)
+                  ? select_topic(producer)
+                  : RD_KAFKA_RESP_ERR__BAD_MSG;
+    if (*report == RD_KAFKA_RESP_ERR_NO_ERROR) {
+        *report = produce(producer, settings->key, message, report);
     }
-    buf_close(&topic);
 }
 
 void kafka_producer_stop(struct kafka_producer *producer)
@@ -204,7 +230,9 @@ void kafka_producer_stop(struct kafka_producer *producer)
     (void)rd_kafka_purge(producer->handle,
                          RD_KAFKA_PURGE_F_QUEUE | RD_KAFKA_PURGE_F_INFLIGHT);
     (void)rd_kafka_poll(producer->handle, 0);
+    release_topic(producer);
     rd_kafka_destroy(producer->handle);
+    buf_close(&producer->text);
     json_decref(producer->topics);
     producer->handle = NULL;
 }
