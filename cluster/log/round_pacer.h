@@ -2,7 +2,8 @@
  * every node a sync and several wake-ups, however few entries it has. So while
  * entries arrive faster than rounds end, rounds start at most once in twice
  * their duration, and at least every ROUND_SPACING_MAX_US. A quiet cluster and
- * a client that waits for each acknowledgement are not delayed.
+ * a client that waits for each acknowledgement are not delayed. Wider spacing
+ * saves CPU time, but lowers the throughput of several such clients by more.
  * Pure. Times are monotonic microseconds. Zero-initialised is valid. */
 #ifndef CLUSTER_LOG_ROUND_PACER_H
 #define CLUSTER_LOG_ROUND_PACER_H
