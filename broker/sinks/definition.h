@@ -11,8 +11,8 @@
 #include "plugins/sinks/sink.h"
 
 #define SINK_OPTIONS_MAX       (64u << 10) /* bytes of JSON */
-#define SINK_RETRY_MIN_DEFAULT 100u   /* ms */
-#define SINK_RETRY_MAX_DEFAULT 30000u /* ms */
+#define SINK_RETRY_MIN_DEFAULT 100u        /* ms */
+#define SINK_RETRY_MAX_DEFAULT 30000u      /* ms */
 
 /* The `options` of a record, parsed and validated. */
 struct sink_definition {

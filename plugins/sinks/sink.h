@@ -79,8 +79,8 @@ struct sink_result {
  * caller removes "type", "filter" and the other fields that all sinks have. No
  * function changes it or keeps a reference to it. */
 struct sink_destination {
-    uint32_t version; /* SINK_INTERFACE_VERSION */
-    const char *type; /* "http", "postgresql" or "kafka" */
+    uint32_t version;            /* SINK_INTERFACE_VERSION */
+    const char *type;            /* "http", "postgresql" or "kafka" */
     uint32_t default_batch_size; /* 1 to SINK_BATCH_MAX */
 
     /* ---- Any thread. These two use neither the network nor files. */

@@ -12,10 +12,10 @@
 struct kafka_producer {
     rd_kafka_t *handle; /* NULL: stopped */
     bool ordered;
-    json_t *topics;   /* the names that it has produced to, as keys */
+    json_t *topics;          /* the names that it has produced to, as keys */
     rd_kafka_topic_t *topic; /* of the last message, or NULL */
     struct buf text;         /* an expanded template */
-    size_t in_flight; /* messages without a delivery report */
+    size_t in_flight;        /* messages without a delivery report */
     bool has_delivered;
     /* Set by librdkafka's error events; the owner may clear them. */
     bool all_brokers_down;
