@@ -91,7 +91,6 @@ static bool is_confirmed(const struct core *c)
 static int take_out(struct core *c, struct consensus_config *config, size_t at)
 {
     struct consensus_server *s = &config->servers[at];
-    c->dismissed |= CLUSTER_NODE_BIT(s->id) & c->linked;
     if (roster_is_live(&c->roster, s->id)) {
         s->voter = false;
         s->leaving = true;
@@ -213,6 +212,8 @@ int core_member_remove(struct core *c, uint64_t id)
     if (config.servers[at].leaving) {
         return 0;
     }
+    /* Now, because the node may have restarted by the time it is taken out. */
+    c->dismissed |= CLUSTER_NODE_BIT(id) & c->linked;
     /* A stand-by may always be given up. */
     if (!config.servers[at].voter) {
         return take_out(c, &config, at);

@@ -147,6 +147,25 @@ Test(grow, a_cancelled_join_is_not_repeated)
     cr_assert_eq(status_of(1).member_count, 1);
 }
 
+Test(grow, a_node_that_restarts_empty_during_its_removal_joins_again)
+{
+    start_with_replicas(CLUSTER_NODE_BIT(2) | CLUSTER_NODE_BIT(3));
+    install_snapshots();
+    run(30000); /* until the leader would send another snapshot */
+    cr_assert_eq(core_member_remove(nodes[1].core, 3), 0);
+    run(20);
+    link_set(1, 3, false);
+    link_set(2, 3, false);
+    core_destroy(nodes[3].core);
+    node_create(3, NODES);
+    link_set(1, 3, true);
+    link_set(2, 3, true);
+    run(4500);
+    cr_assert(member_of(3).joining);
+    install_snapshots();
+    assert_all_serve();
+}
+
 Test(grow, a_join_to_a_dead_address_blocks_no_other)
 {
     node_create(1, 1);
