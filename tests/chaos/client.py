@@ -193,7 +193,8 @@ class Client:
     def move(self):
         """Connects anew though the connection stands: the next one takes the
         session over."""
-        if self.wire is not None and not self.wire.over.done():
+        if self.wire is not None and not self.wire.over.done() and \
+                not self.wire.transport.is_closing():
             self.wire.left = now()
             self.load.left_behind.append(self.wire)
             self.wire.over.set_result(None)
