@@ -23,6 +23,7 @@ from harness import AVOCETD, Cluster, is_sanitized, wait_until  # noqa: E402
 
 SECONDS = float(os.environ.get("ABUSE_SECONDS", "6"))
 SEED = int(os.environ.get("ABUSE_SEED", "1"))
+IP_BIND_ADDRESS_NO_PORT = 24  # of Linux
 VECTORS = os.path.join(HERE, "..", "vectors")
 SANITIZED = is_sanitized()
 # What a sanitizer makes slow, and what it never gives back.
@@ -52,7 +53,12 @@ def cpu_seconds(node):
 
 
 def raw(port, data=b"", timeout=10, source="127.0.0.1"):
-    s = socket.create_connection(("127.0.0.1", port), timeout, (source, 0))
+    s = socket.socket()
+    s.settimeout(timeout)
+    # Otherwise bind() searches for a port, for 25 ms after a storm of connects.
+    s.setsockopt(socket.IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, 1)
+    s.bind((source, 0))
+    s.connect(("127.0.0.1", port))
     s.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     if data:
         try:
