@@ -113,8 +113,8 @@ Test(connection, a_beginner_that_sends_too_much_is_dropped)
 
 Test(connection, the_oldest_beginner_makes_room_for_a_new_one)
 {
-    struct session *first = NULL;
-    struct session *second = NULL;
+    static struct session *first; /* the teardown writes to it */
+    static struct session *second;
     enum { N = CONNECTION_BEGINNERS_MAX + 1 };
     static int fds[N];
     struct rlimit files;
