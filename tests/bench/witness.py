@@ -96,7 +96,7 @@ def handshakes(port, clients):
 
 def kinds(plain, tls, ws):
     return [
-        ("nobody", contextlib.nullcontext),
+        ("no other client", contextlib.nullcontext),
         ("2,000 half-open TLS handshakes",
          lambda: Abuse(tls, HELLO, count=2000)),
         ("TLS handshakes by 1 client", lambda: handshakes(tls, 1)),
