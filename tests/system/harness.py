@@ -12,6 +12,7 @@ import subprocess
 import tempfile
 import time
 import urllib.error
+import urllib.parse
 import urllib.request
 
 from network import Network
@@ -175,6 +176,12 @@ class Node:
         except OSError:
             return False
         return status == 200 and cluster.get("leader") == self.number
+
+    def wait_offline(self, client_id, seconds):
+        """Client.disconnect() returns before the node has seen the DISCONNECT."""
+        path = "/api/v5/clients/" + urllib.parse.quote(client_id, safe="")
+        wait_until(lambda: not self.api(path)[1]["connected"], seconds,
+                   "the session is offline")
 
     def wait_serving(self, seconds=20):
         def ready():

@@ -57,8 +57,7 @@ class AdminTest(unittest.TestCase):
                            expiry=600)
         away.subscribe("full", qos=1)
         away.disconnect()
-        wait_until(lambda: not cls.nodes[0].api(API + "/clients/full")[1]["connected"],
-                   15, "the session is offline")
+        cls.nodes[0].wait_offline("full", 15)
         cls.nodes[0].api(API + "/publish/bulk", "POST", 50 * [{
             "topic": "full", "payload": "x", "qos": 1}])
 

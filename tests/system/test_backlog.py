@@ -111,7 +111,7 @@ class BoundTest(Base):
         with Cluster(1, options=["max_queued_messages 1"]) as cluster:
             node = cluster.nodes[0]
             subscribe_and_leave(node, "absent", "t", 2)
-            wait_until(lambda: not node.api("/api/v5/clients/absent")[1]["connected"], 10, "gone")
+            node.wait_offline("absent", 10)
             publisher = mqtt.Client(node.mqtt, "p", version=5, clean=False, expiry=60)
             self.addCleanup(publisher.close)
             self.assertEqual(publisher.publish("t", "kept", 2, id=7).reason, 0)

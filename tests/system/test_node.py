@@ -206,8 +206,7 @@ class NodeTest(unittest.TestCase):
         c = self.client("endme", clean=False)
         c.subscribe("end/t", 1)
         c.disconnect()
-        wait_until(lambda: not self.node.api("/api/v5/clients/endme")[1]["connected"],
-                   15, "the session is offline")
+        self.node.wait_offline("endme", 15)
         status, _ = self.node.api("/api/v5/clients/endme", "DELETE")
         self.assertEqual(status, 404, "it has no connection")
         self.assertEqual(self.node.api("/api/v5/clients/endme")[0], 200)
