@@ -46,6 +46,8 @@ static void own_up(struct core *c, uint64_t incarnation)
     /* Rounds of an earlier life are never mixed up with these. */
     c->barrier.seq = incarnation << 24;
     c->lease.next_ask = c->now;
+    /* The previous incarnation's links say nothing about the new ones. */
+    memset(c->unreached, 0, sizeof(c->unreached));
     c->events->incarnation_open(c->ctx, incarnation);
 }
 

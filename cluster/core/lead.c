@@ -1,4 +1,5 @@
 #include "base/error.h"
+#include "base/log.h"
 #include "base/mem.h"
 #include "cluster/core/internal.h"
 
@@ -234,6 +235,10 @@ static void tick_live(struct core *c)
     c->lessor.replicas = others & ~consensus_voters(c->raft);
     uint64_t outcast = lessor_outcast(&c->lessor, others, c->opt.id, c->now);
     if (outcast != 0) {
+        log_warning("cluster",
+                    "node %llu and another live node cannot reach each other; "
+                    "its lease will not be renewed",
+                    (unsigned long long)outcast);
         lessor_condemn(&c->lessor, outcast);
     }
     for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {

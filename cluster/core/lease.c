@@ -119,6 +119,20 @@ void lessor_awake(struct lessor *s, uint64_t now)
     s->seen = now;
 }
 
+/* A link counts as missing after D. A report about an incarnation that is
+ * younger than that is about the previous one. */
+static uint64_t recently_renewed(const struct lessor *s, uint64_t now)
+{
+    uint64_t nodes = 0;
+    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
+        uint64_t renewed = s->nodes[id].renewed;
+        if (renewed != 0 && now - renewed < s->d) {
+            nodes |= CLUSTER_NODE_BIT(id);
+        }
+    }
+    return nodes;
+}
+
 void lessor_asked(struct lessor *s, uint64_t node, const struct lease_ask *a,
                   uint64_t term, uint64_t now)
 {
@@ -134,7 +148,7 @@ void lessor_asked(struct lessor *s, uint64_t node, const struct lease_ask *a,
     bool slower = n->asked != 0 && behind > 1 && behind <= TIME_LINK_MS;
     n->wall_offset = slower ? n->wall_offset - 1 : wall;
     n->asked = now;
-    n->unlinked = a->unlinked;
+    n->unlinked = a->unlinked & ~recently_renewed(s, now);
     n->level = a->level;
     n->time_known = a->time != 0;
     n->time_offset = (int64_t)(a->time - now);
@@ -217,7 +231,11 @@ void lessor_renewed(struct lessor *s, uint64_t node, uint64_t now)
 {
     s->nodes[node].condemned = false;
     s->nodes[node].granted = now;
+    s->nodes[node].renewed = now;
     s->nodes[node].unlinked = 0;
+    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
+        s->nodes[id].unlinked &= ~CLUSTER_NODE_BIT(node);
+    }
 }
 
 /* Live nodes that cannot meet this one, whoever of the two noticed. */

@@ -84,6 +84,7 @@ struct lessor {
         uint64_t asked;   /* when it last asked; 0: not in this term */
         uint64_t granted; /* when it was last granted something */
         uint64_t parted;  /* when it heard the last of earlier leaders, or 0 */
+        uint64_t renewed; /* when its incarnation opened in this term, or 0 */
         uint64_t unlinked;
         uint64_t up_proposed; /* incarnation */
         uint32_t level;

@@ -291,6 +291,28 @@ Test(core, users_that_meet_again_soon_cost_nothing)
     cluster_end();
 }
 
+/* After a pause, every link of a node looks silent. */
+Test(core, a_report_from_before_rejoining_does_not_count)
+{
+    cluster_start();
+    uint64_t paused = follower_id();
+    uint64_t other = third_id();
+    uint64_t leader = leader_id();
+    link_set(paused, leader, false);
+    run(LEASE + 300);
+    cr_assert_eq(nodes[leader].down_seen, CLUSTER_NODE_BIT(paused));
+    unreachable_for(paused, other, 1);
+    link_set(paused, leader, true);
+    run(LEASE + 300);
+    cr_assert_eq(core_live(nodes[leader].core), 0xe);
+
+    uint64_t incarnations = nodes[paused].open + nodes[other].open;
+    unreachable_for(paused, other, 1);
+    run(3 * LEASE);
+    cr_assert_eq(nodes[paused].open + nodes[other].open, incarnations);
+    cluster_end();
+}
+
 static void propose_many(uint64_t id, unsigned n)
 {
     for (uint64_t i = 1; i <= n; i++) {

@@ -174,6 +174,24 @@ Test(lessor, an_old_report_sends_nobody_away)
     cr_assert_eq(lessor_outcast(&lessor, live, 1, 10100 + D + 1), 0);
 }
 
+Test(lessor, a_report_about_an_earlier_incarnation_is_ignored)
+{
+    uint64_t live = BIT(1) | BIT(2) | BIT(3);
+    lessor_init(&lessor, D, 10000);
+    asked(2, 0, BIT(3), 10100);
+    lessor_renewed(&lessor, 3, 10120);
+    asked(3, 0, 0, 10130);
+    cr_assert_eq(lessor_outcast(&lessor, live, 1, 10130), 0);
+
+    asked(2, 0, BIT(3), 10140);
+    cr_assert_eq(lessor_outcast(&lessor, live, 1, 10140), 0,
+                 "node 2 has not applied the new incarnation yet");
+
+    asked(2, 0, BIT(3), 10120 + D);
+    asked(3, 0, 0, 10120 + D);
+    cr_assert_eq(lessor_outcast(&lessor, live, 1, 10120 + D), 3);
+}
+
 Test(lessor, wall_clocks_need_a_majority)
 {
     struct time_samples out;
