@@ -4,7 +4,7 @@
 
 /* A loopback TCP port that was free a moment ago, below the range from which
  * outgoing connections take theirs: nobody gets it by chance while its server
- * is down. */
+ * is down. No other test gets it while this process runs. */
 unsigned port_free(void);
 
 #endif

@@ -3,11 +3,9 @@ directory of their own, ended by pid."""
 import base64
 import json
 import os
-import random
 import re
 import shutil
 import signal
-import socket
 import subprocess
 import tempfile
 import time
@@ -16,28 +14,10 @@ import urllib.parse
 import urllib.request
 
 from network import Network
+from ports import free_ports
 
 AVOCETD = os.environ.get("AVOCETD", "build/dev/admin/avocetd")
 PASSWORD = "test-password-1"
-
-
-def free_ports(n):
-    """Below the range that outgoing connections take theirs from: a node that
-    is down for a moment must find its port free when it comes back."""
-    with open("/proc/sys/net/ipv4/ip_local_port_range") as f:
-        top = int(f.read().split()[0])
-    socks = []
-    while len(socks) < n:
-        s = socket.socket()
-        try:
-            s.bind(("127.0.0.1", random.randrange(10000, top)))
-            socks.append(s)
-        except OSError:
-            s.close()
-    ports = [s.getsockname()[1] for s in socks]
-    for s in socks:
-        s.close()
-    return ports
 
 
 def is_sanitized():

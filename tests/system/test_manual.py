@@ -7,16 +7,15 @@ import concurrent.futures
 import contextlib
 import os
 import pathlib
-import random
 import re
 import signal
-import socket
 import subprocess
 import tempfile
 import textwrap
 import unittest
 
 from harness import AVOCETD
+from ports import free_offset
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 PAGES = [ROOT / "README.md", *sorted(ROOT.glob("docs/*.md"))]
@@ -37,22 +36,9 @@ def blocks(page, language):
             if tag == language]
 
 
-def free_offset(lane):
-    """Returns an offset at which all ports are free and below the ephemeral
-    range. Different lanes never get the same port."""
-    for _ in range(100):
-        offset = random.randrange(8200, 14000, 200) + 20 * lane
-        with contextlib.ExitStack() as stack, contextlib.suppress(OSError):
-            for port in PORTS:
-                stack.enter_context(socket.socket()).bind(
-                    ("127.0.0.1", port + offset))
-            return offset
-    raise AssertionError("no free ports")
-
-
-def run_page(page, lane):
+def run_page(page):
     """Returns the shell's exit status and its output."""
-    offset = free_offset(lane)
+    offset = free_offset(PORTS)
     commands = "".join(f"echo '{SEPARATOR}'\n{code}"
                        for code, _ in blocks(page, "sh"))
     commands = re.sub(
@@ -99,13 +85,9 @@ class CommandTest(unittest.TestCase):
         pages = [page for page in PAGES if blocks(page, "sh") and
                  page.name.startswith(os.environ.get("PAGE", ""))]
         self.assertTrue(pages)
-
-        def run_lane(lane):
-            return [(page, *run_page(page, lane))
-                    for page in pages[lane::PARALLEL_PAGES]]
         with concurrent.futures.ThreadPoolExecutor(PARALLEL_PAGES) as pool:
-            results = sum(pool.map(run_lane, range(PARALLEL_PAGES)), [])
-        for page, status, output in results:
+            results = list(pool.map(run_page, pages))
+        for page, (status, output) in zip(pages, results):
             if os.environ.get("VERBOSE"):
                 print(f"==== {page.name}\n{output}")
             with self.subTest(page.name):
