@@ -39,6 +39,7 @@ step() {
     else
         record 0 1
         echo "FAILED: $name"
+        echo "-- $name" >>"$out/failures"
     fi
 }
 
@@ -46,6 +47,20 @@ build() {
     # --fresh: for a build directory that another generator has configured.
     cmake --preset "$1" >/dev/null 2>&1 || cmake --preset "$1" --fresh >/dev/null || return
     cmake --build --preset "$1" -j "$jobs" 2>&1 | { grep -v '^\[' || true; } | tail -n 40
+}
+
+# Prints the name and the last lines of each test that failed in a ctest log.
+failures_in() {
+    awk -v keep=25 '
+        function flush(i) {
+            if (name == "") return
+            print "-- " name
+            for (i = (n > keep ? n - keep : 0); i < n; i++) print lines[i]
+            name = ""
+        }
+        /^ *[0-9]+\/[0-9]+ Test +#|^ +Start +[0-9]+:|^[0-9]+% tests passed/ { flush(); n = 0 }
+        /^ *[0-9]+\/[0-9]+ Test +#.*\*\*\*/ { name = $4; next }
+        name != "" && NF { lines[n++] = $0 }' "$1"
 }
 
 # suite NAME CTEST_OPTION...: runs ctest and adds its counts to the totals.
@@ -63,6 +78,7 @@ suite() {
     fi
     read -r _ _ _ bad _ _ _ _ total <<<"$summary"
     record $((total - bad)) "$bad"
+    failures_in "$log" >>"$out/failures"
 }
 
 # in_background NAME FUNCTION: runs it at idle priority, after the previous one.
@@ -121,6 +137,11 @@ else
 fi
 finish checks
 finish sim
+
+if [ -s "$out/failures" ]; then
+    say "what failed"
+    cat "$out/failures"
+fi
 
 say "result"
 awk '{ passed += $1; failed += $2 }

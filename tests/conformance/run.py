@@ -37,7 +37,7 @@ def main():
     if not paths:
         sys.exit("no such tests")
     began = time.monotonic()
-    total, bad = 0, []
+    total, bad = 0, {}
     with concurrent.futures.ThreadPoolExecutor(AT_A_TIME) as pool:
         for path, status, output, took in pool.map(
                 lambda p: run(p, options), paths):
@@ -48,10 +48,12 @@ def main():
             print("%-4s %-20s %4d tests %6.1f s"
                   % ("ok" if status == 0 else "BAD", name, number, took))
             if status != 0:
-                bad.append(name)
-            if status != 0 or options:
+                bad[name] = output
+            elif options:
                 print(output)
             sys.stdout.flush()
+    for output in bad.values():
+        print(output)
     print("%d tests in %d files, %.1f s%s"
           % (total, len(paths), time.monotonic() - began,
              "; failed: " + " ".join(bad) if bad else ""))
