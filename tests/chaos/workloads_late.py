@@ -55,7 +55,8 @@ async def delayed(load, rate=100, delays_ms=(1, 5000)):
         s = Subscriber(load, "w4-s%d" % qos, topic, qos)
         p = Delayer(load, "w4-p%d" % qos, topic, qos, rate / 2, delays_ms)
         load.expect(p.name, s.name, qos, "any-order")
-        await load.start([s, p])
+        await load.start([s])
+        await load.start([p])
 
 
 class Mortal(Client):
