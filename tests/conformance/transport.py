@@ -1,6 +1,7 @@
 """The byte streams that MQTT runs over: TCP, TLS, WebSocket (RFC 6455) in both,
 and unix sockets. Each has send, receive, finish and close."""
 import base64
+import functools
 import hashlib
 import os
 import socket
@@ -181,9 +182,16 @@ def tcp(port, seconds=10):
     return SocketStream(sock)
 
 
-def tls(port, ca, seconds=10):
+@functools.cache
+def client_context(ca):
+    """Creating a context takes longer than a handshake."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.load_verify_locations(ca)
+    return context
+
+
+def tls(port, ca, seconds=10):
+    context = client_context(ca)
     sock = socket.create_connection(("127.0.0.1", port), seconds)
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     return SocketStream(context.wrap_socket(sock, server_hostname="127.0.0.1"))
