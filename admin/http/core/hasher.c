@@ -1,5 +1,6 @@
 /* The thread that hashes passwords: 20 ms each, in which the server answers
- * others. */
+ * others. It keeps the normal priority, so that an administrator can log in to
+ * an overloaded machine. */
 #include "admin/http/core/hasher.h"
 
 #include "base/mem.h"
@@ -25,7 +26,6 @@ static void on_item(void *ctx, struct inbox_item *item)
 static void run(void *arg)
 {
     struct hasher *h = arg;
-    thread_step_back();
     while (!h->stopping) {
         (void)inbox_wait(h->inbox, -1);
     }
