@@ -8,6 +8,7 @@ import shutil
 import signal
 import struct
 import subprocess
+import threading
 import unittest
 
 import mqtt
@@ -368,6 +369,29 @@ class FullTest(Storage):
             node.start()
             node.wait_serving()
             self.assertLessEqual(set(range(5)), kept(node))
+
+    def test_a_follower_waits_for_a_slow_commit_as_long_as_the_leader(self):
+        c = Cluster(3)
+        disk = os.path.join(c.dir, "disk")
+
+        def set_delay(ms):
+            with open(disk, "r+b" if os.path.exists(disk) else "wb") as f:
+                f.write(struct.pack("ii", 0, ms))
+
+        set_delay(0)
+        for node in c.nodes:
+            node.env = {"LD_PRELOAD": os.path.abspath(FAULTY_DISK),
+                        "FAULTY_DISK": disk}
+        with c:
+            follower = c.followers()[0]
+            self.assertEqual(follower.api("/api/v5/banned")[0], 200)
+            set_delay(2300)
+            recovery = threading.Timer(0.5, set_delay, [0])
+            recovery.start()
+            status, answer = follower.api("/api/v5/banned", "POST",
+                                          {"as": "clientid", "who": "a"})
+            recovery.join()
+            self.assertEqual(status, 200, answer)
 
 
 class FileTest(Storage):

@@ -10,6 +10,9 @@
 
 #include <strings.h>
 
+/* A change waits for a commit, and some also for the routers of all nodes. */
+#define LEADER_TIMEOUT_MS (REQUEST_TIMEOUT_MS - 500u)
+
 #define OPEN_BODY_MAX     4096u /* before authentication */
 #define BODY_VALUES_MAX   65536u
 #define UPLOAD_VALUES_MAX 2000000u
@@ -143,7 +146,7 @@ bool request_is_on_leader(struct request *q)
         request_error(q, 409, "CONFLICT", "the leader changed to %s; retry",
                       node_name(h, leader, scratch));
     } else {
-        peers_forward(q, leader);
+        peers_forward_within(q, leader, LEADER_TIMEOUT_MS);
     }
     return false;
 }

@@ -81,9 +81,12 @@ static void forwarded(struct request *q, struct job *j)
     struct ask *a = (struct ask *)j;
     char scratch[32];
     if (!a->ok || a->status < 200) {
-        request_error(q, 503, "SERVICE_UNAVAILABLE",
-                      "node %s did not respond; retry",
-                      node_name(q->http, a->node, scratch));
+        request_error(
+            q, 503, "SERVICE_UNAVAILABLE", "node %s did not respond; %s",
+            node_name(q->http, a->node, scratch),
+            q->method == HTTP_GET
+                ? "retry"
+                : "the outcome is unknown, check it before you retry");
     } else if (json_is_string(a->body)) { /* see request_text() */
         request_text(
             q, a->status, "text/plain; charset=utf-8",
