@@ -255,11 +255,19 @@ class Malformed(Base):
         c = raw(self.port)
         script = V5 + mqtt.packet(8, 2, b"\0\1\0" + mqtt.text("bytes") + b"\1")
         script += mqtt.packet(3, 2, mqtt.text("bytes") + b"\0\2\0hello")
-        script += b"\xc0\x00\xe0\x00"
+        script += b"\xc0\x00"
         for i in range(len(script)):
             c.send(script[i:i + 1])
             time.sleep(0.001)
-        got = until_closed(c)
+        got = b""
+        while b"\x90\x04" not in got:  # a DISCONNECT would cancel the SUBACK
+            received = c.recv(4096)
+            self.assertTrue(received, got)
+            got += received
+        for byte in (b"\xe0", b"\x00"):
+            c.send(byte)
+            time.sleep(0.001)
+        got += until_closed(c)
         for part in (b"\x90\x04\0\1\0\1", b"hello", b"\x40\x02\0\2",
                      b"\xd0\x00"):
             self.assertIn(part, got)

@@ -223,6 +223,18 @@ Test(cluster, a_leader_that_leaves_gracefully_hands_over)
     propose(other, 10);
 }
 
+/* False if the leader is changing: one whose disk falls behind hands over. */
+static bool try_to_add(uint64_t id)
+{
+    struct node *leader = &nodes[leader_of(1)];
+    leader->added = 1;
+    node_post(leader, NODE_ADD, id, nodes[id].address);
+    node_await(leader->added != 1);
+    int rc = leader->added;
+    cr_assert(rc == 0 || rc == ERR_BUSY || rc == ERR_NOTLEADER, "error %d", rc);
+    return rc == 0;
+}
+
 Test(cluster, a_blank_node_that_is_added_gets_a_snapshot)
 {
     start_three();
@@ -235,9 +247,7 @@ Test(cluster, a_blank_node_that_is_added_gets_a_snapshot)
     node_await(nodes[leader].first_index > 1);
     node_init(&nodes[4], 4, dir);
     node_start(&nodes[4], NULL, 0, true);
-    nodes[leader].added = 1;
-    node_post(&nodes[leader], NODE_ADD, 4, nodes[4].address);
-    node_await(nodes[leader].added == 0);
+    node_await(try_to_add(4));
     node_await(nodes[4].installs > 0);
     node_await(nodes[4].incarnation != 0);
     propose(4, 20);

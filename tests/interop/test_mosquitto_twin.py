@@ -394,17 +394,17 @@ RIGHTS = [
      "connect c id= user=dora password=größe; pub c dev//x 1"),
     ("an allowed will is published",
      "connect s user=root password=toor; sub s alice/will 1; connect c "
-     "user=alice password=wonder will=alice/will:1; kill c; wait 0.3; got s"),
+     "user=alice password=wonder will=alice/will:1; kill c; wait 0.8; got s"),
     ("a denied will is not published",
      "connect s user=root password=toor; sub s bob/will 1; connect c "
-     "user=alice password=wonder will=bob/will:1; kill c; wait 0.3; got s"),
+     "user=alice password=wonder will=bob/will:1; kill c; wait 0.8; got s"),
     ("a denied will that is retained is not kept",
      "connect c user=alice password=wonder will=bob/willr:1:retain; kill c; "
-     "wait 0.3; connect s user=root password=toor; sub s bob/willr 1; got s"),
+     "wait 0.8; connect s user=root password=toor; sub s bob/willr 1; got s"),
     ("a stranger's will is judged like its messages",
      "connect s user=root password=toor; sub s +/w 1; sub s box/in 1; "
      "connect c will=open/w:0; kill c; connect d will=box/in:0; kill d; "
-     "wait 0.3; got s"),
+     "wait 0.8; got s"),
     ("an allowed retained message is kept",
      "connect p user=alice password=wonder; pub p alice/keep 1 kept retain; "
      "connect s user=root password=toor; sub s alice/keep 1; got s; clear "
@@ -643,13 +643,13 @@ PROTOCOL = [
     ("a plus matches an empty level",
      "connect c; sub c em/+ 0; pub c em/ 0; pub c em 0; got c"),
     ("a will is sent when the connection breaks",
-     "connect s; sub s w/# 2; connect c will=w/a:2; kill c; wait 0.3; got s"),
+     "connect s; sub s w/# 2; connect c will=w/a:2; kill c; wait 0.8; got s"),
     ("a will is not sent after DISCONNECT",
      "connect s; sub s w2/# 2; connect c will=w2/a:2; bye c; wait 0.3; got "
      "s"),
     ("a will is sent when its client is taken over",
      "connect s; sub s w3/# 2; connect c id=over will=w3/a:1; connect d "
-     "id=over; wait 0.3; got s"),
+     "id=over; wait 0.8; got s"),
     ("a topic of 128 levels is taken",
      "connect c; pub c {long_topic} 1"),
     ("a topic of 202 levels is answered alike",

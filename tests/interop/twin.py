@@ -18,6 +18,7 @@ The id is NAME unless given. Each step answers with a few words; the script's
 answer is all of them. The marker is a message that is sent to the topic
 "marker/" and the id: what has come before it has come.
 """
+import contextlib
 import os
 import shlex
 import socket
@@ -92,6 +93,15 @@ class Client(mqtt.Client):
         if self.version == 5:
             body += mqtt.varint(len(properties)) + properties
         return mqtt.packet(mqtt.CONNECT, 0, body + payload)
+
+    def hang_up(self):
+        """Returns when the broker has closed its end too."""
+        with contextlib.suppress(OSError):
+            self.sock.settimeout(5)
+            self.sock.shutdown(socket.SHUT_WR)
+            while self.sock.recv(65536):
+                pass
+        self.close()
 
     def other(self, timeout=None):
         """The next packet that is no message; None when none comes."""
@@ -267,9 +277,9 @@ class Script:
                                            for step in text.split(";"))))
         finally:
             for client in self.clients.values():
-                client.close()
+                client.hang_up()
             if self.marker is not None:
-                self.marker.close()
+                self.marker.hang_up()
 
     def step(self, words):
         verb, name, *rest = words
@@ -312,7 +322,8 @@ class Script:
         client.close()
 
     def bye(self, client):
-        client.disconnect()
+        client.send(mqtt.packet(mqtt.DISCONNECT, 0, b""))
+        client.hang_up()
 
     def quiet(self, client):
         return client.gather(0.3)

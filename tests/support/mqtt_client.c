@@ -330,6 +330,12 @@ int mqtt_client_message(struct mqtt_client *c, struct mqtt_packet *out,
 {
     struct mqtt_packet release;
     int rc = mqtt_client_receive(c, out, timeout_ms);
+    /* A resumed session repeats a PUBREL whose PUBCOMP was lost. */
+    while (rc == 1 && out->type == MQTT_PUBREL) {
+        rc = send_ack(c, MQTT_PUBCOMP, out->id) == 0
+                 ? mqtt_client_receive(c, out, timeout_ms)
+                 : -1;
+    }
     if (rc != 1) {
         return rc;
     }

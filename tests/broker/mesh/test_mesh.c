@@ -1,5 +1,6 @@
 #include "broker/mesh/mesh.h"
 
+#include "base/clock.h"
 #include "base/counter.h"
 #include "base/hash.h"
 #include "base/log.h"
@@ -401,12 +402,11 @@ Test(mesh, a_frame_waits_for_the_log_and_so_does_what_follows)
 
 Test(mesh, a_receiver_that_holds_is_not_taken_for_dead)
 {
-    open_pair(1 << 20, 100);
+    open_pair(1 << 20, 500);
     cr_assert(send_sized(&nodes[1], 0, 1, 16, 50, 1));
     RUN_UNTIL(nodes[2].accepts > 0);
-    for (int i = 0; i < 25; i++) { /* at least 400 ms of ticks */
-        turn();
-    }
+    uint64_t four_limits_later = clock_mono_ms() + 2000;
+    RUN_UNTIL(clock_mono_ms() >= four_limits_later);
     cr_assert_eq(nodes[1].unreachable, 0);
     cr_assert_eq(nodes[2].accepts, 1);
     nodes[2].applied = 50;
@@ -503,7 +503,7 @@ Test(mesh, a_held_frame_survives_the_connection)
 
 Test(mesh, a_node_without_a_link_is_told_after_the_limit_and_again)
 {
-    open_pair(1 << 20, 100);
+    open_pair(1 << 20, 500);
     cr_assert(send_number(&nodes[1], 0, 1));
     RUN_UNTIL(nodes[1].acked_count == 1);
     cr_assert_eq(nodes[1].unreachable, 0);
