@@ -355,8 +355,8 @@ class DashboardTest(unittest.TestCase):
         self.click("dialog button", "Close")
 
         consumer.subscribe("$queue/mail", 1)
-        for _ in range(2 - len(consumer.early)):
-            consumer.expect(mqtt.PUBLISH)
+        for _ in range(2):
+            self.assertIsNotNone(consumer.message(ack=False))
         consumer.close()
         self.go("letters")
         self.click("td a", "$queue/mail")
@@ -371,7 +371,7 @@ class DashboardTest(unittest.TestCase):
         consumer = mqtt.Client(self.node.mqtt, "mailer")
         self.addCleanup(consumer.close)
         consumer.subscribe("$queue/mail", 1)
-        replayed, = consumer.early or [consumer.message()]
+        replayed = consumer.message()
         self.assertEqual(replayed.payload, b"second")
 
     def test_a_sink_is_created_tested_paused_and_deleted(self):

@@ -108,7 +108,7 @@ class Cases:
         program.publish(topic, "", 1, retain=True)
         self.assertEqual(program.message()[:3], (topic, "1", "0"))
         witness = self.witness(topic)
-        self.assertEqual(witness.early, [])
+        self.assertEqual(witness.take_early(), [])
         self.assertIsNone(witness.message(0.1))
 
     def test_a_session_keeps_what_comes_while_its_client_is_away(self):

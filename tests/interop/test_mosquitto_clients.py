@@ -163,7 +163,7 @@ class PlainTest(Tools):
         reader = self.sub("-t", "kept/#", "-W", "1", "-v")
         self.assertEqual(self.output(reader, TIMED_OUT), "kept/b b\n")
         self.pub("-r", "-n", "-q", "1", "-t", "kept/b")  # 0: may be under way
-        self.assertEqual(self.witness("kept/#").early, [])
+        self.assertIsNone(self.witness("kept/#").message(0.3))
 
     def test_a_persistent_session_keeps_and_a_clean_start_forgets(self):
         for version in VERSIONS:

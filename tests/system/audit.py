@@ -145,7 +145,7 @@ class Subscriber(Reconnecting):
             reasons = c.subscribe(self.audit.topic, self.qos)
             assert reasons == [self.qos], reasons
             self.subscribed.set()
-            for p in c.early:
+            for p in c.take_early():
                 self.take(c, p)
         while not self.finished():
             p = c.receive(0.5)

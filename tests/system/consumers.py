@@ -26,7 +26,7 @@ class Consumer:
         if not c.connack.present:
             reasons = c.subscribe(self.filters, self.qos)
             assert all(r < 0x80 for r in reasons), reasons
-            for p in c.early:
+            for p in c.take_early():
                 self.take(c, p)
         self.client = c
         p = c.take()  # what came with the last answer

@@ -92,6 +92,7 @@ class Client:
         self.timeout = timeout
         self.buffer = b""
         self.next_id = 0
+        self.early = []  # packets that came before a SUBACK
         self.sock = socket.create_connection((host, port), timeout)
         self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if not connect:
@@ -216,15 +217,18 @@ class Client:
         self.send(packet(SUBSCRIBE, 2, body))
         if not wait:
             return id
-        kept = []
         while True:
             p = self.receive()
             assert p is not None, "no SUBACK"
             if p.kind == SUBACK:
                 break
-            kept.append(p)
-        self.early = kept
+            self.early.append(p)
         return p.reasons
+
+    def take_early(self):
+        """For callers of receive(); message() returns these by itself."""
+        early, self.early = self.early, []
+        return early
 
     def unsubscribe(self, topic):
         id = self.new_id()
@@ -239,7 +243,7 @@ class Client:
     def message(self, timeout=None, ack=True):
         """The next PUBLISH, acknowledged; None when none comes."""
         while True:
-            p = self.receive(timeout)
+            p = self.early.pop(0) if self.early else self.receive(timeout)
             if p is None or p.kind != PUBREL:
                 break
             self.ack(PUBCOMP, p.id)

@@ -175,7 +175,7 @@ class OneNodeTest(BridgeTest):
         self.there.publish("down/behind", qos=1)
         self.assertEqual(self.here.message().topic, "down/behind")
         self.here.subscribe("$share/small/down/small", qos=1)
-        got = [m.payload for m in self.here.early]
+        got = [m.payload for m in self.here.take_early()]
         while len(got) < 4:
             m = self.here.message(10)
             self.assertIsNotNone(m, "only %s" % got)
@@ -302,7 +302,7 @@ class ThreeNodesTest(BridgeTest):
         states = {"$SYS/broker/connection/%s.%s/state" % (socket.gethostname(), name)
                   for name in ("north", "safe")}
         # A state that changes during the SUBSCRIBE arrives before the SUBACK.
-        self.await_topics(sender, states - {m.topic for m in sender.early})
+        self.await_topics(sender, states - {m.topic for m in sender.take_early()})
         leader.start()
         leader.wait_serving()
 

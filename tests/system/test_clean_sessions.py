@@ -78,7 +78,7 @@ class Base(unittest.TestCase):
     def subscriber(self, topic, qos=1, node=0, **kwargs):
         client = self.client(node, **kwargs)
         self.assertEqual(client.subscribe(topic, qos), [qos])
-        self.assertEqual(client.early, [])
+        self.assertEqual(client.take_early(), [])
         return client
 
 

@@ -304,9 +304,7 @@ class FaultTest(unittest.TestCase):
             node = self.join(c)
             s = mqtt.Client(node.mqtt, "ss")
             s.subscribe("snap/#", 1)
-            got = len([x for x in s.early if x.kind == mqtt.PUBLISH])
-            for x in s.early:
-                s.ack(mqtt.PUBACK, x.id)
+            got = 0
             while got < 90:
                 m = s.message(10)
                 self.assertIsNotNone(m)

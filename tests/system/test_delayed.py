@@ -205,7 +205,7 @@ class ClusterTest(Case):
         self.assertEqual((m.topic, m.payload, m.retain), (topic, b"x", False))
         late = self.client(2)
         late.subscribe(["$delayed/#", self.base + "/#"], 1)
-        m = (late.early or [None])[0] or late.message()
+        m = late.message()
         self.assertEqual((m.topic, m.retain), (topic, True))
         for filter in ("%24delayed%2F%23", "%23"):
             _, page = self.cluster.nodes[0].api(

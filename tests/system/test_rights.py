@@ -260,7 +260,7 @@ class RightsTest(unittest.TestCase):
             p.publish(topic, "x", 1)
             p.publish(topic, "y", 0)
         self.mark()
-        early = [m.payload.decode() for m in r.early]
+        early = [m.payload.decode() for m in r.take_early()]
         expected = (["x"] if retained else ["x", "y"]) if may else []
         for e in early:
             expected.remove(e)

@@ -56,7 +56,7 @@ def kept(node):
     s = mqtt.Client(node.mqtt, "kept", timeout=10)
     s.subscribe("kept/#", 1)
     got = set()
-    packets = s.early + [s.receive(0.5)]
+    packets = s.take_early() + [s.receive(0.5)]
     while packets[0] is not None:
         m = packets.pop(0)
         s.ack(mqtt.PUBACK, m.id)

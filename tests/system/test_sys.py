@@ -61,7 +61,7 @@ class TreeTest(unittest.TestCase):
             c.subscribe("$SYS/broker/#")
             wanted = ["$SYS/broker/" + t for t in TREE]
             seen = {}
-            for p in c.early:
+            for p in c.take_early():
                 seen[p.topic] = p
             while len(seen) < len(wanted):
                 m = c.message(5)
