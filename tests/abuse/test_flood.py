@@ -358,14 +358,15 @@ class Resources(Base):
         self.forget("away%d" % i for i in range(50))
 
 
-def lets_in(node):
-    """Is there a descriptor for one more? The next in line is closed when not,
-    and comes again."""
-    try:
-        mqtt.Client(node.mqtt, version=5).close()
-    except mqtt.Closed:
-        return False
-    return True
+def connect_when_free(node, *args, **options):
+    """A node without a free descriptor closes new connections. That can recur
+    until every worker has drained its queue of closed connections."""
+    def attempt():
+        try:
+            return mqtt.Client(node.mqtt, *args, **options)
+        except mqtt.Closed:
+            return None
+    return wait_until(attempt, 10, "a descriptor is free")
 
 
 class Descriptors(unittest.TestCase):
@@ -403,7 +404,7 @@ class Descriptors(unittest.TestCase):
         metrics = node.api("/api/v5/metrics")[1][0]
         self.assertGreater(metrics["listener.paused"], 0)
         for i in range(20):
-            c = mqtt.Client(node.mqtt, "after%d" % i)
+            c = connect_when_free(node, "after%d" % i)
             c.publish("after", "x", 1)
             c.close()
         witness.stop()
@@ -435,12 +436,10 @@ class Descriptors(unittest.TestCase):
             limit((100, 100))
             for s in sockets:
                 s.close()
-            wait_until(functools.partial(lets_in, node), 10,
-                       "the closed connections leave room")
-            stranger = mqtt.Client(node.mqtt, version=5)
+            stranger = connect_when_free(node, version=5)
             self.assertEqual(stranger.connack.reason, 0x87)
-            ann = mqtt.Client(node.mqtt, version=5, username="ann",
-                              password="right")
+            ann = connect_when_free(node, version=5, username="ann",
+                                    password="right")
             self.assertEqual(ann.publish("others", "x", 1).reason, 0x87)
             self.assertEqual(ann.publish("own/1", "x", 1).reason, 0x10)
 
