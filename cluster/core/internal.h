@@ -106,6 +106,7 @@ struct core {
     bool ready;           /* own term's first entry applied, time known */
     uint64_t ready_index; /* that entry */
     uint64_t lead_since;  /* now, when it began to lead */
+    uint64_t readings_since; /* when it first had a majority's clocks, or 0 */
     uint64_t downs;       /* nodes whose `down` is in the log */
     uint32_t level_proposed;
     uint64_t barrier_index; /* somebody waits for entries up to here */

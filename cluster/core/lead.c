@@ -9,6 +9,7 @@ enum {
     SUBMIT_BYTES = 1 << 20, /* own proposals per Raft event */
     CLOCKS_WAIT = 5000,     /* ms for those that are not there yet */
     CLOCKS_READ = 500,      /* ms until others' clocks are known well */
+    CLOCKS_REREAD = 1500,   /* ms for busy nodes to send a prompt reading */
 };
 
 static bool taking(const struct core *c)
@@ -47,6 +48,7 @@ void core_lead_begin(struct core *c)
     }
     c->ready = false;
     c->lead_since = c->now;
+    c->readings_since = 0;
     c->downs = 0;
     c->level_proposed = 0;
     c->transfer_to = 0;
@@ -79,6 +81,18 @@ static bool clocks_suffice(const struct core *c, uint64_t voters,
            c->now - c->lead_since >= (all ? CLOCKS_READ : CLOCKS_WAIT);
 }
 
+/* A reading that arrives late looks like a clock that is behind. Cluster time
+ * would start behind as well, and jump forward after the next full restart, so
+ * that delayed messages fire early. Later readings are therefore awaited. */
+static bool awaits_readings(struct core *c, struct time_samples *walls)
+{
+    if (c->readings_since == 0) {
+        c->readings_since = c->now;
+    }
+    return time_seems_behind(walls) &&
+           c->now - c->readings_since < CLOCKS_REREAD;
+}
+
 /* A leader that never heard of cluster time (it just started) takes it from a
  * majority, which has it unless all were stopped. */
 static bool time_found(struct core *c)
@@ -104,7 +118,8 @@ static bool time_found(struct core *c)
     }
     if (found) {
         time_adopt(&c->time, best);
-    } else if (clocks_suffice(c, voters, &walls)) {
+    } else if (!awaits_readings(c, &walls) &&
+               clocks_suffice(c, voters, &walls)) {
         time_restart(&c->time, &walls, c->now);
     }
     return c->time.known;

@@ -74,6 +74,11 @@ bool time_apart(const struct time_samples *s)
     return last - first > (int64_t)TIME_APART_MS;
 }
 
+bool time_seems_behind(struct time_samples *s)
+{
+    return lower_median_us(s) < s->own_ms * 1000;
+}
+
 void time_restart(struct cluster_time *t, struct time_samples *s, uint64_t boot)
 {
     int64_t last_us = ((int64_t)t->last - (int64_t)boot) * 1000;

@@ -45,6 +45,8 @@ void time_restart(struct cluster_time *t, struct time_samples *s,
                   uint64_t boot);
 /* Do some of them differ by more than TIME_APART_MS? */
 bool time_apart(const struct time_samples *s);
+/* Is their lower median more than TIME_LINK_MS behind the own clock? */
+bool time_seems_behind(struct time_samples *s);
 /* Leader, now and then: slews towards the lower median. */
 void time_slew(struct cluster_time *t, struct time_samples *s, uint64_t boot);
 /* A stamp for an entry: never back. */

@@ -94,6 +94,25 @@ Test(core, two_clocks_that_disagree_do_not_wait_for_ever)
     cluster_end();
 }
 
+/* A reading that was under way for 300 ms looks like a clock that is behind. */
+Test(core, a_late_clock_reading_does_not_set_the_time_back)
+{
+    cluster_create();
+    while (leader_id() == 0) {
+        cr_assert_lt(now, 60000);
+        run(1);
+    }
+    uint64_t leader = leader_id();
+    wall_wrong_ms[3 - leader] = -300;
+    run(600);
+    wall_wrong_ms[3 - leader] = 0;
+    run(500);
+    cr_assert_neq(nodes[leader].open, 0);
+    int64_t off = core_time_offset(nodes[leader].core) - WALL_OFFSET_MS;
+    cr_assert(off >= -5 && off <= 5, "off by %lld ms", (long long)off);
+    cluster_end();
+}
+
 Test(core, a_clock_that_is_set_moves_no_time)
 {
     cluster_start();
