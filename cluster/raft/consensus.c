@@ -334,6 +334,9 @@ static void plain_receive(struct consensus *c, uint64_t node,
     if (msg.type == RAFT_REQUEST_VOTE) {
         vote_step(c, &msg);
     } else {
+        if (m->type == CONSENSUS_APPEND_RESULT && m->other != 0) {
+            consensus_replay_rejected(c, node, m->other);
+        }
         message_step(c, &msg);
         consensus_replay_step(c, node);
     }

@@ -110,6 +110,9 @@ bool consensus_replay(struct consensus *c, uint64_t node,
                       const struct consensus_message *m, uint64_t n);
 /* Continues the peer's replay, if it has one that can go on. */
 void consensus_replay_step(struct consensus *c, uint64_t node);
+/* The peer rejected an append that follows `index`. */
+void consensus_replay_rejected(struct consensus *c, uint64_t node,
+                               uint64_t index);
 
 /* Scratch space for n entries, valid until the next call. */
 struct raft_entry *consensus_entries(struct consensus *c, size_t n);

@@ -88,6 +88,17 @@ bool consensus_replay(struct consensus *c, uint64_t node,
     return true;
 }
 
+/* While libraft probes, it ignores the rejection of any index but its own. The
+ * replay would go on sending its heartbeat in place of libraft's for ever. */
+void consensus_replay_rejected(struct consensus *c, uint64_t node,
+                               uint64_t index)
+{
+    struct replay *r = &c->replays[node];
+    if (index == r->index) {
+        r->active = false;
+    }
+}
+
 static void send_records(struct consensus *c, uint64_t node,
                          const struct core_record *records, size_t n)
 {
