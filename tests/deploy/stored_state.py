@@ -149,9 +149,7 @@ class Checks(unittest.TestCase):
 
     def assert_receives(self, client, expected):
         """Exactly these payloads arrive, in order. Returns the packets."""
-        packets = client.take_early()
-        for packet in packets:
-            client.ack(mqtt.PUBACK, packet.id)
+        packets = []
         while packet := client.message(10 if len(packets) < len(expected) else 0.1):
             packets.append(packet)
         self.assertEqual([p.payload for p in packets], expected)

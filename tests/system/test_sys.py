@@ -61,8 +61,6 @@ class TreeTest(unittest.TestCase):
             c.subscribe("$SYS/broker/#")
             wanted = ["$SYS/broker/" + t for t in TREE]
             seen = {}
-            for p in c.take_early():
-                seen[p.topic] = p
             while len(seen) < len(wanted):
                 m = c.message(5)
                 self.assertIsNotNone(m, sorted(set(wanted) - set(seen)))

@@ -94,7 +94,7 @@ Test(core, two_clocks_that_disagree_do_not_wait_for_ever)
     cluster_end();
 }
 
-/* A reading that was under way for 300 ms looks like a clock that is behind. */
+/* A reading that was in flight for 300 ms looks like a clock that is behind. */
 Test(core, a_late_clock_reading_does_not_set_the_time_back)
 {
     cluster_create();
