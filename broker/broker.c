@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "broker/auth/access.h"
 #include "broker/limits/admission.h"
+#include "broker/net/worker.h"
 #include "broker/sinks/file.h"
 #include "broker/sinks/sinks.h"
 #include "broker/sys.h"

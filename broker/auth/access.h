@@ -28,6 +28,7 @@
 #include "broker/state/machine.h"
 
 struct access;
+struct session_access;
 
 /* Opens the plugins that cfg names. 0, or an ERR_* with a sentence in error
  * (256 bytes). What is needed of `cfg` is copied. */

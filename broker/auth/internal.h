@@ -3,6 +3,7 @@
 #define BROKER_AUTH_INTERNAL_H
 
 #include "broker/auth/access.h"
+#include "broker/session/session.h"
 #include "plugins/host/host.h"
 
 #include <stdatomic.h>

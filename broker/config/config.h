@@ -5,7 +5,7 @@
 #ifndef BROKER_CONFIG_H
 #define BROKER_CONFIG_H
 
-#include "broker/net/worker.h"
+#include "broker/net/options.h"
 #include "cluster/common/types.h"
 #include "plugins/api/spec.h"
 

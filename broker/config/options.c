@@ -1,6 +1,9 @@
 /* The table of all options, in the order of their names. */
 #include "broker/config/parser.h"
 
+#include "broker/mqtt/packet.h"
+#include "broker/route/exchange.h"
+
 #include <string.h>
 
 #define OF_CONFIG(member)   .at = offsetof(struct config, member)

@@ -1,5 +1,6 @@
 #include "tests/broker/broker_fixture.h"
 
+#include "broker/net/worker.h"
 #include "storage/env.h"
 
 #include <arpa/inet.h>

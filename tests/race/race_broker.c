@@ -4,6 +4,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "broker/broker.h"
+#include "broker/net/worker.h"
 #include "tests/support/mqtt_client.h"
 
 #include <ftw.h>

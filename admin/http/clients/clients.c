@@ -4,6 +4,7 @@
 #include "admin/http/clients/sessions.h"
 #include "admin/http/core/context.h"
 #include "base/mem.h"
+#include "broker/net/worker.h"
 
 #define KICKS_MAX 1000u
 

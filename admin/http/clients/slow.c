@@ -9,6 +9,7 @@
 #include "admin/http/core/peers.h"
 #include "base/clock.h"
 #include "base/mem.h"
+#include "broker/net/worker.h"
 
 #include <stdlib.h>
 

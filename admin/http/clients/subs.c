@@ -4,6 +4,7 @@
 #include "admin/http/core/node_names.h"
 #include "base/mem.h"
 #include "broker/mqtt/topic.h"
+#include "broker/net/worker.h"
 
 /* Sessions of a worker per turn. */
 #define WORKER_SLICE 500u

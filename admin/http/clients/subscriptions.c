@@ -7,6 +7,7 @@
 #include "admin/http/core/node_names.h"
 #include "admin/http/core/peers.h"
 #include "base/mem.h"
+#include "broker/net/worker.h"
 
 /* Rows asked of another node at once. */
 #define ASK_ROWS 5000u

@@ -8,6 +8,7 @@
 
 #include "base/mem.h"
 #include "broker/mqtt/topic.h"
+#include "broker/net/worker.h"
 
 #include <stdlib.h>
 

@@ -6,6 +6,7 @@
 #include "admin/http/core/peers.h"
 #include "admin/http/monitoring/handlers.h"
 #include "base/mem.h"
+#include "broker/net/worker.h"
 #include "broker/state/groups/groups.h"
 
 #include <assert.h>

@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "broker/net/worker.h"
 #include "broker/session/system.h"
 
 struct watch {

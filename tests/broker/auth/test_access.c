@@ -3,7 +3,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/mem.h"
-#include "broker/mqtt/reason.h"
+#include "broker/session/session.h"
 #include "tests/plugins/scripted.h"
 #include "tests/plugins/text_file.h"
 

@@ -1,6 +1,7 @@
 /* What a plugin gives with a login, and what it is not asked about. */
 #include "broker/auth/access.h"
 
+#include "broker/session/session.h"
 #include "tests/plugins/scripted.h"
 #include "tests/plugins/text_file.h"
 

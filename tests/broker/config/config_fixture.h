@@ -7,6 +7,7 @@
 #include "base/error.h"
 #include "base/mem.h"
 #include "broker/config/config.h"
+#include "broker/route/exchange.h"
 
 #include <criterion/criterion.h>
 #include <ftw.h>
