@@ -295,7 +295,7 @@ def join(backlog_bytes, args):
 
 def released_program():
     return os.environ.get("RELEASED") or subprocess.run(
-        [brokers.ROOT + "/tests/deploy/released.sh", "Release"], check=True,
+        [brokers.ROOT + "/tests/deploy/released.sh", "0.2.0", "Release"], check=True,
         stdout=subprocess.PIPE, text=True).stdout.strip() or sys.exit(1)
 
 

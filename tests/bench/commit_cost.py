@@ -75,7 +75,7 @@ def main():
     parser.add_argument("--released", help="avocetd of the previous release; default: build it")
     args = parser.parse_args()
     released = args.released or subprocess.run(
-        [brokers.ROOT + "/tests/deploy/released.sh", "Release"], check=True,
+        [brokers.ROOT + "/tests/deploy/released.sh", "0.2.0", "Release"], check=True,
         stdout=subprocess.PIPE, text=True).stdout.strip()
     brokers.PROGRAMS["released"] = [released or sys.exit(1), "--config"]
     with tempfile.NamedTemporaryFile(prefix="avocet-bench-") as disk:

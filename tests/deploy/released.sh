@@ -1,16 +1,33 @@
 #!/usr/bin/env bash
-# Builds avocetd and avocetctl of the previous release from the git history, and
-# prints the path of that avocetd. The build is cached under build/released.
+# Builds avocetd and avocetctl of a release from the git history, and prints the
+# path of that avocetd. The build is cached under build/released.
 #
-#   tests/deploy/released.sh            unoptimized, which compiles fastest: for tests
-#   tests/deploy/released.sh Release    optimized: for benchmarks
+#   tests/deploy/released.sh [RELEASE [TYPE]]
+#
+#   RELEASE    0.2.0 (the default) or 0.1.0
+#   TYPE       Debug (the default) compiles fastest, for tests; Release is for benchmarks
 #
 # Prints no path if the history lacks the commit (a source archive, a shallow clone).
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-commit=24891ca11e41a3838df7d6af05bffdc877f9332d
-type=${1:-Debug}
+release=${1:-0.2.0}
+type=${2:-Debug}
+case $release in
+0.1.0) commit=24891ca11e41a3838df7d6af05bffdc877f9332d ;;
+0.2.0) commit=2c24de0fcd39654bc57d95bd38dbc1fd48f90bcb ;;
+*)
+    echo "unknown release '$release'; use 0.2.0 or 0.1.0" >&2
+    exit 2
+    ;;
+esac
+case $type in
+Debug | Release) ;;
+*)
+    echo "unknown build type '$type'; use Debug or Release" >&2
+    exit 2
+    ;;
+esac
 cache=$PWD/build/released/${commit:0:7}
 daemon=$cache/$type/admin/avocetd
 

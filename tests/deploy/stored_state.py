@@ -15,6 +15,8 @@ sys.path.insert(0, str(ROOT / "tests/system"))
 import harness  # noqa: E402
 import mqtt  # noqa: E402
 
+PREVIOUS_RELEASE = "0.2.0"
+FEATURE_LEVELS = {"0.1.0": 1, "0.2.0": 2}
 OPTIONS = ["user_database true"]
 FOREVER = 0xFFFFFFFF
 YEAR_2090 = 3786912000
@@ -26,9 +28,9 @@ SUBSCRIPTION_ID = b"\x0b\x07"
 RETRIED_PACKET_ID = 77
 
 
-def released_daemon(build_type="Debug"):
-    """The path of the previous release's avocetd, or "" if the git history lacks it."""
-    return subprocess.run([ROOT / "tests/deploy/released.sh", build_type], check=True, text=True,
+def released_daemon(release=PREVIOUS_RELEASE):
+    """The path of that release's avocetd, or "" if the git history lacks it."""
+    return subprocess.run([ROOT / "tests/deploy/released.sh", release], check=True, text=True,
                           stdout=subprocess.PIPE).stdout.strip()
 
 

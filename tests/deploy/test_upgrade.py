@@ -1,4 +1,6 @@
-"""Rolling upgrades from the previous release, which released.sh builds from the git history."""
+"""Rolling upgrades from a release, which released.sh builds from the git history.
+UPGRADE_FROM names the release: 0.2.0 (the default) or 0.1.0."""
+import os
 import shutil
 import time
 import unittest
@@ -7,9 +9,10 @@ import stored_state
 from stored_state import control, harness, mqtt
 from audit import Audit
 
-OLD = stored_state.released_daemon()
+RELEASE = os.environ.get("UPGRADE_FROM", stored_state.PREVIOUS_RELEASE)
+OLD = stored_state.released_daemon(RELEASE)
 NEW = harness.AVOCETD
-OLD_LEVEL, NEW_LEVEL = 1, 2
+OLD_LEVEL, NEW_LEVEL = stored_state.FEATURE_LEVELS[RELEASE], 2
 QUOTA_EXCEEDED = 0x97
 BACKLOG = 5000
 BACKLOG_GROUP = "$share/archive/backlog"
@@ -124,12 +127,13 @@ class UpgradeTest(stored_state.Checks):
             time.sleep(0.5)
         self.assertEqual(level(first), OLD_LEVEL)
         self.make_leader(third)
-        status, refusal = first.api("/api/v5/sinks/early", "PUT", {
-            "type": "http", "filter": "unused", "url": "http://127.0.0.1/"})
-        self.assertEqual(status, 409, refusal)
-        self.assertIn("needs cluster feature level 2", refusal["message"])
-        # An old node could not decode a cron schedule.
-        self.assertEqual(schedule_cron(first), (QUOTA_EXCEEDED, False))
+        if OLD_LEVEL < 2:
+            status, refusal = first.api("/api/v5/sinks/early", "PUT", {
+                "type": "http", "filter": "unused", "url": "http://127.0.0.1/"})
+            self.assertEqual(status, 409, refusal)
+            self.assertIn("needs cluster feature level 2", refusal["message"])
+            # An old node could not decode a cron schedule.
+            self.assertEqual(schedule_cron(first), (QUOTA_EXCEEDED, False))
 
         self.install(NEW, third)
         for node in self.cluster.nodes:
@@ -143,16 +147,17 @@ class UpgradeTest(stored_state.Checks):
             self.assertEqual(account[what], 0, what)
         self.assert_replicas_are_equal()
 
-        # Now the old version refuses the data, and leaves it intact.
-        self.assertEqual(first.terminate(60), 0)
-        first.program = OLD
-        first.start()
-        self.assertNotEqual(first.process.wait(30), 0)
-        self.assertIn("was written by a newer version",
-                      first.tail())
-        first.program = NEW
-        first.start()
-        first.wait_serving(60)
+        if OLD_LEVEL < NEW_LEVEL:
+            # Now the old version refuses the data, and leaves it intact.
+            self.assertEqual(first.terminate(60), 0)
+            first.program = OLD
+            first.start()
+            self.assertNotEqual(first.process.wait(30), 0)
+            self.assertIn("was written by a newer version",
+                          first.tail())
+            first.program = NEW
+            first.start()
+            first.wait_serving(60)
         self.assert_everything_is_kept(first)
         self.assertEqual(schedule_cron(first), (0, True))
 
