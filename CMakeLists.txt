@@ -114,9 +114,10 @@ room(plugins "plugins/host;plugins/passwd;plugins/acl;plugins/database;plugins/p
 target_sources(plugins PRIVATE plugins/kit/filter.c plugins/kit/lines.c
   plugins/kit/rights.c)
 room(mqtt broker/mqtt base)
+room(calendar broker/calendar base)
 room(filter broker/filter mqtt base)
 room(limits broker/limits mqtt base)
-room(state broker/state filter mqtt storage base)
+room(state broker/state calendar filter mqtt storage base)
 room(route broker/route filter mqtt tls base PkgConfig::EVENT)
 room(mesh broker/mesh route)
 room(session broker/session mesh route state limits mqtt base)

@@ -44,6 +44,8 @@ unit_libraries(broker/bridge plugins mqtt bridge_objects)
 foreach(name mqtt filter limits state route mesh session)
   unit_libraries(broker/${name} ${name})
 endforeach()
+# The tests read the system's zone files through broker/session.
+unit_libraries(broker/calendar session)
 foreach(name net trace transport)
   unit_libraries(broker/${name} net)
 endforeach()

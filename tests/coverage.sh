@@ -1,15 +1,14 @@
 #!/usr/bin/env bash
-# Line coverage of the codec (broker/mqtt, broker/filter) by its own unit tests and vectors;
-# fails when a file is below 95 %.
+# Line coverage of the codec (broker/mqtt, broker/filter, broker/calendar) by its own unit tests
+# and vectors; fails when a file is below 95 %.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 limit=95
 build=build/coverage
 cmake --preset coverage >/dev/null 2>&1 || cmake --preset coverage --fresh >/dev/null
-mapfile -t targets < <(cd tests && printf '%s\n' broker/{mqtt,filter}/test_*.c | sed 's#/#_#g; s#\.c$##')
-targets+=(broker_session_test_cron) # tests cron.c and timezone.c with the system's zone files
-pattern='^broker_(mqtt_|filter_|session_test_cron$)'
+mapfile -t targets < <(cd tests && printf '%s\n' broker/{mqtt,filter,calendar}/test_*.c | sed 's#/#_#g; s#\.c$##')
+pattern='^broker_(mqtt|filter|calendar)_'
 cmake --build "$build" -j "$(nproc)" --target "${targets[@]}" >/dev/null
 find "$build" -name '*.gcda' -delete
 ctest --test-dir "$build" -R "$pattern" -j "$(nproc)" >/dev/null || {
@@ -18,7 +17,7 @@ ctest --test-dir "$build" -R "$pattern" -j "$(nproc)" >/dev/null || {
 }
 
 bad=0
-for source in broker/{mqtt,filter}/*.c; do
+for source in broker/{mqtt,filter,calendar}/*.c; do
     notes=$build/CMakeFiles/$(basename "$(dirname "$source")").dir/$source.gcno
     percent=$(gcov -n -o "$notes" "$source" 2>/dev/null |
         grep -F -A1 "/$source'" | sed -n 's/^Lines executed:\([0-9]*\).*/\1/p' | head -n 1)

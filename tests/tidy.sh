@@ -45,14 +45,15 @@ done
 includes plugins/database "plugins/passwd|plugins/kit|plugins/api|base"
 mqtt="broker/mqtt|base"
 includes broker/mqtt base
+includes broker/calendar base
 includes broker/filter "$mqtt"
 includes broker/limits "$mqtt"
 includes broker/state/store "storage|$mqtt"
 includes broker/state/groups "broker/state/store|$mqtt"
-includes broker/state "broker/state/(groups|store)|broker/filter|storage|$mqtt"
+includes broker/state "broker/state/(groups|store)|broker/(calendar|filter)|storage|$mqtt"
 includes broker/route "broker/filter|base/tls|$mqtt"
 includes broker/mesh "broker/route|base/tls|$mqtt"
-includes broker/session "broker/(session/flow|mesh|route|state|limits)|$mqtt"
+includes broker/session "broker/(session/flow|calendar|mesh|route|state|limits)|$mqtt"
 includes broker/session/flow "broker/session|$mqtt"
 includes broker/trace "broker/session|$mqtt"
 includes broker/transport "broker/limits|base/tls|$mqtt"

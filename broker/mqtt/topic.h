@@ -59,7 +59,7 @@ struct topic_publish {
     uint32_t times;    /* how often in all; 0: no end */
     uint64_t until_ms; /* UNIX time after which it ends; 0: none */
     struct bytes cron,
-        timezone; /* instead of every_s; as broker/mqtt/cron.h has them */
+        timezone; /* instead of every_s; as broker/calendar/cron.h has them */
 };
 /* N is 1 to 10 digits: seconds, or milliseconds with the suffix "ms". Without
  * unit N >= 42949670 is a UNIX time in seconds (EMQX's rule). No relative delay

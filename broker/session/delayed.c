@@ -1,8 +1,8 @@
 #include "broker/session/delayed.h"
 
-#include "broker/mqtt/cron.h"
+#include "broker/calendar/cron.h"
+#include "broker/calendar/timezone.h"
 #include "broker/mqtt/schedule.h"
-#include "broker/mqtt/timezone.h"
 #include "broker/session/internal.h"
 
 #include <ctype.h>

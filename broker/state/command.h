@@ -139,7 +139,7 @@ struct command_publish {
     /* Delayed only. */
     struct bytes delayed_id;  /* names it among its user's; empty: no name */
     uint32_t every_s;         /* again that long after each time; 0: once */
-    struct bytes cron; /* or by this schedule (broker/mqtt/cron.h), from the
+    struct bytes cron; /* or by this schedule (broker/calendar/cron.h), from the
                           delay on; needs machine level 2 */
     uint32_t times;           /* how often in all; 0: no end */
     uint64_t until_ms;        /* cluster time: not after it; 0: no end */

@@ -28,7 +28,7 @@ struct delayed_view {
     bool expiry_from_publish; /* else from firing */
     uint32_t every_s;         /* 0: fires once, unless: */
     struct bytes
-        cron; /* repeats by this schedule instead (broker/mqtt/cron.h) */
+        cron; /* repeats by this schedule instead (broker/calendar/cron.h) */
     uint32_t left;            /* how often it still fires; 0: no end */
     uint64_t until_ms;        /* cluster time, not after it; 0: no end */
     struct bytes name;        /* among its user's; empty: none */

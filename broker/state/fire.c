@@ -4,7 +4,7 @@
 
 #include "base/counter.h"
 #include "base/planted.h"
-#include "broker/mqtt/cron.h"
+#include "broker/calendar/cron.h"
 
 /* Longer delays are cut here: no sum with a stamp overflows. */
 #define DELAY_MAX_MS (UINT64_C(1) << 60)

@@ -1,7 +1,7 @@
 /* The input as a cron expression, a compiled schedule, a TZif file and a
  * compiled zone: whatever is accepted yields times that move forward. */
-#include "broker/mqtt/cron.h"
-#include "broker/mqtt/timezone.h"
+#include "broker/calendar/cron.h"
+#include "broker/calendar/timezone.h"
 
 #include <assert.h>
 

@@ -6,7 +6,7 @@
 #include "admin/http/messages/handlers.h"
 #include "admin/http/messages/message_row.h"
 #include "base/mem.h"
-#include "broker/mqtt/cron.h"
+#include "broker/calendar/cron.h"
 
 #include <stdio.h>
 

@@ -1,4 +1,4 @@
-#include "broker/mqtt/cron.h"
+#include "broker/calendar/cron.h"
 #include "tests/broker/state/machine_fixture.h"
 
 static struct fixture *f;

@@ -1,4 +1,4 @@
-#include "broker/mqtt/timezone.h"
+#include "broker/calendar/timezone.h"
 
 #include <assert.h>
 #include <ctype.h>

@@ -1,6 +1,6 @@
 #include "base/rand.h"
-#include "broker/mqtt/cron.h"
-#include "broker/mqtt/timezone.h"
+#include "broker/calendar/cron.h"
+#include "broker/calendar/timezone.h"
 #include "broker/session/delayed.h"
 
 #include <criterion/criterion.h>

@@ -4,8 +4,8 @@
  *   offset i32, count uvarint, count * (time i64, offset i32), POSIX TZ string
  *
  * Times are UNIX seconds and offsets are seconds east of UTC. Pure. */
-#ifndef BROKER_MQTT_TIMEZONE_H
-#define BROKER_MQTT_TIMEZONE_H
+#ifndef BROKER_CALENDAR_TIMEZONE_H
+#define BROKER_CALENDAR_TIMEZONE_H
 
 #include "base/bytes.h"
 

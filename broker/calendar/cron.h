@@ -13,8 +13,8 @@
  * A compiled schedule includes the rules of its zone, so every node computes
  * the same times from it, whatever zone data it has. It is stored and
  * replicated: its format and its meaning must not change. Pure. */
-#ifndef BROKER_MQTT_CRON_H
-#define BROKER_MQTT_CRON_H
+#ifndef BROKER_CALENDAR_CRON_H
+#define BROKER_CALENDAR_CRON_H
 
 #include "base/bytes.h"
 

@@ -1,6 +1,6 @@
-#include "broker/mqtt/cron.h"
+#include "broker/calendar/cron.h"
 
-#include "broker/mqtt/timezone.h"
+#include "broker/calendar/timezone.h"
 
 #include <strings.h>
 
