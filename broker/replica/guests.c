@@ -67,7 +67,7 @@ static uint8_t refusal(const struct replica *r,
         return REASON_USE_ANOTHER_SERVER;
     }
     /* What they subscribe to waits for the log, and that takes no more. */
-    bool full = r->incarnation != 0 && r->queue_first != NULL;
+    bool full = r->incarnation != 0 && r->proposals.queue_first != NULL;
     return full ? REASON_SERVER_UNAVAILABLE : 0;
 }
 

@@ -1,14 +1,18 @@
 /* Private to broker/replica: the parts of the replica.
  *
- *   replica.c          open, thread, turn, install
- *   replica_lead.c     the leader's duties; rights of what is published late
- *   replica_propose.c  workers' commands -> proposals -> results
- *   replica_effects.c  the machine's effects -> items for the workers
- *   replica_routes.c   who wants which filter: machine + own workers -> routers
- *   replica_guests.c   who connects while the node is out of touch
- *   replica_bans.c     who may not connect
- *   replica_database.c   MQTT users and their rights
- *   replica_subscribe.c  SUBSCRIBE: interest, command, barrier, retained scan
+ *   replica.c    open, thread, turn, install
+ *   lead.c       the leader's duties; rights of what is published late
+ *   propose.c    workers' commands -> proposals -> results
+ *   effects.c    the machine's effects -> items for the workers
+ *   routes.c     who wants which filter: machine + own workers -> routers
+ *   guests.c     who connects while the node is out of touch
+ *   bans.c       who may not connect
+ *   database.c   MQTT users and their rights
+ *   subscribe.c  SUBSCRIBE: interest, command, barrier, retained scan
+ *   publish.c    messages that plugins publish
+ *   backlog.c    backlog refills and bounds; reader.c reads the lanes
+ *   bridges.c    the bridge plugin's access to the replicated state
+ *   pressure.c   admission while disk or memory is short
  */
 #ifndef BROKER_REPLICA_INTERNAL_H
 #define BROKER_REPLICA_INTERNAL_H
@@ -19,66 +23,21 @@
 #include "base/thread.h"
 #include "broker/auth/access.h"
 #include "broker/auth/ban.h"
-#include "broker/filter/index.h"
 #include "broker/mqtt/topic.h"
+#include "broker/replica/propose.h"
 #include "broker/replica/replica.h"
+#include "broker/replica/routes.h"
+#include "broker/replica/subscribe.h"
 #include "broker/state/checkpoint.h"
 
 #include <event2/event.h>
 
-/* A proposal is cut at this size or count; several may be in flight. */
-#define REPLICA_PROPOSAL_BYTES    (64u << 10)
-#define REPLICA_PROPOSAL_COMMANDS 1000u
 #define REPLICA_FIRES_IN_FLIGHT   4u
 #define REPLICA_FIRE_MAX          256u
 /* Questions about rights in one turn. */
 #define REPLICA_QUESTIONS 256u
 /* A slice of a retained replay ends after it has visited this many topics. */
 #define REPLICA_RETAINED_LOOKS 4096u
-
-enum replica_part_kind {
-    REPLICA_PART_BATCH,     /* exchange_batch */
-    REPLICA_PART_COMMAND,   /* exchange_command */
-    REPLICA_PART_SUBSCRIBE, /* struct subscribing */
-    REPLICA_PART_SUBMIT,    /* replica_submit() */
-    REPLICA_PART_DUTY,      /* the leader's own: ctx is the counter to lower */
-};
-
-/* Whose commands a proposal holds, in order. */
-struct replica_part {
-    enum replica_part_kind kind;
-    uint32_t count; /* commands */
-    void *owner;    /* by kind */
-    replica_done_fn *done;
-};
-
-struct replica_proposal {
-    struct replica_proposal *next; /* in the queue of those not yet taken */
-    struct list link;              /* in `flying` once taken */
-    struct buf commands;
-    uint32_t count;
-    struct replica_part *parts;
-    size_t part_count, part_cap;
-};
-
-/* What the node's own connections and the machine say of one filter. Value of
- * the index `routes`. */
-struct replica_route {
-    uint64_t workers; /* of this node that have subscriptions */
-    uint64_t nodes;   /* from the machine, self included */
-    bool durable;     /* from the machine */
-    bool changed;     /* on the list of changes of this turn */
-};
-
-/* One SUBSCRIBE or UNSUBSCRIBE on its way. */
-struct subscribing {
-    struct list link;             /* in one of the replica's lists */
-    struct exchange_subscribe *x; /* NULL once it was answered */
-    uint64_t taken;               /* log index applied when it came */
-    uint64_t epoch;   /* the workers' routers that know of it, once applied */
-    uint32_t *logged; /* filters that the SUBSCRIBE command names, in order */
-    uint32_t logged_count;
-};
 
 /* Items on their way to one worker, in order. */
 struct replica_outgoing {
@@ -120,13 +79,7 @@ struct replica {
     bool publishes; /* a message is among what is on its way … */
     bool answers;   /* … or an answer */
 
-    /* proposals */
-    struct replica_proposal *building;
-    struct replica_proposal *queue_first, *queue_last;
-    struct list flying; /* taken by the cluster, not applied */
-    struct machine_result *results;
-    size_t results_cap;
-    struct buf results_reasons;
+    struct replica_proposals proposals;
 
     /* leader's duties */
     unsigned fires_in_flight, expires_in_flight, works_in_flight;
@@ -141,33 +94,8 @@ struct replica {
     unsigned listings;
     uint64_t bounds_due_ms; /* cluster time of the next look at the bounds */
 
-    /* routes */
-    struct filter_index *routes;
-    struct replica_change {
-        struct filter_node *node;
-        uint64_t told; /* workers whose routers hold something of it */
-    } * changed;
-    size_t changed_count, changed_cap;
-    struct filter_matches matches;
-    uint64_t epoch; /* of the last routes sent */
-    struct replica_epoch {
-        uint64_t epoch;
-        uint64_t before;  /* index of the last entry that it does not cover */
-        unsigned waiting; /* workers that have not answered */
-    } * epochs;           /* ring of those outstanding, in order */
-    size_t epoch_first, epoch_count, epoch_cap;
-    uint64_t epoch_done; /* all up to this one are answered */
-    uint64_t flushed;    /* index up to which epochs cover all changes */
-    uint64_t published;
-    struct u64map rotors; /* group id -> struct share_rotor */
-    struct u64map rooms;  /* member id -> struct share_room */
-
-    /* subscriptions on their way */
-    struct list waiting;    /* struct subscribing, for log and barrier */
-    struct list postponed;  /* struct subscribing, for the next incarnation */
-    struct list routing;    /* struct subscribing, for the own workers */
-    struct u64map barriers; /* cookie -> struct subscribing */
-    uint64_t barrier_cookie;
+    struct replica_routes routes;
+    struct replica_subscriptions subscriptions;
 
     struct exchange_opened *opening; /* gets subscription() effects */
     unsigned opening_worker;
@@ -205,7 +133,7 @@ struct replica {
     bool rights_changed;          /* the workers are to be told */
 };
 
-/* ---- replica_lead.c */
+/* ---- lead.c */
 void replica_settings_init(struct replica *r,
                            const struct replica_options *opt);
 void replica_settings_close(struct replica *r);
@@ -223,31 +151,7 @@ void replica_lead(struct replica *r);
 bool replica_judge_open(struct replica *r, struct bytes command,
                         struct buf *out);
 
-/* ---- replica_propose.c */
-void replica_take_batch(struct replica *r, struct exchange_batch *b);
-void replica_take_command(struct replica *r, struct exchange_command *c);
-/* Ends a connection, or refuses its CONNECT. */
-void replica_refuse(struct replica *r, uint64_t conn, uint8_t reason);
-/* Adds commands to the proposal being built. */
-void replica_propose_part(struct replica *r, enum replica_part_kind kind,
-                          struct bytes commands, uint32_t count, void *owner,
-                          replica_done_fn *done);
-/* End of turn: proposes the claims of this node's group members. */
-void replica_propose_claims(struct replica *r);
-/* End of turn: hands what was built to the cluster. */
-void replica_propose_flush(struct replica *r);
-/* The payload was applied with these results. */
-void replica_proposal_applied(struct replica *r, struct replica_proposal *p,
-                              uint64_t index, size_t results);
-void replica_proposal_lost(struct replica *r, struct replica_proposal *p);
-/* Everything that was not applied: its outcome is unknown. */
-void replica_proposals_drop(struct replica *r);
-bool replica_proposals_pending(const struct replica *r);
-/* Applies a batch that needs no log (cluster of one). */
-int replica_apply_volatile(struct replica *r, struct bytes batch,
-                           struct machine_result *results, size_t max);
-
-/* ---- replica_effects.c */
+/* ---- effects.c */
 extern const struct machine_events replica_machine_events;
 /* Appends an item to what goes to a worker (closes open chunks first). */
 void replica_post(struct replica *r, unsigned worker, struct inbox_item *item);
@@ -271,29 +175,7 @@ void replica_send_nodes(struct replica *r);
 void replica_send_incarnation(struct replica *r, uint64_t node,
                               uint64_t incarnation);
 
-/* ---- replica_routes.c */
-/* A worker has its first subscription of `filter` (no $share prefix), or lost
- * its last; appends COMMAND_INTEREST changes for the log to `interest` when the
- * node's own wish changed (not on a cluster of one); returns how many. */
-uint32_t replica_interest(struct replica *r, unsigned worker,
-                          struct bytes filter, bool add, struct buf *interest);
-void replica_route_changed(struct replica *r, struct bytes filter,
-                           uint64_t nodes, bool durable);
-void replica_group_changed(struct replica *r, const struct group *g,
-                           const struct group_member *m, bool joined);
-/* Workers of this node with plain subscriptions that match. */
-uint64_t replica_workers_for(struct replica *r, struct bytes topic);
-/* End of turn: puts changes into the routes items; opens an epoch. */
-void replica_routes_flush(struct replica *r);
-void replica_routes_answered(struct replica *r, struct exchange_routes *x);
-/* A new machine: forget what the old one said. */
-void replica_routes_reset(struct replica *r);
-/* Proposes the interest of all filters anew (new incarnation). */
-void replica_interest_announce(struct replica *r);
-void replica_routes_close(struct replica *r);
-struct share_room *replica_room(struct replica *r, uint64_t member);
-
-/* ---- replica_guests.c */
+/* ---- guests.c */
 /* A CONNECT that asks for nothing replicated is answered here, if this node is
  * out of touch; false: it is not. */
 bool replica_guest_comes(struct replica *r, uint64_t conn,
@@ -303,7 +185,7 @@ bool replica_guest_comes(struct replica *r, uint64_t conn,
 uint64_t replica_guest_gone(struct replica *r, uint64_t conn);
 void replica_guests_close(struct replica *r);
 
-/* ---- replica_bans.c */
+/* ---- bans.c */
 /* Is this an OPEN of somebody who may not connect? */
 bool replica_bans_open(const struct replica *r, struct bytes command);
 void replica_bans_opened(struct replica *r, uint64_t session);
@@ -316,7 +198,7 @@ void replica_bans_reset(struct replica *r);
 /* Begins to look for clients to be closed. */
 void replica_bans_search(struct replica *r);
 
-/* ---- replica_database.c */
+/* ---- database.c */
 /* A setting changed (value empty: it is gone). */
 void replica_database_changed(struct replica *r, struct bytes setting,
                               struct bytes value);
@@ -326,25 +208,5 @@ void replica_database_opened(struct replica *r);
 void replica_database_step(struct replica *r);
 /* Before `next`, which will tell, takes the machine's place. */
 void replica_database_replace(struct replica *r, const struct machine *next);
-
-/* ---- replica_subscribe.c */
-void replica_take_subscribe(struct replica *r, struct exchange_subscribe *x);
-/* Its commands were applied at index (or there were none). */
-void replica_subscribe_applied(struct replica *r, struct subscribing *s,
-                               uint64_t index,
-                               const struct machine_result *results,
-                               uint32_t count);
-void replica_subscribe_lost(struct replica *r, struct subscribing *s);
-/* The incarnation is closed: nothing is promised that was about to be. */
-void replica_subscribe_closed(struct replica *r);
-/* A new incarnation, whose interest was announced: on with those that waited
- * for it. */
-void replica_subscribe_again(struct replica *r);
-void replica_subscribe_barrier(struct replica *r, uint64_t cookie, bool ok);
-/* Answers the subscriptions that all workers route by now. */
-void replica_subscribe_step(struct replica *r);
-/* Sends the next slice of retained messages; takes `p`. */
-void replica_replay_slice(struct replica *r, struct exchange_replay *p);
-void replica_subscribe_close(struct replica *r);
 
 #endif

@@ -8,10 +8,10 @@
 
 static struct replica_proposal *proposal_building(struct replica *r)
 {
-    if (r->building == NULL) {
-        r->building = mem_zalloc(1, sizeof(*r->building));
+    if (r->proposals.building == NULL) {
+        r->proposals.building = mem_zalloc(1, sizeof(*r->proposals.building));
     }
-    return r->building;
+    return r->proposals.building;
 }
 
 static void proposal_free(struct replica_proposal *p)
@@ -23,18 +23,18 @@ static void proposal_free(struct replica_proposal *p)
 
 static void proposal_enqueue(struct replica *r)
 {
-    struct replica_proposal *p = r->building;
+    struct replica_proposal *p = r->proposals.building;
     if (p == NULL) {
         return;
     }
-    r->building = NULL;
+    r->proposals.building = NULL;
     p->next = NULL;
-    if (r->queue_last != NULL) {
-        r->queue_last->next = p;
+    if (r->proposals.queue_last != NULL) {
+        r->proposals.queue_last->next = p;
     } else {
-        r->queue_first = p;
+        r->proposals.queue_first = p;
     }
-    r->queue_last = p;
+    r->proposals.queue_last = p;
 }
 
 void replica_propose_part(struct replica *r, enum replica_part_kind kind,
@@ -321,8 +321,8 @@ void replica_propose_claims(struct replica *r)
 void replica_propose_flush(struct replica *r)
 {
     proposal_enqueue(r);
-    while (r->queue_first != NULL) {
-        struct replica_proposal *p = r->queue_first;
+    while (r->proposals.queue_first != NULL) {
+        struct replica_proposal *p = r->proposals.queue_first;
         int rc = cluster_propose(r->cluster, buf_bytes(&p->commands),
                                  (uint64_t)(uintptr_t)p);
         if (rc == ERR_FULL || rc == ERR_CLOSED) {
@@ -331,11 +331,11 @@ void replica_propose_flush(struct replica *r)
             counter_add(COUNTER_CLUSTER_HELD, 1);
             return;
         }
-        r->queue_first = p->next;
-        if (r->queue_first == NULL) {
-            r->queue_last = NULL;
+        r->proposals.queue_first = p->next;
+        if (r->proposals.queue_first == NULL) {
+            r->proposals.queue_last = NULL;
         }
-        list_push_back(&r->flying, &p->link);
+        list_push_back(&r->proposals.flying, &p->link);
         if (rc != 0) {
             log_error("replica", "a proposal of %zu bytes was refused: %s",
                       p->commands.len, error_text(rc));
@@ -387,12 +387,12 @@ void replica_proposal_applied(struct replica *r, struct replica_proposal *p,
                               uint64_t index, size_t results)
 {
     assert(results == p->count);
-    count_ignored(r->results, results);
+    count_ignored(r->proposals.results, results);
     list_remove(&p->link);
     size_t at = 0;
     for (size_t i = 0; i < p->part_count; i++) {
         struct replica_part *part = &p->parts[i];
-        const struct machine_result *first = r->results + at;
+        const struct machine_result *first = r->proposals.results + at;
         switch (part->kind) {
         case REPLICA_PART_BATCH:
             batch_applied(r, part->owner, first, part->count, index);
@@ -448,23 +448,24 @@ void replica_proposal_lost(struct replica *r, struct replica_proposal *p)
 
 void replica_proposals_drop(struct replica *r)
 {
-    if (r->building != NULL) {
-        list_push_back(&r->flying, &r->building->link);
-        r->building = NULL;
+    if (r->proposals.building != NULL) {
+        list_push_back(&r->proposals.flying, &r->proposals.building->link);
+        r->proposals.building = NULL;
     }
-    for (struct replica_proposal *p = r->queue_first; p != NULL; p = p->next) {
-        list_push_back(&r->flying, &p->link);
+    for (struct replica_proposal *p = r->proposals.queue_first; p != NULL;
+         p = p->next) {
+        list_push_back(&r->proposals.flying, &p->link);
     }
-    r->queue_first = NULL;
-    r->queue_last = NULL;
-    while (!list_empty(&r->flying)) {
-        replica_proposal_lost(
-            r, container_of(r->flying.next, struct replica_proposal, link));
+    r->proposals.queue_first = NULL;
+    r->proposals.queue_last = NULL;
+    while (!list_empty(&r->proposals.flying)) {
+        replica_proposal_lost(r, container_of(r->proposals.flying.next,
+                                              struct replica_proposal, link));
     }
 }
 
 bool replica_proposals_pending(const struct replica *r)
 {
-    return r->building != NULL || r->queue_first != NULL ||
-           !list_empty(&r->flying);
+    return r->proposals.building != NULL || r->proposals.queue_first != NULL ||
+           !list_empty(&r->proposals.flying);
 }

@@ -64,13 +64,14 @@ static void apply(void *ctx, const struct cluster_entry *e)
                             .node = e->node,
                             .incarnation = e->incarnation,
                             .level = e->level};
-    if (p != NULL && p->count > r->results_cap) {
-        r->results = mem_grow(r->results, &r->results_cap, p->count,
-                              sizeof(*r->results));
+    if (p != NULL && p->count > r->proposals.results_cap) {
+        r->proposals.results =
+            mem_grow(r->proposals.results, &r->proposals.results_cap, p->count,
+                     sizeof(*r->proposals.results));
     }
-    int n =
-        machine_apply(r->machine, &at, e->payload,
-                      p != NULL ? r->results : NULL, p != NULL ? p->count : 0);
+    int n = machine_apply(r->machine, &at, e->payload,
+                          p != NULL ? r->proposals.results : NULL,
+                          p != NULL ? p->count : 0);
     if (n < 0) {
         fatal("replica",
               "log entry %llu cannot be applied (%s): this version of avocetd "
@@ -443,7 +444,7 @@ static bool before_sleep(void *ctx)
                           retained_count(machine_retained(r->machine)),
                           memory_order_relaxed);
     stop_step(r);
-    more |= r->building != NULL;
+    more |= r->proposals.building != NULL;
     return more || !inbox_sleep(r->inbox);
 }
 
@@ -557,11 +558,11 @@ int replica_open(struct replica **out, const struct replica_options *opt,
     r->data_dir = mem_strdup(opt->data_dir);
     replica_settings_init(r, opt);
     r->access = opt->access == NULL ? NULL : access_ref(opt->access);
-    list_init(&r->flying);
-    list_init(&r->waiting);
-    list_init(&r->postponed);
-    list_init(&r->routing);
-    r->routes = filter_index_create(sizeof(struct replica_route));
+    list_init(&r->proposals.flying);
+    list_init(&r->subscriptions.waiting);
+    list_init(&r->subscriptions.postponed);
+    list_init(&r->subscriptions.routing);
+    r->routes.index = filter_index_create(sizeof(struct replica_route));
     r->bans = bans_create();
     r->users_gone = (struct dictionary)DICTIONARY_EMPTY;
     r->admission = opt->admission;
@@ -707,7 +708,7 @@ void replica_destroy(struct replica *r)
         exchange_free(&r->applied_wait[i]->item);
     }
     mem_free(r->applied_wait);
-    mem_free(r->results);
+    mem_free(r->proposals.results);
     buf_close(&r->claims);
     mem_free((char *)(uintptr_t)r->state_env.path);
     mem_free(r->staging);

@@ -31,16 +31,17 @@ static void route_mark(struct replica *r, struct filter_node *node)
         return;
     }
     route->changed = true;
-    r->changed = mem_grow(r->changed, &r->changed_cap, r->changed_count + 1,
-                          sizeof(*r->changed));
-    r->changed[r->changed_count++] =
+    r->routes.changed =
+        mem_grow(r->routes.changed, &r->routes.changed_cap,
+                 r->routes.changed_count + 1, sizeof(*r->routes.changed));
+    r->routes.changed[r->routes.changed_count++] =
         (struct replica_change){.node = node, .told = who_must_know(r, route)};
 }
 
 static struct replica_route *route_change(struct replica *r,
                                           struct bytes filter)
 {
-    struct filter_node *node = filter_index_add(r->routes, filter);
+    struct filter_node *node = filter_index_add(r->routes.index, filter);
     route_mark(r, node);
     return filter_node_value(node);
 }
@@ -73,11 +74,11 @@ void replica_route_changed(struct replica *r, struct bytes filter,
 
 uint64_t replica_workers_for(struct replica *r, struct bytes topic)
 {
-    filter_index_match(r->routes, topic, &r->matches);
+    filter_index_match(r->routes.index, topic, &r->routes.matches);
     uint64_t workers = 0;
-    for (size_t i = 0; i < r->matches.count; i++) {
+    for (size_t i = 0; i < r->routes.matches.count; i++) {
         const struct replica_route *route =
-            filter_node_value(r->matches.nodes[i]);
+            filter_node_value(r->routes.matches.nodes[i]);
         workers |= route->workers;
     }
     return workers;
@@ -121,7 +122,7 @@ static const uint8_t *text_at(const struct exchange_routes *x,
 static void put_filter(struct replica *r, const struct replica_change *change)
 {
     struct replica_route *route = filter_node_value(change->node);
-    struct bytes filter = filter_node_filter(r->routes, change->node);
+    struct bytes filter = filter_node_filter(r->routes.index, change->node);
     for (uint64_t left = change->told | who_must_know(r, route); left != 0;
          left &= left - 1) {
         unsigned w = (unsigned)__builtin_ctzll(left);
@@ -133,7 +134,7 @@ static void put_filter(struct replica *r, const struct replica_change *change)
     }
     route->changed = false;
     if (route->workers == 0 && route->nodes == 0 && !route->durable) {
-        filter_index_remove(r->routes, change->node);
+        filter_index_remove(r->routes.index, change->node);
     }
 }
 
@@ -147,52 +148,55 @@ static void close_item(struct replica *r, unsigned worker)
         x->v[i].key.p = text_at(x, x->v[i].key);
         x->v[i].full.p = text_at(x, x->v[i].full);
     }
-    x->epoch = r->epoch;
+    x->epoch = r->routes.epoch;
     replica_post(r, worker, &x->item);
 }
 
 static void epoch_open(struct replica *r, unsigned waiting)
 {
-    if (r->epoch_first + r->epoch_count == r->epoch_cap && r->epoch_first > 0) {
-        memmove(r->epochs, r->epochs + r->epoch_first,
-                r->epoch_count * sizeof(*r->epochs));
-        r->epoch_first = 0;
+    if (r->routes.epoch_first + r->routes.epoch_count == r->routes.epoch_cap &&
+        r->routes.epoch_first > 0) {
+        memmove(r->routes.epochs, r->routes.epochs + r->routes.epoch_first,
+                r->routes.epoch_count * sizeof(*r->routes.epochs));
+        r->routes.epoch_first = 0;
     }
-    r->epochs =
-        mem_grow(r->epochs, &r->epoch_cap, r->epoch_first + r->epoch_count + 1,
-                 sizeof(*r->epochs));
-    r->epochs[r->epoch_first + r->epoch_count++] = (struct replica_epoch){
-        .epoch = r->epoch,
-        .before = r->flushed,
-        .waiting = waiting,
-    };
+    r->routes.epochs =
+        mem_grow(r->routes.epochs, &r->routes.epoch_cap,
+                 r->routes.epoch_first + r->routes.epoch_count + 1,
+                 sizeof(*r->routes.epochs));
+    r->routes.epochs[r->routes.epoch_first + r->routes.epoch_count++] =
+        (struct replica_epoch){
+            .epoch = r->routes.epoch,
+            .before = r->routes.flushed,
+            .waiting = waiting,
+        };
 }
 
 /* What was applied before the oldest outstanding epoch began is published. */
 static void publish(struct replica *r)
 {
-    uint64_t index = r->flushed;
-    if (r->epoch_count > 0) {
-        index = r->epochs[r->epoch_first].before;
+    uint64_t index = r->routes.flushed;
+    if (r->routes.epoch_count > 0) {
+        index = r->routes.epochs[r->routes.epoch_first].before;
     }
-    if (index > r->published) {
-        r->published = index;
+    if (index > r->routes.published) {
+        r->routes.published = index;
         cluster_published(r->cluster, index);
     }
 }
 
 void replica_routes_flush(struct replica *r)
 {
-    for (size_t i = 0; i < r->changed_count; i++) {
-        put_filter(r, &r->changed[i]);
+    for (size_t i = 0; i < r->routes.changed_count; i++) {
+        put_filter(r, &r->routes.changed[i]);
     }
-    r->changed_count = 0;
+    r->routes.changed_count = 0;
     unsigned waiting = 0;
     for (unsigned w = 0; w < r->workers; w++) {
         waiting += r->out[w].routes != NULL;
     }
     if (waiting > 0) {
-        r->epoch++;
+        r->routes.epoch++;
         for (unsigned w = 0; w < r->workers; w++) {
             if (r->out[w].routes != NULL) {
                 close_item(r, w);
@@ -200,24 +204,25 @@ void replica_routes_flush(struct replica *r)
         }
         epoch_open(r, waiting);
     }
-    r->flushed = cluster_applied(r->cluster);
+    r->routes.flushed = cluster_applied(r->cluster);
     publish(r);
 }
 
 void replica_routes_answered(struct replica *r, struct exchange_routes *x)
 {
-    for (size_t i = 0; i < r->epoch_count; i++) {
-        struct replica_epoch *e = &r->epochs[r->epoch_first + i];
+    for (size_t i = 0; i < r->routes.epoch_count; i++) {
+        struct replica_epoch *e = &r->routes.epochs[r->routes.epoch_first + i];
         if (e->epoch == x->epoch) {
             assert(e->waiting > 0);
             e->waiting--;
             break;
         }
     }
-    while (r->epoch_count > 0 && r->epochs[r->epoch_first].waiting == 0) {
-        r->epoch_done = r->epochs[r->epoch_first].epoch;
-        r->epoch_first++;
-        r->epoch_count--;
+    while (r->routes.epoch_count > 0 &&
+           r->routes.epochs[r->routes.epoch_first].waiting == 0) {
+        r->routes.epoch_done = r->routes.epochs[r->routes.epoch_first].epoch;
+        r->routes.epoch_first++;
+        r->routes.epoch_count--;
     }
     exchange_free(&x->item);
     publish(r);
@@ -226,22 +231,22 @@ void replica_routes_answered(struct replica *r, struct exchange_routes *x)
 /* ---- shared groups */
 static struct share_rotor *rotor_of(struct replica *r, uint64_t group)
 {
-    struct share_rotor *rotor = u64map_get(&r->rotors, group);
+    struct share_rotor *rotor = u64map_get(&r->routes.rotors, group);
     if (rotor == NULL) {
         rotor = mem_zalloc(1, sizeof(*rotor));
         atomic_init(&rotor->refs, 1);
-        (void)u64map_put(&r->rotors, group, rotor);
+        (void)u64map_put(&r->routes.rotors, group, rotor);
     }
     return rotor;
 }
 
 struct share_room *replica_room(struct replica *r, uint64_t member)
 {
-    struct share_room *room = u64map_get(&r->rooms, member);
+    struct share_room *room = u64map_get(&r->routes.rooms, member);
     if (room == NULL) {
         room = mem_zalloc(1, sizeof(*room));
         atomic_init(&room->refs, 1);
-        (void)u64map_put(&r->rooms, member, room);
+        (void)u64map_put(&r->routes.rooms, member, room);
     }
     return room;
 }
@@ -302,7 +307,7 @@ static void group_left(struct replica *r, const struct group *g,
         e->kind = EXCHANGE_ROUTE_LEAVE;
         e->member = m->row.key;
     }
-    share_room_unref(u64map_remove(&r->rooms, m->row.key));
+    share_room_unref(u64map_remove(&r->routes.rooms, m->row.key));
 }
 
 /* The group itself is there, or changed; or it is gone: then a durable one must
@@ -315,7 +320,7 @@ static void group_known(struct replica *r, const struct group *g, bool there)
         e->durable = there && g->durable;
     }
     if (!there) {
-        share_rotor_unref(u64map_remove(&r->rotors, g->row.key));
+        share_rotor_unref(u64map_remove(&r->routes.rotors, g->row.key));
     }
 }
 
@@ -349,7 +354,7 @@ static int mark_remote(void *ctx, struct filter_node *node)
 
 void replica_routes_reset(struct replica *r)
 {
-    (void)filter_index_foreach(r->routes, mark_remote, r);
+    (void)filter_index_foreach(r->routes.index, mark_remote, r);
     struct groups *gs = machine_groups(r->machine);
     size_t cursor = 0;
     struct group *g;
@@ -393,7 +398,8 @@ static int announce_one(void *ctx, struct filter_node *node)
         return 0;
     }
     buf_add_u8(&a->changes, 1);
-    buf_add_blob(&a->changes, filter_node_filter(a->replica->routes, node));
+    buf_add_blob(&a->changes,
+                 filter_node_filter(a->replica->routes.index, node));
     if (++a->count == 256) {
         announce_flush(a);
     }
@@ -406,27 +412,27 @@ void replica_interest_announce(struct replica *r)
         return;
     }
     struct interest_announcement a = {.replica = r};
-    (void)filter_index_foreach(r->routes, announce_one, &a);
+    (void)filter_index_foreach(r->routes.index, announce_one, &a);
     announce_flush(&a);
     buf_close(&a.changes);
 }
 
 void replica_routes_close(struct replica *r)
 {
-    filter_index_destroy(r->routes);
-    filter_matches_close(&r->matches);
-    mem_free(r->changed);
-    mem_free(r->epochs);
+    filter_index_destroy(r->routes.index);
+    filter_matches_close(&r->routes.matches);
+    mem_free(r->routes.changed);
+    mem_free(r->routes.epochs);
     size_t cursor = 0;
     uint64_t key;
     void *p;
-    while ((p = u64map_next(&r->rotors, &cursor, &key)) != NULL) {
+    while ((p = u64map_next(&r->routes.rotors, &cursor, &key)) != NULL) {
         share_rotor_unref(p);
     }
     cursor = 0;
-    while ((p = u64map_next(&r->rooms, &cursor, &key)) != NULL) {
+    while ((p = u64map_next(&r->routes.rooms, &cursor, &key)) != NULL) {
         share_room_unref(p);
     }
-    u64map_close(&r->rotors);
-    u64map_close(&r->rooms);
+    u64map_close(&r->routes.rotors);
+    u64map_close(&r->routes.rooms);
 }

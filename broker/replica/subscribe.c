@@ -147,7 +147,7 @@ static void propose(struct replica *r, struct subscribing *s, struct buf *out,
                     uint32_t n)
 {
     s->taken = cluster_applied(r->cluster);
-    list_push_back(&r->waiting, &s->link);
+    list_push_back(&r->subscriptions.waiting, &s->link);
     bool needs_log = s->x->durable;
     n += encode_logged(r, s, out, &needs_log);
     if (r->alone && !needs_log) {
@@ -177,7 +177,7 @@ void replica_take_subscribe(struct replica *r, struct exchange_subscribe *x)
     struct buf out = {0};
     uint32_t n = encode_interest(r, x, &out);
     if (r->incarnation == 0 && !r->alone) {
-        list_push_back(&r->postponed, &s->link);
+        list_push_back(&r->subscriptions.postponed, &s->link);
     } else {
         propose(r, s, &out, n);
     }
@@ -190,7 +190,7 @@ static void subscribing_fail(struct replica *r, struct subscribing *s)
 {
     list_remove(&s->link);
     if (s->logged_count == 0) {
-        list_push_back(&r->postponed, &s->link);
+        list_push_back(&r->subscriptions.postponed, &s->link);
         return;
     }
     s->x->status = ERR_UNKNOWN;
@@ -200,17 +200,17 @@ static void subscribing_fail(struct replica *r, struct subscribing *s)
 
 void replica_subscribe_closed(struct replica *r)
 {
-    while (!list_empty(&r->routing)) {
-        subscribing_fail(
-            r, container_of(r->routing.next, struct subscribing, link));
+    while (!list_empty(&r->subscriptions.routing)) {
+        subscribing_fail(r, container_of(r->subscriptions.routing.next,
+                                         struct subscribing, link));
     }
 }
 
 void replica_subscribe_again(struct replica *r)
 {
-    while (!list_empty(&r->postponed)) {
-        struct subscribing *s =
-            container_of(r->postponed.next, struct subscribing, link);
+    while (!list_empty(&r->subscriptions.postponed)) {
+        struct subscribing *s = container_of(r->subscriptions.postponed.next,
+                                             struct subscribing, link);
         struct buf out = {0};
         list_remove(&s->link);
         propose(r, s, &out, 0);
@@ -222,7 +222,7 @@ void replica_subscribe_again(struct replica *r)
 static void subscribing_known(struct replica *r, struct subscribing *s)
 {
     list_remove(&s->link);
-    list_push_back(&r->routing, &s->link);
+    list_push_back(&r->subscriptions.routing, &s->link);
 }
 
 void replica_subscribe_applied(struct replica *r, struct subscribing *s,
@@ -243,13 +243,13 @@ void replica_subscribe_applied(struct replica *r, struct subscribing *s,
         }
     }
     /* What changed for the routers goes out at the end of this turn. */
-    s->epoch = r->epoch + 1;
+    s->epoch = r->routes.epoch + 1;
     if (r->alone || PLANTED(suback_early)) {
         subscribing_known(r, s);
         return;
     }
-    uint64_t cookie = ++r->barrier_cookie;
-    (void)u64map_put(&r->barriers, cookie, s);
+    uint64_t cookie = ++r->subscriptions.barrier_cookie;
+    (void)u64map_put(&r->subscriptions.barriers, cookie, s);
     cluster_barrier(r->cluster, index, cookie);
 }
 
@@ -260,7 +260,7 @@ void replica_subscribe_lost(struct replica *r, struct subscribing *s)
 
 void replica_subscribe_barrier(struct replica *r, uint64_t cookie, bool ok)
 {
-    struct subscribing *s = u64map_remove(&r->barriers, cookie);
+    struct subscribing *s = u64map_remove(&r->subscriptions.barriers, cookie);
     if (s == NULL) {
         return;
     }
@@ -401,14 +401,15 @@ static void subscribing_answer(struct replica *r, struct subscribing *s)
 
 static bool is_routed(const struct replica *r, const struct subscribing *s)
 {
-    return r->epoch_done >= (s->epoch < r->epoch ? s->epoch : r->epoch);
+    return r->routes.epoch_done >=
+           (s->epoch < r->routes.epoch ? s->epoch : r->routes.epoch);
 }
 
 void replica_subscribe_step(struct replica *r)
 {
-    while (!list_empty(&r->routing)) {
-        struct subscribing *s =
-            container_of(r->routing.next, struct subscribing, link);
+    while (!list_empty(&r->subscriptions.routing)) {
+        struct subscribing *s = container_of(r->subscriptions.routing.next,
+                                             struct subscribing, link);
         if (!is_routed(r, s)) {
             break; /* those behind came later */
         }
@@ -418,12 +419,12 @@ void replica_subscribe_step(struct replica *r)
 
 void replica_subscribe_close(struct replica *r)
 {
-    list_splice_back(&r->waiting, &r->routing);
-    list_splice_back(&r->waiting, &r->postponed);
-    LIST_FOREACH_SAFE (it, &r->waiting) {
+    list_splice_back(&r->subscriptions.waiting, &r->subscriptions.routing);
+    list_splice_back(&r->subscriptions.waiting, &r->subscriptions.postponed);
+    LIST_FOREACH_SAFE (it, &r->subscriptions.waiting) {
         struct subscribing *s = container_of(it, struct subscribing, link);
         exchange_free(&s->x->item);
         subscribing_free(s);
     }
-    u64map_close(&r->barriers);
+    u64map_close(&r->subscriptions.barriers);
 }

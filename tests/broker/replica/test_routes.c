@@ -19,8 +19,9 @@ static void count_filters(void *owner, struct exchange_call *call)
     struct counting *c = (struct counting *)call;
     const struct replica *r = owner;
     /* Of groups it keeps rotors, and of its own members their rooms. */
-    atomic_store(&c->filters, (int64_t)(filter_index_count(r->routes) +
-                                        r->rotors.count + r->rooms.count));
+    atomic_store(&c->filters,
+                 (int64_t)(filter_index_count(r->routes.index) +
+                           r->routes.rotors.count + r->routes.rooms.count));
 }
 
 static int64_t filters_of_the_node(void)
@@ -86,11 +87,11 @@ static void flush_two(void *owner, struct exchange_call *call)
     struct flushing *f = (struct flushing *)call;
     struct replica *r = owner;
     f->before = cluster_applied(r->cluster) - 2;
-    r->flushed = f->before;
-    r->published = f->before;
+    r->routes.flushed = f->before;
+    r->routes.published = f->before;
     replica_route_changed(r, bytes_str("a"), 0, true);
     replica_routes_flush(r);
-    f->published = r->published;
+    f->published = r->routes.published;
     replica_route_changed(r, bytes_str("a"), 0, false);
     atomic_store(&f->done, 1);
 }

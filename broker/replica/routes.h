@@ -1,0 +1,63 @@
+/* The node's routes: the filters that the state machine and the local workers
+ * want, and the epochs in which changes reach the workers' routers.
+ * Private to broker/replica. Owner: the cluster thread. */
+#ifndef BROKER_REPLICA_ROUTES_H
+#define BROKER_REPLICA_ROUTES_H
+
+#include "base/hashmap.h"
+#include "broker/filter/index.h"
+#include "broker/replica/replica.h"
+
+/* What the node's own connections and the machine say of one filter. Value of
+ * replica_routes.index. */
+struct replica_route {
+    uint64_t workers; /* of this node that have subscriptions */
+    uint64_t nodes;   /* from the machine, self included */
+    bool durable;     /* from the machine */
+    bool changed;     /* on the list of changes of this turn */
+};
+
+struct replica_routes {
+    struct filter_index *index;
+    struct replica_change {
+        struct filter_node *node;
+        uint64_t told; /* workers whose routers hold something of it */
+    } * changed;
+    size_t changed_count, changed_cap;
+    struct filter_matches matches;
+    uint64_t epoch; /* of the last routes sent */
+    struct replica_epoch {
+        uint64_t epoch;
+        uint64_t before;  /* index of the last entry that it does not cover */
+        unsigned waiting; /* workers that have not answered */
+    } * epochs;           /* ring of those outstanding, in order */
+    size_t epoch_first, epoch_count, epoch_cap;
+    uint64_t epoch_done; /* all up to this one are answered */
+    uint64_t flushed;    /* index up to which epochs cover all changes */
+    uint64_t published;
+    struct u64map rotors; /* group id -> struct share_rotor */
+    struct u64map rooms;  /* member id -> struct share_room */
+};
+
+/* A worker has its first subscription of `filter` (no $share prefix), or lost
+ * its last; appends COMMAND_INTEREST changes for the log to `interest` when the
+ * node's own wish changed (not on a cluster of one); returns how many. */
+uint32_t replica_interest(struct replica *r, unsigned worker,
+                          struct bytes filter, bool add, struct buf *interest);
+void replica_route_changed(struct replica *r, struct bytes filter,
+                           uint64_t nodes, bool durable);
+void replica_group_changed(struct replica *r, const struct group *g,
+                           const struct group_member *m, bool joined);
+/* Workers of this node with plain subscriptions that match. */
+uint64_t replica_workers_for(struct replica *r, struct bytes topic);
+/* End of turn: puts changes into the routes items; opens an epoch. */
+void replica_routes_flush(struct replica *r);
+void replica_routes_answered(struct replica *r, struct exchange_routes *x);
+/* A new machine: forget what the old one said. */
+void replica_routes_reset(struct replica *r);
+/* Proposes the interest of all filters anew (new incarnation). */
+void replica_interest_announce(struct replica *r);
+void replica_routes_close(struct replica *r);
+struct share_room *replica_room(struct replica *r, uint64_t member);
+
+#endif
