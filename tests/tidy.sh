@@ -31,6 +31,7 @@ includes cluster/core "cluster/raft|$common"
 includes cluster/log "cluster/core|storage|$common"
 includes cluster/snapshot "cluster/(core|net)|storage|$common"
 includes cluster "cluster/[a-z]+|storage|$common"
+includes cluster/offline "cluster(/(core|log|net|raft))?|storage|$common"
 includes plugins/api base
 for plugin in host kit; do
     includes "plugins/$plugin" "plugins/api|base"

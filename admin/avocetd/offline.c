@@ -5,7 +5,7 @@
 #include "base/hash.h"
 #include "broker/config/config.h"
 #include "broker/state/checkpoint.h"
-#include "cluster/offline.h"
+#include "cluster/offline/offline.h"
 #include "cluster/options.h"
 #include "storage/compact.h"
 

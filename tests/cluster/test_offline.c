@@ -1,5 +1,5 @@
 /* What is done to the data of a node that does not run. */
-#include "cluster/offline.h"
+#include "cluster/offline/offline.h"
 
 #include "cluster/log/start.h"
 #include "tests/cluster/node.h"

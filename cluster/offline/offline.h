@@ -3,8 +3,8 @@
  *
  * All return 0 or an error with a sentence in `error` (256 bytes): ERR_BUSY
  * when the node runs. Each may be interrupted at any moment and done again. */
-#ifndef CLUSTER_OFFLINE_H
-#define CLUSTER_OFFLINE_H
+#ifndef CLUSTER_OFFLINE_OFFLINE_H
+#define CLUSTER_OFFLINE_OFFLINE_H
 
 #include "base/bytes.h"
 

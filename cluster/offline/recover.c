@@ -1,0 +1,155 @@
+/* Makes a surviving node the only member of a new cluster. */
+#include "cluster/offline/offline.h"
+
+#include "base/hash.h"
+#include "cluster/net/endpoint.h"
+#include "cluster/offline/found.h"
+
+#include <poll.h>
+#include <string.h>
+#include <unistd.h>
+
+#define ANSWER_MS 1000 /* a node that runs has accepted by then */
+
+/* Which cluster this was. */
+static uint32_t old_origin(const struct found *f)
+{
+    if (f->log.origin != 0 || f->at.index > 0 || f->log.n == 0) {
+        return f->log.origin != 0 ? f->log.origin : f->at.origin;
+    }
+    return consensus_origin(f->log.records[0].payload);
+}
+
+/* One that was recovered before, and is alone since or has no checkpoint of its
+ * own, goes on as that: it replaces the cluster that the others know. */
+static bool keeps_origin(const struct found *f, bool alone)
+{
+    uint32_t origin = f->log.origin;
+    return origin != 0 && (alone || f->at.origin != origin);
+}
+
+static bool answers_at(const struct endpoint *e)
+{
+    int fd = endpoint_dial(e);
+    if (fd < 0) {
+        return false;
+    }
+    struct pollfd p = {.fd = fd, .events = POLLOUT};
+    int error = 0;
+    socklen_t len = sizeof error;
+    bool there = poll(&p, 1, ANSWER_MS) == 1 &&
+                 getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &len) == 0 &&
+                 error == 0;
+    (void)close(fd); /* nothing was written to it */
+    return there;
+}
+
+static bool answers(const char *address)
+{
+    struct endpoints all;
+    if (endpoint_resolve(address, &all) != 0) {
+        return false;
+    }
+    for (size_t i = 0; i < all.count; i++) {
+        if (answers_at(&all.v[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A majority that lives would stop when it meets the cluster that replaces it,
+ * and would have to give up its data. */
+static int check_gone(const struct consensus_config *members, uint64_t self,
+                      char *error)
+{
+    for (size_t i = 0; i < members->n; i++) {
+        const struct consensus_server *s = &members->servers[i];
+        if (s->id != self && answers(s->address)) {
+            (void)snprintf(
+                error, 256,
+                "node %llu answers at %.120s: if it has a quorum, start this "
+                "node normally; otherwise stop that node first",
+                (unsigned long long)s->id, s->address);
+            return ERR_DENIED;
+        }
+    }
+    return 0;
+}
+
+/* At once: the old members with a new origin would be a cluster that stops the
+ * others. */
+static int write_recovered(const struct offline_options *opt,
+                           struct entry_log *log, const struct found *f,
+                           const struct offline_report *report)
+{
+    uint64_t term = f->at.term > f->log.term ? f->at.term : f->log.term;
+    struct buf config = {0};
+    struct buf origin = {0};
+    only_member(opt, &config);
+    struct entry_record record = {.index = report->index + 1,
+                                  .term = term,
+                                  .type = CONSENSUS_CHANGE,
+                                  .payload = buf_bytes(&config)};
+    struct entry_log_batch b = {.vote_set = true,
+                                .term = term,
+                                .voted_for = opt->id,
+                                .wipe = !log_counts(f),
+                                .wipe_next = report->index + 1,
+                                .records = &record,
+                                .n = 1};
+    if (!keeps_origin(f, report->others == 0)) {
+        log_start_recovered(&b, &origin, new_origin(), old_origin(f));
+    }
+    int rc = entry_log_commit(log, &b);
+    buf_close(&config);
+    buf_close(&origin);
+    return rc;
+}
+
+static int recover(const struct offline_options *opt, const struct places *p,
+                   struct entry_log *log, struct found *f,
+                   struct offline_report *report, char *error)
+{
+    uint64_t name_hash =
+        opt->name == NULL ? 0 : hash_stable(0, opt->name, strlen(opt->name));
+    int rc = find_state(opt, p, opt->state_format, f, error);
+    rc = rc != 0 ? rc : find_log(opt, log, name_hash, f, error);
+    if (rc != 0) {
+        return rc;
+    }
+    struct consensus_config members;
+    bool counts = log_counts(f);
+    if (last_members(f, counts, &members) != 0) {
+        (void)snprintf(error, 256, "%.160s holds no data to recover",
+                       opt->data_dir);
+        return ERR_NOTFOUND;
+    }
+    rc = check_gone(&members, opt->id, error);
+    if (rc != 0) {
+        return rc;
+    }
+    uint64_t last = counts ? f->log.records[f->log.n - 1].index : f->at.index;
+    *report = (struct offline_report){.index = last};
+    for (size_t i = 0; i < members.n; i++) {
+        report->others |= CLUSTER_NODE_BIT(members.servers[i].id);
+    }
+    report->others &= ~CLUSTER_NODE_BIT(opt->id);
+    rc = write_recovered(opt, log, f, report);
+    return rc == 0 ? 0 : broken(error, p->log, rc);
+}
+
+int offline_recover(const struct offline_options *opt,
+                    struct offline_report *report, char *error)
+{
+    struct places p = places_of(opt);
+    struct found f = {0};
+    struct entry_log *log = NULL;
+    int rc = open_log(opt, &p, &log, error);
+    rc = rc != 0 ? rc : recover(opt, &p, log, &f, report, error);
+    entry_log_close(log);
+    log_start_close(&f.log);
+    buf_close(&f.meta);
+    places_free(&p);
+    return rc;
+}
