@@ -4,7 +4,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "broker/config/config.h"
-#include "broker/state/checkpoint.h"
+#include "broker/state/machine/checkpoint.h"
 #include "cluster/offline/offline.h"
 #include "cluster/options.h"
 #include "storage/compact.h"

@@ -6,7 +6,7 @@
 #define ADMIN_IMPORT_MOSQUITTO_DB_H
 
 #include "admin/import/report.h"
-#include "broker/state/command.h"
+#include "broker/state/ground/command.h"
 
 #define MOSQUITTO_DB_SIZE_MAX (UINT64_C(2) << 30) /* bytes */
 

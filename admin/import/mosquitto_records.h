@@ -4,7 +4,7 @@
 #define ADMIN_IMPORT_MOSQUITTO_RECORDS_H
 
 #include "admin/import/mosquitto_db.h"
-#include "broker/state/import_record.h"
+#include "broker/state/ground/import_record.h"
 
 struct mosquitto_conversion {
     const struct mosquitto_db *db;

@@ -25,7 +25,7 @@
 #define BROKER_ACCESS_H
 
 #include "broker/config/config.h"
-#include "broker/state/machine.h"
+#include "broker/state/machine/machine.h"
 
 struct access;
 struct session_access;

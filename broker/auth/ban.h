@@ -11,7 +11,7 @@
 #ifndef BROKER_BAN_H
 #define BROKER_BAN_H
 
-#include "broker/state/machine.h"
+#include "broker/state/machine/machine.h"
 
 #define BAN_SETTING      "ban/"
 #define BANS_MAX         10000u

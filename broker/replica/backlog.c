@@ -4,7 +4,7 @@
 #include "base/mem.h"
 #include "broker/replica/internal.h"
 #include "broker/replica/reader.h"
-#include "broker/state/backlog.h"
+#include "broker/state/model/backlog.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -4,7 +4,7 @@
 #define BROKER_REPLICA_BACKLOG_H
 
 #include "broker/replica/replica.h"
-#include "broker/state/store/lane_read.h"
+#include "broker/state/ground/store/lane_read.h"
 
 /* Listings that may wait for the disk at one time. */
 #define REPLICA_LISTINGS_MAX 16u

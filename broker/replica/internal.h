@@ -28,7 +28,7 @@
 #include "broker/replica/replica.h"
 #include "broker/replica/routes.h"
 #include "broker/replica/subscribe.h"
-#include "broker/state/checkpoint.h"
+#include "broker/state/machine/checkpoint.h"
 
 #include <event2/event.h>
 

@@ -5,7 +5,7 @@
 #ifndef BROKER_REPLICA_PRESSURE_H
 #define BROKER_REPLICA_PRESSURE_H
 
-#include "broker/state/command.h"
+#include "broker/state/ground/command.h"
 
 struct replica;
 

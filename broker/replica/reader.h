@@ -7,7 +7,7 @@
 #ifndef BROKER_REPLICA_READER_H
 #define BROKER_REPLICA_READER_H
 
-#include "broker/state/store/lane_read.h"
+#include "broker/state/ground/store/lane_read.h"
 
 struct disk_reader;
 struct event_base;

@@ -8,7 +8,7 @@
 #include "broker/replica/backlog.h"
 #include "broker/replica/bridges.h"
 #include "broker/replica/internal.h"
-#include "broker/state/backlog.h"
+#include "broker/state/model/backlog.h"
 #include "storage/snapshot.h"
 
 #include <assert.h>

@@ -7,7 +7,7 @@
 #define BROKER_REPLICA_H
 
 #include "broker/route/exchange.h"
-#include "broker/state/machine.h"
+#include "broker/state/machine/machine.h"
 #include "cluster/cluster.h"
 
 struct access;

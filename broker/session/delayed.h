@@ -4,7 +4,7 @@
 #define BROKER_SESSION_DELAYED_H
 
 #include "broker/mqtt/topic.h"
-#include "broker/state/command.h"
+#include "broker/state/ground/command.h"
 
 struct properties;
 struct session;

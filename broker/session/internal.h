@@ -40,7 +40,7 @@
 #include "broker/session/rate.h"
 #include "broker/session/recent.h"
 #include "broker/session/session.h"
-#include "broker/state/command.h"
+#include "broker/state/ground/command.h"
 
 #include <assert.h>
 

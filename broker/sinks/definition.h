@@ -7,7 +7,7 @@
 #ifndef BROKER_SINKS_DEFINITION_H
 #define BROKER_SINKS_DEFINITION_H
 
-#include "broker/state/sinks.h"
+#include "broker/state/model/sinks.h"
 #include "plugins/sinks/sink.h"
 
 #define SINK_OPTIONS_MAX       (64u << 10) /* bytes of JSON */

@@ -5,7 +5,7 @@
 #define BROKER_SINKS_SINK_H
 
 #include "broker/sinks/sinks.h"
-#include "broker/state/sinks.h"
+#include "broker/state/model/sinks.h"
 
 /* What a runner holds at most, so that it has the next batches at hand. One
  * message may exceed the bytes. */

@@ -1,5 +1,5 @@
 /* Runs the cluster's sinks while this node is the leader, each on a thread of
- * its own. broker/state/sinks.h describes their replicated state.
+ * its own. broker/state/model/sinks.h describes their replicated state.
  *
  *   sinks.c        follows the settings and the leadership
  *   sink.c         one sink: feeds its runner, proposes its results

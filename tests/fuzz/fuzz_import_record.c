@@ -1,5 +1,5 @@
 /* An import record that decodes has a stable encoding. */
-#include "broker/state/import_record.h"
+#include "broker/state/ground/import_record.h"
 
 #include <assert.h>
 

@@ -7,10 +7,10 @@
  * what u8, damage (damage.h)}. */
 #include "base/error.h"
 #include "base/hash.h"
-#include "broker/state/backlog.h"
-#include "broker/state/delayed.h"
-#include "broker/state/groups/groups.h"
-#include "broker/state/retained.h"
+#include "broker/state/ground/delayed.h"
+#include "broker/state/ground/groups/groups.h"
+#include "broker/state/ground/retained.h"
+#include "broker/state/model/backlog.h"
 #include "tests/fuzz/damage.h"
 #include "tests/fuzz/scene.h"
 

@@ -1,9 +1,9 @@
 #include "tests/fuzz/scene.h"
 
 #include "base/error.h"
-#include "broker/state/backlog.h"
-#include "broker/state/machine_internal.h"
-#include "broker/state/sinks.h"
+#include "broker/state/model/backlog.h"
+#include "broker/state/model/machine_internal.h"
+#include "broker/state/model/sinks.h"
 #include "tests/broker/state/import_sample.h"
 #include "tests/fuzz/damage.h"
 #include "tests/support/silent_events.h"

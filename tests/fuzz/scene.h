@@ -3,7 +3,7 @@
 #ifndef TESTS_FUZZ_SCENE_H
 #define TESTS_FUZZ_SCENE_H
 
-#include "broker/state/machine.h"
+#include "broker/state/machine/machine.h"
 
 /* ---- commands */
 

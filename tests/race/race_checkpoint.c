@@ -2,7 +2,7 @@
  * stop in the middle of a write. For ThreadSanitizer. */
 #include "base/hash.h"
 #include "base/mem.h"
-#include "broker/state/checkpoint.h"
+#include "broker/state/machine/checkpoint.h"
 #include "storage/snapshot.h"
 #include "tests/support/silent_events.h"
 

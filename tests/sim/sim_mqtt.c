@@ -5,7 +5,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "broker/mqtt/topic.h"
-#include "broker/state/backlog.h"
+#include "broker/state/model/backlog.h"
 
 enum { PROBE_MS = 500 };
 

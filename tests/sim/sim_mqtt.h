@@ -19,8 +19,8 @@
 #include "base/hashmap.h"
 #include "broker/replica/replica.h"
 #include "broker/session/session.h"
-#include "broker/state/machine.h"
-#include "broker/state/store/lane_read.h"
+#include "broker/state/ground/store/lane_read.h"
+#include "broker/state/machine/machine.h"
 #include "tests/sim/sim_world.h"
 
 enum {

@@ -4,7 +4,7 @@
 
 #include "base/counter.h"
 #include "broker/mqtt/share.h"
-#include "broker/state/letters.h"
+#include "broker/state/routing/letters.h"
 #include "tests/broker/state/import_sample.h"
 
 typedef unsigned long long ull;

@@ -3,7 +3,7 @@
  * delivered or as a dead letter, whatever happens to the nodes. */
 #include "tests/sim/sim_mqtt.h"
 
-#include "broker/state/sinks.h"
+#include "broker/state/model/sinks.h"
 
 #define NAME   "k"
 #define FILTER "g/#"

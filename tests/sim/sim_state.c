@@ -1,11 +1,11 @@
 /* The state environment in memory: rows one after the other, by table and key;
  * when a checkpoint is cut, and when it is durable, is the world's matter.
- * Takes the place of storage/ and of broker/state/checkpoint.c. */
+ * Takes the place of storage/ and of broker/state/machine/checkpoint.c. */
 #include "tests/sim/sim_world.h"
 
 #include "base/error.h"
 #include "base/mem.h"
-#include "broker/state/checkpoint.h"
+#include "broker/state/machine/checkpoint.h"
 #include "storage/snapshot.h"
 
 #include <assert.h>

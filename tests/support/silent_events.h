@@ -3,7 +3,7 @@
 #ifndef TESTS_SUPPORT_SILENT_EVENTS_H
 #define TESTS_SUPPORT_SILENT_EVENTS_H
 
-#include "broker/state/machine.h"
+#include "broker/state/machine/machine.h"
 
 static inline void silent_opened(void *ctx, const struct machine_opened *o)
 {

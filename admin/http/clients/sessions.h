@@ -6,7 +6,7 @@
 #include "admin/http/core/job.h"
 #include "admin/json/reply.h"
 #include "broker/session/session.h"
-#include "broker/state/machine.h"
+#include "broker/state/machine/machine.h"
 
 void client_put(struct buf *out, const struct machine_session *s);
 /* False at the end; texts point into the reader's input. */

@@ -8,7 +8,7 @@
 #include "admin/http/core/job.h"
 #include "admin/json/reply.h"
 #include "broker/route/exchange.h"
-#include "broker/state/machine.h"
+#include "broker/state/machine/machine.h"
 
 struct sub {
     struct bytes client_id;

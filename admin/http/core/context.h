@@ -9,7 +9,7 @@
 #include "base/counter.h"
 #include "base/list.h"
 #include "broker/broker.h"
-#include "broker/state/backlog.h"
+#include "broker/state/model/backlog.h"
 #include "cluster/cluster.h"
 
 struct evhttp;

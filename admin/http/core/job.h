@@ -9,7 +9,7 @@
 
 #include "admin/http/core/request.h"
 #include "broker/replica/replica.h"
-#include "broker/state/command.h"
+#include "broker/state/ground/command.h"
 
 struct job;
 /* There: `owner` is the struct replica or the struct worker. Of the request,

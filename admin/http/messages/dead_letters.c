@@ -7,7 +7,7 @@
 #include "base/mem.h"
 #include "broker/mqtt/reason.h"
 #include "broker/mqtt/topic.h"
-#include "broker/state/letters.h"
+#include "broker/state/routing/letters.h"
 
 #define LETTERS_LEVEL 2u
 #define WAIT_MS       2000u /* for the leader to carry a request out */

@@ -4,7 +4,7 @@
 #define ADMIN_HTTP_GROUP_ROW_H
 
 #include "admin/json/reply.h"
-#include "broker/state/groups/groups.h"
+#include "broker/state/ground/groups/groups.h"
 
 /* Texts point into the reader's input. */
 struct group_row {

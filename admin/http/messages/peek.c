@@ -3,8 +3,8 @@
 #include "admin/http/core/context.h"
 #include "base/mem.h"
 #include "broker/replica/backlog.h"
-#include "broker/state/groups/groups.h"
-#include "broker/state/letters.h"
+#include "broker/state/ground/groups/groups.h"
+#include "broker/state/routing/letters.h"
 
 #define PAYLOAD_DEFAULT_MAX 16384u
 #define PAYLOAD_MAX         (1u << 20)

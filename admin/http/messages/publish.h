@@ -5,7 +5,7 @@
 #include "admin/http/core/limits.h"
 #include "base/bytes.h"
 #include "broker/mqtt/schedule.h"
-#include "broker/state/command.h"
+#include "broker/state/ground/command.h"
 
 #include <jansson.h>
 

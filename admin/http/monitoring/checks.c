@@ -8,8 +8,8 @@
 #include "broker/certificates.h"
 #include "broker/expiry.h"
 #include "broker/sinks/sinks.h"
-#include "broker/state/groups/groups.h"
-#include "broker/state/sinks.h"
+#include "broker/state/ground/groups/groups.h"
+#include "broker/state/model/sinks.h"
 
 #include <stdlib.h>
 #include <sys/resource.h>

@@ -7,7 +7,7 @@
 #include "admin/http/monitoring/handlers.h"
 #include "base/mem.h"
 #include "broker/net/worker.h"
-#include "broker/state/groups/groups.h"
+#include "broker/state/ground/groups/groups.h"
 
 #include <assert.h>
 #include <stdio.h>

@@ -5,7 +5,7 @@
 #include "admin/http/core/context.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "broker/state/import.h"
+#include "broker/state/commands/import.h"
 
 struct batch {
     size_t count;

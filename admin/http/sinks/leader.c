@@ -1,7 +1,7 @@
 #include "admin/http/sinks/leader.h"
 
 #include "admin/http/core/dispatch.h"
-#include "broker/state/sinks.h"
+#include "broker/state/model/sinks.h"
 
 bool sink_request_is_local(struct request *q)
 {

@@ -5,7 +5,7 @@
 
 #include "admin/http/core/context.h"
 #include "broker/sinks/sinks.h"
-#include "broker/state/sinks.h"
+#include "broker/state/model/sinks.h"
 
 struct sink_sample {
     char name[SINK_NAME_MAX + 1];

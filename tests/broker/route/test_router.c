@@ -5,7 +5,7 @@
 #include "base/rand.h"
 #include "broker/mqtt/topic.h"
 #include "broker/route/exchange.h"
-#include "broker/state/groups/groups.h"
+#include "broker/state/ground/groups/groups.h"
 
 #include <criterion/criterion.h>
 #include <stdio.h>

@@ -9,7 +9,7 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "broker/session/session.h"
-#include "broker/state/command.h"
+#include "broker/state/ground/command.h"
 
 #include <criterion/criterion.h>
 #include <stdio.h>

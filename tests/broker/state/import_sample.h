@@ -2,7 +2,7 @@
 #ifndef TESTS_BROKER_STATE_IMPORT_SAMPLE_H
 #define TESTS_BROKER_STATE_IMPORT_SAMPLE_H
 
-#include "broker/state/import_record.h"
+#include "broker/state/ground/import_record.h"
 
 /* Appends a record. The low four bits of `choice` select its type and values.
  */

@@ -10,8 +10,8 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "broker/mqtt/reason.h"
-#include "broker/state/backlog.h"
-#include "broker/state/machine.h"
+#include "broker/state/machine/machine.h"
+#include "broker/state/model/backlog.h"
 #include "storage/table.h"
 #include "tests/broker/state/effect.h"
 

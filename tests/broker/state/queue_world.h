@@ -3,7 +3,7 @@
 #ifndef TESTS_BROKER_STATE_QUEUE_WORLD_H
 #define TESTS_BROKER_STATE_QUEUE_WORLD_H
 
-#include "broker/state/letters.h"
+#include "broker/state/routing/letters.h"
 #include "tests/broker/state/backlog_fixture.h"
 
 #define GROUP     "$share/g/t/#"

@@ -3,7 +3,7 @@
 #include "base/hash.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "broker/state/checkpoint.h"
+#include "broker/state/machine/checkpoint.h"
 #include "storage/snapshot.h"
 #include "tests/support/silent_events.h"
 

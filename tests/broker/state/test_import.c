@@ -1,4 +1,4 @@
-#include "broker/state/import.h"
+#include "broker/state/commands/import.h"
 
 #include "tests/broker/state/machine_fixture.h"
 

@@ -1,6 +1,6 @@
 #include "tests/broker/state/machine_fixture.h"
 
-#include "broker/state/machine_internal.h"
+#include "broker/state/model/machine_internal.h"
 
 static struct fixture *f;
 

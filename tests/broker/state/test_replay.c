@@ -4,7 +4,7 @@
 #include "tests/broker/state/machine_fixture.h"
 
 #include "base/rand.h"
-#include "broker/state/machine_internal.h"
+#include "broker/state/model/machine_internal.h"
 
 #define CLIENTS 5u
 #define CONNS   300u

@@ -1,7 +1,7 @@
 /* A sink's group keeps every message until COMMAND_SINK finishes it. */
 #include "tests/broker/state/queue_world.h"
 
-#include "broker/state/sinks.h"
+#include "broker/state/model/sinks.h"
 
 #define SINK_GROUP "$share/$sink.s/t/#"
 

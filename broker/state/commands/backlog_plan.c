@@ -1,0 +1,371 @@
+/* The leader's side of backlogs: which lanes to read, and the commands that
+ * follow from what was read. Nothing here changes replicated state. */
+#include "broker/state/model/backlog_private.h"
+
+#include "base/error.h"
+#include "base/mem.h"
+#include "broker/state/routing/letters_private.h"
+
+/* Limits of one round. */
+#define ROUND_RECORDS 4096u
+#define ROUND_LANES   1024u
+#define ROUND_LOOKS   8192u
+#define SHELVE_QUEUES 1000u
+/* A lane is looked at for expired records at most and at least this often. */
+#define TRIM_MIN_MS 1000u
+#define TRIM_MAX_MS 60000u
+/* The first look is this short, because most find nothing to do. */
+#define TRIM_PROBE    16u
+#define GROUP_SCAN_MS 1000u
+
+static uint64_t min_u64(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+/* ---- planning */
+
+/* What the head lacks of its size, once it is at most half full. */
+static struct head_size room_of(struct head_size head, struct head_size size)
+{
+    if (head.count > size.count / 2 || head.bytes > size.bytes / 2) {
+        return (struct head_size){0};
+    }
+    return (struct head_size){size.count - head.count, size.bytes - head.bytes};
+}
+
+static struct head_size head_room(const struct machine *m,
+                                  const struct lane *lane)
+{
+    if (lane->kind == LANE_GROUP) {
+        const struct group *g = groups_get(m->groups, lane->owner);
+        return room_of(backlog_group_head(m, g),
+                       backlog_group_refill_size(m, g));
+    }
+    const struct session *s = session_by_id(m, lane->owner);
+    if (lane->kind != LANE_SESSION || !session_served(m, s)) {
+        return (struct head_size){0};
+    }
+    return room_of(backlog_session_head(m, s), backlog_refill_size(m));
+}
+
+/* The part of the oldest request that is still in the lane; may be empty. */
+static void plan_request(const struct lane *lane, struct lane_range *range)
+{
+    const struct lane_request *request = &lane->requests[0];
+    uint32_t gone = lane->front - request->from;
+    if (request->from - lane->front < lane_span(lane)) {
+        gone = 0;
+    }
+    gone = (uint32_t)min_u64(gone, request->span);
+    range->from = request->from + gone;
+    range->span = request->span - gone;
+    range->purpose = REFILL_REQUEST;
+}
+
+/* False if the lane needs nothing now. */
+static bool plan_lane(const struct machine *m, const struct lane *lane,
+                      struct lane_range *range)
+{
+    *range = (struct lane_range){.lane = (uint32_t)lane->row.key,
+                                 .from = lane->front,
+                                 .span = lane_span(lane),
+                                 .max_bytes = LANE_READ_BYTES,
+                                 .purpose = REFILL_TRIM};
+    struct head_size room = head_room(m, lane);
+    if (room.count > 0) {
+        bool fits = lane->count < room.count && lane->bytes < room.bytes;
+        range->span = (uint32_t)min_u64(range->span, room.count);
+        range->max_bytes = room.bytes;
+        range->purpose = fits ? REFILL_CATCH_UP : REFILL_HEAD;
+        return true;
+    }
+    if (lane->request_count > 0) {
+        plan_request(lane, range);
+        return true;
+    }
+    if (lane->kind == LANE_ORPHAN || letters_excess_bytes(m, lane) > 0) {
+        return true;
+    }
+    if (!lane->trimming) {
+        range->span = (uint32_t)min_u64(range->span, TRIM_PROBE);
+        range->max_bytes = 1;
+    }
+    return lane->trim_due && lane->timed > 0;
+}
+
+struct lane_read *backlog_plan(struct machine *m, uint64_t now_ms)
+{
+    struct lane_read *read = NULL;
+    uint32_t records = 0;
+    size_t looks = 0;
+    LIST_FOREACH_SAFE (it, lanes_awake(m->lanes, now_ms)) {
+        struct lane *lane = container_of(it, struct lane, work);
+        struct lane_range range;
+        if (records == ROUND_RECORDS || ++looks > ROUND_LOOKS ||
+            (read != NULL && read->count == ROUND_LANES)) {
+            break;
+        }
+        if (!plan_lane(m, lane, &range)) {
+            list_remove(&lane->work);
+            continue;
+        }
+        range.span = (uint32_t)min_u64(range.span, ROUND_RECORDS - records);
+        records += range.span;
+        read = read != NULL ? read : lane_read_begin(m->lanes);
+        lane_read_add(read, &range);
+    }
+    /* An empty read makes the caller come back for the rest of the list. */
+    return read == NULL && looks > ROUND_LOOKS ? lane_read_begin(m->lanes)
+                                               : read;
+}
+
+/* ---- building REFILL */
+
+struct shelf_use {
+    struct shelf_receipt receipt;
+    struct bytes value; /* empty unless a record needs the message */
+};
+
+struct building {
+    const struct machine *m;
+    struct buf runs;
+    struct buf wanted;
+    struct u64map shelves; /* struct shelf_use by id */
+    size_t bytes;          /* of the command so far */
+
+    /* The current run. */
+    struct refill_run run;
+    size_t run_offset; /* in `runs` */
+    bool with_values;
+    uint64_t bytes_left; /* of messages; one may exceed it */
+    uint64_t cutoff_ms;  /* REFILL_TRIM: a record with this time goes too */
+    bool met_live;       /* REFILL_TRIM: it stopped at a record that stays */
+    uint64_t live_ms;    /* the time of that record */
+};
+
+static bool is_trimmed(const struct building *b, const struct lane_item *item)
+{
+    uint64_t time_ms = item->record.time_ms;
+    return b->bytes_left > 0 || (time_ms != 0 && time_ms <= b->cutoff_ms);
+}
+
+static void use_shelf(struct building *b, const struct lane_item *item,
+                      struct shelf_use *use)
+{
+    struct bytes value = item->shelf_value;
+    if (use == NULL) {
+        use = mem_zalloc(1, sizeof *use);
+        use->receipt =
+            (struct shelf_receipt){.id = item->record.shelf,
+                                   .refs = item->shelf_refs,
+                                   .length = (uint32_t)value.len,
+                                   .crc = hash_crc32c(0, value.p, value.len)};
+        (void)u64map_put(&b->shelves, use->receipt.id, use);
+    }
+    if (b->with_values) {
+        use->value = value;
+    }
+}
+
+static bool add_record(void *ctx, const struct lane_item *item)
+{
+    struct building *b = ctx;
+    if (b->run.action == REFILL_TRIM && !is_trimmed(b, item)) {
+        b->met_live = true;
+        b->live_ms = item->record.time_ms;
+        return false;
+    }
+    if (b->run.action != REFILL_TRIM && b->bytes_left == 0) {
+        return false;
+    }
+    struct shelf_use *use = u64map_get(&b->shelves, item->record.shelf);
+    struct bytes value = b->with_values ? item->value : (struct bytes){0};
+    size_t bytes = value.len + sizeof item->receipt;
+    if (b->with_values && (use == NULL || use->value.len == 0)) {
+        bytes += item->shelf_value.len;
+    }
+    /* A large message travels alone, so that the entry fits into the log. */
+    if (b->bytes > 0 && b->bytes + bytes > LANE_READ_BYTES) {
+        return false;
+    }
+    if (item->record.shelf != 0) {
+        use_shelf(b, item, use);
+    }
+    if (b->run.action == REFILL_REQUEST && b->with_values) {
+        machine_note_wanted(b->m, item->record.id, item->record.message.topic,
+                            &b->wanted);
+    }
+    refill_put_record(&b->runs, &item->receipt, value);
+    b->bytes += bytes;
+    b->bytes_left -= min_u64(b->bytes_left, item->receipt.size);
+    b->run.count++;
+    return true;
+}
+
+static void begin_run(struct building *b, const struct machine *m,
+                      const struct lane *lane, const struct lane_range *range,
+                      uint64_t now_ms)
+{
+    b->run = (struct refill_run){.lane = range->lane,
+                                 .action = (enum refill_action)range->purpose,
+                                 .from = range->from};
+    b->run_offset = b->runs.len;
+    refill_put_run(&b->runs, &b->run);
+    b->met_live = false;
+    b->with_values = true;
+    b->bytes_left = range->max_bytes;
+    if (lane->kind == LANE_ORPHAN) {
+        b->run.action = REFILL_TRIM;
+        b->with_values = false;
+        b->bytes_left = UINT64_MAX;
+    } else if (b->run.action == REFILL_TRIM) {
+        b->with_values = false;
+        b->bytes_left = letters_excess_bytes(m, lane);
+        b->cutoff_ms = letters_cutoff_ms(m, lane, now_ms);
+    } else if (b->run.action == REFILL_REQUEST) {
+        b->with_values = lane->requests[0].replay;
+        b->bytes_left = UINT64_MAX;
+    }
+}
+
+/* Writes the run's header again, now with its size, or drops the run. */
+static void complete_run(struct building *b, bool keep)
+{
+    size_t end = b->runs.len;
+    b->runs.len = b->run_offset;
+    if (keep) {
+        refill_put_run(&b->runs, &b->run);
+        b->runs.len = end;
+    }
+}
+
+/* Decides when the lane is looked at again. */
+static void end_run(const struct building *b, struct lane *lane,
+                    uint64_t now_ms)
+{
+    if (b->run.action == REFILL_TRIM) {
+        lane->trimming = !b->met_live && b->run.span > 0;
+    }
+    if (b->met_live) {
+        uint64_t wait =
+            b->live_ms == 0 ? TRIM_MAX_MS : b->live_ms - b->cutoff_ms;
+        wait = wait < TRIM_MIN_MS ? TRIM_MIN_MS : min_u64(wait, TRIM_MAX_MS);
+        lane->trim_due = false;
+        lane_trim_at(lane, now_ms + wait);
+    }
+    if (b->run.span > 0) {
+        list_remove(&lane->work); /* the other lanes come first next time */
+        lane_wake(lane);
+    }
+}
+
+static void encode_refill(const struct building *b, uint64_t epoch,
+                          struct buf *out)
+{
+    struct buf shelves = {0};
+    size_t cursor = 0;
+    uint64_t id = 0;
+    struct shelf_use *use = NULL;
+    while ((use = u64map_next(&b->shelves, &cursor, &id)) != NULL) {
+        refill_put_shelf(&shelves, &use->receipt, use->value);
+        mem_free(use);
+    }
+    const struct command c = {.type = COMMAND_REFILL,
+                              .refill = {.epoch = epoch,
+                                         .shelves = buf_bytes(&shelves),
+                                         .runs = buf_bytes(&b->runs),
+                                         .wanted = buf_bytes(&b->wanted)}};
+    if (b->runs.len > 0) {
+        command_encode(out, &c);
+    }
+    buf_close(&shelves);
+}
+
+int backlog_propose(struct machine *m, const struct lane_read *read,
+                    uint64_t now_ms, struct buf *out)
+{
+    if (read->status != 0 || read->epoch != lanes_epoch(m->lanes)) {
+        return read->status;
+    }
+    struct building b = {.m = m};
+    int rc = 0;
+    for (size_t i = 0; i < read->count && rc == 0; i++) {
+        const struct lane_range *range = &read->ranges[i];
+        struct lane *lane = lanes_get(m->lanes, range->lane);
+        if (lane->kind == LANE_ORPHAN && range->from != lane->front) {
+            continue;
+        }
+        begin_run(&b, m, lane, range, now_ms);
+        rc = lane_read_walk(read, range, add_record, &b, &b.run.span);
+        complete_run(&b, b.run.span > 0 || range->span == 0);
+        end_run(&b, lane, now_ms);
+    }
+    if (rc != 0) {
+        buf_clear(&b.runs);
+    }
+    encode_refill(&b, read->epoch, out);
+    u64map_close(&b.shelves);
+    buf_close(&b.runs);
+    buf_close(&b.wanted);
+    return rc;
+}
+
+/* ---- building SHELVE */
+
+/* Each item is a session id, or 0 and a group's name. */
+static size_t list_sessions(struct machine *m, struct buf *queues)
+{
+    size_t entries = 0;
+    size_t looks = 0;
+    LIST_FOREACH_SAFE (it, &m->idle_queues) {
+        struct durable *d = container_of(it, struct durable, queue.idle);
+        if (entries >= SHELVE_QUEUES || ++looks > ROUND_LOOKS) {
+            break;
+        }
+        if (queue_shelvable(d->session) == NULL) {
+            list_remove(it);
+            continue;
+        }
+        buf_add_uvarint(queues, d->session->row.key);
+        entries += d->queue.waiting;
+    }
+    return entries;
+}
+
+static void list_groups(struct machine *m, struct buf *queues)
+{
+    size_t cursor = 0;
+    size_t entries = 0;
+    struct buf name = {0};
+    const struct group *g = NULL;
+    while (entries < SHELVE_QUEUES &&
+           (g = groups_next(m->groups, &cursor)) != NULL) {
+        if (backlog_group_shelvable(m, g) != NULL) {
+            buf_clear(&name);
+            groups_full(&name, g);
+            buf_add_uvarint(queues, 0);
+            buf_add_blob(queues, buf_bytes(&name));
+            entries += g->waiting.count;
+        }
+    }
+    buf_close(&name);
+}
+
+void backlog_propose_shelve(struct machine *m, uint64_t now_ms, struct buf *out)
+{
+    if (!backlog_wants_shelving(m) || backlog_disk_is_full(m)) {
+        return;
+    }
+    struct buf queues = {0};
+    if (list_sessions(m, &queues) == 0 && now_ms >= m->group_scan_ms) {
+        list_groups(m, &queues);
+        m->group_scan_ms = queues.len > 0 ? 0 : now_ms + GROUP_SCAN_MS;
+    }
+    if (queues.len > 0) {
+        const struct command c = {.type = COMMAND_SHELVE,
+                                  .shelve = {.queues = buf_bytes(&queues)}};
+        command_encode(out, &c);
+    }
+    buf_close(&queues);
+}

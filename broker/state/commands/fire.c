@@ -1,0 +1,243 @@
+/* Delayed messages: how they are taken in, taken back, moved, and published
+ * when they are due. */
+#include "broker/state/routing/letters_private.h"
+
+#include "base/counter.h"
+#include "base/planted.h"
+#include "broker/calendar/cron.h"
+
+/* Longer delays are cut here: no sum with a stamp overflows. */
+#define DELAY_MAX_MS (UINT64_C(1) << 60)
+/* Cluster time gains at most one part in so many (100 ppm). Beyond an hour it
+ * is the calendar that counts, which cluster time follows, not a stopwatch. */
+#define SLEW_INVERSE 10000u
+#define FAST_MAX_MS  400u
+
+/* ---- PUBLISH */
+
+static uint64_t due_of(const struct machine *m, const struct command_publish *p)
+{
+    uint64_t delay = p->delay < DELAY_MAX_MS ? p->delay : DELAY_MAX_MS;
+    if (p->delay_absolute || delay == 0) {
+        return p->delay_absolute ? delay : m->at.stamp_ms;
+    }
+    /* Never early by the publisher's own clock: the stamp is the time of
+     * acceptance rounded down, and cluster time may run fast while it follows
+     * the wall clocks. */
+    uint64_t fast = (delay + SLEW_INVERSE - 1) / SLEW_INVERSE;
+    fast = fast < FAST_MAX_MS ? fast : FAST_MAX_MS;
+    return m->at.stamp_ms + delay + fast + 1 -
+           (PLANTED(fire_early) ? delay / 8 : 0);
+}
+
+static void add(struct machine *m, const struct command_publish *p, uint64_t id,
+                uint64_t due_ms)
+{
+    struct delayed_view v = {
+        .id = id,
+        .due_ms = due_ms,
+        .expiry_s = p->expiry_s,
+        .expiry_from_publish = p->expiry_from_publish,
+        .every_s = p->every_s,
+        .cron = p->cron,
+        .left = p->times,
+        .until_ms = p->until_ms,
+        .name = p->delayed_id,
+        .client_id = p->client_id,
+        .username = p->username,
+        .listener = p->listener,
+        .message = p->message,
+    };
+    v.message.origin = p->session;
+    v.message.published_ms = m->at.stamp_ms;
+    delayed_add(m->delayed, &v);
+}
+
+static void take_back(struct machine *m, uint64_t id,
+                      struct machine_result *result)
+{
+    if (id == 0) {
+        result->reason = REASON_NO_MATCHING_SUBSCRIBERS;
+        return;
+    }
+    machine_counted(m, COUNTER_MESSAGES_DELAYED_CANCELLED);
+    delayed_remove(m->delayed, id);
+    result->id = id;
+}
+
+static bool is_full(const struct machine *m)
+{
+    return m->limits.delayed_max != 0 &&
+           delayed_count(m->delayed) >= m->limits.delayed_max;
+}
+
+bool machine_publish_later(struct machine *m, const struct command_publish *p,
+                           struct machine_result *result)
+{
+    struct delayed_view old = {0};
+    bool named = p->delayed_id.len > 0;
+    if (named) {
+        (void)delayed_find(m->delayed, p->username, p->delayed_id, &old);
+    }
+    if (named && p->message.payload.len == 0) {
+        take_back(m, old.id, result);
+        return true;
+    }
+    uint64_t due_ms = due_of(m, p);
+    if (p->cron.len > 0) { /* its first time from then on */
+        due_ms = cron_next(p->cron, due_ms > m->at.stamp_ms ? due_ms - 1
+                                                            : m->at.stamp_ms);
+    }
+    /* One that repeats has its first time with the others. */
+    bool later = due_ms > m->at.stamp_ms || p->every_s != 0;
+    /* One whose time has passed must not overtake those that wait for FIRE. */
+    later |= machine_level(m) >= 2 && p->delay_absolute &&
+             delayed_next(m->delayed) <= due_ms;
+    if ((p->until_ms != 0 && due_ms > p->until_ms) ||
+        (p->cron.len > 0 && due_ms == 0)) {
+        result->reason = REASON_IMPLEMENTATION_SPECIFIC;
+        return true;
+    }
+    if (later && old.id == 0 && is_full(m)) {
+        machine_dropped(m, COUNTER_DROPPED_QUOTA, 1);
+        result->reason = REASON_QUOTA_EXCEEDED;
+        return true;
+    }
+    if (old.id != 0) {
+        delayed_remove(m->delayed, old.id);
+    }
+    if (later) {
+        add(m, p, result->id, due_ms);
+    }
+    return later;
+}
+
+/* ---- FIRE */
+
+/* When the message's expiry ends, if it runs while the message waits. */
+static uint64_t expires_of(const struct machine *m,
+                           const struct delayed_view *v)
+{
+    if (!v->expiry_from_publish || v->expiry_s == MACHINE_EXPIRY_NEVER) {
+        return machine_expires(m, v->expiry_s);
+    }
+    return v->message.published_ms + (uint64_t)v->expiry_s * 1000;
+}
+
+/* Times that have passed meanwhile are left out; the next one is where it would
+ * have been. 0: it does not repeat. */
+static uint64_t next_time(const struct machine *m, const struct delayed_view *v)
+{
+    uint64_t every_ms = (uint64_t)v->every_s * 1000;
+    if (every_ms == 0) {
+        return v->cron.len > 0 ? cron_next(v->cron, m->at.stamp_ms) : 0;
+    }
+    uint64_t passed = (m->at.stamp_ms - v->due_ms) / every_ms;
+    return v->due_ms + (passed + 1) * every_ms;
+}
+
+/* It stays for its next time, or goes. */
+static void go_on(struct machine *m, const struct delayed_view *v, bool expired)
+{
+    uint64_t next = v->left == 1 || expired ? 0 : next_time(m, v);
+    if (next == 0 || (v->until_ms != 0 && next > v->until_ms)) {
+        delayed_remove(m->delayed, v->id);
+    } else {
+        delayed_repeat(m->delayed, v->id, next);
+    }
+}
+
+static void publish_due(struct machine *m, const struct delayed_view *v,
+                        const struct message_parts *parts)
+{
+    struct message *msg = message_create(parts);
+    machine_counted(m, COUNTER_MESSAGES_DELAYED_FIRED);
+    m->publisher = v->client_id;
+    bool matched =
+        machine_route(m, msg, machine_new_id(m)) || machine_is_wanted(m, v->id);
+    m->publisher = (struct bytes){0};
+    if (!matched && msg->qos > 0 && !msg->retain && machine_level(m) >= 2) {
+        machine_discarded(m, bytes_str(LETTERS_UNMATCHED),
+                          COUNTER_MESSAGES_DELAYED_UNMATCHED, 1);
+        letters_keep(m, bytes_str(LETTERS_UNMATCHED),
+                     &(struct letter){.reason = LETTER_NO_SUBSCRIBER,
+                                      .message = *parts});
+    }
+    message_unref(msg);
+}
+
+/* Publishes or drops it; the view is not valid any more then. */
+static void fire_one(struct machine *m, const struct delayed_view *v,
+                     bool allowed)
+{
+    struct message_parts parts = v->message;
+    parts.published_ms = m->at.stamp_ms;
+    parts.expires_ms = expires_of(m, v);
+    bool expired = parts.expires_ms != 0 &&
+                   parts.expires_ms <= m->at.stamp_ms && v->expiry_from_publish;
+    if (allowed && !expired) {
+        publish_due(m, v, &parts);
+    } else {
+        machine_dropped(m,
+                        expired ? COUNTER_DELIVERY_DROPPED_EXPIRED
+                                : COUNTER_DELIVERY_DROPPED_DENIED,
+                        1);
+    }
+    go_on(m, v, expired);
+}
+
+void machine_do_fire(struct machine *m, const struct command_fire *f,
+                     struct machine_result *result)
+{
+    uint64_t until =
+        f->until_ms < m->at.stamp_ms ? f->until_ms : m->at.stamp_ms;
+    uint32_t max = f->max < MACHINE_FIRE_MAX ? f->max : MACHINE_FIRE_MAX;
+    size_t bytes = 0;
+    struct delayed_view v;
+    m->wanted = f->wanted;
+    machine_rights_begin(m, &f->rights);
+    for (uint32_t n = 0; n < max && bytes < MACHINE_FIRE_BYTES &&
+                         delayed_first(m->delayed, until, &v);
+         n++) {
+        enum machine_right right = machine_right_of(m, v.id);
+        if (right == RIGHT_UNKNOWN) {
+            break;
+        }
+        bytes += machine_fire_cost(&v);
+        fire_one(m, &v, right == RIGHT_ALLOWED);
+    }
+    machine_rights_end(m);
+}
+
+/* ---- CANCEL, MOVE */
+
+/* Is there the message that a command names? */
+static bool is_there(struct machine *m, uint64_t id,
+                     struct machine_result *result)
+{
+    struct delayed_view v;
+    result->id = id;
+    if (delayed_get(m->delayed, id, &v)) {
+        return true;
+    }
+    result->reason = REASON_PACKET_ID_NOT_FOUND;
+    result->ignored = true;
+    return false;
+}
+
+void machine_do_cancel(struct machine *m, const struct command_cancel *c,
+                       struct machine_result *result)
+{
+    if (is_there(m, c->id, result)) {
+        machine_counted(m, COUNTER_MESSAGES_DELAYED_CANCELLED);
+        delayed_remove(m->delayed, c->id);
+    }
+}
+
+void machine_do_move(struct machine *m, const struct command_move *c,
+                     struct machine_result *result)
+{
+    if (is_there(m, c->id, result)) {
+        delayed_move(m->delayed, c->id, c->due_ms);
+    }
+}

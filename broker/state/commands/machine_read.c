@@ -1,0 +1,249 @@
+/* Reading the machine: for the API, and to tell what there is. */
+#include "broker/state/model/machine_internal.h"
+
+static void session_fill(const struct machine *m, const struct session *s,
+                         struct machine_session *out)
+{
+    *out = (struct machine_session){
+        .id = s->row.key,
+        .client_id = session_text(s, SESSION_CLIENT_ID),
+        .username = session_text(s, SESSION_USERNAME),
+        .peer = session_text(s, SESSION_PEER),
+        .listener = session_text(s, SESSION_LISTENER),
+        .durable = s->durable != NULL,
+        .online = session_online(m, s),
+        .version = s->version,
+        .clean_start = s->clean_start,
+        .keep_alive = s->keep_alive,
+        .port = s->port,
+        .expiry_s = s->expiry_s,
+        .receive_max = s->receive_max,
+        .queue_max = s->queue_max,
+        .created_ms = s->created_ms,
+        .connected_ms = s->connected_ms,
+        .disconnected_ms = s->disconnected_ms,
+    };
+    if (out->online) {
+        out->node = s->node;
+        out->conn = s->conn;
+    }
+    if (s->durable != NULL) {
+        out->queued = queue_waiting(&s->durable->queue);
+        out->inflight = s->durable->queue.inflight;
+        out->dropped = s->durable->queue.dropped;
+        out->subscriptions = s->durable->subscription_count;
+    }
+    out->subscriptions += s->membership_count;
+}
+
+bool machine_session_get(const struct machine *m, struct bytes client_id,
+                         struct machine_session *out)
+{
+    const struct session *s = session_by_name(m, client_id);
+    if (s == NULL) {
+        return false;
+    }
+    session_fill(m, s, out);
+    return true;
+}
+
+bool machine_session_by_id(const struct machine *m, uint64_t id,
+                           struct machine_session *out)
+{
+    const struct session *s = session_by_id(m, id);
+    if (s == NULL || s->ended) {
+        return false;
+    }
+    session_fill(m, s, out);
+    return true;
+}
+
+/* The link behind `after`, which may be gone meanwhile. */
+static const struct list *list_behind(const struct machine *m, uint64_t after)
+{
+    const struct list *all = &m->sessions.all;
+    const struct session *s = session_by_id(m, after);
+    if (s != NULL) {
+        return s->all.next;
+    }
+    const struct list *it = all->next;
+    while (it != all &&
+           container_of(it, const struct session, all)->row.key <= after) {
+        it = it->next;
+    }
+    return it;
+}
+
+void machine_sessions_list(const struct machine *m, uint64_t after,
+                           bool (*fn)(void *ctx,
+                                      const struct machine_session *s),
+                           void *ctx)
+{
+    const struct list *it = list_behind(m, after);
+    for (; it != &m->sessions.all; it = it->next) {
+        const struct session *s = container_of(it, const struct session, all);
+        struct machine_session out;
+        if (s->ended) {
+            continue;
+        }
+        session_fill(m, s, &out);
+        if (!fn(ctx, &out)) {
+            return;
+        }
+    }
+}
+
+typedef bool subscription_fn(void *ctx, const struct machine_subscription *s);
+
+static bool list_plain(const struct session *s, subscription_fn *fn, void *ctx)
+{
+    LIST_FOREACH_LINK (it, &s->durable->subscriptions) {
+        const struct subscription *sub =
+            container_of(it, const struct subscription, link);
+        const struct machine_subscription out = {
+            .session = s->row.key,
+            .full = filter_text(sub->filter),
+            .qos = sub->qos,
+            .no_local = sub->no_local,
+            .retain_as_published = sub->retain_as_published,
+            .retain_handling = sub->retain_handling,
+            .subscription_id = sub->subscription_id,
+        };
+        if (!fn(ctx, &out)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void list_shared(const struct session *s, subscription_fn *fn, void *ctx)
+{
+    struct buf full = {0};
+    LIST_FOREACH_LINK (it, &s->memberships) {
+        const struct group_member *gm =
+            container_of(it, const struct group_member, session_link);
+        buf_clear(&full);
+        groups_full(&full, gm->group);
+        const struct machine_subscription out = {
+            .session = s->row.key,
+            .full = buf_bytes(&full),
+            .qos = gm->qos,
+            .retain_as_published = gm->retain_as_published,
+            .subscription_id = gm->subscription_id,
+        };
+        if (!fn(ctx, &out)) {
+            break;
+        }
+    }
+    buf_close(&full);
+}
+
+void machine_subscriptions_list(
+    const struct machine *m, uint64_t session,
+    bool (*fn)(void *ctx, const struct machine_subscription *s), void *ctx)
+{
+    const struct session *s = session_by_id(m, session);
+    if (s == NULL || s->ended ||
+        (s->durable != NULL && !list_plain(s, fn, ctx))) {
+        return;
+    }
+    list_shared(s, fn, ctx);
+}
+
+void machine_queue_list(const struct machine *m, uint64_t session,
+                        uint64_t after,
+                        bool (*fn)(void *ctx, const struct machine_queued *q),
+                        void *ctx)
+{
+    const struct session *s = session_by_id(m, session);
+    if (s == NULL || s->ended || s->durable == NULL) {
+        return;
+    }
+    const struct queue *queue = &s->durable->queue;
+    uint64_t seq = after < queue->first ? queue->first : after + 1;
+    for (; seq < queue->next; seq++) {
+        const struct entry *e = queue->ring[seq & (queue->cap - 1)];
+        if (e == NULL || (e->flags & ENTRY_TAKEN) != 0) {
+            continue;
+        }
+        const struct machine_queued out = {
+            .seq = seq,
+            .inflight = seq <= queue->handed,
+            .qos = e->qos,
+            .id = e->body->row.key,
+            .message = e->body->message,
+        };
+        if (!fn(ctx, &out)) {
+            return;
+        }
+    }
+}
+
+struct retained *machine_retained(struct machine *m)
+{
+    return m->retained;
+}
+
+struct delayed *machine_delayed(struct machine *m)
+{
+    return m->delayed;
+}
+
+struct groups *machine_groups(struct machine *m)
+{
+    return m->groups;
+}
+
+void machine_counts(const struct machine *m, struct machine_counts *out)
+{
+    uint64_t memberships = 0;
+    size_t cursor = 0;
+    const struct group *g = NULL;
+    while ((g = groups_next(m->groups, &cursor)) != NULL) {
+        memberships += g->member_count;
+    }
+    *out = (struct machine_counts){
+        .sessions = m->sessions.count,
+        .online = m->sessions.online,
+        .durable_sessions = m->sessions.durable,
+        .subscriptions = m->subs.subscriptions + memberships,
+        .routes = m->subs.routes,
+        .retained = retained_count(m->retained),
+        .delayed = delayed_count(m->delayed),
+        .bodies = bodies_count(m->bodies) + delayed_count(m->delayed),
+        .body_bytes = bodies_bytes(m->bodies) + delayed_bytes(m->delayed),
+        .queued = m->entries,
+        .groups = groups_count(m->groups),
+    };
+}
+
+/* ---- telling everything */
+
+static int announce_filter(void *ctx, struct filter_node *node)
+{
+    struct machine *m = ctx;
+    const struct filter *f = filter_node_value(node);
+    if (f->told_durable || f->told_nodes != 0) {
+        m->opt.events->route(m->opt.ctx, filter_text(f), f->told_nodes,
+                             f->told_durable);
+    }
+    return 0;
+}
+
+void machine_announce(struct machine *m)
+{
+    (void)filter_index_foreach(m->subs.index, announce_filter, m);
+    size_t cursor = 0;
+    const struct group *g = NULL;
+    while ((g = groups_next(m->groups, &cursor)) != NULL) {
+        LIST_FOREACH_LINK (it, &g->members) {
+            m->opt.events->group_changed(
+                m->opt.ctx, g, container_of(it, struct group_member, link),
+                true);
+        }
+        if (list_empty(&g->members) && g->durable) {
+            m->opt.events->group_changed(m->opt.ctx, g, NULL, true);
+        }
+    }
+    settings_announce(m);
+}

@@ -1,0 +1,772 @@
+#include "broker/state/ground/command.h"
+
+#include "base/error.h"
+#include "broker/state/ground/command_backlog.h"
+
+#include <assert.h>
+
+#define COMMAND_VERSION 3u
+
+/* Flags of OPEN, its will, CLOSED, filters and PUBLISH. */
+enum {
+    OPEN_CLEAN_START = 1u << 0,
+    OPEN_WILL = 1u << 1,
+    OPEN_WILL_RETAIN = 1u << 2,
+    OPEN_WILL_QOS_SHIFT = 3,
+    OPEN_RIGHTS = 1u << 5,
+    OPEN_MASK = 0x3f,
+
+    CLOSED_DISCARD_WILL = 1u << 0,
+    CLOSED_EXPIRY_SET = 1u << 1,
+    CLOSED_MASK = 0x03,
+
+    FILTER_QOS_MASK = 0x03,
+    FILTER_NO_LOCAL = 1u << 2,
+    FILTER_RETAIN_AS_PUBLISHED = 1u << 3,
+    FILTER_HANDLING_SHIFT = 4,
+    FILTER_MASK = 0x3f,
+
+    PUBLISH_QOS_MASK = 0x03,
+    PUBLISH_RETAIN = 1u << 2,
+    PUBLISH_DELAYED = 1u << 3,
+    PUBLISH_ABSOLUTE = 1u << 4,
+    PUBLISH_EXPIRES = 1u << 5, /* while it waits */
+    PUBLISH_CLIENT = 1u << 6,  /* not delayed, and its client id is told */
+    PUBLISH_CRON = 1u << 7,
+    PUBLISH_MASK = 0xff,
+
+    FIRE_WANTED = 2, /* where the rights begin with 0 or 1 */
+};
+
+static unsigned flag(bool on, unsigned bit)
+{
+    return on ? bit : 0;
+}
+
+static size_t uvarint_size(uint64_t v)
+{
+    size_t n = 1;
+    while (v >= 0x80) {
+        v >>= 7;
+        n++;
+    }
+    return n;
+}
+
+/* ---- reading narrower numbers */
+
+static uint64_t take_max(struct reader *r, uint64_t max)
+{
+    uint64_t v = reader_uvarint(r);
+    if (v > max) {
+        r->failed = true;
+        return 0;
+    }
+    return v;
+}
+
+static uint32_t take_u32(struct reader *r)
+{
+    return (uint32_t)take_max(r, UINT32_MAX);
+}
+
+static uint16_t take_u16(struct reader *r)
+{
+    return (uint16_t)take_max(r, UINT16_MAX);
+}
+
+static unsigned take_flags(struct reader *r, unsigned mask)
+{
+    unsigned flags = reader_u8(r);
+    if ((flags & ~mask) != 0) {
+        r->failed = true;
+    }
+    return flags;
+}
+
+static uint8_t take_qos(struct reader *r, unsigned qos)
+{
+    if (qos > 2) {
+        r->failed = true;
+        return 0;
+    }
+    return (uint8_t)qos;
+}
+
+/* ---- lists, and rights among them */
+
+static void list_put(struct buf *out, struct bytes list, uint32_t count)
+{
+    buf_add_uvarint(out, count);
+    buf_add(out, list.p, list.len);
+}
+
+/* The rest of the command is a list of `count` elements. */
+static struct bytes list_take(struct reader *r, uint32_t *count)
+{
+    *count = take_u32(r);
+    return reader_bytes(r, reader_left(r));
+}
+
+void command_right_put(struct buf *out, const struct command_right *right)
+{
+    assert(right->id >> 63 == 0);
+    buf_add_uvarint(out, right->id << 1 | (right->allowed ? 1 : 0));
+}
+
+bool command_right_next(struct reader *r, struct command_right *out)
+{
+    *out = (struct command_right){0};
+    if (r->failed || reader_left(r) == 0) {
+        return false;
+    }
+    uint64_t v = reader_uvarint(r);
+    *out = (struct command_right){.id = v >> 1, .allowed = (v & 1) != 0};
+    return !r->failed;
+}
+
+static void rights_put(struct buf *out, const struct command_rights *rights)
+{
+    list_put(out, rights->list, rights->count);
+}
+
+static void rights_take(struct reader *r, struct command_rights *rights)
+{
+    rights->asked = true;
+    rights->list = list_take(r, &rights->count);
+    struct reader list = reader_of(rights->list);
+    struct command_right right;
+    uint32_t n = 0;
+    while (command_right_next(&list, &right)) {
+        n++;
+    }
+    r->failed = r->failed || !reader_done(&list) || n != rights->count;
+}
+
+/* At the end of a command: nothing when nobody was asked. */
+static void duty_rights_put(struct buf *out,
+                            const struct command_rights *rights)
+{
+    buf_add_u8(out, rights->asked);
+    if (rights->asked) {
+        rights_put(out, rights);
+    }
+}
+
+static void duty_rights_take(struct reader *r, struct command_rights *rights)
+{
+    if (take_flags(r, 1) != 0) {
+        rights_take(r, rights);
+    }
+}
+
+/* ---- OPEN */
+
+static void will_put(struct buf *out, const struct command_will *w)
+{
+    buf_add_uvarint(out, w->delay_s);
+    buf_add_uvarint(out, w->expiry_s);
+    buf_add_blob(out, w->topic);
+    buf_add_blob(out, w->properties);
+    buf_add_blob(out, w->payload);
+}
+
+static void open_put(struct buf *out, const struct command_open *o)
+{
+    unsigned flags = flag(o->clean_start, OPEN_CLEAN_START);
+    if (o->will.present) {
+        flags |= OPEN_WILL | flag(o->will.retain, OPEN_WILL_RETAIN) |
+                 (unsigned)o->will.qos << OPEN_WILL_QOS_SHIFT;
+    }
+    flags |= flag(o->rights.asked, OPEN_RIGHTS);
+    buf_add_u8(out, (uint8_t)flags);
+    buf_add_blob(out, o->client_id);
+    buf_add_uvarint(out, o->conn);
+    buf_add_uvarint(out, o->expiry_s);
+    buf_add_uvarint(out, o->receive_max);
+    buf_add_uvarint(out, o->queue_max);
+    buf_add_uvarint(out, o->queue_bytes_max);
+    buf_add_u8(out, o->version);
+    buf_add_uvarint(out, o->keep_alive);
+    buf_add_uvarint(out, o->port);
+    buf_add_blob(out, o->username);
+    buf_add_blob(out, o->peer);
+    buf_add_blob(out, o->listener);
+    if (o->will.present) {
+        will_put(out, &o->will);
+    }
+    if (o->rights.asked) {
+        rights_put(out, &o->rights);
+    }
+}
+
+static void will_take(struct reader *r, unsigned flags, struct command_will *w)
+{
+    w->present = true;
+    w->retain = (flags & OPEN_WILL_RETAIN) != 0;
+    w->qos = take_qos(r, flags >> OPEN_WILL_QOS_SHIFT & 3u);
+    w->delay_s = take_u32(r);
+    w->expiry_s = take_u32(r);
+    w->topic = reader_blob(r);
+    w->properties = reader_blob(r);
+    w->payload = reader_blob(r);
+}
+
+static void open_take(struct reader *r, struct command_open *o)
+{
+    unsigned flags = take_flags(r, OPEN_MASK);
+    o->clean_start = (flags & OPEN_CLEAN_START) != 0;
+    o->client_id = reader_blob(r);
+    o->conn = reader_uvarint(r);
+    o->expiry_s = take_u32(r);
+    o->receive_max = take_u32(r);
+    o->queue_max = take_u32(r);
+    o->queue_bytes_max = reader_uvarint(r);
+    o->version = reader_u8(r);
+    o->keep_alive = take_u16(r);
+    o->port = take_u16(r);
+    o->username = reader_blob(r);
+    o->peer = reader_blob(r);
+    o->listener = reader_blob(r);
+    if ((flags & OPEN_WILL) != 0) {
+        will_take(r, flags, &o->will);
+    }
+    if ((flags & OPEN_RIGHTS) != 0) {
+        rights_take(r, &o->rights);
+    }
+}
+
+/* ---- CLOSED */
+
+static void closed_put(struct buf *out, const struct command_closed *c)
+{
+    buf_add_u8(out, (uint8_t)(flag(c->discard_will, CLOSED_DISCARD_WILL) |
+                              flag(c->expiry_set, CLOSED_EXPIRY_SET)));
+    buf_add_uvarint(out, c->session);
+    buf_add_uvarint(out, c->conn);
+    buf_add_u8(out, c->reason);
+    if (c->expiry_set) {
+        buf_add_uvarint(out, c->expiry_s);
+    }
+    buf_add_uvarint(out, c->unsent_from);
+}
+
+static void closed_take(struct reader *r, struct command_closed *c)
+{
+    unsigned flags = take_flags(r, CLOSED_MASK);
+    c->discard_will = (flags & CLOSED_DISCARD_WILL) != 0;
+    c->expiry_set = (flags & CLOSED_EXPIRY_SET) != 0;
+    c->session = reader_uvarint(r);
+    c->conn = reader_uvarint(r);
+    c->reason = reader_u8(r);
+    if (c->expiry_set) {
+        c->expiry_s = take_u32(r);
+    }
+    c->unsent_from = reader_uvarint(r);
+}
+
+/* ---- SUBSCRIBE, UNSUBSCRIBE, INTEREST */
+
+void command_filter_put(struct buf *out, const struct command_filter *f)
+{
+    unsigned flags = f->qos & FILTER_QOS_MASK;
+    flags |= flag(f->no_local, FILTER_NO_LOCAL) |
+             flag(f->retain_as_published, FILTER_RETAIN_AS_PUBLISHED) |
+             (unsigned)f->retain_handling << FILTER_HANDLING_SHIFT;
+    buf_add_u8(out, (uint8_t)flags);
+    buf_add_blob(out, f->full);
+    buf_add_uvarint(out, f->subscription_id);
+}
+
+bool command_filter_next(struct reader *r, struct command_filter *out)
+{
+    *out = (struct command_filter){0};
+    if (r->failed || reader_left(r) == 0) {
+        return false;
+    }
+    unsigned flags = take_flags(r, FILTER_MASK);
+    out->qos = take_qos(r, flags & FILTER_QOS_MASK);
+    out->no_local = (flags & FILTER_NO_LOCAL) != 0;
+    out->retain_as_published = (flags & FILTER_RETAIN_AS_PUBLISHED) != 0;
+    out->retain_handling = take_qos(r, flags >> FILTER_HANDLING_SHIFT);
+    out->full = reader_blob(r);
+    out->subscription_id = take_u32(r);
+    return !r->failed;
+}
+
+static bool filters_valid(struct bytes list, uint32_t count)
+{
+    struct reader r = reader_of(list);
+    struct command_filter f;
+    uint32_t n = 0;
+    while (command_filter_next(&r, &f)) {
+        n++;
+    }
+    return reader_done(&r) && n == count;
+}
+
+static bool blobs_valid(struct bytes list, uint32_t count)
+{
+    struct reader r = reader_of(list);
+    uint32_t n = 0;
+    while (!r.failed && reader_left(&r) > 0) {
+        (void)reader_blob(&r);
+        n++;
+    }
+    return reader_done(&r) && n == count;
+}
+
+static bool changes_valid(struct bytes list, uint32_t count)
+{
+    struct reader r = reader_of(list);
+    uint32_t n = 0;
+    while (!r.failed && reader_left(&r) > 0) {
+        (void)take_flags(&r, 1);
+        (void)reader_blob(&r);
+        n++;
+    }
+    return reader_done(&r) && n == count;
+}
+
+static void subscribe_put(struct buf *out, const struct command_subscribe *s)
+{
+    buf_add_uvarint(out, s->session);
+    buf_add_uvarint(out, s->conn);
+    buf_add_blob(out, s->client_id);
+    list_put(out, s->filters, s->count);
+}
+
+static void subscribe_take(struct reader *r, struct command_subscribe *s)
+{
+    s->session = reader_uvarint(r);
+    s->conn = reader_uvarint(r);
+    s->client_id = reader_blob(r);
+    s->filters = list_take(r, &s->count);
+    r->failed = r->failed || !filters_valid(s->filters, s->count);
+}
+
+static void unsubscribe_put(struct buf *out,
+                            const struct command_unsubscribe *u)
+{
+    buf_add_uvarint(out, u->session);
+    buf_add_uvarint(out, u->conn);
+    list_put(out, u->filters, u->count);
+}
+
+static void unsubscribe_take(struct reader *r, struct command_unsubscribe *u)
+{
+    u->session = reader_uvarint(r);
+    u->conn = reader_uvarint(r);
+    u->filters = list_take(r, &u->count);
+    r->failed = r->failed || !blobs_valid(u->filters, u->count);
+}
+
+static void interest_take(struct reader *r, struct command_interest *i)
+{
+    i->changes = list_take(r, &i->count);
+    r->failed = r->failed || !changes_valid(i->changes, i->count);
+}
+
+/* ---- PUBLISH, RELEASE */
+
+static void publish_put(struct buf *out, const struct command_publish *p)
+{
+    unsigned flags = p->message.qos & PUBLISH_QOS_MASK;
+    flags |= flag(p->message.retain, PUBLISH_RETAIN) |
+             flag(p->delayed, PUBLISH_DELAYED) |
+             flag(p->delay_absolute, PUBLISH_ABSOLUTE) |
+             flag(p->expiry_from_publish, PUBLISH_EXPIRES) |
+             flag(p->cron.len > 0, PUBLISH_CRON) |
+             flag(!p->delayed && p->client_id.len > 0, PUBLISH_CLIENT);
+    buf_add_u8(out, (uint8_t)flags);
+    buf_add_uvarint(out, p->session);
+    buf_add_uvarint(out, p->conn);
+    buf_add_uvarint(out, p->packet_id);
+    buf_add_uvarint(out, p->expiry_s);
+    if (p->delayed) {
+        buf_add_uvarint(out, p->delay);
+        buf_add_blob(out, p->delayed_id);
+        buf_add_uvarint(out, p->every_s);
+        buf_add_uvarint(out, p->times);
+        buf_add_uvarint(out, p->until_ms);
+        buf_add_blob(out, p->client_id);
+        buf_add_blob(out, p->username);
+        buf_add_blob(out, p->listener);
+    } else if (p->client_id.len > 0) {
+        buf_add_blob(out, p->client_id);
+    }
+    if (p->cron.len > 0) {
+        buf_add_blob(out, p->cron);
+    }
+    buf_add_blob(out, p->message.topic);
+    buf_add_blob(out, p->message.properties);
+    buf_add_blob(out, p->message.payload);
+}
+
+static void publish_take(struct reader *r, struct command_publish *p)
+{
+    unsigned flags = take_flags(r, PUBLISH_MASK);
+    p->message.qos = take_qos(r, flags & PUBLISH_QOS_MASK);
+    p->message.retain = (flags & PUBLISH_RETAIN) != 0;
+    p->delayed = (flags & PUBLISH_DELAYED) != 0;
+    p->delay_absolute = (flags & PUBLISH_ABSOLUTE) != 0;
+    p->expiry_from_publish = (flags & PUBLISH_EXPIRES) != 0;
+    p->session = reader_uvarint(r);
+    p->conn = reader_uvarint(r);
+    p->packet_id = take_u16(r);
+    p->expiry_s = take_u32(r);
+    if (p->delayed) {
+        p->delay = reader_uvarint(r);
+        p->delayed_id = reader_blob(r);
+        p->every_s = take_u32(r);
+        p->times = take_u32(r);
+        p->until_ms = reader_uvarint(r);
+        p->client_id = reader_blob(r);
+        p->username = reader_blob(r);
+        p->listener = reader_blob(r);
+    } else if ((flags & PUBLISH_CLIENT) != 0) {
+        p->client_id = reader_blob(r);
+    }
+    if ((flags & PUBLISH_CRON) != 0) {
+        p->cron = reader_blob(r);
+        r->failed = r->failed || !p->delayed || p->cron.len == 0;
+    }
+    p->message.topic = reader_blob(r);
+    p->message.properties = reader_blob(r);
+    p->message.payload = reader_blob(r);
+    p->message.origin = p->session;
+}
+
+static void release_put(struct buf *out, const struct command_release *c)
+{
+    buf_add_uvarint(out, c->session);
+    buf_add_uvarint(out, c->conn);
+    buf_add_uvarint(out, c->packet_id);
+}
+
+static void release_take(struct reader *r, struct command_release *c)
+{
+    c->session = reader_uvarint(r);
+    c->conn = reader_uvarint(r);
+    c->packet_id = take_u16(r);
+}
+
+/* ---- ACK */
+
+void command_ack_put(struct buf *out, const struct command_ack_range *r)
+{
+    buf_add_u8(out, (uint8_t)r->kind);
+    buf_add_uvarint(out, r->session);
+    buf_add_uvarint(out, r->first);
+    buf_add_uvarint(out, r->count);
+}
+
+bool command_ack_next(struct reader *r, struct command_ack_range *out)
+{
+    *out = (struct command_ack_range){0};
+    if (r->failed || reader_left(r) == 0) {
+        return false;
+    }
+    uint8_t kind = reader_u8(r);
+    if (kind > COMMAND_ACK_LAST) {
+        r->failed = true;
+        return false;
+    }
+    out->kind = (enum command_ack_kind)kind;
+    out->session = reader_uvarint(r);
+    out->first = reader_uvarint(r);
+    out->count = reader_uvarint(r);
+    return !r->failed;
+}
+
+static void ack_take(struct reader *r, struct command_ack *a)
+{
+    a->ranges = list_take(r, &a->count);
+    struct reader ranges = reader_of(a->ranges);
+    struct command_ack_range range;
+    uint32_t n = 0;
+    while (command_ack_next(&ranges, &range)) {
+        n++;
+    }
+    r->failed = r->failed || !reader_done(&ranges) || n != a->count;
+}
+
+/* ---- what the leader and administrators propose */
+
+static void fire_put(struct buf *out, const struct command_fire *f)
+{
+    buf_add_uvarint(out, f->until_ms);
+    buf_add_uvarint(out, f->max);
+    if (f->wanted.len > 0) {
+        buf_add_u8(out, FIRE_WANTED);
+        buf_add_blob(out, f->wanted);
+    }
+    duty_rights_put(out, &f->rights);
+}
+
+static void fire_take(struct reader *r, struct command_fire *f)
+{
+    f->until_ms = reader_uvarint(r);
+    f->max = take_u32(r);
+    if (reader_left(r) > 0 && *r->p == FIRE_WANTED) {
+        (void)reader_u8(r);
+        f->wanted = reader_blob(r);
+        r->failed |= f->wanted.len == 0;
+    }
+    duty_rights_take(r, &f->rights);
+}
+
+static void expire_put(struct buf *out, const struct command_expire *e)
+{
+    buf_add_uvarint(out, e->max);
+    duty_rights_put(out, &e->rights);
+}
+
+static void expire_take(struct reader *r, struct command_expire *e)
+{
+    e->max = take_u32(r);
+    duty_rights_take(r, &e->rights);
+}
+
+static void settle_put(struct buf *out, const struct command_settle *s)
+{
+    buf_add_uvarint(out, s->node);
+    buf_add_uvarint(out, s->incarnation);
+    buf_add_uvarint(out, s->max);
+    duty_rights_put(out, &s->rights);
+}
+
+static void settle_take(struct reader *r, struct command_settle *s)
+{
+    s->node = reader_uvarint(r);
+    s->incarnation = reader_uvarint(r);
+    s->max = take_u32(r);
+    duty_rights_take(r, &s->rights);
+}
+
+static void body_put(struct buf *out, const struct command *c)
+{
+    switch (c->type) {
+    case COMMAND_OPEN:
+        open_put(out, &c->open);
+        return;
+    case COMMAND_CLOSED:
+        closed_put(out, &c->closed);
+        return;
+    case COMMAND_SUBSCRIBE:
+        subscribe_put(out, &c->subscribe);
+        return;
+    case COMMAND_UNSUBSCRIBE:
+        unsubscribe_put(out, &c->unsubscribe);
+        return;
+    case COMMAND_INTEREST:
+        list_put(out, c->interest.changes, c->interest.count);
+        return;
+    case COMMAND_PUBLISH:
+        publish_put(out, &c->publish);
+        return;
+    case COMMAND_RELEASE:
+        release_put(out, &c->release);
+        return;
+    case COMMAND_ACK:
+        list_put(out, c->ack.ranges, c->ack.count);
+        return;
+    case COMMAND_FIRE:
+        fire_put(out, &c->fire);
+        return;
+    case COMMAND_CANCEL:
+        buf_add_uvarint(out, c->cancel.id);
+        return;
+    case COMMAND_EXPIRE:
+        expire_put(out, &c->expire);
+        return;
+    case COMMAND_SETTLE:
+        settle_put(out, &c->settle);
+        return;
+    case COMMAND_REPLAY:
+        buf_add_uvarint(out, c->replay_max);
+        return;
+    case COMMAND_KICK:
+        buf_add_blob(out, c->kick.client_id);
+        if (c->kick.session) {
+            buf_add_u8(out, 1);
+        }
+        return;
+    case COMMAND_SETTING:
+        buf_add_blob(out, c->setting.name);
+        buf_add_blob(out, c->setting.value);
+        return;
+    case COMMAND_MOVE:
+        buf_add_uvarint(out, c->move.id);
+        buf_add_uvarint(out, c->move.due_ms);
+        return;
+    case COMMAND_DRAIN:
+        buf_add_blob(out, c->drain.group);
+        buf_add_uvarint(out, c->drain.max);
+        return;
+    case COMMAND_PASS:
+        buf_add_blob(out, c->pass.group);
+        message_parts_encode(out, &c->pass.message);
+        return;
+    case COMMAND_REFILL:
+        command_refill_encode(out, &c->refill);
+        return;
+    case COMMAND_SHELVE:
+        buf_add_blob(out, c->shelve.queues);
+        return;
+    case COMMAND_LETTERS:
+        command_letters_encode(out, &c->letters);
+        return;
+    case COMMAND_IMPORT:
+        buf_add_blob(out, c->import);
+        return;
+    case COMMAND_SINK:
+        command_sink_encode(out, &c->sink);
+        return;
+    }
+    assert(false && "not a command type");
+}
+
+/* False for a type that this program does not know. */
+static bool body_take(struct reader *r, struct command *c)
+{
+    switch (c->type) {
+    case COMMAND_OPEN:
+        open_take(r, &c->open);
+        return true;
+    case COMMAND_CLOSED:
+        closed_take(r, &c->closed);
+        return true;
+    case COMMAND_SUBSCRIBE:
+        subscribe_take(r, &c->subscribe);
+        return true;
+    case COMMAND_UNSUBSCRIBE:
+        unsubscribe_take(r, &c->unsubscribe);
+        return true;
+    case COMMAND_INTEREST:
+        interest_take(r, &c->interest);
+        return true;
+    case COMMAND_PUBLISH:
+        publish_take(r, &c->publish);
+        return true;
+    case COMMAND_RELEASE:
+        release_take(r, &c->release);
+        return true;
+    case COMMAND_ACK:
+        ack_take(r, &c->ack);
+        return true;
+    case COMMAND_FIRE:
+        fire_take(r, &c->fire);
+        return true;
+    case COMMAND_CANCEL:
+        c->cancel.id = reader_uvarint(r);
+        return true;
+    case COMMAND_EXPIRE:
+        expire_take(r, &c->expire);
+        return true;
+    case COMMAND_SETTLE:
+        settle_take(r, &c->settle);
+        return true;
+    case COMMAND_REPLAY:
+        c->replay_max = take_u32(r);
+        return true;
+    case COMMAND_KICK:
+        c->kick.client_id = reader_blob(r);
+        c->kick.session = reader_left(r) > 0 && reader_u8(r) != 0;
+        return true;
+    case COMMAND_SETTING:
+        c->setting.name = reader_blob(r);
+        c->setting.value = reader_blob(r);
+        return true;
+    case COMMAND_MOVE:
+        c->move.id = reader_uvarint(r);
+        c->move.due_ms = reader_uvarint(r);
+        return true;
+    case COMMAND_DRAIN:
+        c->drain.group = reader_blob(r);
+        c->drain.max = take_u32(r);
+        return true;
+    case COMMAND_PASS:
+        c->pass.group = reader_blob(r);
+        r->failed |= message_decode(&c->pass.message, r) != 0;
+        return true;
+    case COMMAND_REFILL:
+        command_refill_decode(r, &c->refill);
+        return true;
+    case COMMAND_SHELVE:
+        c->shelve.queues = reader_blob(r);
+        return true;
+    case COMMAND_LETTERS:
+        command_letters_decode(r, &c->letters);
+        return true;
+    case COMMAND_IMPORT:
+        c->import = reader_blob(r);
+        return true;
+    case COMMAND_SINK:
+        command_sink_decode(r, &c->sink);
+        return true;
+    }
+    return false;
+}
+
+/* A guess of the body's size, so that the length's place is right nearly
+ * always and big payloads are not moved. */
+static size_t body_guess(const struct command *c)
+{
+    const struct message_parts *m = c->type == COMMAND_PUBLISH
+                                        ? &c->publish.message
+                                    : c->type == COMMAND_PASS ? &c->pass.message
+                                                              : NULL;
+    if (m != NULL) {
+        return m->topic.len + m->properties.len + m->payload.len + 16;
+    }
+    if (c->type == COMMAND_REFILL) {
+        return c->refill.shelves.len + c->refill.runs.len;
+    }
+    return c->type == COMMAND_OPEN ? 0x80 : 0;
+}
+
+void command_encode(struct buf *out, const struct command *c)
+{
+    buf_add_u8(out, (uint8_t)c->type);
+    buf_add_u8(out, COMMAND_VERSION);
+    size_t at = out->len;
+    size_t width = uvarint_size(body_guess(c));
+    (void)buf_reserve(out, width);
+    out->len += width;
+    body_put(out, c);
+    size_t len = out->len - at - width;
+    size_t need = uvarint_size(len);
+    if (need != width) {
+        (void)buf_reserve(out, need);
+        memmove(out->data + at + need, out->data + at + width, len);
+    }
+    out->len = at;
+    buf_add_uvarint(out, len);
+    out->len += len;
+}
+
+int command_next(struct reader *r, struct command *out)
+{
+    if (!r->failed && reader_left(r) == 0) {
+        return 0;
+    }
+    memset(out, 0, sizeof *out);
+    uint8_t type = reader_u8(r);
+    uint8_t version = reader_u8(r);
+    if (r->failed) {
+        return ERR_CORRUPT;
+    }
+    if (version != COMMAND_VERSION || type < COMMAND_OPEN ||
+        type > COMMAND_LAST) {
+        r->failed = true;
+        return ERR_VERSION;
+    }
+    struct reader body = reader_of(reader_blob(r));
+    out->type = (enum command_type)type;
+    if (r->failed || !body_take(&body, out) || !reader_done(&body)) {
+        r->failed = true;
+        return ERR_CORRUPT;
+    }
+    return 1;
+}

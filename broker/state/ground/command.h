@@ -1,0 +1,316 @@
+/* Commands of the replicated machine: what goes through the log. One log entry
+ * carries a batch: commands one after the other, in the order in which the
+ * proposing node made them. All integers are uvarints unless said otherwise;
+ * every command starts with {type u8, version u8, length uvarint}.
+ *
+ * A command holds facts (what a client did), never decisions that depend on a
+ * node's clock, configuration or rights. */
+#ifndef BROKER_STATE_GROUND_COMMAND_H
+#define BROKER_STATE_GROUND_COMMAND_H
+
+#include "base/bytes.h"
+#include "broker/mqtt/message.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+
+enum command_type {
+    COMMAND_OPEN = 1,  /* an accepted CONNECT */
+    COMMAND_CLOSED,    /* a connection ended (or was released) */
+    COMMAND_SUBSCRIBE, /* of a durable session; shared ones of any session */
+    COMMAND_UNSUBSCRIBE,
+    COMMAND_INTEREST, /* filters that the node's connections want */
+    COMMAND_PUBLISH,  /* a message that takes the log */
+    COMMAND_RELEASE,  /* inbound PUBREL of a durable session */
+    COMMAND_ACK,      /* outbound acknowledgements, ranges */
+    COMMAND_FIRE,     /* leader: delayed messages are due */
+    COMMAND_CANCEL,   /* a delayed message is taken back */
+    COMMAND_EXPIRE,   /* leader: sessions, wills are due */
+    COMMAND_SETTLE,   /* leader: a slice of a closed incarnation's work */
+    COMMAND_REPLAY,   /* leader: a slice of pending retained replays */
+    COMMAND_KICK,     /* administrator: end a connection, or a session */
+    COMMAND_SETTING,  /* named value all nodes agree on (limits, users) */
+    COMMAND_MOVE,     /* a delayed message gets another due time */
+    COMMAND_DRAIN,    /* administrator: a slice of a group's queue is dropped */
+    COMMAND_PASS,     /* a message comes back to its group, which is durable */
+    /* From machine level 2 on. */
+    COMMAND_REFILL,  /* leader: records leave their lanes */
+    COMMAND_SHELVE,  /* leader: heads of idle queues move to their lanes */
+    COMMAND_LETTERS, /* administrator: replay or delete dead letters */
+    COMMAND_IMPORT,  /* administrator: state of another broker */
+    COMMAND_SINK,    /* leader: a destination has handled a batch */
+};
+#define COMMAND_LAST COMMAND_SINK
+
+/* What the proposer was told when it asked whether messages whose publishers
+ * are not there any more (delayed ones, wills) may go out. Apply never judges
+ * rights: of what comes up it publishes what is allowed here, drops and counts
+ * what is refused, and leaves alone what is not named. */
+struct command_rights {
+    bool asked;        /* false: nobody decides, all may go out */
+    struct bytes list; /* command_right_next(), in the order of coming up */
+    uint32_t count;
+};
+struct command_right {
+    uint64_t id; /* of the delayed message, or of the will's message */
+    bool allowed;
+};
+
+struct command_will {
+    bool present;
+    uint8_t qos;
+    bool retain;
+    uint32_t delay_s;
+    uint32_t expiry_s; /* 0xFFFFFFFF: none */
+    struct bytes topic;
+    struct bytes properties; /* forwardable list, see message.h */
+    struct bytes payload;
+};
+
+struct command_open {
+    struct bytes client_id;
+    uint64_t conn; /* unique within the proposer's incarnation */
+    bool clean_start;
+    uint32_t expiry_s;    /* session expiry; 0 transient; 0xFFFFFFFF never */
+    uint32_t receive_max; /* 1..65535 */
+    uint32_t queue_max;   /* messages waiting beyond the window; 0: no limit */
+    uint64_t queue_bytes_max; /* 0: no limit */
+    uint8_t version;          /* enum mqtt_version */
+    uint16_t keep_alive;
+    uint16_t port; /* peer's */
+    struct bytes username;
+    struct bytes peer;     /* text of the address */
+    struct bytes listener; /* its name */
+    struct command_will will;
+    /* Of the will that an earlier connection of the client may have left. When
+     * it comes up and is not named the OPEN is refused: it came in the middle
+     * of something. */
+    struct command_rights rights;
+};
+
+struct command_closed {
+    uint64_t session;
+    uint64_t conn;
+    bool discard_will; /* DISCONNECT 0x00 */
+    bool expiry_set;
+    uint32_t expiry_s; /* from DISCONNECT */
+    uint8_t reason;    /* for the API and logs */
+    /* The first delivery, by sequence number, that was handed to the connection
+     * and not sent by it; 0: not known, all may have been. */
+    uint64_t unsent_from;
+};
+
+struct command_filter {
+    struct bytes full; /* $share/… included */
+    uint8_t qos;
+    bool no_local;
+    bool retain_as_published;
+    uint8_t retain_handling;
+    uint32_t subscription_id; /* 0: none */
+};
+struct command_subscribe {
+    uint64_t session;
+    uint64_t conn;
+    struct bytes client_id; /* for a session whose OPEN may not be in the log
+                               (a transient one on a cluster of one) */
+    struct bytes filters;   /* encoded list: command_filter_next() */
+    uint32_t count;
+};
+struct command_unsubscribe {
+    uint64_t session;
+    uint64_t conn;
+    struct bytes filters; /* list of blobs: reader_blob() */
+    uint32_t count;
+};
+struct command_interest {
+    struct bytes changes; /* list: u8 1 add / 0 remove, blob filter */
+    uint32_t count;
+};
+
+struct command_publish {
+    uint64_t session;   /* publisher's registry id, 0: none (API) */
+    uint64_t conn;      /* 0: none */
+    uint16_t packet_id; /* inbound QoS 2 of a durable session; else 0 */
+    bool delayed;
+    bool delay_absolute;
+    uint64_t delay;    /* ms; UNIX ms if absolute */
+    uint32_t expiry_s; /* message expiry; 0xFFFFFFFF: none; counted from the
+                          stamp, or from firing for a delayed one */
+    /* Delayed only. */
+    struct bytes delayed_id;  /* names it among its user's; empty: no name */
+    uint32_t every_s;         /* again that long after each time; 0: once */
+    struct bytes cron; /* or by this schedule (broker/calendar/cron.h), from the
+                          delay on; needs machine level 2 */
+    uint32_t times;           /* how often in all; 0: no end */
+    uint64_t until_ms;        /* cluster time: not after it; 0: no end */
+    bool expiry_from_publish; /* the expiry runs while it waits */
+    /* Of the publisher; all empty: the API. The client id is told of any
+     * message that a group may distribute by it. */
+    struct bytes client_id, username, listener;
+    struct message_parts message; /* origin, times are set by apply */
+};
+
+/* A group gave it to a member while it was transient; now that it is durable
+ * whoever is next has it from the machine, under a packet id of the machine. */
+struct command_pass {
+    struct bytes group;           /* named, as for DRAIN */
+    struct message_parts message; /* with its origin and times */
+};
+
+struct command_release {
+    uint64_t session;
+    uint64_t conn;
+    uint16_t packet_id;
+};
+
+enum command_ack_kind {
+    COMMAND_ACK_DONE,     /* PUBACK, PUBCOMP, PUBREC >= 0x80, dropped */
+    COMMAND_ACK_RECEIVED, /* PUBREC */
+    COMMAND_ACK_GROUP,    /* a transient member of a durable group is done;
+                             `session` is the group, `first` the entry, `count`
+                             the session whose client said so, or 1 */
+    /* The client had no right to it: what a group gave goes to another one. */
+    COMMAND_ACK_REFUSED,       /* as COMMAND_ACK_DONE */
+    COMMAND_ACK_GROUP_REFUSED, /* as COMMAND_ACK_GROUP */
+    /* From machine level 2 on; the replica translates them until then. */
+    COMMAND_ACK_REJECTED,       /* PUBACK or PUBREC >= 0x80; as ..._DONE */
+    COMMAND_ACK_GROUP_REJECTED, /* the same; as COMMAND_ACK_GROUP */
+    COMMAND_ACK_GROUP_UNSENT,   /* no byte of it was written to the client */
+    COMMAND_ACK_GROUP_CLAIM,    /* the member's node is about to send it */
+};
+#define COMMAND_ACK_LAST COMMAND_ACK_GROUP_CLAIM
+static inline bool command_ack_is_group(enum command_ack_kind kind)
+{
+    return kind == COMMAND_ACK_GROUP || kind == COMMAND_ACK_GROUP_REFUSED ||
+           kind >= COMMAND_ACK_GROUP_REJECTED;
+}
+/* A durable session's deliveries have numbers, `seq`, from which their packet
+ * ids follow: 1 to this. */
+#define COMMAND_DELIVERY_IDS 65535u
+static inline uint16_t command_delivery_id(uint64_t seq)
+{
+    return (uint16_t)(seq % COMMAND_DELIVERY_IDS + 1);
+}
+
+struct command_ack_range {
+    uint64_t session;
+    uint64_t first; /* sequence number */
+    uint64_t count;
+    enum command_ack_kind kind;
+};
+struct command_ack {
+    struct bytes ranges; /* command_ack_next() */
+    uint32_t count;
+};
+
+struct command_fire {
+    uint64_t until_ms; /* cluster time */
+    uint32_t max;      /* messages */
+    struct command_rights rights;
+    struct bytes wanted; /* see machine_note_wanted(); level 2 */
+};
+struct command_cancel {
+    uint64_t id;
+};
+struct command_move {
+    uint64_t id;
+    uint64_t due_ms; /* cluster time; in the past: at the next FIRE */
+};
+/* Groups are named, `$share/NAME/FILTER` or `$queue/FILTER`: on a cluster of
+ * one the log, when it is read again, may give a group another id. */
+struct command_drain {
+    struct bytes group;
+    uint32_t max; /* messages: the oldest of those that wait */
+};
+struct command_expire {
+    uint32_t max;                 /* sessions and retained messages */
+    struct command_rights rights; /* of the sessions' wills */
+};
+struct command_settle {
+    uint64_t node, incarnation;
+    uint32_t max;
+    struct command_rights rights; /* of the sessions' wills */
+};
+struct command_kick {
+    struct bytes client_id;
+    bool session; /* which may be offline; else only its connection ends */
+};
+struct command_setting {
+    struct bytes name;
+    struct bytes value; /* empty: removed */
+};
+/* The lists are described in backlog_private.h. */
+struct command_refill {
+    uint64_t epoch; /* of the lanes when they were read; else it is void */
+    struct bytes shelves;
+    struct bytes runs;
+    struct bytes wanted; /* see machine_note_wanted() */
+};
+struct command_shelve {
+    struct bytes queues; /* list: a session id, or 0 and a group's name */
+};
+/* The result's id is the number of letters that were scheduled. Its reason is
+ * 0x10 if no group could take a replay, and 0x97 if too many requests are
+ * pending. It is ignored if the name has no letters. */
+struct command_letters {
+    struct bytes name; /* see letters.h */
+    bool replay;       /* else delete */
+    bool all;
+    struct bytes ids; /* unless `all`: u64 each, at most LANE_REQUESTS_MAX */
+};
+
+/* Lists of group entry ids (uvarints); those that no longer wait are skipped.
+ * The result's id is the number of entries that were finished. */
+#define COMMAND_SINK_ENTRIES_MAX 4000u /* in each list */
+#define COMMAND_SINK_ERROR_MAX   512u  /* bytes */
+struct command_sink {
+    struct bytes delivered;
+    struct bytes rejected; /* they become dead letters */
+    struct bytes error;    /* of those; printable UTF-8 */
+};
+
+/* A decoded command; views point into the batch. */
+struct command {
+    enum command_type type;
+    union {
+        struct command_open open;
+        struct command_closed closed;
+        struct command_subscribe subscribe;
+        struct command_unsubscribe unsubscribe;
+        struct command_interest interest;
+        struct command_publish publish;
+        struct command_release release;
+        struct command_ack ack;
+        struct command_fire fire;
+        struct command_cancel cancel;
+        struct command_expire expire;
+        struct command_settle settle;
+        uint32_t replay_max;
+        struct command_kick kick;
+        struct command_setting setting;
+        struct command_move move;
+        struct command_drain drain;
+        struct command_pass pass;
+        struct command_refill refill;
+        struct command_shelve shelve;
+        struct command_letters letters;
+        struct command_sink sink;
+        struct bytes import; /* see import_record.h */
+    };
+};
+
+/* Appends one command. */
+void command_encode(struct buf *out, const struct command *c);
+/* Helpers to build the lists. */
+void command_filter_put(struct buf *out, const struct command_filter *f);
+bool command_filter_next(struct reader *r, struct command_filter *out);
+void command_ack_put(struct buf *out, const struct command_ack_range *r);
+bool command_ack_next(struct reader *r, struct command_ack_range *out);
+void command_right_put(struct buf *out, const struct command_right *right);
+bool command_right_next(struct reader *r, struct command_right *out);
+
+/* The next command of a batch: 1, 0 at the end, ERR_CORRUPT, or ERR_VERSION
+ * for a type or version this program does not know (the node stops then). */
+int command_next(struct reader *r, struct command *out);
+
+#endif

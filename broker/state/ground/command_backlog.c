@@ -1,0 +1,55 @@
+#include "broker/state/ground/command_backlog.h"
+
+static bool read_flag(struct reader *r)
+{
+    uint64_t value = reader_uvarint(r);
+    r->failed |= value > 1;
+    return value == 1;
+}
+
+void command_refill_encode(struct buf *out, const struct command_refill *f)
+{
+    buf_add_uvarint(out, f->epoch);
+    buf_add_blob(out, f->shelves);
+    buf_add_blob(out, f->runs);
+    buf_add_blob(out, f->wanted);
+}
+
+void command_refill_decode(struct reader *r, struct command_refill *f)
+{
+    f->epoch = reader_uvarint(r);
+    f->shelves = reader_blob(r);
+    f->runs = reader_blob(r);
+    f->wanted = reader_blob(r);
+}
+
+void command_letters_encode(struct buf *out, const struct command_letters *l)
+{
+    buf_add_blob(out, l->name);
+    buf_add_uvarint(out, l->replay);
+    buf_add_uvarint(out, l->all);
+    buf_add_blob(out, l->ids);
+}
+
+void command_letters_decode(struct reader *r, struct command_letters *l)
+{
+    l->name = reader_blob(r);
+    l->replay = read_flag(r);
+    l->all = read_flag(r);
+    l->ids = reader_blob(r);
+}
+
+void command_sink_encode(struct buf *out, const struct command_sink *s)
+{
+    buf_add_blob(out, s->delivered);
+    buf_add_blob(out, s->rejected);
+    buf_add_blob(out, s->error);
+}
+
+void command_sink_decode(struct reader *r, struct command_sink *s)
+{
+    s->delivered = reader_blob(r);
+    s->rejected = reader_blob(r);
+    s->error = reader_blob(r);
+    r->failed |= s->error.len > COMMAND_SINK_ERROR_MAX;
+}

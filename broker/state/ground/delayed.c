@@ -1,0 +1,552 @@
+#include "broker/state/ground/delayed.h"
+
+#include "base/error.h"
+#include "base/hash.h"
+#include "base/hashmap.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "base/wheel.h"
+
+#include <assert.h>
+
+/* What one call may bring near, and how much is near before it is due. */
+#define SLICE       256u
+#define SLICE_BYTES (1u << 20)
+#define NEAR_MAX    32768u
+#define NEAR_BYTES  (32u << 20)
+/* What one call may forget. */
+#define FORGET 1024u
+
+/* A message that is in memory: the row's value as it is stored, whose begin
+ * changes. */
+struct item {
+    struct row row;          /* key: id */
+    struct wheel_item timer; /* while it is near */
+    struct list link;        /* in `unwritten`, or alone */
+    uint64_t generation;     /* of the last change */
+    bool near;
+    uint32_t len;
+    uint8_t value[];
+};
+
+struct delayed {
+    struct rows *rows;
+    struct delayed_options opt;
+    struct u64map items;   /* those in memory, by id */
+    struct list unwritten; /* by generation */
+    struct wheel *wheel;   /* of all that are due before `near` */
+    struct pair near;
+    uint64_t near_bytes;
+    /* Of all there are: */
+    struct pairs by_id;   /* id, due */
+    struct pairs by_due;  /* due, id */
+    struct pairs by_name; /* hash of user and name, id; the named ones */
+    /* Of those that are being loaded, to be added all at once. */
+    struct loading {
+        struct pair *pairs;
+        size_t count, cap;
+    } loading_due, loading_name;
+    uint64_t bytes;
+};
+
+/* ---- the value: due time and what is left in fixed places, as they change */
+
+#define LEFT_AT           8u
+#define FLAG_FROM_PUBLISH 0x01u
+#define FLAG_CRON         0x02u /* a schedule follows the message */
+
+static void value_encode(struct buf *out, const struct delayed_view *v)
+{
+    buf_add_u64(out, v->due_ms);
+    buf_add_u32(out, v->left);
+    buf_add_u8(out, (uint8_t)((v->expiry_from_publish ? FLAG_FROM_PUBLISH : 0) |
+                              (v->cron.len > 0 ? FLAG_CRON : 0)));
+    buf_add_u32(out, v->expiry_s);
+    buf_add_uvarint(out, v->every_s);
+    buf_add_uvarint(out, v->until_ms);
+    buf_add_blob(out, v->name);
+    buf_add_blob(out, v->client_id);
+    buf_add_blob(out, v->username);
+    buf_add_blob(out, v->listener);
+    message_parts_encode(out, &v->message);
+    if (v->cron.len > 0) {
+        buf_add_blob(out, v->cron);
+    }
+}
+
+static int value_decode(struct bytes value, uint64_t id,
+                        struct delayed_view *out)
+{
+    struct reader r = reader_of(value);
+    *out = (struct delayed_view){.id = id};
+    out->due_ms = reader_u64(&r);
+    out->left = reader_u32(&r);
+    uint8_t flags = reader_u8(&r);
+    out->expiry_from_publish = (flags & FLAG_FROM_PUBLISH) != 0;
+    out->expiry_s = reader_u32(&r);
+    uint64_t every_s = reader_uvarint(&r);
+    out->every_s = (uint32_t)every_s;
+    out->until_ms = reader_uvarint(&r);
+    out->name = reader_blob(&r);
+    out->client_id = reader_blob(&r);
+    out->username = reader_blob(&r);
+    out->listener = reader_blob(&r);
+    bool valid = message_decode(&out->message, &r) == 0;
+    if ((flags & FLAG_CRON) != 0) {
+        out->cron = reader_blob(&r);
+    }
+    valid = valid && reader_done(&r) && every_s <= UINT32_MAX &&
+            (flags & ~(FLAG_FROM_PUBLISH | FLAG_CRON)) == 0;
+    return valid ? 0 : ERR_CORRUPT;
+}
+
+static void encode_row(void *ctx, const struct row *row, struct buf *out)
+{
+    const struct item *item = container_of(row, const struct item, row);
+    buf_add(out, item->value, item->len);
+}
+
+/* ---- names */
+
+/* Nobody can choose names that meet: the hash is keyed. */
+static struct pair name_pair(const struct delayed_view *v)
+{
+    uint64_t user = hash_bytes(v->username.p, v->username.len);
+    uint64_t name = hash_bytes(v->name.p, v->name.len);
+    return (struct pair){hash_u64(user) + name, v->id};
+}
+
+/* ---- life */
+
+struct delayed *delayed_create(struct rows *rs,
+                               const struct delayed_options *opt)
+{
+    struct delayed *d = mem_zalloc(1, sizeof *d);
+    d->rows = rs;
+    d->opt = *opt;
+    d->wheel = wheel_create(0);
+    list_init(&d->unwritten);
+    rows_set_encoder(rs, ROW_DELAYED, encode_row, NULL);
+    return d;
+}
+
+void delayed_destroy(struct delayed *d)
+{
+    if (d == NULL) {
+        return;
+    }
+    size_t cursor = 0;
+    uint64_t id = 0;
+    struct item *item = NULL;
+    while ((item = u64map_next(&d->items, &cursor, &id)) != NULL) {
+        mem_free(item);
+    }
+    u64map_close(&d->items);
+    mem_free(d->loading_due.pairs);
+    mem_free(d->loading_name.pairs);
+    pairs_close(&d->by_id);
+    pairs_close(&d->by_due);
+    pairs_close(&d->by_name);
+    wheel_destroy(d->wheel);
+    mem_free(d);
+}
+
+/* ---- values, wherever they are */
+
+/* False when the state environment is closed. */
+static bool stored_value(const struct delayed *d, uint64_t id,
+                         struct bytes *out)
+{
+    assert(d->opt.read != NULL);
+    int rc = d->opt.read(d->opt.ctx, ROW_DELAYED, id, out);
+    if (rc != 0 && rc != ERR_CLOSED) {
+        fatal("state", "delayed message %llx cannot be read: %s",
+              (unsigned long long)id, error_text(rc));
+    }
+    return rc == 0;
+}
+
+static bool value_of(const struct delayed *d, uint64_t id, struct bytes *out)
+{
+    const struct item *item = u64map_get(&d->items, id);
+    if (item == NULL) {
+        return stored_value(d, id, out);
+    }
+    *out = bytes_of(item->value, item->len);
+    return true;
+}
+
+static bool view_of(const struct delayed *d, uint64_t id,
+                    struct delayed_view *out)
+{
+    struct bytes value;
+    if (!value_of(d, id, &value)) {
+        return false;
+    }
+    int rc = value_decode(value, id, out);
+    assert(rc == 0);
+    return true;
+}
+
+static struct item *item_new(struct bytes value)
+{
+    assert(value.len <= UINT32_MAX);
+    struct item *item = mem_alloc(sizeof *item + value.len);
+    list_init(&item->link);
+    item->generation = 0;
+    item->near = false;
+    item->len = (uint32_t)value.len;
+    memcpy(item->value, value.p, value.len);
+    return item;
+}
+
+/* One that is there comes into memory, if it is not. */
+static struct item *item_of(struct delayed *d, uint64_t id)
+{
+    struct item *item = u64map_get(&d->items, id);
+    if (item == NULL) {
+        struct bytes value;
+        bool open = stored_value(d, id, &value);
+        assert(open);
+        item = item_new(value);
+        rows_adopt(d->rows, &item->row, ROW_DELAYED, id);
+        (void)u64map_put(&d->items, id, item);
+    }
+    return item;
+}
+
+static void item_free(struct delayed *d, struct item *item)
+{
+    list_remove(&item->link);
+    (void)u64map_remove(&d->items, item->row.key);
+    mem_free(item);
+}
+
+static uint64_t due_of(const struct item *item)
+{
+    struct reader r = reader_of(bytes_of(item->value, LEFT_AT));
+    return reader_u64(&r);
+}
+
+/* Its row has changed: it stays until a checkpoint has it. */
+static void item_changed(struct delayed *d, struct item *item)
+{
+    item->generation = rows_generation(d->rows);
+    list_remove(&item->link);
+    list_push_back(&d->unwritten, &item->link);
+}
+
+/* ---- near and far */
+
+static void item_near(struct delayed *d, struct item *item)
+{
+    assert(!item->near);
+    item->near = true;
+    d->near_bytes += item->len;
+    wheel_add(d->wheel, &item->timer, due_of(item), item->row.key);
+}
+
+static void item_far(struct delayed *d, struct item *item)
+{
+    if (item->near) {
+        item->near = false;
+        d->near_bytes -= item->len;
+        wheel_remove(d->wheel, &item->timer);
+    }
+}
+
+/* Among the others by its due time, which is new. */
+static void item_place(struct delayed *d, struct item *item)
+{
+    const struct pair p = {due_of(item), item->row.key};
+    pairs_add(&d->by_due, p);
+    if (pair_before(p, d->near)) {
+        item_near(d, item);
+    }
+}
+
+/* Brings the next ones near, up to a due time; true when there are more. */
+static bool approach(struct delayed *d, uint64_t until_ms)
+{
+    struct pairs_pos pos = pairs_seek(&d->by_due, d->near);
+    const struct pair *p = pairs_at(&d->by_due, pos);
+    uint64_t bytes = d->near_bytes;
+    for (size_t n = 0; p != NULL && p->high <= until_ms; n++) {
+        if (n == SLICE || d->near_bytes - bytes >= SLICE_BYTES) {
+            d->near = *p;
+            return true;
+        }
+        item_near(d, item_of(d, p->low));
+        pos = pairs_next(&d->by_due, pos);
+        p = pairs_at(&d->by_due, pos);
+    }
+    const struct pair end = {until_ms, UINT64_MAX};
+    d->near = pair_before(d->near, end) ? end : d->near;
+    return false;
+}
+
+bool delayed_first(struct delayed *d, uint64_t until_ms,
+                   struct delayed_view *out)
+{
+    const struct wheel_item *timer = wheel_first(d->wheel, until_ms);
+    if (timer == NULL && delayed_next(d) <= until_ms) {
+        (void)approach(d, until_ms);
+        timer = wheel_first(d->wheel, until_ms);
+    }
+    return timer != NULL && view_of(d, timer->order, out);
+}
+
+/* Those that a checkpoint has, unless they are near; true when more wait. */
+static bool forget(struct delayed *d)
+{
+    uint64_t written = rows_written(d->rows);
+    for (size_t n = 0; !list_empty(&d->unwritten); n++) {
+        struct item *item = container_of(d->unwritten.next, struct item, link);
+        if (item->generation > written) {
+            return false;
+        }
+        if (n == FORGET) {
+            return true;
+        }
+        list_remove(&item->link);
+        if (!item->near) {
+            item_free(d, item);
+        }
+    }
+    return false;
+}
+
+bool delayed_step(struct delayed *d, uint64_t now_ms, uint64_t near_ms)
+{
+    if (d->opt.read == NULL) {
+        return false;
+    }
+    bool more = forget(d);
+    if (wheel_count(d->wheel) < NEAR_MAX && d->near_bytes < NEAR_BYTES) {
+        more |= approach(d, now_ms + near_ms);
+    }
+    return more;
+}
+
+/* ---- changes */
+
+static bool id_rises(const struct delayed *d, uint64_t id)
+{
+    const struct pair *last = pairs_last(&d->by_id);
+    return last == NULL || last->high < id;
+}
+
+void delayed_add(struct delayed *d, const struct delayed_view *v)
+{
+    assert(id_rises(d, v->id));
+    struct buf value = {0};
+    value_encode(&value, v);
+    struct item *item = item_new(buf_bytes(&value));
+    buf_close(&value);
+    rows_add(d->rows, &item->row, ROW_DELAYED, v->id);
+    rows_resize(d->rows, &item->row, item->len);
+    (void)u64map_put(&d->items, v->id, item);
+    pairs_add(&d->by_id, (struct pair){v->id, v->due_ms});
+    if (v->name.len > 0) {
+        pairs_add(&d->by_name, name_pair(v));
+    }
+    d->bytes += item->len;
+    item_changed(d, item);
+    item_place(d, item);
+}
+
+void delayed_remove(struct delayed *d, uint64_t id)
+{
+    struct item *item = item_of(d, id);
+    struct delayed_view v;
+    int rc = value_decode(bytes_of(item->value, item->len), id, &v);
+    assert(rc == 0);
+    item_far(d, item);
+    bool there = pairs_remove(&d->by_id, (struct pair){id, v.due_ms}) &&
+                 pairs_remove(&d->by_due, (struct pair){v.due_ms, id}) &&
+                 (v.name.len == 0 || pairs_remove(&d->by_name, name_pair(&v)));
+    assert(there);
+    d->bytes -= item->len;
+    rows_remove(d->rows, &item->row);
+    item_free(d, item);
+}
+
+static void item_move(struct delayed *d, struct item *item, uint64_t due_ms)
+{
+    uint64_t id = item->row.key;
+    uint64_t old = due_of(item);
+    item_far(d, item);
+    bool there = pairs_remove(&d->by_id, (struct pair){id, old}) &&
+                 pairs_remove(&d->by_due, (struct pair){old, id});
+    assert(there);
+    struct buf due = {.data = item->value, .cap = LEFT_AT};
+    buf_add_u64(&due, due_ms);
+    pairs_add(&d->by_id, (struct pair){id, due_ms});
+    item_place(d, item);
+    item_changed(d, item);
+}
+
+void delayed_move(struct delayed *d, uint64_t id, uint64_t due_ms)
+{
+    struct item *item = item_of(d, id);
+    rows_touch(d->rows, &item->row);
+    item_move(d, item, due_ms);
+}
+
+void delayed_repeat(struct delayed *d, uint64_t id, uint64_t due_ms)
+{
+    struct item *item = item_of(d, id);
+    rows_touch(d->rows, &item->row);
+    struct buf value = {.data = item->value, .len = item->len};
+    struct reader r = reader_of(bytes_of(item->value + LEFT_AT, 4));
+    uint32_t left = reader_u32(&r);
+    assert(left != 1);
+    buf_put_u32_at(&value, LEFT_AT, left == 0 ? 0 : left - 1);
+    item_move(d, item, due_ms);
+}
+
+/* ---- reading */
+
+uint64_t delayed_count(const struct delayed *d)
+{
+    return d->by_id.count;
+}
+
+uint64_t delayed_bytes(const struct delayed *d)
+{
+    return d->bytes;
+}
+
+uint64_t delayed_next(const struct delayed *d)
+{
+    const struct pair *first = pairs_first(&d->by_due);
+    return first == NULL ? UINT64_MAX : first->high;
+}
+
+uint64_t delayed_last(const struct delayed *d)
+{
+    const struct pair *last = pairs_last(&d->by_due);
+    return last == NULL ? 0 : last->high;
+}
+
+bool delayed_get(const struct delayed *d, uint64_t id, struct delayed_view *out)
+{
+    const struct pair *p =
+        pairs_at(&d->by_id, pairs_seek(&d->by_id, (struct pair){id, 0}));
+    return p != NULL && p->high == id && view_of(d, id, out);
+}
+
+bool delayed_find(const struct delayed *d, struct bytes username,
+                  struct bytes name, struct delayed_view *out)
+{
+    const struct delayed_view wanted = {.username = username, .name = name};
+    const struct pair from = name_pair(&wanted);
+    struct pairs_pos pos = pairs_seek(&d->by_name, from);
+    const struct pair *p = NULL;
+    while ((p = pairs_at(&d->by_name, pos)) != NULL && p->high == from.high) {
+        if (view_of(d, p->low, out) && bytes_equal(out->username, username) &&
+            bytes_equal(out->name, name)) {
+            return true;
+        }
+        pos = pairs_next(&d->by_name, pos);
+    }
+    return false;
+}
+
+void delayed_list(const struct delayed *d, uint64_t after, delayed_visit_fn *fn,
+                  void *ctx)
+{
+    struct pairs_pos pos =
+        pairs_seek(&d->by_id, (struct pair){after, UINT64_MAX});
+    const struct pair *p = NULL;
+    struct delayed_view v;
+    while ((p = pairs_at(&d->by_id, pos)) != NULL && view_of(d, p->high, &v) &&
+           fn(ctx, &v)) {
+        pos = pairs_next(&d->by_id, pos);
+    }
+}
+
+void delayed_timeline(const struct delayed *d, struct pair after,
+                      uint64_t until_ms, delayed_visit_fn *fn, void *ctx)
+{
+    struct pairs_pos pos = pairs_seek(&d->by_due, after);
+    const struct pair *p = pairs_at(&d->by_due, pos);
+    if (p != NULL && !pair_before(after, *p)) {
+        pos = pairs_next(&d->by_due, pos);
+    }
+    struct delayed_view v;
+    while ((p = pairs_at(&d->by_due, pos)) != NULL && p->high <= until_ms &&
+           view_of(d, p->low, &v) && fn(ctx, &v)) {
+        pos = pairs_next(&d->by_due, pos);
+    }
+}
+
+void delayed_density(const struct delayed *d, uint64_t from_ms,
+                     uint64_t width_ms, uint64_t *counts, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        uint64_t begin = from_ms + i * width_ms;
+        counts[i] = pairs_between(&d->by_due, (struct pair){.high = begin},
+                                  (struct pair){.high = begin + width_ms});
+    }
+}
+
+/* ---- rows */
+
+static void loading_add(struct loading *l, struct pair p)
+{
+    l->pairs = mem_grow(l->pairs, &l->cap, l->count + 1, sizeof *l->pairs);
+    l->pairs[l->count++] = p;
+}
+
+static void loading_end(struct loading *l, struct pairs *to)
+{
+    pairs_add_all(to, l->pairs, l->count);
+    mem_free(l->pairs);
+    *l = (struct loading){0};
+}
+
+int delayed_load(struct delayed *d, uint64_t id, struct bytes value)
+{
+    struct delayed_view v;
+    if (value_decode(value, id, &v) != 0 || !id_rises(d, id)) {
+        return ERR_CORRUPT;
+    }
+    pairs_add(&d->by_id, (struct pair){id, v.due_ms});
+    loading_add(&d->loading_due, (struct pair){v.due_ms, id});
+    if (v.name.len > 0) {
+        loading_add(&d->loading_name, name_pair(&v));
+    }
+    d->bytes += value.len;
+    if (d->opt.read == NULL) {
+        struct item *item = item_new(value);
+        rows_adopt(d->rows, &item->row, ROW_DELAYED, id);
+        (void)u64map_put(&d->items, id, item);
+    }
+    return 0;
+}
+
+void delayed_loaded(struct delayed *d)
+{
+    loading_end(&d->loading_due, &d->by_due);
+    loading_end(&d->loading_name, &d->by_name);
+}
+
+void delayed_rows(const struct delayed *d, rows_visit_fn *fn, void *ctx)
+{
+    struct pairs_pos pos = {0};
+    const struct pair *p = NULL;
+    while ((p = pairs_at(&d->by_id, pos)) != NULL) {
+        struct bytes value;
+        const struct item *item = u64map_get(&d->items, p->high);
+        if (item != NULL) {
+            fn(ctx, &item->row);
+        } else if (stored_value(d, p->high, &value)) {
+            struct item *copy = item_new(value);
+            rows_adopt(d->rows, &copy->row, ROW_DELAYED, p->high);
+            fn(ctx, &copy->row);
+            mem_free(copy);
+        }
+        pos = pairs_next(&d->by_id, pos);
+    }
+}

@@ -1,0 +1,108 @@
+/* Delayed messages: held until due, one row each, message included. Fired in
+ * order of (due, id); ids rise with the log, so equal due times fire in the
+ * order of publishing.
+ *
+ *   near   due within DELAYED_NEAR_MS: in the hierarchical timer wheel
+ *   far    of all, only numbers are in memory, about 50 bytes each; the message
+ *          itself until a checkpoint has it, then it is read from there
+ *
+ * What is in memory and what is not is this node's matter: every call gives the
+ * same result either way. Callers get views, whose texts and message are valid
+ * until the next call of any function here, or the end of the turn.
+ * Owner: the machine's thread. */
+#ifndef BROKER_STATE_GROUND_DELAYED_H
+#define BROKER_STATE_GROUND_DELAYED_H
+
+#include "broker/mqtt/message.h"
+#include "broker/state/ground/store/pairs.h"
+#include "broker/state/ground/store/rows.h"
+
+#define DELAYED_NEAR_MS 10000u
+
+struct delayed;
+
+struct delayed_view {
+    uint64_t id;
+    uint64_t due_ms;          /* cluster time */
+    uint32_t expiry_s;        /* message expiry; 0xFFFFFFFF: none */
+    bool expiry_from_publish; /* else from firing */
+    uint32_t every_s;         /* 0: fires once, unless: */
+    struct bytes
+        cron; /* repeats by this schedule instead (broker/calendar/cron.h) */
+    uint32_t left;            /* how often it still fires; 0: no end */
+    uint64_t until_ms;        /* cluster time, not after it; 0: no end */
+    struct bytes name;        /* among its user's; empty: none */
+    struct bytes client_id;   /* of the publisher, empty for the API */
+    struct bytes username;
+    struct bytes listener; /* name of the publisher's; empty: not known */
+    struct message_parts message; /* topic is the real one; published_ms is the
+                                     cluster time of acceptance */
+};
+/* Returns false to stop; changes nothing. */
+typedef bool delayed_visit_fn(void *ctx, const struct delayed_view *v);
+
+/* ---- reading */
+
+uint64_t delayed_count(const struct delayed *d);
+/* Memory that their messages would take. */
+uint64_t delayed_bytes(const struct delayed *d);
+/* False when there is none. */
+bool delayed_get(const struct delayed *d, uint64_t id,
+                 struct delayed_view *out);
+/* The one of this name among the user's; all clients without a user name are
+ * one user. */
+bool delayed_find(const struct delayed *d, struct bytes username,
+                  struct bytes name, struct delayed_view *out);
+/* By id, after `after` (0: from the start). Each costs a microsecond or more:
+ * fn bounds how many. */
+void delayed_list(const struct delayed *d, uint64_t after, delayed_visit_fn *fn,
+                  void *ctx);
+/* By (due, id) behind `after` ({0, 0}: from the start; high is the due time),
+ * up to a due time. Costs as much. */
+void delayed_timeline(const struct delayed *d, struct pair after,
+                      uint64_t until_ms, delayed_visit_fn *fn, void *ctx);
+/* Counts those that are due within each of `n` spans of `width_ms`, the first
+ * beginning at from_ms. Cheap: no message is looked at. */
+void delayed_density(const struct delayed *d, uint64_t from_ms,
+                     uint64_t width_ms, uint64_t *counts, size_t n);
+/* The earliest due time; UINT64_MAX when empty. */
+uint64_t delayed_next(const struct delayed *d);
+/* The latest; 0 when empty. */
+uint64_t delayed_last(const struct delayed *d);
+
+/* ---- life; the machine's */
+
+struct delayed_options {
+    /* Reads a value that a finished checkpoint has: valid until the next call,
+     * or the end of the turn. Returns 0 or ERR_CLOSED (not now: there is no
+     * state environment, and nothing is applied). NULL: all stay in memory. */
+    int (*read)(void *ctx, uint8_t table, uint64_t key, struct bytes *out);
+    void *ctx;
+};
+struct delayed *delayed_create(struct rows *rs,
+                               const struct delayed_options *opt);
+void delayed_destroy(struct delayed *d);
+
+/* Ids rise from one call to the next. The view's texts and message are copied.
+ * Its name is not in use. */
+void delayed_add(struct delayed *d, const struct delayed_view *v);
+/* These name one that is there. */
+void delayed_remove(struct delayed *d, uint64_t id);
+void delayed_move(struct delayed *d, uint64_t id, uint64_t due_ms);
+/* It has fired, and does so again. */
+void delayed_repeat(struct delayed *d, uint64_t id, uint64_t due_ms);
+/* The first with due <= until; false when there is none. */
+bool delayed_first(struct delayed *d, uint64_t until_ms,
+                   struct delayed_view *out);
+/* Upkeep of memory, a slice: what comes up within near_ms of now is read, what
+ * is far and stored is forgotten. True when more is to be done. */
+bool delayed_step(struct delayed *d, uint64_t now_ms, uint64_t near_ms);
+
+/* In order of id; ERR_CORRUPT. */
+int delayed_load(struct delayed *d, uint64_t id, struct bytes value);
+/* All are loaded; before any other call. */
+void delayed_loaded(struct delayed *d);
+/* Visits every row, in order of id. */
+void delayed_rows(const struct delayed *d, rows_visit_fn *fn, void *ctx);
+
+#endif

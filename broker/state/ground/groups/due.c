@@ -1,0 +1,314 @@
+/* What time brings to durable groups: members that are offline or silent for
+ * too long, messages that wait for too long.
+ *
+ * A timer is never later than the deadline it stands for, but may be earlier:
+ * it is not moved for each message. What comes up early gets its real time, so
+ * that the order in which things are done follows from the rows. */
+#include "broker/state/ground/groups/internal.h"
+
+static uint64_t after_s(uint64_t ms, uint32_t s)
+{
+    return ms + (uint64_t)s * 1000;
+}
+
+static void arm(struct wheel *w, struct wheel_item *item, bool *timed,
+                uint64_t due, uint64_t order)
+{
+    if (due == GROUP_NEVER || (*timed && item->due <= due)) {
+        return;
+    }
+    if (*timed) {
+        wheel_remove(w, item);
+    }
+    wheel_add(w, item, due, order);
+    *timed = true;
+}
+
+static void disarm(struct wheel *w, struct wheel_item *item, bool *timed)
+{
+    if (*timed) {
+        wheel_remove(w, item);
+        *timed = false;
+    }
+}
+
+/* ---- members */
+
+static uint64_t earliest(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+/* QoS 1 that is unacknowledged goes to others after a time. QoS 2 may not: it
+ * becomes a dead letter then, from level 2 on. */
+static uint64_t entry_deadline(const struct groups *gs,
+                               const struct group_entry *e)
+{
+    const struct group_member *m = e->member;
+    uint32_t timeout = e->group->policy.ack_timeout_s;
+    bool stuck = e->state == GROUP_ENTRY_STUCK;
+    if (timeout == 0 || (gs->level < 2 && (stuck || e->handed == 2)) ||
+        (m->node == 0 && !stuck)) {
+        return GROUP_NEVER;
+    }
+    /* With a new connection it was sent again. */
+    uint64_t from =
+        e->assigned_ms > m->changed_ms ? e->assigned_ms : m->changed_ms;
+    return after_s(from, timeout);
+}
+
+/* Entries stand in the order of their times. */
+static uint64_t member_deadline(const struct groups *gs,
+                                const struct group_member *m)
+{
+    uint64_t due = GROUP_NEVER;
+    LIST_FOREACH_LINK (it, &m->entries) {
+        const struct group_entry *e =
+            container_of(it, const struct group_entry, link);
+        due = earliest(due, entry_deadline(gs, e));
+        if (m->node == 0 && e->state == GROUP_ENTRY_ASSIGNED) {
+            due =
+                earliest(due, after_s(m->changed_ms, m->group->policy.grace_s));
+        }
+        if (m->node != 0 && due != GROUP_NEVER) {
+            break;
+        }
+    }
+    return due;
+}
+
+void groups_member_arm(struct groups *gs, struct group_member *m)
+{
+    arm(gs->members_due, &m->timer, &m->timed, member_deadline(gs, m),
+        m->row.key);
+}
+
+void groups_member_disarm(struct groups *gs, struct group_member *m)
+{
+    disarm(gs->members_due, &m->timer, &m->timed);
+}
+
+static void time_out(struct groups *gs, struct group_entry *e, bool late)
+{
+    if (gs->level >= 2) {
+        /* It is no probe for this member, even if it was never sent. */
+        rows_touch(gs->rows, &e->row);
+        groups_seen_add(e, e->member->session);
+    }
+    if (gs->level >= 2 && !e->offered && (late || e->handed < 2)) {
+        gs->events.revoke(gs->events.ctx, e);
+    }
+    groups_entry_take_back(gs, e, late && gs->level >= 2);
+}
+
+/* Its grace is over, or the time of a QoS 2 delivery that has stayed with it.
+ */
+static void member_absent(struct groups *gs, struct group_member *m)
+{
+    if (after_s(m->changed_ms, m->group->policy.grace_s) <= gs->now_ms) {
+        groups_member_take_back(gs, m, !m->durable);
+    }
+    LIST_FOREACH_SAFE (it, &m->entries) {
+        struct group_entry *e = container_of(it, struct group_entry, link);
+        if (entry_deadline(gs, e) <= gs->now_ms) {
+            groups_entry_take_back(gs, e, true);
+        }
+    }
+}
+
+/* It has been silent: what is late goes to others, and with it what else it has
+ * of the same keys. */
+static void member_silent(struct groups *gs, struct group_member *m)
+{
+    gs->revocation++;
+    LIST_FOREACH_LINK (it, &m->entries) {
+        struct group_entry *e = container_of(it, struct group_entry, link);
+        if (e->key != NULL && entry_deadline(gs, e) <= gs->now_ms) {
+            groups_key_revoke(gs, e);
+        }
+    }
+    groups_member_hold(gs, m, true);
+    LIST_FOREACH_SAFE (it, &m->entries) {
+        struct group_entry *e = container_of(it, struct group_entry, link);
+        bool late = entry_deadline(gs, e) <= gs->now_ms;
+        if (late || (e->key != NULL && groups_key_revoked(gs, e))) {
+            time_out(gs, e, late);
+        }
+    }
+}
+
+/* Returns how many messages it had. */
+static size_t member_due(struct groups *gs, struct group_member *m)
+{
+    struct group *g = m->group;
+    size_t had = m->assigned;
+    g->busy = true;
+    if (m->node == 0) {
+        member_absent(gs, m);
+    } else {
+        member_silent(gs, m);
+    }
+    g->busy = false;
+    groups_member_review(m);
+    groups_member_arm(gs, m);
+    groups_serve(gs, g);
+    return had;
+}
+
+/* ---- groups */
+
+bool groups_entry_ended(const struct groups *gs, const struct group_entry *e,
+                        enum group_drop *why)
+{
+    const struct message *msg = e->body->message;
+    uint32_t age = e->group->policy.max_age_s;
+    if (msg->expires_ms != 0 && msg->expires_ms <= gs->now_ms) {
+        *why = GROUP_DROP_EXPIRED;
+        return true;
+    }
+    *why = GROUP_DROP_AGE;
+    return age != 0 && after_s(msg->published_ms, age) <= gs->now_ms;
+}
+
+/* The waiting entry that ends next, and when. */
+static struct group_entry *ends_next(const struct group *g, uint64_t *due)
+{
+    *due = GROUP_NEVER;
+    struct group_entry *first = NULL;
+    if (g->policy.max_age_s != 0 && g->waiting.count > 0) {
+        first = ordered_at(&g->waiting, ordered_first());
+        *due = after_s(first->body->message->published_ms, g->policy.max_age_s);
+    }
+    struct group_entry *e = g->expiring.count == 0
+                                ? NULL
+                                : ordered_at(&g->expiring, ordered_first());
+    if (e != NULL && e->body->message->expires_ms < *due) {
+        *due = e->body->message->expires_ms;
+        return e;
+    }
+    return first;
+}
+
+static uint64_t retry_due(const struct group *g)
+{
+    const struct group_entry *e = ordered_at(&g->deferred, ordered_first());
+    return e == NULL ? GROUP_NEVER : e->assigned_ms;
+}
+
+static uint64_t linger_due(const struct group *g)
+{
+    return g->left_ms == 0 || g->policy.declared
+               ? GROUP_NEVER
+               : after_s(g->left_ms, g->policy.linger_s);
+}
+
+static uint64_t group_deadline(const struct group *g)
+{
+    if (group_is_abandoned(g) && g->waiting.count > 0) {
+        return 1; /* at once: one command could not bury them all */
+    }
+    uint64_t due = 0;
+    (void)ends_next(g, &due);
+    return earliest(due, earliest(retry_due(g), linger_due(g)));
+}
+
+void groups_group_arm(struct groups *gs, struct group *g)
+{
+    arm(gs->groups_due, &g->timer, &g->timed, group_deadline(g), g->row.key);
+}
+
+void groups_group_disarm(struct groups *gs, struct group *g)
+{
+    disarm(gs->groups_due, &g->timer, &g->timed);
+}
+
+/* It takes no more messages, and those that it has become dead letters. */
+static void end_linger(struct groups *gs, struct group *g)
+{
+    rows_touch(gs->rows, &g->row);
+    g->left_ms = 0;
+    g->durable = false;
+    gs->events.changed(gs->events.ctx, g, NULL, true);
+}
+
+/* Returns how many messages were retried or dropped. */
+static size_t group_due(struct groups *gs, struct group *g, size_t max)
+{
+    size_t n = 0;
+    if (linger_due(g) <= gs->now_ms) {
+        end_linger(gs, g);
+    }
+    for (; n < max && retry_due(g) <= gs->now_ms; n++) {
+        groups_entry_release(gs, ordered_at(&g->deferred, ordered_first()));
+    }
+    uint64_t due = 0;
+    struct group_entry *e = ends_next(g, &due);
+    while (n < max && due <= gs->now_ms) {
+        enum group_drop why = GROUP_DROP_AGE;
+        (void)groups_entry_ended(gs, e, &why);
+        groups_entry_unwait(gs, e);
+        groups_entry_drop(gs, e, why);
+        n++;
+        e = ends_next(g, &due);
+    }
+    groups_group_arm(gs, g);
+    bool abandoned = group_is_abandoned(g);
+    groups_serve(gs, g); /* it may have stopped at such messages */
+    groups_group_review(gs, g);
+    return abandoned && gs->budget == 0 ? max : n;
+}
+
+/* ---- both */
+
+uint64_t groups_next_due(struct groups *gs)
+{
+    uint64_t members = wheel_next(gs->members_due);
+    uint64_t groups = wheel_next(gs->groups_due);
+    return members < groups ? members : groups;
+}
+
+static size_t expire_members(struct groups *gs, size_t max)
+{
+    size_t done = 0;
+    while (done < max) {
+        struct wheel_item *item = wheel_pop(gs->members_due, gs->now_ms);
+        if (item == NULL) {
+            break;
+        }
+        struct group_member *m = container_of(item, struct group_member, timer);
+        uint64_t early = item->due;
+        m->timed = false;
+        if (member_deadline(gs, m) == early) {
+            done += member_due(gs, m);
+        } else {
+            groups_member_arm(gs, m);
+        }
+    }
+    return done;
+}
+
+static size_t expire_groups(struct groups *gs, size_t max)
+{
+    size_t done = 0;
+    while (done < max) {
+        struct wheel_item *item = wheel_pop(gs->groups_due, gs->now_ms);
+        if (item == NULL) {
+            break;
+        }
+        struct group *g = container_of(item, struct group, timer);
+        uint64_t early = item->due;
+        g->timed = false;
+        if (group_deadline(g) == early) {
+            done += group_due(gs, g, max - done);
+        } else {
+            groups_group_arm(gs, g);
+        }
+    }
+    return done;
+}
+
+size_t groups_expire(struct groups *gs, size_t max)
+{
+    size_t done = expire_members(gs, max);
+    return done + expire_groups(gs, max - (done < max ? done : max));
+}

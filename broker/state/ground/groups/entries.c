@@ -1,0 +1,491 @@
+/* The queue of a durable group: what waits, and what is with members. */
+#include "base/error.h"
+#include "base/mem.h"
+#include "broker/state/ground/groups/internal.h"
+
+#include <assert.h>
+
+/* ---- who may have had it, and who has refused it */
+
+/* Of more than `max` the oldest is forgotten. */
+static void remember(struct group_seen **list, uint64_t session, size_t max)
+{
+    size_t n = *list == NULL ? 0 : (*list)->count;
+    if (n > 0 && (*list)->sessions[n - 1] == session) {
+        return;
+    }
+    if (n == max) {
+        n--;
+        memmove((*list)->sessions, (*list)->sessions + 1,
+                n * sizeof(*list)->sessions[0]);
+    }
+    *list = mem_realloc(*list,
+                        sizeof **list + (n + 1) * sizeof(*list)->sessions[0]);
+    (*list)->sessions[n] = session;
+    (*list)->count = n + 1;
+}
+
+static bool remembers(const struct group_seen *list, uint64_t session)
+{
+    for (size_t i = 0; list != NULL && i < list->count; i++) {
+        if (list->sessions[i] == session) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void groups_seen_add(struct group_entry *e, uint64_t session)
+{
+    remember(&e->seen, session, GROUP_SEEN_MAX);
+}
+
+void groups_refused_add(struct group_entry *e, uint64_t session)
+{
+    remember(&e->refused, session, GROUP_REFUSED_MAX);
+}
+
+bool groups_seen_by(const struct group_entry *e, uint64_t session)
+{
+    return remembers(e->seen, session);
+}
+
+bool groups_refused_by(const struct group_entry *e, uint64_t session)
+{
+    return remembers(e->refused, session);
+}
+
+/* ---- life */
+
+struct group_entry *groups_entry_new(struct groups *gs, struct group *g,
+                                     uint64_t id, struct body *body)
+{
+    struct group_entry *e = mem_zalloc(1, sizeof *e);
+    e->group = g;
+    e->body = body_ref_queued(gs->bodies, body);
+    e->qos = body->message->qos & 3u;
+    list_init(&e->link);
+    g->entry_count++;
+    id_index_add(&gs->entries, id, e);
+    return e;
+}
+
+void groups_entry_free(struct groups *gs, struct group_entry *e)
+{
+    if (e->key != NULL) {
+        groups_key_settle(e);
+    }
+    e->group->entry_count--;
+    e->group->moved_ms = gs->now_ms;
+    (void)id_index_remove(&gs->entries, e->row.key);
+    rows_remove(gs->rows, &e->row);
+    body_unref_queued(gs->bodies, e->body);
+    mem_free(e->seen);
+    mem_free(e->refused);
+    mem_free(e);
+}
+
+void groups_entry_drop(struct groups *gs, struct group_entry *e,
+                       enum group_drop why)
+{
+    e->group->counts.dropped[why]++;
+    if (gs->events.dropped != NULL) {
+        gs->events.dropped(gs->events.ctx, e, why);
+    }
+    groups_entry_free(gs, e);
+}
+
+/* ---- waiting */
+
+static bool entry_before(const void *element, const void *key)
+{
+    const struct group_entry *e = element;
+    return e->row.key < *(const uint64_t *)key;
+}
+
+static bool ends_before(const void *element, const void *key)
+{
+    const struct group_entry *a = element;
+    const struct group_entry *b = key;
+    uint64_t x = a->body->message->expires_ms;
+    uint64_t y = b->body->message->expires_ms;
+    return x != y ? x < y : a->row.key < b->row.key;
+}
+
+/* By assigned_ms, then by id. */
+static bool earlier(const void *element, const void *key)
+{
+    const struct group_entry *a = element;
+    const struct group_entry *b = key;
+    return a->assigned_ms != b->assigned_ms ? a->assigned_ms < b->assigned_ms
+                                            : a->row.key < b->row.key;
+}
+
+void groups_entry_wait(struct groups *gs, struct group_entry *e)
+{
+    struct group *g = e->group;
+    e->state = GROUP_ENTRY_WAITING;
+    e->handed = 0;
+    e->member = NULL;
+    list_init(&e->link);
+    if (e->deferred) {
+        ordered_insert(&g->deferred, ordered_seek(&g->deferred, earlier, e), e);
+    } else {
+        ordered_insert(&g->waiting,
+                       ordered_seek(&g->waiting, entry_before, &e->row.key), e);
+    }
+    g->waiting_bytes += message_size(e->body->message);
+    bool expires = e->body->message->expires_ms != 0;
+    if (expires) {
+        ordered_insert(&g->expiring, ordered_seek(&g->expiring, ends_before, e),
+                       e);
+    }
+    if (g->keys != NULL) {
+        groups_key_wait(e);
+        groups_key_settle(e);
+    }
+    if (expires || e->deferred || g->policy.max_age_s != 0) {
+        groups_group_arm(gs, g);
+    }
+}
+
+void groups_entry_unwait(struct groups *gs, struct group_entry *e)
+{
+    struct group *g = e->group;
+    struct ordered *set = e->deferred ? &g->deferred : &g->waiting;
+    struct ordered_pos pos = e->deferred
+                                 ? ordered_seek(set, earlier, e)
+                                 : ordered_seek(set, entry_before, &e->row.key);
+    assert(ordered_at(set, pos) == e);
+    ordered_remove(set, pos);
+    if (e->deferred) {
+        rows_touch(gs->rows, &e->row);
+        e->deferred = false;
+    }
+    g->waiting_bytes -= message_size(e->body->message);
+    if (e->body->message->expires_ms != 0) {
+        ordered_remove(&g->expiring,
+                       ordered_seek(&g->expiring, ends_before, e));
+    }
+    if (e->key != NULL) {
+        groups_key_unwait(e);
+    }
+    if (g->policy.max_age_s != 0) {
+        groups_group_arm(gs, g); /* the next one may be older */
+    }
+}
+
+/* ---- with a member */
+
+void groups_entry_give(struct group_entry *e, struct group_member *m)
+{
+    e->member = m;
+    struct list *prev = m->entries.prev;
+    while (prev != &m->entries &&
+           earlier(e, container_of(prev, struct group_entry, link))) {
+        prev = prev->prev;
+    }
+    list_insert_between(prev, prev->next, &e->link);
+    m->assigned++;
+    m->assigned_bytes += message_size(e->body->message);
+    e->group->assigned_bytes += message_size(e->body->message);
+    m->offers += e->offered;
+    groups_member_review(m);
+}
+
+void groups_entry_ungive(struct group_entry *e)
+{
+    list_remove(&e->link);
+    if (e->key != NULL) {
+        groups_key_ungive(e);
+    }
+    e->member->assigned--;
+    e->member->assigned_bytes -= message_size(e->body->message);
+    e->group->assigned_bytes -= message_size(e->body->message);
+    e->member->offers -= e->offered;
+    e->offered = false;
+    e->member = NULL;
+}
+
+static void entry_assign(struct groups *gs, struct group_entry *e,
+                         struct group_member *m)
+{
+    rows_touch(gs->rows, &e->row);
+    groups_entry_unwait(gs, e);
+    e->state = GROUP_ENTRY_ASSIGNED;
+    e->handed = (e->qos < m->qos ? e->qos : m->qos) & 3u;
+    e->assigned_ms = gs->now_ms;
+    /* QoS 1 waits for earlier offers, so that it does not overtake them. */
+    e->offered = gs->level >= 2 && (e->handed == 2 || m->offers > 0);
+    if (m->probe_due) {
+        rows_touch(gs->rows, &m->row);
+        m->probe_due = false;
+    }
+    if (e->deliveries < UINT16_MAX) {
+        e->deliveries++;
+    }
+    groups_entry_give(e, m);
+    if (e->key != NULL) {
+        groups_key_give(e);
+        groups_key_settle(e);
+    }
+    groups_served(gs, e->group, m, e->node);
+    bool again = e->deliveries > 1;
+    e->group->counts.delivered++;
+    e->group->counts.redelivered += again;
+    m->delivered++;
+    m->redelivered += again;
+    gs->events.assign(gs->events.ctx, e, m, remembers(e->seen, m->session));
+    /* Only now: QoS 2 that was handed to nobody has a deadline after all. */
+    if (m->group->policy.ack_timeout_s != 0) {
+        groups_member_arm(gs, m);
+    }
+}
+
+/* ---- who is next */
+
+/* Is there somebody who has not refused it, or will be? A declared group keeps
+ * messages for who comes. */
+static bool is_wanted(const struct group_entry *e)
+{
+    if (e->group->policy.declared || e->refused->count == GROUP_REFUSED_MAX) {
+        return e->group->policy.declared;
+    }
+    LIST_FOREACH_LINK (it, &e->group->members) {
+        const struct group_member *m =
+            container_of(it, struct group_member, link);
+        if ((m->node != 0 || m->durable) && !groups_refused_by(e, m->session)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* What members have refused waits at the head for one that has not, and holds
+ * nobody up, unless it is very much; without *to it ends: nobody is left. */
+static struct group_entry *next_of(const struct groups *gs,
+                                   const struct group *g,
+                                   struct group_member **to)
+{
+    *to = NULL;
+    if (group_is_abandoned(g)) {
+        return ordered_at(&g->waiting, ordered_first());
+    }
+    if (g->policy.sink) {
+        return NULL; /* the leader reads what waits */
+    }
+    struct group_entry *probe = groups_next_probe(gs, g, to);
+    if (probe != NULL) {
+        return probe;
+    }
+    if (g->keys != NULL) {
+        return groups_keys_next(g, to);
+    }
+    if (g->ready.count == 0) {
+        return NULL;
+    }
+    struct ordered_pos pos = ordered_first();
+    struct group_entry *e = NULL;
+    for (size_t passed = 0; (e = ordered_at(&g->waiting, pos)) != NULL;
+         passed++) {
+        *to = groups_choose(g, e);
+        if (*to != NULL) {
+            return e;
+        }
+        if (e->refused == NULL ||
+            (passed == GROUP_PASSED_MAX && gs->level < 2)) {
+            return NULL;
+        }
+        if (!is_wanted(e) || passed == GROUP_PASSED_MAX) {
+            return e;
+        }
+        pos = ordered_next(&g->waiting, pos);
+    }
+    return NULL;
+}
+
+/* No member can get this entry now, and it is in the way. */
+static void set_aside(struct groups *gs, struct group_entry *e)
+{
+    rows_touch(gs->rows, &e->row);
+    groups_entry_unwait(gs, e);
+    if (group_is_abandoned(e->group)) {
+        groups_entry_bury(gs, e, LETTER_NO_CONSUMER, 0);
+    } else if (is_wanted(e)) {
+        groups_entry_defer(gs, e, GROUP_REFUSED_DEFER_MS);
+    } else {
+        groups_entry_bury(gs, e, LETTER_DENIED, 0);
+    }
+}
+
+void groups_serve(struct groups *gs, struct group *g)
+{
+    if (g->busy) {
+        return;
+    }
+    g->busy = true;
+    struct group_member *to = NULL;
+    struct group_entry *e = NULL;
+    while ((e = next_of(gs, g, &to)) != NULL) {
+        enum group_drop why = GROUP_DROP_EXPIRED;
+        bool ended = groups_entry_ended(gs, e, &why);
+        if (!ended && to != NULL) {
+            entry_assign(gs, e, to);
+        } else if (gs->budget == 0) {
+            groups_group_arm(gs, g);
+            break; /* groups_expire() goes on */
+        } else if (ended) {
+            gs->budget--;
+            groups_entry_unwait(gs, e);
+            groups_entry_drop(gs, e, why);
+        } else {
+            gs->budget--;
+            set_aside(gs, e);
+        }
+    }
+    g->busy = false;
+    if (g->lane != NULL) {
+        lane_wake(g->lane);
+    }
+}
+
+/* ---- its limits */
+
+static bool exceeds(const struct share_policy *p, size_t count, uint64_t bytes)
+{
+    return (p->max_messages != 0 && count > p->max_messages) ||
+           (p->max_bytes != 0 && bytes > p->max_bytes);
+}
+
+static bool is_over(const struct group *g)
+{
+    return exceeds(&g->policy, group_waiting(g), group_waiting_bytes(g));
+}
+
+bool groups_reject(struct group *g, const struct message *msg)
+{
+    bool rejects = g->durable && g->policy.overflow == SHARE_REJECT &&
+                   exceeds(&g->policy, group_waiting(g) + 1,
+                           group_waiting_bytes(g) + message_size(msg));
+    g->counts.dropped[GROUP_DROP_FULL] += rejects;
+    return rejects;
+}
+
+static void drop_waiting(struct groups *gs, struct group_entry *e,
+                         enum group_drop why)
+{
+    groups_entry_unwait(gs, e);
+    groups_entry_drop(gs, e, why);
+}
+
+struct group_entry *groups_oldest(const struct group *g)
+{
+    struct group_entry *e = ordered_at(&g->waiting, ordered_first());
+    struct group_entry *retry = ordered_at(&g->deferred, ordered_first());
+    return e == NULL || (retry != NULL && retry->row.key < e->row.key) ? retry
+                                                                       : e;
+}
+
+/* The rest follows when REFILL has brought more of the lane. */
+static void drop_oldest(struct groups *gs, struct group *g)
+{
+    for (; is_over(g) && group_head_count(g) > 0 && gs->budget > 0;
+         gs->budget--) {
+        drop_waiting(gs, groups_oldest(g), GROUP_DROP_FULL);
+    }
+}
+
+bool groups_drops_newest(const struct group *g, const struct message *msg)
+{
+    const struct share_policy *p = &g->policy;
+    if (p->overflow == SHARE_DROP_OLDEST) {
+        return exceeds(p, 0, message_size(msg));
+    }
+    return exceeds(p, group_waiting(g) + 1,
+                   group_waiting_bytes(g) + message_size(msg));
+}
+
+/* The entry may be with a member by now, or finished. */
+static int keep_limits(struct groups *gs, struct group *g, uint64_t entry_id)
+{
+    const struct share_policy *p = &g->policy;
+    struct group_entry *e = groups_entry(gs, entry_id);
+    bool waits = e != NULL && e->state == GROUP_ENTRY_WAITING;
+    bool fits = !waits || p->max_bytes == 0 ||
+                message_size(e->body->message) <= p->max_bytes;
+    if (p->overflow == SHARE_DROP_OLDEST && fits) {
+        drop_oldest(gs, g);
+        return 0;
+    }
+    if (waits) {
+        drop_waiting(gs, e, GROUP_DROP_FULL);
+    }
+    return waits && p->overflow == SHARE_REJECT ? ERR_FULL : 0;
+}
+
+void groups_add(struct groups *gs, struct group *g, uint64_t entry_id,
+                struct body *body, const struct group_origin *origin)
+{
+    assert(body->message->qos > 0);
+    rows_persist(gs->rows, &g->row);
+    struct group_entry *e = groups_entry_new(gs, g, entry_id, body);
+    e->publisher = origin->publisher;
+    e->node = (uint8_t)(origin->node % GROUP_NODES);
+    rows_add(gs->rows, &e->row, ROW_GROUP_ENTRY, entry_id);
+    groups_entry_wait(gs, e);
+}
+
+void groups_settle(struct groups *gs, struct group *g)
+{
+    groups_serve(gs, g);
+    if (g->policy.overflow == SHARE_DROP_OLDEST) {
+        /* One REFILL brings more than a command may usually drop. */
+        gs->budget += g->lane != NULL ? g->waiting.count : 0;
+        drop_oldest(gs, g);
+    }
+    groups_group_review(gs, g);
+}
+
+void groups_remove(struct groups *gs, struct group_entry *e)
+{
+    groups_entry_unwait(gs, e);
+    groups_entry_free(gs, e);
+}
+
+int groups_enqueue(struct groups *gs, struct group *g, uint64_t entry_id,
+                   struct body *body, const struct group_origin *origin)
+{
+    groups_add(gs, g, entry_id, body, origin);
+    groups_serve(gs, g);
+    return is_over(g) ? keep_limits(gs, g, entry_id) : 0;
+}
+
+int groups_done(struct groups *gs, struct group *g, uint64_t entry_id)
+{
+    struct group_entry *e = groups_entry(gs, entry_id);
+    if (e == NULL || e->group != g) {
+        return ERR_NOTFOUND;
+    }
+    struct group_member *m = e->member;
+    if (m != NULL) {
+        rows_touch(gs->rows, &e->row); /* a checkpoint gets it as it was */
+        groups_entry_ungive(e);
+        groups_member_review(m);
+    } else {
+        groups_entry_unwait(gs, e);
+    }
+    groups_entry_free(gs, e);
+    groups_serve(gs, g);
+    groups_group_review(gs, g);
+    return 0;
+}
+
+size_t groups_drain(struct groups *gs, struct group *g, size_t max)
+{
+    size_t n = 0;
+    for (; n < max && group_head_count(g) > 0; n++) {
+        drop_waiting(gs, groups_oldest(g), GROUP_DROP_DRAINED);
+    }
+    groups_group_review(gs, g);
+    return n;
+}

@@ -1,0 +1,608 @@
+#include "broker/state/ground/groups/internal.h"
+
+#include "base/hash.h"
+#include "base/mem.h"
+#include "broker/mqtt/topic.h"
+
+#include <assert.h>
+
+/* ---- life */
+
+struct groups *groups_create(struct rows *rs, struct bodies *bodies,
+                             const struct groups_events *events)
+{
+    struct groups *gs = mem_zalloc(1, sizeof *gs);
+    gs->rows = rs;
+    gs->bodies = bodies;
+    gs->events = *events;
+    gs->members_due = wheel_create(0);
+    gs->groups_due = wheel_create(0);
+    groups_set_encoders(rs);
+    return gs;
+}
+
+static void group_free(struct group *g)
+{
+    if (g->keys != NULL) {
+        groups_keys_close(g);
+    }
+    ordered_close(&g->ready);
+    ordered_close(&g->waiting);
+    ordered_close(&g->expiring);
+    ordered_close(&g->deferred);
+    mem_free(g->rotors);
+    mem_free((void *)(uintptr_t)g->policy.key.p); /* both texts */
+    mem_free((void *)(uintptr_t)g->name.p);       /* both texts */
+    mem_free(g);
+}
+
+void groups_destroy(struct groups *gs)
+{
+    if (gs == NULL) {
+        return;
+    }
+    size_t cursor = 0;
+    uint64_t id = 0;
+    struct group *g = NULL;
+    while ((g = u64map_next(&gs->by_id, &cursor, &id)) != NULL) {
+        group_free(g);
+    }
+    cursor = 0;
+    struct group_entry *e = NULL;
+    while ((e = id_index_next(&gs->entries, &cursor)) != NULL) {
+        mem_free(e->seen);
+        mem_free(e->refused);
+        mem_free(e);
+    }
+    cursor = 0;
+    void *m = NULL;
+    while ((m = u64map_next(&gs->members, &cursor, &id)) != NULL) {
+        mem_free(m);
+    }
+    hashmap_close(&gs->by_name);
+    hashmap_close(&gs->by_session);
+    u64map_close(&gs->by_id);
+    u64map_close(&gs->members);
+    id_index_close(&gs->entries);
+    wheel_destroy(gs->members_due);
+    wheel_destroy(gs->groups_due);
+    mem_free(gs);
+}
+
+static uint64_t window_bytes(const struct groups *gs)
+{
+    return gs->level >= 2 ? GROUP_MEMBER_WINDOW_BYTES : UINT64_MAX;
+}
+
+void groups_set_level(struct groups *gs, uint32_t level)
+{
+    if (gs->level == level) {
+        return;
+    }
+    gs->level = level;
+    size_t cursor = 0;
+    struct group *g = NULL;
+    while ((g = groups_next(gs, &cursor)) != NULL) {
+        g->window_bytes = window_bytes(gs);
+        LIST_FOREACH_LINK (it, &g->members) {
+            groups_member_review(container_of(it, struct group_member, link));
+        }
+        groups_take_policy(gs, g); /* QoS 2 has deadlines now */
+    }
+}
+
+void groups_begin(struct groups *gs, uint64_t index, uint64_t now_ms)
+{
+    gs->index = index;
+    gs->now_ms = now_ms;
+    gs->budget = GROUP_DROPS_MAX;
+}
+
+/* ---- groups by name and id */
+
+static uint64_t name_hash(const struct group_name *key)
+{
+    return hash_u64(hash_bytes(key->name.p, key->name.len)) ^
+           hash_bytes(key->filter.p, key->filter.len);
+}
+
+static bool match_name(const struct hashmap_node *node, const void *key)
+{
+    const struct group *g = container_of(node, const struct group, node);
+    const struct group_name *want = key;
+    return bytes_equal(g->name, want->name) &&
+           bytes_equal(g->filter, want->filter);
+}
+
+struct group *groups_find(const struct groups *gs, struct bytes name,
+                          struct bytes filter)
+{
+    struct group_name key = {.name = name, .filter = filter};
+    struct hashmap_node *node =
+        hashmap_get(&gs->by_name, name_hash(&key), match_name, &key);
+    return node == NULL ? NULL : container_of(node, struct group, node);
+}
+
+void groups_full(struct buf *out, const struct group *g)
+{
+    if (bytes_equal_str(g->name, "$queue")) {
+        buf_add_str(out, "$queue/");
+    } else {
+        buf_add_str(out, "$share/");
+        buf_add(out, g->name.p, g->name.len);
+        buf_add_u8(out, '/');
+    }
+    buf_add(out, g->filter.p, g->filter.len);
+}
+
+struct group *groups_named(const struct groups *gs, struct bytes full)
+{
+    struct topic_filter t;
+    return topic_filter_parse(&t, full) == 0 && t.group.len > 0
+               ? groups_find(gs, t.group, t.filter)
+               : NULL;
+}
+
+struct group *groups_get(const struct groups *gs, uint64_t id)
+{
+    return u64map_get(&gs->by_id, id);
+}
+
+size_t groups_count(const struct groups *gs)
+{
+    return gs->by_id.count;
+}
+
+struct group *groups_next(const struct groups *gs, size_t *cursor)
+{
+    uint64_t id = 0;
+    return u64map_next(&gs->by_id, cursor, &id);
+}
+
+struct group_member *groups_member(const struct groups *gs, uint64_t id)
+{
+    return u64map_get(&gs->members, id);
+}
+
+struct group_entry *groups_entry(const struct groups *gs, uint64_t id)
+{
+    return id_index_get(&gs->entries, id);
+}
+
+const char *group_drop_name(unsigned drop)
+{
+    static const char *const names[GROUP_DROPS] = {
+        [GROUP_DROP_FULL] = "queue_full",
+        [GROUP_DROP_AGE] = "max_age",
+        [GROUP_DROP_EXPIRED] = "expired",
+        [GROUP_DROP_DELIVERIES] = "max_deliveries",
+        [GROUP_DROP_MEMBER] = "session_ended",
+        [GROUP_DROP_DRAINED] = "drained",
+        [GROUP_DROP_DENIED] = "denied",
+    };
+    return drop < GROUP_DROPS ? names[drop] : NULL;
+}
+
+uint64_t group_oldest_ms(const struct group *g)
+{
+    const struct group_entry *e = groups_oldest(g);
+    return e == NULL ? 0 : e->body->message->published_ms;
+}
+
+bool group_is_stalled(struct group *g, uint64_t now_ms)
+{
+    uint64_t limit = g->policy.ack_timeout_s * UINT64_C(2000);
+    limit = limit > GROUP_STALL_MS ? limit : GROUP_STALL_MS;
+    if (g->moved_ms == 0 || g->waiting.count == 0 || g->online == 0) {
+        g->moved_ms = now_ms;
+    }
+    return now_ms > g->moved_ms + limit;
+}
+
+/* One allocation for both, at a->p; none for nothing. */
+static void texts_copy(struct bytes *a, struct bytes *b)
+{
+    if (a->len + b->len == 0) {
+        *a = (struct bytes){0};
+        *b = (struct bytes){0};
+        return;
+    }
+    uint8_t *text = mem_alloc(a->len + b->len);
+    if (a->len > 0) {
+        memcpy(text, a->p, a->len);
+    }
+    if (b->len > 0) {
+        memcpy(text + a->len, b->p, b->len);
+    }
+    *b = bytes_of(text + a->len, b->len);
+    *a = bytes_of(text, a->len);
+}
+
+struct group *groups_group_new(struct groups *gs, uint64_t id,
+                               const struct group_name *key)
+{
+    struct group *g = mem_zalloc(1, sizeof *g);
+    g->name = key->name;
+    g->filter = key->filter;
+    texts_copy(&g->name, &g->filter);
+    g->policy = share_policy_default();
+    g->window_bytes = window_bytes(gs);
+    list_init(&g->members);
+    hashmap_add(&gs->by_name, &g->node, name_hash(key));
+    void *before = u64map_put(&gs->by_id, id, g);
+    assert(before == NULL);
+    return g;
+}
+
+void groups_group_review(struct groups *gs, struct group *g)
+{
+    if (g->busy || g->member_count > 0 || g->entry_count > 0 ||
+        g->lane != NULL || g->left_ms != 0 || g->policy.declared) {
+        return;
+    }
+    gs->events.changed(gs->events.ctx, g, NULL, false);
+    hashmap_remove(&gs->by_name, &g->node);
+    (void)u64map_remove(&gs->by_id, g->row.key);
+    groups_group_disarm(gs, g);
+    rows_remove(gs->rows, &g->row);
+    group_free(g);
+}
+
+/* ---- policies */
+
+/* Would messages have other keys? */
+static bool keys_differ(const struct share_policy *a,
+                        const struct share_policy *b)
+{
+    return a->ordered != b->ordered || a->strategy != b->strategy ||
+           !bytes_equal(a->key, b->key);
+}
+
+static void durable_set(struct groups *gs, struct group *g)
+{
+    if (!g->durable) {
+        rows_touch(gs->rows, &g->row);
+        g->durable = true;
+    }
+}
+
+void groups_take_policy(struct groups *gs, struct group *g)
+{
+    struct share_policy p = share_policy_default();
+    if (gs->events.policy != NULL) {
+        gs->events.policy(gs->events.ctx, g->name, g->filter, &p);
+    }
+    void *old = (void *)(uintptr_t)g->policy.key.p;
+    bool rekey = keys_differ(&g->policy, &p);
+    if (rekey && g->keys != NULL) {
+        groups_keys_close(g);
+    }
+    texts_copy(&p.key, &p.dead_letter);
+    g->policy = p;
+    mem_free(old);
+    if (p.ordered && g->keys == NULL) {
+        groups_keys_open(g);
+    }
+    if (p.declared || (p.linger_s != 0 && g->member_count > 0)) {
+        rows_persist(gs->rows, &g->row);
+        durable_set(gs, g);
+    }
+    groups_group_arm(gs, g);
+    LIST_FOREACH_LINK (it, &g->members) {
+        groups_member_arm(gs, container_of(it, struct group_member, link));
+    }
+}
+
+void groups_review_policy(struct groups *gs, struct group *g)
+{
+    groups_take_policy(gs, g);
+    gs->events.changed(gs->events.ctx, g, NULL, true);
+    groups_serve(gs, g);
+    groups_group_review(gs, g);
+}
+
+void groups_undeclare(struct groups *gs, struct group *g)
+{
+    groups_take_policy(gs, g);
+    if (!g->policy.declared && g->member_count == 0) {
+        rows_touch(gs->rows, &g->row);
+        g->durable = false;
+        g->left_ms = 0;
+    }
+    groups_review_policy(gs, g);
+}
+
+static struct group *group_make(struct groups *gs, uint64_t id,
+                                const struct group_name *key, bool stored)
+{
+    struct group *g = groups_find(gs, key->name, key->filter);
+    if (g == NULL) {
+        g = groups_group_new(gs, id, key);
+        rows_add_volatile(gs->rows, &g->row, ROW_GROUP, id);
+        groups_take_policy(gs, g);
+    }
+    if (stored) {
+        rows_persist(gs->rows, &g->row);
+    }
+    return g;
+}
+
+struct group *groups_declare(struct groups *gs, uint64_t id, struct bytes name,
+                             struct bytes filter)
+{
+    struct group_name key = {.name = name, .filter = filter};
+    struct group *g = group_make(gs, id, &key, true);
+    durable_set(gs, g);
+    return g;
+}
+
+/* ---- who has room */
+
+static bool member_before(const void *element, const void *key)
+{
+    const struct group_member *m = element;
+    return m->row.key < *(const uint64_t *)key;
+}
+
+/* In its group's `ready`. */
+static void member_set_room(struct group_member *m, bool room)
+{
+    if (room == m->has_room) {
+        return;
+    }
+    struct ordered *ready = &m->group->ready;
+    struct ordered_pos pos = ordered_seek(ready, member_before, &m->row.key);
+    if (room) {
+        ordered_insert(ready, pos, m);
+    } else {
+        assert(ordered_at(ready, pos) == m);
+        ordered_remove(ready, pos);
+    }
+    m->has_room = room;
+    if (m->group->keys != NULL) {
+        groups_keys_room(m);
+    }
+}
+
+void groups_member_review(struct group_member *m)
+{
+    member_set_room(m,
+                    groups_member_serves(m) && groups_member_window_is_open(m));
+}
+
+/* It serves now, or does not any more. */
+static void member_serves(struct group_member *m)
+{
+    m->group->online -= m->online;
+    m->online = m->node != 0;
+    m->group->online += m->online;
+    groups_member_review(m);
+    if (m->group->keys != NULL) {
+        groups_keys_member(m->group, m);
+    }
+}
+
+void groups_member_hold(struct groups *gs, struct group_member *m, bool held)
+{
+    if (m->held != held) {
+        rows_touch(gs->rows, &m->row);
+        m->held = held;
+        m->probe_due = held && gs->level >= 2;
+        gs->held += held ? 1 : (size_t)-1;
+        m->group->held += held ? 1 : (size_t)-1;
+        member_serves(m);
+    }
+}
+
+size_t groups_held(const struct groups *gs)
+{
+    return gs->held;
+}
+
+void groups_heard(struct groups *gs, struct group_member *m)
+{
+    if (m->held) {
+        groups_member_hold(gs, m, false);
+        groups_serve(gs, m->group);
+    }
+}
+
+/* ---- members */
+
+struct member_key {
+    uint64_t session;
+    const struct group *group;
+};
+
+static uint64_t member_hash(const struct member_key *key)
+{
+    return hash_u64(key->session ^ hash_u64((uintptr_t)key->group));
+}
+
+static bool match_member(const struct hashmap_node *node, const void *key)
+{
+    const struct group_member *m =
+        container_of(node, const struct group_member, node_of);
+    const struct member_key *want = key;
+    return m->session == want->session && m->group == want->group;
+}
+
+struct group_member *groups_member_find(const struct groups *gs,
+                                        const struct group *g, uint64_t session)
+{
+    struct member_key key = {.session = session, .group = g};
+    struct hashmap_node *node =
+        hashmap_get(&gs->by_session, member_hash(&key), match_member, &key);
+    return node == NULL ? NULL
+                        : container_of(node, struct group_member, node_of);
+}
+
+void groups_member_set(struct group_member *m, const struct group_member *o)
+{
+    m->session = o->session;
+    m->node = o->node;
+    m->conn = o->conn;
+    m->durable = o->durable;
+    m->qos = o->qos;
+    m->retain_as_published = o->retain_as_published;
+    m->subscription_id = o->subscription_id;
+    m->receive_max = o->receive_max;
+    m->identity = o->identity;
+}
+
+void groups_member_link(struct groups *gs, struct group *g,
+                        struct group_member *m)
+{
+    m->group = g;
+    list_init(&m->session_link);
+    list_init(&m->entries);
+    /* Ids rise, but for those of volatile members: the place is near. */
+    struct list *prev = g->members.prev;
+    while (prev != &g->members &&
+           container_of(prev, struct group_member, link)->row.key >
+               m->row.key) {
+        prev = prev->prev;
+    }
+    list_insert_between(prev, prev->next, &m->link);
+    g->member_count++;
+    gs->held += m->held;
+    g->held += m->held;
+    struct member_key key = {.session = m->session, .group = g};
+    hashmap_add(&gs->by_session, &m->node_of, member_hash(&key));
+    void *before = u64map_put(&gs->members, m->row.key, m);
+    assert(before == NULL);
+    member_serves(m);
+}
+
+static void online_now(const struct groups *gs, struct group_member *m)
+{
+    m->since = gs->index;
+    m->changed_ms = gs->now_ms;
+}
+
+static struct group_member *member_new(struct groups *gs, struct group *g,
+                                       uint64_t id,
+                                       const struct group_member *options)
+{
+    struct group_member *m = mem_zalloc(1, sizeof *m);
+    rows_add_volatile(gs->rows, &m->row, ROW_GROUP_MEMBER, id);
+    groups_member_set(m, options);
+    online_now(gs, m);
+    groups_member_link(gs, g, m);
+    return m;
+}
+
+struct group_member *groups_join(struct groups *gs, uint64_t group_id,
+                                 uint64_t id, struct bytes name,
+                                 struct bytes filter,
+                                 const struct group_member *options)
+{
+    bool stored = !options->row.volatile_row;
+    struct group_name key = {.name = name, .filter = filter};
+    struct group *g = group_make(gs, group_id, &key, stored);
+    struct group_member *m = groups_member_find(gs, g, options->session);
+    if (m != NULL) {
+        rows_touch(gs->rows, &m->row);
+        groups_member_set(m, options);
+        member_serves(m);
+    } else {
+        m = member_new(gs, g, id, options);
+    }
+    if (stored) {
+        rows_persist(gs->rows, &m->row);
+    }
+    if (m->durable || g->policy.linger_s != 0) {
+        durable_set(gs, g);
+    }
+    if (g->left_ms != 0) {
+        rows_touch(gs->rows, &g->row);
+        g->left_ms = 0;
+    }
+    gs->events.changed(gs->events.ctx, g, m, true);
+    groups_serve(gs, g);
+    return m;
+}
+
+/* Returns when the member's entries are with others, or theirs. */
+static void take_back(struct groups *gs, struct group_member *m, bool gone)
+{
+    m->group->busy = true;
+    groups_member_take_back(gs, m, gone);
+    m->group->busy = false;
+}
+
+/* What went out at QoS 0, or is only offered, stands in no session's queue:
+ * nobody would send it again, or say that it is done. */
+static void take_back_unqueued(struct groups *gs, struct group_member *m)
+{
+    m->group->busy = true;
+    LIST_FOREACH_SAFE (it, &m->entries) {
+        struct group_entry *e = container_of(it, struct group_entry, link);
+        if (e->handed == 0 || e->offered) {
+            groups_entry_take_back(gs, e, false);
+        }
+    }
+    m->group->busy = false;
+}
+
+void groups_leave(struct groups *gs, struct group_member *m)
+{
+    struct group *g = m->group;
+    groups_member_hold(gs, m, true); /* nothing more for it */
+    take_back(gs, m, true);
+    assert(m->keys.count == 0);
+    ordered_close(&m->keys);
+    groups_member_disarm(gs, m);
+    list_remove(&m->link);
+    list_remove(&m->session_link);
+    hashmap_remove(&gs->by_session, &m->node_of);
+    (void)u64map_remove(&gs->members, m->row.key);
+    g->member_count--;
+    g->online -= m->online;
+    gs->held--;
+    g->held--;
+    if (g->member_count == 0 && g->durable && g->policy.linger_s != 0) {
+        rows_touch(gs->rows, &g->row);
+        g->left_ms = gs->now_ms;
+        groups_group_arm(gs, g);
+    }
+    groups_serve(gs, g);
+    gs->events.changed(gs->events.ctx, g, m, false);
+    rows_remove(gs->rows, &m->row);
+    mem_free(m);
+    groups_group_review(gs, g);
+}
+
+void groups_member_online(struct groups *gs, struct group_member *m,
+                          uint64_t node, uint64_t conn, uint32_t receive_max)
+{
+    assert(node != 0);
+    rows_touch(gs->rows, &m->row);
+    m->node = node;
+    m->conn = conn;
+    m->receive_max = receive_max;
+    online_now(gs, m);
+    groups_member_hold(gs, m, false);
+    member_serves(m);
+    groups_member_arm(gs, m);
+    groups_serve(gs, m->group);
+}
+
+void groups_member_offline(struct groups *gs, struct group_member *m)
+{
+    if (m->node == 0) {
+        return;
+    }
+    rows_touch(gs->rows, &m->row);
+    m->node = 0;
+    m->conn = 0;
+    m->changed_ms = gs->now_ms;
+    member_serves(m);
+    if (m->durable && m->group->policy.grace_s != 0) {
+        take_back_unqueued(gs, m);
+    } else {
+        take_back(gs, m, !m->durable);
+    }
+    groups_member_arm(gs, m);
+    groups_serve(gs, m->group);
+}

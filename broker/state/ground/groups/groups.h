@@ -1,0 +1,392 @@
+/* Shared groups in the machine: ($share name, filter) -> members. A group is
+ * *transient*, or *durable* once a member's session is durable or its policy
+ * declares it; it stays durable until it has neither members nor messages nor
+ * declaration.
+ *
+ * Transient: the machine only keeps who the members are, and picks one for a
+ * message that takes the log. Durable: a queue; each QoS >= 1 message waits
+ * here until the assigned member has acknowledged it. What the policy says
+ * (broker/mqtt/share.h) holds for durable groups; the strategy for all.
+ *
+ * A message that is taken back from its member goes to its old place, at the
+ * head; the member may still acknowledge it, which ends it wherever it is then.
+ * Owner: the machine's thread. Deterministic: everything that decides follows
+ * from the rows and the policies. */
+#ifndef BROKER_STATE_GROUND_GROUPS_GROUPS_H
+#define BROKER_STATE_GROUND_GROUPS_GROUPS_H
+
+#include "base/wheel.h"
+#include "broker/mqtt/share.h"
+#include "broker/state/ground/store/bodies.h"
+#include "broker/state/ground/store/lanes.h"
+#include "broker/state/ground/store/ordered.h"
+
+#define GROUP_MEMBER_WINDOW 100u /* unacknowledged messages per member */
+/* From level 2 on, a member gets no further message once its unacknowledged
+ * ones have this many bytes. */
+#define GROUP_MEMBER_WINDOW_BYTES (16u << 20)
+
+struct group;
+struct group_key;
+struct group_keys;
+struct groups;
+
+/* Why a message that a durable group had is delivered to nobody. */
+enum group_drop {
+    GROUP_DROP_FULL,       /* max_messages, max_bytes */
+    GROUP_DROP_AGE,        /* max_age_s */
+    GROUP_DROP_EXPIRED,    /* the message's own expiry */
+    GROUP_DROP_DELIVERIES, /* max_deliveries, and no dead_letter */
+    GROUP_DROP_MEMBER,     /* QoS 2, with a member that is gone */
+    GROUP_DROP_DRAINED,    /* by an administrator */
+    GROUP_DROP_DENIED,     /* no member has the right to it */
+    GROUP_DROPS
+};
+/* "queue_full" ...; NULL for a number that is none. */
+const char *group_drop_name(unsigned drop);
+
+/* Why a message has become a dead letter. Stored by number. */
+enum letter_reason {
+    LETTER_MAX_DELIVERIES,
+    LETTER_REJECTED,      /* by a negative PUBACK or PUBREC */
+    LETTER_UNCONFIRMED,   /* its QoS 2 delivery began and did not complete */
+    LETTER_DENIED,        /* no member may receive it */
+    LETTER_NO_CONSUMER,   /* the group ended while it waited */
+    LETTER_NO_SUBSCRIBER, /* a delayed message matched no subscription */
+    LETTER_REASONS
+};
+
+/* Of this node's life: in no row, so that replicas may differ. */
+struct group_counts {
+    uint64_t delivered;   /* assigned to a member */
+    uint64_t redelivered; /* of those, not for the first time */
+    uint64_t retried;     /* were delayed before another delivery */
+    uint64_t dead_letters;
+    uint64_t dropped[GROUP_DROPS];
+};
+
+struct group_member {
+    struct row row;              /* key: member id, rises with the log */
+    struct list link;            /* in its group, by id */
+    struct list session_link;    /* list of the session's memberships: for the
+                                    sessions' module; in none after a join or a
+                                    load, taken out at the end */
+    struct list entries;         /* what is assigned to it, by time and id */
+    struct hashmap_node node_of; /* by (group, session) */
+    struct wheel_item timer;     /* not after its next deadline */
+    struct ordered keys;         /* see groups_keys.c */
+    struct group *group;
+    uint64_t session;    /* registry id */
+    uint64_t node, conn; /* where it is online; node 0: offline */
+    uint64_t identity; /* hash of its client id: what the hash strategies take,
+                          so that a member that comes back finds its keys */
+    uint64_t since;    /* when it came online, rises with the log: the lowest
+                          one is the sticky strategy's choice */
+    uint64_t changed_ms;             /* when it came online, or went */
+    uint64_t delivered, redelivered; /* as struct group_counts */
+    uint64_t assigned_bytes;         /* message_size() of `assigned` */
+    uint32_t subscription_id;
+    uint32_t receive_max;
+    uint32_t assigned; /* unacknowledged messages of a durable group */
+    uint32_t offers;   /* of those, the ones that its node has not claimed */
+    uint8_t qos;       /* granted */
+    bool durable;      /* its session is durable */
+    bool retain_as_published;
+    bool held; /* it let a message time out: until it acknowledges something or
+                  comes back it gets no other but probes (probe.c) */
+    bool probe_due; /* it has got no probe since it was held */
+    bool has_room; /* online, not held, and assigned is below its window */
+    bool online;   /* it is counted in group.online */
+    bool timed;    /* the timer runs */
+    bool runnable; /* see groups_keys.c */
+};
+
+enum group_entry_state {
+    GROUP_ENTRY_WAITING,
+    GROUP_ENTRY_ASSIGNED,
+    GROUP_ENTRY_STUCK, /* QoS 2 begun with a member: stays with it
+                          [MQTT-4.8.2-4] */
+};
+struct group_entry {
+    struct row row;   /* key: entry id, rises with the log */
+    struct list link; /* the member's entries; while waiting its key's, if the
+                         group is ordered */
+    struct group *group;
+    struct body *body;
+    struct group_member *member; /* NULL while waiting */
+    struct group_key *key;       /* of an ordered group; not once it is stuck */
+    struct group_seen *seen;     /* who may have had it; NULL: nobody */
+    struct group_seen *refused;  /* who has no right to it; NULL: nobody */
+    uint64_t assigned_ms;        /* to `member`; if deferred, until when */
+    uint32_t publisher;          /* hash of its client id */
+    uint16_t deliveries;         /* how often it was handed out; stays at the
+                                    highest */
+    uint8_t node;                /* the publisher's */
+    uint8_t qos : 2;             /* of the message */
+    uint8_t handed : 2;          /* at which `member` got it, whatever that is
+                                    granted since */
+    uint8_t state : 2;           /* enum group_entry_state */
+    bool offered : 1;  /* assigned, but its member's node has not claimed it */
+    bool deferred : 1; /* waiting, in group.deferred */
+};
+
+struct group {
+    struct row row;            /* key: group id */
+    struct hashmap_node node;  /* by (name, filter) */
+    struct bytes name, filter; /* owned */
+    bool durable;
+    struct share_policy policy; /* its views are the group's own */
+    uint64_t rotor;             /* id of the member served last */
+    uint64_t *rotors;           /* the same by the publisher's node, for the
+                                   local strategy; NULL: none yet */
+    struct list members;        /* by id */
+    size_t member_count;
+    size_t online;           /* of those */
+    size_t held;             /* of those */
+    uint64_t left_ms;  /* while it lingers: when its last member left; else 0 */
+    uint64_t moved_ms; /* when it made progress last; of this node's life */
+    struct lane *lane;       /* messages after the waiting ones; NULL: none */
+    struct ordered deferred; /* entries that wait for a retry, by time and id */
+    struct ordered ready;    /* members with room, by id */
+    struct ordered waiting;  /* entries by id */
+    struct ordered expiring; /* those of them that expire, by time and id */
+    struct group_keys *keys; /* NULL: not ordered */
+    uint64_t waiting_bytes;  /* of `waiting` and `deferred` */
+    uint64_t assigned_bytes; /* of all members */
+    uint64_t window_bytes;   /* of each member; depends on the level */
+    uint64_t entry_count;    /* waiting and assigned */
+    struct wheel_item timer; /* not after the next message's end */
+    uint32_t filter_place; /* among its filter's groups, from 1; 0: in none. For
+                              the machine */
+    bool timed;
+    bool busy; /* a call is at work: nested ones leave the rest */
+    struct group_counts counts;
+};
+/* Messages in memory that no member has. */
+static inline uint64_t group_head_count(const struct group *g)
+{
+    return g->waiting.count + g->deferred.count;
+}
+/* The same with those on disk, and their message_size(). */
+static inline uint64_t group_waiting(const struct group *g)
+{
+    return group_head_count(g) + (g->lane != NULL ? g->lane->count : 0);
+}
+static inline uint64_t group_waiting_bytes(const struct group *g)
+{
+    return g->waiting_bytes + (g->lane != NULL ? g->lane->bytes : 0);
+}
+static inline uint64_t group_inflight(const struct group *g)
+{
+    return g->entry_count - group_head_count(g);
+}
+static inline bool groups_is_served(const struct group *g)
+{
+    return g->online > 0 || g->policy.sink;
+}
+/* A transient group has entries only for messages that the log held: delayed
+ * ones and wills. Without members they become dead letters. */
+static inline bool group_is_abandoned(const struct group *g)
+{
+    return !g->durable && g->member_count == 0;
+}
+/* Messages wait and members are online, but none has been finished for
+ * GROUP_STALL_MS, or for two acknowledgement time-outs if that is longer. */
+#define GROUP_STALL_MS 30000u
+bool group_is_stalled(struct group *g, uint64_t now_ms);
+/* When the oldest waiting message was published (cluster time); 0: none. */
+uint64_t group_oldest_ms(const struct group *g);
+
+/* What becomes of an entry that its durable member has not acknowledged. */
+enum group_return {
+    GROUP_RETURN_UNSEEN, /* it was not handed out: as if never assigned */
+    GROUP_RETURN_SEEN, /* the client may have it, and may acknowledge it yet */
+    GROUP_RETURN_NOT,  /* its QoS 2 delivery has begun */
+};
+
+/* What the groups want done; during groups_* calls. */
+struct groups_events {
+    /* Give this entry to this online member (durable group); `again`: it may
+     * have had it before. For a durable member the machine queues it in the
+     * session; for a transient one it goes to (node, conn). May call
+     * groups_done() for the entry at once (expired, no room in the session,
+     * granted QoS 0). */
+    void (*assign)(void *ctx, struct group_entry *e, struct group_member *m,
+                   bool again);
+    /* Take an entry back from a durable member's session queue.
+     * GROUP_RETURN_NOT: it stays with the member as a GROUP_ENTRY_STUCK entry;
+     * if the member leaves, the entry ends here and is the session's alone. */
+    enum group_return (*unassign)(void *ctx, struct group_entry *e,
+                                  struct group_member *m);
+    /* Membership, durability or policy changed: routes must follow. After a
+     * join (also one that replaced options) and after a leave (m is out of the
+     * group, its memory is still there). m NULL: the group itself is there or
+     * has another policy (joined); or it has nothing left and is freed after
+     * the call. Not for on- and offline, which the caller knows of. */
+    void (*changed)(void *ctx, struct group *g, struct group_member *m,
+                    bool joined);
+    /* The entry ends undelivered. GROUP_DROP_MEMBER: nobody knows whether the
+     * delivery to its transient member had begun, so nobody else may get it
+     * [MQTT-4.8.2-5]. May be NULL. */
+    void (*dropped)(void *ctx, const struct group_entry *e,
+                    enum group_drop why);
+    /* The entry ends since it was handed out max_deliveries times. True: it
+     * goes to the policy's dead_letter, when the groups are done; else it is
+     * dropped. May be NULL. */
+    bool (*dead)(void *ctx, const struct group_entry *e);
+    /* These three are called from level 2 on. The entry ends as a dead letter;
+     * `session` had it last, or is 0. False: its policy discards it. */
+    bool (*bury)(void *ctx, const struct group_entry *e,
+                 enum letter_reason reason, uint64_t session);
+    /* A QoS 2 delivery in a session's queue, if any, goes on without the group.
+     */
+    void (*detach)(void *ctx, const struct group_entry *e);
+    /* An online member's delivery is about to be taken back: it has timed out.
+     */
+    void (*revoke)(void *ctx, const struct group_entry *e);
+    /* The policy of a group; `out` is the default one. Its views are copied.
+     * May be NULL. */
+    void (*policy)(void *ctx, struct bytes name, struct bytes filter,
+                   struct share_policy *out);
+    void *ctx;
+};
+
+struct groups *groups_create(struct rows *rs, struct bodies *bodies,
+                             const struct groups_events *events);
+void groups_destroy(struct groups *gs);
+
+struct group *groups_find(const struct groups *gs, struct bytes name,
+                          struct bytes filter);
+/* Appends the group's subscription, `$share/NAME/FILTER` or `$queue/FILTER`. */
+void groups_full(struct buf *out, const struct group *g);
+/* By that; NULL when there is none, or it is no such text. */
+struct group *groups_named(const struct groups *gs, struct bytes full);
+struct group *groups_get(const struct groups *gs, uint64_t id);
+size_t groups_count(const struct groups *gs);
+/* Visits all in no order: *cursor = 0 first; NULL at the end. No group may
+ * come or go meanwhile. */
+struct group *groups_next(const struct groups *gs, size_t *cursor);
+/* By id; NULL when there is none. */
+struct group_member *groups_member(const struct groups *gs, uint64_t id);
+struct group_entry *groups_entry(const struct groups *gs, uint64_t id);
+
+/* The machine level decides some of the behaviour; it is 1 at first. */
+void groups_set_level(struct groups *gs, uint32_t level);
+/* A command begins: the log's index and stamp. It drops no more than 1,000
+ * messages on the way. */
+void groups_begin(struct groups *gs, uint64_t index, uint64_t now_ms);
+
+/* The settings that this group's policy is made of have changed: asks for it
+ * and goes by it. Frees the group if nothing keeps it any more. Linear in what
+ * an ordered group has, if its keys are others now. */
+void groups_review_policy(struct groups *gs, struct group *g);
+/* The group is there from now on, whoever joins it, and durable; its policy,
+ * which declares it, keeps it. `id` is for a new one. */
+struct group *groups_declare(struct groups *gs, uint64_t id, struct bytes name,
+                             struct bytes filter);
+
+/* As groups_review_policy(), when a sink is deleted. Unless a policy or a
+ * member keeps the group, it takes no more messages and its own become dead
+ * letters. */
+void groups_undeclare(struct groups *gs, struct group *g);
+
+/* Joins or replaces (same session, same group): options are updated. `id` is
+ * for a new member, `group_id` for a new group. Of the options, session, node,
+ * conn, durable, qos, retain_as_published, subscription_id, receive_max,
+ * identity and row.volatile_row are read: a volatile member's row is not
+ * stored, nor is a group's that never had another. A group keeps its id when it
+ * comes to be stored. */
+struct group_member *groups_join(struct groups *gs, uint64_t group_id,
+                                 uint64_t id, struct bytes name,
+                                 struct bytes filter,
+                                 const struct group_member *options);
+/* Leaves: assigned QoS 1 entries (and QoS 2 not begun) go to the others, in
+ * order, at the head. Frees the member, and the group if it has nothing left.
+ */
+void groups_leave(struct groups *gs, struct group_member *m);
+/* On- and offline (node 0). Offline: as groups_leave for the entries, at once
+ * or, if it is durable, after the policy's grace_s; the member stays. */
+void groups_member_online(struct groups *gs, struct group_member *m,
+                          uint64_t node, uint64_t conn, uint32_t receive_max);
+void groups_member_offline(struct groups *gs, struct group_member *m);
+/* Members that are held: while it is 0 nobody need call groups_heard(). */
+size_t groups_held(const struct groups *gs);
+/* The member has acknowledged something, whatever it was. */
+void groups_heard(struct groups *gs, struct group_member *m);
+struct group_member *groups_member_find(const struct groups *gs,
+                                        const struct group *g,
+                                        uint64_t session);
+
+/* What a message brings for the choice of a member. */
+struct group_origin {
+    uint64_t node;      /* its publisher's */
+    uint32_t publisher; /* hash of that one's client id */
+};
+
+/* Would its limits reject the message, if that had to wait? Counted as dropped
+ * then. If not, groups_enqueue() takes it. */
+bool groups_reject(struct group *g, const struct message *msg);
+/* A durable group takes a message: queued, and assigned if somebody has room.
+ * ERR_FULL when the policy's limits reject it. */
+int groups_enqueue(struct groups *gs, struct group *g, uint64_t entry_id,
+                   struct body *body, const struct group_origin *origin);
+/* Would its limits drop or reject the message, rather than an older one? */
+bool groups_drops_newest(const struct group *g, const struct message *msg);
+/* Appends to the head, whatever the limits are, and assigns nothing. */
+void groups_add(struct groups *gs, struct group *g, uint64_t entry_id,
+                struct body *body, const struct group_origin *origin);
+/* After that, or a change of the lane: assigns, and applies drop_oldest. Frees
+ * the group if nothing is left. */
+void groups_settle(struct groups *gs, struct group *g);
+/* Removes a waiting entry whose message has moved to the lane. */
+void groups_remove(struct groups *gs, struct group_entry *e);
+/* The member acknowledged (or the message was dropped): frees the entry and
+ * assigns the next; frees the group if nothing is left. ERR_NOTFOUND when
+ * unknown (in this group). */
+int groups_done(struct groups *gs, struct group *g, uint64_t entry_id);
+/* The member of this session has the entry, and no right to it: another one
+ * gets it, or it waits for one. An ordered group drops it: the member may have
+ * got later ones of its key by now. */
+void groups_refuse(struct groups *gs, struct group_entry *e, uint64_t session);
+/* These three do nothing unless the member of this session has the entry. It
+ * has answered with an error code: a dead letter, or a retry. */
+void groups_nack(struct groups *gs, struct group_entry *e, uint64_t session);
+/* Its connection ends without having sent it: another member gets it. */
+void groups_unsent(struct groups *gs, struct group_entry *e, uint64_t session);
+/* Its node is about to send an entry that was offered: `assign` is called
+ * again, with `offered` cleared. */
+void groups_claim(struct groups *gs, struct group_entry *e, uint64_t session);
+/* A sink's destination has confirmed this waiting entry, or has rejected it,
+ * which makes it a dead letter. Frees the group if nothing is left. */
+void groups_consume(struct groups *gs, struct group_entry *e, bool rejected);
+/* Drops the oldest waiting messages, at most `max`; returns how many. Frees the
+ * group if nothing is left. */
+size_t groups_drain(struct groups *gs, struct group *g, size_t max);
+/* The next online member by the group's strategy for a message that is not
+ * queued (transient group, or QoS 0), whose node is in `live` (bits); NULL if
+ * none. `draw` is a deterministic number for the random strategy. */
+struct group_member *groups_pick(struct groups *gs, struct group *g,
+                                 const struct message *msg,
+                                 const struct group_origin *origin,
+                                 uint64_t live, uint64_t draw);
+
+/* Cluster time at which groups_expire() has something to do, or earlier;
+ * UINT64_MAX: never. */
+uint64_t groups_next_due(struct groups *gs);
+/* Does what is due: takes back from who was offline or silent for too long,
+ * drops what waited for too long. About `max` messages; returns how many. */
+size_t groups_expire(struct groups *gs, size_t max);
+
+/* Loading: groups, then members, then entries, after the bodies; ERR_CORRUPT.
+ * Nothing is assigned. What a volatile member had, which a restart has ended,
+ * waits again or is `dropped`. groups_sweep() at the end asks for the policies,
+ * and frees groups that have nothing left (`changed` without a member). */
+int groups_load_group(struct groups *gs, uint64_t id, struct bytes value);
+int groups_load_member(struct groups *gs, uint64_t id, struct bytes value);
+int groups_load_entry(struct groups *gs, uint64_t id, struct bytes value);
+void groups_sweep(struct groups *gs);
+/* Visits every row (groups, members, entries), in no order; those of volatile
+ * ones too. */
+void groups_rows(const struct groups *gs, rows_visit_fn *fn, void *ctx);
+
+#endif

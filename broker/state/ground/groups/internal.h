@@ -1,0 +1,189 @@
+/* What the files of the groups share:
+ *
+ *   groups.c          groups and their policies, members coming and going
+ *   groups_entries.c  the queue: waiting, assigned, taken back, done
+ *   groups_pick.c     the strategies: which member gets a message
+ *   groups_keys.c     messages of one key to one member at a time
+ *   groups_due.c      what time brings: timeouts, grace, ages
+ *   groups_load.c     rows: their values, loading, walking
+ *
+ * Private to this folder. Owner: the machine's thread. */
+#ifndef BROKER_STATE_GROUND_GROUPS_INTERNAL_H
+#define BROKER_STATE_GROUND_GROUPS_INTERNAL_H
+
+#include "base/hashmap.h"
+#include "broker/state/ground/groups/groups.h"
+#include "broker/state/ground/store/id_index.h"
+
+#define GROUP_NODES       64u
+#define GROUP_NEVER       UINT64_MAX
+#define GROUP_DROPS_MAX   1000u /* by one command, on the way */
+#define GROUP_SEEN_MAX    16u
+#define GROUP_REFUSED_MAX 256u /* then nobody else is asked */
+#define GROUP_REFUSED_DEFER_MS 10000u /* for the refused ones beyond those */
+#define GROUP_DOUBT_MS         5000u  /* see entry_unconfirmed() */
+#define GROUP_PASSED_MAX  256u /* refused ones that wait before the others */
+
+struct groups {
+    struct rows *rows;
+    struct bodies *bodies;
+    struct groups_events events;
+    struct hashmap by_name;
+    struct hashmap by_session; /* members by (group, session) */
+    struct u64map by_id;
+    struct u64map members;
+    struct id_index entries;
+    struct wheel *members_due;
+    struct wheel *groups_due;
+    uint64_t index, now_ms; /* of the command */
+    uint32_t level;         /* of the machine */
+    size_t budget;          /* drops that are left to it */
+    size_t held;            /* members that are */
+    uint64_t revocation;    /* numbers them: struct group_key */
+};
+
+struct group_name {
+    struct bytes name;
+    struct bytes filter;
+};
+
+/* Sessions that may have had an entry, the latest last: to these it goes with
+ * DUP; or those that had no right to it: to these it does not go. */
+struct group_seen {
+    size_t count;
+    uint64_t sessions[];
+};
+
+/* ---- groups.c */
+/* A new group; its row is the caller's. */
+struct group *groups_group_new(struct groups *gs, uint64_t id,
+                               const struct group_name *key);
+/* Frees a group that nothing keeps. */
+void groups_group_review(struct groups *gs, struct group *g);
+/* Asks for its policy; nothing is assigned. */
+void groups_take_policy(struct groups *gs, struct group *g);
+/* Takes over the options. */
+void groups_member_set(struct group_member *m, const struct group_member *o);
+/* A new member joins; its row is set up already. */
+void groups_member_link(struct groups *gs, struct group *g,
+                        struct group_member *m);
+/* Has it room now? */
+void groups_member_review(struct group_member *m);
+static inline bool groups_member_window_is_open(const struct group_member *m)
+{
+    return m->assigned < m->receive_max && m->assigned < GROUP_MEMBER_WINDOW &&
+           m->assigned_bytes < m->group->window_bytes;
+}
+/* May it get anything, once it has room? */
+static inline bool groups_member_serves(const struct group_member *m)
+{
+    return m->node != 0 && !m->held;
+}
+void groups_member_hold(struct groups *gs, struct group_member *m, bool held);
+
+/* ---- groups_entries.c */
+/* A new entry, neither waiting nor assigned; its row is the caller's. */
+struct group_entry *groups_entry_new(struct groups *gs, struct group *g,
+                                     uint64_t id, struct body *body);
+/* Frees one that is neither waiting nor assigned. */
+void groups_entry_free(struct groups *gs, struct group_entry *e);
+/* The same for one that ends undelivered: counted. */
+void groups_entry_drop(struct groups *gs, struct group_entry *e,
+                       enum group_drop why);
+/* Puts it in its place of the waiting queue, or takes it out. */
+void groups_entry_wait(struct groups *gs, struct group_entry *e);
+void groups_entry_unwait(struct groups *gs, struct group_entry *e);
+/* Makes it the member's. */
+void groups_entry_give(struct group_entry *e, struct group_member *m);
+/* Takes it from its member; whether that has room now is the caller's. */
+void groups_entry_ungive(struct group_entry *e);
+/* The waiting entry that would be dropped first; NULL if there is none. */
+struct group_entry *groups_oldest(const struct group *g);
+bool groups_seen_by(const struct group_entry *e, uint64_t session);
+void groups_seen_add(struct group_entry *e, uint64_t session);
+void groups_refused_add(struct group_entry *e, uint64_t session);
+bool groups_refused_by(const struct group_entry *e, uint64_t session);
+/* Gives what waits, oldest first, to whoever has room. */
+void groups_serve(struct groups *gs, struct group *g);
+
+/* ---- returns.c */
+/* What a member has not acknowledged goes back; `gone`: what cannot, ends. */
+void groups_entry_take_back(struct groups *gs, struct group_entry *e,
+                            bool gone);
+void groups_member_take_back(struct groups *gs, struct group_member *m,
+                             bool gone);
+/* Ends an entry that is neither waiting nor assigned as a dead letter. Before
+ * level 2 it is dropped instead. `session` had it last, or is 0. */
+void groups_entry_bury(struct groups *gs, struct group_entry *e,
+                       enum letter_reason reason, uint64_t session);
+/* Like groups_entry_wait(), but no member gets it for so long. */
+void groups_entry_defer(struct groups *gs, struct group_entry *e,
+                        uint64_t delay_ms);
+/* The time of a deferred entry has come. */
+void groups_entry_release(struct groups *gs, struct group_entry *e);
+/* It is deferred, and becomes a dead letter unless its last member speaks. */
+static inline bool groups_is_in_doubt(const struct group_entry *e)
+{
+    return e->deferred && e->handed == 2;
+}
+static inline uint64_t groups_last_seen(const struct group_entry *e)
+{
+    return e->seen == NULL ? 0 : e->seen->sessions[e->seen->count - 1];
+}
+
+/* ---- probe.c */
+/* A waiting entry for a member that is held, or NULL. */
+struct group_entry *groups_next_probe(const struct groups *gs,
+                                      const struct group *g,
+                                      struct group_member **to);
+
+/* ---- groups_pick.c */
+/* What the hash strategies go by. */
+uint64_t groups_key_of(const struct group *g, const struct message *msg,
+                       uint32_t publisher);
+/* Who gets this waiting entry now; NULL: it waits. Not for ordered groups. */
+struct group_member *groups_choose(const struct group *g,
+                                   const struct group_entry *e);
+/* Is `a` before `b` in the choice for this key? */
+bool groups_prefers(uint64_t key, const struct group_member *a,
+                    const struct group_member *b);
+/* It was served. */
+void groups_served(struct groups *gs, struct group *g,
+                   const struct group_member *m, uint64_t node);
+
+/* ---- groups_keys.c, see there */
+void groups_keys_open(struct group *g);
+void groups_keys_close(struct group *g);
+void groups_key_wait(struct group_entry *e);
+void groups_key_unwait(struct group_entry *e);
+void groups_key_give(struct group_entry *e);
+void groups_key_ungive(struct group_entry *e);
+/* Behind each change, or the end, of an entry. */
+void groups_key_settle(struct group_entry *e);
+/* The member serves now, or does not any more. */
+void groups_keys_member(struct group *g, struct group_member *m);
+/* It has room now, or none. */
+void groups_keys_room(struct group_member *m);
+/* The entry that is to be assigned next, and to whom. */
+struct group_entry *groups_keys_next(const struct group *g,
+                                     struct group_member **to);
+/* Is it the first of its key, with nothing of that key in flight? */
+bool groups_key_is_free(const struct group_entry *e);
+/* Messages of this entry's key that its member has are to be taken back. */
+void groups_key_revoke(struct groups *gs, struct group_entry *e);
+bool groups_key_revoked(const struct groups *gs, const struct group_entry *e);
+
+/* ---- groups_due.c */
+/* Has the message waited too long? */
+bool groups_entry_ended(const struct groups *gs, const struct group_entry *e,
+                        enum group_drop *why);
+/* The timer comes up in time for what the member has, or the group. */
+void groups_member_arm(struct groups *gs, struct group_member *m);
+void groups_group_arm(struct groups *gs, struct group *g);
+void groups_member_disarm(struct groups *gs, struct group_member *m);
+void groups_group_disarm(struct groups *gs, struct group *g);
+
+/* ---- groups_load.c */
+void groups_set_encoders(struct rows *rs);
+
+#endif

@@ -1,0 +1,333 @@
+#include "base/error.h"
+#include "base/mem.h"
+#include "broker/state/ground/groups/internal.h"
+
+/* ---- rows */
+
+#define MEMBER_DURABLE 0x01u
+#define MEMBER_RAP     0x02u
+#define MEMBER_HELD    0x04u
+#define MEMBER_MASK    0x07u
+/* With an entry's state: at which QoS its member got it, and whether that
+ * member is not stored. */
+#define ENTRY_STATE_MASK   0x0fu
+#define ENTRY_HANDED_SHIFT 4u
+#define ENTRY_OFFERED      0x40u
+#define ENTRY_VOLATILE     0x80u
+/* With a session behind it: it has refused the entry. */
+#define ENTRY_REFUSED (UINT64_C(1) << 62)
+/* Level 2 adds values only where the loader of level 1 accepts them, so that it
+ * gets far enough to report the level. This one goes with a member's
+ * changed_ms.
+ */
+#define MEMBER_PROBE_DUE (UINT64_C(1) << 62)
+/* In the list of a group's rotors, this stands for group.left_ms. */
+#define ROTOR_LEFT_MS 0u
+
+static void encode_group(void *ctx, const struct row *row, struct buf *out)
+{
+    const struct group *g = container_of(row, const struct group, row);
+    buf_add_blob(out, g->name);
+    buf_add_blob(out, g->filter);
+    buf_add_u8(out, g->durable ? 1 : 0);
+    buf_add_uvarint(out, g->rotor);
+    if (g->left_ms != 0) {
+        buf_add_u8(out, ROTOR_LEFT_MS);
+        buf_add_uvarint(out, g->left_ms);
+    }
+    for (size_t node = 1; g->rotors != NULL && node < GROUP_NODES; node++) {
+        if (g->rotors[node] != 0) {
+            buf_add_u8(out, (uint8_t)node);
+            buf_add_uvarint(out, g->rotors[node]);
+        }
+    }
+}
+
+static void encode_member(void *ctx, const struct row *row, struct buf *out)
+{
+    const struct group_member *m =
+        container_of(row, const struct group_member, row);
+    unsigned flags = (m->durable ? MEMBER_DURABLE : 0) |
+                     (m->retain_as_published ? MEMBER_RAP : 0) |
+                     (m->held ? MEMBER_HELD : 0);
+    buf_add_uvarint(out, m->group->row.key);
+    buf_add_uvarint(out, m->session);
+    buf_add_uvarint(out, m->node);
+    buf_add_uvarint(out, m->conn);
+    buf_add_u8(out, (uint8_t)flags);
+    buf_add_u8(out, m->qos);
+    buf_add_uvarint(out, m->subscription_id);
+    buf_add_uvarint(out, m->receive_max);
+    buf_add_u64(out, m->identity);
+    buf_add_uvarint(out, m->since);
+    buf_add_uvarint(out, m->changed_ms | (m->probe_due ? MEMBER_PROBE_DUE : 0));
+}
+
+static void encode_entry(void *ctx, const struct row *row, struct buf *out)
+{
+    const struct group_entry *e =
+        container_of(row, const struct group_entry, row);
+    bool volatile_member = e->member != NULL && e->member->row.volatile_row;
+    buf_add_uvarint(out, e->group->row.key);
+    buf_add_uvarint(out, e->body->row.key);
+    buf_add_uvarint(out, e->member == NULL ? 0 : e->member->row.key);
+    buf_add_u8(out, e->qos);
+    unsigned state = e->state | (unsigned)e->handed << ENTRY_HANDED_SHIFT;
+    state |= e->offered ? ENTRY_OFFERED : 0;
+    buf_add_u8(out, (uint8_t)(state | (volatile_member ? ENTRY_VOLATILE : 0)));
+    buf_add_u8(out, e->node);
+    buf_add_u32(out, e->publisher);
+    buf_add_uvarint(out, e->deliveries);
+    buf_add_uvarint(out, e->member != NULL || e->deferred ? e->assigned_ms : 0);
+    for (size_t i = 0; e->seen != NULL && i < e->seen->count; i++) {
+        buf_add_uvarint(out, e->seen->sessions[i]);
+    }
+    for (size_t i = 0; e->refused != NULL && i < e->refused->count; i++) {
+        buf_add_uvarint(out, e->refused->sessions[i] | ENTRY_REFUSED);
+    }
+}
+
+void groups_set_encoders(struct rows *rs)
+{
+    rows_set_encoder(rs, ROW_GROUP, encode_group, NULL);
+    rows_set_encoder(rs, ROW_GROUP_MEMBER, encode_member, NULL);
+    rows_set_encoder(rs, ROW_GROUP_ENTRY, encode_entry, NULL);
+}
+
+/* ---- loading */
+
+static void rotors_take(struct reader *r, struct group *g)
+{
+    while (!r->failed && reader_left(r) > 0) {
+        uint8_t node = reader_u8(r);
+        uint64_t member = reader_uvarint(r);
+        if (node >= GROUP_NODES || member == 0) {
+            r->failed = true;
+            return;
+        }
+        if (node == ROTOR_LEFT_MS) {
+            g->left_ms = member;
+            continue;
+        }
+        if (g->rotors == NULL) {
+            g->rotors = mem_zalloc(GROUP_NODES, sizeof *g->rotors);
+        }
+        g->rotors[node] = member;
+    }
+}
+
+int groups_load_group(struct groups *gs, uint64_t id, struct bytes value)
+{
+    struct reader r = reader_of(value);
+    struct group_name key = {0};
+    key.name = reader_blob(&r);
+    key.filter = reader_blob(&r);
+    uint8_t durable = reader_u8(&r);
+    uint64_t rotor = reader_uvarint(&r);
+    struct group rotors = {0};
+    rotors_take(&r, &rotors);
+    if (r.failed || key.filter.len == 0 || durable > 1 ||
+        groups_get(gs, id) != NULL ||
+        groups_find(gs, key.name, key.filter) != NULL) {
+        mem_free(rotors.rotors);
+        return ERR_CORRUPT;
+    }
+    struct group *g = groups_group_new(gs, id, &key);
+    rows_adopt(gs->rows, &g->row, ROW_GROUP, id);
+    g->durable = durable != 0;
+    g->rotor = rotor;
+    g->rotors = rotors.rotors;
+    g->left_ms = gs->level >= 2 ? rotors.left_ms : 0;
+    return 0;
+}
+
+static bool member_valid(const struct group_member *m, uint8_t flags)
+{
+    return (flags & ~MEMBER_MASK) == 0 && m->qos <= 2 && m->node < 64 &&
+           m->receive_max <= UINT16_MAX;
+}
+
+int groups_load_member(struct groups *gs, uint64_t id, struct bytes value)
+{
+    struct reader r = reader_of(value);
+    struct group *g = groups_get(gs, reader_uvarint(&r));
+    struct group_member o = {0};
+    o.session = reader_uvarint(&r);
+    o.node = reader_uvarint(&r);
+    o.conn = reader_uvarint(&r);
+    uint8_t flags = reader_u8(&r);
+    o.durable = (flags & MEMBER_DURABLE) != 0;
+    o.retain_as_published = (flags & MEMBER_RAP) != 0;
+    o.held = (flags & MEMBER_HELD) != 0;
+    o.qos = reader_u8(&r);
+    uint64_t subscription_id = reader_uvarint(&r);
+    uint64_t receive_max = reader_uvarint(&r);
+    o.subscription_id = (uint32_t)subscription_id;
+    o.receive_max = (uint32_t)receive_max;
+    o.identity = reader_u64(&r);
+    o.since = reader_uvarint(&r);
+    o.changed_ms = reader_uvarint(&r);
+    if (!reader_done(&r) || g == NULL || !member_valid(&o, flags) ||
+        subscription_id > UINT32_MAX || receive_max > UINT32_MAX ||
+        groups_member(gs, id) != NULL ||
+        groups_member_find(gs, g, o.session) != NULL ||
+        (o.durable && !g->durable)) {
+        return ERR_CORRUPT;
+    }
+    struct group_member *m = mem_zalloc(1, sizeof *m);
+    rows_adopt(gs->rows, &m->row, ROW_GROUP_MEMBER, id);
+    groups_member_set(m, &o);
+    m->held = o.held;
+    m->since = o.since;
+    m->changed_ms = o.changed_ms & ~MEMBER_PROBE_DUE;
+    m->probe_due = (o.changed_ms & MEMBER_PROBE_DUE) != 0;
+    groups_member_link(gs, g, m);
+    return 0;
+}
+
+/* An entry whose member was volatile, so that a restart has ended it. */
+static void entry_orphaned(struct groups *gs, struct group_entry *e)
+{
+    if (e->handed < 2 || e->offered) {
+        e->offered = false;
+        rows_touch(gs->rows, &e->row);
+        groups_entry_wait(gs, e);
+        return;
+    }
+    groups_entry_drop(gs, e, GROUP_DROP_MEMBER);
+}
+
+struct entry_value {
+    struct group *group;
+    struct body *body;
+    uint64_t member;
+    uint64_t deliveries;
+    uint64_t assigned_ms;
+    uint32_t publisher;
+    uint8_t node;
+    uint8_t qos;
+    uint8_t handed;
+    uint8_t state;
+    bool volatile_member;
+    bool offered;
+    struct reader seen;
+};
+
+static bool entry_decode(const struct groups *gs, struct bytes value,
+                         struct entry_value *out)
+{
+    struct reader r = reader_of(value);
+    out->group = groups_get(gs, reader_uvarint(&r));
+    out->body = bodies_get(gs->bodies, reader_uvarint(&r));
+    out->member = reader_uvarint(&r);
+    out->qos = reader_u8(&r);
+    uint8_t state = reader_u8(&r);
+    out->volatile_member = (state & ENTRY_VOLATILE) != 0;
+    out->offered = (state & ENTRY_OFFERED) != 0;
+    out->handed = state >> ENTRY_HANDED_SHIFT & 3u;
+    out->state = state & ENTRY_STATE_MASK;
+    out->node = reader_u8(&r);
+    out->publisher = reader_u32(&r);
+    out->deliveries = reader_uvarint(&r);
+    out->assigned_ms = reader_uvarint(&r);
+    out->seen = r;
+    while (!r.failed && reader_left(&r) > 0) {
+        (void)reader_uvarint(&r);
+    }
+    return !r.failed && out->group != NULL &&
+           (out->group->durable || gs->level >= 2) &&
+           (!out->offered || out->state == GROUP_ENTRY_ASSIGNED) &&
+           out->body != NULL && out->qos == out->body->message->qos &&
+           out->qos > 0 && out->handed <= out->qos &&
+           out->state <= GROUP_ENTRY_STUCK && out->node < GROUP_NODES &&
+           out->deliveries <= UINT16_MAX &&
+           (out->state == GROUP_ENTRY_WAITING) == (out->member == 0);
+}
+
+static void entry_fill(struct group_entry *e, const struct entry_value *v)
+{
+    e->deliveries = (uint16_t)v->deliveries;
+    e->assigned_ms = v->assigned_ms;
+    e->publisher = v->publisher;
+    e->node = v->node;
+    e->handed = v->handed & 3u;
+    e->state = v->state & 3u;
+    e->offered = v->offered;
+    e->deferred = v->member == 0 && v->assigned_ms != 0;
+    struct reader seen = v->seen;
+    while (reader_left(&seen) > 0) {
+        uint64_t session = reader_uvarint(&seen);
+        if ((session & ENTRY_REFUSED) != 0) {
+            groups_refused_add(e, session & ~ENTRY_REFUSED);
+        } else {
+            groups_seen_add(e, session);
+        }
+    }
+}
+
+int groups_load_entry(struct groups *gs, uint64_t id, struct bytes value)
+{
+    struct entry_value v;
+    if (!entry_decode(gs, value, &v) || groups_entry(gs, id) != NULL) {
+        return ERR_CORRUPT;
+    }
+    struct group_member *m = groups_member(gs, v.member);
+    if (v.member != 0 && m == NULL && !v.volatile_member) {
+        return ERR_CORRUPT;
+    }
+    if (m != NULL && m->group != v.group) {
+        return ERR_CORRUPT;
+    }
+    struct group_entry *e = groups_entry_new(gs, v.group, id, v.body);
+    rows_adopt(gs->rows, &e->row, ROW_GROUP_ENTRY, id);
+    entry_fill(e, &v);
+    if (v.member == 0) {
+        groups_entry_wait(gs, e);
+        e->handed = e->deferred && v.handed == 2 ? 2 : 0; /* in doubt */
+    } else if (m != NULL) {
+        groups_entry_give(e, m);
+    } else {
+        entry_orphaned(gs, e);
+    }
+    return 0;
+}
+
+void groups_sweep(struct groups *gs)
+{
+    struct group **empty = NULL;
+    size_t n = 0;
+    size_t cap = 0;
+    size_t cursor = 0;
+    struct group *g = NULL;
+    while ((g = groups_next(gs, &cursor)) != NULL) {
+        groups_take_policy(gs, g);
+        if (g->member_count == 0 && g->entry_count == 0) {
+            empty = mem_grow(empty, &cap, n + 1, sizeof(struct group *));
+            empty[n++] = g;
+        }
+    }
+    for (size_t i = 0; i < n; i++) {
+        groups_group_review(gs, empty[i]);
+    }
+    mem_free(empty);
+}
+
+void groups_rows(const struct groups *gs, rows_visit_fn *fn, void *ctx)
+{
+    size_t cursor = 0;
+    uint64_t id = 0;
+    const struct group *g = NULL;
+    while ((g = u64map_next(&gs->by_id, &cursor, &id)) != NULL) {
+        fn(ctx, &g->row);
+    }
+    cursor = 0;
+    const struct group_member *m = NULL;
+    while ((m = u64map_next(&gs->members, &cursor, &id)) != NULL) {
+        fn(ctx, &m->row);
+    }
+    cursor = 0;
+    const struct group_entry *e = NULL;
+    while ((e = id_index_next(&gs->entries, &cursor)) != NULL) {
+        fn(ctx, &e->row);
+    }
+}

@@ -1,0 +1,69 @@
+/* A member that lets a message time out is held, because it may hang. But it
+ * may also have failed on that one message only, so it gets probes: one message
+ * right away, and another whenever it has none left. Its first acknowledgement
+ * ends the hold. A member that hangs thus delays one message at a time. */
+#include "broker/state/ground/groups/internal.h"
+
+static bool wants_probe(const struct group_member *m)
+{
+    return m->held && m->node != 0 && (m->probe_due || m->assigned == 0) &&
+           groups_member_window_is_open(m);
+}
+
+static bool has_serving_member(const struct group *g)
+{
+    LIST_FOREACH_LINK (it, &g->members) {
+        if (groups_member_serves(container_of(it, struct group_member, link))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A message that has failed before says nothing about this member. It becomes
+ * a probe only if no other member could take it. */
+static struct group_entry *probe_for(const struct group *g,
+                                     const struct group_member *m, bool others)
+{
+    struct group_entry *fallback = NULL;
+    struct group_entry *e = NULL;
+    struct ordered_pos pos = ordered_first();
+    for (size_t n = 0;
+         n < GROUP_PASSED_MAX && (e = ordered_at(&g->waiting, pos)) != NULL;
+         n++, pos = ordered_next(&g->waiting, pos)) {
+        if (groups_refused_by(e, m->session) ||
+            (e->key != NULL && !groups_key_is_free(e))) {
+            continue;
+        }
+        if (e->seen == NULL) {
+            return e;
+        }
+        if (fallback == NULL || (groups_seen_by(fallback, m->session) &&
+                                 !groups_seen_by(e, m->session))) {
+            fallback = e;
+        }
+    }
+    return others ? NULL : fallback;
+}
+
+struct group_entry *groups_next_probe(const struct groups *gs,
+                                      const struct group *g,
+                                      struct group_member **to)
+{
+    if (gs->level < 2 || g->held == 0 || g->waiting.count == 0) {
+        return NULL;
+    }
+    bool others = has_serving_member(g);
+    if (others && g->policy.strategy == SHARE_STICKY) {
+        return NULL; /* it has been replaced, and is a standby now */
+    }
+    LIST_FOREACH_LINK (it, &g->members) {
+        struct group_member *m = container_of(it, struct group_member, link);
+        struct group_entry *e = wants_probe(m) ? probe_for(g, m, others) : NULL;
+        if (e != NULL) {
+            *to = m;
+            return e;
+        }
+    }
+    return NULL;
+}

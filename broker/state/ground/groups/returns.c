@@ -1,0 +1,261 @@
+/* What comes back from members unacknowledged: it is retried, or it ends as a
+ * dead letter. */
+#include "broker/state/ground/groups/internal.h"
+
+void groups_entry_bury(struct groups *gs, struct group_entry *e,
+                       enum letter_reason reason, uint64_t session)
+{
+    static const enum group_drop drops[LETTER_REASONS] = {
+        [LETTER_MAX_DELIVERIES] = GROUP_DROP_DELIVERIES,
+        [LETTER_REJECTED] = GROUP_DROP_DELIVERIES,
+        [LETTER_UNCONFIRMED] = GROUP_DROP_MEMBER,
+        [LETTER_DENIED] = GROUP_DROP_DENIED,
+        [LETTER_NO_CONSUMER] = GROUP_DROP_MEMBER,
+    };
+    const struct groups_events *events = &gs->events;
+    bool kept = gs->level >= 2
+                    ? events->bury(events->ctx, e, reason, session)
+                    : reason == LETTER_MAX_DELIVERIES && events->dead != NULL &&
+                          events->dead(events->ctx, e);
+    if (kept) {
+        e->group->counts.dead_letters++;
+        groups_entry_free(gs, e);
+    } else {
+        groups_entry_drop(gs, e, drops[reason]);
+    }
+}
+
+void groups_entry_defer(struct groups *gs, struct group_entry *e,
+                        uint64_t delay_ms)
+{
+    e->deferred = true;
+    e->assigned_ms = gs->now_ms + delay_ms;
+    groups_entry_wait(gs, e);
+}
+
+/* retry_min_s after the first delivery, doubled after each further one. */
+static uint64_t backoff_ms(const struct group_entry *e)
+{
+    const struct share_policy *p = &e->group->policy;
+    uint64_t max = p->retry_max_s != 0 ? p->retry_max_s : SHARE_RETRY_MAX_S;
+    unsigned doublings = e->deliveries > 1 ? e->deliveries - 1u : 0;
+    uint64_t s = (uint64_t)p->retry_min_s << (doublings < 31 ? doublings : 31);
+    s = s < max ? s : max;
+    return (s > p->retry_min_s ? s : p->retry_min_s) * 1000;
+}
+
+static void uncount_delivery(struct group_entry *e)
+{
+    if (e->deliveries > 0) {
+        e->deliveries--;
+    }
+}
+
+/* To the others, unless enough have tried. */
+static void entry_return(struct groups *gs, struct group_entry *e,
+                         uint64_t session, bool seen)
+{
+    const struct share_policy *p = &e->group->policy;
+    if (!seen) {
+        uncount_delivery(e);
+        groups_entry_wait(gs, e);
+        return;
+    }
+    groups_seen_add(e, session);
+    if (p->max_deliveries != 0 && e->deliveries >= p->max_deliveries) {
+        groups_entry_bury(gs, e, LETTER_MAX_DELIVERIES, session);
+    } else if (p->retry_min_s != 0) {
+        e->group->counts.retried++;
+        groups_entry_defer(gs, e, backoff_ms(e));
+    } else {
+        groups_entry_wait(gs, e);
+    }
+}
+
+static enum group_return may_return(struct groups *gs, struct group_entry *e)
+{
+    if (e->offered) {
+        return GROUP_RETURN_UNSEEN;
+    }
+    if (e->member->durable) {
+        return gs->events.unassign(gs->events.ctx, e, e->member);
+    }
+    return e->handed == 2 ? GROUP_RETURN_NOT : GROUP_RETURN_SEEN;
+}
+
+/* Its QoS 2 delivery has begun, and its member has left or is late. No other
+ * member may get it [MQTT-4.8.2-5], unless the operator says so. A client that
+ * has only unsubscribed may yet complete it, and the node of a closed
+ * connection may yet report that it never sent it: so it is in doubt first. */
+static void entry_unconfirmed(struct groups *gs, struct group_entry *e,
+                              const struct group_member *m, bool left)
+{
+    if (gs->level < 2 && m->durable) {
+        groups_entry_free(gs, e); /* it is the session's alone */
+        return;
+    }
+    if (e->group->policy.redeliver_qos2) {
+        gs->events.detach(gs->events.ctx, e);
+        entry_return(gs, e, m->session, true);
+    } else if (gs->level >= 2 && left) {
+        groups_seen_add(e, m->session);
+        e->deferred = true;
+        e->assigned_ms = gs->now_ms + GROUP_DOUBT_MS;
+        groups_entry_wait(gs, e);
+        e->handed = 2;
+    } else {
+        groups_entry_bury(gs, e, LETTER_UNCONFIRMED, m->session);
+    }
+}
+
+void groups_entry_release(struct groups *gs, struct group_entry *e)
+{
+    bool in_doubt = groups_is_in_doubt(e);
+    groups_entry_unwait(gs, e);
+    if (in_doubt) {
+        groups_entry_bury(gs, e, LETTER_UNCONFIRMED, groups_last_seen(e));
+    } else {
+        groups_entry_wait(gs, e);
+    }
+}
+
+static void take_back(struct groups *gs, struct group_entry *e, bool gone,
+                      bool left)
+{
+    struct group_member *m = e->member;
+    rows_touch(gs->rows, &e->row);
+    enum group_return how = may_return(gs, e);
+    if (how == GROUP_RETURN_NOT && !gone) {
+        e->state = GROUP_ENTRY_STUCK;
+        if (e->key != NULL) {
+            groups_key_ungive(e);
+            groups_key_settle(e);
+        }
+        return;
+    }
+    groups_entry_ungive(e);
+    if (how == GROUP_RETURN_NOT) {
+        entry_unconfirmed(gs, e, m, left);
+    } else {
+        entry_return(gs, e, m->session, how == GROUP_RETURN_SEEN);
+    }
+}
+
+void groups_entry_take_back(struct groups *gs, struct group_entry *e, bool gone)
+{
+    take_back(gs, e, gone, false);
+}
+
+void groups_member_take_back(struct groups *gs, struct group_member *m,
+                             bool gone)
+{
+    LIST_FOREACH_SAFE (it, &m->entries) {
+        struct group_entry *e = container_of(it, struct group_entry, link);
+        if (gone || e->state == GROUP_ENTRY_ASSIGNED) {
+            take_back(gs, e, gone, gone);
+        }
+    }
+}
+
+/* ---- what a member says */
+
+/* Takes the entry from the member of this session; NULL if that has it not. */
+static struct group_member *take_from(struct groups *gs, struct group_entry *e,
+                                      uint64_t session)
+{
+    struct group_member *m = e->member;
+    if (m == NULL || m->session != session) {
+        return NULL;
+    }
+    rows_touch(gs->rows, &e->row);
+    groups_entry_ungive(e);
+    return m;
+}
+
+static void go_on(struct groups *gs, struct group_member *m)
+{
+    groups_member_review(m);
+    groups_serve(gs, m->group);
+}
+
+void groups_refuse(struct groups *gs, struct group_entry *e, uint64_t session)
+{
+    rows_touch(gs->rows, &e->row);
+    groups_refused_add(e, session);
+    bool ordered = e->key != NULL; /* then its messages are for one only */
+    struct group_member *m = take_from(gs, e, session);
+    if (m == NULL) {
+        return; /* it was taken back before */
+    }
+    if (ordered) {
+        uncount_delivery(e);
+        groups_entry_bury(gs, e, LETTER_DENIED, session);
+    } else {
+        entry_return(gs, e, session, false);
+    }
+    go_on(gs, m);
+}
+
+void groups_nack(struct groups *gs, struct group_entry *e, uint64_t session)
+{
+    struct group_member *m = take_from(gs, e, session);
+    if (m == NULL) {
+        return;
+    }
+    if (e->group->policy.on_reject == SHARE_ON_REJECT_RETRY) {
+        entry_return(gs, e, session, true);
+    } else {
+        groups_entry_bury(gs, e, LETTER_REJECTED, session);
+    }
+    go_on(gs, m);
+}
+
+void groups_unsent(struct groups *gs, struct group_entry *e, uint64_t session)
+{
+    if (groups_is_in_doubt(e) && groups_last_seen(e) == session) {
+        groups_entry_unwait(gs, e);
+        entry_return(gs, e, session, false);
+        struct group *g = e->group;
+        groups_serve(gs, g);
+        groups_group_review(gs, g);
+        return;
+    }
+    struct group_member *m = take_from(gs, e, session);
+    if (m == NULL) {
+        return;
+    }
+    /* Its CLOSED is on the way; it must not get the entry again meanwhile. */
+    rows_touch(gs->rows, &m->row);
+    m->receive_max = 0;
+    groups_member_review(m);
+    entry_return(gs, e, session, false);
+    go_on(gs, m);
+}
+
+void groups_consume(struct groups *gs, struct group_entry *e, bool rejected)
+{
+    struct group *g = e->group;
+    rows_touch(gs->rows, &e->row);
+    groups_entry_unwait(gs, e);
+    if (rejected) {
+        e->deliveries = 1;
+        groups_entry_bury(gs, e, LETTER_REJECTED, 0);
+    } else {
+        g->counts.delivered++;
+        groups_entry_free(gs, e);
+    }
+    groups_serve(gs, g);
+    groups_group_review(gs, g);
+}
+
+void groups_claim(struct groups *gs, struct group_entry *e, uint64_t session)
+{
+    struct group_member *m = e->member;
+    if (!e->offered || m->session != session) {
+        return;
+    }
+    rows_touch(gs->rows, &e->row);
+    e->offered = false;
+    m->offers--;
+    gs->events.assign(gs->events.ctx, e, m, groups_seen_by(e, session));
+}

@@ -1,0 +1,61 @@
+/* Retained messages: a hash table over topics for set, clear and get, and the
+ * topics in order of their levels for the lookup of a filter with wildcards,
+ * which jumps over what cannot match and may be done in slices.
+ * Owner: the machine's thread. */
+#ifndef BROKER_STATE_GROUND_RETAINED_H
+#define BROKER_STATE_GROUND_RETAINED_H
+
+#include "broker/state/ground/store/bodies.h"
+
+struct retained;
+
+struct retained_item {
+    struct row row;
+    struct hashmap_node node;
+    struct body *body;
+    uint64_t set_index; /* log index of the PUBLISH that set it */
+    size_t expiry_at;   /* own place among those that expire + 1, or 0 */
+};
+
+struct retained *retained_create(struct rows *rs, struct bodies *bodies);
+void retained_destroy(struct retained *r);
+
+/* Replaces what the topic had; takes its own reference on body. `id` is the
+ * row key when new. */
+void retained_set(struct retained *r, uint64_t id, struct body *body,
+                  uint64_t index);
+/* True if there was one. */
+bool retained_clear(struct retained *r, struct bytes topic);
+const struct retained_item *retained_get(const struct retained *r,
+                                         struct bytes topic);
+/* After the bodies; ERR_CORRUPT. */
+int retained_load(struct retained *r, uint64_t id, struct bytes value);
+uint64_t retained_count(const struct retained *r);
+/* Sum of message_size(). */
+uint64_t retained_bytes(const struct retained *r);
+/* Visits every row, in order of topic. */
+void retained_rows(const struct retained *r, rows_visit_fn *fn, void *ctx);
+
+/* Cluster time at which the next one expires; UINT64_MAX: none does. */
+uint64_t retained_next_expiry(const struct retained *r);
+/* Removes at most `max` that have expired (expires_ms <= now_ms), the same
+ * ones on every replica; returns how many. */
+size_t retained_expire(struct retained *r, uint64_t now_ms, size_t max);
+
+/* A lookup in slices. The cursor holds the last topic visited: items set or
+ * cleared in between are seen or not, none twice. Order: by level text. */
+struct retained_cursor {
+    struct buf last; /* last topic handed over; empty: from the start */
+    bool done;
+    size_t looked; /* topics that the last call looked at */
+};
+void retained_cursor_close(struct retained_cursor *c);
+/* Calls fn for at most `max` items whose topic matches `filter`, and looks at
+ * most at 8 * max + 1000 topics; done is set at the end. Expired items
+ * (expires_ms <= now_ms, when set) are skipped. fn changes nothing here. */
+void retained_scan(const struct retained *r, struct bytes filter,
+                   struct retained_cursor *c, size_t max, uint64_t now_ms,
+                   void (*fn)(void *ctx, const struct retained_item *item),
+                   void *ctx);
+
+#endif

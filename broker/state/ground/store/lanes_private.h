@@ -1,0 +1,39 @@
+/* Private to lanes.c, lane_buffer.c, lane_rows.c and lane_read.c. */
+#ifndef BROKER_STATE_GROUND_STORE_LANES_PRIVATE_H
+#define BROKER_STATE_GROUND_STORE_LANES_PRIVATE_H
+
+#include "broker/state/ground/store/lane_buffer.h"
+#include "broker/state/ground/store/lanes.h"
+#include "broker/state/ground/store/ordered.h"
+#include "broker/state/ground/store/row_cache.h"
+
+#define LANE_PAGE_BYTES 4096u /* of the state environment */
+
+struct lanes {
+    struct row row; /* ROW_LANE, key 0; exists once enabled_ms is set */
+    uint64_t enabled_ms;
+    uint64_t epoch;
+    uint32_t last_number;
+    uint64_t last_shelf;
+    uint64_t shelf_crc_sum;
+    struct lanes_totals totals;
+
+    struct rows *rows;
+    struct row_cache cache;
+    struct lane_buffers buffers;
+    struct u64map by_number;
+    struct ordered by_name;
+    /* Large messages that this command has stored, by message id: the row of
+     * ROW_SHELF_REFS, or this struct while there is only one inline copy. */
+    struct u64map stored;
+    struct list awake;
+    struct wheel *timers;
+    struct buf scratch;
+};
+
+/* Allocates and indexes a lane. The caller sets up its row. */
+struct lane *lanes_insert(struct lanes *ls, uint32_t number,
+                          enum lane_kind kind, struct bytes name);
+void lanes_encode_row(void *ctx, const struct row *row, struct buf *out);
+
+#endif

@@ -1,0 +1,294 @@
+#include "broker/state/ground/store/pairs.h"
+
+#include "base/mem.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Moving half a block costs less than a microsecond; 10 million pairs have
+ * 20,000 to 40,000 blocks, whose array is searched in the cache. */
+#define BLOCK_MAX 512u
+#define BLOCK_MIN 4u /* a small set is small */
+
+_Static_assert(BLOCK_MAX * sizeof(struct pair) == PAGES_BLOCK,
+               "a large block has pages of its own");
+
+/* ---- positions */
+
+/* How many blocks begin at or before p. */
+static size_t blocks_upto(const struct pairs *s, struct pair p)
+{
+    size_t low = 0;
+    size_t high = s->block_count;
+    if (high > 0 && !pair_before(p, s->blocks[high - 1].first)) {
+        return high; /* mostly they are added in order */
+    }
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (pair_before(p, s->blocks[middle].first)) {
+            high = middle;
+        } else {
+            low = middle + 1;
+        }
+    }
+    return low;
+}
+
+/* How many pairs of a block are before p. */
+static uint32_t block_before(const struct pairs_block *b, struct pair p)
+{
+    const struct pair *pairs = b->pairs + b->start;
+    uint32_t low = 0;
+    uint32_t high = b->len;
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        if (pair_before(pairs[middle], p)) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+struct pairs_pos pairs_seek(const struct pairs *s, struct pair p)
+{
+    size_t upto = blocks_upto(s, p);
+    if (upto == 0) {
+        return (struct pairs_pos){0};
+    }
+    const struct pairs_block *b = &s->blocks[upto - 1];
+    uint32_t at = block_before(b, p);
+    return at < b->len ? (struct pairs_pos){.block = upto - 1, .at = at}
+                       : (struct pairs_pos){.block = upto};
+}
+
+const struct pair *pairs_at(const struct pairs *s, struct pairs_pos pos)
+{
+    if (pos.block >= s->block_count) {
+        return NULL;
+    }
+    const struct pairs_block *b = &s->blocks[pos.block];
+    return &b->pairs[b->start + pos.at];
+}
+
+struct pairs_pos pairs_next(const struct pairs *s, struct pairs_pos pos)
+{
+    pos.at++;
+    return pos.at < s->blocks[pos.block].len
+               ? pos
+               : (struct pairs_pos){.block = pos.block + 1};
+}
+
+size_t pairs_between(const struct pairs *s, struct pair a, struct pair b)
+{
+    struct pairs_pos from = pairs_seek(s, a);
+    struct pairs_pos to = pairs_seek(s, b);
+    size_t n = 0;
+    if (!pair_before(a, b)) {
+        return 0;
+    }
+    for (size_t i = from.block; i < to.block; i++) {
+        n += s->blocks[i].len;
+    }
+    return n + to.at - from.at;
+}
+
+const struct pair *pairs_first(const struct pairs *s)
+{
+    return pairs_at(s, (struct pairs_pos){0});
+}
+
+const struct pair *pairs_last(const struct pairs *s)
+{
+    if (s->block_count == 0) {
+        return NULL;
+    }
+    const struct pairs_block *b = &s->blocks[s->block_count - 1];
+    return &b->pairs[b->start + b->len - 1];
+}
+
+/* ---- blocks */
+
+static struct pair *memory_take(struct pairs *s, uint32_t cap)
+{
+    return cap == BLOCK_MAX ? pages_take(&s->pages)
+                            : mem_alloc(cap * sizeof(struct pair));
+}
+
+static void memory_give(struct pairs *s, const struct pairs_block *b)
+{
+    if (b->cap == BLOCK_MAX) {
+        pages_give(&s->pages, b->pairs);
+    } else {
+        mem_free(b->pairs);
+    }
+}
+
+static struct pairs_block *block_insert(struct pairs *s, size_t at,
+                                        uint32_t cap)
+{
+    s->blocks = mem_grow(s->blocks, &s->block_cap, s->block_count + 1,
+                         sizeof *s->blocks);
+    memmove(&s->blocks[at + 1], &s->blocks[at],
+            (s->block_count - at) * sizeof *s->blocks);
+    s->block_count++;
+    struct pairs_block *b = &s->blocks[at];
+    *b = (struct pairs_block){.cap = cap};
+    b->pairs = memory_take(s, cap);
+    return b;
+}
+
+static void block_remove(struct pairs *s, size_t at)
+{
+    memory_give(s, &s->blocks[at]);
+    s->block_count--;
+    memmove(&s->blocks[at], &s->blocks[at + 1],
+            (s->block_count - at) * sizeof *s->blocks);
+}
+
+/* Room for `need` pairs, all of them in front. */
+static void block_reserve(struct pairs *s, struct pairs_block *b, uint32_t need)
+{
+    struct pairs_block old = *b;
+    while (b->cap < need) {
+        b->cap *= 2;
+    }
+    if (b->cap > old.cap) {
+        b->pairs = memory_take(s, b->cap);
+    }
+    memmove(b->pairs, old.pairs + old.start, old.len * sizeof *b->pairs);
+    b->start = 0;
+    if (b->cap > old.cap) {
+        memory_give(s, &old);
+    }
+}
+
+/* Makes room in a full block; returns where the pair goes then. */
+static struct pairs_pos split(struct pairs *s, struct pairs_pos pos)
+{
+    bool append = pos.block + 1 == s->block_count && pos.at == BLOCK_MAX;
+    struct pairs_block *back = block_insert(s, pos.block + 1, BLOCK_MAX);
+    if (append) {
+        return (struct pairs_pos){.block = pos.block + 1};
+    }
+    struct pairs_block *front = &s->blocks[pos.block];
+    front->len = BLOCK_MAX / 2;
+    back->len = BLOCK_MAX - BLOCK_MAX / 2;
+    memcpy(back->pairs, front->pairs + front->start + front->len,
+           back->len * sizeof *back->pairs);
+    back->first = back->pairs[0];
+    if (pos.at > front->len) {
+        pos.block++;
+        pos.at -= front->len;
+    }
+    return pos;
+}
+
+/* Joins a block with the one behind it if both fit into half of one, so that
+ * the next one added does not split it again. */
+static void join(struct pairs *s, size_t at)
+{
+    if (at + 1 >= s->block_count) {
+        return;
+    }
+    struct pairs_block *front = &s->blocks[at];
+    const struct pairs_block *back = &s->blocks[at + 1];
+    uint32_t len = front->len + back->len;
+    if (len > BLOCK_MAX / 2) {
+        return;
+    }
+    block_reserve(s, front, len);
+    memcpy(front->pairs + front->len, back->pairs + back->start,
+           back->len * sizeof *back->pairs);
+    front->len = len;
+    block_remove(s, at + 1);
+}
+
+/* ---- changes */
+
+void pairs_add(struct pairs *s, struct pair p)
+{
+    if (s->block_count == 0) {
+        (void)block_insert(s, 0, BLOCK_MIN);
+    }
+    size_t upto = blocks_upto(s, p);
+    struct pairs_pos pos = {.block = upto == 0 ? 0 : upto - 1};
+    pos.at = block_before(&s->blocks[pos.block], p);
+    if (s->blocks[pos.block].len == BLOCK_MAX) {
+        pos = split(s, pos);
+    }
+    struct pairs_block *b = &s->blocks[pos.block];
+    if (b->start + b->len == b->cap) {
+        block_reserve(s, b, b->len + 1);
+    }
+    struct pair *to = b->pairs + b->start + pos.at;
+    assert(pos.at == b->len || pair_before(p, *to));
+    memmove(to + 1, to, (b->len - pos.at) * sizeof *to);
+    *to = p;
+    b->len++;
+    b->first = b->pairs[b->start];
+    s->count++;
+}
+
+static int compare(const void *a, const void *b)
+{
+    const struct pair *x = a;
+    const struct pair *y = b;
+    return pair_before(*x, *y) ? -1 : pair_before(*y, *x);
+}
+
+void pairs_add_all(struct pairs *s, struct pair *pairs, size_t n)
+{
+    bool ordered = true;
+    for (size_t i = 1; i < n && ordered; i++) {
+        ordered = pair_before(pairs[i - 1], pairs[i]);
+    }
+    if (!ordered) {
+        qsort(pairs, n, sizeof *pairs, compare);
+    }
+    for (size_t i = 0; i < n; i++) {
+        pairs_add(s, pairs[i]);
+    }
+}
+
+bool pairs_remove(struct pairs *s, struct pair p)
+{
+    struct pairs_pos pos = pairs_seek(s, p);
+    const struct pair *found = pairs_at(s, pos);
+    if (found == NULL || pair_before(p, *found)) {
+        return false;
+    }
+    struct pairs_block *b = &s->blocks[pos.block];
+    b->len--;
+    s->count--;
+    if (b->len == 0) {
+        block_remove(s, pos.block);
+        return true;
+    }
+    if (pos.at == 0) {
+        b->start++;
+    } else {
+        struct pair *at = b->pairs + b->start + pos.at;
+        memmove(at, at + 1, (b->len - pos.at) * sizeof *at);
+    }
+    b->first = b->pairs[b->start];
+    join(s, pos.block);
+    if (pos.block > 0) {
+        join(s, pos.block - 1);
+    }
+    return true;
+}
+
+void pairs_close(struct pairs *s)
+{
+    for (size_t i = 0; i < s->block_count; i++) {
+        if (s->blocks[i].cap < BLOCK_MAX) {
+            mem_free(s->blocks[i].pairs);
+        }
+    }
+    mem_free(s->blocks);
+    pages_close(&s->pages);
+    *s = (struct pairs){0};
+}

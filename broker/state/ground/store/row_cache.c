@@ -1,0 +1,136 @@
+#include "broker/state/ground/store/row_cache.h"
+
+#include "base/mem.h"
+
+#include <assert.h>
+
+static size_t index_of(enum row_table table)
+{
+    assert(table >= ROW_RECORD && table < ROW_TABLES);
+    return (size_t)table - ROW_RECORD;
+}
+
+static void encode(void *ctx, const struct row *row, struct buf *out)
+{
+    const struct cached_row *r =
+        container_of(row, const struct cached_row, row);
+    buf_add(out, r->value, r->length);
+}
+
+void row_cache_init(struct row_cache *c, struct rows *rs)
+{
+    *c = (struct row_cache){.rows = rs};
+    list_init(&c->by_generation);
+    for (unsigned table = ROW_RECORD; table < ROW_TABLES; table++) {
+        rows_set_encoder(rs, (enum row_table)table, encode, NULL);
+    }
+}
+
+void row_cache_close(struct row_cache *c)
+{
+    for (size_t i = 0; i < ROW_CACHE_TABLES; i++) {
+        size_t cursor = 0;
+        uint64_t key = 0;
+        void *row = NULL;
+        while ((row = u64map_next(&c->by_key[i], &cursor, &key)) != NULL) {
+            mem_free(row);
+        }
+        u64map_close(&c->by_key[i]);
+    }
+}
+
+struct cached_row *row_cache_get(const struct row_cache *c,
+                                 enum row_table table, uint64_t key)
+{
+    return u64map_get(&c->by_key[index_of(table)], key);
+}
+
+/* The caller initializes `row`. */
+static struct cached_row *insert(struct row_cache *c, enum row_table table,
+                                 uint64_t key, struct bytes value)
+{
+    assert(value.len <= UINT32_MAX);
+    struct cached_row *r = mem_alloc(sizeof *r + value.len);
+    r->generation = rows_generation(c->rows);
+    r->length = (uint32_t)value.len;
+    r->hole = false;
+    (void)bytes_put(r->value, value);
+    list_push_back(&c->by_generation, &r->link);
+    void *before = u64map_put(&c->by_key[index_of(table)], key, r);
+    assert(before == NULL);
+    c->bytes += sizeof *r + r->length;
+    return r;
+}
+
+static void evict(struct row_cache *c, struct cached_row *r)
+{
+    struct u64map *map = &c->by_key[index_of((enum row_table)r->row.table)];
+    (void)u64map_remove(map, r->row.key);
+    list_remove(&r->link);
+    c->bytes -= sizeof *r + r->length;
+    mem_free(r);
+}
+
+struct cached_row *row_cache_add(struct row_cache *c, enum row_table table,
+                                 uint64_t key, struct bytes value)
+{
+    struct cached_row *r = insert(c, table, key, value);
+    rows_add(c->rows, &r->row, table, key);
+    rows_resize(c->rows, &r->row, value.len);
+    return r;
+}
+
+struct cached_row *row_cache_adopt(struct row_cache *c, enum row_table table,
+                                   uint64_t key, struct bytes value)
+{
+    struct cached_row *r = insert(c, table, key, value);
+    rows_adopt(c->rows, &r->row, table, key);
+    return r;
+}
+
+void row_cache_remove(struct row_cache *c, enum row_table table, uint64_t key,
+                      bool hole)
+{
+    struct cached_row *r = row_cache_get(c, table, key);
+    if (r != NULL) {
+        rows_remove(c->rows, &r->row);
+        evict(c, r);
+    } else {
+        rows_delete(c->rows, table, key);
+    }
+    if (hole) {
+        r = insert(c, table, key, (struct bytes){0});
+        rows_add_volatile(c->rows, &r->row, table, key);
+        r->hole = true;
+    }
+}
+
+void row_cache_pin(struct cached_row *row, struct list *pinned)
+{
+    list_remove(&row->link);
+    list_push_back(pinned, &row->link);
+}
+
+void row_cache_unpin(struct row_cache *c, struct list *pinned)
+{
+    list_splice_back(&c->by_generation, pinned);
+}
+
+bool row_cache_evict(struct row_cache *c, size_t max)
+{
+    uint64_t written = rows_written(c->rows);
+    if (c->readers > 0) {
+        return false;
+    }
+    LIST_FOREACH_SAFE (it, &c->by_generation) {
+        struct cached_row *r = container_of(it, struct cached_row, link);
+        if (r->generation > written) {
+            return false;
+        }
+        if (max-- == 0) {
+            return true;
+        }
+        evict(c, r);
+    }
+    return false;
+}

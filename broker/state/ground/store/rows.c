@@ -1,0 +1,364 @@
+#include "broker/state/ground/store/rows.h"
+
+#include "base/mem.h"
+#include "base/planted.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+#define ROW_COST    16u /* of a key, in estimates */
+#define ROW_GUESS   64u /* of a value that was never encoded */
+#define CHUNK_BYTES (1u << 20)
+
+_Static_assert(sizeof(struct row) == 32, "rows are what memory is made of");
+
+struct tombstone {
+    uint64_t key;
+    uint8_t table;
+};
+struct tombstones {
+    struct tombstone *items;
+    size_t len;
+    size_t cap;
+};
+
+/* A generation that is on its way to the disk. Values lie in chunks that never
+ * move, so that `writes` can point into them. */
+struct frozen {
+    bool active;
+    struct list rows; /* not encoded yet */
+    struct tombstones gone;
+    struct table_write *writes;
+    size_t len;
+    size_t cap;
+    struct buf *chunks; /* the last one may have room */
+    size_t chunk_count;
+    size_t chunk_cap;
+    bool ordered; /* tombstones are merged in, writes are sorted */
+};
+
+struct rows {
+    struct encoder {
+        rows_encode_fn *fn;
+        void *ctx;
+    } encoders[ROW_TABLES];
+    bool odd; /* of the current generation; at most two are alive */
+    uint64_t generation;
+    struct list current;
+    struct tombstones gone;
+    uint64_t count; /* rows on the current list */
+    uint64_t bytes;
+    struct buf scratch;
+    struct frozen frozen;
+};
+
+struct rows *rows_create(void)
+{
+    struct rows *rs = mem_zalloc(1, sizeof *rs);
+    rs->generation = 1;
+    list_init(&rs->current);
+    list_init(&rs->frozen.rows);
+    return rs;
+}
+
+static void frozen_close(struct frozen *f)
+{
+    for (size_t i = 0; i < f->chunk_count; i++) {
+        buf_close(&f->chunks[i]);
+    }
+    mem_free(f->chunks);
+    mem_free(f->writes);
+    mem_free(f->gone.items);
+    *f = (struct frozen){0};
+    list_init(&f->rows);
+}
+
+void rows_destroy(struct rows *rs)
+{
+    if (rs == NULL) {
+        return;
+    }
+    frozen_close(&rs->frozen);
+    mem_free(rs->gone.items);
+    buf_close(&rs->scratch);
+    mem_free(rs);
+}
+
+void rows_set_encoder(struct rows *rs, enum row_table table, rows_encode_fn *fn,
+                      void *ctx)
+{
+    assert(table < ROW_TABLES && rs->encoders[table].fn == NULL);
+    rs->encoders[table] = (struct encoder){.fn = fn, .ctx = ctx};
+}
+
+/* ---- the current generation */
+
+static void row_init(struct row *r, enum row_table table, uint64_t key)
+{
+    assert(table < ROW_TABLES);
+    *r = (struct row){.key = key, .table = (uint8_t)table, .size = ROW_GUESS};
+    list_init(&r->link);
+}
+
+static bool is_dirty(const struct rows *rs, const struct row *r)
+{
+    return r->listed && r->odd == rs->odd;
+}
+
+static bool is_frozen(const struct rows *rs, const struct row *r)
+{
+    return r->listed && r->odd != rs->odd;
+}
+
+static void enlist(struct rows *rs, struct row *r)
+{
+    r->listed = true;
+    r->odd = rs->odd;
+    list_push_back(&rs->current, &r->link);
+    rs->count++;
+    rs->bytes += r->size + ROW_COST;
+}
+
+static void delist(struct rows *rs, struct row *r)
+{
+    r->listed = false;
+    list_remove(&r->link);
+    rs->count--;
+    rs->bytes -= r->size + ROW_COST;
+}
+
+void rows_add(struct rows *rs, struct row *r, enum row_table table,
+              uint64_t key)
+{
+    row_init(r, table, key);
+    enlist(rs, r);
+}
+
+void rows_add_volatile(struct rows *rs, struct row *r, enum row_table table,
+                       uint64_t key)
+{
+    (void)rs;
+    row_init(r, table, key);
+    r->volatile_row = true;
+}
+
+void rows_persist(struct rows *rs, struct row *r)
+{
+    if (r->volatile_row) {
+        r->volatile_row = false;
+        enlist(rs, r);
+    }
+}
+
+void rows_adopt(struct rows *rs, struct row *r, enum row_table table,
+                uint64_t key)
+{
+    (void)rs;
+    row_init(r, table, key);
+    r->stored = true;
+}
+
+void rows_resize(struct rows *rs, struct row *r, size_t bytes)
+{
+    uint32_t size = bytes < UINT32_MAX ? (uint32_t)bytes : UINT32_MAX;
+    if (is_dirty(rs, r)) {
+        rs->bytes = rs->bytes - r->size + size;
+    }
+    r->size = size;
+}
+
+void rows_charge(struct rows *rs, size_t bytes)
+{
+    rs->bytes += bytes;
+}
+
+/* ---- the frozen generation */
+
+/* Moves what was encoded into scratch to where it stays. */
+static struct bytes keep_value(struct frozen *f, struct buf *scratch)
+{
+    bool own = scratch->len >= CHUNK_BYTES / 8;
+    struct buf *last =
+        f->chunk_count > 0 ? &f->chunks[f->chunk_count - 1] : NULL;
+    if (!own && last != NULL && last->cap - last->len >= scratch->len) {
+        struct bytes value = bytes_of(last->data + last->len, scratch->len);
+        buf_add(last, scratch->data, scratch->len);
+        return value;
+    }
+    f->chunks = mem_grow(f->chunks, &f->chunk_cap, f->chunk_count + 1,
+                         sizeof *f->chunks);
+    struct buf *chunk = &f->chunks[f->chunk_count++];
+    *chunk = (struct buf){0};
+    if (own) {
+        *chunk = *scratch;
+        *scratch = (struct buf){0};
+    } else {
+        (void)buf_reserve(chunk, CHUNK_BYTES);
+        buf_add(chunk, scratch->data, scratch->len);
+    }
+    return buf_bytes(chunk);
+}
+
+static void frozen_push(struct frozen *f, struct table_write w)
+{
+    assert(f->len < f->cap);
+    f->writes[f->len++] = w;
+}
+
+void rows_encode(const struct rows *rs, const struct row *r, struct buf *out)
+{
+    const struct encoder *e = &rs->encoders[r->table];
+    assert(e->fn != NULL);
+    e->fn(e->ctx, r, out);
+}
+
+/* Takes a frozen row as it is now; from here on the checkpoint has it. */
+static void encode_frozen(struct rows *rs, struct row *r)
+{
+    assert(is_frozen(rs, r));
+    buf_clear(&rs->scratch);
+    rows_encode(rs, r, &rs->scratch);
+    r->size = (uint32_t)rs->scratch.len;
+    r->listed = false;
+    r->stored = true;
+    list_remove(&r->link);
+    struct table_write w = {.table = r->table, .key = r->key};
+    w.value = keep_value(&rs->frozen, &rs->scratch);
+    frozen_push(&rs->frozen, w);
+}
+
+void rows_touch(struct rows *rs, struct row *r)
+{
+    if (is_dirty(rs, r) || r->volatile_row) {
+        return;
+    }
+    if (is_frozen(rs, r)) {
+        encode_frozen(rs, r);
+    }
+    enlist(rs, r);
+}
+
+void rows_remove(struct rows *rs, struct row *r)
+{
+    if (is_frozen(rs, r)) {
+        encode_frozen(rs, r);
+    }
+    if (is_dirty(rs, r)) {
+        delist(rs, r);
+    }
+    if (!r->stored || (r->table == ROW_RETAINED && PLANTED(deleted_returns))) {
+        return;
+    }
+    r->stored = false;
+    rows_delete(rs, (enum row_table)r->table, r->key);
+}
+
+void rows_delete(struct rows *rs, enum row_table table, uint64_t key)
+{
+    struct tombstones *t = &rs->gone;
+    if (t->len == t->cap) {
+        t->items = mem_grow(t->items, &t->cap, t->len + 1, sizeof *t->items);
+    }
+    t->items[t->len++] =
+        (struct tombstone){.key = key, .table = (uint8_t)table};
+}
+
+uint64_t rows_dirty_bytes(const struct rows *rs)
+{
+    return rs->bytes + rs->gone.len * ROW_COST;
+}
+
+uint64_t rows_dirty_count(const struct rows *rs)
+{
+    return rs->count + rs->gone.len;
+}
+
+uint64_t rows_generation(const struct rows *rs)
+{
+    return rs->generation;
+}
+
+uint64_t rows_written(const struct rows *rs)
+{
+    return rs->generation - (rs->frozen.active ? 2 : 1);
+}
+
+bool rows_freeze(struct rows *rs)
+{
+    struct frozen *f = &rs->frozen;
+    if (f->active) {
+        return false;
+    }
+    f->active = true;
+    list_splice_back(&f->rows, &rs->current);
+    f->gone = rs->gone;
+    f->cap = (size_t)rs->count + rs->gone.len;
+    f->writes = mem_alloc(f->cap * sizeof *f->writes);
+    rs->gone = (struct tombstones){0};
+    rs->count = 0;
+    rs->bytes = 0;
+    rs->odd = !rs->odd;
+    rs->generation++;
+    return true;
+}
+
+bool rows_encode_slice(struct rows *rs, size_t budget)
+{
+    struct list *left = &rs->frozen.rows;
+    size_t spent = 0;
+    while (!list_empty(left) && spent < budget) {
+        struct row *r = container_of(left->next, struct row, link);
+        encode_frozen(rs, r);
+        spent += r->size + ROW_COST;
+    }
+    return !list_empty(left);
+}
+
+/* A tombstone before a new row of the same key: the row replaces it. */
+static int compare_writes(const void *left, const void *right)
+{
+    const struct table_write *a = left;
+    const struct table_write *b = right;
+    if (a->table != b->table) {
+        return a->table < b->table ? -1 : 1;
+    }
+    if (a->key != b->key) {
+        return a->key < b->key ? -1 : 1;
+    }
+    return (int)b->remove - (int)a->remove;
+}
+
+static bool writes_ordered(const struct frozen *f)
+{
+    for (size_t i = 1; i < f->len; i++) {
+        if (compare_writes(&f->writes[i - 1], &f->writes[i]) > 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+const struct table_write *rows_frozen_writes(struct rows *rs, size_t *n)
+{
+    struct frozen *f = &rs->frozen;
+    assert(f->active && list_empty(&f->rows));
+    if (!f->ordered) {
+        for (size_t i = 0; i < f->gone.len; i++) {
+            frozen_push(f, (struct table_write){.table = f->gone.items[i].table,
+                                                .key = f->gone.items[i].key,
+                                                .remove = true});
+        }
+        if (!writes_ordered(f)) {
+            qsort(f->writes, f->len, sizeof *f->writes, compare_writes);
+        }
+        f->ordered = true;
+    }
+    *n = f->len;
+    return f->writes;
+}
+
+void rows_frozen_done(struct rows *rs)
+{
+    assert(rs->frozen.active && list_empty(&rs->frozen.rows));
+    frozen_close(&rs->frozen);
+}

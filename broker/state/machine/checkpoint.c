@@ -1,0 +1,495 @@
+#include "broker/state/machine/checkpoint.h"
+
+#include "base/clock.h"
+#include "base/counter.h"
+#include "base/error.h"
+#include "base/inbox.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "base/thread.h"
+#include "storage/snapshot.h"
+
+#include <assert.h>
+#include <stdatomic.h>
+#include <stdio.h>
+
+#define MODULE       "checkpoint"
+#define SLICE_BYTES  (256u << 10) /* well below a millisecond */
+#define RETRY_MS     1000u
+#define RETRY_MAX_MS 30000u
+#define ERROR_SIZE   512u
+
+/* Messages both ways. */
+enum job_type {
+    JOB_WRITE,
+    JOB_LOAD,
+    JOB_STOP,
+};
+
+struct job {
+    struct inbox_item item; /* type: enum job_type */
+    /* JOB_WRITE: the frozen generation is the thread's until the answer */
+    struct rows *rows;
+    struct tables *tables; /* LOAD: the old ones; in the answer the new ones */
+    struct buf meta;
+    int result;
+    /* JOB_LOAD */
+    char *staging;
+    struct env_options env;
+    struct machine_options options;
+    struct machine *machine;
+    char error[ERROR_SIZE];
+};
+
+enum phase {
+    PHASE_IDLE,
+    PHASE_ENCODING, /* frozen; slices are encoded */
+    PHASE_WRITING,  /* the thread has it */
+    PHASE_LOADING,  /* the thread has everything */
+    PHASE_DEAD,     /* loading failed */
+};
+
+/* What the checkpoint thread has. */
+struct writer {
+    struct inbox *jobs;
+    struct inbox *answers;
+    struct thread *thread;
+    struct job *write; /* waits for its turn, or for space */
+    struct job *load;
+    uint64_t retry_at; /* monotonic ms; 0: at once */
+    uint64_t retry_ms;
+    _Atomic bool full;
+    bool stop;
+};
+
+struct checkpoint {
+    struct machine *machine;
+    struct tables *tables;
+    struct checkpoint_events events;
+    enum phase phase;
+    bool asked;
+    bool changed; /* something is dirty since changed_ms */
+    uint64_t changed_ms;
+    uint64_t dirty;      /* bytes, when the last slice was encoded */
+    struct buf position; /* of the frozen generation */
+    struct writer writer;
+};
+
+static struct job *job_new(enum job_type type)
+{
+    struct job *job = mem_zalloc(1, sizeof *job);
+    job->item.type = (int)type;
+    return job;
+}
+
+static void job_free(struct job *job)
+{
+    buf_close(&job->meta);
+    mem_free(job->staging);
+    mem_free(job);
+}
+
+static void meta_put(struct buf *out, struct bytes position)
+{
+    buf_add_blob(out, position);
+    buf_add_u32(out, CHECKPOINT_FORMAT);
+}
+
+int checkpoint_meta(struct bytes meta, struct bytes *position)
+{
+    struct reader r = reader_of(meta);
+    *position = reader_blob(&r);
+    uint32_t format = reader_u32(&r);
+    if (!reader_done(&r)) {
+        return ERR_CORRUPT;
+    }
+    return format == CHECKPOINT_FORMAT ? 0 : ERR_VERSION;
+}
+
+/* ---- the checkpoint thread: writing */
+
+/* 0 or ERR_NOSPACE; any other failure leaves no disk to go on with. */
+static int write_rows(struct rows *rows, struct tables *tables,
+                      struct bytes meta)
+{
+    size_t n = 0;
+    const struct table_write *writes = rows_frozen_writes(rows, &n);
+    uint64_t start = clock_mono_ms();
+    int rc = tables_commit(tables, writes, n, meta);
+    if (rc == ERR_NOSPACE) {
+        return rc;
+    }
+    if (rc != 0) {
+        fatal(MODULE, "cannot write the state: %s", error_text(rc));
+    }
+    uint64_t bytes = 0;
+    for (size_t i = 0; i < n; i++) {
+        bytes += writes[i].value.len;
+    }
+    counter_add(COUNTER_CHECKPOINTS, 1);
+    counter_add(COUNTER_CHECKPOINT_ROWS, n);
+    counter_add(COUNTER_CHECKPOINT_BYTES, bytes);
+    log_debug(MODULE, "written rows=%zu bytes=%llu duration_ms=%llu", n,
+              (unsigned long long)bytes,
+              (unsigned long long)(clock_mono_ms() - start));
+    return 0;
+}
+
+static void answer_write(struct writer *w, int result)
+{
+    struct job *job = w->write;
+    w->write = NULL;
+    w->retry_ms = 0;
+    w->retry_at = 0;
+    atomic_store_explicit(&w->full, false, memory_order_relaxed);
+    job->result = result;
+    inbox_post(w->answers, &job->item);
+}
+
+static void try_write(struct writer *w)
+{
+    struct job *job = w->write;
+    uint64_t waited = w->retry_ms;
+    int rc = write_rows(job->rows, job->tables, buf_bytes(&job->meta));
+    if (rc == 0) {
+        if (waited > 0) {
+            log_notice(MODULE,
+                       "disk space is available again: checkpoint written");
+        }
+        answer_write(w, 0);
+        return;
+    }
+    w->retry_ms = waited == 0 ? RETRY_MS : waited * 2;
+    if (w->retry_ms > RETRY_MAX_MS) {
+        w->retry_ms = RETRY_MAX_MS;
+    }
+    w->retry_at = clock_mono_ms() + w->retry_ms;
+    atomic_store_explicit(&w->full, true, memory_order_relaxed);
+    log_error(MODULE,
+              "no space to write the state (on the disk, or within "
+              "storage_map_size); the Raft log grows meanwhile; retrying "
+              "in %llu ms",
+              (unsigned long long)w->retry_ms);
+}
+
+/* ---- the checkpoint thread: loading */
+
+/* On failure what was made so far is in the job, for the caller to drop. */
+static int load_machine(struct job *job, struct tables_view *view)
+{
+    struct bytes position;
+    int rc = checkpoint_meta(tables_view_meta(view), &position);
+    if (rc != 0) {
+        (void)snprintf(job->error, sizeof job->error,
+                       "the snapshot's meta record: %s", error_text(rc));
+        return rc;
+    }
+    job->machine = machine_create(&job->options);
+    return machine_load(job->machine, view, job->error);
+}
+
+static int load_staged(struct job *job)
+{
+    tables_close(job->tables);
+    job->tables = NULL;
+    int rc = snapshot_swap(job->staging, job->env.path);
+    if (rc != 0) {
+        (void)snprintf(job->error, sizeof job->error,
+                       "cannot move %s to %s: %s", job->staging, job->env.path,
+                       error_text(rc));
+        return rc;
+    }
+    rc = tables_open(&job->tables, &job->env, job->error);
+    if (rc != 0) {
+        job->tables = NULL;
+        return rc;
+    }
+    struct tables_view *view = NULL;
+    rc = tables_view_open(job->tables, &view);
+    if (rc != 0) {
+        (void)snprintf(job->error, sizeof job->error, "cannot read %s: %s",
+                       job->env.path, error_text(rc));
+        return rc;
+    }
+    rc = load_machine(job, view);
+    tables_view_close(view);
+    return rc;
+}
+
+static void run_load(struct writer *w)
+{
+    struct job *job = w->load;
+    w->load = NULL;
+    job->result = load_staged(job);
+    if (job->result != 0) {
+        if (job->machine != NULL) {
+            machine_destroy(job->machine);
+        }
+        if (job->tables != NULL) {
+            tables_close(job->tables);
+        }
+        job->machine = NULL;
+        job->tables = NULL;
+    }
+    inbox_post(w->answers, &job->item);
+}
+
+/* ---- the checkpoint thread: its loop */
+
+static void on_job(void *ctx, struct inbox_item *item)
+{
+    struct writer *w = ctx;
+    struct job *job = container_of(item, struct job, item);
+    switch ((enum job_type)item->type) {
+    case JOB_WRITE:
+        assert(w->write == NULL);
+        w->write = job;
+        break;
+    case JOB_LOAD:
+        assert(w->load == NULL);
+        w->load = job;
+        break;
+    case JOB_STOP:
+        w->stop = true;
+        job_free(job);
+        break;
+    }
+}
+
+static int writer_timeout(const struct writer *w)
+{
+    if (w->write == NULL) {
+        return -1;
+    }
+    uint64_t now = clock_mono_ms();
+    return w->retry_at <= now ? 0 : (int)(w->retry_at - now);
+}
+
+static void writer_run(void *arg)
+{
+    struct writer *w = arg;
+    for (;;) {
+        bool waits = w->retry_at != 0;
+        if (w->write != NULL && waits && (w->stop || w->load != NULL)) {
+            answer_write(w, ERR_NOSPACE);
+        }
+        if (w->write != NULL && clock_mono_ms() >= w->retry_at) {
+            try_write(w);
+            continue;
+        }
+        if (w->load != NULL) {
+            run_load(w);
+            continue;
+        }
+        if (w->stop) {
+            return;
+        }
+        (void)inbox_wait(w->jobs, writer_timeout(w));
+    }
+}
+
+/* ---- the cluster thread */
+
+static void on_written(struct checkpoint *c, const struct job *job)
+{
+    /* While loading the old machine's checkpoints are nobody's business. */
+    if (c->phase == PHASE_WRITING && job->result == 0) {
+        rows_frozen_done(job->rows);
+        c->phase = PHASE_IDLE;
+        c->events.done(c->events.ctx, buf_bytes(&c->position));
+    }
+}
+
+static void on_loaded(struct checkpoint *c, const struct job *job)
+{
+    assert(c->phase == PHASE_LOADING);
+    bool loaded = job->result == 0;
+    c->machine = job->machine;
+    c->tables = job->tables;
+    c->phase = loaded ? PHASE_IDLE : PHASE_DEAD;
+    c->changed = false;
+    c->asked = false;
+    c->events.loaded(c->events.ctx, job->machine, job->tables,
+                     loaded ? NULL : job->error);
+}
+
+static void on_answer(void *ctx, struct inbox_item *item)
+{
+    struct checkpoint *c = ctx;
+    struct job *job = container_of(item, struct job, item);
+    if (item->type == JOB_WRITE) {
+        on_written(c, job);
+    } else {
+        on_loaded(c, job);
+    }
+    job_free(job);
+}
+
+struct checkpoint *checkpoint_start(struct event_base *base, struct machine *m,
+                                    struct tables *t,
+                                    const struct checkpoint_events *events)
+{
+    struct checkpoint *c = mem_zalloc(1, sizeof *c);
+    c->machine = m;
+    c->tables = t;
+    c->events = *events;
+    struct writer *w = &c->writer;
+    w->answers = inbox_create(base, on_answer, c);
+    w->jobs = inbox_create(NULL, on_job, w);
+    w->thread = thread_start("checkpoint", writer_run, w);
+    return c;
+}
+
+/* Ends the thread and takes its last answers. */
+static void writer_stop(struct checkpoint *c)
+{
+    struct writer *w = &c->writer;
+    if (w->thread == NULL) {
+        return;
+    }
+    inbox_post(w->jobs, &job_new(JOB_STOP)->item);
+    thread_join(w->thread);
+    w->thread = NULL;
+    while (inbox_drain(w->answers)) {
+    }
+}
+
+void checkpoint_stop(struct checkpoint *c)
+{
+    if (c == NULL) {
+        return;
+    }
+    writer_stop(c);
+    inbox_destroy(c->writer.jobs);
+    inbox_destroy(c->writer.answers);
+    buf_close(&c->position);
+    mem_free(c);
+}
+
+static bool is_due(struct checkpoint *c, uint64_t now_ms, uint64_t log_bytes)
+{
+    const struct rows *rows = machine_rows(c->machine);
+    bool dirty = rows_dirty_count(rows) > 0;
+    if (dirty && !c->changed) {
+        c->changed_ms = now_ms;
+    }
+    c->changed = dirty;
+    return c->asked || log_bytes >= CHECKPOINT_LOG_BYTES ||
+           rows_dirty_bytes(rows) >= CHECKPOINT_ROW_BYTES ||
+           (dirty && now_ms - c->changed_ms >= CHECKPOINT_MS);
+}
+
+/* The state as it is right now is what will be written. */
+static void freeze(struct checkpoint *c)
+{
+    bool frozen = rows_freeze(machine_rows(c->machine));
+    assert(frozen);
+    buf_clear(&c->position);
+    c->events.position(c->events.ctx, &c->position);
+    c->asked = false;
+    c->changed = false;
+    c->dirty = 0;
+    c->phase = PHASE_ENCODING;
+}
+
+/* A long turn brings many new rows: twice as many frozen ones are encoded, so
+ * that each generation is smaller than the one before. */
+static size_t slice_of(struct checkpoint *c)
+{
+    uint64_t dirty = rows_dirty_bytes(machine_rows(c->machine));
+    uint64_t more = dirty > c->dirty ? dirty - c->dirty : 0;
+    c->dirty = dirty;
+    return SLICE_BYTES + 2 * (size_t)more;
+}
+
+static void send_write(struct checkpoint *c)
+{
+    struct job *job = job_new(JOB_WRITE);
+    job->rows = machine_rows(c->machine);
+    job->tables = c->tables;
+    meta_put(&job->meta, buf_bytes(&c->position));
+    c->phase = PHASE_WRITING;
+    inbox_post(c->writer.jobs, &job->item);
+}
+
+bool checkpoint_step(struct checkpoint *c, uint64_t now_ms, uint64_t log_bytes,
+                     bool hold)
+{
+    if (c->phase == PHASE_IDLE) {
+        if (!is_due(c, now_ms, log_bytes) || hold) {
+            return false;
+        }
+        freeze(c);
+    }
+    if (c->phase != PHASE_ENCODING) {
+        return false;
+    }
+    if (rows_encode_slice(machine_rows(c->machine), slice_of(c))) {
+        return true;
+    }
+    send_write(c);
+    return false;
+}
+
+bool checkpoint_full(const struct checkpoint *c)
+{
+    return atomic_load_explicit(&c->writer.full, memory_order_relaxed);
+}
+
+void checkpoint_ask(struct checkpoint *c)
+{
+    c->asked = true;
+}
+
+/* Writes the frozen generation on this thread. */
+static int write_now(struct checkpoint *c)
+{
+    struct rows *rows = machine_rows(c->machine);
+    while (rows_encode_slice(rows, SIZE_MAX)) {
+    }
+    struct buf meta = {0};
+    meta_put(&meta, buf_bytes(&c->position));
+    int rc = write_rows(rows, c->tables, buf_bytes(&meta));
+    buf_close(&meta);
+    if (rc != 0) {
+        log_error(MODULE, "no space for the last checkpoint: the next start "
+                          "replays the raft log instead");
+        return rc;
+    }
+    rows_frozen_done(rows);
+    c->phase = PHASE_IDLE;
+    c->events.done(c->events.ctx, buf_bytes(&c->position));
+    return 0;
+}
+
+int checkpoint_final(struct checkpoint *c)
+{
+    bool replaced = c->phase == PHASE_LOADING || c->phase == PHASE_DEAD;
+    writer_stop(c);
+    if (replaced) {
+        return ERR_CLOSED;
+    }
+    if (c->phase == PHASE_ENCODING || c->phase == PHASE_WRITING) {
+        int rc = write_now(c);
+        if (rc != 0) {
+            return rc;
+        }
+    }
+    freeze(c);
+    return write_now(c);
+}
+
+void checkpoint_load_staged(struct checkpoint *c, const char *staging,
+                            const struct env_options *state_env,
+                            const struct machine_options *opt)
+{
+    assert(c->phase != PHASE_LOADING && c->phase != PHASE_DEAD);
+    struct job *job = job_new(JOB_LOAD);
+    job->staging = mem_strdup(staging);
+    job->env = *state_env;
+    job->options = *opt;
+    job->tables = c->tables;
+    c->tables = NULL;
+    c->phase = PHASE_LOADING;
+    inbox_post(c->writer.jobs, &job->item);
+}

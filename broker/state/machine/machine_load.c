@@ -1,0 +1,303 @@
+/* Rows back into a machine, and the hash over them. */
+#include "broker/state/model/backlog_private.h"
+
+#include "base/error.h"
+#include "base/hash.h"
+#include "base/mem.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#define ROW_FORMAT 1u
+#define ERROR_SIZE 256u
+
+void machine_row_encode(void *ctx, const struct row *row, struct buf *out)
+{
+    const struct machine *m = container_of(row, const struct machine, row);
+    buf_add_u8(out, ROW_FORMAT);
+    buf_add_uvarint(out, m->last_id);
+    buf_add_uvarint(out, m->last_attach);
+    buf_add_uvarint(out, m->live);
+    for (size_t node = 1; node < MACHINE_NODES; node++) {
+        if ((m->live >> node & 1) != 0) {
+            buf_add_uvarint(out, m->nodes[node].incarnation);
+        }
+    }
+}
+
+static int load_machine(struct machine *m, uint64_t id, struct bytes value)
+{
+    struct reader r = reader_of(value);
+    if (reader_u8(&r) != ROW_FORMAT) {
+        return ERR_VERSION;
+    }
+    m->last_id = reader_uvarint(&r);
+    m->last_attach = reader_uvarint(&r);
+    m->live = reader_uvarint(&r);
+    for (size_t node = 1; node < MACHINE_NODES; node++) {
+        if ((m->live >> node & 1) != 0) {
+            m->nodes[node].incarnation = reader_uvarint(&r);
+        }
+    }
+    return reader_done(&r) && (m->live & 1) == 0 && id == 1 ? 0 : ERR_CORRUPT;
+}
+
+static int load_body(struct machine *m, uint64_t id, struct bytes value)
+{
+    return bodies_load(m->bodies, id, value);
+}
+
+static int load_retained(struct machine *m, uint64_t id, struct bytes value)
+{
+    return retained_load(m->retained, id, value);
+}
+
+static int load_delayed(struct machine *m, uint64_t id, struct bytes value)
+{
+    return delayed_load(m->delayed, id, value);
+}
+
+static int load_group(struct machine *m, uint64_t id, struct bytes value)
+{
+    return groups_load_group(m->groups, id, value);
+}
+
+static int load_member(struct machine *m, uint64_t id, struct bytes value)
+{
+    return groups_load_member(m->groups, id, value);
+}
+
+static int load_group_entry(struct machine *m, uint64_t id, struct bytes value)
+{
+    return groups_load_entry(m->groups, id, value);
+}
+
+static int load_lane(struct machine *m, uint64_t id, struct bytes value)
+{
+    groups_set_level(m->groups, 2);
+    return lanes_load(m->lanes, id, value);
+}
+
+/* In an order in which everything is there before what refers to it. */
+static const struct loader {
+    enum row_table table;
+    const char *name;
+    int (*load)(struct machine *m, uint64_t id, struct bytes value);
+} loaders[] = {
+    {ROW_MACHINE, "machine", load_machine},
+    {ROW_SETTING, "setting", settings_load},
+    {ROW_LANE, "backlog", load_lane},
+    {ROW_BODY, "message", load_body},
+    {ROW_SESSION, "session", session_load},
+    {ROW_SUBSCRIPTION, "subscription", subscription_load},
+    {ROW_INTEREST, "interest", interest_load},
+    {ROW_GROUP, "group", load_group},
+    {ROW_GROUP_MEMBER, "group member", load_member},
+    {ROW_GROUP_ENTRY, "group entry", load_group_entry},
+    {ROW_ENTRY, "queue entry", entry_load},
+    {ROW_RETAINED, "retained message", load_retained},
+    {ROW_DELAYED, "delayed message", load_delayed},
+};
+
+struct loading {
+    struct machine *m;
+    const struct loader *loader;
+    uint64_t key;
+};
+
+static int load_row(void *ctx, uint64_t key, struct bytes value)
+{
+    struct loading *l = ctx;
+    l->key = key;
+    return l->loader->load(l->m, key, value);
+}
+
+/* ---- what the rows imply */
+
+/* Sessions stand in their node's list in the order of attachment. */
+static int attached_compare(const void *a, const void *b)
+{
+    uint64_t x = (*(struct session *const *)a)->attached;
+    uint64_t y = (*(struct session *const *)b)->attached;
+    return x < y ? -1 : x > y;
+}
+
+static void link_nodes(struct machine *m)
+{
+    struct session **attached =
+        mem_zalloc(m->sessions.online + 1, sizeof(struct session *));
+    size_t n = 0;
+    LIST_FOREACH_LINK (it, &m->sessions.all) {
+        struct session *s = container_of(it, struct session, all);
+        if (s->node != 0) {
+            attached[n++] = s;
+        }
+    }
+    qsort(attached, n, sizeof(struct session *), attached_compare);
+    for (size_t i = 0; i < n; i++) {
+        list_push_back(&m->nodes[attached[i]->node].sessions,
+                       &attached[i]->node_link);
+    }
+    mem_free(attached);
+}
+
+static int member_compare(const void *a, const void *b)
+{
+    uint64_t x = (*(struct group_member *const *)a)->row.key;
+    uint64_t y = (*(struct group_member *const *)b)->row.key;
+    return x < y ? -1 : x > y;
+}
+
+/* Every group at its filter; every member, by id, at its session. */
+static int link_groups(struct machine *m)
+{
+    struct group_member **members = NULL;
+    size_t cap = 0;
+    size_t n = 0;
+    size_t cursor = 0;
+    struct group *g = NULL;
+    while ((g = groups_next(m->groups, &cursor)) != NULL) {
+        if (!topic_filter_valid(g->filter)) {
+            mem_free(members);
+            return ERR_CORRUPT;
+        }
+        filter_group_add(filter_make(m, g->filter), g);
+        LIST_FOREACH_LINK (it, &g->members) {
+            members =
+                mem_grow(members, &cap, n + 1, sizeof(struct group_member *));
+            members[n++] = container_of(it, struct group_member, link);
+        }
+    }
+    if (n > 0) {
+        qsort(members, n, sizeof(struct group_member *), member_compare);
+    }
+    int status = 0;
+    for (size_t i = 0; i < n && status == 0; i++) {
+        struct session *s = session_by_id(m, members[i]->session);
+        status = s == NULL ? ERR_CORRUPT : 0;
+        if (s != NULL) {
+            list_push_back(&s->memberships, &members[i]->session_link);
+            s->membership_count++;
+        }
+    }
+    mem_free(members);
+    return status;
+}
+
+/* Routes as they were told; machine_announce() tells them. */
+static int link_filter(void *ctx, struct filter_node *node)
+{
+    struct machine *m = ctx;
+    struct filter *f = filter_node_value(node);
+    f->told_durable = f->durable > 0;
+    f->told_nodes = f->nodes;
+    m->subs.routes += f->told_durable || f->told_nodes != 0;
+    return 0;
+}
+
+static void link_queues(struct machine *m)
+{
+    LIST_FOREACH_LINK (it, &m->sessions.all) {
+        struct session *s = container_of(it, struct session, all);
+        session_review(m, s);
+        if (s->durable != NULL) {
+            backlog_note_idle(m, s);
+        }
+    }
+}
+
+int machine_load(struct machine *m, struct tables_view *v, char *error)
+{
+    /* The row of this machine is the stored one from here on. */
+    rows_remove(m->rows, &m->row);
+    rows_adopt(m->rows, &m->row, ROW_MACHINE, 1);
+    for (size_t i = 0; i < sizeof loaders / sizeof loaders[0]; i++) {
+        struct loading l = {.m = m, .loader = &loaders[i]};
+        int status =
+            tables_view_foreach(v, (uint8_t)l.loader->table, load_row, &l);
+        if (status != 0) {
+            (void)snprintf(error, ERROR_SIZE,
+                           "state: the row of a %s (key %llu) cannot be "
+                           "loaded: %s",
+                           l.loader->name, (unsigned long long)l.key,
+                           error_text(status));
+            return status;
+        }
+    }
+    int status = backlog_link(m);
+    status = status != 0 ? status : lanes_load_tails(m->lanes, v);
+    if (status != 0) {
+        (void)snprintf(error, ERROR_SIZE,
+                       "state: a backlog cannot be loaded: %s",
+                       error_text(status));
+        return status;
+    }
+    groups_sweep(m->groups);
+    bodies_sweep(m->bodies);
+    delayed_loaded(m->delayed);
+    link_nodes(m);
+    status = link_groups(m);
+    if (status != 0) {
+        (void)snprintf(error, ERROR_SIZE,
+                       "state: a group's member or filter is not valid");
+        return status;
+    }
+    (void)filter_index_foreach(m->subs.index, link_filter, m);
+    link_queues(m);
+    return 0;
+}
+
+/* ---- the hash */
+
+struct hashing {
+    struct machine *m;
+    struct buf text;
+    uint64_t sum;
+};
+
+/* A sum: rows may come in any order. */
+static void hash_row(void *ctx, const struct row *row)
+{
+    struct hashing *h = ctx;
+    if (row->volatile_row) {
+        return;
+    }
+    buf_clear(&h->text);
+    buf_add_u64(&h->text, row->key);
+    rows_encode(h->m->rows, row, &h->text);
+    h->sum += hash_stable(row->table, h->text.data, h->text.len);
+}
+
+static int hash_filter(void *ctx, struct filter_node *node)
+{
+    const struct filter *f = filter_node_value(node);
+    for (uint32_t i = 0; i < f->sub_count; i++) {
+        hash_row(ctx, &f->subs[i]->row);
+    }
+    LIST_FOREACH_LINK (it, &f->interests) {
+        hash_row(ctx, &container_of(it, struct interest, filter_link)->row);
+    }
+    return 0;
+}
+
+uint64_t machine_hash(struct machine *m)
+{
+    struct hashing h = {.m = m};
+    hash_row(&h, &m->row);
+    LIST_FOREACH_LINK (it, &m->sessions.all) {
+        struct session *s = container_of(it, struct session, all);
+        hash_row(&h, &s->row);
+        if (s->durable != NULL) {
+            queue_rows(&s->durable->queue, hash_row, &h);
+        }
+    }
+    (void)filter_index_foreach(m->subs.index, hash_filter, &h);
+    settings_rows(m, hash_row, &h);
+    bodies_rows(m->bodies, hash_row, &h);
+    retained_rows(m->retained, hash_row, &h);
+    delayed_rows(m->delayed, hash_row, &h);
+    groups_rows(m->groups, hash_row, &h);
+    lanes_rows(m->lanes, hash_row, &h);
+    buf_close(&h.text);
+    return h.sum;
+}

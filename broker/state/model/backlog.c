@@ -1,0 +1,444 @@
+/* Decides whether a message goes to a queue's head, to its lane, or nowhere.
+ * Every decision follows from replicated numbers only. */
+#include "broker/state/model/backlog_private.h"
+
+#include "base/counter.h"
+#include "base/error.h"
+#include "base/mem.h"
+
+/* The sizes of one head, from an idle cluster to one under memory pressure. */
+static const struct head_size large_head = {UINT64_MAX, 16u << 20};
+static const struct head_size refill_head = {4096, 4u << 20};
+static const struct head_size small_head = {512, 512u << 10};
+static const struct head_size minimal_head = {16, 16u << 10};
+
+/* Percentages of queue_disk_max. From the first, queues that no client reads
+ * stop at SHORT_BACKLOG messages; from the second, they take nothing. The rest
+ * is reserved for connected sessions and declared groups. */
+#define DISK_SHARE_LONG  70u
+#define DISK_SHARE_SHORT 85u
+#define SHORT_BACKLOG    1000u
+
+/* The journal of the write buffers is a few times their size, and is not
+ * counted in queue_disk_max. */
+#define BUFFER_DISK_DIVISOR 32u
+
+/* The default of max_queued_messages before machine level 2. */
+#define OLD_QUEUE_MAX 1000u
+
+#define NOTE_QOS_MASK 3u
+#define NOTE_RETAIN   4u
+
+struct lanes *machine_lanes(struct machine *m)
+{
+    return m->lanes;
+}
+
+/* ---- memory */
+
+static uint64_t memory_max(const struct machine *m)
+{
+    uint64_t max = m->limits.queue_memory_max;
+    return max != 0 ? max : BACKLOG_MEMORY_DEFAULT;
+}
+
+static uint64_t memory_used(const struct machine *m)
+{
+    return bodies_queued_bytes(m->bodies);
+}
+
+static bool memory_is_ample(const struct machine *m)
+{
+    return memory_used(m) <= memory_max(m) / 2;
+}
+
+bool backlog_wants_shelving(const struct machine *m)
+{
+    return machine_level(m) >= 2 && memory_used(m) > memory_max(m) / 8 * 5;
+}
+
+void backlog_review_limits(struct machine *m)
+{
+    uint64_t bytes = memory_max(m) / 8 * 3;
+    uint64_t disk = m->limits.queue_disk_max / BUFFER_DISK_DIVISOR;
+    lanes_set_buffer_limit(m->lanes, disk != 0 && disk < bytes ? disk : bytes);
+}
+
+static struct head_size capped(const struct machine *m, struct head_size size)
+{
+    uint64_t max = m->limits.queue_head_max;
+    max = max != 0 ? max : BACKLOG_HEAD_DEFAULT;
+    size.count = size.count < max ? size.count : max;
+    return size;
+}
+
+static struct head_size tight_size(const struct machine *m)
+{
+    return memory_used(m) <= memory_max(m) ? small_head : minimal_head;
+}
+
+/* The size up to which new messages go straight to a head. */
+static struct head_size append_size(const struct machine *m, bool served)
+{
+    if (!served && memory_used(m) > memory_max(m) / 4) {
+        return (struct head_size){0};
+    }
+    return capped(m, memory_is_ample(m) ? large_head : tight_size(m));
+}
+
+struct head_size backlog_refill_size(const struct machine *m)
+{
+    return capped(m, memory_is_ample(m) ? refill_head : tight_size(m));
+}
+
+/* A group always keeps a head, because max_age_s and drop_oldest work on it. */
+struct head_size backlog_group_refill_size(const struct machine *m,
+                                           const struct group *g)
+{
+    /* A member has room, but none of the waiting messages may go to it: their
+     * keys are busy, or they wait for a retry. Others may be in the lane. */
+    bool starved = g->ready.count > 0 && group_head_count(g) > 0 &&
+                   g->policy.strategy != SHARE_STICKY;
+    /* What a sink is writing stays in the head until it is confirmed. */
+    if ((starved && memory_used(m) <= memory_max(m)) ||
+        (g->policy.sink && memory_is_ample(m))) {
+        return capped(m, large_head);
+    }
+    if (groups_is_served(g) || group_is_abandoned(g) ||
+        g->policy.max_age_s != 0 || g->policy.overflow == SHARE_DROP_OLDEST) {
+        return backlog_refill_size(m);
+    }
+    return capped(m, minimal_head);
+}
+
+struct head_size backlog_session_head(const struct machine *m,
+                                      const struct session *s)
+{
+    const struct queue *q = &s->durable->queue;
+    struct head_size head = {q->waiting, q->waiting_bytes};
+    if (memory_used(m) > memory_max(m)) {
+        /* Large windows of many clients must not exceed the bound either. */
+        head.count += q->inflight / 2;
+        head.bytes +=
+            q->inflight_bytes > small_head.bytes ? q->inflight_bytes : 0;
+    }
+    return head;
+}
+
+struct head_size backlog_group_head(const struct machine *m,
+                                    const struct group *g)
+{
+    struct head_size head = {group_head_count(g), g->waiting_bytes};
+    /* The same for many members. One that hangs does not stop the others. */
+    if (memory_used(m) > memory_max(m) &&
+        g->assigned_bytes > memory_max(m) / 2 + GROUP_MEMBER_WINDOW_BYTES) {
+        head.bytes += g->assigned_bytes;
+    }
+    return head;
+}
+
+static bool has_room(struct head_size head, struct head_size max)
+{
+    return head.count < max.count && head.bytes < max.bytes;
+}
+
+/* ---- disk */
+
+static bool disk_is_at(const struct machine *m, unsigned percent)
+{
+    uint64_t max = m->limits.queue_disk_max;
+    return max != 0 &&
+           lanes_totals(m->lanes)->disk_bytes >= max / 100 * percent;
+}
+
+bool backlog_disk_is_full(const struct machine *m)
+{
+    return disk_is_at(m, 100);
+}
+
+void backlog_status(const struct machine *m, struct backlog_status *out)
+{
+    const struct lanes_totals *totals = lanes_totals(m->lanes);
+    *out = (struct backlog_status){.memory_bytes = memory_used(m),
+                                   .memory_max = memory_max(m),
+                                   .disk_bytes = totals->disk_bytes,
+                                   .disk_max = m->limits.queue_disk_max,
+                                   .disk_messages = totals->queued,
+                                   .lanes = totals->lanes};
+}
+
+/* ---- the decision */
+
+struct queue_view {
+    const struct lane *lane;
+    struct head_size head;
+    bool served;   /* a client reads it */
+    bool reserved; /* it may use all of queue_disk_max */
+    bool bounded;  /* backlog_bytes_max applies */
+};
+
+static struct queue_view view_session(const struct machine *m,
+                                      const struct session *s)
+{
+    bool online = session_online(m, s);
+    return (struct queue_view){.lane = s->durable->queue.lane,
+                               .head = backlog_session_head(m, s),
+                               .served = online,
+                               .reserved = online,
+                               .bounded = s->queue_bytes_max == 0};
+}
+
+static struct queue_view view_group(const struct machine *m,
+                                    const struct group *g)
+{
+    const struct share_policy *p = &g->policy;
+    return (struct queue_view){.lane = g->lane,
+                               .head = backlog_group_head(m, g),
+                               .served = groups_is_served(g),
+                               .reserved = p->declared,
+                               .bounded = !p->declared && p->max_bytes == 0};
+}
+
+static bool needs_lane(const struct machine *m, const struct queue_view *q)
+{
+    return q->lane != NULL || !has_room(q->head, append_size(m, q->served));
+}
+
+static enum backlog_route route(const struct machine *m,
+                                const struct queue_view *q, size_t size,
+                                bool accepted)
+{
+    if (machine_level(m) < 2) {
+        return BACKLOG_TO_HEAD;
+    }
+    uint64_t count = q->head.count + (q->lane != NULL ? q->lane->count : 0);
+    uint64_t bytes = q->head.bytes + (q->lane != NULL ? q->lane->bytes : 0);
+    uint64_t max = m->limits.backlog_bytes_max;
+    max = max != 0 ? max : BACKLOG_BYTES_DEFAULT;
+    if (count >= LANE_COUNT_MAX ||
+        (q->bounded && !accepted && count > 0 && bytes + size > max)) {
+        return BACKLOG_DROP;
+    }
+    if (!needs_lane(m, q)) {
+        return BACKLOG_TO_HEAD;
+    }
+    bool out_of_share = disk_is_at(m, count > SHORT_BACKLOG ? DISK_SHARE_LONG
+                                                            : DISK_SHARE_SHORT);
+    return out_of_share && !q->reserved && !accepted ? BACKLOG_DROP
+                                                     : BACKLOG_TO_LANE;
+}
+
+static void append(struct machine *m, struct lane *lane,
+                   const struct lane_record *record)
+{
+    if (lanes_totals(m->lanes)->pinned_bytes > memory_max(m) / 8) {
+        lane_unpin(lane);
+    }
+    lane_append(lane, record);
+    machine_counted(m, COUNTER_BACKLOG_WRITTEN);
+}
+
+static struct lane_record record_of(const struct machine *m,
+                                    const struct body *body)
+{
+    return (struct lane_record){.id = body->row.key,
+                                .time_ms = body->message->expires_ms,
+                                .note = buf_bytes(&m->note),
+                                .message = message_parts_of(body->message)};
+}
+
+/* ---- sessions */
+
+bool backlog_count_limit_applies(const struct machine *m,
+                                 const struct session *s)
+{
+    uint64_t enabled_ms = lanes_enabled_ms(m->lanes);
+    return s->queue_max != 0 &&
+           (s->queue_max != OLD_QUEUE_MAX || s->connected_ms >= enabled_ms);
+}
+
+enum backlog_route backlog_route_session(const struct machine *m,
+                                         const struct session *s,
+                                         const struct queue_new *n)
+{
+    /* A group's window bounds its entries. Retained messages are in memory
+     * anyway, and are queued only when nothing else waits. */
+    if (n->group_entry != 0 || n->replayed) {
+        return BACKLOG_TO_HEAD;
+    }
+    const struct queue_view q = view_session(m, s);
+    return route(m, &q, message_size(n->body->message), n->accepted);
+}
+
+bool backlog_blocks_session(const struct machine *m, const struct session *s)
+{
+    const struct queue_view q = view_session(m, s);
+    return q.reserved && needs_lane(m, &q);
+}
+
+struct lane *backlog_session_lane(struct machine *m, struct session *s)
+{
+    struct lane **slot = &s->durable->queue.lane;
+    return *slot != NULL ? *slot
+                         : lanes_open(m->lanes, LANE_SESSION, s->row.key, slot);
+}
+
+struct lane_record backlog_session_record(struct machine *m,
+                                          const struct queue_new *n)
+{
+    buf_clear(&m->note);
+    buf_add_u8(&m->note, (uint8_t)(n->qos | (n->retain ? NOTE_RETAIN : 0)));
+    for (size_t i = 0; i < n->subscription_id_count && i < UINT16_MAX; i++) {
+        buf_add_uvarint(&m->note, n->subscription_ids[i]);
+    }
+    return record_of(m, n->body);
+}
+
+uint8_t backlog_record_qos(const struct lane_record *record)
+{
+    return record->note.len > 0 ? record->note.p[0] & NOTE_QOS_MASK : 0;
+}
+
+bool backlog_session_note(struct machine *m, struct bytes note,
+                          struct queue_new *out)
+{
+    struct reader r = reader_of(note);
+    uint8_t flags = reader_u8(&r);
+    size_t ids = 0;
+    for (; !r.failed && reader_left(&r) > 0; ids++) {
+        m->subscription_ids =
+            mem_grow(m->subscription_ids, &m->subscription_ids_cap, ids + 1,
+                     sizeof *m->subscription_ids);
+        m->subscription_ids[ids] = (uint32_t)reader_uvarint(&r);
+    }
+    *out = (struct queue_new){.qos = flags & NOTE_QOS_MASK,
+                              .retain = (flags & NOTE_RETAIN) != 0,
+                              .subscription_ids = m->subscription_ids,
+                              .subscription_id_count = ids};
+    return !r.failed && (out->qos == 1 || out->qos == 2);
+}
+
+void backlog_append_session(struct machine *m, struct session *s,
+                            const struct queue_new *n)
+{
+    const struct lane_record record = backlog_session_record(m, n);
+    struct lane *lane = backlog_session_lane(m, s);
+    append(m, lane, &record);
+    if (s->node != 0) {
+        lane_wake(lane);
+    }
+}
+
+void backlog_note_idle(struct machine *m, struct session *s)
+{
+    struct queue *q = &s->durable->queue;
+    if (s->node == 0 && q->waiting > 0 && list_empty(&q->idle)) {
+        list_push_back(&m->idle_queues, &q->idle);
+    }
+}
+
+const struct lane *backlog_of_session(const struct machine *m, uint64_t session)
+{
+    const struct session *s = session_by_id(m, session);
+    return s != NULL && s->durable != NULL ? s->durable->queue.lane : NULL;
+}
+
+/* ---- groups */
+
+struct lane *backlog_group_lane(struct machine *m, struct group *g)
+{
+    return g->lane != NULL
+               ? g->lane
+               : lanes_open(m->lanes, LANE_GROUP, g->row.key, &g->lane);
+}
+
+struct lane_record backlog_group_record(struct machine *m,
+                                        const struct body *body,
+                                        const struct group_origin *origin)
+{
+    buf_clear(&m->note);
+    buf_add_u8(&m->note, (uint8_t)origin->node);
+    buf_add_u32(&m->note, origin->publisher);
+    return record_of(m, body);
+}
+
+bool backlog_group_note(struct bytes note, struct group_origin *out)
+{
+    struct reader r = reader_of(note);
+    out->node = reader_u8(&r);
+    out->publisher = reader_u32(&r);
+    return reader_done(&r);
+}
+
+bool backlog_blocks_group(const struct machine *m, const struct group *g)
+{
+    const struct queue_view q = view_group(m, g);
+    return g->durable && q.reserved && needs_lane(m, &q);
+}
+
+enum backlog_outcome backlog_enqueue_group(struct machine *m, struct group *g,
+                                           struct body *body,
+                                           const struct group_origin *origin)
+{
+    const struct queue_view q = view_group(m, g);
+    const struct message *msg = body->message;
+    uint64_t id = machine_new_id(m);
+    bool accepted = m->routing_accepted && (q.served || q.reserved);
+    enum backlog_route to = route(m, &q, message_size(msg), accepted);
+    if (to == BACKLOG_DROP) {
+        g->counts.dropped[GROUP_DROP_FULL]++;
+        machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_BACKLOG_FULL, 1);
+        return BACKLOG_MISSED;
+    }
+    bool rejects = g->policy.overflow == SHARE_REJECT;
+    if (accepted && rejects && to == BACKLOG_TO_HEAD) {
+        groups_add(m->groups, g, id, body, origin);
+        groups_settle(m->groups, g);
+        return BACKLOG_QUEUED;
+    }
+    if (to == BACKLOG_TO_HEAD) {
+        return groups_enqueue(m->groups, g, id, body, origin) == 0
+                   ? BACKLOG_QUEUED
+                   : BACKLOG_REJECTED;
+    }
+    if (!(accepted && rejects) && groups_drops_newest(g, msg)) {
+        g->counts.dropped[GROUP_DROP_FULL]++;
+        machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_QUEUE_FULL, 1);
+        return rejects ? BACKLOG_REJECTED : BACKLOG_QUEUED;
+    }
+    const struct lane_record record = backlog_group_record(m, body, origin);
+    append(m, backlog_group_lane(m, g), &record);
+    groups_settle(m->groups, g);
+    return BACKLOG_QUEUED;
+}
+
+/* ---- loading */
+
+static struct lane **slot_of(const struct machine *m, const struct lane *lane)
+{
+    if (lane->kind == LANE_GROUP) {
+        struct group *g = groups_get(m->groups, lane->owner);
+        return g != NULL ? &g->lane : NULL;
+    }
+    struct session *s = session_by_id(m, lane->owner);
+    return s != NULL && s->durable != NULL && !s->ended
+               ? &s->durable->queue.lane
+               : NULL;
+}
+
+int backlog_link(struct machine *m)
+{
+    size_t cursor = 0;
+    struct lane *lane = NULL;
+    while ((lane = lanes_next(m->lanes, &cursor)) != NULL) {
+        if (!lane_is_queue(lane)) {
+            continue;
+        }
+        lane->slot = slot_of(m, lane);
+        if (lane->slot == NULL || *lane->slot != NULL) {
+            return ERR_CORRUPT;
+        }
+        *lane->slot = lane;
+    }
+    return 0;
+}

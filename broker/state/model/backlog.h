@@ -1,0 +1,66 @@
+/* Backlogs larger than memory. The queue of a persistent session or a durable
+ * group has a head in memory and, when that is full, a lane on disk:
+ *
+ *   publish --> lane (disk) -- REFILL --> head (memory) --> in flight
+ *      '------- no lane, and room in the head ---^
+ *
+ * Only the head has behaviour: packet ids, QoS 2, strategies, time-outs.
+ * Apply never reads a lane. The leader reads records on another thread and
+ * proposes REFILL, which carries them. SHELVE moves the head of a queue that
+ * no client reads back to the front of its lane. All this needs machine
+ * level 2.
+ *
+ *   backlog.c         where a message goes, and the bounds
+ *   backlog_plan.c    what the leader reads and proposes
+ *   backlog_refill.c  REFILL and SHELVE
+ *
+ * Settings (decimal bytes or messages; absent or 0: the default):
+ *
+ *   queue_memory_max   all heads; else queue_memory_auto, else 256 MiB
+ *   queue_disk_max     all lanes; else queue_disk_auto, else no limit
+ *   backlog_bytes_max  one session or undeclared group; 1 GiB
+ *   queue_head_max     messages in one head; 65,536
+ *
+ * Owner: the machine's thread. */
+#ifndef BROKER_STATE_MODEL_BACKLOG_H
+#define BROKER_STATE_MODEL_BACKLOG_H
+
+#include "broker/state/ground/store/lane_read.h"
+#include "broker/state/machine/machine.h"
+
+#define BACKLOG_MEMORY_DEFAULT (UINT64_C(256) << 20)
+#define BACKLOG_BYTES_DEFAULT  (UINT64_C(1) << 30)
+#define BACKLOG_HEAD_DEFAULT   65536u
+
+struct backlog_status {
+    uint64_t memory_bytes, memory_max; /* heads */
+    uint64_t disk_bytes, disk_max;     /* lanes; disk_max 0: no limit */
+    uint64_t disk_messages;            /* without dead letters */
+    uint64_t lanes;
+};
+void backlog_status(const struct machine *m, struct backlog_status *out);
+/* True while the lanes are at queue_disk_max. */
+bool backlog_disk_is_full(const struct machine *m);
+
+struct lanes *machine_lanes(struct machine *m);
+/* The lane of a persistent session; NULL if it has none. */
+const struct lane *backlog_of_session(const struct machine *m,
+                                      uint64_t session);
+/* The QoS at which a record of such a lane will be delivered. */
+uint8_t backlog_record_qos(const struct lane_record *record);
+
+/* ---- the leader. One round is: backlog_plan(), lane_read_fetch() on another
+ * thread, backlog_propose(). Begin the next when that proposal is applied. */
+
+/* NULL if no lane needs to be read. `now_ms` is cluster time. */
+struct lane_read *backlog_plan(struct machine *m, uint64_t now_ms);
+/* Appends the REFILL for a fetched read, unless that is outdated or has found
+ * nothing to do. Returns 0, or ERR_CORRUPT if the store is damaged. */
+int backlog_propose(struct machine *m, const struct lane_read *read,
+                    uint64_t now_ms, struct buf *out);
+/* Appends a SHELVE if the heads take too much memory. It ends the epoch, so it
+ * goes after the REFILL of a round, or into a round without one. */
+void backlog_propose_shelve(struct machine *m, uint64_t now_ms,
+                            struct buf *out);
+
+#endif

@@ -1,0 +1,110 @@
+/* What the machine's other files need of backlogs. Private to broker/state. */
+#ifndef BROKER_STATE_MODEL_BACKLOG_PRIVATE_H
+#define BROKER_STATE_MODEL_BACKLOG_PRIVATE_H
+
+#include "broker/state/model/backlog.h"
+#include "broker/state/model/machine_internal.h"
+
+/* A number of waiting messages and their message_size(). A head is full when
+ * it has reached either. */
+struct head_size {
+    uint64_t count, bytes;
+};
+
+/* ---- backlog.c */
+
+/* Call when m->limits has changed, and once for a new machine. */
+void backlog_review_limits(struct machine *m);
+
+enum backlog_route {
+    BACKLOG_TO_HEAD,
+    BACKLOG_TO_LANE,
+    BACKLOG_DROP, /* the queue, or the disk, is at a built-in bound */
+};
+enum backlog_route backlog_route_session(const struct machine *m,
+                                         const struct session *s,
+                                         const struct queue_new *n);
+void backlog_append_session(struct machine *m, struct session *s,
+                            const struct queue_new *n);
+/* The session may have waiting messages that SHELVE can move. */
+void backlog_note_idle(struct machine *m, struct session *s);
+/* False if the session's max_queued_messages was only the old default. */
+bool backlog_count_limit_applies(const struct machine *m,
+                                 const struct session *s);
+
+enum backlog_outcome {
+    BACKLOG_QUEUED,   /* or dropped as the group's policy demands */
+    BACKLOG_MISSED,   /* at a built-in bound: only this group misses it */
+    BACKLOG_REJECTED, /* by overflow=reject */
+};
+enum backlog_outcome backlog_enqueue_group(struct machine *m, struct group *g,
+                                           struct body *body,
+                                           const struct group_origin *origin);
+
+/* With a full disk: would a message for this queue need a lane that the queue
+ * is entitled to? Then the publisher is refused. */
+bool backlog_blocks_session(const struct machine *m, const struct session *s);
+bool backlog_blocks_group(const struct machine *m, const struct group *g);
+
+/* The size up to which REFILL fills a head. */
+struct head_size backlog_refill_size(const struct machine *m);
+struct head_size backlog_group_refill_size(const struct machine *m,
+                                           const struct group *g);
+/* What the head of a queue holds, measured against that size. */
+struct head_size backlog_session_head(const struct machine *m,
+                                      const struct session *s);
+struct head_size backlog_group_head(const struct machine *m,
+                                    const struct group *g);
+bool backlog_wants_shelving(const struct machine *m);
+
+/* Convert between queue entries and lane records. The record and `note` live
+ * until the next call; the decoders return false for a malformed note. */
+struct lane_record backlog_session_record(struct machine *m,
+                                          const struct queue_new *n);
+bool backlog_session_note(struct machine *m, struct bytes note,
+                          struct queue_new *out);
+struct lane_record backlog_group_record(struct machine *m,
+                                        const struct body *body,
+                                        const struct group_origin *origin);
+bool backlog_group_note(struct bytes note, struct group_origin *out);
+struct lane *backlog_session_lane(struct machine *m, struct session *s);
+struct lane *backlog_group_lane(struct machine *m, struct group *g);
+
+/* After loading: connects each lane to its owner. Returns 0 or ERR_CORRUPT. */
+int backlog_link(struct machine *m);
+
+/* ---- backlog_refill.c */
+
+/* What happens to the records of one run of a REFILL. */
+enum refill_action {
+    REFILL_HEAD,     /* they enter the owner's head */
+    REFILL_CATCH_UP, /* the same, and the head has room for more than that */
+    REFILL_TRIM,     /* they have expired, or their lane is an orphan */
+    REFILL_REQUEST,  /* the lane's oldest request deletes or replays them */
+    REFILL_ACTIONS
+};
+/* struct command_refill.runs is a list of these, each followed by `count`
+ * records: a receipt and, if the message is needed, the value. */
+struct refill_run {
+    uint32_t lane;
+    enum refill_action action;
+    uint32_t from, span; /* positions that hold no record afterwards */
+    uint32_t count;
+};
+void refill_put_run(struct buf *out, const struct refill_run *run);
+void refill_put_record(struct buf *out, const struct lane_receipt *receipt,
+                       struct bytes value);
+/* struct command_refill.shelves is a list of these. */
+void refill_put_shelf(struct buf *out, const struct shelf_receipt *receipt,
+                      struct bytes value);
+
+/* The entry of this group that SHELVE would move next; NULL if none. */
+struct group_entry *backlog_group_shelvable(const struct machine *m,
+                                            const struct group *g);
+
+void machine_do_refill(struct machine *m, const struct command_refill *c,
+                       struct machine_result *result);
+void machine_do_shelve(struct machine *m, const struct command_shelve *c,
+                       struct machine_result *result);
+
+#endif

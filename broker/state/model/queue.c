@@ -1,0 +1,672 @@
+#include "broker/state/model/queue.h"
+
+#include "base/counter.h"
+#include "base/error.h"
+#include "base/mem.h"
+#include "base/planted.h"
+#include "broker/state/model/backlog_private.h"
+
+#include <assert.h>
+
+#define RING_MIN  8u
+#define RING_KEEP 1024u /* a bigger ring is freed when the queue is empty */
+#define PREFETCH_STEP UINT64_C(3) /* entries */
+
+void queue_init(struct queue *q)
+{
+    *q = (struct queue){.first = 1, .next = 1};
+    list_init(&q->idle);
+}
+
+static struct entry **slot_of(const struct queue *q, uint64_t seq)
+{
+    return &q->ring[seq & (q->cap - 1)];
+}
+
+static struct entry *entry_at(const struct queue *q, uint64_t seq)
+{
+    return seq < q->first || seq >= q->next ? NULL : *slot_of(q, seq);
+}
+
+/* A busy queue is worked through in order, long after its entries have left the
+ * cache. Each step loads what the next one needs to find its address. */
+static void prefetch_behind(const struct queue *q, uint64_t seq)
+{
+    if (q->next - seq <= PREFETCH_STEP * 3) {
+        return;
+    }
+    const struct entry *middle = *slot_of(q, seq + PREFETCH_STEP * 2);
+    const struct entry *near = *slot_of(q, seq + PREFETCH_STEP);
+    __builtin_prefetch(*slot_of(q, seq + PREFETCH_STEP * 3));
+    if (middle != NULL && near != NULL) {
+        __builtin_prefetch(middle->body);
+        __builtin_prefetch(near->body->message);
+    }
+}
+
+/* Room for the numbers [first, next]. */
+static void ring_grow(struct queue *q)
+{
+    uint64_t need = q->next - q->first + 1;
+    if (need <= q->cap) {
+        return;
+    }
+    size_t cap = q->cap == 0 ? RING_MIN : q->cap;
+    while (cap < need) {
+        cap *= 2;
+    }
+    struct entry **ring = mem_zalloc(cap, sizeof(struct entry *));
+    for (uint64_t seq = q->first; seq < q->next && q->cap > 0; seq++) {
+        ring[seq & (cap - 1)] = *slot_of(q, seq);
+    }
+    mem_free(q->ring);
+    q->ring = ring;
+    q->cap = cap;
+}
+
+void queue_close(struct machine *m, struct queue *q)
+{
+    for (uint64_t seq = q->first; seq < q->next && q->cap > 0; seq++) {
+        mem_free(*slot_of(q, seq));
+    }
+    m->entries -= queue_count(q);
+    list_remove(&q->idle);
+    mem_free(q->ring);
+    *q = (struct queue){0};
+}
+
+/* ---- entries of groups */
+
+#define GROUP_WORDS 2u
+
+static void entry_set_group(struct entry *e, uint64_t group_entry)
+{
+    memcpy(e->tail + e->id_count, &group_entry, sizeof group_entry);
+    e->flags |= ENTRY_GROUP;
+}
+
+static uint64_t entry_group(const struct entry *e)
+{
+    uint64_t id = 0;
+    memcpy(&id, e->tail + e->id_count, sizeof id);
+    return id;
+}
+
+/* ---- removal */
+
+/* Its group knows it as this session's. */
+static bool is_groups(const struct entry *e)
+{
+    return (e->flags & (ENTRY_GROUP | ENTRY_TAKEN)) == ENTRY_GROUP;
+}
+
+static bool is_handed(const struct queue *q, const struct entry *e)
+{
+    return e->seq <= q->handed;
+}
+
+static void waiting_sub(struct queue *q, const struct entry *e)
+{
+    q->waiting--;
+    q->waiting_bytes -= message_size(e->body->message);
+}
+
+static size_t window_bytes_of(const struct entry *e)
+{
+    return (e->flags & ENTRY_TAKEN) != 0 ? 0 : message_size(e->body->message);
+}
+
+static void inflight_add(struct queue *q, const struct entry *e)
+{
+    q->inflight++;
+    q->inflight_bytes += window_bytes_of(e);
+}
+
+static void inflight_sub(struct queue *q, const struct entry *e)
+{
+    q->inflight--;
+    q->inflight_bytes -= window_bytes_of(e);
+}
+
+static void entry_remove(struct machine *m, struct entry *e)
+{
+    struct queue *q = &e->session->durable->queue;
+    if (is_handed(q, e)) {
+        inflight_sub(q, e);
+    } else {
+        waiting_sub(q, e);
+    }
+    *slot_of(q, e->seq) = NULL;
+    while (q->first < q->next && *slot_of(q, q->first) == NULL) {
+        q->first++;
+    }
+    if (q->first == q->next && q->cap > RING_KEEP) {
+        mem_free(q->ring);
+        q->ring = NULL;
+        q->cap = 0;
+    }
+    if (is_groups(e)) {
+        (void)u64map_remove(&m->group_entries, entry_group(e));
+    }
+    q->taken -= (e->flags & ENTRY_TAKEN) != 0;
+    m->entries--;
+    rows_remove(m->rows, &e->row);
+    body_unref_queued(m->bodies, e->body);
+    mem_free(e);
+}
+
+/* As entry_remove; a group hears that its entry is done, wherever it is by
+ * now. */
+static void entry_finish(struct machine *m, struct entry *e)
+{
+    if ((e->flags & ENTRY_GROUP) != 0) {
+        machine_group_finish(m, entry_group(e), (e->flags & ENTRY_TAKEN) != 0);
+    }
+    entry_remove(m, e);
+}
+
+size_t queue_drop(struct machine *m, struct session *s, size_t max)
+{
+    struct queue *q = &s->durable->queue;
+    size_t n = 0;
+    while (n < max && q->first < q->next) {
+        entry_remove(m,
+                     *slot_of(q, q->first)); /* no group may take it as done */
+        n++;
+    }
+    return n;
+}
+
+enum group_return queue_take_back(struct machine *m, uint64_t group_entry)
+{
+    struct entry *e = u64map_get(&m->group_entries, group_entry);
+    if (e == NULL) {
+        return GROUP_RETURN_UNSEEN;
+    }
+    struct queue *q = &e->session->durable->queue;
+    if (!is_handed(q, e)) {
+        struct session *s = e->session;
+        entry_remove(m, e);
+        session_review(m, s); /* retained messages may be next */
+        return GROUP_RETURN_UNSEEN;
+    }
+    if (e->qos == 2 && !PLANTED(double_group)) {
+        return GROUP_RETURN_NOT;
+    }
+    if (e->session->node == 0) {
+        entry_remove(m, e);
+        return GROUP_RETURN_SEEN;
+    }
+    rows_touch(m->rows, &e->row);
+    (void)u64map_remove(&m->group_entries, group_entry);
+    q->inflight_bytes -= window_bytes_of(e);
+    e->flags |= ENTRY_TAKEN;
+    q->taken++;
+    return GROUP_RETURN_SEEN;
+}
+
+void queue_detach(struct machine *m, uint64_t group_entry)
+{
+    struct entry *e = u64map_remove(&m->group_entries, group_entry);
+    if (e != NULL) {
+        rows_touch(m->rows, &e->row);
+        e->flags &= (uint8_t)~ENTRY_GROUP;
+    }
+}
+
+uint64_t queue_handed_seq(const struct machine *m, uint64_t group_entry)
+{
+    const struct entry *e = u64map_get(&m->group_entries, group_entry);
+    return e != NULL && is_handed(&e->session->durable->queue, e) ? e->seq : 0;
+}
+
+/* The connection is gone: nobody acknowledges them any more. */
+static void taken_drop(struct machine *m, struct queue *q)
+{
+    for (uint64_t seq = q->first; q->taken > 0; seq++) {
+        struct entry *e = *slot_of(q, seq);
+        if (e != NULL && (e->flags & ENTRY_TAKEN) != 0) {
+            entry_remove(m, e);
+        }
+    }
+}
+
+bool queue_finish(struct machine *m, struct session *s, uint64_t seq)
+{
+    struct queue *q = &s->durable->queue;
+    struct entry *e = entry_at(q, seq);
+    if (e == NULL || !is_handed(q, e)) {
+        return false;
+    }
+    prefetch_behind(q, seq);
+    entry_finish(m, e);
+    return true;
+}
+
+void queue_refuse(struct machine *m, struct session *s, uint64_t seq,
+                  enum command_ack_kind why)
+{
+    struct entry *e = entry_at(&s->durable->queue, seq);
+    if (e == NULL || !is_handed(&s->durable->queue, e)) {
+        return;
+    }
+    if ((e->flags & ENTRY_GROUP) != 0) {
+        machine_group_return(m, entry_group(e), s->row.key, why);
+        entry_remove(m, e);
+    } else {
+        entry_finish(m, e);
+    }
+}
+
+/* ---- handing over */
+
+static void deliver(struct machine *m, const struct session *s,
+                    const struct entry *e, bool dup)
+{
+    if (!machine_is_self(m, s->node)) {
+        return;
+    }
+    struct machine_delivery d = {
+        .node = s->node,
+        .conn = s->conn,
+        .session = s->row.key,
+        .seq = e->seq,
+        .qos = e->qos,
+        .dup = dup,
+        .retain = (e->flags & ENTRY_RETAIN) != 0,
+        .message = e->body->message,
+        .subscription_ids = e->tail,
+        .subscription_id_count = e->id_count,
+    };
+    m->opt.events->deliver(m->opt.ctx, &d);
+}
+
+static void pubrel(struct machine *m, const struct session *s, uint64_t seq)
+{
+    if (machine_is_self(m, s->node)) {
+        m->opt.events->pubrel(m->opt.ctx, s->node, s->conn, s->row.key, seq);
+    }
+}
+
+bool queue_received(struct machine *m, struct session *s, uint64_t seq)
+{
+    struct queue *q = &s->durable->queue;
+    struct entry *e = entry_at(q, seq);
+    if (e == NULL || !is_handed(q, e) || e->qos != 2) {
+        return false;
+    }
+    if ((e->flags & ENTRY_RECEIVED) == 0) {
+        rows_touch(m->rows, &e->row);
+        e->flags |= ENTRY_RECEIVED;
+    }
+    pubrel(m, s, seq);
+    return true;
+}
+
+/* The number that is handed over next, if there is one. */
+static uint64_t next_number(const struct queue *q)
+{
+    return q->handed + 1 < q->first ? q->first : q->handed + 1;
+}
+
+static bool window_open(const struct machine *m, const struct session *s)
+{
+    const struct queue *q = &s->durable->queue;
+    uint32_t window =
+        s->receive_max < QUEUE_WINDOW_MIN ? QUEUE_WINDOW_MIN : s->receive_max;
+    bool has_room = machine_level(m) >= 2
+                        ? q->inflight - q->taken < window &&
+                              q->inflight_bytes < QUEUE_WINDOW_BYTES
+                        : q->inflight < window;
+    return has_room && next_number(q) - q->first < QUEUE_SPAN;
+}
+
+bool queue_takes_any(const struct machine *m, const struct session *s)
+{
+    return queue_waiting(&s->durable->queue) == 0 &&
+           (s->queue_bytes_max == 0 || window_open(m, s));
+}
+
+bool queue_stalled(const struct machine *m, const struct session *s)
+{
+    return s->durable->queue.waiting > 0 && window_open(m, s) &&
+           session_served(m, s);
+}
+
+static bool is_expired(const struct machine *m, const struct entry *e)
+{
+    uint64_t expires = e->body->message->expires_ms;
+    return expires != 0 && expires <= m->at.stamp_ms &&
+           !PLANTED(deliver_expired);
+}
+
+/* The next entry that waits, of at least one; numbers without are passed. */
+static struct entry *next_waiting(struct queue *q)
+{
+    q->handed = next_number(q) - 1;
+    while (*slot_of(q, q->handed + 1) == NULL) {
+        q->handed++;
+    }
+    return *slot_of(q, q->handed + 1);
+}
+
+static void drop_expired(struct machine *m, struct entry *e)
+{
+    machine_session_dropped(m, e->session, COUNTER_DELIVERY_DROPPED_EXPIRED, 1);
+    entry_finish(m, e);
+}
+
+/* Packet ids follow from the numbers, so one that the client never acknowledges
+ * stops all others in the end. Only a new connection frees it. */
+static void free_packet_ids(struct machine *m, const struct session *s)
+{
+    const struct queue *q = &s->durable->queue;
+    if (q->taken > 0 && q->waiting > 0 &&
+        next_number(q) - q->first >= QUEUE_SPAN && machine_level(m) >= 2 &&
+        machine_is_self(m, s->node) && session_served(m, s)) {
+        m->opt.events->close_connection(m->opt.ctx, s->node, s->conn,
+                                        s->row.key, REASON_QUOTA_EXCEEDED);
+    }
+}
+
+void queue_hand_over(struct machine *m, struct session *s)
+{
+    struct queue *q = &s->durable->queue;
+    if (queue_stalled(m, s)) {
+        session_touch(m, s);
+    }
+    while (queue_stalled(m, s)) {
+        struct entry *e = next_waiting(q);
+        prefetch_behind(q, e->seq);
+        if (is_expired(m, e)) {
+            if (m->expire_budget == 0) {
+                break;
+            }
+            m->expire_budget--;
+            drop_expired(m, e);
+            continue;
+        }
+        if (!window_open(m, s)) {
+            break; /* numbers were passed */
+        }
+        waiting_sub(q, e);
+        inflight_add(q, e);
+        q->handed = e->seq;
+        deliver(m, s, e, (e->flags & ENTRY_AGAIN) != 0);
+    }
+    free_packet_ids(m, s);
+    if (q->lane != NULL) {
+        lane_wake(q->lane);
+    }
+    session_review(m, s);
+}
+
+void queue_return(struct machine *m, struct session *s, uint64_t unsent_from)
+{
+    struct queue *q = &s->durable->queue;
+    session_touch(m, s);
+    taken_drop(m, q);
+    uint64_t sent = unsent_from == 0 ? q->handed : unsent_from - 1;
+    sent = sent < q->handed ? sent : q->handed;
+    q->sent = sent > q->sent ? sent : q->sent;
+    for (; q->handed > q->sent; q->handed--) {
+        const struct entry *e = entry_at(q, q->handed);
+        if (e != NULL) {
+            inflight_sub(q, e);
+            q->waiting++;
+            q->waiting_bytes += message_size(e->body->message);
+        }
+    }
+}
+
+void queue_resume(struct machine *m, struct session *s)
+{
+    struct queue *q = &s->durable->queue;
+    for (uint64_t seq = q->first; seq <= q->handed; seq++) {
+        struct entry *e = entry_at(q, seq);
+        if (e == NULL) {
+            continue;
+        }
+        if ((e->flags & ENTRY_RECEIVED) != 0) {
+            pubrel(m, s, seq);
+        } else {
+            deliver(m, s, e, true);
+        }
+    }
+}
+
+/* ---- appending */
+
+static bool is_full(const struct machine *m, const struct session *s,
+                    const struct queue_new *n)
+{
+    const struct queue *q = &s->durable->queue;
+    if (n->group_entry != 0 || n->accepted) {
+        return false;
+    }
+    if (queue_waiting(q) == 0 && window_open(m, s) && session_served(m, s)) {
+        return false;
+    }
+    uint64_t bytes = q->waiting_bytes + message_size(n->body->message) +
+                     (q->lane != NULL ? q->lane->bytes : 0);
+    return (backlog_count_limit_applies(m, s) &&
+            queue_waiting(q) >= s->queue_max) ||
+           (s->queue_bytes_max != 0 && bytes > s->queue_bytes_max);
+}
+
+/* Of what waits the oldest that have expired give way to what comes. */
+static bool make_room(struct machine *m, struct session *s,
+                      const struct queue_new *n)
+{
+    struct queue *q = &s->durable->queue;
+    while (is_full(m, s, n)) {
+        struct entry *e = q->waiting == 0 ? NULL : next_waiting(q);
+        if (e == NULL || !is_expired(m, e)) {
+            return false;
+        }
+        if (m->expire_budget == 0) {
+            return true; /* later ones go on */
+        }
+        m->expire_budget--;
+        drop_expired(m, e);
+    }
+    return true;
+}
+
+static struct entry *entry_new(struct machine *m, struct session *s,
+                               const struct queue_new *n)
+{
+    size_t ids = n->subscription_id_count;
+    ids = ids > UINT16_MAX ? UINT16_MAX : ids;
+    size_t words = ids + (n->group_entry != 0 ? GROUP_WORDS : 0);
+    struct entry *e = mem_alloc(sizeof *e + words * sizeof e->tail[0]);
+    e->session = s;
+    e->body = body_ref_queued(m->bodies, n->body);
+    e->qos = n->qos;
+    e->flags = (uint8_t)((n->retain ? ENTRY_RETAIN : 0) |
+                         (n->again ? ENTRY_AGAIN : 0));
+    e->id_count = (uint16_t)ids;
+    if (ids > 0) {
+        memcpy(e->tail, n->subscription_ids, ids * sizeof e->tail[0]);
+    }
+    if (n->group_entry != 0) {
+        entry_set_group(e, n->group_entry);
+    }
+    return e;
+}
+
+/* Puts it into ring and indexes; its number is in [first, next). */
+static void entry_enter(struct machine *m, struct entry *e)
+{
+    struct queue *q = &e->session->durable->queue;
+    *slot_of(q, e->seq) = e;
+    if (is_handed(q, e)) {
+        inflight_add(q, e);
+    } else {
+        q->waiting++;
+        q->waiting_bytes += message_size(e->body->message);
+    }
+    if (is_groups(e)) {
+        (void)u64map_put(&m->group_entries, entry_group(e), e);
+    }
+    q->taken += (e->flags & ENTRY_TAKEN) != 0;
+    m->entries++;
+}
+
+void queue_add(struct machine *m, struct session *s, const struct queue_new *n)
+{
+    struct queue *q = &s->durable->queue;
+    session_touch(m, s);
+    struct entry *e = entry_new(m, s, n);
+    ring_grow(q);
+    e->seq = q->next++;
+    rows_add(m->rows, &e->row, ROW_ENTRY, machine_new_id(m));
+    entry_enter(m, e);
+}
+
+static bool refuse(struct machine *m, struct session *s, int counter)
+{
+    machine_session_dropped(m, s, counter, 1);
+    session_review(m, s);
+    return false;
+}
+
+bool queue_append(struct machine *m, struct session *s,
+                  const struct queue_new *n)
+{
+    if (is_full(m, s, n)) {
+        session_touch(m, s);
+        if (!make_room(m, s, n)) {
+            return refuse(m, s, COUNTER_DELIVERY_DROPPED_QUEUE_FULL);
+        }
+    }
+    switch (backlog_route_session(m, s, n)) {
+    case BACKLOG_DROP:
+        return refuse(m, s, COUNTER_DELIVERY_DROPPED_BACKLOG_FULL);
+    case BACKLOG_TO_LANE:
+        backlog_append_session(m, s, n);
+        session_review(m, s);
+        break;
+    case BACKLOG_TO_HEAD:
+        queue_add(m, s, n);
+        queue_hand_over(m, s);
+        backlog_note_idle(m, s);
+        break;
+    }
+    return true;
+}
+
+/* ---- shelving */
+
+struct entry *queue_shelvable(const struct session *s)
+{
+    if (s->durable == NULL || s->node != 0 || s->ended ||
+        s->durable->queue.waiting == 0) {
+        return NULL;
+    }
+    const struct queue *q = &s->durable->queue;
+    uint64_t seq = q->next - 1;
+    while (*slot_of(q, seq) == NULL) {
+        seq--;
+    }
+    struct entry *e = *slot_of(q, seq);
+    bool seen = seq <= q->handed || seq <= q->sent ||
+                (e->flags & (ENTRY_GROUP | ENTRY_AGAIN)) != 0;
+    return seen ? NULL : e;
+}
+
+void queue_remove_shelvable(struct machine *m, struct session *s)
+{
+    struct queue *q = &s->durable->queue;
+    struct entry *e = queue_shelvable(s);
+    uint64_t seq = e->seq;
+    session_touch(m, s);
+    entry_remove(m, e);
+    q->next = seq;
+    if (q->first >= seq) {
+        q->first = seq;
+        mem_free(q->ring);
+        q->ring = NULL;
+        q->cap = 0;
+    }
+}
+
+/* ---- rows */
+
+void queue_rows(const struct queue *q, rows_visit_fn *fn, void *ctx)
+{
+    for (uint64_t seq = q->first; seq < q->next; seq++) {
+        const struct entry *e = entry_at(q, seq);
+        if (e != NULL) {
+            fn(ctx, &e->row);
+        }
+    }
+}
+
+void entry_row_encode(void *ctx, const struct row *row, struct buf *out)
+{
+    const struct entry *e = container_of(row, const struct entry, row);
+    buf_add_uvarint(out, e->session->row.key);
+    buf_add_uvarint(out, e->seq);
+    buf_add_uvarint(out, e->body->row.key);
+    buf_add_u8(out, e->qos);
+    buf_add_u8(out, e->flags);
+    buf_add_uvarint(out, e->id_count);
+    for (size_t i = 0; i < e->id_count; i++) {
+        buf_add_uvarint(out, e->tail[i]);
+    }
+    if ((e->flags & ENTRY_GROUP) != 0) {
+        buf_add_uvarint(out, entry_group(e));
+    }
+}
+
+/* A number that is not older than what is known: rows come in the order of
+ * their keys, which is the order of the numbers. */
+static int entry_place(struct queue *q, uint64_t seq)
+{
+    if (seq == 0 || seq >= q->next || q->next - seq > UINT32_MAX ||
+        (q->cap > 0 && seq < q->first)) {
+        return ERR_CORRUPT;
+    }
+    if (q->cap == 0) {
+        q->first = seq;
+    }
+    ring_grow(q);
+    return *slot_of(q, seq) == NULL ? 0 : ERR_CORRUPT;
+}
+
+int entry_load(struct machine *m, uint64_t id, struct bytes value)
+{
+    struct reader r = reader_of(value);
+    struct session *s = session_by_id(m, reader_uvarint(&r));
+    uint64_t seq = reader_uvarint(&r);
+    struct queue_new n = {0};
+    n.body = bodies_get(m->bodies, reader_uvarint(&r));
+    n.qos = reader_u8(&r);
+    uint8_t flags = reader_u8(&r);
+    n.subscription_id_count = (size_t)reader_uvarint(&r);
+    if (r.failed || s == NULL || s->durable == NULL || n.body == NULL ||
+        n.qos < 1 || n.qos > 2 || n.subscription_id_count > reader_left(&r)) {
+        return ERR_CORRUPT;
+    }
+    uint32_t *ids = mem_zalloc(n.subscription_id_count + 1, sizeof *ids);
+    for (size_t i = 0; i < n.subscription_id_count; i++) {
+        ids[i] = (uint32_t)reader_uvarint(&r);
+    }
+    n.subscription_ids = ids;
+    if ((flags & ENTRY_GROUP) != 0) {
+        n.group_entry = reader_uvarint(&r);
+    }
+    int status =
+        reader_done(&r) ? entry_place(&s->durable->queue, seq) : ERR_CORRUPT;
+    if (status == 0) {
+        struct entry *e = entry_new(m, s, &n);
+        e->flags |=
+            flags & (ENTRY_RETAIN | ENTRY_RECEIVED | ENTRY_AGAIN | ENTRY_TAKEN);
+        e->seq = seq;
+        rows_adopt(m->rows, &e->row, ROW_ENTRY, id);
+        entry_enter(m, e);
+    }
+    mem_free(ids);
+    return status;
+}

@@ -1,0 +1,378 @@
+/* Named values that all nodes agree on; a few of them are limits that apply
+ * looks at. Kept in order of name. */
+#include "broker/state/model/machine_internal.h"
+
+#include "base/error.h"
+#include "base/mem.h"
+#include "broker/state/model/backlog_private.h"
+#include "broker/state/model/sinks_private.h"
+
+#include <stdlib.h>
+
+struct setting {
+    struct row row;           /* key: id */
+    struct bytes name, value; /* one allocation, at name.p */
+};
+
+/* One group, of a setting's name. */
+struct group_scope {
+    struct bytes name, filter;
+};
+
+static int name_compare(struct bytes a, struct bytes b)
+{
+    size_t len = a.len < b.len ? a.len : b.len;
+    int order = len == 0 ? 0 : memcmp(a.p, b.p, len);
+    if (order != 0) {
+        return order;
+    }
+    return a.len < b.len ? -1 : a.len > b.len;
+}
+
+static bool name_before(const void *element, const void *key)
+{
+    const struct setting *s = element;
+    return name_compare(s->name, *(const struct bytes *)key) < 0;
+}
+
+static struct setting *setting_find(const struct machine *m, struct bytes name)
+{
+    struct setting *s = ordered_at(
+        &m->settings, ordered_seek(&m->settings, name_before, &name));
+    return s != NULL && bytes_equal(s->name, name) ? s : NULL;
+}
+
+struct bytes machine_setting(const struct machine *m, struct bytes name)
+{
+    const struct setting *s = setting_find(m, name);
+    return s == NULL ? (struct bytes){0} : s->value;
+}
+
+static bool begins_with(struct bytes name, struct bytes prefix)
+{
+    return name.len >= prefix.len &&
+           (prefix.len == 0 || memcmp(name.p, prefix.p, prefix.len) == 0);
+}
+
+void machine_settings_list(const struct machine *m, struct bytes prefix,
+                           bool (*fn)(void *ctx, struct bytes name,
+                                      struct bytes value),
+                           void *ctx)
+{
+    struct ordered_pos pos = ordered_seek(&m->settings, name_before, &prefix);
+    const struct setting *s = ordered_at(&m->settings, pos);
+    while (s != NULL && begins_with(s->name, prefix) &&
+           fn(ctx, s->name, s->value)) {
+        pos = ordered_next(&m->settings, pos);
+        s = ordered_at(&m->settings, pos);
+    }
+}
+
+/* ---- the limits among them */
+
+static uint64_t decimal(struct bytes text)
+{
+    uint64_t value = 0;
+    for (size_t i = 0; i < text.len; i++) {
+        if (text.p[i] < '0' || text.p[i] > '9' || value > UINT64_MAX / 10 - 1) {
+            return 0;
+        }
+        value = value * 10 + (uint64_t)(text.p[i] - '0');
+    }
+    return value;
+}
+
+static uint64_t limit(const struct machine *m, const char *name)
+{
+    return decimal(machine_setting(m, bytes_str(name)));
+}
+
+/* The operator's value, or else the one that the leader has derived. */
+static uint64_t limit_or(const struct machine *m, const char *name,
+                         const char *automatic)
+{
+    uint64_t value = limit(m, name);
+    return value != 0 ? value : limit(m, automatic);
+}
+
+static void limits_review(struct machine *m)
+{
+    m->limits = (struct machine_limits){
+        .delayed_max = decimal(machine_setting(m, bytes_str("delayed_max"))),
+        .retained_max = decimal(machine_setting(m, bytes_str("retained_max"))),
+        .retained_bytes_max =
+            decimal(machine_setting(m, bytes_str("retained_bytes_max"))),
+        .shared_queue_max =
+            decimal(machine_setting(m, bytes_str("shared_queue_max"))),
+        .clients_max = decimal(machine_setting(m, bytes_str("clients_max"))),
+        .queue_memory_max =
+            limit_or(m, "queue_memory_max", "queue_memory_auto"),
+        .queue_disk_max = limit_or(m, "queue_disk_max", "queue_disk_auto"),
+        .backlog_bytes_max = limit(m, "backlog_bytes_max"),
+        .queue_head_max = limit(m, "queue_head_max"),
+    };
+    backlog_review_limits(m);
+}
+
+/* ---- policies of groups, see broker/mqtt/share.h */
+
+#define ERROR_SIZE 256u
+
+/* Behind SHARE_SETTING: "", "/name" or "/name/filter". False: it is another
+ * setting. */
+static bool scope_of(struct bytes name, struct bytes *scope)
+{
+    const size_t prefix = sizeof SHARE_SETTING - 1;
+    if (name.len < prefix || memcmp(name.p, SHARE_SETTING, prefix) != 0 ||
+        (name.len > prefix && name.p[prefix] != '/')) {
+        return false;
+    }
+    *scope = bytes_of(name.p + prefix, name.len - prefix);
+    return true;
+}
+
+/* A name never has a slash; false if there is no filter. */
+static bool scope_split(struct bytes scope, struct group_scope *out)
+{
+    if (scope.len < 2) {
+        return false;
+    }
+    const uint8_t *slash = memchr(scope.p + 1, '/', scope.len - 1);
+    if (slash == NULL) {
+        return false;
+    }
+    size_t at = (size_t)(slash - scope.p);
+    out->name = bytes_of(scope.p + 1, at - 1);
+    out->filter = bytes_of(slash + 1, scope.len - at - 1);
+    return out->name.len > 0 && topic_filter_valid(out->filter);
+}
+
+/* What is more special rules. It was valid alone: what it does not fit to is
+ * that the general one is ordered. */
+static void policy_add(struct share_policy *p, struct bytes text)
+{
+    char error[ERROR_SIZE];
+    if (share_policy_apply(p, text, error) != 0) {
+        p->ordered = false;
+        (void)share_policy_apply(p, text, error);
+    }
+}
+
+void settings_policy(const struct machine *m, struct bytes name,
+                     struct bytes filter, struct share_policy *out)
+{
+    struct buf key = {0};
+    out->max_messages = m->limits.shared_queue_max;
+    buf_add(&key, SHARE_SETTING, sizeof SHARE_SETTING - 1);
+    policy_add(out, machine_setting(m, buf_bytes(&key)));
+    /* A default for all groups must not keep a deleted sink's group. */
+    out->declared &= !sink_reserves_group(m, name);
+    buf_add_u8(&key, '/');
+    buf_add(&key, name.p, name.len);
+    policy_add(out, machine_setting(m, buf_bytes(&key)));
+    buf_add_u8(&key, '/');
+    buf_add(&key, filter.p, filter.len);
+    policy_add(out, machine_setting(m, buf_bytes(&key)));
+    buf_close(&key);
+    out->sink = sink_owns_group(m, name, filter);
+    out->declared |= out->sink;
+}
+
+/* Does the setting say something of this group? */
+static bool concerns(struct bytes scope, const struct group *g)
+{
+    struct group_scope one;
+    if (scope_split(scope, &one)) {
+        return bytes_equal(one.name, g->name) &&
+               bytes_equal(one.filter, g->filter);
+    }
+    return scope.len == 0 ||
+           bytes_equal(bytes_of(scope.p + 1, scope.len - 1), g->name);
+}
+
+static int id_compare(const void *a, const void *b)
+{
+    uint64_t x = *(const uint64_t *)a;
+    uint64_t y = *(const uint64_t *)b;
+    return x < y ? -1 : x > y;
+}
+
+/* Groups may end meanwhile: by id. */
+static void policies_review(struct machine *m, struct bytes scope)
+{
+    uint64_t *ids = mem_zalloc(groups_count(m->groups) + 1, sizeof *ids);
+    size_t n = 0;
+    size_t cursor = 0;
+    const struct group *g = NULL;
+    while ((g = groups_next(m->groups, &cursor)) != NULL) {
+        if (concerns(scope, g)) {
+            ids[n++] = g->row.key;
+        }
+    }
+    qsort(ids, n, sizeof *ids, id_compare);
+    for (size_t i = 0; i < n; i++) {
+        groups_review_policy(m->groups, groups_get(m->groups, ids[i]));
+    }
+    mem_free(ids);
+}
+
+/* A setting for one group makes it, if it declares it. */
+static void declare(struct machine *m, struct bytes scope, struct bytes text)
+{
+    struct share_policy p = share_policy_default();
+    char error[ERROR_SIZE];
+    struct group_scope one;
+    if (share_policy_apply(&p, text, error) != 0 || !p.declared ||
+        !scope_split(scope, &one)) {
+        return;
+    }
+    uint64_t id = machine_new_id(m);
+    if (groups_find(m->groups, one.name, one.filter) == NULL) {
+        struct group *g = groups_declare(m->groups, id, one.name, one.filter);
+        filter_group_add(filter_make(m, one.filter), g);
+    }
+}
+
+static bool policy_valid(const struct machine *m, struct bytes text)
+{
+    struct share_policy p = share_policy_default();
+    char error[ERROR_SIZE];
+    return share_policy_apply(&p, text, error) == 0 &&
+           p.level <= machine_level(m);
+}
+
+/* ---- changes */
+
+static void texts_set(struct setting *s, struct bytes name, struct bytes value)
+{
+    uint8_t *old = (uint8_t *)(uintptr_t)s->name.p;
+    struct buf b = {0};
+    (void)buf_reserve(&b, name.len + value.len);
+    buf_add(&b, name.p, name.len);
+    buf_add(&b, value.p, value.len);
+    s->name = bytes_of(b.data, name.len);
+    s->value = bytes_of(b.data + name.len, value.len);
+    mem_free(old);
+}
+
+static struct setting *setting_new(struct machine *m, struct bytes name,
+                                   struct bytes value)
+{
+    struct setting *s = mem_zalloc(1, sizeof *s);
+    texts_set(s, name, value);
+    ordered_insert(&m->settings, ordered_seek(&m->settings, name_before, &name),
+                   s);
+    return s;
+}
+
+static void setting_free(struct setting *s)
+{
+    mem_free((uint8_t *)(uintptr_t)s->name.p);
+    mem_free(s);
+}
+
+static void setting_remove(struct machine *m, struct setting *s)
+{
+    ordered_remove(&m->settings,
+                   ordered_seek(&m->settings, name_before, &s->name));
+    rows_remove(m->rows, &s->row);
+    setting_free(s);
+}
+
+void settings_close(struct machine *m)
+{
+    for (size_t i = 0; i < m->settings.count; i++) {
+        setting_free(ordered_nth(&m->settings, i));
+    }
+    ordered_close(&m->settings);
+}
+
+static void tell(const struct machine *m, struct bytes name, struct bytes value)
+{
+    if (m->opt.events->setting != NULL) {
+        m->opt.events->setting(m->opt.ctx, name, value);
+    }
+}
+
+/* What follows from it, in memory. */
+static void setting_review(struct machine *m, const struct command_setting *c)
+{
+    struct bytes scope = {0};
+    uint64_t queue_max = m->limits.shared_queue_max;
+    limits_review(m);
+    if (scope_of(c->name, &scope)) {
+        declare(m, scope, c->value);
+        policies_review(m, scope);
+    } else if (m->limits.shared_queue_max != queue_max) {
+        policies_review(m, scope); /* of all groups */
+    }
+    sink_setting_changed(m, c);
+}
+
+void machine_do_setting(struct machine *m, const struct command_setting *c,
+                        struct machine_result *result)
+{
+    struct setting *s = setting_find(m, c->name);
+    struct bytes scope;
+    if ((s == NULL && c->value.len == 0) || !sink_setting_allowed(m, c) ||
+        (scope_of(c->name, &scope) && !policy_valid(m, c->value))) {
+        result->ignored = true;
+        return;
+    }
+    if (s == NULL) {
+        s = setting_new(m, c->name, c->value);
+        rows_add(m->rows, &s->row, ROW_SETTING, machine_new_id(m));
+    } else if (c->value.len > 0) {
+        rows_touch(m->rows, &s->row);
+        texts_set(s, c->name, c->value);
+    } else {
+        setting_remove(m, s);
+    }
+    setting_review(m, c);
+    tell(m, c->name, c->value);
+}
+
+/* ---- rows */
+
+static void setting_row_encode(void *ctx, const struct row *row,
+                               struct buf *out)
+{
+    const struct setting *s = container_of(row, const struct setting, row);
+    buf_add_blob(out, s->name);
+    buf_add_blob(out, s->value);
+}
+
+void settings_set_encoder(struct machine *m)
+{
+    rows_set_encoder(m->rows, ROW_SETTING, setting_row_encode, NULL);
+}
+
+int settings_load(struct machine *m, uint64_t id, struct bytes value)
+{
+    struct reader r = reader_of(value);
+    struct bytes name = reader_blob(&r);
+    struct bytes text = reader_blob(&r);
+    if (!reader_done(&r) || setting_find(m, name) != NULL) {
+        return ERR_CORRUPT;
+    }
+    struct setting *s = setting_new(m, name, text);
+    rows_adopt(m->rows, &s->row, ROW_SETTING, id);
+    limits_review(m);
+    return 0;
+}
+
+void settings_announce(struct machine *m)
+{
+    for (size_t i = 0; i < m->settings.count; i++) {
+        const struct setting *s = ordered_nth(&m->settings, i);
+        tell(m, s->name, s->value);
+    }
+}
+
+void settings_rows(const struct machine *m, rows_visit_fn *fn, void *ctx)
+{
+    for (size_t i = 0; i < m->settings.count; i++) {
+        const struct setting *s = ordered_nth(&m->settings, i);
+        fn(ctx, &s->row);
+    }
+}

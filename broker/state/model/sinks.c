@@ -1,0 +1,284 @@
+#include "broker/state/model/sinks_private.h"
+
+#define FLAG_PAUSED    1u
+#define FLAG_FROM_FILE 2u
+
+/* ---- records and names */
+
+void sink_record_encode(struct buf *out, const struct sink_record *record)
+{
+    buf_add_u8(out, (uint8_t)((record->paused ? FLAG_PAUSED : 0) |
+                              (record->from_file ? FLAG_FROM_FILE : 0)));
+    buf_add_blob(out, record->filter);
+    buf_add_blob(out, record->options);
+}
+
+bool sink_record_decode(struct sink_record *out, struct bytes value)
+{
+    struct reader r = reader_of(value);
+    unsigned flags = reader_u8(&r);
+    out->paused = (flags & FLAG_PAUSED) != 0;
+    out->from_file = (flags & FLAG_FROM_FILE) != 0;
+    out->filter = reader_blob(&r);
+    out->options = reader_blob(&r);
+    return reader_done(&r) && flags <= (FLAG_PAUSED | FLAG_FROM_FILE) &&
+           sink_filter_valid(out->filter);
+}
+
+bool sink_name_valid(struct bytes name)
+{
+    for (size_t i = 0; i < name.len; i++) {
+        uint8_t c = name.p[i];
+        bool letter = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
+        if (!letter && (c < '0' || c > '9') && c != '_' && c != '.' &&
+            c != '-') {
+            return false;
+        }
+    }
+    return name.len > 0 && name.len <= SINK_NAME_MAX;
+}
+
+static bool strip_prefix(struct bytes text, const char *prefix,
+                         struct bytes *rest)
+{
+    size_t len = strlen(prefix);
+    if (text.len < len || memcmp(text.p, prefix, len) != 0) {
+        return false;
+    }
+    *rest = bytes_of(text.p + len, text.len - len);
+    return true;
+}
+
+bool sink_filter_valid(struct bytes filter)
+{
+    static const char *const reserved[] = {"$SYS", "$share", "$queue",
+                                           "$delayed"};
+    for (size_t i = 0; i < sizeof reserved / sizeof *reserved; i++) {
+        struct bytes rest;
+        if (strip_prefix(filter, reserved[i], &rest) &&
+            (rest.len == 0 || rest.p[0] == '/')) {
+            return false;
+        }
+    }
+    return filter.len <= SINK_FILTER_MAX && topic_filter_valid(filter);
+}
+
+static void add_prefixed(struct buf *out, const char *prefix, struct bytes name)
+{
+    buf_add_str(out, prefix);
+    buf_add(out, name.p, name.len);
+}
+
+void sink_subscription(struct buf *out, struct bytes name, struct bytes filter)
+{
+    add_prefixed(out, "$share/" SINK_GROUP_PREFIX, name);
+    add_prefixed(out, "/", filter);
+}
+
+void sink_propose_record(struct buf *out, struct bytes name,
+                         const struct sink_record *record)
+{
+    struct buf setting = {0};
+    struct buf value = {0};
+    add_prefixed(&setting, SINK_SETTING, name);
+    if (record != NULL) {
+        sink_record_encode(&value, record);
+    }
+    command_encode(out, &(struct command){.type = COMMAND_SETTING,
+                                          .setting = {buf_bytes(&setting),
+                                                      buf_bytes(&value)}});
+    buf_close(&value);
+    buf_close(&setting);
+}
+
+/* ---- reading */
+
+bool sink_find(const struct machine *m, struct bytes name,
+               struct sink_record *out)
+{
+    char setting[sizeof SINK_SETTING + SINK_NAME_MAX] = SINK_SETTING;
+    const size_t prefix = sizeof SINK_SETTING - 1;
+    if (!sink_name_valid(name)) {
+        return false;
+    }
+    memcpy(setting + prefix, name.p, name.len);
+    return sink_record_decode(
+        out, machine_setting(m, bytes_of(setting, prefix + name.len)));
+}
+
+static struct group *find_group(const struct machine *m, struct bytes name,
+                                struct bytes filter)
+{
+    char group[sizeof SINK_GROUP_PREFIX + SINK_NAME_MAX] = SINK_GROUP_PREFIX;
+    const size_t prefix = sizeof SINK_GROUP_PREFIX - 1;
+    memcpy(group + prefix, name.p, name.len);
+    return groups_find(m->groups, bytes_of(group, prefix + name.len), filter);
+}
+
+const struct group *sink_group(const struct machine *m, struct bytes name)
+{
+    struct sink_record record;
+    return sink_find(m, name, &record) ? find_group(m, name, record.filter)
+                                       : NULL;
+}
+
+bool sink_reserves_group(const struct machine *m, struct bytes group)
+{
+    struct bytes name;
+    return machine_level(m) >= SINK_LEVEL &&
+           strip_prefix(group, SINK_GROUP_PREFIX, &name) && name.len > 0;
+}
+
+bool sink_owns_group(const struct machine *m, struct bytes group,
+                     struct bytes filter)
+{
+    struct bytes name;
+    struct sink_record record;
+    return strip_prefix(group, SINK_GROUP_PREFIX, &name) &&
+           sink_find(m, name, &record) && bytes_equal(record.filter, filter);
+}
+
+struct visit {
+    sink_visit_fn *fn;
+    void *ctx;
+};
+
+static bool visit_setting(void *ctx, struct bytes setting, struct bytes value)
+{
+    const struct visit *v = ctx;
+    struct bytes name;
+    struct sink_record record;
+    if (strip_prefix(setting, SINK_SETTING, &name) && sink_name_valid(name) &&
+        sink_record_decode(&record, value)) {
+        v->fn(v->ctx, name, &record);
+    }
+    return true;
+}
+
+void sink_each(const struct machine *m, sink_visit_fn *fn, void *ctx)
+{
+    struct visit v = {fn, ctx};
+    machine_settings_list(m, bytes_str(SINK_SETTING), visit_setting, &v);
+}
+
+uint64_t sink_generation(const struct machine *m)
+{
+    return m->sink_generation;
+}
+
+static bool is_not_after(const void *element, const void *key)
+{
+    const struct group_entry *e = element;
+    return e->row.key <= *(const uint64_t *)key;
+}
+
+void sink_entries(const struct group *g, uint64_t after,
+                  bool (*fn)(void *ctx, const struct group_entry *e), void *ctx)
+{
+    struct ordered_pos pos = ordered_seek(&g->waiting, is_not_after, &after);
+    const struct group_entry *e = ordered_at(&g->waiting, pos);
+    while (e != NULL && fn(ctx, e)) {
+        pos = ordered_next(&g->waiting, pos);
+        e = ordered_at(&g->waiting, pos);
+    }
+}
+
+/* ---- COMMAND_SETTING */
+
+static void count_sink(void *count, struct bytes name,
+                       const struct sink_record *record)
+{
+    ++*(size_t *)count;
+}
+
+bool sink_setting_allowed(const struct machine *m,
+                          const struct command_setting *c)
+{
+    struct bytes name;
+    struct sink_record next;
+    struct sink_record stored;
+    if (!strip_prefix(c->name, SINK_SETTING, &name) || c->value.len == 0) {
+        return true;
+    }
+    if (machine_level(m) < SINK_LEVEL || !sink_name_valid(name) ||
+        !sink_record_decode(&next, c->value)) {
+        return false;
+    }
+    if (sink_find(m, name, &stored)) {
+        return bytes_equal(stored.filter, next.filter);
+    }
+    size_t count = 0;
+    sink_each(m, count_sink, &count);
+    return count < SINKS_MAX;
+}
+
+static void declare_group(struct machine *m, struct bytes group,
+                          struct bytes filter)
+{
+    struct group *g =
+        groups_declare(m->groups, machine_new_id(m), group, filter);
+    filter_group_add(filter_make(m, filter), g);
+    groups_review_policy(m->groups, g);
+}
+
+/* The setting, and with it the filter, is gone already. */
+static void end_group(struct machine *m, struct bytes group)
+{
+    size_t cursor = 0;
+    struct group *g = groups_next(m->groups, &cursor);
+    while (g != NULL && !(g->policy.sink && bytes_equal(g->name, group))) {
+        g = groups_next(m->groups, &cursor);
+    }
+    if (g != NULL) {
+        groups_undeclare(m->groups, g);
+    }
+}
+
+void sink_setting_changed(struct machine *m, const struct command_setting *c)
+{
+    struct bytes name;
+    struct sink_record record;
+    struct buf group = {0};
+    if (!strip_prefix(c->name, SINK_SETTING, &name)) {
+        return;
+    }
+    m->sink_generation++;
+    add_prefixed(&group, SINK_GROUP_PREFIX, name);
+    if (sink_record_decode(&record, c->value)) {
+        declare_group(m, buf_bytes(&group), record.filter);
+    } else {
+        end_group(m, buf_bytes(&group));
+    }
+    buf_close(&group);
+}
+
+/* ---- COMMAND_SINK */
+
+/* Returns how many of the listed entries were still waiting. */
+static size_t finish_entries(struct machine *m, struct bytes list,
+                             bool rejected)
+{
+    struct reader r = reader_of(list);
+    size_t finished = 0;
+    for (size_t n = 0; n < COMMAND_SINK_ENTRIES_MAX && reader_left(&r) > 0;
+         n++) {
+        struct group_entry *e = groups_entry(m->groups, reader_uvarint(&r));
+        if (e != NULL && e->state == GROUP_ENTRY_WAITING) {
+            groups_consume(m->groups, e, rejected);
+            finished++;
+        }
+    }
+    return finished;
+}
+
+void machine_do_sink(struct machine *m, const struct command_sink *c,
+                     struct machine_result *result)
+{
+    if (machine_level(m) >= SINK_LEVEL) {
+        result->id = finish_entries(m, c->delivered, false);
+        m->letter_error = c->error;
+        result->id += finish_entries(m, c->rejected, true);
+        m->letter_error = (struct bytes){0};
+    }
+    result->ignored = result->id == 0;
+}

@@ -1,0 +1,387 @@
+/* Durable groups and sessions' queues: what a group assigns to a durable member
+ * stands in that session's queue until it is finished there. What is finished,
+ * and what becomes a dead letter, waits for the end of the command, so that
+ * groups are not entered twice. */
+#include "broker/state/routing/letters_private.h"
+
+#include "base/counter.h"
+#include "base/mem.h"
+#include "broker/mqtt/property.h"
+
+#include <stdio.h>
+
+static void on_assign(void *ctx, struct group_entry *e, struct group_member *gm,
+                      bool again)
+{
+    struct machine *m = ctx;
+    uint8_t qos = e->handed;
+    again = again && qos == 1;
+    if (e->offered) {
+        if (machine_is_self(m, gm->node) &&
+            m->opt.events->group_offer != NULL) {
+            m->opt.events->group_offer(m->opt.ctx, gm, e->row.key);
+        }
+        return;
+    }
+    if (e->deliveries > 1) {
+        machine_counted(m, COUNTER_SHARED_REDELIVERED);
+        if (e->group->policy.retry_min_s != 0) {
+            machine_counted(m, COUNTER_SHARED_RETRIED);
+        }
+    }
+    if (!gm->durable || qos == 0) {
+        const struct session *s = session_by_id(m, gm->session);
+        if (s != NULL && !session_online(m, s)) {
+            /* To nobody: its node is gone, SETTLE is to come. */
+            e->handed = 0;
+            e->deliveries--;
+        } else if (machine_is_self(m, gm->node)) {
+            m->opt.events->group_deliver(m->opt.ctx, gm, e->row.key,
+                                         e->body->message, again);
+        }
+        return;
+    }
+    const struct queue_new n = {
+        .body = e->body,
+        .qos = qos,
+        .retain = gm->retain_as_published && e->body->message->retain,
+        .subscription_ids = &gm->subscription_id,
+        .subscription_id_count = gm->subscription_id != 0,
+        .group_entry = e->row.key,
+        .again = again,
+    };
+    (void)queue_append(m, session_by_id(m, gm->session), &n);
+}
+
+static enum group_return on_unassign(void *ctx, struct group_entry *e,
+                                     struct group_member *gm)
+{
+    return queue_take_back(ctx, e->row.key);
+}
+
+static void on_detach(void *ctx, const struct group_entry *e)
+{
+    queue_detach(ctx, e->row.key);
+}
+
+static void on_revoke(void *ctx, const struct group_entry *e)
+{
+    struct machine *m = ctx;
+    const struct group_member *gm = e->member;
+    bool queued = gm->durable && e->handed > 0;
+    uint64_t id = queued ? queue_handed_seq(m, e->row.key) : e->row.key;
+    if (id != 0 && e->handed > 0 && machine_is_self(m, gm->node) &&
+        m->opt.events->group_revoke != NULL) {
+        m->opt.events->group_revoke(m->opt.ctx, gm, id);
+    }
+}
+
+static void on_changed(void *ctx, struct group *g, struct group_member *gm,
+                       bool joined)
+{
+    struct machine *m = ctx;
+    if (gm != NULL || joined || g->durable) {
+        m->opt.events->group_changed(m->opt.ctx, g, gm, joined);
+    }
+    if (gm == NULL && joined && group_is_abandoned(g)) {
+        /* For publishers it is gone already. */
+        m->opt.events->group_changed(m->opt.ctx, g, NULL, false);
+    }
+    if (gm != NULL || joined) {
+        return;
+    }
+    struct filter *f = filter_find(m, g->filter);
+    if (f != NULL) {
+        filter_group_remove(m, f, g);
+        filter_changed(m, f);
+    }
+}
+
+static void on_dropped(void *ctx, const struct group_entry *e,
+                       enum group_drop why)
+{
+    static const int counters[GROUP_DROPS] = {
+        [GROUP_DROP_FULL] = COUNTER_DELIVERY_DROPPED_QUEUE_FULL,
+        [GROUP_DROP_AGE] = COUNTER_DELIVERY_DROPPED_AGE,
+        [GROUP_DROP_EXPIRED] = COUNTER_DELIVERY_DROPPED_EXPIRED,
+        [GROUP_DROP_DELIVERIES] = COUNTER_DELIVERY_DROPPED_DELIVERIES,
+        [GROUP_DROP_MEMBER] = COUNTER_DELIVERY_DROPPED_SESSION,
+        [GROUP_DROP_DRAINED] = COUNTER_DELIVERY_DROPPED_DRAINED,
+        [GROUP_DROP_DENIED] = COUNTER_SHARED_NO_MEMBER,
+    };
+    machine_group_dropped(ctx, e->group, counters[why], 1);
+}
+
+/* ---- dead letters */
+
+#define LETTER_GROUP      "dead-letter-group"
+#define LETTER_TOPIC      "dead-letter-topic"
+#define LETTER_DELIVERIES "dead-letter-deliveries"
+#define LETTER_REASON     "dead-letter-reason"
+
+static bool is_mark(const struct property *p)
+{
+    return p->id == PROPERTY_USER &&
+           (bytes_equal_str(p->value, LETTER_GROUP) ||
+            bytes_equal_str(p->value, LETTER_TOPIC) ||
+            bytes_equal_str(p->value, LETTER_DELIVERIES) ||
+            bytes_equal_str(p->value, LETTER_REASON));
+}
+
+/* One that somebody has published to its first topic again is none. */
+static bool is_letter(const struct message *msg)
+{
+    struct reader r = reader_of(message_properties(msg));
+    struct property p;
+    while (reader_left(&r) > 0 && property_next(&r, &p)) {
+        if (p.id == PROPERTY_USER && bytes_equal_str(p.value, LETTER_TOPIC)) {
+            return !bytes_equal(p.pair, message_topic(msg));
+        }
+    }
+    return false;
+}
+
+static void mark(struct buf *out, const char *name, struct bytes value)
+{
+    property_put_pair(out, bytes_str(name), value);
+}
+
+/* The message's own properties, and where it comes from. */
+static void letter_properties(struct buf *out, const struct group_entry *e,
+                              enum letter_reason reason)
+{
+    const struct message *msg = e->body->message;
+    struct reader r = reader_of(message_properties(msg));
+    struct property p;
+    while (reader_left(&r) > 0 && property_next(&r, &p)) {
+        if (!is_mark(&p)) {
+            buf_add(out, p.raw.p, p.raw.len);
+        }
+    }
+    struct buf full = {0};
+    groups_full(&full, e->group);
+    char deliveries[8];
+    (void)snprintf(deliveries, sizeof deliveries, "%u", e->deliveries);
+    mark(out, LETTER_GROUP, buf_bytes(&full));
+    mark(out, LETTER_TOPIC, message_topic(msg));
+    mark(out, LETTER_DELIVERIES, bytes_str(deliveries));
+    mark(out, LETTER_REASON, bytes_str(letter_reason_name(reason)));
+    buf_close(&full);
+}
+
+/* False if the policy has no topic that it may go to. */
+static bool publish_letter(struct machine *m, const struct group_entry *e,
+                           enum letter_reason reason)
+{
+    const struct message *msg = e->body->message;
+    struct bytes topic = e->group->policy.dead_letter;
+    if (topic.len == 0 || bytes_equal(topic, message_topic(msg)) ||
+        is_letter(msg)) {
+        return false;
+    }
+    struct buf properties = {0};
+    letter_properties(&properties, e, reason);
+    const struct message_parts parts = {.topic = topic,
+                                        .properties = buf_bytes(&properties),
+                                        .payload = message_payload(msg),
+                                        .qos = msg->qos,
+                                        .published_ms = m->at.stamp_ms};
+    m->letters = mem_grow(m->letters, &m->letter_cap, m->letter_count + 1,
+                          sizeof *m->letters);
+    m->letters[m->letter_count++] = (struct machine_letter){
+        .message = message_create(&parts),
+        .group = machine_level(m) >= 2 ? e->group->row.key : 0};
+    buf_close(&properties);
+    return true;
+}
+
+static void keep_letter(struct machine *m, const struct group_entry *e,
+                        enum letter_reason reason, uint64_t session)
+{
+    const struct session *s = session_by_id(m, session);
+    const struct letter letter = {
+        .reason = reason,
+        .deliveries = e->deliveries,
+        .consumer =
+            s != NULL ? session_text(s, SESSION_CLIENT_ID) : (struct bytes){0},
+        .error =
+            reason == LETTER_REJECTED ? m->letter_error : (struct bytes){0},
+        .origin = {.node = e->node, .publisher = e->publisher},
+        .message = message_parts_of(e->body->message)};
+    struct buf name = {0};
+    groups_full(&name, e->group);
+    letters_keep(m, buf_bytes(&name), &letter);
+    buf_close(&name);
+}
+
+static bool on_bury(void *ctx, const struct group_entry *e,
+                    enum letter_reason reason, uint64_t session)
+{
+    struct machine *m = ctx;
+    bool keeps = machine_level(m) >= 2 && e->group->policy.keep_dead_letters;
+    if (keeps) {
+        keep_letter(m, e, reason, session);
+    }
+    if (!publish_letter(m, e, reason) && !keeps) {
+        return false;
+    }
+    machine_counted(m, COUNTER_SHARED_DEAD_LETTERS);
+    return true;
+}
+
+static bool on_dead(void *ctx, const struct group_entry *e)
+{
+    return on_bury(ctx, e, LETTER_MAX_DELIVERIES, 0);
+}
+
+/* ---- the groups' side */
+
+static void on_policy(void *ctx, struct bytes name, struct bytes filter,
+                      struct share_policy *out)
+{
+    settings_policy(ctx, name, filter, out);
+}
+
+struct groups_events machine_groups_events(struct machine *m)
+{
+    return (struct groups_events){
+        .assign = on_assign,
+        .unassign = on_unassign,
+        .changed = on_changed,
+        .dropped = on_dropped,
+        .dead = on_dead,
+        .bury = on_bury,
+        .detach = on_detach,
+        .revoke = on_revoke,
+        .policy = on_policy,
+        .ctx = m,
+    };
+}
+
+static void finished_add(struct machine *m, const struct machine_finished *f)
+{
+    m->finished = mem_grow(m->finished, &m->finished_cap, m->finished_count + 1,
+                           sizeof *m->finished);
+    m->finished[m->finished_count++] = *f;
+}
+
+void machine_group_finish(struct machine *m, uint64_t entry, bool late)
+{
+    finished_add(m, &(struct machine_finished){.entry = entry, .late = late});
+}
+
+void machine_group_return(struct machine *m, uint64_t entry, uint64_t session,
+                          enum command_ack_kind why)
+{
+    finished_add(m, &(struct machine_finished){
+                        .entry = entry, .session = session, .why = why});
+}
+
+void machine_group_heard(struct machine *m, const struct group_member *gm)
+{
+    if (gm != NULL && gm->held) {
+        finished_add(m, &(struct machine_finished){.member = gm->row.key});
+    }
+}
+
+/* Another member than the one that has it has acknowledged it: the copy in that
+ * one's queue is not sent again. */
+static void take_from_session(struct machine *m, const struct group_entry *e)
+{
+    if (e->member != NULL && e->member->durable) {
+        (void)queue_take_back(m, e->row.key);
+    }
+}
+
+/* Only the node that has the member's connection can send to it. */
+static void claim_one(struct machine *m, struct group_entry *e,
+                      uint64_t session)
+{
+    const struct session *s = session_by_id(m, session);
+    if (s != NULL && s->node == m->at.node && session_online(m, s)) {
+        groups_claim(m->groups, e, session);
+    }
+}
+
+/* It may speak of an earlier time, and have the message again by now. */
+static void return_one(struct machine *m, struct group_entry *e,
+                       const struct machine_finished *f)
+{
+    if (f->why == COMMAND_ACK_GROUP_CLAIM) {
+        claim_one(m, e, f->session);
+        return;
+    }
+    bool again = e->member != NULL && e->member->durable &&
+                 e->member->session == f->session;
+    if (again && queue_take_back(m, e->row.key) == GROUP_RETURN_NOT) {
+        return;
+    }
+    if (f->why == COMMAND_ACK_GROUP_REJECTED) {
+        groups_nack(m->groups, e, f->session);
+    } else if (f->why == COMMAND_ACK_GROUP_UNSENT) {
+        groups_unsent(m->groups, e, f->session);
+    } else {
+        groups_refuse(m->groups, e, f->session);
+    }
+}
+
+static void finish_one(struct machine *m, const struct machine_finished *f)
+{
+    struct group_member *gm = groups_member(m->groups, f->member);
+    if (gm != NULL) {
+        groups_heard(m->groups, gm);
+    }
+    struct group_entry *e = groups_entry(m->groups, f->entry);
+    if (e != NULL && f->session != 0) {
+        return_one(m, e, f);
+    } else if (e != NULL) {
+        if (f->late) {
+            take_from_session(m, e);
+        }
+        (void)groups_done(m->groups, e->group, f->entry);
+    }
+}
+
+/* Either list may grow meanwhile: what is assigned next may have expired, and
+ * a dead letter may be for a group. */
+void machine_groups_finish(struct machine *m)
+{
+    size_t letters = 0;
+    size_t finished = 0;
+    while (finished < m->finished_count || letters < m->letter_count) {
+        if (finished < m->finished_count) {
+            const struct machine_finished f = m->finished[finished++];
+            finish_one(m, &f);
+            continue;
+        }
+        const struct machine_letter letter = m->letters[letters++];
+        m->routing_skips = letter.group;
+        (void)machine_route(m, letter.message, machine_new_id(m));
+        m->routing_skips = 0;
+        message_unref(letter.message);
+    }
+    m->finished_count = 0;
+    m->letter_count = 0;
+}
+
+/* ---- DRAIN */
+
+void machine_do_drain(struct machine *m, const struct command_drain *c,
+                      struct machine_result *result)
+{
+    struct group *g = groups_named(m->groups, c->group);
+    if (g == NULL) {
+        result->ignored = true;
+        return;
+    }
+    if (g->lane != NULL) {
+        /* All of it goes: REFILL would otherwise feed the head meanwhile. */
+        g->counts.dropped[GROUP_DROP_DRAINED] += g->lane->count;
+        machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_DRAINED,
+                              g->lane->count);
+        lane_orphan(g->lane);
+    }
+    uint64_t waiting = group_waiting(g);
+    size_t max = c->max < MACHINE_SLICE_MAX ? c->max : MACHINE_SLICE_MAX;
+    result->id = waiting - groups_drain(m->groups, g, max);
+}

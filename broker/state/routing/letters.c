@@ -1,0 +1,205 @@
+#include "broker/state/routing/letters_private.h"
+
+#include "base/counter.h"
+#include "broker/state/model/backlog_private.h"
+
+#include <assert.h>
+
+const char *letter_reason_name(enum letter_reason reason)
+{
+    static const char *const names[LETTER_REASONS] = {
+        [LETTER_MAX_DELIVERIES] = "max_deliveries",
+        [LETTER_REJECTED] = "rejected",
+        [LETTER_UNCONFIRMED] = "unconfirmed",
+        [LETTER_DENIED] = "denied",
+        [LETTER_NO_CONSUMER] = "no_consumer",
+        [LETTER_NO_SUBSCRIBER] = "no_subscriber",
+    };
+    assert(reason < LETTER_REASONS);
+    return names[reason];
+}
+
+/* ---- records */
+
+static bool decode(struct letter *out, const struct lane_record *record)
+{
+    struct reader r = reader_of(record->note);
+    uint8_t reason = reader_u8(&r);
+    *out = (struct letter){.dead_ms = record->time_ms,
+                           .reason = (enum letter_reason)reason,
+                           .message = record->message};
+    out->deliveries = (uint32_t)reader_uvarint(&r);
+    out->consumer = reader_blob(&r);
+    out->origin.node = reader_u8(&r);
+    out->origin.publisher = reader_u32(&r);
+    if (reader_left(&r) > 0) {
+        out->error = reader_blob(&r);
+    }
+    return reader_done(&r) && reason < LETTER_REASONS && out->message.qos > 0 &&
+           topic_name_valid(out->message.topic);
+}
+
+bool letter_decode(struct letter *out, uint32_t lane,
+                   const struct lane_item *item)
+{
+    bool valid = decode(out, &item->record);
+    out->id = (uint64_t)lane << 32 | item->receipt.position;
+    return valid;
+}
+
+void letters_keep(struct machine *m, struct bytes name,
+                  const struct letter *letter)
+{
+    struct lane *lane = lanes_find(m->lanes, name);
+    if (lane != NULL && lane_span(lane) == LANE_COUNT_MAX) {
+        machine_discarded(m, name, COUNTER_SHARED_DEAD_LETTERS_DROPPED, 1);
+        return;
+    }
+    buf_clear(&m->note);
+    buf_add_u8(&m->note, (uint8_t)letter->reason);
+    buf_add_uvarint(&m->note, letter->deliveries);
+    buf_add_blob(&m->note, letter->consumer);
+    buf_add_u8(&m->note, (uint8_t)letter->origin.node);
+    buf_add_u32(&m->note, letter->origin.publisher);
+    if (letter->error.len > 0) {
+        buf_add_blob(&m->note, letter->error);
+    }
+    const struct lane_record record = {.id = machine_new_id(m),
+                                       .time_ms = m->at.stamp_ms,
+                                       .note = buf_bytes(&m->note),
+                                       .message = letter->message};
+    lane_append(lane != NULL ? lane : lanes_open_named(m->lanes, name),
+                &record);
+}
+
+/* ---- bounds */
+
+static bool is_unmatched(struct bytes name)
+{
+    return bytes_equal_str(name, LETTERS_UNMATCHED);
+}
+
+/* Its texts point into the settings. */
+static struct share_policy policy_of(const struct machine *m,
+                                     const struct lane *lane)
+{
+    struct share_policy policy = share_policy_default();
+    struct topic_filter group;
+    if (is_unmatched(buf_bytes(&lane->name))) {
+        policy.dead_letter_max_age_s = LETTERS_UNMATCHED_AGE_S;
+        policy.dead_letter_max_bytes = LETTERS_UNMATCHED_BYTES;
+    } else if (topic_filter_parse(&group, buf_bytes(&lane->name)) == 0) {
+        settings_policy(m, group.group, group.filter, &policy);
+    }
+    return policy;
+}
+
+uint64_t letters_excess_bytes(const struct machine *m, const struct lane *lane)
+{
+    uint64_t max =
+        lane->kind == LANE_NAMED ? policy_of(m, lane).dead_letter_max_bytes : 0;
+    return max != 0 && lane->bytes > max ? lane->bytes - max : 0;
+}
+
+uint64_t letters_cutoff_ms(const struct machine *m, const struct lane *lane,
+                           uint64_t now_ms)
+{
+    if (lane->kind != LANE_NAMED) {
+        return now_ms;
+    }
+    uint64_t age_ms = policy_of(m, lane).dead_letter_max_age_s * UINT64_C(1000);
+    return age_ms != 0 && age_ms < now_ms ? now_ms - age_ms : 0;
+}
+
+/* ---- replaying and deleting */
+
+static bool requeue(struct machine *m, struct group *g, struct message *msg,
+                    const struct group_origin *origin)
+{
+    struct body *body = body_add(m->bodies, machine_new_id(m), msg);
+    m->routing_accepted = true;
+    enum backlog_outcome outcome = backlog_enqueue_group(m, g, body, origin);
+    m->routing_accepted = false;
+    body_unref(m->bodies, body);
+    return outcome == BACKLOG_QUEUED;
+}
+
+static bool takes_letters(const struct group *g)
+{
+    return g != NULL && (g->durable || g->member_count > 0);
+}
+
+bool letters_replay(struct machine *m, const struct lane *lane,
+                    const struct lane_record *record)
+{
+    struct bytes name = buf_bytes(&lane->name);
+    struct letter letter;
+    if (!decode(&letter, record)) {
+        return false;
+    }
+    /* The operator wants it delivered, however old it is. */
+    struct message_parts parts = letter.message;
+    parts.published_ms = m->at.stamp_ms;
+    parts.expires_ms = 0;
+    struct message *msg = message_create(&parts);
+    struct group *g = groups_named(m->groups, name);
+    bool taken = false;
+    if (is_unmatched(name)) {
+        taken = machine_route(m, msg, machine_new_id(m)) ||
+                machine_is_wanted(m, record->id);
+    } else if (takes_letters(g)) {
+        taken = requeue(m, g, msg, &letter.origin);
+    }
+    if (!taken) {
+        letters_keep(m, name, &letter);
+    }
+    message_unref(msg);
+    return true;
+}
+
+static void request_ids(struct lane *lane, const struct command_letters *c,
+                        struct machine_result *result)
+{
+    if (c->ids.len / sizeof(uint64_t) >
+        LANE_REQUESTS_MAX - lane->request_count) {
+        result->reason = REASON_QUOTA_EXCEEDED;
+        return;
+    }
+    struct reader r = reader_of(c->ids);
+    while (reader_left(&r) >= sizeof(uint64_t)) {
+        uint64_t id = reader_u64(&r);
+        const struct lane_request request = {(uint32_t)id, 1, c->replay};
+        if (id >> 32 == lane->row.key &&
+            request.from - lane->front < lane_span(lane)) {
+            result->id += lane_request_add(lane, &request);
+        }
+    }
+}
+
+void machine_do_letters(struct machine *m, const struct command_letters *c,
+                        struct machine_result *result)
+{
+    struct lane *lane = lanes_find(m->lanes, c->name);
+    if (lane == NULL) {
+        result->ignored = true;
+        return;
+    }
+    if (c->replay && !is_unmatched(c->name) &&
+        !takes_letters(groups_named(m->groups, c->name))) {
+        result->reason = REASON_NO_MATCHING_SUBSCRIBERS;
+        return;
+    }
+    if (!c->all) {
+        request_ids(lane, c, result);
+        return;
+    }
+    const struct lane_request all = {lane->front, lane_span(lane), true};
+    if (c->replay && !lane_request_add(lane, &all)) {
+        result->reason = REASON_QUOTA_EXCEEDED;
+        return;
+    }
+    result->id = lane->count;
+    if (!c->replay) {
+        lane_orphan(lane);
+    }
+}

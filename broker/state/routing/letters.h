@@ -1,0 +1,37 @@
+/* Dead letters: messages that a group accepted and that no consumer
+ * acknowledged. Each group's are kept in a lane named after its subscription
+ * (`$share/NAME/FILTER` or `$queue/FILTER`), which outlives the group. Delayed
+ * messages that matched no subscriber are kept under LETTERS_UNMATCHED.
+ *
+ * The group's policy bounds their age and bytes; the oldest go first.
+ * COMMAND_LETTERS records a request to replay or delete some, and the leader
+ * carries it out with REFILL commands. Owner: the machine's thread. */
+#ifndef BROKER_STATE_ROUTING_LETTERS_H
+#define BROKER_STATE_ROUTING_LETTERS_H
+
+#include "broker/state/model/backlog.h"
+
+#define LETTERS_UNMATCHED       "$delayed"
+#define LETTERS_UNMATCHED_AGE_S 86400u
+#define LETTERS_UNMATCHED_BYTES (UINT64_C(256) << 20)
+
+struct letter {
+    uint64_t id;      /* for COMMAND_LETTERS */
+    uint64_t dead_ms; /* cluster time */
+    enum letter_reason reason;
+    uint32_t deliveries;
+    struct bytes consumer; /* client id of the last one; may be empty */
+    struct bytes error;    /* of a sink's destination; may be empty */
+    struct group_origin origin;
+    struct message_parts message;
+};
+
+/* "max_deliveries", "rejected", "unconfirmed", "denied", "no_consumer" or
+ * "no_subscriber". */
+const char *letter_reason_name(enum letter_reason reason);
+/* Decodes a record of the named lane with this number. The views point into
+ * the item. False if it is malformed. */
+bool letter_decode(struct letter *out, uint32_t lane,
+                   const struct lane_item *item);
+
+#endif

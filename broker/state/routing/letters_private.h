@@ -1,0 +1,24 @@
+/* What the machine's other files need of dead letters. */
+#ifndef BROKER_STATE_ROUTING_LETTERS_PRIVATE_H
+#define BROKER_STATE_ROUTING_LETTERS_PRIVATE_H
+
+#include "broker/state/model/machine_internal.h"
+#include "broker/state/routing/letters.h"
+
+/* Stores a dead letter as of now; its id and dead_ms are ignored. */
+void letters_keep(struct machine *m, struct bytes name,
+                  const struct letter *letter);
+/* Sends a record of this named lane on its way again, or appends it to the
+ * lane again if no queue takes it. False if it is malformed. */
+bool letters_replay(struct machine *m, const struct lane *lane,
+                    const struct lane_record *record);
+void machine_do_letters(struct machine *m, const struct command_letters *c,
+                        struct machine_result *result);
+
+/* Bytes beyond the lane's bound; 0 for a lane that is not named. */
+uint64_t letters_excess_bytes(const struct machine *m, const struct lane *lane);
+/* Records with a time_ms up to this one are to be trimmed now. */
+uint64_t letters_cutoff_ms(const struct machine *m, const struct lane *lane,
+                           uint64_t now_ms);
+
+#endif

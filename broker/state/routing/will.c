@@ -1,0 +1,76 @@
+/* Wills: a message kept with the session, published when its time comes. */
+#include "broker/state/model/machine_internal.h"
+
+#include "base/counter.h"
+#include "base/planted.h"
+
+void will_set(struct machine *m, struct session *s,
+              const struct command_will *w, uint64_t id)
+{
+    will_drop(m, s);
+    if (!w->present || !topic_name_valid(w->topic)) {
+        return;
+    }
+    const struct message_parts parts = {
+        .topic = w->topic,
+        .properties = w->properties,
+        .payload = w->payload,
+        .qos = w->qos,
+        .retain = w->retain,
+        .origin = s->row.key,
+        .published_ms = m->at.stamp_ms,
+    };
+    session_touch(m, s);
+    struct message *msg = message_create(&parts);
+    s->will = body_add(m->bodies, id, msg);
+    message_unref(msg);
+    s->will_delay_s = PLANTED(will_at_once) ? 0 : w->delay_s;
+    s->will_expiry_s = w->expiry_s;
+}
+
+void will_drop(struct machine *m, struct session *s)
+{
+    if (s->will == NULL) {
+        return;
+    }
+    session_touch(m, s);
+    body_unref(m->bodies, s->will);
+    s->will = NULL;
+    if (s->durable != NULL) {
+        s->durable->will_due_ms = 0;
+    }
+}
+
+void machine_will_publish(struct machine *m, struct body *will,
+                          uint32_t expiry_s, struct bytes client_id)
+{
+    if (machine_right_of(m, will->row.key) != RIGHT_ALLOWED ||
+        PLANTED(forget_will)) {
+        machine_dropped(m, COUNTER_DELIVERY_DROPPED_DENIED, 1);
+        body_unref(m->bodies, will);
+        return;
+    }
+    /* Its expiry begins with its publication. */
+    struct message *msg = machine_restamp(m, will->message, expiry_s);
+    body_unref(m->bodies, will);
+    machine_counted(m, COUNTER_WILL_PUBLISHED);
+    m->publisher = client_id;
+    (void)machine_route(m, msg, machine_new_id(m));
+    m->publisher = (struct bytes){0};
+    message_unref(msg);
+}
+
+void will_fire(struct machine *m, struct session *s)
+{
+    struct body *will = s->will;
+    if (will == NULL) {
+        return;
+    }
+    session_touch(m, s);
+    s->will = NULL;
+    if (s->durable != NULL) {
+        s->durable->will_due_ms = 0;
+    }
+    machine_will_publish(m, will, s->will_expiry_s,
+                         session_text(s, SESSION_CLIENT_ID));
+}
