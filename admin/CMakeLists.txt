@@ -10,7 +10,7 @@ add_library(admin_json STATIC ${json_sources}
 target_link_libraries(admin_json PUBLIC plugins base PkgConfig::JANSSON OpenSSL::Crypto)
 
 # avocetctl without main(). It needs libcurl, so the daemon must not link it.
-list(REMOVE_ITEM client_sources ${CMAKE_CURRENT_SOURCE_DIR}/avocetctl/avocetctl.c)
+list(REMOVE_ITEM client_sources ${CMAKE_CURRENT_SOURCE_DIR}/avocetctl/cli/avocetctl.c)
 add_library(admin_client STATIC ${client_sources}
   ${PROJECT_SOURCE_DIR}/broker/sinks/option.c)
 target_link_libraries(admin_client PUBLIC admin_json plugins state storage base
@@ -37,7 +37,7 @@ if(NOT SANITIZE)
 endif()
 install(TARGETS avocetd RUNTIME DESTINATION ${CMAKE_INSTALL_SBINDIR})
 
-add_executable(avocetctl avocetctl/avocetctl.c)
+add_executable(avocetctl avocetctl/cli/avocetctl.c)
 target_link_libraries(avocetctl PRIVATE admin_client)
 install(TARGETS avocetctl RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
 # The way from the one to the other, under any prefix.

@@ -7,7 +7,6 @@
 #include "admin/http/core/dispatch.h"
 #include "admin/http/core/origin.h"
 #include "admin/http/messages/publish.h"
-#include "admin/http/routes.h"
 #include "admin/http/v4/v4.h"
 #include "base/clock.h"
 #include "base/error.h"
@@ -106,7 +105,7 @@ static void request_begin(struct request *q)
     if (!v4_translate(q)) {
         return;
     }
-    q->route = route_find(http_routes, http_route_count, q->method,
+    q->route = route_find(q->http->routes, q->http->route_count, q->method,
                           request_path(q), &q->parameters, &allowed);
     if (!query_parse(&q->query, buf_bytes(&q->query_text))) {
         request_error(q, 400, "BAD_REQUEST",

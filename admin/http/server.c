@@ -333,6 +333,8 @@ int http_start(struct http **out, const struct http_options *opt, char *error)
     list_init(&h->turns);
     h->audit = audit_create();
     h->on_answer = audit_note;
+    h->routes = http_routes;
+    h->route_count = http_route_count;
     open_base(h);
     const struct config *cfg = broker_config(opt->broker);
     h->anonymous_metrics = cfg->admin_prometheus_anonymous;

@@ -63,6 +63,8 @@ struct http {
     struct audit *audit;
     /* Called before each request is answered; records it in the audit log. */
     void (*on_answer)(struct request *q, int status);
+    const struct route *routes; /* the API's route table */
+    size_t route_count;
     struct buf description; /* openapi_document() */
     json_t *spec; /* openapi_source(), which requests are validated against */
     uint64_t unenforced_log_ms; /* boot time before which it is not logged */

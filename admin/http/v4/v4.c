@@ -1,7 +1,8 @@
 #include "admin/http/v4/v4.h"
 
 #include "admin/http/access/authenticator.h"
-#include "admin/http/routes.h"
+#include "admin/http/core/context.h"
+#include "admin/http/core/router.h"
 #include "admin/http/v4/shapes.h"
 #include "broker/mqtt/reason.h"
 
@@ -85,7 +86,7 @@ static bool user_body(struct request *q)
     }
     if (json_is_array(q->body)) {
         enum role role = q->route->role;
-        q->route = route_find(http_routes, http_route_count, HTTP_POST,
+        q->route = route_find(q->http->routes, q->http->route_count, HTTP_POST,
                               bytes_str(IMPORT), &q->parameters, &allowed);
         assert(q->route != NULL && q->route->role == role);
         query_add(&q->query, bytes_str("existing"), bytes_str("refuse"));
