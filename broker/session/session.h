@@ -4,7 +4,57 @@
  *
  * A session here lives as long as its connection; what outlives it is in the
  * machine (broker/state) on the cluster thread.
- * Owner: one worker. */
+ * Owner: one worker.
+ *
+ * The headers in this folder are the public interface. The sub-folders are
+ * layers: a file may include and call its own layer and those listed below it.
+ *
+ * dispatch/    entry points for the worker
+ *   session.c        life cycle of a session, input loop, packet dispatch
+ *   host.c           life cycle of the host, flush, tick
+ *   host_inbox.c     items from other threads
+ *   host_mesh.c      messages and acknowledgements from other nodes
+ * publish/     inbound PUBLISH
+ *   publish.c        decoding, checks, choice of the path
+ *   durable.c        the path through the log
+ *   transient.h      the path that bypasses the log
+ *   publishing.c     steps that these three share
+ *   delayed.c        schedules of delayed messages
+ * control/     connections and subscriptions
+ *   connect.c        CONNECT, OPEN and CLOSED
+ *   connack.c        the result of OPEN, CONNACK
+ *   authenticate.c   authentication, AUTH
+ *   subscribe.c      SUBSCRIBE, UNSUBSCRIBE
+ *   apart.c          clients of a node without quorum
+ *   system.c         $SYS messages and client events
+ * flow/        messages in flight, and flow control
+ *   delivery.c       encoding, fan-out
+ *   run.c            bursts of QoS 0 messages, copied as they arrived
+ *   shared.c         delivery to shared groups
+ *   forward.c        messages for the other workers of this node
+ *   window.c         outbound window and its queue; see also window_size.h
+ *   returns.c        acknowledgements from subscribers, COMMAND_ACK
+ *   acks.c           acknowledgements to publishers, in order; PUBREL
+ *   batch.c          commands for the log, and their results
+ *   ticket.c         mesh frames that await an acknowledgement
+ *   publisher.c      life cycle of a publisher's state
+ *   backpressure.c   pauses publishers for subscribers that lag
+ *   overflow.c       limits of a subscriber's queue
+ *   replay.c         retained messages for new subscriptions
+ *   handback.c       revoked and unsent deliveries of shared groups
+ * core/        shared state, and services that route no message
+ *   session_state.c  struct session; finding and ending a session
+ *   host_state.c     struct host_state
+ *   publication.c    struct publication
+ *   hold.c           pauses and resumes input
+ *   reply.c          control packets, reason strings
+ *   rights.c         authorization and its cache
+ *   hooks.c          plugin hooks
+ *   mount.c          mount points, topic limits
+ *   memory.c         admission when memory is short
+ *   audit.c          log lines for refusals
+ * containers/  data structures that know no session: the outbox and its
+ *              ledger, in-flight ids, pending topics, topic aliases, rates */
 #ifndef BROKER_SESSION_SESSION_H
 #define BROKER_SESSION_SESSION_H
 
@@ -15,8 +65,8 @@
 #include "broker/mqtt/packet.h"
 #include "broker/route/exchange.h"
 #include "broker/route/router.h"
+#include "broker/session/containers/outbox.h"
 #include "broker/session/options.h"
-#include "broker/session/outbox.h"
 
 struct session;
 struct system_state;

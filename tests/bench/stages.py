@@ -13,11 +13,14 @@ import loads
 # in the C library is its caller's.
 STAGES = [
     ("read", r"broker/net/(?!connection_output)|broker/transport/|libevent"),
-    ("decode", r"broker/session/session\.c|broker/mqtt/(packet|property)"),
-    ("route", r"broker/session/(publish|run|rights|shared|subscribe)\.c|"
+    ("decode", r"broker/session/dispatch/session\.c|"
+               r"broker/mqtt/(packet|property)"),
+    ("route", r"broker/session/publish/|"
+              r"broker/session/\w+/(publisher|run|rights|shared|subscribe)\.c|"
               r"broker/(route|mesh|mqtt|filter|auth)|plugins/"),
-    ("encode", r"broker/session/(delivery|reply|alias_out)\.c"),
-    ("write", r"broker/session/outbox\.c|broker/net/connection_output"),
+    ("encode", r"broker/session/\w+/(delivery|publication|reply|alias_out)\.c"),
+    ("write", r"broker/session/containers/outbox\.c|"
+              r"broker/net/connection_output"),
     ("queue", r"broker/session/|broker/state/|broker/replica|base/|"
               r"cluster/|storage/|liblmdb|libraft"),
     ("TLS", r"libssl|libcrypto"),

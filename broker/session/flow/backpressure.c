@@ -1,9 +1,15 @@
 #include "broker/session/flow/backpressure.h"
 
+#include "base/counter.h"
 #include "base/discard.h"
+#include "base/list.h"
 #include "base/mem.h"
+#include "broker/session/core/hold.h"
+#include "broker/session/core/host_state.h"
+#include "broker/session/core/session_state.h"
+#include "broker/session/flow/forward.h"
 #include "broker/session/flow/overflow.h"
-#include "broker/session/forward.h"
+#include "broker/session/session.h"
 
 #include <assert.h>
 

@@ -16,7 +16,10 @@
 #ifndef BROKER_SESSION_FLOW_BACKPRESSURE_H
 #define BROKER_SESSION_FLOW_BACKPRESSURE_H
 
-#include "broker/session/internal.h"
+#include "base/list.h"
+#include "broker/session/core/host_state.h"
+#include "broker/session/core/session_state.h"
+#include "broker/session/session.h"
 
 #define LAG_BYTES          (1u << 20) /* the high watermark */
 #define PACE_MS            250u

@@ -1,6 +1,14 @@
 #include "broker/session/flow/handback.h"
 
-#include "broker/session/returns.h"
+#include "base/counter.h"
+#include "broker/mqtt/message.h"
+#include "broker/session/containers/inflight.h"
+#include "broker/session/core/host_state.h"
+#include "broker/session/core/session_state.h"
+#include "broker/session/flow/returns.h"
+#include "broker/session/flow/window.h"
+#include "broker/session/session.h"
+#include "broker/state/ground/command.h"
 
 #include <assert.h>
 

@@ -9,7 +9,7 @@
 #ifndef BROKER_SESSION_FLOW_HANDBACK_H
 #define BROKER_SESSION_FLOW_HANDBACK_H
 
-#include "broker/session/internal.h"
+#include "broker/session/core/session_state.h"
 
 #define REVOKED_MAX 1000u
 

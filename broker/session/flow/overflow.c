@@ -1,7 +1,14 @@
 #include "broker/session/flow/overflow.h"
 
+#include "base/counter.h"
 #include "base/discard.h"
+#include "broker/mqtt/message.h"
+#include "broker/session/containers/ledger.h"
+#include "broker/session/containers/outbox.h"
+#include "broker/session/core/host_state.h"
+#include "broker/session/core/session_state.h"
 #include "broker/session/flow/backpressure.h"
+#include "broker/session/session.h"
 
 #include <assert.h>
 

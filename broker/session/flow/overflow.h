@@ -14,7 +14,10 @@
 #ifndef BROKER_SESSION_FLOW_OVERFLOW_H
 #define BROKER_SESSION_FLOW_OVERFLOW_H
 
-#include "broker/session/internal.h"
+#include "broker/mqtt/message.h"
+#include "broker/session/containers/ledger.h"
+#include "broker/session/core/session_state.h"
+#include "broker/session/session.h"
 
 /* The default size of a queue: this, and at most half of the node's limit. */
 #define OVERFLOW_QUEUE_BYTES (128u << 20)

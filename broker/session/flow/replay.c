@@ -1,7 +1,14 @@
 #include "broker/session/flow/replay.h"
 
+#include "base/list.h"
 #include "base/mem.h"
+#include "broker/mqtt/message.h"
+#include "broker/session/containers/ledger.h"
+#include "broker/session/core/session_state.h"
+#include "broker/session/flow/delivery.h"
 #include "broker/session/flow/overflow.h"
+#include "broker/session/flow/window.h"
+#include "broker/session/session.h"
 
 #include <assert.h>
 

@@ -12,7 +12,9 @@
 #ifndef BROKER_SESSION_FLOW_REPLAY_H
 #define BROKER_SESSION_FLOW_REPLAY_H
 
-#include "broker/session/internal.h"
+#include "broker/mqtt/message.h"
+#include "broker/session/core/session_state.h"
+#include "broker/session/session.h"
 
 /* Queues or sends one retained message. */
 void replay_give(struct session *s, struct message *m, uint8_t qos,

@@ -12,7 +12,8 @@
 #ifndef BROKER_SESSION_FLOW_WINDOW_SIZE_H
 #define BROKER_SESSION_FLOW_WINDOW_SIZE_H
 
-#include "broker/session/internal.h"
+#include "broker/session/core/session_state.h"
+#include "broker/session/session.h"
 
 #define WINDOW_ADAPTIVE_MAX 1024u
 #define WINDOW_FAST_MS      20u

@@ -1,4 +1,4 @@
-#include "broker/session/alias.h"
+#include "broker/session/containers/alias.h"
 
 #include <criterion/criterion.h>
 

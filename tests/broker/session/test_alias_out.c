@@ -1,4 +1,4 @@
-#include "broker/session/alias_out.h"
+#include "broker/session/containers/alias_out.h"
 
 #include "harness.h"
 

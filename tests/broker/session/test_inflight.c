@@ -1,5 +1,5 @@
 #include "base/rand.h"
-#include "broker/session/inflight.h"
+#include "broker/session/containers/inflight.h"
 
 #include <criterion/criterion.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* What is refused when the node is short of memory. */
 #include "harness.h"
 
-#include "broker/session/memory.h"
+#include "broker/session/core/memory.h"
 
 TestSuite(memory, .init = rig_setup, .fini = rig_teardown);
 

@@ -1,4 +1,4 @@
-#include "broker/session/outbox.h"
+#include "broker/session/containers/outbox.h"
 
 #include "base/mem.h"
 #include "base/rand.h"

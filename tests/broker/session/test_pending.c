@@ -1,4 +1,4 @@
-#include "broker/session/pending.h"
+#include "broker/session/containers/pending.h"
 
 #include <criterion/criterion.h>
 

@@ -1,4 +1,4 @@
-#include "broker/session/rate.h"
+#include "broker/session/containers/rate.h"
 
 #include <criterion/criterion.h>
 

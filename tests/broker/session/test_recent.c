@@ -1,4 +1,4 @@
-#include "broker/session/recent.h"
+#include "broker/session/containers/recent.h"
 
 #include <criterion/criterion.h>
 

@@ -71,7 +71,7 @@ Test(shared, members_here_take_turns)
     forget();
 }
 
-/* What other workers and nodes add to a member's number (internal.h). */
+/* What other workers and nodes add to a member's number (shared.h). */
 #define LAST   (UINT64_C(1) << 62)
 #define COMING (UINT64_C(1) << 61)
 

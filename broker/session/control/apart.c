@@ -1,0 +1,190 @@
+#include "broker/session/control/apart.h"
+
+#include "base/counter.h"
+#include "base/log.h"
+#include "broker/session/control/connect.h"
+#include "broker/session/core/hold.h"
+#include "broker/session/core/host_state.h"
+#include "broker/session/core/session_state.h"
+#include "broker/session/flow/acks.h"
+#include "broker/session/session.h"
+
+/* Nobody else has anything of it: no session, will or membership that others
+ * take over, no promise of QoS >= 1 that others would break, and no message
+ * whose outcome is unknown. Nor does it wait (for long, unless `closed`) to
+ * publish what the node cannot take. */
+static bool may_stay(const struct session *s, bool closed)
+{
+    bool waits = s->hold == HOLD_LEASE &&
+                 !s->host->limits.refuse_without_quorum &&
+                 (closed || s->host->now_ms >= s->publisher->hold_until_ms);
+    bool has_will = s->extra != NULL && s->extra->will != NULL;
+    bool is_owed = s->publisher != NULL && acks_open(s) > 0;
+    return !s->durable && !s->bound && !has_will && !is_owed && !waits;
+}
+
+static struct session *next(const struct session_host *h, size_t *cursor)
+{
+    struct session *s = NULL;
+    uint64_t conn = 0;
+    do {
+        s = u64map_next(&h->by_conn, cursor, &conn);
+    } while (s != NULL && s->state != SESSION_CONNECTED &&
+             s->state != SESSION_OPENING);
+    return s;
+}
+
+bool apart_now(const struct session_host *h)
+{
+    return host_state(h)->apart.told && !host_has_lease(h);
+}
+
+bool apart_refuses(const struct session_host *h)
+{
+    return h->limits.refuse_without_quorum && apart_now(h);
+}
+
+uint8_t apart_reason(const struct session *s)
+{
+    if (!s->host->limits.refuse_without_quorum) {
+        return REASON_USE_ANOTHER_SERVER;
+    }
+    return s->state == SESSION_CONNECTED ? REASON_SERVER_BUSY
+                                         : REASON_SERVER_UNAVAILABLE;
+}
+
+int apart_publish(struct session *s)
+{
+    if (s->stayed || apart_refuses(s->host)) {
+        return -apart_reason(s);
+    }
+    s->publisher->hold_until_ms = s->host->now_ms + FENCE_GRACE_MS;
+    return hold_session(s, HOLD_LEASE, TAKEN_NOT);
+}
+
+bool apart_takes(const struct session *s, bool clean_start, bool has_will)
+{
+    return host_state(s->host)->apart.takes && clean_start && !has_will &&
+           s->expiry_s == 0;
+}
+
+/* So that they find a healthy node. `closed`: the registry has forgotten those
+ * who stay. */
+static void send_away(struct session_host *h, bool all, bool closed)
+{
+    struct apart *a = &host_state(h)->apart;
+    size_t cursor = 0;
+    size_t gone = 0;
+    size_t stay = 0;
+    struct session *s = NULL;
+    while ((s = next(h, &cursor)) != NULL) {
+        if (!all && s->state == SESSION_OPENING && s->stayed) {
+            continue; /* it is about to be let in */
+        }
+        if (all || s->state == SESSION_OPENING || !may_stay(s, closed)) {
+            session_end(s, all ? REASON_USE_ANOTHER_SERVER : apart_reason(s));
+            gone++;
+            continue;
+        }
+        stay++;
+        s->apart |= closed;
+        s->stayed |= closed;
+        if (s->hold == HOLD_OPEN) {
+            hold_release(s); /* nobody answers now */
+        }
+    }
+    counter_add(COUNTER_CLIENT_SENT_AWAY, gone);
+    if (!a->told) {
+        a->told = true;
+        log_warning("session",
+                    "quorum lost; remaining clients are limited to QoS 0 "
+                    "worker=%u disconnected=%zu remaining=%zu",
+                    h->worker, gone, stay);
+    }
+    if (h->limits.refuse_without_quorum) {
+        hold_release_all(h, HOLD_LEASE);
+    }
+}
+
+/* Without a lease for so long that others may have declared this node down, or
+ * removed it. Counted from the first look that found none: after a pause of
+ * the process there is time to get a new one. */
+static bool is_fenced(struct session_host *h)
+{
+    struct apart *a = &host_state(h)->apart;
+    if (h->alone || host_has_lease(h)) {
+        a->unleased_ms = 0;
+        return false;
+    }
+    if (a->unleased_ms == 0) {
+        a->unleased_ms = h->now_ms;
+    }
+    return h->now_ms >= a->unleased_ms + FENCE_GRACE_MS;
+}
+
+/* The registry can learn of those whom it does not know. */
+static void open_all(struct session_host *h)
+{
+    size_t cursor = 0;
+    struct session *s = NULL;
+    while ((s = next(h, &cursor)) != NULL) {
+        if (s->apart && s->hold != HOLD_OPEN) {
+            connect_open_again(s);
+        }
+    }
+}
+
+void apart_look(struct session_host *h)
+{
+    struct apart *a = &host_state(h)->apart;
+    if (is_fenced(h)) {
+        send_away(h, false, false);
+        return;
+    }
+    if (a->unleased_ms != 0) {
+        return;
+    }
+    hold_release_all(h, HOLD_LEASE);
+    if (a->told) {
+        a->told = false;
+        open_all(h);
+        log_notice("session", "quorum restored worker=%u connections=%zu",
+                   h->worker, h->by_conn.count);
+    }
+}
+
+/* ---- the registry forgets them, and learns of them again */
+
+void apart_incarnation(struct session_host *h, const struct exchange_node *n)
+{
+    struct apart *a = &host_state(h)->apart;
+    if (n->incarnation == 0) {
+        a->takes = a->takes && n->node != 0;
+        send_away(h, n->node == 0, true);
+        return;
+    }
+    a->takes = true;
+    h->incarnation = n->incarnation;
+    open_all(h);
+    hold_release_all(h, HOLD_LEASE);
+}
+
+void apart_opened(struct session *s, const struct exchange_opened *o)
+{
+    s->id = o->session;
+    s->apart = false;
+    if (o->present) {
+        /* Just now somebody made this session elsewhere, and it is not ours to
+         * end: it stays for who comes back for it. */
+        s->expiry_set = true;
+        s->expiry_s = s->host->limits.session_expiry_max;
+        session_end(s, REASON_SESSION_TAKEN_OVER);
+        return;
+    }
+    if (s->publisher != NULL) {
+        s->publisher->log_index = o->index;
+    }
+    if (s->hold == HOLD_OPEN) {
+        hold_release(s);
+    }
+}

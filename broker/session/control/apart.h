@@ -1,0 +1,53 @@
+/* A node out of touch with the quorum. Clients of whom nobody else has
+ * anything stay, and talk at QoS 0 among themselves; the others are sent away,
+ * since other nodes may serve them. When the node is back, those who stayed are
+ * opened again: they do not notice, unless their client id is in use elsewhere
+ * by then. Who comes meanwhile, and asks for nothing that others keep, is let
+ * in as one of them.
+ *
+ * A session is `bound` when others count on it: it has SUBACK for QoS >= 1, or
+ * is a member of a group. It is `apart` while the registry does not know its
+ * connection (any more).
+ *
+ * Who has `stayed` while the registry did not know it publishes nothing that
+ * has to be acknowledged or stored, as long as the connection lives: its client
+ * may have been elsewhere meanwhile, and what it sent here before, and gave up,
+ * would come behind what it said there. It is sent away when it tries.
+ *
+ * With limits.refuse_without_quorum a member tells nobody to use another server
+ * for that, and once clients were sent away no publish is held: it is refused,
+ * and who can be told so stays.
+ *
+ * Private to broker/session. Owner: the worker. */
+#ifndef BROKER_SESSION_CONTROL_APART_H
+#define BROKER_SESSION_CONTROL_APART_H
+
+#include "broker/route/exchange.h"
+#include "broker/session/core/session_state.h"
+#include "broker/session/session.h"
+
+struct session;
+struct session_host;
+
+/* A node without a lease sends clients away after this (and a tick); and then
+ * who waits for as long to publish at QoS >= 1. */
+#define FENCE_GRACE_MS 1500u
+
+/* Once a second. */
+void apart_look(struct session_host *h);
+/* The own incarnation was opened or closed. */
+void apart_incarnation(struct session_host *h, const struct exchange_node *n);
+/* Is the node out of touch, and has sent clients away for it? */
+bool apart_now(const struct session_host *h);
+/* Is it so, and does it refuse what it would otherwise hold? */
+bool apart_refuses(const struct session_host *h);
+/* For the CONNACK or DISCONNECT of one whom the node cannot serve. */
+uint8_t apart_reason(const struct session *s);
+/* It publishes what cannot be promised: TAKEN_NOT (held), or minus a reason. */
+int apart_publish(struct session *s);
+/* May one that connects meanwhile be let in? */
+bool apart_takes(const struct session *s, bool clean_start, bool has_will);
+/* The registry knows it again. */
+void apart_opened(struct session *s, const struct exchange_opened *o);
+
+#endif

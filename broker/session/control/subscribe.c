@@ -1,0 +1,688 @@
+#include "broker/session/control/subscribe.h"
+
+#include "base/counter.h"
+#include "base/hash.h"
+#include "base/mem.h"
+#include "broker/mqtt/topic.h"
+#include "broker/session/containers/pending.h"
+#include "broker/session/control/system_internal.h"
+#include "broker/session/core/audit.h"
+#include "broker/session/core/hold.h"
+#include "broker/session/core/hooks.h"
+#include "broker/session/core/host_state.h"
+#include "broker/session/core/memory.h"
+#include "broker/session/core/mount.h"
+#include "broker/session/core/reply.h"
+#include "broker/session/core/rights.h"
+#include "broker/session/core/session_state.h"
+#include "broker/session/flow/acks.h"
+#include "broker/session/flow/replay.h"
+#include "broker/session/flow/returns.h"
+#include "broker/session/session.h"
+
+#include <assert.h>
+#include <string.h>
+
+/* ---- the session's subscriptions, by their full filter */
+
+static uint32_t find(const struct session *s, struct bytes full)
+{
+    return router_find(s->host->router, &s->subscriptions, full);
+}
+
+static const struct router_receiver *present(const struct session *s,
+                                             uint32_t number)
+{
+    return router_subscription(s->host->router, &s->subscriptions, number,
+                               NULL);
+}
+
+static bool is_settled(const struct session *s, uint32_t number)
+{
+    return number != ROUTER_NONE && present(s, number)->settled;
+}
+
+/* Will the machine serve it, as it does not yet? Until all publishers know it,
+ * some of their messages go past the log, and are for the present one
+ * [MQTT-3.8.4-4]; what goes through it may come twice meanwhile. */
+static bool is_raised(const struct session *s, uint32_t number,
+                      const struct exchange_filter *f)
+{
+    return number != ROUTER_NONE && s->durable && f->qos > 0 &&
+           present(s, number)->qos == 0;
+}
+
+/* Creates or replaces [MQTT-3.8.4-3] the one with this number. */
+static void set(struct session *s, uint32_t number, struct exchange_filter *f,
+                bool settled)
+{
+    const struct router_receiver options = {
+        .subscription_id = f->subscription_id,
+        .qos = f->qos & 3u,
+        .retain_handling = f->retain_handling & 3u,
+        .no_local = f->no_local,
+        .retain_as_published = f->retain_as_published,
+        .durable = s->durable,
+        .settled = settled,
+        .raised = is_raised(s, number, f) ||
+                  (number != ROUTER_NONE && present(s, number)->raised),
+    };
+    if (number == ROUTER_NONE) {
+        f->turns =
+            router_add(s->host->router, f->full, &s->subscriptions, &options);
+    } else {
+        router_change(s->host->router, &s->subscriptions, number, &options);
+    }
+}
+
+/* True if others must know that nobody here wants the filter any more. */
+static bool drop(struct session *s, uint32_t number)
+{
+    return router_remove(s->host->router, &s->subscriptions, number);
+}
+
+/* ---- what goes to the cluster thread */
+
+static struct exchange_subscribe *
+exchange_create(const struct session *s, size_t text_max, uint32_t count)
+{
+    struct exchange_subscribe *x = mem_zalloc(1, sizeof(*x));
+    x->item.type = EXCHANGE_SUBSCRIBE;
+    x->worker = s->host->worker;
+    x->conn = s->conn;
+    x->session = s->id;
+    x->durable = s->durable;
+    x->version = s->version;
+    x->filters = mem_zalloc(count, sizeof(*x->filters));
+    buf_reserve(&x->text, text_max); /* so that views into it stay */
+    return x;
+}
+
+static struct exchange_filter *add_filter(struct exchange_subscribe *x,
+                                          struct bytes full)
+{
+    assert(x->text.len + full.len <= x->text.cap);
+    struct exchange_filter *f = &x->filters[x->count++];
+    f->full = bytes_of(x->text.data + x->text.len, full.len);
+    buf_add(&x->text, full.p, full.len);
+    return f;
+}
+
+/* Room for filters that the mount point goes before. */
+static size_t text_max(const struct session *s, struct bytes filters,
+                       uint32_t count)
+{
+    return filters.len + count * mount_of(s).len;
+}
+
+/* Adds a client's filter as others see it, taken apart in *parsed; its reason
+ * says whether it is any. */
+static struct exchange_filter *add_parsed(const struct session *s,
+                                          struct exchange_subscribe *x,
+                                          struct bytes filter,
+                                          struct topic_filter *parsed)
+{
+    int rc = topic_filter_parse(parsed, filter);
+    if (rc != 0 || mount_of(s).len == 0) {
+        struct exchange_filter *f = add_filter(x, filter);
+        f->reason = (uint8_t)-rc;
+        if (rc == 0) {
+            rc = topic_filter_parse(parsed, f->full); /* as views of ours */
+            assert(rc == 0);
+        }
+        return f;
+    }
+    struct exchange_filter *f = &x->filters[x->count++];
+    size_t at = x->text.len;
+    bool valid = mount_filter(s, parsed, &x->text);
+    f->full = bytes_of(x->text.data + at, x->text.len - at);
+    f->reason = valid ? 0 : REASON_TOPIC_FILTER_INVALID;
+    return f;
+}
+
+/* What it takes while it is under way, here and on the cluster thread. */
+static uint32_t cost(const struct exchange_subscribe *x)
+{
+    size_t bytes = sizeof(*x) + x->count * sizeof(*x->filters) + x->text.len;
+    return bytes < UINT32_MAX / 2 ? (uint32_t)bytes : UINT32_MAX / 2;
+}
+
+static void post(struct session *s, struct exchange_subscribe *x)
+{
+    host_state(s->host)->requested += cost(x);
+    returns_post_now(s); /* or leaving a group would redeliver those */
+    inbox_post(s->host->cluster, &x->item);
+}
+
+/* Must the client wait until what was asked before is answered? */
+static bool busy(const struct session *s)
+{
+    return s->requested >= REQUESTS_BYTES_MAX ||
+           host_state(s->host)->requested >= HOST_REQUESTS_BYTES_MAX;
+}
+
+/* A change of subscriptions must not overtake the client's own messages that
+ * are still on their way through the log. */
+static enum session_hold reason_to_wait(const struct session *s)
+{
+    if (s->publisher != NULL &&
+        pending_any(&s->publisher->pending, PENDING_LOG)) {
+        return HOLD_ORDER;
+    }
+    return busy(s) ? HOLD_REQUESTS : HOLD_NONE;
+}
+
+static void answered(struct session_host *h, struct session *s,
+                     const struct exchange_subscribe *x)
+{
+    struct host_state *st = host_state(h);
+    bool was_full = st->requested >= HOST_REQUESTS_BYTES_MAX;
+    assert(st->requested >= cost(x));
+    st->requested -= cost(x);
+    if (s != NULL && !x->quiet) {
+        assert(s->requested >= cost(x));
+        s->requested -= cost(x);
+    }
+    if (was_full && st->requested < HOST_REQUESTS_BYTES_MAX) {
+        hold_release_all(h, HOLD_REQUESTS);
+    } else if (s != NULL && s->hold == HOLD_REQUESTS && !busy(s)) {
+        hold_release(s);
+    }
+}
+
+/* What the client is told of a filter. 3.1 has no code for a refusal: who lacks
+ * the right is told what it asked for and gets nothing; for others there is
+ * none (0xFF). */
+static uint8_t told_reason(const struct session *s,
+                           const struct exchange_subscribe *x, uint32_t i)
+{
+    const struct exchange_filter *f = &x->filters[i];
+    if (s->version != MQTT_3_1 || x->remove || f->reason < 0x80) {
+        return f->reason;
+    }
+    return f->reason == REASON_NOT_AUTHORIZED ? f->qos : 0xFF;
+}
+
+static void send_reasons(struct session *s, const struct exchange_subscribe *x)
+{
+    if (x->packet_id == 0) {
+        return; /* nobody asked: subscribe_own() */
+    }
+    struct buf *reasons = &host_state(s->host)->encoded;
+    if (x->silent) {
+        return;
+    }
+    buf_clear(reasons);
+    for (uint32_t i = 0; i < x->count; i++) {
+        uint8_t reason = told_reason(s, x, i);
+        if (reason == 0xFF) {
+            session_end(s, x->filters[i].reason);
+            return;
+        }
+        buf_add_u8(reasons, reason);
+    }
+    reply_reasons(s, x->remove ? PACKET_UNSUBACK : PACKET_SUBACK, x->packet_id,
+                  buf_bytes(reasons));
+}
+
+/* Sends it on its way; or answers it where nobody else has to hear of it. */
+static int conclude(struct session *s, struct exchange_subscribe *x,
+                    bool others)
+{
+    if (!others) {
+        send_reasons(s, x);
+        exchange_free(&x->item);
+        return TAKEN;
+    }
+    s->requested += cost(x);
+    post(s, x);
+    return TAKEN;
+}
+
+/* ---- SUBSCRIBE */
+
+/* The packet as a whole is refused: every filter for the same reason. */
+static int refuse_all(struct session *s, const struct packet_subscribe *p,
+                      uint8_t reason)
+{
+    struct exchange_subscribe *x = exchange_create(s, p->filters.len, p->count);
+    x->packet_id = p->id;
+    struct reader r = reader_of(p->filters);
+    struct packet_filter f;
+    while (packet_subscribe_next(&r, s->version, &f)) {
+        struct exchange_filter *one = add_filter(x, f.filter);
+        one->qos = f.qos;
+        one->reason = reason;
+    }
+    counter_add(COUNTER_PACKETS_SUBSCRIBE_ERROR, p->count);
+    return conclude(s, x, false);
+}
+
+/* Why it is, or 0. */
+static uint8_t check_packet(const struct session *s,
+                            const struct packet_subscribe *p)
+{
+    if (s->version == MQTT_5_0 && acks_id_busy(s, p->id)) {
+        return REASON_PACKET_ID_IN_USE;
+    }
+    uint32_t max = s->host->limits.packet_filters_max;
+    if (max == 0 || p->count <= max) {
+        return 0;
+    }
+    counter_add(COUNTER_SUBSCRIBE_OVER_LIMITS, p->count);
+    return REASON_QUOTA_EXCEEDED;
+}
+
+/* May the client have what a filter matches? */
+static enum session_decision ask_filter(struct session *s,
+                                        const struct packet_filter *p)
+{
+    struct topic_filter f;
+    if (topic_filter_parse(&f, p->filter) != 0) {
+        return SESSION_DENY; /* its reason is another */
+    }
+    struct buf *full = &host_state(s->host)->topic;
+    if (mount_of(s).len > 0) {
+        buf_clear(full);
+        if (!mount_filter(s, &f, full)) {
+            return SESSION_DENY;
+        }
+    }
+    struct session_request r = {
+        .action = SESSION_ACTION_SUBSCRIBE, .topic = f.filter, .qos = p->qos};
+    return rights_ask(s, &r, true);
+}
+
+/* Asks for all filters of a packet, before anything is done for one: false
+ * while an answer is awaited. Those that are there stand until the packet is
+ * taken. */
+static bool decide_filters(struct session *s, const struct packet_subscribe *p)
+{
+    struct session_extra *x = session_extra(s);
+    uint32_t generation = s->host->access_generation;
+    if (x->decisions_generation != generation) {
+        buf_clear(&x->decisions);
+        x->decisions_generation = generation;
+    }
+    struct reader r = reader_of(p->filters);
+    struct packet_filter f;
+    for (size_t i = 0; packet_subscribe_next(&r, s->version, &f); i++) {
+        if (i < x->decisions.len) {
+            continue;
+        }
+        enum session_decision d = ask_filter(s, &f);
+        if (d == SESSION_LATER) {
+            return false;
+        }
+        buf_add_u8(&x->decisions, d == SESSION_ALLOW ? 1 : 0);
+    }
+    return true;
+}
+
+/* The granted QoS, or a refusal. */
+static uint8_t judge(const struct session *s, const struct topic_filter *f,
+                     bool existed, uint8_t qos, bool denied)
+{
+    uint32_t limit = s->host->limits.subscriptions_max;
+    uint32_t max = limit != 0 && limit < ROUTER_SUBSCRIPTIONS_MAX
+                       ? limit
+                       : ROUTER_SUBSCRIPTIONS_MAX;
+    struct bytes own = bytes_of(f->filter.p + mount_of(s).len,
+                                f->filter.len - mount_of(s).len);
+    if (topic_over_limits(s, own)) {
+        return REASON_TOPIC_FILTER_INVALID;
+    }
+    if (denied) {
+        counter_add(COUNTER_PACKETS_SUBSCRIBE_AUTH_ERROR, 1);
+        audit_denied(s, AUDIT_SUBSCRIBE_DENIED, own);
+        return REASON_NOT_AUTHORIZED;
+    }
+    if (!existed && s->subscriptions.count >= max) {
+        counter_add(COUNTER_SUBSCRIBE_OVER_LIMITS, 1);
+        return REASON_QUOTA_EXCEEDED;
+    }
+    if (!existed && !memory_admits_subscription(s, own)) {
+        return REASON_QUOTA_EXCEEDED;
+    }
+    return qos < s->qos_max ? qos : s->qos_max; /* [MQTT-3.2.2-10] */
+}
+
+/* A bridge of Mosquitto says by its protocol level that it wants what 5.0 has
+ * options for: not its own messages, and RETAIN as it was published. */
+static void take_options(const struct session *s, struct exchange_filter *f,
+                         const struct packet_filter *p, bool shared)
+{
+    f->no_local = (p->no_local || s->bridge) && !shared;
+    f->retain_as_published = p->retain_as_published || s->bridge;
+    f->retain_handling = p->retain_handling;
+}
+
+static void subscribe_one(struct session *s, struct exchange_subscribe *x,
+                          const struct packet_filter *p, uint32_t id,
+                          bool denied)
+{
+    struct topic_filter parsed;
+    struct exchange_filter *f = add_parsed(s, x, p->filter, &parsed);
+    f->qos = p->qos < s->qos_max ? p->qos : s->qos_max;
+    uint32_t number = f->reason == 0 ? find(s, f->full) : ROUTER_NONE;
+    if (f->reason == 0) {
+        f->existed = number != ROUTER_NONE;
+        f->reason = judge(s, &parsed, f->existed, p->qos, denied);
+    }
+    if (f->reason >= 0x80) {
+        counter_add(COUNTER_PACKETS_SUBSCRIBE_ERROR, 1);
+        return;
+    }
+    bool shared = parsed.group.len > 0;
+    s->bound |= shared;
+    f->qos = f->reason;
+    f->subscription_id = id;
+    take_options(s, f, p, shared);
+    if (shared || !is_raised(s, number, f)) {
+        set(s, number, f, is_settled(s, number));
+    }
+    counter_add(COUNTER_CLIENT_SUBSCRIBE, 1);
+    x->send_retained |= !shared && (f->retain_handling == 0 ||
+                                    (f->retain_handling == 1 && !f->existed));
+}
+
+/* `decided`: by decide_filters(); otherwise nobody is asked. */
+static int subscribe_all(struct session *s, const struct packet_subscribe *p,
+                         bool decided)
+{
+    struct exchange_subscribe *x =
+        exchange_create(s, text_max(s, p->filters, p->count), p->count);
+    x->packet_id = p->id;
+    struct reader r = reader_of(p->filters);
+    struct packet_filter f;
+    bool any = false;
+    while (packet_subscribe_next(&r, s->version, &f)) {
+        bool denied = decided && s->extra->decisions.data[x->count] == 0;
+        subscribe_one(s, x, &f, p->properties.subscription_id, denied);
+        any |= x->filters[x->count - 1].reason < 0x80;
+    }
+    if (decided) {
+        buf_close(&s->extra->decisions);
+    }
+    return conclude(s, x, any);
+}
+
+void subscribe_own(struct session *s, struct bytes filters)
+{
+    struct packet_subscribe p = {.filters = filters};
+    struct reader r = reader_of(filters);
+    struct packet_filter f;
+    while (packet_subscribe_next(&r, MQTT_5_0, &f)) {
+        p.count++;
+    }
+    if (p.count > 0) {
+        (void)subscribe_all(s, &p, false);
+    }
+}
+
+int subscribe_take(struct session *s, const struct packet_header *h,
+                   struct bytes body)
+{
+    enum session_hold hold = reason_to_wait(s);
+    if (hold != HOLD_NONE) {
+        return hold_session(s, hold, TAKEN_NOT);
+    }
+    struct packet_subscribe p;
+    int rc = packet_subscribe_decode(&p, s->version, body);
+    uint8_t refused = rc == 0 ? check_packet(s, &p) : 0;
+    if (rc == 0 && hooked(s, SESSION_HOOK_FILTER)) {
+        p.filters = hooks_filters(s, p.filters, false);
+    }
+    bool decided =
+        rc == 0 && refused == 0 && rights_decided(s, SESSION_ACTION_SUBSCRIBE);
+    if (decided && !decide_filters(s, &p)) {
+        return hold_session(s, HOLD_ACCESS, TAKEN_NOT);
+    }
+    counter_add(COUNTER_PACKETS_SUBSCRIBE_RECEIVED, 1);
+    if (rc != 0) {
+        counter_add(COUNTER_PACKETS_SUBSCRIBE_ERROR, 1);
+        return rc;
+    }
+    return refused != 0 ? refuse_all(s, &p, refused)
+                        : subscribe_all(s, &p, decided);
+}
+
+/* ---- UNSUBSCRIBE */
+
+static void unsubscribe_one(struct session *s, struct exchange_subscribe *x,
+                            struct bytes full)
+{
+    struct topic_filter parsed;
+    struct exchange_filter *f = add_parsed(s, x, full, &parsed);
+    if (!x->silent && s->version == MQTT_5_0 && acks_id_busy(s, x->packet_id)) {
+        f->reason = REASON_PACKET_ID_IN_USE;
+    }
+    if (f->reason != 0) {
+        return;
+    }
+    uint32_t number = find(s, f->full);
+    f->existed = number != ROUTER_NONE;
+    if (!f->existed) {
+        f->reason = REASON_NO_SUBSCRIPTION_EXISTED;
+        return;
+    }
+    f->turns = drop(s, number); /* [MQTT-3.10.4-2] */
+    replay_unsubscribed(s);
+    counter_add(COUNTER_CLIENT_UNSUBSCRIBE, 1);
+}
+
+int unsubscribe_take(struct session *s, const struct packet_header *h,
+                     struct bytes body)
+{
+    enum session_hold hold = reason_to_wait(s);
+    if (hold != HOLD_NONE) {
+        return hold_session(s, hold, TAKEN_NOT);
+    }
+    counter_add(COUNTER_PACKETS_UNSUBSCRIBE_RECEIVED, 1);
+    struct packet_unsubscribe p;
+    int rc = packet_unsubscribe_decode(&p, s->version, body);
+    if (rc != 0) {
+        return rc;
+    }
+    if (hooked(s, SESSION_HOOK_FILTER)) {
+        p.filters = hooks_filters(s, p.filters, true);
+    }
+    struct exchange_subscribe *x =
+        exchange_create(s, text_max(s, p.filters, p.count), p.count);
+    x->packet_id = p.id;
+    x->remove = true;
+    struct reader r = reader_of(p.filters);
+    struct bytes full;
+    bool any = s->durable && p.count > 0;
+    while (packet_unsubscribe_next(&r, &full)) {
+        unsubscribe_one(s, x, full);
+        any |= x->filters[x->count - 1].existed;
+    }
+    return conclude(s, x, any);
+}
+
+/* ---- what the administrator asks for in the client's name */
+
+static uint8_t conclude_silently(struct session *s,
+                                 struct exchange_subscribe *x, bool others)
+{
+    uint8_t reason = x->filters[0].reason;
+    (void)conclude(s, x, others);
+    return reason;
+}
+
+uint8_t session_subscribe(struct session *s, const struct packet_filter *f)
+{
+    struct exchange_subscribe *x =
+        exchange_create(s, text_max(s, f->filter, 1), 1);
+    assert(s->state == SESSION_CONNECTED);
+    x->silent = true;
+    subscribe_one(s, x, f, 0, false);
+    return conclude_silently(s, x, x->filters[0].reason < 0x80);
+}
+
+uint8_t session_unsubscribe(struct session *s, struct bytes filter)
+{
+    struct exchange_subscribe *x =
+        exchange_create(s, text_max(s, filter, 1), 1);
+    assert(s->state == SESSION_CONNECTED);
+    x->silent = true;
+    x->remove = true;
+    unsubscribe_one(s, x, filter);
+    return conclude_silently(s, x, x->filters[0].existed);
+}
+
+/* ---- answers */
+
+/* A change of interest that nobody answers. */
+static struct exchange_subscribe *quiet_create(const struct session *s,
+                                               bool remove, size_t text_max,
+                                               uint32_t count)
+{
+    struct exchange_subscribe *x = exchange_create(s, text_max, count);
+    x->quiet = true;
+    x->remove = remove;
+    return x;
+}
+
+static void quiet_post(struct session *s, struct exchange_subscribe *x)
+{
+    if (x->count > 0) {
+        post(s, x);
+    } else {
+        exchange_free(&x->item);
+    }
+}
+
+/* The machine refused what the router has already. */
+static void take_back(struct session *s, const struct exchange_filter *f)
+{
+    uint32_t number =
+        f->reason < 0x80 || f->existed ? ROUTER_NONE : find(s, f->full);
+    if (number != ROUTER_NONE && drop(s, number)) {
+        struct exchange_subscribe *x = quiet_create(s, true, f->full.len, 1);
+        add_filter(x, f->full)->turns = true;
+        post(s, x);
+    }
+}
+
+/* All publishers know of it: one that is_raised() has served its time, and a
+ * new one is settled. Others may have been asked for meanwhile: the last answer
+ * counts. */
+static void replace(struct session *s, struct exchange_filter *f)
+{
+    uint32_t number =
+        s->durable && f->reason < 0x80 ? find(s, f->full) : ROUTER_NONE;
+    if (number != ROUTER_NONE) {
+        set(s, number, f, true);
+    }
+}
+
+static void tell_system(struct session *s, const struct exchange_subscribe *x)
+{
+    for (uint32_t i = 0; i < x->count; i++) {
+        const struct exchange_filter *f = &x->filters[i];
+        if (x->remove && f->reason == REASON_SUCCESS) {
+            system_unsubscribed(s, f->full);
+        } else if (!x->remove && f->reason < 0x80) {
+            system_subscribed(s, f);
+            system_replay(s, f);
+        }
+    }
+}
+
+void subscribe_back(struct session_host *h, struct exchange_subscribe *x)
+{
+    struct session *s = session_by_conn(h, x->conn);
+    answered(h, s, x);
+    if (s == NULL || s->state != SESSION_CONNECTED || x->quiet) {
+        exchange_free(&x->item);
+        return;
+    }
+    if (x->status != 0) {
+        session_end(s, REASON_SERVER_BUSY);
+    } else {
+        for (uint32_t i = 0; i < x->count && !x->remove; i++) {
+            take_back(s, &x->filters[i]);
+            replace(s, &x->filters[i]);
+            s->bound |= x->filters[i].reason < 0x80 && x->filters[i].qos > 0;
+        }
+        send_reasons(s, x);
+        if (s->state == SESSION_CONNECTED) {
+            tell_system(s, x);
+        }
+    }
+    exchange_free(&x->item);
+}
+
+void subscribe_resume(struct session *s, const struct exchange_opened *o)
+{
+    struct exchange_subscribe *x =
+        quiet_create(s, false, o->text.len, o->count);
+    for (uint32_t i = 0; i < o->count; i++) {
+        struct exchange_filter f = o->filters[i];
+        struct topic_filter parsed;
+        if (topic_filter_parse(&parsed, f.full) != 0) {
+            continue;
+        }
+        set(s, find(s, f.full), &f, true);
+        if (f.turns) {
+            add_filter(x, f.full)->turns = true;
+        }
+    }
+    quiet_post(s, x);
+}
+
+void subscribe_close(struct session *s)
+{
+    const struct router *r = s->host->router;
+    uint32_t count = s->subscriptions.count;
+    if (count == 0) {
+        return;
+    }
+    struct bytes full;
+    size_t text = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        (void)router_subscription(r, &s->subscriptions, i, &full);
+        text += full.len;
+    }
+    struct exchange_subscribe *x = quiet_create(s, true, text, count);
+    while (count-- > 0) {
+        (void)router_subscription(r, &s->subscriptions, count, &full);
+        struct exchange_filter *f = add_filter(x, full);
+        f->turns = drop(s, count);
+        if (!f->turns) {
+            x->text.len -= full.len;
+            x->count--;
+        }
+    }
+    quiet_post(s, x);
+}
+
+void session_subscriptions(const struct session *s,
+                           void (*fn)(void *ctx,
+                                      const struct exchange_filter *f),
+                           void *ctx)
+{
+    for (uint32_t i = 0; i < s->subscriptions.count; i++) {
+        struct exchange_filter f = {.existed = true};
+        const struct router_receiver *o =
+            router_subscription(s->host->router, &s->subscriptions, i, &f.full);
+        f.qos = o->qos;
+        f.no_local = o->no_local;
+        f.retain_as_published = o->retain_as_published;
+        f.retain_handling = o->retain_handling;
+        f.subscription_id = o->subscription_id;
+        fn(ctx, &f);
+    }
+}
+
+void hooks_welcome(struct session *s)
+{
+    const struct session_access *a = &s->host->access;
+    struct session_identity who = session_who(s);
+    struct buf *filters = &host_state(s->host)->filters;
+    buf_clear(filters);
+    a->welcome(a->ctx, &who, filters);
+    subscribe_own(s, buf_bytes(filters));
+}

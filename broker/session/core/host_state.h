@@ -1,0 +1,112 @@
+/* The state that the sessions of one worker share.
+ * Private to broker/session. Owner: the worker. */
+#ifndef BROKER_SESSION_CORE_HOST_STATE_H
+#define BROKER_SESSION_CORE_HOST_STATE_H
+
+#include "base/list.h"
+#include "broker/mqtt/message.h"
+#include "broker/session/containers/rate.h"
+#include "broker/session/containers/recent.h"
+#include "broker/session/core/session_state.h"
+#include "broker/session/session.h"
+
+#define SESSION_NODE_BIT(id) (UINT64_C(1) << ((id)&63u))
+
+/* See apart.h. */
+struct apart {
+    uint64_t unleased_ms; /* since when no lease was found; 0: there is one */
+    bool told;            /* clients were sent away, and the log says so */
+    bool takes;           /* it is a member, and was in touch before */
+};
+
+/* A frame to a member elsewhere that its link had no room for. */
+struct mesh_retry {
+    struct list link;
+    struct message *message;
+    uint64_t node, group, member, after, ticket;
+};
+
+struct host_state {
+    struct list held[HOLD_COUNT];
+    struct buf scratch;    /* packets being encoded */
+    struct buf properties; /* filtered lists */
+    struct buf cron;       /* the schedule of the PUBLISH in hand */
+    const char
+        *refusal; /* why that PUBLISH is refused; NULL: as its code says */
+    struct buf encoded;    /* one command or list */
+
+    /* fan-out over several filters */
+    uint32_t mark;
+    struct fanout_target *targets;
+    size_t target_count, target_cap;
+    uint32_t *ids;
+    size_t id_count, id_cap;
+    struct pause pause;             /* that this publication asks for */
+    bool one_route, one_subscriber; /* both: that pause is exclusive */
+    struct pause_allowance {
+        uint64_t refill_ms, updated_ms; /* time until it is full again */
+        bool in_use;
+    } allowance;
+    struct list lags;
+    struct audit *audit;      /* created at the first use */
+    uint32_t reserve_used[2]; /* see memory.h */
+    uint64_t shed_after_ms;
+
+    /* tickets first..next-1; ring, cap a power of two; conn 0: done */
+    struct ticket *tickets;
+    size_t ticket_cap;
+    uint64_t ticket_first, ticket_next;
+    struct list retries;
+    struct list lagging;     /* see forward.c */
+    uint64_t publishing;     /* conn whose PUBLISH is being routed, or 0 */
+    uint64_t forwarding;     /* the same of another worker */
+    bool from_mesh;          /* or of another node */
+    uint64_t mesh_forwarded; /* bytes for other workers, without credit yet */
+    bool mesh_held;          /* links wait for that */
+    struct apart apart;
+
+    /* acknowledgements for the machine */
+    struct list returning; /* returns_range with count > 0 */
+    struct buf ranges;
+    uint32_t range_count;
+    unsigned acks_flying;
+    size_t
+        shared_unacked; /* groups' deliveries in the windows of all clients */
+    bool draining;      /* no more of those are sent */
+
+    uint64_t opened;    /* log index of the last OPEN */
+    uint64_t requested; /* bytes, of all sessions */
+
+    uint32_t rights_generation; /* access_generation as the sessions know it */
+    uint32_t question;          /* ticket of the last */
+    struct wheel *ends; /* of logins that are not for ever; made at the first */
+    struct buf topic;   /* one with a mount point before it */
+    struct buf changed[3];    /* by plugins: topic, payload, properties */
+    struct buf filters, will; /* the same; what they see of its properties */
+    struct rate connects;
+    struct recent *takeovers; /* made at the first one that counts */
+    uint64_t rate_look_ms;    /* HOLD_RATE: not looked at before */
+
+    unsigned applied_waits;
+    uint64_t applied_wanted; /* smallest index waited for */
+
+    /* counted per packet, given to the counters at the flush */
+    uint64_t payload_received, payload_sent; /* bytes */
+    uint64_t received[3], sent[3], acked, delivered, pubacks_sent;
+    uint64_t pubacks_received;
+};
+
+static inline struct host_state *host_state(const struct session_host *h)
+{
+    return h->publish_state;
+}
+
+static inline uint64_t host_cluster_ms(const struct session_host *h)
+{
+    int64_t offset = atomic_load_explicit(h->time_offset, memory_order_relaxed);
+    return h->now_ms + (uint64_t)offset;
+}
+
+bool host_has_lease(const struct session_host *h);
+
+#endif

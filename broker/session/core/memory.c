@@ -1,0 +1,67 @@
+#include "broker/session/core/memory.h"
+
+#include "base/counter.h"
+#include "broker/session/core/host_state.h"
+#include "broker/session/core/session_state.h"
+#include "broker/session/session.h"
+
+#include <assert.h>
+
+static const char cause[] = "the node is near its memory limit; retry later or "
+                            "connect to another node";
+
+bool memory_admits_connect(struct session *s, bool clean_start)
+{
+    struct session_host *h = s->host;
+    if (h->memory != SESSION_MEMORY_EXHAUSTED) {
+        return true;
+    }
+    uint32_t *used = &host_state(h)->reserve_used[clean_start ? 1 : 0];
+    if (*used * h->workers >= MEMORY_RESERVE_CONNECTIONS) {
+        counter_add(COUNTER_CLIENT_REFUSED_MEMORY, 1);
+        session_extra(s)->cause = cause;
+        return false;
+    }
+    (*used)++;
+    session_extra(s)->reserve = used;
+    return true;
+}
+
+bool memory_admits_subscription(const struct session *s, struct bytes filter)
+{
+    if (s->host->memory == SESSION_MEMORY_AMPLE) {
+        return true;
+    }
+    bool reserved = s->extra != NULL && s->extra->reserve != NULL;
+    uint32_t max = s->host->memory == SESSION_MEMORY_TIGHT || reserved
+                       ? MEMORY_SUBSCRIPTIONS
+                       : 1;
+    if (s->subscriptions.count < max && filter.len <= MEMORY_TOPIC_BYTES) {
+        return true;
+    }
+    counter_add(COUNTER_SUBSCRIBE_REFUSED_MEMORY, 1);
+    return false;
+}
+
+/* The session would keep the topic (as its last one, or under an alias) or one
+ * more packet id. */
+bool memory_admits_publish(struct session *s, const struct packet_publish *p)
+{
+    assert(s->host->memory == SESSION_MEMORY_EXHAUSTED);
+    if (p->topic.len <= MEMORY_TOPIC_BYTES &&
+        (p->qos < 2 || s->publisher->incoming.count < MEMORY_QOS2_IDS)) {
+        return true;
+    }
+    counter_add(COUNTER_CLIENT_CLOSED_MEMORY, 1);
+    session_extra(s)->cause = cause;
+    return false;
+}
+
+void memory_close(struct session *s)
+{
+    if (s->extra != NULL && s->extra->reserve != NULL) {
+        assert(*s->extra->reserve > 0);
+        (*s->extra->reserve)--;
+        s->extra->reserve = NULL;
+    }
+}

@@ -1,0 +1,21 @@
+/* Sends control packets to the client.
+ * Private to broker/session. Owner: the worker. */
+#ifndef BROKER_SESSION_CORE_REPLY_H
+#define BROKER_SESSION_CORE_REPLY_H
+
+#include "broker/session/core/session_state.h"
+
+/* Copies a packet into the outbox; false, and dropped, if the client cannot
+ * take it. */
+bool session_send(struct session *s, struct bytes packet);
+void session_send_ack(struct session *s, uint8_t type, uint16_t id,
+                      uint8_t reason);
+/* SUBACK or UNSUBACK. */
+void reply_reasons(struct session *s, uint8_t type, uint16_t id,
+                   struct bytes reasons);
+/* To a 5.0 client; others know no such packet of a server. */
+void reply_disconnect(struct session *s, uint8_t reason);
+/* CONNACK with a reason >= 0x80, as far as the version has a code. */
+void reply_refusal(struct session *s, uint8_t version, uint8_t reason);
+
+#endif

@@ -1,0 +1,202 @@
+#include "broker/session/core/rights.h"
+
+#include "base/counter.h"
+#include "base/mem.h"
+#include "base/wheel.h"
+#include "broker/session/core/hooks.h"
+#include "broker/session/core/host_state.h"
+#include "broker/session/core/mount.h"
+#include "broker/session/core/publication.h"
+#include "broker/session/core/session_state.h"
+#include "broker/session/session.h"
+
+struct session_identity session_who(const struct session *s)
+{
+    return (struct session_identity){
+        .client_id = session_client_id(s),
+        .username = session_username(s),
+        .peer = bytes_str(s->address),
+        .grant =
+            s->extra != NULL ? buf_bytes(&s->extra->grant) : (struct bytes){0},
+        .listener = s->listener,
+    };
+}
+
+struct session_question rights_question(const struct session *s,
+                                        uint32_t *ticket)
+{
+    struct session_host *h = s->host;
+    struct host_state *st = host_state(h);
+    st->question += st->question == UINT32_MAX ? 2 : 1; /* 0: none */
+    *ticket = st->question;
+    return (struct session_question){
+        .inbox = h->inboxes[h->worker], .conn = s->conn, .ticket = *ticket};
+}
+
+enum session_decision rights_ask(struct session *s,
+                                 const struct session_request *r, bool may_wait)
+{
+    const struct session_access *a = &s->host->access;
+    struct session_identity who = session_who(s);
+    uint32_t ticket = 0;
+    struct session_question q = {0};
+    if (may_wait) {
+        q = rights_question(s, &ticket);
+    }
+    enum session_decision d = a->allow(a->ctx, &who, r, may_wait ? &q : NULL);
+    if (d == SESSION_LATER && may_wait) {
+        session_extra(s)->ticket = ticket;
+        return SESSION_LATER;
+    }
+    bool allowed = d == SESSION_ALLOW;
+    counter_add(
+        allowed ? COUNTER_AUTHORIZATION_ALLOW : COUNTER_AUTHORIZATION_DENY, 1);
+    return allowed ? SESSION_ALLOW : SESSION_DENY;
+}
+
+/* ---- deliveries */
+
+/* The place of what is known of the publication's topic. */
+static struct rights_known *known_of(struct session *s, struct publication *p)
+{
+    struct session_extra *x = session_extra(s);
+    if (x->deliver == NULL) {
+        x->deliver = mem_zalloc(1, sizeof(*x->deliver));
+        x->deliver->generation = s->host->access_generation;
+    }
+    struct rights_cache *c = x->deliver;
+    if (c->generation != s->host->access_generation) {
+        for (unsigned i = 0; i < RIGHTS_KNOWN; i++) {
+            c->known[i].decided = 0;
+        }
+        c->generation = s->host->access_generation;
+    }
+    uint32_t hash = publication_hash(p);
+    struct rights_known *k = &c->known[hash % RIGHTS_KNOWN];
+    if (k->decided == 0 || k->hash != hash ||
+        !bytes_equal(buf_bytes(&k->topic), p->topic)) {
+        buf_clear(&k->topic);
+        buf_add(&k->topic, p->topic.p, p->topic.len);
+        k->hash = hash;
+        k->decided = 0;
+        k->allowed = 0;
+    }
+    return k;
+}
+
+static bool may_receive(struct session *s, struct publication *p, uint8_t qos,
+                        bool retain)
+{
+    struct rights_known *k = known_of(s, p);
+    uint8_t bit = rights_bit(qos, retain);
+    if ((k->decided & bit) == 0) {
+        struct session_request r = {.action = SESSION_ACTION_DELIVER,
+                                    .topic = p->topic,
+                                    .qos = qos,
+                                    .retain = retain};
+        k->decided |= bit;
+        if (rights_ask(s, &r, false) == SESSION_ALLOW) {
+            k->allowed |= bit;
+        }
+    }
+    return (k->allowed & bit) != 0;
+}
+
+bool rights_deliver(struct session *s, struct publication *p, uint8_t qos,
+                    bool retain)
+{
+    struct bytes topic = p->topic;
+    return mount_strip(s, &topic) &&
+           (!rights_decided(s, SESSION_ACTION_DELIVER) ||
+            may_receive(s, p, qos, retain)) &&
+           (!hooked(s, SESSION_HOOK_DELIVER) ||
+            hooks_deliver(s, p, qos, retain));
+}
+
+void rights_count_denied(void)
+{
+    counter_add(COUNTER_DELIVERY_DROPPED, 1);
+    counter_add(COUNTER_DELIVERY_DROPPED_DENIED, 1);
+}
+
+/* ---- what came with the login */
+
+void rights_grant(struct session *s, struct session_grant *grant)
+{
+    if (grant->text.len == 0 && grant->valid_s == 0) {
+        buf_close(&grant->text);
+        return;
+    }
+    struct session_extra *x = session_extra(s);
+    struct host_state *st = host_state(s->host);
+    buf_close(&x->grant);
+    x->grant = grant->text;
+    grant->text = (struct buf){0};
+    if (grant->valid_s == 0 || x->end.due != 0) {
+        return;
+    }
+    if (st->ends == NULL) {
+        st->ends = wheel_create(s->host->now_ms);
+    }
+    wheel_add(st->ends, &x->end,
+              s->host->now_ms + grant->valid_s * UINT64_C(1000), s->conn);
+}
+
+void rights_end_overdue(struct session_host *h)
+{
+    struct wheel *ends = host_state(h)->ends;
+    struct wheel_item *item = NULL;
+    while (ends != NULL && (item = wheel_pop(ends, h->now_ms)) != NULL) {
+        struct session *s = session_by_conn(h, item->order);
+        item->due = 0;
+        counter_add(COUNTER_CLIENT_LOGIN_EXPIRED, 1);
+        session_end(s, REASON_NOT_AUTHORIZED);
+    }
+}
+
+/* ---- what is decided at all */
+
+void rights_learn(struct session *s)
+{
+    static const enum session_action actions[] = {SESSION_ACTION_PUBLISH,
+                                                  SESSION_ACTION_SUBSCRIBE,
+                                                  SESSION_ACTION_DELIVER};
+    const struct session_access *a = &s->host->access;
+    s->decides = 0;
+    for (size_t i = 0; i < sizeof(actions) / sizeof(actions[0]); i++) {
+        if (a->decides(a->ctx, s->listener, actions[i])) {
+            s->decides |= (uint8_t)(1u << actions[i]);
+        }
+    }
+    if (a->hooks != NULL) {
+        s->decides |= (uint8_t)(a->hooks(a->ctx, s->listener) << SESSION_HOOKS);
+    }
+    s->plain = s->state == SESSION_CONNECTED && s->form != FORM_OWN &&
+               !rights_decided(s, SESSION_ACTION_DELIVER) &&
+               !hooked(s, SESSION_HOOK_DELIVER);
+}
+
+void rights_changed(struct session_host *h)
+{
+    host_state(h)->rights_generation = h->access_generation;
+    size_t cursor = 0;
+    uint64_t conn = 0;
+    struct session *s = NULL;
+    while ((s = u64map_next(&h->by_conn, &cursor, &conn)) != NULL) {
+        rights_learn(s);
+    }
+}
+
+void rights_close(struct session *s)
+{
+    struct rights_cache *c = s->extra->deliver;
+    for (unsigned i = 0; c != NULL && i < RIGHTS_KNOWN; i++) {
+        buf_close(&c->known[i].topic);
+    }
+    mem_free(c);
+    s->extra->deliver = NULL;
+    buf_close(&s->extra->grant);
+    if (s->extra->end.due != 0) {
+        wheel_remove(host_state(s->host)->ends, &s->extra->end);
+    }
+}

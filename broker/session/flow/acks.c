@@ -1,0 +1,242 @@
+#include "broker/session/flow/acks.h"
+
+#include "base/counter.h"
+#include "base/mem.h"
+#include "broker/session/containers/inflight.h"
+#include "broker/session/containers/pending.h"
+#include "broker/session/core/hold.h"
+#include "broker/session/core/reply.h"
+#include "broker/session/core/session_state.h"
+#include "broker/session/flow/batch.h"
+#include "broker/session/flow/publisher.h"
+#include "broker/state/ground/command.h"
+
+#include <assert.h>
+
+static struct ack_slot *slot_at(const struct publisher *p, uint32_t slot)
+{
+    return &p->slots[slot & (p->slot_cap - 1)];
+}
+
+static bool slot_exists(const struct publisher *p, uint32_t slot)
+{
+    return slot - p->head < p->tail - p->head;
+}
+
+static void grow(struct publisher *p)
+{
+    uint32_t cap = p->slot_cap == 0 ? 16 : p->slot_cap * 2;
+    struct ack_slot *slots = mem_zalloc(cap, sizeof(*slots));
+    for (uint32_t i = p->head; i != p->tail; i++) {
+        slots[i & (cap - 1)] = *slot_at(p, i);
+    }
+    mem_free(p->slots);
+    p->slots = slots;
+    p->slot_cap = cap;
+}
+
+uint32_t acks_reserve(struct session *s, uint8_t type, uint16_t id,
+                      uint32_t hash, enum pending_path path, uint32_t waits)
+{
+    struct publisher *p = s->publisher;
+    if (p->tail - p->head == p->slot_cap) {
+        grow(p);
+    }
+    uint32_t slot = p->tail++;
+    *slot_at(p, slot) = (struct ack_slot){.hash = hash,
+                                          .waits = waits,
+                                          .id = id,
+                                          .type = type & 15u,
+                                          .path = path & 15u};
+    p->pubacks += type == PACKET_PUBACK ? 1 : 0;
+    if (path != PENDING_PATHS) {
+        pending_add(&p->pending, hash, path);
+    }
+    return slot;
+}
+
+void acks_cancel(struct session *s, uint32_t slot)
+{
+    struct publisher *p = s->publisher;
+    assert(slot + 1 == p->tail);
+    struct ack_slot *a = slot_at(p, slot);
+    p->pubacks -= a->type == PACKET_PUBACK ? 1 : 0;
+    pending_done(&p->pending, a->hash, a->path);
+    p->tail--;
+}
+
+void acks_expect(struct session *s, uint32_t slot)
+{
+    assert(slot_exists(s->publisher, slot));
+    slot_at(s->publisher, slot)->waits++;
+}
+
+/* Has the client something to do with the id from now on? */
+static void record_pubrec(struct session *s, uint16_t id, uint8_t reason)
+{
+    struct inflight_entry *e = inflight_find(&s->publisher->incoming, id);
+    if (e == NULL) {
+        return;
+    }
+    if (reason >= 0x80) {
+        inflight_remove(&s->publisher->incoming, e); /* [MQTT-4.3.3-9] */
+    } else {
+        e->state = INFLIGHT_RECORDED;
+    }
+}
+
+INLINED void send(struct session *s, uint8_t type, uint16_t id, uint8_t reason)
+{
+    if (s->state == SESSION_CLOSING) {
+        return; /* its own message overflowed its queue */
+    }
+    if (reason >= 0x80 && s->version != MQTT_5_0) {
+        /* 3.x has no refusal, and an acknowledgement would be a lie
+         * ([MQTT-4.8.0-2] of 3.1.1). */
+        session_end(s, reason);
+        return;
+    }
+    if (type == PACKET_PUBREC) {
+        record_pubrec(s, id, reason);
+    }
+    session_send_ack(s, type, id, reason);
+}
+
+/* Sends from the front what is ready [MQTT-4.6.0-2] [MQTT-4.6.0-3]. */
+static void send_front(struct session *s)
+{
+    struct publisher *p = s->publisher;
+    while (p->head != p->tail && slot_at(p, p->head)->waits == 0 &&
+           s->state == SESSION_CONNECTED) {
+        struct ack_slot a = *slot_at(p, p->head);
+        p->head++;
+        p->pubacks -= a.type == PACKET_PUBACK ? 1 : 0;
+        send(s, a.type, a.id, a.reason);
+    }
+    if (s->hold == HOLD_ACKS && p->tail - p->head <= ACKS_UNSENT_MAX / 2) {
+        hold_release(s);
+    }
+}
+
+void acks_ready(struct session *s, uint8_t type, uint16_t id, uint8_t reason)
+{
+    struct publisher *p = s->publisher;
+    if (p->head == p->tail) {
+        send(s, type, id, reason);
+        return;
+    }
+    uint32_t slot = acks_reserve(s, type, id, 0, PENDING_PATHS, 0);
+    slot_at(p, slot)->reason = reason;
+}
+
+/* A topic may be free for the log now. */
+static void look_again(struct session *s)
+{
+    if (s->hold == HOLD_ORDER) {
+        hold_release(s);
+    }
+}
+
+void acks_answer(struct session *s, uint32_t slot, uint8_t reason)
+{
+    struct publisher *p = s->publisher;
+    if (p == NULL || !slot_exists(p, slot)) {
+        return;
+    }
+    struct ack_slot *a = slot_at(p, slot);
+    assert(a->waits > 0);
+    if (reason > a->reason) {
+        a->reason = reason;
+    }
+    a->waits--;
+    if (a->waits > 0) {
+        return;
+    }
+    pending_done(&p->pending, a->hash, a->path);
+    send_front(s);
+    look_again(s);
+}
+
+void acks_unanswered(struct session *s, uint32_t hash, enum pending_path path)
+{
+    pending_done(&s->publisher->pending, hash, path);
+    look_again(s);
+}
+
+uint32_t acks_open(const struct session *s)
+{
+    const struct publisher *p = s->publisher;
+    return p->pubacks + p->incoming.count;
+}
+
+bool acks_id_busy(const struct session *s, uint16_t id)
+{
+    return s->publisher != NULL &&
+           inflight_find(&s->publisher->incoming, id) != NULL;
+}
+
+/* ---- PUBREL */
+
+static void send_pubcomp(struct session *s, uint16_t id, uint8_t reason)
+{
+    session_send_ack(s, PACKET_PUBCOMP, id, reason);
+}
+
+/* The machine holds the id: the release is a command like the message. */
+static void propose_release(struct session *s, uint16_t id,
+                            enum batch_waiter kind, uint32_t slot)
+{
+    struct command c = {
+        .type = COMMAND_RELEASE,
+        .release = {.session = s->id, .conn = s->conn, .packet_id = id}};
+    batch_add(s->host, s->conn, &c, kind, slot);
+}
+
+void acks_release_and_refuse(struct session *s, uint32_t slot)
+{
+    assert(slot_exists(s->publisher, slot));
+    propose_release(s, slot_at(s->publisher, slot)->id, BATCH_REFUSAL, slot);
+}
+
+int acks_take_pubrel(struct session *s, const struct packet_header *h,
+                     struct bytes body)
+{
+    if (s->durable && batch_full(s->host)) {
+        return hold_session(s, HOLD_LOG, TAKEN_NOT);
+    }
+    counter_add(COUNTER_PACKETS_PUBREL_RECEIVED, 1);
+    struct packet_ack p;
+    int rc = acks_decode(&p, s, PACKET_PUBREL, body);
+    if (rc != 0) {
+        return rc;
+    }
+    struct publisher *pub = publish_state(s);
+    struct inflight_entry *e = inflight_find(&pub->incoming, p.id);
+    if (s->durable) {
+        if (e != NULL && e->state == INFLIGHT_RELEASING) {
+            return TAKEN; /* PUBCOMP is on its way */
+        }
+        if (e != NULL) {
+            e->state = INFLIGHT_RELEASING;
+        }
+        propose_release(s, p.id, BATCH_RELEASE, p.id);
+        return TAKEN;
+    }
+    if (e == NULL || e->state != INFLIGHT_RECORDED) {
+        send_pubcomp(s, p.id, REASON_PACKET_ID_NOT_FOUND);
+        return TAKEN;
+    }
+    inflight_remove(&pub->incoming, e);
+    send_pubcomp(s, p.id, REASON_SUCCESS); /* [MQTT-4.3.3-11] */
+    return TAKEN;
+}
+
+void acks_released(struct session *s, uint16_t id, uint8_t reason)
+{
+    struct publisher *p = s->publisher;
+    struct inflight_entry *e = inflight_find(&p->incoming, id);
+    if (e != NULL && e->state == INFLIGHT_RELEASING) {
+        inflight_remove(&p->incoming, e);
+    }
+    send_pubcomp(s, id, reason);
+}

@@ -1,0 +1,152 @@
+#include "broker/session/flow/batch.h"
+
+#include "base/counter.h"
+#include "base/discard.h"
+#include "base/mem.h"
+#include "base/planted.h"
+#include "broker/session/containers/pending.h"
+#include "broker/session/core/hold.h"
+#include "broker/session/core/session_state.h"
+#include "broker/session/flow/acks.h"
+#include "broker/session/flow/forward.h"
+#include "broker/session/flow/returns.h"
+#include "broker/session/session.h"
+#include "broker/state/ground/command.h"
+
+#include <assert.h>
+
+/* ---- commands for the log */
+
+struct exchange_batch *batch_create(const struct session_host *h)
+{
+    struct exchange_batch *b = mem_zalloc(1, sizeof(*b));
+    b->item.type = EXCHANGE_BATCH;
+    b->worker = h->worker;
+    return b;
+}
+
+bool batch_full(const struct session_host *h)
+{
+    size_t gathered = h->batch != NULL ? h->batch->commands.len : 0;
+    bool paused = h->paused != NULL && *h->paused;
+    return paused || h->batch_bytes_in_flight + gathered >= BATCH_BYTES_MAX;
+}
+
+void batch_add(struct session_host *h, uint64_t conn, const struct command *c,
+               enum batch_waiter kind, uint32_t slot)
+{
+    if (h->batch == NULL) {
+        h->batch = batch_create(h);
+        h->batch->incarnation = h->incarnation;
+    }
+    struct exchange_batch *b = h->batch;
+    command_encode(&b->commands, c);
+    b->waiters =
+        mem_grow(b->waiters, &b->waiter_cap, b->count + 1, sizeof(*b->waiters));
+    b->waiters[b->count++] = (struct exchange_waiter){
+        .conn = conn, .slot = slot, .kind = (uint8_t)kind};
+    if (b->commands.len >= BATCH_BYTES_POST) {
+        batch_post(h);
+    }
+}
+
+bool batch_gathers(const struct session_host *h)
+{
+    return !h->alone && h->batches_in_flight >= BATCHES_GATHER;
+}
+
+void batch_post(struct session_host *h)
+{
+    struct exchange_batch *b = h->batch;
+    if (b == NULL) {
+        return;
+    }
+    forward_post(h); /* of a topic whose path changes, what came before */
+    h->batch = NULL;
+    h->batch_bytes_in_flight += b->commands.len;
+    h->batches_in_flight++;
+    b->sent_ms = h->now_ms;
+    /* One post, so that both reach the same proposal. */
+    struct exchange_batch *acks = returns_take_batch(h);
+    struct inbox_item *last = acks != NULL ? &acks->item : &b->item;
+    b->item.next = last;
+    inbox_post_chain(h->cluster, &b->item, last);
+}
+
+/* The outcome is unknown: an acknowledgement could be a lie, silence makes the
+ * client repeat it on its next connection. */
+static void batch_lost(struct session_host *h, const struct exchange_batch *b)
+{
+    for (uint32_t i = 0; i < b->count; i++) {
+        struct session *s = session_by_conn(h, b->waiters[i].conn);
+        if (b->waiters[i].kind == BATCH_PASS) {
+            counter_add(COUNTER_DELIVERY_DROPPED, 1);
+            counter_add(COUNTER_DELIVERY_DROPPED_NODE_LOST, 1);
+            discard_note(COUNTER_DELIVERY_DROPPED_NODE_LOST,
+                         bytes_str("shared group handover"), 1);
+        } else if (s != NULL && PLANTED(answer_in_minority)) {
+            acks_answer(s, b->waiters[i].slot, REASON_SUCCESS);
+        } else if (s != NULL) {
+            session_end(s, REASON_SERVER_BUSY);
+        }
+    }
+}
+
+/* 3.x has no code for "routed, but not kept". Without an acknowledgement it
+ * would be sent again, and again be routed. */
+static uint8_t reason_of(const struct session *s,
+                         const struct exchange_result *r)
+{
+    return r->routed && s->version != MQTT_5_0 ? REASON_SUCCESS : r->reason;
+}
+
+static void answer(struct session *s, const struct exchange_batch *b,
+                   const struct exchange_waiter *w,
+                   const struct exchange_result *r)
+{
+    struct publisher *p = s->publisher;
+    if (r->ignored && r->reason == REASON_SUCCESS) {
+        /* Another connection has the session, and what this one said was not
+         * taken: no acknowledgement. */
+        session_end(s, REASON_SESSION_TAKEN_OVER);
+        return;
+    }
+    if (w->kind == BATCH_RELEASE) {
+        acks_released(s, (uint16_t)w->slot, r->reason);
+        return;
+    }
+    if (p->log_index < b->index) {
+        p->log_index = b->index;
+    }
+    if (w->kind == BATCH_UNANSWERED) {
+        acks_unanswered(s, w->slot, PENDING_LOG);
+    } else if (w->kind == BATCH_REFUSAL) {
+        acks_answer(s, w->slot, REASON_QUOTA_EXCEEDED);
+    } else if (r->missed) {
+        acks_release_and_refuse(s, w->slot);
+    } else {
+        acks_answer(s, w->slot, reason_of(s, r));
+    }
+}
+
+void batch_back(struct session_host *h, struct exchange_batch *b)
+{
+    assert(h->batch_bytes_in_flight >= b->commands.len);
+    h->batch_bytes_in_flight -= b->commands.len;
+    h->batches_in_flight--;
+    if (b->status != 0) {
+        batch_lost(h, b);
+    } else {
+        latency_add(LATENCY_COMMIT, b->sent_ms, h->now_ms);
+        for (uint32_t i = 0; i < b->count; i++) {
+            struct session *s = session_by_conn(h, b->waiters[i].conn);
+            if (s != NULL && s->state == SESSION_CONNECTED) {
+                answer(s, b, &b->waiters[i], &b->results[i]);
+            }
+        }
+    }
+    exchange_free(&b->item);
+    if (!batch_full(h)) {
+        hold_release_all(h, HOLD_LOG);
+    }
+}

@@ -1,0 +1,34 @@
+/* Collects the worker's commands for the log, and handles their results.
+ * Private to broker/session. Owner: the worker. */
+#ifndef BROKER_SESSION_FLOW_BATCH_H
+#define BROKER_SESSION_FLOW_BATCH_H
+
+#include "broker/session/session.h"
+#include "broker/state/ground/command.h"
+
+/* Publishers that need the log are held while this much is proposed. */
+#define BATCH_BYTES_MAX (4u << 20)
+/* A batch is posted before the end of the gather at this size. */
+#define BATCH_BYTES_POST (256u << 10)
+/* With this many on their way the next one gathers until one is back: in a
+ * cluster each wakes up every node several times. */
+#define BATCHES_GATHER 8u
+
+enum batch_waiter {
+    BATCH_PUBLISH,    /* slot of acks.c */
+    BATCH_UNANSWERED, /* QoS 0: hash of the topic */
+    BATCH_RELEASE,    /* packet id */
+    BATCH_REFUSAL,    /* slot of acks.c; the command is a RELEASE */
+    BATCH_PASS,       /* nobody: a message that goes back to its group */
+};
+/* Adds a command; `slot` and `kind` come back with it. */
+void batch_add(struct session_host *h, uint64_t conn, const struct command *c,
+               enum batch_waiter kind, uint32_t slot);
+bool batch_full(const struct session_host *h);
+/* What is gathered waits for more, even at the end of a turn. */
+bool batch_gathers(const struct session_host *h);
+void batch_post(struct session_host *h);
+void batch_back(struct session_host *h, struct exchange_batch *b);
+struct exchange_batch *batch_create(const struct session_host *h);
+
+#endif

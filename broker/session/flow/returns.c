@@ -1,0 +1,351 @@
+#include "broker/session/flow/returns.h"
+
+#include "base/counter.h"
+#include "base/list.h"
+#include "broker/session/containers/inflight.h"
+#include "broker/session/core/host_state.h"
+#include "broker/session/core/reply.h"
+#include "broker/session/core/session_state.h"
+#include "broker/session/flow/acks.h"
+#include "broker/session/flow/batch.h"
+#include "broker/session/flow/window.h"
+#include "broker/session/flow/window_size.h"
+#include "broker/session/session.h"
+#include "broker/state/ground/command.h"
+
+#include <assert.h>
+
+/* Acknowledgements that nothing waits for are deferred, so that they share the
+ * commit of the next publish. Each has a weight, and they are proposed once the
+ * weights add up to a quarter of a window in the state machine. */
+#define WEIGHT_URGENT   256u
+#define WEIGHT_SESSION  4u    /* its window is at least 256 */
+#define WEIGHT_BYTES    1024u /* of payload that add 1 */
+#define MEMBER_WINDOW   32u /* assumed at most: the worker's window may grow */
+#define BURST_IN_FLIGHT 4u  /* as many suggest that more messages wait */
+
+/* ---- for the machine: gathered ranges */
+
+static void put_range(struct session_host *h, const struct command_ack_range *r)
+{
+    struct host_state *st = host_state(h);
+    command_ack_put(&st->ranges, r);
+    st->range_count++;
+}
+
+void returns_close(struct session *s)
+{
+    struct returns_range *r =
+        s->receiver == NULL ? NULL : &s->receiver->returns;
+    if (r == NULL || r->count == 0) {
+        return;
+    }
+    struct command_ack_range range = {.session = s->id,
+                                      .first = r->first,
+                                      .count = r->count,
+                                      .kind = r->kind};
+    put_range(s->host, &range);
+    r->count = 0;
+    list_remove(&r->link);
+}
+
+INLINED void add_to_range(struct session *s, uint64_t seq,
+                          enum command_ack_kind kind)
+{
+    struct returns_range *r = &window_state(s)->returns;
+    if (r->count > 0 && r->kind == kind && seq == r->first + r->count) {
+        r->count++;
+        return;
+    }
+    returns_close(s);
+    r->first = seq;
+    r->count = 1;
+    r->kind = (uint8_t)kind;
+    list_push_back(&host_state(s->host)->returning, &r->link);
+}
+
+void returns_add(struct session *s, uint64_t seq, enum command_ack_kind kind)
+{
+    add_to_range(s, seq, kind);
+    s->host->acks_weight = WEIGHT_URGENT;
+}
+
+static void put_group(struct session_host *h, uint64_t group, uint64_t entry,
+                      uint64_t session, enum command_ack_kind kind)
+{
+    struct command_ack_range range = {
+        .session = group, .first = entry, .count = session, .kind = kind};
+    put_range(h, &range);
+}
+
+void returns_group(struct session_host *h, uint64_t group, uint64_t entry,
+                   uint64_t session, enum command_ack_kind kind)
+{
+    put_group(h, group, entry, session, kind);
+    h->acks_weight = WEIGHT_URGENT;
+}
+
+void returns_add_group(struct session_host *h, uint64_t group, uint64_t entry)
+{
+    returns_group(h, group, entry, 1, COMMAND_ACK_GROUP);
+}
+
+void returns_add_member(struct session *s, uint64_t group, uint64_t entry)
+{
+    returns_group(s->host, group, entry, s->id, COMMAND_ACK_GROUP);
+}
+
+void returns_refuse_member(struct session *s, uint64_t group, uint64_t entry)
+{
+    returns_group(s->host, group, entry, s->id, COMMAND_ACK_GROUP_REFUSED);
+}
+
+static void close_ranges(struct host_state *st)
+{
+    while (!list_empty(&st->returning)) {
+        struct returns_range *r =
+            container_of(st->returning.next, struct returns_range, link);
+        returns_close(r->session);
+    }
+}
+
+/* One command; a batch without waiters is one of acknowledgements. */
+static struct exchange_batch *take_ranges(struct session_host *h)
+{
+    struct host_state *st = host_state(h);
+    struct exchange_batch *b = batch_create(h);
+    struct command c = {
+        .type = COMMAND_ACK,
+        .ack = {.ranges = buf_bytes(&st->ranges), .count = st->range_count}};
+    command_encode(&b->commands, &c);
+    b->count = 1;
+    buf_clear(&st->ranges);
+    st->range_count = 0;
+    st->acks_flying++;
+    h->acks_in_flight = true;
+    return b;
+}
+
+struct exchange_batch *returns_take_batch(struct session_host *h)
+{
+    struct host_state *st = host_state(h);
+    if (h->acks_in_flight && st->range_count < RETURNS_RANGES_MAX) {
+        return NULL;
+    }
+    close_ranges(st);
+    h->acks_weight = 0;
+    h->acks_due_ms = 0;
+    return st->range_count > 0 ? take_ranges(h) : NULL;
+}
+
+void returns_post(struct session_host *h)
+{
+    if (h->acks_weight == 0) {
+        return;
+    }
+    if (h->acks_due_ms == 0) {
+        h->acks_due_ms = h->now_ms + h->ack_delay_ms;
+    }
+    if (h->acks_weight < WEIGHT_URGENT && h->now_ms < h->acks_due_ms) {
+        return;
+    }
+    struct exchange_batch *b = returns_take_batch(h);
+    if (b != NULL) {
+        inbox_post(h->cluster, &b->item);
+    }
+}
+
+void returns_post_now(struct session *s)
+{
+    returns_close(s);
+    if (host_state(s->host)->range_count > 0) {
+        inbox_post(s->host->cluster, &take_ranges(s->host)->item);
+    }
+}
+
+bool returns_batch_back(struct session_host *h, struct exchange_batch *b)
+{
+    struct host_state *st = host_state(h);
+    if (b->waiters != NULL) {
+        return false;
+    }
+    if (b->status != 0) {
+        /* Saying it again does no harm, unlike not having said it. */
+        b->status = 0;
+        inbox_post(h->cluster, &b->item);
+        return true;
+    }
+    assert(st->acks_flying > 0);
+    st->acks_flying--;
+    h->acks_in_flight = st->acks_flying > 0;
+    exchange_free(&b->item);
+    return true;
+}
+
+/* ---- what the client acknowledges */
+
+INLINED void add_weight(struct session *s, const struct inflight_entry *e,
+                        bool rejected)
+{
+    if (s->host->acks_weight >= WEIGHT_URGENT) {
+        return;
+    }
+    uint32_t weight = WEIGHT_SESSION;
+    if (rejected || e->revoked || s->unacked >= BURST_IN_FLIGHT) {
+        weight = WEIGHT_URGENT;
+    } else if (e->kind == INFLIGHT_SHARED) {
+        uint32_t window = s->window < MEMBER_WINDOW ? s->window : MEMBER_WINDOW;
+        weight = (4 * WEIGHT_URGENT + window - 1) / window;
+    }
+    s->host->acks_weight += weight + e->bytes / WEIGHT_BYTES;
+}
+
+/* The message is finished: its id and its place in the window are free. */
+INLINED void finish(struct session *s, struct inflight_entry *e, uint8_t reason)
+{
+    bool rejected = reason >= 0x80;
+    host_state(s->host)->acked++;
+    if (e->revoked) {
+        s->receiver->revoked--;
+    } else {
+        window_leave(s, e);
+        window_size_acknowledged(s);
+    }
+    if (e->kind == INFLIGHT_DURABLE) {
+        add_to_range(s, e->seq,
+                     rejected ? COMMAND_ACK_REJECTED : COMMAND_ACK_DONE);
+        add_weight(s, e, rejected);
+    } else if (e->kind == INFLIGHT_SHARED) {
+        if (e->shared->entry != 0) {
+            put_group(s->host, e->shared->group, e->shared->entry, s->id,
+                      rejected ? COMMAND_ACK_GROUP_REJECTED
+                               : COMMAND_ACK_GROUP);
+            add_weight(s, e, rejected);
+        }
+        shared_free(e->shared);
+    }
+    inflight_remove(&s->receiver->outgoing, e);
+    if (s->waiting != NULL || s->room_count > 0) {
+        window_pump(s);
+    }
+}
+
+int returns_take_puback(struct session *s, const struct packet_header *h,
+                        struct bytes body)
+{
+    host_state(s->host)->pubacks_received++;
+    struct packet_ack p;
+    int rc = acks_decode(&p, s, h->type, body);
+    if (rc != 0) {
+        return rc;
+    }
+    struct inflight_entry *e = window_find(s, p.id);
+    if (e == NULL) {
+        counter_add(COUNTER_ACKS_MISSED, 1);
+        return TAKEN;
+    }
+    if (e->state != INFLIGHT_PUBACK) {
+        return -REASON_PROTOCOL_ERROR;
+    }
+    finish(s, e, p.reason); /* a refusal counts as well [MQTT-4.4.0-2] */
+    return TAKEN;
+}
+
+size_t returns_take_pubacks(struct session *s, struct bytes in)
+{
+    size_t at = 0;
+    while (in.len - at >= RETURNS_PUBACK_SIZE &&
+           s->state == SESSION_CONNECTED) {
+        const uint8_t *p = in.p + at;
+        if (p[0] != PACKET_PUBACK << 4 || p[1] != 2) {
+            break;
+        }
+        struct inflight_entry *e =
+            window_find(s, (uint16_t)((unsigned)p[2] << 8 | p[3]));
+        if (e == NULL || e->state != INFLIGHT_PUBACK) {
+            break;
+        }
+        finish(s, e, REASON_SUCCESS);
+        at += RETURNS_PUBACK_SIZE;
+    }
+    host_state(s->host)->pubacks_received += at / RETURNS_PUBACK_SIZE;
+    s->received_packets += at / RETURNS_PUBACK_SIZE;
+    s->received_bytes += at;
+    return at;
+}
+
+static int take_pubrec(struct session *s, const struct packet_ack *p,
+                       struct inflight_entry *e)
+{
+    if (e == NULL) {
+        if (p->reason < 0x80) {
+            session_send_ack(s, PACKET_PUBREL, p->id,
+                             REASON_PACKET_ID_NOT_FOUND);
+        }
+        return TAKEN;
+    }
+    if (e->state == INFLIGHT_PUBACK) {
+        return -REASON_PROTOCOL_ERROR;
+    }
+    if (e->state == INFLIGHT_COMMITTING) {
+        return TAKEN; /* its PUBREL follows */
+    }
+    if (e->state == INFLIGHT_PUBREC && p->reason >= 0x80) {
+        finish(s, e, p->reason);
+        return TAKEN;
+    }
+    if (e->state == INFLIGHT_PUBREC && e->kind == INFLIGHT_DURABLE) {
+        /* PUBREL goes out when the machine has it: a lost commit may then only
+         * repeat the PUBLISH, whose id the client still holds. */
+        e->state = INFLIGHT_COMMITTING;
+        returns_add(s, e->seq, COMMAND_ACK_RECEIVED);
+        return TAKEN;
+    }
+    e->state = INFLIGHT_PUBCOMP;
+    session_send_ack(s, PACKET_PUBREL, p->id, REASON_SUCCESS);
+    return TAKEN;
+}
+
+static int take_pubcomp(struct session *s, struct inflight_entry *e)
+{
+    if (e == NULL) {
+        return TAKEN;
+    }
+    if (e->state != INFLIGHT_PUBCOMP) {
+        return -REASON_PROTOCOL_ERROR;
+    }
+    finish(s, e, REASON_SUCCESS);
+    return TAKEN;
+}
+
+int returns_take_qos2(struct session *s, const struct packet_header *h,
+                      struct bytes body)
+{
+    bool pubrec = h->type == PACKET_PUBREC;
+    counter_add(pubrec ? COUNTER_PACKETS_PUBREC_RECEIVED
+                       : COUNTER_PACKETS_PUBCOMP_RECEIVED,
+                1);
+    struct packet_ack p;
+    int rc = acks_decode(&p, s, h->type, body);
+    if (rc != 0) {
+        return rc;
+    }
+    struct inflight_entry *e = window_find(s, p.id);
+    counter_add(COUNTER_ACKS_MISSED, e == NULL ? 1 : 0);
+    return pubrec ? take_pubrec(s, &p, e) : take_pubcomp(s, e);
+}
+
+void returns_pubrel(struct session *s, uint64_t seq)
+{
+    uint16_t id = command_delivery_id(seq);
+    struct inflight_entry *e = window_find(s, id);
+    if (e == NULL) {
+        e = inflight_add(&window_state(s)->outgoing,
+                         id); /* of an earlier connection */
+        e->kind = INFLIGHT_DURABLE;
+        e->seq = seq;
+        s->unacked++;
+    }
+    e->state = INFLIGHT_PUBCOMP;
+    session_send_ack(s, PACKET_PUBREL, id, REASON_SUCCESS);
+}

@@ -1,0 +1,17 @@
+/* Mesh frames whose acknowledgement a publisher waits for.
+ * Private to broker/session. Owner: the worker. */
+#ifndef BROKER_SESSION_FLOW_TICKET_H
+#define BROKER_SESSION_FLOW_TICKET_H
+
+#include "broker/session/session.h"
+
+/* One mesh frame whose acknowledgement somebody waits for. */
+struct ticket {
+    uint64_t conn;
+    uint32_t slot;   /* or, unanswered: the topic's hash */
+    bool unanswered; /* QoS 0: only the order of the topic waits */
+};
+
+uint64_t ticket_take(struct session_host *h, const struct ticket *t);
+
+#endif

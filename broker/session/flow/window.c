@@ -1,0 +1,644 @@
+#include "broker/session/flow/window.h"
+
+#include "base/counter.h"
+#include "base/discard.h"
+#include "base/list.h"
+#include "base/mem.h"
+#include "broker/mqtt/message.h"
+#include "broker/session/containers/inflight.h"
+#include "broker/session/containers/ledger.h"
+#include "broker/session/containers/outbox.h"
+#include "broker/session/core/host_state.h"
+#include "broker/session/core/mount.h"
+#include "broker/session/core/publication.h"
+#include "broker/session/core/rights.h"
+#include "broker/session/core/session_state.h"
+#include "broker/session/flow/backpressure.h"
+#include "broker/session/flow/delivery.h"
+#include "broker/session/flow/handback.h"
+#include "broker/session/flow/overflow.h"
+#include "broker/session/flow/replay.h"
+#include "broker/session/flow/returns.h"
+#include "broker/session/flow/shared.h"
+#include "broker/session/flow/window_size.h"
+#include "broker/session/session.h"
+#include "broker/state/ground/command.h"
+
+#include <assert.h>
+
+/* A queue with more slots shrinks again after a burst. */
+#define QUEUE_KEPT_SLOTS 4096u
+
+struct receiver *window_create(struct session *s)
+{
+    assert(s->receiver == NULL);
+    s->receiver = mem_zalloc(1, sizeof(*s->receiver));
+    s->receiver->returns.session = s;
+    s->receiver->window_initial = s->window;
+    list_init(&s->receiver->returns.link);
+    return s->receiver;
+}
+
+static uint64_t unacked_bytes(const struct session *s)
+{
+    return s->receiver == NULL ? 0 : s->receiver->unacked_bytes;
+}
+
+static struct ledger *ledger_of(const struct session *s)
+{
+    return &s->host->pool.ledger;
+}
+
+INLINED bool outbox_has_room(const struct session *s)
+{
+    size_t bytes = s->out->bytes;
+    return bytes <= s->host->limits.outbox_bytes_max &&
+           (bytes <= OUTBOX_PRESSURE_BYTES || !ledger_of(s)->pressure);
+}
+
+INLINED bool has_room(const struct session *s)
+{
+    const struct session_limits *l = &s->host->limits;
+    uint32_t revoked = s->receiver == NULL ? 0 : s->receiver->revoked;
+    return s->unacked < s->window &&
+           s->unacked + revoked < s->client_receive_max && outbox_has_room(s) &&
+           (l->inflight_bytes_max == 0 ||
+            unacked_bytes(s) < l->inflight_bytes_max);
+}
+
+static bool is_waiting(const struct session *s)
+{
+    return s->waiting != NULL && s->waiting->count > 0;
+}
+
+/* ---- sending */
+
+/* [MQTT-2.2.1-4]: in order, passing over ids that are in use. */
+INLINED uint16_t take_id(struct session *s)
+{
+    assert(s->receiver == NULL || s->receiver->outgoing.count < UINT16_MAX);
+    uint16_t id = s->next_id;
+    while (window_find(s, id) != NULL) {
+        id = id == UINT16_MAX ? 1 : (uint16_t)(id + 1);
+    }
+    s->next_id = id == UINT16_MAX ? 1 : (uint16_t)(id + 1);
+    return id;
+}
+
+static inline struct inflight_entry *begin(struct session *s,
+                                           const struct publication *p,
+                                           const struct delivery *d,
+                                           enum inflight_kind kind)
+{
+    struct receiver *r = window_state(s);
+    window_size_sending(s);
+    if (kind == INFLIGHT_SHARED) {
+        window_size_fix(s);
+        host_state(s->host)->shared_unacked++;
+    }
+    struct inflight_entry *e = inflight_add(&r->outgoing, d->id);
+    e->state = d->qos == 1 ? INFLIGHT_PUBACK : INFLIGHT_PUBREC;
+    e->kind = kind & 0x7Fu;
+    e->bytes = (uint32_t)p->payload.len;
+    s->unacked++;
+    r->unacked_bytes += e->bytes;
+    return e;
+}
+
+void window_leave_shared(struct session *s, const struct inflight_shared *sh)
+{
+    host_state(s->host)->shared_unacked--;
+    if (sh->entry == 0) {
+        ledger_release_sole(ledger_of(s), sh->message);
+    }
+}
+
+/* What cannot be sent counts as acknowledged [MQTT-3.1.2-25]. */
+static void skip_shared(struct session *s, struct inflight_shared *shared)
+{
+    if (shared == NULL) {
+        return;
+    }
+    if (shared->entry != 0) {
+        returns_add_member(s, shared->group, shared->entry);
+    }
+    shared_free(shared);
+}
+
+INLINED void send_transient(struct session *s, struct publication *p,
+                            struct delivery *d, struct inflight_shared *shared)
+{
+    d->id = take_id(s);
+    if (!delivery_write(s, p, d)) {
+        skip_shared(s, shared);
+        return;
+    }
+    begin(s, p, d, shared != NULL ? INFLIGHT_SHARED : INFLIGHT_PLAIN)->shared =
+        shared;
+    if (shared != NULL && shared->entry == 0) {
+        ledger_hold_sole(ledger_of(s), shared->message);
+    }
+}
+
+/* Has another message the packet id that follows from the number? None should:
+ * a durable session's groups are durable, and what is left of their transient
+ * time is numbered too (COMMAND_PASS). The window does not count on that, or
+ * send_durable() would take the other message for this one. */
+static bool id_is_taken(const struct session *s, uint64_t seq)
+{
+    const struct inflight_entry *e = window_find(s, command_delivery_id(seq));
+    return e != NULL && e->kind != INFLIGHT_DURABLE;
+}
+
+static void send_durable(struct session *s, struct publication *p,
+                         struct delivery *d, uint64_t seq)
+{
+    d->id = command_delivery_id(seq);
+    const struct inflight_entry *e = window_find(s, d->id);
+    if (e != NULL && e->seq != seq) {
+        handback_disconnect(s); /* a revoked delivery still has the id */
+    }
+    if (e != NULL) {
+        return; /* or it is with the client already */
+    }
+    if (!delivery_write(s, p, d)) {
+        /* If it came from a group, another member may be able to take it. */
+        returns_add(s, seq, COMMAND_ACK_REFUSED);
+        return;
+    }
+    begin(s, p, d, INFLIGHT_DURABLE)->seq = seq;
+    s->receiver->sent_seq = seq; /* they come in order */
+}
+
+/* ---- waiting */
+
+/* The machine's messages are in memory whether or not they wait here. */
+static bool is_stored(const struct window_item *item)
+{
+    return item->kind == INFLIGHT_DURABLE || item->entry != 0;
+}
+
+static void count_in(struct session *s, const struct window_item *item)
+{
+    struct window_queue *q = s->waiting;
+    size_t size = message_size(item->message);
+    if (item->replayed) {
+        q->replayed++;
+        q->replay_bytes += size;
+    } else if (item->qos == 0) {
+        q->qos0_bytes += size + OVERFLOW_MESSAGE_COST;
+    } else {
+        q->live++;
+        q->bytes += size;
+    }
+    s->in_order = q->replayed > 0 || q->qos0_bytes > 0;
+    if (!is_stored(item)) {
+        ledger_hold(ledger_of(s), item->message);
+    }
+}
+
+static void count_out(struct session *s, const struct window_item *item)
+{
+    struct window_queue *q = s->waiting;
+    size_t size = message_size(item->message);
+    if (item->replayed) {
+        q->replayed--;
+        q->replay_bytes -= size;
+    } else if (item->qos == 0) {
+        q->qos0_bytes -= size + OVERFLOW_MESSAGE_COST;
+    } else {
+        q->live--;
+        q->bytes -= size;
+    }
+    s->in_order = q->replayed > 0 || q->qos0_bytes > 0;
+    if (!is_stored(item)) {
+        ledger_release(ledger_of(s), item->message);
+    }
+}
+
+static struct window_item *item_at(const struct window_queue *q, uint32_t i)
+{
+    return &q->v[(q->head + i) & (q->cap - 1)];
+}
+
+static void resize(struct session *s, uint32_t cap)
+{
+    struct window_queue *q = s->waiting;
+    assert(cap > q->count);
+    struct window_item *v = mem_alloc(cap * sizeof(*v));
+    for (uint32_t i = 0; i < q->count; i++) {
+        v[i] = *item_at(q, i);
+    }
+    mem_free(q->v);
+    ledger_subtract(ledger_of(s), q->cap * sizeof(*v));
+    ledger_add(ledger_of(s), cap * sizeof(*v));
+    q->v = v;
+    q->cap = cap;
+    q->head = 0;
+}
+
+static void push(struct session *s, const struct window_item *item)
+{
+    uint64_t bytes_max = s->host->limits.inflight_bytes_max;
+    if (bytes_max != 0 && unacked_bytes(s) >= bytes_max) {
+        counter_add(COUNTER_DELIVERY_WAITED_INFLIGHT_BYTES, 1);
+    }
+    if (s->waiting == NULL) {
+        s->waiting = mem_zalloc(1, sizeof(*s->waiting));
+    }
+    struct window_queue *q = s->waiting;
+    if (q->count == q->cap) {
+        resize(s, q->cap == 0 ? 8 : q->cap * 2);
+    }
+    *item_at(q, q->count) = *item;
+    q->count++;
+    count_in(s, item);
+    s->out->awaited |= s->out->bytes > OUTBOX_WRITE_AT;
+}
+
+static void free_queue(struct session *s)
+{
+    ledger_subtract(ledger_of(s), s->waiting->cap * sizeof(*s->waiting->v));
+    mem_free(s->waiting->v);
+    mem_free(s->waiting);
+    s->waiting = NULL;
+}
+
+/* The oldest; the caller owns what it holds. */
+static struct window_item pop(struct session *s)
+{
+    struct window_queue *q = s->waiting;
+    struct window_item item = *item_at(q, 0);
+    q->head = (q->head + 1) & (q->cap - 1);
+    q->count--;
+    count_out(s, &item);
+    if (q->count == 0) {
+        free_queue(s);
+    } else if (q->cap > QUEUE_KEPT_SLOTS && q->count < q->cap / 4) {
+        resize(s, q->cap / 2);
+    }
+    return item;
+}
+
+static void item_close(struct window_item *item)
+{
+    message_unref(item->message);
+    mem_free(item->ids);
+}
+
+static void drop_expired(struct session *s, const struct window_item *item)
+{
+    session_extra(s)->dropped_expired++;
+    counter_add(COUNTER_DELIVERY_DROPPED, 1);
+    counter_add(COUNTER_DELIVERY_DROPPED_EXPIRED, 1);
+    if (item->kind == INFLIGHT_SHARED && item->entry != 0) {
+        returns_add_member(s, item->group, item->entry);
+    }
+}
+
+/* What the machine has in flight does not expire any more. */
+static bool item_expired(const struct session *s,
+                         const struct window_item *item)
+{
+    return item->kind != INFLIGHT_DURABLE &&
+           delivery_expired(s->host, item->message);
+}
+
+void window_remove_if(struct session *s, window_filter *fn, const void *ctx)
+{
+    struct window_queue *q = s->waiting;
+    if (q == NULL) {
+        return;
+    }
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < q->count; i++) {
+        struct window_item item = *item_at(q, i);
+        if (fn(s, &item, ctx)) {
+            count_out(s, &item);
+            item_close(&item);
+        } else {
+            *item_at(q, kept++) = item;
+        }
+    }
+    q->count = kept;
+    if (kept == 0) {
+        free_queue(s);
+    }
+}
+
+static bool drop_if_expired(struct session *s, const struct window_item *item,
+                            const void *ctx)
+{
+    bool expired = item_expired(s, item);
+    if (expired) {
+        drop_expired(s, item);
+    }
+    return expired;
+}
+
+/* Makes room, but looks through the queue no more than once a second. */
+static void purge_expired(struct session *s)
+{
+    struct window_queue *q = s->waiting;
+    if (s->host->now_ms < q->purge_ms) {
+        return;
+    }
+    q->purge_ms = s->host->now_ms + 1000;
+    window_remove_if(s, drop_if_expired, NULL);
+}
+
+static enum overflow check_limits(struct session *s, const struct message *m)
+{
+    enum overflow overflow = overflow_check(s, m);
+    if (overflow != OVERFLOW_NONE) {
+        purge_expired(s);
+        overflow = overflow_check(s, m);
+    }
+    return overflow;
+}
+
+static void push_live(struct session *s, struct message *m,
+                      const struct delivery *d, struct inflight_shared *shared)
+{
+    struct window_item item = {
+        .message = message_ref(m),
+        .group = shared != NULL ? shared->group : 0,
+        .entry = shared != NULL ? shared->entry : 0,
+        .id = d->id_count > 0 ? d->ids[0] : 0,
+        .id_count = d->id_count,
+        .kind = shared != NULL ? INFLIGHT_SHARED : INFLIGHT_PLAIN,
+        .qos = d->qos,
+        .retain = d->retain,
+        .dup = d->dup,
+    };
+    if (d->id_count > 1) {
+        item.ids = mem_dup(d->ids, d->id_count * sizeof(*d->ids));
+    }
+    if (shared != NULL) {
+        shared_free(shared);
+    }
+    push(s, &item);
+}
+
+static void wait_transient(struct session *s, struct publication *p,
+                           const struct delivery *d,
+                           struct inflight_shared *shared)
+{
+    struct message *m = publication_message(p);
+    /* An entry of a durable group is counted by the machine, which gives a
+     * member no more than its window. */
+    bool limited = shared == NULL || shared->entry == 0;
+    enum overflow overflow = limited ? check_limits(s, m) : OVERFLOW_NONE;
+    if (overflow == OVERFLOW_DROP) {
+        overflow_count_drop(s);
+        if (shared != NULL) {
+            shared_free(shared);
+        }
+        return;
+    }
+    /* On overflow too: a group's message then goes to another member. */
+    push_live(s, m, d, shared);
+    if (overflow == OVERFLOW_DISCONNECT) {
+        overflow_disconnect(s);
+    } else {
+        backpressure_note(s);
+    }
+}
+
+void window_queue_qos0(struct session *s, struct publication *p,
+                       const struct delivery *d)
+{
+    assert(d->qos == 0 && s->in_order);
+    push_live(s, publication_message(p), d, NULL);
+}
+
+void window_give(struct session *s, struct publication *p, struct delivery *d,
+                 struct inflight_shared *shared)
+{
+    assert(d->qos > 0);
+    if (has_room(s) && !is_waiting(s) &&
+        (shared == NULL || !host_state(s->host)->draining)) {
+        send_transient(s, p, d, shared);
+    } else {
+        wait_transient(s, p, d, shared);
+    }
+    shared_room_update(s);
+}
+
+/* A delivery of QoS 2 that was begun is finished, whatever has become of the
+ * right to it; all others need it. */
+static bool may_have(struct session *s, struct publication *p, bool dup,
+                     uint8_t qos, bool retain)
+{
+    struct bytes topic = p->topic;
+    return s->plain || (dup && qos == 2 && mount_strip(s, &topic)) ||
+           rights_deliver(s, p, qos, retain);
+}
+
+void window_deliver(struct session *s, struct exchange_delivery *x)
+{
+    struct publication p;
+    publication_of(&p, s->host, x->message);
+    if (!may_have(s, &p, x->dup, x->qos, x->retain)) {
+        rights_count_denied();
+        returns_add(s, x->seq, COMMAND_ACK_REFUSED);
+        return;
+    }
+    bool several = x->subscription_ids != NULL;
+    if (!has_room(s) || is_waiting(s) || id_is_taken(s, x->seq)) {
+        struct window_item item = {
+            .message = message_ref(x->message),
+            .seq = x->seq,
+            .ids = x->subscription_ids,
+            .id = x->subscription_id,
+            .id_count =
+                several ? x->subscription_id_count : x->subscription_id != 0,
+            .kind = INFLIGHT_DURABLE,
+            .qos = x->qos,
+            .retain = x->retain,
+            .dup = x->dup,
+        };
+        x->subscription_ids = NULL; /* taken */
+        push(s, &item);
+        return;
+    }
+    struct delivery d = {
+        .ids = several ? x->subscription_ids : &x->subscription_id,
+        .id_count =
+            several ? x->subscription_id_count : x->subscription_id != 0,
+        .qos = x->qos,
+        .retain = x->retain,
+        .dup = x->dup,
+    };
+    send_durable(s, &p, &d, x->seq);
+}
+
+/* The right to it went while it waited. */
+static void deny_item(struct session *s, const struct window_item *item)
+{
+    if (item->kind == INFLIGHT_SHARED) {
+        struct inflight_shared *sh =
+            shared_create(item->message, item->group, item->entry);
+        shared_deny(s, sh);
+        shared_free(sh);
+        return;
+    }
+    rights_count_denied();
+    if (item->kind == INFLIGHT_DURABLE) {
+        returns_add(s, item->seq, COMMAND_ACK_REFUSED);
+    }
+}
+
+static void send_item(struct session *s, const struct window_item *item)
+{
+    struct publication p;
+    publication_of(&p, s->host, item->message);
+    if (!may_have(s, &p, item->dup, item->qos, item->retain)) {
+        deny_item(s, item);
+        return;
+    }
+    struct delivery d = {
+        .ids = item->ids != NULL ? item->ids : &item->id,
+        .id_count = item->id_count,
+        .qos = item->qos,
+        .retain = item->retain,
+        .dup = item->dup,
+    };
+    if (item->kind == INFLIGHT_DURABLE) {
+        send_durable(s, &p, &d, item->seq);
+        return;
+    }
+    if (item->qos == 0) {
+        (void)delivery_write(s, &p, &d);
+        return;
+    }
+    struct inflight_shared *shared =
+        item->kind == INFLIGHT_SHARED
+            ? shared_create(item->message, item->group, item->entry)
+            : NULL;
+    send_transient(s, &p, &d, shared);
+}
+
+/* A replay fills the outbox only a little, so that it never counts as lag. */
+static bool may_send(const struct session *s, const struct window_item *item)
+{
+    if ((item->replayed || item->qos == 0) && s->out->bytes > OUTBOX_WRITE_AT) {
+        return false;
+    }
+    if (item->kind == INFLIGHT_SHARED && host_state(s->host)->draining) {
+        return false;
+    }
+    return item->qos == 0 || (has_room(s) && (item->kind != INFLIGHT_DURABLE ||
+                                              !id_is_taken(s, item->seq)));
+}
+
+void window_replay(struct session *s, struct message *m, uint8_t qos,
+                   uint32_t subscription_id)
+{
+    struct window_item item = {.message = m,
+                               .id = subscription_id,
+                               .id_count = subscription_id != 0,
+                               .kind = INFLIGHT_PLAIN,
+                               .qos = qos,
+                               .retain = true,
+                               .replayed = true};
+    if (!is_waiting(s) && may_send(s, &item)) {
+        send_item(s, &item);
+    } else {
+        item.message = message_ref(m);
+        push(s, &item);
+    }
+    shared_room_update(s);
+}
+
+void window_pump(struct session *s)
+{
+    while (s->state != SESSION_CLOSING && is_waiting(s) &&
+           may_send(s, item_at(s->waiting, 0))) {
+        struct window_item item = pop(s);
+        if (item_expired(s, &item)) {
+            drop_expired(s, &item); /* [MQTT-3.3.2-5] */
+        } else {
+            send_item(s, &item);
+        }
+        item_close(&item);
+    }
+    s->out->awaited = is_waiting(s) && s->out->bytes > OUTBOX_WRITE_AT;
+    shared_room_update(s);
+    backpressure_relieve(s);
+    replay_continue(s);
+}
+
+/* ---- the end */
+
+static void count_lost(const struct session *s, uint64_t n)
+{
+    counter_add(COUNTER_DELIVERY_DROPPED, n);
+    if (s->extra == NULL || !s->extra->overflowed) {
+        counter_add(COUNTER_DELIVERY_DROPPED_SESSION, n);
+    } else if (n > 0) {
+        counter_add(COUNTER_DELIVERY_DROPPED_QUEUE_FULL, n);
+        discard_note(COUNTER_DELIVERY_DROPPED_QUEUE_FULL, session_client_id(s),
+                     n);
+    }
+}
+
+/* A message of a group that the session leaves unfinished. One of QoS 2 whose
+ * delivery was begun goes to nobody else [MQTT-4.8.2-5]; what belongs to a
+ * durable group is the machine's. True if the message is lost. */
+static bool leave_shared(struct session *s, struct inflight_shared *sh,
+                         bool begun_qos2)
+{
+    bool lost = sh->entry == 0 && (begun_qos2 || !shared_pass_on(s->host, sh));
+    shared_free(sh);
+    return lost;
+}
+
+/* This and leave_sent() return how many messages are lost. */
+static uint64_t leave_waiting(struct session *s)
+{
+    uint64_t lost = 0;
+    while (is_waiting(s)) {
+        struct window_item item = pop(s);
+        if (item.kind == INFLIGHT_SHARED) {
+            lost += leave_shared(
+                s, shared_create(item.message, item.group, item.entry), false);
+        } else if (item.kind == INFLIGHT_PLAIN) {
+            lost++;
+        }
+        item_close(&item);
+    }
+    if (s->waiting != NULL) {
+        free_queue(s);
+    }
+    return lost;
+}
+
+static uint64_t leave_sent(struct session *s)
+{
+    uint64_t lost = 0;
+    uint32_t cursor = 0;
+    struct inflight_entry *e = NULL;
+    while ((e = inflight_next(&s->receiver->outgoing, &cursor)) != NULL) {
+        if (e->kind == INFLIGHT_SHARED) {
+            if (!e->revoked) {
+                window_leave(s, e);
+            }
+            lost += leave_shared(s, e->shared, e->state != INFLIGHT_PUBACK);
+        } else if (e->kind == INFLIGHT_PLAIN) {
+            lost++;
+        }
+    }
+    return lost;
+}
+
+void window_close(struct session *s)
+{
+    uint64_t lost = s->receiver != NULL ? leave_sent(s) : 0;
+    count_lost(s, lost + leave_waiting(s));
+    if (s->receiver != NULL) {
+        inflight_close(&s->receiver->outgoing);
+        mem_free(s->receiver);
+        s->receiver = NULL;
+    }
+}

@@ -1,0 +1,112 @@
+#include "broker/session/publish/durable.h"
+
+#include "base/counter.h"
+#include "base/planted.h"
+#include "broker/mqtt/schedule.h"
+#include "broker/mqtt/share.h"
+#include "broker/mqtt/topic.h"
+#include "broker/session/containers/pending.h"
+#include "broker/session/core/hold.h"
+#include "broker/session/core/session_state.h"
+#include "broker/session/delayed.h"
+#include "broker/session/flow/acks.h"
+#include "broker/session/flow/batch.h"
+#include "broker/session/publish/publishing.h"
+#include "broker/state/ground/command.h"
+
+static struct command publish_command(const struct publishing *w)
+{
+    const struct session *s = w->session;
+    const struct packet_publish *p = &w->packet;
+    bool delayed = w->topic.kind == TOPIC_DELAYED;
+    struct command c = {
+        .type = COMMAND_PUBLISH,
+        .publish =
+            {
+                .session = s->id,
+                .conn = s->conn,
+                .packet_id = s->durable && p->qos == 2 ? p->id : 0,
+                .delayed = delayed,
+                .expiry_s =
+                    property_has(&p->properties, PROPERTY_MESSAGE_EXPIRY)
+                        ? p->properties.message_expiry
+                        : UINT32_MAX,
+                .message = {.topic = w->topic.topic,
+                            .properties = forwarded_properties(w),
+                            .payload = p->payload,
+                            .qos = p->qos,
+                            .retain = p->retain,
+                            .origin = s->id},
+            },
+    };
+    if (delayed) {
+        delayed_describe(s, &w->topic, &c.publish);
+    }
+    return c;
+}
+
+static bool is_put_off(const struct publishing *w)
+{
+    return w->topic.kind == TOPIC_DELAYED &&
+           !schedule_cancels(&w->topic, w->packet.payload);
+}
+
+/* Does a group go by who publishes? The log need not know the session. */
+static bool is_by_client(const struct router_match *match)
+{
+    for (size_t i = 0; match->groups && i < match->count; i++) {
+        const struct router_group *g = match->entries[i]->groups;
+        for (; g != NULL; g = g->next) {
+            if (g->strategy == SHARE_HASH_CLIENTID) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* Only as a planted bug: before anything is committed. */
+static bool is_answered_early(const struct publishing *w)
+{
+    const struct packet_publish *p = &w->packet;
+    if (!PLANTED(answer_before_commit) || p->qos != 1) {
+        return false;
+    }
+    acks_ready(w->session, PACKET_PUBACK, p->id, REASON_SUCCESS);
+    return true;
+}
+
+int publish_log(struct publishing *w, const struct router_match *match)
+{
+    struct session *s = w->session;
+    const struct packet_publish *p = &w->packet;
+    int taken = p->qos == 0 ? admit_promise(s) : TAKEN;
+    if (taken != TAKEN) {
+        return taken;
+    }
+    if (batch_full(s->host)) {
+        return hold_session(s, HOLD_LOG, TAKEN_NOT);
+    }
+    if (is_pending(w, PENDING_MESH)) {
+        return hold_session(s, HOLD_ORDER, TAKEN_NOT);
+    }
+    count_received(w);
+    counter_add(COUNTER_MESSAGES_PERSISTED, 1);
+    counter_add(COUNTER_MESSAGES_DELAYED, is_put_off(w) ? 1 : 0);
+    counter_add(COUNTER_MESSAGES_RETAINED,
+                p->retain && p->payload.len > 0 ? 1 : 0);
+    begin_qos2(w);
+    struct command c = publish_command(w);
+    if (is_by_client(match)) {
+        c.publish.client_id = session_client_id(s);
+    }
+    if (p->qos == 0 || is_answered_early(w)) {
+        pending_add(&w->publisher->pending, topic_hash(w), PENDING_LOG);
+        batch_add(s->host, s->conn, &c, BATCH_UNANSWERED, topic_hash(w));
+        return TAKEN;
+    }
+    uint32_t slot =
+        acks_reserve(s, ack_type(p->qos), p->id, topic_hash(w), PENDING_LOG, 1);
+    batch_add(s->host, s->conn, &c, BATCH_PUBLISH, slot);
+    return TAKEN;
+}

@@ -1,0 +1,445 @@
+#include "broker/session/publish/publish.h"
+
+#include "base/counter.h"
+#include "broker/mqtt/topic.h"
+#include "broker/session/containers/alias.h"
+#include "broker/session/containers/inflight.h"
+#include "broker/session/containers/pending.h"
+#include "broker/session/containers/rate.h"
+#include "broker/session/control/apart.h"
+#include "broker/session/core/audit.h"
+#include "broker/session/core/hold.h"
+#include "broker/session/core/hooks.h"
+#include "broker/session/core/host_state.h"
+#include "broker/session/core/memory.h"
+#include "broker/session/core/mount.h"
+#include "broker/session/core/reply.h"
+#include "broker/session/core/rights.h"
+#include "broker/session/core/session_state.h"
+#include "broker/session/delayed.h"
+#include "broker/session/flow/acks.h"
+#include "broker/session/flow/backpressure.h"
+#include "broker/session/flow/publisher.h"
+#include "broker/session/publish/durable.h"
+#include "broker/session/publish/publishing.h"
+#include "broker/session/publish/transient.h"
+#include "broker/session/session.h"
+
+#include <string.h>
+
+/* ---- decoding */
+
+/* The common packet: the topic of the packet before, no properties. What was
+ * checked of the topic then holds now. */
+static bool decode_same(struct publishing *w, const struct packet_header *h,
+                        struct bytes body)
+{
+    const struct buf *last = &w->publisher->topic;
+    bool v5 = w->session->version == MQTT_5_0;
+    unsigned qos = h->flags >> 1 & 3u;
+    size_t head = 2 + last->len + (qos > 0 ? 2u : 0u) + (v5 ? 1u : 0u);
+    if (last->len == 0 || body.len < head ||
+        ((size_t)body.p[0] << 8 | body.p[1]) != last->len ||
+        memcmp(body.p + 2, last->data, last->len) != 0 ||
+        (v5 && body.p[head - 1] != 0)) {
+        return false;
+    }
+    struct packet_publish *p = &w->packet;
+    const uint8_t *id = body.p + 2 + last->len;
+    p->qos = (uint8_t)qos;
+    p->dup = (h->flags & 8u) != 0;
+    p->retain = (h->flags & 1u) != 0;
+    p->id = qos > 0 ? (uint16_t)((unsigned)id[0] << 8 | id[1]) : 0;
+    p->topic = bytes_of(body.p + 2, last->len);
+    p->properties.present = 0;
+    p->properties.raw = (struct bytes){0};
+    p->payload = bytes_of(body.p + head, body.len - head);
+    w->same_topic = true;
+    return qos == 0 || p->id != 0;
+}
+
+static int resolve_alias(struct publishing *w)
+{
+    struct session *s = w->session;
+    struct packet_publish *p = &w->packet;
+    uint16_t alias = p->properties.topic_alias;
+    if (alias == 0 || alias > s->alias_max) {
+        return -REASON_TOPIC_ALIAS_INVALID; /* [MQTT-3.2.2-17] */
+    }
+    if (p->topic.len == 0) {
+        p->topic = alias_get(w->publisher->aliases, alias);
+        return p->topic.len > 0 ? 0 : -REASON_PROTOCOL_ERROR;
+    }
+    alias_set(&w->publisher->aliases, s->alias_max, alias, p->topic);
+    return 0;
+}
+
+static int decode(struct publishing *w, const struct packet_header *h,
+                  struct bytes body)
+{
+    w->same_topic = false;
+    if (decode_same(w, h, body)) {
+        return 0;
+    }
+    struct packet_publish *p = &w->packet;
+    w->same_topic = false;
+    int rc = packet_publish_decode(p, h, w->session->version, body, true);
+    if (rc == 0 && property_has(&p->properties, PROPERTY_TOPIC_ALIAS)) {
+        rc = resolve_alias(w);
+    }
+    if (rc == 0) {
+        const struct buf *last = &w->publisher->topic;
+        w->same_topic = last->len > 0 && bytes_equal(p->topic, buf_bytes(last));
+    }
+    return rc;
+}
+
+/* ---- checks */
+
+static int check_announced(const struct publishing *w)
+{
+    if (w->packet.qos > w->session->qos_max) {
+        return -REASON_QOS_NOT_SUPPORTED; /* [MQTT-3.2.2-11] */
+    }
+    if (w->packet.retain && !w->session->retain_available) {
+        return -REASON_RETAIN_NOT_SUPPORTED; /* [MQTT-3.2.2-14] */
+    }
+    if (w->session->host->memory == SESSION_MEMORY_EXHAUSTED &&
+        !memory_admits_publish(w->session, &w->packet)) {
+        return -REASON_QUOTA_EXCEEDED;
+    }
+    return 0;
+}
+
+/* Reserved topics are nobody's, but for $SYS where the configuration lets those
+ * publish there whom access allows it. */
+static bool may_be_published(struct publishing *w)
+{
+    struct session *s = w->session;
+    struct bytes topic = w->packet.topic;
+    if (topic.p[0] == '$' && topic_publish_parse(&w->topic, topic) != 0) {
+        return false;
+    }
+    if (w->topic.kind == TOPIC_DELAYED &&
+        !delayed_parse(s, &w->topic, &w->packet.properties)) {
+        return false;
+    }
+    if (topic_over_limits(s, w->topic.topic)) {
+        return false;
+    }
+    if (mount_of(s).len > 0) {
+        return mount_topic(s, &w->topic);
+    }
+    if (w->topic.kind == TOPIC_RESERVED && s->host->limits.system_publish &&
+        topic_is_system(topic)) {
+        w->topic.kind = TOPIC_PLAIN;
+    }
+    return w->topic.kind != TOPIC_RESERVED;
+}
+
+static enum session_decision ask(const struct publishing *w)
+{
+    struct session *s = w->session;
+    if (!rights_decided(s, SESSION_ACTION_PUBLISH) &&
+        !topic_is_system(w->topic.topic)) {
+        return SESSION_ALLOW;
+    }
+    struct session_request r = {.action = SESSION_ACTION_PUBLISH,
+                                .topic = w->topic.topic,
+                                .qos = w->packet.qos,
+                                .retain = w->packet.retain};
+    return rights_ask(s, &r, true);
+}
+
+/* For the next message on the topic. What a mount point stands before is not
+ * remembered: its packets do not have the topic that is routed. */
+static void remember(struct publishing *w, uint8_t bit, bool allowed)
+{
+    struct publisher *pub = w->publisher;
+    uint32_t generation = w->session->host->access_generation;
+    struct bytes topic = w->packet.topic;
+    if (w->topic.kind != TOPIC_PLAIN || mount_of(w->session).len > 0) {
+        return;
+    }
+    if (!w->same_topic) {
+        buf_clear(&pub->topic);
+        buf_add(&pub->topic, topic.p, topic.len);
+        pub->routed = false;
+    }
+    if (!w->same_topic || pub->access_generation != generation) {
+        pub->decided = 0;
+        pub->allowed = 0;
+    }
+    pub->decided |= bit;
+    pub->allowed |= allowed ? bit : 0;
+    pub->access_generation = generation;
+}
+
+/* May this client publish it? Fills in the real topic; 0, a reason, or
+ * ASKED_LATER. */
+#define ASKED_LATER (-1)
+static int decide_topic(struct publishing *w)
+{
+    const struct publisher *pub = w->publisher;
+    uint8_t bit = rights_bit(w->packet.qos, w->packet.retain);
+    w->topic.kind = TOPIC_PLAIN;
+    w->topic.topic = w->packet.topic;
+    if (w->same_topic && (pub->decided & bit) != 0 &&
+        pub->access_generation == w->session->host->access_generation) {
+        return (pub->allowed & bit) != 0 ? 0 : REASON_NOT_AUTHORIZED;
+    }
+    if (!may_be_published(w)) {
+        return REASON_TOPIC_NAME_INVALID;
+    }
+    enum session_decision d = ask(w);
+    if (d == SESSION_LATER) {
+        return ASKED_LATER;
+    }
+    remember(w, bit, d == SESSION_ALLOW);
+    return d == SESSION_ALLOW ? 0 : REASON_NOT_AUTHORIZED;
+}
+
+/* Not routed: the client is told where its version has a code; older ones are
+ * acknowledged ([MQTT-3.3.5-2] of 3.1.1). */
+static int reject(struct publishing *w, uint8_t reason)
+{
+    struct session *s = w->session;
+    const struct packet_publish *p = &w->packet;
+    count_received(w);
+    counter_add(COUNTER_PACKETS_PUBLISH_ERROR, 1);
+    if (reason == REASON_NOT_AUTHORIZED) {
+        counter_add(COUNTER_PACKETS_PUBLISH_AUTH_ERROR, 1);
+        audit_denied(s, AUDIT_PUBLISH_DENIED, p->topic);
+    }
+    counter_add(COUNTER_MESSAGES_DROPPED, 1);
+    if (p->qos > 0) {
+        acks_ready(s, p->qos == 1 ? PACKET_PUBACK : PACKET_PUBREC, p->id,
+                   s->version == MQTT_5_0 ? reason : REASON_SUCCESS);
+    }
+    host_state(s->host)->refusal = NULL;
+    return TAKEN;
+}
+
+/* QoS 2 again before its PUBREL: answered, not routed [MQTT-4.3.3-10]. Another
+ * message with that id is refused where there is a code for it. */
+static bool repeated(struct publishing *w)
+{
+    struct session *s = w->session;
+    const struct packet_publish *p = &w->packet;
+    const struct inflight_entry *e =
+        inflight_find(&w->publisher->incoming, p->id);
+    if (e == NULL) {
+        return false;
+    }
+    if (p->qos == 1) {
+        if (s->version == MQTT_5_0) {
+            (void)reject(w, REASON_PACKET_ID_IN_USE);
+        }
+        return s->version == MQTT_5_0;
+    }
+    if (e->state != INFLIGHT_ACCEPTING) {
+        session_send_ack(s, PACKET_PUBREC, p->id, REASON_SUCCESS);
+    }
+    count_received(w);
+    return true;
+}
+
+/* A pause cannot end an excess of QoS 2: the PUBRELs would not be read. */
+static bool tolerates_excess(const struct publishing *w)
+{
+    const struct session_limits *l = &w->session->host->limits;
+    return l->receive_max_lenient ||
+           (l->receive_max_qos2_only &&
+            w->publisher->incoming.count < w->session->receive_max);
+}
+
+/* A client may have so many unacknowledged messages. 5.0 was told so; older
+ * ones, and those that are tolerated, just wait at another number. */
+static int admit_one_more(struct publishing *w)
+{
+    struct session *s = w->session;
+    if (s->version == MQTT_5_0) {
+        if (acks_open(s) < s->receive_max) {
+            return TAKEN;
+        }
+        counter_add(COUNTER_CLIENT_OVER_RECEIVE_MAXIMUM, 1);
+        if (!tolerates_excess(w)) {
+            counter_add(COUNTER_DROPPED_RECEIVE_MAXIMUM, 1);
+            return -REASON_RECEIVE_MAXIMUM_EXCEEDED; /* [MQTT-3.3.4-7] */
+        }
+    }
+    if (w->publisher->tail - w->publisher->head >= ACKS_UNSENT_MAX) {
+        return hold_session(s, HOLD_ACKS, TAKEN_NOT);
+    }
+    return TAKEN;
+}
+
+/* What must hold before a message of QoS >= 1 is taken. */
+static int admit(struct publishing *w)
+{
+    int taken = admit_one_more(w);
+    return taken == TAKEN ? admit_promise(w->session) : taken;
+}
+
+/* Who can be told that its message is refused need not go. But of a durable
+ * session the log may have accepted this very message before. */
+static int not_admitted(struct publishing *w, int taken)
+{
+    const struct session *s = w->session;
+    if (taken != -REASON_SERVER_BUSY || s->version != MQTT_5_0 || s->durable ||
+        !apart_refuses(s->host)) {
+        return taken;
+    }
+    counter_add(COUNTER_DROPPED_NO_QUORUM, 1);
+    return reject(w, REASON_QUOTA_EXCEEDED);
+}
+
+/* ---- routes */
+
+static const struct router_match *find_route(struct publishing *w)
+{
+    struct publisher *pub = w->publisher;
+    struct router *r = w->session->host->router;
+    uint64_t generation = router_generation(r);
+    bool plain = w->topic.kind == TOPIC_PLAIN;
+    if (plain && w->same_topic && pub->routed &&
+        pub->route_generation == generation) {
+        return &pub->route;
+    }
+    const struct router_match *match = router_match(r, w->topic.topic);
+    backpressure_track(pub, match);
+    if (plain && w->same_topic && match->count <= ROUTE_ENTRIES) {
+        pub->route = *match;
+        for (size_t i = 0; i < match->count; i++) {
+            pub->entries[i] = match->entries[i];
+        }
+        pub->route.entries = pub->entries;
+        pub->route_generation = generation;
+        pub->routed = true;
+    }
+    return match;
+}
+
+/* A PUBLISH takes the log if and only if one of these holds; or to stay behind
+ * one on the same topic that did. */
+static bool takes_log(struct publishing *w, const struct router_match *match)
+{
+    const struct packet_publish *p = &w->packet;
+    return p->retain || w->topic.kind == TOPIC_DELAYED ||
+           (match->durable && (p->qos >= 1 || match->sink)) ||
+           (p->qos == 2 && w->session->durable) || is_pending(w, PENDING_LOG);
+}
+
+/* May it be routed? TAKEN if so; else it is dealt with. */
+static int judge(struct publishing *w, bool *routed)
+{
+    uint32_t size_max = w->session->host->limits.message_size_max;
+    *routed = false;
+    if (size_max != 0 && w->packet.payload.len > size_max) {
+        counter_add(COUNTER_DROPPED_MESSAGE_SIZE, 1);
+        return reject(w, REASON_QUOTA_EXCEEDED);
+    }
+    int reason = decide_topic(w);
+    if (reason == ASKED_LATER) {
+        return hold_session(w->session, HOLD_ACCESS, TAKEN_NOT);
+    }
+    if (reason != 0) {
+        return reject(w, (uint8_t)reason);
+    }
+    *routed = true;
+    return TAKEN;
+}
+
+/* What plugins make of the message is what is judged and routed. */
+static __attribute__((noinline)) uint8_t apply_hooks(struct publishing *w)
+{
+    const struct buf *last = &w->publisher->topic;
+    uint8_t reason = hooks_publish(w->session, &w->packet);
+    w->same_topic =
+        last->len > 0 && bytes_equal(w->packet.topic, buf_bytes(last));
+    return reason;
+}
+
+static int route(struct publishing *w)
+{
+    bool routed = false;
+    int rc = judge(w, &routed);
+    if (!routed) {
+        return rc;
+    }
+    const struct router_match *match = find_route(w);
+    rc = takes_log(w, match) ? publish_log(w, match)
+                             : publish_transient(w, match);
+    if (rc >= 0 && rc != TAKEN_NOT &&
+        hooked(w->session, SESSION_HOOK_PUBLISHED)) {
+        hooks_published(w->session, &w->packet);
+    }
+    return rc;
+}
+
+static int take(struct session *s, const struct packet_header *h,
+                struct bytes body)
+{
+    struct publishing w;
+    w.session = s;
+    w.publisher = publish_state(s);
+    w.hash = 0;
+    int rc = decode(&w, h, body);
+    if (rc == 0) {
+        rc = check_announced(&w);
+    }
+    if (rc != 0) {
+        counter_add(COUNTER_PACKETS_PUBLISH_ERROR, 1);
+        return rc;
+    }
+    if (w.packet.qos > 0) {
+        if (repeated(&w)) {
+            return TAKEN;
+        }
+        rc = admit(&w);
+        if (rc != TAKEN) {
+            return not_admitted(&w, rc);
+        }
+    }
+    if (hooked(s, SESSION_HOOK_PUBLISH)) {
+        uint8_t reason = apply_hooks(&w);
+        if (reason != 0) {
+            return reject(&w, reason);
+        }
+    }
+    return route(&w);
+}
+
+/* ---- no more messages a second than the limit says */
+
+bool publish_rate_ready(struct session *s)
+{
+    uint32_t rate = s->host->limits.client_messages_rate;
+    uint32_t worth = rate / 10; /* so that it is not held for each message */
+    return rate == 0 || rate_has(&s->extra->rate, s->host->now_ms, rate, 1,
+                                 worth > 0 ? worth : 1);
+}
+
+static __attribute__((noinline)) int take_in_time(struct session *s,
+                                                  const struct packet_header *h,
+                                                  struct bytes body)
+{
+    struct rate *rate = &session_extra(s)->rate;
+    if (!rate_take(rate, s->host->now_ms, s->host->limits.client_messages_rate,
+                   1)) {
+        counter_add(COUNTER_CLIENT_HELD_MESSAGE_RATE, 1);
+        return hold_session(s, HOLD_RATE, TAKEN_NOT);
+    }
+    int taken = take(s, h, body);
+    if (taken == TAKEN_NOT) {
+        rate_untake(rate, 1);
+    }
+    return taken;
+}
+
+int publish_take(struct session *s, const struct packet_header *h,
+                 struct bytes body)
+{
+    return s->host->limits.client_messages_rate == 0 ? take(s, h, body)
+                                                     : take_in_time(s, h, body);
+}

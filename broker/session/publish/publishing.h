@@ -1,0 +1,81 @@
+/* The inbound PUBLISH in progress, and the steps that its paths share.
+ * Private to broker/session. Owner: the worker. */
+#ifndef BROKER_SESSION_PUBLISH_PUBLISHING_H
+#define BROKER_SESSION_PUBLISH_PUBLISHING_H
+
+#include "base/hash.h"
+#include "broker/mqtt/topic.h"
+#include "broker/session/containers/inflight.h"
+#include "broker/session/containers/pending.h"
+#include "broker/session/control/apart.h"
+#include "broker/session/core/host_state.h"
+#include "broker/session/core/session_state.h"
+
+/* A PUBLISH while it is being decided. */
+struct publishing {
+    struct session *session;
+    struct publisher *publisher;
+    struct packet_publish packet;
+    struct topic_publish topic;
+    bool same_topic; /* as the one before */
+    uint32_t hash;   /* of the real topic */
+};
+
+static inline void count_received(const struct publishing *w)
+{
+    struct host_state *st = host_state(w->session->host);
+    st->received[w->packet.qos]++;
+    st->payload_received += w->packet.payload.len;
+    w->session->publisher->messages++;
+}
+
+/* May this node promise anything? */
+static inline int admit_promise(struct session *s)
+{
+    /* A fresh clock, after the packet was read: what a stopped process finds
+     * in its socket must not be judged by the time before the stop. */
+    bool may = !s->stayed && (s->host->alone || host_has_lease(s->host));
+    return may ? TAKEN : apart_publish(s);
+}
+
+static inline uint32_t topic_hash(struct publishing *w)
+{
+    if (w->hash == 0) {
+        w->hash = (uint32_t)hash_bytes(w->topic.topic.p, w->topic.topic.len);
+        w->hash += w->hash == 0 ? 1 : 0;
+    }
+    return w->hash;
+}
+
+/* Something of this publisher's is under way on that path and topic. */
+static inline bool is_pending(struct publishing *w, enum pending_path path)
+{
+    const struct pending *p = &w->publisher->pending;
+    if (p->used == 0 && p->beyond[path] == 0) {
+        return false;
+    }
+    return pending_has(p, topic_hash(w), path);
+}
+
+struct bytes filter_properties(const struct publishing *w);
+
+static inline struct bytes forwarded_properties(const struct publishing *w)
+{
+    const struct properties *props = &w->packet.properties;
+    return props->present == 0 ? props->raw : filter_properties(w);
+}
+
+static inline uint8_t ack_type(uint8_t qos)
+{
+    return qos == 1 ? PACKET_PUBACK : PACKET_PUBREC;
+}
+
+static inline void begin_qos2(struct publishing *w)
+{
+    if (w->packet.qos == 2) {
+        inflight_add(&w->publisher->incoming, w->packet.id)->state =
+            INFLIGHT_ACCEPTING;
+    }
+}
+
+#endif
