@@ -265,10 +265,12 @@ if(sim_sources)
 endif()
 
 # The load generator of tests/bench, and what a broker is measured against.
-if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/bench/mqttload.c)
-  add_executable(mqttload bench/mqttload.c)
+file(GLOB mqttload_sources CONFIGURE_DEPENDS bench/mqttload/*.c)
+if(mqttload_sources)
+  add_executable(mqttload ${mqttload_sources})
+  target_include_directories(mqttload PRIVATE ${PROJECT_SOURCE_DIR})
   target_compile_definitions(mqttload PRIVATE _GNU_SOURCE)
-  target_compile_options(mqttload PRIVATE -O2 -w)
+  target_compile_options(mqttload PRIVATE -O2 -Werror=implicit-function-declaration)
   target_link_libraries(mqttload PRIVATE OpenSSL::SSL OpenSSL::Crypto
     Threads::Threads)
   add_executable(relay bench/relay.c)

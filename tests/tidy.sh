@@ -113,7 +113,7 @@ complain "banned calls" \
 complain "locks are for base, broker/limits, broker/expiry.c and broker/log_topic.c only" \
     "$(grep -rn 'pthread_mutex\|pthread_cond\|pthread_rwlock' --include='*.[ch]' base broker cluster storage plugins admin | grep -vE '^(base/|broker/limits/|broker/(expiry|log_topic)\.c)')"
 complain "files over 800 lines" \
-    "$(files '*.c' '*.h' '*.py' | grep -v tests/bench/mqttload.c | xargs wc -l | awk '$1 > 800 && $2 != "total"')"
+    "$(files '*.c' '*.h' '*.py' | xargs wc -l | awk '$1 > 800 && $2 != "total"')"
 # Tests, with their folder; options; counters; constants.
 names() {
     git grep --untracked -oE '^ *def test_\w+|^Test\(\w+, \w+' -- tests |
