@@ -1,6 +1,7 @@
-/* The cluster thread's object, for the three files that make it up:
- * cluster_open.c (opening, closing), cluster_world.c (what its parts call) and
- * cluster.c (the loop and the commands). */
+/* The cluster thread's object, for the files that make it up:
+ * open.c (opening, closing), world.c (what its parts call), rounds.c (the
+ * pacing of replication), pressure.c (disk and memory limits) and cluster.c
+ * (the loop and the commands). */
 #ifndef CLUSTER_CLUSTER_INTERNAL_H
 #define CLUSTER_CLUSTER_INTERNAL_H
 
@@ -117,7 +118,7 @@ void cluster_round_step(struct cluster *c);
 bool cluster_round_sleep(struct cluster *c);
 void cluster_round_close(struct cluster *c);
 
-/* ---- cluster_world.c */
+/* ---- world.c */
 struct core_world cluster_world(struct cluster *c);
 extern const struct links_events cluster_link_events;
 extern const struct snapshots_events cluster_snapshot_events;

@@ -171,7 +171,7 @@ bool config_listener_is_local(const struct listener_options *l);
  * stands for anything ("plugin_opt_*"). */
 const char *config_option_name(size_t i);
 
-/* ---- options that are one value (config_items.c) */
+/* ---- options that are one value (items.c) */
 enum config_change {
     CONFIG_CHANGE_CLUSTER, /* by config_share(), while nodes run */
     CONFIG_CHANGE_RELOAD,  /* in the node's file, which it then reads again */

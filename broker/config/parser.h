@@ -83,7 +83,7 @@ struct config_parser {
     bool log_type_set, log_dest_set, sources_told;
 };
 
-/* ---- the table of options (config_options.c) */
+/* ---- the table of options (options.c) */
 enum config_kind {
     CONFIG_BOOL,
     CONFIG_BOOL_NOT, /* stored the other way round */
@@ -146,7 +146,7 @@ bool config_option_is_text(const struct config_option *o);
 /* Checks the line's value and stores it. */
 void config_option_store(struct config_parser *p,
                          const struct config_option *o);
-/* Says why this name is not one of the table (config_refused.c). */
+/* Says why this name is not one of the table (refused.c). */
 void config_option_refuse(struct config_parser *p);
 
 /* ---- messages (config.c) */
@@ -164,7 +164,7 @@ const struct config_said *config_said_of(const struct config *c,
 /* What a message may show of a word: never what a variable brought in. */
 const char *config_show(const struct config_parser *p, const char *word);
 
-/* All lines of a stream, a file (config_include.c: 0, ERR_IO with errno, or
+/* All lines of a stream, a file (include.c: 0, ERR_IO with errno, or
  * ERR_EXISTS when the file is being read already) or a directory; `name` is
  * what messages call it. */
 void config_read_stream(struct config_parser *p, FILE *f, const char *name);
@@ -172,7 +172,7 @@ int config_read_file(struct config_parser *p, const char *path,
                      const char *name);
 void config_take_include_dir(struct config_parser *p, char **words, size_t n);
 
-/* ---- values (config_value.c) */
+/* ---- values (value.c) */
 /* Replaces ${NAME}; false when that cannot be done, and said. */
 bool config_expand(struct config_parser *p);
 bool config_parse_number(struct config_parser *p, const char *text,
@@ -189,7 +189,7 @@ void config_set_text(char **out, const char *text);
 void config_note_file(struct config_parser *p, const void *slot,
                       const char *path, const struct config_option *o);
 
-/* ---- listeners (config_listener.c) */
+/* ---- listeners (listener.c) */
 /* Resets it to the defaults. */
 void config_listener_init(struct listener_options *l);
 /* Appends a listener; at the limit, reports an error and returns `p->lost`. */
@@ -237,14 +237,14 @@ void config_take_persistence_file(struct config_parser *p, char **words,
                                   size_t n);
 void config_warn_of_old_database(struct config_parser *p);
 
-/* ---- bridges (config_bridge.c) */
+/* ---- bridges (bridge.c) */
 void config_take_bridge(struct config_parser *p, char **words, size_t n);
 /* Gives them the listener that their clients come through … */
 void config_bridge_settle(struct config_parser *p);
 /* … and the realm that decides about these. */
 void config_bridge_settle_realm(struct config_parser *p);
 
-/* ---- rights (config_rights.c) */
+/* ---- rights (rights.c) */
 /* The parser owns it. */
 struct config_plugin *config_plugin_new(struct config_parser *p,
                                         const char *plugin);
@@ -270,7 +270,7 @@ void config_take_plugin_load(struct config_parser *p, char **words, size_t n);
 void config_take_plugin_use(struct config_parser *p, char **words, size_t n);
 void config_take_plugin_option(struct config_parser *p, char **words, size_t n);
 
-/* ---- the rest (config_log.c, config_cluster.c, config_groups.c) */
+/* ---- the rest (log.c, cluster.c, groups.c) */
 void config_take_log_type(struct config_parser *p, char **words, size_t n);
 /* Appends them as the file names them. */
 void config_put_levels(struct buf *out, unsigned mask);
@@ -286,7 +286,7 @@ void config_take_shared_group(struct config_parser *p, char **words, size_t n);
 void config_take_sink(struct config_parser *p, char **words, size_t n);
 void config_take_sink_option(struct config_parser *p, char **words, size_t n);
 
-/* ---- what a configuration owns (config_own.c) */
+/* ---- what a configuration owns (own.c) */
 void config_listener_close(struct listener_options *l);
 /* A copy with texts of its own. */
 void config_listener_copy(struct listener_options *out,

@@ -1,5 +1,5 @@
 /* Shapes of topic filters, and topics taken apart into level hashes. Private
- * to the filter index (see filter_index.h for the idea).
+ * to the filter index (see index.h for the idea).
  *
  * A level's hash depends on its text and its place. A filter's key is the sum
  * of its literal levels' hashes, mixed with its shape; so a topic's key under

@@ -1,6 +1,6 @@
-/* The mesh's insides: mesh.c (the set of nodes, sending, time), mesh_link.c
- * (our connection to a node: sends DATA), mesh_dial.c (how it comes about),
- * mesh_peer.c (a peer worker's connection to us: receives DATA).
+/* The mesh's insides: mesh.c (the set of nodes, sending, time), link.c
+ * (our connection to a node: sends DATA), dial.c (how it comes about),
+ * peer.c (a peer worker's connection to us: receives DATA).
  * Owner: the worker. */
 #ifndef BROKER_ROUTE_MESH_PRIVATE_H
 #define BROKER_ROUTE_MESH_PRIVATE_H

@@ -575,7 +575,7 @@ void core_checkpointed(struct core *c, struct bytes position,
     (void)rc;
     c->checkpoint_asked = false;
     c->state_bytes = state_bytes;
-    /* One from before the log was forgotten (core_meet.c) is nobody's. */
+    /* One from before the log was forgotten (meet.c) is nobody's. */
     if (p.index > c->checkpoint_index && p.index <= c->applied) {
         c->checkpoint_index = p.index;
         consensus_checkpointed(c->raft, p.index, p.term, p.config,

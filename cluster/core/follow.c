@@ -10,7 +10,7 @@ enum {
 
 /* Not before there is a leader: it knows what others have seen of this node.
  * The number would say less if every start of an empty or old disk, alone, took
- * it further (core_meet.c). */
+ * it further (meet.c). */
 static void incarnation_next(struct core *c)
 {
     uint64_t known = c->roster.nodes[c->opt.id].incarnation;

@@ -1,7 +1,7 @@
-/* What the files of core share: core.c (a turn), core_apply.c (committed
- * entries), core_lead.c (the leader's duties), core_follow.c (what a node
- * asks of the leader and of its peers), core_meet.c (whom Raft may pass to),
- * core_change.c (members come and go). */
+/* What the files of core share: core.c (a turn), apply.c (committed
+ * entries), lead.c (the leader's duties), follow.c (what a node
+ * asks of the leader and of its peers), meet.c (whom Raft may pass to),
+ * change.c (members come and go). */
 #ifndef CLUSTER_CORE_INTERNAL_H
 #define CLUSTER_CORE_INTERNAL_H
 
@@ -28,7 +28,7 @@ enum core_frame {
     CORE_FRAME_ANSWER = 4,
     CORE_FRAME_WANT = 5, /* barrier.h */
     CORE_FRAME_REACHED = 6,
-    CORE_FRAME_MEET = 7, /* first on each link: core_meet.c */
+    CORE_FRAME_MEET = 7, /* first on each link: meet.c */
 };
 
 struct core {
@@ -137,7 +137,7 @@ void core_close_own(struct core *c);
 bool core_address_taken(const struct consensus_config *config,
                         const char *address);
 
-/* ---- core_change.c */
+/* ---- change.c */
 /* Goes on with the removal of a voter, or gives it up. */
 void core_change_settle(struct core *c);
 /* The leader's, now and then: the same, and for those who are leaving. */
@@ -159,10 +159,10 @@ void core_grow_admit(struct core *c);
 void core_grow_log_conflict(const struct core *c, uint64_t node);
 void core_grow_status(const struct core *c, struct cluster_status *out);
 
-/* ---- core_apply.c */
+/* ---- apply.c */
 void core_apply_one(struct core *c);
 
-/* ---- core_lead.c */
+/* ---- lead.c */
 void core_lead_begin(struct core *c);
 /* Adds an entry that says nothing but the time; returns its index, 0 when none
  * can be added. */
@@ -179,7 +179,7 @@ void core_lead_summarize(struct core *c);
 /* Tells a node where the leader stands (unasked). */
 void core_lead_tell(struct core *c, uint64_t node, bool gap);
 
-/* ---- core_meet.c: a node whose disk has lost some of its past must not vote
+/* ---- meet.c: a node whose disk has lost some of its past must not vote
  * again. Both ends of a new link say first what they know of each other, and
  * Raft's frames pass when that agrees. */
 void core_meet_link(struct core *c, uint64_t node, bool up);
@@ -193,7 +193,7 @@ void core_meet_receive(struct core *c, uint64_t node, uint32_t origin,
 /* The leader's: gives nodes without a past a new beginning. */
 void core_meet_tick(struct core *c);
 
-/* ---- core_follow.c */
+/* ---- follow.c */
 void core_follow_tick(struct core *c);
 /* Live nodes that this one has had no link to for lease_ms. */
 uint64_t core_follow_unlinked(const struct core *c);

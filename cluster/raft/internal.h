@@ -120,12 +120,12 @@ struct raft_entry *consensus_entries(struct consensus *c, size_t n);
 /* 0 or ERR_CORRUPT; on 0 the configuration is the caller's. */
 int consensus_raft_config(struct bytes encoded, struct raft_configuration *out);
 
-/* consensus_snapshot.c: tells libraft of a checkpoint as soon as it may. */
+/* snapshot.c: tells libraft of a checkpoint as soon as it may. */
 void consensus_checkpoint_step(struct consensus *c);
 /* Asks for a stream to a peer, unless there is one. */
 void consensus_stream(struct consensus *c, uint64_t node, uint64_t index);
 
-/* consensus_message.c: of all types but RAFT_INSTALL_SNAPSHOT, which has no
+/* message.c: of all types but RAFT_INSTALL_SNAPSHOT, which has no
  * frame, and to all but RAFT_APPEND_ENTRIES, which has entries. */
 void consensus_message_of(const struct raft_message *in,
                           struct consensus_message *m);

@@ -107,7 +107,7 @@ struct host_identity {
 /* Size of the key, at most `size`; 0: none. */
 size_t host_psk_key(struct host *h, unsigned realm,
                     const struct host_identity *id, uint8_t *key, size_t size);
-/* ---- hooks (host_hooks.c) */
+/* ---- hooks (hooks.c) */
 
 /* Which ones the realm's plugins have, as bits. */
 enum host_hook {
@@ -138,7 +138,7 @@ void host_filter(struct host *h, unsigned realm,
 void host_welcome(struct host *h, unsigned realm,
                   const struct avocet_client *client, struct buf *filters);
 
-/* ---- routes of plugins in the HTTP API (host_http.c) */
+/* ---- routes of plugins in the HTTP API (http.c) */
 
 /* On a thread that may block. `json`: as the plugin wrote it; may be empty. */
 typedef void host_http_done(void *ctx, int status, struct bytes json);

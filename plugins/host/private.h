@@ -1,4 +1,4 @@
-/* Inside of the plugin host: what the files host*.c share. */
+/* Inside of the plugin host: what the files of this folder share. */
 #ifndef PLUGINS_HOST_PRIVATE_H
 #define PLUGINS_HOST_PRIVATE_H
 
@@ -107,7 +107,7 @@ void exchange_end_all(struct host *h);
 void host_take_answer(const struct avocet_host *services, uint64_t number,
                       int answer, const struct avocet_result *result);
 
-/* ---- host_grant.c: what plugins give connections. Before it stands the
+/* ---- grant.c: what plugins give connections. Before it stands the
  * plugin's name and a zero. */
 
 /* The part of `grant` that is the plugin's, or empty. */
@@ -116,7 +116,7 @@ struct avocet_text grant_of(const struct instance *i, struct avocet_text grant);
 bool grant_take(struct request *r, const struct instance *i,
                 const struct avocet_result *result);
 
-/* ---- host_tick.c: the thread that calls tick() */
+/* ---- tick.c: the thread that calls tick() */
 struct ticker *ticker_start(struct host *h); /* NULL: nobody wants it */
 /* When it returns no tick() runs any more. Accepts NULL. */
 void ticker_stop(struct ticker *t);
