@@ -10,13 +10,8 @@
 #include <signal.h>
 #include <stdatomic.h>
 #include <string.h>
-#include <sys/resource.h>
 
 #define NAME_MAX_BYTES 15u /* what the kernel keeps */
-
-/* On a full machine messages come first: a thread that sleeps most of the time
- * waits for one that computes for as long as that one may run. */
-#define NICENESS 10 /* more than the process has */
 
 struct thread {
     pthread_t id;
@@ -71,13 +66,6 @@ void thread_join(struct thread *t)
     int rc = pthread_join(t->id, NULL);
     assert(rc == 0);
     mem_free(t);
-}
-
-void thread_step_back(void)
-{
-    /* 0: this thread, on Linux. The kernel cuts what is too much. */
-    int now = getpriority(PRIO_PROCESS, 0);
-    (void)setpriority(PRIO_PROCESS, 0, now + NICENESS);
 }
 
 unsigned thread_self(void)

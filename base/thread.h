@@ -13,9 +13,6 @@ struct thread *thread_start(const char *name, void (*fn)(void *arg), void *arg);
 /* Waits for the end and frees. */
 void thread_join(struct thread *t);
 
-/* The calling thread computes for long at a time: others come before it. */
-void thread_step_back(void);
-
 /* A number that is unique per running thread, never 0. */
 unsigned thread_self(void);
 

@@ -202,13 +202,11 @@ if(TARGET avocetd AND PYTHON3)
     COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/conformance/table.py --check)
   set_tests_properties(conformance_table PROPERTIES TIMEOUT 60
     LABELS conformance)
-  # Each runs four files at a time. With more beside it, the broker's handshake
-  # and password threads, which have a low priority, wait for seconds.
   foreach(transport tcp tls ws wss unix)
     add_test(NAME conformance_${transport}
       COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/conformance/run.py)
     set_tests_properties(conformance_${transport} PROPERTIES TIMEOUT 400
-      LABELS conformance PROCESSORS 2
+      LABELS conformance
       ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>;AVOCET_TRANSPORT=${transport}")
   endforeach()
 

@@ -2,6 +2,7 @@
 
 #include "base/list.h"
 #include "base/mem.h"
+#include "base/sched/background.h"
 #include "base/thread.h"
 
 #include <stdio.h>
@@ -11,26 +12,31 @@ struct opener {
     struct thread *thread; /* NULL: not started */
     struct exchange_call end;
     unsigned worker;
-    bool ended; /* the thread's own */
+    bool ended;                   /* the thread's own */
+    struct background background; /* the thread's own */
 };
 
 static void on_item(void *ctx, struct inbox_item *item)
 {
+    struct opener *o = ctx;
     struct exchange_call *call = container_of(item, struct exchange_call, item);
     struct inbox *reply_to = call->reply_to;
+    background_begin_job(&o->background);
     call->fn(NULL, call);
     if (reply_to != NULL) {
         inbox_post(reply_to, item);
     }
+    background_end_job(&o->background);
 }
 
 static void run(void *arg)
 {
     struct opener *o = arg;
-    thread_step_back();
+    background_init(&o->background);
     while (!o->ended) {
         (void)inbox_wait(o->inbox, -1);
     }
+    background_close(&o->background);
 }
 
 struct opener *opener_create(unsigned worker)

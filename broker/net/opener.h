@@ -1,6 +1,6 @@
 /* The thread on which a worker has its streams opened. A handshake computes for
  * as long as hundreds of messages take, and nothing interrupts a turn; here the
- * scheduler does, since the thread's priority is lower than the worker's. It
+ * scheduler does, since it is a background thread (base/sched/background.h). It
  * starts with the first call: who serves plain sockets has none.
  * Owner: the worker. */
 #ifndef BROKER_NET_OPENER_H

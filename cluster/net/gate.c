@@ -7,6 +7,7 @@
 #include "base/list.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/sched/background.h"
 #include "base/thread.h"
 #include "cluster/common/message.h"
 
@@ -33,6 +34,7 @@ struct gate {
     struct list guests; /* oldest first */
     size_t guest_count;
     uint64_t log_next_ms; /* at most one refusal is logged until then */
+    struct background background;
 };
 
 enum gate_order { GATE_TLS, GATE_STOP };
@@ -196,11 +198,13 @@ static bool guest_read(struct guest *u)
 static void on_guest(evutil_socket_t fd, short what, void *ctx)
 {
     struct guest *u = ctx;
-    if (u->hello == NULL && !guest_secure(u)) {
-        return;
+    struct background *background = &u->gate->background; /* u may be freed */
+    background_begin_job(background);
+    if (u->hello != NULL || guest_secure(u)) {
+        while (guest_read(u) && channel_more(&u->channel)) {
+        }
     }
-    while (guest_read(u) && channel_more(&u->channel)) {
-    }
+    background_end_job(background);
 }
 
 /* ---- who comes */
@@ -282,9 +286,8 @@ static void guest_admit(struct gate *g, int fd,
     g->guest_count++;
 }
 
-static void on_connection(evutil_socket_t fd, short what, void *ctx)
+static void accept_guests(struct gate *g, int fd)
 {
-    struct gate *g = ctx;
     for (int i = 0; i < ACCEPTS_PER_TURN; i++) {
         struct sockaddr_storage from = {0};
         socklen_t len = sizeof from;
@@ -311,6 +314,14 @@ static void on_connection(evutil_socket_t fd, short what, void *ctx)
     }
 }
 
+static void on_connection(evutil_socket_t fd, short what, void *ctx)
+{
+    struct gate *g = ctx;
+    background_begin_job(&g->background);
+    accept_guests(g, fd);
+    background_end_job(&g->background);
+}
+
 static void on_resume(evutil_socket_t fd, short what, void *ctx)
 {
     struct gate *g = ctx;
@@ -335,8 +346,9 @@ static void on_order(void *ctx, struct inbox_item *item)
 static void run(void *arg)
 {
     struct gate *g = arg;
-    thread_step_back();
+    background_init(&g->background);
     (void)event_base_dispatch(g->base);
+    background_close(&g->background);
 }
 
 static void order(struct gate *g, enum gate_order type,

@@ -2,8 +2,8 @@
  * not yet said who they are. Whoever passes the handshake and the hello is
  * handed over; why others are refused is counted, and logged once in a while.
  *
- * It has a thread of its own, of lower priority: what strangers make it compute
- * holds up neither elections nor commits.
+ * It runs on a background thread (base/sched/background.h), so unauthenticated
+ * peers delay neither elections nor commits.
  *
  * Owner: the thread that opens it. Limits: GATE_GUESTS_MAX connections before
  * acceptance (for a new one the oldest of the address that has most is

@@ -2,6 +2,7 @@
 
 #include "base/inbox.h"
 #include "base/mem.h"
+#include "base/sched/background.h"
 #include "base/thread.h"
 
 #include <assert.h>
@@ -22,8 +23,9 @@ struct lane {
     struct inbox *inbox;
     struct thread *thread; /* written by who set `started` */
     atomic_bool started;
-    _Atomic unsigned waiting; /* jobs, the one that runs included */
-    bool ended;               /* the thread's own */
+    _Atomic unsigned waiting;     /* jobs, the one that runs included */
+    bool ended;                   /* the thread's own */
+    struct background background; /* the thread's own */
 };
 
 struct pool {
@@ -42,19 +44,23 @@ static void on_item(void *ctx, struct inbox_item *item)
         return;
     }
     struct job *job = (struct job *)(void *)item;
+    background_begin_job(&lane->background);
     job->fn(job->arg, atomic_load(&lane->pool->stopped) ? 1 : 0);
     mem_free(job);
-    atomic_fetch_sub(&lane->waiting, 1);
     atomic_fetch_sub(&lane->pool->waiting, 1);
+    /* A lane that pauses counts as busy, so a new job prefers another one. */
+    background_end_job(&lane->background);
+    atomic_fetch_sub(&lane->waiting, 1);
 }
 
 static void run_lane(void *arg)
 {
     struct lane *lane = arg;
-    thread_step_back();
+    background_init(&lane->background);
     while (!lane->ended) {
         (void)inbox_wait(lane->inbox, -1);
     }
+    background_close(&lane->background);
 }
 
 struct pool *pool_create(void)

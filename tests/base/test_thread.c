@@ -3,7 +3,6 @@
 #include <criterion/criterion.h>
 #include <pthread.h>
 #include <signal.h>
-#include <sys/resource.h>
 
 struct facts {
     unsigned self;
@@ -43,22 +42,6 @@ Test(thread, signals_are_left_to_the_main_thread)
     sigset_t set;
     (void)pthread_sigmask(SIG_SETMASK, NULL, &set);
     cr_assert_not(sigismember(&set, SIGTERM));
-}
-
-static void step_back(void *arg)
-{
-    int *nice = arg;
-    thread_step_back();
-    *nice = getpriority(PRIO_PROCESS, 0);
-}
-
-Test(thread, one_that_steps_back_does_so_alone)
-{
-    int before = getpriority(PRIO_PROCESS, 0);
-    int nice = 0;
-    thread_join(thread_start("a", step_back, &nice));
-    cr_assert_eq(nice, before + 10 < 19 ? before + 10 : 19);
-    cr_assert_eq(getpriority(PRIO_PROCESS, 0), before);
 }
 
 Test(thread, a_name_too_long_is_a_mistake, .signal = SIGABRT)

@@ -32,10 +32,6 @@ class Node(harness.Node):
     """For a harness.Cluster, whose nodes have default limits and the HTTP API."""
     program = AVOCETD
 
-    def is_leader(self, timeout=30):
-        """Password hashing has a low priority, so a busy node answers late."""
-        return super().is_leader(timeout)
-
 
 def make_certificate(directory):
     subprocess.run(

@@ -83,11 +83,6 @@ class Node(harness.Node):
         return not self.alive() and self.process.returncode not in (
             0, -signal.SIGKILL)
 
-    def is_leader(self, timeout=10):
-        """Passwords are checked at a low priority: on a busy machine the first
-        question after a start takes long."""
-        return super().is_leader(timeout)
-
     def wait_decided(self):
         """It serves, or has ended."""
         wait_until(lambda: not self.alive() or self.serving(), 60,

@@ -54,8 +54,9 @@ class UpgradeTest(stored_state.Checks):
         for node in self.cluster.nodes:
             node.program = OLD
         self.enterContext(self.cluster)
-        for node in self.cluster.nodes:
-            node.api("/api/v5/cluster", timeout=60)  # the first password check is slow
+        if RELEASE == "0.1.0":  # it checks the first password at a low priority
+            for node in self.cluster.nodes:
+                node.api("/api/v5/cluster", timeout=60)
         first = self.cluster.leader()
         harness.wait_until(lambda: level(first) == OLD_LEVEL, 20, "the old level")
         stored_state.populate(first)

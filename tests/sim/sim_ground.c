@@ -83,10 +83,6 @@ void thread_join(struct thread *t)
     mem_free(t);
 }
 
-void thread_step_back(void)
-{
-}
-
 unsigned thread_self(void)
 {
     return 1;

@@ -1,34 +1,39 @@
 /* The thread that hashes passwords: 20 ms each, in which the server answers
- * others. It keeps the normal priority, so that an administrator can log in to
- * an overloaded machine. */
+ * others. It is a background thread (base/sched/background.h). */
 #include "admin/http/core/hasher.h"
 
 #include "base/mem.h"
+#include "base/sched/background.h"
 #include "base/thread.h"
 #include "broker/route/exchange.h"
 
 struct hasher {
     struct thread *thread;
     struct inbox *inbox;
-    bool stopping; /* the thread's */
+    bool stopping;                /* the thread's */
+    struct background background; /* the thread's */
 };
 
 static void on_item(void *ctx, struct inbox_item *item)
 {
     struct hasher *h = ctx;
     struct exchange_call *call = (struct exchange_call *)(void *)item;
+    background_begin_job(&h->background);
     call->fn(h, call);
     if (call->reply_to != NULL) {
         inbox_post(call->reply_to, item);
     }
+    background_end_job(&h->background);
 }
 
 static void run(void *arg)
 {
     struct hasher *h = arg;
+    background_init(&h->background);
     while (!h->stopping) {
         (void)inbox_wait(h->inbox, -1);
     }
+    background_close(&h->background);
 }
 
 struct hasher *hasher_start(void)
