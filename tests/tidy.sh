@@ -22,20 +22,20 @@ includes() {
 }
 includes base base
 includes base/tls base
+includes base/sched base
 includes storage base
 common="cluster/common|base/tls|base"
 includes cluster/common "$common"
 includes cluster/raft "$common"
-includes cluster/net "$common"
+includes cluster/net "base/sched|$common"
 includes cluster/core "cluster/raft|$common"
 includes cluster/log "cluster/core|storage|$common"
 includes cluster/snapshot "cluster/(core|net)|storage|$common"
 includes cluster "cluster/[a-z]+|storage|$common"
 includes cluster/offline "cluster(/(core|log|net|raft))?|storage|$common"
 includes plugins/api base
-for plugin in host kit; do
-    includes "plugins/$plugin" "plugins/api|base"
-done
+includes plugins/host "plugins/api|base/sched|base"
+includes plugins/kit "plugins/api|base"
 for plugin in passwd acl psk subscribe http jwt rewrite webhook; do
     includes "plugins/$plugin" "plugins/kit|plugins/api|base"
 done
@@ -70,7 +70,7 @@ includes broker/session/publish "broker/session(/control|/flow|/core)?|$session"
 includes broker/session/dispatch "broker/session(/[a-z]+)?|$session"
 includes broker/trace "broker/session|$mqtt"
 includes broker/transport "broker/limits|base/tls|$mqtt"
-includes broker/net "broker/(transport|trace|session|mesh|route|limits)|base/tls|$mqtt"
+includes broker/net "broker/(transport|trace|session|mesh|route|limits)|base/(sched|tls)|$mqtt"
 includes broker/config "broker/(net|route)|cluster/common|plugins/api|$mqtt"
 includes broker/auth "broker/(config|session|$state)|plugins/(host|api)|$mqtt"
 includes broker/replica "broker/(auth|config|route|$state(/store)?|limits|filter)|cluster|plugins/(api|database)|storage|$mqtt"
