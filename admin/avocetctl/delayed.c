@@ -219,7 +219,7 @@ static bool parse_new_time(struct due_time *out, const char *text)
     return out->unix_ms >= YEAR_1971_MS;
 }
 
-int delayed_move(const struct control *c)
+int delayed_reschedule(const struct control *c)
 {
     struct due_time due;
     int rc;

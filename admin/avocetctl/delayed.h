@@ -7,7 +7,7 @@
 int delayed_list_messages(const struct control *c);
 int delayed_show(const struct control *c);
 int delayed_cancel(const struct control *c);
-int delayed_move(const struct control *c);
+int delayed_reschedule(const struct control *c);
 
 /* Named time-outs: delayed messages that are addressed by name. */
 int timeouts_set(const struct control *c);

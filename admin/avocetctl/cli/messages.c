@@ -82,7 +82,7 @@ const struct ctl_command commands_messages[] = {
     {
         .name = "delayed move",
         .arguments = "MSGID TIME",
-        .run = delayed_move,
+        .run = delayed_reschedule,
         .summary = "Reschedule a delayed message",
         .details = "A message whose new time has passed is published "
                    "immediately.\n" HELP_TIME,
