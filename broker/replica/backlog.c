@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "broker/replica/internal.h"
 #include "broker/replica/reader.h"
+#include "broker/state/commands/backlog_plan.h"
 #include "broker/state/model/backlog.h"
 
 #include <inttypes.h>

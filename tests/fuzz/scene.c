@@ -1,3 +1,4 @@
+#include "broker/state/commands/backlog_plan.h"
 #include "tests/fuzz/scene.h"
 
 #include "base/error.h"

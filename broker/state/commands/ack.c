@@ -1,4 +1,5 @@
 /* ACK: what receivers have finished. */
+#include "broker/state/commands/handlers.h"
 #include "broker/state/model/machine_internal.h"
 
 /* The numbers of a range that can be in flight. */

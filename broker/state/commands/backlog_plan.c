@@ -1,10 +1,12 @@
 /* The leader's side of backlogs: which lanes to read, and the commands that
  * follow from what was read. Nothing here changes replicated state. */
-#include "broker/state/model/backlog_private.h"
+#include "broker/state/commands/backlog_plan.h"
 
 #include "base/error.h"
 #include "base/mem.h"
+#include "broker/state/commands/backlog_refill.h"
 #include "broker/state/routing/letters_private.h"
+#include "broker/state/routing/route.h"
 
 /* Limits of one round. */
 #define ROUND_RECORDS 4096u

@@ -1,9 +1,10 @@
 /* REFILL and SHELVE: messages move between lanes and heads. */
-#include "broker/state/model/backlog_private.h"
+#include "broker/state/commands/backlog_refill.h"
 
 #include "base/counter.h"
 #include "base/mem.h"
 #include "base/planted.h"
+#include "broker/state/commands/handlers.h"
 #include "broker/state/routing/letters_private.h"
 
 #include <assert.h>
@@ -85,6 +86,7 @@ struct shelf {
 struct refilling {
     struct machine *m;
     struct u64map shelves; /* struct shelf by id */
+    struct bytes wanted;   /* see machine_is_wanted() */
 };
 
 static bool read_shelves(struct refilling *f, struct bytes list)
@@ -198,8 +200,9 @@ static bool consume(struct refilling *f, struct lane *lane,
     if (!decode(f, value, &record)) {
         return false;
     }
-    return run->action == REFILL_REQUEST ? letters_replay(f->m, lane, &record)
-                                         : restore(f->m, lane, &record);
+    return run->action == REFILL_REQUEST
+               ? letters_replay(f->m, lane, &record, &f->wanted)
+               : restore(f->m, lane, &record);
 }
 
 /* Returns how many records it removed: all, unless the run is malformed. */
@@ -318,13 +321,11 @@ static bool apply_run(struct refilling *f, struct reader *r)
 void machine_do_refill(struct machine *m, const struct command_refill *c,
                        struct machine_result *result)
 {
-    struct refilling f = {.m = m};
+    struct refilling f = {.m = m, .wanted = c->wanted};
     bool current = c->epoch == lanes_epoch(m->lanes) || PLANTED(stale_refill);
-    result->ignored =
-        machine_level(m) < 2 || !current || !read_shelves(&f, c->shelves);
+    result->ignored = !current || !read_shelves(&f, c->shelves);
     if (!result->ignored) {
         lanes_next_epoch(m->lanes);
-        m->wanted = c->wanted;
         struct reader r = reader_of(c->runs);
         while (reader_left(&r) > 0 && apply_run(&f, &r)) {
         }
@@ -397,10 +398,6 @@ static void shelve_group(struct shelving *w, struct group *g)
 void machine_do_shelve(struct machine *m, const struct command_shelve *c,
                        struct machine_result *result)
 {
-    if (machine_level(m) < 2) {
-        result->ignored = true;
-        return;
-    }
     struct shelving w = {
         .m = m, .disk_max = lanes_totals(m->lanes)->disk_bytes + SHELVE_BYTES};
     lanes_next_epoch(m->lanes);

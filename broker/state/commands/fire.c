@@ -1,10 +1,14 @@
 /* Delayed messages: how they are taken in, taken back, moved, and published
  * when they are due. */
-#include "broker/state/routing/letters_private.h"
+#include "broker/state/commands/fire.h"
 
 #include "base/counter.h"
 #include "base/planted.h"
 #include "broker/calendar/cron.h"
+#include "broker/state/commands/handlers.h"
+#include "broker/state/routing/letters_private.h"
+#include "broker/state/routing/rights.h"
+#include "broker/state/routing/route.h"
 
 /* Longer delays are cut here: no sum with a stamp overflows. */
 #define DELAY_MAX_MS (UINT64_C(1) << 60)
@@ -148,14 +152,13 @@ static void go_on(struct machine *m, const struct delayed_view *v, bool expired)
 }
 
 static void publish_due(struct machine *m, const struct delayed_view *v,
-                        const struct message_parts *parts)
+                        const struct message_parts *parts, struct bytes *wanted)
 {
     struct message *msg = message_create(parts);
     machine_counted(m, COUNTER_MESSAGES_DELAYED_FIRED);
-    m->publisher = v->client_id;
-    bool matched =
-        machine_route(m, msg, machine_new_id(m)) || machine_is_wanted(m, v->id);
-    m->publisher = (struct bytes){0};
+    const struct route_context context = {.publisher = v->client_id};
+    bool matched = machine_route(m, msg, machine_new_id(m), context) ||
+                   machine_is_wanted(wanted, v->id);
     if (!matched && msg->qos > 0 && !msg->retain && machine_level(m) >= 2) {
         machine_discarded(m, bytes_str(LETTERS_UNMATCHED),
                           COUNTER_MESSAGES_DELAYED_UNMATCHED, 1);
@@ -168,7 +171,7 @@ static void publish_due(struct machine *m, const struct delayed_view *v,
 
 /* Publishes or drops it; the view is not valid any more then. */
 static void fire_one(struct machine *m, const struct delayed_view *v,
-                     bool allowed)
+                     bool allowed, struct bytes *wanted)
 {
     struct message_parts parts = v->message;
     parts.published_ms = m->at.stamp_ms;
@@ -176,7 +179,7 @@ static void fire_one(struct machine *m, const struct delayed_view *v,
     bool expired = parts.expires_ms != 0 &&
                    parts.expires_ms <= m->at.stamp_ms && v->expiry_from_publish;
     if (allowed && !expired) {
-        publish_due(m, v, &parts);
+        publish_due(m, v, &parts, wanted);
     } else {
         machine_dropped(m,
                         expired ? COUNTER_DELIVERY_DROPPED_EXPIRED
@@ -194,7 +197,7 @@ void machine_do_fire(struct machine *m, const struct command_fire *f,
     uint32_t max = f->max < MACHINE_FIRE_MAX ? f->max : MACHINE_FIRE_MAX;
     size_t bytes = 0;
     struct delayed_view v;
-    m->wanted = f->wanted;
+    struct bytes wanted = f->wanted;
     machine_rights_begin(m, &f->rights);
     for (uint32_t n = 0; n < max && bytes < MACHINE_FIRE_BYTES &&
                          delayed_first(m->delayed, until, &v);
@@ -204,7 +207,7 @@ void machine_do_fire(struct machine *m, const struct command_fire *f,
             break;
         }
         bytes += machine_fire_cost(&v);
-        fire_one(m, &v, right == RIGHT_ALLOWED);
+        fire_one(m, &v, right == RIGHT_ALLOWED, &wanted);
     }
     machine_rights_end(m);
 }

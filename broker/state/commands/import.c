@@ -1,6 +1,9 @@
 #include "broker/state/commands/import.h"
 
+#include "broker/state/commands/handlers.h"
+#include "broker/state/commands/open.h"
 #include "broker/state/model/machine_internal.h"
+#include "broker/state/routing/will.h"
 
 static uint64_t room_left(uint64_t max, uint64_t used)
 {
@@ -155,12 +158,15 @@ static enum import_status apply_subscriptions(struct machine *m,
     return IMPORT_DONE;
 }
 
-void import_apply(struct machine *m, struct bytes record,
+/* COMMAND_IMPORT. result->id is the enum import_status. A record with several
+ * targets is applied to all that can accept it, and is IMPORT_IN_USE if one
+ * cannot. */
+void import_apply(struct machine *m, const struct bytes *record,
                   struct machine_result *result)
 {
     struct import_record r;
     result->id = IMPORT_INVALID;
-    if (!import_record_decode(&r, record)) {
+    if (!import_record_decode(&r, *record)) {
         result->ignored = true;
         return;
     }

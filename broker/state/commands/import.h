@@ -8,7 +8,7 @@
 #define BROKER_STATE_COMMANDS_IMPORT_H
 
 #include "broker/state/ground/import_record.h"
-#include "broker/state/machine/machine.h"
+#include "broker/state/model/events.h"
 
 /* What the cluster-wide limits leave; UINT64_MAX: no limit. */
 struct import_capacity {
@@ -20,11 +20,5 @@ struct import_capacity import_capacity(struct machine *m);
  * other records depend on earlier ones and are always IMPORT_DONE. */
 enum import_status import_preview(struct machine *m,
                                   const struct import_record *r);
-
-/* COMMAND_IMPORT. result->id is the enum import_status. A record with several
- * targets is applied to all that can accept it, and is IMPORT_IN_USE if one
- * cannot. */
-void import_apply(struct machine *m, struct bytes record,
-                  struct machine_result *result);
 
 #endif

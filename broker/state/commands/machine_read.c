@@ -1,5 +1,8 @@
 /* Reading the machine: for the API, and to tell what there is. */
+#include "broker/state/commands/machine_read.h"
+
 #include "broker/state/model/machine_internal.h"
+#include "broker/state/model/settings_private.h"
 
 static void session_fill(const struct machine *m, const struct session *s,
                          struct machine_session *out)

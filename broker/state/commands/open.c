@@ -3,11 +3,16 @@
  * A takeover from a live owner is two commands: the OPEN names the new owner
  * and tells the old one to let go; it takes effect with the old owner's CLOSED
  * or with the end of its node. Until then the old owner's commands count. */
-#include "broker/state/model/machine_internal.h"
+#include "broker/state/commands/open.h"
 
 #include "base/counter.h"
 #include "base/mem.h"
 #include "base/planted.h"
+#include "broker/state/commands/handlers.h"
+#include "broker/state/commands/machine_read.h"
+#include "broker/state/model/machine_internal.h"
+#include "broker/state/routing/rights.h"
+#include "broker/state/routing/will.h"
 
 #include <assert.h>
 

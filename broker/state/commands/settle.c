@@ -1,9 +1,14 @@
 /* Work in slices: what a closed incarnation left behind, what is due, and what
  * was too much for one command. Each slice is a command, so all replicas take
  * the same one at the same log position. */
-#include "broker/state/model/machine_internal.h"
+#include "broker/state/commands/settle.h"
 
 #include "base/mem.h"
+#include "broker/state/commands/handlers.h"
+#include "broker/state/commands/open.h"
+#include "broker/state/commands/subscribe.h"
+#include "broker/state/routing/rights.h"
+#include "broker/state/routing/will.h"
 
 static size_t slice(uint32_t max)
 {
@@ -193,10 +198,10 @@ static void serve_ready(struct machine *m, size_t max)
     }
 }
 
-void machine_do_replay(struct machine *m, uint32_t max,
+void machine_do_replay(struct machine *m, const uint32_t *max,
                        struct machine_result *result)
 {
-    size_t left = slice(max);
+    size_t left = slice(*max);
     left -= sweep_garbage(m, left);
     serve_ready(m, left);
 }

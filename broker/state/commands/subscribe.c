@@ -1,9 +1,11 @@
 /* SUBSCRIBE, UNSUBSCRIBE, INTEREST, and the retained messages of a new
  * subscription. */
-#include "broker/state/model/machine_internal.h"
+#include "broker/state/commands/subscribe.h"
 
 #include "base/mem.h"
-#include "broker/state/model/sinks_private.h"
+#include "broker/state/commands/handlers.h"
+#include "broker/state/model/machine_internal.h"
+#include "broker/state/model/sinks.h"
 
 #define REPLAY_STEP 256u /* retained messages queued at once */
 /* Topics that may be looked at for the price of a message that is queued. */

@@ -544,167 +544,143 @@ static void settle_take(struct reader *r, struct command_settle *s)
     duty_rights_take(r, &s->rights);
 }
 
+static void interest_put(struct buf *out, const struct command_interest *c)
+{
+    list_put(out, c->changes, c->count);
+}
+
+static void ack_put(struct buf *out, const struct command_ack *c)
+{
+    list_put(out, c->ranges, c->count);
+}
+
+static void cancel_put(struct buf *out, const struct command_cancel *c)
+{
+    buf_add_uvarint(out, c->id);
+}
+
+static void cancel_take(struct reader *r, struct command_cancel *c)
+{
+    c->id = reader_uvarint(r);
+}
+
+static void replay_put(struct buf *out, const uint32_t *c)
+{
+    buf_add_uvarint(out, *c);
+}
+
+static void replay_take(struct reader *r, uint32_t *c)
+{
+    *c = take_u32(r);
+}
+
+static void kick_put(struct buf *out, const struct command_kick *c)
+{
+    buf_add_blob(out, c->client_id);
+    if (c->session) {
+        buf_add_u8(out, 1);
+    }
+}
+
+static void kick_take(struct reader *r, struct command_kick *c)
+{
+    c->client_id = reader_blob(r);
+    c->session = reader_left(r) > 0 && reader_u8(r) != 0;
+}
+
+static void setting_put(struct buf *out, const struct command_setting *c)
+{
+    buf_add_blob(out, c->name);
+    buf_add_blob(out, c->value);
+}
+
+static void setting_take(struct reader *r, struct command_setting *c)
+{
+    c->name = reader_blob(r);
+    c->value = reader_blob(r);
+}
+
+static void move_put(struct buf *out, const struct command_move *c)
+{
+    buf_add_uvarint(out, c->id);
+    buf_add_uvarint(out, c->due_ms);
+}
+
+static void move_take(struct reader *r, struct command_move *c)
+{
+    c->id = reader_uvarint(r);
+    c->due_ms = reader_uvarint(r);
+}
+
+static void drain_put(struct buf *out, const struct command_drain *c)
+{
+    buf_add_blob(out, c->group);
+    buf_add_uvarint(out, c->max);
+}
+
+static void drain_take(struct reader *r, struct command_drain *c)
+{
+    c->group = reader_blob(r);
+    c->max = take_u32(r);
+}
+
+static void pass_put(struct buf *out, const struct command_pass *c)
+{
+    buf_add_blob(out, c->group);
+    message_parts_encode(out, &c->message);
+}
+
+static void pass_take(struct reader *r, struct command_pass *c)
+{
+    c->group = reader_blob(r);
+    r->failed |= message_decode(&c->message, r) != 0;
+}
+
+static void shelve_put(struct buf *out, const struct command_shelve *c)
+{
+    buf_add_blob(out, c->queues);
+}
+
+static void shelve_take(struct reader *r, struct command_shelve *c)
+{
+    c->queues = reader_blob(r);
+}
+
+static void import_put(struct buf *out, const struct bytes *c)
+{
+    buf_add_blob(out, *c);
+}
+
+static void import_take(struct reader *r, struct bytes *c)
+{
+    *c = reader_blob(r);
+}
+
+/* ---- any command */
+
+#define ENCODE(type, member, level, encode, decode, apply)                     \
+    case COMMAND_##type:                                                       \
+        encode(out, &c->member);                                               \
+        return;
+
 static void body_put(struct buf *out, const struct command *c)
 {
     switch (c->type) {
-    case COMMAND_OPEN:
-        open_put(out, &c->open);
-        return;
-    case COMMAND_CLOSED:
-        closed_put(out, &c->closed);
-        return;
-    case COMMAND_SUBSCRIBE:
-        subscribe_put(out, &c->subscribe);
-        return;
-    case COMMAND_UNSUBSCRIBE:
-        unsubscribe_put(out, &c->unsubscribe);
-        return;
-    case COMMAND_INTEREST:
-        list_put(out, c->interest.changes, c->interest.count);
-        return;
-    case COMMAND_PUBLISH:
-        publish_put(out, &c->publish);
-        return;
-    case COMMAND_RELEASE:
-        release_put(out, &c->release);
-        return;
-    case COMMAND_ACK:
-        list_put(out, c->ack.ranges, c->ack.count);
-        return;
-    case COMMAND_FIRE:
-        fire_put(out, &c->fire);
-        return;
-    case COMMAND_CANCEL:
-        buf_add_uvarint(out, c->cancel.id);
-        return;
-    case COMMAND_EXPIRE:
-        expire_put(out, &c->expire);
-        return;
-    case COMMAND_SETTLE:
-        settle_put(out, &c->settle);
-        return;
-    case COMMAND_REPLAY:
-        buf_add_uvarint(out, c->replay_max);
-        return;
-    case COMMAND_KICK:
-        buf_add_blob(out, c->kick.client_id);
-        if (c->kick.session) {
-            buf_add_u8(out, 1);
-        }
-        return;
-    case COMMAND_SETTING:
-        buf_add_blob(out, c->setting.name);
-        buf_add_blob(out, c->setting.value);
-        return;
-    case COMMAND_MOVE:
-        buf_add_uvarint(out, c->move.id);
-        buf_add_uvarint(out, c->move.due_ms);
-        return;
-    case COMMAND_DRAIN:
-        buf_add_blob(out, c->drain.group);
-        buf_add_uvarint(out, c->drain.max);
-        return;
-    case COMMAND_PASS:
-        buf_add_blob(out, c->pass.group);
-        message_parts_encode(out, &c->pass.message);
-        return;
-    case COMMAND_REFILL:
-        command_refill_encode(out, &c->refill);
-        return;
-    case COMMAND_SHELVE:
-        buf_add_blob(out, c->shelve.queues);
-        return;
-    case COMMAND_LETTERS:
-        command_letters_encode(out, &c->letters);
-        return;
-    case COMMAND_IMPORT:
-        buf_add_blob(out, c->import);
-        return;
-    case COMMAND_SINK:
-        command_sink_encode(out, &c->sink);
-        return;
+        COMMAND_TABLE(ENCODE)
     }
     assert(false && "not a command type");
 }
+
+#define DECODE(type, member, level, encode, decode, apply)                     \
+    case COMMAND_##type:                                                       \
+        decode(r, &c->member);                                                 \
+        return true;
 
 /* False for a type that this program does not know. */
 static bool body_take(struct reader *r, struct command *c)
 {
     switch (c->type) {
-    case COMMAND_OPEN:
-        open_take(r, &c->open);
-        return true;
-    case COMMAND_CLOSED:
-        closed_take(r, &c->closed);
-        return true;
-    case COMMAND_SUBSCRIBE:
-        subscribe_take(r, &c->subscribe);
-        return true;
-    case COMMAND_UNSUBSCRIBE:
-        unsubscribe_take(r, &c->unsubscribe);
-        return true;
-    case COMMAND_INTEREST:
-        interest_take(r, &c->interest);
-        return true;
-    case COMMAND_PUBLISH:
-        publish_take(r, &c->publish);
-        return true;
-    case COMMAND_RELEASE:
-        release_take(r, &c->release);
-        return true;
-    case COMMAND_ACK:
-        ack_take(r, &c->ack);
-        return true;
-    case COMMAND_FIRE:
-        fire_take(r, &c->fire);
-        return true;
-    case COMMAND_CANCEL:
-        c->cancel.id = reader_uvarint(r);
-        return true;
-    case COMMAND_EXPIRE:
-        expire_take(r, &c->expire);
-        return true;
-    case COMMAND_SETTLE:
-        settle_take(r, &c->settle);
-        return true;
-    case COMMAND_REPLAY:
-        c->replay_max = take_u32(r);
-        return true;
-    case COMMAND_KICK:
-        c->kick.client_id = reader_blob(r);
-        c->kick.session = reader_left(r) > 0 && reader_u8(r) != 0;
-        return true;
-    case COMMAND_SETTING:
-        c->setting.name = reader_blob(r);
-        c->setting.value = reader_blob(r);
-        return true;
-    case COMMAND_MOVE:
-        c->move.id = reader_uvarint(r);
-        c->move.due_ms = reader_uvarint(r);
-        return true;
-    case COMMAND_DRAIN:
-        c->drain.group = reader_blob(r);
-        c->drain.max = take_u32(r);
-        return true;
-    case COMMAND_PASS:
-        c->pass.group = reader_blob(r);
-        r->failed |= message_decode(&c->pass.message, r) != 0;
-        return true;
-    case COMMAND_REFILL:
-        command_refill_decode(r, &c->refill);
-        return true;
-    case COMMAND_SHELVE:
-        c->shelve.queues = reader_blob(r);
-        return true;
-    case COMMAND_LETTERS:
-        command_letters_decode(r, &c->letters);
-        return true;
-    case COMMAND_IMPORT:
-        c->import = reader_blob(r);
-        return true;
-    case COMMAND_SINK:
-        command_sink_decode(r, &c->sink);
-        return true;
+        COMMAND_TABLE(DECODE)
     }
     return false;
 }

@@ -10,6 +10,7 @@
 
 #include "base/bytes.h"
 #include "broker/mqtt/message.h"
+#include "broker/state/ground/command_table.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -239,7 +240,7 @@ struct command_setting {
     struct bytes name;
     struct bytes value; /* empty: removed */
 };
-/* The lists are described in backlog_private.h. */
+/* The lists are described in commands/backlog_refill.h. */
 struct command_refill {
     uint64_t epoch; /* of the lanes when they were read; else it is void */
     struct bytes shelves;

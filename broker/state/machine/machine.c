@@ -2,10 +2,11 @@
 
 #include "base/error.h"
 #include "base/mem.h"
-#include "broker/state/commands/import.h"
+#include "broker/state/commands/handlers.h"
+#include "broker/state/machine/machine_load.h"
 #include "broker/state/model/backlog_private.h"
-#include "broker/state/model/sinks_private.h"
-#include "broker/state/routing/letters_private.h"
+#include "broker/state/model/settings_private.h"
+#include "broker/state/routing/group_queue.h"
 
 #include <assert.h>
 
@@ -80,11 +81,6 @@ struct rows *machine_rows(struct machine *m)
     return m->rows;
 }
 
-uint32_t machine_level(const struct machine *m)
-{
-    return lanes_enabled_ms(m->lanes) != 0 ? 2 : 1;
-}
-
 static void enter(struct machine *m, const struct machine_at *at)
 {
     m->at = *at;
@@ -92,87 +88,6 @@ static void enter(struct machine *m, const struct machine_at *at)
         lanes_enable(m->lanes, at->stamp_ms);
         groups_set_level(m->groups, 2);
     }
-}
-
-/* ---- words of the other files */
-
-/* Other incarnations have others: the log may still name those. */
-static uint64_t volatile_id(struct machine *m)
-{
-    uint64_t id = 0;
-    do {
-        id = MACHINE_VOLATILE_BIT |
-             (m->at.incarnation & UINT64_C(0xffffff)) << 39 |
-             (++m->volatile_ids & ((UINT64_C(1) << 39) - 1));
-    } while (session_by_id(m, id) != NULL);
-    return id;
-}
-
-uint64_t machine_new_id(struct machine *m)
-{
-    if (m->volatile_apply) {
-        return volatile_id(m);
-    }
-    uint64_t first = m->at.index << 16;
-    rows_touch(m->rows, &m->row);
-    m->last_id = m->last_id < first ? first : m->last_id + 1;
-    return m->last_id;
-}
-
-bool machine_is_live(const struct machine *m, uint64_t node,
-                     uint64_t incarnation)
-{
-    return node != 0 && node < MACHINE_NODES && incarnation != 0 &&
-           m->nodes[node].incarnation == incarnation;
-}
-
-void machine_dropped(struct machine *m, int counter, uint64_t n)
-{
-    if (n > 0) {
-        m->opt.events->dropped(m->opt.ctx, counter, n);
-    }
-}
-
-void machine_discarded(struct machine *m, struct bytes queue, int counter,
-                       uint64_t n)
-{
-    machine_dropped(m, counter, n);
-    if (n > 0 && m->opt.events->discarded != NULL) {
-        m->opt.events->discarded(m->opt.ctx, counter, queue, n);
-    }
-}
-
-void machine_session_dropped(struct machine *m, struct session *s, int counter,
-                             uint64_t n)
-{
-    session_touch(m, s);
-    s->durable->queue.dropped += n;
-    machine_discarded(m, session_text(s, SESSION_CLIENT_ID), counter, n);
-}
-
-void machine_group_dropped(struct machine *m, const struct group *g,
-                           int counter, uint64_t n)
-{
-    struct buf name = {0};
-    groups_full(&name, g);
-    machine_discarded(m, buf_bytes(&name), counter, n);
-    buf_close(&name);
-}
-
-void machine_counted(struct machine *m, int counter)
-{
-    if (m->opt.events->counted != NULL) {
-        m->opt.events->counted(m->opt.ctx, counter, 1);
-    }
-}
-
-struct session **machine_turn(struct machine *m, size_t max)
-{
-    if (max > m->turn_cap) {
-        m->turn =
-            mem_grow(m->turn, &m->turn_cap, max, sizeof(struct session *));
-    }
-    return m->turn;
 }
 
 /* ---- the live set */
@@ -201,79 +116,19 @@ void machine_node_down(struct machine *m, const struct machine_at *at,
 
 /* ---- apply */
 
+#define APPLY(type, member, level, encode, decode, apply)                      \
+    case COMMAND_##type:                                                       \
+        result->ignored = machine_level(m) < (level);                          \
+        if (!result->ignored) {                                                \
+            apply(m, &c->member, result);                                      \
+        }                                                                      \
+        return;
+
 static void dispatch(struct machine *m, const struct command *c,
                      struct machine_result *result)
 {
     switch (c->type) {
-    case COMMAND_OPEN:
-        machine_do_open(m, &c->open, result);
-        return;
-    case COMMAND_CLOSED:
-        machine_do_closed(m, &c->closed, result);
-        return;
-    case COMMAND_SUBSCRIBE:
-        machine_do_subscribe(m, &c->subscribe, result);
-        return;
-    case COMMAND_UNSUBSCRIBE:
-        machine_do_unsubscribe(m, &c->unsubscribe, result);
-        return;
-    case COMMAND_INTEREST:
-        machine_do_interest(m, &c->interest, result);
-        return;
-    case COMMAND_PUBLISH:
-        machine_do_publish(m, &c->publish, result);
-        return;
-    case COMMAND_RELEASE:
-        machine_do_release(m, &c->release, result);
-        return;
-    case COMMAND_ACK:
-        machine_do_ack(m, &c->ack, result);
-        return;
-    case COMMAND_FIRE:
-        machine_do_fire(m, &c->fire, result);
-        return;
-    case COMMAND_CANCEL:
-        machine_do_cancel(m, &c->cancel, result);
-        return;
-    case COMMAND_EXPIRE:
-        machine_do_expire(m, &c->expire, result);
-        return;
-    case COMMAND_SETTLE:
-        machine_do_settle(m, &c->settle, result);
-        return;
-    case COMMAND_REPLAY:
-        machine_do_replay(m, c->replay_max, result);
-        return;
-    case COMMAND_KICK:
-        machine_do_kick(m, &c->kick, result);
-        return;
-    case COMMAND_SETTING:
-        machine_do_setting(m, &c->setting, result);
-        return;
-    case COMMAND_MOVE:
-        machine_do_move(m, &c->move, result);
-        return;
-    case COMMAND_DRAIN:
-        machine_do_drain(m, &c->drain, result);
-        return;
-    case COMMAND_PASS:
-        machine_do_pass(m, &c->pass, result);
-        return;
-    case COMMAND_REFILL:
-        machine_do_refill(m, &c->refill, result);
-        return;
-    case COMMAND_SHELVE:
-        machine_do_shelve(m, &c->shelve, result);
-        return;
-    case COMMAND_LETTERS:
-        machine_do_letters(m, &c->letters, result);
-        return;
-    case COMMAND_IMPORT:
-        import_apply(m, c->import, result);
-        return;
-    case COMMAND_SINK:
-        machine_do_sink(m, &c->sink, result);
-        return;
+        COMMAND_TABLE(APPLY)
     }
 }
 
@@ -296,7 +151,6 @@ static void apply_one(struct machine *m, const struct command *c,
     dispatch(m, c, result);
     machine_groups_finish(m);
     lanes_end_command(m->lanes);
-    m->wanted = (struct bytes){0};
     result->reasons = (uint8_t *)(uintptr_t)offset;
 }
 
@@ -372,21 +226,4 @@ bool machine_needs_log(const struct machine *m, const struct command *c)
                          : !stays_volatile(s);
     }
     return c->type != COMMAND_INTEREST;
-}
-
-/* ---- what the leader must propose */
-
-uint64_t machine_next_fire(struct machine *m)
-{
-    /* Late is better than lost. */
-    return backlog_disk_is_full(m) ? MACHINE_NEVER : delayed_next(m->delayed);
-}
-
-uint64_t machine_next_expire(struct machine *m)
-{
-    uint64_t sessions = wheel_next(m->timers);
-    uint64_t retained = retained_next_expiry(m->retained);
-    uint64_t groups = groups_next_due(m->groups);
-    uint64_t first = sessions < retained ? sessions : retained;
-    return first < groups ? first : groups;
 }

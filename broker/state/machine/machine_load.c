@@ -1,9 +1,12 @@
 /* Rows back into a machine, and the hash over them. */
-#include "broker/state/model/backlog_private.h"
+#include "broker/state/machine/machine_load.h"
 
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/mem.h"
+#include "broker/state/machine/machine.h"
+#include "broker/state/model/backlog_private.h"
+#include "broker/state/model/settings_private.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -378,12 +378,13 @@ bool backlog_blocks_group(const struct machine *m, const struct group *g)
 
 enum backlog_outcome backlog_enqueue_group(struct machine *m, struct group *g,
                                            struct body *body,
-                                           const struct group_origin *origin)
+                                           const struct group_origin *origin,
+                                           bool accepted)
 {
     const struct queue_view q = view_group(m, g);
     const struct message *msg = body->message;
     uint64_t id = machine_new_id(m);
-    bool accepted = m->routing_accepted && (q.served || q.reserved);
+    accepted = accepted && (q.served || q.reserved);
     enum backlog_route to = route(m, &q, message_size(msg), accepted);
     if (to == BACKLOG_DROP) {
         g->counts.dropped[GROUP_DROP_FULL]++;

@@ -10,9 +10,9 @@
  * no client reads back to the front of its lane. All this needs machine
  * level 2.
  *
- *   backlog.c         where a message goes, and the bounds
- *   backlog_plan.c    what the leader reads and proposes
- *   backlog_refill.c  REFILL and SHELVE
+ *   backlog.c                  where a message goes, and the bounds
+ *   commands/backlog_plan.c    what the leader reads and proposes
+ *   commands/backlog_refill.c  REFILL and SHELVE
  *
  * Settings (decimal bytes or messages; absent or 0: the default):
  *
@@ -26,7 +26,7 @@
 #define BROKER_STATE_MODEL_BACKLOG_H
 
 #include "broker/state/ground/store/lane_read.h"
-#include "broker/state/machine/machine.h"
+#include "broker/state/model/events.h"
 
 #define BACKLOG_MEMORY_DEFAULT (UINT64_C(256) << 20)
 #define BACKLOG_BYTES_DEFAULT  (UINT64_C(1) << 30)
@@ -48,19 +48,5 @@ const struct lane *backlog_of_session(const struct machine *m,
                                       uint64_t session);
 /* The QoS at which a record of such a lane will be delivered. */
 uint8_t backlog_record_qos(const struct lane_record *record);
-
-/* ---- the leader. One round is: backlog_plan(), lane_read_fetch() on another
- * thread, backlog_propose(). Begin the next when that proposal is applied. */
-
-/* NULL if no lane needs to be read. `now_ms` is cluster time. */
-struct lane_read *backlog_plan(struct machine *m, uint64_t now_ms);
-/* Appends the REFILL for a fetched read, unless that is outdated or has found
- * nothing to do. Returns 0, or ERR_CORRUPT if the store is damaged. */
-int backlog_propose(struct machine *m, const struct lane_read *read,
-                    uint64_t now_ms, struct buf *out);
-/* Appends a SHELVE if the heads take too much memory. It ends the epoch, so it
- * goes after the REFILL of a round, or into a round without one. */
-void backlog_propose_shelve(struct machine *m, uint64_t now_ms,
-                            struct buf *out);
 
 #endif

@@ -11,8 +11,6 @@ struct head_size {
     uint64_t count, bytes;
 };
 
-/* ---- backlog.c */
-
 /* Call when m->limits has changed, and once for a new machine. */
 void backlog_review_limits(struct machine *m);
 
@@ -37,9 +35,11 @@ enum backlog_outcome {
     BACKLOG_MISSED,   /* at a built-in bound: only this group misses it */
     BACKLOG_REJECTED, /* by overflow=reject */
 };
+/* `accepted`: the message was acknowledged earlier and cannot be refused. */
 enum backlog_outcome backlog_enqueue_group(struct machine *m, struct group *g,
                                            struct body *body,
-                                           const struct group_origin *origin);
+                                           const struct group_origin *origin,
+                                           bool accepted);
 
 /* With a full disk: would a message for this queue need a lane that the queue
  * is entitled to? Then the publisher is refused. */
@@ -72,39 +72,5 @@ struct lane *backlog_group_lane(struct machine *m, struct group *g);
 
 /* After loading: connects each lane to its owner. Returns 0 or ERR_CORRUPT. */
 int backlog_link(struct machine *m);
-
-/* ---- backlog_refill.c */
-
-/* What happens to the records of one run of a REFILL. */
-enum refill_action {
-    REFILL_HEAD,     /* they enter the owner's head */
-    REFILL_CATCH_UP, /* the same, and the head has room for more than that */
-    REFILL_TRIM,     /* they have expired, or their lane is an orphan */
-    REFILL_REQUEST,  /* the lane's oldest request deletes or replays them */
-    REFILL_ACTIONS
-};
-/* struct command_refill.runs is a list of these, each followed by `count`
- * records: a receipt and, if the message is needed, the value. */
-struct refill_run {
-    uint32_t lane;
-    enum refill_action action;
-    uint32_t from, span; /* positions that hold no record afterwards */
-    uint32_t count;
-};
-void refill_put_run(struct buf *out, const struct refill_run *run);
-void refill_put_record(struct buf *out, const struct lane_receipt *receipt,
-                       struct bytes value);
-/* struct command_refill.shelves is a list of these. */
-void refill_put_shelf(struct buf *out, const struct shelf_receipt *receipt,
-                      struct bytes value);
-
-/* The entry of this group that SHELVE would move next; NULL if none. */
-struct group_entry *backlog_group_shelvable(const struct machine *m,
-                                            const struct group *g);
-
-void machine_do_refill(struct machine *m, const struct command_refill *c,
-                       struct machine_result *result);
-void machine_do_shelve(struct machine *m, const struct command_shelve *c,
-                       struct machine_result *result);
 
 #endif

@@ -397,9 +397,9 @@ static void tell_end(struct machine *m, const struct session *s)
     }
 }
 
-void session_unregister(struct machine *m, struct session *s)
+void session_remove(struct machine *m, struct session *s)
 {
-    assert(s->node == 0 && !s->ended);
+    assert(s->node == 0 && !s->ended && s->will == NULL);
     machine_counted(m, COUNTER_SESSION_TERMINATED);
     tell_end(m, s);
     session_unschedule(m, s);
@@ -407,14 +407,6 @@ void session_unregister(struct machine *m, struct session *s)
     name_remove(m, s);
     s->ended = true;
     uint64_t id = s->row.key;
-    struct body *will = s->will;
-    uint32_t will_expiry = s->will_expiry_s;
-    s->will = NULL;
-    struct buf client_id = {0};
-    if (will != NULL) {
-        struct bytes text = session_text(s, SESSION_CLIENT_ID);
-        buf_add(&client_id, text.p, text.len);
-    }
     pending_free(s);
     memberships_end(m, s);
     size_t done = 0;
@@ -423,10 +415,6 @@ void session_unregister(struct machine *m, struct session *s)
     if (!swept) {
         wheel_add(m->garbage, &s->durable->timer, id, 0);
         s->durable->wheel = SESSION_IN_GARBAGE;
-    }
-    if (will != NULL) {
-        machine_will_publish(m, will, will_expiry, buf_bytes(&client_id));
-        buf_close(&client_id);
     }
 }
 

@@ -122,9 +122,9 @@ void session_unschedule(struct machine *m, struct session *s);
  * while it is online and has a replay but nothing waiting, or has more expired
  * messages than one command drops. */
 void session_review(struct machine *m, struct session *s);
-/* The session (not attached) is over: its will is published, memberships end,
- * rows go at once or, if they are many, in slices. */
-void session_unregister(struct machine *m, struct session *s);
+/* The session (not attached) is over: memberships end, rows go at once or, if
+ * they are many, in slices. It has no will: see session_unregister(). */
+void session_remove(struct machine *m, struct session *s);
 /* Frees at most `max` rows of an ended session and adds their number to *done;
  * true when it is gone. */
 bool session_sweep(struct machine *m, struct session *s, size_t max,

@@ -1,22 +1,15 @@
 /* Named values that all nodes agree on; a few of them are limits that apply
  * looks at. Kept in order of name. */
-#include "broker/state/model/machine_internal.h"
-
 #include "base/error.h"
 #include "base/mem.h"
 #include "broker/state/model/backlog_private.h"
-#include "broker/state/model/sinks_private.h"
-
-#include <stdlib.h>
+#include "broker/state/model/machine_internal.h"
+#include "broker/state/model/settings_private.h"
+#include "broker/state/model/sinks.h"
 
 struct setting {
     struct row row;           /* key: id */
     struct bytes name, value; /* one allocation, at name.p */
-};
-
-/* One group, of a setting's name. */
-struct group_scope {
-    struct bytes name, filter;
 };
 
 static int name_compare(struct bytes a, struct bytes b)
@@ -46,6 +39,11 @@ struct bytes machine_setting(const struct machine *m, struct bytes name)
 {
     const struct setting *s = setting_find(m, name);
     return s == NULL ? (struct bytes){0} : s->value;
+}
+
+bool settings_has(const struct machine *m, struct bytes name)
+{
+    return setting_find(m, name) != NULL;
 }
 
 static bool begins_with(struct bytes name, struct bytes prefix)
@@ -118,35 +116,6 @@ static void limits_review(struct machine *m)
 
 #define ERROR_SIZE 256u
 
-/* Behind SHARE_SETTING: "", "/name" or "/name/filter". False: it is another
- * setting. */
-static bool scope_of(struct bytes name, struct bytes *scope)
-{
-    const size_t prefix = sizeof SHARE_SETTING - 1;
-    if (name.len < prefix || memcmp(name.p, SHARE_SETTING, prefix) != 0 ||
-        (name.len > prefix && name.p[prefix] != '/')) {
-        return false;
-    }
-    *scope = bytes_of(name.p + prefix, name.len - prefix);
-    return true;
-}
-
-/* A name never has a slash; false if there is no filter. */
-static bool scope_split(struct bytes scope, struct group_scope *out)
-{
-    if (scope.len < 2) {
-        return false;
-    }
-    const uint8_t *slash = memchr(scope.p + 1, '/', scope.len - 1);
-    if (slash == NULL) {
-        return false;
-    }
-    size_t at = (size_t)(slash - scope.p);
-    out->name = bytes_of(scope.p + 1, at - 1);
-    out->filter = bytes_of(slash + 1, scope.len - at - 1);
-    return out->name.len > 0 && topic_filter_valid(out->filter);
-}
-
 /* What is more special rules. It was valid alone: what it does not fit to is
  * that the general one is ordered. */
 static void policy_add(struct share_policy *p, struct bytes text)
@@ -176,69 +145,6 @@ void settings_policy(const struct machine *m, struct bytes name,
     buf_close(&key);
     out->sink = sink_owns_group(m, name, filter);
     out->declared |= out->sink;
-}
-
-/* Does the setting say something of this group? */
-static bool concerns(struct bytes scope, const struct group *g)
-{
-    struct group_scope one;
-    if (scope_split(scope, &one)) {
-        return bytes_equal(one.name, g->name) &&
-               bytes_equal(one.filter, g->filter);
-    }
-    return scope.len == 0 ||
-           bytes_equal(bytes_of(scope.p + 1, scope.len - 1), g->name);
-}
-
-static int id_compare(const void *a, const void *b)
-{
-    uint64_t x = *(const uint64_t *)a;
-    uint64_t y = *(const uint64_t *)b;
-    return x < y ? -1 : x > y;
-}
-
-/* Groups may end meanwhile: by id. */
-static void policies_review(struct machine *m, struct bytes scope)
-{
-    uint64_t *ids = mem_zalloc(groups_count(m->groups) + 1, sizeof *ids);
-    size_t n = 0;
-    size_t cursor = 0;
-    const struct group *g = NULL;
-    while ((g = groups_next(m->groups, &cursor)) != NULL) {
-        if (concerns(scope, g)) {
-            ids[n++] = g->row.key;
-        }
-    }
-    qsort(ids, n, sizeof *ids, id_compare);
-    for (size_t i = 0; i < n; i++) {
-        groups_review_policy(m->groups, groups_get(m->groups, ids[i]));
-    }
-    mem_free(ids);
-}
-
-/* A setting for one group makes it, if it declares it. */
-static void declare(struct machine *m, struct bytes scope, struct bytes text)
-{
-    struct share_policy p = share_policy_default();
-    char error[ERROR_SIZE];
-    struct group_scope one;
-    if (share_policy_apply(&p, text, error) != 0 || !p.declared ||
-        !scope_split(scope, &one)) {
-        return;
-    }
-    uint64_t id = machine_new_id(m);
-    if (groups_find(m->groups, one.name, one.filter) == NULL) {
-        struct group *g = groups_declare(m->groups, id, one.name, one.filter);
-        filter_group_add(filter_make(m, one.filter), g);
-    }
-}
-
-static bool policy_valid(const struct machine *m, struct bytes text)
-{
-    struct share_policy p = share_policy_default();
-    char error[ERROR_SIZE];
-    return share_policy_apply(&p, text, error) == 0 &&
-           p.level <= machine_level(m);
 }
 
 /* ---- changes */
@@ -287,38 +193,17 @@ void settings_close(struct machine *m)
     ordered_close(&m->settings);
 }
 
-static void tell(const struct machine *m, struct bytes name, struct bytes value)
+void settings_tell(const struct machine *m, struct bytes name,
+                   struct bytes value)
 {
     if (m->opt.events->setting != NULL) {
         m->opt.events->setting(m->opt.ctx, name, value);
     }
 }
 
-/* What follows from it, in memory. */
-static void setting_review(struct machine *m, const struct command_setting *c)
-{
-    struct bytes scope = {0};
-    uint64_t queue_max = m->limits.shared_queue_max;
-    limits_review(m);
-    if (scope_of(c->name, &scope)) {
-        declare(m, scope, c->value);
-        policies_review(m, scope);
-    } else if (m->limits.shared_queue_max != queue_max) {
-        policies_review(m, scope); /* of all groups */
-    }
-    sink_setting_changed(m, c);
-}
-
-void machine_do_setting(struct machine *m, const struct command_setting *c,
-                        struct machine_result *result)
+void settings_store(struct machine *m, const struct command_setting *c)
 {
     struct setting *s = setting_find(m, c->name);
-    struct bytes scope;
-    if ((s == NULL && c->value.len == 0) || !sink_setting_allowed(m, c) ||
-        (scope_of(c->name, &scope) && !policy_valid(m, c->value))) {
-        result->ignored = true;
-        return;
-    }
     if (s == NULL) {
         s = setting_new(m, c->name, c->value);
         rows_add(m->rows, &s->row, ROW_SETTING, machine_new_id(m));
@@ -328,8 +213,7 @@ void machine_do_setting(struct machine *m, const struct command_setting *c,
     } else {
         setting_remove(m, s);
     }
-    setting_review(m, c);
-    tell(m, c->name, c->value);
+    limits_review(m);
 }
 
 /* ---- rows */
@@ -365,7 +249,7 @@ void settings_announce(struct machine *m)
 {
     for (size_t i = 0; i < m->settings.count; i++) {
         const struct setting *s = ordered_nth(&m->settings, i);
-        tell(m, s->name, s->value);
+        settings_tell(m, s->name, s->value);
     }
 }
 

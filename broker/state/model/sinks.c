@@ -1,4 +1,7 @@
-#include "broker/state/model/sinks_private.h"
+#include "broker/state/model/sinks.h"
+
+#include "broker/state/model/machine_internal.h"
+#include "broker/state/model/settings.h"
 
 #define FLAG_PAUSED    1u
 #define FLAG_FROM_FILE 2u
@@ -138,6 +141,11 @@ bool sink_owns_group(const struct machine *m, struct bytes group,
            sink_find(m, name, &record) && bytes_equal(record.filter, filter);
 }
 
+bool sink_name_of_setting(struct bytes setting, struct bytes *name)
+{
+    return strip_prefix(setting, SINK_SETTING, name);
+}
+
 struct visit {
     sink_visit_fn *fn;
     void *ctx;
@@ -148,7 +156,7 @@ static bool visit_setting(void *ctx, struct bytes setting, struct bytes value)
     const struct visit *v = ctx;
     struct bytes name;
     struct sink_record record;
-    if (strip_prefix(setting, SINK_SETTING, &name) && sink_name_valid(name) &&
+    if (sink_name_of_setting(setting, &name) && sink_name_valid(name) &&
         sink_record_decode(&record, value)) {
         v->fn(v->ctx, name, &record);
     }
@@ -181,104 +189,4 @@ void sink_entries(const struct group *g, uint64_t after,
         pos = ordered_next(&g->waiting, pos);
         e = ordered_at(&g->waiting, pos);
     }
-}
-
-/* ---- COMMAND_SETTING */
-
-static void count_sink(void *count, struct bytes name,
-                       const struct sink_record *record)
-{
-    ++*(size_t *)count;
-}
-
-bool sink_setting_allowed(const struct machine *m,
-                          const struct command_setting *c)
-{
-    struct bytes name;
-    struct sink_record next;
-    struct sink_record stored;
-    if (!strip_prefix(c->name, SINK_SETTING, &name) || c->value.len == 0) {
-        return true;
-    }
-    if (machine_level(m) < SINK_LEVEL || !sink_name_valid(name) ||
-        !sink_record_decode(&next, c->value)) {
-        return false;
-    }
-    if (sink_find(m, name, &stored)) {
-        return bytes_equal(stored.filter, next.filter);
-    }
-    size_t count = 0;
-    sink_each(m, count_sink, &count);
-    return count < SINKS_MAX;
-}
-
-static void declare_group(struct machine *m, struct bytes group,
-                          struct bytes filter)
-{
-    struct group *g =
-        groups_declare(m->groups, machine_new_id(m), group, filter);
-    filter_group_add(filter_make(m, filter), g);
-    groups_review_policy(m->groups, g);
-}
-
-/* The setting, and with it the filter, is gone already. */
-static void end_group(struct machine *m, struct bytes group)
-{
-    size_t cursor = 0;
-    struct group *g = groups_next(m->groups, &cursor);
-    while (g != NULL && !(g->policy.sink && bytes_equal(g->name, group))) {
-        g = groups_next(m->groups, &cursor);
-    }
-    if (g != NULL) {
-        groups_undeclare(m->groups, g);
-    }
-}
-
-void sink_setting_changed(struct machine *m, const struct command_setting *c)
-{
-    struct bytes name;
-    struct sink_record record;
-    struct buf group = {0};
-    if (!strip_prefix(c->name, SINK_SETTING, &name)) {
-        return;
-    }
-    m->sink_generation++;
-    add_prefixed(&group, SINK_GROUP_PREFIX, name);
-    if (sink_record_decode(&record, c->value)) {
-        declare_group(m, buf_bytes(&group), record.filter);
-    } else {
-        end_group(m, buf_bytes(&group));
-    }
-    buf_close(&group);
-}
-
-/* ---- COMMAND_SINK */
-
-/* Returns how many of the listed entries were still waiting. */
-static size_t finish_entries(struct machine *m, struct bytes list,
-                             bool rejected)
-{
-    struct reader r = reader_of(list);
-    size_t finished = 0;
-    for (size_t n = 0; n < COMMAND_SINK_ENTRIES_MAX && reader_left(&r) > 0;
-         n++) {
-        struct group_entry *e = groups_entry(m->groups, reader_uvarint(&r));
-        if (e != NULL && e->state == GROUP_ENTRY_WAITING) {
-            groups_consume(m->groups, e, rejected);
-            finished++;
-        }
-    }
-    return finished;
-}
-
-void machine_do_sink(struct machine *m, const struct command_sink *c,
-                     struct machine_result *result)
-{
-    if (machine_level(m) >= SINK_LEVEL) {
-        result->id = finish_entries(m, c->delivered, false);
-        m->letter_error = c->error;
-        result->id += finish_entries(m, c->rejected, true);
-        m->letter_error = (struct bytes){0};
-    }
-    result->ignored = result->id == 0;
 }

@@ -9,7 +9,7 @@
 #ifndef BROKER_STATE_MODEL_SINKS_H
 #define BROKER_STATE_MODEL_SINKS_H
 
-#include "broker/state/machine/machine.h"
+#include "broker/state/model/events.h"
 
 #define SINK_LEVEL        2u
 #define SINK_SETTING      "sink/"
@@ -50,6 +50,14 @@ const struct group *sink_group(const struct machine *m, struct bytes name);
 typedef void sink_visit_fn(void *ctx, struct bytes name,
                            const struct sink_record *record);
 void sink_each(const struct machine *m, sink_visit_fn *fn, void *ctx);
+/* Does the group's name have the form of a sink's, whether that exists or not?
+ */
+bool sink_reserves_group(const struct machine *m, struct bytes group);
+/* Is this the group of an existing sink? */
+bool sink_owns_group(const struct machine *m, struct bytes group,
+                     struct bytes filter);
+/* False if the setting is not a sink's. */
+bool sink_name_of_setting(struct bytes setting, struct bytes *name);
 /* Changes whenever a sink's setting does. It is not replicated. */
 uint64_t sink_generation(const struct machine *m);
 

@@ -2,11 +2,14 @@
  * stands in that session's queue until it is finished there. What is finished,
  * and what becomes a dead letter, waits for the end of the command, so that
  * groups are not entered twice. */
-#include "broker/state/routing/letters_private.h"
+#include "broker/state/routing/group_queue.h"
 
 #include "base/counter.h"
 #include "base/mem.h"
 #include "broker/mqtt/property.h"
+#include "broker/state/model/settings_private.h"
+#include "broker/state/routing/letters_private.h"
+#include "broker/state/routing/route.h"
 
 #include <stdio.h>
 
@@ -196,16 +199,15 @@ static bool publish_letter(struct machine *m, const struct group_entry *e,
 }
 
 static void keep_letter(struct machine *m, const struct group_entry *e,
-                        enum letter_reason reason, uint64_t session)
+                        const struct letter_cause *cause)
 {
-    const struct session *s = session_by_id(m, session);
+    const struct session *s = session_by_id(m, cause->session);
     const struct letter letter = {
-        .reason = reason,
+        .reason = cause->reason,
         .deliveries = e->deliveries,
         .consumer =
             s != NULL ? session_text(s, SESSION_CLIENT_ID) : (struct bytes){0},
-        .error =
-            reason == LETTER_REJECTED ? m->letter_error : (struct bytes){0},
+        .error = cause->error,
         .origin = {.node = e->node, .publisher = e->publisher},
         .message = message_parts_of(e->body->message)};
     struct buf name = {0};
@@ -215,14 +217,14 @@ static void keep_letter(struct machine *m, const struct group_entry *e,
 }
 
 static bool on_bury(void *ctx, const struct group_entry *e,
-                    enum letter_reason reason, uint64_t session)
+                    const struct letter_cause *cause)
 {
     struct machine *m = ctx;
     bool keeps = machine_level(m) >= 2 && e->group->policy.keep_dead_letters;
     if (keeps) {
-        keep_letter(m, e, reason, session);
+        keep_letter(m, e, cause);
     }
-    if (!publish_letter(m, e, reason) && !keeps) {
+    if (!publish_letter(m, e, cause->reason) && !keeps) {
         return false;
     }
     machine_counted(m, COUNTER_SHARED_DEAD_LETTERS);
@@ -231,7 +233,8 @@ static bool on_bury(void *ctx, const struct group_entry *e,
 
 static bool on_dead(void *ctx, const struct group_entry *e)
 {
-    return on_bury(ctx, e, LETTER_MAX_DELIVERIES, 0);
+    const struct letter_cause cause = {.reason = LETTER_MAX_DELIVERIES};
+    return on_bury(ctx, e, &cause);
 }
 
 /* ---- the groups' side */
@@ -256,32 +259,6 @@ struct groups_events machine_groups_events(struct machine *m)
         .policy = on_policy,
         .ctx = m,
     };
-}
-
-static void finished_add(struct machine *m, const struct machine_finished *f)
-{
-    m->finished = mem_grow(m->finished, &m->finished_cap, m->finished_count + 1,
-                           sizeof *m->finished);
-    m->finished[m->finished_count++] = *f;
-}
-
-void machine_group_finish(struct machine *m, uint64_t entry, bool late)
-{
-    finished_add(m, &(struct machine_finished){.entry = entry, .late = late});
-}
-
-void machine_group_return(struct machine *m, uint64_t entry, uint64_t session,
-                          enum command_ack_kind why)
-{
-    finished_add(m, &(struct machine_finished){
-                        .entry = entry, .session = session, .why = why});
-}
-
-void machine_group_heard(struct machine *m, const struct group_member *gm)
-{
-    if (gm != NULL && gm->held) {
-        finished_add(m, &(struct machine_finished){.member = gm->row.key});
-    }
 }
 
 /* Another member than the one that has it has acknowledged it: the copy in that
@@ -355,33 +332,10 @@ void machine_groups_finish(struct machine *m)
             continue;
         }
         const struct machine_letter letter = m->letters[letters++];
-        m->routing_skips = letter.group;
-        (void)machine_route(m, letter.message, machine_new_id(m));
-        m->routing_skips = 0;
+        (void)machine_route(m, letter.message, machine_new_id(m),
+                            (struct route_context){.skip_group = letter.group});
         message_unref(letter.message);
     }
     m->finished_count = 0;
     m->letter_count = 0;
-}
-
-/* ---- DRAIN */
-
-void machine_do_drain(struct machine *m, const struct command_drain *c,
-                      struct machine_result *result)
-{
-    struct group *g = groups_named(m->groups, c->group);
-    if (g == NULL) {
-        result->ignored = true;
-        return;
-    }
-    if (g->lane != NULL) {
-        /* All of it goes: REFILL would otherwise feed the head meanwhile. */
-        g->counts.dropped[GROUP_DROP_DRAINED] += g->lane->count;
-        machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_DRAINED,
-                              g->lane->count);
-        lane_orphan(g->lane);
-    }
-    uint64_t waiting = group_waiting(g);
-    size_t max = c->max < MACHINE_SLICE_MAX ? c->max : MACHINE_SLICE_MAX;
-    result->id = waiting - groups_drain(m->groups, g, max);
 }

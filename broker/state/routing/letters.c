@@ -1,7 +1,8 @@
-#include "broker/state/routing/letters_private.h"
-
 #include "base/counter.h"
 #include "broker/state/model/backlog_private.h"
+#include "broker/state/model/settings_private.h"
+#include "broker/state/routing/letters_private.h"
+#include "broker/state/routing/route.h"
 
 #include <assert.h>
 
@@ -117,9 +118,8 @@ static bool requeue(struct machine *m, struct group *g, struct message *msg,
                     const struct group_origin *origin)
 {
     struct body *body = body_add(m->bodies, machine_new_id(m), msg);
-    m->routing_accepted = true;
-    enum backlog_outcome outcome = backlog_enqueue_group(m, g, body, origin);
-    m->routing_accepted = false;
+    enum backlog_outcome outcome =
+        backlog_enqueue_group(m, g, body, origin, true);
     body_unref(m->bodies, body);
     return outcome == BACKLOG_QUEUED;
 }
@@ -130,7 +130,7 @@ static bool takes_letters(const struct group *g)
 }
 
 bool letters_replay(struct machine *m, const struct lane *lane,
-                    const struct lane_record *record)
+                    const struct lane_record *record, struct bytes *wanted)
 {
     struct bytes name = buf_bytes(&lane->name);
     struct letter letter;
@@ -145,8 +145,9 @@ bool letters_replay(struct machine *m, const struct lane *lane,
     struct group *g = groups_named(m->groups, name);
     bool taken = false;
     if (is_unmatched(name)) {
-        taken = machine_route(m, msg, machine_new_id(m)) ||
-                machine_is_wanted(m, record->id);
+        taken = machine_route(m, msg, machine_new_id(m),
+                              (struct route_context){0}) ||
+                machine_is_wanted(wanted, record->id);
     } else if (takes_letters(g)) {
         taken = requeue(m, g, msg, &letter.origin);
     }
@@ -157,49 +158,7 @@ bool letters_replay(struct machine *m, const struct lane *lane,
     return true;
 }
 
-static void request_ids(struct lane *lane, const struct command_letters *c,
-                        struct machine_result *result)
+bool letters_can_replay(const struct machine *m, struct bytes name)
 {
-    if (c->ids.len / sizeof(uint64_t) >
-        LANE_REQUESTS_MAX - lane->request_count) {
-        result->reason = REASON_QUOTA_EXCEEDED;
-        return;
-    }
-    struct reader r = reader_of(c->ids);
-    while (reader_left(&r) >= sizeof(uint64_t)) {
-        uint64_t id = reader_u64(&r);
-        const struct lane_request request = {(uint32_t)id, 1, c->replay};
-        if (id >> 32 == lane->row.key &&
-            request.from - lane->front < lane_span(lane)) {
-            result->id += lane_request_add(lane, &request);
-        }
-    }
-}
-
-void machine_do_letters(struct machine *m, const struct command_letters *c,
-                        struct machine_result *result)
-{
-    struct lane *lane = lanes_find(m->lanes, c->name);
-    if (lane == NULL) {
-        result->ignored = true;
-        return;
-    }
-    if (c->replay && !is_unmatched(c->name) &&
-        !takes_letters(groups_named(m->groups, c->name))) {
-        result->reason = REASON_NO_MATCHING_SUBSCRIBERS;
-        return;
-    }
-    if (!c->all) {
-        request_ids(lane, c, result);
-        return;
-    }
-    const struct lane_request all = {lane->front, lane_span(lane), true};
-    if (c->replay && !lane_request_add(lane, &all)) {
-        result->reason = REASON_QUOTA_EXCEEDED;
-        return;
-    }
-    result->id = lane->count;
-    if (!c->replay) {
-        lane_orphan(lane);
-    }
+    return is_unmatched(name) || takes_letters(groups_named(m->groups, name));
 }

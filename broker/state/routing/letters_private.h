@@ -8,12 +8,13 @@
 /* Stores a dead letter as of now; its id and dead_ms are ignored. */
 void letters_keep(struct machine *m, struct bytes name,
                   const struct letter *letter);
+/* False if the name is a group's that has no place for its letters. */
+bool letters_can_replay(const struct machine *m, struct bytes name);
 /* Sends a record of this named lane on its way again, or appends it to the
- * lane again if no queue takes it. False if it is malformed. */
+ * lane again if no queue takes it. False if it is malformed. For `wanted`, see
+ * machine_is_wanted(). */
 bool letters_replay(struct machine *m, const struct lane *lane,
-                    const struct lane_record *record);
-void machine_do_letters(struct machine *m, const struct command_letters *c,
-                        struct machine_result *result);
+                    const struct lane_record *record, struct bytes *wanted);
 
 /* Bytes beyond the lane's bound; 0 for a lane that is not named. */
 uint64_t letters_excess_bytes(const struct machine *m, const struct lane *lane);

@@ -1,8 +1,11 @@
 /* Wills: a message kept with the session, published when its time comes. */
-#include "broker/state/model/machine_internal.h"
+#include "broker/state/routing/will.h"
 
 #include "base/counter.h"
 #include "base/planted.h"
+#include "broker/state/model/machine_internal.h"
+#include "broker/state/routing/rights.h"
+#include "broker/state/routing/route.h"
 
 void will_set(struct machine *m, struct session *s,
               const struct command_will *w, uint64_t id)
@@ -41,8 +44,9 @@ void will_drop(struct machine *m, struct session *s)
     }
 }
 
-void machine_will_publish(struct machine *m, struct body *will,
-                          uint32_t expiry_s, struct bytes client_id)
+/* Consumes the reference. One that is not allowed is dropped. */
+static void machine_will_publish(struct machine *m, struct body *will,
+                                 uint32_t expiry_s, struct bytes client_id)
 {
     if (machine_right_of(m, will->row.key) != RIGHT_ALLOWED ||
         PLANTED(forget_will)) {
@@ -54,9 +58,8 @@ void machine_will_publish(struct machine *m, struct body *will,
     struct message *msg = machine_restamp(m, will->message, expiry_s);
     body_unref(m->bodies, will);
     machine_counted(m, COUNTER_WILL_PUBLISHED);
-    m->publisher = client_id;
-    (void)machine_route(m, msg, machine_new_id(m));
-    m->publisher = (struct bytes){0};
+    (void)machine_route(m, msg, machine_new_id(m),
+                        (struct route_context){.publisher = client_id});
     message_unref(msg);
 }
 
@@ -73,4 +76,22 @@ void will_fire(struct machine *m, struct session *s)
     }
     machine_will_publish(m, will, s->will_expiry_s,
                          session_text(s, SESSION_CLIENT_ID));
+}
+
+void session_unregister(struct machine *m, struct session *s)
+{
+    session_touch(m, s);
+    struct body *will = s->will;
+    uint32_t will_expiry = s->will_expiry_s;
+    s->will = NULL;
+    struct buf client_id = {0};
+    if (will != NULL) {
+        struct bytes text = session_text(s, SESSION_CLIENT_ID);
+        buf_add(&client_id, text.p, text.len);
+    }
+    session_remove(m, s);
+    if (will != NULL) {
+        machine_will_publish(m, will, will_expiry, buf_bytes(&client_id));
+        buf_close(&client_id);
+    }
 }

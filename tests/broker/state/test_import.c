@@ -7,6 +7,7 @@ static struct fixture *f;
 static void set_up(void)
 {
     f = fixture_open();
+    f->at.level = IMPORT_LEVEL;
 }
 
 static void tear_down(void)
@@ -149,4 +150,21 @@ Test(import, limits_and_invalid_records)
     cr_assert_eq(session("", NEVER), IMPORT_INVALID);
     cr_assert_eq(session("a", 0), IMPORT_INVALID);
     cr_assert_eq(subscription("a", "$share/g/t"), IMPORT_INVALID);
+}
+
+Test(import, a_command_below_its_feature_level_is_ignored)
+{
+    struct buf encoded = {0};
+    import_record_encode(
+        &encoded, &(struct import_record){.type = IMPORT_RETAINED,
+                                          .message = {.topic = bytes_str("t"),
+                                                      .payload = bytes_str("x"),
+                                                      .qos = 1}});
+    const struct command c = {.type = COMMAND_IMPORT,
+                              .import = buf_bytes(&encoded)};
+    f->at.level = IMPORT_LEVEL - 1;
+    cr_assert(fixture_apply(f, 1, &c).ignored);
+    f->at.level = IMPORT_LEVEL;
+    cr_assert_eq(retained("t", "x"), IMPORT_DONE);
+    buf_close(&encoded);
 }

@@ -55,6 +55,11 @@ enum letter_reason {
     LETTER_NO_SUBSCRIBER, /* a delayed message matched no subscription */
     LETTER_REASONS
 };
+struct letter_cause {
+    enum letter_reason reason;
+    uint64_t session;   /* had the entry last; 0: none */
+    struct bytes error; /* of a sink's destination; may be empty */
+};
 
 /* Of this node's life: in no row, so that replicas may differ. */
 struct group_counts {
@@ -234,10 +239,10 @@ struct groups_events {
      * goes to the policy's dead_letter, when the groups are done; else it is
      * dropped. May be NULL. */
     bool (*dead)(void *ctx, const struct group_entry *e);
-    /* These three are called from level 2 on. The entry ends as a dead letter;
-     * `session` had it last, or is 0. False: its policy discards it. */
+    /* These three are called from level 2 on. The entry ends as a dead letter.
+     * False: its policy discards it. */
     bool (*bury)(void *ctx, const struct group_entry *e,
-                 enum letter_reason reason, uint64_t session);
+                 const struct letter_cause *cause);
     /* A QoS 2 delivery in a session's queue, if any, goes on without the group.
      */
     void (*detach)(void *ctx, const struct group_entry *e);
@@ -356,9 +361,11 @@ void groups_unsent(struct groups *gs, struct group_entry *e, uint64_t session);
 /* Its node is about to send an entry that was offered: `assign` is called
  * again, with `offered` cleared. */
 void groups_claim(struct groups *gs, struct group_entry *e, uint64_t session);
-/* A sink's destination has confirmed this waiting entry, or has rejected it,
- * which makes it a dead letter. Frees the group if nothing is left. */
-void groups_consume(struct groups *gs, struct group_entry *e, bool rejected);
+/* A sink's destination has confirmed this waiting entry (`error` is NULL), or
+ * has rejected it, which makes it a dead letter. Frees the group if nothing is
+ * left. */
+void groups_consume(struct groups *gs, struct group_entry *e,
+                    const struct bytes *error);
 /* Drops the oldest waiting messages, at most `max`; returns how many. Frees the
  * group if nothing is left. */
 size_t groups_drain(struct groups *gs, struct group *g, size_t max);

@@ -2,8 +2,8 @@
  * dead letter. */
 #include "broker/state/ground/groups/internal.h"
 
-void groups_entry_bury(struct groups *gs, struct group_entry *e,
-                       enum letter_reason reason, uint64_t session)
+static void bury(struct groups *gs, struct group_entry *e,
+                 const struct letter_cause *cause)
 {
     static const enum group_drop drops[LETTER_REASONS] = {
         [LETTER_MAX_DELIVERIES] = GROUP_DROP_DELIVERIES,
@@ -14,15 +14,21 @@ void groups_entry_bury(struct groups *gs, struct group_entry *e,
     };
     const struct groups_events *events = &gs->events;
     bool kept = gs->level >= 2
-                    ? events->bury(events->ctx, e, reason, session)
-                    : reason == LETTER_MAX_DELIVERIES && events->dead != NULL &&
-                          events->dead(events->ctx, e);
+                    ? events->bury(events->ctx, e, cause)
+                    : cause->reason == LETTER_MAX_DELIVERIES &&
+                          events->dead != NULL && events->dead(events->ctx, e);
     if (kept) {
         e->group->counts.dead_letters++;
         groups_entry_free(gs, e);
     } else {
-        groups_entry_drop(gs, e, drops[reason]);
+        groups_entry_drop(gs, e, drops[cause->reason]);
     }
+}
+
+void groups_entry_bury(struct groups *gs, struct group_entry *e,
+                       enum letter_reason reason, uint64_t session)
+{
+    bury(gs, e, &(struct letter_cause){.reason = reason, .session = session});
 }
 
 void groups_entry_defer(struct groups *gs, struct group_entry *e,
@@ -232,14 +238,15 @@ void groups_unsent(struct groups *gs, struct group_entry *e, uint64_t session)
     go_on(gs, m);
 }
 
-void groups_consume(struct groups *gs, struct group_entry *e, bool rejected)
+void groups_consume(struct groups *gs, struct group_entry *e,
+                    const struct bytes *error)
 {
     struct group *g = e->group;
     rows_touch(gs->rows, &e->row);
     groups_entry_unwait(gs, e);
-    if (rejected) {
+    if (error != NULL) {
         e->deliveries = 1;
-        groups_entry_bury(gs, e, LETTER_REJECTED, 0);
+        bury(gs, e, &(struct letter_cause){LETTER_REJECTED, 0, *error});
     } else {
         g->counts.delivered++;
         groups_entry_free(gs, e);

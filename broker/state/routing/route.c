@@ -1,12 +1,12 @@
-/* PUBLISH: how a message that takes the log finds its receivers. A publish to n
+/* How a message that takes the log finds its receivers. A publish to n
  * durable sessions makes n queue entries: fan-out is the one thing that may
  * take an apply beyond 1,000 rows. */
-#include "broker/state/model/backlog_private.h"
+#include "broker/state/routing/route.h"
 
 #include "base/counter.h"
 #include "base/hash.h"
 #include "base/mem.h"
-#include "base/planted.h"
+#include "broker/state/model/backlog_private.h"
 
 #include <stdlib.h>
 
@@ -15,6 +15,8 @@ struct routing {
     struct machine *m;
     struct message *msg;
     uint64_t id;
+    struct route_context context;
+    bool accepted; /* acknowledged earlier: there is no publisher to refuse */
     struct body *body;
     struct body *upgraded; /* a QoS 0 message at QoS 1, for sinks */
     bool matched; /* a receiver that all replicas know has it */
@@ -28,14 +30,6 @@ static struct body *body_of(struct routing *r)
         r->body = body_add(r->m->bodies, r->id, r->msg);
     }
     return r->body;
-}
-
-uint64_t machine_expires(const struct machine *m, uint32_t expiry_s)
-{
-    if (expiry_s == MACHINE_EXPIRY_NEVER) {
-        return 0;
-    }
-    return m->at.stamp_ms + (uint64_t)expiry_s * 1000;
 }
 
 struct message *machine_restamp(const struct machine *m,
@@ -164,7 +158,7 @@ static size_t route_session(struct routing *r, size_t from, size_t end)
         .retain = as_published && r->msg->retain,
         .subscription_ids = m->subscription_ids,
         .subscription_id_count = ids,
-        .accepted = m->routing_accepted && session_online(m, s),
+        .accepted = r->accepted && session_online(m, s),
     };
     bool queued = queue_append(m, s, &n) || machine_level(m) < 2;
     r->matched |= queued;
@@ -219,7 +213,7 @@ static struct group_origin origin_of(const struct routing *r)
     uint64_t origin = r->msg->origin;
     const struct session *s =
         (origin & MACHINE_VOLATILE_BIT) != 0 ? NULL : session_by_id(m, origin);
-    struct bytes id = m->publisher;
+    struct bytes id = r->context.publisher;
     if (id.len == 0 && s != NULL) {
         id = session_text(s, SESSION_CLIENT_ID);
     }
@@ -236,7 +230,7 @@ static void route_qos0_to_sink(struct routing *r, struct group *g,
                                const struct group_origin *origin)
 {
     struct machine *m = r->m;
-    if (!m->routing_accepted && backlog_disk_is_full(m) &&
+    if (!r->accepted && backlog_disk_is_full(m) &&
         backlog_blocks_group(m, g)) {
         g->counts.dropped[GROUP_DROP_FULL]++;
         machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_BACKLOG_FULL, 1);
@@ -250,7 +244,8 @@ static void route_qos0_to_sink(struct routing *r, struct group *g,
         message_unref(msg);
     }
     r->matched |=
-        backlog_enqueue_group(m, g, r->upgraded, origin) == BACKLOG_QUEUED;
+        backlog_enqueue_group(m, g, r->upgraded, origin, r->accepted) ==
+        BACKLOG_QUEUED;
 }
 
 static void route_group(struct routing *r, struct group *g,
@@ -259,10 +254,10 @@ static void route_group(struct routing *r, struct group *g,
     struct machine *m = r->m;
     /* No publisher could repeat a message that was accepted earlier, so it
      * waits for its acknowledgement in a transient group as well. */
-    bool queues = g->durable || (m->routing_accepted && g->member_count > 0);
+    bool queues = g->durable || (r->accepted && g->member_count > 0);
     if (queues && r->msg->qos > 0) {
         enum backlog_outcome outcome =
-            backlog_enqueue_group(m, g, body_of(r), origin);
+            backlog_enqueue_group(m, g, body_of(r), origin, r->accepted);
         r->matched |= outcome == BACKLOG_QUEUED;
         r->missed |= outcome != BACKLOG_QUEUED;
         if (outcome == BACKLOG_REJECTED) {
@@ -292,7 +287,7 @@ static void route_groups(struct routing *r)
     }
     for (size_t i = 0; i < n; i++) {
         struct group *g = groups_get(m->groups, m->group_ids[i]);
-        if (g == NULL || g->row.key == m->routing_skips) {
+        if (g == NULL || g->row.key == r->context.skip_group) {
             continue;
         }
         if (g->policy.sink && r->msg->qos == 0) {
@@ -334,13 +329,16 @@ static void route(struct routing *r)
     }
 }
 
-bool machine_route(struct machine *m, struct message *msg, uint64_t id)
+bool machine_route(struct machine *m, struct message *msg, uint64_t id,
+                   struct route_context context)
 {
-    struct routing r = {.m = m, .msg = msg, .id = id};
+    struct routing r = {.m = m,
+                        .msg = msg,
+                        .id = id,
+                        .context = context,
+                        .accepted = machine_level(m) >= 2};
     filter_index_match(m->subs.index, message_topic(msg), &m->matches);
-    m->routing_accepted = machine_level(m) >= 2;
     route(&r);
-    m->routing_accepted = false;
     return r.matched;
 }
 
@@ -354,19 +352,19 @@ void machine_note_wanted(const struct machine *m, uint64_t id,
 
 /* The list is in the order of publishing, so the search goes on from the last
  * id that was found. */
-bool machine_is_wanted(struct machine *m, uint64_t id)
+bool machine_is_wanted(struct bytes *wanted, uint64_t id)
 {
-    struct reader r = reader_of(m->wanted);
+    struct reader r = reader_of(*wanted);
     while (!r.failed && reader_left(&r) > 0) {
         if (reader_uvarint(&r) == id && !r.failed) {
-            m->wanted = reader_bytes(&r, reader_left(&r));
+            *wanted = reader_bytes(&r, reader_left(&r));
             return true;
         }
     }
     return false;
 }
 
-/* ---- PUBLISH */
+/* ---- a message whose publisher waits for the result */
 
 /* Is the disk full, and would a queue that may use all of it need a lane? */
 static bool needs_full_disk(struct routing *r)
@@ -415,119 +413,29 @@ static bool meets_limit(struct routing *r, bool whole)
     return met;
 }
 
-/* `whole`: at a limit it goes to nobody. */
-static uint8_t publish(struct machine *m, const struct command_publish *p,
-                       bool whole, struct machine_result *result)
+struct route_result machine_route_new(struct machine *m, struct message *msg,
+                                      uint64_t id, struct route_context context,
+                                      bool whole)
 {
-    result->id = machine_new_id(m);
-    if (p->delayed && machine_publish_later(m, p, result)) {
-        return result->reason;
-    }
-    struct message_parts parts = p->message;
-    parts.origin = p->session;
-    parts.published_ms = m->at.stamp_ms;
-    parts.expires_ms = machine_expires(m, p->expiry_s);
-    struct message *msg = message_create(&parts);
-    m->publisher = p->client_id;
     filter_index_match(m->subs.index, message_topic(msg), &m->matches);
-    struct routing r = {.m = m, .msg = msg, .id = result->id};
-    result->routed = !meets_limit(&r, whole);
-    if (result->routed) {
-        route(&r);
+    struct routing r = {.m = m, .msg = msg, .id = id, .context = context};
+    if (meets_limit(&r, whole)) {
+        return (struct route_result){.reason = REASON_QUOTA_EXCEEDED};
     }
-    m->publisher = (struct bytes){0};
-    message_unref(msg);
-    /* Only full queues matched. Whether that is all depends on the node, so it
-     * must not decide whether a packet id is stored. */
-    bool lost = r.missed && r.reason == REASON_NO_MATCHING_SUBSCRIBERS;
-    if (!result->routed || (lost && p->packet_id == 0)) {
-        return REASON_QUOTA_EXCEEDED;
-    }
-    result->missed = lost && whole;
-    return r.reason;
+    route(&r);
+    return (struct route_result){
+        .reason = r.reason, .routed = true, .missed = r.missed};
 }
 
-static struct session *publisher(const struct machine *m, uint64_t session,
-                                 uint64_t conn)
+uint8_t machine_route_group(struct machine *m, struct message *msg, uint64_t id,
+                            struct group *g)
 {
-    const struct machine_owner owner = {
-        .node = m->at.node, .incarnation = m->at.incarnation, .conn = conn};
-    struct session *s = session_by_id(m, session);
-    return s != NULL && s->durable != NULL && session_owned_by(m, s, &owner)
-               ? s
-               : NULL;
-}
-
-bool machine_is_repeat(const struct machine *m, const struct command_publish *p)
-{
-    const struct session *s = session_by_id(m, p->session);
-    return s != NULL && s->durable != NULL && session_received(s, p->packet_id);
-}
-
-void machine_do_publish(struct machine *m, const struct command_publish *p,
-                        struct machine_result *result)
-{
-    if (!topic_name_valid(p->message.topic)) {
-        result->reason = REASON_TOPIC_NAME_INVALID;
-        result->ignored = true;
-        return;
-    }
-    if (p->packet_id == 0) {
-        result->reason = publish(m, p, false, result);
-        return;
-    }
-    struct session *s = publisher(m, p->session, p->conn);
-    if (s == NULL) {
-        result->ignored = true;
-        return;
-    }
-    if (session_received(s, p->packet_id)) {
-        return; /* [MQTT-4.3.3-10] */
-    }
-    /* After a PUBREC with an error the id is free [MQTT-4.3.3-9]. If that is
-     * lost, the message comes again as a new one: nobody may have got it. 3.x
-     * has no such PUBREC. */
-    result->reason = publish(m, p, s->version == MQTT_5_0, result);
-    if (result->reason < REASON_UNSPECIFIED ||
-        (result->routed && s->version != MQTT_5_0)) {
-        session_received_add(m, s, p->packet_id);
-    }
-}
-
-void machine_do_pass(struct machine *m, const struct command_pass *c,
-                     struct machine_result *result)
-{
-    uint64_t id = machine_new_id(m); /* whether the group is there or not */
-    struct group *g = groups_named(m->groups, c->group);
-    if (g == NULL) {
-        machine_dropped(m, COUNTER_SHARED_NO_MEMBER, 1);
-        result->ignored = true;
-        return;
-    }
-    struct routing r = {.m = m, .msg = message_create(&c->message), .id = id};
+    struct routing r = {
+        .m = m, .msg = msg, .id = id, .accepted = machine_level(m) >= 2};
     const struct group_origin origin = origin_of(&r);
-    m->routing_accepted = machine_level(m) >= 2;
     route_group(&r, g, &origin);
-    m->routing_accepted = false;
-    result->reason = r.reason;
     if (r.body != NULL) {
         body_unref(m->bodies, r.body);
     }
-    message_unref(r.msg);
-}
-
-void machine_do_release(struct machine *m, const struct command_release *c,
-                        struct machine_result *result)
-{
-    struct session *s = publisher(m, c->session, c->conn);
-    if (s == NULL) {
-        result->ignored = true;
-        return;
-    }
-    if (PLANTED(replicas_differ) && !machine_is_self(m, m->at.node)) {
-        return;
-    }
-    if (!session_received_remove(m, s, c->packet_id)) {
-        result->reason = REASON_PACKET_ID_NOT_FOUND;
-    }
+    return r.reason;
 }

@@ -1,0 +1,20 @@
+/* The leader's side of backlogs. One round is: backlog_plan(),
+ * lane_read_fetch() on another thread, backlog_propose(). Begin the next when
+ * that proposal is applied. Owner: the machine's thread. */
+#ifndef BROKER_STATE_COMMANDS_BACKLOG_PLAN_H
+#define BROKER_STATE_COMMANDS_BACKLOG_PLAN_H
+
+#include "broker/state/model/backlog.h"
+
+/* NULL if no lane needs to be read. `now_ms` is cluster time. */
+struct lane_read *backlog_plan(struct machine *m, uint64_t now_ms);
+/* Appends the REFILL for a fetched read, unless that is outdated or has found
+ * nothing to do. Returns 0, or ERR_CORRUPT if the store is damaged. */
+int backlog_propose(struct machine *m, const struct lane_read *read,
+                    uint64_t now_ms, struct buf *out);
+/* Appends a SHELVE if the heads take too much memory. It ends the epoch, so it
+ * goes after the REFILL of a round, or into a round without one. */
+void backlog_propose_shelve(struct machine *m, uint64_t now_ms,
+                            struct buf *out);
+
+#endif

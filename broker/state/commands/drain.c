@@ -1,0 +1,24 @@
+/* DRAIN: drops the waiting messages of a group. */
+#include "base/counter.h"
+#include "broker/state/commands/handlers.h"
+#include "broker/state/model/machine_internal.h"
+
+void machine_do_drain(struct machine *m, const struct command_drain *c,
+                      struct machine_result *result)
+{
+    struct group *g = groups_named(m->groups, c->group);
+    if (g == NULL) {
+        result->ignored = true;
+        return;
+    }
+    if (g->lane != NULL) {
+        /* All of it goes: REFILL would otherwise feed the head meanwhile. */
+        g->counts.dropped[GROUP_DROP_DRAINED] += g->lane->count;
+        machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_DRAINED,
+                              g->lane->count);
+        lane_orphan(g->lane);
+    }
+    uint64_t waiting = group_waiting(g);
+    size_t max = c->max < MACHINE_SLICE_MAX ? c->max : MACHINE_SLICE_MAX;
+    result->id = waiting - groups_drain(m->groups, g, max);
+}

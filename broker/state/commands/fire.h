@@ -1,0 +1,20 @@
+/* What other handlers need of delayed messages. Owner: the machine's thread. */
+#ifndef BROKER_STATE_COMMANDS_FIRE_H
+#define BROKER_STATE_COMMANDS_FIRE_H
+
+#include "broker/state/ground/delayed.h"
+#include "broker/state/model/events.h"
+
+/* A delayed PUBLISH: takes it in, or takes back the one that it names. `result`
+ * has its new id and gets the reason. False when it is to be published now. */
+bool machine_publish_later(struct machine *m, const struct command_publish *p,
+                           struct machine_result *result);
+/* What it counts of MACHINE_FIRE_BYTES. */
+static inline size_t machine_fire_cost(const struct delayed_view *v)
+{
+    const struct message_parts *p = &v->message;
+    return sizeof(struct message) + p->topic.len + p->properties.len +
+           p->payload.len;
+}
+
+#endif

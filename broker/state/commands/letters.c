@@ -1,0 +1,50 @@
+/* LETTERS: records a request to replay or delete dead letters. */
+#include "broker/state/commands/handlers.h"
+#include "broker/state/model/machine_internal.h"
+#include "broker/state/routing/letters_private.h"
+
+static void request_ids(struct lane *lane, const struct command_letters *c,
+                        struct machine_result *result)
+{
+    if (c->ids.len / sizeof(uint64_t) >
+        LANE_REQUESTS_MAX - lane->request_count) {
+        result->reason = REASON_QUOTA_EXCEEDED;
+        return;
+    }
+    struct reader r = reader_of(c->ids);
+    while (reader_left(&r) >= sizeof(uint64_t)) {
+        uint64_t id = reader_u64(&r);
+        const struct lane_request request = {(uint32_t)id, 1, c->replay};
+        if (id >> 32 == lane->row.key &&
+            request.from - lane->front < lane_span(lane)) {
+            result->id += lane_request_add(lane, &request);
+        }
+    }
+}
+
+void machine_do_letters(struct machine *m, const struct command_letters *c,
+                        struct machine_result *result)
+{
+    struct lane *lane = lanes_find(m->lanes, c->name);
+    if (lane == NULL) {
+        result->ignored = true;
+        return;
+    }
+    if (c->replay && !letters_can_replay(m, c->name)) {
+        result->reason = REASON_NO_MATCHING_SUBSCRIBERS;
+        return;
+    }
+    if (!c->all) {
+        request_ids(lane, c, result);
+        return;
+    }
+    const struct lane_request all = {lane->front, lane_span(lane), true};
+    if (c->replay && !lane_request_add(lane, &all)) {
+        result->reason = REASON_QUOTA_EXCEEDED;
+        return;
+    }
+    result->id = lane->count;
+    if (!c->replay) {
+        lane_orphan(lane);
+    }
+}

@@ -1,0 +1,67 @@
+/* Reads the state machine. Owner: the machine's thread. */
+#ifndef BROKER_STATE_COMMANDS_MACHINE_READ_H
+#define BROKER_STATE_COMMANDS_MACHINE_READ_H
+
+#include "broker/state/ground/delayed.h"
+#include "broker/state/ground/retained.h"
+#include "broker/state/model/events.h"
+
+/* Emits route, group_changed (joined) and setting for everything there is. */
+void machine_announce(struct machine *m);
+
+/* Would an OPEN of this client id be refused for clients_max? For a cluster of
+ * one, where apply cannot count the sessions that are not in the log. */
+bool machine_is_full(const struct machine *m, struct bytes client_id);
+/* Is this a message of QoS 2 that was accepted before, and not released? */
+bool machine_is_repeat(const struct machine *m,
+                       const struct command_publish *p);
+
+struct machine_session {
+    uint64_t id;
+    struct bytes client_id, username, peer, listener;
+    uint64_t node, conn; /* node 0: offline */
+    bool durable, online;
+    uint8_t version;
+    bool clean_start;
+    uint16_t keep_alive, port;
+    uint32_t expiry_s, receive_max, queue_max;
+    uint64_t created_ms, connected_ms, disconnected_ms;
+    uint64_t queued, inflight, dropped; /* of durable sessions */
+    uint64_t subscriptions;
+};
+bool machine_session_get(const struct machine *m, struct bytes client_id,
+                         struct machine_session *out);
+bool machine_session_by_id(const struct machine *m, uint64_t id,
+                           struct machine_session *out);
+/* In order of id, after `after`; fn returns false to stop. */
+void machine_sessions_list(const struct machine *m, uint64_t after,
+                           bool (*fn)(void *ctx,
+                                      const struct machine_session *s),
+                           void *ctx);
+/* Subscriptions held in the machine (durable sessions; shared ones of all). */
+void machine_subscriptions_list(
+    const struct machine *m, uint64_t session,
+    bool (*fn)(void *ctx, const struct machine_subscription *s), void *ctx);
+/* The queue of a durable session, in order, behind the number `after` (0: from
+ * the start). */
+struct machine_queued {
+    uint64_t seq;
+    bool inflight; /* its owner has it; else it waits */
+    uint8_t qos;   /* effective */
+    uint64_t id;   /* of the message */
+    const struct message *message;
+};
+void machine_queue_list(const struct machine *m, uint64_t session,
+                        uint64_t after,
+                        bool (*fn)(void *ctx, const struct machine_queued *q),
+                        void *ctx);
+struct retained *machine_retained(struct machine *m);
+struct delayed *machine_delayed(struct machine *m);
+struct groups *machine_groups(struct machine *m);
+struct machine_counts {
+    uint64_t sessions, online, durable_sessions, subscriptions, routes;
+    uint64_t retained, delayed, bodies, body_bytes, queued, groups;
+};
+void machine_counts(const struct machine *m, struct machine_counts *out);
+
+#endif

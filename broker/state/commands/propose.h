@@ -1,0 +1,45 @@
+/* Builds the commands that the leader proposes for due and remaining work.
+ * Nothing here changes replicated state. Owner: the machine's thread. */
+#ifndef BROKER_STATE_COMMANDS_PROPOSE_H
+#define BROKER_STATE_COMMANDS_PROPOSE_H
+
+#include "broker/state/model/events.h"
+
+/* ---- rights, asked by those who propose, never by apply */
+/* A message that is about to go out without its publisher being there. */
+struct machine_late {
+    uint64_t id; /* of the delayed message, or of the will's message */
+    struct bytes client_id, username;
+    struct bytes peer;     /* empty: not known any more */
+    struct bytes listener; /* its name; empty: not known */
+    struct message_parts message;
+};
+/* NULL for a `struct machine_judge *`: nobody decides, all may go out. */
+struct machine_judge {
+    bool (*allow)(void *ctx, const struct machine_late *late);
+    void *ctx;
+    uint32_t left; /* questions that may still be asked; counted down */
+};
+
+/* ---- what the leader must propose, and when */
+/* Cluster time at which FIRE or EXPIRE is due; UINT64_MAX: nothing. */
+uint64_t machine_next_fire(struct machine *m);
+uint64_t machine_next_expire(struct machine *m);
+/* Append the command for what is due at now_ms, at most `max` of it, with what
+ * `judge` says; false when nothing is due, or no question is left for it. With
+ * a judge, at most one FIRE and one EXPIRE may be on their way: each knows only
+ * what is due next. The same holds for FIRE with `is_wanted`. Messages of the
+ * API are not asked about. */
+bool machine_propose_fire(struct machine *m, uint64_t now_ms, uint32_t max,
+                          struct machine_judge *judge, struct buf *out);
+bool machine_propose_expire(struct machine *m, uint64_t now_ms, uint32_t max,
+                            struct machine_judge *judge, struct buf *out);
+/* Appends SETTLE / REPLAY commands for work that is waiting; false if none. */
+bool machine_work(struct machine *m, struct machine_judge *judge,
+                  struct buf *out);
+/* Asks about the will that the client's present session has, for an OPEN right
+ * before it is proposed. `list` holds what the command then points to. */
+void machine_judge_open(const struct machine *m, struct machine_judge *judge,
+                        struct command_open *open, struct buf *list);
+
+#endif

@@ -1,0 +1,114 @@
+/* PUBLISH, PASS and RELEASE. */
+#include "base/counter.h"
+#include "base/planted.h"
+#include "broker/state/commands/fire.h"
+#include "broker/state/commands/handlers.h"
+#include "broker/state/commands/machine_read.h"
+#include "broker/state/model/machine_internal.h"
+#include "broker/state/routing/route.h"
+
+/* `whole`: at a limit it goes to nobody. */
+static uint8_t publish(struct machine *m, const struct command_publish *p,
+                       bool whole, struct machine_result *result)
+{
+    result->id = machine_new_id(m);
+    if (p->delayed && machine_publish_later(m, p, result)) {
+        return result->reason;
+    }
+    struct message_parts parts = p->message;
+    parts.origin = p->session;
+    parts.published_ms = m->at.stamp_ms;
+    parts.expires_ms = machine_expires(m, p->expiry_s);
+    struct message *msg = message_create(&parts);
+    const struct route_context context = {.publisher = p->client_id};
+    struct route_result r =
+        machine_route_new(m, msg, result->id, context, whole);
+    result->routed = r.routed;
+    message_unref(msg);
+    /* Only full queues matched. Whether that is all depends on the node, so it
+     * must not decide whether a packet id is stored. */
+    bool lost = r.missed && r.reason == REASON_NO_MATCHING_SUBSCRIBERS;
+    if (!result->routed || (lost && p->packet_id == 0)) {
+        return REASON_QUOTA_EXCEEDED;
+    }
+    result->missed = lost && whole;
+    return r.reason;
+}
+
+static struct session *publisher(const struct machine *m, uint64_t session,
+                                 uint64_t conn)
+{
+    const struct machine_owner owner = {
+        .node = m->at.node, .incarnation = m->at.incarnation, .conn = conn};
+    struct session *s = session_by_id(m, session);
+    return s != NULL && s->durable != NULL && session_owned_by(m, s, &owner)
+               ? s
+               : NULL;
+}
+
+bool machine_is_repeat(const struct machine *m, const struct command_publish *p)
+{
+    const struct session *s = session_by_id(m, p->session);
+    return s != NULL && s->durable != NULL && session_received(s, p->packet_id);
+}
+
+void machine_do_publish(struct machine *m, const struct command_publish *p,
+                        struct machine_result *result)
+{
+    if (!topic_name_valid(p->message.topic)) {
+        result->reason = REASON_TOPIC_NAME_INVALID;
+        result->ignored = true;
+        return;
+    }
+    if (p->packet_id == 0) {
+        result->reason = publish(m, p, false, result);
+        return;
+    }
+    struct session *s = publisher(m, p->session, p->conn);
+    if (s == NULL) {
+        result->ignored = true;
+        return;
+    }
+    if (session_received(s, p->packet_id)) {
+        return; /* [MQTT-4.3.3-10] */
+    }
+    /* After a PUBREC with an error the id is free [MQTT-4.3.3-9]. If that is
+     * lost, the message comes again as a new one: nobody may have got it. 3.x
+     * has no such PUBREC. */
+    result->reason = publish(m, p, s->version == MQTT_5_0, result);
+    if (result->reason < REASON_UNSPECIFIED ||
+        (result->routed && s->version != MQTT_5_0)) {
+        session_received_add(m, s, p->packet_id);
+    }
+}
+
+void machine_do_pass(struct machine *m, const struct command_pass *c,
+                     struct machine_result *result)
+{
+    uint64_t id = machine_new_id(m); /* whether the group is there or not */
+    struct group *g = groups_named(m->groups, c->group);
+    if (g == NULL) {
+        machine_dropped(m, COUNTER_SHARED_NO_MEMBER, 1);
+        result->ignored = true;
+        return;
+    }
+    struct message *msg = message_create(&c->message);
+    result->reason = machine_route_group(m, msg, id, g);
+    message_unref(msg);
+}
+
+void machine_do_release(struct machine *m, const struct command_release *c,
+                        struct machine_result *result)
+{
+    struct session *s = publisher(m, c->session, c->conn);
+    if (s == NULL) {
+        result->ignored = true;
+        return;
+    }
+    if (PLANTED(replicas_differ) && !machine_is_self(m, m->at.node)) {
+        return;
+    }
+    if (!session_received_remove(m, s, c->packet_id)) {
+        result->reason = REASON_PACKET_ID_NOT_FOUND;
+    }
+}

@@ -1,0 +1,137 @@
+/* SETTING: stores a value, and updates the groups that it concerns. */
+#include "base/mem.h"
+#include "broker/state/commands/handlers.h"
+#include "broker/state/commands/sinks.h"
+#include "broker/state/model/machine_internal.h"
+#include "broker/state/model/settings_private.h"
+
+#include <stdlib.h>
+
+#define ERROR_SIZE 256u
+
+/* One group, of a setting's name. */
+struct group_scope {
+    struct bytes name, filter;
+};
+
+/* Behind SHARE_SETTING: "", "/name" or "/name/filter". False: it is another
+ * setting. */
+static bool scope_of(struct bytes name, struct bytes *scope)
+{
+    const size_t prefix = sizeof SHARE_SETTING - 1;
+    if (name.len < prefix || memcmp(name.p, SHARE_SETTING, prefix) != 0 ||
+        (name.len > prefix && name.p[prefix] != '/')) {
+        return false;
+    }
+    *scope = bytes_of(name.p + prefix, name.len - prefix);
+    return true;
+}
+
+/* A name never has a slash; false if there is no filter. */
+static bool scope_split(struct bytes scope, struct group_scope *out)
+{
+    if (scope.len < 2) {
+        return false;
+    }
+    const uint8_t *slash = memchr(scope.p + 1, '/', scope.len - 1);
+    if (slash == NULL) {
+        return false;
+    }
+    size_t at = (size_t)(slash - scope.p);
+    out->name = bytes_of(scope.p + 1, at - 1);
+    out->filter = bytes_of(slash + 1, scope.len - at - 1);
+    return out->name.len > 0 && topic_filter_valid(out->filter);
+}
+
+/* Does the setting say something of this group? */
+static bool concerns(struct bytes scope, const struct group *g)
+{
+    struct group_scope one;
+    if (scope_split(scope, &one)) {
+        return bytes_equal(one.name, g->name) &&
+               bytes_equal(one.filter, g->filter);
+    }
+    return scope.len == 0 ||
+           bytes_equal(bytes_of(scope.p + 1, scope.len - 1), g->name);
+}
+
+static int id_compare(const void *a, const void *b)
+{
+    uint64_t x = *(const uint64_t *)a;
+    uint64_t y = *(const uint64_t *)b;
+    return x < y ? -1 : x > y;
+}
+
+/* Groups may end meanwhile: by id. */
+static void policies_review(struct machine *m, struct bytes scope)
+{
+    uint64_t *ids = mem_zalloc(groups_count(m->groups) + 1, sizeof *ids);
+    size_t n = 0;
+    size_t cursor = 0;
+    const struct group *g = NULL;
+    while ((g = groups_next(m->groups, &cursor)) != NULL) {
+        if (concerns(scope, g)) {
+            ids[n++] = g->row.key;
+        }
+    }
+    qsort(ids, n, sizeof *ids, id_compare);
+    for (size_t i = 0; i < n; i++) {
+        groups_review_policy(m->groups, groups_get(m->groups, ids[i]));
+    }
+    mem_free(ids);
+}
+
+/* A setting for one group makes it, if it declares it. */
+static void declare(struct machine *m, struct bytes scope, struct bytes text)
+{
+    struct share_policy p = share_policy_default();
+    char error[ERROR_SIZE];
+    struct group_scope one;
+    if (share_policy_apply(&p, text, error) != 0 || !p.declared ||
+        !scope_split(scope, &one)) {
+        return;
+    }
+    uint64_t id = machine_new_id(m);
+    if (groups_find(m->groups, one.name, one.filter) == NULL) {
+        struct group *g = groups_declare(m->groups, id, one.name, one.filter);
+        filter_group_add(filter_make(m, one.filter), g);
+    }
+}
+
+static bool policy_valid(const struct machine *m, struct bytes text)
+{
+    struct share_policy p = share_policy_default();
+    char error[ERROR_SIZE];
+    return share_policy_apply(&p, text, error) == 0 &&
+           p.level <= machine_level(m);
+}
+
+/* What follows from it, in memory. */
+static void setting_review(struct machine *m, const struct command_setting *c,
+                           uint64_t queue_max)
+{
+    struct bytes scope = {0};
+    if (scope_of(c->name, &scope)) {
+        declare(m, scope, c->value);
+        policies_review(m, scope);
+    } else if (m->limits.shared_queue_max != queue_max) {
+        policies_review(m, scope); /* of all groups */
+    }
+    sink_setting_changed(m, c);
+}
+
+void machine_do_setting(struct machine *m, const struct command_setting *c,
+                        struct machine_result *result)
+{
+    struct bytes scope;
+    if ((!settings_has(m, c->name) && c->value.len == 0) ||
+        !sink_setting_allowed(m, c) ||
+        (scope_of(c->name, &scope) && !policy_valid(m, c->value))) {
+        result->ignored = true;
+        return;
+    }
+    uint64_t queue_max = m->limits.shared_queue_max;
+    settings_store(m, c);
+    setting_review(m, c, queue_max);
+    settings_tell(m, c->name, c->value);
+}

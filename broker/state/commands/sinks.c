@@ -1,0 +1,103 @@
+#include "broker/state/commands/sinks.h"
+
+#include "broker/state/commands/handlers.h"
+#include "broker/state/model/machine_internal.h"
+#include "broker/state/model/sinks.h"
+
+/* ---- COMMAND_SETTING */
+
+static void count_sink(void *count, struct bytes name,
+                       const struct sink_record *record)
+{
+    ++*(size_t *)count;
+}
+
+bool sink_setting_allowed(const struct machine *m,
+                          const struct command_setting *c)
+{
+    struct bytes name;
+    struct sink_record next;
+    struct sink_record stored;
+    if (!sink_name_of_setting(c->name, &name) || c->value.len == 0) {
+        return true;
+    }
+    if (machine_level(m) < SINK_LEVEL || !sink_name_valid(name) ||
+        !sink_record_decode(&next, c->value)) {
+        return false;
+    }
+    if (sink_find(m, name, &stored)) {
+        return bytes_equal(stored.filter, next.filter);
+    }
+    size_t count = 0;
+    sink_each(m, count_sink, &count);
+    return count < SINKS_MAX;
+}
+
+static void declare_group(struct machine *m, struct bytes group,
+                          struct bytes filter)
+{
+    struct group *g =
+        groups_declare(m->groups, machine_new_id(m), group, filter);
+    filter_group_add(filter_make(m, filter), g);
+    groups_review_policy(m->groups, g);
+}
+
+/* The setting, and with it the filter, is gone already. */
+static void end_group(struct machine *m, struct bytes group)
+{
+    size_t cursor = 0;
+    struct group *g = groups_next(m->groups, &cursor);
+    while (g != NULL && !(g->policy.sink && bytes_equal(g->name, group))) {
+        g = groups_next(m->groups, &cursor);
+    }
+    if (g != NULL) {
+        groups_undeclare(m->groups, g);
+    }
+}
+
+void sink_setting_changed(struct machine *m, const struct command_setting *c)
+{
+    struct bytes name;
+    struct sink_record record;
+    struct buf group = {0};
+    if (!sink_name_of_setting(c->name, &name)) {
+        return;
+    }
+    m->sink_generation++;
+    buf_add_str(&group, SINK_GROUP_PREFIX);
+    buf_add(&group, name.p, name.len);
+    if (sink_record_decode(&record, c->value)) {
+        declare_group(m, buf_bytes(&group), record.filter);
+    } else {
+        end_group(m, buf_bytes(&group));
+    }
+    buf_close(&group);
+}
+
+/* ---- COMMAND_SINK */
+
+/* Returns how many of the listed entries were still waiting. With an `error`
+ * they are rejected. */
+static size_t finish_entries(struct machine *m, struct bytes list,
+                             const struct bytes *error)
+{
+    struct reader r = reader_of(list);
+    size_t finished = 0;
+    for (size_t n = 0; n < COMMAND_SINK_ENTRIES_MAX && reader_left(&r) > 0;
+         n++) {
+        struct group_entry *e = groups_entry(m->groups, reader_uvarint(&r));
+        if (e != NULL && e->state == GROUP_ENTRY_WAITING) {
+            groups_consume(m->groups, e, error);
+            finished++;
+        }
+    }
+    return finished;
+}
+
+void machine_do_sink(struct machine *m, const struct command_sink *c,
+                     struct machine_result *result)
+{
+    result->id = finish_entries(m, c->delivered, NULL);
+    result->id += finish_entries(m, c->rejected, &c->error);
+    result->ignored = result->id == 0;
+}

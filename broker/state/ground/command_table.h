@@ -1,0 +1,41 @@
+/* One row for each command:
+ *
+ *   X(type, member of struct command, lowest feature level, encoder, decoder,
+ *     handler)
+ *
+ * command.c expands the encoders and decoders, and machine/machine.c the
+ * handlers, so no layer refers to one above it. The compiler reports a type
+ * without a row. Below its level a command is ignored. */
+#ifndef BROKER_STATE_GROUND_COMMAND_TABLE_H
+#define BROKER_STATE_GROUND_COMMAND_TABLE_H
+
+#define COMMAND_TABLE(X)                                                       \
+    X(OPEN, open, 1, open_put, open_take, machine_do_open)                     \
+    X(CLOSED, closed, 1, closed_put, closed_take, machine_do_closed)           \
+    X(SUBSCRIBE, subscribe, 1, subscribe_put, subscribe_take,                  \
+      machine_do_subscribe)                                                    \
+    X(UNSUBSCRIBE, unsubscribe, 1, unsubscribe_put, unsubscribe_take,          \
+      machine_do_unsubscribe)                                                  \
+    X(INTEREST, interest, 1, interest_put, interest_take, machine_do_interest) \
+    X(PUBLISH, publish, 1, publish_put, publish_take, machine_do_publish)      \
+    X(RELEASE, release, 1, release_put, release_take, machine_do_release)      \
+    X(ACK, ack, 1, ack_put, ack_take, machine_do_ack)                          \
+    X(FIRE, fire, 1, fire_put, fire_take, machine_do_fire)                     \
+    X(CANCEL, cancel, 1, cancel_put, cancel_take, machine_do_cancel)           \
+    X(EXPIRE, expire, 1, expire_put, expire_take, machine_do_expire)           \
+    X(SETTLE, settle, 1, settle_put, settle_take, machine_do_settle)           \
+    X(REPLAY, replay_max, 1, replay_put, replay_take, machine_do_replay)       \
+    X(KICK, kick, 1, kick_put, kick_take, machine_do_kick)                     \
+    X(SETTING, setting, 1, setting_put, setting_take, machine_do_setting)      \
+    X(MOVE, move, 1, move_put, move_take, machine_do_move)                     \
+    X(DRAIN, drain, 1, drain_put, drain_take, machine_do_drain)                \
+    X(PASS, pass, 1, pass_put, pass_take, machine_do_pass)                     \
+    X(REFILL, refill, 2, command_refill_encode, command_refill_decode,         \
+      machine_do_refill)                                                       \
+    X(SHELVE, shelve, 2, shelve_put, shelve_take, machine_do_shelve)           \
+    X(LETTERS, letters, 2, command_letters_encode, command_letters_decode,     \
+      machine_do_letters)                                                      \
+    X(IMPORT, import, 2, import_put, import_take, import_apply)                \
+    X(SINK, sink, 2, command_sink_encode, command_sink_decode, machine_do_sink)
+
+#endif

@@ -1,0 +1,166 @@
+/* What the state machine is given and what it reports: the position of an
+ * entry, its effects and its results. Owner: the machine's thread. */
+#ifndef BROKER_STATE_MODEL_EVENTS_H
+#define BROKER_STATE_MODEL_EVENTS_H
+
+#include "broker/state/ground/command.h"
+#include "broker/state/ground/groups/groups.h"
+
+struct machine;
+
+/* Where a command stands in the log. */
+struct machine_at {
+    uint64_t index;
+    uint64_t stamp_ms;
+    uint64_t node, incarnation; /* proposer */
+    uint32_t level;             /* machine level at this log position */
+};
+
+/* A durable delivery to the connection that owns the session. */
+struct machine_delivery {
+    uint64_t node, conn;
+    uint64_t session;
+    uint64_t seq; /* the packet id: command_delivery_id() */
+    uint8_t qos;  /* effective, 1 or 2 */
+    bool dup;     /* was in flight under an earlier owner or connection */
+    bool retain;  /* flag to send */
+    struct message *message; /* borrowed */
+    const uint32_t *subscription_ids;
+    size_t subscription_id_count;
+};
+
+/* Answer to an OPEN, once the session is free for its new owner. */
+struct machine_opened {
+    uint64_t index; /* of the log */
+    uint64_t node, conn;
+    uint64_t session;
+    bool present; /* session present */
+    bool durable; /* its state is in the machine */
+    uint32_t expiry_s;
+};
+
+/* One subscription of a session, for opened() and the API. */
+struct machine_subscription {
+    uint64_t session;
+    struct bytes full;
+    uint8_t qos;
+    bool no_local, retain_as_published;
+    uint8_t retain_handling;
+    uint32_t subscription_id;
+};
+
+/* Who a session was of. */
+struct machine_client {
+    struct bytes client_id, username;
+    struct bytes peer, listener; /* of its last connection */
+};
+
+/* A client whose node went down while it was connected. */
+struct machine_lost {
+    struct machine_client client;
+    uint64_t node;
+    uint16_t port;
+    uint8_t version;
+    /* The connection that takes over its client id at once; next_node 0: none.
+     */
+    uint64_t next_node, next_conn;
+};
+
+/* Effects. Every replica emits all of them (the receiver looks at `node`),
+ * except deliver, opened, close_connection, pubrel and group_deliver, which
+ * are emitted only for node == machine_options.self. */
+struct machine_events {
+    /* CONNECT is accepted: then come subscription() for each subscription of
+     * a present session, deliver()/pubrel() for what is in flight, in order. */
+    void (*opened)(void *ctx, const struct machine_opened *o);
+    void (*subscription)(void *ctx, uint64_t node, uint64_t conn,
+                         const struct machine_subscription *s);
+    /* The connection lost its session (0x8E taken over, 0x98 kicked): it must
+     * stop, close and propose CLOSED (which releases the session). Session 0:
+     * its OPEN was superseded before it was answered (0x8E) or cannot be (0x97
+     * too many clients, 0x89 try again); no CLOSED then. A connection that ends
+     * before opened() proposes CLOSED after it. */
+    void (*close_connection)(void *ctx, uint64_t node, uint64_t conn,
+                             uint64_t session, uint8_t reason);
+    void (*deliver)(void *ctx, const struct machine_delivery *d);
+    /* PUBREC is committed (or the session was resumed in that state): send
+     * PUBREL. */
+    void (*pubrel)(void *ctx, uint64_t node, uint64_t conn, uint64_t session,
+                   uint64_t seq);
+    /* A member gets this message, at min(its QoS, the message's): a transient
+     * one of any kind of group, or a durable one at QoS 0. entry 0: nothing to
+     * acknowledge to the machine; else COMMAND_ACK_GROUP, after a QoS 0
+     * delivery too. */
+    void (*group_deliver)(void *ctx, const struct group_member *m,
+                          uint64_t entry, struct message *msg, bool dup);
+    /* A message that took the log: each node gives it to its connections'
+     * subscriptions whose effective QoS is not served by deliver(). Returns
+     * whether it has any: that goes into the command's result (0x10), never
+     * into the state. */
+    bool (*publish)(void *ctx, struct message *msg, uint64_t index);
+    /* What publishers must know of a filter: which nodes have connections that
+     * want it, and whether a match at QoS >= 1 must take the log (durable
+     * subscription granted QoS >= 1). Nodes 0 and not durable: forget it. */
+    void (*route)(void *ctx, struct bytes filter, uint64_t nodes, bool durable);
+    /* Members of groups, for publishers; `g->durable` makes a QoS >= 1 match
+     * take the log. m NULL: the group itself is there or has another policy
+     * (joined), or is gone: a durable one needs no members. */
+    void (*group_changed)(void *ctx, const struct group *g,
+                          const struct group_member *m, bool joined);
+    /* A drop on purpose: which counter (enum counter), for the API. */
+    void (*dropped)(void *ctx, int counter, uint64_t n);
+    /* Something happened that is counted; by every replica. May be NULL. */
+    void (*counted)(void *ctx, int counter, uint64_t n);
+    /* A session is over, with all that was its; by every replica. May be NULL.
+     */
+    void (*session_ended)(void *ctx, const struct machine_client *who);
+    /* By every replica, before opened() of the next connection. May be NULL. */
+    void (*client_lost)(void *ctx, const struct machine_lost *lost);
+    /* A setting changed (value empty: removed). May be NULL. */
+    void (*setting)(void *ctx, struct bytes name, struct bytes value);
+    /* Follows dropped() if the messages belonged to a queue: a client id or a
+     * group's subscription. May be NULL. */
+    void (*discarded)(void *ctx, int counter, struct bytes queue, uint64_t n);
+    /* This node's member is assigned a group entry, which is delivered only
+     * after the node has proposed COMMAND_ACK_GROUP_CLAIM for it. So an entry
+     * without a claim was provably never sent. May be NULL. */
+    void (*group_offer)(void *ctx, const struct group_member *m,
+                        uint64_t entry);
+    /* A delivery to this node's member has timed out and is no longer its own.
+     * `id` is the sequence number if the member is durable, else the group
+     * entry. May be NULL. */
+    void (*group_revoke)(void *ctx, const struct group_member *m, uint64_t id);
+};
+
+struct machine_options {
+    uint64_t self; /* filters effects, never state */
+    const struct machine_events *events;
+    void *ctx;
+    /* Reads a row back, see struct delayed_options. NULL: none is forgotten. */
+    int (*read)(void *ctx, uint8_t table, uint64_t key, struct bytes *out);
+    /* Has this node a subscriber for the topic that the log does not know?
+     * Only a cluster of one has any. Never called by apply. May be NULL. */
+    bool (*is_wanted)(void *ctx, struct bytes topic);
+};
+
+/* Result per command of the batch. For SUBSCRIBE/UNSUBSCRIBE, `reasons` holds
+ * one code per filter. */
+struct machine_result {
+    uint8_t reason; /* 0x00, 0x10, 0x90, 0x92 (unknown id), 0x97 (over a limit:
+                       refused, or `routed` all the same) */
+    bool routed;    /* PUBLISH: whatever the reason, receivers got it */
+    bool missed;    /* PUBLISH, 5.0: only full queues matched, but the packet id
+                       is stored. Release it, and then refuse the message. */
+    bool ignored;   /* not the owner at this log position, unknown …; an OPEN
+                       that was refused (0x89, 0x97) */
+    uint64_t id;    /* PUBLISH: message id; delayed: its id; KICK: the
+                       session; DRAIN: how many messages still wait */
+    uint8_t *reasons; /* borrowed until the next apply */
+    size_t reason_count;
+};
+
+/* The machine level of the state: 1, or 2 once an entry of that level was
+ * applied. A proposer checks it before it sends what level 1 does not know. */
+uint32_t machine_level(const struct machine *m);
+
+#endif

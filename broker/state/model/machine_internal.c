@@ -1,0 +1,121 @@
+#include "broker/state/model/machine_internal.h"
+
+#include "base/mem.h"
+
+uint32_t machine_level(const struct machine *m)
+{
+    return lanes_enabled_ms(m->lanes) != 0 ? 2 : 1;
+}
+
+uint64_t machine_expires(const struct machine *m, uint32_t expiry_s)
+{
+    if (expiry_s == MACHINE_EXPIRY_NEVER) {
+        return 0;
+    }
+    return m->at.stamp_ms + (uint64_t)expiry_s * 1000;
+}
+
+/* Other incarnations have others: the log may still name those. */
+static uint64_t volatile_id(struct machine *m)
+{
+    uint64_t id = 0;
+    do {
+        id = MACHINE_VOLATILE_BIT |
+             (m->at.incarnation & UINT64_C(0xffffff)) << 39 |
+             (++m->volatile_ids & ((UINT64_C(1) << 39) - 1));
+    } while (session_by_id(m, id) != NULL);
+    return id;
+}
+
+uint64_t machine_new_id(struct machine *m)
+{
+    if (m->volatile_apply) {
+        return volatile_id(m);
+    }
+    uint64_t first = m->at.index << 16;
+    rows_touch(m->rows, &m->row);
+    m->last_id = m->last_id < first ? first : m->last_id + 1;
+    return m->last_id;
+}
+
+bool machine_is_live(const struct machine *m, uint64_t node,
+                     uint64_t incarnation)
+{
+    return node != 0 && node < MACHINE_NODES && incarnation != 0 &&
+           m->nodes[node].incarnation == incarnation;
+}
+
+void machine_dropped(struct machine *m, int counter, uint64_t n)
+{
+    if (n > 0) {
+        m->opt.events->dropped(m->opt.ctx, counter, n);
+    }
+}
+
+void machine_discarded(struct machine *m, struct bytes queue, int counter,
+                       uint64_t n)
+{
+    machine_dropped(m, counter, n);
+    if (n > 0 && m->opt.events->discarded != NULL) {
+        m->opt.events->discarded(m->opt.ctx, counter, queue, n);
+    }
+}
+
+void machine_session_dropped(struct machine *m, struct session *s, int counter,
+                             uint64_t n)
+{
+    session_touch(m, s);
+    s->durable->queue.dropped += n;
+    machine_discarded(m, session_text(s, SESSION_CLIENT_ID), counter, n);
+}
+
+void machine_group_dropped(struct machine *m, const struct group *g,
+                           int counter, uint64_t n)
+{
+    struct buf name = {0};
+    groups_full(&name, g);
+    machine_discarded(m, buf_bytes(&name), counter, n);
+    buf_close(&name);
+}
+
+void machine_counted(struct machine *m, int counter)
+{
+    if (m->opt.events->counted != NULL) {
+        m->opt.events->counted(m->opt.ctx, counter, 1);
+    }
+}
+
+struct session **machine_turn(struct machine *m, size_t max)
+{
+    if (max > m->turn_cap) {
+        m->turn =
+            mem_grow(m->turn, &m->turn_cap, max, sizeof(struct session *));
+    }
+    return m->turn;
+}
+
+static void finished_add(struct machine *m, const struct machine_finished *f)
+{
+    m->finished = mem_grow(m->finished, &m->finished_cap, m->finished_count + 1,
+                           sizeof *m->finished);
+    m->finished[m->finished_count++] = *f;
+}
+
+void machine_group_finish(struct machine *m, uint64_t entry, bool late)
+{
+    finished_add(m, &(struct machine_finished){.entry = entry, .late = late});
+}
+
+void machine_group_return(struct machine *m, uint64_t entry, uint64_t session,
+                          enum command_ack_kind why)
+{
+    finished_add(m, &(struct machine_finished){
+                        .entry = entry, .session = session, .why = why});
+}
+
+void machine_group_heard(struct machine *m, const struct group_member *gm)
+{
+    if (gm != NULL && gm->held) {
+        finished_add(m, &(struct machine_finished){.member = gm->row.key});
+    }
+}

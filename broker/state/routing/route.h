@@ -1,0 +1,46 @@
+/* Gives a message to its receivers: the retained store, persistent sessions,
+ * groups and this node's connections. No function consumes a reference. Private
+ * to broker/state/. Owner: the machine's thread. */
+#ifndef BROKER_STATE_ROUTING_ROUTE_H
+#define BROKER_STATE_ROUTING_ROUTE_H
+
+#include "broker/state/model/events.h"
+
+struct route_context {
+    struct bytes publisher; /* its client id; empty if the command lacks it */
+    uint64_t skip_group;    /* does not get the message; 0: none */
+};
+
+struct route_result {
+    uint8_t reason; /* for the publisher */
+    bool routed;    /* false: refused as a whole */
+    bool missed;    /* a queue was at its bound */
+};
+
+/* Routes a message whose publisher can still be refused. With `whole`, every
+ * limit refuses it for all receivers. */
+struct route_result machine_route_new(struct machine *m, struct message *msg,
+                                      uint64_t id, struct route_context context,
+                                      bool whole);
+/* Routes a message that was accepted earlier to this group alone. Returns the
+ * reason code. */
+uint8_t machine_route_group(struct machine *m, struct message *msg, uint64_t id,
+                            struct group *g);
+/* Routes a message that was accepted earlier (delayed, a will, a dead letter):
+ * sets a retained value, queues it for sessions and groups, and emits
+ * publish(). Consumes no reference. Returns whether a receiver that all
+ * replicas know has it. */
+bool machine_route(struct machine *m, struct message *msg, uint64_t id,
+                   struct route_context context);
+/* A cluster of one keeps the subscriptions of clean sessions out of the log.
+ * So a command that publishes stored messages lists the ids (uvarints) of those
+ * that such a subscription matches. The proposer appends to the list with the
+ * first function, and apply asks the second. */
+void machine_note_wanted(const struct machine *m, uint64_t id,
+                         struct bytes topic, struct buf *list);
+bool machine_is_wanted(struct bytes *wanted, uint64_t id);
+/* A copy whose times start at this entry's stamp. */
+struct message *machine_restamp(const struct machine *m,
+                                const struct message *msg, uint32_t expiry_s);
+
+#endif
