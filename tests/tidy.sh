@@ -96,6 +96,18 @@ includes admin/http/operations "admin/http/(assets|monitoring)|$core"
 includes admin/http/v4 "admin/http/access|$core"
 includes admin/http "admin/http/[a-z0-9]+|$core"
 includes admin/avocetd "admin/http|$below"
+
+# The include graph of the product: a line "folder included-folder" for each edge.
+product=({admin,base,broker,cluster,plugins,storage}/'*.[ch]')
+folder_edges() {
+    git grep --untracked -oE '^ *# *include *"[^"]*/' -- "${product[@]}" |
+        sed -E 's|/[^/]*: *# *include *"| |; s|/$||' | sort -u
+}
+# A relative path would hide an edge from the graph.
+complain "includes that do not give the path from the top of the tree" \
+    "$(folder_edges | grep -vE ' (admin|base|broker|cluster|plugins|storage)(/[a-z_0-9]+)*$')"
+complain "include cycles between folders" \
+    "$(folder_edges | tsort 2>&1 >/dev/null | sed 's/^tsort: //; s/^-: .*/cycle:/')"
 complain "folders over 50 files" "$(files ':!tests/vectors' | xargs dirname | sort | uniq -c | awk '$1 > 50')"
 
 # What authors of plugins get stands alone.
