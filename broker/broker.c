@@ -32,7 +32,7 @@
  * program does not know is for a higher level: the cluster rises to it when
  * every node offers it. Tests build a program with another one. */
 #ifndef BROKER_MACHINE_LEVEL
-#define BROKER_MACHINE_LEVEL 2u
+#define BROKER_MACHINE_LEVEL MACHINE_LEVEL_MAX
 #endif
 
 _Static_assert(CONFIG_PACKET_SIZE_MAX + (512u << 10) < CLUSTER_ENTRY_BYTES_MAX,

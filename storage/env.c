@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #define ERROR_SIZE     256u /* of every `error` argument of this room */
-#define DBS_MAX        32u  /* format stamp, meta, tables */
+#define DBS_MAX        40u  /* format stamp, meta, tables */
 #define MAP_STEP_BYTES (1u << 20)
 
 /* Written ahead of the data at a time, and what may be left of it. */
@@ -32,7 +32,7 @@ struct env {
     MDB_env *mdb;
     char *path;
     int lock_fd; /* dir_lock() */
-    uint32_t version;
+    uint32_t version, version_max, stamp;
     uint64_t ahead; /* env_write_ahead() was here */
 };
 
@@ -349,8 +349,7 @@ static int read_stamp(MDB_txn *txn, const struct env_options *opt,
                        opt->path, *found, opt->version_min, opt->version);
         return ERR_VERSION;
     }
-    uint32_t newest =
-        opt->version_max > opt->version ? opt->version_max : opt->version;
+    uint32_t newest = env_options_newest(opt);
     if (*found > newest) {
         (void)snprintf(error, ERROR_SIZE,
                        "%.120s was written by a newer version (format %u, "
@@ -374,6 +373,8 @@ static int check_stamp(struct env *e, const struct env_options *opt,
     }
     rc = read_stamp(txn, opt, &found, error);
     bool stays = found >= opt->version || (found != 0 && opt->stamp_stays);
+    e->version_max = env_options_newest(opt);
+    e->stamp = stays ? found : opt->version;
     if (rc != 0 || stays) {
         mdb_txn_abort(txn);
         return rc;
@@ -453,6 +454,16 @@ const char *env_path(const struct env *e)
 uint32_t env_version(const struct env *e)
 {
     return e->version;
+}
+
+uint32_t env_version_max(const struct env *e)
+{
+    return e->version_max;
+}
+
+uint32_t env_stamp(const struct env *e)
+{
+    return e->stamp;
 }
 
 uint64_t env_used_bytes(const struct env *e)

@@ -27,6 +27,11 @@ struct env_options {
     bool sync;            /* false only in tests */
 };
 
+static inline uint32_t env_options_newest(const struct env_options *opt)
+{
+    return opt->version_max > opt->version ? opt->version_max : opt->version;
+}
+
 /* Returns 0 or ERR_IO, ERR_NOSPACE, ERR_CORRUPT, ERR_VERSION, ERR_BUSY (open
  * already, in this or another process), ERR_INVALID (other kind). `error`
  * (>= 256 bytes) gets one sentence: what, where, what to do. An older version
@@ -41,6 +46,10 @@ size_t env_fit_map(size_t wanted);
 const char *env_path(const struct env *e);
 /* The version that it was opened with. */
 uint32_t env_version(const struct env *e);
+/* The newest version that it was allowed to open. */
+uint32_t env_version_max(const struct env *e);
+/* The version in its stamp when env_open() returned. */
+uint32_t env_stamp(const struct env *e);
 /* Bytes of the data file (pages * page size); it reuses the pages of deleted
  * data but never shrinks. Any thread. */
 uint64_t env_used_bytes(const struct env *e);

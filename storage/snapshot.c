@@ -91,7 +91,7 @@ int snapshot_reader_open(struct snapshot_reader **out, struct tables *t)
         return rc;
     }
     r->cursor = tables_cursor_open(r->view);
-    encode_header(r, env_version(tables_env(t)));
+    encode_header(r, tables_view_format(r->view));
     *out = r;
     return 0;
 }
@@ -184,6 +184,7 @@ struct snapshot_writer {
     struct tables *tables;
     char *path;
     uint32_t version, version_min;
+    unsigned table_count; /* of the stream's format */
     enum stage stage;
     struct buf in;
     size_t parsed; /* of `in` */
@@ -204,7 +205,7 @@ int snapshot_writer_open(struct snapshot_writer **out,
     struct snapshot_writer *w = mem_zalloc(1, sizeof *w);
     *out = NULL;
     w->path = mem_strdup(opt->path);
-    w->version = opt->version;
+    w->version = env_options_newest(opt);
     w->version_min = opt->version_min;
     int rc = dir_remove(opt->path);
     if (rc != 0) {
@@ -314,7 +315,11 @@ static int take_header(struct snapshot_writer *w, struct reader *r)
         return ERR_VERSION;
     }
     rc = rc != 0 ? rc : take_blob(r, &meta);
+    if (rc == 0 && w->tables != NULL) {
+        rc = tables_upgrade(w->tables, (uint32_t)state_version);
+    }
     if (rc == 0) {
+        w->table_count = table_count((uint32_t)state_version);
         buf_add(&w->meta, meta.p, meta.len);
         w->stage = STAGE_ROWS;
     }
@@ -338,7 +343,7 @@ static int take_row(struct snapshot_writer *w, struct reader *r)
     if (rc != 0) {
         return rc;
     }
-    if (table >= TABLE_MAX || !in_order(w, table, key)) {
+    if (table >= w->table_count || !in_order(w, table, key)) {
         return ERR_CORRUPT;
     }
     if (w->n == w->cap) {

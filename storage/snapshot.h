@@ -25,8 +25,8 @@ int snapshot_reader_next(struct snapshot_reader *r, struct buf *out,
 /* ---- writing: into a staging directory beside the state */
 struct snapshot_writer;
 /* Creates (and first empties) the staging environment at opt->path. A stream of
- * rows of a newer version than opt->version is refused, and of one older than
- * opt->version_min. */
+ * rows of a newer version than env_options_newest() is refused, and of one
+ * older than opt->version_min. A newer stream raises the staging's format. */
 int snapshot_writer_open(struct snapshot_writer **out,
                          const struct env_options *opt, char *error);
 /* One that keeps nothing: it only tells whether the stream is whole. */

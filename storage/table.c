@@ -8,11 +8,12 @@
 
 #include <assert.h>
 #include <endian.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-/* Databases "t00" to "t15": key -> value, crc u32 of table, key and value.
+/* Databases "t00" to "t31": key -> value, crc u32 of table, key and value.
  * Database "meta": "state" -> the meta record. */
 #define ROW_CRC    4u
 #define META_STATE "state"
@@ -29,6 +30,7 @@ struct tables {
     MDB_dbi dbs[TABLE_MAX];
     MDB_dbi meta;
     struct table_ends ends;
+    _Atomic uint32_t format; /* raised after its tables are open */
 };
 
 static uint32_t row_crc(uint8_t table, uint64_t key, struct bytes value)
@@ -100,10 +102,12 @@ static int open_dbs(struct tables *t)
         return rc;
     }
     rc = env_db(txn, "meta", MDB_CREATE, &t->meta);
-    for (unsigned table = 0; rc == 0 && table < TABLE_MAX; table++) {
+    t->format = env_stamp(t->env);
+    unsigned count = table_count(t->format);
+    for (unsigned table = 0; rc == 0 && table < count; table++) {
         rc = open_table(t, txn, table);
     }
-    rc = rc != 0 ? rc : env_check_databases(txn, 1 + TABLE_MAX);
+    rc = rc != 0 ? rc : env_check_databases(txn, 1 + count);
     if (rc != 0) {
         mdb_txn_abort(txn);
         return rc;
@@ -147,11 +151,12 @@ struct env *tables_env(struct tables *t)
 uint64_t tables_bytes(struct tables *t)
 {
     MDB_txn *txn = NULL;
+    unsigned count = table_count(t->format);
     if (env_begin(t->env, MDB_RDONLY, &txn) != 0) {
         return 0;
     }
     uint64_t bytes = 0;
-    for (unsigned table = 0; table < TABLE_MAX; table++) {
+    for (unsigned table = 0; table < count; table++) {
         MDB_stat s = {0};
         (void)mdb_stat(txn, t->dbs[table], &s);
         bytes += (s.ms_branch_pages + s.ms_leaf_pages + s.ms_overflow_pages) *
@@ -159,6 +164,32 @@ uint64_t tables_bytes(struct tables *t)
     }
     mdb_txn_abort(txn);
     return bytes;
+}
+
+int tables_upgrade(struct tables *t, uint32_t format)
+{
+    if (format <= t->format) {
+        return 0;
+    }
+    MDB_txn *txn = NULL;
+    int rc = env_begin(t->env, 0, &txn);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = env_put_version(txn, format);
+    for (unsigned table = table_count(t->format);
+         rc == 0 && table < table_count(format); table++) {
+        rc = open_table(t, txn, table);
+    }
+    if (rc == 0) {
+        rc = env_commit(txn);
+    } else {
+        mdb_txn_abort(txn);
+    }
+    if (rc == 0) {
+        t->format = format;
+    }
+    return rc == ERR_FULL ? ERR_NOSPACE : rc;
 }
 
 /* ---- writing: the ends are kept beside until the commit succeeded */
@@ -249,6 +280,7 @@ static int apply(const struct tables *t, MDB_txn *txn, struct table_ends *ends,
         const struct table_write *w = &writes[order[i].position];
         MDB_cursor **cursor = &cursors[w->table];
         if (*cursor == NULL) {
+            assert(w->table < table_count(t->format));
             rc = env_error(mdb_cursor_open(txn, t->dbs[w->table], cursor));
         }
         if (rc == 0) {
@@ -323,14 +355,30 @@ struct tables_view {
     const struct tables *t;
     MDB_txn *txn;
     struct bytes meta;
+    uint32_t format;
 };
+
+/* A transaction can use only the tables that were open when it began. If the
+ * format is the same before and after, no other table has a row yet. */
+static int begin_view(struct tables *t, struct tables_view *v)
+{
+    for (;;) {
+        v->format = t->format;
+        int rc = env_begin(t->env, MDB_RDONLY, &v->txn);
+        if (rc != 0 || v->format == t->format) {
+            return rc;
+        }
+        mdb_txn_abort(v->txn);
+        v->txn = NULL;
+    }
+}
 
 int tables_view_open(struct tables *t, struct tables_view **out)
 {
     struct tables_view *v = mem_zalloc(1, sizeof *v);
     *out = NULL;
     v->t = t;
-    int rc = env_begin(t->env, MDB_RDONLY, &v->txn);
+    int rc = begin_view(t, v);
     if (rc == 0) {
         rc = env_get_checked(v->txn, t->meta, META_STATE, &v->meta);
     }
@@ -358,10 +406,18 @@ struct bytes tables_view_meta(struct tables_view *v)
     return v->meta;
 }
 
+uint32_t tables_view_format(const struct tables_view *v)
+{
+    return v->format;
+}
+
 int tables_view_get(struct tables_view *v, uint8_t table, uint64_t key,
                     struct bytes *out)
 {
     assert(table < TABLE_MAX);
+    if (table >= table_count(v->format)) {
+        return ERR_NOTFOUND;
+    }
     MDB_val k = env_val(&key, sizeof key);
     MDB_val val;
     int rc = mdb_get(v->txn, v->t->dbs[table], &k, &val);
@@ -402,6 +458,9 @@ static int next_of_table(struct tables_cursor *c, struct table_row *out)
 {
     MDB_val key = {0};
     MDB_val val = {0};
+    if (c->table >= table_count(c->view->format)) {
+        return 0;
+    }
     MDB_dbi db = c->view->t->dbs[c->table];
     if (c->cursor == NULL) {
         int rc = mdb_cursor_open(c->view->txn, db, &c->cursor);

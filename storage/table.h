@@ -7,10 +7,19 @@
 
 #include "storage/env.h"
 
-/* Table numbers are 0..15. */
-#define TABLE_MAX 16u
+/* Table numbers are below TABLE_BASE, or below TABLE_MAX from format
+ * TABLE_FORMAT_WIDE on. A table that the format lacks reads as empty and must
+ * not be written. */
+#define TABLE_BASE        16u
+#define TABLE_MAX         32u
+#define TABLE_FORMAT_WIDE 4u
 /* Bytes of a value or of the meta record. */
 #define TABLE_VALUE_MAX (512u << 20)
+
+static inline unsigned table_count(uint32_t format)
+{
+    return format >= TABLE_FORMAT_WIDE ? TABLE_MAX : TABLE_BASE;
+}
 
 struct tables;
 
@@ -20,6 +29,12 @@ void tables_close(struct tables *t);
 struct env *tables_env(struct tables *t);
 /* What the rows take in the file, about: it has free pages too. Any thread. */
 uint64_t tables_bytes(struct tables *t);
+
+/* Stamps a newer format and creates its tables, in one durable transaction.
+ * Programs that do not know the format refuse the environment from then on.
+ * Does nothing if the stamp is at least `format`. Returns as tables_commit().
+ * Call it on the writing thread; views may be open on others. */
+int tables_upgrade(struct tables *t, uint32_t format);
 
 struct table_write {
     uint8_t table;
@@ -53,6 +68,8 @@ int tables_view_open(struct tables *t, struct tables_view **out);
 void tables_view_close(struct tables_view *v);
 /* Borrowed until the view closes; p is NULL in a fresh environment. */
 struct bytes tables_view_meta(struct tables_view *v);
+/* A format that covers every row of the view. */
+uint32_t tables_view_format(const struct tables_view *v);
 /* Value borrowed until the view closes; ERR_NOTFOUND. */
 int tables_view_get(struct tables_view *v, uint8_t table, uint64_t key,
                     struct bytes *out);

@@ -30,6 +30,7 @@ static struct offline_options options_of(const struct config *cfg)
         .address = options_address(&cluster),
         .map_bytes = cfg->map_bytes,
         .state_format = CHECKPOINT_FORMAT,
+        .state_format_max = CHECKPOINT_FORMAT_MAX,
     };
 }
 

@@ -98,7 +98,7 @@ static void scrub_step(struct disk_reader *d, uint64_t now_ms)
         return;
     }
     s->key = 0;
-    if (++s->table == ROW_TABLES) {
+    if (++s->table == ROW_LANE_TABLES_END) {
         s->table = ROW_RECORD;
         s->due_ms = now_ms + SCRUB_PAUSE_MS;
     }

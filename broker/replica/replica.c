@@ -110,6 +110,9 @@ static void node_down(void *ctx, const struct cluster_entry *e, uint64_t node,
 static void level(void *ctx, const struct cluster_entry *at, uint32_t n)
 {
     struct replica *r = ctx;
+    const struct machine_at entry = {
+        .index = at->index, .stamp_ms = at->stamp_ms, .level = n};
+    machine_level_raised(r->machine, &entry);
     log_notice("cluster", "machine level is %u", n);
     r->settings_proposed = false; /* some policies need this level */
 }
@@ -501,7 +504,11 @@ static int load_state(struct replica *r, struct tables_view *view,
     buf_add(position, blob.p, blob.len);
     char why[512] = {0};
     rc = machine_load(r->machine, view, why);
-    if (rc != 0) {
+    if (rc == ERR_VERSION) {
+        snprintf(error, 256,
+                 "%.60s: %.100s; install the newer version that wrote it",
+                 r->data_dir, why);
+    } else if (rc != 0) {
         snprintf(error, 256,
                  "%.60s: %.100s; run avocetd --rejoin to copy the state from "
                  "the other nodes, or restore a backup",
@@ -528,6 +535,7 @@ static int open_state(struct replica *r, const struct replica_options *opt,
                                         .kind = "state",
                                         .version = CHECKPOINT_FORMAT,
                                         .version_min = CHECKPOINT_FORMAT,
+                                        .version_max = CHECKPOINT_FORMAT_MAX,
                                         .map_bytes = opt->cluster.map_bytes,
                                         .sync = true};
     rc = tables_open(&r->tables, &r->state_env, error);

@@ -13,7 +13,7 @@ int offline_compact(const struct offline_options *opt,
     struct places p = places_of(opt);
     struct env_options log = env_of(opt, p.log, "log", LOG_VERSION);
     log = entry_log_env_options(&log);
-    struct env_options state = env_of(opt, p.state, "state", opt->state_format);
+    struct env_options state = state_env_of(opt, p.state);
     state.stamp_stays = true;
     *report = (struct compact_report){0};
     int rc = 0;

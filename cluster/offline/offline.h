@@ -15,6 +15,7 @@ struct offline_options {
     const char *address; /* of its cluster listener, for the others; or NULL */
     size_t map_bytes;    /* per LMDB environment */
     uint32_t state_format; /* of the state environment */
+    uint32_t state_format_max; /* newer ones up to this are accepted too */
 };
 
 /* Deletes what the node has. When it starts it is a member without a past: it

@@ -61,13 +61,21 @@ static inline int open_log(const struct offline_options *opt,
     return entry_log_open(out, &env, error);
 }
 
+static inline struct env_options
+state_env_of(const struct offline_options *opt, const char *path)
+{
+    struct env_options env = env_of(opt, path, "state", opt->state_format);
+    env.version_max = opt->state_format_max;
+    return env;
+}
+
 /* One of a format before `oldest` is refused. Any other old one keeps its
  * stamp: only the program that wrote it can go on with it. */
 static inline int open_state(const struct offline_options *opt,
                              const char *path, uint32_t oldest,
                              struct tables **out, char *error)
 {
-    struct env_options env = env_of(opt, path, "state", opt->state_format);
+    struct env_options env = state_env_of(opt, path);
     env.version_min = oldest;
     env.stamp_stays = true;
     return tables_open(out, &env, error);

@@ -130,8 +130,7 @@ static int restore(const struct offline_options *opt, const struct places *p,
         return broken(error, opt->data_dir, rc);
     }
     struct snapshot_writer *w = NULL;
-    struct env_options env =
-        env_of(opt, p->staging, "state", opt->state_format);
+    struct env_options env = state_env_of(opt, p->staging);
     env.version_min = opt->state_format;
     rc = snapshot_writer_open(&w, &env, error);
     if (rc != 0) {

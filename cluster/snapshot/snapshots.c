@@ -314,13 +314,14 @@ void snapshots_receive(struct snapshots *s, struct channel *channel,
         channel_close(channel); /* the sender tries again later */
         return;
     }
-    uint32_t format = env_version(tables_env(s->state));
+    const struct env *state = tables_env(s->state);
     struct snapshot_receive_options opt = {
         .node = node,
         .staging = {.path = s->opt.staging,
                     .kind = "state",
-                    .version = format,
-                    .version_min = format,
+                    .version = env_version(state),
+                    .version_min = env_version(state),
+                    .version_max = env_version_max(state),
                     .map_bytes = s->opt.map_bytes,
                     .sync = true},
         .done = s->opt.done,

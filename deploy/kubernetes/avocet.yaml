@@ -144,7 +144,7 @@ spec:
             matchLabels: {app: avocet}
       containers:
         - name: avocet
-          image: avocet:0.2.0
+          image: avocet:0.3.0
           command: [sh, /etc/avocet/start.sh]
           env:
             - {name: AVOCET_URL, value: "https://avocet:18083"}

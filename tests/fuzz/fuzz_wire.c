@@ -217,7 +217,7 @@ static bool stream_encode(struct stream_out *s, struct reader *in)
     for (unsigned i = 0; i < rows; i++) {
         uint8_t table = reader_u8(in);
         uint8_t key = reader_u8(in);
-        valid = valid && table < TABLE_MAX && table * 256 + key > last;
+        valid = valid && table < TABLE_BASE && table * 256 + key > last;
         last = table * 256 + key;
         buf_add_u8(&s->bytes, 1);
         buf_add_u8(&s->bytes, table);

@@ -23,11 +23,12 @@ struct sim_machine {
 
     /* Whom the core tells, with `m` as ctx. NULL: who called cluster_open(). */
     const struct cluster_events *events;
-    /* Sees what is applied right before the node does: a command, or that a
-     * node came up or went down. Both may be NULL. */
+    /* Sees what is applied right before the node does: a command, that a
+     * node came up or went down, or a new feature level. All may be NULL. */
     void (*witness)(void *m, const struct cluster_entry *e);
     void (*witness_node)(void *m, const struct cluster_entry *at, uint64_t node,
                          uint64_t incarnation, bool up);
+    void (*witness_level)(void *m, const struct cluster_entry *at);
     /* A snapshot takes the place of the state, and cluster_installed() is
      * called. NULL: destroy() and load(). */
     void (*install)(void *m, struct bytes saved);

@@ -186,6 +186,20 @@ static void mqtt_witness_node(void *m, const struct cluster_entry *at,
     mq_log_node(n->shared, at, node, incarnation, up);
 }
 
+static void mqtt_witness_level(void *m, const struct cluster_entry *at)
+{
+    struct mq_node *n = m;
+    struct mq_log *log = &n->shared->log;
+    n->hash = 0;
+    if (at->index > log->index) {
+        log->index = at->index;
+        machine_level_raised(log->machine,
+                             &(struct machine_at){.index = at->index,
+                                                  .stamp_ms = at->stamp_ms,
+                                                  .level = at->level});
+    }
+}
+
 static void mqtt_run(void *m, unsigned thread)
 {
     struct mq_node *n = m;
@@ -311,6 +325,7 @@ const struct sim_machine sim_mqtt = {
     .destroy = mqtt_destroy,
     .witness = mqtt_witness,
     .witness_node = mqtt_witness_node,
+    .witness_level = mqtt_witness_level,
     .install = mqtt_install,
     .hash = mqtt_hash,
     .hash_every = 16,

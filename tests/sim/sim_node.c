@@ -305,6 +305,9 @@ static void on_node_down(void *ctx, const struct cluster_entry *at,
 static void on_level(void *ctx, const struct cluster_entry *at, uint32_t level)
 {
     struct sim_node *n = ctx;
+    if (machine_of(n)->witness_level != NULL) {
+        machine_of(n)->witness_level(n->machine, at);
+    }
     n->events->level(n->events_ctx, at, level);
 }
 

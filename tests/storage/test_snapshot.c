@@ -38,7 +38,7 @@ static void make_state(const char *meta, size_t rows, size_t max, uint64_t seed)
     for (size_t i = 0; i < rows; i++) {
         size_t len = rand_below(&rnd, max + 1);
         memset(data, (int)rand_below(&rnd, 256), len);
-        struct table_write w = {.table = (uint8_t)(i * TABLE_MAX / rows),
+        struct table_write w = {.table = (uint8_t)(i * TABLE_BASE / rows),
                                 .key = i * i * 977,
                                 .value = bytes_of(data, len)};
         cr_assert_eq(tables_commit(t, &w, 1, bytes_str(meta)), 0);
@@ -506,4 +506,42 @@ Test(snapshot, a_failed_swap_is_an_error)
     cr_assert_eq(snapshot_swap(staging_path, state_path), ERR_IO);
     cr_assert(dir_exists(state_path));
     cr_assert(dir_exists(staging_path));
+}
+
+Test(snapshot, the_wide_format_has_more_tables_and_travels_with_its_rows)
+{
+    const struct table_write row = {
+        .table = TABLE_MAX - 1, .key = 7, .value = bytes_str("wide")};
+    struct tables *t = NULL;
+    struct tables_view *before = NULL;
+    struct bytes value;
+    make_state("meta", 20, 30, 1);
+    cr_assert_eq(tables_open(&t, &state_opt, error_line), 0);
+    cr_assert_eq(tables_view_open(t, &before), 0);
+    cr_assert_eq(tables_upgrade(t, TABLE_FORMAT_WIDE), 0);
+    cr_assert_eq(tables_commit(t, &row, 1, bytes_str("meta")), 0);
+    cr_assert_eq(tables_view_get(before, row.table, 7, &value), ERR_NOTFOUND);
+    tables_view_close(before);
+    tables_close(t);
+
+    cr_assert_eq(tables_open(&t, &state_opt, error_line), ERR_VERSION);
+    cr_assert_not_null(strstr(error_line, "written by a newer version"));
+
+    struct buf stream = {0};
+    state_opt.version_max = TABLE_FORMAT_WIDE;
+    read_stream(&stream, 4096);
+    cr_assert_eq(write_stream(buf_bytes(&stream), 1), ERR_VERSION);
+    staging_opt.version_max = TABLE_FORMAT_WIDE;
+    cr_assert_eq(write_stream(buf_bytes(&stream), 1), 0);
+    assert_same_rows(&state_opt, &staging_opt);
+
+    struct tables_view *view = NULL;
+    cr_assert_eq(tables_open(&t, &staging_opt, error_line), 0);
+    cr_assert_eq(tables_view_open(t, &view), 0);
+    cr_assert_eq(tables_view_format(view), TABLE_FORMAT_WIDE);
+    cr_assert_eq(tables_view_get(view, row.table, 7, &value), 0);
+    cr_assert(bytes_equal_str(value, "wide"));
+    tables_view_close(view);
+    tables_close(t);
+    buf_close(&stream);
 }

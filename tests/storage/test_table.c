@@ -382,7 +382,7 @@ Test(tables, a_table_that_does_not_exist_is_a_mistake, .signal = SIGABRT)
 Test(tables, random_batches_agree_with_a_model)
 {
     enum { KEYS = 200, BATCH = 30 };
-    static char want[TABLE_MAX][KEYS][16];
+    static char want[TABLE_BASE][KEYS][16];
     static char texts[BATCH][16];
     struct rand rnd;
     rand_seed(&rnd, 31);

@@ -32,6 +32,7 @@ struct job {
     struct rows *rows;
     struct tables *tables; /* LOAD: the old ones; in the answer the new ones */
     struct buf meta;
+    uint32_t format;
     int result;
     /* JOB_LOAD */
     char *staging;
@@ -72,6 +73,7 @@ struct checkpoint {
     uint64_t changed_ms;
     uint64_t dirty;      /* bytes, when the last slice was encoded */
     struct buf position; /* of the frozen generation */
+    uint32_t format;     /* likewise */
     struct writer writer;
 };
 
@@ -89,10 +91,10 @@ static void job_free(struct job *job)
     mem_free(job);
 }
 
-static void meta_put(struct buf *out, struct bytes position)
+static void meta_put(struct buf *out, const struct checkpoint *c)
 {
-    buf_add_blob(out, position);
-    buf_add_u32(out, CHECKPOINT_FORMAT);
+    buf_add_blob(out, buf_bytes(&c->position));
+    buf_add_u32(out, c->format);
 }
 
 int checkpoint_meta(struct bytes meta, struct bytes *position)
@@ -103,19 +105,21 @@ int checkpoint_meta(struct bytes meta, struct bytes *position)
     if (!reader_done(&r)) {
         return ERR_CORRUPT;
     }
-    return format == CHECKPOINT_FORMAT ? 0 : ERR_VERSION;
+    bool known = format >= CHECKPOINT_FORMAT && format <= CHECKPOINT_FORMAT_MAX;
+    return known ? 0 : ERR_VERSION;
 }
 
 /* ---- the checkpoint thread: writing */
 
 /* 0 or ERR_NOSPACE; any other failure leaves no disk to go on with. */
 static int write_rows(struct rows *rows, struct tables *tables,
-                      struct bytes meta)
+                      struct bytes meta, uint32_t format)
 {
     size_t n = 0;
     const struct table_write *writes = rows_frozen_writes(rows, &n);
     uint64_t start = clock_mono_ms();
-    int rc = tables_commit(tables, writes, n, meta);
+    int rc = tables_upgrade(tables, format);
+    rc = rc != 0 ? rc : tables_commit(tables, writes, n, meta);
     if (rc == ERR_NOSPACE) {
         return rc;
     }
@@ -150,7 +154,8 @@ static void try_write(struct writer *w)
 {
     struct job *job = w->write;
     uint64_t waited = w->retry_ms;
-    int rc = write_rows(job->rows, job->tables, buf_bytes(&job->meta));
+    int rc =
+        write_rows(job->rows, job->tables, buf_bytes(&job->meta), job->format);
     if (rc == 0) {
         if (waited > 0) {
             log_notice(MODULE,
@@ -384,6 +389,8 @@ static void freeze(struct checkpoint *c)
 {
     bool frozen = rows_freeze(machine_rows(c->machine));
     assert(frozen);
+    c->format = machine_level(c->machine) >= 3 ? CHECKPOINT_FORMAT_MAX
+                                               : CHECKPOINT_FORMAT;
     buf_clear(&c->position);
     c->events.position(c->events.ctx, &c->position);
     c->asked = false;
@@ -407,7 +414,8 @@ static void send_write(struct checkpoint *c)
     struct job *job = job_new(JOB_WRITE);
     job->rows = machine_rows(c->machine);
     job->tables = c->tables;
-    meta_put(&job->meta, buf_bytes(&c->position));
+    job->format = c->format;
+    meta_put(&job->meta, c);
     c->phase = PHASE_WRITING;
     inbox_post(c->writer.jobs, &job->item);
 }
@@ -448,8 +456,8 @@ static int write_now(struct checkpoint *c)
     while (rows_encode_slice(rows, SIZE_MAX)) {
     }
     struct buf meta = {0};
-    meta_put(&meta, buf_bytes(&c->position));
-    int rc = write_rows(rows, c->tables, buf_bytes(&meta));
+    meta_put(&meta, c);
+    int rc = write_rows(rows, c->tables, buf_bytes(&meta), c->format);
     buf_close(&meta);
     if (rc != 0) {
         log_error(MODULE, "no space for the last checkpoint: the next start "

@@ -65,8 +65,11 @@ void checkpoint_load_staged(struct checkpoint *c, const char *staging,
                             const struct env_options *state_env,
                             const struct machine_options *opt);
 
-/* meta record = blob(position) + machine format version u32. */
-#define CHECKPOINT_FORMAT 3u
+/* meta record = blob(position) + machine format version u32. The state has
+ * the first format until the cluster reaches feature level 3, so that a node
+ * can be rolled back until then. */
+#define CHECKPOINT_FORMAT     3u
+#define CHECKPOINT_FORMAT_MAX TABLE_FORMAT_WIDE
 /* Takes a meta record apart; the view points into it. Returns 0, ERR_CORRUPT,
  * or ERR_VERSION for one that another version of the program wrote. */
 int checkpoint_meta(struct bytes meta, struct bytes *position);

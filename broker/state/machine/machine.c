@@ -16,6 +16,7 @@ struct machine *machine_create(const struct machine_options *opt)
 {
     struct machine *m = mem_zalloc(1, sizeof *m);
     m->opt = *opt;
+    m->level = 1;
     for (size_t i = 0; i < MACHINE_NODES; i++) {
         list_init(&m->nodes[i].sessions);
         list_init(&m->nodes[i].interests);
@@ -84,9 +85,23 @@ struct rows *machine_rows(struct machine *m)
 static void enter(struct machine *m, const struct machine_at *at)
 {
     m->at = *at;
-    if (at->level >= 2 && machine_level(m) < 2) {
+    if (at->level <= m->level) {
+        return;
+    }
+    assert(at->level <= MACHINE_LEVEL_MAX);
+    if (m->level < 2) {
         lanes_enable(m->lanes, at->stamp_ms);
-        groups_set_level(m->groups, 2);
+    }
+    rows_touch(m->rows, &m->row);
+    m->level = at->level;
+    groups_set_level(m->groups, m->level);
+}
+
+void machine_level_raised(struct machine *m, const struct machine_at *at)
+{
+    /* Version 0.2.0 enters level 2 with the next entry. Replicas must agree. */
+    if (at->level >= 3) {
+        enter(m, at);
     }
 }
 

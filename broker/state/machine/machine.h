@@ -58,6 +58,8 @@ int machine_apply_volatile(struct machine *m, const struct machine_at *at,
 bool machine_needs_log(const struct machine *m, const struct command *c);
 void machine_subscribe_proposed(struct machine *m, uint64_t session);
 
+/* The log entry that raises the cluster's feature level to at->level. */
+void machine_level_raised(struct machine *m, const struct machine_at *at);
 void machine_node_up(struct machine *m, const struct machine_at *at,
                      uint64_t node, uint64_t incarnation);
 /* Marks; the work is done by SETTLE commands. */

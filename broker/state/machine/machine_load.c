@@ -11,13 +11,20 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define ROW_FORMAT 1u
+/* The machine's row holds the feature level from level 3 on. Before, the rows
+ * of the lanes imply level 2. */
+#define ROW_FORMAT       1u
+#define ROW_FORMAT_LEVEL 2u
+
 #define ERROR_SIZE 256u
 
 void machine_row_encode(void *ctx, const struct row *row, struct buf *out)
 {
     const struct machine *m = container_of(row, const struct machine, row);
-    buf_add_u8(out, ROW_FORMAT);
+    buf_add_u8(out, m->level >= 3 ? ROW_FORMAT_LEVEL : ROW_FORMAT);
+    if (m->level >= 3) {
+        buf_add_uvarint(out, m->level);
+    }
     buf_add_uvarint(out, m->last_id);
     buf_add_uvarint(out, m->last_attach);
     buf_add_uvarint(out, m->live);
@@ -31,9 +38,16 @@ void machine_row_encode(void *ctx, const struct row *row, struct buf *out)
 static int load_machine(struct machine *m, uint64_t id, struct bytes value)
 {
     struct reader r = reader_of(value);
-    if (reader_u8(&r) != ROW_FORMAT) {
+    uint8_t format = reader_u8(&r);
+    uint64_t level = format == ROW_FORMAT_LEVEL ? reader_uvarint(&r) : 1;
+    if (format < ROW_FORMAT || format > ROW_FORMAT_LEVEL ||
+        level > MACHINE_LEVEL_MAX) {
         return ERR_VERSION;
     }
+    if (format == ROW_FORMAT_LEVEL && level < 3) {
+        return ERR_CORRUPT;
+    }
+    m->level = (uint32_t)level;
     m->last_id = reader_uvarint(&r);
     m->last_attach = reader_uvarint(&r);
     m->live = reader_uvarint(&r);
@@ -77,7 +91,8 @@ static int load_group_entry(struct machine *m, uint64_t id, struct bytes value)
 
 static int load_lane(struct machine *m, uint64_t id, struct bytes value)
 {
-    groups_set_level(m->groups, 2);
+    m->level = m->level < 2 ? 2 : m->level;
+    groups_set_level(m->groups, m->level);
     return lanes_load(m->lanes, id, value);
 }
 
@@ -227,7 +242,8 @@ int machine_load(struct machine *m, struct tables_view *v, char *error)
             return status;
         }
     }
-    int status = backlog_link(m);
+    bool has_lanes = lanes_enabled_ms(m->lanes) != 0;
+    int status = has_lanes == (m->level >= 2) ? backlog_link(m) : ERR_CORRUPT;
     status = status != 0 ? status : lanes_load_tails(m->lanes, v);
     if (status != 0) {
         (void)snprintf(error, ERROR_SIZE,

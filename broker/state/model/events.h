@@ -159,8 +159,10 @@ struct machine_result {
     size_t reason_count;
 };
 
-/* The machine level of the state: 1, or 2 once an entry of that level was
- * applied. A proposer checks it before it sends what level 1 does not know. */
+/* The highest feature level that this program offers. */
+#define MACHINE_LEVEL_MAX 3u
+/* The feature level of the state: at least 1, and never falling. A proposer
+ * checks it before it sends what a lower level does not know. */
 uint32_t machine_level(const struct machine *m);
 
 #endif

@@ -4,7 +4,7 @@
 
 uint32_t machine_level(const struct machine *m)
 {
-    return lanes_enabled_ms(m->lanes) != 0 ? 2 : 1;
+    return m->level;
 }
 
 uint64_t machine_expires(const struct machine *m, uint32_t expiry_s)

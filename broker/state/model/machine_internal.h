@@ -83,7 +83,8 @@ struct machine_letter {
 enum machine_right { RIGHT_UNKNOWN, RIGHT_REFUSED, RIGHT_ALLOWED };
 
 struct machine {
-    struct row row;        /* ROW_MACHINE: last_id, last_attach, live nodes */
+    struct row row;        /* ROW_MACHINE: level, last ids, live nodes */
+    uint32_t level;        /* see machine_level() */
     uint64_t last_id;      /* highest id given to an object */
     uint64_t last_attach;  /* numbers the attachments of sessions to nodes */
     uint64_t volatile_ids; /* given in this life (not stored) */

@@ -1,4 +1,4 @@
-image: avocet:0.2.0
+image: avocet:0.3.0
 
 # Cluster size: 1, 3 or 5. Change it with "helm upgrade", not with "kubectl scale":
 # a hook removes members from the cluster before their pods are deleted.

@@ -12,6 +12,7 @@
 #define CONNS        400u
 #define SEQS         4096u
 #define LEVEL_2_SEED 10000u /* from this seed on; with lanes */
+#define LEVEL_3_SEED 20000u /* from this seed on; rises in the middle */
 #define KNOWN        512u   /* sessions; the oldest are over */
 
 struct conn {

@@ -61,8 +61,11 @@ static void on_loaded(void *ctx, struct machine *m, struct tables *t,
 
 static struct env_options env_of(const char *path)
 {
-    return (struct env_options){
-        .path = path, .kind = "state", .version = 1, .map_bytes = 1u << 30};
+    return (struct env_options){.path = path,
+                                .kind = "state",
+                                .version = CHECKPOINT_FORMAT,
+                                .version_max = CHECKPOINT_FORMAT_MAX,
+                                .map_bytes = 1u << 30};
 }
 
 static struct node *node_open_map(size_t map_bytes)
@@ -184,9 +187,47 @@ Test(checkpoint, the_meta_record_tells_position_and_format)
     buf_add_u32(&meta, CHECKPOINT_FORMAT);
     cr_assert_eq(checkpoint_meta(buf_bytes(&meta), &position), 0);
     cr_assert(bytes_equal_str(position, "here"));
-    buf_put_u32_at(&meta, meta.len - 4, CHECKPOINT_FORMAT + 1);
+    buf_put_u32_at(&meta, meta.len - 4, CHECKPOINT_FORMAT_MAX);
+    cr_assert_eq(checkpoint_meta(buf_bytes(&meta), &position), 0);
+    buf_put_u32_at(&meta, meta.len - 4, CHECKPOINT_FORMAT_MAX + 1);
     cr_assert_eq(checkpoint_meta(buf_bytes(&meta), &position), ERR_VERSION);
     buf_close(&meta);
+}
+
+/* The format of the stored state, which the stamp and the meta record share. */
+static uint32_t stored_format(struct node *n, uint32_t level)
+{
+    struct tables_view *view = NULL;
+    cr_assert_eq(tables_view_open(n->tables, &view), 0);
+    struct reader r = reader_of(tables_view_meta(view));
+    (void)reader_blob(&r);
+    uint32_t format = reader_u32(&r);
+    cr_assert_eq(tables_view_format(view), format);
+    struct machine *m = machine_create(&options);
+    char error[256] = "";
+    cr_assert_eq(machine_load(m, view, error), 0, "%s", error);
+    cr_assert_eq(machine_level(m), level);
+    machine_destroy(m);
+    tables_view_close(view);
+    return format;
+}
+
+Test(checkpoint, the_format_rises_with_level_3_and_not_before)
+{
+    struct node *n = node_open();
+    struct machine_at at = {.index = ++n->index, .stamp_ms = 2, .level = 2};
+    machine_level_raised(n->machine, &at);
+    checkpoint_now(n);
+    cr_assert_eq(stored_format(n, 1), CHECKPOINT_FORMAT);
+    machine_node_up(n->machine, &at, 2, 1);
+    checkpoint_now(n);
+    cr_assert_eq(stored_format(n, 2), CHECKPOINT_FORMAT);
+    at = (struct machine_at){.index = ++n->index, .stamp_ms = 3, .level = 3};
+    machine_level_raised(n->machine, &at);
+    checkpoint_now(n);
+    cr_assert_eq(stored_format(n, 3), CHECKPOINT_FORMAT_MAX);
+    cr_assert_eq(expect_whole(n), n->index);
+    node_close(n);
 }
 
 Test(checkpoint, one_that_is_asked_for_is_whole)

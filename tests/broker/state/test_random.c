@@ -576,6 +576,10 @@ static void run(uint64_t seed, size_t steps, size_t again)
     uint64_t frozen = 0;
     begin(seed);
     for (size_t i = 0; i < steps; i++) {
+        if (seed >= LEVEL_3_SEED && i == seed % 3 * 200) {
+            flush();
+            w->f->at.level = 3;
+        }
         step();
         if (again != 0 && i % again == 0) {
             flush();
@@ -628,6 +632,13 @@ Test(random, level_2_streams_leave_replicas_and_loaded_states_equal)
 {
     for (uint64_t seed = 0; seed < 12; seed++) {
         run_again(LEVEL_2_SEED + seed);
+    }
+}
+
+Test(random, level_3_streams_leave_replicas_and_loaded_states_equal)
+{
+    for (uint64_t seed = 0; seed < 6; seed++) {
+        run_again(LEVEL_3_SEED + seed);
     }
 }
 

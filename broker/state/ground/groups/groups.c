@@ -76,10 +76,11 @@ static uint64_t window_bytes(const struct groups *gs)
 
 void groups_set_level(struct groups *gs, uint32_t level)
 {
-    if (gs->level == level) {
+    bool reaches_2 = gs->level < 2 && level >= 2;
+    gs->level = level;
+    if (!reaches_2) {
         return;
     }
-    gs->level = level;
     size_t cursor = 0;
     struct group *g = NULL;
     while ((g = groups_next(gs, &cursor)) != NULL) {

@@ -6,7 +6,7 @@
 
 static size_t index_of(enum row_table table)
 {
-    assert(table >= ROW_RECORD && table < ROW_TABLES);
+    assert(table >= ROW_RECORD && table < ROW_LANE_TABLES_END);
     return (size_t)table - ROW_RECORD;
 }
 
@@ -21,7 +21,7 @@ void row_cache_init(struct row_cache *c, struct rows *rs)
 {
     *c = (struct row_cache){.rows = rs};
     list_init(&c->by_generation);
-    for (unsigned table = ROW_RECORD; table < ROW_TABLES; table++) {
+    for (unsigned table = ROW_RECORD; table < ROW_LANE_TABLES_END; table++) {
         rows_set_encoder(rs, (enum row_table)table, encode, NULL);
     }
 }

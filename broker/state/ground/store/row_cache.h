@@ -7,7 +7,7 @@
 #include "base/hashmap.h"
 #include "broker/state/ground/store/rows.h"
 
-#define ROW_CACHE_TABLES (ROW_TABLES - ROW_RECORD)
+#define ROW_CACHE_TABLES (ROW_LANE_TABLES_END - ROW_RECORD)
 
 struct cached_row {
     struct row row;

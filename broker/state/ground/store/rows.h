@@ -35,8 +35,12 @@ enum row_table {
     ROW_RECORD,
     ROW_SHELF,
     ROW_SHELF_REFS,
+    /* Further tables need machine level 3. */
     ROW_TABLES
 };
+#define ROW_LANE_TABLES_END (ROW_SHELF_REFS + 1)
+_Static_assert(ROW_LANE_TABLES_END == TABLE_BASE, "the tables of level 2");
+_Static_assert(ROW_TABLES <= TABLE_MAX, "the store has no further table");
 
 /* 32 bytes. Set up by rows_add*() and rows_adopt(), which need no
  * initialisation; read-only for others. */
