@@ -20,18 +20,16 @@ def without_owner(entry):
 
 def main():
     daemon = stored_state.released_daemon() or sys.exit("the previous release cannot be built")
-    commit = pathlib.Path(daemon).parents[2].name
+    commit, level = stored_state.RELEASES[stored_state.PREVIOUS_RELEASE]
     cluster = harness.Cluster(1, options=stored_state.OPTIONS)
     node = cluster.nodes[0]
     node.program = daemon
     with cluster:
-        *checkpointed, last = stored_state.STEPS
-        for step in checkpointed:
-            step(node)
-        # A clean stop writes a checkpoint. The last step stays in the Raft log only.
+        stored_state.run_steps(stored_state.FIRST_STEPS, node, level)
+        # A clean stop writes a checkpoint. The last steps stay in the Raft log only.
         assert node.terminate() == 0
         cluster.start()
-        last(node)
+        stored_state.run_steps(stored_state.LAST_STEPS, node, level)
         backup = pathlib.Path(cluster.dir, "backup")
         stored_state.control(node, "backup", backup)
         node.kill()

@@ -14,8 +14,14 @@ cd "$(dirname "$0")/../.."
 release=${1:-0.2.0}
 type=${2:-Debug}
 case $release in
-0.1.0) commit=24891ca11e41a3838df7d6af05bffdc877f9332d ;;
-0.2.0) commit=2c24de0fcd39654bc57d95bd38dbc1fd48f90bcb ;;
+0.1.0)
+    commit=24891ca11e41a3838df7d6af05bffdc877f9332d
+    targets=(avocetd avocetctl)
+    ;;
+0.2.0)
+    commit=2c24de0fcd39654bc57d95bd38dbc1fd48f90bcb
+    targets=(avocetd avocetctl sink_http_plugin)
+    ;;
 *)
     echo "unknown release '$release'; use 0.2.0 or 0.1.0" >&2
     exit 2
@@ -35,7 +41,9 @@ mkdir -p "$cache"
 exec {lock}>"$cache/lock"
 flock "$lock"
 
-if [ ! -e "$cache/$type/complete" ]; then
+is_built() { grep -qsxF "${targets[*]}" "$cache/$type/complete"; }
+
+if ! is_built; then
     if ! git cat-file -e "$commit^{commit}" 2>/dev/null; then
         echo "commit ${commit:0:7} is not in the git history; run 'git fetch --unshallow'" >&2
         exit 0
@@ -44,10 +52,10 @@ if [ ! -e "$cache/$type/complete" ]; then
     git archive "$commit" | tar -x -C "$cache/source"
     cmake -S "$cache/source" -B "$cache/$type" -G Ninja -DTESTS=OFF \
         -DCMAKE_BUILD_TYPE="$type" -DCMAKE_C_FLAGS_DEBUG=-g1 >"$cache/$type.log" 2>&1 &&
-        cmake --build "$cache/$type" -j "$(nproc)" --target avocetd avocetctl \
+        cmake --build "$cache/$type" -j "$(nproc)" --target "${targets[@]}" \
             >>"$cache/$type.log" 2>&1 &&
-        touch "$cache/$type/complete"
-    if [ ! -e "$cache/$type/complete" ]; then
+        echo "${targets[*]}" >"$cache/$type/complete"
+    if ! is_built; then
         tail -n 40 "$cache/$type.log" >&2
         exit 1
     fi

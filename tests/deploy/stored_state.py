@@ -1,22 +1,31 @@
 """One sample of everything that a broker stores.
 
-populate() writes it to a node of the previous release. Checks.assert_state() reads it back from
-any later version. The files in fixtures/ hold the same sample, so extend it only together with
-a new set of fixtures."""
+populate() writes it to a node of a release. Checks.assert_state() reads it back from any later
+version. Both cover the parts that the release's feature level has. The files in fixtures/ hold the
+same sample, so extend it only for a new level, together with a new set of fixtures."""
+import collections
+import datetime
+import hashlib
+import hmac
+import json
 import os
 import pathlib
 import subprocess
 import sys
 import unittest
+import urllib.parse
+import zoneinfo
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests/system"))
 
 import harness  # noqa: E402
 import mqtt  # noqa: E402
+from webserver import WebServer  # noqa: E402
 
+Release = collections.namedtuple("Release", "commit level")
+RELEASES = {"0.1.0": Release("24891ca", 1), "0.2.0": Release("2c24de0", 2)}
 PREVIOUS_RELEASE = "0.2.0"
-FEATURE_LEVELS = {"0.1.0": 1, "0.2.0": 2}
 OPTIONS = ["user_database true"]
 FOREVER = 0xFFFFFFFF
 YEAR_2090 = 3786912000
@@ -26,6 +35,14 @@ RETAINED = {"state/small": b"on", "state/binary": bytes(range(256)), "state/larg
 PROPERTIES = b"\x03" + mqtt.text("text/plain") + b"\x26" + mqtt.text("unit") + mqtt.text("°C")
 SUBSCRIPTION_ID = b"\x0b\x07"
 RETRIED_PACKET_ID = 77
+QUEUE_HEAD = 64  # messages of a queue in memory; the rest is on disk
+ON_DISK = [b"sample %d" % i for i in range(400)]
+ON_DISK_FIRST = 300  # in the fixtures' checkpoint; the others are in the Raft log only
+DISK_GROUP = "$share/historians/samples"
+LETTER_GROUP = "$share/mailers/mail"
+CRON, CRON_ZONE = "30 6 * * MON", "Asia/Kathmandu"
+SINK_MESSAGES = 100
+SINK_SECRET = "sample-signing-secret"
 
 
 def released_daemon(release=PREVIOUS_RELEASE):
@@ -43,6 +60,16 @@ def control(node, *words, stdin=""):
                           capture_output=True)
     assert done.returncode == 0, done
     return done.stdout
+
+
+def call(node, method, path, body=None):
+    status, answer = node.api("/api/v5/" + path, method, body)
+    assert status in (200, 204), (path, status, answer)
+    return answer
+
+
+def group_path(group):
+    return "shared_groups/" + urllib.parse.quote(group, safe="")
 
 
 def persistent(node, client_id, **options):
@@ -120,17 +147,72 @@ def populate_retained_and_delayed(node):
     publish_all(node, "$delayed/%d;every=3600/due/repeated" % YEAR_2090, [b"repeated"])
 
 
-STEPS = [populate_access, populate_sessions, populate_retained_and_delayed, populate_groups,
-         populate_in_flight]
+def populate_backlog_on_disk(node):
+    control(node, "config", "set", "max_queue_head_messages=%d" % QUEUE_HEAD)
+    control(node, "groups", "set", DISK_GROUP, "strategy=round_robin")
+    historian = persistent(node, "historian")
+    historian.subscribe("samples", 1)
+    historian.disconnect()
+    publish_all(node, "samples", ON_DISK[:ON_DISK_FIRST], properties=PROPERTIES)
+    metrics = call(node, "GET", "nodes/avocet%d@%s/metrics" % (node.number, node.host))
+    assert metrics["backlog.written"] >= 2 * (ON_DISK_FIRST - QUEUE_HEAD), metrics
 
 
-def populate(node):
-    for step in STEPS:
-        step(node)
+def extend_backlog_on_disk(node):
+    publish_all(node, "samples", ON_DISK[ON_DISK_FIRST:], properties=PROPERTIES)
+
+
+def populate_dead_letters(node):
+    # The longest retention, so that the fixtures do not expire.
+    control(node, "groups", "set", LETTER_GROUP, "dead_letter_max_age_s=%d" % FOREVER)
+    mailer = mqtt.Client(node.mqtt, "mailer", version=5)
+    mailer.subscribe(LETTER_GROUP, 1)
+    publish_all(node, "mail", payloads(b"mail", 3), properties=PROPERTIES)
+    for _ in range(3):
+        rejection = mailer.message(ack=False).id.to_bytes(2, "big") + b"\x80"
+        mailer.send(mqtt.packet(mqtt.PUBACK, 0, rejection))
+    harness.wait_until(
+        lambda: call(node, "GET", group_path(LETTER_GROUP))["dead_letters_stored"] == 3, 20,
+        "the dead letters are stored")
+    mailer.disconnect()
+
+
+def populate_cron(node):
+    properties = (b"\x26" + mqtt.text("delayed-cron") + mqtt.text(CRON) +
+                  b"\x26" + mqtt.text("delayed-timezone") + mqtt.text(CRON_ZONE))
+    publish_all(node, "$delayed/%d/cron/weekly" % YEAR_2090, [b"report"], properties=properties)
+
+
+def populate_sink(node):
+    """The sink is paused, so it never connects to the port that it stores."""
+    call(node, "PUT", "sinks/export",
+         {"type": "http", "filter": "exports/#", "url": "http://127.0.0.1:%d/in" % node.http,
+          "hmac_secret": SINK_SECRET, "ordered": True, "paused": True, "timeout_s": 60})
+    publish_all(node, "exports/a", payloads(b"export", SINK_MESSAGES))
+
+
+# By the feature level that they need. The fixtures hold the last steps in the Raft log only.
+FIRST_STEPS = {
+    1: [populate_access, populate_sessions, populate_retained_and_delayed, populate_groups],
+    2: [populate_backlog_on_disk, populate_dead_letters, populate_cron, populate_sink],
+}
+LAST_STEPS = {1: [populate_in_flight], 2: [extend_backlog_on_disk]}
+
+
+def run_steps(steps_by_level, node, level):
+    for needed, steps in steps_by_level.items():
+        if needed <= level:
+            for step in steps:
+                step(node)
+
+
+def populate(node, level):
+    run_steps(FIRST_STEPS, node, level)
+    run_steps(LAST_STEPS, node, level)
 
 
 class Checks(unittest.TestCase):
-    def assert_state(self, node):
+    def assert_state(self, node, level):
         """Consumes the queued messages, so it works once."""
         self.assert_access(node)
         self.assert_sessions(node)
@@ -138,6 +220,11 @@ class Checks(unittest.TestCase):
         self.assert_groups(node)
         self.assert_retained(node)
         self.assert_delayed(node)
+        if level >= 2:
+            self.assert_backlog_on_disk(node)
+            self.assert_dead_letters(node)
+            self.assert_cron(node)
+            self.assert_sink(node)
 
     def get(self, node, path, **options):
         status, body = node.api("/api/v5/" + path, **options)
@@ -156,6 +243,17 @@ class Checks(unittest.TestCase):
             packets.append(packet)
         self.assertEqual([p.payload for p in packets], expected)
         return packets
+
+    def start_service(self):
+        """A destination for a sink. Returns its URL and a growing list of (headers, body)."""
+        requests = []
+
+        def accept(request):
+            requests.append((request.headers, request.body))
+            return 200, b""
+        service = WebServer(accept)
+        self.addCleanup(service.stop)
+        return service.url("/in"), requests
 
     def assert_access(self, node):
         def login(password):
@@ -220,7 +318,7 @@ class Checks(unittest.TestCase):
     def assert_delayed(self, node):
         def scheduled():
             rows = self.get(node, "mqtt/delayed/messages")["data"]
-            return {row["topic"]: row for row in rows}
+            return {row["topic"]: row for row in rows if row["topic"].startswith("due/")}
         rows = scheduled()
         self.assertEqual(sorted(rows), ["due/named", "due/plain", "due/repeated"])
         for row in rows.values():
@@ -238,3 +336,64 @@ class Checks(unittest.TestCase):
         mqtt.Client(node.mqtt, "testator", version=5).disconnect()  # ends the session
         self.assert_receives(listener, [b"gone"])
         listener.disconnect()
+
+    def assert_backlog_on_disk(self, node):
+        member = mqtt.Client(node.mqtt, "historians", version=5)
+        member.subscribe(DISK_GROUP, 1)
+        for client in (member, self.resume(node, "historian")):
+            for packet in self.assert_receives(client, ON_DISK):
+                self.assertEqual((packet.topic, packet.properties), ("samples", PROPERTIES))
+            client.disconnect()
+        refilled = sum(metrics["backlog.refilled"] for metrics in self.get(node, "metrics"))
+        self.assertGreaterEqual(refilled, 2 * (len(ON_DISK) - QUEUE_HEAD))
+
+    def assert_dead_letters(self, node):
+        letters = group_path(LETTER_GROUP) + "/dead_letters"
+        rows = self.get(node, letters + "?payload=plain")["data"]
+        self.assertEqual([(row["payload"].encode(), row["reason"], row["last_consumer"])
+                          for row in rows],
+                         [(payload, "rejected", "mailer") for payload in payloads(b"mail", 3)])
+        mailer = mqtt.Client(node.mqtt, "mailer", version=5)
+        mailer.subscribe(LETTER_GROUP, 1)
+        self.assertEqual(call(node, "POST", letters + "/replay", {})["replayed"], 3)
+        for packet in self.assert_receives(mailer, payloads(b"mail", 3)):
+            self.assertEqual((packet.topic, packet.properties), ("mail", PROPERTIES))
+        self.assertEqual(self.get(node, letters)["data"], [])
+        mailer.disconnect()
+
+    def assert_cron(self, node):
+        def schedule():
+            rows = self.get(node, "mqtt/delayed/messages")["data"]
+            row, = (row for row in rows if row["topic"] == "cron/weekly")
+            self.assertEqual((row["delayed_cron"], row["delayed_timezone"]), (CRON, CRON_ZONE))
+            due = datetime.datetime.fromisoformat(row["expected_at"])
+            return row["msgid"], due.astimezone(zoneinfo.ZoneInfo(CRON_ZONE))
+        message_id, due = schedule()
+        self.assertEqual(due.strftime("%F %T"), "2090-01-02 06:30:00")
+
+        listener = mqtt.Client(node.mqtt, "listener", version=5)
+        listener.subscribe("cron/weekly", 1)
+        control(node, "delayed", "move", message_id, "+0s")
+        self.assert_receives(listener, [b"report"])
+        listener.disconnect()
+        _, due = schedule()
+        self.assertEqual((due.weekday(), due.time()), (0, datetime.time(6, 30)))
+        self.assertLessEqual(due - datetime.datetime.now(datetime.UTC), datetime.timedelta(days=7))
+
+    def assert_sink(self, node):
+        def status():
+            return self.get(node, "sinks/export")["status"]
+        sink = self.get(node, "sinks/export")
+        self.assertEqual((sink["filter"], sink["ordered"], sink["paused"], status()["backlog"]),
+                         ("exports/#", True, True, SINK_MESSAGES))
+        url, requests = self.start_service()
+        control(node, "sinks", "set", "export", "url=" + url)
+        control(node, "sinks", "resume", "export")
+        harness.wait_until(lambda: status()["backlog"] == 0, 60, "the sink delivers its backlog")
+        self.assertEqual([json.loads(body)["payload"].encode() for _, body in requests],
+                         payloads(b"export", SINK_MESSAGES))
+        headers, body = requests[0]
+        signed = "".join(headers["Avocet-" + name] + "\n"
+                         for name in ("Timestamp", "Message-Id", "Topic")).encode() + body
+        self.assertEqual(headers["Avocet-Signature"], "sha256=" + hmac.new(
+            SINK_SECRET.encode(), signed, hashlib.sha256).hexdigest())

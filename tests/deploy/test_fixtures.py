@@ -12,32 +12,30 @@ FIXTURES = pathlib.Path(__file__).resolve().parent / "fixtures"
 
 
 class FixturesTest(stored_state.Checks):
-    def for_each(self, pattern, install):
-        files = sorted(FIXTURES.glob(pattern))
-        self.assertTrue(files)
-        for file in files:
-            with self.subTest(file.name):
+    def for_each(self, suffix, install):
+        for name, (commit, level) in stored_state.RELEASES.items():
+            with self.subTest(name):
                 cluster = harness.Cluster(1, options=stored_state.OPTIONS)
                 node = cluster.nodes[0]
-                install(file, node)
+                install(FIXTURES / (commit + suffix), node)
                 with cluster:
                     # The state also survives being written again by this version.
                     self.assertEqual(node.terminate(), 0)
                     cluster.start()
-                    self.assert_state(node)
+                    self.assert_state(node, level)
 
     def test_data_directory(self):
         def unpack(file, node):
             with tarfile.open(file) as archive:
                 archive.extractall(node.dir)
-        self.for_each("*-data.tar.xz", unpack)
+        self.for_each("-data.tar.xz", unpack)
 
     def test_backup(self):
         def restore(file, node):
             backup = pathlib.Path(node.dir, "backup")
             backup.write_bytes(lzma.decompress(file.read_bytes()))
             subprocess.run(node.command() + ["--restore", backup], check=True, timeout=60)
-        self.for_each("*-backup.xz", restore)
+        self.for_each("-backup.xz", restore)
 
 
 if __name__ == "__main__":

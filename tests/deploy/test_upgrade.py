@@ -12,7 +12,7 @@ from audit import Audit
 RELEASE = os.environ.get("UPGRADE_FROM", stored_state.PREVIOUS_RELEASE)
 OLD = stored_state.released_daemon(RELEASE)
 NEW = harness.AVOCETD
-OLD_LEVEL, NEW_LEVEL = stored_state.FEATURE_LEVELS[RELEASE], 2
+OLD_LEVEL, NEW_LEVEL = stored_state.RELEASES[RELEASE].level, 2
 QUOTA_EXCEEDED = 0x97
 BACKLOG = 5000
 BACKLOG_GROUP = "$share/archive/backlog"
@@ -59,7 +59,7 @@ class UpgradeTest(stored_state.Checks):
                 node.api("/api/v5/cluster", timeout=60)
         first = self.cluster.leader()
         harness.wait_until(lambda: level(first) == OLD_LEVEL, 20, "the old level")
-        stored_state.populate(first)
+        stored_state.populate(first, OLD_LEVEL)
 
         control(first, "groups", "set", BACKLOG_GROUP, "strategy=round_robin")
         self.published = 0
@@ -83,7 +83,7 @@ class UpgradeTest(stored_state.Checks):
         self.published += count
 
     def assert_everything_is_kept(self, node):
-        self.assert_state(node)
+        self.assert_state(node, OLD_LEVEL)
         self.assert_receives(self.resume(node, "absent"),
                              backlog(0, self.published)[self.before_session:])
         worker = mqtt.Client(node.mqtt, "archiver", version=5)
