@@ -79,7 +79,7 @@ struct group_member {
     struct list entries;         /* what is assigned to it, by time and id */
     struct hashmap_node node_of; /* by (group, session) */
     struct wheel_item timer;     /* not after its next deadline */
-    struct ordered keys;         /* see groups_keys.c */
+    struct ordered keys;         /* see keys.c */
     struct group *group;
     uint64_t session;    /* registry id */
     uint64_t node, conn; /* where it is online; node 0: offline */
@@ -103,7 +103,7 @@ struct group_member {
     bool has_room; /* online, not held, and assigned is below its window */
     bool online;   /* it is counted in group.online */
     bool timed;    /* the timer runs */
-    bool runnable; /* see groups_keys.c */
+    bool runnable; /* see keys.c */
 };
 
 enum group_entry_state {

@@ -1,11 +1,11 @@
 /* What the files of the groups share:
  *
  *   groups.c          groups and their policies, members coming and going
- *   groups_entries.c  the queue: waiting, assigned, taken back, done
- *   groups_pick.c     the strategies: which member gets a message
- *   groups_keys.c     messages of one key to one member at a time
- *   groups_due.c      what time brings: timeouts, grace, ages
- *   groups_load.c     rows: their values, loading, walking
+ *   entries.c  the queue: waiting, assigned, taken back, done
+ *   pick.c     the strategies: which member gets a message
+ *   keys.c     messages of one key to one member at a time
+ *   due.c      what time brings: timeouts, grace, ages
+ *   load.c     rows: their values, loading, walking
  *
  * Private to this folder. Owner: the machine's thread. */
 #ifndef BROKER_STATE_GROUND_GROUPS_INTERNAL_H
@@ -81,7 +81,7 @@ static inline bool groups_member_serves(const struct group_member *m)
 }
 void groups_member_hold(struct groups *gs, struct group_member *m, bool held);
 
-/* ---- groups_entries.c */
+/* ---- entries.c */
 /* A new entry, neither waiting nor assigned; its row is the caller's. */
 struct group_entry *groups_entry_new(struct groups *gs, struct group *g,
                                      uint64_t id, struct body *body);
@@ -137,7 +137,7 @@ struct group_entry *groups_next_probe(const struct groups *gs,
                                       const struct group *g,
                                       struct group_member **to);
 
-/* ---- groups_pick.c */
+/* ---- pick.c */
 /* What the hash strategies go by. */
 uint64_t groups_key_of(const struct group *g, const struct message *msg,
                        uint32_t publisher);
@@ -151,7 +151,7 @@ bool groups_prefers(uint64_t key, const struct group_member *a,
 void groups_served(struct groups *gs, struct group *g,
                    const struct group_member *m, uint64_t node);
 
-/* ---- groups_keys.c, see there */
+/* ---- keys.c, see there */
 void groups_keys_open(struct group *g);
 void groups_keys_close(struct group *g);
 void groups_key_wait(struct group_entry *e);
@@ -173,7 +173,7 @@ bool groups_key_is_free(const struct group_entry *e);
 void groups_key_revoke(struct groups *gs, struct group_entry *e);
 bool groups_key_revoked(const struct groups *gs, const struct group_entry *e);
 
-/* ---- groups_due.c */
+/* ---- due.c */
 /* Has the message waited too long? */
 bool groups_entry_ended(const struct groups *gs, const struct group_entry *e,
                         enum group_drop *why);
@@ -183,7 +183,7 @@ void groups_group_arm(struct groups *gs, struct group *g);
 void groups_member_disarm(struct groups *gs, struct group_member *m);
 void groups_group_disarm(struct groups *gs, struct group *g);
 
-/* ---- groups_load.c */
+/* ---- load.c */
 void groups_set_encoders(struct rows *rs);
 
 #endif
