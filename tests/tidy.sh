@@ -137,6 +137,14 @@ names() {
 complain "tests/abuse/README.md names what there is not" \
     "$(grep '^|' tests/abuse/README.md | cut -d'|' -f3-5 | grep -oE '`[^`]+`' | tr -d '`' |
         grep -vxFf <(names))"
+# A file name in a comment must be the end of a path in the tree, or an included system header.
+known_files() {
+    files '*.[ch]'
+    git grep --untracked -hoP '^#include <\K[^>]+' -- "${product[@]}"
+}
+complain "code maps and comments that name a missing file" \
+    "$(git grep --untracked -noP '(?<![\w*/.<>-])[\w/]+\.[ch]\b(?![\w(]|\.\w)' -- "${product[@]}" |
+        awk -F: 'NR == FNR { do known[$0]; while (sub("^[^/]*/", "")); next } !($3 in known)' <(known_files) -)"
 complain "unfinished work" \
     "$(git grep --untracked -nIE '\b(TODO|FIXME|XXX|HACK)\b' -- '*.c' '*.h' '*.py' '*.sh' ':!tests/tidy.sh')"
 
