@@ -136,6 +136,19 @@ struct cluster_disk {
     bool low; /* only the reserve is left */
 };
 
+/* The stores of all nodes. Sets of nodes have one bit per id. Only the leader
+ * knows more than snapshot_no_space. */
+struct cluster_stores {
+    /* Bytes beyond the reserve that a majority of the voters can use; 0:
+     * unknown. */
+    uint64_t usable;
+    /* The voters' highest ratio of backlog pages to their estimate; 0: unknown.
+     */
+    uint16_t page_percent;
+    uint64_t snapshot_no_space; /* nodes whose last snapshot did not fit */
+    uint64_t snapshot_paused;   /* nodes that accept no snapshot for now */
+};
+
 /* What a cluster holds, for an operator who must choose between two. */
 struct cluster_holdings {
     unsigned members; /* 0: nothing is known */
@@ -165,6 +178,7 @@ struct cluster_status {
     enum cluster_refusal refusal;
     uint64_t refusal_node; /* a node that causes the refusal, else 0 */
     struct cluster_disk disk;
+    struct cluster_stores stores;
     /* Listed nodes that this empty node waits for before it founds a cluster,
      * bit per id. */
     uint64_t founders_missing;

@@ -768,6 +768,7 @@ void core_status(const struct core *c, struct cluster_status *out)
     out->storage_capacity = c->resources.storage_capacity;
     out->memory_capacity = c->resources.memory_capacity;
     out->behind = c->resources.behind;
+    out->stores = c->stores;
     core_grow_status(c, out);
     status_members(c, out);
 }

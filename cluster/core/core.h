@@ -13,6 +13,7 @@
 #include "cluster/common/io.h"
 #include "cluster/common/types.h"
 #include "cluster/core/resources.h"
+#include "cluster/core/store_report.h"
 
 struct core;
 
@@ -152,6 +153,8 @@ int core_transfer(struct core *c, uint64_t id);
 /* ---- disk and memory: see resources.h */
 void core_report_resources(struct core *c, const struct resource_report *r);
 const struct resource_summary *core_resources(const struct core *c);
+void core_report_store(struct core *c, const struct store_report *r);
+const struct cluster_stores *core_stores(const struct core *c);
 
 /* ---- reading */
 void core_status(const struct core *c, struct cluster_status *out);

@@ -90,6 +90,7 @@ static void ask(struct core *c)
         .parted = c->now - c->parted,
         .resources = c->reports[c->opt.id],
         .wish = (uint8_t)core_change_wish(c),
+        .store = c->store_reports[c->opt.id],
     };
     core_meet_claim(c, a.wanted);
     uint64_t leader = consensus_leader(c->raft);
@@ -147,6 +148,7 @@ void core_follow_receive_answer(struct core *c, uint64_t node,
     c->leader_commit_term = a.term;
     c->leader_commit = a.commit;
     c->resources = a.resources;
+    c->stores = a.stores;
     if (a.boot != 0 && a.boot <= c->now && a.time != 0) {
         time_heard(&c->time, a.term, a.time, c->now, c->now - a.boot);
     }

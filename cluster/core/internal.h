@@ -95,6 +95,8 @@ struct core {
     /* By node id: this node's own, and on the leader those of the others. */
     struct resource_report reports[CLUSTER_NODES_MAX + 1];
     struct resource_summary resources; /* as the leader last computed it */
+    struct store_report store_reports[CLUSTER_NODES_MAX + 1]; /* likewise */
+    struct cluster_stores stores;
 
     /* As last told by events.role. */
     enum cluster_role role;

@@ -44,6 +44,7 @@ void core_lead_begin(struct core *c)
     for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
         if (id != c->opt.id) {
             c->reports[id] = (struct resource_report){0};
+            c->store_reports[id] = (struct store_report){0};
         }
     }
     c->ready = false;
@@ -365,6 +366,7 @@ static void answer_fill(struct core *c, uint64_t node, struct lease_answer *a)
     a->config_index = c->config_index;
     a->member = (consensus_members(c->raft) & CLUSTER_NODE_BIT(node)) != 0;
     a->resources = c->resources;
+    a->stores = c->stores;
 }
 
 static void answer_send(struct core *c, uint64_t node,
@@ -383,6 +385,7 @@ void core_lead_tell(struct core *c, uint64_t node, bool gap)
 
 void core_lead_summarize(struct core *c)
 {
+    c->stores = store_summarize(c->store_reports, consensus_voters(c->raft));
     struct resource_summary before = c->resources;
     struct resource_summary *s = &c->resources;
     resource_summarize(s, c->reports, consensus_voters(c->raft),
@@ -423,6 +426,7 @@ void core_lead_receive_ask(struct core *c, uint64_t node, struct reader *in)
         lessor_asked(&c->lessor, node, &ask, consensus_term(c->raft), c->now);
         c->intake.nodes[node].gap_told = false;
         c->reports[node] = ask.resources;
+        c->store_reports[node] = ask.store;
         core_lead_summarize(c);
         core_lead_settle(c);
         if (ask.wanted != 0) {

@@ -33,6 +33,7 @@ void lease_ask_encode(const struct lease_ask *a, struct buf *out)
     buf_add_u64(out, a->parted);
     resource_report_encode(&a->resources, out);
     buf_add_u8(out, a->wish);
+    store_report_encode(&a->store, out);
 }
 
 int lease_ask_decode(struct lease_ask *a, struct reader *in)
@@ -50,6 +51,7 @@ int lease_ask_decode(struct lease_ask *a, struct reader *in)
     a->parted = reader_u64(in);
     resource_report_decode(&a->resources, in);
     a->wish = reader_left(in) > 0 ? reader_u8(in) : LEASE_WISH_NONE;
+    store_report_decode(&a->store, in);
     return in->failed ? ERR_CORRUPT : 0;
 }
 
@@ -67,6 +69,7 @@ void lease_answer_encode(const struct lease_answer *a, struct buf *out)
     buf_add_u64(out, a->config_index);
     buf_add_u8(out, a->member);
     resource_summary_encode(&a->resources, out);
+    store_summary_encode(&a->stores, out);
 }
 
 int lease_answer_decode(struct lease_answer *a, struct reader *in)
@@ -83,6 +86,7 @@ int lease_answer_decode(struct lease_answer *a, struct reader *in)
     a->config_index = reader_u64(in);
     a->member = reader_u8(in) != 0;
     resource_summary_decode(&a->resources, in);
+    store_summary_decode(&a->stores, in);
     return in->failed ? ERR_CORRUPT : 0;
 }
 

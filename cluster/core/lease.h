@@ -14,6 +14,7 @@
 
 #include "cluster/common/types.h"
 #include "cluster/core/resources.h"
+#include "cluster/core/store_report.h"
 #include "cluster/core/time.h"
 
 /* A leader cannot take its own vote away, so it asks its successor. */
@@ -38,6 +39,7 @@ struct lease_ask {
                              was that; 0 is always safe */
     struct resource_report resources;
     uint8_t wish; /* enum lease_wish */
+    struct store_report store;
 };
 
 struct lease_answer {
@@ -53,6 +55,7 @@ struct lease_answer {
     uint64_t config_index; /* of the leader's committed configuration */
     bool member;           /* the node is in that configuration */
     struct resource_summary resources;
+    struct cluster_stores stores;
 };
 
 void lease_ask_encode(const struct lease_ask *a, struct buf *out);

@@ -1,0 +1,75 @@
+#include "cluster/core/store_report.h"
+
+enum {
+    FLAG_SNAPSHOT_NO_SPACE = 1,
+    FLAG_SNAPSHOT_PAUSED = 2,
+};
+
+void store_report_encode(const struct store_report *r, struct buf *out)
+{
+    buf_add_u64(out, r->usable);
+    buf_add_u16(out, r->page_percent);
+    buf_add_u8(out,
+               (uint8_t)((r->snapshot_no_space ? FLAG_SNAPSHOT_NO_SPACE : 0) |
+                         (r->snapshot_paused ? FLAG_SNAPSHOT_PAUSED : 0)));
+}
+
+void store_report_decode(struct store_report *r, struct reader *in)
+{
+    *r = (struct store_report){0};
+    if (reader_left(in) == 0) {
+        return;
+    }
+    r->usable = reader_u64(in);
+    r->page_percent = reader_u16(in);
+    uint8_t flags = reader_u8(in);
+    r->snapshot_no_space = (flags & FLAG_SNAPSHOT_NO_SPACE) != 0;
+    r->snapshot_paused = (flags & FLAG_SNAPSHOT_PAUSED) != 0;
+}
+
+void store_summary_encode(const struct cluster_stores *s, struct buf *out)
+{
+    buf_add_u64(out, s->snapshot_no_space);
+}
+
+void store_summary_decode(struct cluster_stores *s, struct reader *in)
+{
+    *s = (struct cluster_stores){0};
+    if (reader_left(in) > 0) {
+        s->snapshot_no_space = reader_u64(in);
+    }
+}
+
+static bool majority_can_use(const struct store_report *reports,
+                             uint64_t voters, uint64_t bytes)
+{
+    int count = 0;
+    for (uint64_t rest = voters; rest != 0; rest &= rest - 1) {
+        count += reports[__builtin_ctzll(rest)].usable >= bytes;
+    }
+    return count > __builtin_popcountll(voters) / 2;
+}
+
+struct cluster_stores
+store_summarize(const struct store_report reports[CLUSTER_NODES_MAX + 1],
+                uint64_t voters)
+{
+    struct cluster_stores s = {0};
+    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
+        const struct store_report *r = &reports[id];
+        uint64_t bit = CLUSTER_NODE_BIT(id);
+        s.snapshot_no_space |= r->snapshot_no_space ? bit : 0;
+        s.snapshot_paused |= r->snapshot_paused ? bit : 0;
+        if ((voters & bit) == 0) {
+            continue;
+        }
+        if (r->page_percent > s.page_percent) {
+            s.page_percent = r->page_percent;
+        }
+        if (r->usable > s.usable &&
+            majority_can_use(reports, voters, r->usable)) {
+            s.usable = r->usable;
+        }
+    }
+    return s;
+}

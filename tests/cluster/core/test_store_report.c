@@ -1,0 +1,54 @@
+#include "cluster/core/store_report.h"
+
+#include <criterion/criterion.h>
+
+#define VOTERS (CLUSTER_NODE_BIT(1) | CLUSTER_NODE_BIT(2) | CLUSTER_NODE_BIT(3))
+
+Test(store_report, one_filled_disk_does_not_shrink_the_cluster)
+{
+    struct store_report r[CLUSTER_NODES_MAX + 1] = {[1] = {.usable = 900},
+                                                    [2] = {.usable = 1},
+                                                    [3] = {.usable = 700},
+                                                    [4] = {.usable = 800}};
+    cr_assert_eq(store_summarize(r, VOTERS).usable, 700);
+    r[3].usable = 5;
+    cr_assert_eq(store_summarize(r, VOTERS).usable, 5);
+    cr_assert_eq(store_summarize(r, CLUSTER_NODE_BIT(1)).usable, 900);
+}
+
+Test(store_report, the_space_is_unknown_until_a_majority_has_reported)
+{
+    struct store_report r[CLUSTER_NODES_MAX + 1] = {[1] = {.usable = 900}};
+    cr_assert_eq(store_summarize(r, VOTERS).usable, 0);
+    r[3].usable = 950;
+    cr_assert_eq(store_summarize(r, VOTERS).usable, 900);
+}
+
+Test(store_report, the_voter_with_the_emptiest_pages_counts)
+{
+    const struct store_report r[CLUSTER_NODES_MAX + 1] = {
+        [1] = {.page_percent = 145},
+        [2] = {.page_percent = 290},
+        [4] = {.page_percent = 400, .snapshot_no_space = true}};
+    struct cluster_stores s = store_summarize(r, VOTERS);
+    cr_assert_eq(s.page_percent, 290);
+    cr_assert_eq(s.snapshot_no_space, CLUSTER_NODE_BIT(4));
+    cr_assert_eq(s.snapshot_paused, 0);
+}
+
+Test(store_report, a_report_survives_encoding_and_may_be_absent)
+{
+    const struct store_report sent = {.usable = UINT64_C(1) << 40,
+                                      .page_percent = 290,
+                                      .snapshot_paused = true};
+    struct buf b = {0};
+    store_report_encode(&sent, &b);
+    struct reader in = reader_of(buf_bytes(&b));
+    struct store_report got;
+    store_report_decode(&got, &in);
+    cr_assert(got.usable == sent.usable && got.page_percent == 290);
+    cr_assert(got.snapshot_paused && !got.snapshot_no_space);
+    store_report_decode(&got, &in);
+    cr_assert(reader_done(&in) && got.usable == 0);
+    buf_close(&b);
+}
