@@ -83,3 +83,9 @@ void endpoint_tune(int fd, unsigned dead_ms)
     (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &dead_ms,
                      sizeof dead_ms);
 }
+
+void endpoint_limit_unsent(int fd, unsigned bytes)
+{
+    /* Without it the connection still works. */
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &bytes, sizeof bytes);
+}

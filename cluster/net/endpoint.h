@@ -15,5 +15,7 @@ int endpoint_dial(const struct endpoint *e);
 /* For connections between nodes: no delay; the kernel gives up a peer that
  * acknowledges nothing, or is silent, for about dead_ms. */
 void endpoint_tune(int fd, unsigned dead_ms);
+/* The socket accepts no more writes while it holds this many unsent bytes. */
+void endpoint_limit_unsent(int fd, unsigned bytes);
 
 #endif

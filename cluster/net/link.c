@@ -10,14 +10,15 @@
 #include "cluster/net/endpoint.h"
 
 #include <assert.h>
+#include <endian.h>
 #include <errno.h>
 #include <event2/event.h>
 #include <string.h>
 #include <unistd.h>
 
 #define LINK_SCRATCH_LEN (256u << 10)
-/* An idle link's buffers above this are given back. */
-#define LINK_KEEP_BYTES (1u << 20)
+/* Unsent bytes in the socket, which a control frame cannot overtake. */
+#define LINK_UNSENT_BYTES (64u << 10)
 
 enum link_state {
     LINK_IDLE,       /* no connection; due: when to dial, UINT64_MAX never */
@@ -44,9 +45,8 @@ struct link {
     bool writing; /* waits for writable */
     struct endpoint_lookup *lookup;
     struct cluster_hello *hello;
-    struct buf in;  /* the beginning of a frame */
-    struct buf out; /* from out_at on: not yet written */
-    size_t out_at;
+    struct buf in; /* the beginning of a frame */
+    struct link_queue queue;
     uint64_t due;
     uint64_t heard_ms, spoke_ms;
     unsigned backoff_ms;
@@ -97,8 +97,7 @@ static void link_release(struct link *k)
     k->writing = false;
     k->broken = false;
     buf_close(&k->in);
-    buf_close(&k->out);
-    k->out_at = 0;
+    link_queue_close(&k->queue);
     k->state = LINK_IDLE;
     k->due = UINT64_MAX;
 }
@@ -178,6 +177,8 @@ static void link_came_up(struct link *k)
     k->due = k->heard_ms + k->links->opt.dead_ms / 4;
     log_notice("cluster", "link up peer_node=%llu",
                (unsigned long long)k->node);
+    endpoint_limit_unsent(k->channel.fd, LINK_UNSENT_BYTES);
+    link_queue_announce(&k->queue);
     k->links->opt.events->up(k->links->opt.ctx, k->node);
 }
 
@@ -186,9 +187,10 @@ static void link_came_up(struct link *k)
 /* Writes as much as the socket takes; false when the connection is gone. */
 static bool link_write(struct link *k)
 {
-    while (k->out_at < k->out.len) {
-        ssize_t n = channel_send(&k->channel, k->out.data + k->out_at,
-                                 k->out.len - k->out_at);
+    uint64_t now_ms = clock_mono_ms();
+    while (link_queue_is_ready(&k->queue)) {
+        struct bytes next = link_queue_peek(&k->queue, now_ms);
+        ssize_t n = channel_send(&k->channel, next.p, next.len);
         if (n < 0 && errno == EINTR) {
             continue;
         }
@@ -198,17 +200,10 @@ static bool link_write(struct link *k)
         if (n < 0) {
             return false;
         }
-        k->out_at += (size_t)n;
-        k->spoke_ms = clock_mono_ms();
+        link_queue_consume(&k->queue, (size_t)n);
+        k->spoke_ms = now_ms;
     }
-    bool all = k->out_at == k->out.len;
-    if (all && k->out.cap > LINK_KEEP_BYTES) {
-        buf_close(&k->out);
-        k->out_at = 0;
-    } else if (all || k->out_at > k->out.len / 2) {
-        buf_consume(&k->out, k->out_at); /* moves less than was written */
-        k->out_at = 0;
-    }
+    bool all = !link_queue_is_ready(&k->queue);
     if (all == k->writing) {
         int rc = all ? event_del(k->writable) : event_add(k->writable, NULL);
         assert(rc == 0);
@@ -217,44 +212,41 @@ static bool link_write(struct link *k)
     return true;
 }
 
-/* The link of a node if a frame of `len` may be queued on it, else NULL. */
-static struct link *link_for(struct links *l, uint64_t node, size_t len)
+static void link_add(struct links *l, uint64_t node,
+                     enum link_priority priority, enum wire_kind kind,
+                     struct bytes head, struct bytes body)
 {
     assert(node != 0 && node <= CLUSTER_NODES_MAX);
     struct link *k = l->link[node];
-    if (k == NULL || k->state != LINK_UP || k->broken) {
-        return NULL;
-    }
-    if (len >= WIRE_FRAME_MAX || k->out.len - k->out_at + len > LINK_OUT_MAX) {
+    if (k != NULL && k->state == LINK_UP && !k->broken &&
+        !link_queue_add(&k->queue, priority, kind, head, body)) {
         k->broken = true; /* not here: the caller may be in mid-turn */
-        return NULL;
     }
-    return k;
 }
 
 void links_send(struct links *l, uint64_t node, enum wire_kind kind,
                 struct bytes body)
 {
-    struct link *k = link_for(l, node, WIRE_HEADER_LEN + body.len);
-    if (k != NULL) {
-        wire_encode(&k->out, kind, body);
-    }
+    link_add(l, node, LINK_ORDERED, kind, (struct bytes){0}, body);
 }
 
 void links_send_numbered(struct links *l, uint64_t node, enum wire_kind kind,
                          uint64_t number, struct bytes body)
 {
-    struct link *k =
-        link_for(l, node, WIRE_HEADER_LEN + sizeof number + body.len);
-    if (k != NULL) {
-        wire_encode_numbered(&k->out, kind, number, body);
-    }
+    uint64_t head = htobe64(number);
+    link_add(l, node, LINK_ORDERED, kind, bytes_of(&head, sizeof head), body);
+}
+
+void links_send_control(struct links *l, uint64_t node, enum wire_kind kind,
+                        struct bytes body)
+{
+    link_add(l, node, LINK_CONTROL, kind, (struct bytes){0}, body);
 }
 
 size_t links_waiting(const struct links *l, uint64_t node)
 {
     const struct link *k = l->link[node];
-    return k == NULL ? 0 : k->out.len - k->out_at;
+    return k == NULL ? 0 : link_queue_backlog(&k->queue);
 }
 
 /* True when a link went down, which may have made the user send more. */
@@ -269,7 +261,8 @@ static bool flush_all(struct links *l)
         if (k->broken) {
             link_down(k, "send queue limit exceeded");
             lost = true;
-        } else if (k->out.len > k->out_at && !k->writing && !link_write(k)) {
+        } else if (!k->writing && link_queue_is_ready(&k->queue) &&
+                   !link_write(k)) {
             link_down(k, channel_why(&k->channel));
             lost = true;
         }
@@ -285,27 +278,28 @@ void links_flush(struct links *l)
 
 /* ---- input */
 
+static bool on_frame(void *ctx, const struct wire_frame *f)
+{
+    const struct link *k = ctx;
+    const struct links_options *opt = &k->links->opt;
+    return k->broken || opt->events->frame(opt->ctx, k->node, f);
+}
+
+static void on_progress(void *ctx)
+{
+    const struct link *k = ctx;
+    const struct links_options *opt = &k->links->opt;
+    if (opt->events->progress != NULL) {
+        opt->events->progress(opt->ctx, k->node);
+    }
+}
+
 /* Handles whole frames; returns the bytes used or an error. */
 static long link_frames(struct link *k, struct bytes in)
 {
-    size_t used = 0;
-    while (!k->broken) {
-        struct wire_frame f;
-        long n = wire_decode(&f, bytes_of(in.p + used, in.len - used),
-                             WIRE_FRAME_MAX);
-        if (n < 0) {
-            return n;
-        }
-        if (n == 0) {
-            break;
-        }
-        used += (size_t)n;
-        if (f.kind != WIRE_PING &&
-            !k->links->opt.events->frame(k->links->opt.ctx, k->node, &f)) {
-            return ERR_CORRUPT;
-        }
-    }
-    return (long)used;
+    struct link_receiver receiver = {
+        .frame = on_frame, .progress = on_progress, .ctx = k};
+    return link_queue_receive(&k->queue, in, k->heard_ms, &receiver);
 }
 
 /* The common case never copies: frames are handled in the scratch buffer and
@@ -346,7 +340,7 @@ static ssize_t link_read(struct link *k)
 
 static void hello_step(struct link *k)
 {
-    int rc = cluster_hello_step(k->hello, &k->in, &k->out);
+    int rc = cluster_hello_step(k->hello, &k->in, &k->queue.out.buf);
     if (rc < 0) {
         enum hello_refusal r = hello_dial_refusal(k->hello);
         link_failed(k, r == HELLO_OK
@@ -544,6 +538,7 @@ static struct link *link_get(struct links *l, uint64_t node)
         k->links = l;
         k->node = node;
         k->channel.fd = -1;
+        link_queue_init(&k->queue);
         k->due = UINT64_MAX;
         k->backoff_ms = LINK_BACKOFF_MIN_MS;
         l->link[node] = k;
@@ -661,8 +656,8 @@ static void link_look(struct link *k, uint64_t now_ms)
         return;
     }
     k->due = now_ms + dead_ms / 4;
-    if (now_ms >= k->spoke_ms + dead_ms / 4 && k->out.len == k->out_at) {
-        links_send(k->links, k->node, WIRE_PING, (struct bytes){0});
+    if (now_ms >= k->spoke_ms + dead_ms / 4 && !k->writing) {
+        links_send_control(k->links, k->node, WIRE_PING, (struct bytes){0});
     }
 }
 

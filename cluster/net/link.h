@@ -1,5 +1,5 @@
 /* Control links: one connection per pair of nodes, used in both
- * directions. Frames of one link arrive in order while it is up.
+ * directions. link_queue.h states the order in which frames arrive.
  *
  * Who dials: the node with the smaller id at once, the other one only after
  * the pair was without a link for LINK_YIELD_MS; so the two do not collide, a
@@ -16,11 +16,10 @@
 
 #include "cluster/common/types.h"
 #include "cluster/net/hello.h"
-#include "cluster/net/wire.h"
+#include "cluster/net/link_queue.h"
 
 #include <stdatomic.h>
 
-#define LINK_OUT_MAX        (64u << 20)
 #define LINK_YIELD_MS       1000u
 #define LINK_BACKOFF_MIN_MS 50u
 #define LINK_BACKOFF_MAX_MS 1000u
@@ -36,6 +35,8 @@ struct links_events {
     /* WIRE_PING is not handed up. Body borrowed for the call. False: the peer
      * does not keep to the protocol; the link is reset. */
     bool (*frame)(void *ctx, uint64_t node, const struct wire_frame *f);
+    /* A fragment of an ordered frame has arrived. May be NULL. */
+    void (*progress)(void *ctx, uint64_t node);
 };
 
 struct links_options {
@@ -71,7 +72,10 @@ void links_send(struct links *l, uint64_t node, enum wire_kind kind,
                 struct bytes body);
 void links_send_numbered(struct links *l, uint64_t node, enum wire_kind kind,
                          uint64_t number, struct bytes body);
-/* Bytes that are queued for a node. */
+/* The same for a small frame that may overtake those of links_send(). */
+void links_send_control(struct links *l, uint64_t node, enum wire_kind kind,
+                        struct bytes body);
+/* The link's backlog in bytes: see link_queue_backlog(). */
 size_t links_waiting(const struct links *l, uint64_t node);
 /* Writes what gathered, one write per link. */
 void links_flush(struct links *l);

@@ -37,7 +37,7 @@ size_t wire_missing(struct bytes in)
     return whole > in.len ? whole - in.len : 1;
 }
 
-static void add_header(struct buf *out, enum wire_kind kind, size_t body_len)
+void wire_encode_header(struct buf *out, enum wire_kind kind, size_t body_len)
 {
     assert(body_len < WIRE_FRAME_MAX);
     buf_add_u32(out, (uint32_t)body_len + 1u);
@@ -46,14 +46,24 @@ static void add_header(struct buf *out, enum wire_kind kind, size_t body_len)
 
 void wire_encode(struct buf *out, enum wire_kind kind, struct bytes body)
 {
-    add_header(out, kind, body.len);
+    wire_encode_header(out, kind, body.len);
+    buf_add(out, body.p, body.len);
+}
+
+void wire_encode_parts(struct buf *out, enum wire_kind kind, struct bytes head,
+                       struct bytes body)
+{
+    wire_encode_header(out, kind, head.len + body.len);
+    if (head.len > 0) {
+        buf_add(out, head.p, head.len);
+    }
     buf_add(out, body.p, body.len);
 }
 
 void wire_encode_numbered(struct buf *out, enum wire_kind kind, uint64_t number,
                           struct bytes body)
 {
-    add_header(out, kind, sizeof number + body.len);
+    wire_encode_header(out, kind, sizeof number + body.len);
     buf_add_u64(out, number);
     buf_add(out, body.p, body.len);
 }

@@ -26,10 +26,14 @@ enum wire_kind {
     WIRE_ACCEPT = 4,
     WIRE_REFUSE = 5,
     /* control links */
-    WIRE_PING = 16,    /* empty: the sender lives */
+    WIRE_PING = 16,    /* keepalive; optional u8: features (link_queue.h) */
     WIRE_CORE = 17,    /* a frame of the core */
     WIRE_REQUEST = 18, /* u64 number, body */
     WIRE_ANSWER = 19,  /* u64 number, body */
+    /* control links, to a peer that has announced them */
+    WIRE_FRAGMENT = 20, /* the next bytes of the ordered frames */
+    WIRE_MARK = 21,     /* u64 position, u64 time: send_window.h */
+    WIRE_ECHO = 22,     /* the body of a WIRE_MARK, returned */
     /* snapshot streams */
     WIRE_SNAPSHOT_DATA = 32,
     WIRE_SNAPSHOT_END = 33,    /* empty: nothing follows */
@@ -50,6 +54,11 @@ long wire_decode(struct wire_frame *out, struct bytes in, size_t max);
 size_t wire_missing(struct bytes in);
 
 void wire_encode(struct buf *out, enum wire_kind kind, struct bytes body);
+/* The caller adds the body. */
+void wire_encode_header(struct buf *out, enum wire_kind kind, size_t body_len);
+/* A body in two parts. */
+void wire_encode_parts(struct buf *out, enum wire_kind kind, struct bytes head,
+                       struct bytes body);
 /* A body that begins with a number. */
 void wire_encode_numbered(struct buf *out, enum wire_kind kind, uint64_t number,
                           struct bytes body);
