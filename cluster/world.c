@@ -22,6 +22,12 @@ static bool world_send_append(void *ctx, uint64_t node, struct bytes frame)
 static void world_send(void *ctx, uint64_t node, struct bytes frame)
 {
     struct cluster *c = ctx;
+    links_send_control(c->links, node, WIRE_CORE, frame);
+}
+
+static void world_send_ordered(void *ctx, uint64_t node, struct bytes frame)
+{
+    struct cluster *c = ctx;
     links_send(c->links, node, WIRE_CORE, frame);
 }
 
@@ -58,6 +64,7 @@ struct core_world cluster_world(struct cluster *c)
     return (struct core_world){
         .write = world_write,
         .send = world_send,
+        .send_ordered = world_send_ordered,
         .send_append = world_send_append,
         .waiting = world_waiting,
         .stream_snapshot = world_stream_snapshot,
@@ -191,10 +198,18 @@ static bool on_link_frame(void *ctx, uint64_t node, const struct wire_frame *f)
     }
 }
 
+static void on_link_progress(void *ctx, uint64_t node)
+{
+    struct cluster *c = ctx;
+    cluster_enter(c);
+    core_receiving(c->core, node);
+}
+
 const struct links_events cluster_link_events = {
     .up = on_link_up,
     .down = on_link_down,
     .frame = on_link_frame,
+    .progress = on_link_progress,
 };
 
 bool cluster_deliver_to_self(struct cluster *c)

@@ -29,12 +29,17 @@ struct core_write {
 /* Effects on the world. Called from within core_* calls. */
 struct core_world {
     void (*write)(void *ctx, const struct core_write *w);
-    /* Best effort, in order per peer while its link is up. Frame borrowed. */
+    /* Best effort, in order per peer while its link is up. Frame borrowed.
+     * For small control frames (LINK_CONTROL). */
     void (*send)(void *ctx, uint64_t node, struct bytes frame);
-    /* Leader: as send, but the frame may wait for a few milliseconds while
-     * those of send overtake it. Returns whether it may. NULL: use send. */
+    /* As send, for frames of any size (LINK_ORDERED). Frames of send overtake
+     * those in the link's backlog. NULL: use send. */
+    void (*send_ordered)(void *ctx, uint64_t node, struct bytes frame);
+    /* Leader: as send_ordered, but the frame may wait for a few milliseconds
+     * while others overtake it. Returns whether it may. NULL: send_ordered. */
     bool (*send_append)(void *ctx, uint64_t node, struct bytes frame);
-    /* Bytes sent to this peer that its link has not taken yet. */
+    /* The backlog of the link to this peer, in bytes (link_queue_backlog()).
+     * With 0, a frame of send overtakes none of send_ordered. */
     uint64_t (*waiting)(void *ctx, uint64_t node);
     /* Leader: stream a snapshot of a checkpoint >= at_least to this peer; one
      * stream per peer at a time; ended by core_snapshot_sent(). */
@@ -49,5 +54,11 @@ struct core_world {
     void (*store_incarnation)(void *ctx, uint64_t incarnation);
     void *ctx;
 };
+
+static inline void core_world_send_ordered(const struct core_world *w,
+                                           uint64_t node, struct bytes frame)
+{
+    (w->send_ordered != NULL ? w->send_ordered : w->send)(w->ctx, node, frame);
+}
 
 #endif

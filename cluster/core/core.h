@@ -78,6 +78,8 @@ void core_timeout(struct core *c);
 void core_written(struct core *c, uint64_t op);
 void core_incarnation_stored(struct core *c, uint64_t incarnation);
 void core_receive(struct core *c, uint64_t node, struct bytes frame);
+/* A fragment of a large frame has arrived from this node. */
+void core_receiving(struct core *c, uint64_t node);
 void core_link(struct core *c, uint64_t node, bool up);
 /* The users' own connections to a live node do not come about; said about every
  * lease_ms while that lasts. Said for lease_ms, the pair counts as one without

@@ -70,9 +70,26 @@ static bool stands_still(struct core *c)
     return c->now - c->moved >= c->opt.lease_ms;
 }
 
+/* A large entry on its way is progress, unless this node will discard it. */
+void core_receiving(struct core *c, uint64_t node)
+{
+    if (node == c->leader && !consensus_is_throttled(c->raft)) {
+        c->moved = c->now;
+    }
+}
+
+/* While proposals wait in the link's backlog, lease requests overtake them, so
+ * the leader's answer does not show whether any were lost. */
+static bool has_backlog(const struct core *c, uint64_t leader)
+{
+    return leader != 0 && c->opt.world.waiting(c->opt.world.ctx, leader) > 0;
+}
+
 static void ask(struct core *c)
 {
     uint64_t term = consensus_term(c->raft);
+    bool submitted =
+        c->submit_term == term && !has_backlog(c, consensus_leader(c->raft));
     /* All barriers wait for a live node: who stands still asks for no lease,
      * and so is declared down. */
     uint64_t incarnation = stands_still(c) ? 0 : c->proposer.incarnation;
@@ -82,7 +99,7 @@ static void ask(struct core *c)
         .heard = c->lease.heard_term == term ? c->lease.heard : 0,
         .incarnation = incarnation,
         .wanted = caught_up(c) ? c->wanted : 0,
-        .sent = c->submit_term == term ? c->proposer.cursor : 0,
+        .sent = submitted ? c->proposer.cursor : 0,
         .unlinked = core_follow_unlinked(c),
         .wall = c->wall,
         .time = c->time.known ? time_now(&c->time, c->now) : 0,
@@ -122,7 +139,9 @@ static void resume_submit(struct core *c, const struct lease_answer *a)
         a->incarnation == 0) {
         return;
     }
-    if (c->submit_term != a->term || a->next < a->sent) {
+    bool lost =
+        a->next < a->sent && !has_backlog(c, consensus_leader(c->raft));
+    if (c->submit_term != a->term || lost) {
         c->submit_term = a->term;
         proposer_rewind(&c->proposer, a->next);
     }
@@ -205,7 +224,7 @@ void core_follow_submit(struct core *c)
             const struct proposal *one = proposer_get(p, p->cursor + i);
             buf_add_blob(f, bytes_of(one->data, one->len));
         }
-        core_frame_send(c, leader);
+        core_world_send_ordered(&c->opt.world, leader, buf_bytes(f));
         proposer_rewind(p, p->cursor + n);
         n = proposer_batch(p, SUBMIT_BYTES);
     }

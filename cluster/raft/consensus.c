@@ -51,8 +51,7 @@ static bool link_busy(const struct consensus *c, uint64_t node)
 
 /* Entries (m->index, m->index + n] in as many frames as their size asks for:
  * libraft bounds their number only. What the link cannot take soon is left out,
- * since too much that waits ends it; the peer will miss it, and the core sends
- * it again. */
+ * since too much that waits ends it; pipeline.c sends it later. */
 void consensus_send_cached(struct consensus *c, uint64_t node,
                            struct consensus_message *m, uint64_t n)
 {
@@ -84,6 +83,7 @@ void consensus_send_cached(struct consensus *c, uint64_t node,
         }
         delayed = frames_send_append(&c->outbox, node, buf_bytes(frame));
         m->index += m->count;
+        consensus_pipeline_sent(c, node, from - 1, m->index, m->index_term);
     } while (m->index < end);
     if (!delayed) {
         /* It can commit no further than the entries it has. */
@@ -148,10 +148,7 @@ static void message_send(struct consensus *c, const struct raft_message *in)
         m.term = raft_current_term(&c->raft);
     }
     if (in->type == RAFT_APPEND_ENTRIES) {
-        uint64_t n = in->append_entries.n_entries;
-        if (!consensus_replay(c, node, &m, n)) {
-            consensus_send_cached(c, node, &m, n);
-        }
+        consensus_pipeline_append(c, node, &m, in->append_entries.n_entries);
         return;
     }
     struct buf *frame = consensus_frame_begin(c);
@@ -250,6 +247,7 @@ int consensus_step(struct consensus *c, struct raft_event *e, unsigned *flags)
         memset(c->told, 0, sizeof(c->told));
         memset(c->streams, 0, sizeof(c->streams));
         memset(c->rounds, 0, sizeof(c->rounds));
+        memset(c->pipelines, 0, sizeof(c->pipelines));
         for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
             c->replays[id].active = false;
         }
@@ -336,6 +334,7 @@ static void plain_receive(struct consensus *c, uint64_t node,
     } else {
         if (m->type == CONSENSUS_APPEND_RESULT && m->other != 0) {
             consensus_replay_rejected(c, node, m->other);
+            consensus_pipeline_rejected(c, node);
         }
         message_step(c, &msg);
         consensus_replay_step(c, node);
@@ -539,11 +538,17 @@ void consensus_link(struct consensus *c, uint64_t node, bool up)
     c->told[node] = 0;
     c->confirmed.term = 0;
     c->replays[node].active = false;
+    c->pipelines[node] = (struct pipeline){0};
 }
 
 void consensus_throttle(struct consensus *c, bool throttled)
 {
     c->throttled = throttled;
+}
+
+bool consensus_is_throttled(const struct consensus *c)
+{
+    return c->throttled;
 }
 
 void consensus_snapshot_sent(struct consensus *c, uint64_t node, bool ok)

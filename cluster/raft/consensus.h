@@ -78,6 +78,7 @@ void consensus_log_read(struct consensus *c, uint64_t node,
                         const struct core_record *records, size_t n);
 /* While throttled, a follower accepts heartbeats but no entries. */
 void consensus_throttle(struct consensus *c, bool throttled);
+bool consensus_is_throttled(const struct consensus *c);
 
 /* ---- the log */
 /* Disk space for entries that only other members need, in bytes. Takes effect

@@ -6,6 +6,7 @@ struct held_frame {
     struct list link;
     uint64_t op;
     uint64_t node;
+    bool ordered;
     struct buf frame;
 };
 
@@ -95,10 +96,21 @@ void frames_write(struct frames *o, struct frames_write_op *w)
     }
 }
 
-void frames_send(struct frames *o, uint64_t node, struct bytes frame)
+static void send_now(const struct frames *o, uint64_t node, bool ordered,
+                     struct bytes frame)
+{
+    if (ordered) {
+        core_world_send_ordered(o->world, node, frame);
+    } else {
+        o->world->send(o->world->ctx, node, frame);
+    }
+}
+
+static void send_or_hold(struct frames *o, uint64_t node, bool ordered,
+                         struct bytes frame)
 {
     if (o->vote_op <= o->written) {
-        o->world->send(o->world->ctx, node, frame);
+        send_now(o, node, ordered, frame);
         return;
     }
     if (o->held == FRAMES_HELD_MAX) {
@@ -107,9 +119,20 @@ void frames_send(struct frames *o, uint64_t node, struct bytes frame)
     struct held_frame *h = mem_zalloc(1, sizeof(*h));
     h->op = o->vote_op;
     h->node = node;
+    h->ordered = ordered;
     buf_add(&h->frame, frame.p, frame.len);
     list_push_back(&o->frames, &h->link);
     o->held++;
+}
+
+void frames_send(struct frames *o, uint64_t node, struct bytes frame)
+{
+    send_or_hold(o, node, false, frame);
+}
+
+void frames_send_ordered(struct frames *o, uint64_t node, struct bytes frame)
+{
+    send_or_hold(o, node, true, frame);
 }
 
 bool frames_send_append(struct frames *o, uint64_t node, struct bytes frame)
@@ -117,7 +140,7 @@ bool frames_send_append(struct frames *o, uint64_t node, struct bytes frame)
     if (o->vote_op <= o->written && o->world->send_append != NULL) {
         return o->world->send_append(o->world->ctx, node, frame);
     }
-    frames_send(o, node, frame);
+    frames_send_ordered(o, node, frame);
     return false;
 }
 
@@ -128,7 +151,7 @@ void frames_written(struct frames *o, uint64_t op)
     }
     while (o->held > 0 && held_first(o)->op <= o->written) {
         const struct held_frame *h = held_first(o);
-        o->world->send(o->world->ctx, h->node, buf_bytes(&h->frame));
+        send_now(o, h->node, h->ordered, buf_bytes(&h->frame));
         held_drop(o);
     }
 }

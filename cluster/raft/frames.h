@@ -49,6 +49,8 @@ void frames_write(struct frames *o, struct frames_write_op *w);
 #define FRAMES_HELD_MAX 256u
 void frames_send(struct frames *o, uint64_t node, struct bytes frame);
 
+/* The same through core_world.send_ordered. */
+void frames_send_ordered(struct frames *o, uint64_t node, struct bytes frame);
 /* The same through core_world.send_append; true if others may overtake it. */
 bool frames_send_append(struct frames *o, uint64_t node, struct bytes frame);
 

@@ -43,6 +43,14 @@ struct replay {
     uint64_t heartbeat_at;
 };
 
+/* Entries (from, to] that were given to a peer's link: see pipeline.c. */
+struct pipeline {
+    bool active;
+    bool paused; /* the peer rejected an append while the link had a backlog */
+    uint64_t from, to, to_term;
+    uint64_t heartbeat_at; /* when the next priority heartbeat is due */
+};
+
 /* How fast a stand-by catches up: the log ended at `end` then. */
 struct round {
     uint64_t end, since;
@@ -69,6 +77,7 @@ struct consensus {
     struct stream streams[CLUSTER_NODES_MAX + 1];
     struct round rounds[CLUSTER_NODES_MAX + 1];
     struct replay replays[CLUSTER_NODES_MAX + 1];
+    struct pipeline pipelines[CLUSTER_NODES_MAX + 1];
     struct checkpoint checkpoint;
     uint64_t log_budget;  /* consensus_set_log_budget() */
     bool throttled;       /* consensus_throttle() */
@@ -103,6 +112,16 @@ struct buf *consensus_frame_begin(struct consensus *c);
 /* Sends the entries (m->index, m->index + n], which are in the cache. */
 void consensus_send_cached(struct consensus *c, uint64_t node,
                            struct consensus_message *m, uint64_t n);
+
+/* pipeline.c: sends an append of n entries that libraft asks for, without the
+ * entries that are already on their way. */
+void consensus_pipeline_append(struct consensus *c, uint64_t node,
+                               struct consensus_message *m, uint64_t n);
+/* The entries (from, to] were given to the peer's link. */
+void consensus_pipeline_sent(struct consensus *c, uint64_t node, uint64_t from,
+                             uint64_t to, uint64_t to_term);
+/* The peer rejected an append. */
+void consensus_pipeline_rejected(struct consensus *c, uint64_t node);
 
 /* replay.c: takes over an append of n entries if it needs the disk or follows
  * one that does. Returns false if the caller is to send it. */

@@ -116,7 +116,8 @@ static void send_records(struct consensus *c, uint64_t node,
         r->index_term = record.term;
     }
     r->credit -= frame->len < r->credit ? frame->len : r->credit;
-    frames_send(&c->outbox, node, buf_bytes(frame));
+    frames_send_ordered(&c->outbox, node, buf_bytes(frame));
+    consensus_pipeline_sent(c, node, m.index, r->index, r->index_term);
 }
 
 void consensus_log_read(struct consensus *c, uint64_t node,
