@@ -69,16 +69,24 @@ static void encode_sectors(struct journal *j, struct bytes data, size_t offset,
     assert(data.len == 0);
 }
 
+/* The generation of the sector at `offset`; false if its checksum is wrong. */
+static bool sector_generation(const uint8_t *sector, size_t offset,
+                              uint64_t *generation)
+{
+    struct reader r =
+        reader_of(bytes_of(sector + SECTOR_DATA, SECTOR_BYTES - SECTOR_DATA));
+    *generation = reader_u64(&r);
+    return reader_u32(&r) == sector_crc(sector, offset);
+}
+
 /* Copies the data of `size` bytes of sectors in j->io to `out`. ERR_NOTFOUND:
  * one is of an older generation. */
 static int decode_sectors(const struct journal *j, size_t size, uint8_t *out)
 {
     for (size_t at = 0; at < size; at += SECTOR_BYTES, out += SECTOR_DATA) {
         const uint8_t *sector = j->io + at;
-        struct reader r = reader_of(
-            bytes_of(sector + SECTOR_DATA, SECTOR_BYTES - SECTOR_DATA));
-        uint64_t generation = reader_u64(&r);
-        if (reader_u32(&r) != sector_crc(sector, j->offset + at) ||
+        uint64_t generation = 0;
+        if (!sector_generation(sector, j->offset + at, &generation) ||
             generation > j->generation) {
             return ERR_CORRUPT;
         }
@@ -243,8 +251,59 @@ static int load_frame(struct journal *j)
     return rc != 0 ? rc : accept_frame(j, len);
 }
 
+/* Whether `sector` looks like the start of a frame that lies `distance` bytes
+ * after the frame whose first entry is `index`. */
+static bool resembles_frame(const uint8_t *sector, size_t distance,
+                            uint64_t index)
+{
+    struct reader r = reader_of(bytes_of(sector, SECTOR_DATA));
+    uint64_t len = reader_u32(&r);
+    uint64_t first = reader_u64(&r);
+    (void)reader_bytes(&r, RECORD_HEADER - sizeof(uint32_t));
+    uint64_t payload_len = reader_u32(&r);
+    return distance > 0 && distance % BLOCK_BYTES == 0 &&
+           len <= JOURNAL_FRAME_MAX &&
+           len >= FRAME_HEADER + RECORD_HEADER + payload_len && first > index &&
+           first - index <= distance / RECORD_HEADER;
+}
+
+/* The frame at j->offset, which would start with entry `index`, is not whole.
+ * ERR_CORRUPT if a sector of this generation cannot belong to it. Without its
+ * first sector, its size is not known. */
+static int check_last_frame(struct journal *j, uint64_t index)
+{
+    size_t size = JOURNAL_FRAME_MAX;
+    bool size_known = false;
+    ssize_t n = 0;
+    for (size_t at = 0; j->offset + at < JOURNAL_BYTES; at += SECTOR_BYTES) {
+        size_t in_buffer = at % JOURNAL_FRAME_MAX;
+        if (in_buffer == 0) {
+            n = pread(j->fd, j->io, JOURNAL_FRAME_MAX, (off_t)(j->offset + at));
+        }
+        if (n < (ssize_t)(in_buffer + SECTOR_BYTES)) {
+            return n < 0 ? dir_error(errno) : 0;
+        }
+        const uint8_t *sector = j->io + in_buffer;
+        uint64_t generation = 0;
+        if (!sector_generation(sector, j->offset + at, &generation) ||
+            generation < j->generation) {
+            continue;
+        }
+        if (at == 0) {
+            struct reader r = reader_of(bytes_of(sector, SECTOR_DATA));
+            size = size_on_disk(reader_u32(&r));
+            size_known = true;
+        }
+        if (generation > j->generation || at >= size ||
+            (!size_known && resembles_frame(sector, at, index))) {
+            return ERR_CORRUPT;
+        }
+    }
+    return 0;
+}
+
 int journal_open(struct journal **out, const char *directory,
-                 uint64_t generation, bool sync)
+                 uint64_t generation, uint64_t first_index, bool sync)
 {
     *out = NULL;
     char *path = mem_printf("%s/" JOURNAL_FILE, directory);
@@ -258,8 +317,14 @@ int journal_open(struct journal **out, const char *directory,
     while (rc == 0 && j->offset < JOURNAL_BYTES) {
         rc = load_frame(j);
     }
+    if (rc == ERR_NOTFOUND) {
+        rc = check_last_frame(j, first_index + j->n);
+    }
+    if (rc == 0 && j->n > 0 && j->records[0].index != first_index) {
+        rc = ERR_CORRUPT;
+    }
     /* The process may have ended between a write and its sync. */
-    rc = rc == 0 || rc == ERR_NOTFOUND ? sync_file(j) : rc;
+    rc = rc != 0 ? rc : sync_file(j);
     if (rc != 0) {
         journal_close(j);
         return rc;
@@ -308,6 +373,11 @@ int journal_append(struct journal *j, const struct entry_record *records,
         out = bytes_put(out, records[i].payload);
     }
     encode_sectors(j, bytes_of(frame, len), j->offset, size);
+    for (size_t at = BLOCK_BYTES; at < size; at += BLOCK_BYTES) {
+        if (resembles_frame(j->io + at, at, records[0].index)) {
+            return ERR_FULL; /* a torn write would look like damage */
+        }
+    }
     int rc = write_blocks(j, j->offset, size);
     rc = rc != 0 ? rc : sync_file(j);
     if (rc != 0) {

@@ -10,7 +10,10 @@
  *
  * A disk writes a sector whole or not at all. So a frame with a sector of an
  * older generation was cut off by a crash and never acknowledged, and a wrong
- * checksum is damage, even in the last frame.
+ * checksum is damage, even in the last frame. Only the last frame can be cut
+ * off, because each is synced before the next is written. If a later frame
+ * exists, the disk has lost an acknowledged write, which is damage too. The
+ * loss of the last frame cannot be told from a crash.
  *
  * Owner: the log's thread, except for journal_scan(). */
 #ifndef STORAGE_JOURNAL_H
@@ -28,11 +31,12 @@ struct journal;
 /* Replaces the file in `directory` with an empty one, durably if `sync`. The
  * journal accepts appends after journal_restart(). ERR_NOSPACE, ERR_IO. */
 int journal_create(struct journal **out, const char *directory, bool sync);
-/* Loads the entries of `generation`, and makes them durable. The journal
- * accepts appends after journal_restart(). ERR_CORRUPT, also if the file is
- * missing or has a later generation; ERR_DENIED, ERR_IO. */
+/* Loads the entries of `generation`, which start at `first_index`, and makes
+ * them durable. The journal accepts appends after journal_restart().
+ * ERR_CORRUPT, also if the file is missing or has a later generation;
+ * ERR_DENIED, ERR_IO. */
 int journal_open(struct journal **out, const char *directory,
-                 uint64_t generation, bool sync);
+                 uint64_t generation, uint64_t first_index, bool sync);
 /* NULL is allowed. */
 void journal_close(struct journal *j);
 
@@ -41,8 +45,9 @@ void journal_restart(struct journal *j, uint64_t generation);
 /* Refuses appends until journal_restart(). */
 void journal_seal(struct journal *j);
 /* Makes `n` > 0 consecutive records durable, which follow those it holds.
- * ERR_FULL: they do not fit. After ERR_NOSPACE or ERR_IO they may or may not
- * be on disk, and the journal is sealed. */
+ * ERR_FULL: they do not fit, or a payload could be mistaken for a later frame.
+ * After ERR_NOSPACE or ERR_IO they may or may not be on disk, and the journal
+ * is sealed. */
 int journal_append(struct journal *j, const struct entry_record *records,
                    size_t n);
 /* The entries, valid until the next append or restart. */

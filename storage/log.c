@@ -161,12 +161,12 @@ static int open_journal(struct entry_log *l, MDB_txn *txn)
     if (rc != 0) {
         return rc == ERR_NOTFOUND ? 0 : rc;
     }
-    rc = journal_open(&j, env_path(l->env), l->generation, l->sync);
+    rc = journal_open(&j, env_path(l->env), l->generation, l->next, l->sync);
     l->journal = j;
     size_t n = 0;
-    const struct entry_record *records = journaled(l, &n);
+    (void)journaled(l, &n);
     l->next += n;
-    return n > 0 && records[0].index != l->journal_first ? ERR_CORRUPT : rc;
+    return rc;
 }
 
 static int open_dbs(struct entry_log *l)

@@ -93,7 +93,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct journal *journal = NULL;
     assert(directory != NULL);
     write_file(directory, reader_of(bytes_of(data, size)));
-    int rc = journal_open(&journal, directory, GENERATION, false);
+    struct reader header = reader_of(bytes_of(data, size));
+    (void)reader_bytes(&header, 2 + sizeof(uint32_t)); /* up to the index */
+    int rc = journal_open(&journal, directory, GENERATION, reader_u64(&header),
+                          false);
     int removed = dir_remove(directory);
     assert(removed == 0 && (rc == 0 || rc == ERR_CORRUPT));
     if (rc == 0) {

@@ -221,6 +221,64 @@ Test(journal, damage_does_not_pass_for_a_torn_append)
     cr_assert_eq(try_reopen(), ERR_CORRUPT);
 }
 
+Test(journal, a_lost_write_before_the_last_frame_is_damage)
+{
+    static const size_t lengths[] = {100, 9000, 100, PAYLOAD_MAX, 5000};
+    static uint8_t old[20 * BLOCK];
+    static uint8_t written[BLOCK];
+    transfer(false, old, sizeof old, 0);
+    for (size_t i = 0; i < sizeof lengths / sizeof *lengths; i++) {
+        append(lengths[i]);
+    }
+    const size_t last_frame = (1 + 3 + 1 + 11) * BLOCK;
+    for (size_t at = 0; at < last_frame; at += BLOCK) {
+        transfer(false, written, BLOCK, at);
+        transfer(true, old + at, BLOCK, at);
+        cr_assert_eq(try_reopen(), ERR_CORRUPT, "offset %zu", at);
+        transfer(true, written, BLOCK, at);
+    }
+    reopen();
+    check_log();
+    transfer(true, old, last_frame, 0);
+    cr_assert_eq(try_reopen(), ERR_CORRUPT);
+}
+
+Test(journal, any_subset_of_the_last_frame_is_a_torn_append)
+{
+    static uint8_t old[JOURNAL_FRAME_MAX];
+    struct rand r;
+    rand_seed(&r, 3);
+    for (unsigned round = 0; round < 100; round++) {
+        reopen();
+        append(100); /* goes to LMDB, and restarts the journal */
+        transfer(false, old, sizeof old, 0);
+        append(1 + rand_below(&r, PAYLOAD_MAX));
+        size_t certain = rand_below(&r, BLOCK / SECTOR) * SECTOR;
+        for (size_t at = 0; at < sizeof old; at += SECTOR) {
+            if (at == certain || rand_below(&r, 4) == 0) {
+                transfer(true, old + at, SECTOR, at);
+            }
+        }
+        model.next--;
+        reopen();
+        check_log();
+    }
+}
+
+Test(journal, a_payload_that_imitates_a_frame_raises_no_false_alarm)
+{
+    static uint8_t old[BLOCK];
+    /* Entry 1 of term 1 starts at noise + 2, after 25 bytes of headers. */
+    uint8_t *second_block = noise + 2 + BLOCK / SECTOR * 500 - 25;
+    memset(second_block, 0, 25);
+    (void)bytes_put_u64(bytes_put_u32(second_block, 25), 2);
+    transfer(false, old, BLOCK, 0);
+    append(6000);
+    transfer(true, old, BLOCK, 0);
+    reopen();
+    check_log();
+}
+
 Test(journal, a_short_or_missing_journal_is_damage)
 {
     append(100);
