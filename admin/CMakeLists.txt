@@ -13,7 +13,7 @@ target_link_libraries(admin_json PUBLIC plugins base PkgConfig::JANSSON OpenSSL:
 list(REMOVE_ITEM client_sources ${CMAKE_CURRENT_SOURCE_DIR}/avocetctl/cli/avocetctl.c)
 add_library(admin_client STATIC ${client_sources}
   ${PROJECT_SOURCE_DIR}/broker/sinks/option.c)
-target_link_libraries(admin_client PUBLIC admin_json plugins state storage base
+target_link_libraries(admin_client PUBLIC admin_json plugins state cluster storage base
   OpenSSL::SSL PkgConfig::CURL)
 
 add_library(admin_http STATIC ${http_sources})

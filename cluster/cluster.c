@@ -1,5 +1,6 @@
 #include "base/clock.h"
 #include "base/counter.h"
+#include "base/error.h"
 #include "base/log.h"
 #include "base/thread.h"
 #include "cluster/core/time.h"
@@ -7,6 +8,7 @@
 
 #include <assert.h>
 #include <event2/event.h>
+#include <unistd.h>
 
 #define APPLY_BUDGET_US 5000u
 #define APPLY_SLICE     64u
@@ -350,6 +352,10 @@ int cluster_transfer(struct cluster *c, uint64_t id)
 int cluster_export(struct cluster *c, int fd)
 {
     cluster_enter(c);
+    if (core_lease_until(c->core) <= clock_boot_ms()) {
+        (void)close(fd); /* unused */
+        return ERR_CLOSED;
+    }
     return snapshots_export(c->snapshots, fd, core_applied(c->core));
 }
 

@@ -228,6 +228,11 @@ struct snapshot_writer *snapshot_checker_open(void)
     return w;
 }
 
+struct bytes snapshot_writer_meta(const struct snapshot_writer *w)
+{
+    return buf_bytes(&w->meta);
+}
+
 void snapshot_writer_close(struct snapshot_writer *w)
 {
     if (w == NULL) {

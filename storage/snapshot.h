@@ -38,6 +38,8 @@ int snapshot_writer_feed(struct snapshot_writer *w, struct bytes chunk);
  * durable, marked as complete, and closed. ERR_INCOMPLETE when the end is
  * missing, or the error of feed. */
 int snapshot_writer_finish(struct snapshot_writer *w);
+/* The stream's meta record, once its header was fed; else empty. */
+struct bytes snapshot_writer_meta(const struct snapshot_writer *w);
 /* Frees; removes an unfinished staging directory. */
 void snapshot_writer_close(struct snapshot_writer *w);
 

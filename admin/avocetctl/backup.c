@@ -4,6 +4,8 @@
 #include "base/error.h"
 #include "base/mem.h"
 #include "base/units.h"
+#include "cluster/core/entry.h"
+#include "storage/dir.h"
 #include "storage/snapshot.h"
 
 #include <errno.h>
@@ -53,10 +55,39 @@ static bool on_bytes(void *ctx, struct bytes piece)
     return true;
 }
 
+/* Version 0.2.0 and older send a backup even without a quorum. Other failures
+ * are left to the download, which reports them. */
+static bool lacks_quorum(const struct control *c)
+{
+    struct api_reply r;
+    char error[API_ERROR_SIZE] = "";
+    if (api_call(&c->api, "GET", "/cluster", NULL, &r, error) != 0) {
+        return false;
+    }
+    bool lacks = json_is_false(json_object_get(r.body, "lease"));
+    api_reply_close(&r);
+    return lacks;
+}
+
+/* The meta record starts with the log position of the state. A node that serves
+ * has applied at least the entry that made it live. */
+static bool has_position(const struct snapshot_writer *checker)
+{
+    struct reader r = reader_of(snapshot_writer_meta(checker));
+    struct position at;
+    return position_decode(reader_blob(&r), &at) == 0 && at.roster.live != 0;
+}
+
 /* Into b->fd; a sentence in b->why when it is not whole and on the disk. */
 static int download(const struct control *c, struct backup *b)
 {
     char error[API_ERROR_SIZE] = "";
+    if (lacks_quorum(c)) {
+        (void)fail(b, "not written: the node has no quorum or has not caught "
+                      "up, so its backup could be incomplete; use another "
+                      "node, or retry when this one serves clients");
+        return FAILED;
+    }
     int rc = api_download(&c->api, "/data/export", on_bytes, b, error);
     if (b->shown > 0) {
         fputc('\n', stderr);
@@ -65,6 +96,9 @@ static int download(const struct control *c, struct backup *b)
         (void)snprintf(b->why, sizeof b->why, "%s", error);
     } else if (rc == 0 && snapshot_writer_finish(b->checker) != 0) {
         (void)fail(b, "the backup is incomplete: the transfer ended early");
+    } else if (rc == 0 && !has_position(b->checker)) {
+        (void)fail(b, "not written: the node has sent a backup without a "
+                      "state; retry when it serves clients");
     } else if (rc == 0 && fsync(b->fd) != 0 && errno != EINVAL) {
         (void)fail(b, strerror(errno));
     }
@@ -95,6 +129,14 @@ static int install(const char *part, const char *file, bool overwrite)
     return rc;
 }
 
+/* False if another backup to the same file has replaced `part` with its own. */
+static bool is_same_file(const char *part, const struct stat *opened)
+{
+    struct stat st;
+    return lstat(part, &st) == 0 && st.st_dev == opened->st_dev &&
+           st.st_ino == opened->st_ino;
+}
+
 int backup_make(const struct control *c)
 {
     if (!can_replace(c->words[0])) {
@@ -120,17 +162,25 @@ int backup_make(const struct control *c)
     b.checker = snapshot_checker_open();
     int rc = download(c, &b);
     snapshot_writer_close(b.checker);
+    bool owned = fstat(b.fd, &st) == 0 && is_same_file(part, &st);
+    if (!owned && rc == DONE) {
+        (void)fail(&b, "not written: another backup has taken over the file");
+        rc = FAILED;
+    }
     if (close(b.fd) != 0 && rc == DONE) {
         rc = fail(&b, strerror(errno)) ? DONE : FAILED;
     }
     if (rc == DONE && install(part, b.file, c->force) != 0) {
         rc = fail(&b, strerror(errno)) ? DONE : FAILED;
     }
-    if (rc != DONE) {
+    if (rc != DONE && owned) {
         (void)unlink(part);
+    }
+    if (rc != DONE) {
         (void)control_error("%s", b.why);
     } else {
         char size[UNITS_TEXT_SIZE];
+        (void)dir_sync_parent(b.file); /* a crash leaves a whole file anyway */
         printf("%s: backup complete and verified, %s\n", b.file,
                units_format_size(b.bytes, size));
     }

@@ -4,6 +4,7 @@
 #include "admin/http/operations/export.h"
 
 #include "admin/http/operations/handlers.h"
+#include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -19,6 +20,10 @@
 #include <unistd.h>
 
 #define PIECE_BYTES (256 << 10)
+/* How long a backup waits for this node to be up to date. It covers an
+ * election, and ends before REQUEST_TIMEOUT_MS. */
+#define CATCH_UP_MS 3500u
+#define POLL_MS     10u
 
 struct export
 {
@@ -32,7 +37,9 @@ struct export
 struct export_job {
     struct job job;
     int here, there; /* the pair; -1: given away */
-    int rc;
+    int rc;          /* ERR_CLOSED: the node is not up to date */
+    uint64_t until_ms;
+    uint64_t ticket, incarnation; /* of the barrier */
 };
 
 static void export_free(struct export *x)
@@ -127,16 +134,56 @@ static void begin(struct request *q, int fd)
     (void)event_add(x->readable, NULL);
 }
 
+/* After the barrier, this node has applied everything that any live node had
+ * acknowledged before the request. It needs no log entry, so it also works
+ * while the disks are full. */
+static bool is_up_to_date(struct replica *r, struct export_job *e)
+{
+    struct cluster_status status;
+    replica_status(r, &status);
+    if (!status.lease || status.incarnation == 0) {
+        return false;
+    }
+    if (e->incarnation != status.incarnation) {
+        e->incarnation = status.incarnation;
+        e->ticket = replica_routes_barrier(r);
+    }
+    return replica_routes_reached(r, e->ticket);
+}
+
 static void export_run(void *owner, struct job *j)
 {
     struct export_job *e = (struct export_job *)j;
+    if (!is_up_to_date(owner, e)) {
+        e->rc = ERR_CLOSED;
+        return;
+    }
     e->rc = cluster_export(replica_cluster(owner), e->there);
     e->there = -1;
+}
+
+static void export_done(struct request *q, struct job *j);
+
+static void export_retry(struct request *q, struct job *j)
+{
+    j->done = export_done;
+    job_cluster_again(j);
 }
 
 static void export_done(struct request *q, struct job *j)
 {
     struct export_job *e = (struct export_job *)j;
+    if (e->rc == ERR_CLOSED && e->there >= 0 && clock_boot_ms() < e->until_ms) {
+        job_pause(j, POLL_MS, export_retry);
+        return;
+    }
+    if (e->rc == ERR_CLOSED) {
+        request_error(q, 503, "SERVICE_UNAVAILABLE",
+                      "this node has no quorum or has not caught up, so its "
+                      "backup could be incomplete; use another node, or retry "
+                      "when this one serves clients");
+        return;
+    }
     if (e->rc != 0 || q->http->exporting != NULL) {
         request_error(
             q, 409, "CONFLICT",
@@ -175,6 +222,7 @@ void api_data_export(struct request *q)
     struct export_job *e = mem_zalloc(1, sizeof *e);
     e->here = pair[0];
     e->there = pair[1];
+    e->until_ms = clock_boot_ms() + CATCH_UP_MS;
     e->job.drop = export_drop;
     job_cluster(q->http, q, &e->job, export_run, export_done);
 }
