@@ -30,7 +30,7 @@ struct control {
     const char *password_file;
     /* How the imported password hashes were made. */
     const char *algorithm, *salt_position, *mac, *iterations;
-    bool yes, url_given, help, version;
+    bool yes, inspect, url_given, help, version;
     char **words; /* of the command, behind its name */
     int count;
 };

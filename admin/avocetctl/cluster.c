@@ -34,6 +34,19 @@ int ctl_nodes(const struct control *c)
     return control_get_rows(c, "/nodes", columns, COUNT(columns));
 }
 
+static void print_log_end(const json_t *cluster)
+{
+    const json_t *term = json_object_get(cluster, "last_term");
+    if (term == NULL) { /* version 0.2.0 or older */
+        return;
+    }
+    printf(
+        "node %lld: last log term %lld, last log index %lld\n",
+        (long long)json_integer_value(json_object_get(cluster, "self_id")),
+        (long long)json_integer_value(term),
+        (long long)json_integer_value(json_object_get(cluster, "last_index")));
+}
+
 int ctl_cluster_status(const struct control *c)
 {
     static const struct column columns[] = {
@@ -54,6 +67,7 @@ int ctl_cluster_status(const struct control *c)
             leader != NULL ? leader : "none",
             (long long)json_integer_value(json_object_get(o, "term")),
             (long long)json_integer_value(json_object_get(o, "applied_index")));
+        print_log_end(o);
         table_print(stdout, json_object_get(o, "members"), columns,
                     COUNT(columns));
         membership_warn(o);

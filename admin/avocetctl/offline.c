@@ -50,8 +50,9 @@ static int exec_daemon(const struct control *c, const char *order)
     }
     char *path = find_daemon();
     if (path != NULL) {
-        execl(path, path, "--config", config, order, c->yes ? "--yes" : NULL,
-              (char *)NULL);
+        const char *flag = c->yes ? "--yes" : NULL;
+        execl(path, path, "--config", config, order,
+              c->inspect ? "--inspect" : flag, (char *)NULL);
         fprintf(stderr, "avocetctl: cannot run %s: %s\n", path,
                 strerror(errno));
         mem_free(path);

@@ -60,6 +60,8 @@ static void usage(FILE *out)
         "                      state from the other nodes when it starts\n"
         "      --recover       form a one-node cluster from this node's data,\n"
         "                      after the majority is permanently lost\n"
+        "      --inspect       with --recover: only show the last log term and\n"
+        "                      index, to choose the node to recover\n"
         "      --restore FILE  start a new cluster from a backup (-: stdin)\n"
         "      --compact       return unused disk space to the file system\n"
         "      --yes           do not ask for confirmation\n"
@@ -81,6 +83,7 @@ static int parse_arguments(int argc, char **argv, struct arguments *out)
         {"test-config", no_argument, NULL, 't'},
         {"rejoin", no_argument, NULL, 'j'},
         {"recover", no_argument, NULL, 'r'},
+        {"inspect", no_argument, NULL, 'i'},
         {"restore", required_argument, NULL, 'b'},
         {"compact", no_argument, NULL, 'p'},
         {"yes", no_argument, NULL, 'y'},
@@ -101,6 +104,9 @@ static int parse_arguments(int argc, char **argv, struct arguments *out)
             break;
         case 'r':
             out->offline.task = OFFLINE_RECOVER;
+            break;
+        case 'i':
+            out->offline.inspect = true;
             break;
         case 'b':
             out->offline.task = OFFLINE_RESTORE;
@@ -125,6 +131,10 @@ static int parse_arguments(int argc, char **argv, struct arguments *out)
     }
     if (optind < argc) {
         fprintf(stderr, "avocetd: unexpected argument '%s'\n", argv[optind]);
+        return 2;
+    }
+    if (out->offline.inspect && out->offline.task != OFFLINE_RECOVER) {
+        fputs("avocetd: --inspect requires --recover\n", stderr);
         return 2;
     }
     return -1;

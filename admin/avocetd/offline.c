@@ -104,6 +104,20 @@ static int recover(const struct config *cfg, const struct offline_order *order,
 {
     struct offline_options opt = options_of(cfg);
     struct offline_report report;
+    struct offline_log_end end;
+    int rc = offline_inspect(&opt, &end, error);
+    if (rc != 0) {
+        return rc;
+    }
+    fprintf(order->inspect || order->yes ? stdout : stderr,
+            "node %u: last log term %llu, last log index %llu\n"
+            "Recover on the survivor with the highest last log term, and among "
+            "those, on the one with the highest last log index.\n",
+            (unsigned)cfg->node_id, (unsigned long long)end.term,
+            (unsigned long long)end.index);
+    if (order->inspect) {
+        return 0;
+    }
     if (!confirmed(
             order,
             "This forms a new cluster from this node alone. Messages that the "
@@ -112,7 +126,7 @@ static int recover(const struct config *cfg, const struct offline_order *order,
             "node only, and make sure that the other nodes are stopped.")) {
         return ERR_DENIED;
     }
-    int rc = offline_recover(&opt, &report, error);
+    rc = offline_recover(&opt, &report, error);
     if (rc == 0) {
         print_recovered(cfg, &report);
     }

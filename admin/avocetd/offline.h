@@ -18,6 +18,7 @@ enum offline_task {
 struct offline_order {
     enum offline_task task;
     const char *file; /* the backup; "-": standard input */
+    bool inspect;     /* OFFLINE_RECOVER only shows the end of the log */
     bool yes;         /* do not ask */
 };
 

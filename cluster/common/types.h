@@ -162,6 +162,7 @@ struct cluster_status {
     uint64_t leader; /* 0: unknown */
     uint64_t term;
     uint64_t first_index, last_index, commit_index, applied_index;
+    uint64_t last_term; /* of the entry or checkpoint at last_index */
     uint64_t checkpoint_index;
     uint64_t incarnation; /* 0: not open */
     uint32_t level;

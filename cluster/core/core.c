@@ -765,6 +765,8 @@ void core_status(const struct core *c, struct cluster_status *out)
                                    .proposals_pending_bytes = c->proposer.bytes,
                                    .log_cache_bytes =
                                        consensus_cache_bytes(c->raft)};
+    uint64_t last_term = consensus_last_term(c->raft);
+    out->last_term = last_term != 0 ? last_term : c->applied_term;
     out->storage_capacity = c->resources.storage_capacity;
     out->memory_capacity = c->resources.memory_capacity;
     out->behind = c->resources.behind;

@@ -37,6 +37,15 @@ struct offline_report {
 int offline_recover(const struct offline_options *opt,
                     struct offline_report *report, char *error);
 
+/* Where the data that offline_recover() would keep ends. Of two nodes, the one
+ * with the higher term has the more complete log, and at equal terms the one
+ * with the higher index. Changes no data. ERR_NOTFOUND: there is none. */
+struct offline_log_end {
+    uint64_t term, index;
+};
+int offline_inspect(const struct offline_options *opt,
+                    struct offline_log_end *out, char *error);
+
 /* Shrinks the log and the state to the size of their data. */
 struct compact_report;
 int offline_compact(const struct offline_options *opt,

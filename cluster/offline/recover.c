@@ -4,6 +4,7 @@
 #include "base/hash.h"
 #include "cluster/net/endpoint.h"
 #include "cluster/offline/found.h"
+#include "storage/dir.h"
 
 #include <poll.h>
 #include <string.h>
@@ -107,9 +108,25 @@ static int write_recovered(const struct offline_options *opt,
     return rc;
 }
 
-static int recover(const struct offline_options *opt, const struct places *p,
-                   struct entry_log *log, struct found *f,
-                   struct offline_report *report, char *error)
+static int no_data(const struct offline_options *opt, char *error)
+{
+    (void)snprintf(error, 256, "%.160s holds no data to recover",
+                   opt->data_dir);
+    return ERR_NOTFOUND;
+}
+
+static struct offline_log_end log_end(const struct found *f)
+{
+    if (!log_counts(f)) {
+        return (struct offline_log_end){f->at.term, f->at.index};
+    }
+    const struct core_record *last = &f->log.records[f->log.n - 1];
+    return (struct offline_log_end){last->term, last->index};
+}
+
+static int read_node(const struct offline_options *opt, const struct places *p,
+                     struct entry_log *log, struct found *f,
+                     struct consensus_config *members, char *error)
 {
     uint64_t name_hash =
         opt->name == NULL ? 0 : hash_stable(0, opt->name, strlen(opt->name));
@@ -118,19 +135,21 @@ static int recover(const struct offline_options *opt, const struct places *p,
     if (rc != 0) {
         return rc;
     }
+    return last_members(f, log_counts(f), members) == 0 ? 0
+                                                        : no_data(opt, error);
+}
+
+static int recover(const struct offline_options *opt, const struct places *p,
+                   struct entry_log *log, struct found *f,
+                   struct offline_report *report, char *error)
+{
     struct consensus_config members;
-    bool counts = log_counts(f);
-    if (last_members(f, counts, &members) != 0) {
-        (void)snprintf(error, 256, "%.160s holds no data to recover",
-                       opt->data_dir);
-        return ERR_NOTFOUND;
-    }
-    rc = check_gone(&members, opt->id, error);
+    int rc = read_node(opt, p, log, f, &members, error);
+    rc = rc != 0 ? rc : check_gone(&members, opt->id, error);
     if (rc != 0) {
         return rc;
     }
-    uint64_t last = counts ? f->log.records[f->log.n - 1].index : f->at.index;
-    *report = (struct offline_report){.index = last};
+    *report = (struct offline_report){.index = log_end(f).index};
     for (size_t i = 0; i < members.n; i++) {
         report->others |= CLUSTER_NODE_BIT(members.servers[i].id);
     }
@@ -147,6 +166,26 @@ int offline_recover(const struct offline_options *opt,
     struct entry_log *log = NULL;
     int rc = open_log(opt, &p, &log, error);
     rc = rc != 0 ? rc : recover(opt, &p, log, &f, report, error);
+    entry_log_close(log);
+    log_start_close(&f.log);
+    buf_close(&f.meta);
+    places_free(&p);
+    return rc;
+}
+
+int offline_inspect(const struct offline_options *opt,
+                    struct offline_log_end *out, char *error)
+{
+    struct places p = places_of(opt);
+    struct found f = {0};
+    struct entry_log *log = NULL;
+    struct consensus_config members;
+    int rc = dir_exists(p.log) || dir_exists(p.state) ? 0 : no_data(opt, error);
+    rc = rc != 0 ? rc : open_log(opt, &p, &log, error);
+    rc = rc != 0 ? rc : read_node(opt, &p, log, &f, &members, error);
+    if (rc == 0) {
+        *out = log_end(&f);
+    }
     entry_log_close(log);
     log_start_close(&f.log);
     buf_close(&f.meta);

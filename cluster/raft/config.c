@@ -262,6 +262,12 @@ uint64_t consensus_last(const struct consensus *c)
     return c->cache.next - 1;
 }
 
+uint64_t consensus_last_term(const struct consensus *c)
+{
+    const struct log_entry *last = log_cache_get(&c->cache, consensus_last(c));
+    return last != NULL ? last->term : 0;
+}
+
 uint64_t consensus_match(const struct consensus *c, uint64_t node)
 {
     raft_index match = 0;

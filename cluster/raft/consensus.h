@@ -130,6 +130,8 @@ uint64_t consensus_term(const struct consensus *c);
 uint64_t consensus_commit(const struct consensus *c);
 uint64_t consensus_first(const struct consensus *c);
 uint64_t consensus_last(const struct consensus *c);
+/* The term of that entry; 0 if only the checkpoint has it. */
+uint64_t consensus_last_term(const struct consensus *c);
 /* Up to where the log is on this node's disk; UINT64_MAX while a snapshot takes
  * its place. */
 uint64_t consensus_durable(const struct consensus *c);

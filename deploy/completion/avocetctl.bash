@@ -36,7 +36,7 @@ _avocetctl()
     local next=
     if [[ $cur == -* ]]; then
         case "${typed[*]} " in
-        " ") next="--page --limit --topic --client --username --name --from --to --qos --retain --base64 --once --timeout --create --delete --scram --nodes --config --yes --all --force --dry-run --algorithm --salt-position --mac --iterations" ;;
+        " ") next="--page --limit --topic --client --username --name --from --to --qos --retain --base64 --once --timeout --create --delete --scram --nodes --config --yes --inspect --all --force --dry-run --algorithm --salt-position --mac --iterations" ;;
         "top "*) next="--once" ;;
         "alarms "*) next="--page --limit" ;;
         "audit "*) next="--page --limit" ;;
@@ -45,7 +45,7 @@ _avocetctl()
         "cluster promote "*) next="--once --timeout" ;;
         "cluster demote "*) next="--once --timeout" ;;
         "cluster transfer "*) next="--once --timeout" ;;
-        "cluster recover "*) next="--config --yes" ;;
+        "cluster recover "*) next="--config --yes --inspect" ;;
         "evacuation start "*) next="--once" ;;
         "clients list "*) next="--page --limit" ;;
         "clients queue "*) next="--limit" ;;

@@ -60,6 +60,7 @@ _avocetctl() {
         --nodes'[Create one certificate for each of N cluster nodes (1 to 63)]:N:' \
         --config'[Configuration file of the stopped node]:FILE:_files' \
         --yes'[Do not ask for confirmation]' \
+        --inspect'[Only show the last log term and index]' \
         --all'[Select every dead letter of the group]' \
         --force'[Overwrite what already exists]' \
         --dry-run'[Check the file and report what would be imported]' \

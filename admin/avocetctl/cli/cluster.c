@@ -73,16 +73,20 @@ const struct ctl_command commands_cluster[] = {
     },
     {
         .name = "cluster recover",
-        .options = OPTION(CONFIG) | OPTION(YES),
+        .options = OPTION(CONFIG) | OPTION(YES) | OPTION(INSPECT),
         .run = offline_exec_recover,
         .summary = "Continue with one node after losing the quorum",
         .details =
             "Turns the stopped node on this host into a single-node cluster. "
             "Use it only if the majority of the nodes is permanently lost: "
             "data that only the other nodes had stored is lost too.\n"
+            "First run it with --inspect on every survivor. Choose the one "
+            "with the highest last log term, and among those, the one with "
+            "the highest last log index.\n"
             "Runs 'avocetd --recover'. It needs write access to the node's "
             "files, but no password, and does not accept --url.",
-        .examples = "sudo -u avocet avocetctl cluster recover",
+        .examples = "sudo -u avocet avocetctl cluster recover --inspect\n"
+                    "sudo -u avocet avocetctl cluster recover",
     },
     {
         .name = "evacuation start",

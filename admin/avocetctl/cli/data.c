@@ -15,10 +15,11 @@ const struct ctl_command commands_data[] = {
         .summary = "Write a backup of the cluster to a file",
         .details =
             "The backup holds sessions with their queues, retained and delayed "
-            "messages, groups, settings, users and API keys. Any node can "
-            "provide it while serving clients. The file is verified during the "
-            "download and appears only when it is complete. An existing file "
-            "is not overwritten without --force.\n"
+            "messages, groups, settings, users and API keys. Any node that "
+            "has a quorum can provide it while serving clients. The file is "
+            "verified during the download and appears only when it is "
+            "complete. An existing file is not overwritten without --force, "
+            "and stays as it is after any failure.\n"
             "The file is not encrypted. It contains payloads and password "
             "hashes, so protect it like the data directory.",
         .examples = "avocetctl backup \"avocet-$(date +%F).backup\"",

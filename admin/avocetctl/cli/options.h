@@ -37,6 +37,7 @@ enum option_id {
     OPTION_NODES,
     OPTION_CONFIG,
     OPTION_YES,
+    OPTION_INSPECT,
     OPTION_ALL,
     OPTION_FORCE,
     OPTION_DRY_RUN,

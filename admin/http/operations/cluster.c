@@ -59,6 +59,7 @@ void api_cluster_get(struct request *q)
     set(o, "leader_node",
         s->leader == 0 ? json_null() : node_name_json(h, s->leader));
     set(o, "term", json_uint(s->term));
+    set(o, "last_term", json_uint(s->last_term));
     set(o, "last_index", json_uint(s->last_index));
     set(o, "commit_index", json_uint(s->commit_index));
     set(o, "applied_index", json_uint(s->applied_index));
