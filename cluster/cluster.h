@@ -97,6 +97,11 @@ bool cluster_full(const struct cluster *c);
 /* This node's checkpoints lag. While a live node is behind, cluster_paused()
  * is true on every node. Cheap: call it in every turn. */
 void cluster_set_behind(struct cluster *c, bool behind);
+/* This node is halfway to being behind. Cheap: call it in every turn. */
+void cluster_set_busy(struct cluster *c, bool busy);
+/* True on the leader while a live node that the cluster waits for is busy or
+ * behind. Work that can be postponed then waits, before publishers have to. */
+bool cluster_any_busy(const struct cluster *c);
 /* A checkpoint waits for disk space. Cheap: call it in every turn. */
 void cluster_set_state_full(struct cluster *c, bool full);
 uint64_t cluster_applied(const struct cluster *c);

@@ -1,12 +1,11 @@
-/* Measures this node's disk and memory, reports them to the core, and turns the
- * cluster's summary into backpressure or a refusal of new messages. */
+/* Measures this node's disk and memory, and publishes what pressure_policy.h
+ * decides from them: backpressure, or a refusal of new messages. */
 #include "base/budget.h"
 #include "base/log.h"
 #include "cluster/internal.h"
+#include "cluster/pressure_policy.h"
 
 #define MEASURE_MS 100u
-/* While space is low, deletions reach the state file this often. */
-#define RECLAIM_MS 1000u
 /* Another program is filling the disk if it took this much so recently. */
 #define CONTESTED_BYTES ((uint64_t)1 << 20)
 #define CONTESTED_MS    1000u
@@ -66,54 +65,42 @@ static void assess_disk(struct cluster *c, uint64_t now_ms)
     bool was_low = p->verdict.low;
     p->usage.pending = core_bytes_since_checkpoint(c->core);
     p->verdict = space_assess(&p->usage, was_low);
-    core_set_log_budget(c->core, p->verdict.log_budget);
-    core_hold_log(c->core, p->verdict.hold);
+    pressure_steer_log(c->core, &p->verdict, &p->reclaim_ms, now_ms);
     if (p->verdict.low != was_low) {
         log_disk_change(c, p->verdict.low);
     }
-    bool reclaims = p->verdict.low && now_ms >= p->reclaim_ms;
-    if (p->usage.pending > 0 && (p->verdict.checkpoint || reclaims)) {
-        p->reclaim_ms = now_ms + RECLAIM_MS;
-        core_request_checkpoint(c->core);
-    }
-}
-
-static uint64_t first_node(uint64_t nodes)
-{
-    return (uint64_t)__builtin_ctzll(nodes);
 }
 
 static void decide(struct cluster *c)
 {
     struct cluster_pressure *p = &c->pressure;
-    const struct resource_summary *s = core_resources(c->core);
-    enum cluster_refusal refusal = CLUSTER_ACCEPTS;
-    uint64_t self = CLUSTER_NODE_BIT(c->self.id);
-    uint64_t disk = s->disk_low | (p->state_full || cluster_full(c) ? self : 0);
-    uint64_t memory = s->memory_low | (p->memory_low ? self : 0);
-    p->refusal_node = 0;
-    if (disk != 0) {
-        refusal = CLUSTER_REFUSES_DISK;
-        p->refusal_node = first_node(disk);
-    } else if (memory != 0) {
-        refusal = CLUSTER_REFUSES_MEMORY;
-        p->refusal_node = first_node(memory);
-    }
-    if (refusal == CLUSTER_ACCEPTS && p->refusal != CLUSTER_ACCEPTS) {
+    const struct pressure_sample sample = {
+        .node = c->self.id,
+        .memory_limit = budget_limit(),
+        .memory_used = budget_used(),
+        .memory_low = p->memory_low,
+        .busy = p->busy,
+        .behind = p->behind,
+        .state_full = p->state_full,
+        .log_full = log_writer_full(c->writer),
+        .log_stuck = cluster_full(c),
+    };
+    struct pressure_decision d = pressure_decide(c->core, &p->verdict, &sample);
+    if (d.refusal == CLUSTER_ACCEPTS && p->refusal != CLUSTER_ACCEPTS) {
         log_notice("cluster",
                    "messages that must be stored are accepted again");
-    } else if (refusal != p->refusal) {
+    } else if (d.refusal != p->refusal) {
         log_warning("cluster",
                     "refusing new messages that must be stored: node %llu %s; "
                     "consumers can still connect and acknowledge",
-                    (unsigned long long)p->refusal_node,
-                    disk != 0 ? "is out of disk space"
-                              : "is near its memory_limit");
+                    (unsigned long long)d.refusal_node,
+                    d.refusal == CLUSTER_REFUSES_DISK
+                        ? "is out of disk space"
+                        : "is near its memory_limit");
     }
-    atomic_store_explicit(&p->refusal, refusal, memory_order_relaxed);
-    atomic_store_explicit(&p->paused,
-                          refusal == CLUSTER_ACCEPTS && s->behind != 0,
-                          memory_order_relaxed);
+    p->refusal_node = d.refusal_node;
+    atomic_store_explicit(&p->refusal, d.refusal, memory_order_relaxed);
+    atomic_store_explicit(&p->paused, d.paused, memory_order_relaxed);
 }
 
 void cluster_pressure_step(struct cluster *c, uint64_t now_ms)
@@ -130,15 +117,6 @@ void cluster_pressure_step(struct cluster *c, uint64_t now_ms)
         ballast_resize(p->ballast, p->verdict.ballast);
     }
     p->memory_low = budget_is_tight();
-    struct resource_report report = {
-        .storage_capacity = p->verdict.capacity,
-        .memory_capacity = budget_limit(),
-        .behind = p->behind || p->verdict.wait || core_checkpoint_lags(c->core),
-        .disk_low =
-            p->verdict.low || p->state_full || log_writer_full(c->writer),
-        .memory_low = p->memory_low,
-    };
-    core_report_resources(c->core, &report);
     decide(c);
 }
 
@@ -163,6 +141,16 @@ void cluster_pressure_status(const struct cluster *c,
 void cluster_set_behind(struct cluster *c, bool behind)
 {
     c->pressure.behind = behind;
+}
+
+void cluster_set_busy(struct cluster *c, bool busy)
+{
+    c->pressure.busy = busy;
+}
+
+bool cluster_any_busy(const struct cluster *c)
+{
+    return pressure_any_busy(c->core);
 }
 
 void cluster_set_state_full(struct cluster *c, bool full)

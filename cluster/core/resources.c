@@ -4,6 +4,7 @@ enum {
     FLAG_BEHIND = 1,
     FLAG_DISK_LOW = 2,
     FLAG_MEMORY_LOW = 4,
+    FLAG_BUSY = 8,
 };
 
 void resource_report_encode(const struct resource_report *r, struct buf *out)
@@ -11,6 +12,7 @@ void resource_report_encode(const struct resource_report *r, struct buf *out)
     buf_add_u64(out, r->storage_capacity);
     buf_add_u64(out, r->memory_capacity);
     buf_add_u8(out, (uint8_t)((r->behind ? FLAG_BEHIND : 0) |
+                              (r->busy ? FLAG_BUSY : 0) |
                               (r->disk_low ? FLAG_DISK_LOW : 0) |
                               (r->memory_low ? FLAG_MEMORY_LOW : 0)));
 }
@@ -24,6 +26,7 @@ void resource_report_decode(struct resource_report *r, struct reader *in)
     r->storage_capacity = reader_u64(in);
     r->memory_capacity = reader_u64(in);
     uint8_t flags = reader_u8(in);
+    r->busy = (flags & FLAG_BUSY) != 0;
     r->behind = (flags & FLAG_BEHIND) != 0;
     r->disk_low = (flags & FLAG_DISK_LOW) != 0;
     r->memory_low = (flags & FLAG_MEMORY_LOW) != 0;
@@ -74,6 +77,7 @@ void resource_summarize(struct resource_summary *s,
                 smaller(now.memory_capacity, r->memory_capacity);
         }
         if ((live & bit) != 0) {
+            now.busy |= r->busy ? bit : 0;
             now.behind |= r->behind ? bit : 0;
             now.disk_low |= r->disk_low ? bit : 0;
             now.memory_low |= r->memory_low ? bit : 0;

@@ -12,6 +12,7 @@
 struct resource_report {
     uint64_t storage_capacity; /* bytes; 0: unknown */
     uint64_t memory_capacity;  /* bytes; 0: unknown */
+    bool busy;                 /* it is halfway to being behind */
     bool behind;               /* its checkpoints lag */
     bool disk_low;             /* it has only its disk reserve left */
     bool memory_low;           /* it is near its memory budget */
@@ -21,6 +22,7 @@ struct resource_report {
 struct resource_summary {
     uint64_t storage_capacity; /* smallest of the voters; 0: unknown */
     uint64_t memory_capacity;
+    uint64_t busy;       /* nodes that background work waits for; not sent */
     uint64_t behind;     /* nodes that publishers wait for */
     uint64_t disk_low;   /* nodes whose disks make the cluster refuse work */
     uint64_t memory_low; /* nodes whose memory makes the cluster refuse work */

@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "cluster/cluster.h"
+#include "cluster/pressure_policy.h"
 
 struct cluster {
     struct sim_node *node;
@@ -14,7 +15,7 @@ struct cluster {
     _Atomic uint64_t lease;
     _Atomic int64_t time_offset;
     _Atomic bool paused;
-    bool behind;
+    bool busy, behind;
 };
 
 int cluster_open(struct cluster **out, const struct cluster_options *opt,
@@ -69,6 +70,7 @@ void sim_cluster_end(struct sim_node *n)
     }
     struct resource_report report = {.storage_capacity = UINT64_C(1) << 40,
                                      .memory_capacity = UINT64_C(1) << 34,
+                                     .busy = c->busy,
                                      .behind = c->behind};
     core_report_resources(n->core, &report);
     atomic_store(&c->paused, core_resources(n->core)->behind != 0);
@@ -154,6 +156,16 @@ const _Atomic int64_t *cluster_time_offset(const struct cluster *c)
 void cluster_set_behind(struct cluster *c, bool behind)
 {
     c->behind = behind;
+}
+
+void cluster_set_busy(struct cluster *c, bool busy)
+{
+    c->busy = busy;
+}
+
+bool cluster_any_busy(const struct cluster *c)
+{
+    return pressure_any_busy(c->node->core);
 }
 
 const _Atomic bool *cluster_paused(const struct cluster *c)

@@ -44,6 +44,16 @@ Test(resources, one_node_that_is_behind_pauses_all_at_once)
     }
 }
 
+Test(resources, the_leader_learns_at_once_that_a_node_is_busy)
+{
+    const struct resource_summary *s = core_resources(nodes[leader_id()].core);
+    report(follower_id(), (struct resource_report){.busy = true});
+    cr_assert_eq(s->busy, CLUSTER_NODE_BIT(follower_id()));
+    assert_everywhere(0, 0, 0);
+    report(follower_id(), (struct resource_report){0});
+    cr_assert_eq(s->busy, 0);
+}
+
 Test(resources, one_node_that_is_low_on_memory_refuses_everywhere)
 {
     report(follower_id(), (struct resource_report){.memory_low = true});
