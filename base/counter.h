@@ -173,6 +173,8 @@
     X(BACKLOG_WRITTEN, "backlog.written")                                      \
     X(BACKLOG_REFILLED, "backlog.refilled")                                    \
     X(BACKLOG_SHELVED, "backlog.shelved")                                      \
+    X(FANOUTS_CREATED, "fanout.created")                                       \
+    X(FANOUTS_REFUSED, "fanout.refused")                                       \
     X(SHARED_RETRIED, "shared.retried")                                        \
     X(SHARED_DEAD_LETTERS_DROPPED, "shared.dead_letters.dropped")              \
     X(MESSAGES_DELAYED_UNMATCHED, "messages.delayed.unmatched")                \

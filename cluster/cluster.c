@@ -11,7 +11,6 @@
 #include <unistd.h>
 
 #define APPLY_BUDGET_US 5000u
-#define APPLY_SLICE     64u
 /* How soon a change of the membership reaches the links. */
 #define MEMBERS_LOOK_MS 20u
 /* Commands wait so long although others could commit them: their disks are full
@@ -78,7 +77,7 @@ static void look_at_members(struct cluster *c, uint64_t now_ms)
 static bool apply_slices(struct cluster *c)
 {
     uint64_t end_us = clock_mono_us() + APPLY_BUDGET_US;
-    while (core_apply(c->core, APPLY_SLICE)) {
+    while (core_apply(c->core, 1)) {
         cluster_round_step(c);
         if (clock_mono_us() >= end_us) {
             return true;

@@ -53,13 +53,22 @@ static uint64_t dirty_max(const struct replica *r)
                                                           : DIRTY_BEHIND;
 }
 
-bool replica_backlog_is_behind(struct replica *r)
+unsigned replica_backlog_load(struct replica *r)
 {
     const struct lanes *lanes = machine_lanes(r->machine);
     const struct lanes_totals *totals = lanes_totals(lanes);
-    return rows_dirty_bytes(machine_rows(r->machine)) >= dirty_max(r) ||
-           lanes_buffer_excess(lanes) >= BUFFERED_BEHIND ||
-           totals->memory_bytes >= CACHED_BEHIND + totals->pinned_bytes;
+    uint64_t cached = totals->memory_bytes > totals->pinned_bytes
+                          ? totals->memory_bytes - totals->pinned_bytes
+                          : 0;
+    const uint64_t loads[] = {
+        rows_dirty_bytes(machine_rows(r->machine)) * 100 / dirty_max(r),
+        lanes_buffer_excess(lanes) * 100 / BUFFERED_BEHIND,
+        cached * 100 / CACHED_BEHIND};
+    uint64_t load = 0;
+    for (size_t i = 0; i < sizeof loads / sizeof *loads; i++) {
+        load = loads[i] > load ? loads[i] : load;
+    }
+    return (unsigned)load;
 }
 
 /* ---- the automatic bounds */

@@ -33,9 +33,13 @@ void replica_backlog_start(struct replica *r);
 void replica_backlog_stop(struct replica *r);
 /* The leader's duty, once in a turn. */
 void replica_backlog_lead(struct replica *r, uint64_t now_ms);
-/* Rows that wait for a checkpoint are so many that it must not be put off; or
- * so many that publishers must wait. */
+/* Rows that wait for a checkpoint are so many that it must not be put off. */
 bool replica_backlog_needs_checkpoint(struct replica *r);
-bool replica_backlog_is_behind(struct replica *r);
+/* How much waits for a checkpoint, in percent of its limit. Fan-outs stop
+ * first, then publishers, and at last this node stops applying. */
+#define REPLICA_LOAD_BUSY   50u
+#define REPLICA_LOAD_BEHIND 100u
+#define REPLICA_LOAD_STOP   200u
+unsigned replica_backlog_load(struct replica *r);
 
 #endif

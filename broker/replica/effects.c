@@ -533,6 +533,7 @@ const struct machine_events replica_machine_events = {
     .discarded = on_discarded,
     .group_offer = on_group_offer,
     .group_revoke = on_group_revoke,
+    .fanout_done = replica_fanout_done,
 };
 
 /* ---- the live set */

@@ -24,6 +24,7 @@
 #include "broker/auth/access.h"
 #include "broker/auth/ban.h"
 #include "broker/mqtt/topic.h"
+#include "broker/replica/fanouts.h"
 #include "broker/replica/propose.h"
 #include "broker/replica/replica.h"
 #include "broker/replica/routes.h"
@@ -71,6 +72,7 @@ struct replica {
     uint64_t incarnation; /* 0: closed */
     bool paused;          /* cluster_paused(), in the last turn */
     bool alone, installing;
+    bool apply_waits; /* for a checkpoint */
     bool stopping, stop_graceful;
     uint64_t stop_deadline_ms;
 
@@ -80,6 +82,7 @@ struct replica {
     bool answers;   /* … or an answer */
 
     struct replica_proposals proposals;
+    struct replica_fanouts fanouts;
 
     /* leader's duties */
     unsigned fires_in_flight, expires_in_flight, works_in_flight;

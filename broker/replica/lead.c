@@ -260,6 +260,7 @@ void replica_lead(struct replica *r)
     propose_settings(r);
     work(r, judge, &out);
     buf_close(&out);
+    replica_fanouts_lead(r);
     replica_backlog_lead(r, now);
     arm_timer(r, now);
 }

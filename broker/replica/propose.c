@@ -347,6 +347,25 @@ void replica_propose_flush(struct replica *r)
     }
 }
 
+struct exchange_result replica_result_of(const struct machine_result *result)
+{
+    return (struct exchange_result){.reason = result->reason,
+                                    .routed = result->routed,
+                                    .missed = result->missed,
+                                    .ignored = result->ignored,
+                                    .fanout_bytes = result->fanout_bytes,
+                                    .id = result->id};
+}
+
+/* The API does not wait for a fan-out: the message is safe, and matched. */
+static void submit_applied(const struct replica_part *part,
+                           const struct machine_result *first)
+{
+    struct machine_result result = *first;
+    machine_result_resolve(&result, result.fanout_bytes != 0, false);
+    part->done(part->owner, 0, &result);
+}
+
 static void batch_applied(struct replica *r, struct exchange_batch *b,
                           const struct machine_result *results, size_t n,
                           uint64_t index)
@@ -363,11 +382,10 @@ static void batch_applied(struct replica *r, struct exchange_batch *b,
             continue;
         }
         assert(at < n);
-        b->results[i].reason = results[at].reason;
-        b->results[i].routed = results[at].routed;
-        b->results[i].missed = results[at].missed;
-        b->results[i].ignored = results[at].ignored;
-        b->results[i].id = results[at].id;
+        b->results[i] = replica_result_of(&results[at]);
+        if (results[at].fanout_bytes != 0) {
+            replica_fanouts_await(r, b, i, &results[at]);
+        }
         at++;
     }
     assert(at == n);
@@ -405,7 +423,7 @@ void replica_proposal_applied(struct replica *r, struct replica_proposal *p,
             break;
         case REPLICA_PART_SUBMIT:
             if (part->done != NULL) {
-                part->done(part->owner, 0, first);
+                submit_applied(part, first);
             }
             break;
         case REPLICA_PART_DUTY:
@@ -462,6 +480,7 @@ void replica_proposals_drop(struct replica *r)
         replica_proposal_lost(r, container_of(r->proposals.flying.next,
                                               struct replica_proposal, link));
     }
+    replica_fanouts_drop(r);
 }
 
 bool replica_proposals_pending(const struct replica *r)

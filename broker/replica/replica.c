@@ -83,6 +83,17 @@ static void apply(void *ctx, const struct cluster_entry *e)
     if (p != NULL) {
         replica_proposal_applied(r, p, e->index, (size_t)n);
     }
+    replica_fanouts_answer(r, e->index);
+}
+
+/* Bounds memory while a log is replayed, and if the leader's pacing is late.
+ * Without space no checkpoint will come, and later entries may free some. */
+static bool can_apply(void *ctx)
+{
+    struct replica *r = ctx;
+    r->apply_waits = replica_backlog_load(r) >= REPLICA_LOAD_STOP &&
+                     !checkpoint_full(r->checkpoint);
+    return !r->apply_waits;
 }
 
 static void node_up(void *ctx, const struct cluster_entry *e, uint64_t node,
@@ -407,8 +418,9 @@ static void stop_step(struct replica *r)
 static void pressure_step(struct replica *r)
 {
     cluster_set_state_full(r->cluster, checkpoint_full(r->checkpoint));
-    cluster_set_behind(r->cluster,
-                       !r->installing && replica_backlog_is_behind(r));
+    unsigned load = r->installing ? 0 : replica_backlog_load(r);
+    cluster_set_busy(r->cluster, load >= REPLICA_LOAD_BUSY);
+    cluster_set_behind(r->cluster, load >= REPLICA_LOAD_BEHIND);
     bool paused = *cluster_paused(r->cluster);
     if (r->paused && !paused) {
         replica_send_nodes(r);
@@ -447,6 +459,7 @@ static bool before_sleep(void *ctx)
                           retained_count(machine_retained(r->machine)),
                           memory_order_relaxed);
     stop_step(r);
+    more |= r->apply_waits && can_apply(r);
     more |= r->proposals.building != NULL;
     return more || !inbox_sleep(r->inbox);
 }
@@ -474,6 +487,7 @@ static void thread_main(void *arg)
 /* ---- life */
 static const struct cluster_events event_table = {
     .apply = apply,
+    .can_apply = can_apply,
     .node_up = node_up,
     .node_down = node_down,
     .level = level,

@@ -160,6 +160,7 @@ void exchange_free(struct inbox_item *item)
     case EXCHANGE_INCARNATION:
     case EXCHANGE_RIGHTS:
     case EXCHANGE_LOST:
+    case EXCHANGE_FANOUT:
         mem_free(item);
         return;
     case EXCHANGE_CALL:

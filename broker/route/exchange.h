@@ -42,6 +42,7 @@ enum exchange_type {
     EXCHANGE_RIGHTS,      /* inbox_item, given: rights may have changed */
     EXCHANGE_MESH,        /* exchange_mesh, given: accepted peer connection */
     EXCHANGE_LOST,        /* exchange_lost, given */
+    EXCHANGE_FANOUT,      /* exchange_fanout, given */
     /* worker -> worker */
     EXCHANGE_FORWARD = 64, /* exchange_forward, given */
     EXCHANGE_SOCKET,       /* exchange_socket, given */
@@ -68,6 +69,7 @@ struct exchange_batch {
     struct exchange_result {
         uint8_t reason;
         bool routed, missed, ignored; /* struct machine_result */
+        uint32_t fanout_bytes; /* unless 0, an exchange_fanout has the result */
         uint64_t id;
     } * results;             /* count elements when status is 0 */
     struct exchange_waiter { /* the worker's own; others see whether there are
@@ -77,6 +79,17 @@ struct exchange_batch {
         uint8_t kind;
     } * waiters; /* count elements */
     size_t waiter_cap;
+};
+
+/* The result of a PUBLISH that became a fan-out. It can arrive before its
+ * batch, which may come back by way of another worker. */
+struct exchange_fanout {
+    struct inbox_item item;
+    struct exchange_waiter waiter;
+    int status;     /* as of a batch */
+    uint64_t index; /* of the log, at which it ended */
+    uint32_t bytes; /* the batch's fanout_bytes */
+    struct exchange_result result;
 };
 
 /* One OPEN or CLOSED. The answer to OPEN is EXCHANGE_OPENED, or EXCHANGE_CLOSE

@@ -49,6 +49,10 @@ struct cluster_events {
      * incarnations have been filtered out. */
     void (*apply)(void *ctx, const struct cluster_entry *e);
 
+    /* Asked before each entry. False: the state machine has too much that no
+     * checkpoint has yet; a later turn asks again. May be NULL. */
+    bool (*can_apply)(void *ctx);
+
     /* Live set, by log position (index, stamp): a node's incarnation went live
      * or was closed. A node that comes up again without having been declared
      * down gets its `down` first. */

@@ -353,11 +353,15 @@ static void checkpoint_ask(struct core *c)
     consensus_throttle(c->raft, !c->installing && enough);
 }
 
+static bool can_apply(const struct core *c)
+{
+    return !c->installing && c->applied < consensus_commit(c->raft) &&
+           (c->events->can_apply == NULL || c->events->can_apply(c->ctx));
+}
+
 bool core_apply(struct core *c, unsigned max)
 {
-    for (unsigned i = 0;
-         i < max && !c->installing && c->applied < consensus_commit(c->raft);
-         i++) {
+    for (unsigned i = 0; i < max && can_apply(c); i++) {
         core_apply_one(c);
     }
     core_lead_settle(c);
@@ -367,7 +371,7 @@ bool core_apply(struct core *c, unsigned max)
     push_commits(c);
     checkpoint_ask(c);
     role_sync(c);
-    return !c->installing && c->applied < consensus_commit(c->raft);
+    return can_apply(c);
 }
 
 static bool alone(const struct core *c)

@@ -68,7 +68,8 @@ void core_destroy(struct core *c);
 /* ---- a turn */
 /* boot_ms: CLOCK_BOOTTIME (never back); wall_ms: CLOCK_REALTIME. */
 void core_turn(struct core *c, uint64_t boot_ms, uint64_t wall_ms);
-/* Applies committed entries, at most `max`; true when more are waiting. */
+/* Applies committed entries, at most `max`; true when more can be applied
+ * now. */
 bool core_apply(struct core *c, unsigned max);
 /* When core_timeout() wants to be called, in boot_ms; at least now + 1. */
 uint64_t core_next_timeout(const struct core *c);

@@ -275,6 +275,9 @@ static void command_fill(struct machine *m, struct cue *c, struct command *out)
     case COMMAND_SINK:
         sink_step(m, c, out);
         break;
+    case COMMAND_FANOUT:
+        out->fanout_max = c->how;
+        break;
     }
 }
 
@@ -337,6 +340,30 @@ static void add_backlogs(struct machine *m, struct machine_at *at)
     buf_close(&batch);
 }
 
+/* Level 3, with the credit used up and a fan-out pending. */
+static void add_fanout(struct machine *m, struct machine_at *at)
+{
+    const struct command c = {
+        .type = COMMAND_PUBLISH,
+        .publish = {.expiry_s = 9,
+                    .message = {.topic = bytes_str("t/u"), .qos = 1}}};
+    struct buf batch = {0};
+    command_encode(&batch, &c);
+    at->index++;
+    at->level = 3;
+    machine_level_raised(m, at);
+    fanouts_credit_charge(m->fanouts, at->stamp_ms, 0, FANOUT_CREDIT_MAX);
+    struct message *msg = message_create(&c.publish.message);
+    struct body *body = body_add(m->bodies, machine_new_id(m), msg);
+    (void)fanouts_add(m->fanouts, &(struct fanout){.body = body});
+    body_unref(m->bodies, body);
+    message_unref(msg);
+    at->index++;
+    int n = machine_apply(m, at, buf_bytes(&batch), NULL, 0); /* behind it */
+    assert(n == 1 && fanouts_count(m->fanouts) == 2);
+    buf_close(&batch);
+}
+
 struct machine *scene_create(struct machine_at *at)
 {
     static const struct scene_step past[] = {
@@ -372,6 +399,7 @@ struct machine *scene_create(struct machine_at *at)
     }
     buf_close(&batch);
     add_backlogs(m, at);
+    add_fanout(m, at);
     return m;
 }
 

@@ -553,6 +553,7 @@ static void do_command(struct mq_step *st, const struct command *c,
     case COMMAND_LETTERS:
     case COMMAND_IMPORT:
     case COMMAND_SINK:
+    case COMMAND_FANOUT:
         break;
     }
     routed_wills(st);

@@ -401,6 +401,17 @@ static void count_message(const struct command_publish *p)
                 p->message.retain && p->message.payload.len > 0);
 }
 
+/* Each caller is a publisher of its own, which waits for no other's fan-outs.
+ * For a delayed message the name would ask for a client's permissions. */
+static void submit(struct request *q, struct command *c, size_t number)
+{
+    if (!c->publish.delayed) {
+        c->publish.client_id = buf_bytes(&q->who);
+    }
+    count_message(&c->publish);
+    job_submit(q, c, number, published);
+}
+
 /* `place` says which message of a bulk request it is, or is empty. */
 static void refuse(struct request *q, const char *place, const json_t *message,
                    uint8_t reason, const char *wrong)
@@ -424,8 +435,7 @@ void api_publish_post(struct request *q)
                                p.command.publish.message.payload.len)) {
         busy(q);
     } else {
-        count_message(&p.command.publish);
-        job_submit(q, &p.command, 0, published);
+        submit(q, &p.command, 0);
     }
     api_message_close(&p);
 }
@@ -465,8 +475,7 @@ static void submit_all(struct request *q, struct bulk *b,
     }
     for (size_t i = 0; i < count; i++) {
         json_array_append_new(b->answers, json_null());
-        count_message(&all[i].command.publish);
-        job_submit(q, &all[i].command, i, published);
+        submit(q, &all[i].command, i);
     }
 }
 

@@ -100,6 +100,7 @@ static void set_budgets(json_t *o, const struct http *h)
     set(o, "backlog_disk_bytes", json_uint(h->backlog.disk_bytes));
     set(o, "backlog_disk_limit", json_uint(h->backlog.disk_max));
     set(o, "backlog_disk_messages", json_uint(h->backlog.disk_messages));
+    set(o, "backlog_fanouts", json_uint(h->backlog.fanouts));
 }
 
 static json_t *info_json(struct http *h)

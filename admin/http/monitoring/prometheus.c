@@ -127,6 +127,8 @@ static void put_budgets(struct buf *out, const struct http *h)
         "Effective queue_disk_max; 0 means no limit.");
     put(out, "gauge", "backlog_disk_messages", backlog->disk_messages,
         "Messages in backlogs on disk.");
+    put(out, "gauge", "backlog_fanouts", backlog->fanouts,
+        "Stored messages that are still being copied to their receivers.");
 }
 
 static void put_gauges(struct buf *out, const struct http *h)

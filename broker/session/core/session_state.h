@@ -118,6 +118,7 @@ struct publisher {
     uint64_t log_index;
     uint64_t messages;       /* received */
     uint64_t forwarded;      /* bytes with other workers */
+    int64_t fanout_bytes;    /* pending; below 0 if results overtake batches */
     uint64_t hold_until_ms;  /* HOLD_LEASE */
     struct pause pause;      /* HOLD_SLOW */
     const void *last_filter; /* that a message matched; only compared */

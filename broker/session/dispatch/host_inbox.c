@@ -154,6 +154,9 @@ void session_host_receive(struct session_host *h, struct inbox_item *item)
         }
         return;
     }
+    case EXCHANGE_FANOUT:
+        batch_fanout_done(h, container_of(item, struct exchange_fanout, item));
+        break;
     case EXCHANGE_SUBSCRIBE:
         subscribe_back(h, container_of(item, struct exchange_subscribe, item));
         return;

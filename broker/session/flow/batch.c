@@ -45,7 +45,8 @@ void batch_add(struct session_host *h, uint64_t conn, const struct command *c,
         mem_grow(b->waiters, &b->waiter_cap, b->count + 1, sizeof(*b->waiters));
     b->waiters[b->count++] = (struct exchange_waiter){
         .conn = conn, .slot = slot, .kind = (uint8_t)kind};
-    if (b->commands.len >= BATCH_BYTES_POST) {
+    if (b->commands.len >= BATCH_BYTES_POST ||
+        b->count == BATCH_COMMANDS_POST) {
         batch_post(h);
     }
 }
@@ -100,7 +101,7 @@ static uint8_t reason_of(const struct session *s,
     return r->routed && s->version != MQTT_5_0 ? REASON_SUCCESS : r->reason;
 }
 
-static void answer(struct session *s, const struct exchange_batch *b,
+static void answer(struct session *s, uint64_t index,
                    const struct exchange_waiter *w,
                    const struct exchange_result *r)
 {
@@ -115,10 +116,12 @@ static void answer(struct session *s, const struct exchange_batch *b,
         acks_released(s, (uint16_t)w->slot, r->reason);
         return;
     }
-    if (p->log_index < b->index) {
-        p->log_index = b->index;
+    if (p->log_index < index) {
+        p->log_index = index;
     }
-    if (w->kind == BATCH_UNANSWERED) {
+    if (r->fanout_bytes != 0) {
+        p->fanout_bytes += r->fanout_bytes;
+    } else if (w->kind == BATCH_UNANSWERED) {
         acks_unanswered(s, w->slot, PENDING_LOG);
     } else if (w->kind == BATCH_REFUSAL) {
         acks_answer(s, w->slot, REASON_QUOTA_EXCEEDED);
@@ -141,7 +144,7 @@ void batch_back(struct session_host *h, struct exchange_batch *b)
         for (uint32_t i = 0; i < b->count; i++) {
             struct session *s = session_by_conn(h, b->waiters[i].conn);
             if (s != NULL && s->state == SESSION_CONNECTED) {
-                answer(s, b, &b->waiters[i], &b->results[i]);
+                answer(s, b->index, &b->waiters[i], &b->results[i]);
             }
         }
     }
@@ -149,4 +152,18 @@ void batch_back(struct session_host *h, struct exchange_batch *b)
     if (!batch_full(h)) {
         hold_release_all(h, HOLD_LOG);
     }
+}
+
+void batch_fanout_done(struct session_host *h, const struct exchange_fanout *x)
+{
+    struct session *s = session_by_conn(h, x->waiter.conn);
+    if (s == NULL || s->state != SESSION_CONNECTED) {
+        return;
+    }
+    if (x->status != 0) {
+        session_end(s, REASON_SERVER_BUSY); /* as for a lost batch */
+        return;
+    }
+    s->publisher->fanout_bytes -= x->bytes;
+    answer(s, x->index, &x->waiter, &x->result);
 }

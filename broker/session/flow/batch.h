@@ -10,6 +10,10 @@
 #define BATCH_BYTES_MAX (4u << 20)
 /* A batch is posted before the end of the gather at this size. */
 #define BATCH_BYTES_POST (256u << 10)
+/* Or at so many commands, which bounds the work of one log entry. */
+#define BATCH_COMMANDS_POST 1000u
+/* A publisher is paused while its pending fan-outs hold this many bytes. */
+#define BATCH_FANOUT_BYTES_MAX (1 << 20)
 /* With this many on their way the next one gathers until one is back: in a
  * cluster each wakes up every node several times. */
 #define BATCHES_GATHER 8u
@@ -30,5 +34,7 @@ bool batch_gathers(const struct session_host *h);
 void batch_post(struct session_host *h);
 void batch_back(struct session_host *h, struct exchange_batch *b);
 struct exchange_batch *batch_create(const struct session_host *h);
+/* Acknowledges a message whose fan-out has ended. */
+void batch_fanout_done(struct session_host *h, const struct exchange_fanout *x);
 
 #endif

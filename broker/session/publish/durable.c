@@ -87,7 +87,8 @@ int publish_log(struct publishing *w, const struct router_match *match)
     if (batch_full(s->host)) {
         return hold_session(s, HOLD_LOG, TAKEN_NOT);
     }
-    if (is_pending(w, PENDING_MESH)) {
+    if (is_pending(w, PENDING_MESH) ||
+        w->publisher->fanout_bytes >= BATCH_FANOUT_BYTES_MAX) {
         return hold_session(s, HOLD_ORDER, TAKEN_NOT);
     }
     count_received(w);

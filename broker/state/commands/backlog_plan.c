@@ -5,6 +5,7 @@
 #include "base/error.h"
 #include "base/mem.h"
 #include "broker/state/commands/backlog_refill.h"
+#include "broker/state/commands/fanout.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/route.h"
 
@@ -107,6 +108,10 @@ struct lane_read *backlog_plan(struct machine *m, uint64_t now_ms)
         if (records == ROUND_RECORDS || ++looks > ROUND_LOOKS ||
             (read != NULL && read->count == ROUND_LANES)) {
             break;
+        }
+        if (lane->request_count > 0 && lane->requests[0].replay &&
+            fanouts_hold_delayed(m)) {
+            continue;
         }
         if (!plan_lane(m, lane, &range)) {
             list_remove(&lane->work);

@@ -156,15 +156,13 @@ static void publish_due(struct machine *m, const struct delayed_view *v,
 {
     struct message *msg = message_create(parts);
     machine_counted(m, COUNTER_MESSAGES_DELAYED_FIRED);
-    const struct route_context context = {.publisher = v->client_id};
-    bool matched = machine_route(m, msg, machine_new_id(m), context) ||
-                   machine_is_wanted(wanted, v->id);
-    if (!matched && msg->qos > 0 && !msg->retain && machine_level(m) >= 2) {
-        machine_discarded(m, bytes_str(LETTERS_UNMATCHED),
-                          COUNTER_MESSAGES_DELAYED_UNMATCHED, 1);
-        letters_keep(m, bytes_str(LETTERS_UNMATCHED),
-                     &(struct letter){.reason = LETTER_NO_SUBSCRIBER,
-                                      .message = *parts});
+    const struct route_context context = {
+        .publisher = v->client_id,
+        .keep_unmatched = !machine_is_wanted(wanted, v->id) && msg->qos > 0 &&
+                          !msg->retain && machine_level(m) >= 2};
+    if (!machine_route(m, msg, machine_new_id(m), context) &&
+        context.keep_unmatched) {
+        letters_keep_unmatched(m, msg);
     }
     message_unref(msg);
 }

@@ -25,14 +25,15 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
         machine_route_new(m, msg, result->id, context, whole);
     result->routed = r.routed;
     message_unref(msg);
-    /* Only full queues matched. Whether that is all depends on the node, so it
-     * must not decide whether a packet id is stored. */
-    bool lost = r.missed && r.reason == REASON_NO_MATCHING_SUBSCRIBERS;
-    if (!result->routed || (lost && p->packet_id == 0)) {
-        return REASON_QUOTA_EXCEEDED;
-    }
-    result->missed = lost && whole;
-    return r.reason;
+    /* Whether only full queues matched depends on the node, so it must not
+     * decide whether a packet id is stored. */
+    result->reason = r.reason;
+    result->fanout_bytes = r.fanout_bytes;
+    result->on_miss = p->packet_id == 0 ? MACHINE_MISS_REFUSE
+                      : whole           ? MACHINE_MISS_RELEASE
+                                        : MACHINE_MISS_ACCEPT;
+    machine_result_resolve(result, false, r.missed && r.fanout_bytes == 0);
+    return result->reason;
 }
 
 static struct session *publisher(const struct machine *m, uint64_t session,

@@ -69,6 +69,15 @@ struct replaying {
     size_t cost;
 };
 
+/* Will a fan-out bring it? A copy now could overtake older messages. */
+static bool is_on_its_way(const struct machine *m, const struct body *body,
+                          const struct subscription *sub)
+{
+    const struct fanout *f = fanouts_get(m->fanouts, body->row.key);
+    return f != NULL && sub->row.key < f->row.key &&
+           sub->session->row.key >= f->session_next;
+}
+
 /* Those at QoS 0 are the owner's node's to send: they are not queued. */
 static void replay_item(void *ctx, const struct retained_item *item)
 {
@@ -76,7 +85,8 @@ static void replay_item(void *ctx, const struct retained_item *item)
     const struct subscription *sub = r->replay->sub;
     const struct message *msg = item->body->message;
     uint8_t qos = msg->qos < sub->qos ? msg->qos : sub->qos;
-    if (qos == 0 || item->body->row.key > r->replay->id) {
+    if (qos == 0 || item->body->row.key > r->replay->id ||
+        is_on_its_way(r->m, item->body, sub)) {
         return;
     }
     if (sub->no_local && msg->origin == sub->session->row.key) {

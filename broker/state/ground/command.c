@@ -564,12 +564,12 @@ static void cancel_take(struct reader *r, struct command_cancel *c)
     c->id = reader_uvarint(r);
 }
 
-static void replay_put(struct buf *out, const uint32_t *c)
+static void slice_put(struct buf *out, const uint32_t *c)
 {
     buf_add_uvarint(out, *c);
 }
 
-static void replay_take(struct reader *r, uint32_t *c)
+static void slice_take(struct reader *r, uint32_t *c)
 {
     *c = take_u32(r);
 }

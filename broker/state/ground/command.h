@@ -40,8 +40,10 @@ enum command_type {
     COMMAND_LETTERS, /* administrator: replay or delete dead letters */
     COMMAND_IMPORT,  /* administrator: state of another broker */
     COMMAND_SINK,    /* leader: a destination has handled a batch */
+    /* From machine level 3 on. */
+    COMMAND_FANOUT, /* leader: a slice of the pending fan-outs */
 };
-#define COMMAND_LAST COMMAND_SINK
+#define COMMAND_LAST COMMAND_FANOUT
 
 /* What the proposer was told when it asked whether messages whose publishers
  * are not there any more (delayed ones, wills) may go out. Apply never judges
@@ -287,6 +289,7 @@ struct command {
         struct command_expire expire;
         struct command_settle settle;
         uint32_t replay_max;
+        uint32_t fanout_max; /* receivers */
         struct command_kick kick;
         struct command_setting setting;
         struct command_move move;

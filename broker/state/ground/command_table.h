@@ -24,7 +24,7 @@
     X(CANCEL, cancel, 1, cancel_put, cancel_take, machine_do_cancel)           \
     X(EXPIRE, expire, 1, expire_put, expire_take, machine_do_expire)           \
     X(SETTLE, settle, 1, settle_put, settle_take, machine_do_settle)           \
-    X(REPLAY, replay_max, 1, replay_put, replay_take, machine_do_replay)       \
+    X(REPLAY, replay_max, 1, slice_put, slice_take, machine_do_replay)         \
     X(KICK, kick, 1, kick_put, kick_take, machine_do_kick)                     \
     X(SETTING, setting, 1, setting_put, setting_take, machine_do_setting)      \
     X(MOVE, move, 1, move_put, move_take, machine_do_move)                     \
@@ -36,6 +36,8 @@
     X(LETTERS, letters, 2, command_letters_encode, command_letters_decode,     \
       machine_do_letters)                                                      \
     X(IMPORT, import, 2, import_put, import_take, import_apply)                \
-    X(SINK, sink, 2, command_sink_encode, command_sink_decode, machine_do_sink)
+    X(SINK, sink, 2, command_sink_encode, command_sink_decode,                 \
+      machine_do_sink)                                                         \
+    X(FANOUT, fanout_max, 3, slice_put, slice_take, machine_do_fanout)
 
 #endif

@@ -31,6 +31,7 @@ struct machine *machine_create(const struct machine_options *opt)
     rows_add(m->rows, &m->row, ROW_MACHINE, 1);
     m->bodies = bodies_create(m->rows);
     m->lanes = lanes_create(m->rows);
+    m->fanouts = fanouts_create(m->rows, m->bodies);
     backlog_review_limits(m);
     list_init(&m->idle_queues);
     m->retained = retained_create(m->rows, m->bodies);
@@ -56,6 +57,7 @@ void machine_destroy(struct machine *m)
     settings_close(m);
     groups_destroy(m->groups);
     lanes_destroy(m->lanes);
+    fanouts_destroy(m->fanouts);
     delayed_destroy(m->delayed);
     retained_destroy(m->retained);
     bodies_destroy(m->bodies);
@@ -71,6 +73,7 @@ void machine_destroy(struct machine *m)
     mem_free(m->finished);
     mem_free(m->letters);
     mem_free(m->hits);
+    mem_free(m->sources);
     mem_free(m->turn);
     mem_free(m->group_ids);
     mem_free(m->subscription_ids);
@@ -147,16 +150,31 @@ static void dispatch(struct machine *m, const struct command *c,
     }
 }
 
+static void renew_budgets(struct machine *m)
+{
+    m->expire_budget = MACHINE_SLICE_MAX;
+    m->sweep_budget = MACHINE_SLICE_MAX;
+    m->replay_budget = MACHINE_SLICE_MAX;
+    groups_begin(m->groups, m->at.index, m->at.stamp_ms);
+}
+
+/* The leader paces these commands, which carry on where a budget has ended. */
+static bool is_slice(enum command_type type)
+{
+    return type == COMMAND_EXPIRE || type == COMMAND_SETTLE ||
+           type == COMMAND_REPLAY || type == COMMAND_REFILL ||
+           type == COMMAND_FIRE || type == COMMAND_FANOUT;
+}
+
 /* `reasons` holds an offset while the buffer may still move. */
 static void apply_one(struct machine *m, const struct command *c,
                       struct machine_result *result)
 {
     size_t offset = m->reasons.len;
     *result = (struct machine_result){0};
-    m->expire_budget = MACHINE_SLICE_MAX;
-    m->sweep_budget = MACHINE_SLICE_MAX;
-    m->replay_budget = MACHINE_SLICE_MAX;
-    groups_begin(m->groups, m->at.index, m->at.stamp_ms);
+    if (machine_level(m) < 3 || is_slice(c->type)) {
+        renew_budgets(m);
+    }
     if (m->volatile_apply && c->type != COMMAND_INTEREST &&
         c->type != COMMAND_SUBSCRIBE && c->type != COMMAND_UNSUBSCRIBE &&
         machine_needs_log(m, c)) {
@@ -173,6 +191,8 @@ static int apply(struct machine *m, const struct machine_at *at,
                  struct bytes batch, struct machine_result *results, size_t max)
 {
     enter(m, at);
+    renew_budgets(m);
+    m->receiver_budget = MACHINE_RECEIVERS_ENTRY;
     buf_clear(&m->reasons);
     struct reader r = reader_of(batch);
     struct command c;

@@ -6,8 +6,8 @@
  *
  * Owner: the cluster thread (or a simulator). No apply touches more than about
  * 1,000 rows: bigger work is marked at once and done by sliced follow-up
- * commands that the leader proposes (machine_work). The exception is fan-out: a
- * PUBLISH makes one queue entry (about 50 ns) per durable session it matches.
+ * commands that the leader proposes (machine_work). A message for many
+ * receivers is such work too (ground/fanouts.h), except below level 3.
  *
  * Settings that apply looks at (decimal, absent or 0: no limit): delayed_max,
  * retained_max, retained_bytes_max, shared_queue_max (messages waiting in a
@@ -17,6 +17,7 @@
 #ifndef BROKER_STATE_MACHINE_MACHINE_H
 #define BROKER_STATE_MACHINE_MACHINE_H
 
+#include "broker/state/commands/fanout.h"
 #include "broker/state/commands/machine_read.h"
 #include "broker/state/commands/propose.h"
 #include "broker/state/ground/store/rows.h"

@@ -96,6 +96,11 @@ static int load_lane(struct machine *m, uint64_t id, struct bytes value)
     return lanes_load(m->lanes, id, value);
 }
 
+static int load_fanout(struct machine *m, uint64_t id, struct bytes value)
+{
+    return m->level >= 3 ? fanouts_load(m->fanouts, id, value) : ERR_CORRUPT;
+}
+
 /* In an order in which everything is there before what refers to it. */
 static const struct loader {
     enum row_table table;
@@ -115,6 +120,7 @@ static const struct loader {
     {ROW_ENTRY, "queue entry", entry_load},
     {ROW_RETAINED, "retained message", load_retained},
     {ROW_DELAYED, "delayed message", load_delayed},
+    {ROW_FANOUT, "fan-out", load_fanout},
 };
 
 struct loading {
@@ -290,8 +296,11 @@ static void hash_row(void *ctx, const struct row *row)
 static int hash_filter(void *ctx, struct filter_node *node)
 {
     const struct filter *f = filter_node_value(node);
-    for (uint32_t i = 0; i < f->sub_count; i++) {
-        hash_row(ctx, &f->subs[i]->row);
+    const struct subscription *sub = NULL;
+    for (struct ordered_pos at = ordered_first();
+         (sub = ordered_at(&f->subs, at)) != NULL;
+         at = ordered_next(&f->subs, at)) {
+        hash_row(ctx, &sub->row);
     }
     LIST_FOREACH_LINK (it, &f->interests) {
         hash_row(ctx, &container_of(it, struct interest, filter_link)->row);
@@ -317,6 +326,7 @@ uint64_t machine_hash(struct machine *m)
     delayed_rows(m->delayed, hash_row, &h);
     groups_rows(m->groups, hash_row, &h);
     lanes_rows(m->lanes, hash_row, &h);
+    fanouts_rows(m->fanouts, hash_row, &h);
     buf_close(&h.text);
     return h.sum;
 }

@@ -42,6 +42,11 @@ static uint64_t memory_max(const struct machine *m)
     return max != 0 ? max : BACKLOG_MEMORY_DEFAULT;
 }
 
+uint64_t backlog_memory_max(const struct machine *m)
+{
+    return memory_max(m);
+}
+
 static uint64_t memory_used(const struct machine *m)
 {
     return bodies_queued_bytes(m->bodies);
@@ -164,7 +169,8 @@ void backlog_status(const struct machine *m, struct backlog_status *out)
                                    .disk_bytes = totals->disk_bytes,
                                    .disk_max = m->limits.queue_disk_max,
                                    .disk_messages = totals->queued,
-                                   .lanes = totals->lanes};
+                                   .lanes = totals->lanes,
+                                   .fanouts = fanouts_count(m->fanouts)};
 }
 
 /* ---- the decision */
@@ -379,12 +385,12 @@ bool backlog_blocks_group(const struct machine *m, const struct group *g)
 enum backlog_outcome backlog_enqueue_group(struct machine *m, struct group *g,
                                            struct body *body,
                                            const struct group_origin *origin,
-                                           bool accepted)
+                                           enum backlog_admission admission)
 {
     const struct queue_view q = view_group(m, g);
     const struct message *msg = body->message;
     uint64_t id = machine_new_id(m);
-    accepted = accepted && (q.served || q.reserved);
+    bool accepted = admission == BACKLOG_ACCEPTED && (q.served || q.reserved);
     enum backlog_route to = route(m, &q, message_size(msg), accepted);
     if (to == BACKLOG_DROP) {
         g->counts.dropped[GROUP_DROP_FULL]++;
@@ -392,7 +398,8 @@ enum backlog_outcome backlog_enqueue_group(struct machine *m, struct group *g,
         return BACKLOG_MISSED;
     }
     bool rejects = g->policy.overflow == SHARE_REJECT;
-    if (accepted && rejects && to == BACKLOG_TO_HEAD) {
+    bool passes = rejects && (accepted || admission == BACKLOG_ADMITTED);
+    if (passes && to == BACKLOG_TO_HEAD) {
         groups_add(m->groups, g, id, body, origin);
         groups_settle(m->groups, g);
         return BACKLOG_QUEUED;
@@ -402,7 +409,7 @@ enum backlog_outcome backlog_enqueue_group(struct machine *m, struct group *g,
                    ? BACKLOG_QUEUED
                    : BACKLOG_REJECTED;
     }
-    if (!(accepted && rejects) && groups_drops_newest(g, msg)) {
+    if (!passes && groups_drops_newest(g, msg)) {
         g->counts.dropped[GROUP_DROP_FULL]++;
         machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_QUEUE_FULL, 1);
         return rejects ? BACKLOG_REJECTED : BACKLOG_QUEUED;

@@ -37,6 +37,7 @@ struct backlog_status {
     uint64_t disk_bytes, disk_max;     /* lanes; disk_max 0: no limit */
     uint64_t disk_messages;            /* without dead letters */
     uint64_t lanes;
+    uint64_t fanouts; /* messages that some receivers still lack */
 };
 void backlog_status(const struct machine *m, struct backlog_status *out);
 /* True while the lanes are at queue_disk_max. */

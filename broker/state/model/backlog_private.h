@@ -11,6 +11,8 @@ struct head_size {
     uint64_t count, bytes;
 };
 
+/* The bound of all heads, in bytes. */
+uint64_t backlog_memory_max(const struct machine *m);
 /* Call when m->limits has changed, and once for a new machine. */
 void backlog_review_limits(struct machine *m);
 
@@ -35,11 +37,15 @@ enum backlog_outcome {
     BACKLOG_MISSED,   /* at a built-in bound: only this group misses it */
     BACKLOG_REJECTED, /* by overflow=reject */
 };
-/* `accepted`: the message was acknowledged earlier and cannot be refused. */
+enum backlog_admission {
+    BACKLOG_NEW,      /* its publisher can still be refused */
+    BACKLOG_ADMITTED, /* it has passed the check for overflow=reject */
+    BACKLOG_ACCEPTED, /* it was acknowledged earlier */
+};
 enum backlog_outcome backlog_enqueue_group(struct machine *m, struct group *g,
                                            struct body *body,
                                            const struct group_origin *origin,
-                                           bool accepted);
+                                           enum backlog_admission admission);
 
 /* With a full disk: would a message for this queue need a lane that the queue
  * is entitled to? Then the publisher is refused. */

@@ -130,6 +130,9 @@ struct machine_events {
      * `id` is the sequence number if the member is durable, else the group
      * entry. May be NULL. */
     void (*group_revoke)(void *ctx, const struct group_member *m, uint64_t id);
+    /* The last receiver of a fan-out is served; by every replica. For the
+     * flags, see machine_result_resolve(). May be NULL. */
+    void (*fanout_done)(void *ctx, uint64_t id, bool matched, bool missed);
 };
 
 struct machine_options {
@@ -143,6 +146,12 @@ struct machine_options {
     bool (*is_wanted)(void *ctx, struct bytes topic);
 };
 
+/* What it means if only full queues match a PUBLISH. */
+enum machine_miss {
+    MACHINE_MISS_REFUSE,
+    MACHINE_MISS_RELEASE, /* see `missed` */
+    MACHINE_MISS_ACCEPT,  /* 3.x cannot refuse a stored packet id */
+};
 /* Result per command of the batch. For SUBSCRIBE/UNSUBSCRIBE, `reasons` holds
  * one code per filter. */
 struct machine_result {
@@ -157,7 +166,15 @@ struct machine_result {
                        session; DRAIN: how many messages still wait */
     uint8_t *reasons; /* borrowed until the next apply */
     size_t reason_count;
+    /* PUBLISH: unless 0, the message is stored as a fan-out of this size. Its
+     * result is provisional until fanout_done(). */
+    uint32_t fanout_bytes;
+    enum machine_miss on_miss;
 };
+/* Completes the result of a PUBLISH with what happened at its durable
+ * receivers: one has it (`matched`), or one was at its bound (`missed`). */
+void machine_result_resolve(struct machine_result *r, bool matched,
+                            bool missed);
 
 /* The highest feature level that this program offers. */
 #define MACHINE_LEVEL_MAX 3u

@@ -7,6 +7,20 @@ uint32_t machine_level(const struct machine *m)
     return m->level;
 }
 
+void machine_result_resolve(struct machine_result *r, bool matched, bool missed)
+{
+    if (r->reason != REASON_NO_MATCHING_SUBSCRIBERS) {
+        return;
+    }
+    if (matched) {
+        r->reason = REASON_SUCCESS;
+    } else if (missed && r->on_miss == MACHINE_MISS_REFUSE) {
+        r->reason = REASON_QUOTA_EXCEEDED;
+    } else {
+        r->missed = missed && r->on_miss == MACHINE_MISS_RELEASE;
+    }
+}
+
 uint64_t machine_expires(const struct machine *m, uint32_t expiry_s)
 {
     if (expiry_s == MACHINE_EXPIRY_NEVER) {

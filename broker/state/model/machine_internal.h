@@ -23,6 +23,7 @@
 #include "broker/mqtt/share_key.h"
 #include "broker/mqtt/topic.h"
 #include "broker/state/ground/delayed.h"
+#include "broker/state/ground/fanouts.h"
 #include "broker/state/ground/retained.h"
 #include "broker/state/ground/store/lanes.h"
 #include "broker/state/model/events.h"
@@ -40,6 +41,12 @@
 #define MACHINE_SETTLE_MAX 256u
 #define MACHINE_FIRE_MAX   256u
 #define MACHINE_FIRE_BYTES (1u << 20)
+/* Receivers that are always served at once, and those that one entry may serve
+ * on credit. Other messages become fan-outs. */
+#define MACHINE_RECEIVERS_FREE  8u
+#define MACHINE_RECEIVERS_ENTRY 32768u
+/* Receivers of one FANOUT. */
+#define MACHINE_FANOUT_MAX 8192u
 
 /* One node as the log has it. Commands of an incarnation that is not the live
  * one are void; what it left behind is settled in slices, oldest first. */
@@ -102,6 +109,7 @@ struct machine {
     struct delayed *delayed;
     struct groups *groups;
     struct lanes *lanes;
+    struct fanouts *fanouts;
     struct sessions sessions;
     struct subs subs;
     struct ordered settings; /* by name */
@@ -120,18 +128,23 @@ struct machine {
     size_t finished_count, finished_cap;
     struct machine_letter *letters;
     size_t letter_count, letter_cap;
-    /* How many expired messages this command may still drop. */
+    /* These budgets are of one command below level 3. From then on, the
+     * commands of clients in one entry share them.
+     * How many expired messages it may still drop. */
     size_t expire_budget;
     /* How many rows of sessions that end it may still free. */
     size_t sweep_budget;
     /* What the retained messages of its SUBSCRIBE may still cost. */
     size_t replay_budget;
+    /* How many receivers this entry may still serve on credit. */
+    uint64_t receiver_budget;
     uint64_t entries; /* queue entries of all sessions */
 
     /* Not replicated: where the leader looks for heads to shelve. */
     struct list idle_queues; /* struct queue.idle */
     uint64_t group_scan_ms;
 
+    bool fanout_cut_short;    /* not replicated: by the last FANOUT */
     uint64_t sink_generation; /* not replicated; see sink_generation() */
 
     /* Scratch of one apply. */
@@ -141,6 +154,8 @@ struct machine {
     struct filter_matches matches;
     struct subscription **hits;
     size_t hits_cap;
+    struct receiver_source *sources; /* see routing/receivers.h */
+    size_t sources_cap;
     struct session **turn;
     size_t turn_cap;
     uint64_t *group_ids;

@@ -38,7 +38,7 @@ struct bytes filter_text(const struct filter *f)
 
 static void filter_free_lists(struct filter *f)
 {
-    mem_free(f->subs);
+    ordered_close(&f->subs);
     mem_free(f->groups);
 }
 
@@ -53,7 +53,8 @@ void filter_changed(struct machine *m, struct filter *f)
         f->told_nodes = f->nodes;
         m->opt.events->route(m->opt.ctx, filter_text(f), f->nodes, durable);
     }
-    if (f->sub_count == 0 && f->group_count == 0 && list_empty(&f->interests)) {
+    if (f->subs.count == 0 && f->group_count == 0 &&
+        list_empty(&f->interests)) {
         filter_free_lists(f);
         filter_index_remove(m->subs.index, f->node);
     }
@@ -87,45 +88,33 @@ void filter_group_remove(const struct machine *m, struct filter *f,
 
 /* ---- subscriptions */
 
-/* Where the session's subscription stands or belongs. */
-static uint32_t sub_at(const struct filter *f, uint64_t session)
+static bool session_before(const void *element, const void *key)
 {
-    uint32_t low = 0;
-    uint32_t high = f->sub_count;
-    while (low < high) {
-        uint32_t mid = low + (high - low) / 2;
-        if (f->subs[mid]->session->row.key < session) {
-            low = mid + 1;
-        } else {
-            high = mid;
-        }
-    }
-    return low;
+    const struct subscription *sub = element;
+    return sub->session->row.key < *(const uint64_t *)key;
+}
+
+struct ordered_pos subscription_seek(const struct filter *f, uint64_t session)
+{
+    return ordered_seek(&f->subs, session_before, &session);
 }
 
 struct subscription *subscription_find(const struct filter *f,
                                        const struct session *s)
 {
-    uint32_t at = sub_at(f, s->row.key);
-    return at < f->sub_count && f->subs[at]->session == s ? f->subs[at] : NULL;
+    struct subscription *sub =
+        ordered_at(&f->subs, subscription_seek(f, s->row.key));
+    return sub != NULL && sub->session == s ? sub : NULL;
 }
 
-/* Into the filter's array and the end of the session's list. */
+/* Into the filter's set and the end of the session's list. */
 static struct subscription *
 subscription_enter(struct machine *m, struct session *s, struct filter *f)
 {
     struct subscription *sub = mem_zalloc(1, sizeof *sub);
     sub->session = s;
     sub->filter = f;
-    size_t cap = f->sub_cap;
-    f->subs = mem_grow(f->subs, &cap, f->sub_count + 1,
-                       sizeof(struct subscription *));
-    f->sub_cap = (uint32_t)cap;
-    uint32_t at = sub_at(f, s->row.key);
-    memmove(f->subs + at + 1, f->subs + at,
-            (f->sub_count - at) * sizeof(struct subscription *));
-    f->subs[at] = sub;
-    f->sub_count++;
+    ordered_insert(&f->subs, subscription_seek(f, s->row.key), sub);
     list_push_back(&s->durable->subscriptions, &sub->link);
     s->durable->subscription_count++;
     m->subs.subscriptions++;
@@ -169,11 +158,9 @@ void subscription_remove(struct machine *m, struct subscription *sub)
     if (sub->replay != NULL) {
         replay_free(sub->replay);
     }
-    uint32_t at = sub_at(f, sub->session->row.key);
-    assert(at < f->sub_count && f->subs[at] == sub);
-    f->sub_count--;
-    memmove(f->subs + at, f->subs + at + 1,
-            (f->sub_count - at) * sizeof(struct subscription *));
+    struct ordered_pos at = subscription_seek(f, sub->session->row.key);
+    assert(ordered_at(&f->subs, at) == sub);
+    ordered_remove(&f->subs, at);
     f->durable -= sub->qos > 0;
     list_remove(&sub->link);
     sub->session->durable->subscription_count--;

@@ -8,6 +8,7 @@
 #include "broker/filter/index.h"
 #include "broker/state/ground/command.h"
 #include "broker/state/ground/retained.h"
+#include "broker/state/ground/store/ordered.h"
 #include "broker/state/ground/store/rows.h"
 
 struct group;
@@ -18,10 +19,9 @@ struct session;
 struct filter {
     struct filter_node *node;
     const struct filter_index *index; /* that node is in */
-    struct subscription **subs;       /* by session id */
+    struct ordered subs;              /* by session id */
     uint64_t *groups;                 /* ids, in no order */
     struct list interests;            /* struct interest.filter_link */
-    uint32_t sub_count, sub_cap;
     uint32_t group_count, group_cap;
     uint32_t durable;  /* subscriptions granted QoS >= 1 */
     uint64_t nodes;    /* interested nodes, bits */
@@ -78,6 +78,8 @@ void filter_group_add(struct filter *f, struct group *g);
 void filter_group_remove(const struct machine *m, struct filter *f,
                          struct group *g);
 
+/* The first subscription whose session has this id or a higher one. */
+struct ordered_pos subscription_seek(const struct filter *f, uint64_t session);
 struct subscription *subscription_find(const struct filter *f,
                                        const struct session *s);
 struct subscription *subscription_create(struct machine *m, struct session *s,

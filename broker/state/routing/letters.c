@@ -73,6 +73,15 @@ void letters_keep(struct machine *m, struct bytes name,
                 &record);
 }
 
+void letters_keep_unmatched(struct machine *m, const struct message *msg)
+{
+    machine_discarded(m, bytes_str(LETTERS_UNMATCHED),
+                      COUNTER_MESSAGES_DELAYED_UNMATCHED, 1);
+    letters_keep(m, bytes_str(LETTERS_UNMATCHED),
+                 &(struct letter){.reason = LETTER_NO_SUBSCRIBER,
+                                  .message = message_parts_of(msg)});
+}
+
 /* ---- bounds */
 
 static bool is_unmatched(struct bytes name)
@@ -119,7 +128,7 @@ static bool requeue(struct machine *m, struct group *g, struct message *msg,
 {
     struct body *body = body_add(m->bodies, machine_new_id(m), msg);
     enum backlog_outcome outcome =
-        backlog_enqueue_group(m, g, body, origin, true);
+        backlog_enqueue_group(m, g, body, origin, BACKLOG_ACCEPTED);
     body_unref(m->bodies, body);
     return outcome == BACKLOG_QUEUED;
 }
@@ -145,9 +154,10 @@ bool letters_replay(struct machine *m, const struct lane *lane,
     struct group *g = groups_named(m->groups, name);
     bool taken = false;
     if (is_unmatched(name)) {
-        taken = machine_route(m, msg, machine_new_id(m),
-                              (struct route_context){0}) ||
-                machine_is_wanted(wanted, record->id);
+        const struct route_context context = {
+            .keep_unmatched = !machine_is_wanted(wanted, record->id)};
+        taken = machine_route(m, msg, machine_new_id(m), context) ||
+                !context.keep_unmatched;
     } else if (takes_letters(g)) {
         taken = requeue(m, g, msg, &letter.origin);
     }

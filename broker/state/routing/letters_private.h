@@ -8,6 +8,8 @@
 /* Stores a dead letter as of now; its id and dead_ms are ignored. */
 void letters_keep(struct machine *m, struct bytes name,
                   const struct letter *letter);
+/* Stores a delayed message that no subscriber got. */
+void letters_keep_unmatched(struct machine *m, const struct message *msg);
 /* False if the name is a group's that has no place for its letters. */
 bool letters_can_replay(const struct machine *m, struct bytes name);
 /* Sends a record of this named lane on its way again, or appends it to the

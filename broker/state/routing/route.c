@@ -1,36 +1,13 @@
-/* How a message that takes the log finds its receivers. A publish to n
- * durable sessions makes n queue entries: fan-out is the one thing that may
- * take an apply beyond 1,000 rows. */
+/* How a message that takes the log finds its receivers, and whether the durable
+ * ones are served at once or by a fan-out. */
 #include "broker/state/routing/route.h"
 
 #include "base/counter.h"
-#include "base/hash.h"
 #include "base/mem.h"
-#include "broker/state/model/backlog_private.h"
+#include "broker/state/routing/deliver.h"
+#include "broker/state/routing/receivers.h"
 
 #include <stdlib.h>
-
-/* A message on its way; the body is made when the first receiver needs it. */
-struct routing {
-    struct machine *m;
-    struct message *msg;
-    uint64_t id;
-    struct route_context context;
-    bool accepted; /* acknowledged earlier: there is no publisher to refuse */
-    struct body *body;
-    struct body *upgraded; /* a QoS 0 message at QoS 1, for sinks */
-    bool matched; /* a receiver that all replicas know has it */
-    bool missed;  /* a queue was at its bound */
-    uint8_t reason;
-};
-
-static struct body *body_of(struct routing *r)
-{
-    if (r->body == NULL) {
-        r->body = body_add(r->m->bodies, r->id, r->msg);
-    }
-    return r->body;
-}
 
 struct message *machine_restamp(const struct machine *m,
                                 const struct message *msg, uint32_t expiry_s)
@@ -76,105 +53,7 @@ static void route_retained(struct routing *r)
         r->reason = REASON_QUOTA_EXCEEDED;
         return;
     }
-    retained_set(m->retained, r->id, body_of(r), m->at.index);
-}
-
-/* ---- durable sessions */
-
-static void hits_reserve(struct machine *m, size_t need)
-{
-    if (need > m->hits_cap) {
-        m->hits = mem_grow(m->hits, &m->hits_cap, need,
-                           sizeof(struct subscription *));
-    }
-}
-
-static int hit_compare(const void *a, const void *b)
-{
-    const struct subscription *x = *(struct subscription *const *)a;
-    const struct subscription *y = *(struct subscription *const *)b;
-    if (x->session != y->session) {
-        return x->session->row.key < y->session->row.key ? -1 : 1;
-    }
-    return x->row.key < y->row.key ? -1 : x->row.key > y->row.key;
-}
-
-/* All subscriptions that match, by session and then by age. */
-static size_t hits_collect(struct routing *r)
-{
-    struct machine *m = r->m;
-    size_t n = 0;
-    size_t filters = 0;
-    for (size_t i = 0; i < m->matches.count; i++) {
-        const struct filter *f = filter_node_value(m->matches.nodes[i]);
-        size_t before = n;
-        hits_reserve(m, n + f->sub_count);
-        for (uint32_t k = 0; k < f->sub_count; k++) {
-            struct subscription *sub = f->subs[k];
-            /* [MQTT-3.8.3-3] */
-            bool own = sub->no_local && r->msg->origin == sub->session->row.key;
-            if (!own && !sub->session->ended) {
-                m->hits[n++] = sub;
-            }
-        }
-        filters += n > before;
-    }
-    if (filters > 1) {
-        qsort(m->hits, n, sizeof(struct subscription *), hit_compare);
-    }
-    return n;
-}
-
-/* One copy per session: at the highest QoS of what matches [MQTT-3.3.4-2],
- * with all its identifiers [MQTT-3.3.4-4]. Returns behind its hits. */
-static size_t route_session(struct routing *r, size_t from, size_t end)
-{
-    struct machine *m = r->m;
-    struct session *s = m->hits[from]->session;
-    uint8_t granted = 0;
-    bool as_published = false;
-    size_t ids = 0;
-    size_t at = from;
-    for (; at < end && m->hits[at]->session == s; at++) {
-        const struct subscription *sub = m->hits[at];
-        granted = sub->qos > granted ? sub->qos : granted;
-        as_published |= sub->retain_as_published;
-        if (sub->subscription_id == 0) {
-            continue;
-        }
-        if (ids == m->subscription_ids_cap) {
-            m->subscription_ids =
-                mem_grow(m->subscription_ids, &m->subscription_ids_cap, ids + 1,
-                         sizeof *m->subscription_ids);
-        }
-        m->subscription_ids[ids++] = sub->subscription_id;
-    }
-    if (granted == 0) {
-        return at; /* the owner's node serves it, while there is one */
-    }
-    const struct queue_new n = {
-        .body = body_of(r),
-        .qos = r->msg->qos < granted ? r->msg->qos : granted,
-        .retain = as_published && r->msg->retain,
-        .subscription_ids = m->subscription_ids,
-        .subscription_id_count = ids,
-        .accepted = r->accepted && session_online(m, s),
-    };
-    bool queued = queue_append(m, s, &n) || machine_level(m) < 2;
-    r->matched |= queued;
-    r->missed |= !queued;
-    return at;
-}
-
-static void route_sessions(struct routing *r)
-{
-    if (r->msg->qos == 0) {
-        return;
-    }
-    size_t n = hits_collect(r);
-    for (size_t at = 0; at < n;) {
-        at = route_session(r, at, n);
-    }
+    retained_set(m->retained, r->id, routing_body(r), m->at.index);
 }
 
 /* ---- groups */
@@ -207,13 +86,14 @@ static size_t groups_collect(struct machine *m)
 
 /* The same in every life of the log: it need not know the publisher's session
  * (a transient one on a cluster of one). */
-static struct group_origin origin_of(const struct routing *r)
+static struct group_origin origin_of(const struct routing *r,
+                                     struct bytes publisher)
 {
     const struct machine *m = r->m;
     uint64_t origin = r->msg->origin;
     const struct session *s =
         (origin & MACHINE_VOLATILE_BIT) != 0 ? NULL : session_by_id(m, origin);
-    struct bytes id = r->context.publisher;
+    struct bytes id = publisher;
     if (id.len == 0 && s != NULL) {
         id = session_text(s, SESSION_CLIENT_ID);
     }
@@ -222,83 +102,6 @@ static struct group_origin origin_of(const struct routing *r)
     }
     return (struct group_origin){.node = m->at.node,
                                  .publisher = (uint32_t)machine_identity(id)};
-}
-
-/* A sink stores QoS 0 messages too, as QoS 1. Their publishers cannot be
- * refused, so a full disk drops them. */
-static void route_qos0_to_sink(struct routing *r, struct group *g,
-                               const struct group_origin *origin)
-{
-    struct machine *m = r->m;
-    if (!r->accepted && backlog_disk_is_full(m) &&
-        backlog_blocks_group(m, g)) {
-        g->counts.dropped[GROUP_DROP_FULL]++;
-        machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_BACKLOG_FULL, 1);
-        return;
-    }
-    if (r->upgraded == NULL) {
-        struct message_parts parts = message_parts_of(r->msg);
-        parts.qos = 1;
-        struct message *msg = message_create(&parts);
-        r->upgraded = body_add(m->bodies, machine_new_id(m), msg);
-        message_unref(msg);
-    }
-    r->matched |=
-        backlog_enqueue_group(m, g, r->upgraded, origin, r->accepted) ==
-        BACKLOG_QUEUED;
-}
-
-static void route_group(struct routing *r, struct group *g,
-                        const struct group_origin *origin)
-{
-    struct machine *m = r->m;
-    /* No publisher could repeat a message that was accepted earlier, so it
-     * waits for its acknowledgement in a transient group as well. */
-    bool queues = g->durable || (r->accepted && g->member_count > 0);
-    if (queues && r->msg->qos > 0) {
-        enum backlog_outcome outcome =
-            backlog_enqueue_group(m, g, body_of(r), origin, r->accepted);
-        r->matched |= outcome == BACKLOG_QUEUED;
-        r->missed |= outcome != BACKLOG_QUEUED;
-        if (outcome == BACKLOG_REJECTED) {
-            r->reason = REASON_QUOTA_EXCEEDED;
-        }
-        return;
-    }
-    struct group_member *gm =
-        groups_pick(m->groups, g, r->msg, origin, m->live, hash_u64(r->id));
-    if (gm == NULL) {
-        machine_dropped(m, COUNTER_SHARED_NO_MEMBER, 1);
-        return;
-    }
-    r->matched = true;
-    if (machine_is_self(m, gm->node)) {
-        m->opt.events->group_deliver(m->opt.ctx, gm, 0, r->msg, false);
-    }
-}
-
-static void route_groups(struct routing *r)
-{
-    struct machine *m = r->m;
-    size_t n = groups_collect(m);
-    struct group_origin origin = {0};
-    if (n > 0) {
-        origin = origin_of(r);
-    }
-    for (size_t i = 0; i < n; i++) {
-        struct group *g = groups_get(m->groups, m->group_ids[i]);
-        if (g == NULL || g->row.key == r->context.skip_group) {
-            continue;
-        }
-        if (g->policy.sink && r->msg->qos == 0) {
-            route_qos0_to_sink(r, g, &origin);
-        } else {
-            route_group(r, g, &origin);
-        }
-    }
-    if (r->upgraded != NULL) {
-        body_unref(m->bodies, r->upgraded);
-    }
 }
 
 static bool anyone_interested(const struct machine *m)
@@ -312,34 +115,141 @@ static bool anyone_interested(const struct machine *m)
     return false;
 }
 
-/* m->matches are the message's, here and in meets_limit(). */
-static void route(struct routing *r)
+/* ---- at once, or as a fan-out */
+
+/* m->matches and the first `groups` of m->group_ids are the message's. */
+struct plan {
+    struct route_context context;
+    size_t groups;
+    uint64_t publisher; /* as in struct fanout */
+    uint64_t receivers; /* the durable ones; 0 below level 3 */
+    bool deferred;      /* they are left to a fan-out */
+};
+
+static struct group *planned_group(const struct machine *m,
+                                   const struct plan *plan, size_t i)
+{
+    return m->group_ids[i] != plan->context.skip_group
+               ? groups_get(m->groups, m->group_ids[i])
+               : NULL;
+}
+
+/* Only replicated state counts: transient groups differ on a replay. */
+static struct plan plan_of(const struct routing *r,
+                           struct route_context context)
 {
     struct machine *m = r->m;
+    struct bytes topic = message_topic(r->msg);
+    filter_index_match(m->subs.index, topic, &m->matches);
+    struct plan plan = {.context = context,
+                        .groups = groups_collect(m),
+                        .publisher = r->msg->origin};
+    if (machine_level(m) < 3 || r->msg->qos == 0) {
+        return plan;
+    }
+    if (plan.publisher == 0) {
+        plan.publisher = machine_identity(context.publisher);
+    }
+    plan.receivers = receivers_count(m);
+    for (size_t i = 0; i < plan.groups; i++) {
+        const struct group *g = planned_group(m, &plan, i);
+        plan.receivers += g != NULL && g->durable;
+    }
+    bool affordable =
+        plan.receivers <= MACHINE_RECEIVERS_FREE ||
+        (plan.receivers <= m->receiver_budget &&
+         fanouts_credit_covers(m->fanouts, m->at.stamp_ms, plan.receivers));
+    plan.deferred =
+        plan.receivers > 0 &&
+        (!affordable || fanouts_precede(m->fanouts, plan.publisher, topic));
+    return plan;
+}
+
+/* Pays for a message that was served or refused at once. */
+static void charge(struct machine *m, const struct plan *plan, uint64_t on_disk)
+{
+    if (!plan->deferred && plan->receivers > MACHINE_RECEIVERS_FREE) {
+        m->receiver_budget -= plan->receivers;
+        on_disk = on_disk < plan->receivers ? on_disk : plan->receivers;
+        fanouts_credit_charge(m->fanouts, m->at.stamp_ms,
+                              plan->receivers - on_disk, on_disk);
+    }
+}
+
+static void route_sessions(struct routing *r)
+{
+    struct receivers receivers = receivers_begin(r->m, 0);
+    while (!receivers_done(&receivers)) {
+        deliver_to_session(r, receivers_next(&receivers));
+    }
+}
+
+/* The durable groups of a deferred message stay at the front of m->group_ids;
+ * returns their number. */
+static uint32_t route_groups(struct routing *r, const struct plan *plan,
+                             const struct group_origin *origin)
+{
+    struct machine *m = r->m;
+    uint32_t deferred = 0;
+    for (size_t i = 0; i < plan->groups; i++) {
+        struct group *g = planned_group(m, plan, i);
+        if (g != NULL && g->durable && plan->deferred) {
+            m->group_ids[deferred++] = g->row.key;
+        } else if (g != NULL) {
+            deliver_to_group(r, g, origin);
+        }
+    }
+    return deferred;
+}
+
+static struct route_result route(struct routing *r, const struct plan *plan)
+{
+    struct machine *m = r->m;
+    uint64_t on_disk = lanes_totals(m->lanes)->queued;
+    struct fanout rest = {.publisher = plan->publisher};
     route_retained(r);
     r->matched = anyone_interested(m);
-    route_sessions(r);
-    route_groups(r);
+    if (r->msg->qos > 0 && !plan->deferred) {
+        route_sessions(r);
+    }
+    if (plan->groups > 0) {
+        rest.origin = origin_of(r, plan->context.publisher);
+        rest.group_count = route_groups(r, plan, &rest.origin);
+    }
+    uint64_t now_on_disk = lanes_totals(m->lanes)->queued;
+    charge(m, plan, now_on_disk > on_disk ? now_on_disk - on_disk : 0);
     bool local = m->opt.events->publish(m->opt.ctx, r->msg, m->at.index);
-    if (r->body != NULL) {
-        body_unref(m->bodies, r->body);
-    }
+    struct route_result result = {
+        .reason = r->reason, .routed = true, .missed = r->missed};
     if (r->reason == REASON_SUCCESS && !r->matched && !local) {
-        r->reason = REASON_NO_MATCHING_SUBSCRIBERS;
+        result.reason = REASON_NO_MATCHING_SUBSCRIBERS;
     }
+    if (plan->deferred) {
+        rest.body = routing_body(r);
+        rest.groups = m->group_ids;
+        rest.flags =
+            (r->admission == BACKLOG_ACCEPTED ? FANOUT_ACCEPTED : 0u) |
+            (plan->context.keep_unmatched && !r->matched ? FANOUT_LETTER : 0u);
+        result.fanout_bytes =
+            (uint32_t)fanout_bytes(fanouts_add(m->fanouts, &rest));
+        machine_counted(m, COUNTER_FANOUTS_CREATED);
+    }
+    routing_close(r);
+    return result;
+}
+
+static enum backlog_admission accepted(const struct machine *m)
+{
+    return machine_level(m) >= 2 ? BACKLOG_ACCEPTED : BACKLOG_NEW;
 }
 
 bool machine_route(struct machine *m, struct message *msg, uint64_t id,
                    struct route_context context)
 {
-    struct routing r = {.m = m,
-                        .msg = msg,
-                        .id = id,
-                        .context = context,
-                        .accepted = machine_level(m) >= 2};
-    filter_index_match(m->subs.index, message_topic(msg), &m->matches);
-    route(&r);
-    return r.matched;
+    struct routing r = {.m = m, .msg = msg, .id = id, .admission = accepted(m)};
+    const struct plan plan = plan_of(&r, context);
+    (void)route(&r, &plan);
+    return r.matched || plan.deferred;
 }
 
 void machine_note_wanted(const struct machine *m, uint64_t id,
@@ -366,20 +276,30 @@ bool machine_is_wanted(struct bytes *wanted, uint64_t id)
 
 /* ---- a message whose publisher waits for the result */
 
-/* Is the disk full, and would a queue that may use all of it need a lane? */
-static bool needs_full_disk(struct routing *r)
+static bool session_needs_full_disk(const struct routing *r, size_t count)
+{
+    bool queues = false;
+    for (size_t i = 0; i < count; i++) {
+        queues |= r->m->hits[i]->qos > 0 && deliver_applies(r, r->m->hits[i]);
+    }
+    return queues && backlog_blocks_session(r->m, r->m->hits[0]->session);
+}
+
+/* Is the disk full, and would a queue that may use all of it need a lane? For a
+ * fan-out that is assumed, because looking is unbounded work. */
+static bool needs_full_disk(struct routing *r, const struct plan *plan)
 {
     struct machine *m = r->m;
     if (!backlog_disk_is_full(m)) {
         return false;
     }
-    bool needs = false;
-    for (size_t i = hits_collect(r); i-- > 0 && !needs;) {
-        needs = m->hits[i]->qos > 0 &&
-                backlog_blocks_session(m, m->hits[i]->session);
+    bool needs = plan->deferred;
+    struct receivers receivers = receivers_begin(m, 0);
+    while (!needs && !receivers_done(&receivers)) {
+        needs = session_needs_full_disk(r, receivers_next(&receivers));
     }
-    for (size_t i = groups_collect(m); i-- > 0 && !needs;) {
-        const struct group *g = groups_get(m->groups, m->group_ids[i]);
+    for (size_t i = 0; i < plan->groups && !needs; i++) {
+        const struct group *g = planned_group(m, plan, i);
         needs = g != NULL && backlog_blocks_group(m, g);
     }
     return needs;
@@ -388,18 +308,25 @@ static bool needs_full_disk(struct routing *r)
 /* Must the message be refused as a whole? Counted if so. From level 2 on, a
  * full group or disk always demands that: a publisher that repeats the message
  * must not double it for the other receivers. */
-static bool meets_limit(struct routing *r, bool whole)
+static bool meets_limit(struct routing *r, const struct plan *plan, bool whole)
 {
     struct machine *m = r->m;
     const struct message *msg = r->msg;
     bool queued = machine_level(m) >= 2 && msg->qos > 0;
-    if (queued && needs_full_disk(r)) {
+    if (queued && needs_full_disk(r, plan)) {
         machine_dropped(m, COUNTER_DROPPED_STORAGE_FULL, 1);
+        return true;
+    }
+    if (plan->deferred &&
+        fanouts_bytes(m->fanouts, false) >=
+            backlog_memory_max(m) / ROUTE_FANOUT_MEMORY_DIVISOR) {
+        machine_dropped(m, COUNTER_DROPPED_QUOTA, 1);
+        machine_counted(m, COUNTER_FANOUTS_REFUSED);
         return true;
     }
     bool met =
         whole && msg->retain && msg->payload_len > 0 && retained_full(m, msg);
-    size_t n = whole || queued ? groups_collect(m) : 0;
+    size_t n = whole || queued ? plan->groups : 0;
     for (size_t i = 0; i < n && !met; i++) {
         struct group *g = groups_get(m->groups, m->group_ids[i]);
         /* A consumer that is ready takes it even if it is too large to wait. */
@@ -417,25 +344,21 @@ struct route_result machine_route_new(struct machine *m, struct message *msg,
                                       uint64_t id, struct route_context context,
                                       bool whole)
 {
-    filter_index_match(m->subs.index, message_topic(msg), &m->matches);
-    struct routing r = {.m = m, .msg = msg, .id = id, .context = context};
-    if (meets_limit(&r, whole)) {
+    struct routing r = {.m = m, .msg = msg, .id = id};
+    const struct plan plan = plan_of(&r, context);
+    if (meets_limit(&r, &plan, whole)) {
+        charge(m, &plan, 0);
         return (struct route_result){.reason = REASON_QUOTA_EXCEEDED};
     }
-    route(&r);
-    return (struct route_result){
-        .reason = r.reason, .routed = true, .missed = r.missed};
+    return route(&r, &plan);
 }
 
 uint8_t machine_route_group(struct machine *m, struct message *msg, uint64_t id,
                             struct group *g)
 {
-    struct routing r = {
-        .m = m, .msg = msg, .id = id, .accepted = machine_level(m) >= 2};
-    const struct group_origin origin = origin_of(&r);
-    route_group(&r, g, &origin);
-    if (r.body != NULL) {
-        body_unref(m->bodies, r.body);
-    }
+    struct routing r = {.m = m, .msg = msg, .id = id, .admission = accepted(m)};
+    const struct group_origin origin = origin_of(&r, (struct bytes){0});
+    deliver_to_group(&r, g, &origin);
+    routing_close(&r);
     return r.reason;
 }

@@ -6,15 +6,21 @@
 
 #include "broker/state/model/events.h"
 
+/* A publisher whose message needs a fan-out is refused while those of all
+ * publishers hold this fraction of the heads' memory bound. */
+#define ROUTE_FANOUT_MEMORY_DIVISOR 8u
+
 struct route_context {
     struct bytes publisher; /* its client id; empty if the command lacks it */
     uint64_t skip_group;    /* does not get the message; 0: none */
+    bool keep_unmatched; /* a fan-out that serves none leaves a dead letter */
 };
 
 struct route_result {
-    uint8_t reason; /* for the publisher */
-    bool routed;    /* false: refused as a whole */
-    bool missed;    /* a queue was at its bound */
+    uint8_t reason;        /* for the publisher */
+    bool routed;           /* false: refused as a whole */
+    bool missed;           /* a queue was at its bound */
+    uint32_t fanout_bytes; /* see struct machine_result */
 };
 
 /* Routes a message whose publisher can still be refused. With `whole`, every
@@ -29,7 +35,7 @@ uint8_t machine_route_group(struct machine *m, struct message *msg, uint64_t id,
 /* Routes a message that was accepted earlier (delayed, a will, a dead letter):
  * sets a retained value, queues it for sessions and groups, and emits
  * publish(). Consumes no reference. Returns whether a receiver that all
- * replicas know has it. */
+ * replicas know has it, or a fan-out. */
 bool machine_route(struct machine *m, struct message *msg, uint64_t id,
                    struct route_context context);
 /* A cluster of one keeps the subscriptions of clean sessions out of the log.

@@ -349,7 +349,7 @@ static inline struct tables *fixture_tables(char *dir)
     cr_assert_not_null(mkdtemp(dir));
     const struct env_options opt = {.path = dir,
                                     .kind = "state",
-                                    .version = 1,
+                                    .version = TABLE_FORMAT_WIDE,
                                     .map_bytes = (size_t)1 << 30};
     cr_assert_eq(tables_open(&t, &opt, error), 0, "%s", error);
     return t;

@@ -99,6 +99,11 @@ void groups_begin(struct groups *gs, uint64_t index, uint64_t now_ms)
     gs->budget = GROUP_DROPS_MAX;
 }
 
+void groups_allow_drop(struct groups *gs)
+{
+    gs->budget++;
+}
+
 /* ---- groups by name and id */
 
 static uint64_t name_hash(const struct group_name *key)

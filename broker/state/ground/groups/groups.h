@@ -280,6 +280,8 @@ void groups_set_level(struct groups *gs, uint32_t level);
 /* A command begins: the log's index and stamp. It drops no more than 1,000
  * messages on the way. */
 void groups_begin(struct groups *gs, uint64_t index, uint64_t now_ms);
+/* Adds one to the drops that are left since groups_begin(). */
+void groups_allow_drop(struct groups *gs);
 
 /* The settings that this group's policy is made of have changed: asks for it
  * and goes by it. Frees the group if nothing keeps it any more. Linear in what

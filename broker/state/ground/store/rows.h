@@ -35,7 +35,7 @@ enum row_table {
     ROW_RECORD,
     ROW_SHELF,
     ROW_SHELF_REFS,
-    /* Further tables need machine level 3. */
+    ROW_FANOUT, /* this and further tables need machine level 3 */
     ROW_TABLES
 };
 #define ROW_LANE_TABLES_END (ROW_SHELF_REFS + 1)

@@ -1,0 +1,114 @@
+/* FANOUT: copies pending messages to a bounded number of their receivers. */
+#include "broker/state/commands/fanout.h"
+
+#include "broker/state/commands/handlers.h"
+#include "broker/state/routing/deliver.h"
+#include "broker/state/routing/letters_private.h"
+#include "broker/state/routing/receivers.h"
+#include "broker/state/routing/route.h"
+
+/* A slice stores each of its messages once. So many bytes of that cost as much
+ * as one receiver. */
+#define BYTES_PER_RECEIVER 512u
+
+static void spend(size_t *budget, size_t cost)
+{
+    *budget -= cost < *budget ? cost : *budget;
+}
+
+/* Groups go first: their consumers are few, and usually waiting. Returns true
+ * when the last receiver is served. */
+static bool serve(struct routing *r, struct fanout *f, size_t *budget)
+{
+    struct machine *m = r->m;
+    for (; f->group_next < f->group_count; spend(budget, 1)) {
+        if (*budget == 0) {
+            return false;
+        }
+        struct group *g = groups_get(m->groups, f->groups[f->group_next++]);
+        if (g != NULL) {
+            deliver_to_group(r, g, &f->origin);
+        }
+    }
+    filter_index_match(m->subs.index, message_topic(r->msg), &m->matches);
+    struct receivers receivers = receivers_begin(m, f->session_next);
+    while (*budget > 0 && !receivers_done(&receivers)) {
+        size_t count = receivers_next(&receivers);
+        f->session_next = m->hits[0]->session->row.key + 1;
+        deliver_to_session(r, count);
+        spend(budget, count);
+    }
+    spend(budget, m->matches.count + message_size(r->msg) / BYTES_PER_RECEIVER);
+    return receivers_done(&receivers);
+}
+
+static void finish(struct machine *m, struct fanout *f)
+{
+    bool matched = (f->flags & FANOUT_MATCHED) != 0;
+    if (!matched && (f->flags & FANOUT_LETTER) != 0) {
+        letters_keep_unmatched(m, f->body->message);
+    }
+    if (m->opt.events->fanout_done != NULL) {
+        m->opt.events->fanout_done(m->opt.ctx, f->row.key, matched,
+                                   (f->flags & FANOUT_MISSED) != 0);
+    }
+    fanouts_remove(m->fanouts, f);
+}
+
+void machine_do_fanout(struct machine *m, const uint32_t *command,
+                       struct machine_result *result)
+{
+    size_t budget =
+        *command < MACHINE_FANOUT_MAX ? *command : MACHINE_FANOUT_MAX;
+    struct fanout *f = NULL;
+    while (budget > 0 && (f = fanouts_next_turn(m->fanouts)) != NULL) {
+        struct routing r = {.m = m,
+                            .msg = f->body->message,
+                            .id = f->row.key,
+                            .body = body_ref(f->body),
+                            .admission = (f->flags & FANOUT_ACCEPTED) != 0
+                                             ? BACKLOG_ACCEPTED
+                                             : BACKLOG_ADMITTED};
+        bool done = serve(&r, f, &budget);
+        routing_close(&r);
+        f->flags |=
+            (r.matched ? FANOUT_MATCHED : 0u) | (r.missed ? FANOUT_MISSED : 0u);
+        if (done) {
+            finish(m, f);
+            spend(&budget, 1);
+        }
+    }
+    m->fanout_cut_short = fanouts_count(m->fanouts) > 0;
+}
+
+/* ---- the leader */
+
+bool machine_propose_fanout(struct machine *m, unsigned in_flight,
+                            struct buf *out)
+{
+    if (fanouts_count(m->fanouts) == 0 || backlog_disk_is_full(m) ||
+        (in_flight > 0 && !m->fanout_cut_short)) {
+        return false;
+    }
+    command_encode(out, &(struct command){.type = COMMAND_FANOUT,
+                                          .fanout_max = MACHINE_FANOUT_MAX});
+    return true;
+}
+
+static uint64_t memory_max(const struct machine *m)
+{
+    return backlog_memory_max(m) / ROUTE_FANOUT_MEMORY_DIVISOR;
+}
+
+bool fanouts_hold_delayed(const struct machine *m)
+{
+    return fanouts_bytes(m->fanouts, true) > memory_max(m) / 2;
+}
+
+bool fanouts_hold_wills(const struct machine *m)
+{
+    /* On a full disk no fan-out ends, and consumers need these commands to
+     * free it. Wills are in memory already. */
+    return fanouts_bytes(m->fanouts, true) > memory_max(m) &&
+           !backlog_disk_is_full(m);
+}

@@ -1,0 +1,311 @@
+#include "broker/state/ground/fanouts.h"
+
+#include "base/error.h"
+#include "base/hash.h"
+#include "base/mem.h"
+#include "broker/state/ground/store/ordered.h"
+
+#include <assert.h>
+
+/* A fan-out and its body without the message, indexes included. */
+#define FANOUT_BYTES 320u
+/* The credit is counted in copies in memory. */
+#define DEBT_MAX    ((uint64_t)FANOUT_CREDIT_MAX * FANOUT_MEMORY_COPIES)
+#define DEBT_PER_MS ((uint64_t)FANOUT_CREDIT_PER_MS * FANOUT_MEMORY_COPIES)
+
+struct fanouts {
+    struct rows *rows;
+    struct bodies *bodies;
+
+    struct row row; /* key 0; added with its first change */
+    bool has_row;
+    uint64_t debt, debt_ms; /* the credit that was used, as of that time */
+    uint64_t turn;          /* the publisher that was served last */
+
+    struct u64map by_id;
+    struct u64map last_of_publisher;
+    struct u64map last_of_topic; /* by hash: a collision only adds order */
+    struct ordered runnable;     /* those without blockers, by publisher */
+    uint64_t bytes[2];           /* by FANOUT_ACCEPTED */
+};
+
+static void encode(void *ctx, const struct row *row, struct buf *out)
+{
+    const struct fanouts *fs = ctx;
+    if (row == &fs->row) {
+        buf_add_uvarint(out, fs->debt);
+        buf_add_uvarint(out, fs->debt_ms);
+        buf_add_uvarint(out, fs->turn);
+        return;
+    }
+    const struct fanout *f = container_of(row, const struct fanout, row);
+    buf_add_u8(out, (uint8_t)f->flags);
+    buf_add_uvarint(out, f->publisher);
+    buf_add_u8(out, (uint8_t)f->origin.node);
+    buf_add_u32(out, f->origin.publisher);
+    buf_add_uvarint(out, f->session_next);
+    buf_add_uvarint(out, f->group_next);
+    for (uint32_t i = 0; i < f->group_count; i++) {
+        buf_add_u64(out, f->groups[i]);
+    }
+}
+
+struct fanouts *fanouts_create(struct rows *rs, struct bodies *bodies)
+{
+    struct fanouts *fs = mem_zalloc(1, sizeof *fs);
+    fs->rows = rs;
+    fs->bodies = bodies;
+    rows_set_encoder(rs, ROW_FANOUT, encode, fs);
+    return fs;
+}
+
+static void fanout_free(struct fanout *f)
+{
+    mem_free(f->groups);
+    mem_free(f);
+}
+
+void fanouts_destroy(struct fanouts *fs)
+{
+    size_t cursor = 0;
+    uint64_t id = 0;
+    struct fanout *f = NULL;
+    while ((f = u64map_next(&fs->by_id, &cursor, &id)) != NULL) {
+        fanout_free(f);
+    }
+    u64map_close(&fs->by_id);
+    u64map_close(&fs->last_of_publisher);
+    u64map_close(&fs->last_of_topic);
+    ordered_close(&fs->runnable);
+    mem_free(fs);
+}
+
+static void touch(struct fanouts *fs)
+{
+    if (fs->has_row) {
+        rows_touch(fs->rows, &fs->row);
+    } else {
+        rows_add(fs->rows, &fs->row, ROW_FANOUT, 0);
+        fs->has_row = true;
+    }
+}
+
+/* ---- the credit */
+
+static uint64_t debt_at(const struct fanouts *fs, uint64_t now_ms)
+{
+    uint64_t passed_ms = now_ms > fs->debt_ms ? now_ms - fs->debt_ms : 0;
+    return passed_ms > fs->debt / DEBT_PER_MS
+               ? 0
+               : fs->debt - passed_ms * DEBT_PER_MS;
+}
+
+bool fanouts_credit_covers(const struct fanouts *fs, uint64_t now_ms,
+                           uint64_t receivers)
+{
+    return receivers <= (DEBT_MAX - debt_at(fs, now_ms)) / FANOUT_MEMORY_COPIES;
+}
+
+void fanouts_credit_charge(struct fanouts *fs, uint64_t now_ms,
+                           uint64_t in_memory, uint64_t on_disk)
+{
+    touch(fs);
+    uint64_t debt =
+        debt_at(fs, now_ms) + in_memory + on_disk * FANOUT_MEMORY_COPIES;
+    fs->debt = debt < DEBT_MAX ? debt : DEBT_MAX;
+    fs->debt_ms = now_ms;
+}
+
+/* ---- order */
+
+static uint64_t topic_key(struct bytes topic)
+{
+    return hash_stable(0, topic.p, topic.len);
+}
+
+bool fanouts_precede(const struct fanouts *fs, uint64_t publisher,
+                     struct bytes topic)
+{
+    return fs->by_id.count > 0 &&
+           (u64map_get(&fs->last_of_publisher, publisher) != NULL ||
+            u64map_get(&fs->last_of_topic, topic_key(topic)) != NULL);
+}
+
+static bool publisher_before(const void *element, const void *key)
+{
+    const struct fanout *f = element;
+    return f->publisher < *(const uint64_t *)key;
+}
+
+static struct ordered_pos seek(const struct fanouts *fs, uint64_t publisher)
+{
+    return ordered_seek(&fs->runnable, publisher_before, &publisher);
+}
+
+static void review(struct fanouts *fs, struct fanout *f)
+{
+    if (f->blockers == 0) {
+        ordered_insert(&fs->runnable, seek(fs, f->publisher), f);
+    }
+}
+
+static uint64_t *bytes_sum(struct fanouts *fs, const struct fanout *f)
+{
+    return &fs->bytes[(f->flags & FANOUT_ACCEPTED) != 0];
+}
+
+/* Adds it behind all others; the caller sets its row up. */
+static struct fanout *enter(struct fanouts *fs, const struct fanout *model)
+{
+    struct fanout *f = mem_zalloc(1, sizeof *f);
+    *f = (struct fanout){.body = body_ref(model->body),
+                         .publisher = model->publisher,
+                         .origin = model->origin,
+                         .flags = model->flags,
+                         .group_count = model->group_count,
+                         .group_next = model->group_next,
+                         .session_next = model->session_next};
+    if (f->group_count > 0) {
+        f->groups = mem_dup(model->groups, f->group_count * sizeof *f->groups);
+    }
+    void *twin = u64map_put(&fs->by_id, f->body->row.key, f);
+    assert(twin == NULL);
+    struct fanout *last = u64map_put(&fs->last_of_publisher, f->publisher, f);
+    if (last != NULL) {
+        last->next_of_publisher = f;
+        f->blockers++;
+    }
+    last = u64map_put(&fs->last_of_topic,
+                      topic_key(message_topic(f->body->message)), f);
+    if (last != NULL) {
+        last->next_of_topic = f;
+        f->blockers++;
+    }
+    review(fs, f);
+    *bytes_sum(fs, f) += fanout_bytes(f);
+    return f;
+}
+
+const struct fanout *fanouts_add(struct fanouts *fs, const struct fanout *model)
+{
+    struct fanout *f = enter(fs, model);
+    rows_add(fs->rows, &f->row, ROW_FANOUT, f->body->row.key);
+    return f;
+}
+
+const struct fanout *fanouts_get(const struct fanouts *fs, uint64_t id)
+{
+    return u64map_get(&fs->by_id, id);
+}
+
+struct fanout *fanouts_next_turn(struct fanouts *fs)
+{
+    if (fs->by_id.count == 0) {
+        return NULL;
+    }
+    struct fanout *f = ordered_at(&fs->runnable, seek(fs, fs->turn + 1));
+    f = f != NULL ? f : ordered_at(&fs->runnable, ordered_first());
+    assert(f != NULL); /* the oldest has no blocker */
+    touch(fs);
+    fs->turn = f->publisher;
+    rows_touch(fs->rows, &f->row);
+    return f;
+}
+
+static void release(struct fanouts *fs, struct fanout *next,
+                    struct u64map *last, uint64_t key)
+{
+    if (next == NULL) {
+        (void)u64map_remove(last, key);
+        return;
+    }
+    next->blockers--;
+    review(fs, next);
+}
+
+void fanouts_remove(struct fanouts *fs, struct fanout *f)
+{
+    struct ordered_pos at = seek(fs, f->publisher);
+    assert(ordered_at(&fs->runnable, at) == f);
+    ordered_remove(&fs->runnable, at);
+    release(fs, f->next_of_publisher, &fs->last_of_publisher, f->publisher);
+    release(fs, f->next_of_topic, &fs->last_of_topic,
+            topic_key(message_topic(f->body->message)));
+    (void)u64map_remove(&fs->by_id, f->row.key);
+    *bytes_sum(fs, f) -= fanout_bytes(f);
+    rows_remove(fs->rows, &f->row);
+    body_unref(fs->bodies, f->body);
+    fanout_free(f);
+}
+
+/* ---- sizes */
+
+uint64_t fanouts_count(const struct fanouts *fs)
+{
+    return fs->by_id.count;
+}
+
+uint64_t fanout_bytes(const struct fanout *f)
+{
+    return FANOUT_BYTES + message_size(f->body->message) +
+           f->group_count * sizeof *f->groups;
+}
+
+uint64_t fanouts_bytes(const struct fanouts *fs, bool accepted)
+{
+    return fs->bytes[accepted];
+}
+
+/* ---- rows */
+
+static int load_credit(struct fanouts *fs, struct reader *r)
+{
+    fs->debt = reader_uvarint(r);
+    fs->debt_ms = reader_uvarint(r);
+    fs->turn = reader_uvarint(r);
+    rows_adopt(fs->rows, &fs->row, ROW_FANOUT, 0);
+    fs->has_row = true;
+    return reader_done(r) && fs->debt <= DEBT_MAX ? 0 : ERR_CORRUPT;
+}
+
+int fanouts_load(struct fanouts *fs, uint64_t key, struct bytes value)
+{
+    struct reader r = reader_of(value);
+    if (key == 0) {
+        return load_credit(fs, &r);
+    }
+    struct fanout f = {.body = bodies_get(fs->bodies, key)};
+    f.flags = reader_u8(&r);
+    f.publisher = reader_uvarint(&r);
+    f.origin.node = reader_u8(&r);
+    f.origin.publisher = reader_u32(&r);
+    f.session_next = reader_uvarint(&r);
+    uint64_t group_next = reader_uvarint(&r);
+    f.group_count = (uint32_t)(reader_left(&r) / sizeof *f.groups);
+    f.group_next = (uint32_t)group_next;
+    f.groups = mem_zalloc(f.group_count + 1, sizeof *f.groups);
+    for (uint32_t i = 0; i < f.group_count; i++) {
+        f.groups[i] = reader_u64(&r);
+    }
+    bool valid = reader_done(&r) && f.body != NULL &&
+                 f.body->message->qos > 0 && f.flags <= FANOUT_FLAGS &&
+                 group_next <= f.group_count && fanouts_get(fs, key) == NULL;
+    if (valid) {
+        rows_adopt(fs->rows, &enter(fs, &f)->row, ROW_FANOUT, key);
+    }
+    mem_free(f.groups);
+    return valid ? 0 : ERR_CORRUPT;
+}
+
+void fanouts_rows(const struct fanouts *fs, rows_visit_fn *fn, void *ctx)
+{
+    if (fs->has_row) {
+        fn(ctx, &fs->row);
+    }
+    size_t cursor = 0;
+    uint64_t id = 0;
+    const struct fanout *f = NULL;
+    while ((f = u64map_next(&fs->by_id, &cursor, &id)) != NULL) {
+        fn(ctx, &f->row);
+    }
+}

@@ -1,0 +1,86 @@
+/* Fan-outs: accepted messages whose durable receivers are still to be served.
+ * A message for many receivers is stored once, and FANOUT commands copy it in
+ * slices. The fan-outs of one publisher are served in order, and so are those
+ * of one topic. Publishers take turns.
+ *
+ * A credit, which grows with cluster time, lets some messages be served at
+ * once instead. ROW_FANOUT holds the credit and the turn under key 0, and each
+ * fan-out under its message's id. All of this needs feature level 3.
+ *
+ * Owner: the machine's thread. */
+#ifndef BROKER_STATE_GROUND_FANOUTS_H
+#define BROKER_STATE_GROUND_FANOUTS_H
+
+#include "broker/state/ground/groups/groups.h"
+#include "broker/state/ground/store/bodies.h"
+
+/* The credit covers this many receivers at most. */
+#define FANOUT_CREDIT_MAX 8192u
+/* Copies on disk that each millisecond adds to the credit. */
+#define FANOUT_CREDIT_PER_MS 100u
+/* So many copies in memory cost as much as one on disk. */
+#define FANOUT_MEMORY_COPIES 16u
+
+enum fanout_flag {
+    FANOUT_ACCEPTED = 1u << 0, /* no publisher waits for the result */
+    FANOUT_LETTER = 1u << 1,   /* unless it is matched, it is a dead letter */
+    FANOUT_MATCHED = 1u << 2,  /* a receiver has it */
+    FANOUT_MISSED = 1u << 3,   /* a queue was at its bound */
+    FANOUT_FLAGS = (1u << 4) - 1
+};
+
+struct fanout {
+    struct row row; /* key: the message's id */
+    struct body *body;
+    uint64_t publisher; /* any number that identifies it */
+    struct group_origin origin;
+    unsigned flags;
+    /* The cursor: the groups that are left, and then the sessions by id. */
+    uint64_t *groups;
+    uint32_t group_count, group_next;
+    uint64_t session_next;
+
+    /* Derived from the rows. */
+    struct fanout *next_of_publisher, *next_of_topic;
+    uint8_t blockers; /* how many of those two links point to this one */
+};
+
+struct fanouts;
+
+struct fanouts *fanouts_create(struct rows *rs, struct bodies *bodies);
+void fanouts_destroy(struct fanouts *fs);
+
+/* Would a new message have to wait for an earlier one? */
+bool fanouts_precede(const struct fanouts *fs, uint64_t publisher,
+                     struct bytes topic);
+/* Does the credit cover copies on disk for so many receivers? */
+bool fanouts_credit_covers(const struct fanouts *fs, uint64_t now_ms,
+                           uint64_t receivers);
+/* Pays for copies that were made at once. The credit does not fall below 0. */
+void fanouts_credit_charge(struct fanouts *fs, uint64_t now_ms,
+                           uint64_t in_memory, uint64_t on_disk);
+
+/* Appends a copy of `model`, whose body is newer than those of all others.
+ * Takes a reference to the body, and copies the groups. */
+const struct fanout *fanouts_add(struct fanouts *fs,
+                                 const struct fanout *model);
+/* NULL if this message has no fan-out. */
+const struct fanout *fanouts_get(const struct fanouts *fs, uint64_t id);
+/* The next publisher's fan-out that waits for no other; NULL if there is no
+ * fan-out. The caller may change its flags and its cursor. */
+struct fanout *fanouts_next_turn(struct fanouts *fs);
+/* Removes one that fanouts_next_turn() has returned. */
+void fanouts_remove(struct fanouts *fs, struct fanout *f);
+
+uint64_t fanouts_count(const struct fanouts *fs);
+/* Memory that a fan-out holds, in bytes; it is equal on all replicas. */
+uint64_t fanout_bytes(const struct fanout *f);
+/* The sum for those with FANOUT_ACCEPTED, or for the others. */
+uint64_t fanouts_bytes(const struct fanouts *fs, bool accepted);
+
+/* Loads rows in order of key, after the bodies. Returns 0 or ERR_CORRUPT. */
+int fanouts_load(struct fanouts *fs, uint64_t key, struct bytes value);
+/* Visits every row, in no order. */
+void fanouts_rows(const struct fanouts *fs, rows_visit_fn *fn, void *ctx);
+
+#endif

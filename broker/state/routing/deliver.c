@@ -1,0 +1,153 @@
+#include "broker/state/routing/deliver.h"
+
+#include "base/counter.h"
+#include "base/hash.h"
+#include "base/mem.h"
+
+struct body *routing_body(struct routing *r)
+{
+    if (r->body == NULL) {
+        r->body = body_add(r->m->bodies, r->id, r->msg);
+    }
+    return r->body;
+}
+
+void routing_close(struct routing *r)
+{
+    if (r->upgraded != NULL) {
+        body_unref(r->m->bodies, r->upgraded);
+    }
+    if (r->body != NULL) {
+        body_unref(r->m->bodies, r->body);
+    }
+}
+
+static bool is_accepted(const struct routing *r)
+{
+    return r->admission == BACKLOG_ACCEPTED;
+}
+
+/* Each copy may displace another, however much of the budget is used. A full
+ * queue would otherwise grow under steady load. */
+static void allow_drop(struct machine *m)
+{
+    if (machine_level(m) >= 3) {
+        m->expire_budget++;
+        groups_allow_drop(m->groups);
+    }
+}
+
+bool deliver_applies(const struct routing *r, const struct subscription *sub)
+{
+    /* [MQTT-3.8.3-3] */
+    bool own = sub->no_local && r->msg->origin == sub->session->row.key;
+    return !own && !sub->session->ended && sub->row.key < r->id;
+}
+
+/* One copy per session: at the highest QoS of what matches [MQTT-3.3.4-2],
+ * with all its identifiers [MQTT-3.3.4-4]. */
+void deliver_to_session(struct routing *r, size_t count)
+{
+    struct machine *m = r->m;
+    struct session *s = m->hits[0]->session;
+    uint8_t granted = 0;
+    bool as_published = false;
+    size_t ids = 0;
+    for (size_t at = 0; at < count; at++) {
+        const struct subscription *sub = m->hits[at];
+        if (!deliver_applies(r, sub)) {
+            continue;
+        }
+        granted = sub->qos > granted ? sub->qos : granted;
+        as_published |= sub->retain_as_published;
+        if (sub->subscription_id == 0) {
+            continue;
+        }
+        if (ids == m->subscription_ids_cap) {
+            m->subscription_ids =
+                mem_grow(m->subscription_ids, &m->subscription_ids_cap, ids + 1,
+                         sizeof *m->subscription_ids);
+        }
+        m->subscription_ids[ids++] = sub->subscription_id;
+    }
+    if (granted == 0) {
+        return; /* the owner's node serves it, while there is one */
+    }
+    const struct queue_new n = {
+        .body = routing_body(r),
+        .qos = r->msg->qos < granted ? r->msg->qos : granted,
+        .retain = as_published && r->msg->retain,
+        .subscription_ids = m->subscription_ids,
+        .subscription_id_count = ids,
+        .accepted = is_accepted(r) && session_online(m, s),
+    };
+    allow_drop(m);
+    bool queued = queue_append(m, s, &n) || machine_level(m) < 2;
+    r->matched |= queued;
+    r->missed |= !queued;
+}
+
+/* A sink stores QoS 0 messages too, as QoS 1. Their publishers cannot be
+ * refused, so a full disk drops them. */
+static void route_qos0_to_sink(struct routing *r, struct group *g,
+                               const struct group_origin *origin)
+{
+    struct machine *m = r->m;
+    if (!is_accepted(r) && backlog_disk_is_full(m) &&
+        backlog_blocks_group(m, g)) {
+        g->counts.dropped[GROUP_DROP_FULL]++;
+        machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_BACKLOG_FULL, 1);
+        return;
+    }
+    if (r->upgraded == NULL) {
+        struct message_parts parts = message_parts_of(r->msg);
+        parts.qos = 1;
+        struct message *msg = message_create(&parts);
+        r->upgraded = body_add(m->bodies, machine_new_id(m), msg);
+        message_unref(msg);
+    }
+    r->matched |= backlog_enqueue_group(m, g, r->upgraded, origin,
+                                        r->admission) == BACKLOG_QUEUED;
+}
+
+static void route_group(struct routing *r, struct group *g,
+                        const struct group_origin *origin)
+{
+    struct machine *m = r->m;
+    /* No publisher could repeat a message that was accepted earlier, so it
+     * waits for its acknowledgement in a transient group as well. */
+    bool queues = g->durable || (is_accepted(r) && g->member_count > 0);
+    if (queues && r->msg->qos > 0) {
+        enum backlog_outcome outcome =
+            backlog_enqueue_group(m, g, routing_body(r), origin, r->admission);
+        r->matched |= outcome == BACKLOG_QUEUED;
+        r->missed |= outcome != BACKLOG_QUEUED;
+        if (outcome == BACKLOG_REJECTED) {
+            r->reason = REASON_QUOTA_EXCEEDED;
+        }
+        return;
+    }
+    struct group_member *gm =
+        groups_pick(m->groups, g, r->msg, origin, m->live, hash_u64(r->id));
+    if (gm == NULL) {
+        machine_dropped(m, COUNTER_SHARED_NO_MEMBER, 1);
+        return;
+    }
+    r->matched = true;
+    if (machine_is_self(m, gm->node)) {
+        m->opt.events->group_deliver(m->opt.ctx, gm, 0, r->msg, false);
+    }
+}
+
+void deliver_to_group(struct routing *r, struct group *g,
+                      const struct group_origin *origin)
+{
+    if (g->durable) {
+        allow_drop(r->m);
+    }
+    if (g->policy.sink && r->msg->qos == 0) {
+        route_qos0_to_sink(r, g, origin);
+    } else {
+        route_group(r, g, origin);
+    }
+}

@@ -1,0 +1,32 @@
+/* Gives a message to one receiver. Private to broker/state/.
+ * Owner: the machine's thread. */
+#ifndef BROKER_STATE_ROUTING_DELIVER_H
+#define BROKER_STATE_ROUTING_DELIVER_H
+
+#include "broker/state/model/backlog_private.h"
+
+/* A message on its way; the body is made when the first receiver needs it. */
+struct routing {
+    struct machine *m;
+    struct message *msg;
+    uint64_t id;
+    enum backlog_admission admission;
+    struct body *body;     /* a reference, or NULL */
+    struct body *upgraded; /* a QoS 0 message at QoS 1, for sinks; likewise */
+    bool matched;          /* a receiver that all replicas know has it */
+    bool missed;           /* a queue was at its bound */
+    uint8_t reason;
+};
+
+struct body *routing_body(struct routing *r);
+/* Releases the bodies. */
+void routing_close(struct routing *r);
+
+/* Does the message reach the session through this subscription? */
+bool deliver_applies(const struct routing *r, const struct subscription *sub);
+/* To the session of the `count` subscriptions that receivers_next() found. */
+void deliver_to_session(struct routing *r, size_t count);
+void deliver_to_group(struct routing *r, struct group *g,
+                      const struct group_origin *origin);
+
+#endif

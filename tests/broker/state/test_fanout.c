@@ -1,0 +1,339 @@
+/* Messages for many receivers are copied in slices, in order, exactly once. */
+#include "tests/broker/state/backlog_fixture.h"
+
+#include "base/rand.h"
+#include "broker/state/model/machine_internal.h"
+
+#define SESSIONS 24u
+
+static struct fixture *f;
+static uint64_t sessions[SESSIONS];
+
+static void set_up(void)
+{
+    f = fixture_open();
+    f->at.level = 3;
+    (void)fixture_setting(f, "queue_head_max", "");
+}
+
+static void tear_down(void)
+{
+    fixture_check(f);
+    fixture_close(f);
+}
+
+TestSuite(fanout, .init = set_up, .fini = tear_down);
+
+static uint64_t subscriber(unsigned number, const char *filter, bool online)
+{
+    char name[16];
+    (void)snprintf(name, sizeof name, "s%u", number);
+    uint64_t conn = number + 1;
+    uint64_t s =
+        OPEN(f, .node = 1, .conn = conn, .client = name, .expiry_s = 100);
+    (void)SUBSCRIBE(f, .node = 1, .conn = conn, .session = s, .filter = filter,
+                    .qos = 1);
+    if (!online) {
+        (void)CLOSE(f, .node = 1, .conn = conn, .session = s);
+    }
+    return s;
+}
+
+static void subscribe_all(const char *filter, bool online)
+{
+    for (unsigned i = 0; i < SESSIONS; i++) {
+        sessions[i] = subscriber(i, filter, online);
+    }
+}
+
+/* As an earlier burst would. */
+static void use_credit(void)
+{
+    for (size_t i = 0; i < 2; i++) {
+        fanouts_credit_charge(f->m[i]->fanouts, f->at.stamp_ms, 0,
+                              FANOUT_CREDIT_MAX);
+    }
+}
+
+static void slice(uint32_t max)
+{
+    const struct command c = {.type = COMMAND_FANOUT, .fanout_max = max};
+    (void)fixture_apply(f, 1, &c);
+}
+
+static uint64_t pending(void)
+{
+    return fixture_backlog(f).fanouts;
+}
+
+static uint64_t stored(void)
+{
+    struct machine_counts counts;
+    machine_counts(f->m[0], &counts);
+    return counts.queued + fixture_backlog(f).disk_messages;
+}
+
+static bool leader_has_a_slice(void)
+{
+    struct buf command = {0};
+    bool has = machine_propose_fanout(f->m[0], 0, &command);
+    buf_close(&command);
+    return has;
+}
+
+static struct machine_result publish(uint64_t publisher, const char *topic,
+                                     const char *payload)
+{
+    return PUBLISH(f, .session = publisher, .topic = topic, .payload = payload,
+                   .qos = 1);
+}
+
+Test(fanout, no_entry_of_a_burst_stores_more_than_its_budget)
+{
+    const unsigned count = 3000;
+    const unsigned messages = 40;
+    for (unsigned i = 0; i < count; i++) {
+        (void)subscriber(i, "t", false);
+    }
+    struct buf batch = {0};
+    const struct command c = {
+        .type = COMMAND_PUBLISH,
+        .publish = {.expiry_s = NEVER,
+                    .message = {.topic = bytes_str("t"), .qos = 1}}};
+    for (unsigned i = 0; i < messages; i++) {
+        command_encode(&batch, &c);
+    }
+    (void)fixture_batch(f, 1, buf_bytes(&batch));
+    buf_close(&batch);
+    cr_assert_leq(stored(), MACHINE_RECEIVERS_ENTRY);
+    while (leader_has_a_slice()) {
+        uint64_t before = stored();
+        slice(UINT32_MAX);
+        cr_assert_leq(stored() - before, MACHINE_FANOUT_MAX);
+    }
+    cr_assert_eq(stored(), (uint64_t)count * messages);
+}
+
+Test(fanout, the_credit_returns_with_time_and_few_receivers_need_none)
+{
+    subscribe_all("wide", true);
+    (void)subscriber(SESSIONS, "narrow", true);
+    use_credit();
+    cr_assert_neq(publish(1, "wide", "a").fanout_bytes, 0);
+    cr_assert_eq(publish(2, "narrow", "b").fanout_bytes, 0);
+    cr_assert_eq(effects_of(f, EFFECT_DELIVER), 1);
+    cr_assert_neq(publish(1, "narrow", "c").fanout_bytes, 0, "same publisher");
+    cr_assert_neq(publish(2, "narrow", "d").fanout_bytes, 0, "same topic");
+    slice(UINT32_MAX);
+    cr_assert_eq(pending(), 0);
+    f->at.stamp_ms++;
+    cr_assert_eq(publish(1, "wide", "e").fanout_bytes, 0);
+    cr_assert_eq(effects_of(f, EFFECT_DELIVER), SESSIONS);
+}
+
+Test(fanout, publishers_take_turns)
+{
+    subscribe_all("+", true);
+    use_credit();
+    for (unsigned i = 0; i < 5; i++) {
+        (void)publish(1, "a", "first");
+    }
+    (void)publish(2, "b", "second");
+    slice(4);
+    cr_assert_str_eq(effect_at(f, EFFECT_DELIVER, 0)->payload, "first");
+    slice(4);
+    cr_assert_str_eq(effect_at(f, EFFECT_DELIVER, 0)->payload, "second");
+}
+
+Test(fanout, a_retained_copy_does_not_overtake_older_messages)
+{
+    subscribe_all("t", true);
+    use_credit();
+    (void)PUBLISH(f, .topic = "t", .payload = "1", .qos = 1, .retain = true);
+    (void)PUBLISH(f, .topic = "t", .payload = "2", .qos = 1, .retain = true);
+    (void)SUBSCRIBE(f, .node = 1, .conn = 1, .session = sessions[0],
+                    .filter = "t", .qos = 1);
+    cr_assert_eq(effects_of(f, EFFECT_DELIVER), 0);
+    uint64_t late = subscriber(SESSIONS, "t", true);
+    cr_assert_str_eq(effect_at(f, EFFECT_DELIVER, 0)->payload, "2");
+    slice(UINT32_MAX);
+    cr_assert_eq(effects_of(f, EFFECT_DELIVER), 2 * (size_t)SESSIONS);
+    for (size_t i = 0; i < 2 * (size_t)SESSIONS; i++) {
+        cr_assert_neq(effect_at(f, EFFECT_DELIVER, i)->session, late);
+    }
+}
+
+Test(fanout, a_group_that_rejects_is_asked_once_and_gets_each_message_once)
+{
+    subscribe_all("t", false);
+    (void)fixture_setting(f, "shared_group/g/t",
+                          "declared=true max_messages=1 overflow=reject");
+    use_credit();
+    cr_assert(publish(1, "t", "a").routed);
+    cr_assert(publish(1, "t", "b").routed);
+    slice(1);
+    fixture_reload(f, 1);
+    cr_assert_eq(publish(1, "t", "c").reason, REASON_QUOTA_EXCEEDED);
+    slice(UINT32_MAX);
+    const struct group *g =
+        groups_named(machine_groups(f->m[0]), bytes_str("$share/g/t"));
+    cr_assert_eq(group_waiting(g), 2);
+    cr_assert_eq(session_of(f, "s0").queued, 2);
+}
+
+Test(fanout, full_memory_refuses_publishers_and_does_not_stop_time_outs)
+{
+    subscribe_all("t", false);
+    (void)fixture_setting(f, "queue_memory_max", "8000");
+    (void)PUBLISH(f, .topic = "t", .payload = "late", .qos = 1, .delayed = true,
+                  .delay_ms = 1);
+    use_credit();
+    unsigned accepted = 0;
+    while (publish(1, "t", "x").routed) {
+        cr_assert_lt(++accepted, 10);
+    }
+    cr_assert_gt(accepted, 0);
+    cr_assert_eq(pending(), accepted);
+    cr_assert_neq(machine_next_fire(f->m[0]), UINT64_MAX);
+    slice(UINT32_MAX);
+    cr_assert(publish(1, "t", "x").routed);
+}
+
+Test(fanout, time_outs_wait_for_the_fan_outs_of_earlier_ones)
+{
+    subscribe_all("t", false);
+    (void)fixture_setting(f, "queue_memory_max", "8000");
+    for (unsigned i = 0; i < 4; i++) {
+        (void)PUBLISH(f, .topic = "t", .payload = "late", .qos = 1,
+                      .delayed = true, .delay_ms = i < 3 ? 1 : 1000);
+    }
+    f->at.stamp_ms += 10;
+    use_credit();
+    fixture_fire(f, f->at.stamp_ms);
+    cr_assert_eq(pending(), 3);
+    cr_assert_eq(machine_next_fire(f->m[0]), UINT64_MAX);
+    slice(UINT32_MAX);
+    cr_assert_neq(machine_next_fire(f->m[0]), UINT64_MAX);
+}
+
+Test(fanout, a_time_out_whose_subscribers_have_left_becomes_a_dead_letter)
+{
+    subscribe_all("t", true);
+    (void)PUBLISH(f, .topic = "t", .payload = "late", .qos = 1, .delayed = true,
+                  .delay_ms = 1);
+    f->at.stamp_ms += 10;
+    use_credit();
+    fixture_fire(f, f->at.stamp_ms);
+    for (unsigned i = 0; i < SESSIONS; i++) {
+        (void)fixture_unsubscribe(f, 1, i + 1, sessions[i], "t");
+    }
+    const struct lanes *lanes = machine_lanes(f->m[0]);
+    cr_assert_null(lanes_find(lanes, bytes_str("$delayed")));
+    slice(UINT32_MAX);
+    cr_assert_eq(lanes_find(lanes, bytes_str("$delayed"))->count, 1);
+}
+
+Test(fanout, the_result_follows_from_the_receivers)
+{
+    struct machine_result r = {.reason = REASON_NO_MATCHING_SUBSCRIBERS};
+    machine_result_resolve(&r, true, true);
+    cr_assert_eq(r.reason, REASON_SUCCESS);
+    r.reason = REASON_NO_MATCHING_SUBSCRIBERS;
+    machine_result_resolve(&r, false, true);
+    cr_assert_eq(r.reason, REASON_QUOTA_EXCEEDED);
+    r = (struct machine_result){.reason = REASON_NO_MATCHING_SUBSCRIBERS,
+                                .on_miss = MACHINE_MISS_RELEASE};
+    machine_result_resolve(&r, false, true);
+    cr_assert(r.missed && r.reason == REASON_NO_MATCHING_SUBSCRIBERS);
+}
+
+/* ---- random publishers, slices and reloads */
+
+#define MESSAGES   200u
+#define PUBLISHERS 3u
+#define TOPICS     3u
+
+static const char *const topics[TOPICS] = {"a/x", "a/y", "b/x"};
+static const struct {
+    const char *text;
+    unsigned topics; /* a bit for each that it matches */
+} filters[] = {{"#", 7}, {"a/+", 3}, {"+/x", 5}, {"b/x", 4}, {"a/y", 2}};
+
+static struct {
+    unsigned wants[SESSIONS];
+    unsigned publisher[MESSAGES], topic[MESSAGES];
+    bool got[SESSIONS][MESSAGES];
+} model;
+
+static void expect_in_order(unsigned session, unsigned message)
+{
+    cr_assert(!model.got[session][message], "a second copy");
+    for (unsigned later = message + 1; later < MESSAGES; later++) {
+        bool related = model.publisher[later] == model.publisher[message] ||
+                       model.topic[later] == model.topic[message];
+        cr_assert(!related || !model.got[session][later], "overtaken");
+    }
+    model.got[session][message] = true;
+}
+
+static void check_deliveries(void)
+{
+    for (size_t i = 0; i < f->count; i++) {
+        const struct effect *e = &f->effects[i];
+        if (e->kind == EFFECT_DELIVER) {
+            expect_in_order((unsigned)e->conn - 1,
+                            (unsigned)strtoul(e->payload, NULL, 10));
+        }
+    }
+}
+
+static void run(uint64_t seed)
+{
+    struct rand rand;
+    rand_seed(&rand, seed);
+    memset(&model, 0, sizeof model);
+    for (unsigned i = 0; i < SESSIONS; i++) {
+        size_t first = rand_below(&rand, 5);
+        size_t second = rand_below(&rand, 5);
+        uint64_t s = subscriber(i, filters[first].text, true);
+        (void)SUBSCRIBE(f, .node = 1, .conn = i + 1, .session = s,
+                        .filter = filters[second].text, .qos = 1);
+        model.wants[i] = filters[first].topics | filters[second].topics;
+    }
+    for (unsigned n = 0; n < MESSAGES || pending() > 0;) {
+        uint64_t what = rand_below(&rand, 20);
+        f->count = 0;
+        if (what < 6 && n < MESSAGES) {
+            char payload[16];
+            (void)snprintf(payload, sizeof payload, "%u", n);
+            model.publisher[n] = (unsigned)rand_below(&rand, PUBLISHERS);
+            model.topic[n] = (unsigned)rand_below(&rand, TOPICS);
+            (void)publish(model.publisher[n], topics[model.topic[n]], payload);
+            n++;
+        } else if (what < 16) {
+            slice(1 + (uint32_t)rand_below(&rand, 60));
+        } else if (what < 18) {
+            use_credit();
+        } else if (what < 19) {
+            f->at.stamp_ms++;
+        } else {
+            fixture_reload(f, 1);
+            fixture_check(f);
+        }
+        check_deliveries();
+    }
+    for (unsigned i = 0; i < SESSIONS; i++) {
+        for (unsigned n = 0; n < MESSAGES; n++) {
+            cr_assert_eq(model.got[i][n], model.wants[i] >> model.topic[n] & 1);
+        }
+    }
+}
+
+Test(fanout, every_session_gets_each_message_once_and_in_order)
+{
+    for (uint64_t seed = 1; seed <= 5; seed++) {
+        run(seed);
+        tear_down();
+        set_up();
+    }
+}

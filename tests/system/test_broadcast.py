@@ -1,0 +1,79 @@
+"""A message for many persistent sessions slows its publisher, and no other client."""
+import unittest
+
+import fleet
+import mqtt
+from harness import Cluster, wait_until
+
+SESSIONS = range(9000)  # more than any message is copied to at once
+SAMPLE = SESSIONS[::97]
+
+
+def payloads(count):
+    return [b"%016d" % n for n in range(count)]
+
+
+def metric(cluster, name):
+    return sum(node.api("/api/v5/nodes/avocet%d@127.0.0.1/metrics" % node.number)[1][name]
+               for node in cluster.nodes if node.alive())
+
+
+class BroadcastTest(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = cls.enterClassContext(Cluster(3))
+        fleet.subscribe_and_leave(cls.cluster.nodes[0].mqtt, SESSIONS, "fleet/#")
+
+    def expect(self, sent):
+        for got in fleet.collect(self.cluster.leader().mqtt, SAMPLE, len(sent)):
+            self.assertEqual(got, sent)
+
+    def test_a_bystander_is_served_while_the_publisher_waits(self):
+        port = self.cluster.followers()[0].mqtt
+        sent = payloads(100)
+        watcher = mqtt.Client(port, "watcher", version=5, expiry=60, timeout=120)
+        watcher.subscribe(["fleet/#", "other"], 1)
+        publisher = mqtt.Client(port, "publisher", timeout=120)
+        bystander = mqtt.Client(port, "bystander", timeout=120)
+        ids = [publisher.publish("fleet/%d" % (n % 3), payload, 1, wait=False)
+               for n, payload in enumerate(sent)]
+        got = [watcher.message().payload]
+        bystander.publish("other", b"other", 1)
+        got += [watcher.message().payload for _ in sent]
+        self.assertEqual(got[-1], sent[-1], "the bystander waited for the whole broadcast")
+        self.assertEqual([payload for payload in got if payload != b"other"], sent)
+        self.assertEqual([publisher.expect(mqtt.PUBACK).id for _ in ids], ids)
+        self.expect(sent)
+
+    def test_messages_over_http_are_safe_before_they_are_copied(self):
+        sent = payloads(30)
+        leader = self.cluster.leader()
+        status, answers = leader.api("/api/v5/publish/bulk", "POST", [
+            {"topic": "fleet/http", "payload": payload.decode(), "qos": 1} for payload in sent])
+        leader.kill()
+        self.assertEqual((status, len(answers)), (200, len(sent)))
+        self.expect(sent)
+        leader.start()
+        leader.wait_serving(60)
+
+    def test_qos_2_and_time_outs_and_wills_keep_their_order(self):
+        sent = payloads(5)
+        created = metric(self.cluster, "fanout.created")
+        client = mqtt.Client(self.cluster.followers()[0].mqtt, "sender", clean=False, timeout=60,
+                             will={"topic": "fleet/will", "payload": sent[4], "qos": 1})
+        for payload in sent[:2]:
+            self.assertEqual(client.publish("fleet/once", payload, 2).kind, mqtt.PUBCOMP)
+        for payload in sent[2:4]:
+            client.publish("$delayed/1/fleet/late", payload, 1)
+        wait_until(lambda: metric(self.cluster, "fanout.created") == created + 4, 30, "time-outs")
+        client.close()
+        self.expect(sent)
+
+    def test_the_reason_code_is_that_of_the_receivers(self):
+        client = mqtt.Client(self.cluster.leader().mqtt, "asker", version=5, timeout=60)
+        self.assertEqual(client.publish("fleet/all", b"x", 1).reason, 0)
+        self.expect([b"x"])
+
+
+if __name__ == "__main__":
+    unittest.main()
