@@ -3,6 +3,9 @@
  * sim --file FILE     runs what FILE lists, see tests/sim/seeds.txt
  * sim --minutes M     goes on with new seeds until then
  * sim --twice         runs each seed again: it must be the same run
+ * sim --skip N        starts N seeds after the first
+ *
+ * The default of --first is AVOCET_TEST_SEED, or 1 if that is not set.
  *
  * What is not said is drawn from the seed: two of five run whole MQTT nodes,
  * every third five nodes, every 13th three voters and four replicas, every
@@ -24,6 +27,7 @@
 
 static const struct option long_options[] = {
     {"first", required_argument, NULL, 'f'},
+    {"skip", required_argument, NULL, 's'},
     {"seeds", required_argument, NULL, 'n'},
     {"seconds", required_argument, NULL, 't'},
     {"nodes", required_argument, NULL, 'k'},
@@ -40,7 +44,7 @@ static const struct option long_options[] = {
 /* As the command line has it; 0 or NULL: drawn from the seed. */
 struct wish {
     struct sim_options opt;
-    uint64_t first, seeds, minutes;
+    uint64_t first, skip, seeds, minutes;
     const char *file;
     bool twice;
 };
@@ -178,6 +182,9 @@ static bool parse(int argc, char **argv, struct wish *w)
         case 'f':
             w->first = number;
             break;
+        case 's':
+            w->skip = number;
+            break;
         case 'n':
             w->seeds = number;
             break;
@@ -223,6 +230,10 @@ static bool parse(int argc, char **argv, struct wish *w)
 int main(int argc, char **argv)
 {
     struct wish w = {.opt = {.seconds = 60}, .first = 1, .seeds = 1};
+    const char *seed = getenv("AVOCET_TEST_SEED");
+    if (seed != NULL) {
+        w.first = strtoull(seed, NULL, 10);
+    }
     if (!parse(argc, argv, &w)) {
         (void)fprintf(stderr, "sim: see the head of tests/sim/sim_main.c\n");
         return 2;
@@ -235,10 +246,12 @@ int main(int argc, char **argv)
     if (w.file != NULL) {
         status = run_file(w.file, w.opt.verbose);
     } else {
-        for (uint64_t i = 0;
-             w.minutes == 0 ? i < w.seeds : clock_mono_ms() < end_ms; i++) {
-            run_seed(&w, w.first + i);
+        uint64_t first = w.first + w.skip;
+        uint64_t i = 0;
+        for (; w.minutes == 0 ? i < w.seeds : clock_mono_ms() < end_ms; i++) {
+            run_seed(&w, first + i);
         }
+        printf("seeds %" PRIu64 " to %" PRIu64 "\n", first, first + i - 1);
     }
     totals_print();
     printf("%" PRIu64 " passed, %" PRIu64 " failed\n", passed, failed);
