@@ -1,6 +1,7 @@
 """The judge judged: bugs that are planted in a build of their own
 (base/planted.h), one at a time; each must be found."""
 import os
+import shutil
 import subprocess
 import sys
 
@@ -59,8 +60,10 @@ def run_unit_test(run, name):
 def run_one(run, directory, name, seed):
     env = dict(os.environ, PLANTED_BUG=name,
                AVOCETD=built(run, "admin", "avocetd"))
+    place = os.path.join(directory, name, str(seed))
+    shutil.rmtree(place, ignore_errors=True)  # of an earlier run with this seed
     done = subprocess.run(
-        [sys.executable, run, "--dir", os.path.join(directory, name, str(seed)),
+        [sys.executable, run, "--dir", place,
          "--profile", "ci", "--round", str(BUGS[name]), "--seed", str(seed)],
         env=env, capture_output=True, text=True)
     lines = [x for x in done.stdout.splitlines() if "violated: " in x]
@@ -72,6 +75,9 @@ def run_all(run, directory, names, seed):
     missed = 0
     names = names or [*BUGS, *UNIT_TESTS]
     for name in names:
+        if name not in BUGS and name not in UNIT_TESTS:
+            sys.exit("tests/chaos/planted.py does not list the bug %s: add it "
+                     "to BUGS or UNIT_TESTS" % name)
         if name in UNIT_TESTS:
             by = run_unit_test(run, name)
             missed += not by
