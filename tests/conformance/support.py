@@ -65,7 +65,8 @@ def certificates():
     if _certificates is None:
         folder = tempfile.mkdtemp(prefix="avocet-certs-")
         atexit.register(shutil.rmtree, folder, True)
-        _certificates = Certificates(folder)
+        # Every file makes its own, and RSA keys take a second of CPU time.
+        _certificates = Certificates(folder, client_key=Certificates.EC)
     return _certificates
 
 

@@ -9,7 +9,7 @@ class Certificates:
     EC = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1")
     RSA = ("-newkey", "rsa:2048")  # all that some client programs read
 
-    def __init__(self, directory):
+    def __init__(self, directory, client_key=RSA):
         self.dir = directory
         self.authority("ca", "Test authority")
         self.authority("stranger", "Another authority")
@@ -17,9 +17,9 @@ class Certificates:
                    "subjectAltName=DNS:localhost,IP:127.0.0.1\n"
                    "extendedKeyUsage=serverAuth\n")
         self.issue("client", self.CLIENT_NAME, "extendedKeyUsage=clientAuth\n",
-                   key=self.RSA)
+                   key=client_key)
         self.issue("forged", self.CLIENT_NAME, "extendedKeyUsage=clientAuth\n",
-                   "stranger", self.RSA)
+                   "stranger", client_key)
 
     def path(self, name):
         """For example "ca.pem", "client.key"."""
