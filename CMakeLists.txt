@@ -11,7 +11,7 @@ endif()
 
 set(SANITIZE "" CACHE STRING "Sanitizers, e.g. address,undefined or thread")
 option(FUZZ "Build the fuzz targets (clang)" OFF)
-option(COVERAGE "Instrument for gcov" OFF)
+option(COVERAGE "Instrument for llvm-cov (clang)" OFF)
 option(WERROR "Warnings are errors" OFF)
 option(PLANTED_BUGS "Bugs that tests/chaos must find (base/planted.h)" OFF)
 option(HARDEN "Hardening flags" ON)
@@ -82,8 +82,12 @@ elseif(HARDEN)
   target_link_options(options INTERFACE -pie)
 endif()
 if(COVERAGE)
-  target_compile_options(flags INTERFACE --coverage -O0)
-  target_link_options(flags INTERFACE --coverage)
+  # %c maps the counters into their file, so that a killed process keeps them.
+  # %m makes that one file for each program, which all its processes share.
+  set(profile -fprofile-instr-generate=${CMAKE_BINARY_DIR}/counters/%c%m.profraw)
+  target_compile_options(flags INTERFACE ${profile} -fcoverage-mapping
+    -fprofile-update=atomic "SHELL:-mllvm -runtime-counter-relocation")
+  target_link_options(flags INTERFACE ${profile})
 endif()
 # Assertions stay in every build.
 string(REPLACE "-DNDEBUG" "" CMAKE_C_FLAGS_RELEASE "${CMAKE_C_FLAGS_RELEASE}")

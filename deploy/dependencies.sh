@@ -22,7 +22,7 @@ test_packages=("${package_packages[@]}" ninja-build lld libcriterion-dev libjwt-
     procps python3-yaml python3-jsonschema shellcheck systemd man-db valgrind
     python3-paho-mqtt libpaho-mqtt-dev node-mqtt nodejs libmqtt-client-java
     default-jdk-headless golang-go golang-github-eclipse-paho.mqtt.golang-dev
-    chromium chromium-driver python3-selenium clang libclang-rt-dev
+    chromium chromium-driver python3-selenium clang libclang-rt-dev llvm
     clang-format clang-tidy kcat flake8 mypy eslint)
 
 mode=${1:-}

@@ -12,6 +12,22 @@ if(HAVE_LLD)
   add_link_options(-fuse-ld=lld)
 endif()
 
+# ---- tiers: see tests/run.sh
+function(add_label label)
+  set_property(TEST ${ARGN} APPEND PROPERTY LABELS ${label})
+endfunction()
+
+# deep_only(TEST...): only the deep tier runs these.
+function(deep_only)
+  add_label(deep ${ARGN})
+endfunction()
+
+# rotate(GROUP TEST...): the first tier runs one of these, which its seed selects.
+# The deep tier runs all.
+function(rotate group)
+  add_label(rotate_${group} ${ARGN})
+endfunction()
+
 file(GLOB support_sources CONFIGURE_DEPENDS support/*.c)
 if(support_sources)
   add_library(test_support STATIC ${support_sources})
@@ -114,7 +130,7 @@ foreach(file ${race_tests})
   add_executable(${name} ${file})
   target_link_libraries(${name} PRIVATE test_support broker)
   add_test(NAME ${name} COMMAND ${name})
-  set_tests_properties(${name} PROPERTIES TIMEOUT 120 LABELS race)
+  set_tests_properties(${name} PROPERTIES TIMEOUT 120 LABELS race PROCESSORS 3)
 endforeach()
 foreach(name plugins_host_test_host plugins_host_test_load plugins_test_shipped
         plugins_database_test_database
@@ -125,7 +141,8 @@ endforeach()
 
 # Whole-process and cluster tests: real daemons, real clients. Most of their time
 # they wait, so several run side by side; RUN_SERIAL have those that fill the
-# machine or measure time.
+# machine or measure time. tests/run.sh gives ctest four slots for each core, and
+# PROCESSORS is the number of slots that a test takes.
 # Sets `out` to the NAME of every `folder`/test_NAME.py.
 function(process_tests folder out)
   file(GLOB files CONFIGURE_DEPENDS ${folder}/test_*.py)
@@ -186,16 +203,35 @@ if(TARGET avocetd AND PYTHON3)
     "AVOCETD=$<TARGET_FILE:avocetd>;FAULTY_DISK_LIBRARY=$<TARGET_FILE:faulty_disk>")
 
   # The fault campaign: tests/chaos/README.md.
-  add_test(NAME chaos COMMAND ${PYTHON3}
-    ${CMAKE_CURRENT_SOURCE_DIR}/chaos/run --profile ci)
-  set_tests_properties(chaos PROPERTIES TIMEOUT 900 LABELS chaos
-    RUN_SERIAL TRUE ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
+  foreach(profile short ci)
+    add_test(NAME chaos_${profile} COMMAND ${PYTHON3}
+      ${CMAKE_CURRENT_SOURCE_DIR}/chaos/run --profile ${profile})
+    set_tests_properties(chaos_${profile} PROPERTIES TIMEOUT 900 LABELS chaos
+      RUN_SERIAL TRUE ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
+  endforeach()
+  deep_only(chaos_ci)
+
+  # One test for each PLANTED(name) in the product: the campaign must find it.
+  if(PLANTED_BUGS)
+    execute_process(
+      COMMAND grep -rhoP --include=*.c "PLANTED\\(\\K\\w+"
+        admin base broker cluster plugins storage
+      WORKING_DIRECTORY ${PROJECT_SOURCE_DIR} OUTPUT_VARIABLE bugs
+      COMMAND_ERROR_IS_FATAL ANY)
+    string(REGEX MATCHALL "[^\n]+" bugs "${bugs}")
+    list(REMOVE_DUPLICATES bugs)
+    foreach(bug ${bugs})
+      add_test(NAME planted_${bug} COMMAND ${PYTHON3}
+        ${CMAKE_CURRENT_SOURCE_DIR}/chaos/run --planted ${bug})
+      set_tests_properties(planted_${bug} PROPERTIES TIMEOUT 900 LABELS planted)
+    endforeach()
+  endif()
 
   # The dashboard, in a browser.
   add_test(NAME dashboard
     COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/dashboard/test_dashboard.py)
   set_tests_properties(dashboard PROPERTIES TIMEOUT 400 LABELS system
-    PROCESSORS 2 ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
+    PROCESSORS 3 ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
 
   # Every statement of the standards, over every transport.
   add_test(NAME conformance_table
@@ -209,6 +245,7 @@ if(TARGET avocetd AND PYTHON3)
       LABELS conformance
       ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>;AVOCET_TRANSPORT=${transport}")
   endforeach()
+  rotate(transport conformance_tls conformance_ws conformance_wss conformance_unix)
 
   # What operators get: the package, its files, a node as a service.
   process_tests(deploy names)
@@ -219,7 +256,12 @@ if(TARGET avocetd AND PYTHON3)
       ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>;AVOCET_BUILD=${CMAKE_BINARY_DIR}")
   endforeach()
 
-  set_tests_properties(deploy_upgrade PROPERTIES PROCESSORS 2)
+  set_tests_properties(deploy_upgrade PROPERTIES PROCESSORS 3)
+  add_test(NAME deploy_upgrade_0.1.0
+    COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/deploy/test_upgrade.py)
+  set_tests_properties(deploy_upgrade_0.1.0 PROPERTIES TIMEOUT 400 LABELS upgrade
+    ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>;UPGRADE_FROM=0.1.0")
+  deep_only(deploy_upgrade_0.1.0)
 
   # Real clients, and Debian's Mosquitto beside it.
   process_tests(interop names)
@@ -230,11 +272,17 @@ if(TARGET avocetd AND PYTHON3)
       ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
   endforeach()
 
-  # Long tests start first, so that short ones fill the gaps at the end.
-  set_tests_properties(system_admin system_admin_operate system_cluster
-    system_delayed system_groups system_storage dashboard deploy_chart
-    deploy_files deploy_upgrade interop_libraries interop_mosquitto_twin
-    PROPERTIES COST 50)
+  # Long tests start first, so that short ones fill the gaps at the end. The longest,
+  # and those that take several slots, must not wait until the very end.
+  set_tests_properties(system_admin system_admin_operate system_backlog
+    system_clean_sessions system_cluster system_delayed system_groups
+    system_resources system_storage deploy_chart deploy_files interop_failover
+    interop_libraries interop_mosquitto_twin PROPERTIES COST 50)
+  set_tests_properties(dashboard deploy_upgrade conformance_tcp conformance_tls
+    conformance_ws conformance_wss conformance_unix PROPERTIES COST 200)
+
+  # The process tests that the stage asan runs.
+  add_label(asan conformance_tcp system_rights abuse_transports)
 endif()
 
 # Deterministic simulation.
@@ -249,17 +297,22 @@ if(sim_sources)
   if(NOT SANITIZE)
     target_link_libraries(sim PRIVATE ${JEMALLOC_LIBRARY})
   endif()
-  # 250 seeds in parts, so that all cores have some. The time-outs allow for
+  # Consecutive seeds from AVOCET_TEST_SEED on, in parts, so that all cores have
+  # some: 200, and 2,000 more in the deep tier. The time-outs allow for
   # tests/run.sh, which runs these at idle priority.
-  foreach(first RANGE 1 250 125)
-    add_test(NAME sim_${first} COMMAND sim --first ${first} --seeds 125)
-    set_tests_properties(sim_${first} PROPERTIES TIMEOUT 900 LABELS sim
-      PROCESSORS 2)
+  foreach(part RANGE 1 44)
+    math(EXPR skip "(${part} - 1) * 50")
+    add_test(NAME sim_part_${part} COMMAND sim --skip ${skip} --seeds 50)
+    set_tests_properties(sim_part_${part} PROPERTIES TIMEOUT 1800 LABELS sim)
+    if(part GREATER 4)
+      deep_only(sim_part_${part})
+    endif()
   endforeach()
   add_test(NAME sim_again
     COMMAND sim --file ${CMAKE_CURRENT_SOURCE_DIR}/sim/seeds.txt)
-  add_test(NAME sim_twice COMMAND sim --first 1 --seeds 8 --twice)
-  set_tests_properties(sim_again sim_twice PROPERTIES TIMEOUT 900 LABELS sim)
+  add_test(NAME sim_twice COMMAND sim --seeds 8 --twice)
+  set_tests_properties(sim_again sim_twice PROPERTIES TIMEOUT 1800 LABELS sim)
+  add_label(asan sim_again)
 endif()
 
 # The load generator of tests/bench, and what a broker is measured against.
@@ -274,14 +327,15 @@ if(mqttload_sources)
   add_executable(relay bench/relay.c)
   target_link_libraries(relay PRIVATE flags)
 
-  # What a message costs, in instructions.
+  # What a message costs, in instructions. Other load makes the batches smaller
+  # and the count higher.
   find_program(VALGRIND valgrind)
   if(VALGRIND AND TARGET avocetd AND PYTHON3 AND NOT SANITIZE)
     add_test(NAME bench_instructions
       COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/bench/instructions.py
         --check)
     set_tests_properties(bench_instructions PROPERTIES TIMEOUT 300 LABELS bench
-      PROCESSORS 2 ENVIRONMENT
+      RUN_SERIAL TRUE COST 300 ENVIRONMENT
       "AVOCETD=$<TARGET_FILE:avocetd>;MQTTLOAD=$<TARGET_FILE:mqttload>")
   endif()
 endif()
@@ -308,7 +362,7 @@ foreach(file ${fuzz_sources})
     add_executable(${name} ${file})
     target_link_options(${name} PRIVATE -fsanitize=fuzzer)
     add_test(NAME ${name}
-      COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/fuzz/run --seconds 2
+      COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/fuzz/run --seconds 1
         ${decoder})
   else()
     add_executable(${name} ${file})
@@ -328,6 +382,12 @@ foreach(file ${fuzz_sources})
     target_link_libraries(${name} PRIVATE ${plugin}_objects)
   endif()
 endforeach()
+if(FUZZ)
+  add_test(NAME fuzz_longer
+    COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/fuzz/run --seconds 10)
+  set_tests_properties(fuzz_longer PROPERTIES TIMEOUT 1800 LABELS fuzz RUN_SERIAL TRUE)
+  deep_only(fuzz_longer)
+endif()
 target_link_libraries(fuzz_session PRIVATE sim_objects)
 add_dependencies(fuzz_sink_definition sink_http_plugin) # which it loads
 target_link_libraries(fuzz_sink_settings PRIVATE sink_http sink_postgresql sink_kafka base)

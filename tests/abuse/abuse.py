@@ -19,10 +19,11 @@ sys.path[1:1] = [os.path.join(HERE, "..", "system"),
                  os.path.join(HERE, "..", "conformance")]
 
 import mqtt  # noqa: E402
+import tier  # noqa: E402
 from harness import AVOCETD, Cluster, is_sanitized, wait_until  # noqa: E402
 
-SECONDS = float(os.environ.get("ABUSE_SECONDS", "6"))
-SEED = int(os.environ.get("ABUSE_SEED", "1"))
+SECONDS = float(os.environ.get("ABUSE_SECONDS", 20 if tier.DEEP else 3))
+SEED = int(os.environ.get("ABUSE_SEED", tier.SEED))
 IP_BIND_ADDRESS_NO_PORT = 24  # of Linux
 VECTORS = os.path.join(HERE, "..", "vectors")
 SANITIZED = is_sanitized()
