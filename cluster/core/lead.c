@@ -51,6 +51,7 @@ void core_lead_begin(struct core *c)
     c->readings_since = 0;
     c->downs = 0;
     c->level_proposed = 0;
+    c->outdated = 0;
     c->transfer_to = 0;
     c->removing = 0;
     c->promoting = 0;
@@ -329,8 +330,36 @@ static void tick_address(struct core *c)
     }
 }
 
+/* A node that does not support the cluster's feature level cannot read a
+ * snapshot, and stops when it applies the log. As a voter it could cost the
+ * quorum. So every node is held back until it has offered that level. */
+static void tick_outdated(struct core *c)
+{
+    uint64_t members = consensus_members(c->raft);
+    uint64_t held_back = 0;
+    uint64_t outdated = 0;
+    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
+        const struct lessee *n = &c->lessor.nodes[id];
+        uint64_t bit = CLUSTER_NODE_BIT(id);
+        if (id == c->opt.id || n->level >= c->roster.level) {
+            continue;
+        }
+        held_back |= bit;
+        outdated |= n->asked != 0 ? members & bit : 0;
+        if ((outdated & ~c->outdated & bit) != 0) {
+            log_warning("cluster",
+                        "node %llu supports only feature level %u, but the "
+                        "cluster uses level %u: upgrade that node",
+                        (unsigned long long)id, n->level, c->roster.level);
+        }
+    }
+    c->outdated = outdated;
+    consensus_hold_back(c->raft, held_back);
+}
+
 void core_lead_tick(struct core *c)
 {
+    tick_outdated(c);
     tick_disk(c);
     tick_transfer(c);
     core_lead_settle(c);

@@ -174,6 +174,11 @@ static bool has_caught_up(struct consensus *c, uint64_t id)
     return fast || match == r->end;
 }
 
+void consensus_hold_back(struct consensus *c, uint64_t nodes)
+{
+    c->held_back = nodes;
+}
+
 void consensus_promote(struct consensus *c, uint64_t to_vote)
 {
     if (c->raft.state != RAFT_LEADER || !consensus_settled(c)) {
@@ -185,7 +190,7 @@ void consensus_promote(struct consensus *c, uint64_t to_vote)
         struct consensus_server *s = &config.servers[i];
         bool votes = !s->replica || (to_vote & CLUSTER_NODE_BIT(s->id)) != 0;
         if (s->voter || s->leaving || (s->serving && !votes) ||
-            (c->linked & CLUSTER_NODE_BIT(s->id)) == 0 ||
+            (c->linked & ~c->held_back & CLUSTER_NODE_BIT(s->id)) == 0 ||
             !has_caught_up(c, s->id)) {
             continue;
         }

@@ -116,6 +116,9 @@ int consensus_change(struct consensus *c, const struct consensus_config *to);
 /* Makes a stand-by that has caught up a voter, or a replica that serves. The
  * replicas in `to_vote` (bit per id) become voters. Call now and then. */
 void consensus_promote(struct consensus *c, uint64_t to_vote);
+/* These nodes (bit per id) get no snapshot and no promotion, until a later call
+ * leaves them out. They still get the log. */
+void consensus_hold_back(struct consensus *c, uint64_t nodes);
 /* 0 when the vote was handed to `id`; ERR_BUSY: its log is behind. */
 int consensus_transfer(struct consensus *c, uint64_t id);
 bool consensus_transferring(const struct consensus *c);

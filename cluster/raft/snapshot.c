@@ -192,7 +192,7 @@ void consensus_checkpointed(struct consensus *c, uint64_t index, uint64_t term,
 void consensus_stream(struct consensus *c, uint64_t node, uint64_t index)
 {
     /* H3: the core asks again at each heartbeat. */
-    if (!stream_runs(c, node)) {
+    if (!stream_runs(c, node) && (c->held_back & CLUSTER_NODE_BIT(node)) == 0) {
         c->streams[node].at_least = index;
         c->streams[node].sent = false;
         c->opt.world->stream_snapshot(c->opt.world->ctx, node, index);

@@ -50,3 +50,44 @@ Test(level, an_older_founder_keeps_the_level_down)
     }
     cluster_end();
 }
+
+Test(level, an_older_node_that_joins_gets_no_snapshot_until_it_is_upgraded)
+{
+    frames = mem_zalloc(QUEUE, sizeof(*frames));
+    node_create(1, 1);
+    node_create(2, 0);
+    nodes[2].core->opt.level = 1;
+    run(100);
+    cr_assert_eq(core_member_add(nodes[1].core, 2, "node2:1"), 0);
+    link_set(1, 2, true);
+    run(3000);
+    cr_assert_eq(streamed, 0);
+
+    nodes[2].core->opt.level = 2;
+    run(3000);
+    cr_assert_eq(streamed, CLUSTER_NODE_BIT(2));
+    cluster_end();
+}
+
+Test(level, an_older_node_that_has_caught_up_gets_no_vote)
+{
+    cluster_start();
+    struct core *leader = nodes[leader_id()].core;
+    uint64_t id = leader_id() == 3 ? 2 : 3;
+    char address[16];
+    (void)snprintf(address, sizeof address, "node%d:1", (int)id);
+    cr_assert_eq(core_member_remove(leader, id), 0);
+    run(10000);
+    nodes[id].core->opt.level = 1;
+    run(1000);
+    cr_assert_eq(core_member_add(leader, id, address), 0);
+    run(3000);
+    cr_assert_eq(consensus_match(leader->raft, id),
+                 consensus_last(leader->raft));
+    cr_assert_eq(consensus_voters(leader->raft) & CLUSTER_NODE_BIT(id), 0);
+
+    nodes[id].core->opt.level = 2;
+    run(3000);
+    cr_assert_neq(consensus_voters(leader->raft) & CLUSTER_NODE_BIT(id), 0);
+    cluster_end();
+}
