@@ -26,6 +26,8 @@ from webserver import WebServer  # noqa: E402
 Release = collections.namedtuple("Release", "commit level")
 RELEASES = {"0.1.0": Release("24891ca", 1), "0.2.0": Release("2c24de0", 2)}
 PREVIOUS_RELEASE = "0.2.0"
+UPGRADE_FROM = os.environ.get("UPGRADE_FROM", PREVIOUS_RELEASE)
+OLD_LEVEL, NEW_LEVEL = RELEASES[UPGRADE_FROM].level, 3
 OPTIONS = ["user_database true"]
 FOREVER = 0xFFFFFFFF
 YEAR_2090 = 3786912000
@@ -66,6 +68,15 @@ def call(node, method, path, body=None):
     status, answer = node.api("/api/v5/" + path, method, body)
     assert status in (200, 204), (path, status, answer)
     return answer
+
+
+def level(node):
+    status, cluster = node.api("/api/v5/cluster")
+    return cluster["level"] if status == 200 else None
+
+
+def cluster_counter(node, name):
+    return sum(row[name] for row in call(node, "GET", "metrics"))
 
 
 def group_path(group):
@@ -154,8 +165,9 @@ def populate_backlog_on_disk(node):
     historian.subscribe("samples", 1)
     historian.disconnect()
     publish_all(node, "samples", ON_DISK[:ON_DISK_FIRST], properties=PROPERTIES)
-    metrics = call(node, "GET", "nodes/avocet%d@%s/metrics" % (node.number, node.host))
-    assert metrics["backlog.written"] >= 2 * (ON_DISK_FIRST - QUEUE_HEAD), metrics
+    harness.wait_until(
+        lambda: cluster_counter(node, "backlog.written") >= 2 * (ON_DISK_FIRST - QUEUE_HEAD), 20,
+        "the backlogs are on disk")
 
 
 def extend_backlog_on_disk(node):
@@ -199,20 +211,20 @@ FIRST_STEPS = {
 LAST_STEPS = {1: [populate_in_flight], 2: [extend_backlog_on_disk]}
 
 
-def run_steps(steps_by_level, node, level):
+def run_steps(steps_by_level, node, feature_level):
     for needed, steps in steps_by_level.items():
-        if needed <= level:
+        if needed <= feature_level:
             for step in steps:
                 step(node)
 
 
-def populate(node, level):
-    run_steps(FIRST_STEPS, node, level)
-    run_steps(LAST_STEPS, node, level)
+def populate(node, feature_level):
+    run_steps(FIRST_STEPS, node, feature_level)
+    run_steps(LAST_STEPS, node, feature_level)
 
 
 class Checks(unittest.TestCase):
-    def assert_state(self, node, level):
+    def assert_state(self, node, feature_level):
         """Consumes the queued messages, so it works once."""
         self.assert_access(node)
         self.assert_sessions(node)
@@ -220,7 +232,7 @@ class Checks(unittest.TestCase):
         self.assert_groups(node)
         self.assert_retained(node)
         self.assert_delayed(node)
-        if level >= 2:
+        if feature_level >= 2:
             self.assert_backlog_on_disk(node)
             self.assert_dead_letters(node)
             self.assert_cron(node)
@@ -243,6 +255,15 @@ class Checks(unittest.TestCase):
             packets.append(packet)
         self.assertEqual([p.payload for p in packets], expected)
         return packets
+
+    def assert_replicas_are_equal(self, cluster):
+        states = []
+
+        def same_index():
+            states[:] = [self.get(node, "cluster/state") for node in cluster.nodes]
+            return len({state["applied_index"] for state in states}) == 1
+        harness.wait_until(same_index, 30, "all nodes apply the same index")
+        self.assertEqual(len({state["hash"] for state in states}), 1, states)
 
     def start_service(self):
         """A destination for a sink. Returns its URL and a growing list of (headers, body)."""
@@ -344,8 +365,8 @@ class Checks(unittest.TestCase):
             for packet in self.assert_receives(client, ON_DISK):
                 self.assertEqual((packet.topic, packet.properties), ("samples", PROPERTIES))
             client.disconnect()
-        refilled = sum(metrics["backlog.refilled"] for metrics in self.get(node, "metrics"))
-        self.assertGreaterEqual(refilled, 2 * (len(ON_DISK) - QUEUE_HEAD))
+        self.assertGreaterEqual(cluster_counter(node, "backlog.refilled"),
+                                2 * (len(ON_DISK) - QUEUE_HEAD))
 
     def assert_dead_letters(self, node):
         letters = group_path(LETTER_GROUP) + "/dead_letters"

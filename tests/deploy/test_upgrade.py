@@ -1,29 +1,22 @@
 """Rolling upgrades from a release, which released.sh builds from the git history.
 UPGRADE_FROM names the release: 0.2.0 (the default) or 0.1.0."""
-import os
+import json
 import shutil
 import time
 import unittest
 
 import stored_state
-from stored_state import control, harness, mqtt
+from stored_state import NEW_LEVEL, OLD_LEVEL, UPGRADE_FROM, control, harness, level, mqtt
 from audit import Audit
 
-RELEASE = os.environ.get("UPGRADE_FROM", stored_state.PREVIOUS_RELEASE)
-OLD = stored_state.released_daemon(RELEASE)
+OLD = stored_state.released_daemon(UPGRADE_FROM)
 NEW = harness.AVOCETD
-OLD_LEVEL, NEW_LEVEL = stored_state.RELEASES[RELEASE].level, 2
 QUOTA_EXCEEDED = 0x97
 BACKLOG = 5000
 BACKLOG_GROUP = "$share/archive/backlog"
 # The nodes run with default limits, so until the upgrade ends a session holds 1,000 messages.
 SESSION_BACKLOG = 200
 STEP_BACKLOG = 200
-
-
-def level(node):
-    status, cluster = node.api("/api/v5/cluster")
-    return cluster["level"] if status == 200 else None
 
 
 def is_voter(cluster, node):
@@ -54,7 +47,7 @@ class UpgradeTest(stored_state.Checks):
         for node in self.cluster.nodes:
             node.program = OLD
         self.enterContext(self.cluster)
-        if RELEASE == "0.1.0":  # it checks the first password at a low priority
+        if UPGRADE_FROM == "0.1.0":  # it checks the first password at a low priority
             for node in self.cluster.nodes:
                 node.api("/api/v5/cluster", timeout=60)
         first = self.cluster.leader()
@@ -107,24 +100,21 @@ class UpgradeTest(stored_state.Checks):
             return node.is_leader()
         harness.wait_until(transfer, 30, "node %d is the leader" % node.number)
 
-    def assert_replicas_are_equal(self):
-        states = []
-
-        def same_index():
-            states[:] = [self.get(node, "cluster/state") for node in self.cluster.nodes]
-            return len({state["applied_index"] for state in states}) == 1
-        harness.wait_until(same_index, 30, "all nodes apply the same index")
-        self.assertEqual(len({state["hash"] for state in states}), 1, states)
-
     def test_upgrade_under_load_loses_nothing(self):
         first, second, third = self.cluster.nodes
         audit = Audit([node.mqtt for node in self.cluster.nodes], 4, 4, 4, rate=200)
         audit.start()
+        if OLD_LEVEL >= 2:  # this sink moves between the versions with the leadership
+            url, requests = self.start_service()
+            control(first, "sinks", "set", "live", "type=http", "filter=live", "url=" + url)
+        exported = []
         # Until the last node is upgraded, each one can go back.
         for program, node in ((NEW, first), (NEW, second), (OLD, first), (NEW, first)):
             self.install(program, node)
             self.make_leader(node)
             self.extend_backlog(node, STEP_BACKLOG)
+            exported += stored_state.payloads(b"at %d" % self.published)
+            stored_state.publish_all(node, "live", exported[-stored_state.QUEUED:])
             time.sleep(0.5)
         self.assertEqual(level(first), OLD_LEVEL)
         self.make_leader(third)
@@ -146,19 +136,22 @@ class UpgradeTest(stored_state.Checks):
         self.assertGreater(account["acknowledged"], 300)
         for what in ("lost", "unfinished", "doubled_qos2", "out_of_order"):
             self.assertEqual(account[what], 0, what)
-        self.assert_replicas_are_equal()
+        if OLD_LEVEL >= 2:
+            harness.wait_until(
+                lambda: {json.loads(body)["payload"].encode() for _, body in requests}
+                == set(exported), 60, "the sink delivers everything")
+        self.assert_replicas_are_equal(self.cluster)
 
-        if OLD_LEVEL < NEW_LEVEL:
-            # Now the old version refuses the data, and leaves it intact.
-            self.assertEqual(first.terminate(60), 0)
-            first.program = OLD
-            first.start()
-            self.assertNotEqual(first.process.wait(30), 0)
-            self.assertIn("was written by a newer version",
-                          first.tail())
-            first.program = NEW
-            first.start()
-            first.wait_serving(60)
+        # Now the old version refuses the data, and leaves it intact.
+        self.assertEqual(first.terminate(60), 0)
+        first.program = OLD
+        first.start()
+        self.assertNotEqual(first.process.wait(30), 0)
+        self.assertIn("was written by a newer version",
+                      first.tail())
+        first.program = NEW
+        first.start()
+        first.wait_serving(60)
         self.assert_everything_is_kept(first)
         self.assertEqual(schedule_cron(first), (0, True))
 
@@ -170,7 +163,7 @@ class UpgradeTest(stored_state.Checks):
             self.install(program, receiver, empty_disk=True)
             with open(leader.log) as log:
                 self.assertRegex(log.read(), r"snapshot sent .*node=%d\b" % receiver.number)
-            self.assert_replicas_are_equal()
+            self.assert_replicas_are_equal(self.cluster)
         self.assertEqual(level(second), OLD_LEVEL)
         # This copy came from an old node through a new one.
         self.assert_everything_is_kept(third)
