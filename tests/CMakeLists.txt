@@ -159,13 +159,15 @@ if(TARGET avocetd AND PYTHON3)
       LABELS system COST 100
       ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>;TEST_PART=${part}/3")
   endforeach()
-  process_tests(system names)
-  list(REMOVE_ITEM names faults)
-  foreach(name ${names})
-    add_test(NAME system_${name}
-      COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/system/test_${name}.py)
-    set_tests_properties(system_${name} PROPERTIES TIMEOUT 400 LABELS system
-      ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
+  foreach(folder system api)
+    process_tests(${folder} names)
+    list(REMOVE_ITEM names faults)
+    foreach(name ${names})
+      add_test(NAME system_${name} COMMAND ${PYTHON3}
+        ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/test_${name}.py)
+      set_tests_properties(system_${name} PROPERTIES TIMEOUT 400 LABELS system
+        ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
+    endforeach()
   endforeach()
 
   # The destinations of sinks, against real servers.

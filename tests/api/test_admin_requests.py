@@ -3,6 +3,7 @@ import pathlib
 import time
 import unittest
 
+import system_modules  # noqa: F401
 import mqtt
 from api_case import ApiCase, RULES, USERS
 from harness import wait_until

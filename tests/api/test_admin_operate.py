@@ -10,6 +10,7 @@ import threading
 import time
 import unittest
 
+import system_modules  # noqa: F401
 import mqtt
 from certificates import Certificates
 from harness import (AVOCETD, Cluster, PASSWORD, free_ports, is_sanitized,

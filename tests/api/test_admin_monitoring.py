@@ -7,6 +7,7 @@ import socket
 import subprocess
 import unittest
 
+import system_modules  # noqa: F401
 import mqtt
 from api_case import ApiCase
 from harness import Cluster, PASSWORD, wait_until

@@ -2,6 +2,7 @@
 import base64
 import unittest
 
+import system_modules  # noqa: F401
 import mqtt
 from api_case import ApiCase, send
 

@@ -4,6 +4,7 @@ import urllib.parse
 
 import jsonschema
 
+import system_modules  # noqa: F401
 import mqtt
 from api_case import ApiCase
 from harness import wait_until

@@ -8,6 +8,7 @@ import tempfile
 import time
 import unittest
 
+import system_modules  # noqa: F401
 import mqtt
 from api_case import ApiCase, RULES, USERS, send
 from harness import AVOCETD, Cluster, wait_until

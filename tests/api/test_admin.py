@@ -17,6 +17,7 @@ import urllib.request
 
 import jsonschema
 
+import system_modules  # noqa: F401
 import mqtt
 from certificates import Certificates
 from harness import AVOCETD, Cluster, PASSWORD, free_ports, wait_until
