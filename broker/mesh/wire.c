@@ -125,6 +125,15 @@ static void wait_writable(struct mesh_wire *w, bool on)
     }
 }
 
+/* On a saturated link the buffer is refilled before it is empty. */
+static void drop_written(struct mesh_wire *w)
+{
+    if (w->out_start > mesh_wire_unwritten(w)) {
+        buf_consume(&w->out, w->out_start);
+        w->out_start = 0;
+    }
+}
+
 int mesh_wire_write(struct mesh_wire *w)
 {
     while (mesh_wire_unwritten(w) > 0) {
@@ -135,6 +144,7 @@ int mesh_wire_write(struct mesh_wire *w)
             continue;
         }
         if (errno == EAGAIN || errno == EWOULDBLOCK) {
+            drop_written(w);
             wait_writable(w, true);
             return 0;
         }
