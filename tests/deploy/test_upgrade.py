@@ -169,5 +169,27 @@ class UpgradeTest(stored_state.Checks):
         self.assert_everything_is_kept(third)
 
 
+@unittest.skipUnless(OLD, "the previous release is not in the git history")
+class MixedLinksTest(unittest.TestCase):
+    def test_large_messages_pass_between_the_versions(self):
+        """The two new nodes exchange fragments. The old node would close a link on one."""
+        cluster = harness.Cluster(3)
+        old, new, _ = cluster.nodes
+        old.program = OLD
+        self.enterContext(cluster)
+        reader = stored_state.persistent(old, "reader")
+        reader.subscribe("large", 1)
+        for leader in (new, old):
+            control(cluster.leader(), "cluster", "transfer", str(leader.number))
+            harness.wait_until(leader.is_leader, 20, "node %d leads" % leader.number)
+            for node in cluster.nodes:
+                payload = os.urandom(500_000)
+                mqtt.Client(node.mqtt).publish("large", payload, 1)
+                self.assertTrue(reader.message().payload == payload)
+        for node in cluster.nodes:
+            with open(node.log) as log:
+                self.assertNotIn("protocol error", log.read())
+
+
 if __name__ == "__main__":
     unittest.main(verbosity=2)

@@ -6,7 +6,7 @@ A relay rather than namespaces and packet filters: it needs no rights and no
 kernel options, and bytes that a cut holds back arrive when it heals, which is
 what a switch, a paused virtual machine or a full buffer does at its worst.
 
-    Network() - front(node, port) -> port; cut, delay, reset, heal.
+    Network() - front(node, port) -> port; cut, delay, throttle, reset, heal.
 """
 import collections
 import json
@@ -48,6 +48,9 @@ class Relay:
         self.selector = selectors.DefaultSelector()
         self.connections = set()
         self.rules = {}  # (from, to, purpose) -> [cut, delay in s]
+        self.rates = {}  # (from, to) -> bytes a second, for all its connections
+        self.busy = {}  # (from, to) -> when its last byte will have left
+        self.carried = collections.Counter()  # (from, to) -> bytes
         self.selector.register(sys.stdin.buffer.raw, selectors.EVENT_READ,
                                self.command)
         self.typed = b""
@@ -95,6 +98,11 @@ class Relay:
             return self.front(x["node"], x["port"])
         if x["do"] == "heal":
             self.rules = {}
+            self.rates = {}
+        elif x["do"] == "rate":
+            self.rates[(x["from"], x["to"])] = x["rate"]
+        elif x["do"] == "carried":
+            return self.carried[(x["from"], x["to"])]
         elif x["do"] == "rule":
             for p in x["purposes"]:
                 self.rules[(x["from"], x["to"], p)] = [x["cut"], x["delay"]]
@@ -174,7 +182,14 @@ class Relay:
         self.hold(c, c.forth, c.hello)
 
     def hold(self, c, flow, data):
-        due = time.monotonic() + self.rule(c, flow is c.forth)[1]
+        pair = (c.origin, c.to) if flow is c.forth else (c.to, c.origin)
+        self.carried[pair] += len(data)
+        leaves = time.monotonic()
+        if pair in self.rates:
+            leaves = max(leaves, self.busy.get(pair, 0))
+            leaves += len(data) / self.rates[pair]
+            self.busy[pair] = leaves
+        due = leaves + self.rule(c, flow is c.forth)[1]
         if flow.queue:  # a delay that shrank keeps the order
             due = max(due, flow.queue[-1][0])
         flow.queue.append((due, data))
@@ -269,6 +284,14 @@ class Network:
             if other != node:
                 for a, b in ((node, other), (other, node)):
                     self.rule(a, b, False, seconds, (CONTROL, SNAPSHOT, MESH))
+
+    def throttle(self, a, b, rate):
+        """Limits what a sends to b to `rate` bytes a second."""
+        self.ask(**{"do": "rate", "from": a, "to": b, "rate": rate})
+
+    def carried(self, a, b):
+        """The bytes that a has sent to b so far."""
+        return self.ask(**{"do": "carried", "from": a, "to": b})
 
     def reset(self, a, b, purposes=(CONTROL, SNAPSHOT, MESH)):
         """Breaks the connections of a pair; how many there were."""
