@@ -288,7 +288,7 @@ if(TARGET avocetd AND PYTHON3)
 endif()
 
 # Deterministic simulation.
-file(GLOB sim_sources CONFIGURE_DEPENDS sim/*.c)
+file(GLOB_RECURSE sim_sources CONFIGURE_DEPENDS sim/*.c)
 if(sim_sources)
   # fuzz_session shares these objects; it has its own entry point and ACL.
   list(FILTER sim_sources EXCLUDE REGEX "sim_(main|mqtt_rights)\\.c")

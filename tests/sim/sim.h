@@ -8,6 +8,7 @@
 #include "base/rand.h"
 #include "cluster/core/core.h"
 
+struct sim;
 struct sim_node;
 
 /* What runs on a node. `m` is one node's object of one life: made by create()
@@ -29,6 +30,8 @@ struct sim_machine {
     void (*witness_node)(void *m, const struct cluster_entry *at, uint64_t node,
                          uint64_t incarnation, bool up);
     void (*witness_level)(void *m, const struct cluster_entry *at);
+    /* Sees a command right after the node has applied it. May be NULL. */
+    void (*applied)(void *m, const struct cluster_entry *e);
     /* A snapshot takes the place of the state, and cluster_installed() is
      * called. NULL: destroy() and load(). */
     void (*install)(void *m, struct bytes saved);
@@ -51,10 +54,19 @@ struct sim_machine {
     void (*verdict)(const void *m);
     /* Frees what sim_node_shared() holds at the end of a run. */
     void (*forget)(void *shared);
+    /* Conducts the whole run, from sim_begin() on. NULL: random faults, then
+     * a calm period and verdict(). */
+    void (*drive)(struct sim *s);
 };
 
 extern const struct sim_machine sim_append;
 extern const struct sim_machine sim_mqtt;
+extern const struct sim_machine sim_progress;
+
+enum { SIM_SCENARIO_SIZE = 64, SIM_PROPERTIES = 7 };
+/* Draws a scenario of sim_progress that has the words of `wish` (may be NULL)
+ * into `out` (SIM_SCENARIO_SIZE). False if there is none. */
+bool sim_progress_scenario(const char *wish, uint64_t seed, char *out);
 
 /* ---- what a machine may do on its node, from any of its calls */
 /* As core_propose(); the cookie is the machine's (> 0). */
@@ -76,6 +88,7 @@ struct sim_options {
     bool disks;       /* disks hang and fail, too */
     bool damage;      /* with `disks`: records are torn and corrupt, too */
     bool verbose;
+    const char *scenario; /* from sim_progress_scenario() */
     const struct sim_machine *machine;
 };
 
@@ -93,6 +106,7 @@ struct sim_totals {
     uint64_t replayed;      /* entries read from disk for a peer */
     /* MQTT messages; `past`: answered, and not in the log. */
     uint64_t answered, past, delivered;
+    uint64_t violations[SIM_PROPERTIES]; /* runs, by progress property */
 };
 extern struct sim_totals sim_totals;
 

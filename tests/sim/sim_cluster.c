@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "cluster/cluster.h"
 #include "cluster/pressure_policy.h"
+#include "tests/sim/hardware/hardware.h"
 
 struct cluster {
     struct sim_node *node;
@@ -62,18 +63,28 @@ void sim_cluster_begin(struct sim_node *n)
     }
 }
 
-void sim_cluster_end(struct sim_node *n)
+static bool pressure_step(const struct cluster *c)
 {
-    struct cluster *c = n->cluster;
-    if (c == NULL) {
-        return;
+    struct sim_node *n = c->node;
+    if (n->hardware != NULL) {
+        hardware_pressure_step(n, c->busy, c->behind);
+        return n->hardware->process.decision.paused;
     }
     struct resource_report report = {.storage_capacity = UINT64_C(1) << 40,
                                      .memory_capacity = UINT64_C(1) << 34,
                                      .busy = c->busy,
                                      .behind = c->behind};
     core_report_resources(n->core, &report);
-    atomic_store(&c->paused, core_resources(n->core)->behind != 0);
+    return core_resources(n->core)->behind != 0;
+}
+
+void sim_cluster_end(struct sim_node *n)
+{
+    struct cluster *c = n->cluster;
+    if (c == NULL) {
+        return;
+    }
+    atomic_store(&c->paused, pressure_step(c));
     atomic_store(&c->lease, core_lease_until(n->core));
     atomic_store(&c->time_offset, core_time_offset(n->core));
     if (c->before_sleep(c->ctx)) {
@@ -126,6 +137,9 @@ void cluster_installed(struct cluster *c, struct tables *state)
 void cluster_status(const struct cluster *c, struct cluster_status *out)
 {
     core_status(c->node->core, out);
+    if (c->node->hardware != NULL) {
+        hardware_pressure_status(c->node, out);
+    }
 }
 
 uint64_t cluster_applied(const struct cluster *c)
@@ -173,15 +187,16 @@ const _Atomic bool *cluster_paused(const struct cluster *c)
     return &c->paused;
 }
 
+enum cluster_refusal cluster_refusal(const struct cluster *c)
+{
+    const struct hardware *h = c->node->hardware;
+    return h == NULL ? CLUSTER_ACCEPTS : h->process.decision.refusal;
+}
+
 /* ---- what does not happen here */
 
 void cluster_set_state_full(struct cluster *c, bool full)
 {
-}
-
-enum cluster_refusal cluster_refusal(const struct cluster *c)
-{
-    return CLUSTER_ACCEPTS;
 }
 
 bool cluster_full(const struct cluster *c)

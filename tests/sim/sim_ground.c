@@ -39,7 +39,8 @@ void sim_wake_at(struct sim_node *n, unsigned thread, uint64_t at)
 void sim_wake(struct sim_node *n, unsigned thread)
 {
     struct sim *s = n->sim;
-    uint64_t longest = sim_below(s, 30) == 0 ? 20 * SIM_MS : 300;
+    bool preempted = n->hardware == NULL && sim_below(s, 30) == 0;
+    uint64_t longest = preempted ? 20 * SIM_MS : 300;
     sim_wake_at(n, thread, s->now + 20 + sim_below(s, longest));
 }
 

@@ -1,5 +1,6 @@
 /* sim [--first N] [--seeds N] [--seconds S] [--nodes 3|5|7]
  *     [--machine append|mqtt] [--disks] [--damage] [--verbose]
+ * sim --machine progress [--scenario WORDS]     see tests/sim/README.md
  * sim --file FILE     runs what FILE lists, see tests/sim/seeds.txt
  * sim --minutes M     goes on with new seeds until then
  * sim --twice         runs each seed again: it must be the same run
@@ -10,8 +11,8 @@
  * What is not said is drawn from the seed: two of five run whole MQTT nodes,
  * every third five nodes, every 13th three voters and four replicas, every
  * fourth has disks that hang and fail, every
- * eighth torn and corrupt records as well. A run that fails is printed as a
- * line for the file. */
+ * eighth torn and corrupt records as well. Every tenth is a progress run. A run
+ * that fails is printed as a line for the file. */
 #include "tests/sim/sim.h"
 
 #include "base/clock.h"
@@ -32,6 +33,7 @@ static const struct option long_options[] = {
     {"seconds", required_argument, NULL, 't'},
     {"nodes", required_argument, NULL, 'k'},
     {"machine", required_argument, NULL, 'm'},
+    {"scenario", required_argument, NULL, 'o'},
     {"disks", no_argument, NULL, 'd'},
     {"damage", no_argument, NULL, 'c'},
     {"verbose", no_argument, NULL, 'v'},
@@ -53,9 +55,10 @@ static uint64_t passed, failed;
 
 static const struct sim_machine *machine_named(const char *name)
 {
-    return strcmp(name, sim_append.name) == 0 ? &sim_append
-           : strcmp(name, sim_mqtt.name) == 0 ? &sim_mqtt
-                                              : NULL;
+    return strcmp(name, sim_append.name) == 0     ? &sim_append
+           : strcmp(name, sim_mqtt.name) == 0     ? &sim_mqtt
+           : strcmp(name, sim_progress.name) == 0 ? &sim_progress
+                                                  : NULL;
 }
 
 /* The run as a line for the file, which an assertion may end. */
@@ -67,14 +70,27 @@ static void on_abort(int signal)
     (void)!write(STDOUT_FILENO, "# aborted\n", 10);
 }
 
-static void run(const struct sim_options *opt, bool twice)
+static void run(const struct sim_options *wished, bool twice)
 {
     char error[256] = "";
+    char scenario[SIM_SCENARIO_SIZE] = "";
+    struct sim_options drawn = *wished;
+    const struct sim_options *opt = &drawn;
+    if (opt->machine == &sim_progress &&
+        !sim_progress_scenario(opt->scenario, opt->seed, scenario)) {
+        (void)fprintf(stderr,
+                      "sim: no scenario matches '%s'; see "
+                      "tests/sim/README.md\n",
+                      opt->scenario);
+        exit(2);
+    }
+    drawn.scenario = scenario;
     (void)snprintf(line, sizeof line, "%-6s %u %" PRIu64 " %u %-5s ",
                    opt->machine->name, opt->nodes, opt->seed, opt->seconds,
-                   opt->damage  ? "damage"
-                   : opt->disks ? "disks"
-                                : "-");
+                   scenario[0] != '\0' ? scenario
+                   : opt->damage       ? "damage"
+                   : opt->disks        ? "disks"
+                                       : "-");
     bool good = sim_run(opt, error);
     uint64_t digest = sim_digest;
     if (good && twice) {
@@ -95,7 +111,9 @@ static void run_seed(const struct wish *w, uint64_t seed)
     struct sim_options opt = w->opt;
     opt.seed = seed;
     if (opt.machine == NULL) {
-        opt.machine = seed % 5 < 2 ? &sim_mqtt : &sim_append;
+        opt.machine = seed % 5 < 2     ? &sim_mqtt
+                      : seed % 10 == 7 ? &sim_progress
+                                       : &sim_append;
     }
     if (opt.nodes == 0) {
         opt.nodes = seed % 13 == 0 ? 7 : seed % 3 == 0 ? 5 : 3;
@@ -116,9 +134,9 @@ static int run_file(const char *path, bool verbose)
     int status = 0;
     while (status == 0 && fgets(text, sizeof(text), f) != NULL) {
         char machine[16];
-        char disks[16];
-        struct sim_options opt = {.verbose = verbose};
-        int n = sscanf(text, "%15s %u %" SCNu64 " %u %15s", machine, &opt.nodes,
+        char disks[SIM_SCENARIO_SIZE];
+        struct sim_options opt = {.verbose = verbose, .scenario = disks};
+        int n = sscanf(text, "%15s %u %" SCNu64 " %u %63s", machine, &opt.nodes,
                        &opt.seed, &opt.seconds, disks);
         if (n <= 0 || machine[0] == '#') {
             continue;
@@ -170,6 +188,11 @@ static void totals_print(void)
         printf("%s%" PRIu64 " %s", i == 0 ? "" : ", ", rows[i].count,
                rows[i].name);
     }
+    for (unsigned i = 0; i < SIM_PROPERTIES; i++) {
+        if (t->violations[i] > 0) {
+            printf(", %" PRIu64 " violate P%u", t->violations[i], i + 1);
+        }
+    }
     printf("\n");
 }
 
@@ -199,6 +222,9 @@ static bool parse(int argc, char **argv, struct wish *w)
             if (w->opt.machine == NULL) {
                 return false;
             }
+            break;
+        case 'o':
+            w->opt.scenario = optarg;
             break;
         case 'd':
             w->opt.disks = true;

@@ -3,6 +3,7 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
+#include "tests/sim/hardware/hardware.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -22,6 +23,7 @@ static void record_free(struct sim_record *r)
 static void disk_cut_end(struct sim_disk *d, uint64_t from)
 {
     while (d->n > 0 && d->first + d->n > from) {
+        d->bytes -= d->records[d->n - 1].payload.len;
         record_free(&d->records[--d->n]);
     }
     d->first = from < d->first ? from : d->first;
@@ -31,6 +33,7 @@ static void disk_cut_front(struct sim_disk *d, uint64_t to)
 {
     size_t cut = 0;
     while (cut < d->n && d->first + cut <= to) {
+        d->bytes -= d->records[cut].payload.len;
         record_free(&d->records[cut++]);
     }
     d->n -= cut;
@@ -71,6 +74,7 @@ static void disk_apply(struct sim_disk *d, struct sim_write *w)
         d->records =
             mem_grow(d->records, &d->cap, d->n + 1, sizeof(*d->records));
         d->records[d->n++] = w->records[i];
+        d->bytes += w->records[i].payload.len;
         w->records[i] = (struct sim_record){0};
     }
     if (w->w.trim_to != 0) {
@@ -94,6 +98,10 @@ static void disk_begin(struct sim_node *n)
     }
     n->disk_busy = true;
     n->in_flight = n->writes_n;
+    if (n->hardware != NULL) {
+        hardware_log_write(n);
+        return;
+    }
     uint64_t delay = 50 + sim_below(n->sim, n->sim->disk_max);
     if (sim_below(n->sim, 200) == 0) {
         delay += sim_below(n->sim, 400 * SIM_MS);
@@ -141,7 +149,9 @@ void sim_disk_done(struct sim_node *n)
         }
     }
     n->disk_busy = false;
+    struct sim_node *account = hardware_memory_account(NULL);
     disk_finish(n, n->in_flight, n->in_flight);
+    (void)hardware_memory_account(account);
     if (op != 0) {
         core_written(n->core, op);
     }
@@ -154,6 +164,7 @@ void sim_disk_done(struct sim_node *n)
 static void world_write(void *ctx, const struct core_write *w)
 {
     struct sim_node *n = ctx;
+    struct sim_node *account = hardware_memory_account(NULL);
     struct sim_write *copy = write_add(n);
     copy->w = *w;
     copy->records = mem_zalloc(w->n, sizeof(*copy->records));
@@ -164,6 +175,7 @@ static void world_write(void *ctx, const struct core_write *w)
         buf_add(&copy->records[i].payload, w->records[i].payload.p,
                 w->records[i].payload.len);
     }
+    (void)hardware_memory_account(account);
     disk_begin(n);
 }
 
@@ -190,6 +202,7 @@ static void world_read_log(void *ctx, uint64_t peer, uint64_t from, uint64_t to,
                  (unsigned long long)to);
         return;
     }
+    struct sim_node *account = hardware_memory_account(NULL);
     for (uint64_t i = from; i >= d->first && i <= to && e.data.len < bytes_max;
          i++) {
         const struct sim_record *r = &d->records[i - d->first];
@@ -197,6 +210,7 @@ static void world_read_log(void *ctx, uint64_t peer, uint64_t from, uint64_t to,
         buf_add_u8(&e.data, r->type);
         buf_add_blob(&e.data, buf_bytes(&r->payload));
     }
+    (void)hardware_memory_account(account);
     bool slow = !n->sim->calm && sim_below(n->sim, 100) == 0;
     sim_schedule(n->sim, 50 + sim_below(n->sim, slow ? 2000 * SIM_MS : SIM_MS),
                  e);
@@ -274,6 +288,9 @@ static void on_apply(void *ctx, const struct cluster_entry *e)
         machine_of(n)->witness(n->machine, e);
     }
     n->events->apply(n->events_ctx, e);
+    if (machine_of(n)->applied != NULL) {
+        machine_of(n)->applied(n->machine, e);
+    }
     sim_check_state(n, e->index);
 }
 
@@ -449,6 +466,10 @@ void sim_node_start(struct sim_node *n)
     assert(!n->alive);
     struct sim_disk *d = &n->disk;
     struct core_options opt = core_options_of(n);
+    if (n->hardware != NULL) {
+        hardware_core_options(n, &opt);
+    }
+    (void)hardware_memory_account(n);
     struct core_record *records = sim_disk_records(d);
     struct core_start start = {.term = d->term,
                                .voted_for = d->voted_for,
@@ -476,6 +497,7 @@ void sim_node_start(struct sim_node *n)
         sim_fail("node %llu does not start: %s", (unsigned long long)n->id,
                  error);
         machine_of(n)->destroy(n->machine);
+        (void)hardware_memory_account(NULL);
         return;
     }
     n->alive = true;
@@ -484,6 +506,7 @@ void sim_node_start(struct sim_node *n)
               (int)(d->first + d->n) - 1, (int)n->last_index);
     sim_turn_begin(n);
     sim_turn_end(n);
+    (void)hardware_memory_account(NULL);
     sim_schedule(
         n->sim, 10 * SIM_MS,
         (struct sim_event){.kind = SIM_STEP, .node = n->id, .life = n->life});
@@ -514,6 +537,9 @@ static void process_end(struct sim_node *n)
     sim_post_late(n);
     machine_of(n)->destroy(n->machine);
     core_destroy(n->core);
+    if (n->hardware != NULL) {
+        hardware_process_end(n);
+    }
     for (unsigned t = 0; t < SIM_THREADS; t++) {
         n->threads[t].wake_at = 0;
     }
@@ -594,6 +620,10 @@ void sim_node_close(struct sim_node *n)
 
 void sim_node_checkpoint(struct sim_node *n)
 {
+    if (n->hardware != NULL) {
+        n->hardware->process.checkpoint_asked = true;
+        return;
+    }
     if (n->cutting || n->installing ||
         core_applied(n->core) ==
             core_position_index(buf_bytes(&n->disk.position))) {

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "broker/state/machine/checkpoint.h"
 #include "storage/snapshot.h"
+#include "tests/sim/hardware/hardware.h"
 
 #include <assert.h>
 
@@ -21,6 +22,7 @@ struct tables_view {
 };
 
 struct checkpoint {
+    struct sim_node *node;
     struct machine *machine;
     struct tables *tables;
     struct checkpoint_events events;
@@ -99,10 +101,8 @@ static void forget_places(struct tables *t)
     }
 }
 
-static void set_rows(struct tables *t, struct bytes rows)
+static void index_rows(struct tables *t)
 {
-    buf_clear(&t->rows);
-    buf_add(&t->rows, rows.p, rows.len);
     forget_places(t);
     struct reader r = reader_of(buf_bytes(&t->rows));
     struct stored_row row;
@@ -112,6 +112,16 @@ static void set_rows(struct tables *t, struct bytes rows)
             (void)u64map_put(&t->places[row.table], row.key, (void *)at);
         }
     }
+}
+
+/* The rows stand for a file, so they are not part of the node's memory. */
+static void set_rows(struct tables *t, struct bytes rows)
+{
+    struct sim_node *account = hardware_memory_account(NULL);
+    buf_clear(&t->rows);
+    buf_add(&t->rows, rows.p, rows.len);
+    index_rows(t);
+    (void)hardware_memory_account(account);
 }
 
 static struct bytes found;
@@ -130,8 +140,10 @@ int tables_open(struct tables **out, const struct env_options *opt, char *error)
 
 void tables_close(struct tables *t)
 {
+    struct sim_node *account = hardware_memory_account(NULL);
     buf_close(&t->rows);
     forget_places(t);
+    (void)hardware_memory_account(account);
     mem_free(t);
 }
 
@@ -212,7 +224,8 @@ struct checkpoint *checkpoint_start(struct event_base *base, struct machine *m,
 {
     struct checkpoint *c = mem_zalloc(1, sizeof(*c));
     *c = (struct checkpoint){.machine = m, .tables = t, .events = *events};
-    sim_current->running->checkpoint = c;
+    c->node = sim_current->running;
+    c->node->checkpoint = c;
     return c;
 }
 
@@ -224,11 +237,17 @@ void checkpoint_stop(struct checkpoint *c)
 bool checkpoint_step(struct checkpoint *c, uint64_t now_ms, uint64_t log_bytes,
                      bool hold)
 {
+    if (c->node->hardware != NULL) {
+        hardware_checkpoint_step(c->node, log_bytes, hold);
+    }
     return false;
 }
 
 void checkpoint_ask(struct checkpoint *c)
 {
+    if (c->node->hardware != NULL) {
+        sim_node_checkpoint(c->node);
+    }
 }
 
 int checkpoint_final(struct checkpoint *c)
@@ -238,10 +257,16 @@ int checkpoint_final(struct checkpoint *c)
 
 bool checkpoint_full(const struct checkpoint *c)
 {
-    return false;
+    const struct hardware *h = c->node->hardware;
+    return h != NULL && h->process.checkpoint_write.no_space;
 }
 
-void sim_state_cut(struct checkpoint *c, struct buf *out)
+struct machine *sim_state_machine(const struct checkpoint *c)
+{
+    return c->machine;
+}
+
+static uint64_t freeze(struct checkpoint *c)
 {
     struct rows *rows = machine_rows(c->machine);
     bool frozen = rows_freeze(rows);
@@ -250,12 +275,40 @@ void sim_state_cut(struct checkpoint *c, struct buf *out)
     }
     size_t n = 0;
     const struct table_write *writes = rows_frozen_writes(rows, &n);
-    struct buf next = {0};
-    merge(buf_bytes(&c->tables->rows), writes, n, &next);
-    rows_frozen_done(rows);
-    set_rows(c->tables, buf_bytes(&next));
-    buf_add(out, next.data, next.len);
-    buf_close(&next);
+    uint64_t bytes = 0;
+    for (size_t i = 0; i < n; i++) {
+        bytes += sizeof writes[i].key + writes[i].value.len;
+    }
+    return bytes;
+}
+
+uint64_t sim_state_freeze(struct checkpoint *c, struct buf *position)
+{
+    c->events.position(c->events.ctx, position);
+    return freeze(c);
+}
+
+void sim_state_write(struct checkpoint *c, struct buf *out)
+{
+    size_t n = 0;
+    const struct table_write *writes =
+        rows_frozen_writes(machine_rows(c->machine), &n);
+    size_t start = out->len;
+    merge(buf_bytes(&c->tables->rows), writes, n, out);
+    set_rows(c->tables, bytes_of(out->data + start, out->len - start));
+}
+
+void sim_state_written(struct checkpoint *c, struct bytes position)
+{
+    rows_frozen_done(machine_rows(c->machine));
+    c->events.done(c->events.ctx, position);
+}
+
+void sim_state_cut(struct checkpoint *c, struct buf *out)
+{
+    (void)freeze(c);
+    sim_state_write(c, out);
+    rows_frozen_done(machine_rows(c->machine));
 }
 
 void checkpoint_load_staged(struct checkpoint *c, const char *staging,

@@ -3,6 +3,7 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
+#include "tests/sim/hardware/hardware.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -151,13 +152,22 @@ static void publish_applied(struct sim_node *n)
 
 void sim_turn_end(struct sim_node *n)
 {
-    struct sim *s = n->sim;
+    if (n->hardware != NULL) {
+        hardware_turn_end(n);
+        return;
+    }
     for (int i = 0; i < 1000 && core_apply(n->core, TURN_APPLY); i++) {
     }
     publish_applied(n);
     n->lease_until = core_lease_until(n->core);
     sim_check_lease(n);
     sim_cluster_end(n);
+    sim_arm_timer(n);
+}
+
+void sim_arm_timer(struct sim_node *n)
+{
+    struct sim *s = n->sim;
     uint64_t due = core_next_timeout(n->core);
     uint64_t now = sim_boot_ms(n);
     uint64_t wait = due > now ? due - now : 0;
@@ -274,13 +284,16 @@ static void stream_event(struct sim_node *n, struct sim_event *e)
         sim_schedule(s, 50 * SIM_MS, *e);
         return;
     }
-    uint64_t delay = (1 + sim_below(s, 300)) * SIM_MS;
+    uint64_t delay = n->hardware != NULL ? hardware_stream_snapshot(n, e->peer)
+                                         : (1 + sim_below(s, 300)) * SIM_MS;
+    struct sim_node *account = hardware_memory_account(NULL);
     struct sim_event sent = {.kind = SIM_STREAM_ARRIVED,
                              .node = e->peer,
                              .peer = n->id,
                              .life = l->life};
     buf_add(&sent.data, n->disk.position.data, n->disk.position.len);
     buf_add(&sent.more, n->disk.state.data, n->disk.state.len);
+    (void)hardware_memory_account(account);
     sim_schedule(s, delay, sent);
     stream_end(n, e->peer, delay);
 }
@@ -300,8 +313,10 @@ static void arrived_event(struct sim_node *n, struct sim_event *e)
     buf_clear(&n->cut_position);
     buf_clear(&n->staged_position);
     buf_clear(&n->staged_state);
+    struct sim_node *account = hardware_memory_account(NULL);
     buf_add(&n->staged_position, e->data.data, e->data.len);
     buf_add(&n->staged_state, e->more.data, e->more.len);
+    (void)hardware_memory_account(account);
     sim_schedule(s, (1 + sim_below(s, 200)) * SIM_MS,
                  (struct sim_event){
                      .kind = SIM_INSTALLED, .node = n->id, .life = n->life});
@@ -329,7 +344,7 @@ static void cut_event(struct sim_node *n)
         (struct sim_event){.kind = SIM_CUT, .node = n->id, .life = n->life});
 }
 
-static void node_event(struct sim_node *n, struct sim_event *e)
+void sim_node_event(struct sim_node *n, struct sim_event *e)
 {
     switch (e->kind) {
     case SIM_FRAME:
@@ -383,12 +398,12 @@ static void node_event(struct sim_node *n, struct sim_event *e)
     case SIM_START:
     case SIM_FAULT:
     case SIM_DISK_FAULT:
+    case SIM_HARDWARE:
         break;
     }
 }
 
-/* Is the event still meant for this life of the node or link? */
-static bool current(const struct sim_node *n, const struct sim_event *e)
+bool sim_event_is_current(const struct sim_node *n, const struct sim_event *e)
 {
     if (!n->alive) {
         return false;
@@ -416,7 +431,8 @@ static bool wake_event(struct sim_node *n, const struct sim_event *e)
 
 static void node_turn(struct sim_node *n, struct sim_event *e)
 {
-    if (!current(n, e) || (e->kind == SIM_WAKE && !wake_event(n, e))) {
+    if (!sim_event_is_current(n, e) ||
+        (e->kind == SIM_WAKE && !wake_event(n, e))) {
         return;
     }
     sim_totals.events++;
@@ -426,8 +442,12 @@ static void node_turn(struct sim_node *n, struct sim_event *e)
         sim_rest();
         return;
     }
+    if (n->hardware != NULL) {
+        hardware_handle(n, e);
+        return;
+    }
     sim_turn_begin(n);
-    node_event(n, e);
+    sim_node_event(n, e);
     sim_turn_end(n);
 }
 
@@ -443,6 +463,10 @@ static void resume(struct sim_node *n)
         }
     }
     n->inbox_n = 0;
+    if (n->hardware != NULL) {
+        sim_wake(n, 0);
+        return;
+    }
     sim_turn_begin(n);
     core_timeout(n->core);
     sim_turn_end(n);
@@ -490,14 +514,14 @@ static void handle(struct sim *s, struct sim_event *e)
     if (world_event(s, e)) {
         return;
     }
-    if (n->paused && current(n, e)) {
+    if (n->paused && sim_event_is_current(n, e)) {
         n->inbox = mem_grow(n->inbox, &n->inbox_cap, n->inbox_n + 1,
                             sizeof(*n->inbox));
         n->inbox[n->inbox_n++] = *e;
         return;
     }
     bool own = (e->kind == SIM_WAKE && e->a == 0) || e->kind == SIM_STEP;
-    if (own && s->now < n->stopped_until && current(n, e)) {
+    if (own && s->now < n->stopped_until && sim_event_is_current(n, e)) {
         wait_for_thread(n, e);
         return;
     }
@@ -553,7 +577,7 @@ static void weather(struct sim *s)
     }
 }
 
-static void begin(struct sim *s)
+void sim_begin(struct sim *s)
 {
     weather(s);
     s->bootstrap_n = s->opt.nodes;
@@ -662,6 +686,20 @@ static void report(struct sim *s)
     }
 }
 
+static void drive(struct sim *s)
+{
+    sim_begin(s);
+    if (s->opt.disks) {
+        rand_seed(&s->disk_random, ~s->opt.seed);
+        sim_schedule(s, 1500 * SIM_MS,
+                     (struct sim_event){.kind = SIM_DISK_FAULT});
+    }
+    sim_advance(s, (uint64_t)s->opt.seconds * 1000 * SIM_MS);
+    if (!s->failed) {
+        end(s);
+    }
+}
+
 bool sim_run(const struct sim_options *opt, char *error)
 {
     struct sim *s = mem_zalloc(1, sizeof(*s));
@@ -669,15 +707,10 @@ bool sim_run(const struct sim_options *opt, char *error)
     sim_digest = 0;
     s->opt = *opt;
     rand_seed(&s->random, opt->seed);
-    begin(s);
-    if (opt->disks) {
-        rand_seed(&s->disk_random, ~opt->seed);
-        sim_schedule(s, 1500 * SIM_MS,
-                     (struct sim_event){.kind = SIM_DISK_FAULT});
-    }
-    sim_advance(s, (uint64_t)opt->seconds * 1000 * SIM_MS);
-    if (!s->failed) {
-        end(s);
+    if (opt->machine->drive != NULL) {
+        opt->machine->drive(s);
+    } else {
+        drive(s);
     }
     if (opt->verbose) {
         printf("seed %llu at %.3f s, top %llu%s%s\n",
@@ -687,7 +720,7 @@ bool sim_run(const struct sim_options *opt, char *error)
     }
     bool ok = !s->failed;
     (void)snprintf(error, 256, "%s", s->error);
-    for (unsigned i = 1; i <= opt->nodes; i++) {
+    for (unsigned i = 1; i <= s->opt.nodes; i++) {
         sim_node_close(&s->nodes[i]);
     }
     sim_sockets_close(s);

@@ -35,6 +35,7 @@ enum sim_event_kind {
     SIM_START,          /* node starts */
     SIM_FAULT,
     SIM_DISK_FAULT,
+    SIM_HARDWARE, /* a: enum hardware_event */
 };
 
 struct sim_event {
@@ -58,6 +59,7 @@ struct sim_disk {
     uint64_t first; /* index of records[0] */
     struct sim_record *records;
     size_t n, cap;
+    uint64_t bytes;             /* of their payloads */
     struct buf position, state; /* the checkpoint */
 };
 
@@ -76,6 +78,7 @@ struct sim_node {
     void *events_ctx;
     struct cluster *cluster;       /* NULL: nobody opened one */
     struct checkpoint *checkpoint; /* the same */
+    struct hardware *hardware;     /* NULL: work takes no time */
     struct sim_thread {
         uint64_t wake_at;   /* 0: nobody wakes it */
         struct list events; /* struct event */
@@ -171,6 +174,8 @@ void sim_trace(struct sim *s, const char *fmt, ...)
     __attribute__((format(printf, 2, 3)));
 void sim_schedule(struct sim *s, uint64_t delay_us, struct sim_event e);
 uint64_t sim_below(struct sim *s, uint64_t bound);
+/* Draws the weather and the clocks, and schedules the start of all nodes. */
+void sim_begin(struct sim *s);
 /* Runs until then (us), or a failure. */
 void sim_advance(struct sim *s, uint64_t until);
 struct sim_node *sim_leader(struct sim *s);
@@ -178,6 +183,11 @@ uint64_t sim_boot_ms(const struct sim_node *n);
 uint64_t sim_wall_ms(const struct sim_node *n);
 void sim_turn_begin(struct sim_node *n);
 void sim_turn_end(struct sim_node *n);
+void sim_arm_timer(struct sim_node *n);
+/* Is the event still meant for this life of the node or link? */
+bool sim_event_is_current(const struct sim_node *n, const struct sim_event *e);
+/* Passes an event to the cluster thread, within a turn. */
+void sim_node_event(struct sim_node *n, struct sim_event *e);
 void sim_links_reset(struct sim *s, uint64_t a, uint64_t b, uint64_t delay_us);
 
 /* ---- sim_ground.c */
@@ -214,6 +224,12 @@ void sim_cluster_end(struct sim_node *n);
 void sim_state_found(struct bytes rows);
 /* Appends the rows as they are now: the next checkpoint. */
 void sim_state_cut(struct checkpoint *c, struct buf *out);
+/* The same in three steps, between which the node goes on. The first appends
+ * the position and returns the bytes to write. The second appends the rows. */
+uint64_t sim_state_freeze(struct checkpoint *c, struct buf *position);
+void sim_state_write(struct checkpoint *c, struct buf *out);
+void sim_state_written(struct checkpoint *c, struct bytes position);
+struct machine *sim_state_machine(const struct checkpoint *c);
 /* The staged snapshot holds these rows: loads them. */
 void sim_state_install(struct checkpoint *c, struct bytes rows);
 

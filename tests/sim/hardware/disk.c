@@ -1,0 +1,212 @@
+/* One disk for the log and the checkpoints. A write transfers its bytes and
+ * then syncs. Two writes at a time share the rate equally. A write that does
+ * not fit waits for space, as the product's writers do. */
+#include "tests/sim/hardware/hardware.h"
+
+#include "broker/state/machine/checkpoint.h"
+#include "broker/state/model/backlog.h"
+
+/* A write notices a change of the disk's rate or space after this long. */
+#define POLL_US    50000u
+#define PAGE_BYTES 4096u
+#define MAP_BYTES  (UINT64_C(256) << 30)
+
+static uint64_t min(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static uint64_t max(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+/* ---- space */
+
+void hardware_disk_measure(struct sim_node *n, struct space_usage *out)
+{
+    struct hardware *h = n->hardware;
+    uint64_t state = n->disk.state.len / 2 * 3; /* pages are not full */
+    uint64_t log = n->disk.bytes;
+    h->state_file = max(h->state_file, state);
+    h->log_file = max(h->log_file, log);
+    uint64_t taken = h->state_file + h->log_file + h->spec.disk_foreign;
+    uint64_t size = h->spec.disk_size;
+    uint64_t left = size - min(taken, size);
+    out->map_size = MAP_BYTES;
+    out->state = (struct space_store){.disk_size = size,
+                                      .disk_free = left,
+                                      .file = h->state_file,
+                                      .used = state};
+    out->log = (struct space_store){
+        .disk_size = size, .disk_free = left, .file = h->log_file, .used = log};
+}
+
+static bool fits(struct sim_node *n, const struct hardware_write *w)
+{
+    struct space_usage usage = {0};
+    hardware_disk_measure(n, &usage);
+    const struct space_store *store =
+        w == &n->hardware->process.log_write ? &usage.log : &usage.state;
+    return w->bytes <= store->disk_free + store->file - store->used;
+}
+
+/* ---- time */
+
+static uint64_t rate_per_write(const struct hardware *h)
+{
+    const struct hardware_process *p = &h->process;
+    bool both = p->log_write.active && p->checkpoint_write.active;
+    return h->spec.disk_rate / (both ? 2 : 1);
+}
+
+static uint64_t transfer_us(uint64_t bytes, uint64_t rate)
+{
+    return (bytes * SIM_SECOND + rate - 1) / rate;
+}
+
+/* Returns true if the write has become durable. */
+static bool work_on(struct hardware_write *w, uint64_t us, uint64_t rate)
+{
+    if (!w->active || w->no_space || rate == 0) {
+        return false;
+    }
+    uint64_t needed_us = transfer_us(w->bytes_left, rate);
+    if (us < needed_us) {
+        w->bytes_left -= us * rate / SIM_SECOND;
+        return false;
+    }
+    w->bytes_left = 0;
+    w->sync_left_us -= min(w->sync_left_us, us - needed_us);
+    w->active = w->sync_left_us > 0;
+    return !w->active;
+}
+
+static void notify(struct sim_node *n, enum sim_event_kind kind, uint64_t us,
+                   uint64_t a)
+{
+    sim_schedule(n->sim, us,
+                 (struct sim_event){
+                     .kind = kind, .node = n->id, .life = n->life, .a = a});
+}
+
+static void plan_next(struct sim_node *n)
+{
+    struct hardware_process *p = &n->hardware->process;
+    struct hardware_write *writes[] = {&p->log_write, &p->checkpoint_write};
+    uint64_t rate = rate_per_write(n->hardware);
+    uint64_t wait_us = UINT64_MAX;
+    for (size_t i = 0; i < 2; i++) {
+        struct hardware_write *w = writes[i];
+        if (!w->active) {
+            continue;
+        }
+        w->no_space = w->no_space && !fits(n, w);
+        wait_us = min(wait_us, POLL_US);
+        if (!w->no_space && rate > 0) {
+            wait_us = min(wait_us,
+                          transfer_us(w->bytes_left, rate) + w->sync_left_us);
+        }
+    }
+    uint64_t now = n->sim->now;
+    if (wait_us != UINT64_MAX &&
+        (p->disk_due <= now || now + wait_us < p->disk_due)) {
+        p->disk_due = now + wait_us;
+        notify(n, SIM_HARDWARE, wait_us, HARDWARE_DISK);
+    }
+}
+
+static void catch_up(struct sim_node *n)
+{
+    struct hardware_process *p = &n->hardware->process;
+    uint64_t us = n->sim->now - p->disk_at;
+    uint64_t rate = rate_per_write(n->hardware);
+    p->disk_at = n->sim->now;
+    if (work_on(&p->log_write, us, rate)) {
+        notify(n, SIM_DISK, 0, 0);
+    }
+    if (work_on(&p->checkpoint_write, us, rate)) {
+        notify(n, SIM_CHECKPOINT, 0, 0);
+    }
+}
+
+void hardware_disk_advance(struct sim_node *n)
+{
+    catch_up(n);
+    plan_next(n);
+}
+
+static void start_write(struct sim_node *n, struct hardware_write *w,
+                        uint64_t bytes)
+{
+    uint64_t sync_us = n->hardware->spec.sync_us;
+    catch_up(n);
+    *w = (struct hardware_write){.active = true,
+                                 .no_space = true, /* until it is checked */
+                                 .bytes = bytes,
+                                 .bytes_left = bytes,
+                                 .sync_left_us =
+                                     sync_us - sim_below(n->sim, sync_us / 2)};
+    plan_next(n);
+}
+
+void hardware_log_write(struct sim_node *n)
+{
+    uint64_t bytes = 0;
+    for (size_t i = 0; i < n->in_flight; i++) {
+        for (size_t k = 0; k < n->writes[i].w.n; k++) {
+            bytes += n->writes[i].records[k].payload.len;
+        }
+    }
+    start_write(n, &n->hardware->process.log_write, bytes);
+}
+
+/* ---- checkpoints: the schedule of broker/state/machine/checkpoint.c */
+
+static bool checkpoint_is_due(struct sim_node *n, const struct rows *rows,
+                              uint64_t log_bytes)
+{
+    struct hardware_process *p = &n->hardware->process;
+    uint64_t now_ms = sim_boot_ms(n);
+    if (rows_dirty_count(rows) == 0 || p->dirty_since_ms == 0) {
+        p->dirty_since_ms = now_ms;
+    }
+    return p->checkpoint_asked || log_bytes >= CHECKPOINT_LOG_BYTES ||
+           rows_dirty_bytes(rows) >= CHECKPOINT_ROW_BYTES ||
+           now_ms - p->dirty_since_ms >= CHECKPOINT_MS;
+}
+
+void hardware_checkpoint_step(struct sim_node *n, uint64_t log_bytes, bool hold)
+{
+    struct hardware_process *p = &n->hardware->process;
+    struct machine *m = sim_state_machine(n->checkpoint);
+    if (n->cutting || !checkpoint_is_due(n, machine_rows(m), log_bytes) ||
+        hold) {
+        return;
+    }
+    uint64_t pages = lanes_dirty_count(machine_lanes(m));
+    n->cutting = true;
+    p->checkpoint_asked = false;
+    p->dirty_since_ms = 0;
+    buf_clear(&p->checkpoint_position);
+    uint64_t bytes = sim_state_freeze(n->checkpoint, &p->checkpoint_position);
+    start_write(n, &p->checkpoint_write, max(bytes, pages * PAGE_BYTES));
+}
+
+void hardware_checkpoint_done(struct sim_node *n)
+{
+    struct hardware_process *p = &n->hardware->process;
+    if (!n->cutting || p->checkpoint_write.active) {
+        return; /* a snapshot has replaced the state that it was cut from */
+    }
+    n->cutting = false;
+    struct bytes position = buf_bytes(&p->checkpoint_position);
+    (void)hardware_memory_account(NULL);
+    buf_clear(&n->disk.position);
+    buf_add(&n->disk.position, position.p, position.len);
+    buf_clear(&n->disk.state);
+    sim_state_write(n->checkpoint, &n->disk.state);
+    (void)hardware_memory_account(n);
+    p->measure_ms = 0;
+    sim_state_written(n->checkpoint, position);
+}

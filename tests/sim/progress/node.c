@@ -1,0 +1,169 @@
+/* A node of a progress run: the real replica and sessions, at default limits.
+ */
+#include "tests/sim/progress/progress.h"
+
+#include "base/log.h"
+#include "base/mem.h"
+#include "broker/config/config.h"
+#include "broker/state/model/backlog.h"
+
+/* The sizes of the state that an entry may change. */
+enum { QUEUED, ON_DISK, SESSIONS, SUBSCRIPTIONS, DELAYED, RETAINED, SIZES };
+
+struct node {
+    struct mq_node mqtt; /* first: clients connect to it */
+    uint64_t sizes[SIZES];
+};
+
+struct replica *progress_replica(const struct sim_node *n)
+{
+    return ((const struct node *)n->machine)->mqtt.replica;
+}
+
+static struct progress *progress_of(const struct node *n)
+{
+    return *sim_node_shared(n->mqtt.node);
+}
+
+static void open_workers(struct mq_node *n)
+{
+    struct config defaults;
+    config_init(&defaults);
+    defaults.limits.log_connections = false;
+    struct inbox *inboxes[MQ_WORKERS];
+    for (unsigned w = 0; w < MQ_WORKERS; w++) {
+        sim_run_as(n->node, w + 1);
+        mq_worker_open(&n->workers[w], n, w);
+        n->workers[w].host.limits = defaults.limits;
+        inboxes[w] = n->workers[w].inbox;
+    }
+    for (unsigned w = 0; w < MQ_WORKERS; w++) {
+        memcpy(n->workers[w].host.inboxes, inboxes, sizeof inboxes);
+    }
+    config_close(&defaults);
+    sim_run_as(n->node, 0);
+    replica_connect(n->replica, inboxes, MQ_WORKERS);
+}
+
+static void *node_load(struct sim_node *node, struct bytes rows)
+{
+    struct node *n = mem_zalloc(1, sizeof *n);
+    const struct replica_options options = {.cluster.id = node->id,
+                                            .cluster.listen = "",
+                                            .data_dir = "",
+                                            .workers = MQ_WORKERS};
+    char error[256] = "";
+    n->mqtt.node = node;
+    sim_state_found(rows);
+    if (replica_open(&n->mqtt.replica, &options, error) != 0) {
+        fatal("sim", "cannot open node %d: %s", (int)node->id, error);
+    }
+    open_workers(&n->mqtt);
+    replica_start(n->mqtt.replica);
+    return n;
+}
+
+static void *node_create(struct sim_node *node)
+{
+    return node_load(node, (struct bytes){0});
+}
+
+static void node_install(void *m, struct bytes rows)
+{
+    sim_state_install(((struct node *)m)->mqtt.node->checkpoint, rows);
+}
+
+static void node_destroy(void *m)
+{
+    struct mq_node *n = m;
+    const struct progress *p = progress_of(m);
+    for (unsigned w = 0; w < MQ_WORKERS; w++) {
+        sim_run_as(n->node, w + 1);
+        mq_worker_stop(&n->workers[w]);
+    }
+    for (unsigned w = 0; w < MQ_WORKERS; w++) {
+        sim_run_as(n->node, w + 1);
+        mq_worker_close(&n->workers[w]);
+    }
+    for (size_t i = 0; i < p->conn_count; i++) {
+        if (p->conns[i]->node == n) {
+            p->conns[i]->node = NULL;
+        }
+    }
+    sim_run_as(n->node, 0);
+    replica_stop(n->replica, false);
+    replica_destroy(n->replica);
+    mem_free(n);
+}
+
+/* Returns by how many records the state has changed since the last call. */
+static uint64_t measure(struct node *n)
+{
+    const struct machine *m = replica_machine(n->mqtt.replica);
+    struct machine_counts counts;
+    struct backlog_status backlog;
+    machine_counts(m, &counts);
+    backlog_status(m, &backlog);
+    const uint64_t sizes[SIZES] = {
+        [QUEUED] = counts.queued,     [ON_DISK] = backlog.disk_messages,
+        [SESSIONS] = counts.sessions, [SUBSCRIPTIONS] = counts.subscriptions,
+        [DELAYED] = counts.delayed,   [RETAINED] = counts.retained};
+    uint64_t changed = 0;
+    for (size_t i = 0; i < SIZES; i++) {
+        changed += sizes[i] > n->sizes[i] ? sizes[i] - n->sizes[i]
+                                          : n->sizes[i] - sizes[i];
+        n->sizes[i] = sizes[i];
+    }
+    return changed;
+}
+
+static void before_apply(void *m, const struct cluster_entry *e)
+{
+    (void)measure(m);
+}
+
+static void after_apply(void *m, const struct cluster_entry *e)
+{
+    struct node *n = m;
+    uint64_t records = measure(n);
+    hardware_charge(n->mqtt.node, records, e->payload.len);
+    oracle_applied(progress_of(n), n->mqtt.node, e, records);
+}
+
+static void on_node(void *m, const struct cluster_entry *at, uint64_t node,
+                    uint64_t incarnation, bool up)
+{
+    if (!up) {
+        oracle_node_down(progress_of(m), node, incarnation);
+    }
+}
+
+static uint64_t node_hash(const void *m)
+{
+    return machine_hash(replica_machine(((const struct mq_node *)m)->replica));
+}
+
+static void run_worker(void *m, unsigned thread)
+{
+    struct mq_node *n = m;
+    (void)hardware_memory_account(n->node);
+    mq_worker_turn(&n->workers[thread - 1]);
+    (void)hardware_memory_account(NULL);
+    clients_read(progress_of(m), &n->workers[thread - 1]);
+}
+
+const struct sim_machine sim_progress = {
+    .name = "progress",
+    .create = node_create,
+    .load = node_load,
+    .destroy = node_destroy,
+    .witness = before_apply,
+    .applied = after_apply,
+    .witness_node = on_node,
+    .install = node_install,
+    .hash = node_hash,
+    .hash_every = UINT64_MAX, /* the states are compared at the end */
+    .run = run_worker,
+    .forget = progress_destroy,
+    .drive = progress_drive,
+};
