@@ -13,7 +13,13 @@ from stored_state import NEW_LEVEL, OLD_LEVEL, call, control, harness, level
 OLD = stored_state.released_daemon(stored_state.UPGRADE_FROM)
 NEW = harness.AVOCETD
 PATIENCE_S = 60
-CAUSE = "written by a newer version|uses feature level %d, but this version supports" % NEW_LEVEL
+# What the release says about newer data, and about a newer backup.
+CAUSE, BACKUP_CAUSE = {
+    "0.1.0": ("written by a newer version|works at level %d, this program knows 1" % NEW_LEVEL,
+              "another version made it"),
+    "0.2.0": ("written by a newer version|level %d, but this version supports only 2" % NEW_LEVEL,
+              "written by an incompatible version"),
+}[stored_state.UPGRADE_FROM]
 HARMFUL_ADVICE = r"(?i)rejoin|eras|delet|remov|damaged|corrupt|restore a"
 LATER = stored_state.payloads(b"later")
 
@@ -154,7 +160,7 @@ class RollbackTest(stored_state.Checks):
         refused, restored = restore(OLD), restore(NEW)
         with target:
             self.assertNotEqual(refused.returncode, 0)
-            self.assertRegex(refused.stdout, "written by an incompatible version")
+            self.assertRegex(refused.stdout, BACKUP_CAUSE)
             self.assertNotRegex(refused.stdout, HARMFUL_ADVICE)
             self.assertEqual(restored.returncode, 0, restored.stdout)
             self.assert_receives(self.resume(node, "later"), LATER)
