@@ -135,7 +135,8 @@ int main(void)
     char *staging_path = mem_printf("%s/staging", dir);
     struct env_options state = {.path = state_path,
                                 .kind = "state",
-                                .version = 1,
+                                .version = CHECKPOINT_FORMAT,
+                                .version_max = CHECKPOINT_FORMAT_MAX,
                                 .map_bytes = 1u << 28};
     struct env_options staging = state;
     staging.path = staging_path;
