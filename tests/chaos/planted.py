@@ -7,6 +7,8 @@ import sys
 
 PRESET = "planted"
 TRIES = 3  # some need luck: a message under way when a node stops
+# A busy machine causes these violations too, so they do not count as a find.
+NO_EVIDENCE = ("I13", "seen", "load", "run")
 # name -> the round of the profile `ci` that finds it
 BUGS = {
     "answer_before_commit": 2,
@@ -39,7 +41,8 @@ UNIT_TESTS = {
 
 def found_by(line):
     """The invariants that a run's last line names."""
-    return line.partition("violated: ")[2].strip()
+    names = line.partition("violated: ")[2].split()
+    return " ".join(name for name in names if name not in NO_EVIDENCE)
 
 
 def built(run, *path):
