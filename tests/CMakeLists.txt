@@ -315,6 +315,12 @@ if(sim_sources)
   add_label(asan sim_again)
 endif()
 
+# ThreadSanitizer makes a node several times slower.
+if(SANITIZE MATCHES "thread")
+  get_directory_property(all_tests TESTS)
+  set_tests_properties(${all_tests} PROPERTIES TIMEOUT 900)
+endif()
+
 # The load generator of tests/bench, and what a broker is measured against.
 file(GLOB mqttload_sources CONFIGURE_DEPENDS bench/mqttload/*.c)
 if(mqttload_sources)

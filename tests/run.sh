@@ -267,7 +267,8 @@ has_no_race_reports() {
 
 thread_sanitizer() {
     mkdir "$out/races"
-    local -x TSAN_OPTIONS="log_path=$out/races/report second_deadlock_stack=1 ${TSAN_OPTIONS:-}"
+    local options="log_path='$out/races/report' suppressions='$PWD/tests/race/tsan.supp'"
+    local -x TSAN_OPTIONS="$options second_deadlock_stack=1 ${TSAN_OPTIONS:-}"
     suite "ThreadSanitizer" tsan -L '^(race|system|abuse)$' -j $((slots / 2))
     step "no reports from ThreadSanitizer" has_no_race_reports || true
 }
