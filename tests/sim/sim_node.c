@@ -386,7 +386,14 @@ static void on_removed(void *ctx)
     }
 }
 
+static bool can_apply(void *ctx)
+{
+    const struct sim_node *n = ctx;
+    return n->events->can_apply == NULL || n->events->can_apply(n->events_ctx);
+}
+
 const struct cluster_events sim_events = {
+    .can_apply = can_apply,
     .apply = on_apply,
     .node_up = on_node_up,
     .node_down = on_node_down,

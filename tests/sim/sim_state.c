@@ -15,10 +15,11 @@ struct tables {
     struct buf rows;
     /* By table: where each row is, plus 1; of those that are read by key. */
     struct u64map places[ROW_TABLES];
+    bool indexed; /* `places` is built for the first read */
 };
 
 struct tables_view {
-    const struct tables *tables;
+    struct tables *tables;
 };
 
 struct checkpoint {
@@ -71,13 +72,19 @@ static void merge(struct bytes old, const struct table_write *writes, size_t n,
     struct reader r = reader_of(old);
     struct stored_row row;
     bool more = row_next(&r, &row);
+    size_t copied = 0; /* bytes of `old`; `row` starts there */
     for (size_t i = 0; i < n; i++) {
         const struct table_write *w = &writes[i];
+        size_t from = copied;
         while (more && row_compare(&row, w) < 0) {
-            row_put(out, row.table, row.key, row.value);
+            copied = old.len - reader_left(&r);
             more = row_next(&r, &row);
         }
+        if (copied > from) {
+            buf_add(out, old.p + from, copied - from);
+        }
         while (more && row_compare(&row, w) == 0) {
+            copied = old.len - reader_left(&r);
             more = row_next(&r, &row);
         }
         bool last = i + 1 == n || writes[i + 1].table != w->table ||
@@ -86,9 +93,8 @@ static void merge(struct bytes old, const struct table_write *writes, size_t n,
             row_put(out, w->table, w->key, w->value);
         }
     }
-    while (more) {
-        row_put(out, row.table, row.key, row.value);
-        more = row_next(&r, &row);
+    if (more) {
+        buf_add(out, old.p + copied, old.len - copied);
     }
 }
 
@@ -103,7 +109,7 @@ static void forget_places(struct tables *t)
 
 static void index_rows(struct tables *t)
 {
-    forget_places(t);
+    struct sim_node *account = hardware_memory_account(NULL);
     struct reader r = reader_of(buf_bytes(&t->rows));
     struct stored_row row;
     for (uintptr_t at = 1; row_next(&r, &row);
@@ -112,6 +118,8 @@ static void index_rows(struct tables *t)
             (void)u64map_put(&t->places[row.table], row.key, (void *)at);
         }
     }
+    t->indexed = true;
+    (void)hardware_memory_account(account);
 }
 
 /* The rows stand for a file, so they are not part of the node's memory. */
@@ -120,7 +128,8 @@ static void set_rows(struct tables *t, struct bytes rows)
     struct sim_node *account = hardware_memory_account(NULL);
     buf_clear(&t->rows);
     buf_add(&t->rows, rows.p, rows.len);
-    index_rows(t);
+    forget_places(t);
+    t->indexed = false;
     (void)hardware_memory_account(account);
 }
 
@@ -168,7 +177,10 @@ struct bytes tables_view_meta(struct tables_view *v)
 int tables_view_get(struct tables_view *v, uint8_t table, uint64_t key,
                     struct bytes *out)
 {
-    const struct tables *t = v->tables;
+    struct tables *t = v->tables;
+    if (!t->indexed) {
+        index_rows(t);
+    }
     uintptr_t at = (uintptr_t)u64map_get(&t->places[table], key);
     assert(table == ROW_DELAYED ? at != 0 : table >= ROW_RECORD);
     if (at == 0) {
