@@ -13,6 +13,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
+/* In the directory of an environment. */
+#define ENV_DATA_FILE "data.mdb"
+
 struct env;
 
 struct env_options {

@@ -112,6 +112,11 @@ struct bytes snapshot_reader_meta(struct snapshot_reader *r)
     return tables_view_meta(r->view);
 }
 
+uint64_t snapshot_reader_version(const struct snapshot_reader *r)
+{
+    return tables_view_version(r->view);
+}
+
 /* Makes the next record: 1, 0 after the last, or an error. */
 static int next_record(struct snapshot_reader *r)
 {

@@ -16,6 +16,8 @@ struct snapshot_reader;
 int snapshot_reader_open(struct snapshot_reader **out, struct tables *t);
 void snapshot_reader_close(struct snapshot_reader *r);
 struct bytes snapshot_reader_meta(struct snapshot_reader *r);
+/* For tables_pinned_bytes(). */
+uint64_t snapshot_reader_version(const struct snapshot_reader *r);
 /* Appends the next at most `max` (> 0) bytes (rows are not split unless one row
  * is larger) to out. Returns 1 when there is more, 0 at the end, or an error,
  * which is final. */

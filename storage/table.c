@@ -18,6 +18,11 @@
 #define ROW_CRC    4u
 #define META_STATE "state"
 
+/* LMDB's layout, in bytes: a page of 4 KiB without its header, and what a row
+ * needs there beside its value. Only the page fill depends on these. */
+#define PAGE_PAYLOAD  4080u
+#define NODE_OVERHEAD 18u
+
 /* What a table's greatest key may be at most; a new key above it is appended,
  * which needs no search. */
 struct table_ends {
@@ -148,6 +153,14 @@ struct env *tables_env(struct tables *t)
     return t->env;
 }
 
+static uint64_t db_bytes(MDB_txn *txn, MDB_dbi db)
+{
+    MDB_stat s = {0};
+    (void)mdb_stat(txn, db, &s);
+    return (s.ms_branch_pages + s.ms_leaf_pages + s.ms_overflow_pages) *
+           s.ms_psize;
+}
+
 uint64_t tables_bytes(struct tables *t)
 {
     MDB_txn *txn = NULL;
@@ -157,13 +170,39 @@ uint64_t tables_bytes(struct tables *t)
     }
     uint64_t bytes = 0;
     for (unsigned table = 0; table < count; table++) {
-        MDB_stat s = {0};
-        (void)mdb_stat(txn, t->dbs[table], &s);
-        bytes += (s.ms_branch_pages + s.ms_leaf_pages + s.ms_overflow_pages) *
-                 s.ms_psize;
+        bytes += db_bytes(txn, t->dbs[table]);
     }
     mdb_txn_abort(txn);
     return bytes;
+}
+
+/* LMDB's database 0 maps each transaction to the pages that it freed: their
+ * number, then the list. It reuses only those from before the oldest reader. */
+uint64_t tables_pinned_bytes(struct tables *t, uint64_t version)
+{
+    MDB_txn *txn = NULL;
+    if (env_begin(t->env, MDB_RDONLY, &txn) != 0) {
+        return 0;
+    }
+    MDB_cursor *cursor = NULL;
+    MDB_stat stat = {0};
+    size_t from = version;
+    MDB_val key = env_val(&from, sizeof from);
+    MDB_val list = {0};
+    uint64_t pages = 0;
+    if (mdb_stat(txn, 0, &stat) == 0 && mdb_cursor_open(txn, 0, &cursor) == 0) {
+        int rc = mdb_cursor_get(cursor, &key, &list, MDB_SET_RANGE);
+        for (; rc == 0; rc = mdb_cursor_get(cursor, &key, &list, MDB_NEXT)) {
+            size_t count = 0;
+            if (list.mv_size >= sizeof count) {
+                memcpy(&count, list.mv_data, sizeof count);
+            }
+            pages += count;
+        }
+        mdb_cursor_close(cursor);
+    }
+    mdb_txn_abort(txn);
+    return pages * stat.ms_psize;
 }
 
 int tables_upgrade(struct tables *t, uint32_t format)
@@ -194,11 +233,17 @@ int tables_upgrade(struct tables *t, uint32_t format)
 
 /* ---- writing: the ends are kept beside until the commit succeeded */
 
+static bool is_beyond_end(const struct table_ends *ends,
+                          const struct table_write *w)
+{
+    return !ends->any[w->table] || w->key > ends->last[w->table];
+}
+
 static int put_row(MDB_cursor *cursor, struct table_ends *ends,
                    const struct table_write *w)
 {
     assert(w->value.len <= TABLE_VALUE_MAX);
-    bool appends = !ends->any[w->table] || w->key > ends->last[w->table];
+    bool appends = is_beyond_end(ends, w);
     unsigned flags = MDB_RESERVE | (appends ? MDB_APPEND : 0u);
     MDB_val key = env_val(&w->key, sizeof w->key);
     MDB_val val = {.mv_size = w->value.len + ROW_CRC};
@@ -218,6 +263,48 @@ static int put_row(MDB_cursor *cursor, struct table_ends *ends,
         ends->last[w->table] = w->key;
     }
     return 0;
+}
+
+/* Do exactly two or three values of this length fit on a page? */
+static bool is_bulky(size_t length)
+{
+    size_t node = length + NODE_OVERHEAD;
+    return node > PAGE_PAYLOAD / 4 && node <= PAGE_PAYLOAD / 2;
+}
+
+/* Finds the row before a new row, if both are bulky. */
+static bool follows_bulky_row(MDB_cursor *cursor, const struct table_write *w,
+                              MDB_val *previous)
+{
+    uint64_t before = w->key - 1;
+    MDB_val key = env_val(&w->key, sizeof w->key);
+    MDB_val previous_key = env_val(&before, sizeof before);
+    return is_bulky(w->value.len + ROW_CRC) && w->key > 0 &&
+           mdb_cursor_get(cursor, &key, NULL, MDB_SET) == MDB_NOTFOUND &&
+           mdb_cursor_get(cursor, &previous_key, previous, MDB_SET) == 0 &&
+           is_bulky(previous->mv_size);
+}
+
+/* When a row is added at the end of a full page inside a table, LMDB moves the
+ * previous row to the new page too. Ascending keys then leave a half or a third
+ * of each page empty. A split that the previous row causes keeps the old page
+ * full, so that row is emptied first and restored last. */
+static int put_row_densely(MDB_cursor *cursor, struct table_ends *ends,
+                           const struct table_write *w)
+{
+    MDB_val previous = {0};
+    if (is_beyond_end(ends, w) || !follows_bulky_row(cursor, w, &previous)) {
+        return put_row(cursor, ends, w);
+    }
+    uint8_t copy[PAGE_PAYLOAD / 2];
+    memcpy(copy, previous.mv_data, previous.mv_size);
+    previous.mv_data = copy;
+    uint64_t before = w->key - 1;
+    MDB_val key = env_val(&before, sizeof before);
+    MDB_val empty = env_val(copy, 0);
+    int rc = env_error(mdb_cursor_put(cursor, &key, &empty, 0));
+    rc = rc != 0 ? rc : put_row(cursor, ends, w);
+    return rc != 0 ? rc : env_error(mdb_cursor_put(cursor, &key, &previous, 0));
 }
 
 static int remove_row(MDB_cursor *cursor, const struct table_write *w)
@@ -284,7 +371,8 @@ static int apply(const struct tables *t, MDB_txn *txn, struct table_ends *ends,
             rc = env_error(mdb_cursor_open(txn, t->dbs[w->table], cursor));
         }
         if (rc == 0) {
-            rc = w->remove ? remove_row(*cursor, w) : put_row(*cursor, ends, w);
+            rc = w->remove ? remove_row(*cursor, w)
+                           : put_row_densely(*cursor, ends, w);
         }
     }
     mem_free(order);
@@ -409,6 +497,18 @@ struct bytes tables_view_meta(struct tables_view *v)
 uint32_t tables_view_format(const struct tables_view *v)
 {
     return v->format;
+}
+
+uint64_t tables_view_bytes(const struct tables_view *v, uint8_t table)
+{
+    assert(table < TABLE_MAX);
+    return table < table_count(v->format) ? db_bytes(v->txn, v->t->dbs[table])
+                                          : 0;
+}
+
+uint64_t tables_view_version(const struct tables_view *v)
+{
+    return mdb_txn_id(v->txn);
 }
 
 int tables_view_get(struct tables_view *v, uint8_t table, uint64_t key,

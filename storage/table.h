@@ -29,6 +29,9 @@ void tables_close(struct tables *t);
 struct env *tables_env(struct tables *t);
 /* What the rows take in the file, about: it has free pages too. Any thread. */
 uint64_t tables_bytes(struct tables *t);
+/* Bytes of the pages that commits have freed since a view of this version was
+ * opened. They cannot be reused while that view is open. Any thread. */
+uint64_t tables_pinned_bytes(struct tables *t, uint64_t version);
 
 /* Stamps a newer format and creates its tables, in one durable transaction.
  * Programs that do not know the format refuse the environment from then on.
@@ -70,6 +73,10 @@ void tables_view_close(struct tables_view *v);
 struct bytes tables_view_meta(struct tables_view *v);
 /* A format that covers every row of the view. */
 uint32_t tables_view_format(const struct tables_view *v);
+/* Bytes of the pages of one table. */
+uint64_t tables_view_bytes(const struct tables_view *v, uint8_t table);
+/* The number of the last commit that the view sees; never 0. */
+uint64_t tables_view_version(const struct tables_view *v);
 /* Value borrowed until the view closes; ERR_NOTFOUND. */
 int tables_view_get(struct tables_view *v, uint8_t table, uint64_t key,
                     struct bytes *out);

@@ -123,6 +123,83 @@ Test(tables, their_size_follows_the_rows)
     cr_assert_eq(tables_bytes(tb), 0);
 }
 
+#define RUNS     8u
+#define RUN_ROWS 60u
+
+/* Extends RUNS runs of consecutive keys in table 3, `step` rows at a time. Each
+ * value is filled with the low byte of its key. */
+static void write_runs(size_t size, unsigned step)
+{
+    static uint8_t values[RUN_ROWS][2048];
+    struct table_write w[RUNS * RUN_ROWS];
+    for (unsigned first = 0; first < RUN_ROWS; first += step) {
+        size_t n = 0;
+        for (unsigned row = first; row < first + step; row++) {
+            memset(values[row], (int)row, size);
+            for (uint64_t run = 1; run <= RUNS; run++) {
+                w[n++] =
+                    (struct table_write){.table = 3,
+                                         .key = run << 32 | row,
+                                         .value = bytes_of(values[row], size)};
+            }
+        }
+        commit(w, n, "m");
+    }
+}
+
+static int remove_run_row(void *ctx, uint64_t key, struct bytes value)
+{
+    struct table_write **next = ctx;
+    cr_assert_eq(value.p[0], (uint8_t)key);
+    *(*next)++ = removal(3, key);
+    return 0;
+}
+
+/* Checks the rows, removes them, and returns the bytes of their pages. */
+static uint64_t remove_runs(void)
+{
+    struct table_write w[RUNS * RUN_ROWS];
+    struct table_write *next = w;
+    struct tables_view *v = NULL;
+    cr_assert_eq(tables_view_open(tb, &v), 0);
+    uint64_t bytes = tables_view_bytes(v, 3);
+    cr_assert_eq(tables_view_foreach(v, 3, remove_run_row, &next), 0);
+    tables_view_close(v);
+    cr_assert_eq(next - w, RUNS * RUN_ROWS);
+    commit(w, RUNS * RUN_ROWS, "m");
+    return bytes;
+}
+
+Test(tables, runs_of_bulky_rows_fill_their_pages)
+{
+    static const size_t sizes[] = {1000, 1200, 1330, 1340, 1400, 2000};
+    for (size_t i = 0; i < sizeof sizes / sizeof *sizes; i++) {
+        uint64_t each = 4096 / (4080 / (sizes[i] + 22));
+        for (unsigned step = 1; step <= RUN_ROWS; step *= 30) {
+            write_runs(sizes[i], step);
+            cr_assert_leq(remove_runs() / (RUNS * RUN_ROWS), each * 11 / 10,
+                          "%zu bytes, %u at a time", sizes[i], step);
+        }
+    }
+}
+
+Test(tables, an_open_view_pins_every_page_that_is_freed_after_it)
+{
+    write_runs(2000, RUN_ROWS);
+    commit(NULL, 0, "m");
+    struct tables_view *v = NULL;
+    cr_assert_eq(tables_view_open(tb, &v), 0);
+    uint64_t version = tables_view_version(v);
+    cr_assert_lt(tables_pinned_bytes(tb, version), 100000);
+    uint64_t freed = remove_runs();
+    write_runs(2000, RUN_ROWS);
+    freed += remove_runs();
+    cr_assert_geq(tables_pinned_bytes(tb, version), freed);
+    cr_assert_leq(tables_pinned_bytes(tb, version),
+                  env_used_bytes(tables_env(tb)));
+    tables_view_close(v);
+}
+
 Test(tables, writes_of_a_batch_apply_in_order)
 {
     const struct table_write w[] = {
