@@ -164,6 +164,7 @@
     X(ACKS_MISSED, "packets.ack.missed")                                       \
     X(WEBSOCKET_MALFORMED, "websocket.frames.refused")                         \
     X(CLUSTER_SNAPSHOTS_FAILED, "cluster.snapshots.not_received")              \
+    X(CLUSTER_SNAPSHOTS_CANCELLED, "cluster.snapshots.cancelled")              \
     X(ADMIN_BAD_REQUESTS, "admin.refused.bad_request")                         \
     X(ADMIN_REFUSED_ORIGIN, "admin.refused.origin")                            \
     X(DELIVERY_DROPPED_BACKLOG_FULL, "delivery.dropped.backlog_full")          \

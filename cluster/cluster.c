@@ -313,6 +313,7 @@ void cluster_checkpointed(struct cluster *c, struct bytes position)
 {
     cluster_enter(c);
     cluster_measure_state(c, c->state);
+    cluster_measure_pinned(c);
     core_checkpointed(c->core, position, c->pressure.usage.state.used);
     snapshots_checkpointed(c->snapshots, core_position_index(position));
 }

@@ -104,6 +104,10 @@ void cluster_set_busy(struct cluster *c, bool busy);
 bool cluster_any_busy(const struct cluster *c);
 /* A checkpoint waits for disk space. Cheap: call it in every turn. */
 void cluster_set_state_full(struct cluster *c, bool full);
+/* The pages that backlogs occupy on this node, in percent of their estimate; 0:
+ * too few to tell. The leader learns the highest from cluster_stores(). */
+void cluster_set_page_percent(struct cluster *c, uint16_t percent);
+const struct cluster_stores *cluster_stores(const struct cluster *c);
 uint64_t cluster_applied(const struct cluster *c);
 uint64_t cluster_live(const struct cluster *c);
 bool cluster_is_leader(const struct cluster *c);

@@ -1,7 +1,7 @@
 /* The cluster thread's object, for the files that make it up:
  * open.c (opening, closing), world.c (what its parts call), rounds.c (the
- * pacing of replication), pressure.c (disk and memory limits) and cluster.c
- * (the loop and the commands). */
+ * pacing of replication), pressure.c (disk and memory limits), store.c (the
+ * space in the store) and cluster.c (the loop and the commands). */
 #ifndef CLUSTER_CLUSTER_INTERNAL_H
 #define CLUSTER_CLUSTER_INTERNAL_H
 
@@ -24,6 +24,8 @@ struct cluster_pressure {
     struct ballast *ballast;
     struct space_usage usage;
     struct space_verdict verdict;
+    struct space_gauge usable;
+    uint16_t page_percent;           /* see cluster_set_page_percent() */
     uint64_t measure_ms, reclaim_ms; /* when each is due next */
     uint64_t ours_or_free;           /* disk bytes, at the last measurement */
     uint64_t contested_ms;           /* until when the ballast is kept */
@@ -105,6 +107,13 @@ void cluster_measure_state(struct cluster *c, struct tables *state);
 void cluster_pressure_step(struct cluster *c, uint64_t now_ms);
 void cluster_pressure_status(const struct cluster *c,
                              struct cluster_status *out);
+
+/* ---- store.c */
+/* After each checkpoint. */
+void cluster_measure_pinned(struct cluster *c);
+/* With each measurement of the disk: before the verdict, and after it. */
+void cluster_measure_store(struct cluster *c);
+void cluster_store_step(struct cluster *c, uint64_t now_ms);
 
 /* ---- rounds.c */
 /* As core_world.write and core_world.send_append. */

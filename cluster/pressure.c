@@ -110,11 +110,13 @@ void cluster_pressure_step(struct cluster *c, uint64_t now_ms)
     if (measures) {
         p->measure_ms = now_ms + MEASURE_MS;
         measure_disks(c);
+        cluster_measure_store(c);
         watch_others(c, now_ms);
     }
     assess_disk(c, now_ms);
     if (measures) {
         ballast_resize(p->ballast, p->verdict.ballast);
+        cluster_store_step(c, now_ms);
     }
     p->memory_low = budget_is_tight();
     decide(c);
@@ -125,6 +127,8 @@ void cluster_pressure_status(const struct cluster *c,
 {
     const struct cluster_pressure *p = &c->pressure;
     const struct space_usage *u = &p->usage;
+    out->stores.snapshot_no_space |=
+        snapshots_no_space(c->snapshots) ? CLUSTER_NODE_BIT(c->self.id) : 0;
     out->refusal = p->refusal;
     out->refusal_node = p->refusal_node;
     out->full = p->refusal == CLUSTER_REFUSES_DISK;
@@ -133,6 +137,7 @@ void cluster_pressure_status(const struct cluster *c,
         .used = u->state.used + u->log.used,
         .files = u->state.file + u->log.file,
         .available = p->verdict.room,
+        .pinned = u->pinned,
         .reserve = p->verdict.reserve,
         .low = p->verdict.low,
     };

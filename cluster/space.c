@@ -1,5 +1,9 @@
 #include "cluster/space.h"
 
+#include "base/mem.h"
+#include "storage/env.h"
+
+#include <sys/stat.h>
 #include <sys/statvfs.h>
 
 /* The log needs less than the state: every checkpoint empties it. */
@@ -11,6 +15,17 @@
 /* A smaller state has no ballast: there is little to drain. */
 #define BALLAST_FROM ((uint64_t)8 << 20)
 #define BALLAST_MIN  ((uint64_t)64 << 20)
+
+/* A staged snapshot needs as much again; the rest is for the log. */
+#define BACKLOG_PERCENT   40u
+#define BACKLOG_BOUND_MIN ((uint64_t)1 << 20)
+
+#define GAUGE_NOISE_DIVISOR 32u
+
+static uint64_t max(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
 
 static uint64_t min(uint64_t a, uint64_t b)
 {
@@ -32,6 +47,30 @@ void space_measure_disk(struct space_store *s, const char *path)
     }
 }
 
+uint64_t space_measure_own(const char *data_dir)
+{
+    static const char *const stores[] = {"state", "log", "staging"};
+    struct stat directory;
+    if (stat(data_dir, &directory) != 0) {
+        return 0;
+    }
+    uint64_t bytes = 0;
+    for (size_t i = 0; i < sizeof stores / sizeof *stores; i++) {
+        char *path = mem_printf("%s/%s/" ENV_DATA_FILE, data_dir, stores[i]);
+        struct stat file;
+        if (stat(path, &file) == 0 && file.st_dev == directory.st_dev) {
+            bytes += (uint64_t)file.st_blocks * 512;
+        }
+        mem_free(path);
+    }
+    return bytes;
+}
+
+static uint64_t reserve_of(uint64_t capacity)
+{
+    return min(capacity / 4, SPACE_RESERVE_MAX);
+}
+
 /* The largest size that the store's file can reach. */
 static uint64_t file_limit(const struct space_store *s,
                            const struct space_usage *u)
@@ -43,9 +82,13 @@ static uint64_t file_limit(const struct space_store *s,
 }
 
 /* It doubles with the state, up to the reserve. It is released in one piece
- * when the disk is nearly full, and returns only when there is ample space. */
+ * when the disk is nearly full, or earlier for a snapshot that is being staged,
+ * and returns only when there is ample space. */
 static uint64_t ballast_for(const struct space_usage *u, uint64_t reserve)
 {
+    if (u->receiving && u->state.disk_free < 2 * reserve) {
+        return 0;
+    }
     if (u->state.disk_free < reserve / 2) {
         return u->contested ? u->ballast : 0;
     }
@@ -60,20 +103,34 @@ static uint64_t ballast_for(const struct space_usage *u, uint64_t reserve)
     return size > u->ballast ? size : u->ballast;
 }
 
+/* Pinned pages are given up before they make the node refuse messages. A few
+ * are tolerated, so that a full node can still be backed up. */
+static bool must_unpin(const struct space_usage *u, uint64_t room,
+                       uint64_t reserve)
+{
+    return u->pinned > reserve / 8 && room < reserve / 2 * 3 + u->pending;
+}
+
 struct space_verdict space_assess(const struct space_usage *u, bool was_low)
 {
     struct space_verdict v = {0};
     v.capacity = u->state.disk_size == 0 ? u->map_size
                                          : min(u->state.disk_size, u->map_size);
-    v.reserve = min(v.capacity / 4, SPACE_RESERVE_MAX);
+    v.reserve = reserve_of(v.capacity);
     v.ballast = ballast_for(u, v.reserve);
-    v.room = beyond(file_limit(&u->state, u), u->state.used);
+    uint64_t unpinned_room = beyond(file_limit(&u->state, u), u->state.used);
+    v.room = beyond(unpinned_room, u->pinned);
+    v.unpin = must_unpin(u, v.room, v.reserve);
+    uint64_t reach = u->state.disk_size == 0
+                         ? v.capacity
+                         : min(v.capacity, u->own + u->state.disk_free);
+    v.usable = max(beyond(reach, v.reserve), 1);
 
     uint64_t log_limit = file_limit(&u->log, u);
     uint64_t log_reserve = min(v.reserve / 2, LOG_RESERVE_MAX);
     uint64_t log_room = beyond(log_limit, u->log.used);
     uint64_t threshold = v.reserve + (was_low ? v.reserve / 8 : 0);
-    v.low = v.room < threshold || log_limit < log_reserve;
+    v.low = unpinned_room < threshold || log_limit < log_reserve;
     v.log_budget = v.low ? 0 : beyond(log_limit, v.reserve) / 4;
 
     /* Pending entries may all become rows. Only a checkpoint tells. */
@@ -83,4 +140,27 @@ struct space_verdict space_assess(const struct space_usage *u, bool was_low)
     v.wait = !v.low && v.checkpoint &&
              (v.hold || u->pending > slack || log_room < log_reserve);
     return v;
+}
+
+uint64_t space_backlog_bound(uint64_t capacity, uint64_t usable)
+{
+    uint64_t bytes = capacity - reserve_of(capacity);
+    bytes = usable == 0 ? bytes : min(bytes, usable);
+    return max(bytes / 100 * BACKLOG_PERCENT, BACKLOG_BOUND_MIN);
+}
+
+void space_settle(struct space_gauge *g, uint64_t bytes, uint64_t now_ms)
+{
+    uint64_t noise = g->bytes / GAUGE_NOISE_DIVISOR;
+    bool lower = bytes < g->bytes - noise;
+    if (lower && g->falls_ms == 0) {
+        g->falls_ms = now_ms + SPACE_SETTLE_MS;
+    }
+    if (lower && now_ms < g->falls_ms) {
+        return;
+    }
+    if (lower || bytes > g->bytes + noise) {
+        g->bytes = bytes;
+    }
+    g->falls_ms = 0;
 }

@@ -5,7 +5,7 @@
  * storage_map_size. The last part of that room is a reserve: new messages are
  * refused there, so that acknowledgements and deletions can still be written.
  * A ballast file (storage/ballast.h) defends it against other programs.
- * Pure, except for space_measure_disk(). All sizes are in bytes. */
+ * Pure, except for space_measure_*(). All sizes are in bytes. */
 #ifndef CLUSTER_SPACE_H
 #define CLUSTER_SPACE_H
 
@@ -27,6 +27,9 @@ struct space_usage {
     uint64_t ballast; /* size of that file; it counts as free space */
     bool contested;   /* another program would take what the ballast frees */
     uint64_t pending; /* applied log entries that no checkpoint covers yet */
+    uint64_t pinned; /* free pages that a backup or snapshot keeps from reuse */
+    uint64_t own;    /* what this node's files take on the state's disk */
+    bool receiving;  /* a snapshot is being staged beside the state */
 };
 
 struct space_verdict {
@@ -35,6 +38,8 @@ struct space_verdict {
     uint64_t room;       /* what the state can still take, reserve included */
     uint64_t log_budget; /* old log entries that may be kept for other nodes */
     uint64_t ballast;    /* the size that the ballast file should have */
+    uint64_t usable;     /* own files and free space, less the reserve; >= 1 */
+    bool unpin;          /* cancel the backup or snapshot that pins pages */
     bool low;            /* only the reserve is left: refuse new messages */
     bool checkpoint;     /* cut a checkpoint now, to free or to measure space */
     bool wait;           /* publishers wait for that checkpoint */
@@ -44,7 +49,25 @@ struct space_verdict {
 /* Sets disk_size and disk_free for the file system of `path`. Leaves them
  * unchanged on an error. */
 void space_measure_disk(struct space_store *s, const char *path);
+/* The data files of the state, the log and a staged snapshot, as far as they
+ * are on the file system of `data_dir`. */
+uint64_t space_measure_own(const char *data_dir);
 /* `was_low` is the previous verdict's `low`, for hysteresis. */
 struct space_verdict space_assess(const struct space_usage *u, bool was_low);
+
+/* The default bound of all backlogs: 40 % of what the state can use, so that a
+ * snapshot fits beside it. `capacity` is the smallest voter's, and `usable`
+ * what a majority has (0: unknown). At least 1 MiB. */
+uint64_t space_backlog_bound(uint64_t capacity, uint64_t usable);
+
+/* A measurement without its noise. Initially zero. */
+struct space_gauge {
+    uint64_t bytes;
+    uint64_t falls_ms; /* when a lower value takes effect; 0: there is none */
+};
+/* Ignores changes of up to 3 %. A higher value takes effect at once, and a
+ * lower one when it has lasted for SPACE_SETTLE_MS. */
+#define SPACE_SETTLE_MS 1000u
+void space_settle(struct space_gauge *g, uint64_t bytes, uint64_t now_ms);
 
 #endif

@@ -40,6 +40,10 @@ static uint64_t world_waiting(void *ctx, uint64_t node)
 static void world_stream_snapshot(void *ctx, uint64_t node, uint64_t at_least)
 {
     struct cluster *c = ctx;
+    if ((core_stores(c->core)->snapshot_paused & CLUSTER_NODE_BIT(node)) != 0) {
+        snapshots_skip(c->snapshots, node);
+        return;
+    }
     snapshots_send(c->snapshots, node, links_address(c->links, node), at_least);
 }
 

@@ -95,7 +95,8 @@ static int download(const struct control *c, struct backup *b)
     if (rc != 0 && b->why[0] == '\0') {
         (void)snprintf(b->why, sizeof b->why, "%s", error);
     } else if (rc == 0 && snapshot_writer_finish(b->checker) != 0) {
-        (void)fail(b, "the backup is incomplete: the transfer ended early");
+        (void)fail(b, "the backup is incomplete: the transfer ended early; "
+                      "the node's log names the cause");
     } else if (rc == 0 && !has_position(b->checker)) {
         (void)fail(b, "not written: the node has sent a backup without a "
                       "state; retry when it serves clients");

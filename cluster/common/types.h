@@ -136,6 +136,7 @@ struct cluster_disk {
     uint64_t used;      /* data in the state and the log, without free pages */
     uint64_t files;     /* both files; compaction frees files - used */
     uint64_t available; /* what the state can still take, reserve included */
+    uint64_t pinned;    /* free pages that a backup or snapshot still reads */
     uint64_t reserve;
     bool low; /* only the reserve is left */
 };

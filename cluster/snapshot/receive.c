@@ -80,7 +80,9 @@ static int receive(struct snapshot_receive *r)
 static void run_receive(void *arg)
 {
     struct snapshot_receive *r = arg;
-    r->ok = receive(r) == 0;
+    int rc = receive(r);
+    r->ok = rc == 0;
+    r->no_space = rc == ERR_NOSPACE;
     uint8_t result = r->ok;
     struct buf b = {0};
     wire_encode(&b, WIRE_SNAPSHOT_RESULT, bytes_of(&result, 1));

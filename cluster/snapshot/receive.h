@@ -21,6 +21,7 @@ struct snapshot_receive {
     struct inbox_item item;
     uint64_t node;
     bool ok;         /* staged, verified, durable */
+    bool no_space;   /* it does not fit on the disk */
     uint64_t bytes;  /* received */
     struct buf meta; /* the staged state's meta record, when ok */
     char why[300];   /* when not ok */

@@ -33,6 +33,7 @@ struct sending {
     unsigned failures; /* of streams: whose turn it is, of several addresses */
     struct endpoint_lookup *lookup;
     struct snapshot_stream *stream;
+    bool unpinned; /* snapshots_unpin() has cancelled that stream */
 };
 
 struct snapshots {
@@ -42,6 +43,8 @@ struct snapshots {
     struct snapshot_receive *receiving;
     bool stopped; /* no events any more */
     bool staged;  /* the staging directory is in use by what was received */
+    uint64_t pause_ms;  /* of the last pause; 0: the last snapshot did fit */
+    uint64_t resume_ms; /* clock_mono_ms() at the end of that pause */
 };
 
 struct snapshots *snapshots_create(const struct snapshots_options *opt)
@@ -142,6 +145,7 @@ static void sending_stream(struct sending *to, const struct endpoint *at)
     to->fd = -1;
     to->state = SENDING_STREAMS;
     to->due = UINT64_MAX;
+    to->unpinned = false;
     to->stream = snapshot_stream_start(&opt);
     if (to->node == 0) {
         log_notice("cluster", "backup started");
@@ -221,6 +225,16 @@ void snapshots_send(struct snapshots *s, uint64_t node, const char *address,
     to->due = 0;
 }
 
+void snapshots_skip(struct snapshots *s, uint64_t node)
+{
+    assert(node != 0 && node <= CLUSTER_NODES_MAX);
+    struct sending *to = &s->sending[node];
+    if (to->state == SENDING_NONE) {
+        to->state = SENDING_FAILED;
+        to->due = 0;
+    }
+}
+
 int snapshots_export(struct snapshots *s, int fd, uint64_t at_least)
 {
     struct sending *to = &s->sending[0];
@@ -273,6 +287,49 @@ void snapshots_interrupt(struct snapshots *s)
     }
 }
 
+static uint64_t version_of(const struct sending *to)
+{
+    return to->stream != NULL ? snapshot_stream_version(to->stream) : 0;
+}
+
+/* The node whose stream reads the oldest version; 0 also if none reads. */
+static uint64_t oldest_reader(const struct snapshots *s)
+{
+    uint64_t oldest = 0;
+    uint64_t oldest_version = UINT64_MAX;
+    for (uint64_t node = 0; node <= CLUSTER_NODES_MAX; node++) {
+        uint64_t version = version_of(&s->sending[node]);
+        if (version != 0 && version < oldest_version) {
+            oldest = node;
+            oldest_version = version;
+        }
+    }
+    return oldest;
+}
+
+uint64_t snapshots_oldest_version(const struct snapshots *s)
+{
+    return version_of(&s->sending[oldest_reader(s)]);
+}
+
+void snapshots_unpin(struct snapshots *s, uint64_t pinned_bytes)
+{
+    uint64_t node = version_of(&s->sending[0]) != 0 ? 0 : oldest_reader(s);
+    struct sending *to = &s->sending[node];
+    if (pinned_bytes == 0 || version_of(to) == 0 || to->unpinned) {
+        return;
+    }
+    to->unpinned = true;
+    snapshot_stream_interrupt(to->stream);
+    counter_add(COUNTER_CLUSTER_SNAPSHOTS_CANCELLED, 1);
+    log_warning("cluster",
+                "%s cancelled: it keeps %llu MiB of the store from being "
+                "reused, and space is running out; use a faster connection, "
+                "wait for less traffic, or add disk space",
+                node == 0 ? "backup" : "snapshot transfer",
+                (unsigned long long)(pinned_bytes >> 20));
+}
+
 static void sending_ended(struct snapshots *s, struct snapshot_stream *stream)
 {
     struct sending *to = &s->sending[stream->node];
@@ -306,6 +363,10 @@ static void sending_ended(struct snapshots *s, struct snapshot_stream *stream)
 void snapshots_receive(struct snapshots *s, struct channel *channel,
                        uint64_t node, struct bytes rest)
 {
+    if (snapshots_paused(s)) {
+        channel_close(channel);
+        return;
+    }
     if (s->receiving != NULL || s->staged || s->state == NULL) {
         log_notice("cluster",
                    "snapshot refused peer_node=%llu reason=\"another snapshot "
@@ -329,6 +390,43 @@ void snapshots_receive(struct snapshots *s, struct channel *channel,
     s->receiving = snapshot_receive_start(&opt, channel, rest);
 }
 
+bool snapshots_receiving(const struct snapshots *s)
+{
+    return s->receiving != NULL;
+}
+
+bool snapshots_no_space(const struct snapshots *s)
+{
+    return s->pause_ms != 0;
+}
+
+bool snapshots_paused(const struct snapshots *s)
+{
+    return snapshots_no_space(s) && clock_mono_ms() < s->resume_ms;
+}
+
+void snapshots_resume(struct snapshots *s)
+{
+    s->resume_ms = 0;
+}
+
+void snapshots_forget_no_space(struct snapshots *s)
+{
+    s->pause_ms = 0;
+}
+
+static void pause_receiving(struct snapshots *s)
+{
+    uint64_t ms = s->pause_ms == 0 ? SNAPSHOT_PAUSE_MIN_MS : 2 * s->pause_ms;
+    s->pause_ms = ms < SNAPSHOT_PAUSE_MAX_MS ? ms : SNAPSHOT_PAUSE_MAX_MS;
+    s->resume_ms = clock_mono_ms() + s->pause_ms;
+    log_error("cluster",
+              "the leader's snapshot does not fit beside this node's old "
+              "state; free disk space, or stop the node and run avocetd "
+              "--rejoin; retrying in %llu s",
+              (unsigned long long)(s->pause_ms / 1000));
+}
+
 static void receiving_ended(struct snapshots *s)
 {
     struct snapshot_receive *r = s->receiving;
@@ -341,12 +439,16 @@ static void receiving_ended(struct snapshots *s)
         log_notice("cluster", "snapshot received peer_node=%llu bytes=%llu",
                    (unsigned long long)r->node, (unsigned long long)r->bytes);
         s->staged = true;
+        snapshots_forget_no_space(s);
         s->opt.events->staged(s->opt.ctx, buf_bytes(&r->meta));
     } else {
         counter_add(COUNTER_CLUSTER_SNAPSHOTS_FAILED, 1);
         log_warning("cluster",
                     "snapshot not received peer_node=%llu reason=\"%s\"",
                     (unsigned long long)r->node, r->why);
+    }
+    if (r->no_space) {
+        pause_receiving(s);
     }
     snapshot_receive_finish(r);
 }

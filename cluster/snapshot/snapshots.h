@@ -16,6 +16,10 @@
 /* A checkpoint must come within this time, or the stream counts as failed. */
 #define SNAPSHOT_CHECKPOINT_MS 60000u
 
+/* After a snapshot did not fit, none is accepted for a time that doubles. */
+#define SNAPSHOT_PAUSE_MIN_MS 10000u
+#define SNAPSHOT_PAUSE_MAX_MS 600000u
+
 struct event_base;
 struct inbox;
 struct inbox_item;
@@ -59,6 +63,8 @@ void snapshots_checkpointed(struct snapshots *s, uint64_t index);
 /* `address` NULL: unknown (fails). Ignored while one to this node runs. */
 void snapshots_send(struct snapshots *s, uint64_t node, const char *address,
                     uint64_t at_least);
+/* Instead of snapshots_send(): fails at once, without a log line. */
+void snapshots_skip(struct snapshots *s, uint64_t node);
 /* Writes a fresh checkpoint to a socket, as the stream of storage/snapshot.h;
  * takes fd, and closes it at the end. One at a time, ERR_BUSY else. */
 int snapshots_export(struct snapshots *s, int fd, uint64_t at_least);
@@ -67,11 +73,25 @@ bool snapshots_sending(const struct snapshots *s);
 bool snapshots_waiting(const struct snapshots *s);
 /* Ends all outgoing ones: `sent` is called for each, in time. */
 void snapshots_interrupt(struct snapshots *s);
+/* The oldest version of the state that a stream reads; 0: none does. */
+uint64_t snapshots_oldest_version(const struct snapshots *s);
+/* Cancels the backup, or else the oldest stream to a node, because the store
+ * needs the pages that they pin. `pinned_bytes` is for the log line. */
+void snapshots_unpin(struct snapshots *s, uint64_t pinned_bytes);
 
 /* An incoming connection; takes the channel (closes it when busy). */
 void snapshots_receive(struct snapshots *s, struct channel *channel,
                        uint64_t node, struct bytes rest);
 void snapshots_unstage(struct snapshots *s);
+bool snapshots_receiving(const struct snapshots *s);
+/* An incoming one did not fit, and none has fitted since. */
+bool snapshots_no_space(const struct snapshots *s);
+/* Incoming ones are refused for that reason. */
+bool snapshots_paused(const struct snapshots *s);
+/* Ends the pause, because there is more space now. */
+void snapshots_resume(struct snapshots *s);
+/* The node has caught up without a snapshot. */
+void snapshots_forget_no_space(struct snapshots *s);
 
 /* CLUSTER_STREAM_ENDED, CLUSTER_RECEIVE_ENDED. */
 void snapshots_message(struct snapshots *s, struct inbox_item *item);

@@ -11,6 +11,7 @@
 #include "storage/snapshot.h"
 
 #include <assert.h>
+#include <stdatomic.h>
 #include <stdio.h>
 
 #define CHUNK_BYTES (WIRE_SNAPSHOT_MAX - 1u)
@@ -19,6 +20,7 @@ struct snapshot_stream_run {
     struct snapshot_stream_options opt;
     struct stream_io io;
     struct thread *thread;
+    _Atomic uint64_t version;
 };
 
 static int fail(struct snapshot_stream *s, const char *what, int rc)
@@ -135,11 +137,13 @@ static int send_state(struct snapshot_stream *s)
     if (rc != 0) {
         return fail(s, "cannot open the state", rc);
     }
+    s->run->version = snapshot_reader_version(reader);
     s->index = meta_index(snapshot_reader_meta(reader));
     rc = s->index < s->run->opt.at_least
              ? fail(s, "the checkpoint is too old", ERR_INVALID)
              : send_rows(s, reader);
     snapshot_reader_close(reader);
+    s->run->version = 0;
     return rc;
 }
 
@@ -188,6 +192,11 @@ snapshot_stream_start(const struct snapshot_stream_options *opt)
     stream_io_init(&s->run->io, &plain, STREAM_STALL_MS);
     s->run->thread = thread_start("snapshot-send", run_stream, s);
     return s;
+}
+
+uint64_t snapshot_stream_version(const struct snapshot_stream *s)
+{
+    return s->run->version;
 }
 
 void snapshot_stream_interrupt(struct snapshot_stream *s)

@@ -42,6 +42,9 @@ struct snapshot_stream {
 
 struct snapshot_stream *
 snapshot_stream_start(const struct snapshot_stream_options *opt);
+/* The version of the state that it reads (tables_view_version()); 0 before and
+ * after the reading. */
+uint64_t snapshot_stream_version(const struct snapshot_stream *s);
 /* Makes it end at once (it still posts). */
 void snapshot_stream_interrupt(struct snapshot_stream *s);
 /* Waits until it posted. */

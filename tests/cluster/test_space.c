@@ -104,3 +104,76 @@ Test(space, the_log_leaves_the_last_free_space_to_the_checkpoint)
     u.pending = MIB(11);
     cr_assert(space_assess(&u, true).hold);
 }
+
+Test(space, pinned_pages_are_not_free_and_are_given_up_before_the_reserve)
+{
+    struct space_usage u = disk(9900, 5000);
+    u.pinned = MIB(4000);
+    struct space_verdict v = space_assess(&u, false);
+    cr_assert(v.room == MIB(900) && !v.unpin);
+    u.pinned = MIB(4600);
+    v = space_assess(&u, false);
+    cr_assert(v.room > v.reserve && v.unpin && !v.low);
+    u.pinned = MIB(4800);
+    v = space_assess(&u, false);
+    cr_assert(v.unpin && !v.low, "the pages are about to be free again");
+}
+
+Test(space, a_full_node_can_be_backed_up)
+{
+    struct space_usage u = disk(9900, 9700);
+    u.pinned = MIB(5);
+    struct space_verdict v = space_assess(&u, true);
+    cr_assert(v.low && !v.unpin);
+}
+
+Test(space, only_other_programs_reduce_the_usable_space)
+{
+    struct space_usage u = disk(4000, 1000);
+    u.own = MIB(4100);
+    cr_assert_eq(space_assess(&u, false).usable, MIB(10000 - 256));
+    u.state.disk_free = MIB(900);
+    cr_assert_eq(space_assess(&u, false).usable, MIB(5000 - 256));
+    u.own = MIB(1);
+    u.state.disk_free = 0;
+    cr_assert_eq(space_assess(&u, false).usable, 1, "0 would mean unknown");
+}
+
+Test(space, the_ballast_makes_way_for_a_snapshot)
+{
+    struct space_usage u = disk(9500, 4000);
+    u.ballast = SPACE_RESERVE_MAX;
+    cr_assert_eq(space_assess(&u, false).ballast, SPACE_RESERVE_MAX);
+    u.receiving = true;
+    cr_assert_eq(space_assess(&u, false).ballast, 0);
+}
+
+Test(space, two_copies_of_the_default_backlog_leave_the_reserve)
+{
+    for (uint64_t size = MIB(8); size < MIB(10000000); size += size / 3) {
+        const struct space_usage u = {
+            .map_size = UINT64_MAX,
+            .state = {.disk_size = size, .disk_free = size / 4 * 3}};
+        struct space_verdict v = space_assess(&u, false);
+        uint64_t bound = space_backlog_bound(v.capacity, v.usable);
+        cr_assert_leq(2 * bound + v.reserve, u.state.disk_free);
+        cr_assert_geq(bound, v.usable / 3);
+        cr_assert_geq(space_backlog_bound(v.capacity, 0), bound);
+    }
+    cr_assert_eq(space_backlog_bound(MIB(10000), 1), MIB(1));
+}
+
+Test(space, a_gauge_ignores_noise_and_short_dips)
+{
+    struct space_gauge g = {0};
+    space_settle(&g, 1000, 1);
+    space_settle(&g, 1020, 2);
+    space_settle(&g, 500, 3);
+    space_settle(&g, 980, 4);
+    space_settle(&g, 500, 3 + SPACE_SETTLE_MS);
+    cr_assert_eq(g.bytes, 1000);
+    space_settle(&g, 400, 3 + 2 * SPACE_SETTLE_MS);
+    cr_assert_eq(g.bytes, 400);
+    space_settle(&g, 900, 4 + 2 * SPACE_SETTLE_MS);
+    cr_assert_eq(g.bytes, 900);
+}

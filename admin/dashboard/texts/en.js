@@ -309,6 +309,7 @@ export default {
   "alarm.node_down": "Node down",
   "alarm.cluster_conflict": "Cluster conflict",
   "alarm.disk_low": "Disk space low",
+  "alarm.snapshot_no_space": "No space for a snapshot",
   "alarm.disk_full": "Disk full",
   "alarm.certificate_ends": "Certificate expiring",
   "alarm.high_memory_usage": "High memory usage",

@@ -309,6 +309,7 @@ export default {
   "alarm.node_down": "节点停止",
   "alarm.cluster_conflict": "集群冲突",
   "alarm.disk_low": "磁盘空间不足",
+  "alarm.snapshot_no_space": "磁盘空间不足以接收快照",
   "alarm.disk_full": "磁盘已满",
   "alarm.certificate_ends": "证书即将到期",
   "alarm.high_memory_usage": "内存占用高",

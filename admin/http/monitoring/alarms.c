@@ -25,6 +25,7 @@ const char *alarm_kind_name(enum alarm_kind kind)
         [ALARM_NO_QUORUM] = "no_quorum",
         [ALARM_NODE_DOWN] = "node_down",
         [ALARM_DISK_LOW] = "disk_low",
+        [ALARM_SNAPSHOT_SPACE] = "snapshot_no_space",
         [ALARM_DISK_FULL] = "disk_full",
         [ALARM_CERTIFICATE] = "certificate_ends",
         [ALARM_MEMORY] = "high_memory_usage",

@@ -90,8 +90,21 @@ static void check_cluster(struct http *h, struct alarms *alarms)
     for (size_t i = 0; i < s->member_count; i++) {
         const struct cluster_member *m = &s->members[i];
         char scratch[32];
-        if (!m->live && m->id != http_self(h) && !(m->joining && m->linked)) {
-            const char *name = node_name(h, m->id, scratch);
+        bool self = m->id == http_self(h);
+        const char *name = node_name(h, m->id, scratch);
+        if ((self || m->linked) &&
+            (s->stores.snapshot_no_space & CLUSTER_NODE_BIT(m->id)) != 0) {
+            alarms_see(alarms, ALARM_SNAPSHOT_SPACE, name,
+                       "node %s cannot catch up, because a snapshot does not "
+                       "fit on its disk; free disk space there, or stop it and "
+                       "run: avocetd --rejoin",
+                       name);
+        } else if (!m->live && !self && m->linked && !m->joining) {
+            alarms_see(alarms, ALARM_NODE_DOWN, name,
+                       "node %s is running but does not serve clients; it may "
+                       "be catching up; check its alarms and its log",
+                       name);
+        } else if (!m->live && !self && !m->linked) {
             alarms_see(alarms, ALARM_NODE_DOWN, name,
                        "node %s at %s is unreachable; start it, or remove it "
                        "with: avocetctl cluster leave %llu",
@@ -157,7 +170,7 @@ static void check_disk(struct http *h, struct alarms *alarms)
     if (backlog->disk_max != 0 &&
         backlog->disk_bytes >= backlog->disk_max / 100 * BACKLOG_HIGH_PERCENT) {
         alarms_see(alarms, ALARM_BACKLOG, NULL,
-                   "backlogs use %s of queue_disk_max (%s); at the limit, "
+                   "backlogs use %s of max_queue_disk (%s); at the limit, "
                    "publishers are refused and delayed messages wait; run "
                    "avocetctl slow and avocetctl groups to find the consumers "
                    "that are behind",

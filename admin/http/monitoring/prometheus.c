@@ -115,16 +115,19 @@ static void put_budgets(struct buf *out, const struct http *h)
         "Size of the store and Raft log files, including free pages.");
     put(out, "gauge", "disk_available_bytes", disk->available,
         "Space that the store can still use, including the reserve.");
+    put(out, "gauge", "disk_pinned_bytes", disk->pinned,
+        "Free pages that a running backup or snapshot keeps from being "
+        "reused.");
     put(out, "gauge", "disk_reserve_bytes", disk->reserve,
         "Space reserved for acknowledgements and deletions.");
     put(out, "gauge", "backlog_memory_bytes", backlog->memory_bytes,
         "Size of the queued messages held in memory.");
     put(out, "gauge", "backlog_memory_limit_bytes", backlog->memory_max,
-        "Effective queue_memory_max.");
+        "Effective max_queue_memory.");
     put(out, "gauge", "backlog_disk_bytes", backlog->disk_bytes,
         "Size of the backlogs and dead letters on disk.");
     put(out, "gauge", "backlog_disk_limit_bytes", backlog->disk_max,
-        "Effective queue_disk_max; 0 means no limit.");
+        "Effective max_queue_disk; 0 means no limit.");
     put(out, "gauge", "backlog_disk_messages", backlog->disk_messages,
         "Messages in backlogs on disk.");
     put(out, "gauge", "backlog_fanouts", backlog->fanouts,

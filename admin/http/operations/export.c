@@ -107,7 +107,8 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
         /* Wait for more. */
     } else if (snapshot_writer_finish(x->checker) != 0) {
         log_warning("admin", "backup aborted: the client stopped reading for "
-                             "too long, or the store could not be read");
+                             "too long, the store needed the space, or it "
+                             "could not be read");
         export_abort(x);
     } else {
         struct evhttp_request *client = x->client;
