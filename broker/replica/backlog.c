@@ -6,6 +6,7 @@
 #include "broker/replica/reader.h"
 #include "broker/state/commands/backlog_plan.h"
 #include "broker/state/model/backlog.h"
+#include "cluster/space.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -21,15 +22,22 @@
  * leader's rounds wait for that checkpoint to begin. */
 #define DIRTY_LANES_MAX 8192u
 
-/* The automatic bounds, as shares of what the smallest voter has. A staged
- * snapshot needs as much disk space again. */
-#define DISK_PERCENT    40u
-#define MEMORY_PERCENT  25u
-#define BOUNDS_CHECK_MS 1000u
+/* The lanes' pages are measured again when they may have changed by this part
+ * of queue_disk_max, but not for less than MEASURE_BYTES_MIN. */
+#define MEASURE_DIVISOR   16u
+#define MEASURE_BYTES_MIN (256u << 10)
+
+/* The automatic memory bound, as a share of what the smallest voter has. The
+ * heads are stored too, so a small disk limits them to a part of its bound. */
+#define MEMORY_PERCENT     25u
+#define HEADS_DISK_DIVISOR 8u
+#define HEADS_DISK_MIN     (8u << 20)
+#define BOUNDS_CHECK_MS    1000u
 
 void replica_backlog_start(struct replica *r)
 {
     r->reader = disk_reader_start(cluster_base(r->cluster), r->tables);
+    replica_backlog_measure(r);
 }
 
 void replica_backlog_stop(struct replica *r)
@@ -37,6 +45,33 @@ void replica_backlog_stop(struct replica *r)
     struct disk_reader *reader = r->reader;
     r->reader = NULL;
     disk_reader_stop(reader);
+}
+
+void replica_backlog_measure(struct replica *r)
+{
+    struct tables_view *view = NULL;
+    if (tables_view_open(r->tables, &view) != 0) {
+        return; /* the last measurement stays in effect */
+    }
+    struct lanes_footprint footprint = lanes_measure(view);
+    tables_view_close(view);
+    cluster_set_page_percent(r->cluster,
+                             backlog_scale_of(r->machine, footprint));
+}
+
+void replica_backlog_ask_measure(struct replica *r)
+{
+    struct backlog_status status;
+    backlog_status(r->machine, &status);
+    uint64_t now = lanes_totals(machine_lanes(r->machine))->disk_bytes;
+    uint64_t then = r->measured_disk_bytes;
+    uint64_t change =
+        backlog_page_bytes(r->machine, now > then ? now - then : then - now);
+    if (status.disk_max != 0 && change >= MEASURE_BYTES_MIN &&
+        change >= status.disk_max / MEASURE_DIVISOR) {
+        r->measured_disk_bytes = now;
+        checkpoint_ask(r->checkpoint);
+    }
 }
 
 bool replica_backlog_needs_checkpoint(struct replica *r)
@@ -86,20 +121,43 @@ static void propose_bound(struct replica *r, const char *name, uint64_t bytes)
     }
 }
 
+static uint64_t memory_bound(uint64_t memory_capacity, uint64_t disk_bound)
+{
+    uint64_t by_memory = memory_capacity / 100 * MEMORY_PERCENT;
+    uint64_t by_disk = disk_bound / HEADS_DISK_DIVISOR;
+    by_disk = by_disk > HEADS_DISK_MIN ? by_disk : HEADS_DISK_MIN;
+    uint64_t bytes = by_memory < by_disk ? by_memory : by_disk;
+    return bytes < BACKLOG_MEMORY_DEFAULT ? bytes : BACKLOG_MEMORY_DEFAULT;
+}
+
 static void review_bounds(struct replica *r, uint64_t now_ms)
 {
-    if (now_ms < r->bounds_due_ms) {
+    const struct cluster_stores *stores = cluster_stores(r->cluster);
+    if (now_ms < r->bounds_due_ms &&
+        stores->usable == r->reviewed_stores.usable &&
+        stores->page_percent == r->reviewed_stores.page_percent) {
         return;
     }
+    r->reviewed_stores = *stores;
     r->bounds_due_ms = now_ms + BOUNDS_CHECK_MS;
     struct cluster_status status;
     cluster_status(r->cluster, &status);
-    uint64_t memory = status.memory_capacity / 100 * MEMORY_PERCENT;
-    propose_bound(r, "queue_disk_auto",
-                  status.storage_capacity / 100 * DISK_PERCENT);
+    /* Only from level 3 on do all voters report their stores. A new leader
+     * keeps the settings until a majority has. */
+    bool reported = machine_level(r->machine) >= 3;
+    if (status.storage_capacity == 0 || (reported && stores->usable == 0)) {
+        return;
+    }
+    uint64_t disk = space_backlog_bound(status.storage_capacity,
+                                        reported ? stores->usable : 0);
+    propose_bound(r, "queue_disk_auto", disk);
     propose_bound(r, "queue_memory_auto",
-                  memory < BACKLOG_MEMORY_DEFAULT ? memory
-                                                  : BACKLOG_MEMORY_DEFAULT);
+                  memory_bound(status.memory_capacity, disk));
+    if (reported) {
+        propose_bound(r, "queue_disk_scale",
+                      stores->page_percent != 0 ? stores->page_percent
+                                                : BACKLOG_SCALE_MIN);
+    }
 }
 
 /* ---- the leader's rounds */

@@ -96,6 +96,8 @@ struct replica {
     unsigned refills_in_flight; /* reads and proposals of the current round */
     unsigned listings;
     uint64_t bounds_due_ms; /* cluster time of the next look at the bounds */
+    struct cluster_stores reviewed_stores; /* as of the last look */
+    uint64_t measured_disk_bytes; /* see replica_backlog_ask_measure() */
 
     struct replica_routes routes;
     struct replica_subscriptions subscriptions;

@@ -289,6 +289,7 @@ static void checkpoint_done(void *ctx, struct bytes position)
     struct replica *r = ctx;
     forget_view(r);
     cluster_checkpointed(r->cluster, position);
+    replica_backlog_measure(r);
 }
 
 static void checkpoint_loaded(void *ctx, struct machine *m, struct tables *t,
@@ -446,6 +447,7 @@ static bool before_sleep(void *ctx)
     answer_applied(r);
     replica_effects_flush(r);
     if (!r->installing) {
+        replica_backlog_ask_measure(r);
         bool hold = cluster_streaming(r->cluster) &&
                     !replica_backlog_needs_checkpoint(r);
         more |=

@@ -56,7 +56,7 @@ groups:
         expr: max by (job) (avocet_backlog_disk_bytes / (avocet_backlog_disk_limit_bytes > 0)) > 0.7
         for: 5m
         annotations:
-          summary: "Backlogs use {{ $value | humanizePercentage }} of queue_disk_max; at the limit, publishers are refused"
+          summary: "Backlogs use {{ $value | humanizePercentage }} of max_queue_disk; at the limit, publishers are refused"
       - alert: AvocetAuthenticationUnavailable
         expr: increase(avocet_authentication_unavailable[5m]) > 0
         annotations:

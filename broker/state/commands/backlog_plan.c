@@ -102,6 +102,7 @@ struct lane_read *backlog_plan(struct machine *m, uint64_t now_ms)
     struct lane_read *read = NULL;
     uint32_t records = 0;
     size_t looks = 0;
+    letters_review_space(m, now_ms);
     LIST_FOREACH_SAFE (it, lanes_awake(m->lanes, now_ms)) {
         struct lane *lane = container_of(it, struct lane, work);
         struct lane_range range;

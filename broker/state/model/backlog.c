@@ -19,8 +19,10 @@ static const struct head_size minimal_head = {16, 16u << 10};
 #define DISK_SHARE_SHORT 85u
 #define SHORT_BACKLOG    1000u
 
-/* The journal of the write buffers is a few times their size, and is not
- * counted in queue_disk_max. */
+#define SCALE_STEP 5u
+
+/* The journal of the write buffers is a few times their size. Only
+ * queue_disk_scale accounts for it. */
 #define BUFFER_DISK_DIVISOR 32u
 
 /* The default of max_queued_messages before machine level 2. */
@@ -149,11 +151,38 @@ static bool has_room(struct head_size head, struct head_size max)
 
 /* ---- disk */
 
+static uint64_t scale_in_range(uint64_t scale)
+{
+    scale = scale > BACKLOG_SCALE_MIN ? scale : BACKLOG_SCALE_MIN;
+    return scale < BACKLOG_SCALE_MAX ? scale : BACKLOG_SCALE_MAX;
+}
+
+uint64_t backlog_page_bytes(const struct machine *m, uint64_t estimated_bytes)
+{
+    uint64_t scale = machine_level(m) >= 3 ? m->limits.queue_disk_scale : 0;
+    return estimated_bytes * scale_in_range(scale) / 100;
+}
+
+uint16_t backlog_scale_of(const struct machine *m, struct lanes_footprint f)
+{
+    if (f.estimated_bytes == 0 ||
+        f.page_bytes < m->limits.queue_disk_max / 10) {
+        return 0;
+    }
+    uint64_t percent = f.page_bytes * 100 / f.estimated_bytes;
+    return (uint16_t)scale_in_range((percent + SCALE_STEP - 1) / SCALE_STEP *
+                                    SCALE_STEP);
+}
+
+static uint64_t disk_used(const struct machine *m)
+{
+    return backlog_page_bytes(m, lanes_totals(m->lanes)->disk_bytes);
+}
+
 static bool disk_is_at(const struct machine *m, unsigned percent)
 {
     uint64_t max = m->limits.queue_disk_max;
-    return max != 0 &&
-           lanes_totals(m->lanes)->disk_bytes >= max / 100 * percent;
+    return max != 0 && disk_used(m) >= max / 100 * percent;
 }
 
 bool backlog_disk_is_full(const struct machine *m)
@@ -166,7 +195,7 @@ void backlog_status(const struct machine *m, struct backlog_status *out)
     const struct lanes_totals *totals = lanes_totals(m->lanes);
     *out = (struct backlog_status){.memory_bytes = memory_used(m),
                                    .memory_max = memory_max(m),
-                                   .disk_bytes = totals->disk_bytes,
+                                   .disk_bytes = disk_used(m),
                                    .disk_max = m->limits.queue_disk_max,
                                    .disk_messages = totals->queued,
                                    .lanes = totals->lanes,
@@ -378,6 +407,10 @@ bool backlog_group_note(struct bytes note, struct group_origin *out)
 
 bool backlog_blocks_group(const struct machine *m, const struct group *g)
 {
+    /* Its dead letters would pass the bounds of the queues that get them. */
+    if (machine_level(m) >= 3 && g->durable && g->policy.dead_letter.len > 0) {
+        return true;
+    }
     const struct queue_view q = view_group(m, g);
     return g->durable && q.reserved && needs_lane(m, &q);
 }

@@ -18,6 +18,8 @@
  *
  *   queue_memory_max   all heads; else queue_memory_auto, else 256 MiB
  *   queue_disk_max     all lanes; else queue_disk_auto, else no limit
+ *   queue_disk_scale   the lanes' pages in percent of their estimate, as the
+ *                      nodes have measured them; 100; from machine level 3 on
  *   backlog_bytes_max  one session or undeclared group; 1 GiB
  *   queue_head_max     messages in one head; 65,536
  *
@@ -31,10 +33,13 @@
 #define BACKLOG_MEMORY_DEFAULT (UINT64_C(256) << 20)
 #define BACKLOG_BYTES_DEFAULT  (UINT64_C(1) << 30)
 #define BACKLOG_HEAD_DEFAULT   65536u
+/* The range of queue_disk_scale. LMDB merges pages that are 25 % full. */
+#define BACKLOG_SCALE_MIN 100u
+#define BACKLOG_SCALE_MAX 400u
 
 struct backlog_status {
     uint64_t memory_bytes, memory_max; /* heads */
-    uint64_t disk_bytes, disk_max;     /* lanes; disk_max 0: no limit */
+    uint64_t disk_bytes, disk_max;     /* lane pages; disk_max 0: no limit */
     uint64_t disk_messages;            /* without dead letters */
     uint64_t lanes;
     uint64_t fanouts; /* messages that some receivers still lack */
@@ -42,6 +47,11 @@ struct backlog_status {
 void backlog_status(const struct machine *m, struct backlog_status *out);
 /* True while the lanes are at queue_disk_max. */
 bool backlog_disk_is_full(const struct machine *m);
+/* The bytes of pages that such an estimate of lanes.h stands for. */
+uint64_t backlog_page_bytes(const struct machine *m, uint64_t estimated_bytes);
+/* The queue_disk_scale that this measurement calls for, rounded up to 5 %. It
+ * is 0 while the pages are less than a tenth of queue_disk_max. */
+uint16_t backlog_scale_of(const struct machine *m, struct lanes_footprint f);
 
 struct lanes *machine_lanes(struct machine *m);
 /* The lane of a persistent session; NULL if it has none. */

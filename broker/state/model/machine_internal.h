@@ -65,6 +65,7 @@ struct machine_limits {
     uint64_t clients_max;
     uint64_t queue_memory_max, queue_disk_max; /* these four: see backlog.h */
     uint64_t backlog_bytes_max, queue_head_max;
+    uint64_t queue_disk_scale; /* percent; also see backlog.h */
 };
 
 /* What the command that is being applied says of rights. */
@@ -143,6 +144,7 @@ struct machine {
     /* Not replicated: where the leader looks for heads to shelve. */
     struct list idle_queues; /* struct queue.idle */
     uint64_t group_scan_ms;
+    uint64_t letters_scan_ms, letters_cap; /* see letters_review_space() */
 
     bool fanout_cut_short;    /* not replicated: by the last FANOUT */
     uint64_t sink_generation; /* not replicated; see sink_generation() */

@@ -106,6 +106,7 @@ static void limits_review(struct machine *m)
         .queue_memory_max =
             limit_or(m, "queue_memory_max", "queue_memory_auto"),
         .queue_disk_max = limit_or(m, "queue_disk_max", "queue_disk_auto"),
+        .queue_disk_scale = limit(m, "queue_disk_scale"),
         .backlog_bytes_max = limit(m, "backlog_bytes_max"),
         .queue_head_max = limit(m, "queue_head_max"),
     };

@@ -1,10 +1,15 @@
 #include "base/counter.h"
+#include "base/mem.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/settings_private.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/route.h"
 
 #include <assert.h>
+
+/* The time between two scans of all lanes of dead letters grows with them. */
+#define SPACE_SCAN_MS      100u
+#define SPACE_LANES_PER_MS 100u
 
 const char *letter_reason_name(enum letter_reason reason)
 {
@@ -104,11 +109,88 @@ static struct share_policy policy_of(const struct machine *m,
     return policy;
 }
 
+/* Bytes of pages that all lanes have beyond LETTERS_DISK_SHARE. */
+static uint64_t disk_excess(const struct machine *m)
+{
+    struct backlog_status status;
+    backlog_status(m, &status);
+    uint64_t share = status.disk_max / 100 * LETTERS_DISK_SHARE;
+    return share != 0 && status.disk_bytes > share ? status.disk_bytes - share
+                                                   : 0;
+}
+
+static uint64_t pages_of(const struct machine *m, const struct lane *lane)
+{
+    return backlog_page_bytes(m, lane_disk_bytes(lane));
+}
+
+/* The highest cap on each size at which their sum is within `allowed`. It is
+ * between 1 and `allowed`. */
+static uint64_t fair_cap(const uint64_t *sizes, size_t count, uint64_t allowed)
+{
+    uint64_t low = 1;
+    uint64_t high = allowed;
+    while (low < high) {
+        uint64_t cap = high - (high - low) / 2;
+        uint64_t sum = 0;
+        for (size_t i = 0; i < count; i++) {
+            sum += sizes[i] < cap ? sizes[i] : cap;
+        }
+        if (sum <= allowed) {
+            low = cap;
+        } else {
+            high = cap - 1;
+        }
+    }
+    return low;
+}
+
+void letters_review_space(struct machine *m, uint64_t now_ms)
+{
+    size_t count = lanes_named_count(m->lanes);
+    uint64_t excess = count == 0 ? 0 : disk_excess(m);
+    if (excess == 0 || now_ms < m->letters_scan_ms) {
+        return;
+    }
+    m->letters_scan_ms = now_ms + SPACE_SCAN_MS + count / SPACE_LANES_PER_MS;
+    uint64_t *sizes = mem_zalloc(count, sizeof *sizes);
+    uint64_t total = 0;
+    for (size_t i = 0; i < count; i++) {
+        sizes[i] = pages_of(m, lanes_named_at(m->lanes, i));
+        total += sizes[i];
+    }
+    uint64_t least = m->limits.queue_disk_max / 100 * LETTERS_DISK_FLOOR;
+    uint64_t allowed = total > least + excess ? total - excess : least;
+    m->letters_cap = fair_cap(sizes, count, allowed);
+    for (size_t i = 0; i < count; i++) {
+        if (sizes[i] > m->letters_cap) {
+            lane_wake(lanes_named_at(m->lanes, i));
+        }
+    }
+    mem_free(sizes);
+}
+
+static uint64_t excess_of_space(const struct machine *m,
+                                const struct lane *lane)
+{
+    uint64_t pages = pages_of(m, lane);
+    if (m->letters_cap == 0 || pages <= m->letters_cap || disk_excess(m) == 0) {
+        return 0;
+    }
+    uint64_t each = (pages + lane->count - 1) / lane->count;
+    uint64_t kept = m->letters_cap / each;
+    return (lane->count - kept) * (lane->bytes / lane->count);
+}
+
 uint64_t letters_excess_bytes(const struct machine *m, const struct lane *lane)
 {
-    uint64_t max =
-        lane->kind == LANE_NAMED ? policy_of(m, lane).dead_letter_max_bytes : 0;
-    return max != 0 && lane->bytes > max ? lane->bytes - max : 0;
+    if (lane->kind != LANE_NAMED) {
+        return 0;
+    }
+    uint64_t max = policy_of(m, lane).dead_letter_max_bytes;
+    uint64_t by_policy = max != 0 && lane->bytes > max ? lane->bytes - max : 0;
+    uint64_t by_space = excess_of_space(m, lane);
+    return by_policy > by_space ? by_policy : by_space;
 }
 
 uint64_t letters_cutoff_ms(const struct machine *m, const struct lane *lane,

@@ -3,7 +3,10 @@
  * (`$share/NAME/FILTER` or `$queue/FILTER`), which outlives the group. Delayed
  * messages that matched no subscriber are kept under LETTERS_UNMATCHED.
  *
- * The group's policy bounds their age and bytes; the oldest go first.
+ * The group's policy bounds their age and bytes; the oldest go first. So does
+ * queue_disk_max: while all lanes together exceed LETTERS_DISK_SHARE percent of
+ * it, the largest lanes of dead letters are trimmed, but all of them together
+ * keep LETTERS_DISK_FLOOR percent.
  * COMMAND_LETTERS records a request to replay or delete some, and the leader
  * carries it out with REFILL commands. Owner: the machine's thread. */
 #ifndef BROKER_STATE_ROUTING_LETTERS_H
@@ -14,6 +17,8 @@
 #define LETTERS_UNMATCHED       "$delayed"
 #define LETTERS_UNMATCHED_AGE_S 86400u
 #define LETTERS_UNMATCHED_BYTES (UINT64_C(256) << 20)
+#define LETTERS_DISK_SHARE      60u
+#define LETTERS_DISK_FLOOR      10u
 
 struct letter {
     uint64_t id;      /* for COMMAND_LETTERS */

@@ -18,7 +18,12 @@ bool letters_can_replay(const struct machine *m, struct bytes name);
 bool letters_replay(struct machine *m, const struct lane *lane,
                     const struct lane_record *record, struct bytes *wanted);
 
-/* Bytes beyond the lane's bound; 0 for a lane that is not named. */
+/* On the leader, before letters_excess_bytes(): shares the disk space for dead
+ * letters among their lanes, and wakes those that have too much. Changes no
+ * replicated state. */
+void letters_review_space(struct machine *m, uint64_t now_ms);
+/* Bytes of messages beyond the lane's bounds; 0 for a lane that is not named.
+ */
 uint64_t letters_excess_bytes(const struct machine *m, const struct lane *lane);
 /* Records with a time_ms up to this one are to be trimmed now. */
 uint64_t letters_cutoff_ms(const struct machine *m, const struct lane *lane,

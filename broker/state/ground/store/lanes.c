@@ -228,6 +228,13 @@ static uint64_t disk_bytes_of(uint64_t length)
                                               LANE_PAGE_BYTES * LANE_PAGE_BYTES;
 }
 
+uint64_t lane_disk_bytes(const struct lane *lane)
+{
+    return lane->count == 0
+               ? 0
+               : lane->count * disk_bytes_of(lane->bytes / lane->count);
+}
+
 static size_t size_of(const struct message_parts *m)
 {
     return sizeof(struct message) + m->topic.len + m->properties.len +

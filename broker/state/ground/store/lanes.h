@@ -203,6 +203,10 @@ static inline uint32_t lane_span(const struct lane *lane)
     return lane->back - lane->front;
 }
 
+/* The lane's part of lanes_totals.disk_bytes, if its messages are of about the
+ * same size and none is shared. */
+uint64_t lane_disk_bytes(const struct lane *lane);
+
 /* ---- upkeep on each node; nothing here is replicated */
 
 /* Puts the lane on the list of lanes that may need the leader. */
@@ -228,6 +232,12 @@ int lanes_load(struct lanes *ls, uint64_t key, struct bytes value);
 /* Then checks the write buffers and reads the pinned tails. Returns 0,
  * ERR_CORRUPT or an error of the view. */
 int lanes_load_tails(struct lanes *ls, struct tables_view *view);
+/* What all lanes take in a checkpoint: their pages, and their estimate
+ * (lanes_totals.disk_bytes). Both are 0 if it has no lanes. */
+struct lanes_footprint {
+    uint64_t page_bytes, estimated_bytes;
+};
+struct lanes_footprint lanes_measure(struct tables_view *view);
 /* Visits the replicated rows of ROW_LANE. */
 void lanes_rows(const struct lanes *ls, rows_visit_fn *fn, void *ctx);
 

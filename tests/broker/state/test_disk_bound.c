@@ -1,0 +1,169 @@
+/* queue_disk_max in real pages, and the share of dead letters in it. */
+#include "tests/broker/state/queue_world.h"
+
+#define SESSIONS 20u
+
+TestSuite(disk_bound, .init = world_open, .fini = world_close);
+
+static unsigned disk_percent(void)
+{
+    struct backlog_status status = fixture_backlog(f);
+    return (unsigned)(status.disk_bytes * 100 / status.disk_max);
+}
+
+static void set_number(const char *name, uint64_t value)
+{
+    char *text = mem_printf("%llu", (unsigned long long)value);
+    (void)fixture_setting(f, name, text);
+    mem_free(text);
+}
+
+/* An offline session whose filter is its client id. */
+static void abandon(const char *client)
+{
+    uint64_t session = OPEN(f, .node = 1, .conn = ++last_conn, .client = client,
+                            .expiry_s = NEVER);
+    (void)SUBSCRIBE(f, .node = 1, .conn = last_conn, .session = session,
+                    .filter = client, .qos = 1);
+    (void)CLOSE(f, .node = 1, .conn = last_conn, .session = session);
+}
+
+static uint8_t publish_sized(const char *topic, int size)
+{
+    char *payload = mem_printf("%-*u", size, 0u);
+    struct machine_result result =
+        PUBLISH(f, .topic = topic, .payload = payload, .qos = 1);
+    mem_free(payload);
+    return result.reason;
+}
+
+/* Writes a checkpoint, and proposes the scale as the leader does. */
+static uint64_t measure(void)
+{
+    fixture_store(f, 1);
+    struct tables_view *view = NULL;
+    cr_assert_eq(tables_view_open(f->tables[1], &view), 0);
+    struct lanes_footprint footprint = lanes_measure(view);
+    tables_view_close(view);
+    set_number("queue_disk_scale", backlog_scale_of(f->m[1], footprint));
+    return footprint.page_bytes;
+}
+
+static void expect_share_in_pages(int size, uint64_t bound)
+{
+    char names[SESSIONS][8];
+    f->at.level = 3;
+    set_number("queue_head_max", 1);
+    set_number("queue_disk_max", bound);
+    for (unsigned i = 0; i < SESSIONS; i++) {
+        (void)snprintf(names[i], sizeof names[i], "s%u", i);
+        abandon(names[i]);
+    }
+    unsigned sent = 0;
+    while (publish_sized(names[sent % SESSIONS], size) == REASON_SUCCESS) {
+        if (++sent % (5 * SESSIONS) == 0) {
+            (void)lanes_step(machine_lanes(f->m[1]));
+            (void)measure();
+        }
+    }
+    uint64_t percent = measure() * 100 / bound;
+    cr_assert(percent >= 75 && percent <= 90, "%u %%", (unsigned)percent);
+}
+
+Test(disk_bound, small_messages_stop_at_their_share_of_pages)
+{
+    expect_share_in_pages(100, 1000000);
+}
+
+Test(disk_bound, bulky_messages_stop_at_their_share_of_pages)
+{
+    expect_share_in_pages(1340, 4000000);
+}
+
+Test(disk_bound, the_scale_needs_level_3_and_has_a_range)
+{
+    set_number("queue_disk_scale", 250);
+    cr_assert_eq(backlog_page_bytes(f->m[0], 1000), 1000);
+    f->at.level = 3;
+    set_number("queue_disk_scale", 250);
+    cr_assert_eq(backlog_page_bytes(f->m[0], 1000), 2500);
+    set_number("queue_disk_scale", 1);
+    cr_assert_eq(backlog_page_bytes(f->m[0], 1000), 1000);
+    set_number("queue_disk_scale", UINT32_MAX);
+    cr_assert_eq(backlog_page_bytes(f->m[0], 1000), 4000);
+}
+
+static enum answer reject(unsigned job)
+{
+    return ANSWER_REJECT;
+}
+
+static void reject_jobs(unsigned from, unsigned to)
+{
+    for (unsigned job = from; job <= to; job++) {
+        publish_jobs(job, job, 1);
+        settle();
+        f->at.stamp_ms += 10;
+    }
+    pass_seconds(1);
+}
+
+static void start_rejecting(const char *policy)
+{
+    set_number("queue_disk_max", 100000);
+    set_policy(policy);
+    consumers[0].answer = reject;
+    join(0, 1, false);
+}
+
+Test(disk_bound, the_oldest_dead_letters_go_at_their_share)
+{
+    start_rejecting("declared=true");
+    reject_jobs(1, 2000);
+    cr_assert(disk_percent() >= 55 && disk_percent() <= LETTERS_DISK_SHARE);
+    cr_assert_lt(read_letters(GROUP), 1000);
+    cr_assert(jobs[1].letters == 0 && jobs[2000].letters == 1);
+}
+
+Test(disk_bound, dead_letters_give_way_to_backlogs_down_to_their_floor)
+{
+    start_rejecting("declared=true");
+    reject_jobs(1, 1000);
+    unsigned before = read_letters(GROUP);
+    set_number("queue_head_max", 1);
+    abandon("offline");
+    for (unsigned n = 0; n < 65; n++) {
+        cr_assert_eq(publish_sized("offline", 900), REASON_SUCCESS);
+        pass_seconds(1);
+    }
+    unsigned after = read_letters(GROUP);
+    cr_assert(after > before / 12 && after < before / 4, "%u of %u", after,
+              before);
+}
+
+Test(disk_bound, a_group_with_few_dead_letters_keeps_them)
+{
+    start_rejecting("declared=true");
+    for (unsigned job = 1; job <= 10; job++) {
+        (void)publish_job(job, "nowhere", 1, 5);
+    }
+    pass_seconds(1);
+    cr_assert_eq(read_letters(LETTERS_UNMATCHED), 10);
+    reject_jobs(11, 2000);
+    cr_assert_leq(disk_percent(), LETTERS_DISK_SHARE);
+    cr_assert_eq(read_letters(LETTERS_UNMATCHED), 10);
+}
+
+Test(disk_bound, a_dead_letter_topic_is_no_way_past_the_bound)
+{
+    f->at.level = 3;
+    set_number("queue_head_max", 1);
+    (void)fixture_setting(f, "shared_group/graveyard/dead", "declared=true");
+    start_rejecting("declared=true dead_letter=dead");
+    unsigned job = 1;
+    while (publish_job(job++, "t/a", 1, 0).reason == REASON_SUCCESS) {
+        settle();
+        cr_assert_leq(disk_percent(), 101);
+    }
+    cr_assert_geq(disk_percent(), 100);
+}

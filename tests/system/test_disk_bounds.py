@@ -1,0 +1,215 @@
+"""The disk bounds hold in real pages: for abandoned sessions, dead letters,
+snapshots and slow backups. The disks are small; the settings are the defaults."""
+import base64
+import contextlib
+import os
+import re
+import socket
+import threading
+import unittest
+
+import mqtt
+from ctl import ctl
+from harness import PASSWORD, Cluster, wait_until
+from test_resources import QUOTA_EXCEEDED, alarms, metric
+from test_storage import data, small_disk
+from tier import deep_only
+
+MIB = 1 << 20
+LARGE = bytes(100000)
+WINDOW = 20
+
+
+@contextlib.contextmanager
+def cluster_on_disks(count, megabytes):
+    cluster = Cluster(count)
+    with contextlib.ExitStack() as stack:
+        for node in cluster.nodes:
+            stack.enter_context(small_disk(data(node), megabytes))
+        yield stack.enter_context(cluster)
+
+
+def gauge(node, name):
+    text = node.api("/api/v5/prometheus/stats")[1]
+    return int(re.search(r"^avocet_%s(?:{.*})? (\d+)" % name, text, re.M)[1])
+
+
+def disk_bound(node):
+    return wait_until(lambda: gauge(node, "backlog_disk_limit_bytes"), 20,
+                      "the default of max_queue_disk is set")
+
+
+def publisher(node):
+    return mqtt.Client(node.mqtt, "", version=5, timeout=60)
+
+
+def publish_each(client, topics, payload, retain=False):
+    """Sends one message to each topic, and returns how many were refused."""
+    refused = 0
+    for first in range(0, len(topics), WINDOW):
+        batch = topics[first:first + WINDOW]
+        for topic in batch:
+            client.publish(topic, payload, 1, retain=retain, wait=False)
+        refused += sum(client.expect(mqtt.PUBACK).reason == QUOTA_EXCEEDED
+                       for _ in batch)
+    return refused
+
+
+def state_file(node):
+    return os.path.getsize(data(node, "state/data.mdb"))
+
+
+def log_count(node, words):
+    with open(node.log, errors="replace") as f:
+        return f.read().count(words)
+
+
+class BacklogTest(unittest.TestCase):
+    def test_abandoned_sessions_stay_within_their_share_in_real_pages(self):
+        with cluster_on_disks(1, 128) as c:
+            node = c.nodes[0]
+            bound = disk_bound(node)
+            topics = ["device/%d" % i for i in range(50)]
+            for topic in topics:
+                session = mqtt.Client(node.mqtt, topic, clean=False)
+                session.subscribe(topic, 1)
+                session.disconnect()
+            ctl(node, "groups", "set", "$queue/jobs", "declared=true")
+            p = publisher(node)
+            rounds = 0
+            while publish_each(p, topics, bytes(1340)) == 0:
+                rounds += 1
+                self.assertLess(rounds * 50 * 1340, 2 * bound)
+            self.assertEqual(publish_each(p, ["jobs"] * 20, LARGE), 0)
+            self.assertEqual(metric(node, "messages.dropped.storage_full"), 0)
+            self.assertEqual(node.terminate(), 0)
+            # The file also holds the heads of the queues, and free pages.
+            self.assertLess(state_file(node), bound * 1.15)
+            self.assertLess(state_file(node) / (rounds * 50), 2600)
+
+    def test_the_default_bound_follows_the_free_space(self):
+        with cluster_on_disks(1, 128) as c:
+            node = c.nodes[0]
+            self.assertAlmostEqual(disk_bound(node), 0.4 * 96 * MIB,
+                                   delta=3 * MIB)
+            with open(data(node, "other"), "wb") as f:
+                os.posix_fallocate(f.fileno(), 0, 56 * MIB)
+            wait_until(lambda: disk_bound(node) <= 0.4 * 40 * MIB, 30,
+                       "the bound falls")
+            os.remove(data(node, "other"))
+            wait_until(lambda: disk_bound(node) > 35 * MIB, 30, "it rises")
+
+    def test_dead_letters_give_way_to_other_queues(self):
+        with Cluster(1, options=["max_queue_disk 16MiB"]) as c:
+            node = c.nodes[0]
+            for group in ("$queue/bad", "$queue/good"):
+                ctl(node, "groups", "set", group, "declared=true")
+            consumer = mqtt.Client(node.mqtt, "rejects", version=5, timeout=60)
+            consumer.subscribe("$queue/bad", 1)
+            p = publisher(node)
+            for _ in range(50):
+                self.assertEqual(publish_each(p, ["bad"] * 10, LARGE), 0)
+                for _ in range(10):
+                    packet_id = consumer.message(60, ack=False).id
+                    consumer.send(mqtt.packet(
+                        mqtt.PUBACK, 0, packet_id.to_bytes(2, "big") + b"\x80"))
+            # The head takes 16 MiB, and the rest needs the disk.
+            self.assertEqual(publish_each(p, ["good"] * 240, LARGE), 0)
+            wait_until(lambda: 8 * MIB < gauge(node, "backlog_disk_bytes") <
+                       11 * MIB, 30, "60 % of the bound are in use")
+            self.assertGreater(metric(node, "shared.dead_letters.dropped"), 400)
+
+
+class SnapshotTest(unittest.TestCase):
+    def fall_behind(self, c):
+        """Fills a group to 90 % of the bound, and returns a stopped follower
+        that holds it all and needs a snapshot."""
+        leader, follower = c.leader(), c.followers()[0]
+        ctl(leader, "groups", "set", "$queue/jobs", "declared=true")
+        jobs = ["jobs"] * int(disk_bound(leader) * 0.9 / (len(LARGE) * 1.03))
+        p = publisher(leader)
+        self.assertEqual(publish_each(p, jobs, LARGE), 0)
+        self.assertEqual(follower.terminate(), 0)
+        self.assertEqual(publish_each(p, ["kept"] * 900, LARGE, True), 0)
+        return follower
+
+    def test_a_snapshot_fits_beside_a_group_near_its_bound(self):
+        with cluster_on_disks(3, 256) as c:
+            follower = self.fall_behind(c)
+            follower.start()
+            follower.wait_serving(60)
+            self.assertEqual(metric(follower, "cluster.snapshots.installed"), 1)
+            self.assertEqual(log_count(follower, "snapshot not received"), 0)
+
+    @deep_only
+    def test_a_snapshot_that_does_not_fit_raises_an_alarm_and_waits(self):
+        with cluster_on_disks(3, 256) as c:
+            follower = self.fall_behind(c)
+            with contextlib.suppress(FileNotFoundError):
+                os.remove(data(follower, "ballast"))
+            disk = os.statvfs(data(follower))
+            with open(data(follower, "other"), "wb") as f:
+                os.posix_fallocate(f.fileno(), 0,
+                                   disk.f_bavail * disk.f_frsize - 24 * MIB)
+            follower.start()
+            wait_until(lambda: log_count(follower, "snapshot not received"), 60,
+                       "the first attempt")
+            name = "avocet%d@127.0.0.1" % follower.number
+            for node in c.nodes:
+                text = wait_until(
+                    lambda: alarms(node).get("snapshot_no_space/" + name), 30,
+                    "the alarm on node %d" % node.number)
+                self.assertIn("--rejoin", text)
+                self.assertNotIn("unreachable", str(alarms(node)))
+            self.assertLessEqual(log_count(c.leader(), "transfer started"), 3)
+            os.remove(data(follower, "other"))
+            follower.wait_serving(60)
+            self.assertEqual(metric(follower, "cluster.snapshots.installed"), 1)
+
+
+class SlowBackup(threading.Thread):
+    """Reads a backup at 0.5 MB/s until hurry is set."""
+
+    def __init__(self, node):
+        super().__init__(daemon=True)
+        self.hurry = threading.Event()
+        self.was_reset = False
+        self.sock = socket.create_connection((node.host, node.http), 60)
+        token = base64.b64encode(b"admin:" + PASSWORD.encode())
+        self.sock.sendall(b"POST /api/v5/data/export HTTP/1.0\r\n"
+                          b"Authorization: Basic %s\r\n"
+                          b"Content-Length: 0\r\n\r\n" % token)
+        assert b" 200 " in self.sock.recv(100)
+        self.start()
+
+    def run(self):
+        with self.sock:
+            try:
+                while self.sock.recv(50000):
+                    self.hurry.wait(0.1)
+            except ConnectionResetError:
+                self.was_reset = True
+
+
+class BackupTest(unittest.TestCase):
+    def test_a_slow_backup_is_cut_off_before_publishers_are_refused(self):
+        with cluster_on_disks(1, 160) as c:
+            node = c.nodes[0]
+            topics = ["kept/%d" % i for i in range(250)]
+            p = publisher(node)
+            self.assertEqual(publish_each(p, topics, LARGE, True), 0)
+            backup = SlowBackup(node)
+            wait_until(lambda: log_count(node, "backup started"), 30, "backup")
+            for _ in range(7):
+                self.assertEqual(publish_each(p, topics, LARGE, True), 0)
+            backup.hurry.set()
+            backup.join(60)
+            self.assertTrue(backup.was_reset)
+            self.assertEqual(metric(node, "cluster.snapshots.cancelled"), 1)
+            self.assertEqual(log_count(node, "backup cancelled"), 1)
+            self.assertEqual(log_count(node, "no space"), 0)
+            ctl(node, "backup", os.path.join(c.dir, "fast.backup"))
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
