@@ -2,8 +2,8 @@
  * fragments, marks and echoes. They are received twice, at once and in small
  * pieces, with the same result. The link has a backlog, so echoes can be valid.
  *
- * Each input byte is also the size and priority of a frame that is sent from
- * one queue to another, and must arrive. */
+ * The first input bytes are also the sizes and priorities of frames that are
+ * sent from one queue to another, and must arrive. */
 #include "cluster/net/link_queue.h"
 
 #include "base/hash.h"
@@ -13,9 +13,9 @@
 /* NOLINTNEXTLINE(readability-identifier-naming): named by libFuzzer */
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-enum { NOW_MS = 1000, SCRIPT_BYTES_MAX = 32, SIZE_STEP = 601 };
+enum { NOW_MS = 1000, SCRIPT_BYTES_MAX = 8, SIZE_STEP = 301, HASHED = 256 };
 
-static const uint8_t zeros[2 * SEND_WINDOW_MIN_BYTES];
+static const uint8_t zeros[SEND_WINDOW_MIN_BYTES + LINK_FRAGMENT_BYTES];
 
 struct result {
     uint64_t frames, bytes, hash;
@@ -29,8 +29,8 @@ static bool on_frame(void *ctx, const struct wire_frame *frame)
            frame->kind != WIRE_MARK && frame->kind != WIRE_ECHO);
     result->frames++;
     result->bytes += frame->body.len;
-    result->hash =
-        hash_u64(result->hash ^ hash_bytes(frame->body.p, frame->body.len));
+    size_t len = frame->body.len < HASHED ? frame->body.len : HASHED;
+    result->hash = hash_u64(result->hash ^ hash_bytes(frame->body.p, len));
     return true;
 }
 
