@@ -23,6 +23,9 @@
 #define GENERATION_BYTES (24u << 20)
 /* Buffers or pages that one step handles. */
 #define STEP_SLICE 256u
+/* No buffer is flushed by choice once so many records were since the last step.
+ * A broadcast fills all buffers at the same moment. */
+#define STEP_RECORDS 16384u
 
 struct journal_page {
     struct row row;
@@ -197,7 +200,7 @@ static bool writes_directly(const struct lane *lane, struct bytes value)
     uint64_t direct_max = ls->buffers.limit / LIMIT_PER_DIRECT_LANE;
     return (lanes_dirty_count(ls) < direct_max ||
             lane->buffer.length >= LANE_PAGE_BYTES) &&
-           generation_has_room(ls);
+           generation_has_room(ls) && ls->buffers.flushed < STEP_RECORDS;
 }
 
 bool lane_buffer_add(struct lane *lane, struct bytes value)
@@ -236,6 +239,7 @@ void lane_buffer_flush(struct lane *lane)
     assert(reader_done(&r));
     (void)journal_append(lane, (struct bytes){0});
     buffer->flushed_generation = generation;
+    ls->buffers.flushed += buffer->count;
     buffer_clear(lane);
 }
 
@@ -267,9 +271,11 @@ bool lane_buffers_step(struct lanes *ls)
     if (b->first_key == b->next_key) {
         return false;
     }
-    for (size_t n = 0; n < STEP_SLICE && must_flush(ls); n++) {
+    for (size_t n = 0;
+         n < STEP_SLICE && b->flushed < STEP_RECORDS && must_flush(ls); n++) {
         lane_buffer_flush(oldest_lane(b));
     }
+    b->flushed = 0;
     bool more = journal_trim(ls);
     journal_evict(ls);
     return more || must_flush(ls);

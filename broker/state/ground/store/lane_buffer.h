@@ -25,6 +25,7 @@ struct lane_buffers {
     struct list pages; /* its last pages, until a checkpoint has them */
     /* The number of lanes whose rows have changed in that generation. */
     uint64_t generation, dirty_lanes;
+    uint64_t flushed; /* records, since the last step */
 };
 
 void lane_buffers_init(struct lane_buffers *b);

@@ -4,10 +4,13 @@
 
 #include <assert.h>
 
-static size_t index_of(enum row_table table)
+/* Neighbouring lanes and positions share a shard. So a run of rows stays within
+ * the CPU's cache, and the shards do not all grow at the same moment. */
+static size_t index_of(enum row_table table, uint64_t key)
 {
     assert(table >= ROW_RECORD && table < ROW_LANE_TABLES_END);
-    return (size_t)table - ROW_RECORD;
+    size_t shard = ((key >> 38) + ((uint32_t)key >> 14)) % ROW_CACHE_SHARDS;
+    return ((size_t)table - ROW_RECORD) * ROW_CACHE_SHARDS + shard;
 }
 
 static void encode(void *ctx, const struct row *row, struct buf *out)
@@ -28,7 +31,7 @@ void row_cache_init(struct row_cache *c, struct rows *rs)
 
 void row_cache_close(struct row_cache *c)
 {
-    for (size_t i = 0; i < ROW_CACHE_TABLES; i++) {
+    for (size_t i = 0; i < sizeof c->by_key / sizeof *c->by_key; i++) {
         size_t cursor = 0;
         uint64_t key = 0;
         void *row = NULL;
@@ -42,7 +45,7 @@ void row_cache_close(struct row_cache *c)
 struct cached_row *row_cache_get(const struct row_cache *c,
                                  enum row_table table, uint64_t key)
 {
-    return u64map_get(&c->by_key[index_of(table)], key);
+    return u64map_get(&c->by_key[index_of(table, key)], key);
 }
 
 /* The caller initializes `row`. */
@@ -56,7 +59,7 @@ static struct cached_row *insert(struct row_cache *c, enum row_table table,
     r->hole = false;
     (void)bytes_put(r->value, value);
     list_push_back(&c->by_generation, &r->link);
-    void *before = u64map_put(&c->by_key[index_of(table)], key, r);
+    void *before = u64map_put(&c->by_key[index_of(table, key)], key, r);
     assert(before == NULL);
     c->bytes += sizeof *r + r->length;
     return r;
@@ -64,7 +67,8 @@ static struct cached_row *insert(struct row_cache *c, enum row_table table,
 
 static void evict(struct row_cache *c, struct cached_row *r)
 {
-    struct u64map *map = &c->by_key[index_of((enum row_table)r->row.table)];
+    struct u64map *map =
+        &c->by_key[index_of((enum row_table)r->row.table, r->row.key)];
     (void)u64map_remove(map, r->row.key);
     list_remove(&r->link);
     c->bytes -= sizeof *r + r->length;

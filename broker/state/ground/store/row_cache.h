@@ -9,6 +9,9 @@
 
 #define ROW_CACHE_TABLES (ROW_LANE_TABLES_END - ROW_RECORD)
 
+/* Each table's index has this many parts, so that growing one is brief. */
+#define ROW_CACHE_SHARDS 256u
+
 struct cached_row {
     struct row row;
     struct list link;    /* by generation; or in the list that pins it */
@@ -20,7 +23,7 @@ struct cached_row {
 
 struct row_cache {
     struct rows *rows;
-    struct u64map by_key[ROW_CACHE_TABLES];
+    struct u64map by_key[ROW_CACHE_TABLES * ROW_CACHE_SHARDS];
     struct list by_generation;
     uint64_t bytes;   /* memory */
     unsigned readers; /* while not 0, no row is evicted */
