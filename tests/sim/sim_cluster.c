@@ -75,6 +75,8 @@ static bool pressure_step(const struct cluster *c)
                                      .busy = c->busy,
                                      .behind = c->behind};
     core_report_resources(n->core, &report);
+    const struct store_report store = {.usable = report.storage_capacity};
+    core_report_store(n->core, &store);
     return core_resources(n->core)->behind != 0;
 }
 
@@ -170,6 +172,16 @@ const _Atomic int64_t *cluster_time_offset(const struct cluster *c)
 void cluster_set_behind(struct cluster *c, bool behind)
 {
     c->behind = behind;
+}
+
+/* The simulated store has no pages. */
+void cluster_set_page_percent(struct cluster *c, uint16_t percent)
+{
+}
+
+const struct cluster_stores *cluster_stores(const struct cluster *c)
+{
+    return core_stores(c->node->core);
 }
 
 void cluster_set_busy(struct cluster *c, bool busy)

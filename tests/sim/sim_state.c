@@ -5,6 +5,7 @@
 
 #include "base/error.h"
 #include "base/mem.h"
+#include "broker/state/ground/store/lanes.h"
 #include "broker/state/machine/checkpoint.h"
 #include "storage/snapshot.h"
 #include "tests/sim/hardware/hardware.h"
@@ -215,6 +216,11 @@ int tables_view_scan(struct tables_view *v, uint8_t table, uint64_t from_key,
         }
     }
     return rc;
+}
+
+struct lanes_footprint lanes_measure(struct tables_view *view)
+{
+    return (struct lanes_footprint){0};
 }
 
 int snapshot_recover(const char *staging, const char *state)

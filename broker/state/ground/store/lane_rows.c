@@ -44,7 +44,7 @@ void lanes_encode_row(void *ctx, const struct row *row, struct buf *out)
     }
 }
 
-static void decode_totals(struct lanes *ls, struct reader *r)
+void lanes_decode_totals(struct lanes *ls, struct reader *r)
 {
     ls->enabled_ms = reader_uvarint(r);
     ls->epoch = reader_uvarint(r);
@@ -54,26 +54,9 @@ static void decode_totals(struct lanes *ls, struct reader *r)
     ls->totals.disk_bytes = reader_uvarint(r);
 }
 
-struct lanes_footprint lanes_measure(struct tables_view *view)
-{
-    struct lanes_footprint footprint = {0};
-    struct bytes value;
-    if (tables_view_get(view, ROW_LANE, 0, &value) != 0) {
-        return footprint;
-    }
-    struct lanes stored = {0};
-    struct reader r = reader_of(value);
-    decode_totals(&stored, &r);
-    footprint.estimated_bytes = stored.totals.disk_bytes;
-    for (unsigned table = ROW_LANE; table < ROW_LANE_TABLES_END; table++) {
-        footprint.page_bytes += tables_view_bytes(view, (uint8_t)table);
-    }
-    return footprint;
-}
-
 static int load_totals(struct lanes *ls, struct reader *r)
 {
-    decode_totals(ls, r);
+    lanes_decode_totals(ls, r);
     rows_adopt(ls->rows, &ls->row, ROW_LANE, 0);
     return reader_done(r) && ls->enabled_ms != 0 ? 0 : ERR_CORRUPT;
 }

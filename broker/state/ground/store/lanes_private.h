@@ -1,4 +1,5 @@
-/* Private to lanes.c, lane_buffer.c, lane_rows.c and lane_read.c. */
+/* Private to lanes.c, lane_buffer.c, lane_rows.c, lane_read.c and
+ * lane_measure.c. */
 #ifndef BROKER_STATE_GROUND_STORE_LANES_PRIVATE_H
 #define BROKER_STATE_GROUND_STORE_LANES_PRIVATE_H
 
@@ -35,5 +36,7 @@ struct lanes {
 struct lane *lanes_insert(struct lanes *ls, uint32_t number,
                           enum lane_kind kind, struct bytes name);
 void lanes_encode_row(void *ctx, const struct row *row, struct buf *out);
+/* Decodes key 0 of ROW_LANE. Errors set r->failed. */
+void lanes_decode_totals(struct lanes *ls, struct reader *r);
 
 #endif
