@@ -144,7 +144,8 @@ struct machine {
     /* Not replicated: where the leader looks for heads to shelve. */
     struct list idle_queues; /* struct queue.idle */
     uint64_t group_scan_ms;
-    uint64_t letters_scan_ms, letters_cap; /* see letters_review_space() */
+    /* See letters_review_space(). */
+    uint64_t letters_scan_ms, letters_threshold, letters_cap;
 
     bool fanout_cut_short;    /* not replicated: by the last FANOUT */
     uint64_t sink_generation; /* not replicated; see sink_generation() */

@@ -109,14 +109,28 @@ static struct share_policy policy_of(const struct machine *m,
     return policy;
 }
 
-/* Bytes of pages that all lanes have beyond LETTERS_DISK_SHARE. */
-static uint64_t disk_excess(const struct machine *m)
+/* Sets the size of all lanes beyond which dead letters are trimmed. A bound
+ * that has fallen, perhaps because the disk is full for a moment, deletes
+ * nothing: this size then follows the lanes down. A new leader starts in the
+ * same way. */
+static void review_threshold(struct machine *m)
 {
     struct backlog_status status;
     backlog_status(m, &status);
-    uint64_t share = status.disk_max / 100 * LETTERS_DISK_SHARE;
-    return share != 0 && status.disk_bytes > share ? status.disk_bytes - share
-                                                   : 0;
+    uint64_t share = status.disk_max == 0
+                         ? UINT64_MAX
+                         : status.disk_max / 100 * LETTERS_DISK_SHARE;
+    uint64_t before = m->letters_threshold;
+    uint64_t kept =
+        before != 0 && before < status.disk_bytes ? before : status.disk_bytes;
+    m->letters_threshold = share > kept ? share : kept;
+}
+
+/* Bytes of pages that all lanes have beyond that threshold. */
+static uint64_t disk_excess(const struct machine *m)
+{
+    uint64_t used = backlog_page_bytes(m, lanes_totals(m->lanes)->disk_bytes);
+    return used > m->letters_threshold ? used - m->letters_threshold : 0;
 }
 
 static uint64_t pages_of(const struct machine *m, const struct lane *lane)
@@ -147,6 +161,7 @@ static uint64_t fair_cap(const uint64_t *sizes, size_t count, uint64_t allowed)
 
 void letters_review_space(struct machine *m, uint64_t now_ms)
 {
+    review_threshold(m);
     size_t count = lanes_named_count(m->lanes);
     uint64_t excess = count == 0 ? 0 : disk_excess(m);
     if (excess == 0 || now_ms < m->letters_scan_ms) {

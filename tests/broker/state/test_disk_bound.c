@@ -141,6 +141,18 @@ Test(disk_bound, dead_letters_give_way_to_backlogs_down_to_their_floor)
               before);
 }
 
+Test(disk_bound, a_bound_that_falls_deletes_no_dead_letter)
+{
+    start_rejecting("declared=true");
+    reject_jobs(1, 200);
+    set_number("queue_disk_max", 1000);
+    pass_seconds(5);
+    cr_assert_eq(read_letters(GROUP), 200);
+    reject_jobs(201, 300);
+    unsigned count = read_letters(GROUP);
+    cr_assert(count > 100 && count <= 200, "new ones displace old: %u", count);
+}
+
 Test(disk_bound, a_group_with_few_dead_letters_keeps_them)
 {
     start_rejecting("declared=true");
