@@ -16,6 +16,11 @@ void pressure_steer_log(struct core *core, const struct space_verdict *disk,
     }
 }
 
+static bool uses_memory(const struct pressure_sample *sample, unsigned percent)
+{
+    return sample->memory_used > sample->memory_limit / 100 * percent;
+}
+
 static void report(struct core *core, const struct space_verdict *disk,
                    const struct pressure_sample *sample)
 {
@@ -26,6 +31,8 @@ static void report(struct core *core, const struct space_verdict *disk,
         .behind = sample->behind || disk->wait || core_checkpoint_lags(core),
         .disk_low = disk->low || sample->state_full || sample->log_full,
         .memory_low = sample->memory_low,
+        .memory_high = uses_memory(sample, RESOURCE_MEMORY_HIGH_PERCENT),
+        .memory_full = uses_memory(sample, RESOURCE_MEMORY_FULL_PERCENT),
     };
     core_report_resources(core, &own);
 }

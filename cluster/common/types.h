@@ -12,6 +12,13 @@
 #define CLUSTER_NODES_MAX    63u
 #define CLUSTER_NODE_BIT(id) (UINT64_C(1) << (id))
 
+/* Runs the next statement for each id in a set of nodes, in rising order. The
+ * set is evaluated once. */
+#define CLUSTER_FOREACH_NODE(id, nodes)                                        \
+    for (uint64_t id##_left = (nodes) & ~UINT64_C(1), id = 0;                  \
+         id##_left != 0 && (id = (uint64_t)__builtin_ctzll(id##_left)) != 0;   \
+         id##_left &= id##_left - 1)
+
 /* Of "host:port", with its terminator. */
 #define CLUSTER_ADDRESS_SIZE 64u
 
@@ -130,6 +137,32 @@ enum cluster_refusal {
     CLUSTER_REFUSES_MEMORY, /* a node is near its memory budget */
 };
 
+/* Why a node is degraded. The numbers are sent between nodes. */
+enum cluster_cause {
+    CLUSTER_CAUSE_NONE,
+    CLUSTER_CAUSE_DISK_SLOW,
+    CLUSTER_CAUSE_DISK_FULL,
+    CLUSTER_CAUSE_MEMORY,
+    CLUSTER_CAUSE_LATE,    /* it lacks CPU time or bandwidth */
+    CLUSTER_CAUSE_DISTANT, /* as the leader, it would delay every commit */
+    CLUSTER_CAUSE_LINK,    /* its link to another follower is cut */
+    CLUSTER_CAUSES
+};
+
+/* The cause's name in the API, and a clause that can follow "because". Both are
+ * static strings. Any thread. */
+const char *cluster_cause_name(enum cluster_cause cause);
+const char *cluster_cause_text(enum cluster_cause cause);
+
+/* The leader's view of the nodes. Sets of nodes have one bit per id. */
+struct cluster_health {
+    uint64_t degraded; /* nodes that have a cause */
+    uint64_t omitted;  /* the other nodes' publishers do not wait for them */
+    uint64_t dropped;  /* they get no lease */
+    uint8_t causes[CLUSTER_NODES_MAX + 1];   /* enum cluster_cause, by id */
+    uint8_t cut_from[CLUSTER_NODES_MAX + 1]; /* with CLUSTER_CAUSE_LINK */
+};
+
 /* This node's disk, in bytes. */
 struct cluster_disk {
     uint64_t capacity;  /* the smaller of disk size and storage_map_size */
@@ -181,6 +214,9 @@ struct cluster_status {
      * the leader. */
     uint64_t storage_capacity, memory_capacity;
     uint64_t behind; /* nodes that publishers wait for, bit per id */
+    uint32_t paused_ms;  /* for how long publishers have been waiting */
+    uint32_t stalled_ms; /* entries wait here, and none was applied so long */
+    struct cluster_health health; /* empty while no leader answers */
     enum cluster_refusal refusal;
     uint64_t refusal_node; /* a node that causes the refusal, else 0 */
     struct cluster_disk disk;

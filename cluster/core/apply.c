@@ -27,6 +27,7 @@ static void lead_up(struct core *c, uint64_t node, uint64_t incarnation)
         return;
     }
     lessor_renewed(&c->lessor, node, c->now);
+    health_forget(&c->monitor.health, node);
     c->downs &= ~CLUSTER_NODE_BIT(node);
     if (c->ready) {
         core_lead_summarize(c);

@@ -274,9 +274,11 @@ void core_change_wished(struct core *c, uint64_t node, enum lease_wish wish)
     }
 }
 
-static uint64_t transfer_target(const struct core *c)
+static uint64_t transfer_target(const struct core *c, uint64_t among)
 {
-    uint64_t voters = consensus_voters(c->raft) & c->linked;
+    among &= consensus_voters(c->raft) & c->linked;
+    uint64_t voters =
+        monitor_successors(c, among & ~CLUSTER_NODE_BIT(c->opt.id));
     uint64_t best = 0;
     for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
         bool candidate =
@@ -300,14 +302,21 @@ int core_transfer(struct core *c, uint64_t id)
     if (id == c->opt.id) {
         return 0;
     }
-    uint64_t to = id == 0 ? transfer_target(c) : id;
+    uint64_t to = id == 0 ? transfer_target(c, UINT64_MAX) : id;
     bool voter = to != 0 && to <= CLUSTER_NODES_MAX && to != c->opt.id &&
                  (consensus_voters(c->raft) & CLUSTER_NODE_BIT(to)) != 0;
     if (!voter) {
         return ERR_NOTFOUND;
     }
     c->transfer_to = to;
-    c->transfer_deadline = c->now + 2 * c->opt.election_ms;
+    c->transfer_deadline = c->now + 2 * c->opt.election_ms +
+                           3 * (uint64_t)distance_to(&c->monitor.distance, to);
     c->next_tick = c->now;
     return 0;
+}
+
+int core_transfer_among(struct core *c, uint64_t voters)
+{
+    uint64_t to = transfer_target(c, voters);
+    return to == 0 ? ERR_NOTFOUND : core_transfer(c, to);
 }

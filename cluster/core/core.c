@@ -350,12 +350,14 @@ static void checkpoint_ask(struct core *c)
     commit = commit > c->applied ? commit : c->applied; /* libraft's can fall */
     bytes -= consensus_bytes_after(c->raft, commit);
     bool enough = c->held_since != 0 || bytes > 4 * c->opt.cache_bytes_max;
-    consensus_throttle(c->raft, !c->installing && enough);
+    consensus_throttle(c->raft,
+                       !c->installing && (enough || monitor_is_frozen(c)));
 }
 
 static bool can_apply(const struct core *c)
 {
     return !c->installing && c->applied < consensus_commit(c->raft) &&
+           !monitor_is_frozen(c) &&
            (c->events->can_apply == NULL || c->events->can_apply(c->ctx));
 }
 
@@ -398,6 +400,7 @@ void core_timeout(struct core *c)
     if (!due) {
         return;
     }
+    monitor_tick(c);
     /* Members that were left behind (offline.h) have yet to be declared down.
      */
     bool quiet =
@@ -416,6 +419,7 @@ void core_timeout(struct core *c)
 void core_written(struct core *c, uint64_t op)
 {
     consensus_written(c->raft, op);
+    monitor_written(c);
     core_change_settle(c);
     role_sync(c);
 }
@@ -472,6 +476,9 @@ void core_receive(struct core *c, uint64_t node, struct bytes frame)
         break;
     case CORE_FRAME_REACHED:
         core_follow_receive_reached(c, node, &in);
+        break;
+    case CORE_FRAME_PROBE:
+        monitor_receive_probe(c, node, &in);
         break;
     default:
         break; /* of a later version */
@@ -614,7 +621,8 @@ void core_set_log_budget(struct core *c, uint64_t bytes)
 bool core_install(struct core *c, struct bytes position)
 {
     struct position p;
-    if (c->installing || position_decode(position, &p) != 0 ||
+    if (c->installing || monitor_is_frozen(c) ||
+        position_decode(position, &p) != 0 ||
         p.index <= c->applied || p.roster.level > c->opt.level ||
         (c->origin != 0 && p.origin != c->origin)) {
         return false;
@@ -659,6 +667,7 @@ void core_report_resources(struct core *c, const struct resource_report *r)
     if (!urgent && !resized) {
         return;
     }
+    monitor_reported(c);
     if (core_is_leader(c)) {
         core_lead_summarize(c);
     } else {
@@ -775,6 +784,7 @@ void core_status(const struct core *c, struct cluster_status *out)
     out->memory_capacity = c->resources.memory_capacity;
     out->behind = c->resources.behind;
     out->stores = c->stores;
+    monitor_status(c, out);
     core_grow_status(c, out);
     status_members(c, out);
 }

@@ -20,6 +20,7 @@ static void incarnation_next(struct core *c)
     }
     if (consensus_leader(c->raft) == 0 || c->installing ||
         c->proposer.incarnation != 0 || c->wanted != 0 || c->storing != 0 ||
+        c->monitor.suspended ||
         (consensus_serving(c->raft) & CLUSTER_NODE_BIT(c->opt.id)) == 0) {
         return;
     }
@@ -75,6 +76,7 @@ void core_receiving(struct core *c, uint64_t node)
 {
     if (node == c->leader && !consensus_is_throttled(c->raft)) {
         c->moved = c->now;
+        c->monitor.received_at = c->now;
     }
 }
 
@@ -91,8 +93,10 @@ static void ask(struct core *c)
     bool submitted =
         c->submit_term == term && !has_backlog(c, consensus_leader(c->raft));
     /* All barriers wait for a live node: who stands still asks for no lease,
-     * and so is declared down. */
-    uint64_t incarnation = stands_still(c) ? 0 : c->proposer.incarnation;
+     * and so is declared down. A leader that applies the health rule decides
+     * that itself, because it knows whether the majority is slow too. */
+    bool resigns = stands_still(c) && !c->monitor.verdict.active;
+    uint64_t incarnation = resigns ? 0 : c->proposer.incarnation;
     struct lease_ask a = {
         .boot = c->now,
         .term = term,
@@ -107,6 +111,7 @@ static void ask(struct core *c)
         .parted = c->now - c->parted,
         .resources = c->reports[c->opt.id],
         .wish = (uint8_t)core_change_wish(c),
+        .health = monitor_report(c),
         .store = c->store_reports[c->opt.id],
     };
     core_meet_claim(c, a.wanted);
@@ -167,6 +172,7 @@ void core_follow_receive_answer(struct core *c, uint64_t node,
     c->leader_commit_term = a.term;
     c->leader_commit = a.commit;
     c->resources = a.resources;
+    monitor_receive_answer(c, &a);
     c->stores = a.stores;
     if (a.boot != 0 && a.boot <= c->now && a.time != 0) {
         time_heard(&c->time, a.term, a.time, c->now, c->now - a.boot);
@@ -175,8 +181,10 @@ void core_follow_receive_answer(struct core *c, uint64_t node,
     if (open != 0 && a.incarnation == open) {
         lease_granted(&c->lease, &a, c->now);
     }
-    /* Until the first grant, or to be let in, sooner. */
-    if (a.boot != 0 && (c->lease.until <= c->now || c->wanted != 0)) {
+    /* Until the first grant, to be let in, or while others wait, sooner. */
+    bool lags = (a.health.lagging & CLUSTER_NODE_BIT(c->opt.id)) != 0;
+    bool hurries = c->lease.until <= c->now || c->wanted != 0 || lags;
+    if (a.boot != 0 && hurries && !c->monitor.suspended) {
         uint64_t soon = c->now + c->opt.lease_ask_ms / 8;
         c->lease.next_ask = soon < c->lease.next_ask ? soon : c->lease.next_ask;
     }

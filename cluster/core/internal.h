@@ -1,7 +1,7 @@
 /* What the files of core share: core.c (a turn), apply.c (committed
  * entries), lead.c (the leader's duties), follow.c (what a node
  * asks of the leader and of its peers), meet.c (whom Raft may pass to),
- * change.c (members come and go). */
+ * change.c (members come and go), monitor.c (slow, small or hung nodes). */
 #ifndef CLUSTER_CORE_INTERNAL_H
 #define CLUSTER_CORE_INTERNAL_H
 
@@ -10,6 +10,7 @@
 #include "cluster/core/entry.h"
 #include "cluster/core/formation.h"
 #include "cluster/core/lease.h"
+#include "cluster/core/monitor.h"
 #include "cluster/core/proposer.h"
 #include "cluster/core/roster.h"
 #include "cluster/core/time.h"
@@ -29,6 +30,7 @@ enum core_frame {
     CORE_FRAME_WANT = 5, /* barrier.h */
     CORE_FRAME_REACHED = 6,
     CORE_FRAME_MEET = 7, /* first on each link: meet.c */
+    CORE_FRAME_PROBE = 8, /* measures a round trip: monitor.c */
 };
 
 struct core {
@@ -95,6 +97,7 @@ struct core {
     /* By node id: this node's own, and on the leader those of the others. */
     struct resource_report reports[CLUSTER_NODES_MAX + 1];
     struct resource_summary resources; /* as the leader last computed it */
+    struct monitor monitor;
     struct store_report store_reports[CLUSTER_NODES_MAX + 1]; /* likewise */
     struct cluster_stores stores;
 
@@ -145,6 +148,9 @@ bool core_address_taken(const struct consensus_config *config,
 void core_change_settle(struct core *c);
 /* The leader's, now and then: the same, and for those who are leaving. */
 void core_change_tick(struct core *c);
+
+/* As core_transfer(), to the fittest of these voters (one bit per id). */
+int core_transfer_among(struct core *c, uint64_t voters);
 
 /* A former leader asks to be removed or demoted. */
 void core_change_wished(struct core *c, uint64_t node, enum lease_wish wish);

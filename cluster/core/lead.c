@@ -40,6 +40,7 @@ void core_lead_begin(struct core *c)
 {
     lessor_init(&c->lessor, c->opt.lease_ms, c->now);
     c->lessor.nodes[c->opt.id].parted = c->parted;
+    monitor_lead_begin(c);
     c->intake = (struct intake){0};
     for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
         if (id != c->opt.id) {
@@ -361,6 +362,8 @@ static void tick_outdated(struct core *c)
 void core_lead_tick(struct core *c)
 {
     tick_outdated(c);
+    core_lead_summarize(c);
+    monitor_lead_tick(c);
     tick_disk(c);
     tick_transfer(c);
     core_lead_settle(c);
@@ -372,7 +375,6 @@ void core_lead_tick(struct core *c)
         core_meet_tick(c);
         tick_address(c);
         core_grow_admit(c);
-        core_lead_summarize(c);
     }
     if (c->transfer_to == 0) {
         consensus_promote(c->raft, c->promoting);
@@ -395,6 +397,7 @@ static void answer_fill(struct core *c, uint64_t node, struct lease_answer *a)
     a->config_index = c->config_index;
     a->member = (consensus_members(c->raft) & CLUSTER_NODE_BIT(node)) != 0;
     a->resources = c->resources;
+    a->health = c->monitor.verdict;
     a->stores = c->stores;
 }
 
@@ -416,12 +419,13 @@ void core_lead_summarize(struct core *c)
 {
     c->stores = store_summarize(c->store_reports, consensus_voters(c->raft));
     struct resource_summary before = c->resources;
-    struct resource_summary *s = &c->resources;
-    resource_summarize(s, c->reports, consensus_voters(c->raft),
-                       c->roster.live);
+    const struct resource_summary *s = &c->resources;
+    const struct cluster_health *health = &c->monitor.verdict.nodes;
+    uint64_t omitted = health->omitted;
+    monitor_lead_step(c);
     if (!c->ready ||
         (s->behind == before.behind && s->disk_low == before.disk_low &&
-         s->memory_low == before.memory_low)) {
+         s->memory_low == before.memory_low && health->omitted == omitted)) {
         return;
     }
     for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
@@ -455,6 +459,7 @@ void core_lead_receive_ask(struct core *c, uint64_t node, struct reader *in)
         lessor_asked(&c->lessor, node, &ask, consensus_term(c->raft), c->now);
         c->intake.nodes[node].gap_told = false;
         c->reports[node] = ask.resources;
+        monitor_lead_asked(c, node, &ask);
         c->store_reports[node] = ask.store;
         core_lead_summarize(c);
         core_lead_settle(c);

@@ -34,6 +34,7 @@ void lease_ask_encode(const struct lease_ask *a, struct buf *out)
     resource_report_encode(&a->resources, out);
     buf_add_u8(out, a->wish);
     store_report_encode(&a->store, out);
+    health_report_encode(&a->health, out);
 }
 
 int lease_ask_decode(struct lease_ask *a, struct reader *in)
@@ -52,6 +53,7 @@ int lease_ask_decode(struct lease_ask *a, struct reader *in)
     resource_report_decode(&a->resources, in);
     a->wish = reader_left(in) > 0 ? reader_u8(in) : LEASE_WISH_NONE;
     store_report_decode(&a->store, in);
+    health_report_decode(&a->health, in);
     return in->failed ? ERR_CORRUPT : 0;
 }
 
@@ -70,6 +72,7 @@ void lease_answer_encode(const struct lease_answer *a, struct buf *out)
     buf_add_u8(out, a->member);
     resource_summary_encode(&a->resources, out);
     store_summary_encode(&a->stores, out);
+    health_verdict_encode(&a->health, out);
 }
 
 int lease_answer_decode(struct lease_answer *a, struct reader *in)
@@ -87,6 +90,7 @@ int lease_answer_decode(struct lease_answer *a, struct reader *in)
     a->member = reader_u8(in) != 0;
     resource_summary_decode(&a->resources, in);
     store_summary_decode(&a->stores, in);
+    health_verdict_decode(&a->health, in);
     return in->failed ? ERR_CORRUPT : 0;
 }
 

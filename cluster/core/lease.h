@@ -13,7 +13,7 @@
 #define CLUSTER_LEASE_H
 
 #include "cluster/common/types.h"
-#include "cluster/core/resources.h"
+#include "cluster/core/health.h"
 #include "cluster/core/store_report.h"
 #include "cluster/core/time.h"
 
@@ -39,6 +39,7 @@ struct lease_ask {
                              was that; 0 is always safe */
     struct resource_report resources;
     uint8_t wish; /* enum lease_wish */
+    struct health_report health;
     struct store_report store;
 };
 
@@ -55,6 +56,7 @@ struct lease_answer {
     uint64_t config_index; /* of the leader's committed configuration */
     bool member;           /* the node is in that configuration */
     struct resource_summary resources;
+    struct health_verdict health;
     struct cluster_stores stores;
 };
 

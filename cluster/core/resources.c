@@ -5,6 +5,8 @@ enum {
     FLAG_DISK_LOW = 2,
     FLAG_MEMORY_LOW = 4,
     FLAG_BUSY = 8,
+    FLAG_MEMORY_HIGH = 16,
+    FLAG_MEMORY_FULL = 32,
 };
 
 void resource_report_encode(const struct resource_report *r, struct buf *out)
@@ -13,6 +15,8 @@ void resource_report_encode(const struct resource_report *r, struct buf *out)
     buf_add_u64(out, r->memory_capacity);
     buf_add_u8(out, (uint8_t)((r->behind ? FLAG_BEHIND : 0) |
                               (r->busy ? FLAG_BUSY : 0) |
+                              (r->memory_high ? FLAG_MEMORY_HIGH : 0) |
+                              (r->memory_full ? FLAG_MEMORY_FULL : 0) |
                               (r->disk_low ? FLAG_DISK_LOW : 0) |
                               (r->memory_low ? FLAG_MEMORY_LOW : 0)));
 }
@@ -27,6 +31,8 @@ void resource_report_decode(struct resource_report *r, struct reader *in)
     r->memory_capacity = reader_u64(in);
     uint8_t flags = reader_u8(in);
     r->busy = (flags & FLAG_BUSY) != 0;
+    r->memory_high = (flags & FLAG_MEMORY_HIGH) != 0;
+    r->memory_full = (flags & FLAG_MEMORY_FULL) != 0;
     r->behind = (flags & FLAG_BEHIND) != 0;
     r->disk_low = (flags & FLAG_DISK_LOW) != 0;
     r->memory_low = (flags & FLAG_MEMORY_LOW) != 0;

@@ -8,6 +8,9 @@
 
 #include "cluster/common/types.h"
 
+#define RESOURCE_MEMORY_HIGH_PERCENT 70u
+#define RESOURCE_MEMORY_FULL_PERCENT 95u
+
 /* What a node says of itself. */
 struct resource_report {
     uint64_t storage_capacity; /* bytes; 0: unknown */
@@ -16,6 +19,8 @@ struct resource_report {
     bool behind;               /* its checkpoints lag */
     bool disk_low;             /* it has only its disk reserve left */
     bool memory_low;           /* it is near its memory budget */
+    bool memory_high;          /* it uses RESOURCE_MEMORY_HIGH_PERCENT of it */
+    bool memory_full;          /* it uses RESOURCE_MEMORY_FULL_PERCENT of it */
 };
 
 /* What holds for the cluster. Sets of nodes have one bit per id. */
@@ -34,7 +39,8 @@ void resource_summary_encode(const struct resource_summary *s, struct buf *out);
 void resource_report_decode(struct resource_report *r, struct reader *in);
 void resource_summary_decode(struct resource_summary *s, struct reader *in);
 
-/* Updates *s from `reports`, which is indexed by node id.
+/* Updates *s from `reports`, which is indexed by node id. The pressure of the
+ * `live` nodes counts; health.h leaves out those that hold the others back.
  *
  * Capacities: while a voter has not reported, they do not rise.
  * Memory: one live node that is low refuses work everywhere, because every node

@@ -288,6 +288,11 @@ uint64_t consensus_durable(const struct consensus *c)
     return c->raft.snapshot.installing ? UINT64_MAX : c->raft.last_stored;
 }
 
+uint64_t consensus_pending_write(const struct consensus *c)
+{
+    return c->outbox.written < c->outbox.op ? c->outbox.written + 1 : 0;
+}
+
 uint64_t consensus_cache_bytes(const struct consensus *c)
 {
     return log_cache_bytes(&c->cache);

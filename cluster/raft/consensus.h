@@ -138,6 +138,8 @@ uint64_t consensus_last_term(const struct consensus *c);
 /* Up to where the log is on this node's disk; UINT64_MAX while a snapshot takes
  * its place. */
 uint64_t consensus_durable(const struct consensus *c);
+/* The number of the oldest write that is not durable yet; 0: there is none. */
+uint64_t consensus_pending_write(const struct consensus *c);
 /* Leader: what this member has; else 0. */
 uint64_t consensus_match(const struct consensus *c, uint64_t node);
 uint64_t consensus_cache_bytes(const struct consensus *c);

@@ -1,10 +1,12 @@
 /* Preloaded into the daemons of a fault run: what is written to files fails, or
- * takes long, as the file FAULTY_DISK says (two 32-bit numbers, as this machine
- * writes them: errno or 0, and milliseconds for each sync). The file is mapped:
- * the disk changes when it is written. */
+ * takes long, as the file FAULTY_DISK says. It holds up to three 32-bit numbers
+ * in this machine's byte order: errno or 0; milliseconds for each sync, or -1
+ * to hang until that changes; and bytes per second, or 0 for no limit. The file
+ * is mapped: the disk changes when it is written. */
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <stdatomic.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -14,7 +16,7 @@
 #include <unistd.h>
 
 struct disk {
-    int32_t error, delay_ms;
+    int32_t error, delay_ms, bytes_per_s;
 };
 static const volatile struct disk *disk;
 
@@ -42,9 +44,41 @@ static int fails(int fd)
     return 1;
 }
 
+/* When the disk will have stored all that was written so far. */
+static _Atomic int64_t idle_at_ns;
+
+static int64_t now_ns(void)
+{
+    struct timespec t;
+    (void)clock_gettime(CLOCK_MONOTONIC, &t);
+    return t.tv_sec * INT64_C(1000000000) + t.tv_nsec;
+}
+
+/* Charges a write to the rate limit, and returns its result. */
+static ssize_t charge(int fd, ssize_t bytes)
+{
+    int32_t rate = disk->bytes_per_s;
+    struct stat st;
+    if (rate > 0 && bytes > 0 && fstat(fd, &st) == 0 && S_ISREG(st.st_mode)) {
+        int64_t cost_ns = bytes * INT64_C(1000000000) / rate;
+        int64_t now = now_ns();
+        int64_t seen = idle_at_ns;
+        while (!atomic_compare_exchange_weak(
+            &idle_at_ns, &seen, (seen > now ? seen : now) + cost_ns)) {
+        }
+    }
+    return bytes;
+}
+
 static void wait_for_disk(void)
 {
+    const struct timespec slice = {.tv_nsec = 5000000};
+    int64_t stored_at_ns = idle_at_ns;
     int32_t ms = disk->delay_ms;
+    while (ms < 0 || (disk->bytes_per_s > 0 && now_ns() < stored_at_ns)) {
+        (void)nanosleep(&slice, NULL);
+        ms = disk->delay_ms;
+    }
     if (ms == 0) {
         return; /* to sleep for nothing costs two changes of threads */
     }
@@ -80,15 +114,15 @@ int msync(void *p, size_t len, int flags)
 
 ssize_t pwrite(int fd, const void *p, size_t len, off_t at)
 {
-    return fails(fd) ? -1 : REAL(pwrite)(fd, p, len, at);
+    return fails(fd) ? -1 : charge(fd, REAL(pwrite)(fd, p, len, at));
 }
 
 ssize_t pwritev(int fd, const struct iovec *v, int n, off_t at)
 {
-    return fails(fd) ? -1 : REAL(pwritev)(fd, v, n, at);
+    return fails(fd) ? -1 : charge(fd, REAL(pwritev)(fd, v, n, at));
 }
 
 ssize_t writev(int fd, const struct iovec *v, int n)
 {
-    return fails(fd) ? -1 : REAL(writev)(fd, v, n);
+    return fails(fd) ? -1 : charge(fd, REAL(writev)(fd, v, n));
 }

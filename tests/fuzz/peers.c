@@ -204,7 +204,7 @@ void peers_run(struct reader *in)
         }
         buf_clear(&peers[from].sent);
     }
-    assert(frames < FRAMES_MAX || kinds == (1u << CORE_FRAME_MEET) - 1);
+    assert(frames < FRAMES_MAX || kinds == (1u << CORE_FRAME_PROBE) - 1);
     for (size_t id = 1; id <= 2; id++) {
         core_destroy(peers[id].core);
         buf_close(&peers[id].sent);

@@ -137,10 +137,12 @@ class BacklogTest(unittest.TestCase):
 
 class MemoryTest(Recovery):
     @unittest.skipIf(is_sanitized(), "the sanitizer's memory counts as used")
-    def test_one_node_near_its_budget_protects_itself(self):
+    def test_a_majority_near_its_budget_protects_itself(self):
+        """A single small node would drop out: see test_slow_nodes.py."""
         c = Cluster(3)
-        with open(c.nodes[2].config, "a") as f:
-            f.write("memory_limit 80000000\n")
+        for node in c.nodes[1:]:
+            with open(node.config, "a") as f:
+                f.write("memory_limit 80000000\n")
         with c:
             self.queue_jobs(c.nodes[0])
             retained = retain_until_refused(c.nodes[0], 900)
@@ -152,8 +154,8 @@ class MemoryTest(Recovery):
                 nonlocal retained
                 retained = retain_until_refused(c.nodes[0], 900, retained)
                 return alarms(c.nodes[0]).get("memory_full")
-            self.assertIn("avocet3@",
-                          wait_until(fill_and_find_alarm, 60, "the alarm"))
+            self.assertRegex(wait_until(fill_and_find_alarm, 60, "the alarm"),
+                             "avocet[23]@")
             self.drain_and_recover(c.nodes[2], retained)
             wait_until(lambda: "memory_full" not in alarms(c.nodes[0]), 30,
                        "the alarm ends")

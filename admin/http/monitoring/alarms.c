@@ -24,6 +24,9 @@ const char *alarm_kind_name(enum alarm_kind kind)
     static const char *const names[ALARM_KINDS] = {
         [ALARM_NO_QUORUM] = "no_quorum",
         [ALARM_NODE_DOWN] = "node_down",
+        [ALARM_NODE_DEGRADED] = "node_degraded",
+        [ALARM_LINK_DOWN] = "link_down",
+        [ALARM_CLUSTER_SLOW] = "cluster_slow",
         [ALARM_DISK_LOW] = "disk_low",
         [ALARM_SNAPSHOT_SPACE] = "snapshot_no_space",
         [ALARM_DISK_FULL] = "disk_full",

@@ -34,6 +34,9 @@ enum alarm_kind {
     ALARM_GROUP_STALLED,
     ALARM_AUTHENTICATION,
     ALARM_SINK_FAILING,
+    ALARM_NODE_DEGRADED,
+    ALARM_LINK_DOWN,
+    ALARM_CLUSTER_SLOW,
     ALARM_KINDS
 };
 /* "no_quorum" … */

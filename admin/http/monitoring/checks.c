@@ -1,6 +1,7 @@
 #include "admin/http/monitoring/checks.h"
 
 #include "admin/http/core/node_names.h"
+#include "admin/http/monitoring/node_health.h"
 #include "base/budget.h"
 #include "base/clock.h"
 #include "base/discard.h"
@@ -81,7 +82,7 @@ static void check_cluster(struct http *h, struct alarms *alarms)
                    "it does not join, run on a member: avocetctl cluster join "
                    "%llu ADDRESS",
                    (unsigned long long)http_self(h));
-    } else if (!s->lease) {
+    } else if (!s->lease && !node_health_is_dropped(s, s->id)) {
         alarms_see(alarms, ALARM_NO_QUORUM, NULL,
                    "this node cannot reach a majority of the cluster and "
                    "acknowledges no messages; check the other nodes and the "
@@ -99,12 +100,14 @@ static void check_cluster(struct http *h, struct alarms *alarms)
                        "fit on its disk; free disk space there, or stop it and "
                        "run: avocetd --rejoin",
                        name);
-        } else if (!m->live && !self && m->linked && !m->joining) {
+        } else if (!m->live && !self && m->linked && !m->joining &&
+                   !node_health_is_dropped(s, m->id)) {
             alarms_see(alarms, ALARM_NODE_DOWN, name,
                        "node %s is running but does not serve clients; it may "
                        "be catching up; check its alarms and its log",
                        name);
-        } else if (!m->live && !self && !m->linked) {
+        } else if (!m->live && !self && !m->linked &&
+                   !node_health_is_dropped(s, m->id)) {
             alarms_see(alarms, ALARM_NODE_DOWN, name,
                        "node %s at %s is unreachable; start it, or remove it "
                        "with: avocetctl cluster leave %llu",
@@ -364,6 +367,7 @@ static void sample_done(struct request *q, struct job *j)
 void checks_run(struct checks *c, struct http *h, struct alarms *alarms)
 {
     check_cluster(h, alarms);
+    node_health_check(h, alarms);
     check_clock(h, alarms);
     expiry_each(check_certificate, alarms);
     check_disk(h, alarms);

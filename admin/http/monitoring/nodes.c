@@ -5,6 +5,7 @@
 #include "admin/http/core/peers.h"
 #include "admin/http/monitoring/handlers.h"
 #include "admin/http/monitoring/metrics.h"
+#include "admin/http/monitoring/node_health.h"
 #include "base/budget.h"
 #include "base/clock.h"
 #include "base/mem.h"
@@ -22,22 +23,35 @@ static void status_told(struct request *q, struct job *j)
     const struct config *cfg = broker_config(q->http->broker);
     bool serves = s->lease && s->incarnation != 0 && !q->http->stopping &&
                   !((struct status_job *)j)->starting;
+    const char *state = serves ? "started" : "no_quorum";
+    const char *summary = serves ? "running" : "not running: no quorum";
+    if (!serves && node_health_is_dropped(s, s->id)) {
+        state = "dropped";
+        summary = "not running: this node has dropped out";
+    } else if (serves && node_health_is_stalled(s)) {
+        serves = false;
+        state = "stalled";
+        summary = "not running: the log makes no progress";
+    }
     int status = serves ? 200 : 503;
     if (bytes_equal_str(query_get(&q->query, "format"), "json")) {
         request_reply(
             q, status,
             json_pack(
-                "{s:s,s:s,s:s,s:s,s:s,s:s,s:s}", "node_name", cfg->node_name,
-                "storage", s->full ? "full" : "ok", "memory",
-                s->refusal == CLUSTER_REFUSES_MEMORY ? "full" : "ok", "cluster",
+                "{s:s,s:s,s:s,s:s,s:b,s:s,s:s,s:s,s:s}", "node_name",
+                cfg->node_name, "storage", s->full ? "full" : "ok", "memory",
+                s->refusal == CLUSTER_REFUSES_MEMORY ? "full" : "ok", "health",
+                cluster_cause_name(s->health.causes[s->id]), "paused",
+                node_health_is_paused(s), "cluster",
                 cfg->cluster_name == NULL ? "" : cfg->cluster_name,
-                "broker_status", serves ? "started" : "no_quorum", "app_status",
+                "broker_status", state, "app_status",
                 serves ? "running" : "not_running", "rel_vsn", AVOCET_VERSION));
         return;
     }
     struct buf text = {0};
     buf_printf(&text, "Node %s is started\navocet is %s\n", cfg->node_name,
-               serves ? "running" : "not running: no quorum");
+               summary);
+    node_health_describe(s, &text);
     if (s->full) {
         buf_add_str(
             &text,

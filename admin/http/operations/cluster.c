@@ -30,6 +30,8 @@ static json_t *member_json(struct http *h, const struct cluster_member *m)
     set(o, "linked", json_boolean(m->linked || self));
     set(o, "behind",
         json_boolean((h->status.behind & CLUSTER_NODE_BIT(m->id)) != 0));
+    set(o, "health",
+        json_string(cluster_cause_name(h->status.health.causes[m->id])));
     set(o, "incarnation", json_uint(m->incarnation));
     if (h->status.role == CLUSTER_LEADER) {
         set(o, "match_index", json_uint(m->match_index));

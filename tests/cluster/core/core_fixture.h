@@ -31,7 +31,7 @@ struct node {
 };
 
 struct frame {
-    uint64_t from, to;
+    uint64_t from, to, due;
     struct buf bytes;
 };
 
@@ -41,6 +41,7 @@ static size_t frame_first, frame_next;
 static uint64_t now = 1000;
 static uint64_t cuts[NODES + 1]; /* bit per node that cannot be reached */
 static uint64_t held[NODES + 1]; /* bit per node for which frames wait */
+static uint64_t delay_ms[NODES + 1]; /* of each frame from or to the node */
 
 static void world_write(void *ctx, const struct core_write *w)
 {
@@ -62,6 +63,7 @@ static void world_send(void *ctx, uint64_t to, struct bytes bytes)
     }
     struct frame *f = &frames[frame_next++ % QUEUE];
     *f = (struct frame){.from = n->id, .to = to};
+    f->due = now + delay_ms[n->id] + delay_ms[to];
     buf_add(&f->bytes, bytes.p, bytes.len);
 }
 
@@ -278,7 +280,7 @@ static void deliver(void)
     size_t end = frame_next;
     for (size_t bytes = 0; frame_first < end && bytes < 1000000;) {
         struct frame *f = &frames[frame_first++ % QUEUE];
-        if ((held[f->from] & CLUSTER_NODE_BIT(f->to)) != 0) {
+        if ((held[f->from] & CLUSTER_NODE_BIT(f->to)) != 0 || f->due > now) {
             frames[frame_next++ % QUEUE] = *f;
             continue;
         }

@@ -356,7 +356,7 @@ Test(core, a_follower_whose_disk_is_full_does_not_stop_barriers)
     run(10 * LEASE);
     cr_assert_eq(nodes[leader].barriers, 1);
     nodes[id].full = false;
-    run(3 * LEASE);
+    run(MONITOR_RETURN_MS + LEASE);
     cr_assert_eq(core_live(nodes[leader].core), 0xe, "it comes back");
     cluster_end();
 }

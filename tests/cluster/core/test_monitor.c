@@ -1,0 +1,250 @@
+/* Three cores, of which some are slow, small, hung or distant. */
+#include "tests/cluster/core/core_fixture.h"
+
+static uint64_t cookie;
+
+static void report(uint64_t id, struct resource_report r)
+{
+    core_turn(nodes[id].core, now, wall_ms(id));
+    core_report_resources(nodes[id].core, &r);
+}
+
+static struct cluster_status status_of(uint64_t id)
+{
+    struct cluster_status s;
+    core_status(nodes[id].core, &s);
+    return s;
+}
+
+/* Runs with ten proposals a second from this node. */
+static void work(uint64_t id, uint64_t ms)
+{
+    for (uint64_t done = 0; done < ms; done += 100) {
+        (void)propose(id, ++cookie);
+        run(100);
+    }
+}
+
+static void drop_for_memory(uint64_t id)
+{
+    report(id,
+           (struct resource_report){.memory_low = true, .memory_full = true});
+    run(HEALTH_OMIT_MS + LEASE + 500);
+    cr_assert_eq(status_of(id).lease, false);
+    cr_assert_eq(core_live(nodes[leader_id()].core) & CLUSTER_NODE_BIT(id), 0);
+}
+
+static uint64_t time_to_return(uint64_t id)
+{
+    uint64_t healed = now;
+    report(id, (struct resource_report){0});
+    while (!status_of(id).lease && now < healed + MONITOR_RETURN_MAX_MS) {
+        run(100);
+    }
+    return now - healed;
+}
+
+TestSuite(monitor, .init = cluster_start, .fini = cluster_end);
+
+Test(monitor, a_leader_with_a_hung_disk_hands_over_and_drops_out)
+{
+    uint64_t hung = leader_id();
+    uint64_t other = follower_id();
+    uint64_t term = status_of(other).term;
+    nodes[hung].full = true;
+    work(other, 3500);
+    cr_assert_neq(leader_id(), hung);
+    work(other, 15000);
+    struct cluster_status s = status_of(other);
+    cr_assert_eq(s.term, term + 1);
+    cr_assert_eq(nodes[other].mine, cookie);
+    cr_assert_eq(s.health.dropped, CLUSTER_NODE_BIT(hung));
+    cr_assert_eq(s.health.causes[hung], CLUSTER_CAUSE_DISK_SLOW);
+    cr_assert_not(status_of(hung).lease);
+    nodes[hung].full = false;
+    run(MONITOR_RETURN_MS + 1000);
+    cr_assert(status_of(hung).lease);
+    cr_assert_eq(status_of(other).health.degraded, 0);
+}
+
+Test(monitor, a_transfer_frees_the_cluster_from_a_hung_leader)
+{
+    uint64_t hung = leader_id();
+    uint64_t other = follower_id();
+    nodes[hung].full = true;
+    work(other, 300);
+    report(hung, (struct resource_report){.behind = true});
+    cr_assert_eq(core_transfer(nodes[hung].core, other), 0);
+    run(2500);
+    cr_assert_eq(leader_id(), other);
+    cr_assert_eq(status_of(other).behind, 0);
+}
+
+Test(monitor, a_handover_does_not_pause_publishers_a_second_time)
+{
+    uint64_t slow = leader_id();
+    uint64_t other = follower_id();
+    report(slow, (struct resource_report){.behind = true});
+    run(HEALTH_OMIT_MS + 100);
+    for (int ms = 0; ms < 5000; ms++) {
+        cr_assert_eq(core_resources(nodes[other].core)->behind, 0);
+        run(1);
+    }
+    cr_assert_neq(leader_id(), slow);
+}
+
+Test(monitor, a_transfer_without_a_target_avoids_a_strained_voter)
+{
+    uint64_t healthy = third_id();
+    report(follower_id(), (struct resource_report){.busy = true});
+    run(100);
+    cr_assert_eq(core_transfer(nodes[leader_id()].core, 0), 0);
+    run(500);
+    cr_assert_eq(leader_id(), healthy);
+}
+
+Test(monitor, a_slow_majority_pauses_and_drops_no_node)
+{
+    uint64_t leader = leader_id();
+    report(leader, (struct resource_report){.behind = true});
+    report(follower_id(), (struct resource_report){.behind = true});
+    run(20000);
+    struct cluster_status s = status_of(third_id());
+    cr_assert_eq(leader_id(), leader);
+    cr_assert_eq(core_live(nodes[leader].core), 0x0e);
+    cr_assert_eq(s.health.degraded, 0);
+    cr_assert_gt(s.paused_ms, 19000);
+}
+
+Test(monitor, hung_disks_everywhere_show_as_a_stall)
+{
+    uint64_t leader = leader_id();
+    nodes[1].full = nodes[2].full = nodes[3].full = true;
+    work(leader, 15000);
+    cr_assert_eq(leader_id(), leader);
+    cr_assert_eq(core_live(nodes[leader].core), 0x0e);
+    cr_assert_gt(status_of(follower_id()).stalled_ms, 14000);
+    nodes[1].full = nodes[2].full = nodes[3].full = false;
+    run(200);
+    cr_assert_lt(status_of(follower_id()).stalled_ms, 200);
+}
+
+Test(monitor, a_barrier_waits_less_than_three_seconds_for_a_stuck_node)
+{
+    uint64_t leader = leader_id();
+    core_hold_log(nodes[follower_id()].core, true);
+    work(leader, 100);
+    core_barrier(nodes[leader].core, core_applied(nodes[leader].core), 1);
+    run(3000 + 2 * (LEASE - 1200)); /* the default lease is 1200 ms */
+    cr_assert_eq(nodes[leader].barriers, 1);
+}
+
+Test(monitor, the_wait_doubles_with_each_relapse)
+{
+    uint64_t id = follower_id();
+    for (uint64_t wait = MONITOR_RETURN_MS; wait <= 40000; wait *= 2) {
+        drop_for_memory(id);
+        uint64_t took = time_to_return(id);
+        cr_assert(took > wait - 500 && took < wait + 1000, "%d", (int)took);
+    }
+}
+
+Test(monitor, a_dropped_node_at_its_memory_limit_stops_applying)
+{
+    uint64_t id = follower_id();
+    drop_for_memory(id);
+    work(leader_id(), 1000);
+    cr_assert_eq(nodes[id].applied, 0);
+    cr_assert_lt(time_to_return(id), MONITOR_RETURN_MS + 1000);
+    cr_assert_eq(nodes[id].applied, cookie);
+}
+
+Test(monitor, a_dropped_voter_returns_at_once_if_the_majority_needs_it)
+{
+    uint64_t leader = leader_id();
+    uint64_t small = follower_id();
+    uint64_t lost = third_id();
+    drop_for_memory(small);
+    link_set(lost, leader, false);
+    link_set(lost, small, false);
+    work(leader, 2 * LEASE + 1000);
+    cr_assert(status_of(small).lease);
+    cr_assert_eq(core_pending(nodes[leader].core), 0);
+    run(20000);
+    cr_assert(status_of(small).lease);
+    cr_assert_eq(core_resources(nodes[leader].core)->memory_low,
+                 CLUSTER_NODE_BIT(small));
+}
+
+Test(monitor, a_dropped_node_does_not_stay_the_leader)
+{
+    uint64_t id = follower_id();
+    drop_for_memory(id);
+    report(id, (struct resource_report){.memory_low = true});
+    run(500);
+    uint64_t term = status_of(id).term;
+    cr_assert_eq(core_transfer(nodes[leader_id()].core, id), 0);
+    run(2000);
+    cr_assert_eq(status_of(id).term, term + 2);
+    cr_assert_neq(leader_id(), id);
+    cr_assert_not(status_of(id).lease);
+}
+
+static void check_distant_leader(uint64_t one_way_ms)
+{
+    uint64_t distant = leader_id();
+    uint64_t other = follower_id();
+    uint64_t term = status_of(other).term;
+    /* In two steps, because a sudden silence would cause an election. */
+    delay_ms[distant] = one_way_ms / 2;
+    run(500);
+    delay_ms[distant] = one_way_ms;
+    work(other, 5000);
+    cr_assert_neq(leader_id(), distant);
+    work(other, 10000);
+    struct cluster_status s = status_of(other);
+    cr_assert_eq(s.term, term + 1);
+    cr_assert_eq(core_live(nodes[other].core), 0x0e);
+    cr_assert_eq(s.health.causes[distant], CLUSTER_CAUSE_DISTANT);
+    delay_ms[distant] = 0;
+    run(2000);
+    cr_assert_eq(status_of(other).health.degraded, 0);
+}
+
+Test(monitor, a_leader_100_ms_away_hands_over_once)
+{
+    check_distant_leader(100);
+}
+
+Test(monitor, a_leader_400_ms_away_hands_over_once)
+{
+    check_distant_leader(400);
+}
+
+Test(monitor, equally_distant_nodes_keep_their_leader)
+{
+    uint64_t term = status_of(1).term;
+    delay_ms[1] = delay_ms[2] = delay_ms[3] = 60;
+    work(1, 15000);
+    cr_assert_eq(status_of(1).term, term);
+    cr_assert_eq(status_of(1).health.degraded, 0);
+}
+
+Test(monitor, a_cut_between_followers_names_both_ends)
+{
+    uint64_t kept = follower_id();
+    uint64_t out = third_id();
+    link_set(kept, out, false);
+    run(15000);
+    for (uint64_t id = 1; id <= NODES; id++) {
+        struct cluster_status s = status_of(id);
+        cr_assert_eq(s.health.dropped, CLUSTER_NODE_BIT(out));
+        cr_assert_eq(s.health.causes[out], CLUSTER_CAUSE_LINK);
+        cr_assert_eq(s.health.cut_from[out], kept);
+    }
+    link_set(kept, out, true);
+    run(1000);
+    cr_assert(status_of(out).lease);
+    run(5000);
+    cr_assert_eq(status_of(kept).health.degraded, 0);
+}
