@@ -155,14 +155,15 @@ static bool is_new_cluster(const struct core *c)
     return true;
 }
 
-/* Raises the level to the highest that every member that may serve offers.
+/* Raises the level to the highest that every member offers now. An old offer
+ * does not count, because the member may have been rolled back since.
  * A new cluster does not wait for founders that are absent: it would serve
  * clients at level 0 until they start. Returns false while an offer is missing.
  */
 static bool raise_level(struct core *c)
 {
     uint32_t level = c->opt.level;
-    uint64_t all = consensus_serving(c->raft) | c->roster.live;
+    uint64_t all = consensus_members(c->raft) | c->roster.live;
     bool is_new = is_new_cluster(c);
     bool patient = c->now - c->lead_since < c->opt.lease_ms;
     for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
@@ -170,7 +171,7 @@ static bool raise_level(struct core *c)
         if (id == c->opt.id || (all & CLUSTER_NODE_BIT(id)) == 0) {
             continue;
         }
-        if (n->asked != 0) {
+        if (n->asked != 0 && c->now - n->asked < c->opt.lease_ms) {
             level = n->level < level ? n->level : level;
         } else if (!is_new || (patient && core_linked(c, id))) {
             return false;

@@ -91,3 +91,65 @@ Test(level, an_older_node_that_has_caught_up_gets_no_vote)
     cr_assert_neq(consensus_voters(leader->raft) & CLUSTER_NODE_BIT(id), 0);
     cluster_end();
 }
+
+static void start_at_level_1(void)
+{
+    cluster_create();
+    for (uint64_t id = 1; id <= NODES; id++) {
+        nodes[id].core->opt.level = 1;
+    }
+    link_set(1, 3, true);
+    link_set(2, 3, true);
+    run(3000);
+}
+
+static void set_links(uint64_t id, bool up)
+{
+    for (uint64_t other = 1; other <= NODES; other++) {
+        if (other != id) {
+            link_set(id, other, up);
+        }
+    }
+}
+
+/* Upgrades all others while this member is away, and then the member. */
+static void expect_the_level_to_wait_for(uint64_t id)
+{
+    const struct node *leader = &nodes[leader_id()];
+    for (uint64_t other = 1; other <= NODES; other++) {
+        nodes[other].core->opt.level = other == id ? 1 : 2;
+    }
+    run(3000);
+    cr_assert_eq(leader->level, 1);
+    nodes[id].core->opt.level = 2;
+    set_links(id, true);
+    run(5000);
+    cr_assert_eq(leader->level, 2);
+    cluster_end();
+}
+
+Test(level, a_member_without_a_vote_keeps_the_level_down)
+{
+    start_at_level_1();
+    struct core *leader = nodes[leader_id()].core;
+    uint64_t id = follower_id();
+    char address[16];
+    (void)snprintf(address, sizeof address, "node%d:1", (int)id);
+    cr_assert_eq(core_member_remove(leader, id), 0);
+    run(10000);
+    set_links(id, false);
+    cr_assert_eq(core_member_add(leader, id, address), 0);
+    run(100);
+    expect_the_level_to_wait_for(id);
+}
+
+Test(level, a_member_that_was_stopped_may_be_rolled_back)
+{
+    start_at_level_1();
+    uint64_t id = follower_id();
+    nodes[id].core->opt.level = 2;
+    run(1000);
+    set_links(id, false);
+    run(3000);
+    expect_the_level_to_wait_for(id);
+}
