@@ -6,6 +6,7 @@
   backlog.py sessions [SESSIONS]   one node, absent sessions with 100 messages each
   backlog.py join [BYTES]          an empty node joins three nodes with a backlog, under load
   backlog.py throughput [SECONDS]  durable throughput beside the previous release
+  backlog.py fanout [RECEIVERS...] the same, with so many sessions for each message
 
 Sizes take the suffixes k, M and G (powers of 1,000); the default is the full size. AVOCETD and
 MQTTLOAD name the programs (default: presets release and dev), and RELEASED the previous release
@@ -322,12 +323,23 @@ def throughput(seconds, args):
             compare_with_release(DURABLE_LOADS[subscribers], count, seconds, args.rounds)
 
 
+def fanout(receivers, args):
+    brokers.PROGRAMS["released"] = [released_program(), "--config"]
+    load = loads.DURABLE + ["-t", "4", "-P", "4", "-S", str(4 * receivers), "-w", "64",
+                            "--credit", "1000"]
+    for count in args.nodes or (1, 3):
+        print(f"durable QoS 1, 128 bytes, 4 publishers to {receivers} session(s) each, "
+              f"{count} node(s): median (range) of {args.rounds} alternating rounds of 3 s")
+        compare_with_release(load, count, 3, args.rounds)
+
+
 BENCHMARKS = {
     "capped": (capped, ["500k"]),
     "group": (group, ["1M", "10M", "100M"]),
     "sessions": (sessions, ["100k"]),
     "join": (join, ["5G"]),
     "throughput": (throughput, ["5"]),
+    "fanout": (fanout, ["1", "10", "100"]),
 }
 
 
