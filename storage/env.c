@@ -183,8 +183,7 @@ static const char *advice(int rc)
     case ERR_NOSPACE:
         return "free up disk space";
     case ERR_CORRUPT:
-        return "run avocetd --rejoin to copy the data from the other nodes, or "
-               "restore a backup";
+        return ERROR_DAMAGE_ADVICE;
     case ERR_BUSY:
         return "stop the other process first";
     case ERR_DENIED:
@@ -198,7 +197,7 @@ static const char *advice(int rc)
 void env_explain(char *error, const struct env_options *opt, int rc,
                  const char *doing)
 {
-    (void)snprintf(error, ERROR_SIZE, "%.120s: cannot %s: %s; %s", opt->path,
+    (void)snprintf(error, ERROR_SIZE, "%.100s: cannot %s: %s; %s", opt->path,
                    doing, error_text(rc), advice(rc));
 }
 
@@ -233,8 +232,7 @@ static void on_assert(MDB_env *mdb, const char *what)
 {
     const struct env *e = mdb_env_get_userctx(mdb);
     fatal("storage",
-          "%s is damaged (%s): run avocetd --rejoin to copy the data from the "
-          "other nodes, or restore a backup",
+          "%s is damaged (%s): " ERROR_DAMAGE_ADVICE,
           e->path, what);
 }
 

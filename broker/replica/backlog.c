@@ -190,8 +190,7 @@ static void on_fetched(void *ctx, struct lane_read *read)
         int rc = backlog_propose(r->machine, read, now_ms, &command);
         if (rc != 0) {
             fatal("replica",
-                  "cannot read a backlog in %s: %s; run avocetd --rejoin to "
-                  "copy the state from the other nodes, or restore a backup",
+                  "cannot read a backlog in %s: %s; " ERROR_DAMAGE_ADVICE,
                   r->state_env.path, error_text(rc));
         }
         propose(r, &command);

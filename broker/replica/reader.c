@@ -89,9 +89,7 @@ static void scrub_step(struct disk_reader *d, uint64_t now_ms)
     int rc = tables_view_scan(view, s->table, s->key, scrub_row, s);
     tables_view_close(view);
     if (rc == ERR_CORRUPT) {
-        fatal("replica",
-              "a backlog in %s is damaged; run avocetd --rejoin to copy the "
-              "state from the other nodes, or restore a backup",
+        fatal("replica", "a backlog in %s is damaged; " ERROR_DAMAGE_ADVICE,
               env_path(tables_env(d->tables)));
     }
     if (rc != 0) {

@@ -32,8 +32,7 @@ static int read_row(void *ctx, uint8_t table, uint64_t key, struct bytes *out)
     int rc = tables_view_get(r->view, table, key, out);
     if (rc == ERR_CORRUPT) {
         fatal("replica",
-              "%s is damaged: run avocetd --rejoin to copy the state from the "
-              "other nodes, or restore a backup",
+              "%s is damaged: " ERROR_DAMAGE_ADVICE,
               r->state_env.path);
     }
     return rc;
@@ -526,8 +525,7 @@ static int load_state(struct replica *r, struct tables_view *view,
                  r->data_dir, why);
     } else if (rc != 0) {
         snprintf(error, 256,
-                 "%.60s: %.100s; run avocetd --rejoin to copy the state from "
-                 "the other nodes, or restore a backup",
+                 "%.56s: %.100s; " ERROR_DAMAGE_ADVICE,
                  r->data_dir, why);
     }
     return rc;

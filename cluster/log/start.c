@@ -15,8 +15,7 @@
 static int broken(char *error, const char *what, int rc)
 {
     (void)snprintf(error, 256,
-                   "the log cannot be read (%s: %s): run avocetd --rejoin to "
-                   "copy the data from the other nodes, or restore a backup",
+                   "the log cannot be read (%s: %s): " ERROR_DAMAGE_ADVICE,
                    what, error_text(rc));
     return rc;
 }

@@ -10,9 +10,7 @@
 /* Enough for peers that answer late; libraft's own 32 would be the rate. */
 enum { INFLIGHT_ENTRIES_MAX = 4096 };
 
-#define REPAIR                                                                 \
-    "run avocetd --rejoin to copy the data from the other nodes, or restore "  \
-    "a backup"
+#define REPAIR ERROR_DAMAGE_ADVICE
 
 /* ---- start and end */
 

@@ -108,8 +108,7 @@ static int read_failed(struct snapshot_stream *s, int rc)
 {
     if (rc == ERR_CORRUPT) {
         fatal("cluster",
-              "%s is damaged: run avocetd --rejoin to copy the data from the "
-              "other nodes, or restore a backup",
+              "%s is damaged: " ERROR_DAMAGE_ADVICE,
               env_path(tables_env(s->run->opt.state)));
     }
     return fail(s, "cannot read the state", rc);
