@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "storage/dir.h"
+#include "storage/repair.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -25,7 +26,8 @@
 struct journal {
     int fd;
     bool sync;
-    bool sealed; /* no appends in this generation */
+    bool repairs, repaired; /* salvage: flipped bits in what is read */
+    bool sealed;            /* no appends in this generation */
     uint64_t generation;
     size_t offset;      /* of the next frame in the file */
     uint8_t *io_memory; /* holds `io` */
@@ -120,13 +122,31 @@ static int write_blocks(struct journal *j, size_t offset, size_t size)
     return (size_t)n == size ? 0 : ERR_NOSPACE;
 }
 
+/* Does nothing outside a salvage. */
+static void repair_sector(struct journal *j, uint8_t *sector, size_t offset)
+{
+    struct reader r = reader_of(bytes_of(sector + SECTOR_CRC, 4));
+    uint32_t difference =
+        j->repairs ? reader_u32(&r) ^ sector_crc(sector, offset) : 0;
+    if (difference != 0 && repair_bit(sector, SECTOR_CRC, difference)) {
+        (void)bytes_put_u32(sector + SECTOR_CRC, sector_crc(sector, offset));
+        j->repaired = true;
+    }
+}
+
 static int read_blocks(struct journal *j, size_t size)
 {
     ssize_t n = pread(j->fd, j->io, size, (off_t)j->offset);
     if (n < 0) {
         return dir_error(errno);
     }
-    return (size_t)n == size ? 0 : ERR_CORRUPT;
+    if ((size_t)n != size) {
+        return ERR_CORRUPT;
+    }
+    for (size_t at = 0; at < size; at += SECTOR_BYTES) {
+        repair_sector(j, j->io + at, j->offset + at);
+    }
+    return 0;
 }
 
 static int sync_file(const struct journal *j)
@@ -283,7 +303,8 @@ static int check_last_frame(struct journal *j, uint64_t index)
         if (n < (ssize_t)(in_buffer + SECTOR_BYTES)) {
             return n < 0 ? dir_error(errno) : 0;
         }
-        const uint8_t *sector = j->io + in_buffer;
+        uint8_t *sector = j->io + in_buffer;
+        repair_sector(j, sector, j->offset + at);
         uint64_t generation = 0;
         if (!sector_generation(sector, j->offset + at, &generation) ||
             generation < j->generation) {
@@ -334,6 +355,65 @@ int journal_open(struct journal **out, const char *directory,
     return 0;
 }
 
+/* Skips the blocks after an unreadable frame, up to the next one that may start
+ * a frame. `hole` is the offset of the frame that had the entry `index`. */
+static void find_frame(struct journal *j, size_t hole, uint64_t index)
+{
+    do {
+        j->offset += BLOCK_BYTES;
+    } while (j->offset < JOURNAL_BYTES &&
+             (read_blocks(j, BLOCK_BYTES) != 0 ||
+              !resembles_frame(j->io, j->offset - hole, index)));
+}
+
+static int salvage_frames(struct journal *j, struct log_salvage *s)
+{
+    size_t hole = 0;
+    int rc = 0;
+    while (rc == 0 && j->offset < JOURNAL_BYTES) {
+        size_t offset = j->offset;
+        j->n = 0;
+        j->frames_len = 0;
+        j->repaired = false;
+        int loaded = load_frame(j);
+        if (loaded == 0) {
+            for (size_t i = 0; rc == 0 && i < j->n; i++) {
+                rc = s->visit(s->ctx, &j->records[i]);
+            }
+            s->next = j->records[j->n - 1].index + 1;
+            s->repaired += j->repaired;
+            s->end_lost = false;
+            hole = j->offset;
+        } else if (loaded == ERR_NOTFOUND && offset == hole &&
+                   check_last_frame(j, s->next) == 0) {
+            break;
+        } else {
+            s->end_lost = true;
+            j->offset = offset;
+            find_frame(j, hole, s->next);
+        }
+    }
+    return rc;
+}
+
+int journal_salvage(const char *directory, uint64_t generation,
+                    struct log_salvage *s)
+{
+    char *path = mem_printf("%s/" JOURNAL_FILE, directory);
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    int rc = fd >= 0 || errno == ENOENT ? 0 : dir_error(errno);
+    mem_free(path);
+    if (fd < 0) {
+        s->end_lost = true;
+        return rc;
+    }
+    struct journal *j = journal_new(fd, generation, false);
+    j->repairs = true;
+    rc = salvage_frames(j, s);
+    journal_close(j);
+    return rc;
+}
+
 void journal_restart(struct journal *j, uint64_t generation)
 {
     assert(generation > j->generation);
@@ -374,8 +454,11 @@ int journal_append(struct journal *j, const struct entry_record *records,
     }
     encode_sectors(j, bytes_of(frame, len), j->offset, size);
     for (size_t at = BLOCK_BYTES; at < size; at += BLOCK_BYTES) {
-        if (resembles_frame(j->io + at, at, records[0].index)) {
-            return ERR_FULL; /* a torn write would look like damage */
+        /* Whichever earlier frames are lost with this one's first block. */
+        uint64_t index = records[0].index;
+        if (resembles_frame(j->io + at, 2 * (size_t)JOURNAL_BYTES,
+                            index > RECORDS_MAX ? index - RECORDS_MAX : 0)) {
+            return ERR_FULL;
         }
     }
     int rc = write_blocks(j, j->offset, size);

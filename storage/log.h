@@ -95,4 +95,20 @@ int entry_log_vote(struct entry_log *l, uint64_t *term, uint64_t *voted_for);
 int entry_log_meta_get(struct entry_log *l, const char *name, struct buf *out);
 int entry_log_meta_put(struct entry_log *l, const char *name, struct bytes v);
 
+/* Visits the usable entries of a log that may be damaged, in order of index
+ * and from `from` or earlier on. A flipped bit is corrected (repair.h), and
+ * other damage leaves a gap. The log is not open, and is not changed. Returns
+ * 0, the first result of `visit` that is not, or an error of env_open() that
+ * does not mean damage. */
+struct log_salvage {
+    int (*visit)(void *ctx, const struct entry_record *rec);
+    void *ctx;
+    /* Results; 0 at first. */
+    uint64_t next;     /* the index after the last entry that is known */
+    uint64_t repaired; /* entries and journal frames */
+    bool end_lost;     /* damage follows the last visited entry */
+};
+int entry_log_salvage(const struct env_options *opt, uint64_t from,
+                      struct log_salvage *s, char *error);
+
 #endif

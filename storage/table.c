@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "storage/env_lmdb.h"
 #include "storage/read_ahead.h"
+#include "storage/repair.h"
 
 #include <assert.h>
 #include <endian.h>
@@ -533,6 +534,8 @@ struct tables_cursor {
     size_t found;       /* rows of this table */
     uint64_t from_key;  /* where a scan of one table starts */
     struct read_ahead ahead;
+    enum row_health *health; /* not NULL: damaged rows are returned */
+    struct buf repaired;
 };
 
 struct tables_cursor *tables_cursor_open(struct tables_view *v)
@@ -550,7 +553,29 @@ void tables_cursor_close(struct tables_cursor *c)
     if (c->cursor != NULL) {
         mdb_cursor_close(c->cursor);
     }
+    buf_close(&c->repaired);
     mem_free(c);
+}
+
+static enum row_health salvage_row(struct tables_cursor *c, MDB_val val,
+                                   struct table_row *row)
+{
+    if (row_decode(row->table, row->key, val, &row->value) == 0) {
+        return ROW_INTACT;
+    }
+    size_t len = val.mv_size < ROW_CRC ? 0 : val.mv_size - ROW_CRC;
+    row->value = bytes_of(val.mv_data, len);
+    if (len == 0 || len > REPAIR_BYTES_MAX) {
+        return ROW_DAMAGED;
+    }
+    struct reader end = reader_of(bytes_of(row->value.p + len, ROW_CRC));
+    uint32_t difference =
+        reader_u32(&end) ^ row_crc(row->table, row->key, row->value);
+    buf_clear(&c->repaired);
+    buf_add(&c->repaired, row->value.p, len);
+    row->value = buf_bytes(&c->repaired);
+    return repair_bit(c->repaired.data, len, difference) ? ROW_REPAIRED
+                                                         : ROW_DAMAGED;
 }
 
 /* The next row of the table where the cursor is: 1, 0 at its end, an error. */
@@ -586,6 +611,10 @@ static int next_of_table(struct tables_cursor *c, struct table_row *out)
     }
     rc = rc != 0 ? env_error(rc) : key_decode(key, &out->key);
     out->table = c->table;
+    if (rc == 0 && c->health != NULL) {
+        *c->health = salvage_row(c, val, out);
+        return 1;
+    }
     rc = rc != 0 ? rc : row_decode(c->table, out->key, val, &out->value);
     return rc != 0 ? rc : 1;
 }
@@ -609,6 +638,15 @@ int tables_cursor_next(struct tables_cursor *c, struct table_row *out)
         }
     }
     return 0;
+}
+
+int tables_cursor_salvage(struct tables_cursor *c, struct table_row *out,
+                          enum row_health *health)
+{
+    c->health = health;
+    int rc = tables_cursor_next(c, out);
+    c->health = NULL;
+    return rc;
 }
 
 int tables_view_foreach(struct tables_view *v, uint8_t table,

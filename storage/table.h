@@ -104,5 +104,14 @@ struct tables_cursor *tables_cursor_open(struct tables_view *v);
 void tables_cursor_close(struct tables_cursor *c); /* before its view */
 /* 1 and a row, 0 at the end, or an error. */
 int tables_cursor_next(struct tables_cursor *c, struct table_row *out);
+/* The same, but a row with a wrong checksum is returned too, with a value that
+ * is valid until the next call. Errors mean damage to the file's structure. */
+enum row_health {
+    ROW_INTACT,
+    ROW_REPAIRED, /* one flipped bit was corrected; see repair.h */
+    ROW_DAMAGED,  /* the value is as stored, and the key may be wrong */
+};
+int tables_cursor_salvage(struct tables_cursor *c, struct table_row *out,
+                          enum row_health *health);
 
 #endif

@@ -1,7 +1,8 @@
 /* The journal file. The input is a series of 4 KiB blocks, each given as a flag
  * byte, a length byte and that many bytes of data. The target adds valid
  * checksums, so that the frame parser is reached. Entries that load are
- * consecutive, and a scan returns exactly those. */
+ * consecutive, and a scan returns exactly those. Salvage finds at least as
+ * many. */
 #include "base/error.h"
 #include "base/hash.h"
 #include "storage/dir.h"
@@ -86,6 +87,12 @@ static void check_records(struct journal *journal)
     }
 }
 
+static int count_record(void *ctx, const struct entry_record *record)
+{
+    ++*(size_t *)ctx;
+    return 0;
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     char template[] = "/tmp/avocet-fuzz-XXXXXX";
@@ -95,11 +102,18 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     write_file(directory, reader_of(bytes_of(data, size)));
     struct reader header = reader_of(bytes_of(data, size));
     (void)reader_bytes(&header, 2 + sizeof(uint32_t)); /* up to the index */
-    int rc = journal_open(&journal, directory, GENERATION, reader_u64(&header),
-                          false);
+    size_t salvaged = 0;
+    struct log_salvage salvage = {
+        .visit = count_record, .ctx = &salvaged, .next = reader_u64(&header)};
+    int rc = journal_open(&journal, directory, GENERATION, salvage.next, false);
+    int salvage_rc = journal_salvage(directory, GENERATION, &salvage);
+    assert(salvage_rc == 0);
     int removed = dir_remove(directory);
     assert(removed == 0 && (rc == 0 || rc == ERR_CORRUPT));
     if (rc == 0) {
+        size_t loaded = 0;
+        (void)journal_records(journal, &loaded);
+        assert(salvaged >= loaded);
         check_records(journal);
     }
     journal_close(journal);

@@ -279,6 +279,45 @@ Test(journal, a_payload_that_imitates_a_frame_raises_no_false_alarm)
     check_log();
 }
 
+static int note_salvaged(void *ctx, const struct entry_record *rec)
+{
+    uint64_t index = rec->index;
+    *(uint64_t *)ctx |= UINT64_C(1) << index;
+    return check_record(&index, rec);
+}
+
+Test(journal, salvage_skips_exactly_the_frames_that_lost_a_block)
+{
+    enum { FRAMES = 12, BLOCKS = 2 * FRAMES };
+    static uint8_t old[BLOCKS * BLOCK];
+    static uint8_t written[BLOCKS * BLOCK];
+    struct rand r;
+    rand_seed(&r, 5);
+    transfer(false, old, sizeof old, 0);
+    for (unsigned i = 0; i < FRAMES; i++) {
+        append(6000);
+    }
+    transfer(false, written, sizeof written, 0);
+    entry_log_close(raft_log);
+    raft_log = NULL;
+    for (unsigned round = 0; round < 200; round++) {
+        uint64_t expected = (UINT64_C(2) << FRAMES) - 2;
+        size_t flipped = rand_below(&r, sizeof written);
+        written[flipped] ^= 16;
+        transfer(true, written, sizeof written, 0);
+        written[flipped] ^= 16;
+        for (uint64_t n = rand_below(&r, 6); n > 0; n--) {
+            size_t block = rand_below(&r, BLOCKS - 2);
+            transfer(true, old + block * BLOCK, BLOCK, block * BLOCK);
+            expected &= ~(UINT64_C(2) << block / 2);
+        }
+        uint64_t found = 0;
+        struct log_salvage s = {.visit = note_salvaged, .ctx = &found};
+        cr_assert_eq(entry_log_salvage(&opt, 0, &s, error_line), 0);
+        cr_assert(found == expected && !s.end_lost && s.next == model.next);
+    }
+}
+
 Test(journal, a_short_or_missing_journal_is_damage)
 {
     append(100);
