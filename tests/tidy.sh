@@ -53,7 +53,7 @@ includes broker/state/ground/store "storage|$mqtt"
 includes broker/state/ground/groups "broker/state/ground/store|$mqtt"
 # The layers of the state machine, from the bottom.
 lower="broker/state/ground/(groups|store)|broker/(calendar|filter)|storage|$mqtt"
-for layer in ground model routing commands machine; do
+for layer in ground model routing commands machine salvage; do
     includes "broker/state/$layer" "$lower"
     lower="broker/state/$layer|$lower"
 done

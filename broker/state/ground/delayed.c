@@ -506,6 +506,11 @@ static void loading_end(struct loading *l, struct pairs *to)
     *l = (struct loading){0};
 }
 
+bool delayed_decode(struct bytes value, uint64_t id, struct delayed_view *out)
+{
+    return value_decode(value, id, out) == 0;
+}
+
 int delayed_load(struct delayed *d, uint64_t id, struct bytes value)
 {
     struct delayed_view v;

@@ -98,6 +98,8 @@ bool delayed_first(struct delayed *d, uint64_t until_ms,
  * is far and stored is forgotten. True when more is to be done. */
 bool delayed_step(struct delayed *d, uint64_t now_ms, uint64_t near_ms);
 
+/* Decodes a row into views of `value`; false if it is malformed. */
+bool delayed_decode(struct bytes value, uint64_t id, struct delayed_view *out);
 /* In order of id; ERR_CORRUPT. */
 int delayed_load(struct delayed *d, uint64_t id, struct bytes value);
 /* All are loaded; before any other call. */

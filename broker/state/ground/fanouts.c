@@ -212,6 +212,19 @@ struct fanout *fanouts_next_turn(struct fanouts *fs)
     return f;
 }
 
+bool fanouts_cancel(struct fanouts *fs, uint64_t id)
+{
+    struct fanout *f = u64map_get(&fs->by_id, id);
+    if (f->session_next == UINT64_MAX) {
+        return false;
+    }
+    rows_touch(fs->rows, &f->row);
+    f->flags &= ~(unsigned)FANOUT_LETTER;
+    f->group_next = f->group_count;
+    f->session_next = UINT64_MAX;
+    return true;
+}
+
 static void release(struct fanouts *fs, struct fanout *next,
                     struct u64map *last, uint64_t key)
 {

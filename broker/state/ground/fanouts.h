@@ -69,6 +69,9 @@ const struct fanout *fanouts_get(const struct fanouts *fs, uint64_t id);
 /* The next publisher's fan-out that waits for no other; NULL if there is no
  * fan-out. The caller may change its flags and its cursor. */
 struct fanout *fanouts_next_turn(struct fanouts *fs);
+/* Makes it end at its next turn, without serving another receiver. False if it
+ * was cancelled before. */
+bool fanouts_cancel(struct fanouts *fs, uint64_t id);
 /* Removes one that fanouts_next_turn() has returned. */
 void fanouts_remove(struct fanouts *fs, struct fanout *f);
 

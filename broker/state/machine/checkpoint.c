@@ -91,10 +91,21 @@ static void job_free(struct job *job)
     mem_free(job);
 }
 
+uint32_t checkpoint_format(const struct machine *m)
+{
+    return machine_level(m) >= 3 ? CHECKPOINT_FORMAT_MAX : CHECKPOINT_FORMAT;
+}
+
+void checkpoint_meta_encode(struct buf *out, struct bytes position,
+                            uint32_t format)
+{
+    buf_add_blob(out, position);
+    buf_add_u32(out, format);
+}
+
 static void meta_put(struct buf *out, const struct checkpoint *c)
 {
-    buf_add_blob(out, buf_bytes(&c->position));
-    buf_add_u32(out, c->format);
+    checkpoint_meta_encode(out, buf_bytes(&c->position), c->format);
 }
 
 int checkpoint_meta(struct bytes meta, struct bytes *position)
@@ -389,8 +400,7 @@ static void freeze(struct checkpoint *c)
 {
     bool frozen = rows_freeze(machine_rows(c->machine));
     assert(frozen);
-    c->format = machine_level(c->machine) >= 3 ? CHECKPOINT_FORMAT_MAX
-                                               : CHECKPOINT_FORMAT;
+    c->format = checkpoint_format(c->machine);
     buf_clear(&c->position);
     c->events.position(c->events.ctx, &c->position);
     c->asked = false;

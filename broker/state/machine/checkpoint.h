@@ -70,6 +70,10 @@ void checkpoint_load_staged(struct checkpoint *c, const char *staging,
  * can be rolled back until then. */
 #define CHECKPOINT_FORMAT     3u
 #define CHECKPOINT_FORMAT_MAX TABLE_FORMAT_WIDE
+/* The format that the machine's state needs. */
+uint32_t checkpoint_format(const struct machine *m);
+void checkpoint_meta_encode(struct buf *out, struct bytes position,
+                            uint32_t format);
 /* Takes a meta record apart; the view points into it. Returns 0, ERR_CORRUPT,
  * or ERR_VERSION for one that another version of the program wrote. */
 int checkpoint_meta(struct bytes meta, struct bytes *position);

@@ -177,6 +177,13 @@ size_t queue_drop(struct machine *m, struct session *s, size_t max)
     return n;
 }
 
+void queue_discard(struct machine *m, struct session *s, uint64_t seq)
+{
+    struct entry *e = entry_at(&s->durable->queue, seq);
+    assert(e != NULL);
+    entry_remove(m, e);
+}
+
 enum group_return queue_take_back(struct machine *m, uint64_t group_entry)
 {
     struct entry *e = u64map_get(&m->group_entries, group_entry);

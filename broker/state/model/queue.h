@@ -101,6 +101,8 @@ void queue_return(struct machine *m, struct session *s, uint64_t unsent_from);
 void queue_resume(struct machine *m, struct session *s);
 /* Removes the oldest entries, at most `max`; returns how many. */
 size_t queue_drop(struct machine *m, struct session *s, size_t max);
+/* Removes an existing entry without telling its group or its client. */
+void queue_discard(struct machine *m, struct session *s, uint64_t seq);
 /* Finishes one that was handed over; false when there is none. */
 bool queue_finish(struct machine *m, struct session *s, uint64_t seq);
 /* The same for one that the client has no right to, or has rejected: its group

@@ -394,6 +394,8 @@ int groups_load_group(struct groups *gs, uint64_t id, struct bytes value);
 int groups_load_member(struct groups *gs, uint64_t id, struct bytes value);
 int groups_load_entry(struct groups *gs, uint64_t id, struct bytes value);
 void groups_sweep(struct groups *gs);
+/* The id of the message that an entry's row refers to, and that one's QoS. */
+uint64_t groups_entry_body(struct bytes value, uint8_t *qos);
 /* Visits every row (groups, members, entries), in no order; those of volatile
  * ones too. */
 void groups_rows(const struct groups *gs, rows_visit_fn *fn, void *ctx);

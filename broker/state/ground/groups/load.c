@@ -244,6 +244,16 @@ static bool entry_decode(const struct groups *gs, struct bytes value,
            (out->state == GROUP_ENTRY_WAITING) == (out->member == 0);
 }
 
+uint64_t groups_entry_body(struct bytes value, uint8_t *qos)
+{
+    struct reader r = reader_of(value);
+    (void)reader_uvarint(&r); /* the group */
+    uint64_t body = reader_uvarint(&r);
+    (void)reader_uvarint(&r); /* the member */
+    *qos = reader_u8(&r);
+    return body;
+}
+
 static void entry_fill(struct group_entry *e, const struct entry_value *v)
 {
     e->deliveries = (uint16_t)v->deliveries;

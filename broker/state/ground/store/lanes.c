@@ -235,6 +235,11 @@ uint64_t lane_disk_bytes(const struct lane *lane)
                : lane->count * disk_bytes_of(lane->bytes / lane->count);
 }
 
+uint64_t lanes_disk_charge(uint64_t length, bool shelf)
+{
+    return disk_bytes_of(length) + (shelf ? ROW_OVERHEAD : 0);
+}
+
 static size_t size_of(const struct message_parts *m)
 {
     return sizeof(struct message) + m->topic.len + m->properties.len +
@@ -312,19 +317,25 @@ static void store(struct lane *lane, uint32_t position, struct bytes value)
     }
 }
 
+void lane_record_encode(struct buf *out, const struct lane_record *record)
+{
+    buf_add_uvarint(out, record->id);
+    buf_add_uvarint(out, record->time_ms);
+    buf_add_blob(out, record->note);
+    buf_add_uvarint(out, record->shelf);
+    if (record->shelf == 0) {
+        message_parts_encode(out, &record->message);
+    }
+}
+
 static void put(struct lane *lane, uint32_t position,
                 const struct lane_record *record)
 {
     struct lanes *ls = lane->lanes;
-    uint64_t shelf = lane->pinned ? 0 : share(ls, record);
+    struct lane_record stored = *record;
+    stored.shelf = lane->pinned ? 0 : share(ls, record);
     buf_clear(&ls->scratch);
-    buf_add_uvarint(&ls->scratch, record->id);
-    buf_add_uvarint(&ls->scratch, record->time_ms);
-    buf_add_blob(&ls->scratch, record->note);
-    buf_add_uvarint(&ls->scratch, shelf);
-    if (shelf == 0) {
-        message_parts_encode(&ls->scratch, &record->message);
-    }
+    lane_record_encode(&ls->scratch, &stored);
     struct bytes value = buf_bytes(&ls->scratch);
     store(lane, position, value);
     lane->count++;

@@ -95,7 +95,7 @@ struct lane_record {
     uint64_t id;       /* of the message */
     uint64_t time_ms;  /* cluster time that trimming compares; 0: never */
     struct bytes note; /* what the lane's owner knows about this delivery */
-    uint64_t shelf;    /* decoded only: 0, or where `message` is */
+    uint64_t shelf;    /* 0, or where `message` is; appending ignores it */
     struct message_parts message;
 };
 
@@ -184,6 +184,8 @@ bool lane_request_add(struct lane *lane, const struct lane_request *request);
 /* The oldest request is done up to (not including) this position. */
 void lane_request_advance(struct lane *lane, uint32_t position);
 
+/* Appends the value of a row; the message only if record->shelf is 0. */
+void lane_record_encode(struct buf *out, const struct lane_record *record);
 /* False if the value is malformed. */
 bool lane_record_decode(struct lane_record *out, struct bytes value);
 bool lane_shelf_decode(struct message_parts *out, struct bytes value);

@@ -1,5 +1,5 @@
-/* Private to lanes.c, lane_buffer.c, lane_rows.c, lane_read.c and
- * lane_measure.c. */
+/* Private to lanes.c, lane_buffer.c, lane_rows.c, lane_read.c,
+ * lane_measure.c and lane_repair.c. */
 #ifndef BROKER_STATE_GROUND_STORE_LANES_PRIVATE_H
 #define BROKER_STATE_GROUND_STORE_LANES_PRIVATE_H
 
@@ -38,5 +38,7 @@ struct lane *lanes_insert(struct lanes *ls, uint32_t number,
 void lanes_encode_row(void *ctx, const struct row *row, struct buf *out);
 /* Decodes key 0 of ROW_LANE. Errors set r->failed. */
 void lanes_decode_totals(struct lanes *ls, struct reader *r);
+/* What a record or a shelf of `length` bytes adds to totals.disk_bytes. */
+uint64_t lanes_disk_charge(uint64_t length, bool shelf);
 
 #endif

@@ -1,0 +1,291 @@
+/* Random damage to a checkpoint, and gaps in the log after it: every queue gets
+ * its messages intact and in order, except for those in the report. */
+#include "tests/broker/state/backlog_fixture.h"
+
+#include "base/rand.h"
+#include "broker/state/model/machine_internal.h"
+#include "broker/state/salvage/salvage.h"
+#include "tests/storage/scratch.h"
+
+#define SESSIONS     10u /* enough for a fan-out */
+#define STEPS        60u /* before the checkpoint, and again after it */
+#define MESSAGES_MAX (2 * STEPS)
+#define DAMAGED_MAX  3u
+#define PAYLOAD_SIZE 400u
+
+static struct fixture *f;
+static struct rand generator;
+
+static struct world {
+    uint64_t sessions[SESSIONS];
+    char payloads[MESSAGES_MAX][PAYLOAD_SIZE];
+    unsigned published;
+    /* Session 0 is online. Its sequence numbers are those of the messages. */
+    unsigned delivered, acknowledged;
+    struct logged {
+        struct machine_at at;
+        struct buf batch;
+    } log[STEPS];
+    size_t log_count;
+    bool records;
+} w;
+
+static unsigned below(size_t n)
+{
+    return (unsigned)rand_below(&generator, n);
+}
+
+static uint64_t open_session(unsigned number)
+{
+    char name[] = {(char)('a' + number), '\0'};
+    return OPEN(f, .node = 1, .conn = number + 1, .client = name,
+                .expiry_s = 100);
+}
+
+static void encode_publish(struct buf *out)
+{
+    static const int sizes[] = {3, 30, PAYLOAD_SIZE - 1};
+    char *payload = w.payloads[w.published];
+    int size = sizes[below(3)];
+    (void)snprintf(payload, PAYLOAD_SIZE, "%-*u", size, w.published++);
+    command_encode(
+        out,
+        &(struct command){.type = COMMAND_PUBLISH,
+                          .publish = {.expiry_s = NEVER,
+                                      .message = {.topic = bytes_str("t"),
+                                                  .payload = bytes_str(payload),
+                                                  .qos = 1}}});
+}
+
+static void encode_ack(struct buf *out)
+{
+    struct buf list = {0};
+    command_ack_put(&list,
+                    &(struct command_ack_range){.session = w.sessions[0],
+                                                .first = ++w.acknowledged,
+                                                .count = 1,
+                                                .kind = COMMAND_ACK_DONE});
+    command_encode(out, &(struct command){
+                            .type = COMMAND_ACK,
+                            .ack = {.ranges = buf_bytes(&list), .count = 1}});
+    buf_close(&list);
+}
+
+static void step(void)
+{
+    struct buf batch = {0};
+    unsigned choice = below(10);
+    if (choice < 2 && w.acknowledged < w.delivered) {
+        encode_ack(&batch);
+    } else if (choice < 4) {
+        (void)fixture_round(f, 1, &batch);
+    } else if (choice < 7) {
+        command_encode(&batch, &(struct command){.type = COMMAND_FANOUT,
+                                                 .fanout_max = below(40) + 1});
+    }
+    if (batch.len == 0) {
+        encode_publish(&batch);
+    }
+    (void)fixture_batch(f, 1, buf_bytes(&batch));
+    w.delivered += (unsigned)effects_of(f, EFFECT_DELIVER);
+    if (w.records) {
+        w.log[w.log_count++] = (struct logged){f->at, batch};
+    } else {
+        buf_close(&batch);
+    }
+}
+
+static void live(void)
+{
+    f->at.level = 3;
+    (void)fixture_setting(f, "queue_head_max", "4");
+    for (unsigned i = 0; i < SESSIONS; i++) {
+        w.sessions[i] = open_session(i);
+        (void)SUBSCRIBE(f, .node = 1, .conn = i + 1, .session = w.sessions[i],
+                        .filter = "t", .qos = 1);
+        if (i > 0) {
+            (void)CLOSE(f, .node = 1, .conn = i + 1, .session = w.sessions[i]);
+        }
+    }
+    for (size_t i = below(2) == 0 ? 0 : 2; i < 2; i++) {
+        fanouts_credit_charge(f->m[i]->fanouts, f->at.stamp_ms, 0,
+                              FANOUT_CREDIT_MAX);
+    }
+    for (unsigned i = 0; i < 2 * STEPS; i++) {
+        if (i == STEPS) {
+            fixture_forget(f);
+            w.records = true;
+        }
+        step();
+    }
+}
+
+/* ---- damage */
+
+/* Flips one or two bits in a random row of the table, if it has any. */
+static void damage_row(enum row_table table)
+{
+    char name[8];
+    (void)snprintf(name, sizeof name, "t%02u", (unsigned)table);
+    struct poke p = poke_begin(f->dirs[1], name, MDB_INTEGERKEY);
+    MDB_stat stat;
+    MDB_cursor *cursor = NULL;
+    cr_assert(mdb_stat(p.txn, p.db, &stat) == 0 &&
+              mdb_cursor_open(p.txn, p.db, &cursor) == 0);
+    if (stat.ms_entries > 0) {
+        MDB_val key = {0};
+        MDB_val value = {0};
+        size_t skipped = below(stat.ms_entries);
+        do {
+            cr_assert_eq(mdb_cursor_get(cursor, &key, &value, MDB_NEXT), 0);
+        } while (skipped-- > 0);
+        uint64_t number = 0;
+        memcpy(&number, key.mv_data, sizeof number);
+        for (unsigned n = below(2) + 1; n > 0; n--) {
+            (void)poke_flip(&p, &number, sizeof number,
+                            below(value.mv_size * 8));
+        }
+    }
+    poke_end(&p);
+}
+
+static struct tables *damaged_tables(void)
+{
+    static const enum row_table tables[] = {ROW_BODY, ROW_BODY, ROW_RECORD,
+                                            ROW_SHELF, ROW_SHELF_REFS};
+    tables_close(f->tables[1]);
+    for (unsigned n = below(DAMAGED_MAX + 1); n > 0; n--) {
+        damage_row(tables[below(sizeof tables / sizeof *tables)]);
+    }
+    struct env_options options = scratch_options("unused", "state");
+    options.path = f->dirs[1];
+    options.version = TABLE_FORMAT_WIDE;
+    struct tables *damaged = NULL;
+    cr_assert_eq(tables_open(&damaged, &options, error_line), 0);
+    return damaged;
+}
+
+/* Replaces the fixture's state. `gap` is the log entry that is lost. */
+static struct salvage *run_salvage(size_t gap)
+{
+    struct salvage *s = salvage_create();
+    struct tables *from = damaged_tables();
+    char directory[sizeof f->dirs[1]] = "/tmp/salvage-XXXXXX";
+    f->tables[1] = fixture_tables(directory);
+    cr_assert_eq(salvage_load(s, from, f->tables[1], error_line), 0, "%s",
+                 error_line);
+    for (size_t i = 0; i < w.log_count; i++) {
+        if (i == gap) {
+            salvage_gap(s);
+        } else {
+            salvage_apply(s, &w.log[i].at, buf_bytes(&w.log[i].batch));
+        }
+        buf_close(&w.log[i].batch);
+    }
+    cr_assert_eq(salvage_finish(s, &f->at, bytes_str("position"), error_line),
+                 0, "%s", error_line);
+    tables_close(from);
+    fixture_remove(f->dirs[1]);
+    memcpy(f->dirs[1], directory, sizeof directory);
+    for (size_t i = 0; i < 2; i++) {
+        machine_destroy(f->m[i]);
+        f->m[i] = fixture_machine(f, i);
+        fixture_load(f->m[i], f->tables[1]);
+    }
+    return s;
+}
+
+/* ---- the check */
+
+/* Takes all messages of the session. Returns how many are missing from `first`
+ * on, and sets *repeats if it gets an earlier one. */
+static unsigned count_missing(unsigned number, unsigned first, bool *repeats)
+{
+    static uint64_t seqs[MESSAGES_MAX];
+    unsigned missing = w.published - first;
+    size_t count = 0;
+    size_t acknowledged = 0;
+    unsigned next = 0;
+    (void)open_session(number);
+    for (bool busy = true; busy;) {
+        for (size_t i = 0; i < effects_of(f, EFFECT_DELIVER); i++) {
+            const struct effect *e = effect_at(f, EFFECT_DELIVER, i);
+            unsigned n = (unsigned)strtoul(e->payload, NULL, 10);
+            cr_assert(n >= next && n < w.published &&
+                      strcmp(e->topic, "t") == 0);
+            cr_assert_eq(strncmp(e->payload, w.payloads[n], 63), 0);
+            next = n + 1;
+            missing -= n >= first;
+            *repeats |= n < first;
+            seqs[count++] = e->seq;
+        }
+        if (acknowledged < count) {
+            (void)fixture_ack(f, 1, COMMAND_ACK_DONE, w.sessions[number],
+                              seqs[acknowledged++], 1);
+        } else {
+            busy = fixture_refill_once(f);
+        }
+    }
+    return missing;
+}
+
+static uint64_t reported(const struct salvage_report *report,
+                         enum salvage_place place, unsigned session)
+{
+    uint64_t count = 0;
+    for (size_t i = 0; i < report->loss_count; i++) {
+        const struct salvage_loss *loss = &report->losses[i];
+        if (loss->place == place &&
+            (place != SALVAGE_SESSION || loss->name.data[0] == 'a' + session)) {
+            count += loss->count;
+        }
+    }
+    return count;
+}
+
+static void check(const struct salvage_report *report, bool has_gap)
+{
+    (void)CLOSE(f, .node = 1, .conn = 1, .session = w.sessions[0]);
+    while (fixture_backlog(f).fanouts > 0) {
+        (void)fixture_apply(
+            f, 1, &(struct command){.type = COMMAND_FANOUT, .fanout_max = 100});
+    }
+    for (unsigned i = 0; i < SESSIONS; i++) {
+        bool repeats = false;
+        unsigned missing =
+            count_missing(i, i == 0 ? w.acknowledged : 0, &repeats);
+        uint64_t own = reported(report, SALVAGE_SESSION, i);
+        uint64_t pending = reported(report, SALVAGE_FANOUT, i);
+        cr_assert_leq(missing, own + pending + has_gap);
+        cr_assert_leq(missing, report->damaged_rows + has_gap);
+        cr_assert_leq(own, report->damaged_rows);
+        cr_assert(!repeats || report->skipped_commands > 0 || has_gap);
+    }
+    struct machine_counts counts;
+    machine_counts(f->m[0], &counts);
+    const struct backlog_status backlog = fixture_backlog(f);
+    cr_assert(counts.bodies == 0 && counts.queued == 0);
+    cr_assert(backlog.lanes == 0 && backlog.disk_bytes == 0);
+}
+
+Test(salvage, only_the_reported_messages_are_lost)
+{
+    const char *seeds = getenv("SEEDS");
+    uint64_t last = seeds != NULL ? strtoull(seeds, NULL, 10) : 60;
+    uint64_t losses = 0;
+    scratch_make();
+    for (uint64_t seed = 1; seed <= last; seed++) {
+        rand_seed(&generator, seed);
+        w = (struct world){0};
+        f = fixture_open();
+        live();
+        size_t gap = below((size_t)4 * STEPS);
+        struct salvage *s = run_salvage(gap);
+        check(salvage_report(s), gap < STEPS);
+        losses += salvage_report(s)->loss_count;
+        salvage_destroy(s);
+        fixture_close(f);
+    }
+    scratch_remove();
+    cr_assert_gt(losses, last, "the damage has hit something");
+}
