@@ -77,3 +77,11 @@ int offline_exec_compact(const struct control *c)
 {
     return exec_daemon(c, "--compact");
 }
+
+int offline_exec_salvage(const struct control *c)
+{
+    char *order = mem_printf("--salvage=%s", c->words[0]);
+    int rc = exec_daemon(c, order);
+    mem_free(order);
+    return rc;
+}

@@ -1,6 +1,6 @@
-/* avocetctl cluster recover, restore and compact: the process becomes the
- * avocetd that was built or installed with it, which works on the files of a
- * stopped node. They return only when it does not get that far. */
+/* avocetctl cluster recover, restore, compact and salvage: the process becomes
+ * the avocetd that was built or installed with it, which works on the files of
+ * a stopped node. They return only when it does not get that far. */
 #ifndef ADMIN_AVOCETCTL_OFFLINE_H
 #define ADMIN_AVOCETCTL_OFFLINE_H
 
@@ -11,5 +11,6 @@ struct control;
 int offline_exec_recover(const struct control *c);
 int offline_exec_restore(const struct control *c);
 int offline_exec_compact(const struct control *c);
+int offline_exec_salvage(const struct control *c);
 
 #endif

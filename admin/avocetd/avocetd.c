@@ -63,6 +63,7 @@ static void usage(FILE *out)
         "      --inspect       with --recover: only show the last log term and\n"
         "                      index, to choose the node to recover\n"
         "      --restore FILE  start a new cluster from a backup (-: stdin)\n"
+        "      --salvage DIR   copy what is intact in damaged data to DIR\n"
         "      --compact       return unused disk space to the file system\n"
         "      --yes           do not ask for confirmation\n"
         "\n"
@@ -85,6 +86,7 @@ static int parse_arguments(int argc, char **argv, struct arguments *out)
         {"recover", no_argument, NULL, 'r'},
         {"inspect", no_argument, NULL, 'i'},
         {"restore", required_argument, NULL, 'b'},
+        {"salvage", required_argument, NULL, 's'},
         {"compact", no_argument, NULL, 'p'},
         {"yes", no_argument, NULL, 'y'},
         {"version", no_argument, NULL, 'v'},
@@ -112,6 +114,10 @@ static int parse_arguments(int argc, char **argv, struct arguments *out)
             out->offline.task = OFFLINE_RESTORE;
             out->offline.file = optarg;
             break;
+        case 's':
+            out->offline.task = OFFLINE_SALVAGE;
+            out->offline.file = optarg;
+            break;
         case 'p':
             out->offline.task = OFFLINE_COMPACT;
             break;
@@ -133,6 +139,10 @@ static int parse_arguments(int argc, char **argv, struct arguments *out)
         fprintf(stderr, "avocetd: unexpected argument '%s'\n", argv[optind]);
         return 2;
     }
+    if (out->offline.task == OFFLINE_SALVAGE && out->offline.file[0] == '\0') {
+        fputs("avocetd: --salvage requires a directory\n", stderr);
+        return 2;
+    }
     if (out->offline.inspect && out->offline.task != OFFLINE_RECOVER) {
         fputs("avocetd: --inspect requires --recover\n", stderr);
         return 2;
@@ -146,8 +156,7 @@ static void on_bus_error(int sig)
 {
     static const char text[] =
         "avocetd: the data cannot be read: the disk is failing or the store is "
-        "corrupt. Check the disk, then run avocetd --rejoin to copy the state "
-        "from the other nodes, or restore a backup\n";
+        "corrupt. Check the disk, then " ERROR_DAMAGE_ADVICE "\n";
     ssize_t ignored = write(STDERR_FILENO, text, sizeof text - 1);
     (void)ignored;
     (void)raise(sig);

@@ -1,5 +1,6 @@
 #include "admin/avocetd/offline.h"
 
+#include "admin/avocetd/salvage.h"
 #include "admin/avocetd/user.h"
 #include "base/error.h"
 #include "base/hash.h"
@@ -58,7 +59,8 @@ static int rejoin(const struct config *cfg, const struct offline_order *order,
     if (cfg->cluster_listener == NULL) {
         (void)snprintf(error, 256,
                        "--rejoin requires cluster_listener: a standalone node "
-                       "has no peer to copy the data from");
+                       "has no peer to copy the data from; if its data is "
+                       "damaged, run avocetctl salvage");
         return ERR_INVALID;
     }
     if (!confirmed(
@@ -180,6 +182,13 @@ static int compact(const struct config *cfg, const struct offline_order *order,
     return rc;
 }
 
+static int salvage(const struct config *cfg, const struct offline_order *order,
+                   char *error)
+{
+    struct offline_options opt = options_of(cfg);
+    return daemon_salvage(&opt, order->file, error);
+}
+
 int daemon_offline(const struct config *cfg, const struct offline_order *order)
 {
     static int (*const tasks[])(const struct config *,
@@ -188,6 +197,7 @@ int daemon_offline(const struct config *cfg, const struct offline_order *order)
         [OFFLINE_RECOVER] = recover,
         [OFFLINE_RESTORE] = restore,
         [OFFLINE_COMPACT] = compact,
+        [OFFLINE_SALVAGE] = salvage,
     };
     char error[256] = "";
     hash_init();
@@ -195,6 +205,8 @@ int daemon_offline(const struct config *cfg, const struct offline_order *order)
     if (rc != 0 && error[0] != '\0') {
         fprintf(stderr, "avocetd: %s\n", error);
     }
-    rc = rc != 0 ? rc : daemon_become_user(cfg->user, cfg->data_dir, NULL);
+    const char *written =
+        order->task == OFFLINE_SALVAGE ? order->file : cfg->data_dir;
+    rc = rc != 0 ? rc : daemon_become_user(cfg->user, written, NULL);
     return rc == 0 ? 0 : 1;
 }

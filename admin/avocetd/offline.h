@@ -1,5 +1,5 @@
 /* What avocetd does to its data directory instead of serving: --rejoin,
- * --recover, --restore, --compact. */
+ * --recover, --restore, --compact, --salvage. */
 #ifndef ADMIN_DAEMON_OFFLINE_H
 #define ADMIN_DAEMON_OFFLINE_H
 
@@ -13,11 +13,12 @@ enum offline_task {
     OFFLINE_RECOVER, /* go on alone: the majority is lost */
     OFFLINE_RESTORE, /* begin a new cluster with a backup */
     OFFLINE_COMPACT, /* return free pages to the file system */
+    OFFLINE_SALVAGE, /* copy what is intact to another directory */
 };
 
 struct offline_order {
     enum offline_task task;
-    const char *file; /* the backup; "-": standard input */
+    const char *file; /* the backup ("-": standard input), or the directory */
     bool inspect;     /* OFFLINE_RECOVER only shows the end of the log */
     bool yes;         /* do not ask */
 };

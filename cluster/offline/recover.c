@@ -4,6 +4,7 @@
 #include "base/hash.h"
 #include "cluster/net/endpoint.h"
 #include "cluster/offline/found.h"
+#include "cluster/offline/steps.h"
 #include "storage/dir.h"
 
 #include <poll.h>
@@ -61,8 +62,8 @@ static bool answers(const char *address)
 
 /* A majority that lives would stop when it meets the cluster that replaces it,
  * and would have to give up its data. */
-static int check_gone(const struct consensus_config *members, uint64_t self,
-                      char *error)
+int offline_check_gone(const struct consensus_config *members, uint64_t self,
+                       char *error)
 {
     for (size_t i = 0; i < members->n; i++) {
         const struct consensus_server *s = &members->servers[i];
@@ -145,7 +146,7 @@ static int recover(const struct offline_options *opt, const struct places *p,
 {
     struct consensus_config members;
     int rc = read_node(opt, p, log, f, &members, error);
-    rc = rc != 0 ? rc : check_gone(&members, opt->id, error);
+    rc = rc != 0 ? rc : offline_check_gone(&members, opt->id, error);
     if (rc != 0) {
         return rc;
     }

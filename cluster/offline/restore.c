@@ -2,7 +2,7 @@
 #include "cluster/offline/offline.h"
 
 #include "cluster/core/entry.h"
-#include "cluster/offline/places.h"
+#include "cluster/offline/steps.h"
 #include "storage/dir.h"
 
 static int feed(struct snapshot_writer *w,
@@ -90,10 +90,21 @@ static int found_cluster(const struct offline_options *opt,
     return rc;
 }
 
+int offline_found_cluster(const struct offline_options *opt,
+                          const struct places *p, char *error)
+{
+    int rc = found_cluster(opt, p, error);
+    if (rc == 0) {
+        rc = snapshot_swap(p->staging, p->state);
+        rc = rc == 0 ? 0 : broken(error, p->state, rc);
+    }
+    return rc;
+}
+
 /* A node that ever started has a state. A log alone may be of a restoration
  * that was interrupted, if it is empty. */
-static int check_empty(const struct offline_options *opt,
-                       const struct places *p, char *error)
+int offline_check_empty(const struct offline_options *opt,
+                        const struct places *p, char *error)
 {
     struct entry_log *log = NULL;
     bool taken = dir_exists(p->state);
@@ -121,7 +132,7 @@ static int restore(const struct offline_options *opt, const struct places *p,
                    int (*next)(void *ctx, struct buf *out), void *ctx,
                    char *error)
 {
-    int rc = check_empty(opt, p, error);
+    int rc = offline_check_empty(opt, p, error);
     if (rc != 0) {
         return rc;
     }
@@ -143,12 +154,7 @@ static int restore(const struct offline_options *opt, const struct places *p,
                        why_not(rc));
         return rc;
     }
-    rc = found_cluster(opt, p, error);
-    if (rc == 0) {
-        rc = snapshot_swap(p->staging, p->state);
-        rc = rc == 0 ? 0 : broken(error, p->state, rc);
-    }
-    return rc;
+    return offline_found_cluster(opt, p, error);
 }
 
 int offline_restore(const struct offline_options *opt,

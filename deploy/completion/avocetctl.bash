@@ -73,6 +73,7 @@ _avocetctl()
         "certs "*) next="--name --nodes" ;;
         "backup "*) next="--force" ;;
         "restore "*) next="--config --yes" ;;
+        "salvage "*) next="--config" ;;
         "compact "*) next="--config" ;;
         "import emqx-users "*) next="--force --dry-run --algorithm --salt-position --mac --iterations" ;;
         "import emqx-acl "*) next="--force --dry-run" ;;
@@ -82,7 +83,7 @@ _avocetctl()
         next+=" --url --cafile --proxy --user --password-file --json --help --version"
     else
         case "${typed[*]}" in
-        "") next="help status nodes top alarms metrics audit traces bench call cluster evacuation config listeners clients slow subscriptions topics ban publish retained delayed timeouts groups dead-letters sinks logins rules users keys passwd certs backup restore compact import" ;;
+        "") next="help status nodes top alarms metrics audit traces bench call cluster evacuation config listeners clients slow subscriptions topics ban publish retained delayed timeouts groups dead-letters sinks logins rules users keys passwd certs backup restore salvage compact import" ;;
         traces) next="list start show stop remove" ;;
         cluster) next="status join leave promote demote transfer recover" ;;
         evacuation) next="start status stop" ;;
@@ -104,7 +105,7 @@ _avocetctl()
         keys) next="list add remove" ;;
         import) next="emqx-users emqx-acl dynamic-security mosquitto-db" ;;
         "passwd" | "backup" | "restore" | "import emqx-users" | "import emqx-acl" | "import dynamic-security" | "import mosquitto-db") _filedir ;;
-        "certs") _filedir -d ;;
+        "certs" | "salvage") _filedir -d ;;
         esac
     fi
     if [[ -n $next ]]; then

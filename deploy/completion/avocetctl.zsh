@@ -25,7 +25,7 @@ _avocetctl_argument() {
     keys) _values 'subcommand' list add remove ;;
     import) _values 'subcommand' emqx-users emqx-acl dynamic-security mosquitto-db ;;
     "passwd" | "backup" | "restore" | "import emqx-users" | "import emqx-acl" | "import dynamic-security" | "import mosquitto-db") _files ;;
-    "certs") _files -/ ;;
+    "certs" | "salvage") _files -/ ;;
     *) _message 'argument' ;;
     esac
 }
@@ -103,6 +103,7 @@ _avocetctl() {
             certs\:"Create a CA and certificates for nodes and a client"
             backup\:"Write a backup of the cluster to a file"
             restore\:"Start a new cluster from a backup"
+            salvage\:"Save what is intact in a node'\''s damaged data"
             compact\:"Shrink the data files of a stopped node"
             import\:"emqx-users, emqx-acl, dynamic-security, mosquitto-db"))' \
         '*::argument:_avocetctl_argument'

@@ -25,7 +25,7 @@ def offline(node, *words, code=0):
 
 
 def session(node, name):
-    return mqtt.Client(node.mqtt, name, clean=False, expiry=3600, timeout=20)
+    return mqtt.Client(node.mqtt, name, version=5, clean=False, expiry=3600, timeout=20)
 
 
 def subscribe(node, name, topic):

@@ -1,4 +1,4 @@
-/* Command table: backup, restore, compaction and import. */
+/* Command table: backup, restore, salvage, compaction and import. */
 #include "admin/avocetctl/cli/commands.h"
 
 #include "admin/avocetctl/backup.h"
@@ -37,6 +37,23 @@ const struct ctl_command commands_data[] = {
                    "Runs 'avocetd --restore'. It needs write access to the "
                    "node's files, but no password, and does not accept --url.",
         .examples = "sudo -u avocet avocetctl restore - <avocet.backup",
+    },
+    {
+        .name = "salvage",
+        .arguments = "DIRECTORY",
+        .options = OPTION(CONFIG),
+        .raw = true,
+        .run = offline_exec_salvage,
+        .summary = "Save what is intact in a node's damaged data",
+        .details =
+            "For a single node that stops because its data is damaged. Writes "
+            "a new data directory without the damaged messages, and lists "
+            "what each queue has lost. The original is not changed. DIRECTORY "
+            "must be new or empty, and needs as much space as the live data. "
+            "A member of a cluster should use 'avocetd --rejoin' instead.\n"
+            "Runs 'avocetd --salvage'. It needs write access to the node's "
+            "files, but no password, and does not accept --url.",
+        .examples = "sudo -u avocet avocetctl salvage /var/lib/avocet/salvaged",
     },
     {
         .name = "compact",

@@ -1,0 +1,160 @@
+/* Connects the log's part of a salvage with the state machine's, and prints the
+ * report. */
+#include "admin/avocetd/salvage.h"
+
+#include "base/text.h"
+#include "broker/state/salvage/salvage.h"
+#include "cluster/offline/salvage.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+static struct machine_at at_of(const struct cluster_entry *e)
+{
+    return (struct machine_at){.index = e->index,
+                               .stamp_ms = e->stamp_ms,
+                               .node = e->node,
+                               .incarnation = e->incarnation,
+                               .level = e->level};
+}
+
+static int load(void *ctx, struct tables *from, struct tables *to, char *error)
+{
+    return salvage_load(ctx, from, to, error);
+}
+
+static void apply(void *ctx, const struct cluster_entry *e)
+{
+    const struct machine_at at = at_of(e);
+    salvage_apply(ctx, &at, e->payload);
+}
+
+static void node_up(void *ctx, const struct cluster_entry *e, uint64_t node,
+                    uint64_t incarnation)
+{
+    const struct machine_at at = at_of(e);
+    machine_node_up(salvage_machine(ctx), &at, node, incarnation);
+}
+
+static void node_down(void *ctx, const struct cluster_entry *e, uint64_t node,
+                      uint64_t incarnation)
+{
+    const struct machine_at at = at_of(e);
+    machine_node_down(salvage_machine(ctx), &at, node, incarnation);
+}
+
+static void level_raised(void *ctx, const struct cluster_entry *e,
+                         uint32_t level)
+{
+    const struct machine_at at = at_of(e);
+    machine_level_raised(salvage_machine(ctx), &at);
+}
+
+static void gap(void *ctx)
+{
+    salvage_gap(ctx);
+}
+
+static int finish(void *ctx, const struct cluster_entry *last,
+                  struct bytes position, char *error)
+{
+    const struct machine_at at = at_of(last);
+    return salvage_finish(ctx, &at, position, error);
+}
+
+/* ---- the report */
+
+static void print_loss(const struct salvage_loss *loss)
+{
+    static const char *const places[SALVAGE_PLACES] = {
+        [SALVAGE_SESSION] = "of session",
+        [SALVAGE_GROUP] = "of group",
+        [SALVAGE_DEAD_LETTERS] = "of the dead letters of",
+        [SALVAGE_OVERFLOW] = "over the limit of queue",
+        [SALVAGE_RETAINED] = "retained on topic",
+        [SALVAGE_DELAYED] = "delayed for topic",
+        [SALVAGE_FANOUT] = "on the way to the subscribers of topic",
+        [SALVAGE_WILL] = "as the will of client",
+    };
+    struct buf name = {0};
+    text_escape(&name, loss->name.len > 0 ? buf_bytes(&loss->name)
+                                          : bytes_str("(unreadable)"));
+    printf("lost: %" PRIu64 " message%s %s %.*s\n", loss->count,
+           loss->count == 1 ? "" : "s", places[loss->place], (int)name.len,
+           (const char *)name.data);
+    buf_close(&name);
+}
+
+/* Returns whether anything may be lost. */
+static bool print_losses(const struct salvage_report *state,
+                         const struct offline_salvage_report *log)
+{
+    for (size_t i = 0; i < state->loss_count; i++) {
+        print_loss(&state->losses[i]);
+    }
+    if (log->lost_entries > 0) {
+        printf("lost: %" PRIu64 " log entr%s, from index %" PRIu64
+               " on, with an unknown number of messages and other changes\n",
+               log->lost_entries, log->lost_entries == 1 ? "y" : "ies",
+               log->first_lost);
+    }
+    if (log->end_lost) {
+        printf("lost: the log after index %" PRIu64
+               ", with an unknown number of messages and other changes\n",
+               log->index);
+    }
+    if (state->refused_messages > 0) {
+        printf("lost: up to %" PRIu64
+               " later message(s) that the replay of the log refused\n",
+               state->refused_messages);
+    }
+    return state->loss_count > 0 || log->lost_entries > 0 || log->end_lost ||
+           state->refused_messages > 0;
+}
+
+static void print_report(const struct offline_options *opt,
+                         const char *directory,
+                         const struct salvage_report *state,
+                         const struct offline_salvage_report *log)
+{
+    printf("damaged rows in the state: %" PRIu64 "\n", state->damaged_rows);
+    if (state->repaired_rows + log->repaired_entries > 0) {
+        printf("repaired: one flipped bit each in %" PRIu64
+               " row(s) and %" PRIu64 " log write(s)\n",
+               state->repaired_rows, log->repaired_entries);
+    }
+    bool lossy = print_losses(state, log);
+    if (state->skipped_commands > 0) {
+        puts("warning: recent acknowledgements could not be replayed, so "
+             "consumers and sinks may receive messages again, also at QoS 2");
+    }
+    printf("%s %s, up to log index %" PRIu64 "; %s is unchanged\n"
+           "To use the copy, move the directories log and state out of %s, "
+           "move those of %s there, and start the node.\n",
+           lossy ? "everything else was saved to"
+                 : "no loss was found; the data was saved to",
+           directory, log->index, opt->data_dir, opt->data_dir, directory);
+}
+
+int daemon_salvage(const struct offline_options *opt, const char *directory,
+                   char *error)
+{
+    static const struct cluster_events events = {.apply = apply,
+                                                 .node_up = node_up,
+                                                 .node_down = node_down,
+                                                 .level = level_raised};
+    struct salvage *salvage = salvage_create();
+    const struct offline_salvager salvager = {.load = load,
+                                              .events = &events,
+                                              .gap = gap,
+                                              .finish = finish,
+                                              .ctx = salvage,
+                                              .level_max = MACHINE_LEVEL_MAX};
+    struct offline_salvage_report log;
+    int rc = offline_salvage(opt, directory, &salvager, &log, error);
+    if (rc == 0) {
+        print_report(opt, directory, salvage_report(salvage), &log);
+    }
+    salvage_destroy(salvage);
+    return rc;
+}

@@ -1,0 +1,18 @@
+/* The steps that restore, recover and salvage share. Private to
+ * cluster/offline. Each returns 0, or an error with a message in `error`. */
+#ifndef CLUSTER_OFFLINE_STEPS_H
+#define CLUSTER_OFFLINE_STEPS_H
+
+#include "cluster/offline/places.h"
+
+/* ERR_EXISTS if the data directory holds a node's data. */
+int offline_check_empty(const struct offline_options *opt,
+                        const struct places *p, char *error);
+/* Makes the finished state in p->staging that of a new one-node cluster. */
+int offline_found_cluster(const struct offline_options *opt,
+                          const struct places *p, char *error);
+/* ERR_DENIED if a member other than `self` accepts connections. */
+int offline_check_gone(const struct consensus_config *members, uint64_t self,
+                       char *error);
+
+#endif
