@@ -328,3 +328,79 @@ Test(snapshot_stream, a_snapshot_that_breaks_off_is_counted)
     snapshots_stop(s);
     snapshots_destroy(s);
 }
+
+static void ignore_checkpoint(void *ctx)
+{
+}
+
+static void expect_failure(void *ctx, uint64_t node, bool ok)
+{
+    cr_assert(node == 2 && !ok);
+}
+
+/* More than the sockets' buffers hold. */
+static void grow_state(void)
+{
+    static uint8_t value[16u << 20];
+    const struct table_write w = {.table = 4,
+                                  .value = bytes_of(value, sizeof value)};
+    cr_assert_eq(tables_commit_rows(state, &w, 1), 0);
+}
+
+static void start_streams(struct snapshots *s)
+{
+    snapshots_tick(s, clock_mono_ms());
+    snapshots_checkpointed(s, 0);
+}
+
+/* Returns the node of the stream that was cancelled; 0 is the backup. */
+static uint64_t unpin(struct snapshots *s)
+{
+    sent = NULL;
+    snapshots_unpin(s, 1);
+    run_until(sender_ended);
+    uint64_t node = sent->node;
+    snapshots_message(s, &sent->item);
+    return node;
+}
+
+Test(snapshot_stream, the_backup_is_cancelled_before_an_older_snapshot)
+{
+    static const struct snapshots_events events = {
+        .checkpoint_wanted = ignore_checkpoint, .sent = expect_failure};
+    const struct snapshots_options opt = {.base = base,
+                                          .done = inbox,
+                                          .self = &sender,
+                                          .incarnation = &incarnation,
+                                          .events = &events};
+    struct snapshots *s = snapshots_create(&opt);
+    grow_state();
+    swallow = true;
+    snapshots_state(s, state);
+    snapshots_send(s, 2, address, 0);
+    start_streams(s);
+    run_until(arrived);
+    char byte = 0;
+    while (snapshots_oldest_version(s) == 0) {
+        usleep(1000);
+    }
+    uint64_t version = snapshots_oldest_version(s);
+    grow_state();
+    int fds[2];
+    socket_pair(fds);
+    cr_assert_eq(snapshots_export(s, fds[1], 0), 0);
+    start_streams(s);
+    while (read(fds[0], &byte, 1) != 1) {
+        usleep(1000);
+    }
+
+    cr_assert_eq(unpin(s), 0);
+    cr_assert_eq(snapshots_oldest_version(s), version);
+    cr_assert_eq(unpin(s), 2);
+    cr_assert_eq(snapshots_oldest_version(s), 0);
+    cr_assert_eq(counter_sum(COUNTER_CLUSTER_SNAPSHOTS_CANCELLED), 2);
+    snapshots_stop(s);
+    snapshots_destroy(s);
+    close(fds[0]);
+    channel_close(&arrived_channel);
+}
