@@ -96,10 +96,10 @@ int entry_log_meta_get(struct entry_log *l, const char *name, struct buf *out);
 int entry_log_meta_put(struct entry_log *l, const char *name, struct bytes v);
 
 /* Visits the usable entries of a log that may be damaged, in order of index
- * and from `from` or earlier on. A flipped bit is corrected (repair.h), and
- * other damage leaves a gap. The log is not open, and is not changed. Returns
- * 0, the first result of `visit` that is not, or an error of env_open() that
- * does not mean damage. */
+ * and from the index `checkpoint` or earlier on. A flipped bit is corrected
+ * (repair.h), and other damage leaves a gap. The log must not be open, and is
+ * not changed. Returns 0, the first error of `visit`, or an error of env_open()
+ * that does not mean damage. */
 struct log_salvage {
     int (*visit)(void *ctx, const struct entry_record *rec);
     void *ctx;
@@ -108,7 +108,7 @@ struct log_salvage {
     uint64_t repaired; /* entries and journal frames */
     bool end_lost;     /* damage follows the last visited entry */
 };
-int entry_log_salvage(const struct env_options *opt, uint64_t from,
+int entry_log_salvage(const struct env_options *opt, uint64_t checkpoint,
                       struct log_salvage *s, char *error);
 
 #endif

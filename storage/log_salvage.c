@@ -29,11 +29,11 @@ static bool repair_entry(MDB_val val, struct entry_record *out,
     return repaired;
 }
 
-static int read_entries(MDB_cursor *cursor, uint64_t from,
+static int read_entries(MDB_cursor *cursor, uint64_t checkpoint,
                         struct log_salvage *s)
 {
     struct buf copy = {0};
-    MDB_val key = env_val(&from, sizeof from);
+    MDB_val key = env_val(&checkpoint, sizeof checkpoint);
     MDB_val val;
     int rc = 0;
     int found = mdb_cursor_get(cursor, &key, &val, MDB_SET_RANGE);
@@ -42,8 +42,9 @@ static int read_entries(MDB_cursor *cursor, uint64_t from,
         struct entry_record rec;
         memcpy(&index, key.mv_data, sizeof index);
         bool intact = entry_decode(index, val, &rec) == 0;
-        s->end_lost = !intact && !repair_entry(val, &rec, &copy);
-        if (!s->end_lost) {
+        bool usable = intact || repair_entry(val, &rec, &copy);
+        s->end_lost = !usable && index > checkpoint;
+        if (usable) {
             s->repaired += !intact;
             rc = s->visit(s->ctx, &rec);
         }
@@ -65,7 +66,7 @@ static uint64_t next_index(MDB_cursor *cursor, MDB_dbi raft)
     return rc == 0 ? index : 1;
 }
 
-static int read_log(struct env *env, MDB_txn *txn, uint64_t from,
+static int read_log(struct env *env, MDB_txn *txn, uint64_t checkpoint,
                     struct log_salvage *s)
 {
     MDB_dbi entries = 0;
@@ -78,7 +79,7 @@ static int read_log(struct env *env, MDB_txn *txn, uint64_t from,
         return 0;
     }
     s->next = next_index(cursor, raft);
-    int rc = read_entries(cursor, from, s);
+    int rc = read_entries(cursor, checkpoint, s);
     mdb_cursor_close(cursor);
     uint64_t generation = 0;
     int found = read_number(txn, raft, RAFT_JOURNAL, &generation);
@@ -89,7 +90,7 @@ static int read_log(struct env *env, MDB_txn *txn, uint64_t from,
     return rc;
 }
 
-int entry_log_salvage(const struct env_options *opt, uint64_t from,
+int entry_log_salvage(const struct env_options *opt, uint64_t checkpoint,
                       struct log_salvage *s, char *error)
 {
     struct env_options either = entry_log_env_options(opt);
@@ -99,7 +100,7 @@ int entry_log_salvage(const struct env_options *opt, uint64_t from,
     int rc = dir_exists(opt->path) ? env_open(&env, &either, error) : ERR_IO;
     rc = rc != 0 ? rc : env_begin(env, MDB_RDONLY, &txn);
     if (rc == 0) {
-        rc = read_log(env, txn, from, s);
+        rc = read_log(env, txn, checkpoint, s);
         mdb_txn_abort(txn);
     } else if (rc == ERR_CORRUPT || rc == ERR_IO) {
         s->end_lost = true;

@@ -100,7 +100,8 @@ static bool print_losses(const struct salvage_report *state,
     }
     if (log->end_lost) {
         printf("lost: the log after index %" PRIu64
-               ", with an unknown number of messages and other changes\n",
+               ", if it went on, with an unknown number of messages and other "
+               "changes\n",
                log->index);
     }
     if (state->refused_messages > 0) {

@@ -318,6 +318,24 @@ Test(journal, salvage_skips_exactly_the_frames_that_lost_a_block)
     }
 }
 
+Test(journal, salvage_misses_no_entry_that_the_checkpoint_has)
+{
+    uint64_t last = 2;
+    reopen();
+    cr_assert_eq(commit((struct entry_log_batch){0}, 2, 1, 100), 0);
+    entry_log_close(raft_log);
+    raft_log = NULL;
+    struct poke p = poke_begin(path, "entries", MDB_INTEGERKEY);
+    poke_set(&p, &last, sizeof last, "this was the last entry");
+    poke_end(&p);
+    for (uint64_t checkpoint = 1; checkpoint <= last; checkpoint++) {
+        uint64_t found = 0;
+        struct log_salvage s = {.visit = note_salvaged, .ctx = &found};
+        cr_assert_eq(entry_log_salvage(&opt, checkpoint, &s, error_line), 0);
+        cr_assert(s.end_lost == (checkpoint < last) && found >> last == 0);
+    }
+}
+
 Test(journal, a_short_or_missing_journal_is_damage)
 {
     append(100);
