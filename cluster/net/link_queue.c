@@ -111,9 +111,10 @@ bool link_queue_is_ready(const struct link_queue *q)
 static void add_mark(struct link_queue *q, enum wire_kind kind,
                      struct send_mark mark)
 {
-    wire_encode_header(&q->out.buf, kind, 2 * sizeof(uint64_t));
+    wire_encode_header(&q->out.buf, kind, 3 * sizeof(uint64_t));
     buf_add_u64(&q->out.buf, mark.position);
     buf_add_u64(&q->out.buf, mark.sent_ms);
+    buf_add_u64(&q->out.buf, mark.arrived_ms);
 }
 
 struct bytes link_queue_peek(struct link_queue *q, uint64_t now_ms)
@@ -189,15 +190,20 @@ static int receive_mark(struct link_queue *q, const struct wire_frame *frame,
     struct send_mark mark;
     mark.position = reader_u64(&in);
     mark.sent_ms = reader_u64(&in);
+    mark.arrived_ms = reader_u64(&in);
     if (!reader_done(&in)) {
         return ERR_CORRUPT;
     }
     if (frame->kind == WIRE_ECHO) {
-        return send_window_ack(&q->window, mark, now_ms) ? 0 : ERR_CORRUPT;
+        bool has_backlog = fifo_len(&q->backlog) > 0;
+        return send_window_ack(&q->window, mark, has_backlog, now_ms)
+                   ? 0
+                   : ERR_CORRUPT;
     }
     if (!has_room(q, WIRE_HEADER_LEN + frame->body.len)) {
         return ERR_TOOBIG;
     }
+    mark.arrived_ms = now_ms;
     add_mark(q, WIRE_ECHO, mark);
     return 0;
 }

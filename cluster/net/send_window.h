@@ -2,12 +2,16 @@
  *
  * A control frame cannot overtake bytes that are already in a socket buffer, a
  * router or a proxy. The window therefore limits the ordered bytes that the
- * peer has not read yet. It doubles with each round trip while the path adds
- * less than SEND_WINDOW_DELAY_MS of queueing delay, and halves otherwise.
+ * peer has not read yet. It doubles with each round trip while the path has no
+ * queue, grows slowly up to SEND_WINDOW_DELAY_MS of queueing delay, and halves
+ * beyond that.
  *
  * The sender puts a mark into the stream every SEND_WINDOW_MARK_BYTES, and the
- * peer echoes it. Pure. Times are monotonic milliseconds. Owner: the thread
- * that owns the link. */
+ * peer echoes it with its arrival time. Only changes of that one-way delay
+ * count, so neither the offset between the clocks nor traffic in the other
+ * direction matters.
+ *
+ * Pure. Times are monotonic milliseconds. Owner: the cluster thread. */
 #ifndef CLUSTER_NET_SEND_WINDOW_H
 #define CLUSTER_NET_SEND_WINDOW_H
 
@@ -24,15 +28,17 @@
 #define SEND_WINDOW_IDLE_MS 1000u
 
 struct send_mark {
-    uint64_t position; /* ordered bytes sent before the mark */
-    uint64_t sent_ms;  /* on the sender's clock */
+    uint64_t position;   /* ordered bytes sent before the mark */
+    uint64_t sent_ms;    /* on the sender's clock */
+    uint64_t arrived_ms; /* on the peer's clock; 0 until it is echoed */
 };
 
 struct send_window {
     uint64_t size;                /* in bytes */
     uint64_t sent, marked, acked; /* positions in the ordered bytes */
-    uint64_t base_rtt_ms;         /* round trip without queueing */
-    uint64_t needed_ms;           /* when a quarter of it was last in flight */
+    int64_t base_delay_ms; /* one way without queueing, plus the clock offset */
+    uint64_t raised_rtt_ms; /* round trip when that was last raised, or 0 */
+    uint64_t needed_ms;     /* when a quarter of it was last in flight */
 };
 
 void send_window_init(struct send_window *w);
@@ -52,8 +58,9 @@ static inline void send_window_add(struct send_window *w, size_t bytes)
 bool send_window_mark(struct send_window *w, uint64_t now_ms,
                       struct send_mark *out);
 
-/* The peer echoed a mark. Returns false if that mark cannot have been sent. */
+/* The peer echoed a mark. `has_backlog`: more is waiting to be sent. Returns
+ * false if that mark cannot have been sent. */
 bool send_window_ack(struct send_window *w, struct send_mark echo,
-                     uint64_t now_ms);
+                     bool has_backlog, uint64_t now_ms);
 
 #endif

@@ -32,8 +32,8 @@ enum wire_kind {
     WIRE_ANSWER = 19,  /* u64 number, body */
     /* control links, to a peer that has announced them */
     WIRE_FRAGMENT = 20, /* the next bytes of the ordered frames */
-    WIRE_MARK = 21,     /* u64 position, u64 time: send_window.h */
-    WIRE_ECHO = 22,     /* the body of a WIRE_MARK, returned */
+    WIRE_MARK = 21,     /* three u64: struct send_mark */
+    WIRE_ECHO = 22,     /* the same, returned with its arrival time */
     /* snapshot streams */
     WIRE_SNAPSHOT_DATA = 32,
     WIRE_SNAPSHOT_END = 33,    /* empty: nothing follows */

@@ -217,6 +217,60 @@ Test(link_queue, the_window_follows_a_path_that_changes)
     }
 }
 
+/* Neither direction may take the other's queue for a longer path. */
+Test(link_queue, delay_stays_bounded_under_lasting_load_in_both_directions)
+{
+    announce();
+    bytes_per_ms = 12500;
+    delay_ms = 20;
+    for (unsigned ms = 0; ms < 20000; ms++, now_ms++) {
+        struct end *e = ms % 2 == 0 || ms < 1000 ? &left : &right;
+        if (link_queue_backlog(&e->queue) < MEGABYTE) {
+            cr_assert(add(e, LINK_ORDERED, MEGABYTE));
+        }
+        cr_assert(ms % 10 > 1 || add(e, LINK_CONTROL, 50));
+        path_step(&left, &right);
+        path_step(&right, &left);
+    }
+    cr_assert_leq(left.longest_control_ms, 150);
+    cr_assert_leq(right.longest_control_ms, 150);
+    /* 70 % of the capacity: echoes wait in the queue of the other direction. */
+    cr_assert_geq(left.received_bytes, 175 * MEGABYTE);
+    cr_assert_geq(right.received_bytes, 175 * MEGABYTE);
+}
+
+/* Two links of one node share its uplink. The second starts later, and so
+ * never sees the path without the queue of the first. */
+Test(link_queue, delay_stays_bounded_when_two_links_share_a_queue)
+{
+    static struct end second, second_peer;
+    link_queue_init(&second.queue);
+    link_queue_init(&second_peer.queue);
+    link_queue_announce(&second_peer.queue);
+    transfer(&second_peer, &second, SIZE_MAX);
+    announce();
+    bytes_per_ms = 12500;
+    delay_ms = 20;
+    for (unsigned ms = 0; ms < 40000; ms++, now_ms++) {
+        struct end *e = ms % 2 == 0 || ms < 1000 ? &left : &second;
+        if (link_queue_backlog(&e->queue) < MEGABYTE) {
+            cr_assert(add(e, LINK_ORDERED, MEGABYTE));
+        }
+        cr_assert(ms % 10 != 0 || add(&left, LINK_CONTROL, 50));
+        path_step(&left, &right);
+        second.path.busy_us = left.path.busy_us;
+        path_step(&second, &second_peer);
+        left.path.busy_us = second.path.busy_us;
+        path_step(&right, &left);
+        path_step(&second_peer, &second);
+    }
+    cr_assert_leq(right.longest_control_ms, 300);
+    cr_assert_geq(right.received_bytes + second_peer.received_bytes,
+                  450 * MEGABYTE);
+    end_close(&second);
+    end_close(&second_peer);
+}
+
 Test(link_queue, small_frames_go_whole_in_one_write)
 {
     announce();
@@ -309,7 +363,7 @@ Test(link_queue, protocol_violations_are_errors)
 {
     static const uint8_t oversized[] = {0xff, 0, 0, 0};
     static const uint8_t nested[] = {0, 0, 0, 2, WIRE_FRAGMENT, 0};
-    static const uint8_t mark[16] = {[7] = 1};
+    static const uint8_t mark[24] = {[7] = 1};
     cr_assert_eq(receive_alone(WIRE_FRAGMENT, "", 0), ERR_CORRUPT);
     cr_assert_eq(receive_alone(WIRE_FRAGMENT, filler, LINK_FRAGMENT_BYTES + 1),
                  ERR_CORRUPT);
