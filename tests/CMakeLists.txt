@@ -143,6 +143,7 @@ endforeach()
 # they wait, so several run side by side; RUN_SERIAL have those that fill the
 # machine or measure time. tests/run.sh gives ctest four slots for each core, and
 # PROCESSORS is the number of slots that a test takes.
+# With -v, a file prints why it skips a test, and tests/run.sh lists that.
 # Sets `out` to the NAME of every `folder`/test_NAME.py.
 function(process_tests folder out)
   file(GLOB files CONFIGURE_DEPENDS ${folder}/test_*.py)
@@ -164,7 +165,7 @@ if(TARGET avocetd AND PYTHON3)
     list(REMOVE_ITEM names faults)
     foreach(name ${names})
       add_test(NAME system_${name} COMMAND ${PYTHON3}
-        ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/test_${name}.py)
+        ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/test_${name}.py -v)
       set_tests_properties(system_${name} PROPERTIES TIMEOUT 400 LABELS system
         ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
     endforeach()
@@ -178,7 +179,7 @@ if(TARGET avocetd AND PYTHON3)
   process_tests(sinks names)
   foreach(name ${names})
     add_test(NAME sinks_${name}
-      COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/sinks/test_${name}.py)
+      COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/sinks/test_${name}.py -v)
     set_tests_properties(sinks_${name} PROPERTIES TIMEOUT 400 LABELS system
       ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
   endforeach()
@@ -187,7 +188,7 @@ if(TARGET avocetd AND PYTHON3)
   process_tests(abuse names)
   foreach(name ${names})
     add_test(NAME abuse_${name}
-      COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/abuse/test_${name}.py)
+      COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/abuse/test_${name}.py -v)
     set_tests_properties(abuse_${name} PROPERTIES TIMEOUT 400 LABELS abuse
       RUN_SERIAL TRUE ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
   endforeach()
@@ -253,23 +254,25 @@ if(TARGET avocetd AND PYTHON3)
   process_tests(deploy names)
   foreach(name ${names})
     add_test(NAME deploy_${name}
-      COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/deploy/test_${name}.py)
+      COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/deploy/test_${name}.py -v)
     set_tests_properties(deploy_${name} PROPERTIES TIMEOUT 400 LABELS deploy
       ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>;AVOCET_BUILD=${CMAKE_BINARY_DIR}")
   endforeach()
 
   set_tests_properties(deploy_upgrade PROPERTIES PROCESSORS 3)
-  add_test(NAME deploy_upgrade_0.1.0
-    COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/deploy/test_upgrade.py)
-  set_tests_properties(deploy_upgrade_0.1.0 PROPERTIES TIMEOUT 400 LABELS upgrade
-    ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>;UPGRADE_FROM=0.1.0")
-  deep_only(deploy_upgrade_0.1.0)
+  foreach(name upgrade rollback)
+    add_test(NAME deploy_${name}_0.1.0
+      COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/deploy/test_${name}.py -v)
+    set_tests_properties(deploy_${name}_0.1.0 PROPERTIES TIMEOUT 400 LABELS upgrade
+      ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>;UPGRADE_FROM=0.1.0")
+    deep_only(deploy_${name}_0.1.0)
+  endforeach()
 
   # Real clients, and Debian's Mosquitto beside it.
   process_tests(interop names)
   foreach(name ${names})
     add_test(NAME interop_${name}
-      COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/interop/test_${name}.py)
+      COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/interop/test_${name}.py -v)
     set_tests_properties(interop_${name} PROPERTIES TIMEOUT 400 LABELS interop
       ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
   endforeach()

@@ -14,7 +14,7 @@
 # the simulator) therefore runs beside them at idle priority, and its output is
 # printed when it is needed or at the end.
 #
-# Ends with one line "N passed, M failed".
+# Lists the skipped Python tests, and ends with one line "N passed, M failed, K skipped".
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -87,7 +87,7 @@ slots=$((4 * cores))
 out=$PWD/build/test-logs/$tier
 rm -rf "$out"
 mkdir -p "$out"
-touch "$out"/{results,durations}
+touch "$out"/{results,durations,skipped}
 
 # ---- reporting
 
@@ -164,7 +164,7 @@ left_out() {
 
 # suite NAME PRESET CTEST_OPTION...: runs ctest and adds its counts to the totals.
 suite() {
-    local name=$1 preset=$2 directory summary total bad
+    local name=$1 preset=$2 directory summary total bad empty
     shift 2
     is_built "$preset" || return 0
     say "$name"
@@ -182,7 +182,10 @@ suite() {
         return
     fi
     read -r _ _ _ bad _ _ _ _ total <<<"$summary"
-    record $((total - bad)) "$bad"
+    awk -f tests/skipped.awk "$directory/Testing/Temporary/LastTest.log" >"$directory/skipped"
+    sed -n "s/^test /($preset) /p" "$directory/skipped" >>"$out/skipped"
+    empty=$(grep -c '^file ' "$directory/skipped") || true
+    record $((total - bad - empty)) "$bad"
     failures_in "$directory/log" "$preset" >>"$out/failures"
     awk -v prefix="${idle:+idle priority: }" -v preset="$preset" '
         /^ *[0-9]+\/[0-9]+ Test +#.* sec$/ { print $(NF - 1), prefix $4, "(" preset ")" }' \
@@ -340,6 +343,11 @@ sort -rn -o "$out/durations" "$out/durations"
 awk '/idle priority: / { next } n++ < 20 { s = $1; $1 = ""; printf "%5.0f sec %s\n", s, $0 }' \
     "$out/durations"
 
+if [ -s "$out/skipped" ]; then
+    say "skipped tests"
+    sort "$out/skipped"
+fi
+
 if [ -s "$out/failures" ]; then
     say "what failed"
     cat "$out/failures"
@@ -349,5 +357,8 @@ say "result"
 times >"$out/times"
 awk -F '[ms ]' 'NR == 2 { printf "CPU time: %.0f sec\n", 60 * ($1 + $4) + $2 + $5 }' "$out/times"
 echo "to repeat with the same samples and seeds: $repeat [STAGE...]"
-awk '{ passed += $1; failed += $2 }
-    END { printf "%d passed, %d failed\n", passed, failed; exit failed > 0 }' "$out/results"
+awk -v skipped="$(wc -l <"$out/skipped")" '{ passed += $1; failed += $2 }
+    END {
+        printf "%d passed, %d failed, %d skipped\n", passed, failed, skipped
+        exit failed > 0
+    }' "$out/results"

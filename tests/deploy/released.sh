@@ -8,6 +8,7 @@
 #   TYPE       Debug (the default) compiles fastest, for tests; Release is for benchmarks
 #
 # Prints no path if the history lacks the commit (a source archive, a shallow clone).
+# With AVOCET_TEST_TIER=deep, that is an error.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -46,6 +47,7 @@ is_built() { grep -qsxF "${targets[*]}" "$cache/$type/complete"; }
 if ! is_built; then
     if ! git cat-file -e "$commit^{commit}" 2>/dev/null; then
         echo "commit ${commit:0:7} is not in the git history; run 'git fetch --unshallow'" >&2
+        [ "${AVOCET_TEST_TIER:-}" != deep ] || exit 1
         exit 0
     fi
     mkdir -p "$cache/source"
