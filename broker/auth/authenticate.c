@@ -232,6 +232,12 @@ static void exchange_end(void *ctx, void *state)
     }
 }
 
+static void abandon(void *ctx, uint64_t conn)
+{
+    struct access *a = ctx;
+    host_abandon(a->host, conn);
+}
+
 void access_finish_authentication(const struct host_question *q,
                                   const struct host_answer *answer,
                                   struct exchange_access *reply)
@@ -252,6 +258,7 @@ void access_finish_authentication(const struct host_question *q,
 void access_bind_authentication(struct session_access *table)
 {
     table->authenticate = authenticate;
+    table->abandon = abandon;
     table->exchange = exchange;
     table->exchange_end = exchange_end;
 }

@@ -394,6 +394,10 @@ void connections_resume(struct connections *cs)
             connection_kill(c);
             continue;
         }
+        if (c->hung_up) {
+            connection_close(c);
+            continue;
+        }
         if (c->resumed) {
             c->resumed = false;
             if (!session_is_let_in(c->session)) {

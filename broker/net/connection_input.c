@@ -19,6 +19,9 @@
  * largest CONNECT, however it is cut. Frames of control are no CONNECT. */
 #define BEGINNER_READS_MAX 512u
 
+/* Bytes that connection_probe() reads, and may keep, at a time. */
+#define PROBE_SIZE 16u
+
 static size_t kept_cap(const struct connection *c)
 {
     return c->kept == NULL ? 0 : c->kept->cap;
@@ -326,6 +329,29 @@ static void read_once(struct connection *c)
         read_kept(c);
     }
     connection_heed_stream(c);
+}
+
+bool connection_probe(struct connection *c)
+{
+    if (c->state != CONNECTION_OPEN || !c->held || c->deaf || c->mute ||
+        kept_size(c) > 0 || !session_awaits_login(c->session)) {
+        return false;
+    }
+    connections_wake(c->set);
+    uint8_t bytes[PROBE_SIZE];
+    struct iovec iov = {.iov_base = bytes, .iov_len = sizeof bytes};
+    ssize_t n = c->stream.ops->read(&c->stream, &iov, 1);
+    if (n > 0 || n == STREAM_AGAIN) {
+        if (came(c, n)) {
+            keep(c, bytes, (size_t)n, 0);
+        }
+        connection_heed_stream(c);
+        return true;
+    }
+    c->hung_up = true;
+    c->ended = n == STREAM_ENDED;
+    session_abandon_login(c->session);
+    return true;
 }
 
 /* It was readability that its writing waited for. */

@@ -57,6 +57,7 @@ struct connection {
     bool parting : 1;   /* that rate does not hold any more */
     bool finished : 1;  /* the stream's finish() was called */
     bool ended : 1;     /* the stream has said its last word */
+    bool hung_up : 1;   /* its input ended while its login was checked */
     bool again : 1;     /* STREAM_WANTS_TURN */
     bool deaf : 1;      /* STREAM_DEAF */
     bool mute : 1;      /* STREAM_MUTE */
@@ -117,6 +118,9 @@ void connection_cancel_opening(struct connection *c);
 
 /* ---- input */
 void connection_on_readable(struct connection *c);
+/* A held connection is readable. If it waits for its login and has sent nothing
+ * after CONNECT, reads a few bytes to learn whether the client has left. */
+bool connection_probe(struct connection *c); /* false: it did not read */
 /* Feeds what is kept. */
 void connection_feed_kept(struct connection *c);
 void connection_forget_kept(struct connection *c);

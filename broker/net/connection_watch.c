@@ -69,7 +69,9 @@ static void take(struct connection *c, uint32_t events)
         events |= EPOLLIN | EPOLLOUT; /* reading or writing will tell */
     }
     if ((events & wanted(c)) == 0) {
-        watch(c, wanted(c));
+        if ((events & EPOLLIN) == 0 || !connection_probe(c)) {
+            watch(c, wanted(c));
+        }
         return;
     }
     if ((events & EPOLLIN) != 0 && c->reading) {

@@ -153,6 +153,9 @@ struct session_access {
                         const struct session_step *step,
                         const struct session_question *question);
     void (*exchange_end)(void *ctx, void *state);
+    /* No client waits for the pending authenticate() of `conn`, which may then
+     * be answered as busy without a check. May be NULL. */
+    void (*abandon)(void *ctx, uint64_t conn);
     /* `question` NULL: the answer cannot wait, what is not known is denied. */
     enum session_decision (*allow)(void *ctx,
                                    const struct session_identity *who,
@@ -310,6 +313,12 @@ void session_writable(struct session *s);
 bool session_is_let_in(const struct session *s);
 /* Bytes that are kept of its CONNECT until then. */
 size_t session_stranger_bytes(const struct session *s);
+/* True while it waits for the check of the credentials in its CONNECT. */
+bool session_awaits_login(const struct session *s);
+/* The client is gone, so that check may be skipped. The session still takes the
+ * result: a check that has begun counts towards the failed-login limits. Does
+ * nothing unless session_awaits_login(). */
+void session_abandon_login(struct session *s);
 /* Milliseconds within which the next packet must arrive (keep alive 1.5x, or
  * the connect timeout); 0: no limit. */
 uint64_t session_idle_limit_ms(const struct session *s);

@@ -275,6 +275,11 @@ struct avocet_host {
      * the queue is full, or the broker is not running yet. */
     int (*publish)(const struct avocet_host *host,
                    const struct avocet_message *message);
+
+    /* Returns 1 if the client of an unanswered authenticate() request has left
+     * or timed out. The plugin may then skip slow work and answer AVOCET_BUSY.
+     * Returns 0 for any other request. Since 0.3.0: check struct_size. */
+    int (*abandoned)(const struct avocet_host *host, uint64_t request);
 };
 
 /* For avocet_host.without(). */

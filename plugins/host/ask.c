@@ -295,6 +295,35 @@ void host_take_answer(const struct avocet_host *services, uint64_t number,
     request_finish(r, check(i, &kind, take_result(r, answer, result)));
 }
 
+/* ---- abandoned logins */
+void host_abandon(struct host *h, uint64_t conn)
+{
+    uint32_t at = atomic_fetch_add(&h->abandoned_next, 1) % SLOTS_MAX;
+    atomic_store(&h->abandoned[at], conn);
+}
+
+int host_is_abandoned(const struct avocet_host *services, uint64_t number)
+{
+    struct host *h = container_of((struct avocet_host *)(uintptr_t)services,
+                                  struct instance, services)
+                         ->host;
+    /* The request stays allocated until the caller answers it. */
+    const struct request *r =
+        slots_move(&h->requests, number, REQUEST_ASKING, REQUEST_ASKING);
+    if (r == NULL) {
+        r = slots_move(&h->requests, number, REQUEST_WAITING, REQUEST_WAITING);
+    }
+    if (r == NULL || r->what != HOST_AUTHENTICATE || r->question.conn == 0) {
+        return 0;
+    }
+    for (size_t i = 0; i < SLOTS_MAX; i++) {
+        if (atomic_load(&h->abandoned[i]) == r->question.conn) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
 /* ---- from the broker */
 static int ask(struct request *on_stack, struct host_login *login)
 {

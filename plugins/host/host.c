@@ -129,7 +129,8 @@ static int open_instance(struct instance *i, const struct plugin_spec *spec,
                                        .metric = service_metric,
                                        .count = service_count,
                                        .leads = service_leads,
-                                       .publish = service_publish};
+                                       .publish = service_publish,
+                                       .abandoned = host_is_abandoned};
     i->options = mem_zalloc(spec->option_count + 1, sizeof *i->options);
     for (size_t n = 0; n < spec->option_count; n++) {
         i->options[n] =

@@ -79,6 +79,9 @@ int host_authenticate(struct host *h, unsigned realm,
                       const struct avocet_credentials *credentials,
                       const struct host_question *question,
                       struct host_login *login);
+/* No client waits for the login of host_question.conn any more, so plugins may
+ * skip it. It is still answered. Remembers the last SLOTS_MAX connections. */
+void host_abandon(struct host *h, uint64_t conn);
 /* ALLOW also where no plugin had an answer, but one gives rights that is not
  * asked about this act (AVOCET_PLUGIN_NOT_…). */
 int host_authorise(struct host *h, unsigned realm,

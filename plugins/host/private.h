@@ -35,6 +35,9 @@ struct host {
     struct pool *pool;
     struct slots requests;  /* struct request, enum request_state */
     struct slots exchanges; /* struct exchange, enum exchange_state */
+    /* A ring of the connections most recently passed to host_abandon(). */
+    _Atomic uint64_t abandoned[SLOTS_MAX];
+    _Atomic uint32_t abandoned_next;
     _Atomic uint64_t errors;
     atomic_bool stopping, leads;
     void *publisher; /* set before `publish` */
@@ -106,6 +109,9 @@ void exchange_end_all(struct host *h);
 /* host->answer() */
 void host_take_answer(const struct avocet_host *services, uint64_t number,
                       int answer, const struct avocet_result *result);
+
+/* host->abandoned() */
+int host_is_abandoned(const struct avocet_host *services, uint64_t number);
 
 /* ---- grant.c: what plugins give connections. Before it stands the
  * plugin's name and a zero. */

@@ -24,7 +24,7 @@ static int answer_of(const struct record *r, struct bytes password,
 static void run_check(void *arg, int cancelled)
 {
     struct check *c = arg;
-    int answer = cancelled != 0
+    int answer = cancelled != 0 || c->host->abandoned(c->host, c->request) != 0
                      ? AVOCET_BUSY
                      : answer_of(&c->record, c->password, c->answers);
     c->host->answer(c->host, c->request, answer, NULL);

@@ -10,7 +10,8 @@ static const struct {
     {"access.questions",
      "Authentication and authorization requests to plugins."},
     {"access.refused_busy",
-     "Plugin requests refused because too many were pending."},
+     "Plugin requests refused because too many were pending, or skipped "
+     "because the client had left."},
     {"admin.login.locked",
      "HTTP API logins refused by the failed-login rate limit."},
     {"admin.login.refused", "Failed logins to the HTTP API."},

@@ -81,7 +81,9 @@ bool authenticate_is_unavailable(struct session *s, uint8_t answer)
         return false;
     }
     session_extra(s)->cause =
-        "the authentication backend is unavailable; retry later";
+        s->connecting != NULL && s->connecting->abandoned
+            ? "the client closed the connection before it was authenticated"
+            : "the authentication backend is unavailable; retry later";
     return true;
 }
 
@@ -281,8 +283,28 @@ void authenticate_answered(struct session_host *h, struct exchange_access *x)
 
 /* ---- the end */
 
+bool session_awaits_login(const struct session *s)
+{
+    return s->connecting != NULL && !s->connecting->will_asked &&
+           !s->connecting->abandoned && s->extra != NULL &&
+           s->extra->ticket != 0;
+}
+
+void session_abandon_login(struct session *s)
+{
+    const struct session_access *access = &s->host->access;
+    if (!session_awaits_login(s)) {
+        return;
+    }
+    s->connecting->abandoned = true;
+    if (access->abandon != NULL) {
+        access->abandon(access->ctx, s->conn);
+    }
+}
+
 void authenticate_close(struct session *s)
 {
+    session_abandon_login(s);
     const struct session_access *access = &s->host->access;
     struct authentication *a = exchange_of(s);
     if (a == NULL) {

@@ -23,7 +23,7 @@ bool authenticate_say(struct session *s, uint8_t reason);
 bool authenticate_is_unavailable(struct session *s, uint8_t answer);
 /* A late answer. */
 void authenticate_answered(struct session_host *h, struct exchange_access *x);
-/* Gives up an exchange that is under way. */
+/* Gives up a login or an exchange that is under way. */
 void authenticate_close(struct session *s);
 
 #endif

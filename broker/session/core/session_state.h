@@ -153,6 +153,7 @@ struct connecting {
     bool wants_response_info;
     bool anonymous;
     bool will_asked;   /* the answer that is awaited is on the will */
+    bool abandoned;    /* see session_abandon_login() */
     struct buf packet; /* body of CONNECT, while others are asked */
 };
 

@@ -111,6 +111,16 @@ bool session_is_let_in(const struct session *s)
     return !s->stranger;
 }
 
+bool session_awaits_login(const struct session *s)
+{
+    return false;
+}
+
+void session_abandon_login(struct session *s)
+{
+    cr_assert_fail("no session of this fixture waits for a login");
+}
+
 size_t session_stranger_bytes(const struct session *s)
 {
     return s->kept;
