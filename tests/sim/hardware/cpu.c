@@ -30,9 +30,8 @@ void hardware_core_options(struct sim_node *n, struct core_options *opt)
     *opt = product;
 }
 
-void hardware_charge(struct sim_node *n, uint64_t records, uint64_t bytes)
+void hardware_charge(struct sim_node *n, uint64_t ns)
 {
-    uint64_t ns = (records + 1) * HARDWARE_RECORD_NS + bytes * HARDWARE_BYTE_NS;
     n->hardware->process.work_ns += ns * n->hardware->spec.cpu_slowdown;
 }
 

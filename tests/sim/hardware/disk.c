@@ -34,6 +34,7 @@ void hardware_disk_measure(struct sim_node *n, struct space_usage *out)
     uint64_t size = h->spec.disk_size;
     uint64_t left = size - min(taken, size);
     out->map_size = MAP_BYTES;
+    out->own = h->state_file + h->log_file;
     out->state = (struct space_store){.disk_size = size,
                                       .disk_free = left,
                                       .file = h->state_file,

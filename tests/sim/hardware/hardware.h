@@ -23,7 +23,7 @@
 
 /* A fault changes these values while the node runs. */
 struct hardware_spec {
-    uint64_t cpu_slowdown; /* 1: a record takes HARDWARE_RECORD_NS */
+    uint64_t cpu_slowdown; /* 1: a healthy node */
     uint64_t sync_us;
     uint64_t disk_rate; /* 0: the disk hangs */
     uint64_t disk_size;
@@ -36,8 +36,10 @@ struct hardware_spec {
     uint64_t link_rate;
 };
 
-/* Time to append or remove one record, and to handle one byte of an entry. */
+/* Time to append or remove one record, the same for an entry of a queue in
+ * memory, and to handle one byte of a log entry. */
 #define HARDWARE_RECORD_NS 1200u
+#define HARDWARE_QUEUED_NS 100u
 #define HARDWARE_BYTE_NS   1u
 
 /* sim_event.a of a SIM_HARDWARE event. */
@@ -86,12 +88,14 @@ struct hardware_process {
     /* pressure.c */
     struct space_usage usage;
     struct space_verdict verdict;
+    struct space_gauge usable;
     uint64_t measure_ms, reclaim_ms;
     struct pressure_decision decision;
 };
 
 struct hardware {
     struct hardware_spec spec;
+    uint64_t fault_until;          /* `spec` is degraded until then */
     uint64_t state_file, log_file; /* files never shrink */
     struct hardware_process process;
 };
@@ -103,8 +107,8 @@ void hardware_core_options(struct sim_node *n, struct core_options *opt);
 void hardware_handle(struct sim_node *n, struct sim_event *e);
 /* As end_turn() in cluster/cluster.c. */
 void hardware_turn_end(struct sim_node *n);
-/* Adds the time for an applied entry to the current turn. */
-void hardware_charge(struct sim_node *n, uint64_t records, uint64_t bytes);
+/* Adds to the current turn the time that a healthy node would need. */
+void hardware_charge(struct sim_node *n, uint64_t ns);
 void hardware_process_end(struct sim_node *n);
 
 /* ---- disk.c */

@@ -172,14 +172,19 @@ void hardware_link_receive(struct sim_node *n, const struct sim_event *e)
     }
 }
 
-/* A snapshot has a connection of its own. The receiver's disk may limit it. */
+/* A snapshot has a connection of its own. A slow disk at the receiver delays
+ * it, but no longer than that fault lasts. */
 uint64_t hardware_stream_snapshot(struct sim_node *n, uint64_t peer)
 {
     const struct sim *s = n->sim;
-    uint64_t disk_rate = spec_of(s, peer)->disk_rate;
-    uint64_t rate = rate_between(s, n->id, peer);
-    rate = disk_rate == 0 ? rate : min(rate, disk_rate);
-    return 10 * SIM_MILLISECOND + n->disk.state.len * SIM_SECOND / rate;
+    const struct hardware *to = s->nodes[peer].hardware;
+    uint64_t byte_us = n->disk.state.len * SIM_SECOND;
+    uint64_t disk_us = to->fault_until > s->now ? to->fault_until - s->now : 0;
+    if (to->spec.disk_rate != 0) {
+        disk_us = min(disk_us, byte_us / to->spec.disk_rate);
+    }
+    return 10 * SIM_MILLISECOND + disk_us +
+           byte_us / rate_between(s, n->id, peer);
 }
 
 void hardware_links_close(struct sim_node *n)

@@ -17,8 +17,8 @@ void hardware_pressure_step(struct sim_node *n, bool busy, bool behind)
     p->usage.pending = core_bytes_since_checkpoint(n->core);
     p->verdict = space_assess(&p->usage, p->verdict.low);
     pressure_steer_log(n->core, &p->verdict, &p->reclaim_ms, now_ms);
-    const struct store_report store = {.usable = p->verdict.capacity -
-                                                 p->verdict.reserve};
+    space_settle(&p->usable, p->verdict.usable, now_ms);
+    const struct store_report store = {.usable = p->usable.bytes};
     core_report_store(n->core, &store);
     const struct pressure_sample sample = {.node = n->id,
                                            .memory_limit = budget_limit(),

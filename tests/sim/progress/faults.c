@@ -6,6 +6,9 @@
 #define MAJORITY (1u << TARGET_MAJORITY)
 #define ALL      (1u << TARGET_ALL)
 
+#define DISK_SLOW (1u << CLUSTER_CAUSE_DISK_SLOW)
+#define LATE      (1u << CLUSTER_CAUSE_LATE)
+
 static void hang_disk(struct progress *p, struct sim_node *n)
 {
     n->hardware->spec.disk_rate = 0;
@@ -23,11 +26,11 @@ static void slow_cpu(struct progress *p, struct sim_node *n)
     n->hardware->spec.cpu_slowdown = 4;
 }
 
-/* Its own clients take the node to just above the threshold for refusals. */
+/* Its own clients take the node beyond the threshold for refusals. */
 static void take_memory(struct progress *p, struct sim_node *n)
 {
     struct hardware_spec *spec = &n->hardware->spec;
-    uint64_t wanted = spec->memory_limit / 100 * 91;
+    uint64_t wanted = spec->memory_limit / 100 * (91 + sim_below(p->sim, 4));
     uint64_t used = hardware_memory_used(n);
     spec->memory_fixed += wanted > used ? wanted - used : 0;
 }
@@ -92,16 +95,34 @@ const struct fault progress_faults[] = {
      .brief = true,
      .begin = crash,
      .end = sim_node_start},
-    {.name = "frozen", .targets = ANY_NODE, .begin = freeze, .end = thaw},
-    {.name = "hung-disk", .targets = ANY_NODE, .begin = hang_disk},
-    {.name = "slow-disk", .targets = ANY_NODE | MAJORITY, .begin = slow_disk},
-    {.name = "slow-cpu", .targets = ANY_NODE | MAJORITY, .begin = slow_cpu},
-    {.name = "small-memory", .targets = ANY_NODE, .begin = take_memory},
-    {.name = "small-disk", .targets = ANY_NODE, .begin = take_disk},
-    /* A leader hands over after 10 s of long round trips. */
+    {.name = "frozen",
+     .targets = ANY_NODE,
+     .causes = LATE,
+     .begin = freeze,
+     .end = thaw},
+    {.name = "hung-disk",
+     .targets = ANY_NODE,
+     .causes = DISK_SLOW,
+     .begin = hang_disk},
+    {.name = "slow-disk",
+     .targets = ANY_NODE | MAJORITY,
+     .causes = DISK_SLOW,
+     .begin = slow_disk},
+    {.name = "slow-cpu",
+     .targets = ANY_NODE | MAJORITY,
+     .causes = LATE,
+     .begin = slow_cpu},
+    {.name = "small-memory",
+     .targets = ANY_NODE,
+     .causes = 1u << CLUSTER_CAUSE_MEMORY,
+     .begin = take_memory},
+    {.name = "small-disk",
+     .targets = ANY_NODE,
+     .causes = 1u << CLUSTER_CAUSE_DISK_FULL,
+     .begin = take_disk},
     {.name = "distant",
      .targets = ANY_NODE,
-     .settle_s = 18,
+     .causes = LATE | 1u << CLUSTER_CAUSE_DISTANT,
      .begin = move_away},
     {.name = "100mbit",
      .targets = ALL,

@@ -96,6 +96,11 @@ static void node_destroy(void *m)
     mem_free(n);
 }
 
+static uint64_t difference(uint64_t a, uint64_t b)
+{
+    return a > b ? a - b : b - a;
+}
+
 /* Returns by how many records the state has changed since the last call. */
 static uint64_t measure(struct node *n)
 {
@@ -110,8 +115,7 @@ static uint64_t measure(struct node *n)
         [DELAYED] = counts.delayed,   [RETAINED] = counts.retained};
     uint64_t changed = 0;
     for (size_t i = 0; i < SIZES; i++) {
-        changed += sizes[i] > n->sizes[i] ? sizes[i] - n->sizes[i]
-                                          : n->sizes[i] - sizes[i];
+        changed += difference(sizes[i], n->sizes[i]);
         n->sizes[i] = sizes[i];
     }
     return changed;
@@ -125,8 +129,12 @@ static void before_apply(void *m, const struct cluster_entry *e)
 static void after_apply(void *m, const struct cluster_entry *e)
 {
     struct node *n = m;
+    uint64_t queued_before = n->sizes[QUEUED];
     uint64_t records = measure(n);
-    hardware_charge(n->mqtt.node, records, e->payload.len);
+    uint64_t queued = difference(queued_before, n->sizes[QUEUED]);
+    hardware_charge(n->mqtt.node, (1 + records - queued) * HARDWARE_RECORD_NS +
+                                      queued * HARDWARE_QUEUED_NS +
+                                      e->payload.len * HARDWARE_BYTE_NS);
     oracle_applied(progress_of(n), n->mqtt.node, e, records);
 }
 

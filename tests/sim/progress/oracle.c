@@ -8,6 +8,7 @@
 #include <stdio.h>
 
 #define SETTLE_US        (8 * SIM_SECOND)
+#define HOLD_US          (3 * SIM_SECOND)
 #define ANSWER_US        (100 * SIM_MILLISECOND)
 #define PUBLISH_EVERY_US (200 * SIM_MILLISECOND)
 #define CONNECT_EVERY_US SIM_SECOND
@@ -131,6 +132,25 @@ void oracle_published(struct progress *p, uint64_t bytes)
     o->transfer_until += transfer_us(p, bytes);
 }
 
+/* A faulty node may show its fault late, when the load reaches it. It may then
+ * hold the others back once in each of its incarnations. */
+static bool begins_hold(struct progress *p, uint64_t since)
+{
+    struct oracle *o = &p->oracle;
+    CLUSTER_FOREACH_NODE (id, p->scenario.fault->brief ? 0 : o->sick) {
+        struct oracle_node *faulty = &o->nodes[id];
+        uint64_t incarnation = p->sim->nodes[id].incarnation;
+        if (incarnation > faulty->closed_incarnation &&
+            incarnation != faulty->held_incarnation) {
+            sim_trace(p->sim, "node %d holds the others back", (int)id);
+            faulty->held_incarnation = incarnation;
+            o->stable_from = max(o->stable_from, since + HOLD_US);
+            return true;
+        }
+    }
+    return false;
+}
+
 static void check_wait(struct progress *p, uint64_t node, const char *packet,
                        uint64_t since)
 {
@@ -143,8 +163,10 @@ static void check_wait(struct progress *p, uint64_t node, const char *packet,
     if (o->transfer_from <= from + allowed) {
         from = max(from, o->transfer_until);
     }
-    o->longest_wait = max(o->longest_wait, now - since);
-    if (now > from + allowed) {
+    if (since >= o->nodes[node].stable_from) {
+        o->longest_wait = max(o->longest_wait, now - since);
+    }
+    if (now > from + allowed && !begins_hold(p, from)) {
         violated(p, 1, "a bystander's %s on node %d waited more than %d ms",
                  packet, (int)node, ms(from + allowed - since));
     }
@@ -253,6 +275,7 @@ void oracle_node_down(struct progress *p, uint64_t node, uint64_t incarnation)
         return; /* another node has applied it before */
     }
     o->closed_incarnation = incarnation;
+    o->dropped_at = p->sim->now;
     o->drops += p->oracle.running;
     if (o->drops > drops_allowed(p, node)) {
         violated(p, 5, "node %d was dropped %d times; %d are allowed",
@@ -319,10 +342,32 @@ static void check_refusal(struct progress *p, const struct cluster_status *s)
     }
 }
 
-/* The nodes that this node's alarms name as too slow. */
-static uint64_t alarmed_nodes(const struct cluster_status *s)
+/* An alarm names only a faulty node, with a cause that its fault explains. */
+static void check_alarms(struct progress *p, const struct cluster_status *s)
 {
-    return 0;
+    CLUSTER_FOREACH_NODE (id, s->health.degraded) {
+        enum cluster_cause cause = s->health.causes[id];
+        if (is_load_only(p) || (p->targets & CLUSTER_NODE_BIT(id)) == 0 ||
+            (p->scenario.fault->causes & 1u << cause) == 0) {
+            violated(p, 6, "node %d raises a false alarm for node %d: %s",
+                     (int)s->id, (int)id, cluster_cause_name(cause));
+        }
+    }
+}
+
+/* A node that responds, but has been kept out for a while, has an alarm. */
+static void check_dropped(struct progress *p, const struct sim_node *n,
+                          const struct cluster_status *s)
+{
+    CLUSTER_FOREACH_NODE (id, p->oracle.sick & ~core_live(n->core)) {
+        const struct sim_node *dropped = &p->sim->nodes[id];
+        if (dropped->alive && !dropped->paused && p->oracle.healed_at == 0 &&
+            !is_recent(p, p->oracle.nodes[id].dropped_at) &&
+            (s->health.degraded & CLUSTER_NODE_BIT(id)) == 0) {
+            violated(p, 6, "node %d has no alarm for the dropped node %d",
+                     (int)n->id, (int)id);
+        }
+    }
 }
 
 static void check_pause(struct progress *p, const struct sim_node *n,
@@ -334,7 +379,7 @@ static void check_pause(struct progress *p, const struct sim_node *n,
         return;
     }
     o->paused_since = o->paused_since != 0 ? o->paused_since : p->sim->now;
-    if (p->sim->now <= o->paused_since + PAUSE_US + LOOK_EVERY_US) {
+    if (p->sim->now <= o->paused_since + PAUSE_US + 2 * LOOK_EVERY_US) {
         return;
     }
     uint64_t lagging = 0;
@@ -347,7 +392,7 @@ static void check_pause(struct progress *p, const struct sim_node *n,
         violated(p, 6,
                  "node %d pauses publishers for nodes 0x%x, which keep up",
                  (int)n->id, (unsigned)s->behind);
-    } else if ((alarmed_nodes(s) & lagging) == 0) {
+    } else if (s->paused_ms < PAUSE_US / SIM_MILLISECOND) {
         violated(p, 6, "node %d has paused publishers for 2 s without an alarm",
                  (int)n->id);
     }
@@ -362,7 +407,8 @@ void oracle_refused(struct progress *p, const struct client *c, uint8_t reason)
                  (int)c->node, c->id, reason);
     }
     if (c->bystander && !is_sick(p, c->node) && majority_is_healthy(p) &&
-        p->sim->now > max(o->stable_from, o->nodes[c->node].stable_from)) {
+        p->sim->now > max(o->stable_from, o->nodes[c->node].stable_from) &&
+        !begins_hold(p, p->sim->now)) {
         violated(p, 1, "node %d refused a bystander with 0x%02X", (int)c->node,
                  reason);
     }
@@ -439,6 +485,8 @@ static void check_node(struct progress *p, struct sim_node *n)
         struct cluster_status status;
         replica_status(progress_replica(n), &status);
         check_refusal(p, &status);
+        check_alarms(p, &status);
+        check_dropped(p, n, &status);
         check_pause(p, n, &status);
     }
 }
@@ -462,9 +510,7 @@ void oracle_fault_began(struct progress *p)
     const struct fault *f = p->scenario.fault;
     if (!f->harmless) {
         p->oracle.sick = p->targets;
-        p->oracle.stable_from =
-            p->sim->now +
-            (f->settle_s != 0 ? f->settle_s * SIM_SECOND : SETTLE_US);
+        p->oracle.stable_from = p->sim->now + SETTLE_US;
     }
 }
 

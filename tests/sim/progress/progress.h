@@ -119,10 +119,10 @@ enum target {
 
 struct fault {
     const char *name;
-    unsigned targets;  /* those that it can have, bit per enum target */
-    bool harmless;     /* its nodes count as healthy */
-    bool brief;        /* it strikes at the workload's peak, for up to 3 s */
-    unsigned settle_s; /* until the cluster counts as stable; 0: 8 s */
+    unsigned targets; /* those that it can have, bit per enum target */
+    bool harmless;    /* its nodes count as healthy */
+    bool brief;       /* it strikes at the workload's peak, for up to 3 s */
+    unsigned causes;  /* that an alarm may give, bit per enum cluster_cause */
     /* Both may be NULL. The hardware_spec is restored after the fault. */
     void (*begin)(struct progress *p, struct sim_node *n);
     void (*end)(struct sim_node *n);
@@ -143,7 +143,8 @@ struct scenario scenario_parse(const char *text);
 struct oracle_node {
     struct client *publisher, *connector; /* the bystanders */
     uint64_t stable_from;
-    uint64_t closed_incarnation, drops;
+    uint64_t held_incarnation; /* the last one that held the others back */
+    uint64_t closed_incarnation, drops, dropped_at;
     /* When each was last true. */
     uint64_t memory_short_at, disk_short_at, lagged_at, refused_at;
     uint64_t paused_since; /* 0: its publishers are not paused */

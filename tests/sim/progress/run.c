@@ -173,8 +173,12 @@ static void run_lasting_fault(struct progress *p)
     struct sim *s = p->sim;
     uint64_t work_at = s->now + sim_below(s, 14 * SIM_SECOND);
     run_until(p, s->now + 2 * SIM_SECOND, work_at);
+    uint64_t end = s->now + s->opt.seconds * SIM_SECOND;
+    CLUSTER_FOREACH_NODE (id, p->targets) {
+        p->hardware[id].fault_until = end;
+    }
     begin_fault(p);
-    run_until(p, s->now + s->opt.seconds * SIM_SECOND, work_at);
+    run_until(p, end, work_at);
     if (!p->working) {
         start_work(p);
     }

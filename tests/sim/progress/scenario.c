@@ -15,15 +15,8 @@ static const struct {
     bool fails; /* otherwise it takes too much CPU time */
 } on_request[] = {
     {"flood", false},
-    {"broadcast", true},
-    {"delayed", true},
-    {"wills", true},
-    {"expiry", true},
-    {"small-memory", true},
-    {"distant,leader", true},
-    {"backlog,hung-disk", true},
-    {"backlog,slow-disk", true},
-    {"backlog,small-disk", true},
+    /* P3: the copies of one such message need more than the last 9 %. */
+    {"large,small-memory", true},
 };
 
 /* Moves *list past its first word, and returns that word. */
