@@ -1,5 +1,7 @@
 #include "cluster/pressure_policy.h"
 
+#include "base/planted.h"
+
 /* While space is low, deletions reach the state file this often. */
 #define RECLAIM_MS 1000u
 
@@ -32,7 +34,8 @@ static void report(struct core *core, const struct space_verdict *disk,
         .disk_low = disk->low || sample->state_full || sample->log_full,
         .memory_low = sample->memory_low,
         .memory_high = uses_memory(sample, RESOURCE_MEMORY_HIGH_PERCENT),
-        .memory_full = uses_memory(sample, RESOURCE_MEMORY_FULL_PERCENT),
+        .memory_full = uses_memory(sample, RESOURCE_MEMORY_FULL_PERCENT) &&
+                       !PLANTED(ignore_memory_limit),
     };
     core_report_resources(core, &own);
 }
@@ -58,7 +61,8 @@ struct pressure_decision pressure_decide(struct core *core,
         d.refusal_node = first_node(disk_low);
     } else if (memory_low != 0) {
         d.refusal = CLUSTER_REFUSES_MEMORY;
-        d.refusal_node = first_node(memory_low);
+        d.refusal_node =
+            PLANTED(blame_self) ? sample->node : first_node(memory_low);
     } else {
         d.paused = s->behind != 0;
     }

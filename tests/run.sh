@@ -278,7 +278,7 @@ thread_sanitizer() {
 
 planted_bugs() {
     suite "planted bugs" planted -j "$cores" -L '^planted$'
-    grep -hE '^\w+ +(round|unit test)' "$out/planted-bugs/Testing/Temporary/LastTest.log" |
+    grep -hE '^\w+ +(round|unit test|simulator)' "$out/planted-bugs/Testing/Temporary/LastTest.log" |
         sort || true
 }
 

@@ -2,6 +2,7 @@
 
 #include "base/error.h"
 #include "base/mem.h"
+#include "base/planted.h"
 #include "broker/replica/internal.h"
 
 struct fanout_waiter {
@@ -16,6 +17,7 @@ void replica_fanouts_lead(struct replica *r)
     struct replica_fanouts *f = &r->fanouts;
     struct buf command = {0};
     if (f->in_flight < REPLICA_FANOUTS_IN_FLIGHT &&
+        !(PLANTED(fanouts_need_waiter) && f->waiting.count == 0) &&
         cluster_refusal(r->cluster) == CLUSTER_ACCEPTS &&
         !*cluster_paused(r->cluster) && !cluster_any_busy(r->cluster) &&
         machine_propose_fanout(r->machine, f->in_flight, &command)) {

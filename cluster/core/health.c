@@ -1,5 +1,7 @@
 #include "cluster/core/health.h"
 
+#include "base/planted.h"
+
 #include <assert.h>
 
 /* A longer gap between two steps is the leader's own stall. */
@@ -348,7 +350,8 @@ static void assess(struct health *h, uint64_t id,
 {
     struct health_node *n = &h->nodes[id];
     const struct strain s = measure_strain(h, id, r, m, votes);
-    bool holds_back = s.small || (s.slow && s.outpaced);
+    bool holds_back =
+        (s.small && !PLANTED(wait_for_small)) || (s.slow && s.outpaced);
     h->verdict.strained |= bit_if(holds_back || s.overdue || r->memory_low, id);
     if (!n->serves || has(h->dropped, id)) {
         return;

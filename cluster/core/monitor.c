@@ -1,6 +1,7 @@
 #include "cluster/core/monitor.h"
 
 #include "base/log.h"
+#include "base/planted.h"
 #include "cluster/core/internal.h"
 
 #include <assert.h>
@@ -209,7 +210,8 @@ static void accept_verdict(struct core *c, const struct health_verdict *v)
     if ((v->strained & self_bit(c)) != 0) {
         m->suspension.until_ms = c->now + m->suspension.wait_ms;
     }
-    if (v->needs_all || c->now >= m->suspension.until_ms) {
+    if (v->needs_all ||
+        (c->now >= m->suspension.until_ms && !PLANTED(never_return))) {
         m->suspended = false;
         log_notice("cluster", "this node returns: %s",
                    v->needs_all ? "the cluster needs it for a majority"

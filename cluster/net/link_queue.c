@@ -1,6 +1,7 @@
 #include "cluster/net/link_queue.h"
 
 #include "base/error.h"
+#include "base/planted.h"
 
 #include <assert.h>
 
@@ -78,7 +79,7 @@ bool link_queue_add(struct link_queue *q, enum link_priority priority,
         return false;
     }
     struct buf *to = &q->out.buf;
-    if (priority == LINK_ORDERED && q->fragments) {
+    if (priority == LINK_ORDERED && q->fragments && !PLANTED(no_overtaking)) {
         if (fits_next_write(q, len)) {
             send_window_add(&q->window, len);
         } else {

@@ -37,6 +37,18 @@ UNIT_TESTS = {
         "broker_state_test_backlog",
         "backlog/a_late_refill_is_void_when_its_positions_are_in_use_again"),
 }
+SIMULATION_SEEDS = 20
+# Bugs that break a progress property of the simulator (tests/sim/README.md).
+# name -> the property and a scenario that violates it
+SIMULATIONS = {
+    "wait_for_small": ("P1", "idle,small-memory,replica"),
+    "fan_out_at_once": ("P2", "broadcast,none,all"),
+    "ignore_memory_limit": ("P3", "broadcast,small-memory,voter"),
+    "fanouts_need_waiter": ("P4", "wills,none,all"),
+    "no_overtaking": ("P5", "large,100mbit,all"),
+    "blame_self": ("P6", "idle,small-memory,voter"),
+    "never_return": ("P7", "idle,small-memory,voter"),
+}
 
 
 def found_by(line):
@@ -60,6 +72,26 @@ def run_unit_test(run, name):
     return test if passes == [True, False] else ""
 
 
+def simulate(run, scenario, seed, bug):
+    """The violations of one progress run, as in "P1 P4: what happened"."""
+    done = subprocess.run([built(run, "tests", "sim"), "--machine", "progress",
+                           "--scenario", scenario, "--first", str(seed)],
+                          env=dict(os.environ, PLANTED_BUG=bug),
+                          capture_output=True, text=True)
+    reported = done.stdout.partition("# ")[2].partition("\n")[0]
+    return reported or ("" if done.returncode == 0 else "the simulator failed")
+
+
+def run_simulation(run, name):
+    """The violation, if a seed shows it with the bug and passes without."""
+    wanted, scenario = SIMULATIONS[name]
+    for seed in range(1, SIMULATION_SEEDS + 1):
+        found = simulate(run, scenario, seed, name)
+        if wanted in found.partition(":")[0].split():
+            return "" if simulate(run, scenario, seed, "") else found
+    return ""
+
+
 def run_one(run, directory, name, seed):
     env = dict(os.environ, PLANTED_BUG=name,
                AVOCETD=built(run, "admin", "avocetd"))
@@ -76,11 +108,16 @@ def run_one(run, directory, name, seed):
 def run_all(run, directory, names, seed):
     """Prints a table; how many were missed."""
     missed = 0
-    names = names or [*BUGS, *UNIT_TESTS]
+    names = names or [*BUGS, *UNIT_TESTS, *SIMULATIONS]
     for name in names:
+        if name in SIMULATIONS:
+            by = run_simulation(run, name)
+            missed += not by
+            print("%-22s simulator  %s" % (name, by or "NOT FOUND"), flush=True)
+            continue
         if name not in BUGS and name not in UNIT_TESTS:
             sys.exit("tests/chaos/planted.py does not list the bug %s: add it "
-                     "to BUGS or UNIT_TESTS" % name)
+                     "to BUGS, UNIT_TESTS or SIMULATIONS" % name)
         if name in UNIT_TESTS:
             by = run_unit_test(run, name)
             missed += not by

@@ -4,6 +4,7 @@
 
 #include "base/counter.h"
 #include "base/mem.h"
+#include "base/planted.h"
 #include "broker/state/routing/deliver.h"
 #include "broker/state/routing/receivers.h"
 
@@ -160,7 +161,7 @@ static struct plan plan_of(const struct routing *r,
         (plan.receivers <= m->receiver_budget &&
          fanouts_credit_covers(m->fanouts, m->at.stamp_ms, plan.receivers));
     plan.deferred =
-        plan.receivers > 0 &&
+        plan.receivers > 0 && !PLANTED(fan_out_at_once) &&
         (!affordable || fanouts_precede(m->fanouts, plan.publisher, topic));
     return plan;
 }
