@@ -366,6 +366,7 @@ bool core_apply(struct core *c, unsigned max)
     for (unsigned i = 0; i < max && can_apply(c); i++) {
         core_apply_one(c);
     }
+    monitor_applied(c);
     core_lead_settle(c);
     core_follow_settle(c);
     core_follow_barriers(c);

@@ -16,7 +16,7 @@
 _Static_assert((HEALTH_MARKS - 1) * HEALTH_MARK_MS > HEALTH_LATE_MAX_MS,
                "the marks must reach back to the largest limit");
 
-enum { REPORT_SUSPENDED = 1, REPORT_RECEIVING = 2 };
+enum { REPORT_SUSPENDED = 1, REPORT_RECEIVING = 2, REPORT_SATURATED = 4 };
 enum { VERDICT_ACTIVE = 1, VERDICT_NEEDS_ALL = 2 };
 
 /* ---- encoding */
@@ -36,7 +36,8 @@ void health_report_encode(const struct health_report *r, struct buf *out)
     buf_add_u32(out, r->quorum_ms);
     buf_add_u8(out, r->cause);
     buf_add_u8(out, (uint8_t)((r->suspended ? REPORT_SUSPENDED : 0) |
-                              (r->receiving ? REPORT_RECEIVING : 0)));
+                              (r->receiving ? REPORT_RECEIVING : 0) |
+                              (r->saturated ? REPORT_SATURATED : 0)));
 }
 
 void health_report_decode(struct health_report *r, struct reader *in)
@@ -53,6 +54,7 @@ void health_report_decode(struct health_report *r, struct reader *in)
     uint8_t flags = reader_u8(in);
     r->suspended = (flags & REPORT_SUSPENDED) != 0;
     r->receiving = (flags & REPORT_RECEIVING) != 0;
+    r->saturated = (flags & REPORT_SATURATED) != 0;
 }
 
 void health_verdict_encode(const struct health_verdict *v, struct buf *out)
@@ -254,7 +256,8 @@ static struct majority find_majority(struct health *h,
     CLUSTER_FOREACH_NODE (id, h->serving) {
         const struct resource_report *r = &reports[id];
         const struct health_node *n = &h->nodes[id];
-        fast |= bit_if(!r->busy && !r->behind && n->late_ms < HEALTH_LAG_MS &&
+        fast |= bit_if(!r->busy && !r->behind && !n->report.saturated &&
+                           n->late_ms < HEALTH_LAG_MS &&
                            n->report.write_ms < HEALTH_WRITE_MS,
                        id);
         disk |= bit_if(!r->disk_low, id);

@@ -47,6 +47,7 @@ struct health_report {
     uint8_t cause;      /* why it is suspended or has handed over, or 0 */
     bool suspended;     /* it was dropped, and waits before it returns */
     bool receiving;     /* a large entry is arriving */
+    bool saturated;     /* it has been applying entries without a break */
 };
 
 /* What the leader returns at the end of each answer. */

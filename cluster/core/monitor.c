@@ -8,6 +8,11 @@
 
 /* A stall is remembered for one to two of these periods. */
 #define PEAK_PERIOD_MS 4000u
+/* A node that applies entries for this long without a break is saturated. It is
+ * not held back by another, so it is no part of a healthy majority. */
+#define SATURATED_MS 50u
+/* Saturation counts as a stall of at most this length. */
+#define SATURATION_STALL_MAX_MS 1000u
 /* Behind a longer queue, a probe would measure the load and not the link. */
 #define PROBE_QUEUE_BYTES_MAX (64u << 10)
 /* A leader hands over after it was distant for this long. */
@@ -92,6 +97,15 @@ void monitor_written(struct core *c)
     }
 }
 
+void monitor_applied(struct core *c)
+{
+    struct monitor *m = &c->monitor;
+    uint32_t ms = elapsed(c, m->applying_since);
+    ms = ms < SATURATION_STALL_MAX_MS ? ms : SATURATION_STALL_MAX_MS;
+    peak_note(&m->apply, ms, c->now);
+    track(c, &m->applying_since, c->applied < consensus_commit(c->raft));
+}
+
 void monitor_reported(struct core *c)
 {
     struct monitor *m = &c->monitor;
@@ -165,7 +179,9 @@ struct health_report monitor_report(const struct core *c)
         .present = true,
         .applied = c->applied,
         .write_ms = elapsed(c, m->write_since),
-        .stall_ms = larger(peak(&m->disk), peak(&m->loop)),
+        .stall_ms =
+            larger(larger(peak(&m->disk), peak(&m->loop)), peak(&m->apply)),
+        .saturated = elapsed(c, m->applying_since) >= SATURATED_MS,
         .quorum_ms = quorum_ms(c),
         .suspended = m->suspended,
         .receiving =
@@ -269,7 +285,9 @@ static void note(struct core *c, uint64_t node, const struct health_report *r,
 void monitor_lead_asked(struct core *c, uint64_t node,
                         const struct lease_ask *ask)
 {
-    note(c, node, &ask->health, ask->incarnation);
+    if ((consensus_members(c->raft) & CLUSTER_NODE_BIT(node)) != 0) {
+        note(c, node, &ask->health, ask->incarnation);
+    }
 }
 
 /* Finds the nodes that are kept out because they cannot reach a live node. */

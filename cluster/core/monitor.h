@@ -33,9 +33,10 @@ struct monitor_backoff {
 
 /* All zeros is the initial state. */
 struct monitor {
-    struct monitor_peak disk, loop;
+    struct monitor_peak disk, loop, apply;
     uint64_t write_op, write_since; /* the log write being timed; op 0: none */
     uint64_t behind_since;          /* this node; 0: it is not behind */
+    uint64_t applying_since;        /* 0: no committed entry waits */
     uint64_t paused_since;          /* the cluster; 0: it is not paused */
     uint64_t applied, idle_or_applied_at;
     uint64_t received_at; /* a fragment of a large entry; 0: never */
@@ -65,6 +66,8 @@ struct monitor {
 void monitor_tick(struct core *c);
 /* Log writes have become durable. */
 void monitor_written(struct core *c);
+/* The core has applied all that it can in one go. */
+void monitor_applied(struct core *c);
 /* The node's own resource report has changed. */
 void monitor_reported(struct core *c);
 void monitor_receive_probe(struct core *c, uint64_t node, struct reader *in);

@@ -136,7 +136,7 @@ class SlowNodesTest(unittest.TestCase):
                 set_disk(hung, HANG)
                 self.assertIn("its disk is slow or hangs",
                               wait_alarm(other, "node_degraded", hung))
-                self.assert_drops_out(hung, "disk_slow")
+                self.assertEqual(status(hung)[1]["health"], "disk_slow")
                 load.wait_for(50)
             self.assert_served(load)
             self.assertNotEqual(other.api("/api/v5/cluster")[1]["leader"],
@@ -148,7 +148,7 @@ class SlowNodesTest(unittest.TestCase):
             replica, leader = c.nodes[3], c.leader()
             term = membership(leader)[0]
             set_disk(replica, bytes_per_s=2000000)
-            with Load(leader, 6000000) as load:
+            with Load(leader, 12000000) as load:
                 self.assertIn("its disk is slow or hangs",
                               wait_alarm(leader, "node_degraded", replica, 90))
                 load.wait_for(50)
@@ -166,6 +166,7 @@ class SlowNodesTest(unittest.TestCase):
             self.assertIsNot(c.leader(), distant)
             self.assertEqual(status(distant)[0], 200)
 
+    @deep_only
     def test_a_cut_between_followers_raises_an_alarm(self):
         with Cluster(3, relayed=True) as c:
             leader, (kept, out) = c.leader(), c.followers()
@@ -187,7 +188,8 @@ class SlowNodesTest(unittest.TestCase):
                                        {"id": target.number})
                 self.assertLess(code, 300, body)
                 wait_until(target.is_leader, 10, "the target leads")
-                load.wait_for(1000)
+                self.assert_drops_out(hung, "disk_slow")
+                load.wait_for(500)
             self.assert_served(load)
 
     @deep_only

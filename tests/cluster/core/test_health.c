@@ -148,6 +148,14 @@ Test(health, the_limits_grow_with_the_stalls_of_the_majority)
     cr_assert_eq(ever_due, BIT(3));
 }
 
+Test(health, a_saturated_majority_is_not_held_back)
+{
+    reports[1].saturated = reports[2].saturated = true;
+    speed[3] = 20;
+    run(60000);
+    cr_assert_eq(ever_omitted | ever_due, 0);
+}
+
 Test(health, one_large_entry_may_take_long_but_not_forever)
 {
     run(1000);
