@@ -119,6 +119,8 @@ static const struct {
      "Connections of this node that a peer refused."},
     {"cluster.reproposed",
      "Proposals submitted again, for example after a leader change."},
+    {"cluster.snapshots.cancelled",
+     "Backups and outgoing snapshots cancelled for lack of disk space."},
     {"cluster.snapshots.installed", "Snapshots received and installed."},
     {"cluster.snapshots.not_received",
      "Incoming snapshot transfers that failed."},
