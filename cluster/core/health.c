@@ -296,6 +296,9 @@ static struct strain measure_strain(const struct health *h, uint64_t id,
     /* One entry can take long on a slow link, although the node keeps up. */
     bool excused = n->report.receiving && !is_advancing(n);
     uint32_t late_ms = excused ? 0 : n->late_ms;
+    /* After several such entries, the counter decides whether it is too slow.
+     */
+    bool spared = n->report.receiving && !has(h->omitted, id);
     uint64_t limit_ms = (uint64_t)h->lease_ms + HEALTH_MARK_MS;
     limit_ms = limit_ms > HEALTH_LATE_MIN_MS ? limit_ms : HEALTH_LATE_MIN_MS;
 
@@ -303,8 +306,9 @@ static struct strain measure_strain(const struct health *h, uint64_t id,
         .slow = r->behind || hangs || late_ms >= HEALTH_LATE_MS,
         .outpaced = r->disk_low ? m->fast_with_disk : m->fast,
         .small = r->memory_low && (votes ? m->memory_ample : m->memory_enough),
-        .overdue = n->late_ms >= HEALTH_LATE_MAX_MS ||
-                   (m->fast && late_ms >= limit_ms + m->allowance_ms),
+        .overdue =
+            n->late_ms >= HEALTH_LATE_MAX_MS ||
+            (m->fast && !spared && late_ms >= limit_ms + m->allowance_ms),
         .slow_by = CLUSTER_CAUSE_LATE,
     };
     s.busy = s.slow || r->busy || n->late_ms >= HEALTH_LAG_MS;

@@ -46,7 +46,7 @@ struct health_report {
     bool present;       /* false: an older version sent the request */
     uint8_t cause;      /* why it is suspended or has handed over, or 0 */
     bool suspended;     /* it was dropped, and waits before it returns */
-    bool receiving;     /* a large entry is arriving */
+    bool receiving;     /* it waits for a large entry that is arriving */
     bool saturated;     /* it has been applying entries without a break */
 };
 

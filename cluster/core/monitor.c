@@ -184,8 +184,9 @@ struct health_report monitor_report(const struct core *c)
         .saturated = elapsed(c, m->applying_since) >= SATURATED_MS,
         .quorum_ms = quorum_ms(c),
         .suspended = m->suspended,
-        .receiving =
-            m->received_at != 0 && elapsed(c, m->received_at) < HEALTH_LATE_MS,
+        .receiving = m->received_at != 0 &&
+                     elapsed(c, m->applying_since) < HEALTH_LAG_MS &&
+                     elapsed(c, m->received_at) < HEALTH_LATE_MS,
     };
     if (m->suspended) {
         r.cause = m->suspended_for;

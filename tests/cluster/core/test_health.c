@@ -167,6 +167,17 @@ Test(health, one_large_entry_may_take_long_but_not_forever)
     cr_assert_eq(health.due, BIT(3));
 }
 
+Test(health, a_node_on_a_slow_link_is_omitted_before_it_is_dropped)
+{
+    run(1000);
+    speed[3] = 10;
+    reports[3].receiving = true;
+    run(2000);
+    cr_assert_eq(ever_due, 0);
+    run(1000);
+    cr_assert_eq(ever_omitted & ever_due, BIT(3));
+}
+
 Test(health, a_voter_leaves_for_memory_only_if_the_others_have_room)
 {
     resources[1].memory_high = true;

@@ -139,6 +139,26 @@ Test(monitor, a_barrier_waits_less_than_three_seconds_for_a_stuck_node)
     cr_assert_eq(nodes[leader].barriers, 1);
 }
 
+static bool applies_except_on_follower(void *ctx)
+{
+    return ((struct node *)ctx)->id != follower_id();
+}
+
+Test(monitor, arriving_entries_do_not_excuse_a_node_that_cannot_apply)
+{
+    uint64_t leader = leader_id();
+    uint64_t stuck = follower_id();
+    static struct cluster_events blocked;
+    blocked = events;
+    blocked.can_apply = applies_except_on_follower;
+    nodes[stuck].core->events = &blocked;
+    for (int i = 0; i < 40; i++) {
+        core_receiving(nodes[stuck].core, leader);
+        work(leader, 100);
+    }
+    cr_assert_eq(core_live(nodes[leader].core) & CLUSTER_NODE_BIT(stuck), 0);
+}
+
 Test(monitor, the_wait_doubles_with_each_relapse)
 {
     uint64_t id = follower_id();
