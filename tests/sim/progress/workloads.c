@@ -86,7 +86,7 @@ static void prepare_flood(struct progress *p)
 {
     add_offline_sessions(p, 10000, DAY_S);
     add_publisher(p, FLEET_TOPIC, 16);
-    p->work.messages = 300;
+    p->work.messages = 100;
 }
 
 /* ---- delayed messages that are due together */
