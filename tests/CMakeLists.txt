@@ -321,6 +321,10 @@ if(sim_sources)
   add_test(NAME sim_twice COMMAND sim --seeds 8 --twice)
   set_tests_properties(sim_again sim_twice PROPERTIES TIMEOUT 1800 LABELS sim)
   add_label(asan sim_again)
+  add_test(NAME sim_flood COMMAND sim --machine progress --nodes 3 --first 3
+    --scenario flood,restart,all)
+  set_tests_properties(sim_flood PROPERTIES TIMEOUT 1800 LABELS sim)
+  deep_only(sim_flood)
 endif()
 
 # ThreadSanitizer makes a node several times slower.

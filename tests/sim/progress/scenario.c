@@ -17,6 +17,8 @@ static const struct {
     {"flood", false},
     /* P3: the copies of one such message need more than the last 9 %. */
     {"large,small-memory", true},
+    /* P1: a leader that is only slow keeps its role. */
+    {"flood,slow-cpu,leader", true},
 };
 
 /* Moves *list past its first word, and returns that word. */
