@@ -1,6 +1,7 @@
 """Rolling upgrades from a release, which released.sh builds from the git history.
 UPGRADE_FROM names the release: 0.2.0 (the default) or 0.1.0."""
 import json
+import os
 import shutil
 import time
 import unittest
