@@ -61,8 +61,8 @@ static inline int open_log(const struct offline_options *opt,
     return entry_log_open(out, &env, error);
 }
 
-static inline struct env_options
-state_env_of(const struct offline_options *opt, const char *path)
+static inline struct env_options state_env_of(const struct offline_options *opt,
+                                              const char *path)
 {
     struct env_options env = env_of(opt, path, "state", opt->state_format);
     env.version_max = opt->state_format_max;

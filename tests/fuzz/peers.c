@@ -7,7 +7,7 @@
 
 #include <assert.h>
 
-#define FRAMES_MAX     64u /* by then each kind has been sent */
+#define FRAMES_MAX     96u /* by then each kind has been sent */
 #define GREETING_BYTES 37u
 
 struct peer {
