@@ -132,13 +132,15 @@ failures_in() {
 # ---- building
 
 compile() {
-    local preset=$1
+    local preset=$1 targets=()
     # --fresh: for a build directory that another generator or compiler has configured.
     if ! cmake --preset "$preset" >"$out/configure-$preset.log" 2>&1 ||
         grep -q 'require your cache to be deleted' "$out/configure-$preset.log"; then
         cmake --preset "$preset" --fresh >/dev/null || return
     fi
-    cmake --build --preset "$preset" -j "$cores" 2>&1 | { grep -v '^\[' || true; } | tail -n 40
+    if [ "$preset" = asan ]; then mapfile -t targets < <(asan_targets); fi
+    cmake --build --preset "$preset" -j "$cores" ${targets:+--target "${targets[@]}"} 2>&1 |
+        { grep -v '^\[' || true; } | tail -n 40
 }
 
 # build PRESET: the tests of a preset that does not build are not run.
@@ -172,7 +174,7 @@ suite() {
     directory=$out/${name//[^a-zA-Z0-9]/-}
     mkdir "$directory"
     echo "subdirs(\"$PWD/build/$preset/tests\")" >"$directory/CTestTestfile.cmake"
-    [ "$tier" = deep ] || set -- "$@" -E "^($(left_out "$directory" | paste -sd '|'))\$"
+    [ "$tier" = deep ] || set -- "$@" -E "$(left_out "$directory" | one_of)"
     ctest --test-dir "$directory" --output-on-failure "$@" 2>&1 | tee "$directory/log" |
         grep --line-buffered -vE '^ +Start |^Internal ctest|^Test project' || true
     summary=$(grep -E '^[0-9]+% tests passed, [0-9]+ tests failed out of [0-9]+' "$directory/log" |
@@ -244,11 +246,31 @@ static_checks() {
     step "line coverage of the codec" tests/coverage.sh codec || true
 }
 
-# The stage asan runs all of these too. Then the first tier repeats only every fourth with gcc.
-unit_tests() {
-    local sample=()
-    if [ "$tier" = first ] && wanted asan; then sample=(-I "$((seed % 4 + 1)),,4"); fi
-    suite "unit tests" dev -j $((2 * cores)) -L '^(unit|fuzz)$' "${sample[@]}"
+# Sanitizers make a test several times slower, so the first tier samples: every fourth unit
+# test, every second process test, and all fuzz targets.
+# asan_tests LABEL STRIDE: prints the names of the selected tests.
+asan_tests() {
+    local stride=$2
+    [ "$tier" = first ] || stride=1
+    tests_with "$1" build/asan | awk -v n="$stride" -v seed="$seed" '(NR + seed) % n == 0'
+}
+
+# What the selected tests need. A unit test and its program have the same name.
+asan_targets() {
+    [ "$tier" = first ] || return 0
+    printf '%s\n' admin/all plugins/all sim
+    asan_tests unit 4
+    tests_with fuzz build/asan | grep -vxFf <(tests_with deep build/asan)
+}
+
+one_of() { echo "^($(paste -sd '|'))\$"; }
+
+address_sanitizer() {
+    is_built asan || return 0
+    suite "process tests with ASan and UBSan" asan -j $((2 * cores)) \
+        -R "$(asan_tests asan 2 | one_of)"
+    suite "unit tests and fuzzing with ASan and UBSan" asan -j $((2 * cores)) \
+        -R "$({ asan_tests unit 4 && asan_tests fuzz 1; } | one_of)"
 }
 
 simulation() {
@@ -311,13 +333,12 @@ if wanted sim; then in_background sim simulation; fi
 if wanted process; then
     suite "process tests" dev -j "$slots" -LE '^(unit|fuzz|abuse|chaos|sim|upgrade)$'
 fi
-if wanted unit; then unit_tests; fi
+if wanted unit; then suite "unit tests" dev -j $((2 * cores)) -L '^(unit|fuzz)$'; fi
 if wanted abuse; then suite "hostile clients" dev -j "$slots" -L '^abuse$'; fi
 if wanted chaos; then suite "fault campaign" dev -L '^chaos$'; fi
 if wanted asan; then
     finish asan
-    suite "process tests with ASan and UBSan" asan -j $((2 * cores)) -L '^asan$'
-    suite "unit tests and fuzzing with ASan and UBSan" asan -j $((2 * cores)) -L '^(unit|fuzz)$'
+    address_sanitizer
 fi
 if wanted upgrade; then
     finish upgrade
