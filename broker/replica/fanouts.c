@@ -11,16 +11,17 @@ struct fanout_waiter {
 };
 
 /* Fan-outs yield before publishers have to: they stop while a node is busy
- * with the copies that it has. */
+ * with the copies that it has. A second slice in flight would add a tenth to
+ * their rate, and double the wait of other clients. */
 void replica_fanouts_lead(struct replica *r)
 {
     struct replica_fanouts *f = &r->fanouts;
     struct buf command = {0};
-    if (f->in_flight < REPLICA_FANOUTS_IN_FLIGHT &&
+    if (f->in_flight == 0 &&
         !(PLANTED(fanouts_need_waiter) && f->waiting.count == 0) &&
         cluster_refusal(r->cluster) == CLUSTER_ACCEPTS &&
         !*cluster_paused(r->cluster) && !cluster_any_busy(r->cluster) &&
-        machine_propose_fanout(r->machine, f->in_flight, &command)) {
+        machine_propose_fanout(r->machine, &command)) {
         f->in_flight++;
         replica_propose_part(r, REPLICA_PART_DUTY, buf_bytes(&command), 1,
                              &f->in_flight, NULL);

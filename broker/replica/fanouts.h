@@ -7,8 +7,6 @@
 #include "base/hashmap.h"
 #include "broker/replica/replica.h"
 
-#define REPLICA_FANOUTS_IN_FLIGHT 2u
-
 struct replica_fanouts {
     struct u64map waiting; /* struct fanout_waiter by message id */
     struct buf done;       /* by the entry that is being applied */

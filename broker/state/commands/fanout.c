@@ -78,16 +78,13 @@ void machine_do_fanout(struct machine *m, const uint32_t *command,
             spend(&budget, 1);
         }
     }
-    m->fanout_cut_short = fanouts_count(m->fanouts) > 0;
 }
 
 /* ---- the leader */
 
-bool machine_propose_fanout(struct machine *m, unsigned in_flight,
-                            struct buf *out)
+bool machine_propose_fanout(struct machine *m, struct buf *out)
 {
-    if (fanouts_count(m->fanouts) == 0 || backlog_disk_is_full(m) ||
-        (in_flight > 0 && !m->fanout_cut_short)) {
+    if (fanouts_count(m->fanouts) == 0 || backlog_disk_is_full(m)) {
         return false;
     }
     command_encode(out, &(struct command){.type = COMMAND_FANOUT,

@@ -5,10 +5,8 @@
 
 #include "broker/state/model/events.h"
 
-/* Appends a FANOUT if more work waits than `in_flight` earlier ones will do,
- * and if the backlogs have room on disk. */
-bool machine_propose_fanout(struct machine *m, unsigned in_flight,
-                            struct buf *out);
+/* Appends a FANOUT if work waits and the backlogs have room on disk. */
+bool machine_propose_fanout(struct machine *m, struct buf *out);
 
 /* The leader holds back the commands that publish stored messages while the
  * fan-outs of such messages take too much memory. Delayed messages and

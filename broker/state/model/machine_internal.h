@@ -46,7 +46,7 @@
 #define MACHINE_RECEIVERS_FREE  8u
 #define MACHINE_RECEIVERS_ENTRY 32768u
 /* Receivers of one FANOUT. */
-#define MACHINE_FANOUT_MAX 8192u
+#define MACHINE_FANOUT_MAX 4096u
 
 /* One node as the log has it. Commands of an incarnation that is not the live
  * one are void; what it left behind is settled in slices, oldest first. */
@@ -147,7 +147,6 @@ struct machine {
     /* See letters_review_space(). */
     uint64_t letters_scan_ms, letters_threshold, letters_cap;
 
-    bool fanout_cut_short;    /* not replicated: by the last FANOUT */
     uint64_t sink_generation; /* not replicated; see sink_generation() */
 
     /* Scratch of one apply. */

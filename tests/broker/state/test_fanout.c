@@ -76,7 +76,7 @@ static uint64_t stored(void)
 static bool leader_has_a_slice(void)
 {
     struct buf command = {0};
-    bool has = machine_propose_fanout(f->m[0], 0, &command);
+    bool has = machine_propose_fanout(f->m[0], &command);
     buf_close(&command);
     return has;
 }
