@@ -80,6 +80,7 @@ class BrokerTest(unittest.TestCase):
                          ["a|21.5|sensors/a/temperature"])
         self.assert_hidden(PASSWORD)
 
+    @unittest.skipIf(os.environ.get("AVOCET_NO_KAFKA"), "ThreadSanitizer crashes in librdkafka")
     def test_kafka(self):
         kafka = self.enterContext(MockKafka(brokers=3))
         kafka.create_topic("events.door", partitions=3)
