@@ -277,7 +277,7 @@ simulation() {
     is_built dev || return 0
     suite "simulation" dev -L '^sim$' -j "$cores"
     grep -h '^seeds [0-9]' "$out/simulation/Testing/Temporary/LastTest.log" | sort -n -k 2 |
-        awk 'NR == 1 { first = $2 } END { print "simulated seeds " first " to " $4 }'
+        awk -v first="$seed" 'END { print "simulated seeds " first " to " $4 }'
 }
 
 # A node goes on after a data race and may be killed later, so the reports go to files.

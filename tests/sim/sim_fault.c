@@ -2,6 +2,7 @@
 #include "tests/sim/sim_world.h"
 
 #include "base/error.h"
+#include "cluster/core/internal.h"
 
 #include <stdio.h>
 
@@ -158,6 +159,11 @@ static bool may_lose(const struct sim *s, const struct cluster_status *st,
     for (unsigned i = 1; i <= s->opt.nodes; i++) {
         if (s->nodes[i].disk.term > st->term) {
             return false; /* the members may be others by now */
+        }
+        /* An answer that is on its way may confirm a removal. With this disk
+         * lost too, one voter of three would be left. */
+        if (s->nodes[i].core != NULL && s->nodes[i].core->removing != 0) {
+            return false;
         }
     }
     for (size_t i = 0; i < st->member_count; i++) {
