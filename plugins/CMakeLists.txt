@@ -13,6 +13,17 @@ target_link_libraries(base_shared PUBLIC flags PkgConfig::EVENT)
 set_target_properties(base_shared PROPERTIES POSITION_INDEPENDENT_CODE ON
   C_VISIBILITY_PRESET hidden)
 
+# What the PostgreSQL plugin and the PostgreSQL sink have in common.
+pkg_check_modules(PQ IMPORTED_TARGET GLOBAL libpq>=14)
+if(NOT PQ_FOUND)
+  message(FATAL_ERROR "libpq 14 is required. Run "
+    "'deploy/dependencies.sh build', or install libpq-dev.")
+endif()
+add_library(libpq_shared STATIC libpq/connection.c libpq/conninfo.c kit/error_line.c)
+target_link_libraries(libpq_shared PUBLIC flags PkgConfig::PQ)
+set_target_properties(libpq_shared PROPERTIES POSITION_INDEPENDENT_CODE ON
+  C_VISIBILITY_PRESET hidden)
+
 # `parts`: of kit/, what the plugin needs. Its tests link the same objects.
 function(shared_plugin folder parts)
   get_filename_component(name ${folder} NAME)

@@ -39,9 +39,11 @@ includes plugins/kit "plugins/api|base"
 for plugin in passwd acl psk subscribe http jwt rewrite webhook; do
     includes "plugins/$plugin" "plugins/kit|plugins/api|base"
 done
+includes plugins/libpq "plugins/kit|base"
+includes plugins/postgresql "plugins/(libpq|passwd|kit|api)|base/sched|base"
 includes plugins/sinks base
 for destination in common http postgresql kafka; do
-    includes "plugins/sinks/$destination" "plugins/sinks(/common)?|plugins/kit|base"
+    includes "plugins/sinks/$destination" "plugins/sinks(/common)?|plugins/(libpq|kit)|base"
 done
 includes plugins/database "plugins/passwd|plugins/kit|plugins/api|base"
 mqtt="broker/mqtt|base"

@@ -1,10 +1,9 @@
 # The destinations of sinks. Each is a shared object, lib/avocet/sink_TYPE.so,
 # so that only a node that uses it needs its client library.
-pkg_check_modules(PQ IMPORTED_TARGET GLOBAL libpq>=14)
 pkg_check_modules(RDKAFKA IMPORTED_TARGET GLOBAL rdkafka>=2)
-if(NOT PQ_FOUND OR NOT RDKAFKA_FOUND)
-  message(FATAL_ERROR "libpq 14 and librdkafka 2 are required. Run "
-    "'deploy/dependencies.sh build', or install libpq-dev and librdkafka-dev.")
+if(NOT RDKAFKA_FOUND)
+  message(FATAL_ERROR "librdkafka 2 is required. Run "
+    "'deploy/dependencies.sh build', or install librdkafka-dev.")
 endif()
 
 function(sink_library name folder)
@@ -31,8 +30,8 @@ function(sink_destination type)
 endfunction()
 
 sink_library(sink_common common PkgConfig::JANSSON OpenSSL::Crypto)
-target_sources(sink_common PRIVATE ../kit/template.c)
+target_sources(sink_common PRIVATE ../kit/error_line.c ../kit/template.c)
 sink_destination(http PkgConfig::CURL)
 target_sources(sink_http PRIVATE ../kit/endpoint.c)
-sink_destination(postgresql PkgConfig::PQ)
+sink_destination(postgresql libpq_shared)
 sink_destination(kafka PkgConfig::RDKAFKA)

@@ -1,39 +1,19 @@
 #include "plugins/sinks/common/result.h"
 
-#include "base/text.h"
+#include "plugins/kit/error_line.h"
 
 #include <assert.h>
 #include <stdarg.h>
-#include <stdio.h>
 #include <stdlib.h>
+
+_Static_assert(SINK_ERROR_SIZE == ERROR_LINE_SIZE, "the buffers are the same");
 
 int sink_error(char *error, const char *format, ...)
 {
-    char text[SINK_ERROR_SIZE];
     va_list arguments;
     va_start(arguments, format);
-    (void)vsnprintf(text, sizeof text, format, arguments);
+    (void)error_line_va(error, format, arguments);
     va_end(arguments);
-
-    size_t used = 0;
-    for (const char *p = text; *p != '\0';) {
-        size_t spaces = strspn(p, " \t\r\n");
-        size_t size = text_printable((const uint8_t *)p, strlen(p));
-        if (spaces > 0) {
-            p += spaces;
-            if (used > 0 && *p != '\0') {
-                error[used++] = ' ';
-            }
-        } else if (size == 0) {
-            error[used++] = '?';
-            p++;
-        } else {
-            memcpy(error + used, p, size);
-            used += size;
-            p += size;
-        }
-    }
-    error[used] = '\0';
     return -1;
 }
 

@@ -1,10 +1,11 @@
 /* The PostgreSQL destination: one statement for each message, pipelined in one
  * transaction. Values are always bound parameters. */
 #include "base/mem.h"
+#include "plugins/libpq/connection.h"
 #include "plugins/sinks/common/chunks.h"
 #include "plugins/sinks/common/result.h"
 #include "plugins/sinks/common/template.h"
-#include "plugins/sinks/postgresql/connection.h"
+#include "plugins/sinks/postgresql/settings.h"
 
 #define BYTEA_OID 17u
 /* The server closes the connection if a protocol message reaches 1 GiB. */
@@ -38,56 +39,37 @@ static int validate(const json_t *settings, char *error)
     return postgresql_settings_read(&parsed, settings, error);
 }
 
-static const char *field_of(const PGresult *failure, int field)
-{
-    const char *text = PQresultErrorField(failure, field);
-    return text != NULL ? text : "";
-}
-
-static bool has_state(const PGresult *failure, const char *prefix)
-{
-    return strncmp(field_of(failure, PG_DIAG_SQLSTATE), prefix,
-                   strlen(prefix)) == 0;
-}
-
-static int report_failure(const PGresult *failure, char *error)
-{
-    const char *state = field_of(failure, PG_DIAG_SQLSTATE);
-    if (state[0] == '\0') {
-        return sink_error(error, "libpq: %s", PQresultErrorMessage(failure));
-    }
-    return sink_error(error, "%.280s (SQLSTATE %s)",
-                      field_of(failure, PG_DIAG_MESSAGE_PRIMARY), state);
-}
-
 /* Did the content of a message cause this failure? In doubt it did not: a
  * backlog loses nothing, but the storage for dead letters is bounded. */
 static bool is_caused_by_message(const struct postgresql_sink *sink,
                                  const PGresult *failure)
 {
     bool names_constraint =
-        field_of(failure, PG_DIAG_CONSTRAINT_NAME)[0] != '\0';
-    if (has_state(failure, "2200H")) { /* a sequence is exhausted */
+        postgresql_failure_field(failure, PG_DIAG_CONSTRAINT_NAME)[0] != '\0';
+    if (postgresql_has_state(failure, "2200H")) { /* a sequence is exhausted */
         return false;
     }
-    if (has_state(failure, "23502")) { /* not_null_violation */
+    if (postgresql_has_state(failure, "23502")) { /* not_null_violation */
         /* Without a statement, the table has a column that nothing fills. */
         return sink->settings.statement != NULL;
     }
-    if (has_state(failure, "23514")) { /* check_violation */
-        return names_constraint;       /* otherwise a partition is missing */
+    if (postgresql_has_state(failure, "23514")) { /* check_violation */
+        return names_constraint; /* otherwise a partition is missing */
     }
-    if (has_state(failure, "54000")) { /* program_limit_exceeded */
+    if (postgresql_has_state(failure, "54000")) { /* program_limit_exceeded */
         /* A value is too large for an index. Other limits are the server's. */
-        return names_constraint ||
-               strstr(field_of(failure, PG_DIAG_SOURCE_FUNCTION),
-                      "form_tuple") != NULL;
+        return names_constraint || strstr(postgresql_failure_field(
+                                              failure, PG_DIAG_SOURCE_FUNCTION),
+                                          "form_tuple") != NULL;
     }
-    return has_state(failure, "22") ||    /* data exception */
-           has_state(failure, "23") ||    /* integrity constraint violation */
-           has_state(failure, "44000") || /* with_check_option_violation */
-           has_state(failure, "54001") || /* JSON is nested too deeply */
-           has_state(failure, "P0001");   /* RAISE EXCEPTION */
+    return postgresql_has_state(failure, "22") || /* data exception */
+           postgresql_has_state(failure,
+                                "23") || /* integrity constraint violation */
+           postgresql_has_state(failure,
+                                "44000") || /* with_check_option_violation */
+           postgresql_has_state(failure,
+                                "54001") || /* JSON is nested too deeply */
+           postgresql_has_state(failure, "P0001"); /* RAISE EXCEPTION */
 }
 
 /* Runs one command in a transaction that ends with `end`. Its parameters are
@@ -104,10 +86,9 @@ static int run_command(struct postgresql_sink *sink, const char *sql,
                                        NULL, values, NULL, NULL, 0));
     int status = postgresql_finish(connection, end, &reply, error);
     if (reply.failure != NULL) {
-        status = report_failure(reply.failure, error);
+        status = postgresql_report_failure(reply.failure, error);
     }
-    PQclear(reply.failure);
-    PQclear(reply.description);
+    postgresql_reply_clear(&reply);
     return status;
 }
 
@@ -124,8 +105,8 @@ static int describe_statement(struct postgresql_sink *sink,
     postgresql_count(connection, PQsendDescribePrepared(connection->pq, ""));
     int status = postgresql_finish(connection, "ROLLBACK", &reply, error);
     if (reply.failure != NULL) {
-        status = report_failure(reply.failure, error);
-        *lacks_default_table = has_state(reply.failure, "42P01") &&
+        status = postgresql_report_failure(reply.failure, error);
+        *lacks_default_table = postgresql_has_state(reply.failure, "42P01") &&
                                sink->settings.table == NULL &&
                                sink->settings.statement == NULL;
     } else if (status == 0 &&
@@ -137,8 +118,7 @@ static int describe_statement(struct postgresql_sink *sink,
     for (int i = 0; status == 0 && i < sink->parameter_count; i++) {
         sink->types[i] = PQparamtype(reply.description, i);
     }
-    PQclear(reply.failure);
-    PQclear(reply.description);
+    postgresql_reply_clear(&reply);
     return status;
 }
 
@@ -252,10 +232,9 @@ write_chunk(void *instance, const struct sink_chunk *chunk, char *error)
         postgresql_disconnect(connection);
     }
     if (reply.failure != NULL) {
-        (void)report_failure(reply.failure, error);
+        (void)postgresql_report_failure(reply.failure, error);
     }
-    PQclear(reply.failure);
-    PQclear(reply.description);
+    postgresql_reply_clear(&reply);
     return status;
 }
 
@@ -275,13 +254,23 @@ static char *insert_statement(const char *table)
     return statement;
 }
 
+static int init_connection(struct postgresql_sink *sink, char *error)
+{
+    const struct postgresql_options options = {
+        .conninfo = sink->settings.connection,
+        .password = sink->settings.password,
+        .interrupted = SINK_INTERRUPTED,
+        .timeout_ms = sink->settings.timeout_ms};
+    return postgresql_connection_init(&sink->connection, &options, error);
+}
+
 static void *open_sink(const char *name, const json_t *json, char *error)
 {
     struct postgresql_sink *sink = mem_zalloc(1, sizeof *sink);
     struct postgresql_settings *settings = &sink->settings;
     sink->json = json_deep_copy(json);
     if (postgresql_settings_read(settings, sink->json, error) != 0 ||
-        postgresql_connection_init(&sink->connection, settings, error) != 0) {
+        init_connection(sink, error) != 0) {
         json_decref(sink->json);
         mem_free(sink);
         return NULL;

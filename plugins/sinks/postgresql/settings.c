@@ -1,5 +1,6 @@
 #include "plugins/sinks/postgresql/settings.h"
 
+#include "plugins/libpq/conninfo.h"
 #include "plugins/sinks/common/result.h"
 #include "plugins/sinks/common/template.h"
 
@@ -7,46 +8,6 @@
 #include <stdio.h>
 
 #define IDENTIFIER_MAX 63u
-
-/* A password with an unencoded '@' or '/' spills from a URI into these options,
- * where it would not be hidden. */
-static bool is_misparsed(const PQconninfoOption *option, bool is_uri)
-{
-    const char *value = option->val;
-    if (strcmp(option->keyword, "port") == 0) {
-        return value[strspn(value, "0123456789,")] != '\0';
-    }
-    return is_uri && strchr(value, '@') != NULL &&
-           (strcmp(option->keyword, "host") == 0 ||
-            strcmp(option->keyword, "dbname") == 0);
-}
-
-/* libpq's own errors quote the string, which may contain a password. */
-static int check_connection(const char *text, char *error)
-{
-    PQconninfoOption *options = PQconninfoParse(text, NULL);
-    bool valid = options != NULL;
-    bool has_connect_timeout = false;
-    for (size_t i = 0; valid && options[i].keyword != NULL; i++) {
-        if (options[i].val != NULL) {
-            valid = !is_misparsed(&options[i], strstr(text, "://") != NULL);
-            has_connect_timeout |=
-                strcmp(options[i].keyword, "connect_timeout") == 0;
-        }
-    }
-    PQconninfoFree(options);
-    if (!valid) {
-        return sink_error(
-            error, "connection is not a valid libpq connection string; use "
-                   "\"host=HOST dbname=NAME user=USER\" or "
-                   "postgresql://USER@HOST:PORT/NAME, and the password field");
-    }
-    if (has_connect_timeout) {
-        return sink_error(error, "connection: connect_timeout has no effect; "
-                                 "use the timeout_s field");
-    }
-    return 0;
-}
 
 static bool is_table_name(const char *name)
 {
@@ -99,7 +60,8 @@ int postgresql_settings_read(struct postgresql_settings *out,
     };
     if (sink_fields_read(fields, sizeof fields / sizeof fields[0], settings,
                          error) != 0 ||
-        check_connection(out->connection, error) != 0) {
+        postgresql_check_conninfo(out->connection, "the timeout_s field",
+                                  error) != 0) {
         return -1;
     }
     if (out->table != NULL && out->statement != NULL) {

@@ -1,24 +1,24 @@
-#include "plugins/sinks/postgresql/connection.h"
+#include "plugins/libpq/connection.h"
 
 #include "base/clock.h"
 #include "base/mem.h"
-#include "plugins/sinks/common/result.h"
 
 #include <assert.h>
 #include <errno.h>
 #include <poll.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 
 int postgresql_connection_init(struct postgresql_connection *connection,
-                               const struct postgresql_settings *settings,
+                               const struct postgresql_options *options,
                                char *error)
 {
     *connection = (struct postgresql_connection){
-        .settings = settings, .interrupt_fd = eventfd(0, EFD_CLOEXEC)};
+        .options = *options, .interrupt_fd = eventfd(0, EFD_CLOEXEC)};
     if (connection->interrupt_fd < 0) {
-        return sink_error(error, "cannot create an eventfd: %s",
+        return error_line(error, "cannot create an eventfd: %s",
                           strerror(errno));
     }
     return 0;
@@ -26,8 +26,7 @@ int postgresql_connection_init(struct postgresql_connection *connection,
 
 static void start_timer(struct postgresql_connection *connection)
 {
-    connection->deadline_ms =
-        clock_mono_ms() + connection->settings->timeout_ms;
+    connection->deadline_ms = clock_mono_ms() + connection->options.timeout_ms;
     connection->timed_out = false;
 }
 
@@ -44,21 +43,23 @@ static int wait_for_socket(struct postgresql_connection *connection,
                     : 0;
     } while (ready < 0 && errno == EINTR);
     if (ready < 0) {
-        return sink_error(error, "poll failed: %s", strerror(errno));
+        return error_line(error, "poll failed: %s", strerror(errno));
     }
     if (ready == 0) {
         connection->timed_out = true;
-        return sink_error(error, "PostgreSQL did not respond within %u s",
-                          connection->settings->timeout_ms / 1000);
+        return error_line(error, "PostgreSQL did not respond within %g s",
+                          connection->options.timeout_ms / 1000.0);
     }
-    return fds[0].revents != 0 ? sink_error(error, SINK_INTERRUPTED) : 0;
+    return fds[0].revents != 0
+               ? error_line(error, "%s", connection->options.interrupted)
+               : 0;
 }
 
 static int report_libpq_error(const struct postgresql_connection *connection,
                               char *error)
 {
     const char *text = PQerrorMessage(connection->pq);
-    return sink_error(error, "%s",
+    return error_line(error, "%s",
                       text[0] != '\0' ? text
                                       : "the connection to PostgreSQL failed");
 }
@@ -83,7 +84,7 @@ static char *rotate_list(const char *list, unsigned first)
  * The list of hosts is therefore rotated after each time-out. */
 static PGconn *start_connecting(const struct postgresql_connection *connection)
 {
-    const struct postgresql_settings *settings = connection->settings;
+    const struct postgresql_options *settings = &connection->options;
     /* Later entries override the connection string, unless they are NULL. */
     const char *const keywords[] = {"dbname",
                                     "host",
@@ -93,10 +94,10 @@ static PGconn *start_connecting(const struct postgresql_connection *connection)
                                     "client_encoding",
                                     "fallback_application_name",
                                     NULL};
-    const char *values[] = {settings->connection, NULL,   NULL,     NULL,
-                            settings->password,   "UTF8", "avocet", NULL};
+    const char *values[] = {settings->conninfo, NULL,   NULL,     NULL,
+                            settings->password, "UTF8", "avocet", NULL};
     char *lists[3] = {NULL};
-    PQconninfoOption *options = PQconninfoParse(settings->connection, NULL);
+    PQconninfoOption *options = PQconninfoParse(settings->conninfo, NULL);
     for (size_t i = 0; options != NULL && options[i].keyword != NULL; i++) {
         for (size_t k = 0; k < 3; k++) {
             if (options[i].val != NULL &&
@@ -187,7 +188,7 @@ void postgresql_begin(struct postgresql_connection *connection)
      * disappears. The settings are local, so that a pooler can share sessions.
      */
     char sql[400];
-    unsigned timeout_ms = connection->settings->timeout_ms;
+    unsigned timeout_ms = connection->options.timeout_ms;
     (void)snprintf(
         sql, sizeof sql,
         "SELECT set_config('statement_timeout', '%u', true),"
@@ -198,9 +199,46 @@ void postgresql_begin(struct postgresql_connection *connection)
     assert(connection->pq != NULL);
     connection->queued = 0;
     connection->send_failed = false;
+    connection->rows_index = SIZE_MAX;
     start_timer(connection);
     postgresql_queue(connection, "BEGIN");
     postgresql_queue(connection, sql);
+}
+
+void postgresql_want_rows(struct postgresql_connection *connection,
+                          struct postgresql_row_limits limits)
+{
+    connection->rows_index = connection->queued;
+    connection->row_limits = limits;
+}
+
+/* Appends a single-row result to the reply, and deducts it from the limits.
+ * Returns false if libpq is out of memory. */
+static bool collect_row(struct postgresql_reply *reply, const PGresult *row,
+                        struct postgresql_row_limits *left)
+{
+    size_t bytes = 0;
+    for (int column = 0; column < PQnfields(row); column++) {
+        bytes += (size_t)PQgetlength(row, 0, column);
+    }
+    reply->truncated |= left->rows == 0 || bytes > left->bytes;
+    if (reply->truncated) {
+        return true;
+    }
+    left->rows--;
+    left->bytes -= bytes;
+    if (reply->rows == NULL) {
+        reply->rows = PQcopyResult(row, PG_COPYRES_ATTRS);
+    }
+    int index = PQntuples(reply->rows);
+    bool copied = reply->rows != NULL;
+    for (int column = 0; copied && column < PQnfields(row); column++) {
+        int size =
+            PQgetisnull(row, 0, column) ? -1 : PQgetlength(row, 0, column);
+        copied = PQsetvalue(reply->rows, index, column,
+                            PQgetvalue(row, 0, column), size) != 0;
+    }
+    return copied;
 }
 
 /* Sends and receives until PQgetResult() would not block. */
@@ -245,7 +283,21 @@ static int read_results(struct postgresql_connection *connection,
         PGresult *result = PQgetResult(connection->pq);
         ExecStatusType status = PQresultStatus(result);
         if (result == NULL) {
-            index++;
+            /* libpq accepts this only before it parses the command's results.
+             */
+            if (++index == connection->rows_index && reply->failure == NULL &&
+                PQsetSingleRowMode(connection->pq) != 1) {
+                return report_libpq_error(connection, error);
+            }
+        } else if (status == PGRES_SINGLE_TUPLE) {
+            /* Before 15.1, libpq may stay in this mode for later commands. */
+            bool collected =
+                index != connection->rows_index ||
+                collect_row(reply, result, &connection->row_limits);
+            PQclear(result);
+            if (!collected) {
+                return error_line(error, "libpq is out of memory");
+            }
         } else if (status == PGRES_FATAL_ERROR && reply->failure == NULL) {
             reply->failure = result;
             reply->failure_index = index;
@@ -259,7 +311,7 @@ static int read_results(struct postgresql_connection *connection,
             if (status != PGRES_COMMAND_OK && status != PGRES_TUPLES_OK &&
                 status != PGRES_PIPELINE_ABORTED &&
                 status != PGRES_FATAL_ERROR) {
-                return sink_error(error, "the statement returned %s",
+                return error_line(error, "the statement returned %s",
                                   PQresStatus(status));
             }
         }
@@ -267,10 +319,11 @@ static int read_results(struct postgresql_connection *connection,
     return report_libpq_error(connection, error);
 }
 
-static void clear_reply(struct postgresql_reply *reply)
+void postgresql_reply_clear(struct postgresql_reply *reply)
 {
     PQclear(reply->failure);
     PQclear(reply->description);
+    PQclear(reply->rows);
     *reply = (struct postgresql_reply){0};
 }
 
@@ -284,15 +337,39 @@ int postgresql_finish(struct postgresql_connection *connection, const char *end,
         /* The failure made the server skip `end`. */
         struct postgresql_reply rollback = {0};
         connection->queued = 0;
+        connection->rows_index = SIZE_MAX;
         postgresql_queue(connection, "ROLLBACK");
         status = read_results(connection, &rollback, error);
-        clear_reply(&rollback);
+        postgresql_reply_clear(&rollback);
     }
     if (status != 0) {
-        clear_reply(reply);
+        postgresql_reply_clear(reply);
         postgresql_disconnect(connection);
     }
     return status;
+}
+
+const char *postgresql_failure_field(const PGresult *failure, int field)
+{
+    const char *text = PQresultErrorField(failure, field);
+    return text != NULL ? text : "";
+}
+
+bool postgresql_has_state(const PGresult *failure, const char *prefix)
+{
+    return strncmp(postgresql_failure_field(failure, PG_DIAG_SQLSTATE), prefix,
+                   strlen(prefix)) == 0;
+}
+
+int postgresql_report_failure(const PGresult *failure, char *error)
+{
+    const char *state = postgresql_failure_field(failure, PG_DIAG_SQLSTATE);
+    if (state[0] == '\0') {
+        return error_line(error, "libpq: %s", PQresultErrorMessage(failure));
+    }
+    return error_line(
+        error, "%.280s (SQLSTATE %s)",
+        postgresql_failure_field(failure, PG_DIAG_MESSAGE_PRIMARY), state);
 }
 
 void postgresql_interrupt(struct postgresql_connection *connection)
