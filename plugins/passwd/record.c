@@ -254,11 +254,25 @@ static const char *parse_pbkdf2_digest(struct record *r, struct bytes rest)
     return NULL;
 }
 
+static const char *parse_go_auth(struct record *r, struct bytes rest)
+{
+    if (parse_pbkdf2_digest(r, rest) != NULL) {
+        return "has a malformed PBKDF2$ hash; expected PBKDF2$DIGEST$"
+               "ITERATIONS$SALT$HASH, with a Base64 salt of at most 64 bytes "
+               "and a Base64 hash of 16 to 64 bytes";
+    }
+    r->kind = RECORD_PBKDF2_GO_AUTH;
+    return NULL;
+}
+
 const char *record_parse(struct record *out, struct bytes text)
 {
     *out = (struct record){0};
     if (text.len == 0) {
         return "has no password hash";
+    }
+    if (cut_prefix(&text, RECORD_GO_AUTH_PREFIX)) {
+        return parse_go_auth(out, text);
     }
     if (text.p[0] != '$') {
         return "has a plain-text password: hash it with \"avocetctl passwd "
@@ -395,6 +409,7 @@ int record_verify(const struct record *r, struct bytes password, bool *same)
         rc = hash_pbkdf2(r, EVP_sha512(), password, hash);
         break;
     case RECORD_PBKDF2_DIGEST:
+    case RECORD_PBKDF2_GO_AUTH:
         rc = hash_pbkdf2(r, digest_method(r->digest), password, hash);
         break;
     case RECORD_BCRYPT:
@@ -423,6 +438,9 @@ bool record_is_slow(const struct record *r)
 
 unsigned record_level(const struct record *r)
 {
+    if (r->kind == RECORD_PBKDF2_GO_AUTH) {
+        return 3;
+    }
     return r->kind >= RECORD_SALTED ? 2 : 1;
 }
 

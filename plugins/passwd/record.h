@@ -7,9 +7,10 @@
  *     $salted$DIGEST$prefix|suffix$salt$hash   one round; the salt may be empty
  *     $pbkdf2$DIGEST$iterations$salt$hash
  *     $2a$, $2b$, $2y$                  bcrypt, in its standard form
+ *     PBKDF2$DIGEST$iterations$salt$hash       mosquitto-go-auth's
  *
  * Base64 all; without padding in $argon2id$. The first three are Mosquitto's.
- * The last three hold hashes imported from other brokers (import.h); DIGEST is
+ * The last four hold hashes imported from other brokers (import.h); DIGEST is
  * md5, ripemd160, sha (SHA-1), sha224, sha256, sha384 or sha512.
  * Pure. Limits: RECORD_…_MAX, so that a file can make nobody wait for minutes
  * or take all memory. */
@@ -26,6 +27,8 @@
 #define RECORD_PASSES_MAX     16u
 #define RECORD_LANES_MAX      16u
 
+#define RECORD_GO_AUTH_PREFIX "PBKDF2$"
+
 #define SCRAM_KEY_SIZE       32u
 #define SCRAM_ITERATIONS_MIN 4096u
 
@@ -37,6 +40,7 @@ enum record_kind {
     RECORD_SALTED,
     RECORD_PBKDF2_DIGEST,
     RECORD_BCRYPT,
+    RECORD_PBKDF2_GO_AUTH,
 };
 
 struct record {
@@ -59,8 +63,9 @@ const char *record_parse(struct record *out, struct bytes text);
 int record_verify(const struct record *r, struct bytes password, bool *same);
 /* Does that take longer than a packet (milliseconds)? */
 bool record_is_slow(const struct record *r);
-/* The cluster feature level that is required to store this record: 2 for the
- * imported kinds, which version 0.1.0 cannot verify, otherwise 1. */
+/* The cluster feature level that is required to store this record: 3 for
+ * PBKDF2$, which version 0.2.0 cannot verify; 2 for the other imported kinds,
+ * which version 0.1.0 cannot verify; otherwise 1. */
 unsigned record_level(const struct record *r);
 
 /* Appends a new record's text, with fresh salt. 0 or an ERR_*. */

@@ -23,7 +23,8 @@ static void check_record(const struct record *r)
            (r->iterations > 0 && r->memory_kib >= 8 * r->lanes));
     assert(r->kind != RECORD_SCRAM || r->iterations >= SCRAM_ITERATIONS_MIN);
     if (!record_is_slow(r) ||
-        ((r->kind == RECORD_PBKDF2 || r->kind == RECORD_PBKDF2_DIGEST) &&
+        ((r->kind == RECORD_PBKDF2 || r->kind == RECORD_PBKDF2_DIGEST ||
+          r->kind == RECORD_PBKDF2_GO_AUTH) &&
          r->iterations <= ITERATIONS_TRIED)) {
         assert(record_verify(r, bytes_str("no password"), &same) == 0);
         assert(!same);

@@ -174,3 +174,19 @@ Test(record, only_one_round_is_quick)
     cr_assert_null(record_parse(&r, bytes_str(SCRAM)));
     cr_assert(record_is_slow(&r));
 }
+
+/* From Python's hashlib, with the salt "abc123". */
+#define GO_AUTH                                                                \
+    "PBKDF2$sha512$3$YWJjMTIz$nRftY9kBUcRqmJtEL0pyPm3AUPgNYoOAUcHUTVwfnn4="
+
+Test(record, hashes_of_mosquitto_go_auth)
+{
+    struct record r;
+    cr_assert(is_password(GO_AUTH, "wonder"));
+    cr_assert_not(is_password(GO_AUTH, "wonders"));
+    cr_assert_null(record_parse(&r, bytes_str(GO_AUTH)));
+    cr_assert(record_is_slow(&r));
+    cr_assert_eq(record_level(&r), 3);
+    const char *error = record_parse(&r, bytes_str("PBKDF2$sha512$3$YWJjMTIz$"));
+    cr_assert_not_null(strstr(error, "malformed PBKDF2$ hash"));
+}
