@@ -77,11 +77,18 @@ bool ban_read(struct bytes name, struct bytes value, struct ban *out)
 }
 
 /* ---- patterns */
-static pcre2_code *compile(struct bytes pattern)
+/* Patterns match characters. Versions before 0.3.0 matched bytes, and a
+ * `stored` pattern that is valid only that way keeps its old meaning. */
+static pcre2_code *compile(struct bytes pattern, bool stored)
 {
     int error;
     size_t at;
-    return pcre2_compile(pattern.p, pattern.len, 0, &error, &at, NULL);
+    pcre2_code *code =
+        pcre2_compile(pattern.p, pattern.len,
+                      PCRE2_UTF | PCRE2_NEVER_BACKSLASH_C, &error, &at, NULL);
+    return code == NULL && stored
+               ? pcre2_compile(pattern.p, pattern.len, 0, &error, &at, NULL)
+               : code;
 }
 
 const char *ban_wrong(const struct ban *b)
@@ -107,7 +114,7 @@ const char *ban_wrong(const struct ban *b)
     if (b->who.len > BAN_PATTERN_MAX) {
         return "a pattern must be at most 256 bytes long";
     }
-    pcre2_code *code = compile(b->who);
+    pcre2_code *code = compile(b->who, false);
     pcre2_code_free(code);
     return code == NULL ? "who is not a valid regular expression" : NULL;
 }
@@ -169,7 +176,7 @@ static void remember(struct bans *b, struct bytes name, const struct ban *ban)
         if (!cidr_parse_network(&p.network, ban->who)) {
             return;
         }
-    } else if ((p.code = compile(ban->who)) == NULL) {
+    } else if ((p.code = compile(ban->who, true)) == NULL) {
         return; /* was one where it was set */
     }
     buf_add(&p.name, name.p, name.len);

@@ -12,6 +12,8 @@
 
 #define CACHE_SLOTS    1024u /* direct-mapped */
 #define HEAP_LIMIT_KIB 1024u
+/* \C matches one byte, and could end in the middle of a character. */
+#define UTF_OPTIONS (PCRE2_UTF | PCRE2_NEVER_BACKSLASH_C)
 
 struct cache {
     pcre2_match_context *limits;
@@ -69,10 +71,21 @@ static const uint8_t *non_null(struct bytes text)
     return text.len == 0 ? (const uint8_t *)"" : text.p;
 }
 
-static pcre2_code *compile(struct bytes pattern, int *error, size_t *offset)
+static pcre2_code *compile(struct bytes pattern, uint32_t options, int *error,
+                           size_t *offset)
 {
-    return pcre2_compile(non_null(pattern), pattern.len, PCRE2_DOLLAR_ENDONLY,
-                         error, offset, NULL);
+    return pcre2_compile(non_null(pattern), pattern.len,
+                         options | PCRE2_DOLLAR_ENDONLY, error, offset, NULL);
+}
+
+/* Versions before 0.3.0 matched bytes. A stored pattern that is valid only that
+ * way keeps its old meaning. */
+static pcre2_code *compile_stored(struct bytes pattern)
+{
+    int error = 0;
+    size_t offset = 0;
+    pcre2_code *code = compile(pattern, UTF_OPTIONS, &error, &offset);
+    return code != NULL ? code : compile(pattern, 0, &error, &offset);
 }
 
 bool pattern_validate(struct bytes pattern, char *error, size_t error_size)
@@ -85,7 +98,7 @@ bool pattern_validate(struct bytes pattern, char *error, size_t error_size)
     }
     int code = 0;
     size_t offset = 0;
-    pcre2_code *compiled = compile(pattern, &code, &offset);
+    pcre2_code *compiled = compile(pattern, UTF_OPTIONS, &code, &offset);
     if (compiled == NULL) {
         uint8_t reason[120];
         (void)pcre2_get_error_message(code, reason, sizeof reason);
@@ -104,10 +117,8 @@ enum pattern_result pattern_match(struct bytes pattern, struct bytes subject)
     uint64_t hash = hash_stable(0, non_null(pattern), pattern.len);
     struct slot *slot = &cache->slots[hash % CACHE_SLOTS];
     if (slot->code == NULL || !bytes_equal(buf_bytes(&slot->source), pattern)) {
-        int code = 0;
-        size_t offset = 0;
         pcre2_code_free(slot->code);
-        slot->code = compile(pattern, &code, &offset);
+        slot->code = compile_stored(pattern);
         buf_clear(&slot->source);
         buf_add(&slot->source, pattern.p, pattern.len);
     }

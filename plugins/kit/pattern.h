@@ -1,5 +1,7 @@
 /* Regular expressions (PCRE2) in authorization rules. A pattern is not anchored
  * unless it uses ^ or $, and $ matches only at the very end of the subject.
+ * Patterns and subjects are UTF-8, and are matched by character. \w, \d and
+ * the POSIX classes cover ASCII only, in every locale.
  *
  * Rules are stored as bytes and evaluated for every message, so each thread
  * caches the patterns it has compiled. The cache is freed when the thread

@@ -100,6 +100,30 @@ Test(ban, patterns_are_perl_s)
     cr_assert_not(held("bot-17", "", "192.0.2.7"));
 }
 
+Test(ban, patterns_match_characters)
+{
+    ban(BAN_CLIENT_ID_PATTERN, "^[测试]", 0);
+    ban(BAN_USERNAME_PATTERN, "^.$", 0);
+    cr_assert_not(held("温度1", "", "192.0.2.7"));
+    cr_assert(held("试1", "", "192.0.2.7"));
+    cr_assert(held("c", "温", "192.0.2.7"));
+}
+
+Test(ban, a_stored_pattern_that_needs_bytes_still_applies)
+{
+    struct buf name = {0};
+    struct buf value = {0};
+    struct ban b = {.as = BAN_CLIENT_ID_PATTERN, .who = bytes_str("^\\C\\C$")};
+    cr_assert_not_null(ban_wrong(&b));
+    ban_add_name(&name, b.as, b.who);
+    ban_add_value(&value, &b);
+    cr_assert(bans_note(bans, buf_bytes(&name), buf_bytes(&value)));
+    cr_assert(held("é", "", "192.0.2.7"));
+    cr_assert_not(held("e", "", "192.0.2.7"));
+    buf_close(&name);
+    buf_close(&value);
+}
+
 Test(ban, a_network_holds_by_its_bits)
 {
     ban(BAN_NETWORK, "192.0.2.64/27", 0);

@@ -110,6 +110,19 @@ Test(selector, all_conditions_must_hold)
     cr_assert_eq(decide(rules, client("c", "u", "::2")), AVOCET_IGNORE);
 }
 
+Test(selector, patterns_match_characters)
+{
+    const char *class = ALLOW_IF("'clientid_re':'^[测试]'");
+    cr_assert_eq(decide(class, client("温度1", "", "")), AVOCET_IGNORE);
+    cr_assert_eq(decide(class, client("试1", "", "")), AVOCET_ALLOW);
+    cr_assert_eq(
+        decide(ALLOW_IF("'username_re':'^.{2}$'"), client("c", "温度", "")),
+        AVOCET_ALLOW);
+    cr_assert_eq(
+        decide(ALLOW_IF("'username_re':'[[:alpha:]]'"), client("c", "é", "")),
+        AVOCET_IGNORE);
+}
+
 Test(selector, a_pattern_that_exceeds_its_limit_fails_closed)
 {
     struct rights_names slow =
