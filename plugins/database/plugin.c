@@ -10,6 +10,8 @@
 
 #include <stdio.h>
 
+#define CHECKED_GRANT "checked" /* this plugin verified the password */
+
 struct plugin {
     const struct avocet_host *host;
     struct record stand_in; /* for users who do not exist */
@@ -95,14 +97,16 @@ static int database_authenticate(void *state,
 {
     const struct plugin *p = state;
     struct record record = p->stand_in;
-    struct check_answers answers = {AVOCET_IGNORE, AVOCET_IGNORE};
+    struct check_answers answers = {.right = AVOCET_IGNORE,
+                                    .wrong = AVOCET_IGNORE};
     if ((credentials->flags & AVOCET_HAS_USERNAME) == 0 ||
         database_count(DATABASE_USERS) == 0) {
         return AVOCET_IGNORE;
     }
     if (dictionary_get(&database_copy[DATABASE_USERS], text(client->username),
                        take_record, &record)) {
-        answers = (struct check_answers){AVOCET_ALLOW, AVOCET_DENY};
+        answers =
+            (struct check_answers){AVOCET_ALLOW, AVOCET_DENY, CHECKED_GRANT};
     }
     int answer = answers.wrong;
     if ((credentials->flags & AVOCET_HAS_PASSWORD) != 0) {
@@ -126,6 +130,16 @@ static void ask_rules(void *ctx, struct bytes value)
     q->answer = rights_judge(value, q->act, &q->names);
 }
 
+/* Another source may have accepted a client under a superuser's name. A due
+ * message has no grant, but it was authorized with one when it arrived. */
+static bool is_superuser(const struct avocet_client *client,
+                         const struct avocet_act *act)
+{
+    return (bytes_equal_str(text(client->grant), CHECKED_GRANT) ||
+            act->due != 0) &&
+           database_is_superuser(text(client->username));
+}
+
 static int database_authorise(void *state, const struct avocet_client *client,
                               const struct avocet_act *act, uint64_t request)
 {
@@ -140,7 +154,7 @@ static int database_authorise(void *state, const struct avocet_client *client,
     } steps[] = {{DATABASE_RULES_OF_CLIENTS, q.names.client_id},
                  {DATABASE_RULES_OF_USERS, q.names.username},
                  {DATABASE_RULES_OF_ALL, {0}}};
-    if (database_is_superuser(q.names.username)) {
+    if (is_superuser(client, act)) {
         return AVOCET_ALLOW;
     }
     for (size_t i = 0;

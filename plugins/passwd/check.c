@@ -21,13 +21,24 @@ static int answer_of(const struct record *r, struct bytes password,
     return same ? answers.right : answers.wrong;
 }
 
+static void complete(const struct avocet_host *host, uint64_t request,
+                     int answer, const char *grant)
+{
+    const struct avocet_result result = {
+        .struct_size = sizeof result,
+        .data.data = "",
+        .username.data = "",
+        .grant = {.data = grant, .size = bytes_str(grant).len}};
+    host->answer(host, request, answer, grant != NULL ? &result : NULL);
+}
+
 static void run_check(void *arg, int cancelled)
 {
     struct check *c = arg;
     int answer = cancelled != 0 || c->host->abandoned(c->host, c->request) != 0
                      ? AVOCET_BUSY
                      : answer_of(&c->record, c->password, c->answers);
-    c->host->answer(c->host, c->request, answer, NULL);
+    complete(c->host, c->request, answer, c->answers.grant);
     explicit_bzero(c, sizeof *c + c->password.len);
     mem_free(c);
 }
@@ -58,7 +69,13 @@ int check_password(const struct avocet_host *host, uint64_t request,
                    struct check_answers answers)
 {
     if (!record_is_slow(record)) {
-        return answer_of(record, password, answers);
+        int answer = answer_of(record, password, answers);
+        if (answer != AVOCET_ALLOW || answers.grant == NULL || request == 0) {
+            return answer;
+        }
+        /* A return value cannot carry a grant. */
+        complete(host, request, answer, answers.grant);
+        return AVOCET_LATER;
     }
     return request == 0 ? answers.wrong
                         : check_later(host, request, record, password, answers);

@@ -7,7 +7,8 @@
 #include "plugins/passwd/record.h"
 
 struct check_answers {
-    int right, wrong; /* enum avocet_answer */
+    int right, wrong;  /* enum avocet_answer */
+    const char *grant; /* static; attached to AVOCET_ALLOW. NULL: none */
 };
 
 /* One of the answers, AVOCET_LATER, AVOCET_BUSY when too much waits, or

@@ -87,8 +87,8 @@ static int passwd_authenticate(void *state, const struct avocet_client *client,
         return AVOCET_DENY;
     }
     const struct record *r = users_find(p->users, name);
-    struct check_answers answers = {r != NULL ? AVOCET_ALLOW : AVOCET_DENY,
-                                    AVOCET_DENY};
+    struct check_answers answers = {
+        .right = r != NULL ? AVOCET_ALLOW : AVOCET_DENY, .wrong = AVOCET_DENY};
     int answer = check_password(p->host, request, r != NULL ? r : &stand_in,
                                 password, answers);
     explicit_bzero(&stand_in, sizeof stand_in);

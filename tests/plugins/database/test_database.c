@@ -126,13 +126,40 @@ Test(database, a_clients_rules_come_before_its_users_and_everybodys)
     cr_assert_eq(right("ann", AVOCET_PUBLISH, "a/2", 0), AVOCET_ALLOW);
 }
 
-Test(database, a_superuser_may_do_everything)
+static int publish_with(const char *username, const struct buf *grant, bool due)
 {
+    struct avocet_client c = client_named(username);
+    c.grant = (struct avocet_text){(const char *)grant->data, grant->len};
+    const struct avocet_act act = {.struct_size = sizeof act,
+                                   .action = AVOCET_PUBLISH,
+                                   .topic = text_of("a"),
+                                   .due = due};
+    return host_authorise(host, 0, &c, &act, NULL);
+}
+
+Test(database, a_superuser_who_logged_in_here_may_do_everything)
+{
+    const struct buf none = {0};
+    struct buf grant = {0};
+    struct avocet_client c = client_named("root");
+    const struct avocet_credentials credentials = {
+        .struct_size = sizeof credentials,
+        .flags = AVOCET_HAS_USERNAME | AVOCET_HAS_PASSWORD,
+        .password = text_of("password")};
     set_rule(DATABASE_RULES_OF_ALL, "", RIGHT_PUBLISH | RIGHT_SUBSCRIBE, "#");
-    cr_assert_eq(right("root", AVOCET_PUBLISH, "a", 0), AVOCET_DENY);
+    add_user("root", FAST, false);
+    cr_assert_eq(host_authenticate(host, 0, &c, &credentials,
+                                   &(struct host_question){.conn = 1},
+                                   &(struct host_login){.grant = &grant}),
+                 AVOCET_ALLOW);
+    cr_assert_eq(publish_with("root", &grant, false), AVOCET_DENY);
+    cr_assert_eq(publish_with("root", &none, true), AVOCET_DENY);
     add_user("root", FAST, true);
-    cr_assert_eq(right("root", AVOCET_PUBLISH, "a", 0), AVOCET_ALLOW);
-    cr_assert_eq(right("", AVOCET_PUBLISH, "a", 0), AVOCET_DENY);
+    cr_assert_eq(publish_with("root", &grant, false), AVOCET_ALLOW);
+    cr_assert_eq(publish_with("root", &none, false), AVOCET_DENY);
+    cr_assert_eq(publish_with("root", &none, true), AVOCET_ALLOW);
+    cr_assert_eq(publish_with("", &grant, false), AVOCET_DENY);
+    buf_close(&grant);
 }
 
 Test(database, placeholders_are_the_clients_own_names)
