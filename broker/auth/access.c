@@ -63,7 +63,9 @@ struct avocet_client access_client_of(const struct session_identity *who,
                                   .client_id = text_of(who->client_id),
                                   .username = text_of(who->username),
                                   .address = text_of(who->peer),
-                                  .grant = text_of(who->grant)};
+                                  .grant = text_of(who->grant),
+                                  .certificate_name =
+                                      text_of(who->certificate_name)};
 }
 
 struct host_question access_question_of(const struct session_question *q,

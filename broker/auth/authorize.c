@@ -196,7 +196,8 @@ static struct absent absent_of(const struct access *a, struct bytes client_id,
                                     .listener_name = text_of(like),
                                     .client_id = text_of(client_id),
                                     .username = text_of(username),
-                                    .address = text_of(peer)},
+                                    .address = text_of(peer),
+                                    .certificate_name.data = ""},
                          .end = (unsigned)a->realm_count};
     for (size_t i = 0; i < a->listener_count; i++) {
         if (bytes_equal_str(like, a->listeners[i].name)) {

@@ -172,6 +172,7 @@ void connection_begin_session(struct connection *c, const char *listener_name,
         .listener_name = listener_name,
         .address = peer->address,
         .username = peer->username,
+        .certificate_name = peer->certificate_name,
         .port = peer->port};
     c->state = CONNECTION_OPEN;
     c->session = session_create(cs->host, &p);

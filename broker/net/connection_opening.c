@@ -23,6 +23,7 @@ void connection_forget_opening(struct connection *c)
     if (c->more != NULL && c->more->opening != NULL) {
         assert(!c->away);
         mem_free(c->more->opening->peer.username);
+        mem_free(c->more->opening->peer.certificate_name);
         mem_free(c->more->opening);
         c->more->opening = NULL;
         connection_trim_more(c);

@@ -75,6 +75,7 @@ struct system_state;
 struct session_identity {
     struct bytes client_id, username, peer;
     struct bytes grant; /* as authenticate() gave it */
+    struct bytes certificate_name;
     unsigned listener;
 };
 enum session_action {
@@ -291,6 +292,7 @@ struct session_peer {
     const char *listener_name; /* "tcp:default" */
     const char *address;       /* text, without port */
     const char *username;      /* proved by the transport; NULL: none */
+    const char *certificate_name; /* verified common name; NULL: none */
     uint16_t port;
 };
 struct session *session_create(struct session_host *h,

@@ -52,6 +52,11 @@ static enum stream_opened take_header(struct stream *s,
         return refuse(peer,
                       "no verified certificate name to use as the user name");
     }
+    if (h->verified && identity_usable(h->name)) {
+        mem_free(peer->certificate_name);
+        peer->certificate_name =
+            mem_strndup((const char *)h->name.p, h->name.len);
+    }
     if (h->address[0] != '\0') {
         _Static_assert(sizeof h->address <= sizeof peer->address, "it fits");
         memcpy(peer->address, h->address, sizeof h->address);

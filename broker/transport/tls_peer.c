@@ -93,10 +93,23 @@ static bool key_identity(SSL *ssl, struct bytes *out)
     return true;
 }
 
+/* A certificate without a usable common name is not an error here. */
+static void note_certificate_name(SSL *ssl, struct stream_peer *peer)
+{
+    const X509 *certificate = SSL_get0_peer_certificate(ssl);
+    struct stream_peer named = {0};
+    if (certificate != NULL && SSL_get_verify_result(ssl) == X509_V_OK &&
+        take_common_name(&named, X509_get_subject_name(certificate))) {
+        mem_free(peer->certificate_name);
+        peer->certificate_name = named.username;
+    }
+}
+
 bool tls_peer_identify(const struct tls_context *c, SSL *ssl,
                        struct stream_peer *peer)
 {
     struct bytes identity = {0};
+    note_certificate_name(ssl, peer);
     if (c->identity == TLS_IDENTITY_NONE) {
         return true;
     }

@@ -111,6 +111,10 @@ struct avocet_client {
     /* The data that this plugin attached at login (see avocet_result). Empty if
      * there is none, or if the client is no longer connected. */
     struct avocet_text grant;
+    /* The common name of the client's verified TLS certificate. Empty if there
+     * is none, or if the client is no longer connected. Since 0.3.0: check
+     * struct_size. */
+    struct avocet_text certificate_name;
 };
 
 #define AVOCET_HAS_USERNAME 0x01u
@@ -297,6 +301,11 @@ struct avocet_host {
 /* authorise() is not called again when a will or delayed message is due. The
  * message is published unless another plugin denies it. */
 #define AVOCET_PLUGIN_NOT_DUE 0x04u
+/* The plugin's grants restrict their clients, whatever the order of plugins.
+ * For a client with such a grant, authorise() is also called before the earlier
+ * plugins, with `request` 0. ALLOW and IGNORE have no effect in that call, and
+ * any other result is final. Brokers before 0.3.0 ignore this flag. */
+#define AVOCET_PLUGIN_GRANT_RESTRICTS 0x08u
 
 /* The plugin's description. `name` and `open` are required; other callbacks may
  * be NULL. A callback's `request` identifies it for host->answer(). If it is 0,

@@ -14,8 +14,8 @@ static size_t text_sizes(const struct request *r)
 {
     return r->client.listener_name.size + r->client.client_id.size +
            r->client.username.size + r->client.address.size + r->grant.size +
-           r->credentials.password.size + r->act.topic.size +
-           r->step.method.size + r->step.data.size;
+           r->client.certificate_name.size + r->credentials.password.size +
+           r->act.topic.size + r->step.method.size + r->step.data.size;
 }
 
 static void keep_text(struct avocet_text *t, char **to)
@@ -43,6 +43,7 @@ static struct request *keep(struct request *r)
     keep_text(&k->client.client_id, &to);
     keep_text(&k->client.username, &to);
     keep_text(&k->client.address, &to);
+    keep_text(&k->client.certificate_name, &to);
     keep_text(&k->grant, &to);
     keep_text(&k->credentials.password, &to);
     keep_text(&k->act.topic, &to);
@@ -325,13 +326,36 @@ int host_is_abandoned(const struct avocet_host *services, uint64_t number)
 }
 
 /* ---- from the broker */
+/* Applies AVOCET_PLUGIN_GRANT_RESTRICTS. Returns IGNORE, or a final result. The
+ * first plugin is skipped, because no other plugin can overrule it. */
+static int check_restrictions(struct request *r)
+{
+    const struct ask_kind kind = kind_of(r);
+    for (size_t n = 1; r->grant.size > 0 && n < r->realm->count; n++) {
+        struct instance *i = &r->realm->v[n];
+        if ((i->load.plugin.flags & AVOCET_PLUGIN_GRANT_RESTRICTS) == 0 ||
+            !has_callback(i, r) || grant_of(i, r->grant).size == 0) {
+            continue;
+        }
+        int answer = check(i, &kind, call(r, i, 0));
+        if (answer != AVOCET_ALLOW && answer != AVOCET_IGNORE) {
+            return answer == AVOCET_LATER ? AVOCET_DENY : answer;
+        }
+    }
+    return AVOCET_IGNORE;
+}
+
 static int ask(struct request *on_stack, struct host_login *login)
 {
     struct request *r = on_stack;
     if (atomic_load_explicit(&r->host->stopping, memory_order_relaxed)) {
         return AVOCET_BUSY;
     }
-    int answer = request_ask(&r);
+    int answer =
+        r->what == HOST_AUTHORISE ? check_restrictions(r) : AVOCET_IGNORE;
+    if (answer == AVOCET_IGNORE) {
+        answer = request_ask(&r);
+    }
     if (answer == AVOCET_ALLOW && login != NULL) {
         buf_add(login->grant, r->given.data, r->given.len);
         login->valid_s = r->valid_s;

@@ -18,6 +18,8 @@ struct session_identity session_who(const struct session *s)
         .peer = bytes_str(s->address),
         .grant =
             s->extra != NULL ? buf_bytes(&s->extra->grant) : (struct bytes){0},
+        .certificate_name =
+            bytes_str(s->extra != NULL ? s->extra->certificate_name : NULL),
         .listener = s->listener,
     };
 }

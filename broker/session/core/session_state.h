@@ -197,6 +197,7 @@ struct session_extra {
     struct alias_out *aliases; /* that we give; made at the first use */
     uint8_t *mount;            /* before all its topics, mount_len bytes */
     char *proved;              /* user name, by the transport */
+    char *certificate_name;    /* verified common name, or NULL */
     struct share_room **rooms; /* references, room_count */
     uint32_t dropped_queue_full, dropped_expired, dropped_too_large;
     struct lag *lag;

@@ -333,6 +333,9 @@ struct session *session_create(struct session_host *h,
     if (peer->username != NULL) {
         session_extra(s)->proved = mem_strdup(peer->username);
     }
+    if (peer->certificate_name != NULL) {
+        session_extra(s)->certificate_name = mem_strdup(peer->certificate_name);
+    }
     void *before = u64map_put(&h->by_conn, s->conn, s);
     assert(before == NULL);
     (void)before;
@@ -416,6 +419,7 @@ static void extra_close(struct session *s)
     mem_free(x->will);
     mem_free(x->mount);
     mem_free(x->proved);
+    mem_free(x->certificate_name);
     mem_free(x->rooms);
     mem_free(x);
     s->extra = NULL;

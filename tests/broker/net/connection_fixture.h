@@ -37,6 +37,7 @@ static struct session_host host;
 static struct connections cs;
 static struct session *newest;
 static char newest_username[64]; /* empty: none was proved */
+static char newest_certificate_name[64];
 static unsigned created, destroyed;
 static bool own_clock; /* host.now_ms is the test's */
 
@@ -50,6 +51,9 @@ struct session *session_create(struct session_host *h,
     (void)snprintf(s->address, sizeof s->address, "%s", peer->address);
     (void)snprintf(newest_username, sizeof newest_username, "%s",
                    peer->username == NULL ? "" : peer->username);
+    (void)snprintf(
+        newest_certificate_name, sizeof newest_certificate_name, "%s",
+        peer->certificate_name == NULL ? "" : peer->certificate_name);
     s->host = h;
     s->limit_ms = h->limits.connect_timeout_ms;
     created++;

@@ -486,6 +486,25 @@ Test(proxy, the_proxys_own_connection_is_shown_as_it_is)
     close(fd);
 }
 
+Test(proxy, only_a_verified_certificate_has_a_name)
+{
+    for (uint32_t verify = 0; verify <= 1; verify++) {
+        struct buf b = {0};
+        begin_2(&b, PROXY, TCP4);
+        add_tcp4(&b);
+        add_ssl(&b, 7, verify, "ann", 3);
+        end_2(&b);
+        int fd = dial(&two);
+        put(fd, b.data, b.len);
+        turn();
+        cr_assert_eq(created, verify + 1);
+        cr_assert_str_eq(newest_certificate_name, verify == 0 ? "ann" : "");
+        cr_assert_str_eq(newest_username, "");
+        buf_close(&b);
+        close(fd);
+    }
+}
+
 /* ---- limits by address */
 
 static char asked[64];
