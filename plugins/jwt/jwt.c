@@ -3,6 +3,7 @@
  * the event loop. */
 #include "base/clock.h"
 #include "base/mem.h"
+#include "plugins/jwt/claims.h"
 #include "plugins/jwt/jwks.h"
 #include "plugins/kit/options.h"
 #include "plugins/kit/rights_json.h"
@@ -12,12 +13,19 @@
 
 #define LOG_INTERVAL_MS 1000u
 
+/* A grant is one byte of these flags, followed by the packed rules, if any. */
+enum grant_flags {
+    GRANT_SUPERUSER = 0x01,
+    GRANT_DENIES_UNLISTED = 0x02, /* the object form of the acl claim */
+};
+
 struct jwt {
     const struct avocet_host *host;
     struct keys keys;          /* from files */
     struct jwks *jwks;         /* NULL: no jwks_url */
     struct option_list claims; /* that a token must have */
     const char *acl_claim;     /* NULL: tokens carry no rules */
+    const char *superuser_claim; /* NULL: no token makes a superuser */
     bool in_username;
     unsigned leeway_s;
     _Atomic uint64_t log_at_ms;
@@ -90,12 +98,31 @@ static bool check_claims(const struct check *c, uint32_t *left_s, char *reason)
     return true;
 }
 
+static bool is_superuser(const struct check *c)
+{
+    const json_t *value =
+        claims_find(c->token.claims, bytes_str(c->jwt->superuser_claim));
+    return claims_equal(value, bytes_str("true")) ||
+           claims_equal(value, bytes_str("1"));
+}
+
+/* Leaves `grant` empty if the token has no permissions. Returns false with a
+ * reason of RIGHTS_ERROR_SIZE bytes. */
+static bool make_grant(const struct check *c, struct buf *grant, char *reason)
+{
+    const json_t *acl =
+        claims_find(c->token.claims, bytes_str(c->jwt->acl_claim));
+    unsigned flags = (is_superuser(c) ? GRANT_SUPERUSER : 0U) |
+                     (json_is_object(acl) ? GRANT_DENIES_UNLISTED : 0U);
+    if (flags != 0 || acl != NULL) {
+        buf_add_u8(grant, (uint8_t)flags);
+    }
+    return acl == NULL || rights_parse(grant, acl, &c->names, reason);
+}
+
 /* The signature is valid. */
 static void admit(struct check *c)
 {
-    const char *acl_claim = c->jwt->acl_claim;
-    const json_t *acl =
-        acl_claim != NULL ? json_object_get(c->token.claims, acl_claim) : NULL;
     char reason[RIGHTS_ERROR_SIZE];
     struct buf grant = {0};
     struct avocet_result result = {.struct_size = sizeof result,
@@ -103,7 +130,7 @@ static void admit(struct check *c)
                                    .username.data = "",
                                    .grant.data = ""};
     if (!check_claims(c, &result.valid_s, reason) ||
-        (acl != NULL && !rights_parse(&grant, acl, &c->names, reason))) {
+        !make_grant(c, &grant, reason)) {
         reject(c, reason);
     } else {
         if (grant.len > 0) {
@@ -204,8 +231,18 @@ static int jwt_authenticate(void *state, const struct avocet_client *client,
 static int jwt_authorise(void *state, const struct avocet_client *client,
                          const struct avocet_act *act, uint64_t request)
 {
-    return rights_judge(bytes_of(client->grant.data, client->grant.size), act,
-                        NULL);
+    if (client->grant.size == 0) {
+        return AVOCET_IGNORE;
+    }
+    uint8_t flags = (uint8_t)client->grant.data[0];
+    if ((flags & GRANT_SUPERUSER) != 0) {
+        return AVOCET_ALLOW;
+    }
+    int answer = rights_judge(
+        bytes_of(client->grant.data + 1, client->grant.size - 1), act, NULL);
+    return answer == AVOCET_IGNORE && (flags & GRANT_DENIES_UNLISTED) != 0
+               ? AVOCET_DENY
+               : answer;
 }
 
 /* ---- life */
@@ -322,6 +359,7 @@ static int jwt_open(const struct avocet_host *host,
     const char *from = "password";
     j->host = host;
     j->acl_claim = "acl";
+    j->superuser_claim = "none";
     const struct option_row rows[] = {
         {"key", .list = &keys},
         {"jwks_url", .text = &jwks.url},
@@ -333,6 +371,7 @@ static int jwt_open(const struct avocet_host *host,
         {"from", .text = &from},
         {"claim", .list = &j->claims},
         {"acl_claim", .text = &j->acl_claim},
+        {"superuser_claim", .text = &j->superuser_claim},
         {"leeway", .number = &j->leeway_s, .max = 3600}};
     if (options_take(rows, sizeof rows / sizeof rows[0], options, option_count,
                      "jwt", error, error_size) != 0 ||
@@ -343,6 +382,11 @@ static int jwt_open(const struct avocet_host *host,
     }
     if (strcmp(j->acl_claim, "none") == 0) {
         j->acl_claim = NULL;
+    }
+    if (strcmp(j->superuser_claim, "none") == 0) {
+        j->superuser_claim = NULL;
+    }
+    if (j->acl_claim == NULL && j->superuser_claim == NULL) {
         host->without(host, AVOCET_WITHOUT_AUTHORISE);
     }
     *state = j;
@@ -354,7 +398,8 @@ static const struct avocet_plugin jwt = {
     .abi = AVOCET_PLUGIN_ABI,
     .name = "jwt",
     .version = "1",
-    .flags = AVOCET_PLUGIN_NOT_DUE, /* the token is gone with its client */
+    /* NOT_DUE: the token is gone with its client */
+    .flags = AVOCET_PLUGIN_NOT_DUE | AVOCET_PLUGIN_GRANT_RESTRICTS,
     .open = jwt_open,
     .stop = jwt_stop,
     .close = jwt_close,

@@ -1,6 +1,6 @@
 #include "plugins/jwt/token.h"
 
-#include "base/mem.h"
+#include "plugins/jwt/claims.h"
 
 #include <ctype.h>
 #include <jose/b64.h>
@@ -44,7 +44,8 @@ static json_t *decode_part(const json_t *jws, const char *name)
     char decoded[TOKEN_SIZE_MAX];
     size_t size =
         jose_b64_dec(json_object_get(jws, name), decoded, sizeof decoded);
-    return size <= sizeof decoded ? json_loadb(decoded, size, 0, NULL) : NULL;
+    return size <= sizeof decoded ? claims_parse(bytes_of(decoded, size))
+                                  : NULL;
 }
 
 const char *token_parse(struct token *out, struct bytes text)
@@ -159,15 +160,6 @@ enum token_result token_verify(const struct token *t, const struct keys *keys)
 }
 
 /* ---- claims */
-/* Seconds since 1970, perhaps with a fraction (RFC 7519 §2). False when it is
- * something else. */
-static bool take_time(const json_t *claims, const char *name, double *out)
-{
-    const json_t *value = json_object_get(claims, name);
-    *out = json_number_value(value);
-    return value == NULL || (json_is_number(value) && *out > 0);
-}
-
 bool token_in_time(const json_t *claims, uint64_t now_s, unsigned leeway_s,
                    uint32_t *left_s)
 {
@@ -175,11 +167,14 @@ bool token_in_time(const json_t *claims, uint64_t now_s, unsigned leeway_s,
     double begin = 0;
     double now = (double)now_s;
     *left_s = 0;
-    if (!take_time(claims, "exp", &end) || !take_time(claims, "nbf", &begin) ||
+    const json_t *exp = json_object_get(claims, "exp");
+    const json_t *nbf = json_object_get(claims, "nbf");
+    if ((exp != NULL && !claims_read_time(exp, &end)) ||
+        (nbf != NULL && !claims_read_time(nbf, &begin)) ||
         begin > now + leeway_s) {
         return false;
     }
-    if (end == 0) {
+    if (exp == NULL) {
         return true;
     }
     double left = end + leeway_s - now;
@@ -187,28 +182,20 @@ bool token_in_time(const json_t *claims, uint64_t now_s, unsigned leeway_s,
     return *left_s > 0;
 }
 
-static bool is_text(const json_t *value, struct bytes text)
-{
-    return json_is_string(value) &&
-           bytes_equal(text, bytes_of(json_string_value(value),
-                                      json_string_length(value)));
-}
-
 bool token_claims(const json_t *claims, const char *line,
                   const struct template_value *values, size_t count)
 {
     size_t word = strcspn(line, " ");
-    char *name = mem_strndup(line, word);
-    const json_t *value = json_object_get(claims, name);
+    const json_t *value = claims_find(claims, bytes_of(line, word));
     struct buf text = {0};
     bool good = template_fill(&text, line + word + strspn(line + word, " "),
                               TEMPLATE_PLAIN, values, count) &&
                 text.len > 0;
-    bool found = is_text(value, buf_bytes(&text));
+    bool found = claims_equal(value, buf_bytes(&text));
     for (size_t i = 0; i < json_array_size(value); i++) {
-        found = found || is_text(json_array_get(value, i), buf_bytes(&text));
+        found =
+            found || claims_equal(json_array_get(value, i), buf_bytes(&text));
     }
     buf_close(&text);
-    mem_free(name);
     return good && found;
 }

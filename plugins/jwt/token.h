@@ -35,7 +35,8 @@ enum token_result token_verify(const struct token *t, const struct keys *keys);
 bool token_in_time(const json_t *claims, uint64_t now_s, unsigned leeway_s,
                    uint32_t *left_s);
 /* "NAME TEXT": the claim has to be this text, with placeholders, or, when it is
- * a list (as "aud" may be), to hold it. */
+ * a list (as "aud" may be), to hold it. See claims_find() and claims_equal().
+ */
 bool token_claims(const json_t *claims, const char *line,
                   const struct template_value *values, size_t count);
 

@@ -573,6 +573,101 @@ class JwtTest(PluginTest):
         self.assertEqual((end.kind, end.reason),
                          (mqtt.DISCONNECT, NOT_AUTHORIZED))
 
+    def test_claims_of_common_identity_providers_are_accepted(self):
+        now = int(time.time())
+        for wanted, how in ((0, {"nbf": 0}), (0, {"exp": str(now + 60)}),
+                            (0x86, {"exp": str(now - 1)}), (0, {"id": 2**64 - 1})):
+            with self.subTest(how):
+                self.assertEqual(self.reason("u", token(sub="u", **how)), wanted)
+
+    def test_is_superuser_does_not_count_by_default(self):
+        c = self.client("u", token(sub="u", is_superuser=True))
+        self.assertEqual(c.subscribe("#"), [NOT_AUTHORIZED])
+
+
+class TwoSources:
+    """Tokens beside the user database, whose rules allow everything but secret/#."""
+    USERS = "/api/v5/authentication/password_based:built_in_database/users"
+    RULES = "/api/v5/authorization/sources/built_in_database/rules/all"
+
+    @classmethod
+    def options(cls):
+        directory = tempfile.TemporaryDirectory(prefix="avocet-test-")
+        cls.addClassCleanup(directory.cleanup)
+        key = os.path.join(directory.name, "secret")
+        with open(key, "wb") as f:
+            f.write(SECRET)
+        return cls.sources(["plugin jwt", "plugin_opt_key HS256 " + key])
+
+    def setUp(self):
+        rules = [{"permission": "deny", "action": "all", "topic": "secret/#"}] + [
+            {"permission": "allow", "action": "all", "topic": t} for t in ("#", "$SYS/#")]
+        self.assertEqual(self.node.api(self.RULES, "POST", {"rules": rules})[0], 204)
+
+    def test_the_object_form_denies_what_it_does_not_list(self):
+        b = self.client("b", token(acl={"pub": ["b/#"], "sub": ["b/#"]}))
+        self.assertEqual(b.subscribe(["b/#", "a/#", "$SYS/#"]),
+                         [0, NOT_AUTHORIZED, NOT_AUTHORIZED])
+        self.assertEqual(b.publish("a/1", qos=1).reason, NOT_AUTHORIZED)
+        self.hear(b, "b/1")
+        self.assertEqual(self.client("e", token(acl={})).subscribe("a"), [NOT_AUTHORIZED])
+
+    def test_the_object_form_limits_deliveries_to_a_resumed_session(self):
+        how = {"clean": False, "expiry": 60}
+        b = self.client("b", token(), **how)
+        self.assertEqual(b.subscribe("+/kept", qos=1), [1])
+        b.disconnect()
+        sender = self.client("a", token())
+        for topic in ("a/kept", "b/kept"):
+            self.assertLess(sender.publish(topic, qos=1).reason, 0x80)
+        b = self.client("b", token(acl={"sub": ["b/#"]}), **how)
+        self.assertEqual(b.message().topic, "b/kept")
+
+    def test_the_list_form_passes_on_what_it_does_not_list(self):
+        b = self.client("b", token(acl=[{"permission": "deny", "action": "all", "topic": "a/#"}]))
+        self.assertEqual(b.subscribe(["a/#", "c/#"]), [NOT_AUTHORIZED, 0])
+
+
+class DatabaseFirstTest(TwoSources, PluginTest):
+    @staticmethod
+    def sources(jwt):
+        return ["user_database true"] + jwt
+
+
+class TokenFirstTest(TwoSources, PluginTest):
+    @staticmethod
+    def sources(jwt):
+        return jwt + ["plugin_opt_superuser_claim is_superuser", "user_database true"]
+
+    def test_only_the_source_that_checked_a_login_makes_a_superuser(self):
+        def promote(value):
+            self.assertEqual(self.node.api(self.USERS + "/root", "PUT",
+                                           {"is_superuser": value})[0], 200)
+
+        def soon(client, code):
+            wait_until(lambda: client.subscribe("secret/#") == [code], 5, f"code {code}")
+        user = {"user_id": "root", "password": "secret"}
+        self.assertEqual(self.node.api(self.USERS, "POST", user)[0], 201)
+        root = self.client("root", "secret", client_id="root")
+        promote(True)
+        soon(root, 0)
+        b = self.client("root", token(), client_id="b")
+        self.assertEqual(b.subscribe("secret/#"), [NOT_AUTHORIZED])
+        self.assertEqual(b.publish("secret/1", qos=1).reason, NOT_AUTHORIZED)
+        self.reload()
+        self.assertEqual(root.subscribe("secret/1"), [0])
+        self.assertLess(root.publish("$delayed/1/secret/1", "due", qos=1).reason, 0x80)
+        self.assertEqual(root.message().payload, b"due")
+        promote(False)
+        soon(root, NOT_AUTHORIZED)
+
+    def test_a_token_makes_a_superuser_if_the_option_is_set(self):
+        for value, code in ((True, 0), ("true", 0), (1, 0), (False, NOT_AUTHORIZED),
+                            ("false", NOT_AUTHORIZED), (None, NOT_AUTHORIZED)):
+            with self.subTest(value):
+                c = self.client("u", token(is_superuser=value, acl={}))
+                self.assertEqual(c.subscribe("secret/#"), [code])
+
 
 if __name__ == "__main__":
     unittest.main()

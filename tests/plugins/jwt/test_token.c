@@ -235,7 +235,12 @@ Test(token, is_good_from_nbf_to_exp)
     cr_assert_eq(left, 5);
     cr_assert(in_time("{}", 1000, 0, &left));
     cr_assert_eq(left, 0);
-    cr_assert_not(in_time("{\"exp\": \"300\"}", 100, 0, &left));
+    cr_assert(in_time("{\"nbf\": 0, \"exp\": \"300\"}", 100, 0, &left));
+    cr_assert_eq(left, 200);
+    cr_assert_not(in_time("{\"exp\": \"99\"}", 100, 0, &left));
+    cr_assert_not(in_time("{\"exp\": \"300 s\"}", 100, 0, &left));
+    cr_assert_not(in_time("{\"exp\": \"\"}", 100, 0, &left));
+    cr_assert_not(in_time("{\"nbf\": \"101\"}", 100, 0, &left));
     cr_assert_not(in_time("{\"exp\": 0}", 100, 0, &left));
     cr_assert_not(in_time("{\"exp\": -1}", 100, 0, &left));
     cr_assert_not(in_time("{\"nbf\": null}", 100, 0, &left));
@@ -256,7 +261,9 @@ Test(token, a_claim_has_to_be_the_clients)
     cr_assert_not(claim("{\"sub\": \"alice\"}", "sub %u", "bob"));
     cr_assert_not(claim("{\"sub\": \"\"}", "sub %u", ""));
     cr_assert_not(claim("{}", "sub %u", "alice"));
-    cr_assert_not(claim("{\"sub\": 1}", "sub %u", "1"));
+    cr_assert(claim("{\"sub\": 1}", "sub %u", "1"));
+    cr_assert_not(claim("{\"sub\": 1}", "sub %u", "01"));
+    cr_assert(claim("{\"a\": {\"roles\": [\"x\", 5]}}", "a.roles 5", ""));
     cr_assert(claim("{\"aud\": [\"a\", \"mqtt\"]}", "aud mqtt", ""));
     cr_assert_not(claim("{\"aud\": [\"a\", 5]}", "aud mqtt", ""));
 }

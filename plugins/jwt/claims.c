@@ -1,0 +1,118 @@
+#include "plugins/jwt/claims.h"
+
+#define REAL_DIGITS 15 /* a double preserves this many decimal digits */
+
+static json_t *load(struct bytes text, size_t flags, bool *overflow)
+{
+    json_error_t error;
+    json_t *value = json_loadb(text.len > 0 ? (const char *)text.p : "",
+                               text.len, flags, &error);
+    *overflow =
+        value == NULL && json_error_code(&error) == json_error_numeric_overflow;
+    return value;
+}
+
+static bool is_number_character(uint8_t c)
+{
+    return c != 0 && strchr("0123456789+-.eE", c) != NULL;
+}
+
+/* The size of the string or number at the start of `text`, or else 1. */
+static size_t lexeme_size(struct bytes text)
+{
+    size_t size = 1;
+    if (text.p[0] == '"') {
+        while (size < text.len && text.p[size] != '"') {
+            size += text.p[size] == '\\' ? 2 : 1;
+        }
+        return size < text.len ? size + 1 : text.len;
+    }
+    while (is_number_character(text.p[0]) && size < text.len &&
+           is_number_character(text.p[size])) {
+        size++;
+    }
+    return size;
+}
+
+static void quote_large_numbers(struct buf *out, struct bytes text)
+{
+    while (text.len > 0) {
+        struct bytes lexeme = bytes_of(text.p, lexeme_size(text));
+        bool overflow = false;
+        if (is_number_character(lexeme.p[0])) {
+            json_decref(load(lexeme, JSON_DECODE_ANY, &overflow));
+        }
+        buf_add_str(out, overflow ? "\"" : "");
+        buf_add(out, lexeme.p, lexeme.len);
+        buf_add_str(out, overflow ? "\"" : "");
+        text = bytes_of(text.p + lexeme.len, text.len - lexeme.len);
+    }
+}
+
+json_t *claims_parse(struct bytes text)
+{
+    bool overflow = false;
+    json_t *claims = load(text, 0, &overflow);
+    if (overflow) {
+        struct buf quoted = {0};
+        quote_large_numbers(&quoted, text);
+        claims = load(buf_bytes(&quoted), 0, &overflow);
+        buf_close(&quoted);
+    }
+    return claims;
+}
+
+const json_t *claims_find(const json_t *claims, struct bytes name)
+{
+    /* Each step takes the longest prefix that is the name of a member. */
+    size_t size = name.len;
+    while (size > 0) {
+        const json_t *value =
+            json_object_getn(claims, (const char *)name.p, size);
+        if (value != NULL && size == name.len) {
+            return value;
+        }
+        if (json_is_object(value)) {
+            claims = value;
+            name = bytes_of(name.p + size + 1, name.len - size - 1);
+            size = name.len;
+        } else {
+            const uint8_t *dot = memrchr(name.p, '.', size);
+            size = dot != NULL ? (size_t)(dot - name.p) : 0;
+        }
+    }
+    return NULL;
+}
+
+static struct bytes string_of(const json_t *value)
+{
+    return bytes_of(json_string_value(value), json_string_length(value));
+}
+
+bool claims_equal(const json_t *value, struct bytes text)
+{
+    char shown[32];
+    if (!json_is_number(value) && !json_is_boolean(value)) {
+        return json_is_string(value) && bytes_equal(string_of(value), text);
+    }
+    size_t size =
+        json_dumpb(value, shown, sizeof shown,
+                   JSON_ENCODE_ANY | JSON_REAL_PRECISION(REAL_DIGITS));
+    return size > 0 && size <= sizeof shown &&
+           bytes_equal(bytes_of(shown, size), text);
+}
+
+bool claims_read_time(const json_t *value, double *out_s)
+{
+    bool overflow = false;
+    json_t *parsed =
+        json_is_string(value)
+            ? load(string_of(value), JSON_DECODE_ANY | JSON_DECODE_INT_AS_REAL,
+                   &overflow)
+            : NULL;
+    const json_t *number = parsed != NULL ? parsed : value;
+    bool valid = json_is_number(number);
+    *out_s = json_number_value(number);
+    json_decref(parsed);
+    return valid;
+}

@@ -1,0 +1,26 @@
+/* Reads the JSON of a token, and finds claims in it. Pure. */
+#ifndef PLUGINS_JWT_CLAIMS_H
+#define PLUGINS_JWT_CLAIMS_H
+
+#include "base/bytes.h"
+
+#include <jansson.h>
+
+/* Returns a new object or array, or NULL if the text is invalid. A number that
+ * Jansson cannot hold, such as 18446744073709551615, becomes a string of the
+ * same characters. */
+json_t *claims_parse(struct bytes text);
+
+/* Returns the claim with this name, or else the nested claim with this path of
+ * names joined by dots, or else NULL. The names may contain dots themselves. */
+const json_t *claims_find(const json_t *claims, struct bytes name);
+
+/* Compares a string, number or boolean with `text`. A number or boolean equals
+ * its JSON text: 42, 1.5 or true. Other types and NULL equal nothing. */
+bool claims_equal(const json_t *value, struct bytes text);
+
+/* Reads a NumericDate (RFC 7519 §2): seconds since 1970, with an optional
+ * fraction. A string that contains such a number is accepted too. */
+bool claims_read_time(const json_t *value, double *out_s);
+
+#endif
