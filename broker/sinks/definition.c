@@ -4,6 +4,7 @@
 #include "broker/sinks/destination.h"
 
 #include <stdio.h>
+#include <strings.h>
 
 /* The fields of a record's options that no destination gets. */
 static const char *const common_fields[] = {"type", "ordered", "batch_size",
@@ -112,52 +113,127 @@ void sink_definition_close(struct sink_definition *d)
 
 /* ---- from a request */
 
-/* Where `given` has the value of `shown`, it gets that of `secret`. */
-static void restore_members(json_t *given, const json_t *shown,
-                            const json_t *secret)
+/* Where `given` has the value of `shown`, it gets that of `secret`. Returns the
+ * name of a member that received a secret, or NULL. */
+static const char *restore_members(json_t *given, const json_t *shown,
+                                   const json_t *secret)
 {
+    const char *restored = NULL;
     const char *name = NULL;
     json_t *value = NULL;
     json_object_foreach(given, name, value)
     {
-        if (json_equal(value, json_object_get(shown, name))) {
-            (void)json_object_set(given, name, json_object_get(secret, name));
+        json_t *original = json_object_get(secret, name);
+        if (json_equal(value, json_object_get(shown, name)) &&
+            !json_equal(value, original)) {
+            (void)json_object_set(given, name, original);
+            restored = name;
         }
     }
+    return restored;
 }
 
-static void restore_secrets(json_t *options, const struct sink_record *stored)
+/* Returns a new array with the values of one of the address_fields. */
+static json_t *address_values(const json_t *settings, const char *field)
 {
-    char error[SINK_ERROR_SIZE];
+    size_t size = strcspn(field, ".");
+    json_t *outer = json_object_getn(settings, field, size);
+    if (field[size] == '\0') {
+        return json_pack("[O*]", outer);
+    }
+    json_t *values = json_array();
+    const char *name = NULL;
+    json_t *value = NULL;
+    json_object_foreach(outer, name, value)
+    {
+        if (strcasecmp(name, field + size + 1) == 0) {
+            (void)json_array_append(values, value);
+        }
+    }
+    return values;
+}
+
+/* Returns the first of the address_fields that differs, or NULL. */
+static const char *changed_address(const struct sink_definition *old,
+                                   const json_t *options)
+{
+    const char *const *field = old->destination->address_fields;
+    for (; *field != NULL; field++) {
+        json_t *before = address_values(old->settings, *field);
+        json_t *after = address_values(options, *field);
+        bool same = json_equal(before, after);
+        json_decref(before);
+        json_decref(after);
+        if (!same) {
+            break;
+        }
+    }
+    return *field;
+}
+
+static int restore_from(json_t *options, const struct sink_definition *old,
+                        char *error)
+{
+    char secret[96] = ""; /* the name of one that was restored */
+    json_t *shown = old->destination->redact(old->settings);
+    const char *name = NULL;
+    json_t *value = NULL;
+    json_object_foreach(options, name, value)
+    {
+        const char *member =
+            restore_members(value, json_object_get(shown, name),
+                            json_object_get(old->settings, name));
+        if (member != NULL) {
+            (void)snprintf(secret, sizeof secret, "%s.%s", name, member);
+        }
+    }
+    name = restore_members(options, shown, old->settings);
+    if (name != NULL) {
+        (void)snprintf(secret, sizeof secret, "%s", name);
+    }
+    json_decref(shown);
+    const char *changed = changed_address(old, options);
+    if (secret[0] == '\0' || changed == NULL) {
+        return 0;
+    }
+    (void)snprintf(error, SINK_ERROR_SIZE,
+                   "%s has changed, so the stored secrets are not reused; send "
+                   "%s and any other secret again instead of " SINK_REDACTED,
+                   changed, secret);
+    return -1;
+}
+
+static int restore_secrets(json_t *options, const struct sink_record *stored,
+                           char *error)
+{
+    char ignored[SINK_ERROR_SIZE];
     struct sink_definition old;
     const char *type = json_string_value(json_object_get(options, "type"));
-    if (sink_definition_load(&old, stored->options, error) == 0 &&
+    int rc = 0;
+    if (sink_definition_load(&old, stored->options, ignored) == 0 &&
         type != NULL && strcmp(type, old.destination->type) == 0) {
-        json_t *shown = old.destination->redact(old.settings);
-        const char *name = NULL;
-        json_t *value = NULL;
-        json_object_foreach(options, name, value)
-        {
-            restore_members(value, json_object_get(shown, name),
-                            json_object_get(old.settings, name));
-        }
-        restore_members(options, shown, old.settings);
-        json_decref(shown);
+        rc = restore_from(options, &old, error);
     }
     sink_definition_close(&old);
+    return rc;
 }
 
-/* Equal definitions give equal texts. The caller frees the text. */
-static char *dump_options(const json_t *body, const struct sink_record *stored)
+/* Equal definitions give equal texts. The caller frees the text. Returns NULL
+ * with an error. */
+static char *dump_options(const json_t *body, const struct sink_record *stored,
+                          char *error)
 {
     json_t *options = json_deep_copy(body);
     for (size_t i = 0; i < COUNT(outer_fields); i++) {
         (void)json_object_del(options, outer_fields[i]);
     }
-    if (stored != NULL) {
-        restore_secrets(options, stored);
+    char *text = NULL;
+    if (stored == NULL || restore_secrets(options, stored, error) == 0) {
+        text = json_dumps(options, JSON_COMPACT | JSON_SORT_KEYS);
+        if (text == NULL) {
+            (void)fail(error, "the definition cannot be encoded as JSON");
+        }
     }
-    char *text = json_dumps(options, JSON_COMPACT | JSON_SORT_KEYS);
     json_decref(options);
     return text;
 }
@@ -202,7 +278,10 @@ int sink_definition_encode(struct buf *out, const json_t *body,
         read_boolean(body, "paused", &record.paused, error) != 0) {
         return -1;
     }
-    char *text = dump_options(body, stored);
+    char *text = dump_options(body, stored, error);
+    if (text == NULL) {
+        return -1;
+    }
     record.options = bytes_str(text);
     int rc = check_options(record.options, error);
     if (rc == 0) {

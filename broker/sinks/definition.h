@@ -29,9 +29,10 @@ void sink_definition_close(struct sink_definition *d);
 
 /* Validates `body` and appends the encoded struct sink_record. `stored` is the
  * sink that it replaces, or NULL. It supplies `paused` if the body has none,
- * and each secret that the body has in its redacted form. The fields "name",
- * "group" and "status" of a GET response are ignored. Returns 0, or -1 with an
- * error. */
+ * and each secret that the body has in its redacted form. Such a secret is an
+ * error if one of the destination's address_fields has changed. The fields
+ * "name", "group" and "status" of a GET response are ignored. Returns 0, or -1
+ * with an error. */
 int sink_definition_encode(struct buf *out, const json_t *body,
                            const struct sink_record *stored, char *error);
 

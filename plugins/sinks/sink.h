@@ -15,7 +15,7 @@
 
 #include <jansson.h>
 
-#define SINK_INTERFACE_VERSION  1u
+#define SINK_INTERFACE_VERSION  2u
 #define SINK_DESTINATION_SYMBOL "avocet_sink_destination"
 
 #define SINK_BATCH_MAX          4000u /* messages */
@@ -82,6 +82,10 @@ struct sink_destination {
     uint32_t version;            /* SINK_INTERFACE_VERSION */
     const char *type;            /* "http", "postgresql" or "kafka" */
     uint32_t default_batch_size; /* 1 to SINK_BATCH_MAX */
+    /* The settings that decide who receives the secrets, or who can read them
+     * in transit. A stored secret is reused only while these are unchanged.
+     * "a.b" is the member b, in any case, of the object a. Ends with NULL. */
+    const char *const *address_fields;
 
     /* ---- Any thread. These two use neither the network nor files. */
 

@@ -291,6 +291,40 @@ class ApiTest(SinkCase):
                                      "/prometheus/stats"))
         self.assertNotIn(SECRET, json.dumps(everything))
 
+    def test_a_changed_destination_needs_the_secrets_again(self):
+        other = Service(self)
+        self.create(headers={"X-Key": SECRET})
+        shown = self.get(self.path)
+        for field, change in (("url", {"url": other.url}),
+                              ("url", {"url": self.service.url + "/other"}),
+                              ("proxy", {"proxy": other.server.url("")}),
+                              ("headers.host", {"headers": {**shown["headers"], "HOST": "x"}})):
+            for method, path in (("POST", self.path + "/test"), ("PUT", self.path)):
+                self.refused(f"{field} has changed", method, path, {**shown, **change})
+        self.assertIn("headers.X-Key",
+                      ctl(self.node, "sinks", "set", self.name, "url=" + other.url, code=1).stderr)
+        self.assertEqual(other.server.seen + self.service.server.seen, [])
+        self.call(200, "POST", self.path + "/test", {**shown, "timeout_s": 5})
+        self.assertEqual(self.service.server.seen[-1].headers["X-Key"], SECRET)
+        self.call(200, "PUT", self.path, {**shown, "url": other.url, "headers": {"X-Key": "new"}})
+
+    def test_every_type_of_sink_binds_its_secret_to_its_destination(self):
+        postgresql = {"type": "postgresql", "connection": "host=/nonexistent/a", "password": SECRET}
+        kafka = {"type": "kafka", "bootstrap_servers": f"127.0.0.1:{self.service.server.port}",
+                 "topic": "t", "tls": True, "sasl_mechanism": "SCRAM-SHA-256", "username": "u",
+                 "password": SECRET}
+        http = {"type": "http", "url": f"https://127.0.0.1:{self.service.server.port}/?{SECRET}"}
+        for stored, field, value in ((postgresql, "connection", "host=/nonexistent/b"),
+                                     (kafka, "bootstrap_servers", "127.0.0.1:1"),
+                                     (kafka, "tls", False), (kafka, "sasl_mechanism", "PLAIN"),
+                                     (kafka, "cafile", "/nonexistent/ca.pem"),
+                                     (http, "cafile", "/nonexistent/ca.pem")):
+            shown = self.call(200, "PUT", self.path,
+                              {**stored, "filter": self.topic, "paused": True}).body
+            self.refused(f"{field} has changed", "PUT", self.path, {**shown, field: value})
+            self.call(200, "PUT", self.path, {**shown, "timeout_s": 5})
+        self.call(204, "DELETE", self.path)
+
     def test_a_test_call_stores_nothing(self):
         self.assertTrue(self.call(200, "POST", self.path + "/test", self.definition()).body["ok"])
         self.call(404, "GET", self.path)

@@ -322,10 +322,14 @@ static void interrupt(void *instance)
     (void)curl_multi_wakeup(sink->multi);
 }
 
+static const char *const address_fields[] = {"url", "proxy", "cafile",
+                                             "headers.host", NULL};
+
 const struct sink_destination avocet_sink_destination = {
     .version = SINK_INTERFACE_VERSION,
     .type = "http",
     .default_batch_size = 500,
+    .address_fields = address_fields,
     .validate = validate,
     .redact = http_settings_redact,
     .open = open_sink,

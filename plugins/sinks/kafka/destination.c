@@ -286,11 +286,15 @@ static void interrupt(void *instance)
     atomic_store(&sink->interrupted, true);
 }
 
+static const char *const address_fields[] = {"bootstrap_servers", "tls",
+                                             "cafile", "sasl_mechanism", NULL};
+
 const struct sink_destination avocet_sink_destination = {
     .version = SINK_INTERFACE_VERSION,
     .type = "kafka",
     /* Each partition of a batch takes a request of its own. */
     .default_batch_size = SINK_BATCH_MAX,
+    .address_fields = address_fields,
     .validate = validate,
     .redact = kafka_settings_redact,
     .open = open_sink,

@@ -338,10 +338,13 @@ static void close_sink(void *instance)
     mem_free(sink);
 }
 
+static const char *const address_fields[] = {"connection", NULL};
+
 const struct sink_destination avocet_sink_destination = {
     .version = SINK_INTERFACE_VERSION,
     .type = "postgresql",
     .default_batch_size = 500,
+    .address_fields = address_fields,
     .validate = validate,
     .redact = postgresql_settings_redact,
     .open = open_sink,
