@@ -42,14 +42,14 @@ function(shared_plugin folder parts)
   install(TARGETS ${name}_plugin LIBRARY DESTINATION lib/avocet)
 endfunction()
 
-shared_plugin(http "endpoint;options;template;web" PkgConfig::CURL PkgConfig::JANSSON
+shared_plugin(http "endpoint;options;sockets;template;web" PkgConfig::CURL PkgConfig::JANSSON
   OpenSSL::Crypto)
 pkg_check_modules(JOSE REQUIRED IMPORTED_TARGET GLOBAL jose)
-shared_plugin(jwt "endpoint;filter;options;pattern;rights;rights_json;selector;template;web"
+shared_plugin(jwt "endpoint;filter;options;pattern;rights;rights_json;selector;sockets;template;web"
   PkgConfig::JOSE PkgConfig::CURL PkgConfig::JANSSON PkgConfig::PCRE2 OpenSSL::Crypto)
 shared_plugin(rewrite "filter;options" PkgConfig::PCRE2)
-shared_plugin(webhook "endpoint;filter;options;template" PkgConfig::CURL PkgConfig::JANSSON
-  OpenSSL::Crypto)
+shared_plugin(webhook "endpoint;filter;options;sockets;template" PkgConfig::CURL
+  PkgConfig::JANSSON OpenSSL::Crypto)
 # A thread of libcurl's that looks up a name may outlive the plugin, and so
 # do the threads that cache patterns (kit/pattern.h).
 foreach(name http jwt webhook)

@@ -32,6 +32,7 @@ struct http {
     struct ask login, right;
     struct option_list headers;
     enum template_form form; /* of bodies */
+    bool status_only;        /* response_mode status */
     int metrics[METRIC_COUNT];
     uint8_t salt[CACHE_KEY_SIZE];
     struct web *web;
@@ -128,7 +129,8 @@ static void on_done(struct web_request *r, const struct web_reply *reply)
 {
     struct question *q = (struct question *)(void *)r;
     struct http *h = q->http;
-    struct verdict v = verdict_of(reply);
+    struct verdict v =
+        h->status_only ? verdict_of_status(reply) : verdict_of(reply);
     if (v.answer == AVOCET_ERROR) {
         complain(h, q->ask, v.why, reply->status);
     } else if (q->ask->cache_s > 0) {
@@ -217,11 +219,18 @@ static struct bytes text(struct avocet_text t)
     return bytes_of(t.data, t.size);
 }
 
-#define LOGIN_LETTERS "ucalP"
-#define RIGHT_LETTERS "ucaltAqr"
+static struct bytes certificate_name(const struct avocet_client *c)
+{
+    size_t needed = offsetof(struct avocet_client, certificate_name) +
+                    sizeof c->certificate_name;
+    return c->struct_size >= needed ? text(c->certificate_name) : bytes_str("");
+}
+
+#define LOGIN_LETTERS "ucalCP"
+#define RIGHT_LETTERS "ucalCtAMqr"
 #define CLIENT_VALUES(c)                                                       \
     {'u', text((c)->username)}, {'c', text((c)->client_id)},                   \
-        {'a', text((c)->address)},                                             \
+        {'a', text((c)->address)}, {'C', certificate_name(c)},                 \
     {                                                                          \
         'l', text((c)->listener_name)                                          \
     }
@@ -251,6 +260,8 @@ static int http_authorise(void *state, const struct avocet_client *client,
         {'t', text(act->topic)},
         {'A',
          bytes_str(act->action == AVOCET_PUBLISH ? "publish" : "subscribe")},
+        /* Mosquitto's MOSQ_ACL_WRITE and MOSQ_ACL_SUBSCRIBE */
+        {'M', bytes_str(act->action == AVOCET_PUBLISH ? "2" : "4")},
         {'q', bytes_str(qos)},
         {'r', bytes_str(act->retain != 0 ? "true" : "false")}};
     return request == 0 ? AVOCET_DENY
@@ -322,11 +333,11 @@ static int check(struct http *h, const char *type, char *error,
     for (size_t i = 0; i < h->headers.count; i++) {
         /* Both kinds of questions have them. */
         if (strchr(h->headers.v[i], ':') == NULL ||
-            template_check(h->headers.v[i], "ucal", "http: header", error,
+            template_check(h->headers.v[i], "ucalC", "http: header", error,
                            error_size) != 0) {
             (void)snprintf(error, error_size,
                            "http: header must be NAME: VALUE, and may only use "
-                           "the placeholders %%u, %%c, %%a and %%l");
+                           "the placeholders %%u, %%c, %%a, %%l and %%C");
             return -1;
         }
     }
@@ -335,8 +346,20 @@ static int check(struct http *h, const char *type, char *error,
                    : check_ask(h, &h->right, RIGHT_LETTERS, error, error_size);
 }
 
-static int start(struct http *h, const struct web_options *web,
-                 unsigned cache_max, char *error, size_t error_size)
+static int read_response_mode(struct http *h, const char *mode, char *error,
+                              size_t error_size)
+{
+    h->status_only = strcmp(mode, "status") == 0;
+    if (!h->status_only && strcmp(mode, "json") != 0) {
+        (void)snprintf(error, error_size,
+                       "http: response_mode must be json or status");
+        return -1;
+    }
+    return 0;
+}
+
+static int start(struct http *h, struct web_options *web, unsigned cache_max,
+                 char *error, size_t error_size)
 {
     hash_init();
     rand_secret(h->salt, sizeof h->salt);
@@ -347,6 +370,7 @@ static int start(struct http *h, const struct web_options *web,
                      (h->login.url == NULL ? AVOCET_WITHOUT_AUTHENTICATE : 0) |
                          (h->right.url == NULL ? AVOCET_WITHOUT_AUTHORISE : 0));
     cache_init(&h->cache, cache_max);
+    web->discards_bodies = h->status_only;
     h->web = web_create(web);
     if (h->web == NULL) {
         (void)snprintf(error, error_size, "http: cannot initialize libcurl");
@@ -366,6 +390,7 @@ static int http_open(const struct avocet_host *host,
                               .endpoint.timeout_ms = 5000};
     unsigned cache_max = 10000;
     const char *type = "json";
+    const char *response_mode = "json";
     h->host = host;
     h->login = (struct ask){.what = "auth", .method = "POST"};
     h->right = (struct ask){.what = "acl", .method = "POST", .cache_s = 60};
@@ -380,6 +405,7 @@ static int http_open(const struct avocet_host *host,
         {"acl_cache", .number = &h->right.cache_s, .max = 86400},
         {"cache_size", .number = &cache_max, .max = 10000000},
         {"body_type", .text = &type},
+        {"response_mode", .text = &response_mode},
         {"header", .list = &h->headers},
         {"timeout", .number = &web.endpoint.timeout_ms, .min = 10,
          .max = 60000},
@@ -393,6 +419,7 @@ static int http_open(const struct avocet_host *host,
     if (options_take(rows, sizeof rows / sizeof rows[0], options, option_count,
                      "http", error, error_size) != 0 ||
         check(h, type, error, error_size) != 0 ||
+        read_response_mode(h, response_mode, error, error_size) != 0 ||
         endpoint_check(&web.endpoint, host, "http", error, error_size) != 0 ||
         start(h, &web, cache_max, error, error_size) != 0) {
         mem_free(h);

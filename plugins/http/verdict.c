@@ -94,3 +94,10 @@ struct verdict verdict_of(const struct web_reply *reply)
     }
     return error("expected status 200, 204 or 4xx");
 }
+
+struct verdict verdict_of_status(const struct web_reply *reply)
+{
+    return reply->status >= 200 && reply->status < 300
+               ? (struct verdict){.answer = AVOCET_ALLOW}
+               : verdict_of(reply);
+}

@@ -18,5 +18,7 @@ struct verdict {
 };
 
 struct verdict verdict_of(const struct web_reply *reply);
+/* Reads only the status: every 2xx allows, and the rest is as above. */
+struct verdict verdict_of_status(const struct web_reply *reply);
 
 #endif

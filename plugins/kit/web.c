@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/thread.h"
+#include "plugins/kit/sockets.h"
 
 #include <assert.h>
 #include <curl/curl.h>
@@ -20,7 +21,8 @@ struct web {
     _Atomic unsigned waiting;
     atomic_bool stopping;
     /* the thread's own */
-    struct list calls; /* web_request.link */
+    struct sockets sockets;
+    struct list calls; /* web_request.link, oldest first */
     uint64_t stop_ms;  /* when it ends what is under way; 0: not stopping */
     bool ended;
 };
@@ -63,6 +65,9 @@ static void on_done(struct web *w, CURL *call, CURLcode code)
     (void)curl_easy_getinfo(call, CURLINFO_RESPONSE_CODE, &status);
     (void)curl_easy_getinfo(call, CURLINFO_CONTENT_TYPE, &type);
     char *kept = mem_strdup(type != NULL ? type : ""); /* the call's */
+    if (code == CURLE_OPERATION_TIMEDOUT) {
+        sockets_drop_silent(&w->sockets, call, w->options.endpoint.timeout_ms);
+    }
     end_call(w, r);
     struct web_reply reply = {.status = (unsigned)status,
                               .type = bytes_str(kept),
@@ -85,15 +90,22 @@ static size_t on_answer(char *data, size_t one, size_t size, void *request)
     return size;
 }
 
-static void set_up(const struct web *w, CURL *call, struct web_request *r)
+static size_t discard_body(char *data, size_t one, size_t size, void *request)
+{
+    return size;
+}
+
+static void set_up(struct web *w, CURL *call, struct web_request *r)
 {
     buf_add_u8(&r->url, 0);
     curl_easy_setopt(call, CURLOPT_PRIVATE, r);
     curl_easy_setopt(call, CURLOPT_URL, (const char *)r->url.data);
     curl_easy_setopt(call, CURLOPT_PATH_AS_IS, 1L);
     endpoint_apply(&w->options.endpoint, call);
+    sockets_watch(&w->sockets, call);
     curl_easy_setopt(call, CURLOPT_HTTPHEADER, r->headers);
-    curl_easy_setopt(call, CURLOPT_WRITEFUNCTION, on_answer);
+    curl_easy_setopt(call, CURLOPT_WRITEFUNCTION,
+                     w->options.discards_bodies ? discard_body : on_answer);
     curl_easy_setopt(call, CURLOPT_WRITEDATA, r);
     if (r->body.len > 0) {
         curl_easy_setopt(call, CURLOPT_POSTFIELDSIZE, (long)r->body.len);
@@ -154,14 +166,30 @@ static void look(struct web *w)
     }
 }
 
+/* libcurl does not time out a request that waits for a connection. Ends the
+ * overdue requests, and returns the time until the next is due, in ms. */
+static int expire_calls(struct web *w)
+{
+    uint64_t now = clock_mono_ms();
+    LIST_FOREACH_SAFE (it, &w->calls) {
+        struct web_request *r = container_of(it, struct web_request, link);
+        if (r->deadline_ms > now) {
+            return (int)(r->deadline_ms - now);
+        }
+        on_done(w, r->call, CURLE_OPERATION_TIMEDOUT);
+    }
+    return IDLE_MS;
+}
+
 static void run(void *arg)
 {
     struct web *w = arg;
     while (goes_on(w)) {
         look(w);
+        int wait_ms = expire_calls(w);
         /* web_send() and web_stop() wake it. */
         (void)curl_multi_poll(w->multi, NULL, 0,
-                              w->stop_ms != 0 ? STOP_LOOK_MS : IDLE_MS, NULL);
+                              w->stop_ms != 0 ? STOP_LOOK_MS : wait_ms, NULL);
     }
     w->ended = true;
     (void)inbox_drain(w->inbox);
@@ -202,6 +230,7 @@ bool web_send(struct web *w, struct web_request *r)
         atomic_fetch_sub(&w->waiting, 1);
         return false;
     }
+    r->deadline_ms = clock_mono_ms() + w->options.endpoint.timeout_ms;
     inbox_post(w->inbox, &r->item);
     (void)curl_multi_wakeup(w->multi);
     return true;
@@ -224,6 +253,7 @@ void web_destroy(struct web *w)
     web_stop(w);
     inbox_destroy(w->inbox);
     (void)curl_multi_cleanup(w->multi);
+    sockets_close(&w->sockets);
     curl_global_cleanup();
     mem_free(w);
 }

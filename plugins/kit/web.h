@@ -21,6 +21,8 @@ struct web_options {
     const char *name;        /* of the thread, at most 15 characters */
     unsigned waiting_max;    /* requests that are not done */
     unsigned connecting_max; /* connections */
+    bool discards_bodies;    /* replies have no body, and no size limit */
+    /* timeout_ms runs from web_send(), so it includes all waiting. */
     struct endpoint_options endpoint;
 };
 
@@ -46,6 +48,7 @@ struct web_request {
 
     /* the web's */
     void *call;
+    uint64_t deadline_ms; /* clock_mono_ms() */
     struct list link;
     struct buf answer;
 };

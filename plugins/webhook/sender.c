@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/thread.h"
+#include "plugins/kit/sockets.h"
 
 #include <curl/curl.h>
 #include <stdatomic.h>
@@ -22,6 +23,7 @@ struct sender {
     _Atomic size_t events, bytes; /* that wait */
     /* the thread's own */
     CURL *call;
+    struct sockets sockets;
     struct curl_slist *headers;
     struct list queue; /* event.link, in order */
     uint64_t stop_ms;  /* when it gives up; 0: not stopping */
@@ -102,6 +104,10 @@ static long post(struct sender *s, const struct buf *body, const char **why)
                      (curl_off_t)body->len);
     curl_easy_setopt(s->call, CURLOPT_POSTFIELDS, (const char *)body->data);
     CURLcode code = curl_easy_perform(s->call);
+    if (code == CURLE_OPERATION_TIMEDOUT) {
+        sockets_drop_silent(&s->sockets, s->call,
+                            s->options.endpoint.timeout_ms);
+    }
     if (code != CURLE_OK) {
         *why = curl_easy_strerror(code);
         return 0;
@@ -205,6 +211,7 @@ static void set_up(struct sender *s)
     s->headers = curl_slist_append(s->headers, "Expect:");
     curl_easy_setopt(s->call, CURLOPT_URL, o->url);
     endpoint_apply(&o->endpoint, s->call);
+    sockets_watch(&s->sockets, s->call);
     curl_easy_setopt(s->call, CURLOPT_HTTPHEADER, s->headers);
     curl_easy_setopt(s->call, CURLOPT_WRITEFUNCTION, ignore);
     curl_easy_setopt(s->call, CURLOPT_NOPROGRESS, 0L);
@@ -259,6 +266,7 @@ void sender_destroy(struct sender *s)
     thread_join(s->thread);
     inbox_destroy(s->inbox);
     curl_easy_cleanup(s->call);
+    sockets_close(&s->sockets);
     curl_slist_free_all(s->headers);
     curl_global_cleanup();
     mem_free(s);

@@ -11,6 +11,7 @@ import unittest
 
 from driver import DestinationCase, PATIENCE_S, message, numbered
 from http_service import Service
+from webserver import Http2Server
 
 
 def id_of(request):
@@ -158,6 +159,16 @@ class HttpTest(DestinationCase):
         self.expect(self.open(url=url, cafile=path("stranger.pem"), **client).deliver(numbered(1)),
                     "R", "certificate")
         self.assertIn("cannot read cafile", self.try_open(dict(url=url, cafile=path("none")))[1])
+
+    def test_a_silent_http2_connection_is_not_reused(self):
+        path = self.make_certificates().path
+        server = Http2Server(path("server.pem"), path("server.key"))
+        self.addCleanup(server.stop)
+        sink = self.open(url=server.url("/"), cafile=path("ca.pem"), timeout_s=1)
+        self.expect(sink.deliver(numbered(1)), "D")
+        server.silence()
+        self.expect(sink.deliver(numbered(3)), "RRR", "timed out")
+        self.expect(sink.deliver(numbered(3)), "DDD")
 
     def test_test_call_is_marked(self):
         service = self.serve()

@@ -1,14 +1,20 @@
-"""Which servers the HTTP plugins trust, and which proxy they use."""
+"""How the HTTP plugins reach their servers: trust, proxies, time-outs and HTTP/2."""
+import base64
+import concurrent.futures
+import json
 import os
+import socket
 import ssl
 import subprocess
 import tempfile
+import threading
+import time
 import unittest
 
 import mqtt
 from certificates import Certificates
 from harness import AVOCETD, Cluster, wait_until
-from webserver import WebServer
+from webserver import Http2Server, WebServer
 
 UNAVAILABLE = 0x88
 
@@ -27,8 +33,8 @@ class EndpointTest(unittest.TestCase):
         self.addCleanup(directory.cleanup)
         self.dir = directory.name
 
-    def server(self, **how):
-        server = WebServer(lambda request: (204, b""), **how)
+    def server(self, answer=lambda request: (204, b""), **how):
+        server = WebServer(answer, **how)
         self.addCleanup(server.stop)
         return server
 
@@ -37,8 +43,8 @@ class EndpointTest(unittest.TestCase):
         cluster.nodes[0].env = dict(env)
         return self.enterContext(cluster).nodes[0]
 
-    def login(self, node):
-        client = mqtt.Client(node.mqtt, "c", version=5, username="u",
+    def login(self, node, username="u"):
+        client = mqtt.Client(node.mqtt, "c-" + username, version=5, username=username,
                              password="secret")
         client.close()
         return client.connack.reason
@@ -88,6 +94,120 @@ class EndpointTest(unittest.TestCase):
                                     capture_output=True, text=True, timeout=30)
             self.assertNotEqual(result.returncode, 0)
             self.assertIn(message, result.stderr)
+
+    def test_the_status_alone_can_decide(self):
+        def answer(request):
+            if request.path == "/acl":
+                return (200 if json.loads(request.body)["acc"] == 4 else 403), b"ok"
+            return int(json.loads(request.body)["username"]), b"x" * 300000
+        server = self.server(answer)
+        node = self.start(["plugin http", "plugin_opt_auth_url " + server.url("/auth"),
+                           "plugin_opt_acl_url " + server.url("/acl"),
+                           'plugin_opt_acl_body {"topic":"%t","acc":%M}',
+                           "plugin_opt_response_mode status"])
+        for status, reason in ((200, 0), (201, 0), (302, UNAVAILABLE), (401, 0x86),
+                               (429, UNAVAILABLE), (500, UNAVAILABLE)):
+            self.assertEqual(self.login(node, str(status)), reason, status)
+        client = mqtt.Client(node.mqtt, "c", version=5, username="200", password="x")
+        self.addCleanup(client.close)
+        self.assertEqual(client.subscribe("a"), [0])
+        self.assertEqual(client.publish("a", qos=1).reason, 0x87)
+        self.assertEqual(json.loads(server.seen[-1].body)["acc"], 2)
+
+    def test_the_server_learns_the_name_in_a_client_certificate(self):
+        files = Certificates(self.dir, Certificates.EC)
+        paths = []
+        server = self.server(lambda request: (paths.append(request.path), (204, b""))[1])
+        path = os.path.join(self.dir, "tls.sock")
+        node = self.start(["plugin http", "plugin_opt_auth_url " + server.url("/auth?cn=%C"),
+                           "plugin_opt_acl_url " + server.url("/acl?cn=%C"),
+                           "listener 0 " + path, *files.listener("require_certificate true")])
+        context = ssl.create_default_context(cafile=files.path("ca.pem"))
+        context.load_cert_chain(files.path("client.pem"), files.path("client.key"))
+        with context.wrap_socket(socket.socket(socket.AF_UNIX), server_hostname="localhost") as s:
+            s.settimeout(10)
+            s.connect(path)
+            s.sendall(b"\x10\x10\0\4MQTT\4\x82\0\0\0\1c\0\1u")  # CONNECT as the user u
+            self.assertEqual(s.recv(4), b"\x20\2\0\0")
+            s.sendall(b"\x82\6\0\1\0\1a\0")  # SUBSCRIBE to a
+            self.assertEqual(s.recv(5), b"\x90\3\0\1\0")
+        self.assertEqual(self.login(node), 0)
+        self.assertEqual(paths, ["/auth?cn=device-7", "/acl?cn=device-7", "/auth?cn="])
+
+    def test_the_timeout_includes_the_wait_for_a_connection(self):
+        """With only libcurl's time-out, the second login takes about 3 s."""
+        release = threading.Event()
+        self.addCleanup(release.set)
+        server = self.server(lambda request: (release.wait(30), (204, b""))[1])
+        node = self.start(["plugin http", "plugin_opt_auth_url " + server.url("/auth"),
+                           "plugin_opt_timeout 2000", "plugin_opt_max_connections 1"])
+
+        def login(number):
+            time.sleep(0.3 * number)
+            began = time.monotonic()
+            self.assertEqual(self.login(node, f"u{number}"), UNAVAILABLE)
+            return time.monotonic() - began
+        with concurrent.futures.ThreadPoolExecutor(6) as pool:
+            self.assertLess(max(pool.map(login, range(6))), 2.6)
+
+    def http2(self, body=b"", timeout_ms=1000):
+        """Returns the server, and the options for a plugin that uses it."""
+        files = ServerCertificates(self.dir)
+        server = Http2Server(files.path("server.pem"), files.path("server.key"), body)
+        self.addCleanup(server.stop)
+        return server, ["plugin_opt_cafile " + files.path("ca.pem"),
+                        f"plugin_opt_timeout {timeout_ms}"]
+
+    def test_logins_leave_a_silent_http2_connection(self):
+        server, options = self.http2()
+        node = self.start(["plugin http", "plugin_opt_auth_url " + server.url("/"), *options])
+        self.assertEqual([self.login(node) for _ in range(2)], [0, 0])
+        server.silence()
+        self.assertEqual([self.login(node) for _ in range(3)], [UNAVAILABLE, 0, 0])
+        self.assertEqual([number for number, _ in server.requests], [0, 0, 0, 1, 1])
+
+    def test_overlapping_logins_leave_a_silent_http2_connection(self):
+        server, options = self.http2()
+        node = self.start(["plugin http", "plugin_opt_auth_url " + server.url("/"), *options])
+        self.assertEqual(self.login(node), 0)
+        server.silence()
+        with concurrent.futures.ThreadPoolExecutor(8) as pool:
+            logins = []
+            for i in range(8):
+                logins.append(pool.submit(self.login, node, f"u{i}"))
+                time.sleep(0.3)
+        self.assertEqual([logins[i].result() for i in (0, -2, -1)], [UNAVAILABLE, 0, 0])
+
+    def test_one_slow_request_does_not_close_a_working_http2_connection(self):
+        server, options = self.http2(timeout_ms=2000)
+        node = self.start(["plugin http", "plugin_opt_auth_url " + server.url("/"), *options])
+        self.assertEqual(self.login(node), 0)
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            slow = pool.submit(self.login, node, "unanswered")
+            while not slow.done():
+                self.assertEqual(self.login(node), 0)
+                time.sleep(0.05)
+        self.assertEqual((slow.result(), self.login(node)), (UNAVAILABLE, 0))
+        self.assertEqual(len(server.connections), 1)
+
+    def test_the_webhook_leaves_a_silent_http2_connection(self):
+        server, options = self.http2()
+        node = self.start(["plugin webhook", "plugin_opt_url " + server.url("/"), *options])
+        self.login(node)
+        wait_until(lambda: server.requests, 10, "the first event")
+        server.silence()
+        self.login(node)
+        wait_until(lambda: server.requests[-1][0] > 0, 10, "a request on a new connection")
+
+    def test_the_key_set_fetch_leaves_a_silent_http2_connection(self):
+        modulus = base64.urlsafe_b64encode(b"\xc1" * 256).rstrip(b"=").decode()
+        server, options = self.http2(
+            json.dumps({"keys": [{"kty": "RSA", "n": modulus, "e": "AQAB"}]}).encode())
+        self.start(["plugin jwt", "plugin_opt_jwks_url " + server.url("/"),
+                    "plugin_opt_jwks_refresh 1", *options])
+        wait_until(lambda: server.requests, 10, "the first fetch")
+        server.silence()
+        wait_until(lambda: server.requests[-1][0] > 0, 10, "a request on a new connection")
 
 
 if __name__ == "__main__":

@@ -1,6 +1,7 @@
 /* The HTTP destination: one POST for each message, several at a time. */
 #include "base/clock.h"
 #include "base/mem.h"
+#include "plugins/kit/sockets.h"
 #include "plugins/sinks/common/fields.h"
 #include "plugins/sinks/common/result.h"
 #include "plugins/sinks/http/request.h"
@@ -25,6 +26,7 @@ struct http_sink {
     json_t *json;
     struct http_settings settings;
     CURLM *multi;
+    struct sockets sockets;
     atomic_bool interrupted;
     struct transfer transfers[HTTP_CONCURRENCY_MAX];
 };
@@ -60,6 +62,7 @@ static void close_sink(void *instance)
         curl_easy_cleanup(sink->transfers[i].curl);
     }
     (void)curl_multi_cleanup(sink->multi);
+    sockets_close(&sink->sockets);
     json_decref(sink->json);
     mem_free(sink);
 }
@@ -82,6 +85,7 @@ static bool create_handles(struct http_sink *sink)
             return false;
         }
         endpoint_apply(&sink->settings.endpoint, curl);
+        sockets_watch(&sink->sockets, curl);
         curl_easy_setopt(curl, CURLOPT_FOLLOWLOCATION, 0L);
         curl_easy_setopt(curl, CURLOPT_TCP_KEEPALIVE, 1L);
         curl_easy_setopt(curl, CURLOPT_USERAGENT, "Avocet/" AVOCET_VERSION);
@@ -239,6 +243,10 @@ static CURLMcode advance(struct http_sink *sink, struct delivery *delivery)
         char *transfer = NULL;
         (void)curl_easy_getinfo(done->easy_handle, CURLINFO_PRIVATE, &transfer);
         assert(done->msg == CURLMSG_DONE && transfer != NULL);
+        if (done->data.result == CURLE_OPERATION_TIMEDOUT) {
+            sockets_drop_silent(&sink->sockets, done->easy_handle,
+                                sink->settings.endpoint.timeout_ms);
+        }
         record_response(sink, delivery, (void *)transfer, done->data.result);
         end_transfer(sink, delivery, (void *)transfer);
     }
