@@ -11,6 +11,23 @@ json_t *access_create(void)
                      "all");
 }
 
+json_t *access_parse_json(struct bytes text, size_t flags,
+                          struct report *report)
+{
+    json_error_t error;
+    json_t *root = json_loadb(text.len > 0 ? (const char *)text.p : "",
+                              text.len, flags | JSON_REJECT_DUPLICATES, &error);
+    if (root == NULL) {
+        /* Jansson quotes the input after " near", and that may be a hash. */
+        const char *near = strstr(error.text, " near ");
+        (void)report_fail(report, "line %d, column %d: invalid JSON: %.*s",
+                          error.line, error.column,
+                          near != NULL ? (int)(near - error.text) : 100,
+                          error.text);
+    }
+    return root;
+}
+
 bool access_check_rule(json_t *rule, char *error)
 {
     char detail[RIGHTS_ERROR_SIZE];

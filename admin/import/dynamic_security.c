@@ -495,16 +495,8 @@ static void read_root(struct converter *c, const json_t *root)
 
 json_t *access_from_dynamic_security(struct bytes text, struct report *report)
 {
-    json_error_t error;
-    json_t *root = json_loadb(text.len > 0 ? (const char *)text.p : "",
-                              text.len, JSON_REJECT_DUPLICATES, &error);
+    json_t *root = access_parse_json(text, 0, report);
     if (root == NULL) {
-        /* Jansson quotes the input after " near", and that may be a hash. */
-        const char *near = strstr(error.text, " near ");
-        (void)report_fail(report, "line %d, column %d: invalid JSON: %.*s",
-                          error.line, error.column,
-                          near != NULL ? (int)(near - error.text) : 100,
-                          error.text);
         return NULL;
     }
     struct converter c = {.report = report,

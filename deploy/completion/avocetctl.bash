@@ -77,6 +77,7 @@ _avocetctl()
         "compact "*) next="--config" ;;
         "import emqx-users "*) next="--force --dry-run --algorithm --salt-position --mac --iterations" ;;
         "import emqx-acl "*) next="--force --dry-run" ;;
+        "import emqx4-data "*) next="--force --dry-run" ;;
         "import dynamic-security "*) next="--force --dry-run" ;;
         "import mosquitto-db "*) next="--dry-run" ;;
         esac
@@ -103,8 +104,8 @@ _avocetctl()
         rules) next="list set remove" ;;
         users) next="list add passwd remove" ;;
         keys) next="list add remove" ;;
-        import) next="emqx-users emqx-acl dynamic-security mosquitto-db" ;;
-        "passwd" | "backup" | "restore" | "import emqx-users" | "import emqx-acl" | "import dynamic-security" | "import mosquitto-db") _filedir ;;
+        import) next="emqx-users emqx-acl emqx4-data dynamic-security mosquitto-db" ;;
+        "passwd" | "backup" | "restore" | "import emqx-users" | "import emqx-acl" | "import emqx4-data" | "import dynamic-security" | "import mosquitto-db") _filedir ;;
         "certs" | "salvage") _filedir -d ;;
         esac
     fi

@@ -23,8 +23,8 @@ _avocetctl_argument() {
     rules) _values 'subcommand' list set remove ;;
     users) _values 'subcommand' list add passwd remove ;;
     keys) _values 'subcommand' list add remove ;;
-    import) _values 'subcommand' emqx-users emqx-acl dynamic-security mosquitto-db ;;
-    "passwd" | "backup" | "restore" | "import emqx-users" | "import emqx-acl" | "import dynamic-security" | "import mosquitto-db") _files ;;
+    import) _values 'subcommand' emqx-users emqx-acl emqx4-data dynamic-security mosquitto-db ;;
+    "passwd" | "backup" | "restore" | "import emqx-users" | "import emqx-acl" | "import emqx4-data" | "import dynamic-security" | "import mosquitto-db") _files ;;
     "certs" | "salvage") _files -/ ;;
     *) _message 'argument' ;;
     esac
@@ -105,7 +105,7 @@ _avocetctl() {
             restore\:"Start a new cluster from a backup"
             salvage\:"Save what is intact in a node'\''s damaged data"
             compact\:"Shrink the data files of a stopped node"
-            import\:"emqx-users, emqx-acl, dynamic-security, mosquitto-db"))' \
+            import\:"emqx-users, emqx-acl, emqx4-data, dynamic-security, mosquitto-db"))' \
         '*::argument:_avocetctl_argument'
 }
 

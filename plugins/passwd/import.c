@@ -8,6 +8,8 @@
 #include <strings.h>
 
 #define DYNSEC_HASH_SIZE 64
+#define EMQX4_SALT_SIZE  4u
+#define EMQX4_DIGITS_MAX 128u
 
 static const char *algorithm_of(const struct record_emqx *how)
 {
@@ -147,6 +149,37 @@ const char *record_add_emqx(struct buf *out, const struct record_emqx *how,
         return add_bcrypt(out, hash);
     }
     return add_digest(out, how, hash, salt);
+}
+
+static bool add_emqx4_secret(struct buf *out, struct bytes secret)
+{
+    static const struct {
+        const char *algorithm;
+        size_t digits;
+    } hashes[] = {{"md5", 32}, {"sha", 40}, {"sha256", 64}, {"sha512", 128}};
+    for (size_t i = 0; i < sizeof hashes / sizeof hashes[0]; i++) {
+        size_t digits = hashes[i].digits;
+        if (secret.len == digits || secret.len == digits + EMQX4_SALT_SIZE) {
+            const struct record_emqx how = {.algorithm = hashes[i].algorithm};
+            struct bytes salt = bytes_of(secret.p, secret.len - digits);
+            return add_digest(out, &how, bytes_of(secret.p + salt.len, digits),
+                              salt) == NULL;
+        }
+    }
+    return false;
+}
+
+const char *record_add_emqx4(struct buf *out, struct bytes password)
+{
+    uint8_t secret[EMQX4_SALT_SIZE + EMQX4_DIGITS_MAX];
+    ssize_t size = b64_decode(secret, sizeof secret, password, true);
+    /* Early versions export the secret without Base64. */
+    bool added =
+        (size > 0 && add_emqx4_secret(out, bytes_of(secret, (size_t)size))) ||
+        add_emqx4_secret(out, password);
+    explicit_bzero(secret, sizeof secret);
+    return added ? NULL
+                 : "the password is not an md5, sha, sha256 or sha512 hash";
 }
 
 const char *record_add_dynsec(struct buf *out, struct bytes hash,

@@ -9,7 +9,7 @@
 
 #include "plugins/passwd/record.h"
 
-/* EMQX's password_hash_algorithm, which its user export does not include. A
+/* EMQX's password_hash_algorithm, which a file of users does not include. A
  * NULL or 0 field has the default of EMQX 5's built-in database. */
 struct record_emqx {
     /* plain, md5, sha, sha256 (default), sha512, pbkdf2 or bcrypt */
@@ -21,12 +21,17 @@ struct record_emqx {
 
 const char *record_emqx_validate(const struct record_emqx *how);
 
-/* `hash` and `salt` are the export's password_hash and salt fields. The hash is
+/* `hash` and `salt` are the file's password_hash and salt fields. The hash is
  * hexadecimal, in either case, except for plain and bcrypt. A bcrypt hash is
  * recognized whatever the algorithm, unless that is plain. A plain password is
  * hashed with Argon2id, which takes tens of milliseconds. */
 const char *record_add_emqx(struct buf *out, const struct record_emqx *how,
                             struct bytes hash, struct bytes salt);
+
+/* A "password" in the data export of EMQX 4: an optional salt of 4 bytes, then
+ * the hexadecimal digest of salt and password, usually all in Base64. The
+ * length selects MD5, SHA-1, SHA-256 or SHA-512. */
+const char *record_add_emqx4(struct buf *out, struct bytes password);
 
 /* A client of Mosquitto's dynamic-security.json: its Base64 "password" and
  * "salt", and its "iterations". (The "encoded_password" of newer versions is

@@ -1,5 +1,6 @@
 """avocetctl import, with files that Debian's Mosquitto writes during the test
-and with exports in EMQX's formats."""
+and with files in EMQX's formats."""
+import base64
 import hashlib
 import json
 import os
@@ -223,6 +224,38 @@ class AccessTest(Case):
                           ("logins", "add", "ann")):
                 done = ctl(c.nodes[0], *words, stdin="{deny, all}.\n")
                 self.assertEqual(done.stderr.count("user_database"), 1, done.stderr)
+
+
+class Emqx4Test(Case):
+    def test_users_keep_their_passwords_and_rules(self):
+        def login(name, algorithm, salt):
+            digest = hashlib.new(algorithm, salt + b"secret").hexdigest().encode()
+            return {"login": name, "type": "username", "created_at": 1,
+                    "password": base64.b64encode(salt + digest).decode()}
+
+        def connect(name, password):
+            client = mqtt.Client(node.mqtt, name, version=5, username=name, password=password)
+            self.addCleanup(client.close)
+            return client
+        logins = [login("ann", "sha256", b"\0\xff$\n"), login("unsalted", "sha256", b""),
+                  *(login(name, name, b"salt") for name in ("md5", "sha1", "sha512"))]
+        rules = [{"type": "username", "type_value": "ann", "topic": topic, "action": "sub",
+                  "access": access, "created_at": at}
+                 for topic, access, at in (("a/#", "allow", 1), ("a/secret", "deny", 2))]
+        file = self.write("export.json", json.dumps(
+            {"version": "4.4", "auth_mnesia": logins, "acl_mnesia": rules}))
+        with Cluster(1, options=["user_database true"]) as cluster:
+            node, = cluster.nodes
+            self.assertIn("import emqx4-data",
+                          ctl(node, "import", "emqx-users", file, code=1).stderr)
+            self.imported(node, "emqx4-data", file, "--dry-run")
+            self.assertEqual(connect("ann", "secret").connack.reason, 0x86)
+            self.imported(node, "emqx4-data", file)
+            for entry in logins:
+                self.assertEqual([connect(entry["login"], password).connack.reason
+                                  for password in ("secret", "wrong")], [0, 0x86], entry["login"])
+            self.assertEqual(connect("ann", "secret").subscribe(["a/1", "a/secret", "b"]),
+                             [0, 0x87, 0x87])
 
 
 if __name__ == "__main__":

@@ -75,10 +75,10 @@ const struct ctl_command commands_data[] = {
                    OPTION(SALT_POSITION) | OPTION(MAC) | OPTION(ITERATIONS),
         .raw = true,
         .run = import_emqx_users,
-        .summary = "Import users from an EMQX export (CSV or JSON)",
+        .summary = "Import users in EMQX 5's import format (CSV or JSON)",
         .details = "Each user has user_id, is_superuser, and either "
                    "password_hash and salt or a plain password. The hashes are "
-                   "kept, so no device needs a new password. The export does "
+                   "kept, so no device needs a new password. The file does "
                    "not say how they were made: give the options that match "
                    "password_hash_algorithm in EMQX, then test one login.\n"
                    "If a row is invalid, or a user exists with other data and "
@@ -108,6 +108,26 @@ const struct ctl_command commands_data[] = {
             "deny rule, nothing is imported. Limit: 16 MiB.",
         .examples = "avocetctl import emqx-acl acl.conf --dry-run\n"
                     "avocetctl import emqx-acl acl.conf",
+    },
+    {
+        .name = "import emqx4-data",
+        .arguments = "FILE",
+        .options = OPTION(DRY_RUN) | OPTION(FORCE),
+        .raw = true,
+        .run = import_emqx4_data,
+        .summary = "Import users and rules from a data export of EMQX 4",
+        .details =
+            "Reads auth_mnesia and acl_mnesia from the file that 'emqx_ctl "
+            "data "
+            "export' writes. Users keep their passwords, and rules keep their "
+            "order. Existing users and rules that differ are replaced only "
+            "with "
+            "--force.\n"
+            "Logins by client ID, passwords that are not hashed, and the other "
+            "parts of the export are skipped and listed. Limits: 64 MiB, and "
+            "100 rules for each user, each client ID and 'all'.",
+        .examples = "avocetctl import emqx4-data emqx-export.json --dry-run\n"
+                    "avocetctl import emqx4-data emqx-export.json",
     },
     {
         .name = "import dynamic-security",

@@ -54,7 +54,7 @@ static void suggest_force(const struct api_reply *r)
     }
 }
 
-/* ---- EMQX's user export, which the node parses */
+/* ---- EMQX 5's user import format, which the node parses */
 
 static void show_upload(uint64_t sent, uint64_t total)
 {
@@ -77,7 +77,7 @@ static void report_users(const struct control *c, const json_t *answer)
     if (c->algorithm == NULL && c->salt_position == NULL) {
         report_note(
             &report,
-            "the export does not say how its hashes were made; the default is "
+            "the file does not say how its hashes were made; the default is "
             "SHA-256 with the salt as a prefix. Test a login, and if it fails, "
             "import again with --force, --algorithm and --salt-position");
     }
@@ -273,6 +273,11 @@ static int import_file(const struct control *c, uint64_t max,
 int import_emqx_acl(const struct control *c)
 {
     return import_file(c, EMQX_ACL_SIZE_MAX, access_from_emqx_acl);
+}
+
+int import_emqx4_data(const struct control *c)
+{
+    return import_file(c, EMQX4_DATA_SIZE_MAX, access_from_emqx4_data);
 }
 
 int import_dynamic_security(const struct control *c)

@@ -9,6 +9,7 @@
 
 int import_emqx_users(const struct control *c);
 int import_emqx_acl(const struct control *c);
+int import_emqx4_data(const struct control *c);
 int import_dynamic_security(const struct control *c);
 int import_mosquitto_db(const struct control *c);
 

@@ -1,4 +1,5 @@
-/* POST /authentication/{id}/import_users: MQTT users from an EMQX export. */
+/* POST /authentication/{id}/import_users: MQTT users in EMQX 5's import format.
+ */
 #include "admin/http/access/authenticator.h"
 #include "admin/http/access/database.h"
 #include "admin/http/access/db_batch.h"

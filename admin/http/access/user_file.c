@@ -215,7 +215,11 @@ static bool read_json(struct source *s, struct bytes text)
                              json_error_cause(&error));
     }
     bool valid = json_is_array(users) ||
-                 validate_fail(s->out, "expected a JSON array of users");
+                 validate_fail(s->out, "%s",
+                               json_object_get(users, "auth_mnesia") != NULL
+                                   ? "this is a data export of EMQX 4; use "
+                                     "'avocetctl import emqx4-data'"
+                                   : "expected a JSON array of users");
     s->unit = "entry";
     for (size_t i = 0; valid && i < json_array_size(users); i++) {
         s->position = i + 1;

@@ -1,4 +1,4 @@
-/* Reads a list of MQTT users as EMQX exports it: CSV with a header row, or a
+/* Reads a list of MQTT users as EMQX 5 imports it: CSV with a header row, or a
  * JSON array of objects.
  *
  * The text may have a byte order mark, be UTF-16, and use any line ends. CSV

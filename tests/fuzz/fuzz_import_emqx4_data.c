@@ -1,0 +1,11 @@
+/* The converter for the data export of EMQX 4. */
+#include "tests/fuzz/import_access.h"
+
+// NOLINTNEXTLINE(readability-identifier-naming): the name is libFuzzer's
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    check_converter(access_from_emqx4_data, bytes_of(data, size));
+    return 0;
+}
