@@ -12,7 +12,6 @@
 #include <openssl/evp.h>
 #include <stdio.h>
 
-#define SUPERUSER   "superuser" /* a grant */
 #define COMPLAIN_MS 1000u
 #define BODY_MAX    1024u
 
@@ -98,8 +97,9 @@ static void answer(struct question *q, const struct verdict *v)
                                    .grant.data = ""};
     int said = v->answer;
     if (v->superuser) {
-        result.grant = (struct avocet_text){.data = SUPERUSER,
-                                            .size = sizeof SUPERUSER - 1};
+        /* A superuser's grant is the URL of the service that checked it. */
+        result.grant = (struct avocet_text){.data = q->ask->url,
+                                            .size = strlen(q->ask->url)};
     }
     if (said == AVOCET_ALLOW && !valid_for(v, &result.valid_s)) {
         said = AVOCET_DENY;
@@ -247,12 +247,20 @@ static int http_authenticate(void *state, const struct avocet_client *client,
                               sizeof values / sizeof values[0]);
 }
 
+/* All instances of this plugin receive the grant. One without an auth_url
+ * relies on the others for logins. */
+static bool is_superuser(const struct http *h, const struct avocet_client *c)
+{
+    return c->grant.size > 0 && (h->login.url == NULL ||
+                                 bytes_equal_str(text(c->grant), h->login.url));
+}
+
 static int http_authorise(void *state, const struct avocet_client *client,
                           const struct avocet_act *act, uint64_t request)
 {
     struct http *h = state;
     char qos[2] = {(char)('0' + act->qos % 10), '\0'};
-    if (bytes_equal_str(text(client->grant), SUPERUSER)) {
+    if (is_superuser(h, client)) {
         return AVOCET_ALLOW;
     }
     const struct template_value values[] = {

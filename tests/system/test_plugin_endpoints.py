@@ -114,6 +114,20 @@ class EndpointTest(unittest.TestCase):
         self.assertEqual(client.publish("a", qos=1).reason, 0x87)
         self.assertEqual(json.loads(server.seen[-1].body)["acc"], 2)
 
+    def test_a_superuser_of_one_service_is_not_a_superuser_of_another(self):
+        def answer(request):
+            known = request.path == "/" + json.loads(request.body)["username"]
+            return 200, {"result": "allow" if known else "ignore", "is_superuser": True}
+        server = self.server(answer)
+        first = ["plugin http", "plugin_opt_auth_url " + server.url("/first")]
+        rules = ["plugin http", "plugin_opt_acl_url " + server.url("/acl")]
+        both = self.start(first + rules + ["plugin_opt_auth_url " + server.url("/second")])
+        for node, user, code in ((both, "first", 0x87), (both, "second", 0),
+                                 (self.start(first + rules), "first", 0)):
+            client = mqtt.Client(node.mqtt, user, version=5, username=user, password="x")
+            self.addCleanup(client.close)
+            self.assertEqual(client.subscribe("#"), [code], user)
+
     def test_the_server_learns_the_name_in_a_client_certificate(self):
         files = Certificates(self.dir, Certificates.EC)
         paths = []
