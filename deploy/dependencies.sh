@@ -166,12 +166,12 @@ build) install_missing "${build_packages[@]}" ;;
 package) install_missing "${build_packages[@]}" "${package_packages[@]}" ;;
 test)
     install_missing "${build_packages[@]}" "${test_packages[@]}"
-    install_stopped mosquitto haproxy prometheus postgresql
+    install_stopped mosquitto haproxy prometheus postgresql pgbouncer
     ;;
 all)
     install_missing "${build_packages[@]}" "${test_packages[@]}" \
         gnuplot-nox apache2-utils
-    install_stopped mosquitto haproxy prometheus postgresql
+    install_stopped mosquitto haproxy prometheus postgresql pgbouncer
     ;;
 *) die "usage: $0 build|package|test|all" ;;
 esac

@@ -50,9 +50,13 @@ shared_plugin(jwt "endpoint;filter;options;pattern;rights;rights_json;selector;s
 shared_plugin(rewrite "filter;options" PkgConfig::PCRE2)
 shared_plugin(webhook "endpoint;filter;options;sockets;template" PkgConfig::CURL
   PkgConfig::JANSSON OpenSSL::Crypto)
+shared_plugin(postgresql "filter;options;pattern;rights;rights_json;selector" libpq_shared
+  PkgConfig::JANSSON PkgConfig::PCRE2 PkgConfig::CRYPT ${ARGON2_LIBRARY} OpenSSL::Crypto)
+target_sources(postgresql_objects PRIVATE passwd/b64.c passwd/bcrypt.c passwd/check.c
+  passwd/digest.c passwd/import.c passwd/record.c ../base/sched/background.c)
 # A thread of libcurl's that looks up a name may outlive the plugin, and so
 # do the threads that cache patterns (kit/pattern.h).
-foreach(name http jwt webhook)
+foreach(name http jwt postgresql webhook)
   target_link_options(${name}_plugin PRIVATE -Wl,-z,nodelete)
 endforeach()
 

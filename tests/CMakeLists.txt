@@ -48,7 +48,7 @@ unit_libraries(storage storage)
 unit_libraries(cluster cluster admin_client)
 unit_libraries(plugins plugins)
 # Tests of plugins that are shared objects link the same parts.
-foreach(name http jwt rewrite webhook)
+foreach(name http jwt postgresql rewrite webhook)
   unit_libraries(plugins/${name} plugins ${name}_objects)
 endforeach()
 # The JWT tests sign their tokens with libjwt.
@@ -160,7 +160,7 @@ if(TARGET avocetd AND PYTHON3)
       LABELS system COST 100
       ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>;TEST_PART=${part}/3")
   endforeach()
-  foreach(folder system api)
+  foreach(folder system api plugins/postgresql)
     process_tests(${folder} names)
     list(REMOVE_ITEM names faults)
     foreach(name ${names})
@@ -170,6 +170,8 @@ if(TARGET avocetd AND PYTHON3)
         ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
     endforeach()
   endforeach()
+
+  rotate(postgresql system_postgresql_access system_postgresql_faults)
 
   # It copies much memory, and fails if a node stalls for most of a lease.
   set_tests_properties(system_large_messages PROPERTIES RUN_SERIAL TRUE)

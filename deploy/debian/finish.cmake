@@ -10,8 +10,8 @@ foreach(file ${files})
   execute_process(COMMAND gzip -9nf "${file}" COMMAND_ERROR_IS_FATAL ANY)
 endforeach()
 
-# Only the PostgreSQL and Kafka sinks need these libraries, so the package just
-# suggests them. An entry without a package tells dpkg-shlibdeps to add no
-# dependency. CPack removes the folder afterwards.
+# Only the PostgreSQL plugin and the PostgreSQL and Kafka sinks need these
+# libraries, so the package just suggests them. An entry without a package tells
+# dpkg-shlibdeps to add no dependency. CPack removes the folder afterwards.
 file(WRITE "${CPACK_TEMPORARY_INSTALL_DIRECTORY}/debian/shlibs.local"
   "libpq 5\nlibrdkafka 1\n")

@@ -7,8 +7,9 @@
 #include "plugins/passwd/record.h"
 
 struct check_answers {
-    int right, wrong;  /* enum avocet_answer */
-    const char *grant; /* static; attached to AVOCET_ALLOW. NULL: none */
+    int right, wrong; /* enum avocet_answer */
+    /* Attached to AVOCET_ALLOW, or NULL. Valid until the plugin is closed. */
+    const char *grant;
 };
 
 /* One of the answers, AVOCET_LATER, AVOCET_BUSY when too much waits, or

@@ -89,6 +89,7 @@ class PackageTest(Files):
             "usr/lib/avocet/bridge.so": 0o644,
             "usr/lib/avocet/http.so": 0o644,
             "usr/lib/avocet/jwt.so": 0o644,
+            "usr/lib/avocet/postgresql.so": 0o644,
             "usr/lib/avocet/rewrite.so": 0o644,
             "usr/lib/avocet/sink_http.so": 0o644,
             "usr/lib/avocet/sink_kafka.so": 0o644,

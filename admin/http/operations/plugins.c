@@ -5,6 +5,8 @@
 #include "base/error.h"
 #include "base/mem.h"
 #include "broker/auth/access.h"
+#include "broker/broker.h"
+#include "broker/net/worker.h"
 #include "plugins/api/avocet_plugin.h"
 
 struct plugin_call {
@@ -63,9 +65,24 @@ static void fail(struct request *q, int status)
     }
 }
 
+/* Sessions cache decisions too. Without this, a client that keeps publishing to
+ * one topic would not notice that a plugin has cleared its cache. */
+static void invalidate_decisions(struct broker *broker)
+{
+    for (unsigned i = 0; i < broker_worker_count(broker); i++) {
+        struct inbox_item *item = mem_zalloc(1, sizeof *item);
+        item->type = EXCHANGE_RIGHTS;
+        inbox_post(worker_inbox(broker_worker(broker, i)), item);
+    }
+}
+
 static void reply(struct request *q, struct job *j)
 {
     const struct plugin_call *c = (const struct plugin_call *)j;
+    if (q->method == HTTP_DELETE && c->status < 300 &&
+        bytes_equal_str(request_parameter(q, 1), "cache")) {
+        invalidate_decisions(q->http->broker);
+    }
     json_t *body = json_loadb((const char *)c->json.data, c->json.len, 0, NULL);
     if (body == NULL && c->json.len > 0) {
         fail(q, 500);

@@ -1,0 +1,173 @@
+/* Authorization: loads all rules of a client with acl_query when they are first
+ * needed. Workers evaluate cached rules themselves. */
+#include "base/clock.h"
+#include "base/mem.h"
+#include "plugins/postgresql/instance.h"
+
+#include <stdatomic.h>
+
+#define RULES_MAX 1000u
+/* Of a name in a log line. */
+#define NAME_SHOWN_MAX 64u
+
+/* Global, because each listener may have an instance, and the API calls only
+ * the first. */
+static _Atomic uint64_t cache_generation;
+
+struct rule_load {
+    struct query_request query;
+    struct sql_instance *instance;
+    uint64_t request;
+    struct rule_cache_time started;
+    /* The texts of these and of `query` follow the struct. */
+    struct avocet_act act;
+    struct rights_names names;
+};
+
+void sql_invalidate_rules(void)
+{
+    atomic_fetch_add(&cache_generation, 1);
+}
+
+static struct rule_cache_time cache_time(void)
+{
+    return (struct rule_cache_time){clock_mono_ms(),
+                                    atomic_load(&cache_generation)};
+}
+
+static int judge_cached(struct sql_instance *instance, struct bytes key,
+                        const struct avocet_act *act,
+                        const struct rights_names *names)
+{
+    int result =
+        rule_cache_judge(&instance->cache, key, cache_time(), act, names);
+    if (result != AVOCET_LATER) {
+        sql_count(instance, SQL_METRIC_CACHED);
+    }
+    return result;
+}
+
+/* Frees the load. */
+static void answer(struct rule_load *load, int result)
+{
+    const struct avocet_host *host = load->instance->host;
+    host->answer(host, load->request, result, NULL);
+    mem_free(load);
+}
+
+/* An earlier request in the queue may have loaded the same rules. */
+static bool begin(struct query_request *query)
+{
+    struct rule_load *load = container_of(query, struct rule_load, query);
+    int result =
+        judge_cached(load->instance, query->values, &load->act, &load->names);
+    if (result != AVOCET_LATER) {
+        answer(load, result);
+        return false;
+    }
+    load->started = cache_time();
+    sql_count(load->instance, SQL_METRIC_QUERIES);
+    return true;
+}
+
+static void report_incomplete(const struct rule_load *load, const char *cause)
+{
+    struct bytes name = load->names.username;
+    sql_report(load->instance, SQL_METRIC_INVALID,
+               "acl_query returned unusable rules for user '%.*s', so requests "
+               "that no earlier rule allows are denied: %s",
+               (int)(name.len < NAME_SHOWN_MAX ? name.len : NAME_SHOWN_MAX),
+               (const char *)name.p, cause);
+}
+
+static void done(struct query_request *query, const struct query_result *result)
+{
+    struct rule_load *load = container_of(query, struct rule_load, query);
+    struct sql_instance *instance = load->instance;
+    bool invalid = result->status == QUERY_INVALID_VALUE;
+    if (result->status != QUERY_OK && !invalid) {
+        answer(load, sql_report_failure(instance, "acl_query", result));
+        return;
+    }
+    char error[ERROR_LINE_SIZE];
+    struct buf set = {0};
+    if (rule_set_read(&set, result->rows, invalid || result->truncated,
+                      error) != 0) {
+        report_incomplete(load, error);
+    } else if (result->truncated) {
+        (void)error_line(error, "more than %u rules or %u bytes", RULES_MAX,
+                         SQL_RESULT_BYTES_MAX);
+        report_incomplete(load, error);
+    } else if (invalid) {
+        report_incomplete(load, result->error);
+    }
+    rule_cache_put(&instance->cache, query->values, buf_bytes(&set),
+                   load->started);
+    answer(load, rule_set_judge(buf_bytes(&set), &load->act, &load->names));
+    buf_close(&set);
+}
+
+static struct bytes copy_to(uint8_t **cursor, struct bytes text)
+{
+    struct bytes copy = bytes_of(*cursor, text.len);
+    *cursor = bytes_put(*cursor, text);
+    return copy;
+}
+
+static int load_rules(struct sql_instance *instance, struct bytes values,
+                      const struct avocet_act *act,
+                      const struct rights_names *names, uint64_t request)
+{
+    struct rule_load *load = mem_zalloc(
+        1, sizeof *load + values.len + act->topic.size + names->client_id.len +
+               names->username.len + names->address.len);
+    uint8_t *cursor = (uint8_t *)(load + 1);
+    load->instance = instance;
+    load->request = request;
+    load->act = *act;
+    load->act.topic.data =
+        (const char *)copy_to(&cursor, sql_bytes(act->topic)).p;
+    load->names.client_id = copy_to(&cursor, names->client_id);
+    load->names.username = copy_to(&cursor, names->username);
+    load->names.address = copy_to(&cursor, names->address);
+    load->query = (struct query_request){
+        .queue = QUERY_QUEUE_RULES,
+        .query = &instance->acl_query,
+        .values = copy_to(&cursor, values),
+        .limits = {.rows = RULES_MAX, .bytes = SQL_RESULT_BYTES_MAX},
+        .begin = begin,
+        .done = done};
+    int result = sql_submit(instance, &load->query);
+    if (result != AVOCET_LATER) {
+        mem_free(load);
+    }
+    return result;
+}
+
+int sql_authorize(void *state, const struct avocet_client *client,
+                  const struct avocet_act *act, uint64_t request)
+{
+    struct sql_instance *instance = state;
+    if (instance->superusers &&
+        bytes_equal_str(sql_bytes(client->grant), instance->superuser_grant)) {
+        return AVOCET_ALLOW;
+    }
+    if (instance->acl_query.sql == NULL) {
+        return AVOCET_IGNORE;
+    }
+    const struct rights_names names = {.client_id =
+                                           sql_bytes(client->client_id),
+                                       .username = sql_bytes(client->username),
+                                       .address = sql_bytes(client->address)};
+    struct buf values = {0};
+    int result = sql_encode_client(&instance->acl_query, client, &values)
+                     ? judge_cached(instance, buf_bytes(&values), act, &names)
+                     : AVOCET_DENY;
+    if (result == AVOCET_LATER) {
+        result = request == 0 ? AVOCET_DENY
+                              : load_rules(instance, buf_bytes(&values), act,
+                                           &names, request);
+    }
+    buf_close(&values);
+    return result;
+}

@@ -1,0 +1,74 @@
+#include "plugins/postgresql/instance.h"
+
+#include "base/clock.h"
+
+#include <assert.h>
+
+#define LOG_INTERVAL_MS 1000u
+
+void sql_count(const struct sql_instance *instance, enum sql_metric metric)
+{
+    instance->host->count(instance->host, instance->metrics[metric], 1);
+}
+
+void sql_report(struct sql_instance *instance, enum sql_metric metric,
+                const char *format, ...)
+{
+    uint64_t now_ms = clock_mono_ms();
+    uint64_t *logged_ms = &instance->logged_ms[metric];
+    sql_count(instance, metric);
+    if (*logged_ms != 0 && now_ms - *logged_ms < LOG_INTERVAL_MS) {
+        return;
+    }
+    *logged_ms = now_ms;
+    char line[ERROR_LINE_SIZE];
+    va_list arguments;
+    va_start(arguments, format);
+    (void)error_line_va(line, format, arguments);
+    va_end(arguments);
+    /* The line may quote a client's name, which must not look like a field such
+     * as address=... to fail2ban. */
+    for (char *p = strchr(line, '='); p != NULL; p = strchr(p + 1, '=')) {
+        if (p > line && p[-1] != ' ') {
+            *p = '?';
+        }
+    }
+    instance->host->log(instance->host, AVOCET_LOG_WARNING, line);
+}
+
+bool sql_encode_client(const struct query *query,
+                       const struct avocet_client *client, struct buf *out)
+{
+    const struct bytes values[QUERY_VALUE_COUNT] = {
+        [QUERY_USERNAME] = sql_bytes(client->username),
+        [QUERY_CLIENTID] = sql_bytes(client->client_id),
+        [QUERY_PEERHOST] = sql_bytes(client->address),
+        [QUERY_CERT_COMMON_NAME] = sql_bytes(client->certificate_name),
+    };
+    return query_encode(query, values, out);
+}
+
+int sql_submit(const struct sql_instance *instance,
+               struct query_request *request)
+{
+    enum query_status status = query_pool_submit(instance->pool, request);
+    if (status == QUERY_OK) {
+        return AVOCET_LATER;
+    }
+    sql_count(instance,
+              status == QUERY_BUSY ? SQL_METRIC_BUSY : SQL_METRIC_ERRORS);
+    return status == QUERY_BUSY ? AVOCET_BUSY : AVOCET_ERROR;
+}
+
+int sql_report_failure(struct sql_instance *instance, const char *option,
+                       const struct query_result *result)
+{
+    if (result->status == QUERY_BUSY) {
+        sql_count(instance, SQL_METRIC_BUSY);
+        return AVOCET_BUSY;
+    }
+    assert(result->status == QUERY_FAILED);
+    sql_report(instance, SQL_METRIC_ERRORS, "%s failed: %s", option,
+               result->error);
+    return AVOCET_ERROR;
+}
