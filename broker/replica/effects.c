@@ -317,6 +317,7 @@ static void on_deliver(void *ctx, const struct machine_delivery *m)
     d->kind = EXCHANGE_DELIVER;
     d->qos = m->qos;
     d->dup = m->dup;
+    d->begun = m->begun;
     d->retain = m->retain;
     d->conn = m->conn;
     d->session = m->session;

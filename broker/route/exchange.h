@@ -210,6 +210,7 @@ struct exchange_delivery {
     uint8_t kind;
     uint8_t qos; /* DELIVER, RETAINED: effective; MEMBER: granted */
     bool dup, retain;
+    bool begun;                 /* DELIVER: see struct machine_delivery */
     bool retain_as_published;   /* MEMBER */
     uint32_t subscription_id;   /* single one; more in subscription_ids */
     uint32_t *subscription_ids; /* owned, NULL when <= 1 */

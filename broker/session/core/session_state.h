@@ -62,6 +62,7 @@ struct window_item {
     uint8_t kind; /* enum inflight_kind */
     uint8_t qos;
     bool retain, dup;
+    bool begun;    /* DURABLE: see struct machine_delivery */
     bool replayed; /* a retained message for a new subscription */
 };
 

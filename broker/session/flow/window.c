@@ -9,8 +9,8 @@
 #include "broker/session/containers/ledger.h"
 #include "broker/session/containers/outbox.h"
 #include "broker/session/core/host_state.h"
-#include "broker/session/core/mount.h"
 #include "broker/session/core/publication.h"
+#include "broker/session/core/reply.h"
 #include "broker/session/core/rights.h"
 #include "broker/session/core/session_state.h"
 #include "broker/session/flow/backpressure.h"
@@ -425,23 +425,26 @@ void window_give(struct session *s, struct publication *p, struct delivery *d,
     shared_room_update(s);
 }
 
-/* A delivery of QoS 2 that was begun is finished, whatever has become of the
- * right to it; all others need it. */
-static bool may_have(struct session *s, struct publication *p, bool dup,
-                     uint8_t qos, bool retain)
+/* The client is not authorized to receive a durable delivery. If it may hold
+ * the packet id of an earlier attempt at QoS 2, PUBREL frees that id. Otherwise
+ * it would take the next message with this id for a duplicate. */
+static void deny_durable(struct session *s, uint64_t seq, uint8_t qos,
+                         bool begun)
 {
-    struct bytes topic = p->topic;
-    return s->plain || (dup && qos == 2 && mount_strip(s, &topic)) ||
-           rights_deliver(s, p, qos, retain);
+    uint16_t id = command_delivery_id(seq);
+    if (begun && qos == 2 && window_find(s, id) == NULL) {
+        session_send_ack(s, PACKET_PUBREL, id, REASON_SUCCESS);
+    }
+    rights_count_denied();
+    returns_add(s, seq, COMMAND_ACK_REFUSED);
 }
 
 void window_deliver(struct session *s, struct exchange_delivery *x)
 {
     struct publication p;
     publication_of(&p, s->host, x->message);
-    if (!may_have(s, &p, x->dup, x->qos, x->retain)) {
-        rights_count_denied();
-        returns_add(s, x->seq, COMMAND_ACK_REFUSED);
+    if (!rights_may_have(s, &p, x->qos, x->retain)) {
+        deny_durable(s, x->seq, x->qos, x->begun);
         return;
     }
     bool several = x->subscription_ids != NULL;
@@ -457,6 +460,7 @@ void window_deliver(struct session *s, struct exchange_delivery *x)
             .qos = x->qos,
             .retain = x->retain,
             .dup = x->dup,
+            .begun = x->begun,
         };
         x->subscription_ids = NULL; /* taken */
         push(s, &item);
@@ -483,9 +487,10 @@ static void deny_item(struct session *s, const struct window_item *item)
         shared_free(sh);
         return;
     }
-    rights_count_denied();
     if (item->kind == INFLIGHT_DURABLE) {
-        returns_add(s, item->seq, COMMAND_ACK_REFUSED);
+        deny_durable(s, item->seq, item->qos, item->begun);
+    } else {
+        rights_count_denied();
     }
 }
 
@@ -493,7 +498,7 @@ static void send_item(struct session *s, const struct window_item *item)
 {
     struct publication p;
     publication_of(&p, s->host, item->message);
-    if (!may_have(s, &p, item->dup, item->qos, item->retain)) {
+    if (!rights_may_have(s, &p, item->qos, item->retain)) {
         deny_item(s, item);
         return;
     }

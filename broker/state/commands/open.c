@@ -91,7 +91,8 @@ static void members_online(struct machine *m, struct session *s)
 
 /* The session is its new owner's: the answer to CONNECT, what it has
  * subscribed to, what is in flight, then more. */
-static void tell(struct machine *m, struct session *s, bool present)
+static void tell(struct machine *m, struct session *s, bool present,
+                 bool same_user)
 {
     if (machine_is_self(m, s->node)) {
         tell_opened(m, s, present);
@@ -107,7 +108,7 @@ static void tell(struct machine *m, struct session *s, bool present)
         queue_hand_over(m, s);
     }
     if (!PLANTED(lose_inflight)) {
-        queue_resume(m, s);
+        queue_resume(m, s, same_user);
     }
     queue_hand_over(m, s);
     members_online(m, s);
@@ -122,17 +123,19 @@ static void session_begin(struct machine *m, const struct opening *o)
     session_set(m, s, o->open);
     session_attach(m, s, &o->owner);
     will_set(m, s, &o->open->will, o->will_id);
-    tell(m, s, false);
+    tell(m, s, false, false);
 }
 
 static void session_resume(struct machine *m, struct session *s,
                            const struct opening *o)
 {
+    bool same_user =
+        bytes_equal(session_text(s, SESSION_USERNAME), o->open->username);
     session_set(m, s, o->open);
     session_attach(m, s, &o->owner);
     s->durable->end_ms = 0;
     will_set(m, s, &o->open->will, o->will_id);
-    tell(m, s, true);
+    tell(m, s, true, same_user);
 }
 
 /* Begins anew, or goes on with the session? One whose time is over is gone,

@@ -23,6 +23,7 @@ struct machine_delivery {
     uint64_t seq; /* the packet id: command_delivery_id() */
     uint8_t qos;  /* effective, 1 or 2 */
     bool dup;     /* was in flight under an earlier owner or connection */
+    bool begun;   /* the same user was sent it before, under this packet id */
     bool retain;  /* flag to send */
     struct message *message; /* borrowed */
     const uint32_t *subscription_ids;

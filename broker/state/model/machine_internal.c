@@ -127,6 +127,14 @@ void machine_group_return(struct machine *m, uint64_t entry, uint64_t session,
                         .entry = entry, .session = session, .why = why});
 }
 
+void machine_group_abandon(struct machine *m, uint64_t entry, uint64_t session)
+{
+    finished_add(m, &(struct machine_finished){.entry = entry,
+                                               .session = session,
+                                               .why = COMMAND_ACK_GROUP_REFUSED,
+                                               .abandoned = true});
+}
+
 void machine_group_heard(struct machine *m, const struct group_member *gm)
 {
     if (gm != NULL && gm->held) {

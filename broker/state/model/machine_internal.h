@@ -81,6 +81,7 @@ struct machine_finished {
     uint64_t session; /* returns the entry instead, for this reason; 0: none */
     enum command_ack_kind why; /* a kind of groups, not COMMAND_ACK_GROUP */
     bool late;        /* acknowledged by one that it was taken back from */
+    bool abandoned;   /* see machine_group_abandon() */
 };
 /* A dead letter on its way to its group's dead_letter topic. */
 struct machine_letter {
@@ -205,6 +206,9 @@ void machine_group_finish(struct machine *m, uint64_t entry, bool late);
 /* As above: this session has the entry, and says something else of it. */
 void machine_group_return(struct machine *m, uint64_t entry, uint64_t session,
                           enum command_ack_kind why);
+/* As above: an earlier connection of this session may have received the entry
+ * at QoS 2, and the present one may not have it. */
+void machine_group_abandon(struct machine *m, uint64_t entry, uint64_t session);
 /* As above: the member (may be NULL) has acknowledged something. */
 void machine_group_heard(struct machine *m, const struct group_member *gm);
 

@@ -257,18 +257,23 @@ void queue_refuse(struct machine *m, struct session *s, uint64_t seq,
     if (e == NULL || !is_handed(&s->durable->queue, e)) {
         return;
     }
-    if ((e->flags & ENTRY_GROUP) != 0) {
-        machine_group_return(m, entry_group(e), s->row.key, why);
-        entry_remove(m, e);
-    } else {
+    if ((e->flags & ENTRY_GROUP) == 0) {
         entry_finish(m, e);
+        return;
     }
+    if (why == COMMAND_ACK_GROUP_REFUSED && e->qos == 2 &&
+        seq <= s->durable->queue.sent && machine_level(m) >= 3) {
+        machine_group_abandon(m, entry_group(e), s->row.key);
+    } else {
+        machine_group_return(m, entry_group(e), s->row.key, why);
+    }
+    entry_remove(m, e);
 }
 
 /* ---- handing over */
 
 static void deliver(struct machine *m, const struct session *s,
-                    const struct entry *e, bool dup)
+                    const struct entry *e, bool dup, bool begun)
 {
     if (!machine_is_self(m, s->node)) {
         return;
@@ -280,6 +285,7 @@ static void deliver(struct machine *m, const struct session *s,
         .seq = e->seq,
         .qos = e->qos,
         .dup = dup,
+        .begun = begun,
         .retain = (e->flags & ENTRY_RETAIN) != 0,
         .message = e->body->message,
         .subscription_ids = e->tail,
@@ -399,7 +405,7 @@ void queue_hand_over(struct machine *m, struct session *s)
         waiting_sub(q, e);
         inflight_add(q, e);
         q->handed = e->seq;
-        deliver(m, s, e, (e->flags & ENTRY_AGAIN) != 0);
+        deliver(m, s, e, (e->flags & ENTRY_AGAIN) != 0, false);
     }
     free_packet_ids(m, s);
     if (q->lane != NULL) {
@@ -426,7 +432,7 @@ void queue_return(struct machine *m, struct session *s, uint64_t unsent_from)
     }
 }
 
-void queue_resume(struct machine *m, struct session *s)
+void queue_resume(struct machine *m, struct session *s, bool same_user)
 {
     struct queue *q = &s->durable->queue;
     for (uint64_t seq = q->first; seq <= q->handed; seq++) {
@@ -437,7 +443,7 @@ void queue_resume(struct machine *m, struct session *s)
         if ((e->flags & ENTRY_RECEIVED) != 0) {
             pubrel(m, s, seq);
         } else {
-            deliver(m, s, e, true);
+            deliver(m, s, e, true, same_user);
         }
     }
 }

@@ -97,8 +97,9 @@ void queue_hand_over(struct machine *m, struct session *s);
 /* The owner is gone: what it was handed and had not sent waits again; see
  * struct command_closed. */
 void queue_return(struct machine *m, struct session *s, uint64_t unsent_from);
-/* A new owner: what is in flight goes out again, in order. */
-void queue_resume(struct machine *m, struct session *s);
+/* A new owner: what is in flight goes out again, in order. `same_user`: the
+ * previous connection had the same user name. */
+void queue_resume(struct machine *m, struct session *s, bool same_user);
 /* Removes the oldest entries, at most `max`; returns how many. */
 size_t queue_drop(struct machine *m, struct session *s, size_t max);
 /* Removes an existing entry without telling its group or its client. */

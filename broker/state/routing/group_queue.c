@@ -297,6 +297,8 @@ static void return_one(struct machine *m, struct group_entry *e,
         groups_nack(m->groups, e, f->session);
     } else if (f->why == COMMAND_ACK_GROUP_UNSENT) {
         groups_unsent(m->groups, e, f->session);
+    } else if (f->abandoned) {
+        groups_abandon(m->groups, e, f->session);
     } else {
         groups_refuse(m->groups, e, f->session);
     }

@@ -360,13 +360,12 @@ static void deliver(struct client *c, uint64_t seq, uint8_t qos, bool dup)
                                     .message = message_made("t", "x", qos)});
 }
 
-Test(rights, qos_2_that_was_begun_is_finished_without)
+Test(rights, a_resend_needs_the_right)
 {
     decide_deliveries();
     struct client *s = connected_durable(MQTT_5_0, "s");
     rig.denied_topic = "t";
     deliver(s, 1, 2, true);
-    cr_assert_eq(expect_publish(s, "t", "x", 2).id, 2);
     deliver(s, 2, 2, false);
     deliver(s, 3, 1, true);
     expect_nothing(s);
@@ -375,7 +374,7 @@ Test(rights, qos_2_that_was_begun_is_finished_without)
     struct reader r = reader_of(c->ack.ranges);
     struct command_ack_range range;
     cr_assert(command_ack_next(&r, &range));
-    cr_assert_eq(count_proposed(COMMAND_ACK), 2); /* 2 was done before */
+    cr_assert_eq(count_proposed(COMMAND_ACK), 3); /* one for each */
     cr_assert_eq(range.first, 3);
     cr_assert_eq(range.count, 1);
     cr_assert_eq(range.kind, COMMAND_ACK_REFUSED);

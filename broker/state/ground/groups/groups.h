@@ -355,6 +355,9 @@ int groups_done(struct groups *gs, struct group *g, uint64_t entry_id);
  * gets it, or it waits for one. An ordered group drops it: the member may have
  * got later ones of its key by now. */
 void groups_refuse(struct groups *gs, struct group_entry *e, uint64_t session);
+/* As groups_refuse(), for a QoS 2 delivery that has begun [MQTT-4.8.2-5]: it
+ * becomes a dead letter, unless the policy has redeliver_qos2. */
+void groups_abandon(struct groups *gs, struct group_entry *e, uint64_t session);
 /* These three do nothing unless the member of this session has the entry. It
  * has answered with an error code: a dead letter, or a retry. */
 void groups_nack(struct groups *gs, struct group_entry *e, uint64_t session);

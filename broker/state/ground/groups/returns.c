@@ -202,6 +202,18 @@ void groups_refuse(struct groups *gs, struct group_entry *e, uint64_t session)
     go_on(gs, m);
 }
 
+void groups_abandon(struct groups *gs, struct group_entry *e, uint64_t session)
+{
+    struct group_member *m =
+        e->group->policy.redeliver_qos2 ? NULL : take_from(gs, e, session);
+    if (m == NULL) {
+        groups_refuse(gs, e, session);
+        return;
+    }
+    groups_entry_bury(gs, e, LETTER_UNCONFIRMED, session);
+    go_on(gs, m);
+}
+
 void groups_nack(struct groups *gs, struct group_entry *e, uint64_t session)
 {
     struct group_member *m = take_from(gs, e, session);
