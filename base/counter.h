@@ -141,6 +141,7 @@
     X(CLIENT_HELD_MESSAGE_RATE, "client.held.message_rate")                    \
     X(CLIENT_REFUSED_CONNECT_RATE, "client.refused.connect_rate")              \
     X(CLIENT_REFUSED_TAKEOVER_RATE, "client.refused.takeover_rate")            \
+    X(CLIENT_REFUSED_SESSION_OWNER, "client.refused.session_owner")            \
     X(DELIVERY_WAITED_INFLIGHT_BYTES, "delivery.waited.inflight_bytes")        \
     X(AUTHENTICATION_AGAIN, "authentication.again")                            \
     X(CLIENT_REFUSED_BANNED, "client.refused.banned")                          \

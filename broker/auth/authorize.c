@@ -166,6 +166,21 @@ static bool decides(void *ctx, unsigned listener, enum session_action action)
     return l == NULL || host_judges(a->host, l->policy.realm, &act);
 }
 
+static bool trusts_subscriptions(void *ctx, unsigned listener)
+{
+    const struct access *a = ctx;
+    const struct listener_options *l = access_listener_of(a, listener);
+    struct avocet_act act = {.action = AVOCET_DELIVER};
+    return l == NULL || host_skips(a->host, l->policy.realm, &act);
+}
+
+static bool is_bridge(void *ctx, unsigned listener)
+{
+    const struct access *a = ctx;
+    const struct listener_options *l = access_listener_of(a, listener);
+    return l != NULL && host_realm_is_bridge(a->host, l->policy.realm);
+}
+
 bool access_decides(const struct access *a)
 {
     for (unsigned realm = 0; realm < a->realm_count; realm++) {
@@ -244,4 +259,6 @@ void access_bind_authorization(struct session_access *table)
 {
     table->allow = allow;
     table->decides = decides;
+    table->trusts_subscriptions = trusts_subscriptions;
+    table->is_bridge = is_bridge;
 }

@@ -58,6 +58,9 @@ static void put_value(struct buf *out, const struct config_option *o,
         buf_add_str(out, on ? "true" : "false");
         break;
     }
+    case CONFIG_EITHER:
+        buf_add_str(out, o->words[*(const bool *)slot]);
+        break;
     case CONFIG_U8:
         buf_printf(out, "%u", *(const uint8_t *)slot);
         break;

@@ -285,6 +285,8 @@ const struct config_option config_options[] = {
             "reconnects"},
     {"round_robin", CONFIG_REST, 0, .take = config_take_bridge},
     {"server_reference", CONFIG_TEXT, 0, OF_CONFIG(limits.server_reference)},
+    {"session_owner", CONFIG_EITHER, CONFIG_CLUSTER,
+     OF_CONFIG(limits.session_owner_user), .words = {"any", "user"}},
     {"set_tcp_nodelay", CONFIG_IGNORED,
      .why = "has no effect: TCP_NODELAY is always enabled"},
     {"shared_group", CONFIG_REST, 0, .take = config_take_shared_group},

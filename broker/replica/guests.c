@@ -13,8 +13,8 @@ struct guest {
     struct hashmap_node node; /* by client id */
     uint64_t conn;
     uint64_t since_ms; /* cluster time */
-    size_t len;
-    uint8_t client_id[];
+    size_t len, username_len;
+    uint8_t client_id[]; /* and the user name after it */
 };
 
 static struct guest *guest_of(struct hashmap_node *node)
@@ -71,24 +71,40 @@ static uint8_t refusal(const struct replica *r,
     return full ? REASON_SERVER_UNAVAILABLE : 0;
 }
 
-static void add(struct replica *r, uint64_t conn, struct bytes client_id,
-                uint64_t hash)
+/* As far as this node can know it. `before` may be NULL. */
+static bool has_other_user(const struct replica *r, const struct guest *before,
+                           const struct command_open *open)
 {
-    struct guest *g = mem_zalloc(1, sizeof(*g) + client_id.len);
+    if (before == NULL) {
+        return machine_has_other_user(r->machine, open, replica_now_ms(r));
+    }
+    return !bytes_equal(
+        bytes_of(before->client_id + before->len, before->username_len),
+        open->username);
+}
+
+static void add(struct replica *r, uint64_t conn,
+                const struct command_open *open, uint64_t hash)
+{
+    struct bytes client_id = open->client_id;
+    struct guest *g =
+        mem_zalloc(1, sizeof(*g) + client_id.len + open->username.len);
     g->conn = conn;
     g->since_ms = replica_now_ms(r);
     g->len = client_id.len;
-    memcpy(g->client_id, client_id.p, client_id.len);
+    g->username_len = open->username.len;
+    bytes_put(bytes_put(g->client_id, client_id), open->username);
     hashmap_add(&r->guests, &g->node, hash);
     (void)u64map_put(&r->guests_by_conn, conn, g);
 }
 
 bool replica_guest_comes(struct replica *r, uint64_t conn,
-                         struct bytes client_id)
+                         const struct command_open *open)
 {
     if (is_in_touch(r)) {
         return false;
     }
+    struct bytes client_id = open->client_id;
     struct machine_session s;
     bool known = machine_session_get(r->machine, client_id, &s);
     uint8_t reason = refusal(r, known ? &s : NULL);
@@ -99,13 +115,17 @@ bool replica_guest_comes(struct replica *r, uint64_t conn,
     uint64_t hash = hash_bytes(client_id.p, client_id.len);
     const struct guest *before =
         guest_of(hashmap_get(&r->guests, hash, is_client, &client_id));
+    if (open->same_user && has_other_user(r, before, open)) {
+        replica_refuse(r, conn, REASON_NOT_AUTHORIZED);
+        return true;
+    }
     if (before != NULL) {
         replica_refuse(r, before->conn, REASON_SESSION_TAKEN_OVER);
         (void)replica_guest_gone(r, before->conn);
     } else if (known && s.online && s.node == r->self) {
         replica_refuse(r, s.conn, REASON_SESSION_TAKEN_OVER);
     }
-    add(r, conn, client_id, hash);
+    add(r, conn, open, hash);
     tell_opened(r, conn);
     return true;
 }

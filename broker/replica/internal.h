@@ -40,6 +40,8 @@
 /* A slice of a retained replay ends after it has visited this many topics. */
 #define REPLICA_RETAINED_LOOKS 4096u
 
+#define REPLICA_OPEN_BUCKETS 256U /* see replica_opens_in_flight() */
+
 /* Items on their way to one worker, in order. */
 struct replica_outgoing {
     struct inbox *inbox;
@@ -82,6 +84,7 @@ struct replica {
     bool answers;   /* … or an answer */
 
     struct replica_proposals proposals;
+    unsigned opens_in_flight[REPLICA_OPEN_BUCKETS];
     struct replica_fanouts fanouts;
 
     /* leader's duties */
@@ -184,11 +187,19 @@ void replica_send_incarnation(struct replica *r, uint64_t node,
 /* A CONNECT that asks for nothing replicated is answered here, if this node is
  * out of touch; false: it is not. */
 bool replica_guest_comes(struct replica *r, uint64_t conn,
-                         struct bytes client_id);
+                         const struct command_open *open);
 /* It goes, or the registry is to know it; returns when it came (cluster time),
  * 0 if the connection is none. */
 uint64_t replica_guest_gone(struct replica *r, uint64_t conn);
 void replica_guests_close(struct replica *r);
+
+/* ---- owner.c: OPEN with `same_user` or `may_inherit` */
+/* Does what the state machine cannot decide, and may rewrite the command. True
+ * if the OPEN was refused or has gone back to its worker: `x` is consumed. */
+bool replica_owner_takes(struct replica *r, struct exchange_command *x);
+/* Counts the OPENs that a cluster of one has proposed and not yet applied, for
+ * this client id and a few others. */
+unsigned *replica_opens_in_flight(struct replica *r, struct bytes client_id);
 
 /* ---- bans.c */
 /* Is this an OPEN of somebody who may not connect? */

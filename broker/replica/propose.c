@@ -170,7 +170,8 @@ void replica_take_batch(struct replica *r, struct exchange_batch *b)
 /* OPEN and CLOSED of a transient client need no log on a cluster of one, once
  * its incarnation is open: before, they wait for it with what is logged. They
  * may overtake commands of the same client that wait for the disk: those stand
- * for themselves (nothing in them refers to a transient session's state). */
+ * for themselves (nothing in them refers to a transient session's state). An
+ * OPEN with `same_user` overtakes no OPEN, which may be another user's. */
 static bool command_is_volatile(struct replica *r, struct bytes command)
 {
     if (!r->alone || r->incarnation == 0) {
@@ -178,7 +179,11 @@ static bool command_is_volatile(struct replica *r, struct bytes command)
     }
     struct reader reader = reader_of(command);
     struct command c;
-    return command_next(&reader, &c) == 1 && !machine_needs_log(r->machine, &c);
+    if (command_next(&reader, &c) != 1 || machine_needs_log(r->machine, &c)) {
+        return false;
+    }
+    return c.type != COMMAND_OPEN || !c.open.same_user ||
+           *replica_opens_in_flight(r, c.open.client_id) == 0;
 }
 
 /* On a cluster of one sessions that are not in the log count here, since they
@@ -215,7 +220,14 @@ static void propose_command(struct replica *r, struct bytes command)
     if (replica_judge_open(r, command, &judged)) {
         command = buf_bytes(&judged);
     }
-    replica_propose_part(r, REPLICA_PART_COMMAND, command, 1, NULL, NULL);
+    struct reader reader = reader_of(command);
+    struct command c;
+    unsigned *in_flight = NULL;
+    if (r->alone && command_next(&reader, &c) == 1 && c.type == COMMAND_OPEN) {
+        in_flight = replica_opens_in_flight(r, c.open.client_id);
+        ++*in_flight;
+    }
+    replica_propose_part(r, REPLICA_PART_COMMAND, command, 1, in_flight, NULL);
     buf_close(&judged);
 }
 
@@ -243,13 +255,30 @@ static bool take_apart(struct replica *r, const struct exchange_command *x)
     assert(rc == 1 && c.type == COMMAND_OPEN);
     (void)rc;
     if (x->guest) {
-        return replica_guest_comes(r, x->conn, c.open.client_id);
+        return replica_guest_comes(r, x->conn, &c.open);
     }
     if (has_moved(r, c.open.client_id, since_ms)) {
         replica_refuse(r, x->conn, REASON_SESSION_TAKEN_OVER);
         return true;
     }
     return false;
+}
+
+static void apply_or_propose(struct replica *r,
+                             const struct exchange_command *c)
+{
+    struct bytes command = buf_bytes(&c->command);
+    if (command_is_volatile(r, command)) {
+        struct machine_result result;
+        (void)replica_apply_volatile(r, command, &result, 1);
+    } else if (is_beyond_limit(r, command)) {
+        counter_add(COUNTER_CLIENT_REFUSED_LIMIT, 1);
+        replica_refuse(r, c->conn, REASON_QUOTA_EXCEEDED);
+    } else if (is_refused_open(r, command)) {
+        replica_refuse(r, c->conn, REASON_QUOTA_EXCEEDED);
+    } else {
+        propose_command(r, command);
+    }
 }
 
 void replica_take_command(struct replica *r, struct exchange_command *c)
@@ -261,16 +290,10 @@ void replica_take_command(struct replica *r, struct exchange_command *c)
                        c->again ? REASON_ADMINISTRATIVE_ACTION : REASON_BANNED);
     } else if (take_apart(r, c)) {
         /* done */
-    } else if (command_is_volatile(r, command)) {
-        struct machine_result result;
-        (void)replica_apply_volatile(r, command, &result, 1);
-    } else if (is_beyond_limit(r, command)) {
-        counter_add(COUNTER_CLIENT_REFUSED_LIMIT, 1);
-        replica_refuse(r, c->conn, REASON_QUOTA_EXCEEDED);
-    } else if (is_refused_open(r, command)) {
-        replica_refuse(r, c->conn, REASON_QUOTA_EXCEEDED);
+    } else if (replica_owner_takes(r, c)) {
+        return;
     } else {
-        propose_command(r, command);
+        apply_or_propose(r, c);
     }
     exchange_free(&c->item);
 }
@@ -392,6 +415,14 @@ static void batch_applied(struct replica *r, struct exchange_batch *b,
     replica_answer_batch(r, b);
 }
 
+static void command_ended(const struct replica_part *part)
+{
+    unsigned *in_flight = part->owner;
+    if (in_flight != NULL) {
+        --*in_flight;
+    }
+}
+
 static void count_ignored(const struct machine_result *results, size_t count)
 {
     uint64_t ignored = 0;
@@ -416,6 +447,7 @@ void replica_proposal_applied(struct replica *r, struct replica_proposal *p,
             batch_applied(r, part->owner, first, part->count, index);
             break;
         case REPLICA_PART_COMMAND:
+            command_ended(part);
             break;
         case REPLICA_PART_SUBSCRIBE:
             replica_subscribe_applied(r, part->owner, index, first,
@@ -447,6 +479,7 @@ void replica_proposal_lost(struct replica *r, struct replica_proposal *p)
             replica_post(r, b->worker, &b->item);
             break;
         case REPLICA_PART_COMMAND:
+            command_ended(part);
             break;
         case REPLICA_PART_SUBSCRIBE:
             replica_subscribe_lost(r, part->owner);

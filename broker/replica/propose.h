@@ -12,7 +12,7 @@
 
 enum replica_part_kind {
     REPLICA_PART_BATCH,     /* exchange_batch */
-    REPLICA_PART_COMMAND,   /* exchange_command */
+    REPLICA_PART_COMMAND,   /* OPEN or CLOSED; the owner is a counter or NULL */
     REPLICA_PART_SUBSCRIBE, /* struct subscribing */
     REPLICA_PART_SUBMIT,    /* replica_submit() */
     REPLICA_PART_DUTY,      /* the leader's own: ctx is the counter to lower */

@@ -22,6 +22,7 @@ static void batch_free(struct exchange_batch *b)
 
 static void command_free(struct exchange_command *c)
 {
+    buf_close(&c->subscriptions);
     buf_close(&c->command);
     mem_free(c);
 }
@@ -122,6 +123,7 @@ void exchange_free(struct inbox_item *item)
         batch_free(AS(exchange_batch, item));
         return;
     case EXCHANGE_COMMAND:
+    case EXCHANGE_INHERIT:
         command_free(AS(exchange_command, item));
         return;
     case EXCHANGE_SUBSCRIBE:

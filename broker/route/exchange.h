@@ -43,6 +43,7 @@ enum exchange_type {
     EXCHANGE_MESH,        /* exchange_mesh, given: accepted peer connection */
     EXCHANGE_LOST,        /* exchange_lost, given */
     EXCHANGE_FANOUT,      /* exchange_fanout, given */
+    EXCHANGE_INHERIT,     /* exchange_command, given: see `may_inherit` */
     /* worker -> worker */
     EXCHANGE_FORWARD = 64, /* exchange_forward, given */
     EXCHANGE_SOCKET,       /* exchange_socket, given */
@@ -102,6 +103,11 @@ struct exchange_command {
     bool again;
     bool guest; /* it asks for nothing that others keep, and may be answered
                    though this node is out of touch with the quorum */
+    /* OPEN: to resume another user's session, the client must be authorized
+     * for its subscriptions. The item then returns as EXCHANGE_INHERIT with
+     * that list, and the worker posts it again if it allows every filter. */
+    bool may_inherit;
+    struct buf subscriptions; /* command_filter_next() */
     struct buf command;
 };
 

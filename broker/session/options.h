@@ -52,6 +52,7 @@ struct session_limits {
     bool system_publish; /* clients with the right may publish to $SYS */
     bool delayed_expiry_from_publish; /* delayed_expiry publish */
     bool refuse_without_quorum;       /* see apart.h */
+    bool session_owner_user;          /* session_owner user */
     /* Texts a client may be given; empty: none. Owned by the configuration. */
     const char *response_information; /* prefix [MQTT-3.1.2-28] */
     const char *server_reference;     /* with 0x9C when the node is drained */

@@ -24,6 +24,7 @@
  *   connect.c        CONNECT, OPEN and CLOSED
  *   connack.c        the result of OPEN, CONNACK
  *   authenticate.c   authentication, AUTH
+ *   owner.c          a CONNECT with the client id of another user's session
  *   subscribe.c      SUBSCRIBE, UNSUBSCRIBE
  *   apart.c          clients of a node without quorum
  *   system.c         $SYS messages and client events
@@ -165,6 +166,11 @@ struct session_access {
     /* False: every such request of that listener's clients is allowed, allow()
      * need not be called. */
     bool (*decides)(void *ctx, unsigned listener, enum session_action action);
+    /* True: a source of that listener authorizes SUBSCRIBE and is not asked on
+     * delivery, so a subscription is a permission in itself. NULL: false. */
+    bool (*trusts_subscriptions)(void *ctx, unsigned listener);
+    /* True for the private listener of the node's bridges. NULL: false. */
+    bool (*is_bridge)(void *ctx, unsigned listener);
     /* A session came or ended; may be NULL. */
     void (*event)(void *ctx, const struct session_identity *who,
                   enum session_event event, uint8_t reason);

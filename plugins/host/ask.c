@@ -109,6 +109,12 @@ static bool was_judged(const struct realm *r, const struct avocet_act *act)
     return false;
 }
 
+bool host_skips(const struct host *h, unsigned realm,
+                const struct avocet_act *act)
+{
+    return realm < h->realm_count && was_judged(&h->realms[realm], act);
+}
+
 static bool has_callback(const struct instance *i, const struct request *r)
 {
     const struct avocet_plugin *p = &i->load.plugin;

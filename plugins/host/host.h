@@ -59,6 +59,9 @@ bool host_asks(const struct host *h, unsigned realm, enum host_ask what);
  * `action` and `due` matter. */
 bool host_judges(const struct host *h, unsigned realm,
                  const struct avocet_act *act);
+/* Is there one that authorizes, but is not asked about `act`? */
+bool host_skips(const struct host *h, unsigned realm,
+                const struct avocet_act *act);
 /* Is there one that has keys? */
 bool host_has_keys(const struct host *h, unsigned realm);
 /* Has host_stop() been called? */

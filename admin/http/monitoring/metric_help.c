@@ -80,6 +80,8 @@ static const struct {
      "Connections refused because memory was near its limit."},
     {"client.refused.proxy",
      "Connections refused for an invalid or untrusted PROXY header."},
+    {"client.refused.session_owner",
+     "Connections refused because the session belongs to another user."},
     {"client.refused.takeover_rate",
      "Connections refused for taking over a session too often."},
     {"client.refused.tls", "Failed TLS handshakes of clients."},

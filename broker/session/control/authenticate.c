@@ -11,6 +11,7 @@
 #include "base/counter.h"
 #include "base/mem.h"
 #include "broker/session/control/connect.h"
+#include "broker/session/control/owner.h"
 #include "broker/session/core/audit.h"
 #include "broker/session/core/hold.h"
 #include "broker/session/core/host_state.h"
@@ -260,6 +261,11 @@ void authenticate_answered(struct session_host *h, struct exchange_access *x)
         exchange_answered(s, x);
         return;
     }
+    if (owner_is_inheriting(s) && s->extra->ticket == x->ticket) {
+        s->extra->ticket = 0;
+        owner_resume(s, x->reason);
+        return;
+    }
     if (s->hold != HOLD_ACCESS || s->extra->ticket != x->ticket) {
         return;
     }
@@ -287,7 +293,7 @@ bool session_awaits_login(const struct session *s)
 {
     return s->connecting != NULL && !s->connecting->will_asked &&
            !s->connecting->abandoned && s->extra != NULL &&
-           s->extra->ticket != 0;
+           s->extra->ticket != 0 && !owner_is_inheriting(s);
 }
 
 void session_abandon_login(struct session *s)

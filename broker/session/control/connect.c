@@ -10,6 +10,7 @@
 #include "broker/session/containers/recent.h"
 #include "broker/session/control/apart.h"
 #include "broker/session/control/authenticate.h"
+#include "broker/session/control/owner.h"
 #include "broker/session/control/system_internal.h"
 #include "broker/session/core/audit.h"
 #include "broker/session/core/hold.h"
@@ -396,8 +397,10 @@ static void post_open(struct session *s, const struct packet_connect *p,
     c.open.clean_start = p->clean_start;
     c.open.will = will_of(p, will_topic, &host_state(s->host)->properties);
     keep_will(s, &c.open.will);
+    bool may_inherit = owner_prepare_open(s, &c.open);
     post_command(s->host, s->conn, &c,
-                 (struct exchange_command){.guest = s->stayed});
+                 (struct exchange_command){.guest = s->stayed,
+                                           .may_inherit = may_inherit});
 }
 
 /* Without a clean start: a session that somebody makes elsewhere at this moment
@@ -405,6 +408,7 @@ static void post_open(struct session *s, const struct packet_connect *p,
 void connect_open_again(struct session *s)
 {
     struct command c = open_command(s);
+    (void)owner_prepare_open(s, &c.open); /* it keeps no session it finds */
     post_command(s->host, s->conn, &c,
                  (struct exchange_command){.again = true});
     (void)hold_session(s, HOLD_OPEN, TAKEN_HOLD);
@@ -619,6 +623,9 @@ int connect_take(struct session *s, const struct packet_header *h,
 
 void connect_free(struct session *s)
 {
+    if (owner_is_inheriting(s)) {
+        exchange_free(&s->connecting->inheriting->item);
+    }
     if (s->connecting != NULL) {
         buf_close(&s->connecting->packet);
         mem_free(s->connecting);

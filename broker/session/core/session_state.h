@@ -156,6 +156,10 @@ struct connecting {
     bool will_asked;   /* the answer that is awaited is on the will */
     bool abandoned;    /* see session_abandon_login() */
     struct buf packet; /* body of CONNECT, while others are asked */
+    /* Its OPEN, while the subscriptions of another user's session are being
+     * authorized, and the bytes of that list that are done; see owner.h. */
+    struct exchange_command *inheriting;
+    size_t inherited;
 };
 
 /* An enhanced authentication (§4.12): made by a CONNECT with a method, there

@@ -6,6 +6,7 @@
 #include "broker/session/control/authenticate.h"
 #include "broker/session/control/connack.h"
 #include "broker/session/control/connect.h"
+#include "broker/session/control/owner.h"
 #include "broker/session/control/subscribe.h"
 #include "broker/session/control/system_internal.h"
 #include "broker/session/core/hold.h"
@@ -30,6 +31,10 @@ static void take_close(struct session_host *h, const struct exchange_close *c)
 {
     struct session *s = session_by_conn(h, c->conn);
     if (s == NULL) {
+        return;
+    }
+    if (c->reason == REASON_NOT_AUTHORIZED) {
+        owner_refuse(s);
         return;
     }
     if (c->reason == REASON_SESSION_TAKEN_OVER) {
@@ -175,6 +180,10 @@ void session_host_receive(struct session_host *h, struct inbox_item *item)
         return;
     case EXCHANGE_FORWARD:
         forward_take(h, container_of(item, struct exchange_forward, item));
+        return;
+    case EXCHANGE_INHERIT:
+        owner_take_inherit(h,
+                           container_of(item, struct exchange_command, item));
         return;
     case EXCHANGE_OPENED:
         connect_opened(h, container_of(item, struct exchange_opened, item));

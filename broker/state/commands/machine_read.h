@@ -12,6 +12,17 @@ void machine_announce(struct machine *m);
 /* Would an OPEN of this client id be refused for clients_max? For a cluster of
  * one, where apply cannot count the sessions that are not in the log. */
 bool machine_is_full(const struct machine *m, struct bytes client_id);
+/* Has the client id of this OPEN a session that belongs to another user at this
+ * cluster time? A session belongs to the user name of its last connection, and
+ * all anonymous clients are one user. An imported session without a user name
+ * belongs to the first user who connects. */
+bool machine_has_other_user(const struct machine *m,
+                            const struct command_open *o, uint64_t now_ms);
+/* The delayed message that a PUBLISH with these names would replace. Reads
+ * delayed_id, client_id, username and listener. False if there is none. */
+bool machine_find_delayed(const struct machine *m,
+                          const struct command_publish *p,
+                          struct delayed_view *out);
 /* Is this a message of QoS 2 that was accepted before, and not released? */
 bool machine_is_repeat(const struct machine *m,
                        const struct command_publish *p);
@@ -21,6 +32,7 @@ struct machine_session {
     struct bytes client_id, username, peer, listener;
     uint64_t node, conn; /* node 0: offline */
     bool durable, online;
+    bool unlogged; /* its OPEN is not in the log: a cluster of one */
     uint8_t version;
     bool clean_start;
     uint16_t keep_alive, port;

@@ -247,6 +247,31 @@ bool machine_is_full(const struct machine *m, struct bytes client_id)
     return sessions_full(m, true) && session_by_name(m, client_id) == NULL;
 }
 
+/* False for a session that has ended and only waits for its removal. */
+static bool is_in_use(const struct machine *m, const struct session *s,
+                      uint64_t now_ms)
+{
+    const struct pending_open *p = s->pending;
+    if (session_online(m, s) ||
+        (p != NULL && machine_is_live(m, p->node, p->incarnation))) {
+        return true;
+    }
+    return s->durable != NULL && s->expiry_s != 0 &&
+           (s->durable->end_ms == 0 || s->durable->end_ms > now_ms);
+}
+
+bool machine_has_other_user(const struct machine *m,
+                            const struct command_open *o, uint64_t now_ms)
+{
+    const struct session *s = session_by_name(m, o->client_id);
+    if (s == NULL || !is_in_use(m, s, now_ms)) {
+        return false;
+    }
+    struct bytes user = session_text(s, SESSION_USERNAME);
+    bool imported_without_user = user.len == 0 && s->connected_ms == 0;
+    return !imported_without_user && !bytes_equal(user, o->username);
+}
+
 /* Would this OPEN publish a will that its proposer did not know of? */
 static bool brings_unknown_will(struct machine *m, const struct session *s,
                                 const struct command_open *o)
@@ -327,6 +352,11 @@ void machine_do_open(struct machine *m, const struct command_open *c,
     if (s == NULL && sessions_full(m, m->volatile_apply)) {
         machine_counted(m, COUNTER_CLIENT_REFUSED_LIMIT);
         open_refuse(m, &o, REASON_QUOTA_EXCEEDED, result);
+        return;
+    }
+    if (c->same_user && machine_level(m) >= 3 &&
+        machine_has_other_user(m, c, m->at.stamp_ms)) {
+        open_refuse(m, &o, REASON_NOT_AUTHORIZED, result);
         return;
     }
     machine_rights_begin(m, &c->rights);

@@ -14,7 +14,8 @@ enum {
     OPEN_WILL_RETAIN = 1u << 2,
     OPEN_WILL_QOS_SHIFT = 3,
     OPEN_RIGHTS = 1u << 5,
-    OPEN_MASK = 0x3f,
+    OPEN_SAME_USER = 1u << 6,
+    OPEN_MASK = 0x7f,
 
     CLOSED_DISCARD_WILL = 1u << 0,
     CLOSED_EXPIRY_SET = 1u << 1,
@@ -179,6 +180,7 @@ static void open_put(struct buf *out, const struct command_open *o)
                  (unsigned)o->will.qos << OPEN_WILL_QOS_SHIFT;
     }
     flags |= flag(o->rights.asked, OPEN_RIGHTS);
+    flags |= flag(o->same_user, OPEN_SAME_USER);
     buf_add_u8(out, (uint8_t)flags);
     buf_add_blob(out, o->client_id);
     buf_add_uvarint(out, o->conn);
@@ -216,6 +218,7 @@ static void open_take(struct reader *r, struct command_open *o)
 {
     unsigned flags = take_flags(r, OPEN_MASK);
     o->clean_start = (flags & OPEN_CLEAN_START) != 0;
+    o->same_user = (flags & OPEN_SAME_USER) != 0;
     o->client_id = reader_blob(r);
     o->conn = reader_uvarint(r);
     o->expiry_s = take_u32(r);

@@ -74,6 +74,9 @@ struct command_open {
     struct bytes client_id;
     uint64_t conn; /* unique within the proposer's incarnation */
     bool clean_start;
+    /* Refuse it with 0x87 if the client id has a session of another user; needs
+     * machine level 3. */
+    bool same_user;
     uint32_t expiry_s;    /* session expiry; 0 transient; 0xFFFFFFFF never */
     uint32_t receive_max; /* 1..65535 */
     uint32_t queue_max;   /* messages waiting beyond the window; 0: no limit */

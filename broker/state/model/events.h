@@ -79,8 +79,9 @@ struct machine_events {
     /* The connection lost its session (0x8E taken over, 0x98 kicked): it must
      * stop, close and propose CLOSED (which releases the session). Session 0:
      * its OPEN was superseded before it was answered (0x8E) or cannot be (0x97
-     * too many clients, 0x89 try again); no CLOSED then. A connection that ends
-     * before opened() proposes CLOSED after it. */
+     * too many clients, 0x89 try again, 0x87 the session is another user's); no
+     * CLOSED then. A connection that ends before opened() proposes CLOSED after
+     * it. */
     void (*close_connection)(void *ctx, uint64_t node, uint64_t conn,
                              uint64_t session, uint8_t reason);
     void (*deliver)(void *ctx, const struct machine_delivery *d);
@@ -162,7 +163,7 @@ struct machine_result {
     bool missed;    /* PUBLISH, 5.0: only full queues matched, but the packet id
                        is stored. Release it, and then refuse the message. */
     bool ignored;   /* not the owner at this log position, unknown …; an OPEN
-                       that was refused (0x89, 0x97) */
+                       that was refused (0x87, 0x89, 0x97) */
     uint64_t id;    /* PUBLISH: message id; delayed: its id; KICK: the
                        session; DRAIN: how many messages still wait */
     uint8_t *reasons; /* borrowed until the next apply */

@@ -1,0 +1,83 @@
+/* The state machine refuses an OPEN with `same_user` if the session is another
+ * user's. This node decides from its own copy of the state in two cases:
+ *
+ * - Below feature level 3, other nodes cannot decode the flag.
+ * - A cluster of one keeps transient sessions out of the log, so applying an
+ *   entry must not look at them.
+ *
+ * It also returns an OPEN with `may_inherit` to its worker, for the plugins. */
+#include "base/hash.h"
+#include "broker/replica/internal.h"
+
+unsigned *replica_opens_in_flight(struct replica *r, struct bytes client_id)
+{
+    uint64_t hash = hash_bytes(client_id.p, client_id.len);
+    return &r->opens_in_flight[hash % REPLICA_OPEN_BUCKETS];
+}
+
+static bool add_filter(void *list, const struct machine_subscription *s)
+{
+    command_filter_put(
+        list, &(struct command_filter){.full = s->full, .qos = s->qos});
+    return true;
+}
+
+/* Puts the subscriptions that the OPEN would inherit into `x`. True if they are
+ * those that its worker has authorized already. */
+static bool list_subscriptions(const struct replica *r,
+                               const struct machine_session *s,
+                               struct exchange_command *x)
+{
+    struct buf list = {0};
+    if (s->durable) {
+        machine_subscriptions_list(r->machine, s->id, add_filter, &list);
+    }
+    bool same = bytes_equal(buf_bytes(&list), buf_bytes(&x->subscriptions));
+    buf_close(&x->subscriptions);
+    x->subscriptions = list;
+    return same;
+}
+
+static void set_same_user(struct exchange_command *x, struct command *c,
+                          bool same_user)
+{
+    if (c->open.same_user == same_user) {
+        return;
+    }
+    struct buf changed = {0};
+    c->open.same_user = same_user;
+    command_encode(&changed, c);
+    buf_close(&x->command);
+    x->command = changed;
+}
+
+bool replica_owner_takes(struct replica *r, struct exchange_command *x)
+{
+    struct reader reader = reader_of(buf_bytes(&x->command));
+    struct command c;
+    if (command_next(&reader, &c) != 1 || c.type != COMMAND_OPEN ||
+        (!c.open.same_user && !x->may_inherit)) {
+        return false;
+    }
+    struct machine_session s = {0};
+    bool exists = machine_session_get(r->machine, c.open.client_id, &s);
+    bool other = machine_has_other_user(r->machine, &c.open, replica_now_ms(r));
+    bool replicated = machine_level(r->machine) >= 3;
+    if (c.open.same_user && other && (!replicated || s.unlogged)) {
+        replica_refuse(r, x->conn, REASON_NOT_AUTHORIZED);
+        exchange_free(&x->item);
+        return true;
+    }
+    bool imported_without_user =
+        exists && s.connected_ms == 0 && s.username.len == 0;
+    bool inherits = imported_without_user || (other && !c.open.same_user);
+    if (x->may_inherit && inherits && !list_subscriptions(r, &s, x)) {
+        x->item.type = EXCHANGE_INHERIT;
+        replica_post(r, x->worker, &x->item);
+        return true;
+    }
+    /* The log may have a session that this node does not know yet. The flag
+     * keeps a client from inheriting that one without a check. */
+    set_same_user(x, &c, replicated && (c.open.same_user || !other));
+    return false;
+}

@@ -1,0 +1,105 @@
+#include "broker/session/control/owner.h"
+
+#include "base/counter.h"
+#include "broker/mqtt/topic.h"
+#include "broker/session/core/audit.h"
+#include "broker/session/core/host_state.h"
+#include "broker/session/core/rights.h"
+#include "broker/session/core/session_state.h"
+
+#include <assert.h>
+
+bool owner_prepare_open(const struct session *s, struct command_open *open)
+{
+    const struct session_access *a = &s->host->access;
+    /* No client can lock a bridge out by taking its client id first. */
+    if (a->is_bridge != NULL && a->is_bridge(a->ctx, s->listener)) {
+        return false;
+    }
+    open->same_user = s->host->limits.session_owner_user;
+    return !open->clean_start && a->trusts_subscriptions != NULL &&
+           a->trusts_subscriptions(a->ctx, s->listener);
+}
+
+static void refuse(struct session *s, uint8_t reason, const char *cause)
+{
+    session_extra(s)->cause = cause;
+    audit_connect(s, AUDIT_REFUSED, reason);
+    session_end(s, reason);
+}
+
+void owner_refuse(struct session *s)
+{
+    if (s->state != SESSION_CLOSING) {
+        counter_add(COUNTER_CLIENT_REFUSED_SESSION_OWNER, 1);
+        refuse(s, REASON_NOT_AUTHORIZED,
+               "the client identifier has a session of another user");
+    }
+}
+
+/* A stored filter has its mount point already. */
+static enum session_decision authorize(struct session *s,
+                                       const struct command_filter *stored)
+{
+    struct topic_filter parsed;
+    if (topic_filter_parse(&parsed, stored->full) != 0) {
+        return SESSION_DENY;
+    }
+    const struct session_request request = {.action = SESSION_ACTION_SUBSCRIBE,
+                                            .topic = parsed.filter,
+                                            .qos = stored->qos};
+    return rights_ask(s, &request, true);
+}
+
+/* The session stays in HOLD_OPEN, so connect_timeout bounds all of this. */
+static void authorize_rest(struct session *s)
+{
+    struct connecting *c = s->connecting;
+    const struct buf *list = &c->inheriting->subscriptions;
+    struct reader rest = reader_of(buf_bytes(list));
+    struct command_filter stored;
+    (void)reader_bytes(&rest, c->inherited);
+    while (command_filter_next(&rest, &stored)) {
+        enum session_decision decision = authorize(s, &stored);
+        if (decision == SESSION_DENY) {
+            owner_refuse(s);
+        }
+        if (decision != SESSION_ALLOW) {
+            return;
+        }
+        c->inherited = list->len - reader_left(&rest);
+    }
+    struct inbox_item *open = &c->inheriting->item;
+    c->inheriting = NULL;
+    open->type = EXCHANGE_COMMAND;
+    inbox_post(s->host->cluster, open);
+}
+
+void owner_take_inherit(struct session_host *h, struct exchange_command *x)
+{
+    struct session *s = session_by_conn(h, x->conn);
+    if (s == NULL || s->state != SESSION_OPENING) {
+        exchange_free(&x->item);
+        return;
+    }
+    assert(s->connecting->inheriting == NULL);
+    s->connecting->inheriting = x;
+    s->connecting->inherited = 0;
+    authorize_rest(s);
+}
+
+bool owner_is_inheriting(const struct session *s)
+{
+    return s->connecting != NULL && s->connecting->inheriting != NULL;
+}
+
+void owner_resume(struct session *s, uint8_t reason)
+{
+    assert(owner_is_inheriting(s));
+    if (reason == REASON_SERVER_BUSY) {
+        refuse(s, reason,
+               "the authorization backend is unavailable; retry later");
+    } else {
+        authorize_rest(s);
+    }
+}
