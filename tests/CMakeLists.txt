@@ -265,7 +265,7 @@ if(TARGET avocetd AND PYTHON3)
   endforeach()
 
   set_tests_properties(deploy_upgrade PROPERTIES PROCESSORS 3)
-  foreach(name upgrade rollback)
+  foreach(name upgrade rollback owners_upgrade)
     add_test(NAME deploy_${name}_0.1.0
       COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/deploy/test_${name}.py -v)
     set_tests_properties(deploy_${name}_0.1.0 PROPERTIES TIMEOUT 400 LABELS upgrade

@@ -89,6 +89,8 @@ struct replica {
 
     /* leader's duties */
     unsigned fires_in_flight, expires_in_flight, works_in_flight;
+    unsigned revokes_in_flight;
+    uint64_t revokes_due_ms; /* cluster time of the next look at them */
 
     struct buf claims; /* ranges of COMMAND_ACK_GROUP_CLAIM, of this turn */
     uint32_t claim_count;

@@ -3,8 +3,11 @@
 #include "broker/config/config.h"
 #include "broker/replica/backlog.h"
 #include "broker/replica/internal.h"
+#include "broker/state/commands/revoke.h"
 
 #include <assert.h>
+
+#define REVOKES_INTERVAL_MS 1000u /* between two looks that find no work */
 
 /* ---- rights: access decides, apply is told */
 void replica_set_access(struct replica *r, struct access *access)
@@ -220,6 +223,17 @@ static void work(struct replica *r, struct machine_judge *judge,
     }
 }
 
+static void continue_revokes(struct replica *r, uint64_t now, struct buf *out)
+{
+    if (r->revokes_in_flight > 0 || now < r->revokes_due_ms) {
+        return;
+    }
+    if (!revoke_propose(r->machine, now, out)) {
+        r->revokes_due_ms = now + REVOKES_INTERVAL_MS;
+    }
+    duty(r, out, &r->revokes_in_flight);
+}
+
 static void arm_timer(struct replica *r, uint64_t now_ms)
 {
     uint64_t fires = machine_next_fire(r->machine);
@@ -259,6 +273,7 @@ void replica_lead(struct replica *r)
     expire(r, now, judge, &out);
     propose_settings(r);
     work(r, judge, &out);
+    continue_revokes(r, now, &out);
     buf_close(&out);
     replica_fanouts_lead(r);
     replica_backlog_lead(r, now);

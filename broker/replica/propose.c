@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "broker/replica/internal.h"
 #include "broker/replica/pressure.h"
+#include "broker/state/commands/revoke.h"
 
 #include <assert.h>
 
@@ -318,12 +319,23 @@ void replica_submit(struct replica *r, struct bytes command,
 {
     struct reader reader = reader_of(command);
     struct command c;
-    if (done != NULL && command_next(&reader, &c) == 1 &&
-        c.type == COMMAND_PUBLISH && replica_refuses_publish(r, &c.publish)) {
+    bool valid = command_next(&reader, &c) == 1;
+    if (done != NULL && valid && c.type == COMMAND_PUBLISH &&
+        replica_refuses_publish(r, &c.publish)) {
         done(ctx, 0, &(struct machine_result){.reason = REASON_QUOTA_EXCEEDED});
         return;
     }
+    struct buf older = {0};
+    if (valid && c.type == COMMAND_REVOKE &&
+        machine_level(r->machine) < REVOKE_LEVEL) {
+        /* Other nodes may not know it: only the account is deleted. */
+        command_encode(&older,
+                       &(struct command){.type = COMMAND_SETTING,
+                                         .setting.name = c.revoke.setting});
+        command = buf_bytes(&older);
+    }
     replica_propose_part(r, REPLICA_PART_SUBMIT, command, 1, ctx, done);
+    buf_close(&older);
 }
 
 void replica_propose_claims(struct replica *r)

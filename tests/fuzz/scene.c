@@ -275,6 +275,12 @@ static void command_fill(struct machine *m, struct cue *c, struct command *out)
     case COMMAND_SINK:
         sink_step(m, c, out);
         break;
+    case COMMAND_REVOKE:
+        out->revoke = (struct command_revoke){
+            .api = bit(c, 0),
+            .owner = publish_of(c).username,
+            .setting = bytes_str(bit(c, 1) ? "account" : "")};
+        break;
     case COMMAND_FANOUT:
         out->fanout_max = c->how;
         break;

@@ -106,6 +106,8 @@ struct sim_totals {
     uint64_t replayed;      /* entries read from disk for a peer */
     /* MQTT messages; `past`: answered, and not in the log. */
     uint64_t answered, past, delivered;
+    uint64_t foreign; /* connections refused for another user's session */
+    uint64_t revoked; /* repeating messages of deleted users */
     uint64_t violations[SIM_PROPERTIES]; /* runs, by progress property */
 };
 extern struct sim_totals sim_totals;

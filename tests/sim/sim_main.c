@@ -183,6 +183,8 @@ static void totals_print(void)
         {"messages answered", t->answered},
         {"past the log", t->past},
         {"delivered", t->delivered},
+        {"refused as another user", t->foreign},
+        {"revoked", t->revoked},
     };
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
         printf("%s%" PRIu64 " %s", i == 0 ? "" : ", ", rows[i].count,

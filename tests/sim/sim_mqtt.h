@@ -51,6 +51,7 @@ struct mq_message {
     bool taken;             /* it may be acknowledged */
     bool past;              /* it was, past the log: nobody wanted it */
     bool refused;           /* somebody did not allow it to go out late */
+    bool barred;            /* it repeats, and came after its user's deletion */
     uint8_t name;           /* of a delayed one; 0: none */
     uint8_t every_s, times; /* it is published so often */
     uint32_t number;        /* of its publisher, on this topic and QoS */
@@ -76,6 +77,7 @@ struct mq_conn {
     bool client_gone;    /* the client's end is */
     struct buf up, down; /* bytes that were not read yet */
     bool clean;          /* as the client asked for it */
+    bool named;          /* it has a user name; else it is anonymous */
     bool given;          /* it got its session, says the reference */
     /* the node's end */
     struct mq_node *node; /* NULL: its process is gone */
@@ -102,7 +104,7 @@ struct mq_role {
     bool keeps;  /* its session never ends: every promise is checked */
     bool sleeps; /* away for long: its queue grows beyond the window */
     bool churns; /* subscribes and unsubscribes all the time */
-    bool wild;   /* clean start and expiry by chance */
+    bool wild;   /* clean start, expiry and user by chance */
     bool stays;  /* it leaves nobody who still answers */
 };
 extern const struct mq_role mq_roles[MQ_CLIENTS];
@@ -161,6 +163,7 @@ struct mq_place {
     uint64_t ends_ms; /* of a session without an owner */
     uint64_t will_due_ms;
     uint64_t will;
+    bool named;               /* see struct mq_conn; of the last owner */
     uint32_t inbound;         /* QoS 2 ids, bits */
     uint8_t granted[MQ_SUBS]; /* QoS + 1, 0: not subscribed */
 };
@@ -182,6 +185,7 @@ struct mq_log {
     uint64_t retained[MQ_TOPICS];            /* message */
     uint32_t last[MQ_CLIENTS][MQ_TOPICS][3]; /* number */
     uint64_t attached;
+    uint64_t barred_until_ms; /* see REVOKE_GRACE_MS */
     bool group; /* the durable group is there, for good */
     bool sink;  /* the sink exists */
     uint64_t group_dropped;
@@ -355,8 +359,13 @@ void mq_routed_next(struct mq_step *st, uint64_t number);
 /* ---- sim_mqtt_delayed.c: commands, and the machine against the reference */
 void mq_delayed_add(struct mq_step *st, const struct command_publish *p,
                     uint64_t id, uint64_t number);
-void mq_delayed_take_back(struct mq_step *st, struct bytes name,
+void mq_delayed_take_back(struct mq_step *st, const struct command_publish *p,
                           const struct machine_result *r);
+/* Checks whether the message is refused because its user was deleted. */
+bool mq_delayed_is_barred(struct mq_step *st, uint64_t number,
+                          const struct machine_result *r);
+void mq_delayed_revoke(struct mq_step *st, const struct command_revoke *c,
+                       bool ignored);
 void mq_delayed_fire(struct mq_step *st, const struct command_fire *f);
 void mq_delayed_cancel(struct mq_step *st, uint64_t id, bool ignored);
 void mq_delayed_move(struct mq_step *st, const struct command_move *c,

@@ -172,7 +172,8 @@ static bool is_guest(uint64_t session)
     return session >> 62 != 0;
 }
 
-static void connect(struct mq_node *n, struct mq_client *c, struct rand *random)
+static void connect(struct mq_node *n, struct mq_client *c, struct rand *random,
+                    bool calm)
 {
     static const uint32_t expiries[] = {0, 2, NEVER};
     struct mq_shared *s = n->shared;
@@ -188,6 +189,8 @@ static void connect(struct mq_node *n, struct mq_client *c, struct rand *random)
     if (role->wild) {
         conn->clean = rand_below(random, 2) == 0;
         expiry_s = expiries[rand_below(random, 3)];
+        bool other_user = !calm && rand_below(random, 3) == 0;
+        conn->named = s->log.places[conn->client].named != other_user;
     }
     /* It began anew where nobody could end the session before: it has nothing
      * to go on with [MQTT-3.2.2-4]. */
@@ -356,7 +359,8 @@ static void take_answer(struct mq_shared *s, struct mq_client *c,
         return;
     }
     struct mq_message *m = mq_message(s, o->message);
-    if (p->reason >= REASON_UNSPECIFIED && p->type != PACKET_PUBCOMP) {
+    if (p->reason >= REASON_UNSPECIFIED && p->type != PACKET_PUBCOMP &&
+        !(p->reason == REASON_NOT_AUTHORIZED && m->barred)) {
         sim_fail("message %llu is refused with 0x%02x", (ull)o->message,
                  p->reason);
     }
@@ -400,7 +404,8 @@ static void take_connack(struct mq_shared *s, struct mq_client *c,
     if (p->reason != REASON_SUCCESS) {
         if (p->reason != REASON_SERVER_UNAVAILABLE &&
             p->reason != REASON_SERVER_BUSY &&
-            p->reason != REASON_USE_ANOTHER_SERVER) {
+            p->reason != REASON_USE_ANOTHER_SERVER &&
+            !(p->reason == REASON_NOT_AUTHORIZED && role->wild)) {
             sim_fail("%s is refused with 0x%02x", role->id, p->reason);
         }
         return;
@@ -635,7 +640,7 @@ static void elsewhere(struct mq_node *n, struct mq_client *c,
         mq_write_disconnect(c->conn);
     }
     hang_up(n->shared, c);
-    connect(n, c, random);
+    connect(n, c, random, calm);
 }
 
 void mq_clients_step(struct mq_node *n, struct rand *random, bool calm)
@@ -645,7 +650,7 @@ void mq_clients_step(struct mq_node *n, struct rand *random, bool calm)
         if (c->conn == NULL) {
             uint64_t often = mq_roles[i].sleeps ? 3000 : 12;
             if (rand_below(random, calm ? 3 : often) == 0) {
-                connect(n, c, random);
+                connect(n, c, random, calm);
             }
         } else if (c->conn->node == n) {
             c->silent += client_idle(n->shared, c) ? 0 : 1;

@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "broker/mqtt/reason.h"
+#include "broker/state/commands/revoke.h"
 
 enum { FIRE_MAX = 256 };
 
@@ -103,18 +104,55 @@ static bool waiting_take_back(struct mq_log *log, uint8_t name)
     return false;
 }
 
-void mq_delayed_take_back(struct mq_step *st, struct bytes name,
+void mq_delayed_take_back(struct mq_step *st, const struct command_publish *p,
                           const struct machine_result *r)
 {
+    struct bytes name = p->delayed_id;
+    /* From level 3 on, an API key does not reach the names of clients. */
+    bool reaches = p->listener.len == 0 || machine_level(st->log->machine) < 3;
     uint8_t n = 1;
     while (!bytes_equal_str(name, mq_names[n])) {
         n++;
     }
-    bool there = waiting_take_back(st->log, n);
+    bool there = reaches && waiting_take_back(st->log, n);
     if (there != (r->reason == REASON_SUCCESS)) {
         sim_fail("the delayed message named %s is taken back at %llu with "
                  "reason 0x%02x",
                  mq_names[n], (ull)st->index, r->reason);
+    }
+}
+
+bool mq_delayed_is_barred(struct mq_step *st, uint64_t number,
+                          const struct machine_result *r)
+{
+    struct mq_message *m = mq_message(st->shared, number);
+    bool barred = m->every_s != 0 && st->stamp < st->log->barred_until_ms;
+    if (barred != (r->reason == REASON_NOT_AUTHORIZED)) {
+        sim_fail("delayed message %llu at %llu has reason 0x%02x", (ull)number,
+                 (ull)st->index, r->reason);
+    }
+    m->barred |= barred;
+    return barred;
+}
+
+/* Fewer messages repeat here than one command cancels. */
+void mq_delayed_revoke(struct mq_step *st, const struct command_revoke *c,
+                       bool ignored)
+{
+    struct mq_log *log = st->log;
+    if (machine_level(log->machine) < REVOKE_LEVEL) {
+        mq_expect_ignored(st, "REVOKE", ignored, true);
+        return;
+    }
+    if (c->api || c->setting.len == 0) {
+        return;
+    }
+    log->barred_until_ms = st->stamp + REVOKE_GRACE_MS;
+    for (size_t i = log->delayed_n; i-- > 0;) {
+        if (log->delayed[i].every_ms != 0) {
+            waiting_remove(log, i);
+            sim_totals.revoked++;
+        }
     }
 }
 

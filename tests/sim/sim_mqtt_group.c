@@ -125,16 +125,23 @@ static void operate_delayed(struct mq_node *n, struct rand *random)
     uint64_t what = rand_below(random, 3);
     if (what == 0) {
         uint64_t name = 1 + rand_below(random, MQ_NAMES - 1);
+        bool by_key = rand_below(random, 3) == 0;
         c = (struct command){
             .type = COMMAND_PUBLISH,
             .publish = {.delayed = true,
                         .delayed_id = bytes_str(mq_names[name]),
+                        .listener = bytes_str(by_key ? "key:shop" : ""),
                         .message = {.topic = bytes_str("d/0"), .qos = 1}}};
     } else if (what == 1) {
         c = (struct command){
             .type = COMMAND_MOVE,
             .move = {.id = d->id,
                      .due_ms = d->due + rand_below(random, 2000) - 1000}};
+    } else if (d->every_ms != 0 && rand_below(random, 2) == 0) {
+        /* Deletes the clients' user, or an API key that owns nothing. */
+        c = (struct command){.type = COMMAND_REVOKE,
+                             .revoke = {.api = rand_below(random, 3) == 0,
+                                        .setting = bytes_str("account")}};
     }
     mq_submit(n, &c);
 }

@@ -131,6 +131,7 @@ static void given(struct mq_step *st, struct mq_place *p,
         }
     }
     p->owner = *owner;
+    p->named = c->named;
     p->attached = ++st->log->attached;
     p->pending = (struct mq_owner){0};
     p->will = owner->will;
@@ -316,9 +317,39 @@ static void check_refusal(struct mq_step *st, const struct command_open *o,
     }
 }
 
+/* Has the client id a connection, or a session that goes on without one? */
+static bool is_in_use(const struct mq_step *st, const struct mq_place *p)
+{
+    if (is_live(st->log, &p->owner) || is_live(st->log, &p->pending)) {
+        return true;
+    }
+    return p->owner.token != 0 ? p->owner.expiry_s != 0
+                               : p->ends_ms > st->stamp;
+}
+
+/* Checks whether it is refused because the session is another user's. */
+static bool is_foreign(const struct mq_step *st, const struct command_open *o,
+                       const struct machine_result *r)
+{
+    const struct mq_conn *c = st->shared->conns[(o->conn & CONN_TOKEN) - 1];
+    const struct mq_place *p = &st->log->places[c->client];
+    bool foreign = o->same_user && proposer_live(st) && is_in_use(st, p) &&
+                   p->named != c->named;
+    if (foreign != (r->reason == REASON_NOT_AUTHORIZED) ||
+        (o->same_user && machine_level(st->log->machine) < 3)) {
+        sim_fail("OPEN of %s for the same user at %llu has reason 0x%02x",
+                 mq_roles[c->client].id, (ull)st->index, r->reason);
+    }
+    sim_totals.foreign += foreign;
+    return foreign;
+}
+
 static void do_open(struct mq_step *st, const struct command_open *o,
                     const struct machine_result *r)
 {
+    if (is_foreign(st, o, r)) {
+        return;
+    }
     bool refused = r->reason == REASON_SERVER_BUSY;
     mq_expect_ignored(st, "OPEN", r->ignored, refused || !proposer_live(st));
     if (r->ignored && !refused) {
@@ -357,6 +388,9 @@ static void do_closed(struct mq_step *st, const struct command_closed *c,
     }
     static const struct command_rights judged; /* before, by its owner */
     take_rights(st, &judged, client_of(st->log, p));
+    if (c->expiry_set && p->owner.expiry_s != 0) {
+        p->owner.expiry_s = c->expiry_s;
+    }
     if (c->discard_will && p->will != 0) {
         mq_message(st->shared, p->will)->will = MQ_WILL_DISCARDED;
     }
@@ -399,7 +433,7 @@ static void do_publish(struct mq_step *st, const struct command_publish *p,
                        const struct machine_result *r)
 {
     if (p->message.payload.len == 0 && p->delayed) {
-        mq_delayed_take_back(st, p->delayed_id, r);
+        mq_delayed_take_back(st, p, r);
         return;
     }
     if (p->message.payload.len == 0) {
@@ -427,10 +461,10 @@ static void do_publish(struct mq_step *st, const struct command_publish *p,
         mq_expect_ignored(st, "PUBLISH", r->ignored, false);
     }
     mq_message(st->shared, number)->taken = true;
-    if (p->delayed) {
-        mq_delayed_add(st, p, r->id, number);
-    } else {
+    if (!p->delayed) {
         mq_routed_next(st, number);
+    } else if (!mq_delayed_is_barred(st, number, r)) {
+        mq_delayed_add(st, p, r->id, number);
     }
 }
 
@@ -537,8 +571,12 @@ static void do_command(struct mq_step *st, const struct command *c,
     case COMMAND_MOVE:
         mq_delayed_move(st, &c->move, r->ignored);
         break;
+    case COMMAND_REVOKE:
+        mq_delayed_revoke(st, &c->revoke, r->ignored);
+        break;
     case COMMAND_SETTING:
-        if (!mq_sink_setting(st->shared, &c->setting)) {
+        if (!bytes_equal_str(c->setting.name, "account") &&
+            !mq_sink_setting(st->shared, &c->setting)) {
             mq_group_setting(st->shared, &c->setting);
         }
         break;

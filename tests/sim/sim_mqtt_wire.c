@@ -101,6 +101,8 @@ void mq_write_connect(struct mq_conn *c, uint32_t expiry_s, uint64_t will)
     const struct packet_connect p = {.version = MQTT_5_0,
                                      .clean_start = c->clean,
                                      .client_id = bytes_str(role->id),
+                                     .has_username = c->named,
+                                     .username = bytes_str("named"),
                                      .properties.raw = buf_bytes(&props),
                                      .has_will = will != 0,
                                      .will_qos = will != 0 ? 1 : 0,

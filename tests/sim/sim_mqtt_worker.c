@@ -351,6 +351,7 @@ void mq_worker_open(struct mq_worker *w, struct mq_node *n, unsigned number)
         .hold = on_hold,
         .resume = on_resume,
     };
+    h->limits.session_owner_user = sim_node_id(n->node) != 3; /* not all have */
     h->router = router_create(number, 0);
     outbox_pool_init(&h->pool, 1 << 16);
     rand_seed(&h->rand, rand_u64(&sim_current->random));

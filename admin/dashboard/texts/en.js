@@ -319,6 +319,7 @@ export default {
   "alarm.memory_full": "Memory limit reached",
   "alarm.backlog_high": "Backlog near its limit",
   "alarm.sink_failing": "Sink failing",
+  "alarm.delayed_full": "Delayed message limit reached",
   "alarm.group_stalled": "Shared group stalled",
   "alarm.authentication_unavailable": "Authentication unavailable",
   "alarm.high_file_usage": "High file descriptor usage",

@@ -319,6 +319,7 @@ export default {
   "alarm.memory_full": "达到内存上限",
   "alarm.backlog_high": "积压接近上限",
   "alarm.sink_failing": "数据输出持续失败",
+  "alarm.delayed_full": "延迟消息达到上限",
   "alarm.group_stalled": "共享订阅组停滞",
   "alarm.authentication_unavailable": "认证服务不可用",
   "alarm.high_file_usage": "文件描述符不足",

@@ -3,6 +3,7 @@
 #include "admin/http/access/database.h"
 #include "admin/http/access/handlers.h"
 #include "admin/http/auth/accounts.h"
+#include "admin/http/core/caller.h"
 #include "admin/http/core/context.h"
 #include "admin/http/core/records.h"
 #include "base/log.h"
@@ -228,8 +229,8 @@ static void delete_read(struct request *q, struct job *j)
     if (setting_only((struct setting_rows *)j).len == 0) {
         not_found(q);
     } else {
-        database_set(q, DATABASE_USERS, request_parameter(q, 1),
-                     (struct bytes){0}, deleted);
+        caller_delete_account(q, ACCOUNT_MQTT_USER, request_parameter(q, 1),
+                              deleted);
     }
 }
 

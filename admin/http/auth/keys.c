@@ -4,6 +4,7 @@
 
 #include "admin/http/auth/auth.h"
 #include "admin/http/auth/handlers.h"
+#include "admin/http/core/caller.h"
 #include "admin/http/core/records.h"
 #include "base/clock.h"
 #include "base/mem.h"
@@ -260,7 +261,8 @@ static void delete_read(struct request *q, struct job *j)
     if (key == NULL) {
         not_found(q);
     } else {
-        record_set(q, "api_key", request_parameter(q, 0), NULL, record_changed);
+        caller_delete_account(q, ACCOUNT_API_KEY, request_parameter(q, 0),
+                              record_changed);
     }
     json_decref(key);
 }

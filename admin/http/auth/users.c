@@ -2,6 +2,7 @@
 #include "admin/http/auth/accounts.h"
 #include "admin/http/auth/auth.h"
 #include "admin/http/auth/handlers.h"
+#include "admin/http/core/caller.h"
 #include "admin/http/core/context.h"
 #include "admin/http/core/records.h"
 #include "base/clock.h"
@@ -226,7 +227,7 @@ static void delete_read(struct request *q, struct job *j)
         not_found(q);
     } else {
         record_set(q, "password", name, NULL, deleted);
-        record_set(q, "user", name, NULL, deleted);
+        caller_delete_account(q, ACCOUNT_API_USER, name, deleted);
     }
     json_decref(user);
 }

@@ -238,8 +238,9 @@ static void named_run(void *owner, struct job *j)
     struct delayed_job *d = (struct delayed_job *)j;
     struct delayed_view v;
     d->now_ms = replica_now_ms(owner);
-    if (delayed_find(machine_delayed(replica_machine(owner)), d->username,
-                     d->name, &v)) {
+    const struct command_publish named = {.username = d->username,
+                                          .delayed_id = d->name};
+    if (machine_find_delayed(replica_machine(owner), &named, &v)) {
         row_put(&d->rows, &v, v.message.payload.len <= NAMED_PAYLOAD_MAX);
         buf_add_u8(&d->rows, v.message.retain);
     }

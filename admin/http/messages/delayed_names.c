@@ -3,6 +3,7 @@
  * The state machine keys a name by its MQTT user. The names of an API caller
  * are stored without a user, as "key:CALLER/NAME" or "user:CALLER/NAME". MQTT
  * clients cannot reach them, because their names cannot contain a '/'. */
+#include "admin/http/core/caller.h"
 #include "admin/http/messages/delayed.h"
 #include "admin/http/messages/handlers.h"
 #include "admin/http/messages/publish.h"
@@ -54,8 +55,7 @@ static const struct target *find_target(struct request *q)
     struct target *t = request_state(q, sizeof *t, target_close);
     t->username = username;
     if (username.p == NULL) {
-        buf_add_str(&t->id, q->by_key ? "key:" : "user:");
-        buf_add(&t->id, q->who.data, q->who.len);
+        caller_put(&t->id, q);
         buf_add_u8(&t->id, '/');
     }
     buf_add(&t->id, name.p, name.len);

@@ -2,6 +2,7 @@
  * an answer of 200 holds what a PUBACK does. */
 #include "admin/http/messages/publish.h"
 
+#include "admin/http/core/caller.h"
 #include "admin/http/core/context.h"
 #include "admin/http/messages/handlers.h"
 #include "base/clock.h"
@@ -402,14 +403,20 @@ static void count_message(const struct command_publish *p)
 }
 
 /* Each caller is a publisher of its own, which waits for no other's fan-outs.
- * For a delayed message the name would ask for a client's permissions. */
+ * For a delayed message the name would ask for a client's permissions, so
+ * `listener` names its owner; versions without owners ignore that field. */
 static void submit(struct request *q, struct command *c, size_t number)
 {
-    if (!c->publish.delayed) {
+    struct buf caller = {0};
+    if (c->publish.delayed) {
+        caller_put(&caller, q);
+        c->publish.listener = buf_bytes(&caller);
+    } else {
         c->publish.client_id = buf_bytes(&q->who);
     }
     count_message(&c->publish);
     job_submit(q, c, number, published);
+    buf_close(&caller);
 }
 
 /* `place` says which message of a bulk request it is, or is empty. */

@@ -41,6 +41,7 @@ const char *alarm_kind_name(enum alarm_kind kind)
         [ALARM_GROUP_STALLED] = "group_stalled",
         [ALARM_AUTHENTICATION] = "authentication_unavailable",
         [ALARM_SINK_FAILING] = "sink_failing",
+        [ALARM_DELAYED_FULL] = "delayed_full",
     };
     return names[kind];
 }

@@ -37,6 +37,7 @@ enum alarm_kind {
     ALARM_NODE_DEGRADED,
     ALARM_LINK_DOWN,
     ALARM_CLUSTER_SLOW,
+    ALARM_DELAYED_FULL,
     ALARM_KINDS
 };
 /* "no_quorum" … */

@@ -23,6 +23,8 @@
 #define STALLED_GROUPS_MAX   32u /* alarms at one time */
 #define DISCARDS_NAMED       3u
 #define QUEUE_NAME_SHOWN_MAX 64u
+#define DELAYED_OWNERS_NAMED 3u
+#define DELAYED_LOW_PERCENT  90u /* below it, the alarm ends */
 
 #define SIZE_TEXT(bytes) units_format_size(bytes, (char[UNITS_TEXT_SIZE]){0})
 
@@ -36,6 +38,7 @@ struct checks {
     struct event_watch authentication, memory;
     struct buf stalled; /* the last sample's: subscription, waiting, online */
     struct buf sinks;   /* those that are retrying: name, error, backlog */
+    struct buf delayed; /* the alarm's text; empty: the limit is not reached */
     bool sampling;      /* a struct sample is on the cluster thread */
 };
 
@@ -48,6 +51,7 @@ void checks_destroy(struct checks *c)
 {
     buf_close(&c->stalled);
     buf_close(&c->sinks);
+    buf_close(&c->delayed);
     mem_free(c);
 }
 
@@ -289,6 +293,14 @@ static void check_sinks(const struct checks *c, struct alarms *alarms)
     }
 }
 
+static void check_delayed(const struct checks *c, struct alarms *alarms)
+{
+    if (c->delayed.len > 0) {
+        alarms_see(alarms, ALARM_DELAYED_FULL, NULL, "%.*s",
+                   (int)c->delayed.len, (const char *)c->delayed.data);
+    }
+}
+
 static void check_authentication(struct checks *c, struct alarms *alarms)
 {
     if (rose_recently(&c->authentication,
@@ -306,7 +318,8 @@ struct sample {
     struct job job;
     struct checks *checks;
     struct backlog_status backlog;
-    struct buf stalled, sinks;
+    struct buf stalled, sinks, delayed;
+    bool delayed_was_full;
 };
 
 static void sample_groups(struct buf *out, const struct groups *groups,
@@ -344,6 +357,45 @@ static void sample_sink(void *ctx, struct bytes name,
     }
 }
 
+static void describe_owner(struct buf *out, struct delayed_owner owner)
+{
+    if (owner.name.len == 0) {
+        buf_add_str(out, owner.api ? "the HTTP API" : "anonymous clients");
+        return;
+    }
+    buf_printf(out, "%s \"%s\"", owner.api ? "API caller" : "user",
+               log_escape((char[QUEUE_NAME_SHOWN_MAX]){0}, QUEUE_NAME_SHOWN_MAX,
+                          owner.name.p, owner.name.len));
+}
+
+/* Messages fire all the time, so the count may touch the limit only briefly. */
+static void sample_delayed(struct sample *s, struct machine *m)
+{
+    struct delayed *delayed = machine_delayed(m);
+    uint64_t peak = delayed_reset_peak(delayed);
+    uint64_t max = 0;
+    if (!text_number(machine_setting(m, bytes_str("delayed_max")), &max) ||
+        max == 0 ||
+        (peak < max &&
+         (!s->delayed_was_full || peak * 100 / DELAYED_LOW_PERCENT < max))) {
+        return;
+    }
+    struct delayed_share top[DELAYED_OWNERS_NAMED];
+    size_t count =
+        delayed_owners_top(delayed_owners(delayed), top, DELAYED_OWNERS_NAMED);
+    buf_printf(&s->delayed,
+               "max_delayed_messages (%llu) was reached, which refuses new "
+               "delayed messages of all users",
+               (unsigned long long)max);
+    for (size_t i = 0; i < count; i++) {
+        buf_add_str(&s->delayed, i == 0 ? "; most are held by " : ", ");
+        describe_owner(&s->delayed, top[i].owner);
+        buf_printf(&s->delayed, " (%llu)", (unsigned long long)top[i].count);
+    }
+    buf_add_str(&s->delayed, "; raise the limit, or run: avocetctl delayed "
+                             "cancel --username NAME");
+}
+
 static void sample_run(void *owner, struct job *j)
 {
     struct sample *s = (struct sample *)j;
@@ -351,6 +403,7 @@ static void sample_run(void *owner, struct job *j)
     sample_groups(&s->stalled, machine_groups(replica_machine(owner)),
                   replica_now_ms(owner));
     sink_each(replica_machine(owner), sample_sink, s);
+    sample_delayed(s, replica_machine(owner));
 }
 
 static void sample_done(struct request *q, struct job *j)
@@ -361,6 +414,8 @@ static void sample_done(struct request *q, struct job *j)
     s->checks->stalled = s->stalled;
     buf_close(&s->checks->sinks);
     s->checks->sinks = s->sinks;
+    buf_close(&s->checks->delayed);
+    s->checks->delayed = s->delayed;
     s->checks->sampling = false;
 }
 
@@ -376,10 +431,12 @@ void checks_run(struct checks *c, struct http *h, struct alarms *alarms)
     check_discards(alarms);
     check_groups(c, alarms);
     check_sinks(c, alarms);
+    check_delayed(c, alarms);
     check_authentication(c, alarms);
     if (!c->sampling) {
         struct sample *s = mem_zalloc(1, sizeof *s);
         s->checks = c;
+        s->delayed_was_full = c->delayed.len > 0;
         c->sampling = true;
         job_cluster(h, NULL, &s->job, sample_run, sample_done);
     }

@@ -6,6 +6,8 @@
 #include "base/planted.h"
 #include "broker/calendar/cron.h"
 #include "broker/state/commands/handlers.h"
+#include "broker/state/commands/machine_read.h"
+#include "broker/state/commands/revoke.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/rights.h"
 #include "broker/state/routing/route.h"
@@ -34,24 +36,51 @@ static uint64_t due_of(const struct machine *m, const struct command_publish *p)
            (PLANTED(fire_early) ? delay / 8 : 0);
 }
 
-static void add(struct machine *m, const struct command_publish *p, uint64_t id,
-                uint64_t due_ms)
+/* Only what delayed_owner_of() and delayed_repeats() read. */
+static struct delayed_view outline_of(const struct machine *m,
+                                      const struct command_publish *p)
 {
-    struct delayed_view v = {
-        .id = id,
-        .due_ms = due_ms,
-        .expiry_s = p->expiry_s,
-        .expiry_from_publish = p->expiry_from_publish,
+    /* Every API caller names itself once the cluster has level 3. */
+    return (struct delayed_view){
         .every_s = p->every_s,
         .cron = p->cron,
-        .left = p->times,
-        .until_ms = p->until_ms,
         .name = p->delayed_id,
         .client_id = p->client_id,
         .username = p->username,
         .listener = p->listener,
-        .message = p->message,
-    };
+        .for_anonymous = machine_level(m) >= 3 && p->client_id.len == 0};
+}
+
+bool machine_find_delayed(const struct machine *m,
+                          const struct command_publish *p,
+                          struct delayed_view *out)
+{
+    if (machine_level(m) < 3) {
+        return delayed_find(m->delayed, p->username, p->delayed_id, out);
+    }
+    const struct delayed_view v = outline_of(m, p);
+    if (delayed_find_owned(m->delayed, delayed_owner_of(&v), v.name, out)) {
+        return true;
+    }
+    /* Older versions did not store who called POST /publish. Such a message
+     * stays within reach of the API calls that reached it then. */
+    const struct delayed_owner unknown = {.api = true};
+    return v.client_id.len == 0 && v.username.len == 0 &&
+           memchr(v.name.p, '/', v.name.len) == NULL &&
+           delayed_find_owned(m->delayed, unknown, v.name, out);
+}
+
+static void add(struct machine *m, const struct command_publish *p, uint64_t id,
+                uint64_t due_ms)
+{
+    struct delayed_view v = outline_of(m, p);
+    v.id = id;
+    v.due_ms = due_ms;
+    v.expiry_s = p->expiry_s;
+    v.expiry_from_publish = p->expiry_from_publish;
+    v.left = p->times;
+    v.until_ms = p->until_ms;
+    v.message = p->message;
     v.message.origin = p->session;
     v.message.published_ms = m->at.stamp_ms;
     delayed_add(m->delayed, &v);
@@ -80,11 +109,16 @@ bool machine_publish_later(struct machine *m, const struct command_publish *p,
 {
     struct delayed_view old = {0};
     bool named = p->delayed_id.len > 0;
-    if (named) {
-        (void)delayed_find(m->delayed, p->username, p->delayed_id, &old);
+    if (named && !machine_find_delayed(m, p, &old)) {
+        old.id = 0;
     }
     if (named && p->message.payload.len == 0) {
         take_back(m, old.id, result);
+        return true;
+    }
+    const struct delayed_view outline = outline_of(m, p);
+    if (revoke_bars(m, &outline)) {
+        result->reason = REASON_NOT_AUTHORIZED;
         return true;
     }
     uint64_t due_ms = due_of(m, p);
@@ -171,6 +205,11 @@ static void publish_due(struct machine *m, const struct delayed_view *v,
 static void fire_one(struct machine *m, const struct delayed_view *v,
                      bool allowed, struct bytes *wanted)
 {
+    if (revoke_covers(m, v)) {
+        machine_counted(m, COUNTER_MESSAGES_DELAYED_CANCELLED);
+        delayed_remove(m->delayed, v->id);
+        return;
+    }
     struct message_parts parts = v->message;
     parts.published_ms = m->at.stamp_ms;
     parts.expires_ms = expires_of(m, v);

@@ -603,6 +603,20 @@ static void setting_take(struct reader *r, struct command_setting *c)
     c->value = reader_blob(r);
 }
 
+static void revoke_put(struct buf *out, const struct command_revoke *c)
+{
+    buf_add_u8(out, c->api);
+    buf_add_blob(out, c->owner);
+    buf_add_blob(out, c->setting);
+}
+
+static void revoke_take(struct reader *r, struct command_revoke *c)
+{
+    c->api = take_flags(r, 1) != 0;
+    c->owner = reader_blob(r);
+    c->setting = reader_blob(r);
+}
+
 static void move_put(struct buf *out, const struct command_move *c)
 {
     buf_add_uvarint(out, c->id);

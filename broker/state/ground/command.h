@@ -42,8 +42,9 @@ enum command_type {
     COMMAND_SINK,    /* leader: a destination has handled a batch */
     /* From machine level 3 on. */
     COMMAND_FANOUT, /* leader: a slice of the pending fan-outs */
+    COMMAND_REVOKE, /* an account is deleted, with its repeating messages */
 };
-#define COMMAND_LAST COMMAND_FANOUT
+#define COMMAND_LAST COMMAND_REVOKE
 
 /* What the proposer was told when it asked whether messages whose publishers
  * are not there any more (delayed ones, wills) may go out. Apply never judges
@@ -150,8 +151,9 @@ struct command_publish {
     uint32_t times;           /* how often in all; 0: no end */
     uint64_t until_ms;        /* cluster time: not after it; 0: no end */
     bool expiry_from_publish; /* the expiry runs while it waits */
-    /* Of the publisher; all empty: the API. The client id is told of any
-     * message that a group may distribute by it. */
+    /* Of the publisher. The client id is told of any message that a group may
+     * distribute by it. A delayed message of the API has none, and names its
+     * owner as delayed_owner_of() describes. */
     struct bytes client_id, username, listener;
     struct message_parts message; /* origin, times are set by apply */
 };
@@ -221,6 +223,12 @@ struct command_cancel {
 struct command_move {
     uint64_t id;
     uint64_t due_ms; /* cluster time; in the past: at the next FIRE */
+};
+/* See commands/revoke.h. */
+struct command_revoke {
+    bool api; /* with `owner`: a struct delayed_owner */
+    struct bytes owner;
+    struct bytes setting; /* the account; empty: the leader continues */
 };
 /* Groups are named, `$share/NAME/FILTER` or `$queue/FILTER`: on a cluster of
  * one the log, when it is read again, may give a group another id. */
@@ -302,6 +310,7 @@ struct command {
         struct command_shelve shelve;
         struct command_letters letters;
         struct command_sink sink;
+        struct command_revoke revoke;
         struct bytes import; /* see import_record.h */
     };
 };

@@ -38,6 +38,7 @@
     X(IMPORT, import, 2, import_put, import_take, import_apply)                \
     X(SINK, sink, 2, command_sink_encode, command_sink_decode,                 \
       machine_do_sink)                                                         \
-    X(FANOUT, fanout_max, 3, slice_put, slice_take, machine_do_fanout)
+    X(FANOUT, fanout_max, 3, slice_put, slice_take, machine_do_fanout)         \
+    X(REVOKE, revoke, 3, revoke_put, revoke_take, machine_do_revoke)
 
 #endif

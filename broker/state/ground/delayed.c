@@ -41,6 +41,8 @@ struct delayed {
     struct pairs by_id;   /* id, due */
     struct pairs by_due;  /* due, id */
     struct pairs by_name; /* hash of user and name, id; the named ones */
+    struct delayed_owners owners;
+    uint64_t peak;
     /* Of those that are being loaded, to be added all at once. */
     struct loading {
         struct pair *pairs;
@@ -54,13 +56,16 @@ struct delayed {
 #define LEFT_AT           8u
 #define FLAG_FROM_PUBLISH 0x01u
 #define FLAG_CRON         0x02u /* a schedule follows the message */
+#define FLAG_ANONYMOUS    0x04u
+#define FLAGS_KNOWN       0x07u
 
 static void value_encode(struct buf *out, const struct delayed_view *v)
 {
     buf_add_u64(out, v->due_ms);
     buf_add_u32(out, v->left);
     buf_add_u8(out, (uint8_t)((v->expiry_from_publish ? FLAG_FROM_PUBLISH : 0) |
-                              (v->cron.len > 0 ? FLAG_CRON : 0)));
+                              (v->cron.len > 0 ? FLAG_CRON : 0) |
+                              (v->for_anonymous ? FLAG_ANONYMOUS : 0)));
     buf_add_u32(out, v->expiry_s);
     buf_add_uvarint(out, v->every_s);
     buf_add_uvarint(out, v->until_ms);
@@ -83,6 +88,7 @@ static int value_decode(struct bytes value, uint64_t id,
     out->left = reader_u32(&r);
     uint8_t flags = reader_u8(&r);
     out->expiry_from_publish = (flags & FLAG_FROM_PUBLISH) != 0;
+    out->for_anonymous = (flags & FLAG_ANONYMOUS) != 0;
     out->expiry_s = reader_u32(&r);
     uint64_t every_s = reader_uvarint(&r);
     out->every_s = (uint32_t)every_s;
@@ -96,7 +102,7 @@ static int value_decode(struct bytes value, uint64_t id,
         out->cron = reader_blob(&r);
     }
     valid = valid && reader_done(&r) && every_s <= UINT32_MAX &&
-            (flags & ~(FLAG_FROM_PUBLISH | FLAG_CRON)) == 0;
+            (flags & ~FLAGS_KNOWN) == 0;
     return valid ? 0 : ERR_CORRUPT;
 }
 
@@ -108,11 +114,35 @@ static void encode_row(void *ctx, const struct row *row, struct buf *out)
 
 /* ---- names */
 
+/* NAME of CALLER/NAME; any other name as it is. */
+static struct bytes short_name(struct bytes name)
+{
+    size_t at = name.len;
+    while (at > 0 && name.p[at - 1] != '/') {
+        at--;
+    }
+    return at == 0 ? name : bytes_of(name.p + at, name.len - at);
+}
+
+struct delayed_owner delayed_owner_of(const struct delayed_view *v)
+{
+    if (v->client_id.len > 0 || v->username.len > 0) {
+        return (struct delayed_owner){.name = v->username};
+    }
+    size_t prefix = v->name.len - short_name(v->name).len;
+    if (prefix > 0) {
+        return (struct delayed_owner){true, bytes_of(v->name.p, prefix - 1)};
+    }
+    return (struct delayed_owner){v->listener.len > 0 || !v->for_anonymous,
+                                  v->listener};
+}
+
 /* Nobody can choose names that meet: the hash is keyed. */
 static struct pair name_pair(const struct delayed_view *v)
 {
     uint64_t user = hash_bytes(v->username.p, v->username.len);
-    uint64_t name = hash_bytes(v->name.p, v->name.len);
+    struct bytes text = short_name(v->name);
+    uint64_t name = hash_bytes(text.p, text.len);
     return (struct pair){hash_u64(user) + name, v->id};
 }
 
@@ -147,6 +177,7 @@ void delayed_destroy(struct delayed *d)
     pairs_close(&d->by_id);
     pairs_close(&d->by_due);
     pairs_close(&d->by_name);
+    delayed_owners_close(&d->owners);
     wheel_destroy(d->wheel);
     mem_free(d);
 }
@@ -350,6 +381,9 @@ void delayed_add(struct delayed *d, const struct delayed_view *v)
     if (v->name.len > 0) {
         pairs_add(&d->by_name, name_pair(v));
     }
+    delayed_owners_add(&d->owners, delayed_owner_of(v), v->id,
+                       delayed_repeats(v));
+    d->peak = delayed_count(d) > d->peak ? delayed_count(d) : d->peak;
     d->bytes += item->len;
     item_changed(d, item);
     item_place(d, item);
@@ -366,6 +400,8 @@ void delayed_remove(struct delayed *d, uint64_t id)
                  pairs_remove(&d->by_due, (struct pair){v.due_ms, id}) &&
                  (v.name.len == 0 || pairs_remove(&d->by_name, name_pair(&v)));
     assert(there);
+    delayed_owners_remove(&d->owners, delayed_owner_of(&v), id,
+                          delayed_repeats(&v));
     d->bytes -= item->len;
     rows_remove(d->rows, &item->row);
     item_free(d, item);
@@ -453,6 +489,37 @@ bool delayed_find(const struct delayed *d, struct bytes username,
     return false;
 }
 
+bool delayed_find_owned(const struct delayed *d, struct delayed_owner owner,
+                        struct bytes name, struct delayed_view *out)
+{
+    const struct delayed_view wanted = {
+        .username = owner.api ? (struct bytes){0} : owner.name, .name = name};
+    const struct pair from = name_pair(&wanted);
+    struct pairs_pos pos = pairs_seek(&d->by_name, from);
+    const struct pair *p = NULL;
+    while ((p = pairs_at(&d->by_name, pos)) != NULL && p->high == from.high) {
+        if (view_of(d, p->low, out) &&
+            delayed_owner_equal(delayed_owner_of(out), owner) &&
+            bytes_equal(short_name(out->name), short_name(name))) {
+            return true;
+        }
+        pos = pairs_next(&d->by_name, pos);
+    }
+    return false;
+}
+
+const struct delayed_owners *delayed_owners(const struct delayed *d)
+{
+    return &d->owners;
+}
+
+uint64_t delayed_reset_peak(struct delayed *d)
+{
+    uint64_t peak = delayed_count(d) > d->peak ? delayed_count(d) : d->peak;
+    d->peak = 0;
+    return peak;
+}
+
 void delayed_list(const struct delayed *d, uint64_t after, delayed_visit_fn *fn,
                   void *ctx)
 {
@@ -522,6 +589,8 @@ int delayed_load(struct delayed *d, uint64_t id, struct bytes value)
     if (v.name.len > 0) {
         loading_add(&d->loading_name, name_pair(&v));
     }
+    delayed_owners_add(&d->owners, delayed_owner_of(&v), id,
+                       delayed_repeats(&v));
     d->bytes += value.len;
     if (d->opt.read == NULL) {
         struct item *item = item_new(value);

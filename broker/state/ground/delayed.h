@@ -14,6 +14,7 @@
 #define BROKER_STATE_GROUND_DELAYED_H
 
 #include "broker/mqtt/message.h"
+#include "broker/state/ground/delayed_owners.h"
 #include "broker/state/ground/store/pairs.h"
 #include "broker/state/ground/store/rows.h"
 
@@ -35,11 +36,28 @@ struct delayed_view {
     struct bytes client_id;   /* of the publisher, empty for the API */
     struct bytes username;
     struct bytes listener; /* name of the publisher's; empty: not known */
+    bool for_anonymous;    /* see delayed_owner_of(); needs machine level 3 */
     struct message_parts message; /* topic is the real one; published_ms is the
                                      cluster time of acceptance */
 };
 /* Returns false to stop; changes nothing. */
 typedef bool delayed_visit_fn(void *ctx, const struct delayed_view *v);
+
+static inline bool delayed_repeats(const struct delayed_view *v)
+{
+    return v->every_s != 0 || v->cron.len > 0;
+}
+
+/* A message of an MQTT client belongs to its user name. One of the HTTP API has
+ * no client id, and belongs to the first of these that it has:
+ *
+ *   username, for_anonymous   that MQTT user, for whom an administrator set it
+ *   a name CALLER/NAME        that API caller
+ *   listener                  the API caller that it names
+ *   none                      an unknown API caller: stored by 0.2.0 or older
+ *
+ * The result points into the view. */
+struct delayed_owner delayed_owner_of(const struct delayed_view *v);
 
 /* ---- reading */
 
@@ -50,9 +68,16 @@ uint64_t delayed_bytes(const struct delayed *d);
 bool delayed_get(const struct delayed *d, uint64_t id,
                  struct delayed_view *out);
 /* The one of this name among the user's; all clients without a user name are
- * one user. */
+ * one user, and so is the API. This is the rule below machine level 3. */
 bool delayed_find(const struct delayed *d, struct bytes username,
                   struct bytes name, struct delayed_view *out);
+/* The one of this name among the owner's. NAME and CALLER/NAME are the same. */
+bool delayed_find_owned(const struct delayed *d, struct delayed_owner owner,
+                        struct bytes name, struct delayed_view *out);
+/* How many messages each owner has, and which of them repeat. */
+const struct delayed_owners *delayed_owners(const struct delayed *d);
+/* The highest count since the last call. Not replicated. */
+uint64_t delayed_reset_peak(struct delayed *d);
 /* By id, after `after` (0: from the start). Each costs a microsecond or more:
  * fn bounds how many. */
 void delayed_list(const struct delayed *d, uint64_t after, delayed_visit_fn *fn,

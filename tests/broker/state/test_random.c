@@ -82,6 +82,10 @@ static void do_open(void)
                                .will = below(3) == 0 ? "p/w" : NULL,
                                .will_qos = (uint8_t)below(3),
                                .will_delay_s = (uint32_t)below(3) * 20});
+    if (w->f->at.level >= 3) {
+        o.open.same_user = below(2) == 0;
+        o.open.username = below(8) == 0 ? bytes_str("other") : o.open.username;
+    }
     struct machine_judge judge = {.allow = allow, .left = 1};
     struct buf list = {0};
     machine_judge_open(w->f->m[0], below(2) == 0 ? &judge : NULL, &o.open,
@@ -312,6 +316,12 @@ static void do_kick(void)
         .type = COMMAND_KICK,
         .kick = {.client_id = bytes_str(name), .session = below(2) == 0}};
     put(1 + below(2), &cmd);
+    if (w->f->at.level >= 3 && below(4) == 0) {
+        const struct command revoke = {
+            .type = COMMAND_REVOKE,
+            .revoke.setting = bytes_str(below(3) == 0 ? "account" : "")};
+        put(1 + below(2), &revoke);
+    }
 }
 
 static void do_import(void)

@@ -1,0 +1,188 @@
+/* Owners of sessions and of delayed messages, and REVOKE. */
+#include "broker/state/commands/revoke.h"
+#include "broker/state/ground/import_record.h"
+#include "tests/broker/state/machine_fixture.h"
+
+static struct fixture *f;
+
+static void setup(void)
+{
+    f = fixture_open();
+    f->at.level = 3;
+}
+
+static void teardown(void)
+{
+    fixture_close(f);
+}
+
+TestSuite(owners, .init = setup, .fini = teardown);
+
+/* ---- sessions */
+
+static uint8_t open_as(const char *user, uint64_t node, uint32_t expiry_s)
+{
+    struct command c = open_command(&(struct open_options){
+        .conn = f->at.index, .client = "c", .expiry_s = expiry_s});
+    c.open.username = bytes_str(user);
+    c.open.same_user = true;
+    return fixture_apply(f, node, &c).reason;
+}
+
+static void assert_refused(const char *user)
+{
+    uint64_t conn = f->at.index;
+    cr_assert_eq(open_as(user, 2, 60), REASON_NOT_AUTHORIZED);
+    cr_assert_eq(f->count, 1, "nothing else happens");
+    cr_assert_eq(effect_at(f, EFFECT_CLOSE, 0)->conn, conn);
+}
+
+static void close_session(void)
+{
+    const struct machine_session s = session_of(f, "c");
+    (void)CLOSE(f, .node = s.node, .conn = s.conn, .session = s.id);
+}
+
+Test(owners, a_session_has_its_user_until_it_expires)
+{
+    cr_assert_eq(open_as("a", 1, 60), 0);
+    assert_refused("b");
+    close_session();
+    fixture_reload(f, 0);
+    f->at.stamp_ms += 59999;
+    assert_refused("b");
+    assert_refused("");
+    f->at.stamp_ms++;
+    cr_assert_eq(open_as("b", 2, 60), 0);
+    cr_assert(!effect_at(f, EFFECT_OPENED, 0)->present);
+}
+
+Test(owners, a_lost_node_frees_only_a_transient_session)
+{
+    cr_assert_eq(open_as("a", 1, 0), 0);
+    fixture_down(f, 1, 1);
+    cr_assert_eq(open_as("b", 2, 60), 0);
+    fixture_down(f, 2, 1);
+    fixture_up(f, 2, 2);
+    f->at.incarnation = 2;
+    assert_refused("a");
+}
+
+Test(owners, a_pending_takeover_keeps_its_place)
+{
+    cr_assert_eq(open_as("a", 1, 0), 0);
+    cr_assert_eq(open_as("a", 2, 0), 0);
+    assert_refused("b");
+    fixture_down(f, 1, 1);
+    assert_refused("b");
+    (void)fixture_work(f);
+    cr_assert_eq(session_of(f, "c").node, 2);
+}
+
+Test(owners, an_imported_session_without_a_user_goes_to_the_first)
+{
+    struct buf record = {0};
+    import_record_encode(&record,
+                         &(struct import_record){.type = IMPORT_SESSION,
+                                                 .client_id = bytes_str("c"),
+                                                 .session.expiry_s = NEVER});
+    (void)fixture_apply(f, 1,
+                        &(struct command){.type = COMMAND_IMPORT,
+                                          .import = buf_bytes(&record)});
+    buf_close(&record);
+    cr_assert_eq(open_as("a", 1, 60), 0);
+    cr_assert(effect_at(f, EFFECT_OPENED, 0)->present);
+    assert_refused("b");
+}
+
+/* ---- delayed messages */
+
+static uint8_t repeat(const char *user)
+{
+    return PUBLISH(f, .topic = "t", .payload = user, .username = user,
+                   .delayed = true, .delay_ms = 1000, .every_s = 1)
+        .reason;
+}
+
+static void delete_user(const char *user)
+{
+    const struct command c = {
+        .type = COMMAND_REVOKE,
+        .revoke = {.owner = bytes_str(user), .setting = bytes_str("account")}};
+    (void)fixture_apply(f, 1, &c);
+}
+
+static uint64_t pending(void)
+{
+    return delayed_count(machine_delayed(f->m[0]));
+}
+
+/* Returns how many entries the leader needs. */
+static size_t continue_revokes(void)
+{
+    size_t entries = 0;
+    struct buf batch = {0};
+    while (revoke_propose(f->m[0], f->at.stamp_ms, &batch)) {
+        (void)fixture_batch(f, 1, buf_bytes(&batch));
+        buf_clear(&batch);
+        cr_assert_lt(++entries, 100);
+    }
+    buf_close(&batch);
+    return entries;
+}
+
+Test(owners, many_repeating_messages_go_in_slices_and_none_fires)
+{
+    (void)fixture_setting(f, "account", "1");
+    for (int i = 0; i < 1000; i++) {
+        cr_assert_eq(repeat("a"), 0);
+    }
+    fixture_forget(f);
+    delete_user("a");
+    cr_assert_eq(machine_setting(f->m[0], bytes_str("account")).len, 0);
+    cr_assert_eq(pending(), 1000 - 256);
+    (void)fixture_setting(f, "account", "2");
+    cr_assert_eq(repeat("a"), 0, "a new user of the same name");
+    fixture_reload(f, 0);
+    f->at.stamp_ms += 2000;
+    fixture_fire(f, f->at.stamp_ms);
+    cr_assert_eq(effects_of(f, EFFECT_PUBLISH), 0);
+    cr_assert_eq(continue_revokes(), 2);
+    cr_assert_eq(pending(), 1);
+    fixture_fire(f, f->at.stamp_ms);
+    cr_assert_eq(effects_of(f, EFFECT_PUBLISH), 1);
+}
+
+Test(owners, a_repeating_message_that_follows_the_deletion_is_refused)
+{
+    delete_user("a");
+    f->at.stamp_ms += REVOKE_GRACE_MS - 1;
+    cr_assert_eq(continue_revokes(), 0);
+    cr_assert_eq(repeat("a"), REASON_NOT_AUTHORIZED);
+    cr_assert_eq(repeat("b"), 0);
+    f->at.stamp_ms++;
+    cr_assert_eq(repeat("a"), 0, "another source may know this name");
+    cr_assert_eq(continue_revokes(), 1, "the tombstone goes");
+    cr_assert_eq(pending(), 2);
+}
+
+Test(owners, the_largest_owners_are_listed_in_order)
+{
+    static const char *const users[] = {"a", "b", "c", "d", "e"};
+    static const int counts[] = {2, 5, 1, 4, 3};
+    for (size_t u = 0; u < 5; u++) {
+        for (int i = 0; i < counts[u]; i++) {
+            (void)repeat(users[u]);
+        }
+    }
+    delete_user("d");
+    fixture_reload(f, 1);
+    struct delayed_share top[3];
+    for (size_t i = 0; i < 2; i++) {
+        const struct delayed *d = machine_delayed(f->m[i]);
+        cr_assert_eq(delayed_owners_top(delayed_owners(d), top, 3), 3);
+        cr_assert(bytes_equal_str(top[0].owner.name, "b") && top[0].count == 5);
+        cr_assert(bytes_equal_str(top[1].owner.name, "e") && top[1].count == 3);
+        cr_assert(bytes_equal_str(top[2].owner.name, "a") && top[2].count == 2);
+    }
+}

@@ -1,0 +1,81 @@
+"""Owners of sessions and of delayed messages during and after an upgrade."""
+import unittest
+
+import stored_state
+from stored_state import NEW_LEVEL, OLD_LEVEL, UPGRADE_FROM, call, harness, level, mqtt
+
+OLD = stored_state.released_daemon(UPGRADE_FROM)
+NOT_AUTHORIZED = 0x87
+NO_MATCH = 0x10
+
+
+@unittest.skipUnless(OLD, "the previous release is not in the git history")
+class OwnersUpgradeTest(unittest.TestCase):
+    def setUp(self):
+        self.cluster = harness.Cluster(3)
+        self.nodes = self.cluster.nodes
+        for node in self.nodes:
+            node.program = OLD
+        self.enterContext(self.cluster)
+        self.wait_for_level(OLD_LEVEL)
+        self.cluster.options.append("session_owner user")
+
+    def wait_for_level(self, wanted):
+        for node in self.nodes:
+            node.api("/api/v5/cluster", timeout=60)  # 0.1.0 is slow with its first password
+            harness.wait_until(lambda n=node: level(n) == wanted, 30, f"level {wanted}")
+
+    def upgrade(self, node):
+        self.assertEqual(node.terminate(60), 0)
+        node.program = None
+        node.write_config(self.nodes)
+        node.start()
+        node.wait_serving(60)
+
+    def post(self, node, name, payload, user=("admin", harness.PASSWORD)):
+        body = {"topic": f"$delayed/900;id={name}/orders", "payload": payload, "qos": 1}
+        return node.api("/api/v5/publish", "POST", body, user=user)[0]
+
+    def connect(self, node, user):
+        client = mqtt.Client(node.mqtt, "device", clean=False, version=5, expiry=900,
+                             username=user)
+        self.addCleanup(client.close)
+        return client
+
+    def test_owners_hold_through_the_upgrade(self):
+        first, _, last = self.nodes
+        self.connect(last, "a").disconnect()
+        anonymous = mqtt.Client(last.mqtt, "anonymous", version=5)
+        anonymous.publish("$delayed/900;id=of-client/orders", "x", 1)
+        for name in ("old", "replaced", "crossing"):
+            self.assertEqual(self.post(last, name, "x"), 200)
+
+        self.upgrade(first)
+        self.assertEqual(self.connect(first, "b").connack.reason, NOT_AUTHORIZED)
+        self.assertTrue(self.connect(first, "a").connack.present)
+        self.assertEqual(self.post(first, "crossing", ""), 200)
+        for name in ("mixed", "crossing"):
+            self.assertEqual(self.post(first, name, "x"), 200)
+        self.assertEqual(self.post(last, "crossing", ""), 200)
+        call(first, "POST", "api_key", {"name": "brief"})
+        call(first, "DELETE", "api_key/brief")
+        self.assertEqual(call(last, "GET", "api_key"), [])
+
+        for node in self.nodes[1:]:
+            self.upgrade(node)
+        self.wait_for_level(NEW_LEVEL)
+        self.assertEqual(self.connect(last, "b").connack.reason, NOT_AUTHORIZED)
+        anonymous = mqtt.Client(last.mqtt, "anonymous", version=5)
+        for name, reason in (("old", NO_MATCH), ("mixed", NO_MATCH), ("of-client", 0)):
+            answer = anonymous.publish(f"$delayed/0;id={name}/orders", "", 1)
+            self.assertEqual(answer.reason, reason, name)
+        key = call(last, "POST", "api_key", {"name": "shop", "role": "publisher"})
+        self.assertEqual(self.post(last, "mixed", "", ("shop", key["api_secret"])), 202)
+        self.assertEqual(self.post(last, "replaced", "y"), 200)
+        for name in ("old", "mixed", "replaced"):
+            self.assertEqual(self.post(last, name, ""), 200, name)
+        self.assertEqual(call(last, "GET", "mqtt/delayed/messages")["data"], [])
+
+
+if __name__ == "__main__":
+    unittest.main()
