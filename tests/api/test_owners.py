@@ -7,6 +7,7 @@ import unittest
 
 import system_modules  # noqa: F401
 import mqtt
+import tier
 from api_case import USERS
 from certificates import Certificates
 from harness import Cluster, wait_until
@@ -126,6 +127,7 @@ class SessionOwnerTest(TwoUsersCase):
                 return self.resume("b", self.name, node=node).connack.reason == NOT_AUTHORIZED
             self.wait_for(is_refused, "only the owner")
 
+    @tier.deep_only
     def test_ownership_survives_a_crash(self):
         self.resume("a", self.name)
         for node in self.nodes:
@@ -166,6 +168,7 @@ class SessionOwnerSpecialCasesTest(unittest.TestCase):
             self.assertEqual(mqtt.Client(plain, "of-device", username="b").connack.reason,
                              NOT_AUTHORIZED_V3)
 
+    @tier.deep_only
     def test_a_node_without_a_quorum_refuses_another_user(self):
         with Cluster(3, options=["session_owner user"]) as cluster:
             def connect(client_id, user):
