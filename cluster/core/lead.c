@@ -155,8 +155,16 @@ static bool is_new_cluster(const struct core *c)
     return true;
 }
 
-/* Raises the level to the highest that every member offers now. An old offer
- * does not count, because the member may have been rolled back since.
+/* An offer ends with the link that carried it, because the member may have been
+ * stopped and rolled back since. */
+static bool offer_stands(const struct core *c, uint64_t node)
+{
+    uint64_t asked = c->lessor.nodes[node].asked;
+    return core_linked(c, node) && asked > c->unlinked_since[node] &&
+           c->now - asked < c->opt.lease_ms;
+}
+
+/* Raises the level to the highest that every member offers now.
  * A new cluster does not wait for founders that are absent: it would serve
  * clients at level 0 until they start. Returns false while an offer is missing.
  */
@@ -171,7 +179,7 @@ static bool raise_level(struct core *c)
         if (id == c->opt.id || (all & CLUSTER_NODE_BIT(id)) == 0) {
             continue;
         }
-        if (n->asked != 0 && c->now - n->asked < c->opt.lease_ms) {
+        if (offer_stands(c, id)) {
             level = n->level < level ? n->level : level;
         } else if (!is_new || (patient && core_linked(c, id))) {
             return false;

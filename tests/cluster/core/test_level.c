@@ -153,3 +153,34 @@ Test(level, a_member_that_was_stopped_may_be_rolled_back)
     run(3000);
     expect_the_level_to_wait_for(id);
 }
+
+/* The last old member is upgraded while the offer of `id` is still recent. */
+static void upgrade_the_rest_just_after_a_stop(bool returns_as_old_version)
+{
+    start_at_level_1();
+    const struct node *leader = &nodes[leader_id()];
+    uint64_t id = follower_id();
+    nodes[id].core->opt.level = 2;
+    run(1000);
+    set_links(id, false);
+    for (uint64_t other = 1; other <= NODES; other++) {
+        nodes[other].core->opt.level = other == id ? 1 : 2;
+    }
+    if (returns_as_old_version) {
+        set_links(id, true);
+        nodes[id].core->lease.next_ask = now + 1000; /* it is slow to ask */
+    }
+    run(3000);
+    cr_assert_eq(leader->level, 1);
+    expect_the_level_to_wait_for(id);
+}
+
+Test(level, an_offer_ends_with_its_link)
+{
+    upgrade_the_rest_just_after_a_stop(false);
+}
+
+Test(level, an_offer_does_not_outlive_a_restart)
+{
+    upgrade_the_rest_just_after_a_stop(true);
+}
