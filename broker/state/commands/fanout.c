@@ -16,6 +16,18 @@ static void spend(size_t *budget, size_t cost)
     *budget -= cost < *budget ? cost : *budget;
 }
 
+/* Filters without a durable subscription do not count: a cluster of one keeps
+ * them out of the log, so a replay would end the slice elsewhere. */
+static size_t durable_filters(const struct machine *m)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < m->matches.count; i++) {
+        const struct filter *f = filter_node_value(m->matches.nodes[i]);
+        count += f->subs.count > 0;
+    }
+    return count;
+}
+
 /* Groups go first: their consumers are few, and usually waiting. Returns true
  * when the last receiver is served. */
 static bool serve(struct routing *r, struct fanout *f, size_t *budget)
@@ -38,7 +50,8 @@ static bool serve(struct routing *r, struct fanout *f, size_t *budget)
         deliver_to_session(r, count);
         spend(budget, count);
     }
-    spend(budget, m->matches.count + message_size(r->msg) / BYTES_PER_RECEIVER);
+    spend(budget,
+          durable_filters(m) + message_size(r->msg) / BYTES_PER_RECEIVER);
     return receivers_done(&receivers);
 }
 

@@ -247,6 +247,36 @@ Test(fanout, the_result_follows_from_the_receivers)
     cr_assert(r.missed && r.reason == REASON_NO_MATCHING_SUBSCRIBERS);
 }
 
+/* A cluster of one keeps the subscriptions of clean sessions out of the log. */
+static void set_unlogged_interest(bool add)
+{
+    struct buf list = {0};
+    struct buf batch = {0};
+    buf_add_u8(&list, add);
+    buf_add_blob(&list, bytes_str("#"));
+    const struct command c = {
+        .type = COMMAND_INTEREST,
+        .interest = {.changes = buf_bytes(&list), .count = 1}};
+    command_encode(&batch, &c);
+    cr_assert_eq(
+        machine_apply_volatile(f->m[0], &f->at, buf_bytes(&batch), NULL, 0), 1);
+    buf_close(&batch);
+    buf_close(&list);
+}
+
+Test(fanout, a_slice_ends_at_the_same_receiver_when_the_log_is_replayed)
+{
+    subscribe_all("t", false);
+    set_unlogged_interest(true);
+    use_credit();
+    (void)publish(1, "t", "a");
+    uint64_t id = publish(1, "t", "b").id;
+    slice(SESSIONS + SESSIONS / 2);
+    cr_assert_eq(fanouts_get(f->m[0]->fanouts, id)->session_next,
+                 fanouts_get(f->m[1]->fanouts, id)->session_next);
+    set_unlogged_interest(false);
+}
+
 /* ---- random publishers, slices and reloads */
 
 #define MESSAGES   200u
