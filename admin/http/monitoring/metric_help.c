@@ -168,7 +168,7 @@ static const struct {
     {"fanout.created",
      "Messages whose copies for many receivers were stored in slices."},
     {"fanout.refused",
-     "Messages refused because pending fan-outs held too much memory."},
+     "Messages and wills refused because fan-outs held too much memory."},
     {"listener.paused",
      "Times a listener paused for lack of file descriptors or memory."},
     {"live_connections.count",

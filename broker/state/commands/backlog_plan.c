@@ -97,6 +97,18 @@ static bool plan_lane(const struct machine *m, const struct lane *lane,
     return lane->trim_due && lane->timed > 0;
 }
 
+/* Whether its records could add to fan-outs that take too much memory. On a
+ * full disk no fan-out ends, and a group must go on to free space. */
+static bool waits_for_fanouts(const struct machine *m, const struct lane *lane)
+{
+    if (lane->kind == LANE_GROUP) {
+        return machine_blocks_letters(m, groups_get(m->groups, lane->owner)) &&
+               !backlog_disk_is_full(m);
+    }
+    return lane->request_count > 0 && lane->requests[0].replay &&
+           fanouts_hold_delayed(m);
+}
+
 struct lane_read *backlog_plan(struct machine *m, uint64_t now_ms)
 {
     struct lane_read *read = NULL;
@@ -110,8 +122,7 @@ struct lane_read *backlog_plan(struct machine *m, uint64_t now_ms)
             (read != NULL && read->count == ROUND_LANES)) {
             break;
         }
-        if (lane->request_count > 0 && lane->requests[0].replay &&
-            fanouts_hold_delayed(m)) {
+        if (waits_for_fanouts(m, lane)) {
             continue;
         }
         if (!plan_lane(m, lane, &range)) {

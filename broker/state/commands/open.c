@@ -12,6 +12,7 @@
 #include "broker/state/commands/machine_read.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/routing/rights.h"
+#include "broker/state/routing/route.h"
 #include "broker/state/routing/will.h"
 
 #include <assert.h>
@@ -253,6 +254,12 @@ static bool brings_unknown_will(struct machine *m, const struct session *s,
            machine_will_unknown(m, s);
 }
 
+static bool brings_blocked_will(struct machine *m, const struct command_open *o)
+{
+    return o->will.present && o->will.qos > 0 &&
+           machine_blocks_will(m, o->will.topic);
+}
+
 static void open_refuse(struct machine *m, const struct opening *o,
                         uint8_t reason, struct machine_result *result)
 {
@@ -324,6 +331,11 @@ void machine_do_open(struct machine *m, const struct command_open *c,
     if (s == NULL && sessions_full(m, m->volatile_apply)) {
         machine_counted(m, COUNTER_CLIENT_REFUSED_LIMIT);
         open_refuse(m, &o, REASON_QUOTA_EXCEEDED, result);
+        return;
+    }
+    if (brings_blocked_will(m, c)) {
+        machine_counted(m, COUNTER_FANOUTS_REFUSED);
+        open_refuse(m, &o, REASON_SERVER_BUSY, result);
         return;
     }
     machine_rights_begin(m, &c->rights);

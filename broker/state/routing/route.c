@@ -253,6 +253,38 @@ bool machine_route(struct machine *m, struct message *msg, uint64_t id,
     return r.matched || plan.deferred;
 }
 
+static bool accepted_overflow(const struct machine *m)
+{
+    return fanouts_bytes(m->fanouts, true) >
+           backlog_memory_max(m) / ROUTE_FANOUT_MEMORY_DIVISOR * 2;
+}
+
+static bool topic_has_fanout(const struct machine *m, struct bytes topic)
+{
+    return fanouts_precede(m->fanouts, 0, topic); /* 0 is no publisher */
+}
+
+bool machine_blocks_will(struct machine *m, struct bytes topic)
+{
+    if (!accepted_overflow(m) || !topic_name_valid(topic)) {
+        return false;
+    }
+    filter_index_match(m->subs.index, topic, &m->matches);
+    uint64_t receivers = receivers_count(m);
+    size_t groups = groups_collect(m);
+    for (size_t i = 0; i < groups; i++) {
+        const struct group *g = groups_get(m->groups, m->group_ids[i]);
+        receivers += g != NULL && g->durable;
+    }
+    return receivers > MACHINE_RECEIVERS_FREE || topic_has_fanout(m, topic);
+}
+
+bool machine_blocks_letters(const struct machine *m, const struct group *g)
+{
+    return g->durable && g->policy.dead_letter.len > 0 &&
+           accepted_overflow(m) && topic_has_fanout(m, g->policy.dead_letter);
+}
+
 void machine_note_wanted(const struct machine *m, uint64_t id,
                          struct bytes topic, struct buf *list)
 {
@@ -333,7 +365,8 @@ static bool meets_limit(struct routing *r, const struct plan *plan, bool whole)
         /* A consumer that is ready takes it even if it is too large to wait. */
         bool ready =
             !whole && g != NULL && g->ready.count > 0 && group_waiting(g) == 0;
-        met = g != NULL && !ready && groups_reject(g, msg);
+        met = g != NULL && ((!ready && groups_reject(g, msg)) ||
+                            machine_blocks_letters(m, g));
     }
     if (met) {
         machine_dropped(m, COUNTER_DROPPED_QUOTA, 1);

@@ -38,6 +38,11 @@ uint8_t machine_route_group(struct machine *m, struct message *msg, uint64_t id,
  * replicas know has it, or a fan-out. */
 bool machine_route(struct machine *m, struct message *msg, uint64_t id,
                    struct route_context context);
+/* Such messages cannot be refused, so their sources are stopped instead, while
+ * their fan-outs hold twice the publishers' share of memory. True if that
+ * applies to a new will for this topic, or to a group's dead letters. */
+bool machine_blocks_will(struct machine *m, struct bytes topic);
+bool machine_blocks_letters(const struct machine *m, const struct group *g);
 /* A cluster of one keeps the subscriptions of clean sessions out of the log.
  * So a command that publishes stored messages lists the ids (uvarints) of those
  * that such a subscription matches. The proposer appends to the list with the

@@ -277,6 +277,95 @@ Test(fanout, a_slice_ends_at_the_same_receiver_when_the_log_is_replayed)
     set_unlogged_interest(false);
 }
 
+/* ---- messages that have no publisher to slow down */
+
+#define SMALL_MEMORY "16000"
+/* More fan-outs than a quarter of that memory holds. */
+#define TOO_MANY 20u
+
+static uint64_t open_with_will(uint64_t conn, const char *topic)
+{
+    char name[24];
+    (void)snprintf(name, sizeof name, "mortal%u", (unsigned)conn);
+    return OPEN(f, .node = 1, .conn = conn, .client = name, .will = topic,
+                .will_qos = 1);
+}
+
+Test(fanout, clients_that_keep_losing_their_connections_are_refused)
+{
+    subscribe_all("status/+", false);
+    (void)subscriber(SESSIONS, "narrow", false);
+    (void)fixture_setting(f, "queue_memory_max", SMALL_MEMORY);
+    use_credit();
+    for (uint64_t conn = 100, s = 1; s != 0; conn++) {
+        char topic[24];
+        (void)snprintf(topic, sizeof topic, "status/%u", (unsigned)conn);
+        cr_assert_lt(pending(), TOO_MANY);
+        s = open_with_will(conn, topic);
+        if (s != 0) {
+            (void)CLOSE(f, .node = 1, .conn = conn, .session = s);
+        }
+    }
+    cr_assert_eq(effect_at(f, EFFECT_CLOSE, 0)->reason, REASON_SERVER_BUSY);
+    cr_assert_neq(open_with_will(200, "narrow"), 0);
+    uint64_t wills = pending();
+    slice(UINT32_MAX);
+    cr_assert_eq(stored(), wills * SESSIONS);
+    cr_assert_neq(open_with_will(201, "status/201"), 0);
+}
+
+/* Returns false if the member has no message to reject. */
+static bool reject(uint64_t member, uint64_t seq)
+{
+    uint64_t before = pending();
+    (void)fixture_ack(f, 1, COMMAND_ACK_REJECTED, member, seq, 1);
+    return pending() > before;
+}
+
+static uint64_t start_group_with_letters(void)
+{
+    subscribe_all("dead", false);
+    (void)fixture_setting(f, "queue_memory_max", SMALL_MEMORY);
+    (void)fixture_setting(f, "shared_group/g/jobs",
+                          "declared=true dead_letter=dead");
+    use_credit();
+    uint64_t s = OPEN(f, .node = 1, .conn = 100, .client = "member",
+                      .expiry_s = 100, .receive_max = 1);
+    (void)SUBSCRIBE(f, .node = 1, .conn = 100, .session = s,
+                    .filter = "$share/g/jobs", .qos = 1);
+    return s;
+}
+
+Test(fanout, dead_letters_that_pile_up_refuse_the_publishers_of_their_group)
+{
+    uint64_t member = start_group_with_letters();
+    for (uint64_t seq = 1; publish(1, "jobs", "x").routed; seq++) {
+        cr_assert(reject(member, seq));
+        cr_assert_lt(pending(), TOO_MANY);
+    }
+    slice(UINT32_MAX);
+    cr_assert(publish(1, "jobs", "x").routed);
+}
+
+Test(fanout, dead_letters_that_pile_up_keep_the_backlog_of_their_group_on_disk)
+{
+    const uint64_t jobs = 3 * (uint64_t)TOO_MANY;
+    (void)fixture_setting(f, "queue_head_max", "1");
+    uint64_t member = start_group_with_letters();
+    for (uint64_t i = 0; i < jobs; i++) {
+        cr_assert(publish(1, "jobs", "x").routed);
+    }
+    for (uint64_t seq = 1; seq <= jobs; seq++) {
+        (void)fixture_refill(f);
+        if (!reject(member, seq)) {
+            slice(UINT32_MAX);
+            (void)fixture_refill(f);
+            cr_assert(reject(member, seq));
+        }
+        cr_assert_lt(pending(), TOO_MANY);
+    }
+}
+
 /* ---- random publishers, slices and reloads */
 
 #define MESSAGES   200u
