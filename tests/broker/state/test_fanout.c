@@ -366,6 +366,82 @@ Test(fanout, dead_letters_that_pile_up_keep_the_backlog_of_their_group_on_disk)
     }
 }
 
+/* ---- bounded work for events that happen together */
+
+#define CROWD  2000u
+#define EVENTS 40u
+
+static void subscribe_crowd(void)
+{
+    for (unsigned i = 0; i < CROWD; i++) {
+        (void)subscriber(i, "t", false);
+    }
+}
+
+/* One entry has published EVENTS messages. */
+static void expect_copies_in_slices(void)
+{
+    cr_assert_leq(stored(), MACHINE_RECEIVERS_ENTRY);
+    while (leader_has_a_slice()) {
+        uint64_t before = stored();
+        slice(UINT32_MAX);
+        cr_assert_leq(stored() - before, MACHINE_FANOUT_MAX);
+    }
+    cr_assert_eq(stored(), (uint64_t)CROWD * EVENTS);
+}
+
+Test(fanout, the_wills_of_a_lost_node_are_copied_in_slices)
+{
+    subscribe_crowd();
+    for (unsigned i = 0; i < EVENTS; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "mortal%u", i);
+        (void)OPEN(f, .node = 2, .conn = i + 1, .client = name, .will = "t",
+                   .will_qos = 1);
+    }
+    fixture_down(f, 2, 1);
+    cr_assert_eq(fixture_work(f), 1);
+    expect_copies_in_slices();
+}
+
+Test(fanout, delayed_messages_that_are_due_together_are_copied_in_slices)
+{
+    subscribe_crowd();
+    for (unsigned i = 0; i < EVENTS; i++) {
+        (void)PUBLISH(f, .topic = "t", .payload = "late", .qos = 1,
+                      .delayed = true, .delay_ms = 1);
+    }
+    f->at.stamp_ms += 10;
+    fixture_fire(f, f->at.stamp_ms);
+    expect_copies_in_slices();
+}
+
+Test(fanout, sessions_that_expire_together_are_freed_in_slices)
+{
+    subscribe_crowd();
+    for (unsigned i = 0; i < EVENTS; i++) {
+        (void)publish(1, "t", "x");
+        slice(UINT32_MAX);
+    }
+    cr_assert_eq(stored(), (uint64_t)CROWD * EVENTS);
+    f->at.stamp_ms += 200000;
+    struct buf work = {0};
+    for (unsigned entries = 0; stored() > 0; entries++) {
+        uint64_t before = stored();
+        buf_clear(&work);
+        if (machine_propose_expire(f->m[0], f->at.stamp_ms, UINT32_MAX, NULL,
+                                   &work) ||
+            machine_work(f->m[0], NULL, &work)) {
+            (void)fixture_batch(f, 1, buf_bytes(&work));
+        } else {
+            cr_assert(fixture_refill_once(f));
+        }
+        cr_assert_leq(before - stored(), MACHINE_RECEIVERS_ENTRY);
+        cr_assert_lt(entries, CROWD);
+    }
+    buf_close(&work);
+}
+
 /* ---- random publishers, slices and reloads */
 
 #define MESSAGES   200u
