@@ -128,7 +128,9 @@ void oracle_published(struct progress *p, uint64_t bytes)
     if (p->sim->now > o->transfer_until) {
         o->transfer_from = p->sim->now;
         o->transfer_until = p->sim->now;
+        o->transfer_bytes = 0;
     }
+    o->transfer_bytes += bytes;
     o->transfer_until += transfer_us(p, bytes);
 }
 
@@ -507,10 +509,16 @@ void oracle_step(struct progress *p)
 
 void oracle_fault_began(struct progress *p)
 {
-    const struct fault *f = p->scenario.fault;
-    if (!f->harmless) {
-        p->oracle.sick = p->targets;
-        p->oracle.stable_from = p->sim->now + SETTLE_US;
+    struct oracle *o = &p->oracle;
+    uint64_t now = p->sim->now;
+    if (!p->scenario.fault->harmless) {
+        o->sick = p->targets;
+        o->stable_from = now + SETTLE_US;
+    } else if (now < o->transfer_until) {
+        /* A message on its way now has the slower links before it. */
+        o->transfer_until =
+            max(o->transfer_until,
+                o->transfer_from + transfer_us(p, o->transfer_bytes));
     }
 }
 

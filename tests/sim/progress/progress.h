@@ -158,6 +158,7 @@ struct oracle {
     uint64_t healed_at; /* 0: not yet */
     uint64_t elections_before;
     uint64_t transfer_from, transfer_until; /* of the last large messages */
+    uint64_t transfer_bytes;                /* their sum */
     uint64_t work_done, work_moved_at;
     uint64_t longest_wait, most_records, most_memory; /* for --verbose */
     char violations[SIM_PROPERTIES][160];             /* the first of each */
@@ -167,6 +168,7 @@ struct oracle {
 void oracle_start(struct progress *p);
 /* Every 10 ms. */
 void oracle_step(struct progress *p);
+/* Call it after the hardware has changed. */
 void oracle_fault_began(struct progress *p);
 void oracle_fault_ended(struct progress *p);
 void oracle_published(struct progress *p, uint64_t bytes);

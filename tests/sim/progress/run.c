@@ -124,12 +124,12 @@ static void begin_fault(struct progress *p)
 {
     const struct fault *f = p->scenario.fault;
     sim_trace(p->sim, "the fault begins");
-    oracle_fault_began(p);
     for (unsigned id = 1; id <= p->sim->opt.nodes; id++) {
         if ((p->targets & CLUSTER_NODE_BIT(id)) != 0 && f->begin != NULL) {
             f->begin(p, &p->sim->nodes[id]);
         }
     }
+    oracle_fault_began(p);
 }
 
 static void end_fault(struct progress *p)
