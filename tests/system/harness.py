@@ -20,10 +20,10 @@ AVOCETD = os.environ.get("AVOCETD", "build/dev/admin/avocetd")
 PASSWORD = "test-password-1"
 
 
-def is_sanitized():
-    """Then most of a node's memory is the sanitizer's."""
+def is_sanitized(kinds="at"):
+    """Then most of a node's memory is the sanitizer's. `kinds`: "a" for ASan, "t" for TSan."""
     with open(AVOCETD, "rb") as program:
-        return re.search(b"__[at]san_init", program.read()) is not None
+        return re.search(b"__[%s]san_init" % kinds.encode(), program.read()) is not None
 
 
 def wait_until(condition, seconds, what):

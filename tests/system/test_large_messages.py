@@ -7,12 +7,13 @@ import threading
 import unittest
 
 import mqtt
-from harness import Cluster, wait_until
+from harness import Cluster, is_sanitized, wait_until
 from tier import deep_only
 
 RATE = 12_500_000  # bytes a second: 100 Mbit/s
 DELAY = 0.02  # seconds in each direction
-PAYLOAD = os.urandom(1000) * 15_000
+# ThreadSanitizer needs longer than a lease to copy 15 MB. It sees the same code with a tenth.
+PAYLOAD = os.urandom(1000) * (1_500 if is_sanitized("t") else 15_000)
 PATIENCE = 60
 TROUBLE = re.compile(r"lease lost|link down|node down|cannot reach each other")
 
@@ -79,7 +80,8 @@ class LargeMessageTest(unittest.TestCase):
     def test_a_client_that_reconnects_and_resends(self):
         impatient = self.connect(self.near, "sender", clean=False)
         packet_id = impatient.publish("durable/1", PAYLOAD, qos=1, wait=False)
-        wait_until(lambda: self.network.carried(self.near.number, self.leader.number) > 1e6,
+        wait_until(lambda: self.network.carried(self.near.number, self.leader.number)
+                   > len(PAYLOAD) / 15,
                    PATIENCE, "the transfer begins")
         impatient.close()
         again = self.connect(self.near, "sender", clean=False)
