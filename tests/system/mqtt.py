@@ -146,7 +146,9 @@ class Client:
             if p is not None:
                 return p
             left = end - time.monotonic()
-            if left <= 0 or not select.select([self.sock], [], [], left)[0]:
+            readable = select.poll()  # select() fails from descriptor 1024 on
+            readable.register(self.sock, select.POLLIN)
+            if left <= 0 or not readable.poll(left * 1000):
                 return None
             try:
                 data = self.sock.recv(65536)
