@@ -209,13 +209,18 @@ if(TARGET avocetd AND PYTHON3)
     "AVOCETD=$<TARGET_FILE:avocetd>;FAULTY_DISK_LIBRARY=$<TARGET_FILE:faulty_disk>")
 
   # The fault campaign: tests/chaos/README.md.
-  foreach(profile short ci)
+  add_executable(delay_line chaos/delay_line.c)
+  target_compile_definitions(delay_line PRIVATE _GNU_SOURCE)
+  add_test(NAME chaos_checker COMMAND ${PYTHON3}
+    ${CMAKE_CURRENT_SOURCE_DIR}/chaos/test_judge_progress.py)
+  set_tests_properties(chaos_checker PROPERTIES TIMEOUT 60 LABELS unit)
+  foreach(profile short ci episodes)
     add_test(NAME chaos_${profile} COMMAND ${PYTHON3}
       ${CMAKE_CURRENT_SOURCE_DIR}/chaos/run --profile ${profile})
     set_tests_properties(chaos_${profile} PROPERTIES TIMEOUT 900 LABELS chaos
       RUN_SERIAL TRUE ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
   endforeach()
-  deep_only(chaos_ci)
+  deep_only(chaos_ci chaos_episodes)
 
   # One test for each PLANTED(name) in the product: the campaign must find it.
   if(PLANTED_BUGS)

@@ -2,13 +2,18 @@
  * takes long, as the file FAULTY_DISK says. It holds up to three 32-bit numbers
  * in this machine's byte order: errno or 0; milliseconds for each sync, or -1
  * to hang until that changes; and bytes per second, or 0 for no limit. The file
- * is mapped: the disk changes when it is written. */
+ * is mapped: the disk changes when it is written.
+ *
+ * The optional file FAULTY_DISK_LOG_TIME holds a 64-bit counter. It gets the
+ * nanoseconds that the real disk takes to write and sync the Raft log. */
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdatomic.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/uio.h>
@@ -19,18 +24,28 @@ struct disk {
     int32_t error, delay_ms, bytes_per_s;
 };
 static const volatile struct disk *disk;
+static _Atomic int64_t *log_time_ns;
 
-static __attribute__((constructor)) void open_disk(void)
+static void *map_file(const char *path, size_t size)
 {
-    const char *path = getenv("FAULTY_DISK");
-    int fd = path == NULL ? -1 : open(path, O_RDONLY | O_CLOEXEC);
-    void *p = fd < 0 ? MAP_FAILED
-                     : mmap(NULL, sizeof *disk, PROT_READ, MAP_SHARED, fd, 0);
+    int fd = path == NULL ? -1 : open(path, O_RDWR | O_CLOEXEC);
+    void *p = fd < 0
+                  ? MAP_FAILED
+                  : mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
     if (p == MAP_FAILED) {
         abort();
     }
     (void)close(fd); /* the mapping stays */
-    disk = p;
+    return p;
+}
+
+static __attribute__((constructor)) void open_disk(void)
+{
+    disk = map_file(getenv("FAULTY_DISK"), sizeof *disk);
+    const char *path = getenv("FAULTY_DISK_LOG_TIME");
+    if (path != NULL) {
+        log_time_ns = map_file(path, sizeof *log_time_ns);
+    }
 }
 
 /* Does this call fail? */
@@ -52,6 +67,23 @@ static int64_t now_ns(void)
     struct timespec t;
     (void)clock_gettime(CLOCK_MONOTONIC, &t);
     return t.tv_sec * INT64_C(1000000000) + t.tv_nsec;
+}
+
+/* Counts the time of a real call that began at `start_ns`, if the file belongs
+ * to the log. Returns the call's result. */
+static ssize_t count_time(int fd, int64_t start_ns, ssize_t result)
+{
+    if (log_time_ns != NULL && result >= 0) {
+        int64_t took_ns = now_ns() - start_ns;
+        char link[32];
+        char path[1024] = {0};
+        (void)snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+        if (readlink(link, path, sizeof path - 1) > 0 &&
+            strstr(path, "/data/log/") != NULL) {
+            *log_time_ns += took_ns;
+        }
+    }
+    return result;
 }
 
 /* Charges a write to the rate limit, and returns its result. */
@@ -93,13 +125,15 @@ static void wait_for_disk(void)
 int fsync(int fd)
 {
     wait_for_disk();
-    return fails(fd) ? -1 : REAL(fsync)(fd);
+    int64_t start_ns = now_ns();
+    return fails(fd) ? -1 : (int)count_time(fd, start_ns, REAL(fsync)(fd));
 }
 
 int fdatasync(int fd)
 {
     wait_for_disk();
-    return fails(fd) ? -1 : REAL(fdatasync)(fd);
+    int64_t start_ns = now_ns();
+    return fails(fd) ? -1 : (int)count_time(fd, start_ns, REAL(fdatasync)(fd));
 }
 
 int msync(void *p, size_t len, int flags)
@@ -114,12 +148,16 @@ int msync(void *p, size_t len, int flags)
 
 ssize_t pwrite(int fd, const void *p, size_t len, off_t at)
 {
-    return fails(fd) ? -1 : charge(fd, REAL(pwrite)(fd, p, len, at));
+    int64_t start_ns = now_ns();
+    ssize_t n = fails(fd) ? -1 : REAL(pwrite)(fd, p, len, at);
+    return charge(fd, count_time(fd, start_ns, n));
 }
 
 ssize_t pwritev(int fd, const struct iovec *v, int n, off_t at)
 {
-    return fails(fd) ? -1 : charge(fd, REAL(pwritev)(fd, v, n, at));
+    int64_t start_ns = now_ns();
+    ssize_t written = fails(fd) ? -1 : REAL(pwritev)(fd, v, n, at);
+    return charge(fd, count_time(fd, start_ns, written));
 }
 
 ssize_t writev(int fd, const struct iovec *v, int n)

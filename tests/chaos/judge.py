@@ -14,6 +14,7 @@ from judge_delivery import Delivery
 from judge_failover import Failover
 from judge_jobs import Jobs
 from judge_latency import Latency
+from judge_progress import Progress
 from judge_rest import Delayed, Minority, Passing, Registers, Rights, Sessions
 
 EXAMPLES = 5  # sentences kept of each invariant
@@ -91,6 +92,21 @@ class Clients:
         self.run.counts["clock_late_ms"] = self.late // 1000
 
 
+def check_progress(run, directory):
+    """Returns the figures. A run of an older version has no probes."""
+    if "setup" not in run.observed:
+        return {}
+    with open(os.path.join(directory, "probes")) as f:
+        records = [json.loads(line) for line in f if line.endswith("\n")]
+    progress = Progress(records, run.faults, run.observed["setup"]).check()
+    for name, sentence in progress.violations:
+        run.wrong(name, sentence)
+    if run.drained and not (progress.probes and progress.views and
+                            progress.memory):
+        run.wrong("seen", "the probes recorded too little to check progress")
+    return dict(progress.figures)
+
+
 def judge(directory):
     run = Run(directory)
     judges = [run.delivery] + [J(run) for J in (
@@ -108,7 +124,9 @@ def judge(directory):
     for j in judges:
         j.end()
     run.look_for_idleness()
+    progress = check_progress(run, directory)
     return {
+        "progress": progress,
         "first": run.first, "counts": dict(run.counts), "faults": run.faults,
         "observed": run.observed, "answers": run.answers,
         "waits_ms": run.waits,

@@ -183,5 +183,6 @@ class Delivery:
         """What is refused is not promised: only some faults are a reason."""
         for when, words in self.refusals:
             if not any(f["from"] < when < f["to"] + 1500000 and
-                       f["kind"] in self.REFUSING for f in self.run.faults):
+                       (f["kind"] in self.REFUSING or f.get("refuses"))
+                       for f in self.run.faults):
                 self.run.wrong("I13", "%s was refused: %s" % tuple(words))

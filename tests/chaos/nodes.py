@@ -5,6 +5,7 @@ import signal
 import struct
 import subprocess
 import sys
+import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), "..", "system"))
 import harness  # noqa: E402
@@ -13,15 +14,18 @@ from history import now  # noqa: E402
 from world import Disk, Wires, address, command  # noqa: E402
 
 SECRET = "the secret of a fault run"
+MEMORY_LIMIT = 384 << 20  # the default on a machine with 512 MiB
 
 
-def library(name):
-    """Beside the daemon, or, since a release is built without tests, in dev."""
+def tool(name):
+    """From the daemon's build, or from dev if that build lacks the campaign's
+    tools, as a release does."""
     builds = [os.path.join(os.path.dirname(harness.AVOCETD), ".."),
               os.path.join(os.path.dirname(__file__), "..", "..", "build", "dev")]
     for build in builds:
-        path = os.path.abspath(os.path.join(build, "tests", "lib%s.so" % name))
-        if os.path.exists(path):
+        path = os.path.abspath(os.path.join(build, "tests", name))
+        if os.path.exists(path) and \
+                os.path.exists(os.path.join(build, "tests", "delay_line")):
             return path
     sys.exit("%s is missing: build the tests too." % path)
 
@@ -30,7 +34,8 @@ def preloaded():
     """Ours, behind the sanitizer's runtime, if the daemon has one."""
     runtime = re.findall(r"=> (\S*/lib[at]san\S*)",
                          command("ldd", harness.AVOCETD))
-    return ":".join(runtime + [library("faulty_disk"), library("wrong_clock")])
+    return ":".join(runtime + [tool("libfaulty_disk.so"),
+                               tool("libwrong_clock.so")])
 
 
 class Node(harness.Node):
@@ -43,7 +48,10 @@ class Node(harness.Node):
         self.env = {
             "LD_PRELOAD": preloaded(),
             "FAULTY_DISK": os.path.join(self.dir, "faulty_disk"),
+            "FAULTY_DISK_LOG_TIME": os.path.join(self.dir, "log_time"),
             "WRONG_CLOCK": os.path.join(self.dir, "wrong_clock")}
+        self.pid_file = os.path.join(self.dir, "pid")
+        self.set("FAULTY_DISK_LOG_TIME", bytes(8))
         self.break_disk()
         self.wrong_clock(0)
 
@@ -51,15 +59,21 @@ class Node(harness.Node):
         return ["nsenter", "--net=/run/netns/n%d" % self.number] + \
             super().command()
 
+    def start(self):
+        super().start()
+        with open(self.pid_file + ".new", "w") as f:
+            f.write(str(self.process.pid))
+        os.replace(self.pid_file + ".new", self.pid_file)
+
     def set(self, file, data):
         """In place: the daemon has it mapped."""
         fd = os.open(self.env[file], os.O_WRONLY | os.O_CREAT, 0o600)
         os.write(fd, data)
         os.close(fd)
 
-    def break_disk(self, error=0, delay_ms=0):
+    def break_disk(self, error=0, delay_ms=0, bytes_per_s=0):
         self.set("FAULTY_DISK", struct.pack(
-            "ii", error, delay_ms or self.cluster.sync_ms))
+            "iii", error, delay_ms or self.cluster.sync_ms, bytes_per_s))
 
     def wrong_clock(self, ms):
         self.set("WRONG_CLOCK", struct.pack("q", ms))
@@ -114,6 +128,11 @@ class Node(harness.Node):
             env=dict(os.environ, AVOCET_ADMIN_PASSWORD=harness.PASSWORD,
                      AVOCET_URL="http://%s:%d" % (self.host, self.http)))
 
+    def stored_bytes(self):
+        return sum(os.path.getsize(os.path.join(self.disk.point, store,
+                                                "data.mdb"))
+                   for store in ("log", "state"))
+
     def descriptors(self):
         return len(os.listdir("/proc/%d/fd" % self.process.pid))
 
@@ -122,15 +141,21 @@ class Cluster(harness.Cluster):
     """Its directory stays; its disks are in memory and are gone with it."""
     node = Node
 
-    def __init__(self, directory, count, sync_ms=0, options=(), replicas=0):
+    def __init__(self, directory, count, sync_ms, round_trip_ms, options=(),
+                 replicas=0):
         self.directory, self.sync_ms = directory, sync_ms
+        # For judge_progress.py. A sanitizer's memory has no limit.
+        self.setup = {
+            "utc_offset_us": time.time_ns() // 1000 - now(),
+            "sync_ms": sync_ms, "round_trip_ms": round_trip_ms,
+            "memory_limit": 0 if harness.is_sanitized() else MEMORY_LIMIT}
         self.deaths = []  # (time, address), of the fault under way
         self.hit = set()  # addresses of the nodes that it is done to
         self.storm = None  # has all clients take over their own sessions
         self.disks = os.path.join(directory, "disks")
         os.makedirs(self.disks)
         command("mount", "-t", "tmpfs", "tmpfs", self.disks)
-        self.wires = Wires()
+        self.wires = Wires(directory, tool("delay_line"), round_trip_ms)
         secret = os.path.join(directory, "secret")
         with open(secret, "w") as f:
             f.write(SECRET + "\n")
@@ -139,7 +164,7 @@ class Cluster(harness.Cluster):
         self.allow(True)
         super().__init__(count, keep=True, replicas=replicas, options=[
             "cluster_secret_file " + secret, "acl_file " + self.rights,
-            *options])
+            "memory_limit %d" % self.setup["memory_limit"], *options])
 
     def make_directory(self):
         return self.directory
@@ -147,8 +172,21 @@ class Cluster(harness.Cluster):
     def leader(self, seconds=60):
         return super().leader(seconds)
 
-    def recover(self, seconds=60):
-        """Starts who is down; returns when all serve."""
+    def renew(self):
+        """Replaces the cluster with a new, empty one."""
+        for n in self.nodes:
+            if n.alive():
+                n.kill()
+        self.wires.links.restore()
+        for n in self.nodes:
+            n.break_disk()
+            n.disk.wipe()
+            n.write_config(self.nodes)
+        self.start()
+
+    def recover(self, seconds=360):
+        """Starts who is down; returns when all serve. A node that was dropped
+        again and again waits up to 5 minutes."""
         for n in self.nodes:
             if not n.alive():
                 n.start()
@@ -211,7 +249,7 @@ class Cluster(harness.Cluster):
                     {"id": node.number,
                      "address": "%s:%d" % (node.host, node.peer)})
 
-    def keep_data(self):
+    def keep_data(self, place):
         """After a violation: what is on the disks, for whoever looks."""
         for n in self.nodes:
-            n.disk.keep(os.path.join(n.dir, "kept"))
+            n.disk.keep(os.path.join(place, "kept%d" % n.number))

@@ -8,7 +8,7 @@ import sys
 PRESET = "planted"
 TRIES = 3  # some need luck: a message under way when a node stops
 # A busy machine causes these violations too, so they do not count as a find.
-NO_EVIDENCE = ("I13", "seen", "load", "run")
+NO_EVIDENCE = ("I13", "seen", "load", "run", "P1", "P3", "P4", "P5", "P6", "P7")
 # name -> the round of the profile `ci` that finds it
 BUGS = {
     "answer_before_commit": 2,

@@ -31,10 +31,30 @@ WAITS = (
 )
 
 
+# Figures of judge_progress.py, and how those of several rounds combine.
+PROGRESS = (
+    ("probes", sum, "bystander probes"),
+    ("probes_stable", sum, "of these, in a stable cluster"),
+    ("wait_ms", max, "their longest wait, ms"),
+    ("net_wait_ms", max, "their longest wait without lag, ms"),
+    ("machine_stalls", sum, "elections and drops by machine stalls"),
+    ("return_ms", max, "longest return of a healed node, ms"),
+    ("memory_mib", max, "most anonymous memory of a node, MiB"),
+)
+
+
+def lag_percent(figures):
+    return 100 * sum(f.get("lag_ms", 0) for f in figures) // max(
+        1, sum(f.get("probed_ms", 0) for f in figures))
+
+
 def line(summary):
     c = collections.Counter(summary["counts"])
     text = "%d faults, %d acknowledged, %d lost, %d doubled" % (
         len(summary["faults"]), c["acknowledged"], c["lost"], c["doubled"])
+    p = collections.Counter(summary["progress"])
+    text += "; bystanders waited %d ms (%d ms without lag), lag %d %%" % (
+        p["wait_ms"], p["net_wait_ms"], lag_percent([p]))
     if summary["violations"]:
         text += ", violated: %s\n  %s" % (
             " ".join(sorted(summary["violations"])),
@@ -91,6 +111,10 @@ def rows(runs):
         if ms:
             yield name, "%d, %d, %d" % (ms[len(ms) // 2],
                                         ms[len(ms) * 99 // 100], ms[-1])
+    figures = [r.get("progress", {}) for r in rounds]
+    for key, combine, name in PROGRESS:
+        yield name, combine(f.get(key, 0) for f in figures)
+    yield "lag of the test machine, % of the time", lag_percent(figures)
     yield "violations", " ".join("%s:%d" % v for v in violations.items()) or 0
 
 
@@ -150,7 +174,7 @@ def percentiles(waits, whose):
 def table(runs):
     text = ["%-42s %s" % row for row in rows(runs)]
     text.append("\nanswers to publishes, ms")
-    text += ["%-22s %6s %8s %8s %8s %14s %8s" % row
+    text += ["%-30s %6s %8s %8s %8s %14s %8s" % row
              for row in (ANSWERS, *answers(runs))]
     return "\n".join(text)
 

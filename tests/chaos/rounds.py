@@ -1,6 +1,7 @@
 """One round: clients come, faults happen, all heals, what was promised must be
 there, clients go. Writes the files that judge.py reads."""
 import json
+import math
 import os
 import random
 import re
@@ -12,6 +13,7 @@ import time
 from faults import FAULTS
 from history import now
 import mqtt
+from probes import Probes
 import workloads_jobs
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -37,6 +39,8 @@ def wait_for(condition, seconds, what, look_s=LOOK_S):
 
 
 class Round:
+    calm_s = CALM_S
+
     def __init__(self, cluster, directory, seed, pace, workloads, kinds):
         os.makedirs(directory)
         self.cluster, self.directory = cluster, directory
@@ -47,9 +51,10 @@ class Round:
         self.dealer = random.Random(str(seed))  # whatever faults draw
         self.hand = []
         self.observed = {"violations": [], "memory": [],
-                         "workloads": list(workloads)}
+                         "workloads": list(workloads), "setup": cluster.setup}
         self.descriptors = [n.descriptors() for n in cluster.nodes]
         self.faults = open(os.path.join(directory, "faults"), "w")
+        self.probes = Probes(cluster, directory)
         addresses = ["%s:%d" % (n.host, n.mqtt) for n in cluster.nodes]
         self.load = subprocess.Popen(
             [sys.executable, os.path.join(HERE, "load.py"), directory,
@@ -57,18 +62,23 @@ class Round:
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         cluster.storm = lambda: self.load.send_signal(signal.SIGUSR1)
 
-    def run(self, count, gap):
-        """`count` faults, each after a pause of `gap` (least, most) seconds."""
+    def run(self, count, gap, end=math.inf):
+        """`count` faults, each after a pause of `gap` (least, most) seconds.
+        None begins after the monotonic time `end`."""
         try:
+            self.probes.wait_ready()
             if self.load.stdout.readline() != "ready\n":
                 raise AssertionError("load: the clients did not start")
             term = self.term()
-            time.sleep(CALM_S)
+            time.sleep(self.calm_s)
             for _ in range(count):
                 time.sleep(self.random.uniform(*gap))
                 self.step()
+                if time.monotonic() > end:
+                    break
             self.serve()
             self.drain()
+            assert self.probes.stop(), "load: the probes' process failed"
             if "W12" in self.observed["workloads"]:
                 self.collect_dead_letters()
             self.compare()
@@ -77,11 +87,14 @@ class Round:
             self.observed["elections"] = self.term() - term
             self.measure()
         except (AssertionError, BrokenPipeError) as e:
-            named = re.match(r"(I\d+|load): ", str(e))
+            named = re.match(r"([IP]\d+|load|run): ", str(e))
             self.observed["violations"].append(
                 str(e) if named else "I14: %s" % e)
+        except OSError as e:  # a node did not answer the harness
+            self.observed["violations"].append("run: %r" % e)
         finally:
             self.faults.close()
+            self.probes.stop()
             self.load.stdin.close()
             self.load.kill()
             self.load.wait()
@@ -163,11 +176,14 @@ class Round:
             workloads_jobs.group_api(leader, group, "/dead_letters", "DELETE")
         self.observed["dead_letters"] = letters
 
-    def leave(self):
-        """I10: with all sessions ended, nothing of them is left."""
+    def end_clients(self):
         self.load.stdin.write("\n")
         self.load.stdin.flush()
         assert self.load.wait() == 0, "load: the clients' process failed"
+
+    def leave(self):
+        """I10: with all sessions ended, nothing of them is left."""
+        self.end_clients()
 
         def over():
             status, stats = self.cluster.leader().api(
@@ -182,7 +198,8 @@ class Round:
         def equal():
             states[:] = [n.api("/api/v5/cluster/state")[1]
                          for n in self.cluster.nodes]
-            return len({s["applied_index"] for s in states}) == 1
+            return all("hash" in s for s in states) and \
+                len({s["applied_index"] for s in states}) == 1
         wait_for(equal, 30, "I12: all nodes apply the same index")
         assert len({s["hash"] for s in states}) == 1, \
             "I12: replicas differ: %s" % states

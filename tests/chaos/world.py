@@ -9,9 +9,11 @@ import signal
 import subprocess
 import sys
 
+import links
+
 HERE = os.path.dirname(os.path.abspath(__file__))
 MARK = "AVOCET_CHAOS_WORLD"
-DISK_BYTES = 1 << 30  # sparse
+DISK_BYTES = 2 << 30  # sparse
 
 
 def command(*words):
@@ -45,19 +47,26 @@ def address(number):
 class Wires:
     """A bridge, and a cable from it to each node; clients sit on the bridge."""
 
-    def __init__(self):
+    def __init__(self, directory, delay_line, round_trip_ms):
         self.nodes = []
         self.cuts = set()  # (from, to)
         self.relay = None
+        self.detoured = []
         command("ip", "link", "add", "hub", "type", "bridge")
         command("ip", "addr", "add", address(254) + "/24", "dev", "hub")
         command("ip", "link", "set", "hub", "up")
-        # For detour(): what nodes send to others by way of the hub.
+        # Nodes send to one another by way of the hub, which routes it through
+        # the delay line (table 9) or a detour (table 8).
         command("sysctl", "-q", "net.ipv4.ip_forward=1",
                 "net.ipv4.conf.all.rp_filter=0",
                 "net.ipv4.conf.default.rp_filter=0",
                 "net.ipv4.conf.hub.rp_filter=0")
         command("ip", "rule", "add", "iif", "hub", "table", "9")
+        self.links = links.Links(delay_line, os.path.join(directory, "links"),
+                                 round_trip_ms)
+        command("ip", "link", "set", links.DEVICE, "up", "txqueuelen", "10000")
+        command("ip", "route", "add", "default", "dev", links.DEVICE, "table",
+                "9")
 
     def add(self, n):
         name, port = "n%d" % n, "port%d" % n
@@ -69,6 +78,10 @@ class Wires:
                 "eth0")
         command("ip", "-n", name, "link", "set", "eth0", "up")
         command("ip", "-n", name, "link", "set", "lo", "up")
+        for other in self.nodes:
+            for a, b in ((n, other), (other, n)):  # a cut has a better metric
+                command("ip", "-n", "n%d" % a, "route", "add", address(b),
+                        "via", address(254), "metric", "9")
         self.nodes.append(n)
 
     def cut(self, a, b):
@@ -100,16 +113,15 @@ class Wires:
              str(most_ms), str(loss)], stdout=subprocess.PIPE, text=True)
         self.relay.stdout.readline()
         command("ip", "link", "set", "detour", "up")
-        command("ip", "route", "add", "default", "dev", "detour", "table", "9")
-        for a in nodes:
-            for b in self.nodes:
-                if a != b:  # a cut has a better metric
-                    command("ip", "-n", "n%d" % a, "route", "add", address(b),
-                            "via", address(254), "metric", "9")
+        command("ip", "route", "add", "default", "dev", "detour", "table", "8")
+        self.detoured = nodes
+        for n in nodes:
+            command("ip", "rule", "add", "from", address(n), "iif", "hub",
+                    "table", "8")
 
     def straighten(self):
-        for n in self.nodes:
-            command("ip", "-n", "n%d" % n, "route", "flush", "metric", "9")
+        for n in self.detoured:
+            command("ip", "rule", "del", "from", address(n), "table", "8")
         self.relay.kill()  # and with it the device and its route
         self.relay.wait()
 
@@ -157,6 +169,11 @@ class Disk:
                     at += size
                 except OSError:
                     size //= 2
+
+    def fill_but(self, free_bytes):
+        size = shutil.disk_usage(self.point).free - free_bytes
+        with open(self.balloon, "wb") as f:
+            os.posix_fallocate(f.fileno(), 0, max(1, size))
 
     def empty(self):
         os.unlink(self.balloon)

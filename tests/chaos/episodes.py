@@ -1,0 +1,230 @@
+"""Episodes: a heavy workload (workloads_mass.py) during one lasting fault, on a new cluster.
+
+An episode is named WORKLOAD, WORKLOAD+FAULT or WORKLOAD+FAULT:TARGET. A fault is a generator, as
+in faults.py: it begins before its `yield`, and is healed after it. It yields the fields of
+judge_progress.Fault that describe it, or None if it gives the cluster no excuse."""
+import base64
+import concurrent.futures
+import contextlib
+import json
+import random
+import socket
+import threading
+import time
+
+from nodes import harness
+from history import now
+from rounds import Round
+from workloads_mass import FULL_SIZE_S, WORKLOADS, Failure
+
+MIB = 1 << 20
+DISK_RESERVE_BYTES = 256 * MIB
+HANG = -1
+SLOW_DISK = {"delay_ms": 20, "bytes_per_s": 2_000_000}
+BACKUP_BYTES_PER_S = 500_000
+BACKGROUND = ("W1", "W2", "W3", "W5")  # their history is checked as in any round
+BACKGROUND_PACE = 0.15
+WATCH_S = 10  # a long episode goes on until the healed nodes must answer in time too
+RETURN_S = 200  # more than P7 allows after any episode
+
+
+def hung_disk(episode, nodes):
+    nodes[0].break_disk(delay_ms=HANG)
+    yield {"alarm": True}
+    nodes[0].break_disk()
+
+
+def slow_disk(episode, nodes):
+    for node in nodes:
+        node.break_disk(**SLOW_DISK)
+    yield {}
+    for node in nodes:
+        node.break_disk()
+
+
+def small_disk(episode, nodes):
+    """Another program leaves a quarter of the node's disk reserve."""
+    nodes[0].disk.fill_but(DISK_RESERVE_BYTES // 4)
+    yield {"refuses": True}
+    nodes[0].disk.empty()
+
+
+def distant(episode, nodes):
+    episode.cluster.wires.links.shape(400, node=nodes[0].number)
+    yield {"alarm": True}
+    episode.cluster.wires.links.restore()
+
+
+def slow_links(episode, nodes):
+    """All nodes are 40 ms apart, at 100 Mbit/s."""
+    begin, shape = now(), (40, 12_500_000)
+    episode.cluster.wires.links.shape(*shape)
+    yield None
+    episode.cluster.wires.links.restore()
+    episode.described["links"] = [[begin, now(), *shape]]
+
+
+def slow_backup(episode, nodes):
+    """The node has so little space that it must cancel the backup within a minute."""
+    node, done = nodes[0], threading.Event()
+    node.disk.fill_but(2 * DISK_RESERVE_BYTES)
+    token = base64.b64encode(b"admin:" + harness.PASSWORD.encode())
+    with socket.create_connection((node.host, node.http), 30) as stream:
+        stream.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65536)
+        stream.sendall(b"POST /api/v5/data/export HTTP/1.0\r\nContent-Length: 0\r\n"
+                       b"Authorization: Basic %s\r\n\r\n" % token)
+        head = stream.recv(12, socket.MSG_WAITALL)
+        assert head.endswith(b" 200"), "I14: the backup did not start: %r" % head
+
+        def read():
+            with contextlib.suppress(OSError):  # the node may cancel it
+                while not done.wait(0.1) and stream.recv(BACKUP_BYTES_PER_S // 10):
+                    pass
+        reader = threading.Thread(target=read)
+        reader.start()
+        yield None
+        done.set()
+        reader.join()
+    node.disk.empty()
+
+
+def restart(episode, nodes):
+    """A crash at the workload's peak."""
+    for node in nodes:
+        node.kill()
+    yield {"restart": True}
+    for node in nodes:
+        node.start()
+
+
+ONE_NODE = ("leader", "voter", "replica")
+HEAVY = ("backlog", "broadcast", "large")  # these write enough to strain a disk
+MASS = (*HEAVY, "delayed", "wills", "expiry")
+# The lasting faults: (fault, target) -> the workloads that a seed combines it with.
+LASTING = {
+    **{(hung_disk, target): MASS for target in ONE_NODE},
+    **{(fault, target): HEAVY for fault in (slow_disk, small_disk) for target in ONE_NODE},
+    (slow_disk, "majority"): ("backlog",),
+    (distant, "leader"): MASS,
+    (slow_links, "all"): ("large",),
+    (slow_backup, "voter"): ("rewrite",),
+}
+FAULTS = {fault.__name__: fault for fault in (restart, *(fault for fault, _ in LASTING))}
+TARGETS = (*ONE_NODE, "majority", "all")
+
+
+def parse(name):
+    """Returns the workload, the fault or None, and the target. Raises ValueError."""
+    workload, _, rest = name.partition("+")
+    fault, _, target = rest.partition(":")
+    target = target or "leader"
+    for word, known in ((workload, WORKLOADS), (fault or "restart", FAULTS), (target, TARGETS)):
+        if word not in known:
+            raise ValueError("unknown word '%s' in the episode '%s'; use one of: %s"
+                             % (word, name, ", ".join(known)))
+    return WORKLOADS[workload], FAULTS.get(fault), target
+
+
+def draw(seed, has_replica):
+    """One pass: every lasting fault, and every workload both alone and with a restart. The
+    lasting faults take the even places, starting with the first."""
+    r = random.Random("episodes %d" % seed)
+    lasting = ["%s+%s:%s" % (r.choice(workloads), fault.__name__, target)
+               for (fault, target), workloads in LASTING.items()
+               if has_replica or target != "replica"]
+    others = [*MASS, *("%s+restart:%s" % (workload, r.choice(("leader", "voter", "all")))
+                       for workload in MASS)]
+    r.shuffle(lasting)
+    r.shuffle(others)
+    names = []
+    while lasting or others:
+        names += [group.pop() for group in (lasting, others) if group]
+    return names
+
+
+class Episode(Round):
+    """A round with one step. A lasting fault lasts `seconds`; a workload without one runs for a
+    third of that."""
+    calm_s = 0
+
+    def __init__(self, cluster, directory, seed, name, seconds):
+        self.name, self.seconds = name, seconds
+        self.described = {"faults": []}  # see judge_progress.py
+        super().__init__(cluster, directory, seed, BACKGROUND_PACE, BACKGROUND, [])
+
+    def choose(self, target):
+        leader = self.cluster.leader()
+        voters = [n for n in self.cluster.nodes if not n.replica and n is not leader]
+        self.random.shuffle(voters)
+        replicas = [n for n in self.cluster.nodes if n.replica]
+        assert replicas or target != "replica", "run: the episode needs --replicas"
+        return {"leader": [leader], "voter": voters[:1], "replica": replicas[:1],
+                "majority": [leader, *voters[:len(voters) // 2]],
+                "all": self.cluster.nodes}[target]
+
+    def step(self):
+        kind, fault, target = parse(self.name)
+        nodes = self.choose(target) if fault else []
+        healthy = [n for n in self.cluster.nodes if n not in nodes] or self.cluster.nodes
+        workload = kind(self.random.sample(healthy, len(healthy)), self.seconds)
+        begin = now()
+        self.cluster.deaths.clear()
+        print("  %s" % self.name, end="", flush=True)
+        try:
+            workload.prepare()
+            self.disturb(workload, fault, nodes, target in ("majority", "all"))
+            workload.verify()
+        except Failure as failure:
+            raise AssertionError(str(failure)) from failure
+        finally:
+            print(" %.1f s" % ((now() - begin) / 1e6), end="", flush=True)
+            self.described.update(work=workload.work, transfers=workload.transfers,
+                                  refusals=workload.refusals)
+            self.faults.write(json.dumps({
+                "kind": self.name, "from": begin, "done": begin, "undone": now(), "to": now(),
+                "deaths": self.cluster.deaths, "hit": [n.host for n in nodes], "stopped": False,
+                "refuses": fault is small_disk, "episode": self.described}) + "\n")
+
+    def disturb(self, workload, fault, nodes, majority):
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            running = pool.submit(workload.run)
+            try:
+                if fault is restart:
+                    workload.peak.wait(60)
+                    time.sleep(self.random.uniform(0, 0.3))
+                    self.inject(fault, nodes, majority, self.random.uniform(0, 2))
+                    self.wait_for_return()
+                elif fault:
+                    self.inject(fault, nodes, majority, self.seconds)
+                if fault in (None, restart):
+                    time.sleep(self.seconds / 3)
+            finally:
+                workload.stopping.set()
+            if fault is not restart:
+                self.wait_for_return()
+            running.result()
+        if self.described["faults"] and self.seconds > FULL_SIZE_S:
+            time.sleep(WATCH_S)
+
+    def inject(self, fault, nodes, majority, seconds):
+        begin = now()
+        for fields in fault(self, nodes):
+            time.sleep(seconds)
+        if fields is not None:
+            self.described["faults"].append({
+                "begin": begin, "healed": now(), "end": now(), "majority": majority,
+                "sick": [n.number for n in nodes], **fields,
+                "state_bytes": max(n.stored_bytes() for n in self.cluster.nodes)})
+
+    def wait_for_return(self):
+        try:
+            for node in self.cluster.nodes:
+                assert node.alive(), "I14: node %d ended by itself: %s" % (node.number, node.tail())
+                node.wait_serving(RETURN_S)
+        finally:
+            for fault in self.described["faults"]:
+                fault["end"] = now()
+
+    def leave(self):
+        """The workload's sessions stay, because the next round has a new cluster."""
+        self.end_clients()
