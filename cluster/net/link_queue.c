@@ -148,6 +148,19 @@ static bool is_link_frame(uint8_t kind)
            kind == WIRE_ECHO;
 }
 
+/* Makes room for all of an incomplete frame, and for what follows it in its
+ * last fragment. Doubling could take twice that. wire_decode() has checked the
+ * length. */
+static void reserve_frame(struct buf *partial)
+{
+    struct reader in = reader_of(buf_bytes(partial));
+    size_t len = reader_u32(&in);
+    if (!in.failed) {
+        (void)buf_reserve(partial,
+                          len - reader_left(&in) + LINK_FRAGMENT_BYTES);
+    }
+}
+
 /* The fragments form a second stream of frames; one may span several frames. */
 static int receive_fragment(struct link_queue *q, struct bytes fragment,
                             const struct link_receiver *receiver)
@@ -181,6 +194,7 @@ static int receive_fragment(struct link_queue *q, struct bytes fragment,
     if (q->partial.len == 0 && q->partial.cap > LINK_KEEP_BYTES) {
         buf_close(&q->partial);
     }
+    reserve_frame(&q->partial);
     return 0;
 }
 
