@@ -29,6 +29,9 @@ static void report(struct core *core, const struct space_verdict *disk,
     const struct resource_report own = {
         .storage_capacity = disk->capacity,
         .memory_capacity = sample->memory_limit,
+        .memory_free = uses_memory(sample, 100)
+                           ? 0
+                           : sample->memory_limit - sample->memory_used,
         .busy = sample->busy,
         .behind = sample->behind || disk->wait || core_checkpoint_lags(core),
         .disk_low = disk->low || sample->state_full || sample->log_full,

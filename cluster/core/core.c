@@ -27,6 +27,9 @@ void core_origin_set(struct core *c, uint32_t origin)
 
 struct buf *core_frame_begin(struct core *c, enum core_frame kind)
 {
+    if (c->frame.cap > CONSENSUS_SCRATCH_KEEP_BYTES) {
+        buf_close(&c->frame);
+    }
     buf_clear(&c->frame);
     buf_add(&c->frame, c->raft_prefix, CORE_HEAD_BYTES - 1);
     buf_add_u8(&c->frame, (uint8_t)kind);
@@ -459,7 +462,7 @@ void core_receive(struct core *c, uint64_t node, struct bytes frame)
         break;
     case CORE_FRAME_RAFT:
         if ((c->met & CLUSTER_NODE_BIT(node)) != 0) {
-            consensus_receive(c->raft, node, bytes_of(in.p, reader_left(&in)));
+            monitor_receive_raft(c, node, bytes_of(in.p, reader_left(&in)));
             core_change_settle(c);
         }
         break;

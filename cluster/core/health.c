@@ -16,7 +16,12 @@
 _Static_assert((HEALTH_MARKS - 1) * HEALTH_MARK_MS > HEALTH_LATE_MAX_MS,
                "the marks must reach back to the largest limit");
 
-enum { REPORT_SUSPENDED = 1, REPORT_RECEIVING = 2, REPORT_SATURATED = 4 };
+enum {
+    REPORT_SUSPENDED = 1,
+    REPORT_RECEIVING = 2,
+    REPORT_SATURATED = 4,
+    REPORT_NO_ROOM = 8
+};
 enum { VERDICT_ACTIVE = 1, VERDICT_NEEDS_ALL = 2 };
 
 /* ---- encoding */
@@ -37,7 +42,8 @@ void health_report_encode(const struct health_report *r, struct buf *out)
     buf_add_u8(out, r->cause);
     buf_add_u8(out, (uint8_t)((r->suspended ? REPORT_SUSPENDED : 0) |
                               (r->receiving ? REPORT_RECEIVING : 0) |
-                              (r->saturated ? REPORT_SATURATED : 0)));
+                              (r->saturated ? REPORT_SATURATED : 0) |
+                              (r->no_room ? REPORT_NO_ROOM : 0)));
 }
 
 void health_report_decode(struct health_report *r, struct reader *in)
@@ -55,6 +61,7 @@ void health_report_decode(struct health_report *r, struct reader *in)
     r->suspended = (flags & REPORT_SUSPENDED) != 0;
     r->receiving = (flags & REPORT_RECEIVING) != 0;
     r->saturated = (flags & REPORT_SATURATED) != 0;
+    r->no_room = (flags & REPORT_NO_ROOM) != 0;
 }
 
 void health_verdict_encode(const struct health_verdict *v, struct buf *out)

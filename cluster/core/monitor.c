@@ -23,6 +23,10 @@
 #define UNFIT_RETRY_MAX_MS   60000u
 #define DISTANT_RETRY_MS     60000u
 #define DISTANT_RETRY_MAX_MS 3600000u
+/* A node makes so many copies of an entry until it is in a checkpoint. */
+#define ENTRY_COPIES 5u
+/* Smaller frames are covered by RESOURCE_MEMORY_FULL_PERCENT. */
+#define LARGE_FRAME_BYTES (256u << 10)
 
 enum { PROBE_REQUEST, PROBE_REPLY };
 
@@ -172,6 +176,21 @@ void monitor_tick(struct core *c)
     }
 }
 
+static bool fits(const struct core *c, uint64_t frame_bytes)
+{
+    const struct resource_report *own = &c->reports[c->opt.id];
+    return frame_bytes < LARGE_FRAME_BYTES || !own->memory_low ||
+           frame_bytes <= own->memory_free / ENTRY_COPIES || core_is_leader(c);
+}
+
+static bool has_no_room(const struct core *c)
+{
+    const struct monitor *m = &c->monitor;
+    return monitor_is_frozen(c) ||
+           (m->suspended && m->refused_after == consensus_last(c->raft) &&
+            !fits(c, m->refused_bytes));
+}
+
 struct health_report monitor_report(const struct core *c)
 {
     const struct monitor *m = &c->monitor;
@@ -184,6 +203,7 @@ struct health_report monitor_report(const struct core *c)
         .saturated = elapsed(c, m->applying_since) >= SATURATED_MS,
         .quorum_ms = quorum_ms(c),
         .suspended = m->suspended,
+        .no_room = has_no_room(c),
         .receiving = m->received_at != 0 &&
                      elapsed(c, m->applying_since) < HEALTH_LAG_MS &&
                      elapsed(c, m->received_at) < HEALTH_LATE_MS,
@@ -252,6 +272,29 @@ bool monitor_is_frozen(const struct core *c)
 {
     return c->monitor.suspended && c->reports[c->opt.id].memory_full &&
            !core_is_leader(c);
+}
+
+static bool admit_frame(struct core *c, size_t bytes)
+{
+    struct monitor *m = &c->monitor;
+    if (fits(c, bytes)) {
+        return true;
+    }
+    m->refused_bytes = bytes;
+    m->refused_after = consensus_last(c->raft);
+    if ((m->verdict.nodes.omitted & self_bit(c)) != 0 &&
+        !m->verdict.needs_all) {
+        suspend(c, CLUSTER_CAUSE_MEMORY);
+    }
+    return !m->suspended;
+}
+
+void monitor_receive_raft(struct core *c, uint64_t node, struct bytes body)
+{
+    bool throttled = consensus_is_throttled(c->raft);
+    consensus_throttle(c->raft, !admit_frame(c, body.len) || throttled);
+    consensus_receive(c->raft, node, body);
+    consensus_throttle(c->raft, throttled);
 }
 
 void monitor_status(const struct core *c, struct cluster_status *out)
@@ -329,6 +372,17 @@ static void drop(struct core *c, uint64_t node)
     lessor_condemn(&c->lessor, node);
 }
 
+/* Raft would repeat the entries that a node discards, at the link's rate. */
+static void withhold_entries(struct core *c)
+{
+    const struct health *h = &c->monitor.health;
+    uint64_t nodes = 0;
+    CLUSTER_FOREACH_NODE (id, h->reporting) {
+        nodes |= h->nodes[id].report.no_room ? CLUSTER_NODE_BIT(id) : 0;
+    }
+    consensus_withhold(c->raft, nodes);
+}
+
 void monitor_lead_step(struct core *c)
 {
     assert(core_is_leader(c));
@@ -346,6 +400,7 @@ void monitor_lead_step(struct core *c)
     CLUSTER_FOREACH_NODE (id, c->ready ? h->due : 0) {
         drop(c, id);
     }
+    withhold_entries(c);
     health_summarize(h, &c->resources, c->reports, voters, c->roster.live);
     /* A leader that is new, or was stopped, has yet to hear from the voters. */
     struct health_verdict verdict = h->verdict;

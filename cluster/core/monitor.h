@@ -50,6 +50,8 @@ struct monitor {
     uint8_t suspended_for;          /* enum cluster_cause */
     uint64_t suspended_incarnation; /* the last one that was dropped */
     struct monitor_backoff suspension;
+    /* The last frame that had no room, and where the log ended then. */
+    uint64_t refused_bytes, refused_after;
 
     struct health_verdict verdict; /* as the leader last computed it */
     uint64_t verdict_at;
@@ -77,6 +79,9 @@ void monitor_receive_answer(struct core *c, const struct lease_answer *a);
 /* True on a dropped node at its memory limit. It must not accept or apply
  * entries, or load a snapshot. */
 bool monitor_is_frozen(const struct core *c);
+/* Hands a frame to Raft. A node that the majority does not need discards the
+ * entries and drops out, if their copies would exceed its memory limit. */
+void monitor_receive_raft(struct core *c, uint64_t node, struct bytes body);
 void monitor_status(const struct core *c, struct cluster_status *out);
 
 /* ---- on the leader */

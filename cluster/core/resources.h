@@ -15,6 +15,7 @@
 struct resource_report {
     uint64_t storage_capacity; /* bytes; 0: unknown */
     uint64_t memory_capacity;  /* bytes; 0: unknown */
+    uint64_t memory_free;      /* bytes of that; not sent to peers */
     bool busy;                 /* it is halfway to being behind */
     bool behind;               /* its checkpoints lag */
     bool disk_low;             /* it has only its disk reserve left */

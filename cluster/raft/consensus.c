@@ -38,6 +38,9 @@ static void frame_send(struct consensus *c, uint64_t node,
 
 struct buf *consensus_frame_begin(struct consensus *c)
 {
+    if (c->scratch.cap > CONSENSUS_SCRATCH_KEEP_BYTES) {
+        buf_close(&c->scratch);
+    }
     buf_clear(&c->scratch);
     buf_add(&c->scratch, c->opt.frame_prefix.p, c->opt.frame_prefix.len);
     return &c->scratch;

@@ -12,6 +12,9 @@
 #include "cluster/common/io.h"
 #include "cluster/raft/log_cache.h"
 
+/* A frame buffer that a large entry has grown beyond this is freed again. */
+#define CONSENSUS_SCRATCH_KEEP_BYTES (4u << 20)
+
 struct consensus;
 
 enum consensus_entry_type {
@@ -120,6 +123,9 @@ void consensus_promote(struct consensus *c, uint64_t to_vote);
 /* These nodes (bit per id) get no snapshot and no promotion, until a later call
  * leaves them out. They still get the log. */
 void consensus_hold_back(struct consensus *c, uint64_t nodes);
+/* These nodes get heartbeats, but no entries, until a later call leaves them
+ * out. */
+void consensus_withhold(struct consensus *c, uint64_t nodes);
 /* 0 when the vote was handed to `id`; ERR_BUSY: its log is behind. */
 int consensus_transfer(struct consensus *c, uint64_t id);
 bool consensus_transferring(const struct consensus *c);

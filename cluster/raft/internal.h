@@ -74,6 +74,7 @@ struct consensus {
 
     uint64_t linked;
     uint64_t held_back; /* see consensus_hold_back() */
+    uint64_t withheld;  /* bit per node: see consensus_withhold() */
     uint64_t told[CLUSTER_NODES_MAX + 1]; /* commit index, by appends */
     struct stream streams[CLUSTER_NODES_MAX + 1];
     struct round rounds[CLUSTER_NODES_MAX + 1];

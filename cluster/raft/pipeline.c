@@ -54,10 +54,20 @@ static bool continues(const struct consensus *c, uint64_t node, uint64_t index)
             p->to >= consensus_match(c, node));
 }
 
+void consensus_withhold(struct consensus *c, uint64_t nodes)
+{
+    c->withheld = nodes;
+}
+
 void consensus_pipeline_append(struct consensus *c, uint64_t node,
                                struct consensus_message *m, uint64_t n)
 {
     struct pipeline *p = &c->pipelines[node];
+    if ((c->withheld & CLUSTER_NODE_BIT(node)) != 0) {
+        p->active = false; /* the peer has discarded what was in flight */
+        send_priority_heartbeat(c, node);
+        return;
+    }
     if (p->paused && consensus_match(c, node) >= p->to) {
         p->paused = false; /* the rejection was about an earlier append */
     }

@@ -179,6 +179,101 @@ Test(monitor, a_dropped_node_at_its_memory_limit_stops_applying)
     cr_assert_eq(nodes[id].applied, cookie);
 }
 
+#define LARGE_BYTES 500000u
+
+static const struct resource_report nearly_full = {
+    .memory_free = 2 * (uint64_t)LARGE_BYTES, .memory_low = true};
+
+static void propose_large(uint64_t id)
+{
+    static const uint8_t payload[LARGE_BYTES];
+    nodes[id].core->opt.entry_bytes_max = sizeof payload;
+    core_turn(nodes[id].core, now, wall_ms(id));
+    cr_assert_eq(core_propose(nodes[id].core, bytes_of(payload, sizeof payload),
+                              ++cookie),
+                 0);
+    turn_end(&nodes[id]);
+}
+
+Test(monitor, an_omitted_node_drops_out_instead_of_copying_a_large_entry)
+{
+    uint64_t id = follower_id();
+    report(id, nearly_full);
+    work(leader_id(), HEALTH_OMIT_MS + 1000);
+    cr_assert_eq(nodes[id].applied, cookie);
+    propose_large(leader_id());
+    run(LEASE + 1000);
+    cr_assert_eq(nodes[leader_id()].applied, cookie);
+    cr_assert_eq(nodes[id].applied, cookie - 1);
+    cr_assert_not(status_of(id).lease);
+    cr_assert_eq(status_of(leader_id()).health.causes[id],
+                 CLUSTER_CAUSE_MEMORY);
+    cr_assert_lt(time_to_return(id), MONITOR_RETURN_MS + 1000);
+    cr_assert_eq(nodes[id].applied, cookie);
+}
+
+static uint64_t bytes_sent;
+
+static void send_and_count(void *ctx, uint64_t to, struct bytes bytes)
+{
+    bytes_sent += bytes.len;
+    world_send(ctx, to, bytes);
+}
+
+static void expect_no_repeats(uint64_t id)
+{
+    propose_large(leader_id());
+    run(1000);
+    nodes[leader_id()].core->opt.world.send = send_and_count;
+    run(5000);
+    cr_assert_lt(bytes_sent, LARGE_BYTES, "%d bytes", (int)bytes_sent);
+    cr_assert_lt(time_to_return(id), MONITOR_RETURN_MS + 1000);
+    cr_assert_eq(nodes[id].applied, cookie);
+}
+
+Test(monitor, entries_are_not_repeated_for_a_node_at_its_memory_limit)
+{
+    uint64_t id = follower_id();
+    drop_for_memory(id);
+    expect_no_repeats(id);
+}
+
+Test(monitor, a_large_entry_is_not_repeated_while_it_has_no_room)
+{
+    uint64_t id = follower_id();
+    report(id, nearly_full);
+    run(HEALTH_OMIT_MS + 1000);
+    expect_no_repeats(id);
+}
+
+Test(monitor, an_omitted_node_accepts_a_large_entry_that_fits)
+{
+    uint64_t id = follower_id();
+    report(id,
+           (struct resource_report){.memory_free = 10 * (uint64_t)LARGE_BYTES,
+                                    .memory_low = true});
+    run(HEALTH_OMIT_MS + 1000);
+    propose_large(leader_id());
+    run(LEASE + 1000);
+    cr_assert_eq(nodes[id].applied, cookie);
+    cr_assert(status_of(id).lease);
+}
+
+Test(monitor, a_small_voter_accepts_a_large_entry_if_the_majority_needs_it)
+{
+    uint64_t leader = leader_id();
+    uint64_t small = follower_id();
+    uint64_t lost = third_id();
+    report(small, nearly_full);
+    run(HEALTH_OMIT_MS + 1000);
+    link_set(lost, leader, false);
+    link_set(lost, small, false);
+    propose_large(leader);
+    run(3 * (uint64_t)LEASE + 1000);
+    cr_assert_eq(nodes[small].applied, cookie);
+    cr_assert(status_of(small).lease);
+}
+
 Test(monitor, a_dropped_voter_returns_at_once_if_the_majority_needs_it)
 {
     uint64_t leader = leader_id();
