@@ -356,6 +356,10 @@ int cluster_export(struct cluster *c, int fd)
         (void)close(fd); /* unused */
         return ERR_CLOSED;
     }
+    if (c->pressure.state_full) {
+        (void)close(fd); /* unused */
+        return ERR_NOSPACE;
+    }
     return snapshots_export(c->snapshots, fd, core_applied(c->core));
 }
 

@@ -88,7 +88,8 @@ int cluster_transfer(struct cluster *c, uint64_t id);
 /* Streams the state as it is now to a socket (non-blocking), which it takes and
  * closes at the end; a stream without its end record was broken off. ERR_BUSY
  * while another one runs. ERR_CLOSED without a lease and an open incarnation:
- * the state may be far behind then. */
+ * the state may be far behind then. ERR_NOSPACE while a checkpoint waits for
+ * disk space. */
 int cluster_export(struct cluster *c, int fd);
 void cluster_status(const struct cluster *c, struct cluster_status *out);
 /* No proposal can commit: this node cannot write its log for lack of space, and

@@ -27,6 +27,9 @@ void cluster_store_step(struct cluster *c, uint64_t now_ms)
     if (p->verdict.unpin || p->state_full) {
         snapshots_unpin(c->snapshots, p->usage.pinned);
     }
+    if (p->state_full) {
+        snapshots_fail_export(c->snapshots, "no space for the checkpoint");
+    }
     uint64_t before = p->usable.bytes;
     space_settle(&p->usable, p->verdict.usable, now_ms);
     if (core_lease_until(c->core) > clock_boot_ms()) {

@@ -16,6 +16,8 @@
 #include <unistd.h>
 
 #define PROGRESS_BYTES (16u << 20)
+/* The node writes a checkpoint before it sends the first byte. */
+#define STALL_TIMEOUT_S 300u
 
 struct backup {
     const char *file;
@@ -88,7 +90,9 @@ static int download(const struct control *c, struct backup *b)
                       "node, or retry when this one serves clients");
         return FAILED;
     }
-    int rc = api_download(&c->api, "/data/export", on_bytes, b, error);
+    struct api api = c->api;
+    api.timeout_s = STALL_TIMEOUT_S;
+    int rc = api_download(&api, "/data/export", on_bytes, b, error);
     if (b->shown > 0) {
         fputc('\n', stderr);
     }

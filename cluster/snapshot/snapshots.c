@@ -247,6 +247,13 @@ int snapshots_export(struct snapshots *s, int fd, uint64_t at_least)
     return 0;
 }
 
+void snapshots_fail_export(struct snapshots *s, const char *why)
+{
+    if (s->sending[0].state == SENDING_WAITS) {
+        sending_failed(&s->sending[0], why);
+    }
+}
+
 static bool any_sending(const struct snapshots *s, enum sending_state state)
 {
     for (uint64_t node = 0; node <= CLUSTER_NODES_MAX; node++) {

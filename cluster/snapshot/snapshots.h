@@ -68,6 +68,8 @@ void snapshots_skip(struct snapshots *s, uint64_t node);
 /* Writes a fresh checkpoint to a socket, as the stream of storage/snapshot.h;
  * takes fd, and closes it at the end. One at a time, ERR_BUSY else. */
 int snapshots_export(struct snapshots *s, int fd, uint64_t at_least);
+/* Ends an export that waits for its checkpoint, and logs the reason. */
+void snapshots_fail_export(struct snapshots *s, const char *why);
 bool snapshots_sending(const struct snapshots *s);
 /* One cannot begin without another checkpoint. */
 bool snapshots_waiting(const struct snapshots *s);

@@ -12,7 +12,7 @@ import mqtt
 from ctl import ctl
 from harness import PASSWORD, Cluster, wait_until
 from test_resources import QUOTA_EXCEEDED, alarms, metric
-from test_storage import data, small_disk
+from test_storage import control, data, small_disk
 from tier import deep_only
 
 MIB = 1 << 20
@@ -209,6 +209,20 @@ class BackupTest(unittest.TestCase):
             self.assertEqual(log_count(node, "backup cancelled"), 1)
             self.assertEqual(log_count(node, "no space"), 0)
             ctl(node, "backup", os.path.join(c.dir, "fast.backup"))
+
+    def test_a_backup_from_a_full_disk_fails_with_the_cause(self):
+        with cluster_on_disks(1, 64) as c:
+            node, file = c.nodes[0], os.path.join(c.dir, "backup")
+            self.assertEqual(publish_each(publisher(node), ["a", "b"], LARGE, True), 0)
+            with open(data(node, "other"), "wb", buffering=0) as f, contextlib.suppress(OSError):
+                for _ in range(64):
+                    f.write(bytes(MIB))
+            # The first backup starts the checkpoint that fails.
+            ctl(node, "backup", file, code=1)
+            self.assertIn("no space", node.tail())
+            self.assertIn("disk is full", ctl(node, "backup", file, code=1).stderr)
+            os.remove(data(node, "other"))
+            wait_until(lambda: control(node, "backup", file).returncode == 0, 30, "a backup")
 
 
 if __name__ == "__main__":

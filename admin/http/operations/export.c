@@ -185,6 +185,13 @@ static void export_done(struct request *q, struct job *j)
                       "when this one serves clients");
         return;
     }
+    if (e->rc == ERR_NOSPACE) {
+        request_error(q, 503, "SERVICE_UNAVAILABLE",
+                      "this node's disk is full, so it cannot write the "
+                      "checkpoint for a backup; free up disk space, or use "
+                      "another node");
+        return;
+    }
     if (e->rc != 0 || q->http->exporting != NULL) {
         request_error(
             q, 409, "CONFLICT",
