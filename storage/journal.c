@@ -220,6 +220,14 @@ int journal_create(struct journal **out, const char *directory, bool sync)
     return rc;
 }
 
+bool journal_exists(const char *directory)
+{
+    char *path = mem_printf("%s/" JOURNAL_FILE, directory);
+    bool exists = access(path, F_OK) == 0;
+    mem_free(path);
+    return exists;
+}
+
 /* ---- frames */
 
 /* Adds the records of the frame of `len` bytes at the end of j->frames. */
@@ -409,7 +417,12 @@ int journal_salvage(const char *directory, uint64_t generation,
     }
     struct journal *j = journal_new(fd, generation, false);
     j->repairs = true;
-    rc = salvage_frames(j, s);
+    if (generation != 0 || (read_blocks(j, BLOCK_BYTES) == 0 &&
+                            sector_generation(j->io, 0, &j->generation))) {
+        rc = salvage_frames(j, s);
+    }
+    /* Later entries may have gone to LMDB. */
+    s->end_lost |= generation == 0;
     journal_close(j);
     return rc;
 }

@@ -37,7 +37,9 @@ int journal_create(struct journal **out, const char *directory, bool sync);
  * ERR_DENIED, ERR_IO. */
 int journal_open(struct journal **out, const char *directory,
                  uint64_t generation, uint64_t first_index, bool sync);
-/* The journal's part of entry_log_salvage(); its entries start at s->next. */
+bool journal_exists(const char *directory);
+/* The journal's part of entry_log_salvage(); its entries start at s->next.
+ * `generation` 0: it is lost, and that of the first sector is used. */
 int journal_salvage(const char *directory, uint64_t generation,
                     struct log_salvage *s);
 /* NULL is allowed. */

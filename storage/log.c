@@ -96,6 +96,17 @@ static const struct entry_record *journaled(const struct entry_log *l,
     return l->journal != NULL ? journal_records(l->journal, n) : NULL;
 }
 
+/* LMDB takes a missing or empty file for a new one. A new log has no journal,
+ * because it gets one only after its first writes. */
+static int check_without_journal(const struct entry_log *l, MDB_txn *txn)
+{
+    MDB_stat raft = {0};
+    int rc = env_error(mdb_stat(txn, l->raft, &raft));
+    bool blank = raft.ms_entries == 0 && l->next == 1;
+    return rc == 0 && blank && journal_exists(env_path(l->env)) ? ERR_CORRUPT
+                                                                : rc;
+}
+
 /* Only reads it, so that a node starts on a full disk. */
 static int open_journal(struct entry_log *l, MDB_txn *txn)
 {
@@ -103,7 +114,7 @@ static int open_journal(struct entry_log *l, MDB_txn *txn)
     l->journal_first = l->next;
     int rc = read_number(txn, l->raft, RAFT_JOURNAL, &l->generation);
     if (rc != 0) {
-        return rc == ERR_NOTFOUND ? 0 : rc;
+        return rc == ERR_NOTFOUND ? check_without_journal(l, txn) : rc;
     }
     rc = journal_open(&j, env_path(l->env), l->generation, l->next, l->sync);
     l->journal = j;

@@ -75,19 +75,17 @@ static int read_log(struct env *env, MDB_txn *txn, uint64_t checkpoint,
     if (env_db(txn, "entries", MDB_INTEGERKEY, &entries) != 0 ||
         env_db(txn, "raft", 0, &raft) != 0 ||
         mdb_cursor_open(txn, entries, &cursor) != 0) {
-        s->end_lost = true;
-        return 0;
+        return journal_salvage(env_path(env), 0, s);
     }
     s->next = next_index(cursor, raft);
     int rc = read_entries(cursor, checkpoint, s);
     mdb_cursor_close(cursor);
     uint64_t generation = 0;
     int found = read_number(txn, raft, RAFT_JOURNAL, &generation);
-    if (rc == 0 && found == 0) {
-        return journal_salvage(env_path(env), generation, s);
+    if (rc != 0 || found == ERR_NOTFOUND) {
+        return rc;
     }
-    s->end_lost |= found != 0 && found != ERR_NOTFOUND;
-    return rc;
+    return journal_salvage(env_path(env), found == 0 ? generation : 0, s);
 }
 
 int entry_log_salvage(const struct env_options *opt, uint64_t checkpoint,
@@ -103,9 +101,8 @@ int entry_log_salvage(const struct env_options *opt, uint64_t checkpoint,
         rc = read_log(env, txn, checkpoint, s);
         mdb_txn_abort(txn);
     } else if (rc == ERR_CORRUPT || rc == ERR_IO) {
-        s->end_lost = true;
         error[0] = '\0';
-        rc = 0;
+        rc = journal_salvage(opt->path, 0, s);
     }
     env_close(env);
     return rc;

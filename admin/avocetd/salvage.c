@@ -7,7 +7,9 @@
 #include "cluster/offline/salvage.h"
 
 #include <inttypes.h>
+#include <signal.h>
 #include <stdio.h>
+#include <unistd.h>
 
 static struct machine_at at_of(const struct cluster_entry *e)
 {
@@ -137,6 +139,27 @@ static void print_report(const struct offline_options *opt,
            directory, log->index, opt->data_dir, opt->data_dir, directory);
 }
 
+/* LMDB trusts the structure of its pages, so damage there ends in a failed
+ * assertion or a bad address. Nothing is left that a new attempt cannot use. */
+static void on_crash(int sig)
+{
+    static const char text[] =
+        "avocetd: cannot salvage: unless an error above names another cause, "
+        "the structure of a data file is damaged; restore a backup\n";
+    ssize_t ignored = write(STDERR_FILENO, text, sizeof text - 1);
+    (void)ignored;
+    _exit(1);
+}
+
+static void explain_crashes(void)
+{
+    static const int signals[] = {SIGABRT, SIGBUS, SIGSEGV};
+    const struct sigaction action = {.sa_handler = on_crash};
+    for (size_t i = 0; i < sizeof signals / sizeof *signals; i++) {
+        (void)sigaction(signals[i], &action, NULL); /* cannot fail */
+    }
+}
+
 int daemon_salvage(const struct offline_options *opt, const char *directory,
                    char *error)
 {
@@ -152,6 +175,7 @@ int daemon_salvage(const struct offline_options *opt, const char *directory,
                                               .ctx = salvage,
                                               .level_max = MACHINE_LEVEL_MAX};
     struct offline_salvage_report log;
+    explain_crashes();
     int rc = offline_salvage(opt, directory, &salvager, &log, error);
     if (rc == 0) {
         print_report(opt, directory, salvage_report(salvage), &log);

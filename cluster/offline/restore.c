@@ -5,6 +5,9 @@
 #include "cluster/offline/steps.h"
 #include "storage/dir.h"
 
+#include <errno.h>
+#include <string.h>
+
 static int feed(struct snapshot_writer *w,
                 int (*next)(void *ctx, struct buf *out), void *ctx)
 {
@@ -128,17 +131,24 @@ int offline_check_empty(const struct offline_options *opt,
     return taken ? ERR_EXISTS : 0;
 }
 
+int offline_create_directory(const struct offline_options *opt, char *error)
+{
+    int rc = dir_create(opt->data_dir);
+    if (rc != 0) {
+        (void)snprintf(error, 256, "cannot create the directory %.160s: %s",
+                       opt->data_dir, strerror(errno));
+    }
+    return rc;
+}
+
 static int restore(const struct offline_options *opt, const struct places *p,
                    int (*next)(void *ctx, struct buf *out), void *ctx,
                    char *error)
 {
     int rc = offline_check_empty(opt, p, error);
+    rc = rc != 0 ? rc : offline_create_directory(opt, error);
     if (rc != 0) {
         return rc;
-    }
-    rc = dir_create(opt->data_dir);
-    if (rc != 0) {
-        return broken(error, opt->data_dir, rc);
     }
     struct snapshot_writer *w = NULL;
     struct env_options env = state_env_of(opt, p->staging);
@@ -149,6 +159,12 @@ static int restore(const struct offline_options *opt, const struct places *p,
     }
     rc = feed(w, next, ctx);
     snapshot_writer_close(w);
+    if (rc == ERR_NOSPACE || rc == ERR_FULL) {
+        (void)snprintf(
+            error, 256, "the backup does not fit in %.160s; %s", opt->data_dir,
+            rc == ERR_FULL ? "raise storage_map_size" : "free up disk space");
+        return rc;
+    }
     if (rc != 0) {
         (void)snprintf(error, 256, "the backup cannot be used: %s",
                        why_not(rc));

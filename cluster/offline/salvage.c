@@ -5,6 +5,8 @@
 #include "cluster/offline/steps.h"
 #include "storage/dir.h"
 
+#include <sys/stat.h>
+
 struct replay {
     const struct offline_salvager *user;
     struct offline_salvage_report *report;
@@ -79,6 +81,14 @@ static int apply_entry(struct replay *r, const struct entry_record *rec)
     return 0;
 }
 
+static int no_start(char *error)
+{
+    (void)snprintf(error, 256,
+                   "cannot salvage: there is no checkpoint, and the start of "
+                   "the log is missing; restore a backup");
+    return ERR_CORRUPT;
+}
+
 static int on_record(void *ctx, const struct entry_record *rec)
 {
     struct replay *r = ctx;
@@ -87,6 +97,9 @@ static int on_record(void *ctx, const struct entry_record *rec)
                                               : rec->term < r->at.term);
     if (r->outdated || rec->index <= r->at.index) {
         return 0;
+    }
+    if (r->at.index == 0 && rec->index > 1) {
+        return no_start(r->error);
     }
     if (rec->index > r->at.index + 1) {
         struct offline_salvage_report *report = r->report;
@@ -117,9 +130,7 @@ static int replay_log(const struct offline_options *opt, const char *path,
     r->report->repaired_entries = log.repaired;
     r->report->end_lost = log.end_lost || log.next <= checkpoint;
     if (rc == 0 && r->at.index == 0) {
-        (void)snprintf(r->error, 256, "%.160s holds no data to salvage",
-                       opt->data_dir);
-        return ERR_NOTFOUND;
+        return no_start(r->error);
     }
     struct consensus_config members;
     if (rc == 0 && consensus_config_decode(r->at.config, &members) == 0 &&
@@ -187,12 +198,37 @@ static int open_original(const struct offline_options *opt,
     return rc;
 }
 
+static bool is_same_file(const char *a, const char *b)
+{
+    struct stat first;
+    struct stat second;
+    return stat(a, &first) == 0 && stat(b, &second) == 0 &&
+           first.st_dev == second.st_dev && first.st_ino == second.st_ino;
+}
+
+static int check_outside(const char *directory, const struct places *original,
+                         char *error)
+{
+    if (!is_same_file(directory, original->state) &&
+        !is_same_file(directory, original->log)) {
+        return 0;
+    }
+    (void)snprintf(error, 256,
+                   "%.160s is part of the damaged data; name a new directory "
+                   "for the copy",
+                   directory);
+    return ERR_INVALID;
+}
+
 static int create_staging(const struct offline_options *opt,
                           const struct places *p, struct tables **out,
                           char *error)
 {
-    int rc = dir_create(opt->data_dir);
-    rc = rc != 0 ? rc : dir_remove(p->staging);
+    int rc = offline_create_directory(opt, error);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = dir_remove(p->staging);
     return rc != 0 ? broken(error, opt->data_dir, rc)
                    : open_state(opt, p->staging, 0, out, error);
 }
@@ -210,6 +246,7 @@ int offline_salvage(const struct offline_options *opt, const char *directory,
     struct tables *to = NULL;
     *report = (struct offline_salvage_report){0};
     int rc = open_original(opt, &original, &from, error);
+    rc = rc != 0 ? rc : check_outside(directory, &original, error);
     rc = rc != 0 ? rc : offline_check_empty(&target, &p, error);
     rc = rc != 0 ? rc : create_staging(&target, &p, &to, error);
     rc = rc != 0 ? rc : rebuild(opt, original.log, from, to, &r);

@@ -8,6 +8,8 @@
 /* ERR_EXISTS if the data directory holds a node's data. */
 int offline_check_empty(const struct offline_options *opt,
                         const struct places *p, char *error);
+/* Creates the data directory if it is missing, but not its parent. */
+int offline_create_directory(const struct offline_options *opt, char *error);
 /* Makes the finished state in p->staging that of a new one-node cluster. */
 int offline_found_cluster(const struct offline_options *opt,
                           const struct places *p, char *error);

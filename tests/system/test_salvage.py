@@ -187,6 +187,65 @@ class StateTest(SalvageCase):
         self.assertEqual(drain(node, "an-unusual-name", "t"), [b"kept"])
 
 
+class FileTest(SalvageCase):
+    """Whole pages and files are lost, as after a power cut or a file system repair."""
+
+    def crash(self):
+        """Returns a killed node and its messages. Only the first 50 are in the checkpoint."""
+        node = self.start()
+        subscribe(node, "meter", "t")
+        sent = [text.ljust(200) for text in numbered(b"m", 60)]
+        send(node, "t", sent[:50])
+        self.assertEqual(node.terminate(), 0)
+        checkpoint = path(node, STATE).read_bytes()
+        node.start()
+        node.wait_serving()
+        send(node, "t", sent[50:])
+        node.kill()
+        path(node, STATE).write_bytes(checkpoint)
+        return node, sent
+
+    def needs_a_backup(self, node):
+        report = offline(node, "salvage", f"{node.dir}/salvaged", code=1)
+        self.assertRegex(report.splitlines()[-1], "cannot salvage: .*restore a backup")
+
+    def test_emptied_files_are_not_a_new_node(self):
+        node, _ = self.crash()
+        for name in (STATE, LOG):
+            path(node, name).write_bytes(b"")
+        self.refuses_to_start(node)
+        self.needs_a_backup(node)
+        self.refuses_to_start(node)
+
+    def test_a_lost_checkpoint_needs_a_backup(self):
+        node, _ = self.crash()
+        path(node, STATE).write_bytes(b"")
+        self.needs_a_backup(node)
+
+    def test_a_zeroed_page_of_the_state_needs_a_backup(self):
+        node, sent = self.crash()
+        data = bytearray(path(node, STATE).read_bytes())
+        for at in range(0, len(data), BLOCK):
+            if sent[30] in data[at:at + BLOCK]:
+                data[at:at + BLOCK] = bytes(BLOCK)
+        path(node, STATE).write_bytes(data)
+        self.needs_a_backup(node)
+
+    def test_the_journal_is_read_without_the_rest_of_the_log(self):
+        node, sent = self.crash()
+        path(node, LOG).write_bytes(bytes(path(node, LOG).stat().st_size))
+        self.assertIn("lost: the log after", self.salvage(node))
+        self.assertEqual(drain(node, "meter", "t"), sent)
+
+    def test_a_wrong_target_is_named(self):
+        node = self.start()
+        self.assertEqual(node.terminate(), 0)
+        for name in ("state", "log/"):
+            self.assertIn("part of the damaged data",
+                          offline(node, "salvage", path(node, name), code=1))
+        self.assertIn("No such file", offline(node, "salvage", f"{node.dir}/no/copy", code=1))
+
+
 class LogTest(SalvageCase):
     """The node is killed, so that its latest changes are only in the log."""
 
