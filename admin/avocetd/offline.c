@@ -207,6 +207,10 @@ int daemon_offline(const struct config *cfg, const struct offline_order *order)
     }
     const char *written =
         order->task == OFFLINE_SALVAGE ? order->file : cfg->data_dir;
+    /* A command that failed may have replaced a file too. */
+    int returned = daemon_return_stores(cfg->data_dir,
+                                        rc == 0 ? written : cfg->data_dir);
+    rc = rc != 0 ? rc : returned;
     rc = rc != 0 ? rc : daemon_become_user(cfg->user, written, NULL);
     return rc == 0 ? 0 : 1;
 }

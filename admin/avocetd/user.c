@@ -1,6 +1,7 @@
 #include "admin/avocetd/user.h"
 
 #include "base/error.h"
+#include "cluster/offline/offline.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -89,4 +90,34 @@ int daemon_become_user(const char *user, const char *dir, const char *log)
         return ERR_DENIED;
     }
     return 0;
+}
+
+int daemon_return_stores(const char *data_dir, const char *dir)
+{
+    static const char *const stores[] = {"log", "state", "staging",
+                                         OFFLINE_ONLY_COPY};
+    struct stat st;
+    if (geteuid() != 0 || stat(data_dir, &st) != 0 || st.st_uid == 0) {
+        return 0;
+    }
+    const struct passwd owner = {.pw_uid = st.st_uid, .pw_gid = st.st_gid};
+    /* The owner may have put a link in place of the directory of a copy. */
+    int follow = strcmp(dir, data_dir) == 0 ? 0 : O_NOFOLLOW;
+    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC | follow);
+    if (fd < 0) {
+        return 0;
+    }
+    bool given = true;
+    for (size_t i = 0; given && i < sizeof stores / sizeof *stores; i++) {
+        /* A directory that is open to others was not made by avocetd. */
+        given = fstatat(fd, stores[i], &st, AT_SYMLINK_NOFOLLOW) != 0 ||
+                (st.st_mode & 0077) != 0 || give(fd, stores[i], &owner, 1);
+    }
+    if (!given) {
+        fprintf(stderr,
+                "avocetd: cannot give the files in %s to the owner of %s: %s\n",
+                dir, data_dir, strerror(errno));
+    }
+    (void)close(fd); /* read only */
+    return given ? 0 : ERR_DENIED;
 }

@@ -9,4 +9,9 @@
  * after a sentence on stderr. */
 int daemon_become_user(const char *user, const char *dir, const char *log);
 
+/* For an offline command that ran as root: gives the stores that it made in
+ * `dir` to the owner of the data directory `data_dir`. Does nothing for another
+ * user. 0, or ERR_DENIED after a message on stderr. */
+int daemon_return_stores(const char *data_dir, const char *dir);
+
 #endif

@@ -3,13 +3,17 @@ after losing the majority, and the journal."""
 import os
 import pathlib
 import re
+import shutil
 import subprocess
 import threading
+import time
 import unittest
 
 import mqtt
 from ctl import AVOCETCTL, ctl
 from harness import Cluster, wait_until
+from test_storage import small_disk
+from tier import deep_only
 from webserver import WebServer
 
 BLOCK = 4096
@@ -132,6 +136,57 @@ class BackupTest(unittest.TestCase):
             self.assertTrue(replaced.is_set())
             self.assertIn("another backup", done.stderr)
             self.assertEqual(file.read_bytes(), good)
+
+    @deep_only
+    def test_a_backup_waits_for_a_slow_checkpoint(self):
+        with Cluster(1) as cluster:
+            file = pathlib.Path(cluster.dir, "backup")
+            ctl(cluster.nodes[0], "backup", file)
+            good = file.read_bytes()
+
+            def answer(request):
+                request.wfile.write(b"HTTP/1.0 200 OK\r\n\r\n")
+                if request.command == "POST":
+                    time.sleep(25)
+                    request.wfile.write(good)
+                raise ConnectionAbortedError
+
+            ctl(self.serve(answer), "backup", "--force", file)
+
+
+@unittest.skipUnless(os.geteuid() == 0, "needs root")
+class RootTest(unittest.TestCase):
+    def test_offline_commands_leave_the_data_to_its_owner(self):
+        """The package's configuration has no `user`, because systemd sets it."""
+        with Cluster(1) as cluster:
+            node = cluster.nodes[0]
+            data, file = pathlib.Path(node.dir, "data"), pathlib.Path(cluster.dir, "backup")
+            ctl(node, "backup", file)
+            self.assertEqual(node.terminate(), 0)
+            for entry in (data, *data.rglob("*")):
+                shutil.chown(entry, "nobody")
+
+            def run(*words):
+                offline(node, *words)
+                self.assertEqual([entry for entry in data.rglob("*")
+                                  if entry.owner() != "nobody" and entry.name != "salvaged"], [])
+
+            run("compact")
+            run("salvage", data / "salvaged")
+            for name in ("log", "state"):
+                shutil.rmtree(data / name)
+            run("restore", file)
+
+    def test_a_restore_to_a_full_disk_does_not_blame_the_backup(self):
+        with Cluster(1) as cluster:
+            node = cluster.nodes[0]
+            file = pathlib.Path(cluster.dir, "backup")
+            subscribe(node, "meter", "t")
+            publish(node, "t", [bytes(2 << 20)])
+            ctl(node, "backup", file)
+            self.assertEqual(node.terminate(), 0)
+            with small_disk(os.path.join(node.dir, "data"), 1):
+                self.assertIn("free up disk space", offline(node, "restore", file, code=1))
 
 
 class JournalTest(unittest.TestCase):
