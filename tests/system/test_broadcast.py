@@ -3,7 +3,8 @@ import unittest
 
 import fleet
 import mqtt
-from harness import Cluster, wait_until
+from harness import Cluster, is_sanitized, wait_until
+from tier import deep_only
 
 SESSIONS = range(9000)  # more than any message is copied to at once
 SAMPLE = SESSIONS[::97]
@@ -73,6 +74,39 @@ class BroadcastTest(unittest.TestCase):
         client = mqtt.Client(self.cluster.leader().mqtt, "asker", version=5, timeout=60)
         self.assertEqual(client.publish("fleet/all", b"x", 1).reason, 0)
         self.expect([b"x"])
+
+
+@deep_only
+class MemoryTest(unittest.TestCase):
+    def test_a_burst_fits_small_nodes_also_after_a_crash(self):
+        """The nodes are killed after the first million of ten million copies.
+        tests/bench/broadcast.py runs the burst to its end."""
+        if is_sanitized():
+            self.skipTest("the sanitizer uses most of the memory")
+        sessions, sent = range(10000), payloads(1000)
+        with Cluster(3, options=["memory_limit 512MiB"]) as cluster:
+            def assert_within_limit():
+                for node in cluster.nodes:
+                    self.assertLess(node.rss_kb("VmHWM"), 512 << 10)
+
+            port, other = (node.mqtt for node in cluster.followers())
+            fleet.subscribe_and_leave(port, sessions, "prices")
+            with fleet.Bystander(other):
+                publisher = mqtt.Client(port, "publisher", timeout=120)
+                for payload in sent:
+                    publisher.publish("prices", payload, 1, wait=False)
+                for _ in sent[:100]:
+                    publisher.expect(mqtt.PUBACK)
+            assert_within_limit()
+            for node in cluster.nodes:
+                node.kill()
+            for node in cluster.nodes:
+                node.start()
+            for node in cluster.nodes:
+                node.wait_serving(120)
+            for got in fleet.collect(port, sessions[::499], 100):
+                self.assertEqual(got[:100], sent[:100])
+            assert_within_limit()
 
 
 if __name__ == "__main__":
