@@ -9,6 +9,7 @@
 
 /* Enough for peers that answer late; libraft's own 32 would be the rate. */
 enum { INFLIGHT_ENTRIES_MAX = 4096 };
+enum { SNAPSHOT_REQUEST_MS = 1000 };
 
 #define REPAIR ERROR_DAMAGE_ADVICE
 
@@ -216,6 +217,9 @@ static void start_core(struct consensus *c)
     raft_set_pre_vote(&c->raft, true);
     raft_set_election_timeout(&c->raft, c->opt.election_ms);
     raft_set_heartbeat_timeout(&c->raft, c->opt.heartbeat_ms);
+    /* libraft asks for no further snapshot until this has passed, if its own
+     * has changed meanwhile. consensus_stream() ignores needless requests. */
+    raft_set_install_snapshot_timeout(&c->raft, SNAPSHOT_REQUEST_MS);
     raft_set_max_inflight_entries(&c->raft, INFLIGHT_ENTRIES_MAX);
 }
 

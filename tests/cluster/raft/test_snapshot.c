@@ -79,6 +79,30 @@ static void checkpoint_after(size_t n, struct bytes config, uint64_t state)
                            config, 1, state);
 }
 
+/* libraft stops asking once its own snapshot is newer than the one that it last
+ * asked for. A heartbeat's phase decides whether that happens. */
+Test(consensus_snapshot, a_failed_stream_is_retried_after_a_checkpoint)
+{
+    struct buf encoded = config_encoded(3);
+    peer_restore_at(1, buf_bytes(&encoded), 10, 4, 4);
+    peer_restore_at(2, buf_bytes(&encoded), 10, 4, 4);
+    peer_create(3, 0);
+    link_set(1, 2, true);
+    link_set(1, 3, true);
+    cr_assert(elect(1, 5000));
+    pump(200);
+    for (size_t i = 1; i <= 10; i++) {
+        cr_assert_eq(peers[1].streams, i);
+        checkpoint_after(100, buf_bytes(&encoded), 32 << 20);
+        consensus_snapshot_sent(peers[1].raft, 3, false);
+        pump(995 + 5 * i); /* the pause after a failure has just ended */
+        checkpoint_after(1, buf_bytes(&encoded), 32 << 20);
+        pump(2500);
+    }
+    buf_close(&encoded);
+    all_destroy();
+}
+
 /* libraft needs the term of the last entry that a peer has. */
 Test(consensus_snapshot, who_lags_a_little_needs_no_snapshot)
 {
