@@ -31,6 +31,7 @@ PAUSE_US = 2 * SECOND
 RETURN_WAIT_US = 10 * SECOND
 RETURN_WAIT_MAX_US = 300 * SECOND
 ALARM_US = 1_250_000  # a node checks its alarms once a second, and the probes read them in 0.25 s
+ALARM_DECAY_US = 22 * SECOND  # the longest time in which a healed node's counter falls to 0
 ELECTION_TIMEOUT_US = 500_000
 HEARTBEAT_US = 50_000
 DISK_BYTES_PER_S = 200_000_000
@@ -101,7 +102,11 @@ class Progress:
                   refuses=f["kind"] in FILLS_A_DISK) for f in faults if "episode" not in f]
         self.holds = []  # when a sick node was allowed to hold the others back
         self.transfers = self.find_transfers()
-        self.elections, self.drops = self.find_elections(), self.find_drops()
+        self.drops = self.find_drops()
+        for time, node in self.drops:  # a drop can take effect just after the healing
+            for f in self.faults:
+                if node in f.sick and f.covers(time):
+                    f.end = max(f.end, self.serves_at(node, time))
 
     def described(self, key):
         return [item for episode in self.episodes for item in episode.get(key, ())]
@@ -253,19 +258,16 @@ class Progress:
         return elections
 
     def find_drops(self):
-        """(time, node) of each incarnation that ended, or whose node lost its lease."""
+        """(time, node) of each incarnation that ended."""
         drops, serving, ended = [], {}, set()
         for view in self.views:
-            for node, incarnation, live in view.members:
+            for node, incarnation, live in view.members if view.lease else ():
                 known = serving.get(node, 0)
-                if view.lease:
-                    lost = incarnation > known or (incarnation == known and not live)
-                else:
-                    lost = node == view.node
+                lost = incarnation > known or (incarnation == known and not live)
                 if lost and known and (node, known) not in ended:
                     ended.add((node, known))
                     drops.append((view.time, node))
-                if view.lease and live:
+                if live:
                     serving[node] = max(known, incarnation)
         return drops
 
@@ -294,13 +296,13 @@ class Progress:
 
     def check_membership(self):
         used = collections.Counter()
-        for time, node in sorted([(time, 0) for time in self.elections] + self.drops):
+        for time, node in sorted([(time, 0) for time in self.find_elections()] + self.drops):
             faults = [f for f in self.faults if f.covers(time)]
             if any(f.opaque or (f.restart and f.majority) for f in faults):
                 continue
             if node:
                 allowed = sum(self.drops_allowed(f) for f in faults if node in f.sick)
-                event = "node %d was dropped or lost its lease" % node
+                event = "node %d was dropped" % node
             else:
                 allowed, event = sum(bool(f.sick) for f in faults), "a leader was elected"
             key = (node, *(f.begin for f in faults))
@@ -308,6 +310,13 @@ class Progress:
             if used[key] > allowed:
                 self.unexplained("P5", time, "%s; the faults allow that %d times"
                                  % (event, allowed))
+        leases = dict.fromkeys(self.nodes, True)
+        for view in self.views:
+            lost = leases[view.node] and not view.lease
+            leases[view.node] = view.lease
+            if lost and not any(f.covers(view.time) for f in self.faults):
+                self.unexplained("P5", view.time, "node %d lost its lease without a fault"
+                                 % view.node)
 
     # ---- P6
 
@@ -343,8 +352,9 @@ class Progress:
         accused = set()
         for view in self.views:
             for node in self.nodes:
-                if node in accused or any(node in f.sick and f.covers(view.time)
-                                          for f in self.faults):
+                if node in accused or any(
+                        node in f.sick and f.begin <= view.time <= f.end + ALARM_DECAY_US
+                        for f in self.faults):
                     continue
                 if any(a.startswith("node_degraded") and names(a, node) for a in view.alarms):
                     accused.add(node)
@@ -365,8 +375,8 @@ class Progress:
     def check_returns(self):
         for f in self.faults:
             for node in f.sick if not f.opaque and self.probes else ():
-                served = self.serves_at(node, f.healed)
-                drops = sum(n == node and time < served for time, n in self.drops)
+                times = [time for time, n in self.drops if n == node and f.covers(time)]
+                served, drops = self.serves_at(node, max([f.healed, *times])), len(times)
                 wait_us = 0 if f.restart or not drops else min(RETURN_WAIT_US << drops - 1,
                                                                RETURN_WAIT_MAX_US)
                 limit_us = SETTLE_US + self.transfer_us(f.healed, f.state_bytes)

@@ -128,6 +128,9 @@ class Node(harness.Node):
             env=dict(os.environ, AVOCET_ADMIN_PASSWORD=harness.PASSWORD,
                      AVOCET_URL="http://%s:%d" % (self.host, self.http)))
 
+    def is_dropped(self):
+        return self.api("/status?format=json")[1]["broker_status"] == "dropped"
+
     def stored_bytes(self):
         return sum(os.path.getsize(os.path.join(self.disk.point, store,
                                                 "data.mdb"))

@@ -149,6 +149,8 @@ class Round:
                     c.publish("probe", b"", 1, retain=True)
                     c.disconnect()
                 except (AssertionError, mqtt.Closed):
+                    if n.is_dropped():  # just after its fault was healed
+                        self.cluster.recover()
                     return False
                 return True
             wait_for(publishes, 20, "I13: node %d acknowledges after all "

@@ -138,7 +138,7 @@ class CheckerTest(unittest.TestCase):
 
     def test_a_fault_without_a_description_excuses_only_its_own_time(self):
         def history():
-            made = History().elect(11).elect(12).drop(11, 14).stall(10, 22)
+            made = History().elect(11).elect(12).drop(11, 14).stall(10, 14).stall(20, 23)
             made.faults = [{"kind": "halves", "from": us(10), "undone": us(14), "to": us(15)}]
             return made
         self.expect(history().alarm(11, 22, "no_quorum"))
@@ -164,6 +164,7 @@ class CheckerTest(unittest.TestCase):
         history = History()
         history.views_of(20)[0]["lease"] = False
         self.expect(history, "P5")
+        self.expect(history.fault(19, 20, restart=True))
 
     def test_a_stall_of_the_machine_is_a_fault(self):
         progress = History().lag(19, 19.6).elect(20).stall(19, 21).check()
@@ -193,6 +194,17 @@ class CheckerTest(unittest.TestCase):
         self.expect(History().fault(10, 70, alarm=True), "P6")
         self.expect(History().fault(10, 70).drop(20, 70), "P6")
         self.expect(History().fault(10, 70, sick=(2,)).alarm(12, 70), "P6")
+
+    def test_an_alarm_outlasts_its_fault_only_while_the_counter_falls(self):
+        self.expect(History().fault(10, 30).alarm(12, 52))
+        self.expect(History().fault(10, 30).alarm(12, 53), "P6")
+
+    def test_a_drop_just_after_the_healing_belongs_to_the_fault(self):
+        def history(back):
+            return History().fault(10, 22).alarm(12, back).drop(23, back).fail(23, back, "closed",
+                                                                               [3])
+        self.expect(history(34))
+        self.expect(history(41), "P7")
 
     def test_a_healed_node_returns_within_its_wait(self):
         def history(back, *drops):

@@ -93,6 +93,9 @@ class Workload:
             if name != self.fleet[0] or self.ordered:  # else watch() has read it
                 self.collect(name, self.promised, "I1")
 
+    def note_transfer(self):
+        """A message enters the log: it is published, or read back from a backlog on disk."""
+
     # ---- building blocks
 
     def retry(self, action):
@@ -151,8 +154,7 @@ class Workload:
             sent = 0
             while waiting:
                 while sent < min(WINDOW, len(waiting)):
-                    if len(waiting[sent]) == LARGE_BYTES:
-                        self.transfers.append([now(), LARGE_BYTES])
+                    self.note_transfer()
                     client.publish(topic or self.topic, waiting[sent], 1, retain, wait=False)
                     sent += 1
                 if is_peak:
@@ -175,6 +177,8 @@ class Workload:
         missing = collections.OrderedDict.fromkeys(labels)
 
         def attempt(node):
+            self.note_transfer()
+            self.note_transfer()  # the leader reads one message ahead
             client = start_connect(node, name, DAY_S)
             receive(client, mqtt.CONNACK)
             acks = []
@@ -189,6 +193,7 @@ class Workload:
                         invariant, name, len(missing), len(labels), int(next(iter(missing)))))
                 assert packet.kind == mqtt.PUBLISH, packet
                 acks.append(struct.pack(">BBH", mqtt.PUBACK << 4, 2, packet.id))
+                self.note_transfer()
                 self.check_message(name, packet.payload, missing)
                 advance()
             client.send(b"".join(acks))
@@ -290,6 +295,9 @@ class Large(Workload):
     """A message of 16 MB for an offline session every 8 s."""
     every_s = 8
 
+    def note_transfer(self):
+        self.transfers.append([now(), LARGE_BYTES])
+
     def burst(self):
         self.promised += self.publish(self.payloads(1, LARGE_BYTES))
 
@@ -303,18 +311,18 @@ class Backlog(Workload):
 
 
 class Rewrite(Workload):
-    """800 retained messages of 50 KB are overwritten at 4 MB a second. A backup pins the old
+    """200 retained messages of 200 KB are overwritten at 4 MB a second. A backup pins the old
     ones."""
     sessions = 0
-    every_s = 0.0125
-    topics = 800
+    every_s = 0.05
+    topics = 200
 
     def prepare(self):
         for _ in range(self.topics):
             self.burst()
 
     def burst(self):
-        self.publish(self.payloads(1, 50_000), "mass/%d" % (self.sequence % self.topics), True)
+        self.publish(self.payloads(1, 200_000), "mass/%d" % (self.sequence % self.topics), True)
 
 
 WORKLOADS = {kind.__name__.lower(): kind
