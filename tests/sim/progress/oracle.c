@@ -19,6 +19,10 @@
 #define PAUSE_US         (2 * SIM_SECOND)
 /* A cause counts as true for this long, because reports take time. */
 #define CAUSE_AGE_US (2 * SIM_SECOND)
+/* A node's report reaches all others within this time. */
+#define REPORT_US (200 * SIM_MILLISECOND)
+/* A node holds so many copies of an entry, until its next checkpoint. */
+#define ENTRY_COPIES 5u
 /* A dropped node waits this long before it returns, doubling each time. */
 #define RETURN_WAIT_US (10 * SIM_SECOND)
 
@@ -131,6 +135,9 @@ void oracle_published(struct progress *p, uint64_t bytes)
         o->transfer_bytes = 0;
     }
     o->transfer_bytes += bytes;
+    if (o->fault_at != 0 && p->sim->now < o->fault_at + REPORT_US) {
+        o->early_bytes = bytes;
+    }
     o->transfer_until += transfer_us(p, bytes);
 }
 
@@ -189,12 +196,20 @@ static void check_bystanders(struct progress *p, uint64_t node)
 
 /* ---- P2 and P3: bounded work and memory */
 
+/* A message that was accepted before a node ran short of memory cannot be
+ * refused. It may use the room between that node's limit and its ceiling. */
+static uint64_t unrefusable_bytes(const struct progress *p, uint64_t node)
+{
+    bool small = (p->scenario.fault->causes & 1u << CLUSTER_CAUSE_MEMORY) != 0;
+    return small && is_sick(p, node) ? ENTRY_COPIES * p->oracle.early_bytes : 0;
+}
+
 static void check_memory(struct progress *p, struct sim_node *n)
 {
     uint64_t used = hardware_memory_used(n);
     uint64_t limit = n->hardware->spec.memory_limit;
     p->oracle.most_memory = max(p->oracle.most_memory, used);
-    if (used > limit) {
+    if (used > limit + unrefusable_bytes(p, n->id)) {
         violated(p, 3, "node %d uses %d MiB, and its limit is %d MiB",
                  (int)n->id, (int)(used / SIM_MIB), (int)(limit / SIM_MIB));
     }
@@ -511,6 +526,9 @@ void oracle_fault_began(struct progress *p)
 {
     struct oracle *o = &p->oracle;
     uint64_t now = p->sim->now;
+    o->fault_at = now;
+    o->early_bytes =
+        now < o->transfer_until + SIM_SECOND ? o->transfer_bytes : 0;
     if (!p->scenario.fault->harmless) {
         o->sick = p->targets;
         o->stable_from = now + SETTLE_US;

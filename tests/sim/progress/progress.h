@@ -159,6 +159,8 @@ struct oracle {
     uint64_t elections_before;
     uint64_t transfer_from, transfer_until; /* of the last large messages */
     uint64_t transfer_bytes;                /* their sum */
+    uint64_t fault_at;                      /* 0: no fault yet */
+    uint64_t early_bytes; /* of a message on its way when the fault began */
     uint64_t work_done, work_moved_at;
     uint64_t longest_wait, most_records, most_memory; /* for --verbose */
     char violations[SIM_PROPERTIES][160];             /* the first of each */

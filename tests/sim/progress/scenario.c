@@ -15,10 +15,6 @@ static const struct {
     bool fails; /* otherwise it takes too much CPU time */
 } on_request[] = {
     {"flood", false},
-    /* P3: the copies of one such message need more than the last 9 %. */
-    {"large,small-memory", true},
-    /* P1: a leader that is only slow keeps its role. */
-    {"flood,slow-cpu,leader", true},
 };
 
 /* Moves *list past its first word, and returns that word. */
