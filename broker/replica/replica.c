@@ -414,9 +414,26 @@ static void stop_step(struct replica *r)
     }
 }
 
+/* With space, the log catches up at full speed. If the checkpoint sat out its
+ * pause meanwhile, can_apply() would not bound the unwritten state. */
+static void retry_checkpoint(struct replica *r)
+{
+    bool awaited = r->awaits_disk;
+    r->awaits_disk = false;
+    if (checkpoint_full(r->checkpoint)) {
+        struct cluster_status status;
+        cluster_status(r->cluster, &status);
+        r->awaits_disk = status.disk.low;
+        if (awaited && !status.disk.low) {
+            checkpoint_retry(r->checkpoint);
+        }
+    }
+}
+
 /* Workers check for backpressure in each turn; any item wakes them. */
 static void pressure_step(struct replica *r)
 {
+    retry_checkpoint(r);
     cluster_set_state_full(r->cluster, checkpoint_full(r->checkpoint));
     unsigned load = r->installing ? 0 : replica_backlog_load(r);
     cluster_set_busy(r->cluster, load >= REPLICA_LOAD_BUSY);

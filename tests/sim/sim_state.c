@@ -279,6 +279,11 @@ bool checkpoint_full(const struct checkpoint *c)
     return h != NULL && h->process.checkpoint_write.no_space;
 }
 
+void checkpoint_retry(struct checkpoint *c)
+{
+    /* The simulated write has no pause to end. */
+}
+
 struct machine *sim_state_machine(const struct checkpoint *c)
 {
     return c->machine;

@@ -17,6 +17,8 @@
 #define SLICE_BYTES  (256u << 10) /* well below a millisecond */
 #define RETRY_MS     1000u
 #define RETRY_MAX_MS 30000u
+/* How often a write that waits for space looks for checkpoint_retry(). */
+#define RETRY_POLL_MS 100u
 #define ERROR_SIZE   512u
 
 /* Messages both ways. */
@@ -278,7 +280,8 @@ static int writer_timeout(const struct writer *w)
         return -1;
     }
     uint64_t now = clock_mono_ms();
-    return w->retry_at <= now ? 0 : (int)(w->retry_at - now);
+    uint64_t left_ms = w->retry_at <= now ? 0 : w->retry_at - now;
+    return (int)(left_ms < RETRY_POLL_MS ? left_ms : RETRY_POLL_MS);
 }
 
 static void writer_run(void *arg)
@@ -289,7 +292,8 @@ static void writer_run(void *arg)
         if (w->write != NULL && waits && (w->stop || w->load != NULL)) {
             answer_write(w, ERR_NOSPACE);
         }
-        if (w->write != NULL && clock_mono_ms() >= w->retry_at) {
+        bool full = atomic_load_explicit(&w->full, memory_order_relaxed);
+        if (w->write != NULL && (!full || clock_mono_ms() >= w->retry_at)) {
             try_write(w);
             continue;
         }
@@ -452,6 +456,11 @@ bool checkpoint_step(struct checkpoint *c, uint64_t now_ms, uint64_t log_bytes,
 bool checkpoint_full(const struct checkpoint *c)
 {
     return atomic_load_explicit(&c->writer.full, memory_order_relaxed);
+}
+
+void checkpoint_retry(struct checkpoint *c)
+{
+    atomic_store_explicit(&c->writer.full, false, memory_order_relaxed);
 }
 
 void checkpoint_ask(struct checkpoint *c)

@@ -49,6 +49,9 @@ bool checkpoint_step(struct checkpoint *c, uint64_t now_ms, uint64_t log_bytes,
                      bool hold);
 /* The state cannot be written for want of space. Any thread. */
 bool checkpoint_full(const struct checkpoint *c);
+/* There is space again: a write that waits for it is retried within 100 ms.
+ * checkpoint_full() is false until that attempt fails. */
+void checkpoint_retry(struct checkpoint *c);
 /* Cut one as soon as possible. */
 void checkpoint_ask(struct checkpoint *c);
 

@@ -11,6 +11,7 @@
 #include <event2/event.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <time.h>
 
 static const struct machine_options options = {.self = 1,
                                                .events = &silent_events};
@@ -374,6 +375,25 @@ Test(checkpoint, without_space_the_state_on_disk_stays_and_stopping_works)
     cr_assert_eq(checkpoint_final(n->checkpoint), ERR_NOSPACE);
     cr_assert_eq(n->done, 1);
     cr_assert_eq(expect_whole(n), index);
+    node_close(n);
+}
+
+/* By itself, the sixth attempt is followed by a pause of 30 s. */
+Test(checkpoint, a_retry_ends_the_pause_after_a_failed_write)
+{
+    struct node *n = node_open_map(1u << 20);
+    publish_many(n, 10000);
+    checkpoint_ask(n->checkpoint);
+    while (checkpoint_step(n->checkpoint, 1, 0, false)) {
+    }
+    for (int attempt = 1; attempt <= 7; attempt++) {
+        for (int i = 0; i < 2000 && !checkpoint_full(n->checkpoint); i++) {
+            (void)nanosleep(&(struct timespec){.tv_nsec = 10000000}, NULL);
+        }
+        cr_assert(checkpoint_full(n->checkpoint), "attempt %d", attempt);
+        checkpoint_retry(n->checkpoint);
+    }
+    cr_assert_eq(checkpoint_final(n->checkpoint), ERR_NOSPACE);
     node_close(n);
 }
 
