@@ -25,7 +25,7 @@ BACKUP_BYTES_PER_S = 500_000
 BACKGROUND = ("W1", "W2", "W3", "W5")  # their history is checked as in any round
 BACKGROUND_PACE = 0.15
 WATCH_S = 10  # a long episode goes on until the healed nodes must answer in time too
-RETURN_S = 200  # more than P7 allows after any episode
+RETURN_S = 100  # then the episode is given up; the checker applies the real limit
 
 
 def hung_disk(episode, nodes):
@@ -218,9 +218,13 @@ class Episode(Round):
 
     def wait_for_return(self):
         try:
+            deadline = time.monotonic() + RETURN_S
             for node in self.cluster.nodes:
-                assert node.alive(), "I14: node %d ended by itself: %s" % (node.number, node.tail())
-                node.wait_serving(RETURN_S)
+                while not node.serving():
+                    assert node.alive(), "I14: node %d ended: %s" % (node.number, node.tail())
+                    assert time.monotonic() < deadline, "run: node %d is still out %d s after " \
+                        "the fault" % (node.number, RETURN_S)
+                    time.sleep(0.05)
         finally:
             for fault in self.described["faults"]:
                 fault["end"] = now()

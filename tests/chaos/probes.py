@@ -236,10 +236,12 @@ class Sampler:
             if count % 2 == 0:
                 self.sample_memory()
             due = now() + SAMPLE_EVERY_US
-            await asyncio.sleep(SAMPLE_EVERY_US / 1e6)
-            waited_us = self.longest_wait_us()
-            end = now()
-            self.record("lag", min(due, end - waited_us), end)
+            try:
+                await asyncio.sleep(SAMPLE_EVERY_US / 1e6)
+            finally:  # the probes that are open at the end need their lag too
+                waited_us = self.longest_wait_us()
+                end = now()
+                self.record("lag", min(due, end - waited_us), end)
 
 
 async def main(path, setup):

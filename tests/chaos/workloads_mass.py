@@ -21,7 +21,7 @@ FULL_SIZE_S = 20  # shorter episodes have a third of the sessions
 
 
 class Failure(Exception):
-    """The text starts with the violated invariant or property."""
+    """The text starts with the violated invariant, or with "run" if the workload gave up."""
 
 
 def label(payload):
@@ -107,7 +107,7 @@ class Workload:
             except ERRORS as error:
                 deadline = deadline or time.monotonic() + PATIENCE_S
                 if time.monotonic() > deadline:
-                    raise Failure("P4: no node serves the workload: %r" % error) from error
+                    raise Failure("run: no node serves the workload: %r" % error) from error
                 self.nodes.rotate()
                 time.sleep(0.1)
 
@@ -281,7 +281,7 @@ class Expiry(Workload):
                     least, deadline = left, time.monotonic() + PATIENCE_S
                     advance()
                 if time.monotonic() > deadline:
-                    raise Failure("P4: %d sessions do not expire" % (least - before))
+                    raise Failure("run: %d sessions do not expire" % (least - before))
                 time.sleep(0.1)
 
     @staticmethod

@@ -13,7 +13,7 @@ import links
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 MARK = "AVOCET_CHAOS_WORLD"
-DISK_BYTES = 2 << 30  # sparse
+DISK_BYTES = 4 << 30  # sparse
 
 
 def command(*words):
