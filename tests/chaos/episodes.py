@@ -174,6 +174,7 @@ class Episode(Round):
             workload.prepare()
             self.disturb(workload, fault, nodes, target in ("majority", "all"))
             workload.verify()
+            workload.shrink()
         except Failure as failure:
             raise AssertionError(str(failure)) from failure
         finally:
@@ -230,5 +231,5 @@ class Episode(Round):
                 fault["end"] = now()
 
     def leave(self):
-        """The workload's sessions stay, because the next round has a new cluster."""
+        """Some of the workload's sessions stay, because the next round has a new cluster."""
         self.end_clients()

@@ -2,6 +2,7 @@
 healthy nodes, and reconnects after a restart."""
 import collections
 import contextlib
+import functools
 import socket
 import struct
 import threading
@@ -28,7 +29,7 @@ def label(payload):
     return payload[:16]
 
 
-def start_connect(node, client_id, expiry_s, will=None, window=1000):
+def start_connect(node, client_id, expiry_s, will=None, window=1000, clean=False):
     """Sends CONNECT, and does not wait for the answer. `will` is (topic, payload), and `window`
     is the client's Receive Maximum."""
     client = mqtt.Client(node.mqtt, version=5, connect=False, timeout=PATIENCE_S, host=node.host)
@@ -37,6 +38,7 @@ def start_connect(node, client_id, expiry_s, will=None, window=1000):
     flags, payload = 0, mqtt.text(client_id)
     if will is not None:
         flags, payload = 4 | 1 << 3, payload + b"\0" + mqtt.text(will[0]) + mqtt.text(will[1])
+    flags |= clean << 1
     header = mqtt.text("MQTT") + struct.pack(">BBHBBIBH", 5, flags, 0, 8, 0x11, expiry_s, 0x21,
                                              window)
     client.send(mqtt.packet(mqtt.CONNECT, 0, header + payload))
@@ -92,6 +94,16 @@ class Workload:
         for name in self.fleet[::-max(1, len(self.fleet) // SAMPLES)]:
             if name != self.fleet[0] or self.ordered:  # else watch() has read it
                 self.collect(name, self.promised, "I1")
+
+    def shrink(self):
+        """Ends all but a few sessions, because a node refuses to hash a large state."""
+        def end(names, node):
+            clients = [start_connect(node, name, 0, clean=True) for name in names]
+            for client in clients:
+                receive(client, mqtt.CONNACK)
+                client.close()
+        for first in range(SAMPLES, len(self.fleet), AT_ONCE):
+            self.retry(functools.partial(end, self.fleet[first:first + AT_ONCE]))
 
     def note_transfer(self):
         """A message enters the log: it is published, or read back from a backlog on disk."""
