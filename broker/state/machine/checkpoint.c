@@ -17,9 +17,9 @@
 #define SLICE_BYTES  (256u << 10) /* well below a millisecond */
 #define RETRY_MS     1000u
 #define RETRY_MAX_MS 30000u
+#define ERROR_SIZE   512u
 /* How often a write that waits for space looks for checkpoint_retry(). */
 #define RETRY_POLL_MS 100u
-#define ERROR_SIZE   512u
 
 /* Messages both ways. */
 enum job_type {
