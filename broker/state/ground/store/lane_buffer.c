@@ -69,6 +69,7 @@ void lane_buffers_close(struct lane_buffers *b)
 static struct journal_page *open_page(struct lanes *ls, size_t value_length)
 {
     struct lane_buffers *b = &ls->buffers;
+    assert(b->pages.prev != NULL);
     struct journal_page *page = page_at(b, b->pages.prev);
     if (page == NULL ||
         page->length + ENTRY_HEADER_BYTES + value_length > JOURNAL_PAGE_BYTES) {
