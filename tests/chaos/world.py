@@ -78,10 +78,12 @@ class Wires:
                 "eth0")
         command("ip", "-n", name, "link", "set", "eth0", "up")
         command("ip", "-n", name, "link", "set", "lo", "up")
+        # Linux's default congestion control, whatever the host uses. BBR keeps
+        # a link's old round trip for 10 s after a fault has made it longer.
         for other in self.nodes:
             for a, b in ((n, other), (other, n)):  # a cut has a better metric
                 command("ip", "-n", "n%d" % a, "route", "add", address(b),
-                        "via", address(254), "metric", "9")
+                        "via", address(254), "metric", "9", "congctl", "cubic")
         self.nodes.append(n)
 
     def cut(self, a, b):
