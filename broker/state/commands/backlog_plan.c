@@ -5,7 +5,6 @@
 #include "base/error.h"
 #include "base/mem.h"
 #include "broker/state/commands/backlog_refill.h"
-#include "broker/state/commands/fanout.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/route.h"
 
@@ -102,11 +101,11 @@ static bool plan_lane(const struct machine *m, const struct lane *lane,
 static bool waits_for_fanouts(const struct machine *m, const struct lane *lane)
 {
     if (lane->kind == LANE_GROUP) {
-        return machine_blocks_letters(m, groups_get(m->groups, lane->owner)) &&
+        return backlog_holds_group(m, groups_get(m->groups, lane->owner)) &&
                !backlog_disk_is_full(m);
     }
     return lane->request_count > 0 && lane->requests[0].replay &&
-           fanouts_hold_delayed(m);
+           backlog_fanouts_are_full(m, FANOUT_OF_DELAYED);
 }
 
 struct lane_read *backlog_plan(struct machine *m, uint64_t now_ms)

@@ -104,21 +104,3 @@ bool machine_propose_fanout(struct machine *m, struct buf *out)
                                           .fanout_max = MACHINE_FANOUT_MAX});
     return true;
 }
-
-static uint64_t memory_max(const struct machine *m)
-{
-    return backlog_memory_max(m) / ROUTE_FANOUT_MEMORY_DIVISOR;
-}
-
-bool fanouts_hold_delayed(const struct machine *m)
-{
-    return fanouts_bytes(m->fanouts, true) > memory_max(m) / 2;
-}
-
-bool fanouts_hold_wills(const struct machine *m)
-{
-    /* On a full disk no fan-out ends, and consumers need these commands to
-     * free it. Wills are in memory already. */
-    return fanouts_bytes(m->fanouts, true) > memory_max(m) &&
-           !backlog_disk_is_full(m);
-}

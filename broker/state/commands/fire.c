@@ -158,6 +158,7 @@ static void publish_due(struct machine *m, const struct delayed_view *v,
     machine_counted(m, COUNTER_MESSAGES_DELAYED_FIRED);
     const struct route_context context = {
         .publisher = v->client_id,
+        .delayed = true,
         .keep_unmatched = !machine_is_wanted(wanted, v->id) && msg->qos > 0 &&
                           !msg->retain && machine_level(m) >= 2};
     if (!machine_route(m, msg, machine_new_id(m), context) &&

@@ -254,10 +254,12 @@ static bool brings_unknown_will(struct machine *m, const struct session *s,
            machine_will_unknown(m, s);
 }
 
-static bool brings_blocked_will(struct machine *m, const struct command_open *o)
+static bool brings_blocked_will(struct machine *m, const struct session *s,
+                                const struct command_open *o)
 {
+    uint64_t resumed = s != NULL && !is_fresh(m, s, o) ? s->row.key : 0;
     return o->will.present && o->will.qos > 0 &&
-           machine_blocks_will(m, o->will.topic);
+           machine_blocks_will(m, resumed, o->will.topic);
 }
 
 static void open_refuse(struct machine *m, const struct opening *o,
@@ -333,7 +335,7 @@ void machine_do_open(struct machine *m, const struct command_open *c,
         open_refuse(m, &o, REASON_QUOTA_EXCEEDED, result);
         return;
     }
-    if (brings_blocked_will(m, c)) {
+    if (brings_blocked_will(m, s, c)) {
         machine_counted(m, COUNTER_FANOUTS_REFUSED);
         open_refuse(m, &o, REASON_SERVER_BUSY, result);
         return;

@@ -1,25 +1,22 @@
 #include "broker/state/commands/propose.h"
 
-#include "broker/state/commands/fanout.h"
 #include "broker/state/commands/fire.h"
 #include "broker/state/commands/settle.h"
-#include "broker/state/model/backlog.h"
+#include "broker/state/model/backlog_private.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/routing/route.h"
 
 uint64_t machine_next_fire(struct machine *m)
 {
     /* Late is better than lost. */
-    return backlog_disk_is_full(m) || fanouts_hold_delayed(m)
+    return backlog_disk_is_full(m) ||
+                   backlog_fanouts_are_full(m, FANOUT_OF_DELAYED)
                ? MACHINE_NEVER
                : delayed_next(m->delayed);
 }
 
 uint64_t machine_next_expire(struct machine *m)
 {
-    if (fanouts_hold_wills(m)) {
-        return MACHINE_NEVER;
-    }
     uint64_t sessions = wheel_next(m->timers);
     uint64_t retained = retained_next_expiry(m->retained);
     uint64_t groups = groups_next_due(m->groups);
@@ -273,8 +270,7 @@ bool machine_work(struct machine *m, struct machine_judge *judge,
                   struct buf *out)
 {
     bool any = false;
-    bool settles = !fanouts_hold_wills(m);
-    for (uint64_t node = 1; settles && node < MACHINE_NODES; node++) {
+    for (uint64_t node = 1; node < MACHINE_NODES; node++) {
         any |= propose_settle(m, node, judge, out);
     }
     if (wheel_count(m->ready) > 0 || wheel_count(m->garbage) > 0) {

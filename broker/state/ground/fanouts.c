@@ -26,7 +26,7 @@ struct fanouts {
     struct u64map last_of_publisher;
     struct u64map last_of_topic; /* by hash: a collision only adds order */
     struct ordered runnable;     /* those without blockers, by publisher */
-    uint64_t bytes[2];           /* by FANOUT_ACCEPTED */
+    uint64_t bytes[FANOUT_SOURCES];
 };
 
 static void encode(void *ctx, const struct row *row, struct buf *out)
@@ -151,7 +151,12 @@ static void review(struct fanouts *fs, struct fanout *f)
 
 static uint64_t *bytes_sum(struct fanouts *fs, const struct fanout *f)
 {
-    return &fs->bytes[(f->flags & FANOUT_ACCEPTED) != 0];
+    if ((f->flags & FANOUT_ACCEPTED) == 0) {
+        return &fs->bytes[FANOUT_OF_PUBLISHER];
+    }
+    return &fs->bytes[(f->flags & FANOUT_DELAYED) != 0
+                          ? FANOUT_OF_DELAYED
+                          : FANOUT_OF_WILL_OR_LETTER];
 }
 
 /* Adds it behind all others; the caller sets its row up. */
@@ -264,9 +269,9 @@ uint64_t fanout_bytes(const struct fanout *f)
            f->group_count * sizeof *f->groups;
 }
 
-uint64_t fanouts_bytes(const struct fanouts *fs, bool accepted)
+uint64_t fanouts_bytes(const struct fanouts *fs, enum fanout_source source)
 {
-    return fs->bytes[accepted];
+    return fs->bytes[source];
 }
 
 /* ---- rows */

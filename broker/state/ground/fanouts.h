@@ -26,7 +26,17 @@ enum fanout_flag {
     FANOUT_LETTER = 1u << 1,   /* unless it is matched, it is a dead letter */
     FANOUT_MATCHED = 1u << 2,  /* a receiver has it */
     FANOUT_MISSED = 1u << 3,   /* a queue was at its bound */
-    FANOUT_FLAGS = (1u << 4) - 1
+    FANOUT_DELAYED = 1u << 4,  /* a delayed message; it is accepted too */
+    FANOUT_FLAGS = (1u << 5) - 1
+};
+
+/* Each source has its own share of memory, and waits only for its own fan-outs.
+ * So none can starve another. */
+enum fanout_source {
+    FANOUT_OF_PUBLISHER,
+    FANOUT_OF_DELAYED,
+    FANOUT_OF_WILL_OR_LETTER,
+    FANOUT_SOURCES
 };
 
 struct fanout {
@@ -50,7 +60,7 @@ struct fanouts;
 struct fanouts *fanouts_create(struct rows *rs, struct bodies *bodies);
 void fanouts_destroy(struct fanouts *fs);
 
-/* Would a new message have to wait for an earlier one? */
+/* Would a new message have to wait for an earlier one? Publisher 0: none. */
 bool fanouts_precede(const struct fanouts *fs, uint64_t publisher,
                      struct bytes topic);
 /* Does the credit cover copies on disk for so many receivers? */
@@ -78,8 +88,8 @@ void fanouts_remove(struct fanouts *fs, struct fanout *f);
 uint64_t fanouts_count(const struct fanouts *fs);
 /* Memory that a fan-out holds, in bytes; it is equal on all replicas. */
 uint64_t fanout_bytes(const struct fanout *f);
-/* The sum for those with FANOUT_ACCEPTED, or for the others. */
-uint64_t fanouts_bytes(const struct fanouts *fs, bool accepted);
+/* The sum for one source. */
+uint64_t fanouts_bytes(const struct fanouts *fs, enum fanout_source source);
 
 /* Loads rows in order of key, after the bodies. Returns 0 or ERR_CORRUPT. */
 int fanouts_load(struct fanouts *fs, uint64_t key, struct bytes value);

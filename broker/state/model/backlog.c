@@ -44,11 +44,6 @@ static uint64_t memory_max(const struct machine *m)
     return max != 0 ? max : BACKLOG_MEMORY_DEFAULT;
 }
 
-uint64_t backlog_memory_max(const struct machine *m)
-{
-    return memory_max(m);
-}
-
 static uint64_t memory_used(const struct machine *m)
 {
     return bodies_queued_bytes(m->bodies);
@@ -62,6 +57,23 @@ static bool memory_is_ample(const struct machine *m)
 bool backlog_wants_shelving(const struct machine *m)
 {
     return machine_level(m) >= 2 && memory_used(m) > memory_max(m) / 8 * 5;
+}
+
+bool backlog_fanouts_are_full(const struct machine *m,
+                              enum fanout_source source)
+{
+    static const unsigned divisors[FANOUT_SOURCES] = {
+        [FANOUT_OF_PUBLISHER] = 8,
+        [FANOUT_OF_DELAYED] = 16,
+        [FANOUT_OF_WILL_OR_LETTER] = 4};
+    return fanouts_bytes(m->fanouts, source) > memory_max(m) / divisors[source];
+}
+
+bool backlog_holds_group(const struct machine *m, const struct group *g)
+{
+    return g->policy.dead_letter.len > 0 &&
+           backlog_fanouts_are_full(m, FANOUT_OF_WILL_OR_LETTER) &&
+           fanouts_precede(m->fanouts, 0, g->policy.dead_letter);
 }
 
 void backlog_review_limits(struct machine *m)
@@ -430,6 +442,7 @@ enum backlog_outcome backlog_enqueue_group(struct machine *m, struct group *g,
         machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_BACKLOG_FULL, 1);
         return BACKLOG_MISSED;
     }
+    to = backlog_holds_group(m, g) ? BACKLOG_TO_LANE : to;
     bool rejects = g->policy.overflow == SHARE_REJECT;
     bool passes = rejects && (accepted || admission == BACKLOG_ADMITTED);
     if (passes && to == BACKLOG_TO_HEAD) {

@@ -11,8 +11,6 @@ struct head_size {
     uint64_t count, bytes;
 };
 
-/* The bound of all heads, in bytes. */
-uint64_t backlog_memory_max(const struct machine *m);
 /* Call when m->limits has changed, and once for a new machine. */
 void backlog_review_limits(struct machine *m);
 
@@ -51,6 +49,13 @@ enum backlog_outcome backlog_enqueue_group(struct machine *m, struct group *g,
  * is entitled to? Then the publisher is refused. */
 bool backlog_blocks_session(const struct machine *m, const struct session *s);
 bool backlog_blocks_group(const struct machine *m, const struct group *g);
+
+/* Do this source's fan-outs hold its share of the heads' memory bound? */
+bool backlog_fanouts_are_full(const struct machine *m,
+                              enum fanout_source source);
+/* Would its dead letters add to fan-outs that are full? It then refuses
+ * publishers, and keeps all other messages on disk. */
+bool backlog_holds_group(const struct machine *m, const struct group *g);
 
 /* The size up to which REFILL fills a head. */
 struct head_size backlog_refill_size(const struct machine *m);

@@ -252,6 +252,7 @@ bool letters_replay(struct machine *m, const struct lane *lane,
     bool taken = false;
     if (is_unmatched(name)) {
         const struct route_context context = {
+            .delayed = true,
             .keep_unmatched = !machine_is_wanted(wanted, record->id)};
         taken = machine_route(m, msg, machine_new_id(m), context) ||
                 !context.keep_unmatched;

@@ -230,6 +230,7 @@ static struct route_result route(struct routing *r, const struct plan *plan)
         rest.groups = m->group_ids;
         rest.flags =
             (r->admission == BACKLOG_ACCEPTED ? FANOUT_ACCEPTED : 0u) |
+            (plan->context.delayed ? FANOUT_DELAYED : 0u) |
             (plan->context.keep_unmatched && !r->matched ? FANOUT_LETTER : 0u);
         result.fanout_bytes =
             (uint32_t)fanout_bytes(fanouts_add(m->fanouts, &rest));
@@ -253,20 +254,11 @@ bool machine_route(struct machine *m, struct message *msg, uint64_t id,
     return r.matched || plan.deferred;
 }
 
-static bool accepted_overflow(const struct machine *m)
+bool machine_blocks_will(struct machine *m, uint64_t session,
+                         struct bytes topic)
 {
-    return fanouts_bytes(m->fanouts, true) >
-           backlog_memory_max(m) / ROUTE_FANOUT_MEMORY_DIVISOR * 2;
-}
-
-static bool topic_has_fanout(const struct machine *m, struct bytes topic)
-{
-    return fanouts_precede(m->fanouts, 0, topic); /* 0 is no publisher */
-}
-
-bool machine_blocks_will(struct machine *m, struct bytes topic)
-{
-    if (!accepted_overflow(m) || !topic_name_valid(topic)) {
+    if (!backlog_fanouts_are_full(m, FANOUT_OF_WILL_OR_LETTER) ||
+        !topic_name_valid(topic)) {
         return false;
     }
     filter_index_match(m->subs.index, topic, &m->matches);
@@ -276,13 +268,8 @@ bool machine_blocks_will(struct machine *m, struct bytes topic)
         const struct group *g = groups_get(m->groups, m->group_ids[i]);
         receivers += g != NULL && g->durable;
     }
-    return receivers > MACHINE_RECEIVERS_FREE || topic_has_fanout(m, topic);
-}
-
-bool machine_blocks_letters(const struct machine *m, const struct group *g)
-{
-    return g->durable && g->policy.dead_letter.len > 0 &&
-           accepted_overflow(m) && topic_has_fanout(m, g->policy.dead_letter);
+    return receivers > MACHINE_RECEIVERS_FREE ||
+           fanouts_precede(m->fanouts, session, topic);
 }
 
 void machine_note_wanted(const struct machine *m, uint64_t id,
@@ -350,9 +337,7 @@ static bool meets_limit(struct routing *r, const struct plan *plan, bool whole)
         machine_dropped(m, COUNTER_DROPPED_STORAGE_FULL, 1);
         return true;
     }
-    if (plan->deferred &&
-        fanouts_bytes(m->fanouts, false) >=
-            backlog_memory_max(m) / ROUTE_FANOUT_MEMORY_DIVISOR) {
+    if (plan->deferred && backlog_fanouts_are_full(m, FANOUT_OF_PUBLISHER)) {
         machine_dropped(m, COUNTER_DROPPED_QUOTA, 1);
         machine_counted(m, COUNTER_FANOUTS_REFUSED);
         return true;
@@ -366,7 +351,7 @@ static bool meets_limit(struct routing *r, const struct plan *plan, bool whole)
         bool ready =
             !whole && g != NULL && g->ready.count > 0 && group_waiting(g) == 0;
         met = g != NULL && ((!ready && groups_reject(g, msg)) ||
-                            machine_blocks_letters(m, g));
+                            (g->durable && backlog_holds_group(m, g)));
     }
     if (met) {
         machine_dropped(m, COUNTER_DROPPED_QUOTA, 1);

@@ -6,14 +6,11 @@
 
 #include "broker/state/model/events.h"
 
-/* A publisher whose message needs a fan-out is refused while those of all
- * publishers hold this fraction of the heads' memory bound. */
-#define ROUTE_FANOUT_MEMORY_DIVISOR 8u
-
 struct route_context {
     struct bytes publisher; /* its client id; empty if the command lacks it */
     uint64_t skip_group;    /* does not get the message; 0: none */
     bool keep_unmatched; /* a fan-out that serves none leaves a dead letter */
+    bool delayed;        /* the source of its fan-out is FANOUT_OF_DELAYED */
 };
 
 struct route_result {
@@ -38,11 +35,10 @@ uint8_t machine_route_group(struct machine *m, struct message *msg, uint64_t id,
  * replicas know has it, or a fan-out. */
 bool machine_route(struct machine *m, struct message *msg, uint64_t id,
                    struct route_context context);
-/* Such messages cannot be refused, so their sources are stopped instead, while
- * their fan-outs hold twice the publishers' share of memory. True if that
- * applies to a new will for this topic, or to a group's dead letters. */
-bool machine_blocks_will(struct machine *m, struct bytes topic);
-bool machine_blocks_letters(const struct machine *m, const struct group *g);
+/* A will cannot be refused, so its CONNECT is. True if the fan-outs of wills
+ * are full, and this one would add to them. `session`: 0 for a new one. */
+bool machine_blocks_will(struct machine *m, uint64_t session,
+                         struct bytes topic);
 /* A cluster of one keeps the subscriptions of clean sessions out of the log.
  * So a command that publishes stored messages lists the ids (uvarints) of those
  * that such a subscription matches. The proposer appends to the list with the

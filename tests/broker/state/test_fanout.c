@@ -314,6 +314,74 @@ Test(fanout, clients_that_keep_losing_their_connections_are_refused)
     cr_assert_neq(open_with_will(201, "status/201"), 0);
 }
 
+/* Clients lose their connections until one is refused. */
+static void flood_with_wills(uint64_t *conn)
+{
+    use_credit();
+    for (uint64_t s = 1; s != 0; ++*conn) {
+        cr_assert_lt(pending(), TOO_MANY);
+        s = open_with_will(*conn, "status");
+        if (s != 0) {
+            (void)CLOSE(f, .node = 1, .conn = *conn, .session = s);
+        }
+    }
+}
+
+static void lead(void)
+{
+    struct buf batch = {0};
+    (void)machine_propose_fire(f->m[0], f->at.stamp_ms, 1, NULL, &batch);
+    (void)machine_propose_expire(f->m[0], f->at.stamp_ms, 1, NULL, &batch);
+    (void)machine_work(f->m[0], NULL, &batch);
+    if (batch.len > 0) {
+        (void)fixture_batch(f, 1, buf_bytes(&batch));
+    }
+    buf_close(&batch);
+}
+
+Test(fanout, a_lasting_flood_of_wills_stops_no_duty_of_the_leader)
+{
+    subscribe_all("status", false);
+    (void)subscriber(SESSIONS, "timer", false);
+    (void)fixture_setting(f, "queue_memory_max", SMALL_MEMORY);
+    (void)PUBLISH(f, .topic = "timer", .payload = "late", .qos = 1,
+                  .delayed = true, .delay_ms = 1);
+    uint64_t brief =
+        OPEN(f, .node = 1, .conn = 50, .client = "brief", .expiry_s = 1);
+    (void)CLOSE(f, .node = 1, .conn = 50, .session = brief);
+    (void)OPEN(f, .node = 2, .conn = 51, .client = "lost");
+    fixture_down(f, 2, 1);
+    for (uint64_t second = 0, conn = 100; second < 5; second++) {
+        f->at.stamp_ms += 1000;
+        flood_with_wills(&conn);
+        slice(SESSIONS);
+        lead();
+    }
+    cr_expect_eq(delayed_count(f->m[0]->delayed), 0, "FIRE");
+    cr_expect_null(session_by_name(f->m[0], bytes_str("brief")), "EXPIRE");
+    cr_expect_null(session_by_name(f->m[0], bytes_str("lost")), "SETTLE");
+}
+
+Test(fanout, wills_that_wait_behind_their_own_session_are_bounded)
+{
+    subscribe_all("wide", false);
+    (void)subscriber(SESSIONS, "narrow/+", false);
+    (void)fixture_setting(f, "queue_memory_max", SMALL_MEMORY);
+    use_credit();
+    char topic[24] = "wide";
+    for (uint64_t conn = 100, s = 1; s != 0; conn++) {
+        cr_assert_lt(pending(), TOO_MANY);
+        s = OPEN(f, .node = 1, .conn = conn, .client = "mortal",
+                 .expiry_s = 100, .will = topic, .will_qos = 1);
+        if (s != 0) {
+            (void)CLOSE(f, .node = 1, .conn = conn, .session = s);
+        }
+        (void)snprintf(topic, sizeof topic, "narrow/%u", (unsigned)conn);
+    }
+    cr_assert_eq(effect_at(f, EFFECT_CLOSE, 0)->reason, REASON_SERVER_BUSY);
+    cr_assert_neq(open_with_will(200, topic), 0, "another client");
+}
+
 /* Returns false if the member has no message to reject. */
 static bool reject(uint64_t member, uint64_t seq)
 {
@@ -364,6 +432,46 @@ Test(fanout, dead_letters_that_pile_up_keep_the_backlog_of_their_group_on_disk)
         }
         cr_assert_lt(pending(), TOO_MANY);
     }
+}
+
+Test(fanout, dead_letters_are_bounded_if_their_messages_cannot_be_refused)
+{
+    const uint64_t jobs = 3 * (uint64_t)TOO_MANY;
+    uint64_t member = start_group_with_letters();
+    uint64_t seq = 1;
+    for (uint64_t conn = 200; conn < 200 + jobs; conn++) {
+        uint64_t s = open_with_will(conn, "jobs");
+        (void)CLOSE(f, .node = 1, .conn = conn, .session = s);
+        if (effects_of(f, EFFECT_DELIVER) > 0) {
+            cr_assert(reject(member, seq++));
+        }
+        cr_assert_lt(pending(), TOO_MANY);
+    }
+    for (; seq <= jobs; seq++) {
+        slice(UINT32_MAX);
+        (void)fixture_refill(f);
+        cr_assert(reject(member, seq), "none is lost");
+    }
+}
+
+Test(fanout, a_will_waits_for_room_on_disk_and_is_not_lost)
+{
+    subscribe_all("status", true);
+    (void)subscriber(SESSIONS, "filler", false);
+    (void)fixture_setting(f, "queue_head_max", "1");
+    for (unsigned i = 0; i < 10; i++) {
+        (void)publish(1, "filler", "x");
+    }
+    (void)fixture_setting(f, "queue_disk_max", "100");
+    use_credit();
+    uint64_t s = open_with_will(100, "status");
+    (void)CLOSE(f, .node = 1, .conn = 100, .session = s);
+    cr_assert_eq(pending(), 1);
+    cr_assert_not(leader_has_a_slice());
+    (void)fixture_setting(f, "queue_disk_max", "");
+    cr_assert(leader_has_a_slice());
+    slice(UINT32_MAX);
+    cr_assert_eq(effects_of(f, EFFECT_DELIVER), SESSIONS);
 }
 
 /* ---- bounded work for events that happen together */
