@@ -149,7 +149,10 @@ static struct plan plan_of(const struct routing *r,
         return plan;
     }
     if (plan.publisher == 0) {
-        plan.publisher = machine_identity(context.publisher);
+        /* A dead letter's publisher is its group. */
+        plan.publisher = context.skip_group != 0
+                             ? context.skip_group
+                             : machine_identity(context.publisher);
     }
     plan.receivers = receivers_count(m);
     for (size_t i = 0; i < plan.groups; i++) {

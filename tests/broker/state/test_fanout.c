@@ -454,6 +454,15 @@ Test(fanout, dead_letters_are_bounded_if_their_messages_cannot_be_refused)
     }
 }
 
+Test(fanout, dead_letters_do_not_delay_a_publisher_without_a_client_id)
+{
+    uint64_t member = start_group_with_letters();
+    (void)subscriber(SESSIONS, "narrow", true);
+    (void)publish(1, "jobs", "x");
+    cr_assert(reject(member, 1));
+    cr_assert_eq(publish(0, "narrow", "x").fanout_bytes, 0);
+}
+
 Test(fanout, a_will_waits_for_room_on_disk_and_is_not_lost)
 {
     subscribe_all("status", true);
