@@ -73,6 +73,7 @@ struct replica {
     bool paused;          /* cluster_paused(), in the last turn */
     bool alone, installing;
     bool apply_waits; /* for a checkpoint */
+    bool omitted;     /* as last passed to can_apply() */
     bool awaits_disk; /* a checkpoint failed, and the disk is low */
     bool stopping, stop_graceful;
     uint64_t stop_deadline_ms;

@@ -86,12 +86,14 @@ static void apply(void *ctx, const struct cluster_entry *e)
 }
 
 /* Bounds memory while a log is replayed, and if the leader's pacing is late.
- * Without space no checkpoint will come, and later entries may free some. */
-static bool can_apply(void *ctx)
+ * Without space no checkpoint will come. The cluster then refuses new data for
+ * this node, which goes on for its consumers. It does not for an omitted one. */
+static bool can_apply(void *ctx, bool omitted)
 {
     struct replica *r = ctx;
+    r->omitted = omitted;
     r->apply_waits = replica_backlog_load(r) >= REPLICA_LOAD_STOP &&
-                     !checkpoint_full(r->checkpoint);
+                     (omitted || !checkpoint_full(r->checkpoint));
     return !r->apply_waits;
 }
 
@@ -477,7 +479,7 @@ static bool before_sleep(void *ctx)
                           retained_count(machine_retained(r->machine)),
                           memory_order_relaxed);
     stop_step(r);
-    more |= r->apply_waits && can_apply(r);
+    more |= r->apply_waits && can_apply(r, r->omitted);
     more |= r->proposals.building != NULL;
     return more || !inbox_sleep(r->inbox);
 }

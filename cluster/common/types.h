@@ -57,8 +57,9 @@ struct cluster_events {
     void (*apply)(void *ctx, const struct cluster_entry *e);
 
     /* Asked before each entry. False: the state machine has too much that no
-     * checkpoint has yet; a later turn asks again. May be NULL. */
-    bool (*can_apply)(void *ctx);
+     * checkpoint has yet; a later turn asks again. `omitted`: the others go on
+     * without this node, so it may wait for as long as it needs. May be NULL. */
+    bool (*can_apply)(void *ctx, bool omitted);
 
     /* Live set, by log position (index, stamp): a node's incarnation went live
      * or was closed. A node that comes up again without having been declared

@@ -361,7 +361,8 @@ static bool can_apply(const struct core *c)
 {
     return !c->installing && c->applied < consensus_commit(c->raft) &&
            !monitor_is_frozen(c) &&
-           (c->events->can_apply == NULL || c->events->can_apply(c->ctx));
+           (c->events->can_apply == NULL ||
+            c->events->can_apply(c->ctx, monitor_is_omitted(c)));
 }
 
 bool core_apply(struct core *c, unsigned max)
@@ -626,8 +627,8 @@ bool core_install(struct core *c, struct bytes position)
 {
     struct position p;
     if (c->installing || monitor_is_frozen(c) ||
-        position_decode(position, &p) != 0 ||
-        p.index <= c->applied || p.roster.level > c->opt.level ||
+        position_decode(position, &p) != 0 || p.index <= c->applied ||
+        p.roster.level > c->opt.level ||
         (c->origin != 0 && p.origin != c->origin)) {
         return false;
     }

@@ -268,6 +268,13 @@ void monitor_receive_answer(struct core *c, const struct lease_answer *a)
     accept_verdict(c, &a->health);
 }
 
+bool monitor_is_omitted(const struct core *c)
+{
+    const struct monitor *m = &c->monitor;
+    return (m->suspended || (m->verdict.nodes.omitted & self_bit(c)) != 0) &&
+           !m->verdict.needs_all && !core_is_leader(c);
+}
+
 bool monitor_is_frozen(const struct core *c)
 {
     return c->monitor.suspended && c->reports[c->opt.id].memory_full &&

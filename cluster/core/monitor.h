@@ -76,6 +76,9 @@ void monitor_receive_probe(struct core *c, uint64_t node, struct reader *in);
 struct health_report monitor_report(const struct core *c);
 /* An answer of the current leader has arrived. */
 void monitor_receive_answer(struct core *c, const struct lease_answer *a);
+/* True on a follower that is omitted or dropped, unless the majority needs it.
+ */
+bool monitor_is_omitted(const struct core *c);
 /* True on a dropped node at its memory limit. It must not accept or apply
  * entries, or load a snapshot. */
 bool monitor_is_frozen(const struct core *c);

@@ -386,10 +386,11 @@ static void on_removed(void *ctx)
     }
 }
 
-static bool can_apply(void *ctx)
+static bool can_apply(void *ctx, bool omitted)
 {
     const struct sim_node *n = ctx;
-    return n->events->can_apply == NULL || n->events->can_apply(n->events_ctx);
+    return n->events->can_apply == NULL ||
+           n->events->can_apply(n->events_ctx, omitted);
 }
 
 const struct cluster_events sim_events = {

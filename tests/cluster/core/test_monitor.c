@@ -139,8 +139,9 @@ Test(monitor, a_barrier_waits_less_than_three_seconds_for_a_stuck_node)
     cr_assert_eq(nodes[leader].barriers, 1);
 }
 
-static bool applies_except_on_follower(void *ctx)
+static bool applies_except_on_follower(void *ctx, bool omitted)
 {
+    (void)omitted;
     return ((struct node *)ctx)->id != follower_id();
 }
 
@@ -157,6 +158,34 @@ Test(monitor, arriving_entries_do_not_excuse_a_node_that_cannot_apply)
         work(leader, 100);
     }
     cr_assert_eq(core_live(nodes[leader].core) & CLUSTER_NODE_BIT(stuck), 0);
+}
+
+static bool applies_unless_omitted(void *ctx, bool omitted)
+{
+    (void)ctx;
+    return !omitted;
+}
+
+Test(monitor, a_node_without_space_may_wait_only_while_it_is_not_needed)
+{
+    uint64_t leader = leader_id();
+    uint64_t full = follower_id();
+    uint64_t lost = third_id();
+    static struct cluster_events waiting;
+    waiting = events;
+    waiting.can_apply = applies_unless_omitted;
+    nodes[full].core->events = &waiting;
+    report(full, (struct resource_report){.behind = true, .disk_low = true});
+    work(leader, HEALTH_OMIT_MS / 2);
+    cr_assert_eq(nodes[full].applied, cookie);
+    work(leader, HEALTH_OMIT_MS + 3000);
+    cr_assert_eq(nodes[leader].applied, cookie);
+    cr_assert_lt(nodes[full].applied, cookie);
+
+    link_set(lost, leader, false);
+    link_set(lost, full, false);
+    run(3 * (uint64_t)LEASE + 1000);
+    cr_assert_eq(nodes[full].applied, cookie);
 }
 
 Test(monitor, the_wait_doubles_with_each_relapse)
