@@ -86,12 +86,14 @@ static void apply(void *ctx, const struct cluster_entry *e)
 }
 
 /* Bounds memory while a log is replayed, and if the leader's pacing is late.
- * Without space no checkpoint will come, and later entries may free some. */
-static bool can_apply(void *ctx)
+ * Without space no checkpoint will come. The cluster then refuses new data for
+ * this node, which goes on for its consumers. It does not for an omitted one. */
+static bool can_apply(void *ctx, bool omitted)
 {
     struct replica *r = ctx;
+    r->omitted = omitted;
     r->apply_waits = replica_backlog_load(r) >= REPLICA_LOAD_STOP &&
-                     !checkpoint_full(r->checkpoint);
+                     (omitted || !checkpoint_full(r->checkpoint));
     return !r->apply_waits;
 }
 
@@ -414,9 +416,26 @@ static void stop_step(struct replica *r)
     }
 }
 
+/* With space, the log catches up at full speed. If the checkpoint sat out its
+ * pause meanwhile, can_apply() would not bound the unwritten state. */
+static void retry_checkpoint(struct replica *r)
+{
+    bool awaited = r->awaits_disk;
+    r->awaits_disk = false;
+    if (checkpoint_full(r->checkpoint)) {
+        struct cluster_status status;
+        cluster_status(r->cluster, &status);
+        r->awaits_disk = status.disk.low;
+        if (awaited && !status.disk.low) {
+            checkpoint_retry(r->checkpoint);
+        }
+    }
+}
+
 /* Workers check for backpressure in each turn; any item wakes them. */
 static void pressure_step(struct replica *r)
 {
+    retry_checkpoint(r);
     cluster_set_state_full(r->cluster, checkpoint_full(r->checkpoint));
     unsigned load = r->installing ? 0 : replica_backlog_load(r);
     cluster_set_busy(r->cluster, load >= REPLICA_LOAD_BUSY);
@@ -460,7 +479,7 @@ static bool before_sleep(void *ctx)
                           retained_count(machine_retained(r->machine)),
                           memory_order_relaxed);
     stop_step(r);
-    more |= r->apply_waits && can_apply(r);
+    more |= r->apply_waits && can_apply(r, r->omitted);
     more |= r->proposals.building != NULL;
     return more || !inbox_sleep(r->inbox);
 }

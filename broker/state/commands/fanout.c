@@ -16,6 +16,18 @@ static void spend(size_t *budget, size_t cost)
     *budget -= cost < *budget ? cost : *budget;
 }
 
+/* Filters without a durable subscription do not count: a cluster of one keeps
+ * them out of the log, so a replay would end the slice elsewhere. */
+static size_t durable_filters(const struct machine *m)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < m->matches.count; i++) {
+        const struct filter *f = filter_node_value(m->matches.nodes[i]);
+        count += f->subs.count > 0;
+    }
+    return count;
+}
+
 /* Groups go first: their consumers are few, and usually waiting. Returns true
  * when the last receiver is served. */
 static bool serve(struct routing *r, struct fanout *f, size_t *budget)
@@ -38,7 +50,8 @@ static bool serve(struct routing *r, struct fanout *f, size_t *budget)
         deliver_to_session(r, count);
         spend(budget, count);
     }
-    spend(budget, m->matches.count + message_size(r->msg) / BYTES_PER_RECEIVER);
+    spend(budget,
+          durable_filters(m) + message_size(r->msg) / BYTES_PER_RECEIVER);
     return receivers_done(&receivers);
 }
 
@@ -90,22 +103,4 @@ bool machine_propose_fanout(struct machine *m, struct buf *out)
     command_encode(out, &(struct command){.type = COMMAND_FANOUT,
                                           .fanout_max = MACHINE_FANOUT_MAX});
     return true;
-}
-
-static uint64_t memory_max(const struct machine *m)
-{
-    return backlog_memory_max(m) / ROUTE_FANOUT_MEMORY_DIVISOR;
-}
-
-bool fanouts_hold_delayed(const struct machine *m)
-{
-    return fanouts_bytes(m->fanouts, true) > memory_max(m) / 2;
-}
-
-bool fanouts_hold_wills(const struct machine *m)
-{
-    /* On a full disk no fan-out ends, and consumers need these commands to
-     * free it. Wills are in memory already. */
-    return fanouts_bytes(m->fanouts, true) > memory_max(m) &&
-           !backlog_disk_is_full(m);
 }

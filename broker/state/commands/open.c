@@ -12,6 +12,7 @@
 #include "broker/state/commands/machine_read.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/routing/rights.h"
+#include "broker/state/routing/route.h"
 #include "broker/state/routing/will.h"
 
 #include <assert.h>
@@ -281,6 +282,14 @@ static bool brings_unknown_will(struct machine *m, const struct session *s,
            machine_will_unknown(m, s);
 }
 
+static bool brings_blocked_will(struct machine *m, const struct session *s,
+                                const struct command_open *o)
+{
+    uint64_t resumed = s != NULL && !is_fresh(m, s, o) ? s->row.key : 0;
+    return o->will.present && o->will.qos > 0 &&
+           machine_blocks_will(m, resumed, o->will.topic);
+}
+
 static void open_refuse(struct machine *m, const struct opening *o,
                         uint8_t reason, struct machine_result *result)
 {
@@ -357,6 +366,11 @@ void machine_do_open(struct machine *m, const struct command_open *c,
     if (c->same_user && machine_level(m) >= 3 &&
         machine_has_other_user(m, c, m->at.stamp_ms)) {
         open_refuse(m, &o, REASON_NOT_AUTHORIZED, result);
+        return;
+    }
+    if (brings_blocked_will(m, s, c)) {
+        machine_counted(m, COUNTER_FANOUTS_REFUSED);
+        open_refuse(m, &o, REASON_SERVER_BUSY, result);
         return;
     }
     machine_rights_begin(m, &c->rights);

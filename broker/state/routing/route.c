@@ -149,7 +149,10 @@ static struct plan plan_of(const struct routing *r,
         return plan;
     }
     if (plan.publisher == 0) {
-        plan.publisher = machine_identity(context.publisher);
+        /* A dead letter's publisher is its group. */
+        plan.publisher = context.skip_group != 0
+                             ? context.skip_group
+                             : machine_identity(context.publisher);
     }
     plan.receivers = receivers_count(m);
     for (size_t i = 0; i < plan.groups; i++) {
@@ -230,6 +233,7 @@ static struct route_result route(struct routing *r, const struct plan *plan)
         rest.groups = m->group_ids;
         rest.flags =
             (r->admission == BACKLOG_ACCEPTED ? FANOUT_ACCEPTED : 0u) |
+            (plan->context.delayed ? FANOUT_DELAYED : 0u) |
             (plan->context.keep_unmatched && !r->matched ? FANOUT_LETTER : 0u);
         result.fanout_bytes =
             (uint32_t)fanout_bytes(fanouts_add(m->fanouts, &rest));
@@ -251,6 +255,24 @@ bool machine_route(struct machine *m, struct message *msg, uint64_t id,
     const struct plan plan = plan_of(&r, context);
     (void)route(&r, &plan);
     return r.matched || plan.deferred;
+}
+
+bool machine_blocks_will(struct machine *m, uint64_t session,
+                         struct bytes topic)
+{
+    if (!backlog_fanouts_are_full(m, FANOUT_OF_WILL_OR_LETTER) ||
+        !topic_name_valid(topic)) {
+        return false;
+    }
+    filter_index_match(m->subs.index, topic, &m->matches);
+    uint64_t receivers = receivers_count(m);
+    size_t groups = groups_collect(m);
+    for (size_t i = 0; i < groups; i++) {
+        const struct group *g = groups_get(m->groups, m->group_ids[i]);
+        receivers += g != NULL && g->durable;
+    }
+    return receivers > MACHINE_RECEIVERS_FREE ||
+           fanouts_precede(m->fanouts, session, topic);
 }
 
 void machine_note_wanted(const struct machine *m, uint64_t id,
@@ -318,9 +340,7 @@ static bool meets_limit(struct routing *r, const struct plan *plan, bool whole)
         machine_dropped(m, COUNTER_DROPPED_STORAGE_FULL, 1);
         return true;
     }
-    if (plan->deferred &&
-        fanouts_bytes(m->fanouts, false) >=
-            backlog_memory_max(m) / ROUTE_FANOUT_MEMORY_DIVISOR) {
+    if (plan->deferred && backlog_fanouts_are_full(m, FANOUT_OF_PUBLISHER)) {
         machine_dropped(m, COUNTER_DROPPED_QUOTA, 1);
         machine_counted(m, COUNTER_FANOUTS_REFUSED);
         return true;
@@ -333,7 +353,8 @@ static bool meets_limit(struct routing *r, const struct plan *plan, bool whole)
         /* A consumer that is ready takes it even if it is too large to wait. */
         bool ready =
             !whole && g != NULL && g->ready.count > 0 && group_waiting(g) == 0;
-        met = g != NULL && !ready && groups_reject(g, msg);
+        met = g != NULL && ((!ready && groups_reject(g, msg)) ||
+                            (g->durable && backlog_holds_group(m, g)));
     }
     if (met) {
         machine_dropped(m, COUNTER_DROPPED_QUOTA, 1);

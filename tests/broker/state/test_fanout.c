@@ -247,6 +247,318 @@ Test(fanout, the_result_follows_from_the_receivers)
     cr_assert(r.missed && r.reason == REASON_NO_MATCHING_SUBSCRIBERS);
 }
 
+/* A cluster of one keeps the subscriptions of clean sessions out of the log. */
+static void set_unlogged_interest(bool add)
+{
+    struct buf list = {0};
+    struct buf batch = {0};
+    buf_add_u8(&list, add);
+    buf_add_blob(&list, bytes_str("#"));
+    const struct command c = {
+        .type = COMMAND_INTEREST,
+        .interest = {.changes = buf_bytes(&list), .count = 1}};
+    command_encode(&batch, &c);
+    cr_assert_eq(
+        machine_apply_volatile(f->m[0], &f->at, buf_bytes(&batch), NULL, 0), 1);
+    buf_close(&batch);
+    buf_close(&list);
+}
+
+Test(fanout, a_slice_ends_at_the_same_receiver_when_the_log_is_replayed)
+{
+    subscribe_all("t", false);
+    set_unlogged_interest(true);
+    use_credit();
+    (void)publish(1, "t", "a");
+    uint64_t id = publish(1, "t", "b").id;
+    slice(SESSIONS + SESSIONS / 2);
+    cr_assert_eq(fanouts_get(f->m[0]->fanouts, id)->session_next,
+                 fanouts_get(f->m[1]->fanouts, id)->session_next);
+    set_unlogged_interest(false);
+}
+
+/* ---- messages that have no publisher to slow down */
+
+#define SMALL_MEMORY "16000"
+/* More fan-outs than a quarter of that memory holds. */
+#define TOO_MANY 20u
+
+static uint64_t open_with_will(uint64_t conn, const char *topic)
+{
+    char name[24];
+    (void)snprintf(name, sizeof name, "mortal%u", (unsigned)conn);
+    return OPEN(f, .node = 1, .conn = conn, .client = name, .will = topic,
+                .will_qos = 1);
+}
+
+Test(fanout, clients_that_keep_losing_their_connections_are_refused)
+{
+    subscribe_all("status/+", false);
+    (void)subscriber(SESSIONS, "narrow", false);
+    (void)fixture_setting(f, "queue_memory_max", SMALL_MEMORY);
+    use_credit();
+    for (uint64_t conn = 100, s = 1; s != 0; conn++) {
+        char topic[24];
+        (void)snprintf(topic, sizeof topic, "status/%u", (unsigned)conn);
+        cr_assert_lt(pending(), TOO_MANY);
+        s = open_with_will(conn, topic);
+        if (s != 0) {
+            (void)CLOSE(f, .node = 1, .conn = conn, .session = s);
+        }
+    }
+    cr_assert_eq(effect_at(f, EFFECT_CLOSE, 0)->reason, REASON_SERVER_BUSY);
+    cr_assert_neq(open_with_will(200, "narrow"), 0);
+    uint64_t wills = pending();
+    slice(UINT32_MAX);
+    cr_assert_eq(stored(), wills * SESSIONS);
+    cr_assert_neq(open_with_will(201, "status/201"), 0);
+}
+
+/* Clients lose their connections until one is refused. */
+static void flood_with_wills(uint64_t *conn)
+{
+    use_credit();
+    for (uint64_t s = 1; s != 0; ++*conn) {
+        cr_assert_lt(pending(), TOO_MANY);
+        s = open_with_will(*conn, "status");
+        if (s != 0) {
+            (void)CLOSE(f, .node = 1, .conn = *conn, .session = s);
+        }
+    }
+}
+
+static void lead(void)
+{
+    struct buf batch = {0};
+    (void)machine_propose_fire(f->m[0], f->at.stamp_ms, 1, NULL, &batch);
+    (void)machine_propose_expire(f->m[0], f->at.stamp_ms, 1, NULL, &batch);
+    (void)machine_work(f->m[0], NULL, &batch);
+    if (batch.len > 0) {
+        (void)fixture_batch(f, 1, buf_bytes(&batch));
+    }
+    buf_close(&batch);
+}
+
+Test(fanout, a_lasting_flood_of_wills_stops_no_duty_of_the_leader)
+{
+    subscribe_all("status", false);
+    (void)subscriber(SESSIONS, "timer", false);
+    (void)fixture_setting(f, "queue_memory_max", SMALL_MEMORY);
+    (void)PUBLISH(f, .topic = "timer", .payload = "late", .qos = 1,
+                  .delayed = true, .delay_ms = 1);
+    uint64_t brief =
+        OPEN(f, .node = 1, .conn = 50, .client = "brief", .expiry_s = 1);
+    (void)CLOSE(f, .node = 1, .conn = 50, .session = brief);
+    (void)OPEN(f, .node = 2, .conn = 51, .client = "lost");
+    fixture_down(f, 2, 1);
+    for (uint64_t second = 0, conn = 100; second < 5; second++) {
+        f->at.stamp_ms += 1000;
+        flood_with_wills(&conn);
+        slice(SESSIONS);
+        lead();
+    }
+    cr_expect_eq(delayed_count(f->m[0]->delayed), 0, "FIRE");
+    cr_expect_null(session_by_name(f->m[0], bytes_str("brief")), "EXPIRE");
+    cr_expect_null(session_by_name(f->m[0], bytes_str("lost")), "SETTLE");
+}
+
+Test(fanout, wills_that_wait_behind_their_own_session_are_bounded)
+{
+    subscribe_all("wide", false);
+    (void)subscriber(SESSIONS, "narrow/+", false);
+    (void)fixture_setting(f, "queue_memory_max", SMALL_MEMORY);
+    use_credit();
+    char topic[24] = "wide";
+    for (uint64_t conn = 100, s = 1; s != 0; conn++) {
+        cr_assert_lt(pending(), TOO_MANY);
+        s = OPEN(f, .node = 1, .conn = conn, .client = "mortal",
+                 .expiry_s = 100, .will = topic, .will_qos = 1);
+        if (s != 0) {
+            (void)CLOSE(f, .node = 1, .conn = conn, .session = s);
+        }
+        (void)snprintf(topic, sizeof topic, "narrow/%u", (unsigned)conn);
+    }
+    cr_assert_eq(effect_at(f, EFFECT_CLOSE, 0)->reason, REASON_SERVER_BUSY);
+    cr_assert_neq(open_with_will(200, topic), 0, "another client");
+}
+
+/* Returns false if the member has no message to reject. */
+static bool reject(uint64_t member, uint64_t seq)
+{
+    uint64_t before = pending();
+    (void)fixture_ack(f, 1, COMMAND_ACK_REJECTED, member, seq, 1);
+    return pending() > before;
+}
+
+static uint64_t start_group_with_letters(void)
+{
+    subscribe_all("dead", false);
+    (void)fixture_setting(f, "queue_memory_max", SMALL_MEMORY);
+    (void)fixture_setting(f, "shared_group/g/jobs",
+                          "declared=true dead_letter=dead");
+    use_credit();
+    uint64_t s = OPEN(f, .node = 1, .conn = 100, .client = "member",
+                      .expiry_s = 100, .receive_max = 1);
+    (void)SUBSCRIBE(f, .node = 1, .conn = 100, .session = s,
+                    .filter = "$share/g/jobs", .qos = 1);
+    return s;
+}
+
+Test(fanout, dead_letters_that_pile_up_refuse_the_publishers_of_their_group)
+{
+    uint64_t member = start_group_with_letters();
+    for (uint64_t seq = 1; publish(1, "jobs", "x").routed; seq++) {
+        cr_assert(reject(member, seq));
+        cr_assert_lt(pending(), TOO_MANY);
+    }
+    slice(UINT32_MAX);
+    cr_assert(publish(1, "jobs", "x").routed);
+}
+
+Test(fanout, dead_letters_that_pile_up_keep_the_backlog_of_their_group_on_disk)
+{
+    const uint64_t jobs = 3 * (uint64_t)TOO_MANY;
+    (void)fixture_setting(f, "queue_head_max", "1");
+    uint64_t member = start_group_with_letters();
+    for (uint64_t i = 0; i < jobs; i++) {
+        cr_assert(publish(1, "jobs", "x").routed);
+    }
+    for (uint64_t seq = 1; seq <= jobs; seq++) {
+        (void)fixture_refill(f);
+        if (!reject(member, seq)) {
+            slice(UINT32_MAX);
+            (void)fixture_refill(f);
+            cr_assert(reject(member, seq));
+        }
+        cr_assert_lt(pending(), TOO_MANY);
+    }
+}
+
+Test(fanout, dead_letters_are_bounded_if_their_messages_cannot_be_refused)
+{
+    const uint64_t jobs = 3 * (uint64_t)TOO_MANY;
+    uint64_t member = start_group_with_letters();
+    uint64_t seq = 1;
+    for (uint64_t conn = 200; conn < 200 + jobs; conn++) {
+        uint64_t s = open_with_will(conn, "jobs");
+        (void)CLOSE(f, .node = 1, .conn = conn, .session = s);
+        if (effects_of(f, EFFECT_DELIVER) > 0) {
+            cr_assert(reject(member, seq++));
+        }
+        cr_assert_lt(pending(), TOO_MANY);
+    }
+    for (; seq <= jobs; seq++) {
+        slice(UINT32_MAX);
+        (void)fixture_refill(f);
+        cr_assert(reject(member, seq), "none is lost");
+    }
+}
+
+Test(fanout, dead_letters_do_not_delay_a_publisher_without_a_client_id)
+{
+    uint64_t member = start_group_with_letters();
+    (void)subscriber(SESSIONS, "narrow", true);
+    (void)publish(1, "jobs", "x");
+    cr_assert(reject(member, 1));
+    cr_assert_eq(publish(0, "narrow", "x").fanout_bytes, 0);
+}
+
+Test(fanout, a_will_waits_for_room_on_disk_and_is_not_lost)
+{
+    subscribe_all("status", true);
+    (void)subscriber(SESSIONS, "filler", false);
+    (void)fixture_setting(f, "queue_head_max", "1");
+    for (unsigned i = 0; i < 10; i++) {
+        (void)publish(1, "filler", "x");
+    }
+    (void)fixture_setting(f, "queue_disk_max", "100");
+    use_credit();
+    uint64_t s = open_with_will(100, "status");
+    (void)CLOSE(f, .node = 1, .conn = 100, .session = s);
+    cr_assert_eq(pending(), 1);
+    cr_assert_not(leader_has_a_slice());
+    (void)fixture_setting(f, "queue_disk_max", "");
+    cr_assert(leader_has_a_slice());
+    slice(UINT32_MAX);
+    cr_assert_eq(effects_of(f, EFFECT_DELIVER), SESSIONS);
+}
+
+/* ---- bounded work for events that happen together */
+
+#define CROWD  2000u
+#define EVENTS 40u
+
+static void subscribe_crowd(void)
+{
+    for (unsigned i = 0; i < CROWD; i++) {
+        (void)subscriber(i, "t", false);
+    }
+}
+
+/* One entry has published EVENTS messages. */
+static void expect_copies_in_slices(void)
+{
+    cr_assert_leq(stored(), MACHINE_RECEIVERS_ENTRY);
+    while (leader_has_a_slice()) {
+        uint64_t before = stored();
+        slice(UINT32_MAX);
+        cr_assert_leq(stored() - before, MACHINE_FANOUT_MAX);
+    }
+    cr_assert_eq(stored(), (uint64_t)CROWD * EVENTS);
+}
+
+Test(fanout, the_wills_of_a_lost_node_are_copied_in_slices)
+{
+    subscribe_crowd();
+    for (unsigned i = 0; i < EVENTS; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "mortal%u", i);
+        (void)OPEN(f, .node = 2, .conn = i + 1, .client = name, .will = "t",
+                   .will_qos = 1);
+    }
+    fixture_down(f, 2, 1);
+    cr_assert_eq(fixture_work(f), 1);
+    expect_copies_in_slices();
+}
+
+Test(fanout, delayed_messages_that_are_due_together_are_copied_in_slices)
+{
+    subscribe_crowd();
+    for (unsigned i = 0; i < EVENTS; i++) {
+        (void)PUBLISH(f, .topic = "t", .payload = "late", .qos = 1,
+                      .delayed = true, .delay_ms = 1);
+    }
+    f->at.stamp_ms += 10;
+    fixture_fire(f, f->at.stamp_ms);
+    expect_copies_in_slices();
+}
+
+Test(fanout, sessions_that_expire_together_are_freed_in_slices)
+{
+    subscribe_crowd();
+    for (unsigned i = 0; i < EVENTS; i++) {
+        (void)publish(1, "t", "x");
+        slice(UINT32_MAX);
+    }
+    cr_assert_eq(stored(), (uint64_t)CROWD * EVENTS);
+    f->at.stamp_ms += 200000;
+    struct buf work = {0};
+    for (unsigned entries = 0; stored() > 0; entries++) {
+        uint64_t before = stored();
+        buf_clear(&work);
+        if (machine_propose_expire(f->m[0], f->at.stamp_ms, UINT32_MAX, NULL,
+                                   &work) ||
+            machine_work(f->m[0], NULL, &work)) {
+            (void)fixture_batch(f, 1, buf_bytes(&work));
+        } else {
+            cr_assert(fixture_refill_once(f));
+        }
+        cr_assert_leq(before - stored(), MACHINE_RECEIVERS_ENTRY);
+        cr_assert_lt(entries, CROWD);
+    }
+    buf_close(&work);
+}
+
 /* ---- random publishers, slices and reloads */
 
 #define MESSAGES   200u
