@@ -38,6 +38,7 @@ struct http {
     /* the web's thread */
     struct cache cache;
     uint64_t complained_ms;
+    bool warned_of_superuser;
 };
 
 struct question {
@@ -125,12 +126,25 @@ static bool on_begin(struct web_request *r)
     return false;
 }
 
+static void warn_of_superuser(struct http *h)
+{
+    if (h->right.url == NULL && !h->warned_of_superuser) {
+        h->warned_of_superuser = true;
+        h->host->log(h->host, AVOCET_LOG_WARNING,
+                     "is_superuser counts only in an http plugin with acl_url; "
+                     "give the user rules in the other sources");
+    }
+}
+
 static void on_done(struct web_request *r, const struct web_reply *reply)
 {
     struct question *q = (struct question *)(void *)r;
     struct http *h = q->http;
     struct verdict v =
         h->status_only ? verdict_of_status(reply) : verdict_of(reply);
+    if (v.superuser) {
+        warn_of_superuser(h);
+    }
     if (v.answer == AVOCET_ERROR) {
         complain(h, q->ask, v.why, reply->status);
     } else if (q->ask->cache_s > 0) {

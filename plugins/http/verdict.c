@@ -17,6 +17,19 @@ static const json_t *member(const json_t *o, const char *name)
     return json_is_null(value) ? NULL : value;
 }
 
+/* Services often pass on a database column as it is. Returns false if the value
+ * is not true, false, 1 or 0, with or without quotes. NULL counts as false. */
+static bool read_flag(const json_t *value, bool *out)
+{
+    struct bytes text =
+        bytes_of(json_string_value(value), json_string_length(value));
+    json_int_t number = json_is_integer(value) ? json_integer_value(value) : -1;
+    *out = json_is_true(value) || number == 1 ||
+           bytes_equal_str(text, "true") || bytes_equal_str(text, "1");
+    return *out || value == NULL || json_is_false(value) || number == 0 ||
+           bytes_equal_str(text, "false") || bytes_equal_str(text, "0");
+}
+
 static struct verdict of_object(const json_t *o)
 {
     static const struct {
@@ -26,23 +39,23 @@ static struct verdict of_object(const json_t *o)
                  {"deny", AVOCET_DENY},
                  {"ignore", AVOCET_IGNORE}};
     const char *result = json_string_value(json_object_get(o, "result"));
-    const json_t *superuser = member(o, "is_superuser");
+    bool superuser = false;
     const json_t *expire_at = member(o, "expire_at");
     if (member(o, "acl") != NULL) {
         return error("the response field \"acl\" is not supported; authorize "
                      "clients with acl_url");
     }
-    if ((superuser != NULL && !json_is_boolean(superuser)) ||
+    if (!read_flag(member(o, "is_superuser"), &superuser) ||
         (expire_at != NULL &&
          (!json_is_integer(expire_at) || json_integer_value(expire_at) <= 0))) {
-        return error("is_superuser must be a boolean, and expire_at a UNIX "
-                     "time in seconds");
+        return error("is_superuser must be true, false, 1 or 0, and expire_at "
+                     "a UNIX time in seconds");
     }
     for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
         if (result != NULL && strcmp(result, words[i].word) == 0) {
             return (struct verdict){
                 .answer = words[i].answer,
-                .superuser = json_is_true(superuser),
+                .superuser = superuser,
                 .expire_at = (uint64_t)json_integer_value(expire_at)};
         }
     }

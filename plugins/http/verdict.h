@@ -1,7 +1,8 @@
 /* What a server's answer means, in EMQX's form. Pure.
  *
  *   200, JSON    {"result": "allow" | "deny" | "ignore"}; beside it
- *                "is_superuser" (true, false) and "expire_at" (UNIX seconds)
+ *                "is_superuser" (true, false, 1, 0) and "expire_at" (UNIX
+ *                seconds)
  *   200 without a body, 204      allow
  *   4xx, except 407, 408, 429    deny
  *   anything else                an error: the server is unavailable */

@@ -128,6 +128,15 @@ class EndpointTest(unittest.TestCase):
             self.addCleanup(client.close)
             self.assertEqual(client.subscribe("#"), [code], user)
 
+    def test_a_superuser_without_acl_url_is_logged_once(self):
+        server = self.server(lambda request: (200, {"result": "allow", "is_superuser": True}))
+        logins = ["plugin http", "plugin_opt_auth_url " + server.url("/auth")]
+        for more, count in (([], 1), (["plugin_opt_acl_url " + server.url("/acl")], 0)):
+            node = self.start(logins + more)
+            self.assertEqual([self.login(node), self.login(node)], [0, 0])
+            with open(node.log, errors="replace") as log:
+                self.assertEqual(log.read().count("is_superuser"), count)
+
     def test_the_server_learns_the_name_in_a_client_certificate(self):
         files = Certificates(self.dir, Certificates.EC)
         paths = []

@@ -2,6 +2,7 @@
 #include "plugins/http/cache.h"
 
 #include <criterion/criterion.h>
+#include <stdio.h>
 
 static struct verdict of(unsigned status, const char *type, const char *body)
 {
@@ -30,6 +31,25 @@ Test(verdict, a_result_decides)
     cr_assert_eq(v.expire_at, 1700000000);
 }
 
+Test(verdict, is_superuser_may_be_a_number_or_a_string)
+{
+    static const struct {
+        const char *value;
+        bool superuser;
+    } cases[] = {{"0", false},         {"1", true},        {"\"0\"", false},
+                 {"\"1\"", true},      {"false", false},   {"null", false},
+                 {"\"false\"", false}, {"\"true\"", true}};
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        char body[64];
+        (void)snprintf(body, sizeof body,
+                       "{\"result\":\"allow\",\"is_superuser\":%s}",
+                       cases[i].value);
+        struct verdict v = of(200, "application/json", body);
+        cr_assert_eq(v.answer, AVOCET_ALLOW, "%s", body);
+        cr_assert_eq(v.superuser, cases[i].superuser, "%s", body);
+    }
+}
+
 Test(verdict, a_status_decides_where_there_is_no_body)
 {
     cr_assert_eq(of(200, "", "").answer, AVOCET_ALLOW);
@@ -48,7 +68,8 @@ Test(verdict, what_is_not_understood_lets_nobody_in)
         "{\"result\":true}",
         "{\"result\":\"allow\"",
         "{\"result\":\"deny\",\"result\":\"allow\"}",
-        "{\"result\":\"allow\",\"is_superuser\":\"true\"}",
+        "{\"result\":\"allow\",\"is_superuser\":\"yes\"}",
+        "{\"result\":\"allow\",\"is_superuser\":-1}",
         "{\"result\":\"allow\",\"expire_at\":\"soon\"}",
         "{\"result\":\"allow\",\"expire_at\":0}",
         "{\"result\":\"allow\",\"acl\":[]}"};
