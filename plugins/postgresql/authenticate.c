@@ -50,6 +50,17 @@ static void answer_after_stand_in(const struct login *login, int result)
           (struct check_answers){.right = result, .wrong = result});
 }
 
+static void warn_of_superuser(struct sql_instance *instance)
+{
+    if (instance->warns_of_superuser) {
+        instance->warns_of_superuser = false;
+        instance->host->log(instance->host, AVOCET_LOG_WARNING,
+                            "is_superuser is ignored without acl_query; set "
+                            "plugin_opt_superusers to true to apply it, or to "
+                            "false to remove this warning");
+    }
+}
+
 static void check_row(const struct login *login, const PGresult *rows)
 {
     struct sql_instance *instance = login->instance;
@@ -59,6 +70,9 @@ static void check_row(const struct login *login, const PGresult *rows)
     case LOGIN_ROW_OK:
         if (record_is_slow(&row.record)) {
             instance->stand_in = row.record;
+        }
+        if (row.superuser) {
+            warn_of_superuser(instance);
         }
         check(login, &row.record,
               (struct check_answers){

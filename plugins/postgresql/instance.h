@@ -35,6 +35,8 @@ struct sql_instance {
     /* Owned by the dispatcher. */
     struct record stand_in; /* the last slow hash; hash_size is 0 without one */
     uint64_t logged_ms[SQL_METRIC_COUNT];
+    /* `superusers` is false by default, and no warning has said so yet. */
+    bool warns_of_superuser;
 };
 
 /* ---- instance.c */

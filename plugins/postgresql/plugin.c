@@ -26,6 +26,7 @@ struct settings {
     const char *salt_encoding;
     unsigned cache_s, cache_size;
     bool superusers;
+    bool superusers_given;
 };
 
 static bool has_option(const struct avocet_option *options, size_t count,
@@ -53,7 +54,8 @@ static int read_settings(struct settings *out,
         .cache_s = 60,
         .cache_size = 100000,
         /* Otherwise the plugin would authorize, and deny all other users. */
-        .superusers = has_option(options, count, "acl_query")};
+        .superusers = has_option(options, count, "acl_query"),
+        .superusers_given = has_option(options, count, "superusers")};
     struct query_pool_options *pool = &out->pool;
     const struct option_row rows[] = {
         {"connection", .text = &pool->connection.conninfo},
@@ -143,6 +145,8 @@ static int start(struct sql_instance *instance, const struct settings *settings,
         .emqx = settings->hash,
         .literal_salt = strcmp(settings->salt_encoding, "utf-8") == 0};
     instance->superusers = settings->superusers && settings->auth_query != NULL;
+    instance->warns_of_superuser =
+        !settings->superusers && !settings->superusers_given;
     for (unsigned i = 0; i < SQL_METRIC_COUNT; i++) {
         instance->metrics[i] = host->metric(host, metric_names[i]);
     }

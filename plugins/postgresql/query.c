@@ -213,6 +213,10 @@ int query_parse(struct query *out, const char *text, char *error)
     struct buf sql = {0};
     int status = 0;
     *out = (struct query){0};
+    /* EMQX's configuration quotes queries. No statement starts like this. */
+    if (text[0] == '"') {
+        return error_line(error, "remove the double quotes around the query");
+    }
     for (const char *p = text; status == 0 && *p != '\0';) {
         enum token_kind kind;
         size_t size = token_size(p, &kind);

@@ -240,6 +240,17 @@ class AccessTest(LoginCase):
         self.assertTrue(self.may_publish(self.connect("root"), "t"))
         self.assertFalse(self.may_publish(self.connect("alice"), "t"))
 
+    def test_a_superuser_that_does_not_count_by_default_is_logged_once(self):
+        self.add_user("root", superuser=True)
+        self.start()
+        self.connect("alice")
+        self.assertNotIn("is_superuser", self.log())
+        for options in ({}, {"superusers": "false"}, {"acl_query": ACL_QUERY}):
+            self.reload(**options)
+            self.connect("root")
+            self.connect("root")
+            self.assertEqual(self.log().count("set plugin_opt_superusers"), 1, options)
+
     def test_certificates(self):
         files = Certificates(self.directory(), Certificates.EC)
         port, = free_ports(1)

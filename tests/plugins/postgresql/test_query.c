@@ -47,6 +47,7 @@ Test(query, errors_name_the_cause)
     expect_error("$a$ $b$", "not closed");
     expect_error("a = $1", "numbered parameters");
     expect_error("'x-${username}'", "longer string");
+    expect_error("\"SELECT ${username}\"", "remove the double quotes");
     expect_error("a = '%c'", "'%c' is a placeholder of EMQX 4");
     struct buf many = {0};
     for (unsigned i = 0; i <= QUERY_PARAMETERS_MAX; i++) {
