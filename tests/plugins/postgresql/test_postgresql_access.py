@@ -278,11 +278,18 @@ class AccessTest(LoginCase):
         self.insert("mqtt_acl", (0, None, "$all", None, 3, "all/secret"),
                     (1, None, "$all", None, 3, "all/#"), (1, None, "alice", None, 1, "read"),
                     (1, None, None, "c", 2, "write/%c"), (1, "127.0.0.1", None, None, 2, "local"),
-                    (1, None, "bob", None, 3, "#"))
+                    (1, None, "bob", None, 3, "#"),
+                    # All of a row's address, user name and client id must match.
+                    (1, "127.0.0.0/8", "alice", "c", 2, "both"), (1, "", "", "c", 2, "empty"),
+                    (1, None, "bob", "c", 2, "user"), (1, None, "alice", "d", 2, "client"),
+                    (1, "192.0.2.1", "alice", None, 2, "address"),
+                    (1, "192.0.2.1", "$all", "d", 2, "everyone"))
         self.start(acl_query=query.replace("$${", "${"))
         alice = self.connect(client_id="c")
         for allowed, topic in [(False, "all/secret"), (True, "all/1"), (False, "read"),
-                               (True, "write/c"), (True, "local"), (False, "other")]:
+                               (True, "write/c"), (True, "local"), (False, "other"),
+                               (True, "both"), (True, "empty"), (False, "user"),
+                               (False, "client"), (False, "address"), (True, "everyone")]:
             self.assertEqual(self.may_publish(alice, topic), allowed, topic)
         self.assertTrue(self.may_subscribe(alice, "read"))
 
