@@ -9,7 +9,8 @@
 /* An owner with at least one message. */
 struct holder {
     struct hashmap_node node;
-    uint64_t number; /* local to this node */
+    struct list link; /* in by_class */
+    uint64_t number;  /* local to this node */
     uint64_t count;
     size_t len;
     bool api;
@@ -41,19 +42,36 @@ static struct holder *find(const struct delayed_owners *all,
     return node == NULL ? NULL : container_of(node, struct holder, node);
 }
 
+/* Moves the holder to the list for its new count; to none if that is 0. */
+static void set_count(struct delayed_owners *all, struct holder *h,
+                      uint64_t count)
+{
+    h->count = count;
+    list_remove(&h->link);
+    if (count == 0) {
+        return;
+    }
+    struct list *owners = &all->by_class[63 - __builtin_clzll(count)];
+    if (owners->next == NULL) {
+        list_init(owners);
+    }
+    list_push_back(owners, &h->link);
+}
+
 void delayed_owners_add(struct delayed_owners *all, struct delayed_owner owner,
                         uint64_t id, bool repeats)
 {
     struct holder *h = find(all, owner);
     if (h == NULL) {
         h = mem_zalloc(1, sizeof *h + owner.name.len);
+        list_init(&h->link);
         h->number = ++all->last_number;
         h->api = owner.api;
         h->len = owner.name.len;
         bytes_put(h->name, owner.name);
         hashmap_add(&all->by_name, &h->node, hash_of(owner));
     }
-    h->count++;
+    set_count(all, h, h->count + 1);
     if (repeats) {
         pairs_add(&all->repeating, (struct pair){h->number, id});
     }
@@ -70,7 +88,8 @@ void delayed_owners_remove(struct delayed_owners *all,
             pairs_remove(&all->repeating, (struct pair){h->number, id});
         assert(found);
     }
-    if (--h->count == 0) {
+    set_count(all, h, h->count - 1);
+    if (h->count == 0) {
         hashmap_remove(&all->by_name, &h->node);
         mem_free(h);
     }
@@ -89,22 +108,33 @@ uint64_t delayed_owners_first_repeating(const struct delayed_owners *all,
     return first != NULL && first->high == h->number ? first->low : 0;
 }
 
+/* Inserts the holder into the sorted array, and returns the new length. */
+static size_t rank(const struct holder *h, struct delayed_share *out,
+                   size_t found, size_t max)
+{
+    size_t at = found;
+    for (; at > 0 && out[at - 1].count < h->count; at--) {
+        if (at < max) {
+            out[at] = out[at - 1];
+        }
+    }
+    if (at < max) {
+        out[at] = (struct delayed_share){owner_of(h), h->count};
+    }
+    return found < max ? found + 1 : max;
+}
+
 size_t delayed_owners_top(const struct delayed_owners *all,
                           struct delayed_share *out, size_t max)
 {
     size_t found = 0;
-    size_t cursor = 0;
-    const struct hashmap_node *node = NULL;
-    while ((node = hashmap_next(&all->by_name, &cursor)) != NULL) {
-        const struct holder *h = container_of(node, const struct holder, node);
-        size_t at = found < max ? found++ : max;
-        for (; at > 0 && out[at - 1].count < h->count; at--) {
-            if (at < max) {
-                out[at] = out[at - 1];
-            }
-        }
-        if (at < max) {
-            out[at] = (struct delayed_share){owner_of(h), h->count};
+    size_t left = DELAYED_OWNERS_VISITS_MAX;
+    for (size_t n = DELAYED_OWNERS_CLASSES; n-- > 0 && found < max;) {
+        const struct list *owners = &all->by_class[n];
+        for (const struct list *it = owners->next;
+             it != NULL && it != owners && left > 0; it = it->next, left--) {
+            found = rank(container_of(it, const struct holder, link), out,
+                         found, max);
         }
     }
     return found;

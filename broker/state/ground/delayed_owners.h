@@ -1,13 +1,17 @@
 /* An index of delayed messages by owner: how many each owner has, and the ids
  * of those that repeat. It follows from the rows and is not stored. It costs
- * about 60 bytes and the name for each owner, and 16 bytes for a repeating
+ * about 80 bytes and the name for each owner, and 16 bytes for a repeating
  * message. Owner: the machine's thread. */
 #ifndef BROKER_STATE_GROUND_DELAYED_OWNERS_H
 #define BROKER_STATE_GROUND_DELAYED_OWNERS_H
 
 #include "base/bytes.h"
 #include "base/hashmap.h"
+#include "base/list.h"
 #include "broker/state/ground/store/pairs.h"
+
+#define DELAYED_OWNERS_CLASSES    64U
+#define DELAYED_OWNERS_VISITS_MAX 4096U
 
 struct delayed_owner {
     /* False: `name` is an MQTT user name, empty for all anonymous clients.
@@ -22,11 +26,13 @@ static inline bool delayed_owner_equal(struct delayed_owner a,
     return a.api == b.api && bytes_equal(a.name, b.name);
 }
 
-/* Zero-initialised is empty and valid. */
+/* Zero-initialised is empty and valid. It must not move once it is in use. */
 struct delayed_owners {
     struct hashmap by_name;
     struct pairs repeating; /* the owner's number, id */
     uint64_t last_number;
+    /* List n has the owners with 2^n to 2^(n+1) - 1 messages. */
+    struct list by_class[DELAYED_OWNERS_CLASSES];
 };
 
 void delayed_owners_add(struct delayed_owners *all, struct delayed_owner owner,
@@ -45,8 +51,9 @@ struct delayed_share {
     uint64_t count;
 };
 /* Writes the at most `max` owners with the most messages, in descending order,
- * and returns their number. It visits every owner. The order of equal counts
- * differs between nodes. */
+ * and returns their number. It visits at most DELAYED_OWNERS_VISITS_MAX owners,
+ * the largest classes first. An owner that it skips has less than twice the
+ * count of any result. The order of equal counts differs between nodes. */
 size_t delayed_owners_top(const struct delayed_owners *all,
                           struct delayed_share *out, size_t max);
 

@@ -166,6 +166,34 @@ Test(owners, a_repeating_message_that_follows_the_deletion_is_refused)
     cr_assert_eq(pending(), 2);
 }
 
+Test(owners, the_largest_of_many_owners_are_found)
+{
+    struct delayed_owners all = {0};
+    const struct delayed_owner large = {.name = bytes_str("large")};
+    const struct delayed_owner shrunk = {.name = bytes_str("shrunk")};
+    for (unsigned i = 0; i < 4 * DELAYED_OWNERS_VISITS_MAX; i++) {
+        const struct delayed_owner small = {.name = bytes_of(&i, sizeof i)};
+        delayed_owners_add(&all, small, 0, false);
+    }
+    for (unsigned i = 0; i < 100; i++) {
+        delayed_owners_add(&all, large, 0, false);
+        delayed_owners_add(&all, shrunk, 0, false);
+    }
+    for (unsigned i = 0; i < 98; i++) {
+        delayed_owners_remove(&all, shrunk, 0, false);
+    }
+    struct delayed_share top[3];
+    cr_assert_eq(delayed_owners_top(&all, top, 3), 3);
+    cr_assert(delayed_owner_equal(top[0].owner, large) && top[0].count == 100);
+    cr_assert(delayed_owner_equal(top[1].owner, shrunk) && top[1].count == 2);
+    cr_assert_eq(top[2].count, 1);
+
+    static struct delayed_share every[DELAYED_OWNERS_VISITS_MAX + 1];
+    cr_assert_eq(delayed_owners_top(&all, every, DELAYED_OWNERS_VISITS_MAX + 1),
+                 DELAYED_OWNERS_VISITS_MAX);
+    delayed_owners_close(&all);
+}
+
 Test(owners, the_largest_owners_are_listed_in_order)
 {
     static const char *const users[] = {"a", "b", "c", "d", "e"};
