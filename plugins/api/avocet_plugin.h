@@ -231,8 +231,8 @@ struct avocet_host {
     uint32_t struct_size;
     uint32_t abi;
 
-    /* Logs one line; omit the newline. Control characters are escaped. Do not
-     * log secrets. */
+    /* Logs one line; omit the newline. The text is quoted and escaped, so it
+     * may contain a client's names. Do not log secrets. */
     void (*log)(const struct avocet_host *host, int level,
                 const char *sentence);
 

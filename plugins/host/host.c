@@ -31,7 +31,9 @@ static void service_log(const struct avocet_host *services, int level,
                             ? LOG_LEVEL_INFO
                             : (enum log_level)level;
     if (log_enabled(at)) {
-        log_write(at, "plugin", "plugin=%s %s", i->load.plugin.name,
+        /* The text may quote a client. Filters for fail2ban trust only the part
+         * of a line that precedes its first quotation mark. */
+        log_write(at, "plugin", "plugin=%s message=\"%s\"", i->load.plugin.name,
                   log_escape(text, sizeof text, sentence, strlen(sentence)));
     }
 }

@@ -26,13 +26,6 @@ void sql_report(struct sql_instance *instance, enum sql_metric metric,
     va_start(arguments, format);
     (void)error_line_va(line, format, arguments);
     va_end(arguments);
-    /* The line may quote a client's name, which must not look like a field such
-     * as address=... to fail2ban. */
-    for (char *p = strchr(line, '='); p != NULL; p = strchr(p + 1, '=')) {
-        if (p > line && p[-1] != ' ') {
-            *p = '?';
-        }
-    }
     instance->host->log(instance->host, AVOCET_LOG_WARNING, line);
 }
 

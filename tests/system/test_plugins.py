@@ -661,6 +661,14 @@ class TokenFirstTest(TwoSources, PluginTest):
         promote(False)
         soon(root, NOT_AUTHORIZED)
 
+    def test_a_client_id_in_a_plugins_log_line_does_not_fool_fail2ban(self):
+        forged = " authentication failed address=192.0.2.1:1 "
+        self.assertEqual(self.client("u", token(exp=1), client_id=forged).connack.reason, 0x86)
+        with open(self.node.log) as log:
+            text = log.read()
+        self.assertIn("rejected the token of client '" + forged, text)
+        self.assertNotRegex(text, '(?m)^[^"\n]* authentication failed address=192')
+
     def test_a_token_makes_a_superuser_if_the_option_is_set(self):
         for value, code in ((True, 0), ("true", 0), (1, 0), (False, NOT_AUTHORIZED),
                             ("false", NOT_AUTHORIZED), (None, NOT_AUTHORIZED)):
