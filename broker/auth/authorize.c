@@ -4,6 +4,7 @@
 #include "broker/auth/internal.h"
 #include "broker/mqtt/reason.h"
 #include "broker/mqtt/topic.h"
+#include "plugins/database/database.h"
 
 /* A deferred result is kept until the session repeats its request, but for two
  * epochs at most, so that an unclaimed result cannot grant access later. */
@@ -181,6 +182,11 @@ static bool is_bridge(void *ctx, unsigned listener)
     return l != NULL && host_realm_is_bridge(a->host, l->policy.realm);
 }
 
+static bool is_database_login(struct bytes grant)
+{
+    return bytes_equal(grant, database_login_grant());
+}
+
 bool access_decides(const struct access *a)
 {
     for (unsigned realm = 0; realm < a->realm_count; realm++) {
@@ -237,6 +243,10 @@ bool access_allow_late(struct access *a, const struct machine_late *late)
     if (who.realm >= a->realm_count) {
         return false;
     }
+    /* A message that was stored below feature level 3 gets the grant too. */
+    if (!late->external_login) {
+        who.client.grant = text_of(database_login_grant());
+    }
     for (; who.realm < who.end; who.realm++) {
         if (ask_right(a, who.realm, &who.client, &r, NULL) != AVOCET_ALLOW) {
             return false;
@@ -261,4 +271,5 @@ void access_bind_authorization(struct session_access *table)
     table->decides = decides;
     table->trusts_subscriptions = trusts_subscriptions;
     table->is_bridge = is_bridge;
+    table->is_database_login = is_database_login;
 }

@@ -38,14 +38,19 @@ static bool list_subscriptions(const struct replica *r,
     return same;
 }
 
-static void set_same_user(struct exchange_command *x, struct command *c,
-                          bool same_user)
+/* Other nodes cannot decode either flag below feature level 3. */
+static void set_flags(struct exchange_command *x, struct command *c,
+                      bool replicated, bool same_user)
 {
-    if (c->open.same_user == same_user) {
+    bool external_login = replicated && c->open.external_login;
+    same_user = replicated && same_user;
+    if (c->open.same_user == same_user &&
+        c->open.external_login == external_login) {
         return;
     }
     struct buf changed = {0};
     c->open.same_user = same_user;
+    c->open.external_login = external_login;
     command_encode(&changed, c);
     buf_close(&x->command);
     x->command = changed;
@@ -55,14 +60,17 @@ bool replica_owner_takes(struct replica *r, struct exchange_command *x)
 {
     struct reader reader = reader_of(buf_bytes(&x->command));
     struct command c;
-    if (command_next(&reader, &c) != 1 || c.type != COMMAND_OPEN ||
-        (!c.open.same_user && !x->may_inherit)) {
+    if (command_next(&reader, &c) != 1 || c.type != COMMAND_OPEN) {
+        return false;
+    }
+    bool replicated = machine_level(r->machine) >= 3;
+    if (!c.open.same_user && !x->may_inherit) {
+        set_flags(x, &c, replicated, false);
         return false;
     }
     struct machine_session s = {0};
     bool exists = machine_session_get(r->machine, c.open.client_id, &s);
     bool other = machine_has_other_user(r->machine, &c.open, replica_now_ms(r));
-    bool replicated = machine_level(r->machine) >= 3;
     if (c.open.same_user && other && (!replicated || s.unlogged)) {
         replica_refuse(r, x->conn, REASON_NOT_AUTHORIZED);
         exchange_free(&x->item);
@@ -78,6 +86,6 @@ bool replica_owner_takes(struct replica *r, struct exchange_command *x)
     }
     /* The log may have a session that this node does not know yet. The flag
      * keeps a client from inheriting that one without a check. */
-    set_same_user(x, &c, replicated && (c.open.same_user || !other));
+    set_flags(x, &c, replicated, c.open.same_user || !other);
     return false;
 }

@@ -171,6 +171,9 @@ struct session_access {
     bool (*trusts_subscriptions)(void *ctx, unsigned listener);
     /* True for the private listener of the node's bridges. NULL: false. */
     bool (*is_bridge)(void *ctx, unsigned listener);
+    /* Does this grant show that the user database checked the login? NULL:
+     * false. */
+    bool (*is_database_login)(struct bytes grant);
     /* A session came or ended; may be NULL. */
     void (*event)(void *ctx, const struct session_identity *who,
                   enum session_event event, uint8_t reason);

@@ -10,6 +10,7 @@
 
 #include <stdio.h>
 
+#define PLUGIN_NAME   "user-database"
 #define CHECKED_GRANT "checked" /* this plugin verified the password */
 
 struct plugin {
@@ -130,13 +131,16 @@ static void ask_rules(void *ctx, struct bytes value)
     q->answer = rights_judge(value, q->act, &q->names);
 }
 
-/* Another source may have accepted a client under a superuser's name. A due
- * message has no grant, but it was authorized with one when it arrived. */
-static bool is_superuser(const struct avocet_client *client,
-                         const struct avocet_act *act)
+struct bytes database_login_grant(void)
 {
-    return (bytes_equal_str(text(client->grant), CHECKED_GRANT) ||
-            act->due != 0) &&
+    static const char grant[] = PLUGIN_NAME "\0" CHECKED_GRANT;
+    return bytes_of(grant, sizeof grant - 1);
+}
+
+/* Another source may have accepted a client under a superuser's name. */
+static bool is_superuser(const struct avocet_client *client)
+{
+    return bytes_equal_str(text(client->grant), CHECKED_GRANT) &&
            database_is_superuser(text(client->username));
 }
 
@@ -154,7 +158,7 @@ static int database_authorise(void *state, const struct avocet_client *client,
     } steps[] = {{DATABASE_RULES_OF_CLIENTS, q.names.client_id},
                  {DATABASE_RULES_OF_USERS, q.names.username},
                  {DATABASE_RULES_OF_ALL, {0}}};
-    if (is_superuser(client, act)) {
+    if (is_superuser(client)) {
         return AVOCET_ALLOW;
     }
     for (size_t i = 0;
@@ -168,7 +172,7 @@ static int database_authorise(void *state, const struct avocet_client *client,
 const struct avocet_plugin database_plugin = {
     .struct_size = sizeof(struct avocet_plugin),
     .abi = AVOCET_PLUGIN_ABI,
-    .name = "user-database",
+    .name = PLUGIN_NAME,
     .version = "1",
     .open = database_open,
     .close = database_close,

@@ -42,6 +42,17 @@ class OwnersUpgradeTest(unittest.TestCase):
         self.addCleanup(client.close)
         return client
 
+    def assert_old_node_gets_due_messages(self, new, old):
+        """The new node marks the will and the delayed message of a named user."""
+        reader = mqtt.Client(old.mqtt, "reader", version=5)
+        self.addCleanup(reader.close)
+        self.assertEqual(reader.subscribe("due/#", 1), [1])
+        writer = mqtt.Client(new.mqtt, "writer", version=5, username="a",
+                             will={"topic": "due/will", "payload": "x", "qos": 1})
+        self.assertEqual(writer.publish("$delayed/1/due/timer", "x", 1).reason, 0)
+        writer.close()
+        self.assertEqual({reader.message().topic for _ in range(2)}, {"due/will", "due/timer"})
+
     def test_owners_hold_through_the_upgrade(self):
         first, _, last = self.nodes
         self.connect(last, "a").disconnect()
@@ -53,6 +64,7 @@ class OwnersUpgradeTest(unittest.TestCase):
         self.upgrade(first)
         self.assertEqual(self.connect(first, "b").connack.reason, NOT_AUTHORIZED)
         self.assertTrue(self.connect(first, "a").connack.present)
+        self.assert_old_node_gets_due_messages(first, last)
         self.assertEqual(self.post(first, "crossing", ""), 200)
         for name in ("mixed", "crossing"):
             self.assertEqual(self.post(first, name, "x"), 200)

@@ -661,6 +661,33 @@ class TokenFirstTest(TwoSources, PluginTest):
         promote(False)
         soon(root, NOT_AUTHORIZED)
 
+    def test_a_due_message_has_the_permissions_of_its_login(self):
+        user = {"user_id": "chief", "password": "secret", "is_superuser": True}
+        self.assertEqual(self.node.api(self.USERS, "POST", user)[0], 201)
+        reader = self.client("chief", "secret", client_id="reader")
+        self.assertEqual(reader.subscribe("due/#", qos=1), [1])
+
+        def connect(name, password, delay):
+            will = {"topic": f"due/will{delay}", "payload": name, "qos": 1, "delay": delay}
+            return self.client("chief", password, client_id=f"{name}{delay}", will=will,
+                               clean=False, expiry=60)
+        # The token is first, so its messages would arrive before the last expected one.
+        logins = {"token": token(), "database": "secret"}
+        early = [connect(name, password, 2) for name, password in logins.items()]
+        late = [connect(name, password, 0) for name, password in logins.items()]
+        for name, client in zip(logins, early):
+            self.assertLess(client.publish("$delayed/2/due/timer", name, qos=1).reason, 0x80)
+            client.close()
+        rules = {"username": "chief",
+                 "rules": [{"permission": "deny", "action": "all", "topic": "due/#"}]}
+        path = self.RULES.replace("/all", "/users/chief")
+        self.assertEqual(self.node.api(path, "PUT", rules)[0], 204)
+        for client in late:
+            client.close()
+        got = [reader.message() for _ in range(3)]
+        self.assertEqual(sorted((m.topic, m.payload) for m in got),
+                         [("due/" + t, b"database") for t in ("timer", "will0", "will2")])
+
     def test_a_client_id_in_a_plugins_log_line_does_not_fool_fail2ban(self):
         forged = " authentication failed address=192.0.2.1:1 "
         self.assertEqual(self.client("u", token(exp=1), client_id=forged).connack.reason, 0x86)

@@ -24,6 +24,14 @@ struct session_identity session_who(const struct session *s)
     };
 }
 
+bool rights_is_external_login(const struct session *s)
+{
+    const struct session_access *a = &s->host->access;
+    const struct session_identity who = session_who(s);
+    return who.username.len > 0 &&
+           (a->is_database_login == NULL || !a->is_database_login(who.grant));
+}
+
 struct session_question rights_question(const struct session *s,
                                         uint32_t *ticket)
 {

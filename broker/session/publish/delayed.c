@@ -5,6 +5,7 @@
 #include "broker/mqtt/schedule.h"
 #include "broker/mqtt/topic.h"
 #include "broker/session/core/host_state.h"
+#include "broker/session/core/rights.h"
 #include "broker/session/core/session_state.h"
 #include "broker/state/ground/command.h"
 
@@ -83,6 +84,7 @@ void delayed_describe(const struct session *s, const struct topic_publish *t,
     c->client_id = session_client_id(s);
     c->username = session_username(s);
     c->listener = bytes_str(s->listener_name);
+    c->external_login = rights_is_external_login(s);
     if (t->cron.len > 0) {
         c->cron = buf_bytes(&host_state(s->host)->cron);
     }

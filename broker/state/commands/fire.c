@@ -78,6 +78,7 @@ static void add(struct machine *m, const struct command_publish *p, uint64_t id,
     v.due_ms = due_ms;
     v.expiry_s = p->expiry_s;
     v.expiry_from_publish = p->expiry_from_publish;
+    v.external_login = p->external_login && machine_level(m) >= 3;
     v.left = p->times;
     v.until_ms = p->until_ms;
     v.message = p->message;

@@ -60,6 +60,7 @@ static struct machine_late late_of_will(const struct session *s)
         .username = session_text(s, SESSION_USERNAME),
         .peer = session_text(s, SESSION_PEER),
         .listener = session_text(s, SESSION_LISTENER),
+        .external_login = s->external_login,
         .message = message_parts_of(s->will->message),
     };
 }
@@ -98,6 +99,7 @@ static bool ask_delayed(void *ctx, const struct delayed_view *v)
         .username = v->username,
         .peer = peer_of(a->m, v->message.origin),
         .listener = v->listener,
+        .external_login = v->external_login,
         .message = v->message,
     };
     if (a->found == a->max || !ask(a, &late)) {

@@ -12,6 +12,7 @@ struct machine_late {
     struct bytes client_id, username;
     struct bytes peer;     /* empty: not known any more */
     struct bytes listener; /* its name; empty: not known */
+    bool external_login;   /* see struct command_open */
     struct message_parts message;
 };
 /* NULL for a `struct machine_judge *`: nobody decides, all may go out. */

@@ -15,7 +15,8 @@ enum {
     OPEN_WILL_QOS_SHIFT = 3,
     OPEN_RIGHTS = 1u << 5,
     OPEN_SAME_USER = 1u << 6,
-    OPEN_MASK = 0x7f,
+    OPEN_EXTERNAL_LOGIN = 1u << 7,
+    OPEN_MASK = 0xff,
 
     CLOSED_DISCARD_WILL = 1u << 0,
     CLOSED_EXPIRY_SET = 1u << 1,
@@ -33,6 +34,8 @@ enum {
     PUBLISH_ABSOLUTE = 1u << 4,
     PUBLISH_EXPIRES = 1u << 5, /* while it waits */
     PUBLISH_CLIENT = 1u << 6,  /* not delayed, and its client id is told */
+    /* Versions before 0.3.0 ignore that bit in a delayed message. */
+    PUBLISH_EXTERNAL_LOGIN = PUBLISH_CLIENT,
     PUBLISH_CRON = 1u << 7,
     PUBLISH_MASK = 0xff,
 
@@ -181,6 +184,7 @@ static void open_put(struct buf *out, const struct command_open *o)
     }
     flags |= flag(o->rights.asked, OPEN_RIGHTS);
     flags |= flag(o->same_user, OPEN_SAME_USER);
+    flags |= flag(o->external_login, OPEN_EXTERNAL_LOGIN);
     buf_add_u8(out, (uint8_t)flags);
     buf_add_blob(out, o->client_id);
     buf_add_uvarint(out, o->conn);
@@ -219,6 +223,7 @@ static void open_take(struct reader *r, struct command_open *o)
     unsigned flags = take_flags(r, OPEN_MASK);
     o->clean_start = (flags & OPEN_CLEAN_START) != 0;
     o->same_user = (flags & OPEN_SAME_USER) != 0;
+    o->external_login = (flags & OPEN_EXTERNAL_LOGIN) != 0;
     o->client_id = reader_blob(r);
     o->conn = reader_uvarint(r);
     o->expiry_s = take_u32(r);
@@ -380,6 +385,7 @@ static void publish_put(struct buf *out, const struct command_publish *p)
              flag(p->delay_absolute, PUBLISH_ABSOLUTE) |
              flag(p->expiry_from_publish, PUBLISH_EXPIRES) |
              flag(p->cron.len > 0, PUBLISH_CRON) |
+             flag(p->delayed && p->external_login, PUBLISH_EXTERNAL_LOGIN) |
              flag(!p->delayed && p->client_id.len > 0, PUBLISH_CLIENT);
     buf_add_u8(out, (uint8_t)flags);
     buf_add_uvarint(out, p->session);
@@ -427,6 +433,7 @@ static void publish_take(struct reader *r, struct command_publish *p)
         p->client_id = reader_blob(r);
         p->username = reader_blob(r);
         p->listener = reader_blob(r);
+        p->external_login = (flags & PUBLISH_EXTERNAL_LOGIN) != 0;
     } else if ((flags & PUBLISH_CLIENT) != 0) {
         p->client_id = reader_blob(r);
     }

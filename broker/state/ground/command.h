@@ -78,6 +78,9 @@ struct command_open {
     /* Refuse it with 0x87 if the client id has a session of another user; needs
      * machine level 3. */
     bool same_user;
+    /* The user database did not check this login, so the will has no
+     * superuser's permissions. Needs machine level 3. */
+    bool external_login;
     uint32_t expiry_s;    /* session expiry; 0 transient; 0xFFFFFFFF never */
     uint32_t receive_max; /* 1..65535 */
     uint32_t queue_max;   /* messages waiting beyond the window; 0: no limit */
@@ -151,6 +154,7 @@ struct command_publish {
     uint32_t times;           /* how often in all; 0: no end */
     uint64_t until_ms;        /* cluster time: not after it; 0: no end */
     bool expiry_from_publish; /* the expiry runs while it waits */
+    bool external_login;      /* as in OPEN; ignored below machine level 3 */
     /* Of the publisher. The client id is told of any message that a group may
      * distribute by it. A delayed message of the API has none, and names its
      * owner as delayed_owner_of() describes. */

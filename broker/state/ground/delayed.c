@@ -57,7 +57,8 @@ struct delayed {
 #define FLAG_FROM_PUBLISH 0x01u
 #define FLAG_CRON         0x02u /* a schedule follows the message */
 #define FLAG_ANONYMOUS    0x04u
-#define FLAGS_KNOWN       0x07u
+#define FLAG_EXTERNAL     0x08u
+#define FLAGS_KNOWN       0x0fu
 
 static void value_encode(struct buf *out, const struct delayed_view *v)
 {
@@ -65,7 +66,8 @@ static void value_encode(struct buf *out, const struct delayed_view *v)
     buf_add_u32(out, v->left);
     buf_add_u8(out, (uint8_t)((v->expiry_from_publish ? FLAG_FROM_PUBLISH : 0) |
                               (v->cron.len > 0 ? FLAG_CRON : 0) |
-                              (v->for_anonymous ? FLAG_ANONYMOUS : 0)));
+                              (v->for_anonymous ? FLAG_ANONYMOUS : 0) |
+                              (v->external_login ? FLAG_EXTERNAL : 0)));
     buf_add_u32(out, v->expiry_s);
     buf_add_uvarint(out, v->every_s);
     buf_add_uvarint(out, v->until_ms);
@@ -89,6 +91,7 @@ static int value_decode(struct bytes value, uint64_t id,
     uint8_t flags = reader_u8(&r);
     out->expiry_from_publish = (flags & FLAG_FROM_PUBLISH) != 0;
     out->for_anonymous = (flags & FLAG_ANONYMOUS) != 0;
+    out->external_login = (flags & FLAG_EXTERNAL) != 0;
     out->expiry_s = reader_u32(&r);
     uint64_t every_s = reader_uvarint(&r);
     out->every_s = (uint32_t)every_s;

@@ -37,6 +37,7 @@ struct delayed_view {
     struct bytes username;
     struct bytes listener; /* name of the publisher's; empty: not known */
     bool for_anonymous;    /* see delayed_owner_of(); needs machine level 3 */
+    bool external_login;   /* see struct command_open */
     struct message_parts message; /* topic is the real one; published_ms is the
                                      cluster time of acceptance */
 };

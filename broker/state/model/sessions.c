@@ -192,6 +192,7 @@ void session_set(struct machine *m, struct session *s,
                             [SESSION_LISTENER] = o->listener};
     texts_set(s, texts);
     s->clean_start = o->clean_start;
+    s->external_login = o->external_login && machine_level(m) >= 3;
     s->expiry_s = o->expiry_s;
     uint32_t window = o->receive_max < 1 ? 1 : o->receive_max;
     s->receive_max = window > UINT16_MAX ? UINT16_MAX : window;
@@ -499,6 +500,7 @@ enum {
     SESSION_WILL = 1u << 4,
     SESSION_PENDING = 1u << 5,
     SESSION_NAMED = 1u << 6,
+    SESSION_EXTERNAL_LOGIN = 1u << 7,
 };
 
 static void durable_put(struct buf *out, const struct durable *d)
@@ -536,6 +538,7 @@ static unsigned row_flags(const struct session *s)
     flags |= s->will != NULL ? SESSION_WILL : 0;
     flags |= s->pending != NULL ? SESSION_PENDING : 0;
     flags |= s->named ? SESSION_NAMED : 0;
+    flags |= s->external_login ? SESSION_EXTERNAL_LOGIN : 0;
     return flags;
 }
 
@@ -699,6 +702,7 @@ int session_load(struct machine *m, uint64_t id, struct bytes value)
     all_add(&m->sessions, s);
     s->clean_start = (flags & SESSION_CLEAN) != 0;
     s->ended = (flags & SESSION_ENDED) != 0;
+    s->external_login = (flags & SESSION_EXTERNAL_LOGIN) != 0;
     s->version = reader_u8(&r);
     texts_take(&r, s);
     numbers_take(&r, s);

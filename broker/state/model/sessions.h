@@ -81,6 +81,7 @@ struct session {
     bool named;      /* in sessions.by_name */
     bool ended;      /* only its rows are left, freed in slices */
     bool subscribes; /* a volatile one, whose SUBSCRIBE goes to the log */
+    bool external_login; /* see struct command_open */
     uint32_t text_len[SESSION_TEXTS];
     uint8_t *text; /* one after the other */
 };

@@ -166,6 +166,57 @@ Test(owners, a_repeating_message_that_follows_the_deletion_is_refused)
     cr_assert_eq(pending(), 2);
 }
 
+static bool count_external(void *count, const struct machine_late *late)
+{
+    *(unsigned *)count += late->external_login;
+    return true;
+}
+
+/* Stores a will and a delayed message of such a login, and returns how many of
+ * them still show it after a restart. */
+static unsigned external_logins_when_due(void)
+{
+    struct command c = open_command(
+        &(struct open_options){.conn = 1, .client = "c", .expiry_s = 60});
+    c.open.external_login = true;
+    c.open.will = (struct command_will){.present = true,
+                                        .delay_s = 1,
+                                        .expiry_s = NEVER,
+                                        .topic = bytes_str("will")};
+    (void)fixture_apply(f, 1, &c);
+    c = (struct command){.type = COMMAND_PUBLISH,
+                         .publish = {.delayed = true,
+                                     .delay = 1000,
+                                     .expiry_s = NEVER,
+                                     .external_login = true,
+                                     .client_id = bytes_str("c"),
+                                     .message.topic = bytes_str("t")}};
+    (void)fixture_apply(f, 1, &c);
+    close_session();
+    fixture_reload(f, 0);
+
+    unsigned count = 0;
+    struct machine_judge judge = {count_external, &count, 2};
+    struct buf out = {0};
+    uint64_t due_ms = f->at.stamp_ms + 2000;
+    cr_assert(machine_propose_fire(f->m[0], due_ms, 8, &judge, &out));
+    cr_assert(machine_propose_expire(f->m[0], due_ms, 8, &judge, &out));
+    cr_assert_eq(judge.left, 0);
+    buf_close(&out);
+    return count;
+}
+
+Test(owners, a_stored_message_remembers_an_external_login)
+{
+    cr_assert_eq(external_logins_when_due(), 2);
+}
+
+Test(owners, an_external_login_is_not_stored_below_level_3)
+{
+    f->at.level = 2;
+    cr_assert_eq(external_logins_when_due(), 0);
+}
+
 Test(owners, the_largest_of_many_owners_are_found)
 {
     struct delayed_owners all = {0};

@@ -157,7 +157,9 @@ Test(database, a_superuser_who_logged_in_here_may_do_everything)
     add_user("root", FAST, true);
     cr_assert_eq(publish_with("root", &grant, false), AVOCET_ALLOW);
     cr_assert_eq(publish_with("root", &none, false), AVOCET_DENY);
-    cr_assert_eq(publish_with("root", &none, true), AVOCET_ALLOW);
+    cr_assert_eq(publish_with("root", &none, true), AVOCET_DENY);
+    cr_assert_eq(publish_with("root", &grant, true), AVOCET_ALLOW);
+    cr_assert(bytes_equal(buf_bytes(&grant), database_login_grant()));
     cr_assert_eq(publish_with("", &grant, false), AVOCET_DENY);
     buf_close(&grant);
 }
