@@ -41,8 +41,10 @@ static bool append_variable(struct config_parser *p, size_t *at,
     const char *found = getenv(key);
     bool ok = false;
     if (found == NULL) {
-        config_complain(p, "%s: the environment variable %s is not set",
-                        p->option, key);
+        config_complain(p,
+                        "%s: the environment variable %s is not set; for the "
+                        "text ${%s}, write $${%s}",
+                        p->option, key, key, key);
     } else if (strpbrk(found, "\r\n") != NULL) {
         config_complain(p,
                         "%s: the environment variable %s contains a line break",

@@ -156,7 +156,8 @@ Test(config_include, a_variable_has_to_be_there)
 {
     cr_assert_eq(unsetenv("AVOCET_T_NONE"), 0);
     expect_error("\nuser a${AVOCET_T_NONE}\n", 2,
-                 "user: the environment variable AVOCET_T_NONE is not set");
+                 "user: the environment variable AVOCET_T_NONE is not set; for "
+                 "the text ${AVOCET_T_NONE}, write $${AVOCET_T_NONE}");
     expect_fine("max_keepalive 5 # not ${AVOCET_T_NONE}\n# ${AVOCET_T_NONE}\n");
     const char *syntax = "user: invalid variable reference; write ${NAME}, or "
                          "$${ for a literal ${";
