@@ -306,6 +306,10 @@ struct avocet_host {
  * plugins, with `request` 0. ALLOW and IGNORE have no effect in that call, and
  * any other result is final. Brokers before 0.3.0 ignore this flag. */
 #define AVOCET_PLUGIN_GRANT_RESTRICTS 0x08u
+/* Despite AVOCET_PLUGIN_NOT_DELIVERIES, authorise() is called for deliveries to
+ * a client that has this plugin's grant, with `request` 0. Only ALLOW has an
+ * effect in that call. Brokers before 0.3.0 ignore this flag. */
+#define AVOCET_PLUGIN_GRANT_DELIVERS 0x10u
 
 /* The plugin's description. `name` and `open` are required; other callbacks may
  * be NULL. A callback's `request` identifies it for host->answer(). If it is 0,

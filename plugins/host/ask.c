@@ -208,11 +208,24 @@ static int ask_one(struct request **request)
     return check(i, &kind, settle(i, r, number, call(r, i, number)));
 }
 
+/* Applies AVOCET_PLUGIN_GRANT_DELIVERS to a plugin that is skipped. */
+static bool grant_delivers(struct request *r, struct instance *i)
+{
+    const struct avocet_plugin *p = &i->load.plugin;
+    return r->what == HOST_AUTHORISE && r->act.action == AVOCET_DELIVER &&
+           (p->flags & AVOCET_PLUGIN_GRANT_DELIVERS) != 0 &&
+           p->authorise != NULL && grant_of(i, r->grant).size > 0 &&
+           call(r, i, 0) == AVOCET_ALLOW;
+}
+
 int request_ask(struct request **request)
 {
     for (; (*request)->at < (*request)->realm->count; (*request)->at++) {
         struct request *r = *request;
         if (!has_callback(&r->realm->v[r->at], r)) {
+            if (grant_delivers(r, &r->realm->v[r->at])) {
+                return AVOCET_ALLOW;
+            }
             continue;
         }
         int answer = ask_one(request);

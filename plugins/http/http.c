@@ -471,7 +471,7 @@ static const struct avocet_plugin http = {
     .name = "http",
     .version = "1",
     .flags = AVOCET_PLUGIN_AUTHORISES_LATER | AVOCET_PLUGIN_NOT_DELIVERIES |
-             AVOCET_PLUGIN_NOT_DUE,
+             AVOCET_PLUGIN_NOT_DUE | AVOCET_PLUGIN_GRANT_DELIVERS,
     .open = http_open,
     .stop = http_stop,
     .close = http_close,

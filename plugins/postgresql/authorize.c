@@ -152,7 +152,7 @@ int sql_authorize(void *state, const struct avocet_client *client,
         bytes_equal_str(sql_bytes(client->grant), instance->superuser_grant)) {
         return AVOCET_ALLOW;
     }
-    if (instance->acl_query.sql == NULL) {
+    if (instance->acl_query.sql == NULL || act->action == AVOCET_DELIVER) {
         return AVOCET_IGNORE;
     }
     const struct rights_names names = {.client_id =

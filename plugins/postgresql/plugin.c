@@ -219,7 +219,7 @@ static const struct avocet_plugin plugin = {
     .name = NAME,
     .version = "1",
     .flags = AVOCET_PLUGIN_AUTHORISES_LATER | AVOCET_PLUGIN_NOT_DELIVERIES |
-             AVOCET_PLUGIN_NOT_DUE,
+             AVOCET_PLUGIN_NOT_DUE | AVOCET_PLUGIN_GRANT_DELIVERS,
     .open = open_plugin,
     .stop = stop_plugin,
     .close = close_plugin,

@@ -114,6 +114,17 @@ class EndpointTest(unittest.TestCase):
         self.assertEqual(client.publish("a", qos=1).reason, 0x87)
         self.assertEqual(json.loads(server.seen[-1].body)["acc"], 2)
 
+    def test_a_later_source_does_not_deny_a_superusers_deliveries(self):
+        server = self.server(lambda request: (200, {"result": "allow", "is_superuser": True}))
+        denying = self.enterContext(tempfile.NamedTemporaryFile())
+        node = self.start(["plugin http", "plugin_opt_auth_url " + server.url("/user"),
+                           "plugin_opt_acl_url " + server.url("/acl"), "acl_file " + denying.name])
+        client = mqtt.Client(node.mqtt, "root", version=5, username="root", password="x")
+        self.addCleanup(client.close)
+        client.subscribe("t")
+        client.publish("t", b"x")
+        self.assertEqual(client.message().topic, "t")
+
     def test_a_superuser_of_one_service_is_not_a_superuser_of_another(self):
         def answer(request):
             known = request.path == "/" + json.loads(request.body)["username"]

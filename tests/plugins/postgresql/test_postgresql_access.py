@@ -232,6 +232,20 @@ class AccessTest(LoginCase):
         self.reload(self.plugin(auth_query=nobody, acl_query=ACL_QUERY) + self.plugin())
         self.assertFalse(self.may_subscribe(self.connect("root"), "#"))
 
+    def test_a_later_source_does_not_deny_a_superusers_deliveries(self):
+        self.add_user("root", superuser=True)
+        self.add_rules("alice", ("allow", "all", "#"))
+        acl = pathlib.Path(self.directory(), "acl")
+        acl.write_text("user alice\ntopic readwrite open\n")
+        self.start(self.plugin(acl_query=ACL_QUERY) + [f"acl_file {acl}"])
+        root, alice = self.connect("root"), self.connect("alice")
+        for client in (root, alice):
+            client.subscribe("#", 0)
+        for topic in ("closed", "open"):
+            root.publish(topic, "x")
+        self.assertEqual([root.message().topic for _ in range(2)], ["closed", "open"])
+        self.assertEqual(alice.message().topic, "open")
+
     def test_superusers_without_rules(self):
         self.add_user("root", superuser=True)
         self.start()
