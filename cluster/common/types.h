@@ -217,6 +217,7 @@ struct cluster_status {
     uint64_t behind; /* nodes that publishers wait for, bit per id */
     uint32_t paused_ms;  /* for how long publishers have been waiting */
     uint32_t stalled_ms; /* entries wait here, and none was applied so long */
+    uint32_t waited_ms;  /* age of this node's oldest unapplied proposal */
     struct cluster_health health; /* empty while no leader answers */
     enum cluster_refusal refusal;
     uint64_t refusal_node; /* a node that causes the refusal, else 0 */

@@ -546,7 +546,7 @@ int core_propose(struct core *c, struct bytes payload, uint64_t cookie)
     if (payload.len > c->opt.entry_bytes_max) {
         return ERR_TOOBIG;
     }
-    return proposer_add(&c->proposer, payload, cookie);
+    return proposer_add(&c->proposer, payload, cookie, c->now);
 }
 
 void core_barrier(struct core *c, uint64_t index, uint64_t cookie)

@@ -312,6 +312,10 @@ void monitor_status(const struct core *c, struct cluster_status *out)
         out->paused_ms = elapsed(c, m->paused_since);
     }
     out->stalled_ms = elapsed(c, m->idle_or_applied_at);
+    if (core_pending(c) > 0) {
+        const struct proposer *p = &c->proposer;
+        out->waited_ms = elapsed(c, proposer_get(p, p->first)->made_ms);
+    }
 }
 
 /* ---- the leader */

@@ -69,7 +69,8 @@ static void grow(struct proposer *p)
     mem_free(old.ring);
 }
 
-int proposer_add(struct proposer *p, struct bytes payload, uint64_t cookie)
+int proposer_add(struct proposer *p, struct bytes payload, uint64_t cookie,
+                 uint64_t now_ms)
 {
     if (p->incarnation == 0) {
         return ERR_CLOSED;
@@ -85,7 +86,8 @@ int proposer_add(struct proposer *p, struct bytes payload, uint64_t cookie)
     *slot(p, p->next) =
         (struct proposal){.data = mem_dup(payload.p, payload.len),
                           .len = payload.len,
-                          .cookie = cookie};
+                          .cookie = cookie,
+                          .made_ms = now_ms};
     p->next++;
     p->bytes += payload.len;
     return 0;

@@ -12,6 +12,7 @@ struct proposal {
     uint8_t *data;
     size_t len;
     uint64_t cookie;
+    uint64_t made_ms; /* on the core's clock */
 };
 
 struct proposer {
@@ -33,7 +34,8 @@ void proposer_close(struct proposer *p,
                     void (*lost)(void *ctx, uint64_t cookie), void *ctx);
 /* 0, ERR_CLOSED or ERR_FULL; copies the payload. One proposal is admitted
  * whatever its size. */
-int proposer_add(struct proposer *p, struct bytes payload, uint64_t cookie);
+int proposer_add(struct proposer *p, struct bytes payload, uint64_t cookie,
+                 uint64_t now_ms);
 /* Proposal `number`, which is not applied yet. */
 const struct proposal *proposer_get(const struct proposer *p, uint64_t number);
 /* It was applied; returns its cookie. */

@@ -223,6 +223,19 @@ class SlowNodesTest(unittest.TestCase):
             self.assertEqual(membership(fast), before)
 
     @deep_only
+    def test_slow_commits_raise_an_alarm(self):
+        """No node is behind, and the log never stands still for 5 s."""
+        with faulty_cluster() as c:
+            node = c.followers()[0]
+            with Load(node, 1000):
+                for each in c.nodes:
+                    set_disk(each, sync_ms=3500)
+                wait_alarm(node, "cluster_slow")
+                self.assertEqual(status(node)[0], 200)
+                for each in c.nodes:
+                    set_disk(each)
+
+    @deep_only
     def test_status_fails_while_all_disks_hang(self):
         with faulty_cluster() as c:
             node = c.followers()[0]
@@ -231,6 +244,7 @@ class SlowNodesTest(unittest.TestCase):
                 for each in c.nodes:
                     set_disk(each, HANG)
                 wait_alarm(node, "cluster_slow")
+                wait_until(lambda: status(node)[0] != 200, 10, "the status fails")
                 code, body = status(node)
                 self.assertEqual((code, body["broker_status"]),
                                  (503, "stalled"))

@@ -173,7 +173,9 @@ static void settle(struct alarms *all, struct alarm *a, uint64_t now_ms)
         return;
     }
     a->seen = false;
-    if (a->against < ALARM_LOOKS) {
+    /* Its conditions have lasted 2 s already, and end with each commit. */
+    bool at_once = a->kind == ALARM_CLUSTER_SLOW && !a->active;
+    if (a->against < ALARM_LOOKS && !at_once) {
         return;
     }
     a->against = 0;

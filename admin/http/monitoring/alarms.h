@@ -2,6 +2,7 @@
  * and time come from outside: whoever looks says alarms_see() for each thing
  * that is wrong now, then alarms_settle(). What is seen at ALARM_LOOKS looks in
  * a row becomes active, what is not seen at as many is over: nothing flickers.
+ * ALARM_CLUSTER_SLOW becomes active at the first look.
  * Owner: the admin thread. */
 #ifndef ADMIN_HTTP_ALARMS_H
 #define ADMIN_HTTP_ALARMS_H

@@ -95,6 +95,11 @@ static void check_progress(struct http *h, struct alarms *alarms)
                    "this node has applied no log entry for %u s, although "
                    "entries wait; check the disks of the voters",
                    s->stalled_ms / 1000);
+    } else if (s->lease && !s->full && s->waited_ms >= PAUSED_MS) {
+        alarms_see(alarms, ALARM_CLUSTER_SLOW, NULL,
+                   "this node has waited %u s for a commit; check the disks "
+                   "of the voters and the links between them",
+                   s->waited_ms / 1000);
     }
 }
 

@@ -124,9 +124,12 @@ Test(monitor, hung_disks_everywhere_show_as_a_stall)
     cr_assert_eq(leader_id(), leader);
     cr_assert_eq(core_live(nodes[leader].core), 0x0e);
     cr_assert_gt(status_of(follower_id()).stalled_ms, 14000);
+    cr_assert_gt(status_of(leader).waited_ms, 14000);
+    cr_assert_eq(status_of(follower_id()).waited_ms, 0);
     nodes[1].full = nodes[2].full = nodes[3].full = false;
     run(200);
     cr_assert_lt(status_of(follower_id()).stalled_ms, 200);
+    cr_assert_eq(status_of(leader).waited_ms, 0);
 }
 
 Test(monitor, a_barrier_waits_less_than_three_seconds_for_a_stuck_node)

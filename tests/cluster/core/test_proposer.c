@@ -17,7 +17,7 @@ static void note_lost(void *ctx, uint64_t cookie)
 static int add(struct proposer *p, size_t len, uint64_t cookie)
 {
     uint8_t payload[256] = {0};
-    return proposer_add(p, bytes_of(payload, len), cookie);
+    return proposer_add(p, bytes_of(payload, len), cookie, 0);
 }
 
 Test(proposer, takes_nothing_without_an_incarnation)
