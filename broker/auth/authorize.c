@@ -4,7 +4,7 @@
 #include "broker/auth/internal.h"
 #include "broker/mqtt/reason.h"
 #include "broker/mqtt/topic.h"
-#include "plugins/database/database.h"
+#include "plugins/api/shipped.h"
 
 /* A deferred result is kept until the session repeats its request, but for two
  * epochs at most, so that an unclaimed result cannot grant access later. */

@@ -49,8 +49,5 @@ bool database_is_superuser(struct bytes username);
 size_t database_count(enum database_kind kind);
 /* Is there an instance of the plugin? */
 bool database_is_used(void);
-/* The grant of every login that the plugin has checked, in the plugin host's
- * form. Only a client with this grant can be a superuser. Any thread. */
-struct bytes database_login_grant(void);
 
 #endif

@@ -1,4 +1,5 @@
 /* The plugin user-database, through the host. */
+#include "plugins/api/shipped.h"
 #include "plugins/database/database.h"
 
 #include "base/hash.h"
