@@ -6,6 +6,7 @@
 
 Each client has its own user and rules. It logs in, subscribes, and tries again after a refusal.
 The phases are: no logins; a storm; a storm while the database is stopped and then restarted.
+The node and the probe client share one core; the database and the other clients share another.
 AVOCETD names the daemon (default: preset release). The exit status is 1 if a client got an
 unexpected answer, or if a connected client was disconnected."""
 import argparse
@@ -13,6 +14,7 @@ import asyncio
 import collections
 import contextlib
 import multiprocessing
+import os
 import pathlib
 import random
 import resource
@@ -47,31 +49,38 @@ PLUGIN = [
 ]
 
 
+class Node(brokers.Node):
+    def command(self):
+        return ["taskset", "-c", brokers.BROKER_CORE] + super().command()
+
+
 class Cluster(harness.Cluster):
-    node = brokers.Node
+    node = Node
 
 
 def probe(port, pipe):
-    """Sends itself a QoS 1 message every 2 ms, in a process of its own. Latency counts from when
-    a message was due, so a stall cannot hide. Answers each request with the latencies so far."""
+    """Sends itself a QoS 1 message every 2 ms, in a process of its own, whether or not earlier
+    ones have arrived. Latency counts from when a message was due, so a stall cannot hide. Answers
+    each request with the latencies so far."""
+    os.sched_setaffinity(0, {int(brokers.BROKER_CORE)})
     client = mqtt.Client(port, "probe", version=5, username="user0", password="secret", timeout=60)
     client.subscribe("devices/user0/probe", 1)
     latencies = []
     due = time.monotonic()
     while True:
-        time.sleep(max(0, due - time.monotonic()))
-        client.publish("devices/user0/probe", "x", 1, wait=False)
-        for packet in (client.receive(), client.receive()):
-            assert packet.kind == mqtt.PUBLISH or packet.reason == 0, packet
-            if packet.kind == mqtt.PUBLISH:
-                latencies.append(time.monotonic() - due)
-                client.ack(mqtt.PUBACK, packet.id)
-        due += PROBE_INTERVAL_S
+        packet = client.receive(max(0, due - time.monotonic()))
+        if packet is not None and packet.kind == mqtt.PUBLISH:
+            latencies.append(time.monotonic() - float(packet.payload))
+            client.ack(mqtt.PUBACK, packet.id)
+        elif packet is not None:
+            assert packet.reason == 0, packet
+        if time.monotonic() >= due:
+            client.publish("devices/user0/probe", repr(due), 1, wait=False)
+            due += PROBE_INTERVAL_S
         if pipe.poll():
             pipe.recv()
             pipe.send(latencies)
             latencies = []
-            due = time.monotonic()
 
 
 async def read_packet(reader):
@@ -193,6 +202,7 @@ def main():
     if limit < args.clients + 1000:
         sys.exit(f"the limit of open files is {limit}; raise it with ulimit -n")
     resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
+    os.sched_setaffinity(0, {int(brokers.LOAD_CORE)})
     with Postgres() as server:
         server.sql(SCHEMA % args.clients)
         options = [*PLUGIN, "plugin_opt_connection " + server.connection, *args.option]
