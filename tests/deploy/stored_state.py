@@ -12,6 +12,7 @@ import os
 import pathlib
 import subprocess
 import sys
+import tempfile
 import unittest
 import urllib.parse
 import zoneinfo
@@ -407,8 +408,12 @@ class Checks(unittest.TestCase):
         sink = self.get(node, "sinks/export")
         self.assertEqual((sink["filter"], sink["ordered"], sink["paused"], status()["backlog"]),
                          ("exports/#", True, True, SINK_MESSAGES))
+        # The API hides the stored secret, and a new URL needs it again. Only a backup shows it.
+        backup = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "backup")
+        control(node, "backup", backup)
+        self.assertTrue(SINK_SECRET.encode() in backup.read_bytes())
         url, requests = self.start_service()
-        control(node, "sinks", "set", "export", "url=" + url)
+        control(node, "sinks", "set", "export", "url=" + url, "hmac_secret=@-", stdin=SINK_SECRET)
         control(node, "sinks", "resume", "export")
         harness.wait_until(lambda: status()["backlog"] == 0, 60, "the sink delivers its backlog")
         self.assertEqual([json.loads(body)["payload"].encode() for _, body in requests],
