@@ -194,7 +194,7 @@ class ManualTest(Files):
     def test_every_line_of_the_configuration_is_there(self):
         manual = (BUILD / "deploy/avocet.conf.5").read_text()
         shown = re.findall(r"^\.B ([a-z0-9_.]+)", manual, re.M)
-        for name in table("broker/config/options.c", r'\{"([a-z0-9_.]+)\*?",'):
+        for name in table("broker/config/options.c", r'(?m)^ +\{"([a-z0-9_.]+)\*?",'):
             with self.subTest(name):
                 self.assertTrue([s for s in shown if s.startswith(name)])
 
