@@ -255,11 +255,11 @@ asan_tests() {
     tests_with "$1" build/asan | awk -v n="$stride" -v seed="$seed" '(NR + seed) % n == 0'
 }
 
-# What the selected tests need. A unit test and its program have the same name.
+# What the selected tests need. A unit test has a program of its own name, unless it is in Python.
 asan_targets() {
     [ "$tier" = first ] || return 0
     printf '%s\n' admin/all plugins/all sim
-    asan_tests unit 4
+    asan_tests unit 4 | grep -xFf <(ninja -C build/asan -t targets all | cut -d : -f 1)
     tests_with fuzz build/asan | grep -vxFf <(tests_with deep build/asan)
 }
 
