@@ -21,6 +21,7 @@ MIB = 1 << 20
 DISK_RESERVE_BYTES = 256 * MIB
 HANG = -1
 SLOW_DISK = {"delay_ms": 20, "bytes_per_s": 2_000_000}
+SLOW_LINKS = (40, 12_500_000)  # round trip in ms, bytes a second
 BACKUP_BYTES_PER_S = 500_000
 BACKGROUND = ("W1", "W2", "W3", "W5")  # their history is checked as in any round
 BACKGROUND_PACE = 0.15
@@ -56,12 +57,10 @@ def distant(episode, nodes):
 
 
 def slow_links(episode, nodes):
-    """All nodes are 40 ms apart, at 100 Mbit/s."""
-    begin, shape = now(), (40, 12_500_000)
-    episode.cluster.wires.links.shape(*shape)
+    """The links have been slow since the cluster started; see initial_links()."""
     yield None
     episode.cluster.wires.links.restore()
-    episode.described["links"] = [[begin, now(), *shape]]
+    episode.described["links"] = [[0, now(), *SLOW_LINKS]]
 
 
 def slow_backup(episode, nodes):
@@ -123,6 +122,14 @@ def parse(name):
             raise ValueError("unknown word '%s' in the episode '%s'; use one of: %s"
                              % (word, name, ", ".join(known)))
     return WORKLOADS[workload], FAULTS.get(fault), target
+
+
+def initial_links(name):
+    """The round trip and rate with which the episode's cluster must start, or None.
+
+    CUBIC remembers a connection's shortest round trip. If the round trip then grows, it leaves
+    slow start at once, and a transfer measures its recovery instead of the link."""
+    return SLOW_LINKS if parse(name)[1] is slow_links else None
 
 
 def draw(seed, has_replica):

@@ -175,12 +175,15 @@ class Cluster(harness.Cluster):
     def leader(self, seconds=60):
         return super().leader(seconds)
 
-    def renew(self):
-        """Replaces the cluster with a new, empty one."""
+    def renew(self, links=None):
+        """Replaces the cluster with a new, empty one. `links`: the arguments of
+        Links.shape(), if its links are slower than usual."""
         for n in self.nodes:
             if n.alive():
                 n.kill()
         self.wires.links.restore()
+        if links:
+            self.wires.links.shape(*links)
         for n in self.nodes:
             n.break_disk()
             n.disk.wipe()
