@@ -35,6 +35,29 @@ static int on_message(void *context, char *topic, int length,
     return 1;
 }
 
+/* Callbacks start the library's thread. Over wss://, that thread can mistake a
+ * TLS 1.3 session ticket for the answer to the WebSocket upgrade, and CONNECT
+ * then goes out without a frame. Such a client polls instead. */
+static bool uses_callbacks(const struct client_options *options)
+{
+    return strncmp(options->urls[0], "wss:", 4) != 0;
+}
+
+static void receive_all(MQTTClient mqtt)
+{
+    for (;;) {
+        char *topic = NULL;
+        int length = 0;
+        MQTTClient_message *message = NULL;
+        MQTTClient_receive(mqtt, &topic, &length, &message, 10);
+        if (message == NULL) {
+            break;
+        }
+        on_message(NULL, topic, length, message);
+    }
+    lost = !MQTTClient_isConnected(mqtt);
+}
+
 /* Connects to the first URL of the list that works. */
 static int connect_now(MQTTClient mqtt, const struct client_options *options)
 {
@@ -153,6 +176,9 @@ static void serve(MQTTClient mqtt, const struct client_options *options)
     char *buffer = NULL;
     size_t size = 0;
     for (;;) {
+        if (!uses_callbacks(options)) {
+            receive_all(mqtt);
+        }
         if (atomic_exchange(&lost, false)) {
             puts("lost");
             while (connect_now(mqtt, options) != MQTTCLIENT_SUCCESS) {
@@ -188,7 +214,9 @@ int main(int argc, char **argv)
                                      &create) != MQTTCLIENT_SUCCESS) {
         return 1;
     }
-    MQTTClient_setCallbacks(mqtt, NULL, on_lost, on_message, NULL);
+    if (uses_callbacks(&options)) {
+        MQTTClient_setCallbacks(mqtt, NULL, on_lost, on_message, NULL);
+    }
     int code = connect_now(mqtt, &options);
     if (code != MQTTCLIENT_SUCCESS) {
         printf("refused %d\n", code);
