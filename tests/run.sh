@@ -149,8 +149,11 @@ is_built() { [ -e "$out/built-$1" ]; }
 
 # ---- running tests
 
+# tests_in DIRECTORY CTEST_OPTION...: prints the names of the selected tests.
+tests_in() { ctest -N --test-dir "$@" | sed -n 's/^ *Test *#[0-9]*: //p'; }
+
 # tests_with LABEL DIRECTORY: prints the names of the tests that have the label.
-tests_with() { ctest --test-dir "$2" -N -L "^$1\$" | sed -n 's/^ *Test *#[0-9]*: //p'; }
+tests_with() { tests_in "$2" -L "^$1\$"; }
 
 # Prints the tests that the first tier leaves out: the deep ones, and all but one of each
 # rotation. See deep_only() and rotate() in tests/CMakeLists.txt.
@@ -304,11 +307,13 @@ planted_bugs() {
         sort || true
 }
 
+# The process tests that count for coverage.
+measured=(-L '^(race|system|abuse|conformance|interop)$' -LE '^rotate_')
+
 coverage() {
     tests/coverage.sh reset
     suite "unit tests with coverage" coverage -j $((2 * cores)) -L '^(unit|fuzz)$'
-    suite "process tests with coverage" coverage -j "$slots" \
-        -L '^(race|system|abuse|conformance|interop)$' -LE '^rotate_'
+    suite "process tests with coverage" coverage -j "$slots" "${measured[@]}"
     step "line coverage by folder" tests/coverage.sh report || true
 }
 
@@ -318,6 +323,7 @@ deploy/dependencies.sh test
 
 if wanted static unit process abuse chaos sim upgrade; then build dev || true; fi
 if wanted process; then step "build: release 0.2.0" tests/deploy/released.sh 0.2.0 || true; fi
+if wanted coverage; then build coverage || true; fi
 
 # In the order in which the results are needed.
 if wanted asan; then in_background asan build asan; fi
@@ -325,16 +331,25 @@ if wanted upgrade; then
     in_background upgrade step "build: release 0.1.0" tests/deploy/released.sh 0.1.0
 fi
 if wanted static; then in_background static static_checks; fi
-for preset in tsan planted coverage; do
+for preset in tsan planted; do
     if wanted $preset; then in_background $preset build $preset; fi
 done
 if wanted sim; then in_background sim simulation; fi
 
-if wanted process; then
-    suite "process tests" dev -j "$slots" -LE '^(unit|fuzz|abuse|chaos|sim|upgrade)$'
+# The stages process, unit and abuse do not repeat the tests that have run with coverage.
+not_again=()
+if is_built coverage; then
+    coverage
+    not_again=(-E "$(tests_in build/coverage "${measured[@]}" | one_of)")
 fi
-if wanted unit; then suite "unit tests" dev -j $((2 * cores)) -L '^(unit|fuzz)$'; fi
-if wanted abuse; then suite "hostile clients" dev -j "$slots" -L '^abuse$'; fi
+if wanted process; then
+    suite "process tests" dev -j "$slots" -LE '^(unit|fuzz|abuse|chaos|sim|upgrade)$' \
+        "${not_again[@]}"
+fi
+if ! is_built coverage; then
+    if wanted unit; then suite "unit tests" dev -j $((2 * cores)) -L '^(unit|fuzz)$'; fi
+    if wanted abuse; then suite "hostile clients" dev -j "$slots" -L '^abuse$'; fi
+fi
 if wanted chaos; then suite "fault campaign" dev -L '^chaos$'; fi
 if wanted asan; then
     finish asan
@@ -352,10 +367,6 @@ fi
 if wanted planted; then
     finish planted
     if is_built planted; then planted_bugs; fi
-fi
-if wanted coverage; then
-    finish coverage
-    if is_built coverage; then coverage; fi
 fi
 if wanted sim; then finish sim; fi
 
