@@ -8,8 +8,8 @@
 
 #include <assert.h>
 
-#define RING_MIN  8u
-#define RING_KEEP 1024u /* a bigger ring is freed when the queue is empty */
+#define RING_MIN      8u
+#define RING_KEEP     32u /* a bigger ring is freed when the queue is empty */
 #define PREFETCH_STEP UINT64_C(3) /* entries */
 
 void queue_init(struct queue *q)

@@ -1,5 +1,7 @@
 #include "tests/broker/state/machine_fixture.h"
 
+#include "broker/state/model/sessions.h"
+
 static struct fixture *f;
 static uint64_t s;
 
@@ -119,6 +121,18 @@ Test(queue, hands_over_at_least_256_and_then_as_acks_come)
     (void)fixture_ack(f, 1, COMMAND_ACK_DONE, s, 1, 10);
     cr_assert_eq(effects_of(f, EFFECT_DELIVER), 10);
     cr_assert_eq(effect_at(f, EFFECT_DELIVER, 0)->seq, 257);
+}
+
+Test(queue, a_drained_queue_keeps_little_memory)
+{
+    receiver(1, 1000, 0);
+    for (int i = 0; i < 1000; i++) {
+        (void)send(1);
+    }
+    (void)fixture_ack(f, 1, COMMAND_ACK_DONE, s, 1, 1000);
+    cr_assert_eq(session_of(f, "c").inflight, 0);
+    const struct queue *q = &session_by_id(f->m[0], s)->durable->queue;
+    cr_assert_leq(q->cap * sizeof(struct entry *), 256);
 }
 
 Test(queue, hands_over_up_to_the_receive_maximum)
