@@ -10,6 +10,7 @@
 
 #define RING_MIN      8u
 #define RING_KEEP     32u /* a bigger ring is freed when the queue is empty */
+#define RING_SPARSE   16u /* it shrinks at so many slots for each number */
 #define PREFETCH_STEP UINT64_C(3) /* entries */
 
 void queue_init(struct queue *q)
@@ -44,14 +45,9 @@ static void prefetch_behind(const struct queue *q, uint64_t seq)
     }
 }
 
-/* Room for the numbers [first, next]. */
-static void ring_grow(struct queue *q)
+static void ring_resize(struct queue *q, uint64_t need)
 {
-    uint64_t need = q->next - q->first + 1;
-    if (need <= q->cap) {
-        return;
-    }
-    size_t cap = q->cap == 0 ? RING_MIN : q->cap;
+    size_t cap = RING_MIN;
     while (cap < need) {
         cap *= 2;
     }
@@ -62,6 +58,31 @@ static void ring_grow(struct queue *q)
     mem_free(q->ring);
     q->ring = ring;
     q->cap = cap;
+}
+
+/* Room for the numbers [first, next]. */
+static void ring_grow(struct queue *q)
+{
+    uint64_t need = q->next - q->first + 1;
+    if (need > q->cap) {
+        ring_resize(q, need);
+    }
+}
+
+/* No memory bound counts the ring, so its size must follow the queue's. */
+static void ring_shrink(struct queue *q)
+{
+    uint64_t span = q->next - q->first;
+    if (q->cap <= RING_KEEP || span > q->cap / RING_SPARSE) {
+        return;
+    }
+    if (span > 0) {
+        ring_resize(q, 2 * span);
+        return;
+    }
+    mem_free(q->ring);
+    q->ring = NULL;
+    q->cap = 0;
 }
 
 void queue_close(struct machine *m, struct queue *q)
@@ -140,11 +161,7 @@ static void entry_remove(struct machine *m, struct entry *e)
     while (q->first < q->next && *slot_of(q, q->first) == NULL) {
         q->first++;
     }
-    if (q->first == q->next && q->cap > RING_KEEP) {
-        mem_free(q->ring);
-        q->ring = NULL;
-        q->cap = 0;
-    }
+    ring_shrink(q);
     if (is_groups(e)) {
         (void)u64map_remove(&m->group_entries, entry_group(e));
     }
@@ -231,7 +248,7 @@ uint64_t queue_handed_seq(const struct machine *m, uint64_t group_entry)
 static void taken_drop(struct machine *m, struct queue *q)
 {
     for (uint64_t seq = q->first; q->taken > 0; seq++) {
-        struct entry *e = *slot_of(q, seq);
+        struct entry *e = entry_at(q, seq);
         if (e != NULL && (e->flags & ENTRY_TAKEN) != 0) {
             entry_remove(m, e);
         }

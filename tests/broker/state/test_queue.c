@@ -135,6 +135,22 @@ Test(queue, a_drained_queue_keeps_little_memory)
     cr_assert_leq(q->cap * sizeof(struct entry *), 256);
 }
 
+Test(queue, a_nearly_drained_queue_keeps_little_memory)
+{
+    receiver(1, 1000, 0);
+    for (int i = 0; i < 1000; i++) {
+        (void)send(1);
+    }
+    (void)fixture_ack(f, 1, COMMAND_ACK_DONE, s, 1, 998);
+    leave();
+    const struct queue *q = &session_by_id(f->m[0], s)->durable->queue;
+    cr_assert_leq(q->cap * sizeof(struct entry *), 256);
+    (void)OPEN(f, .node = 1, .conn = 2, .client = "c", .expiry_s = NEVER);
+    cr_assert_eq(effects_of(f, EFFECT_DELIVER), 2);
+    cr_assert_eq(effect_at(f, EFFECT_DELIVER, 0)->seq, 999);
+    cr_assert_eq(effect_at(f, EFFECT_DELIVER, 1)->seq, 1000);
+}
+
 Test(queue, hands_over_up_to_the_receive_maximum)
 {
     receiver(1, 400, 0);
