@@ -8,6 +8,8 @@
 #include <string.h>
 
 #define CAP_MIN 8u
+/* An empty table with more slots than this is freed. */
+#define CAP_KEPT 64u
 
 static struct inflight_entry *free_slot(const struct inflight *t, uint16_t id)
 {
@@ -81,6 +83,9 @@ void inflight_remove(struct inflight *t, struct inflight_entry *e)
         e = close_hole(t, (uint32_t)(e - t->slots));
     }
     memset(e, 0, sizeof(*e));
+    if (t->count == 0 && t->cap > CAP_KEPT) {
+        inflight_close(t);
+    }
 }
 
 struct inflight_entry *inflight_next(const struct inflight *t, uint32_t *cursor)

@@ -61,3 +61,18 @@ Test(inflight, it_holds_every_id_there_is)
     }
     inflight_close(&t);
 }
+
+Test(inflight, an_emptied_table_keeps_little_memory)
+{
+    struct inflight t = {0};
+    for (int burst = 0; burst < 2; burst++) {
+        for (uint16_t id = 1; id <= 1024; id++) {
+            (void)inflight_add(&t, id);
+        }
+        for (uint16_t id = 1; id <= 1024; id++) {
+            inflight_remove(&t, inflight_find(&t, id));
+        }
+        cr_assert_leq(t.cap * sizeof *t.slots, 1024);
+    }
+    inflight_close(&t);
+}
