@@ -13,6 +13,9 @@
 
 #include <assert.h>
 
+/* An empty ring with more slots than this is freed. */
+#define SLOTS_KEPT 128u
+
 static struct ack_slot *slot_at(const struct publisher *p, uint32_t slot)
 {
     return &p->slots[slot & (p->slot_cap - 1)];
@@ -112,6 +115,11 @@ static void send_front(struct session *s)
         p->head++;
         p->pubacks -= a.type == PACKET_PUBACK ? 1 : 0;
         send(s, a.type, a.id, a.reason);
+    }
+    if (p->head == p->tail && p->slot_cap > SLOTS_KEPT) {
+        mem_free(p->slots);
+        p->slots = NULL;
+        p->slot_cap = 0;
     }
     if (s->hold == HOLD_ACKS && p->tail - p->head <= ACKS_UNSENT_MAX / 2) {
         hold_release(s);

@@ -2,6 +2,7 @@
 #include "harness.h"
 
 #include "broker/session/core/memory.h"
+#include "broker/session/core/session_state.h"
 
 TestSuite(memory, .init = rig_setup, .fini = rig_teardown);
 
@@ -56,4 +57,24 @@ Test(memory, at_the_limit_a_publisher_may_not_leave_much_state)
     expect_ack(c, PACKET_PUBACK, 1000, 0);
     publish(c, "t", "x", 2, 1001);
     expect_closed(c, REASON_QUOTA_EXCEEDED);
+}
+
+Test(memory, a_publisher_keeps_little_after_a_burst)
+{
+    const uint16_t burst = 200;
+    struct client *c = connected_durable(MQTT_3_1_1, "p");
+    rig.manual = true;
+    for (uint16_t id = 1; id <= burst; id++) {
+        publish(c, "t", "x", 2, id);
+    }
+    const struct publisher *p = session_by_conn(&rig.host, c->conn)->publisher;
+    cr_assert_geq(p->slot_cap, burst);
+    rig.manual = false;
+    rig_turn();
+    for (uint16_t id = 1; id <= burst; id++) {
+        expect_ack(c, PACKET_PUBREC, id, 0);
+    }
+    cr_assert_lt(p->slot_cap, burst);
+    publish(c, "t", "x", 2, burst + 1);
+    expect_ack(c, PACKET_PUBREC, burst + 1, 0);
 }
