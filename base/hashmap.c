@@ -6,6 +6,9 @@
 #include <assert.h>
 
 #define CAP_MIN 16u
+/* u64map_shrink() leaves so many slots, and so many for each entry. */
+#define CAP_KEPT        256u
+#define SLOTS_PER_ENTRY 16u
 
 /* Linear probing. A removed entry leaves a tombstone (so that a removal during
  * an iteration moves nothing), unless the slot after it is free. */
@@ -198,6 +201,13 @@ void *u64map_remove(struct u64map *m, uint64_t key)
     m->slots[hole] = (struct u64map_slot){0};
     m->count--;
     return old;
+}
+
+void u64map_shrink(struct u64map *m)
+{
+    if (m->cap > CAP_KEPT && m->count < m->cap / SLOTS_PER_ENTRY) {
+        u64map_rebuild(m);
+    }
 }
 
 void *u64map_next(const struct u64map *m, size_t *cursor, uint64_t *key)

@@ -59,6 +59,9 @@ void *u64map_get(const struct u64map *m, uint64_t key);
 void *u64map_put(struct u64map *m, uint64_t key, void *value);
 /* Returns the value removed or NULL. */
 void *u64map_remove(struct u64map *m, uint64_t key);
+/* Frees most of a table above 4 KiB that is less than a sixteenth full. It may
+ * follow every removal: the amortized cost is constant. */
+void u64map_shrink(struct u64map *m);
 /* NULL at the end; start with *cursor = 0. No change meanwhile. */
 void *u64map_next(const struct u64map *m, size_t *cursor, uint64_t *key);
 void u64map_close(struct u64map *m);

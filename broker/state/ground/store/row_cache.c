@@ -70,6 +70,7 @@ static void evict(struct row_cache *c, struct cached_row *r)
     struct u64map *map =
         &c->by_key[index_of((enum row_table)r->row.table, r->row.key)];
     (void)u64map_remove(map, r->row.key);
+    u64map_shrink(map); /* growing lanes move on through all shards */
     list_remove(&r->link);
     c->bytes -= sizeof *r + r->length;
     mem_free(r);
