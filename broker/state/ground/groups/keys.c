@@ -130,6 +130,7 @@ static void settle(struct group_key *k)
     if (list_empty(&k->waiting)) {
         if (k->inflight == 0) {
             (void)u64map_remove(&k->group->keys->by_hash, k->hash);
+            u64map_shrink(&k->group->keys->by_hash);
             mem_free(k);
         }
         return;

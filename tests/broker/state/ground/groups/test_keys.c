@@ -1,5 +1,6 @@
 #include "tests/broker/state/ground/groups/groups_fixture.h"
 
+#include <malloc.h>
 #include <stdio.h>
 
 /* A topic whose key prefers this session, if the others serve as well. */
@@ -41,6 +42,30 @@ Test(groups_keys, a_full_member_holds_up_its_own_keys_only)
     cr_assert(holder(f, a1) == 1 && holder(f, a2) == 0 && holder(f, b1) == 2);
     done(f, a1);
     cr_assert_eq(holder(f, a2), 1);
+    fixture_close(f);
+}
+
+static size_t heap_bytes(void)
+{
+    return mallinfo2().uordblks + mallinfo2().hblkhd;
+}
+
+Test(groups_keys, a_drained_group_keeps_no_large_index_of_keys)
+{
+    enum { KEYS = 2000 };
+    static uint64_t entries[KEYS];
+    struct fixture *f = two_members(1);
+    for (size_t i = 0; i < KEYS; i++) {
+        char topic[16];
+        (void)snprintf(topic, sizeof topic, "jobs/%zu", i);
+        entries[i] = ENQUEUE(f, .qos = 1, .topic = topic);
+    }
+    for (size_t i = 0; i < KEYS; i++) {
+        done(f, entries[i]);
+    }
+    size_t with_index = heap_bytes();
+    policy(f, "strategy=hash_topic");
+    cr_assert_leq(with_index, heap_bytes() + 8192);
     fixture_close(f);
 }
 
