@@ -308,12 +308,21 @@ static int put_row_densely(MDB_cursor *cursor, struct table_ends *ends,
     return rc != 0 ? rc : env_error(mdb_cursor_put(cursor, &key, &previous, 0));
 }
 
-static int remove_row(MDB_cursor *cursor, const struct table_write *w)
+static int remove_row(MDB_cursor *cursor, uint64_t number)
 {
-    MDB_val key = env_val(&w->key, sizeof w->key);
+    MDB_val key = env_val(&number, sizeof number);
     int rc = mdb_cursor_get(cursor, &key, NULL, MDB_SET);
     rc = rc != 0 ? rc : mdb_cursor_del(cursor, 0);
     return rc == MDB_NOTFOUND ? 0 : env_error(rc);
+}
+
+static int remove_rows(MDB_cursor *cursor, const struct table_write *w)
+{
+    int rc = 0;
+    for (uint64_t n = 0; rc == 0 && n <= w->further; n++) {
+        rc = remove_row(cursor, w->key + n);
+    }
+    return rc;
 }
 
 struct write_order {
@@ -372,7 +381,7 @@ static int apply(const struct tables *t, MDB_txn *txn, struct table_ends *ends,
             rc = env_error(mdb_cursor_open(txn, t->dbs[w->table], cursor));
         }
         if (rc == 0) {
-            rc = w->remove ? remove_row(*cursor, w)
+            rc = w->remove ? remove_rows(*cursor, w)
                            : put_row_densely(*cursor, ends, w);
         }
     }

@@ -43,6 +43,8 @@ struct table_write {
     uint8_t table;
     uint64_t key;
     bool remove;        /* tombstone; a missing key is no error */
+    uint32_t further;   /* a tombstone also removes so many following keys,
+                           before the writes to those keys take effect */
     struct bytes value; /* borrowed for the call */
 };
 

@@ -483,7 +483,10 @@ void scene_checkpoint(struct tables_view *disk, struct machine *m)
     size_t n = 0;
     const struct table_write *writes = rows_frozen_writes(rows, &n);
     for (size_t i = 0; i < n; i++) {
-        scene_write(disk, &writes[i]);
+        struct table_write w = writes[i];
+        for (uint64_t k = 0; k <= w.further; k++, w.key++) {
+            scene_write(disk, &w);
+        }
     }
     rows_frozen_done(rows);
 }

@@ -63,7 +63,7 @@ static int row_compare(const struct stored_row *row,
     if (row->table != w->table) {
         return row->table < w->table ? -1 : 1;
     }
-    return row->key < w->key ? -1 : row->key > w->key;
+    return row->key < w->key ? -1 : row->key - w->key > w->further;
 }
 
 /* Both are in order; of several writes to a key the last one counts. */
@@ -300,7 +300,8 @@ static uint64_t freeze(struct checkpoint *c)
     const struct table_write *writes = rows_frozen_writes(rows, &n);
     uint64_t bytes = 0;
     for (size_t i = 0; i < n; i++) {
-        bytes += sizeof writes[i].key + writes[i].value.len;
+        bytes += (writes[i].further + UINT64_C(1)) * sizeof writes[i].key +
+                 writes[i].value.len;
     }
     return bytes;
 }

@@ -101,6 +101,23 @@ Test(tables, rows_and_meta_come_back)
     buf_close(&meta);
 }
 
+Test(tables, a_tombstone_removes_a_run_of_keys)
+{
+    const struct table_write old[] = {put(1, 4, "a"), put(1, 5, "b"),
+                                      put(1, 7, "c"), put(1, 8, "d"),
+                                      put(1, 9, "e"), put(2, 5, "f")};
+    commit(old, 6, "");
+    struct table_write w[] = {put(1, 7, "new"), removal(1, 5)};
+    w[1].further = 3;
+    commit(w, 2, "");
+    assert_row(1, 4, "a");
+    assert_row(1, 5, NULL);
+    assert_row(1, 7, "new");
+    assert_row(1, 8, NULL);
+    assert_row(1, 9, "e");
+    assert_row(2, 5, "f");
+}
+
 Test(tables, an_empty_meta_is_not_a_missing_one)
 {
     struct buf meta = {0};

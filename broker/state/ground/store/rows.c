@@ -14,12 +14,14 @@ _Static_assert(sizeof(struct row) == 32, "rows are what memory is made of");
 
 struct tombstone {
     uint64_t key;
+    uint32_t further; /* as in struct table_write */
     uint8_t table;
 };
 struct tombstones {
     struct tombstone *items;
     size_t len;
     size_t cap;
+    uint64_t keys; /* of all items */
 };
 
 /* A generation that is on its way to the disk. Values lie in chunks that never
@@ -253,9 +255,27 @@ void rows_remove(struct rows *rs, struct row *r)
     rows_delete(rs, (enum row_table)r->table, r->key);
 }
 
+/* A generation may delete millions of records, each lane's in order of key. */
+static bool extend_last(struct tombstones *t, enum row_table table,
+                        uint64_t key)
+{
+    if (table != ROW_RECORD || t->len == 0) {
+        return false;
+    }
+    struct tombstone *last = &t->items[t->len - 1];
+    bool follows = last->table == table && last->further < UINT32_MAX &&
+                   key > last->key && key - last->key - 1 == last->further;
+    last->further += follows;
+    return follows;
+}
+
 void rows_delete(struct rows *rs, enum row_table table, uint64_t key)
 {
     struct tombstones *t = &rs->gone;
+    t->keys++;
+    if (extend_last(t, table, key)) {
+        return;
+    }
     if (t->len == t->cap) {
         t->items = mem_grow(t->items, &t->cap, t->len + 1, sizeof *t->items);
     }
@@ -265,12 +285,12 @@ void rows_delete(struct rows *rs, enum row_table table, uint64_t key)
 
 uint64_t rows_dirty_bytes(const struct rows *rs)
 {
-    return rs->bytes + rs->gone.len * ROW_COST;
+    return rs->bytes + rs->gone.keys * ROW_COST;
 }
 
 uint64_t rows_dirty_count(const struct rows *rs)
 {
-    return rs->count + rs->gone.len;
+    return rs->count + rs->gone.keys;
 }
 
 uint64_t rows_generation(const struct rows *rs)
@@ -344,9 +364,11 @@ const struct table_write *rows_frozen_writes(struct rows *rs, size_t *n)
     assert(f->active && list_empty(&f->rows));
     if (!f->ordered) {
         for (size_t i = 0; i < f->gone.len; i++) {
-            frozen_push(f, (struct table_write){.table = f->gone.items[i].table,
-                                                .key = f->gone.items[i].key,
-                                                .remove = true});
+            const struct tombstone *t = &f->gone.items[i];
+            frozen_push(f, (struct table_write){.table = t->table,
+                                                .key = t->key,
+                                                .remove = true,
+                                                .further = t->further});
         }
         if (!writes_ordered(f)) {
             qsort(f->writes, f->len, sizeof *f->writes, compare_writes);

@@ -115,7 +115,8 @@ bool rows_encode_slice(struct rows *rs, size_t budget);
 /* When nothing is left: the writes of the frozen generation, in order of
  * (table, key), borrowed until rows_frozen_done(). May be called on another
  * thread, to which the frozen generation was handed over: the owner's calls
- * (but rows_freeze, rows_encode_slice, rows_frozen_done) do not touch it. */
+ * (but rows_freeze, rows_encode_slice, rows_frozen_done) do not touch it.
+ * Only tombstones of ROW_RECORD cover further keys. */
 const struct table_write *rows_frozen_writes(struct rows *rs, size_t *n);
 void rows_frozen_done(struct rows *rs);
 

@@ -155,6 +155,26 @@ Test(rows, writes_come_in_order_of_table_and_key)
     rows_destroy(rs);
 }
 
+Test(rows, a_drained_backlog_takes_one_write_for_each_lane)
+{
+    struct rows *rs = rows_new();
+    for (uint64_t lane = 1; lane <= 100; lane++) {
+        for (uint64_t at = 0; at < 1000; at++) {
+            rows_delete(rs, ROW_RECORD, lane << 32 | at);
+        }
+    }
+    cr_assert_eq(rows_dirty_count(rs), 100000);
+    size_t n = 0;
+    const struct table_write *w = write_all(rs, &n);
+    cr_assert_eq(n, 100);
+    for (uint64_t i = 0; i < n; i++) {
+        cr_assert(w[i].remove && w[i].key == (i + 1) << 32);
+        cr_assert_eq(w[i].further, 999);
+    }
+    cr_assert_eq(rows_dirty_count(rs), 0);
+    rows_destroy(rs);
+}
+
 Test(rows, a_volatile_row_is_not_stored_until_it_is_persisted)
 {
     struct rows *rs = rows_new();
