@@ -74,6 +74,7 @@ void machine_do_fanout(struct machine *m, const uint32_t *command,
     size_t budget =
         *command < MACHINE_FANOUT_MAX ? *command : MACHINE_FANOUT_MAX;
     struct fanout *f = NULL;
+    fanouts_begin_slice(m->fanouts);
     while (budget > 0 && (f = fanouts_next_turn(m->fanouts)) != NULL) {
         struct routing r = {.m = m,
                             .msg = f->body->message,

@@ -20,12 +20,14 @@ struct fanouts {
     struct row row; /* key 0; added with its first change */
     bool has_row;
     uint64_t debt, debt_ms; /* the credit that was used, as of that time */
-    uint64_t turn;          /* the publisher that was served last */
+    uint64_t last_ticket;
+    uint8_t first_source; /* of the current slice */
 
     struct u64map by_id;
     struct u64map last_of_publisher;
     struct u64map last_of_topic; /* by hash: a collision only adds order */
-    struct ordered runnable;     /* those without blockers, by publisher */
+    /* Those without blockers, by ticket. */
+    struct ordered runnable[FANOUT_SOURCES];
     uint64_t bytes[FANOUT_SOURCES];
 };
 
@@ -35,11 +37,13 @@ static void encode(void *ctx, const struct row *row, struct buf *out)
     if (row == &fs->row) {
         buf_add_uvarint(out, fs->debt);
         buf_add_uvarint(out, fs->debt_ms);
-        buf_add_uvarint(out, fs->turn);
+        buf_add_uvarint(out, fs->last_ticket);
+        buf_add_u8(out, fs->first_source);
         return;
     }
     const struct fanout *f = container_of(row, const struct fanout, row);
     buf_add_u8(out, (uint8_t)f->flags);
+    buf_add_uvarint(out, f->ticket);
     buf_add_uvarint(out, f->publisher);
     buf_add_u8(out, (uint8_t)f->origin.node);
     buf_add_u32(out, f->origin.publisher);
@@ -76,7 +80,9 @@ void fanouts_destroy(struct fanouts *fs)
     u64map_close(&fs->by_id);
     u64map_close(&fs->last_of_publisher);
     u64map_close(&fs->last_of_topic);
-    ordered_close(&fs->runnable);
+    for (size_t i = 0; i < FANOUT_SOURCES; i++) {
+        ordered_close(&fs->runnable[i]);
+    }
     mem_free(fs);
 }
 
@@ -131,40 +137,62 @@ bool fanouts_precede(const struct fanouts *fs, uint64_t publisher,
             u64map_get(&fs->last_of_topic, topic_key(topic)) != NULL);
 }
 
-static bool publisher_before(const void *element, const void *key)
+static enum fanout_source source_of(const struct fanout *f)
 {
-    const struct fanout *f = element;
-    return f->publisher < *(const uint64_t *)key;
+    if ((f->flags & FANOUT_ACCEPTED) == 0) {
+        return FANOUT_OF_PUBLISHER;
+    }
+    return (f->flags & FANOUT_DELAYED) != 0 ? FANOUT_OF_DELAYED
+                                            : FANOUT_OF_WILL_OR_LETTER;
 }
 
-static struct ordered_pos seek(const struct fanouts *fs, uint64_t publisher)
+/* The id matters only for damaged rows, whose tickets may be equal. */
+static bool ticket_before(const void *element, const void *key)
 {
-    return ordered_seek(&fs->runnable, publisher_before, &publisher);
+    const struct fanout *a = element;
+    const struct fanout *b = key;
+    return a->ticket != b->ticket ? a->ticket < b->ticket
+                                  : a->body->row.key < b->body->row.key;
 }
 
 static void review(struct fanouts *fs, struct fanout *f)
 {
+    struct ordered *line = &fs->runnable[source_of(f)];
     if (f->blockers == 0) {
-        ordered_insert(&fs->runnable, seek(fs, f->publisher), f);
+        ordered_insert(line, ordered_seek(line, ticket_before, f), f);
     }
 }
 
-static uint64_t *bytes_sum(struct fanouts *fs, const struct fanout *f)
+static void leave_line(struct fanouts *fs, const struct fanout *f)
 {
-    if ((f->flags & FANOUT_ACCEPTED) == 0) {
-        return &fs->bytes[FANOUT_OF_PUBLISHER];
-    }
-    return &fs->bytes[(f->flags & FANOUT_DELAYED) != 0
-                          ? FANOUT_OF_DELAYED
-                          : FANOUT_OF_WILL_OR_LETTER];
+    struct ordered *line = &fs->runnable[source_of(f)];
+    struct ordered_pos at = ordered_seek(line, ticket_before, f);
+    assert(ordered_at(line, at) == f);
+    ordered_remove(line, at);
+}
+
+static uint64_t new_ticket(struct fanouts *fs)
+{
+    touch(fs);
+    return ++fs->last_ticket;
+}
+
+/* Puts it at the end of its line, unless it has a blocker. */
+static void line_up(struct fanouts *fs, struct fanout *f)
+{
+    rows_touch(fs->rows, &f->row);
+    f->ticket = new_ticket(fs);
+    review(fs, f);
 }
 
 /* Adds it behind all others; the caller sets its row up. */
-static struct fanout *enter(struct fanouts *fs, const struct fanout *model)
+static struct fanout *enter(struct fanouts *fs, const struct fanout *model,
+                            uint64_t ticket)
 {
     struct fanout *f = mem_zalloc(1, sizeof *f);
     *f = (struct fanout){.body = body_ref(model->body),
                          .publisher = model->publisher,
+                         .ticket = ticket,
                          .origin = model->origin,
                          .flags = model->flags,
                          .group_count = model->group_count,
@@ -187,13 +215,13 @@ static struct fanout *enter(struct fanouts *fs, const struct fanout *model)
         f->blockers++;
     }
     review(fs, f);
-    *bytes_sum(fs, f) += fanout_bytes(f);
+    fs->bytes[source_of(f)] += fanout_bytes(f);
     return f;
 }
 
 const struct fanout *fanouts_add(struct fanouts *fs, const struct fanout *model)
 {
-    struct fanout *f = enter(fs, model);
+    struct fanout *f = enter(fs, model, new_ticket(fs));
     rows_add(fs->rows, &f->row, ROW_FANOUT, f->body->row.key);
     return f;
 }
@@ -203,17 +231,27 @@ const struct fanout *fanouts_get(const struct fanouts *fs, uint64_t id)
     return u64map_get(&fs->by_id, id);
 }
 
+void fanouts_begin_slice(struct fanouts *fs)
+{
+    if (fs->by_id.count > 0) {
+        touch(fs);
+        fs->first_source = (uint8_t)((fs->first_source + 1) % FANOUT_SOURCES);
+    }
+}
+
 struct fanout *fanouts_next_turn(struct fanouts *fs)
 {
     if (fs->by_id.count == 0) {
         return NULL;
     }
-    struct fanout *f = ordered_at(&fs->runnable, seek(fs, fs->turn + 1));
-    f = f != NULL ? f : ordered_at(&fs->runnable, ordered_first());
+    struct fanout *f = NULL;
+    for (size_t i = 0; f == NULL && i < FANOUT_SOURCES; i++) {
+        size_t source = (fs->first_source + i) % FANOUT_SOURCES;
+        f = ordered_at(&fs->runnable[source], ordered_first());
+    }
     assert(f != NULL); /* the oldest has no blocker */
-    touch(fs);
-    fs->turn = f->publisher;
-    rows_touch(fs->rows, &f->row);
+    leave_line(fs, f);
+    line_up(fs, f);
     return f;
 }
 
@@ -238,19 +276,17 @@ static void release(struct fanouts *fs, struct fanout *next,
         return;
     }
     next->blockers--;
-    review(fs, next);
+    line_up(fs, next);
 }
 
 void fanouts_remove(struct fanouts *fs, struct fanout *f)
 {
-    struct ordered_pos at = seek(fs, f->publisher);
-    assert(ordered_at(&fs->runnable, at) == f);
-    ordered_remove(&fs->runnable, at);
+    leave_line(fs, f);
     release(fs, f->next_of_publisher, &fs->last_of_publisher, f->publisher);
     release(fs, f->next_of_topic, &fs->last_of_topic,
             topic_key(message_topic(f->body->message)));
     (void)u64map_remove(&fs->by_id, f->row.key);
-    *bytes_sum(fs, f) -= fanout_bytes(f);
+    fs->bytes[source_of(f)] -= fanout_bytes(f);
     rows_remove(fs->rows, &f->row);
     body_unref(fs->bodies, f->body);
     fanout_free(f);
@@ -280,7 +316,8 @@ static int load_credit(struct fanouts *fs, struct reader *r)
 {
     fs->debt = reader_uvarint(r);
     fs->debt_ms = reader_uvarint(r);
-    fs->turn = reader_uvarint(r);
+    fs->last_ticket = reader_uvarint(r);
+    fs->first_source = reader_u8(r);
     rows_adopt(fs->rows, &fs->row, ROW_FANOUT, 0);
     fs->has_row = true;
     return reader_done(r) && fs->debt <= DEBT_MAX ? 0 : ERR_CORRUPT;
@@ -294,6 +331,7 @@ int fanouts_load(struct fanouts *fs, uint64_t key, struct bytes value)
     }
     struct fanout f = {.body = bodies_get(fs->bodies, key)};
     f.flags = reader_u8(&r);
+    f.ticket = reader_uvarint(&r);
     f.publisher = reader_uvarint(&r);
     f.origin.node = reader_u8(&r);
     f.origin.publisher = reader_u32(&r);
@@ -309,7 +347,7 @@ int fanouts_load(struct fanouts *fs, uint64_t key, struct bytes value)
                  f.body->message->qos > 0 && f.flags <= FANOUT_FLAGS &&
                  group_next <= f.group_count && fanouts_get(fs, key) == NULL;
     if (valid) {
-        rows_adopt(fs->rows, &enter(fs, &f)->row, ROW_FANOUT, key);
+        rows_adopt(fs->rows, &enter(fs, &f, f.ticket)->row, ROW_FANOUT, key);
     }
     mem_free(f.groups);
     return valid ? 0 : ERR_CORRUPT;

@@ -1,10 +1,11 @@
 /* Fan-outs: accepted messages whose durable receivers are still to be served.
  * A message for many receivers is stored once, and FANOUT commands copy it in
  * slices. The fan-outs of one publisher are served in order, and so are those
- * of one topic. Publishers take turns.
+ * of one topic. The sources take turns at beginning a slice. Within a source,
+ * publishers take turns, and the one that has waited longest is next.
  *
  * A credit, which grows with cluster time, lets some messages be served at
- * once instead. ROW_FANOUT holds the credit and the turn under key 0, and each
+ * once instead. ROW_FANOUT holds the credit and the turns under key 0, and each
  * fan-out under its message's id. All of this needs feature level 3.
  *
  * Owner: the machine's thread. */
@@ -43,6 +44,7 @@ struct fanout {
     struct row row; /* key: the message's id */
     struct body *body;
     uint64_t publisher; /* any number that identifies it */
+    uint64_t ticket;    /* its place in line, once it has no blocker */
     struct group_origin origin;
     unsigned flags;
     /* The cursor: the groups that are left, and then the sessions by id. */
@@ -76,6 +78,8 @@ const struct fanout *fanouts_add(struct fanouts *fs,
                                  const struct fanout *model);
 /* NULL if this message has no fan-out. */
 const struct fanout *fanouts_get(const struct fanouts *fs, uint64_t id);
+/* Makes the next source the first to be served. */
+void fanouts_begin_slice(struct fanouts *fs);
 /* The next publisher's fan-out that waits for no other; NULL if there is no
  * fan-out. The caller may change its flags and its cursor. */
 struct fanout *fanouts_next_turn(struct fanouts *fs);

@@ -362,6 +362,52 @@ Test(fanout, a_lasting_flood_of_wills_stops_no_duty_of_the_leader)
     cr_expect_null(session_by_name(f->m[0], bytes_str("lost")), "SETTLE");
 }
 
+/* A new client with a will for a topic of its own loses its connection. */
+static void add_will(uint64_t conn)
+{
+    char topic[24];
+    (void)snprintf(topic, sizeof topic, "status/%u", (unsigned)conn);
+    uint64_t s = open_with_will(conn, topic);
+    cr_assert_neq(s, 0);
+    (void)CLOSE(f, .node = 1, .conn = conn, .session = s);
+}
+
+static bool is_pending(uint64_t id)
+{
+    return fanouts_get(f->m[0]->fanouts, id) != NULL;
+}
+
+Test(fanout, newer_publishers_do_not_keep_the_turn_from_an_older_one)
+{
+    subscribe_all("+", false);
+    use_credit();
+    uint64_t id = publish(1, "old", "x").id;
+    for (unsigned publisher = 2; is_pending(id); publisher++) {
+        char topic[16];
+        (void)snprintf(topic, sizeof topic, "new%u", publisher);
+        cr_assert_lt(publisher, 10);
+        (void)publish(publisher, topic, "x");
+        slice(SESSIONS / 2);
+        fixture_reload(f, 1);
+    }
+}
+
+Test(fanout, a_publisher_does_not_wait_for_the_turns_of_many_wills)
+{
+    subscribe_all("status/+", false);
+    use_credit();
+    for (uint64_t conn = 100; conn < 200; conn++) {
+        add_will(conn);
+    }
+    slice(1);
+    uint64_t id = publish(1, "status/all", "x").id;
+    for (unsigned slices = 0; is_pending(id); slices++) {
+        cr_assert_lt(slices, FANOUT_SOURCES);
+        slice(SESSIONS);
+        fixture_reload(f, 1);
+    }
+}
+
 Test(fanout, wills_that_wait_behind_their_own_session_are_bounded)
 {
     subscribe_all("wide", false);
