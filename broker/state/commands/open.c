@@ -10,6 +10,7 @@
 #include "base/planted.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/commands/machine_read.h"
+#include "broker/state/model/backlog_private.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/routing/rights.h"
 #include "broker/state/routing/route.h"
@@ -287,7 +288,8 @@ static bool brings_blocked_will(struct machine *m, const struct session *s,
 {
     uint64_t resumed = s != NULL && !is_fresh(m, s, o) ? s->row.key : 0;
     return o->will.present && o->will.qos > 0 &&
-           machine_blocks_will(m, resumed, o->will.topic);
+           machine_blocks_will(m, resumed, o->will.topic) &&
+           !(resumed != 0 && backlog_reserves_will(m, s));
 }
 
 static void open_refuse(struct machine *m, const struct opening *o,

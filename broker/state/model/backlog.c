@@ -76,6 +76,26 @@ bool backlog_holds_group(const struct machine *m, const struct group *g)
            fanouts_precede(m->fanouts, 0, g->policy.dead_letter);
 }
 
+static bool reads_from_disk(const struct session *s)
+{
+    LIST_FOREACH_LINK (it, &s->memberships) {
+        const struct group_member *member =
+            container_of(it, const struct group_member, session_link);
+        if (member->group->lane != NULL) {
+            return true;
+        }
+    }
+    return s->durable->queue.lane != NULL;
+}
+
+bool backlog_reserves_will(const struct machine *m, const struct session *s)
+{
+    return backlog_disk_is_full(m) &&
+           fanouts_bytes(m->fanouts, FANOUT_OF_WILL_OR_LETTER) <=
+               memory_max(m) / 8 * 3 &&
+           reads_from_disk(s);
+}
+
 void backlog_review_limits(struct machine *m)
 {
     uint64_t bytes = memory_max(m) / 8 * 3;

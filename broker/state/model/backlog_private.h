@@ -56,6 +56,10 @@ bool backlog_fanouts_are_full(const struct machine *m,
 /* Would its dead letters add to fan-outs that are full? It then refuses
  * publishers, and keeps all other messages on disk. */
 bool backlog_holds_group(const struct machine *m, const struct group *g);
+/* May this persistent session resume with a will, although the fan-outs of
+ * wills are full? On a full disk they end only after consumers have freed
+ * space, so a consumer may use another eighth of the memory bound. */
+bool backlog_reserves_will(const struct machine *m, const struct session *s);
 
 /* The size up to which REFILL fills a head. */
 struct head_size backlog_refill_size(const struct machine *m);

@@ -529,6 +529,53 @@ Test(fanout, a_will_waits_for_room_on_disk_and_is_not_lost)
     cr_assert_eq(effects_of(f, EFFECT_DELIVER), SESSIONS);
 }
 
+static uint64_t resume_consumer(uint64_t conn)
+{
+    return OPEN(f, .node = 1, .conn = conn, .client = "s24", .expiry_s = 100,
+                .will = "status", .will_qos = 1);
+}
+
+/* Only the consumer can free the disk, and only then can the wills end. */
+static void fill_disk_and_wills(const char *filter)
+{
+    subscribe_all("status", false);
+    (void)subscriber(SESSIONS, filter, false);
+    (void)fixture_setting(f, "queue_head_max", "1");
+    for (unsigned i = 0; i < 10; i++) {
+        (void)publish(1, "filler", "x");
+    }
+    (void)fixture_setting(f, "queue_disk_max", "100");
+    (void)fixture_setting(f, "queue_memory_max", SMALL_MEMORY);
+    uint64_t conn = 100;
+    flood_with_wills(&conn);
+    cr_assert_not(leader_has_a_slice());
+}
+
+Test(fanout, wills_do_not_lock_out_the_session_that_fills_the_disk)
+{
+    fill_disk_and_wills("filler");
+    cr_assert_neq(resume_consumer(200), 0);
+    cr_assert_eq(effects_of(f, EFFECT_DELIVER), 1);
+}
+
+Test(fanout, wills_do_not_lock_out_the_group_that_fills_the_disk)
+{
+    fill_disk_and_wills("$share/g/filler");
+    cr_assert_neq(resume_consumer(200), 0);
+    cr_assert_eq(effects_of(f, EFFECT_DELIVER), 1);
+}
+
+Test(fanout, the_wills_of_consumers_are_bounded_on_a_full_disk)
+{
+    fill_disk_and_wills("filler");
+    uint64_t s = 0;
+    for (uint64_t conn = 200; (s = resume_consumer(conn)) != 0; conn++) {
+        (void)CLOSE(f, .node = 1, .conn = conn, .session = s);
+        cr_assert_lt(pending(), TOO_MANY);
+    }
+    cr_assert_eq(effect_at(f, EFFECT_CLOSE, 0)->reason, REASON_SERVER_BUSY);
+}
+
 /* ---- bounded work for events that happen together */
 
 #define CROWD  2000u
