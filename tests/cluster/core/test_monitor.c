@@ -306,6 +306,34 @@ Test(monitor, a_small_voter_accepts_a_large_entry_if_the_majority_needs_it)
     cr_assert(status_of(small).lease);
 }
 
+static void lose_beside_a_node_without_room(bool leader)
+{
+    uint64_t small = follower_id();
+    uint64_t lost = leader ? leader_id() : third_id();
+    uint64_t other = leader ? third_id() : leader_id();
+    report(small, nearly_full);
+    run(HEALTH_OMIT_MS + 1000);
+    propose_large(leader_id());
+    run(LEASE + 1000);
+    cr_assert_not(status_of(small).lease);
+    link_set(lost, other, false);
+    link_set(lost, small, false);
+    run(5 * (uint64_t)LEASE + 1000);
+    work(other, 500);
+    cr_assert_eq(nodes[other].applied, cookie);
+    cr_assert_eq(nodes[small].applied, cookie);
+}
+
+Test(monitor, a_voter_without_room_replaces_a_lost_follower)
+{
+    lose_beside_a_node_without_room(false);
+}
+
+Test(monitor, a_voter_without_room_returns_if_the_leader_is_lost)
+{
+    lose_beside_a_node_without_room(true);
+}
+
 Test(monitor, a_dropped_voter_returns_at_once_if_the_majority_needs_it)
 {
     uint64_t leader = leader_id();
