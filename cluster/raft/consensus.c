@@ -558,6 +558,7 @@ void consensus_snapshot_sent(struct consensus *c, uint64_t node, bool ok)
 {
     struct stream *s = &c->streams[node];
     s->sent = true;
+    s->match_when_sent = consensus_match(c, node);
     s->deadline = c->now + (ok ? STREAM_QUIET_MS : STREAM_RETRY_MS);
     if (ok) {
         /* One that the log no longer follows is of no use. */

@@ -26,6 +26,7 @@ _Static_assert((int)CONSENSUS_COMMAND == (int)RAFT_COMMAND &&
 struct stream {
     uint64_t at_least; /* its index; 0: none, or the peer has caught up since */
     bool sent;
+    uint64_t match_when_sent;
     uint64_t deadline; /* when sent: nothing came of it */
     uint64_t received; /* `at_least` of the first that the peer got whole: it
                           may go on from there, however often another one is
@@ -91,7 +92,7 @@ struct consensus {
         uint64_t term, index, at; /* term 0: none */
     } confirmed;                  /* the last positive answer to the leader */
     bool heartbeat;               /* the append at work has no entries */
-    uint64_t yields_until; /* to another candidate, see break_tie() */
+    uint64_t yields_until;        /* to another candidate, see break_tie() */
     bool stepping;
     struct log_block *incoming; /* holds the entries of the event at work */
     struct buf scratch;

@@ -11,14 +11,16 @@
  * needs all that is logged meanwhile, or its join would never end. */
 enum { STATES_LAGGING = 1, STATES_JOINING = 4 };
 
-/* The peer receives a snapshot, or loads it. */
+/* The peer receives a snapshot, or loads it. A peer that is still installing
+ * an older one discards it, and later advances to that older index. */
 static bool stream_runs(const struct consensus *c, uint64_t node)
 {
     const struct stream *s = &c->streams[node];
     bool linked = (c->linked & CLUSTER_NODE_BIT(node)) != 0;
     bool loaded = linked && consensus_match(c, node) >= s->at_least;
     bool quiet = s->sent && c->now >= s->deadline;
-    return s->at_least != 0 && !loaded && !quiet;
+    bool advanced = s->sent && consensus_match(c, node) > s->match_when_sent;
+    return s->at_least != 0 && !loaded && !quiet && !advanced;
 }
 
 static bool streaming(const struct consensus *c)
@@ -43,8 +45,7 @@ static uint64_t log_limit(const struct consensus *c, uint64_t index,
                           uint64_t states)
 {
     uint64_t least = c->opt.cache_bytes_max;
-    uint64_t bytes =
-        states * (c->state_bytes > least ? c->state_bytes : least);
+    uint64_t bytes = states * (c->state_bytes > least ? c->state_bytes : least);
     bytes = bytes < c->log_budget ? bytes : c->log_budget;
     return log_sizes_within(&c->sizes, &c->cache, index,
                             bytes > least ? bytes : least);
