@@ -7,47 +7,35 @@
 #include <netinet/tcp.h>
 #include <stdbool.h>
 #include <sys/socket.h>
-#include <sys/stat.h>
-
-/* Another thread may reuse the descriptor once libcurl has closed it, so the
- * inode identifies the socket. */
-struct socket_entry {
-    int fd;
-    dev_t device;
-    ino_t inode;
-};
-
-static bool is_open(const struct socket_entry *entry)
-{
-    struct stat status;
-    return fstat(entry->fd, &status) == 0 && status.st_dev == entry->device &&
-           status.st_ino == entry->inode;
-}
+#include <unistd.h>
 
 static int on_socket(void *ctx, curl_socket_t fd, curlsocktype purpose)
 {
     struct sockets *s = ctx;
-    struct stat status;
-    size_t kept = 0;
+    s->fds = mem_grow(s->fds, &s->capacity, s->count + 1, sizeof *s->fds);
+    s->fds[s->count++] = fd;
+    return CURL_SOCKOPT_OK;
+}
+
+/* Another thread may reuse the descriptor as soon as it is closed. */
+static int on_close(void *ctx, curl_socket_t fd)
+{
+    struct sockets *s = ctx;
     for (size_t i = 0; i < s->count; i++) {
-        if (is_open(&s->entries[i])) {
-            s->entries[kept++] = s->entries[i];
+        if (s->fds[i] == fd) {
+            s->fds[i] = s->fds[--s->count];
+            break;
         }
     }
-    s->count = kept;
-    if (fstat(fd, &status) == 0) {
-        s->entries = mem_grow(s->entries, &s->capacity, s->count + 1,
-                              sizeof *s->entries);
-        s->entries[s->count++] = (struct socket_entry){
-            .fd = fd, .device = status.st_dev, .inode = status.st_ino};
-    }
-    return CURL_SOCKOPT_OK;
+    return close(fd);
 }
 
 void sockets_watch(struct sockets *s, void *curl)
 {
     curl_easy_setopt(curl, CURLOPT_SOCKOPTFUNCTION, on_socket);
     curl_easy_setopt(curl, CURLOPT_SOCKOPTDATA, s);
+    curl_easy_setopt(curl, CURLOPT_CLOSESOCKETFUNCTION, on_close);
+    curl_easy_setopt(curl, CURLOPT_CLOSESOCKETDATA, s);
 }
 
 static bool has_local_port(int fd, long port)
@@ -79,9 +67,8 @@ void sockets_drop_silent(const struct sockets *s, void *curl,
     long port = 0;
     (void)curl_easy_getinfo(curl, CURLINFO_LOCAL_PORT, &port);
     for (size_t i = 0; port > 0 && i < s->count; i++) {
-        int fd = s->entries[i].fd;
-        if (is_open(&s->entries[i]) && has_local_port(fd, port) &&
-            is_silent(fd, timeout_ms / 2)) {
+        int fd = s->fds[i];
+        if (has_local_port(fd, port) && is_silent(fd, timeout_ms / 2)) {
             (void)shutdown(fd, SHUT_RDWR);
         }
     }
@@ -89,6 +76,6 @@ void sockets_drop_silent(const struct sockets *s, void *curl,
 
 void sockets_close(struct sockets *s)
 {
-    mem_free(s->entries);
+    mem_free(s->fds);
     *s = (struct sockets){0};
 }

@@ -5,8 +5,8 @@
  * if a firewall has dropped it. libcurl has no call that closes a connection
  * with other streams on it, so this module shuts the socket down.
  *
- * Owner: the thread that runs the transfers. Limit: one entry for each socket
- * that was open when the newest one was created. */
+ * Owner: the thread that runs the transfers. Limit: one entry for each open
+ * socket. */
 #ifndef PLUGINS_KIT_SOCKETS_H
 #define PLUGINS_KIT_SOCKETS_H
 
@@ -14,12 +14,12 @@
 
 /* Start with a zeroed struct. */
 struct sockets {
-    struct socket_entry *entries;
+    int *fds;
     size_t count, capacity;
 };
 
 /* Records the sockets that a libcurl easy handle opens. `s` must outlive the
- * handle's transfers. */
+ * handle and its multi handle, which close them. */
 void sockets_watch(struct sockets *s, void *curl);
 
 /* Call this when the handle's transfer has timed out. Shuts its connection down
