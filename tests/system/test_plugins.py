@@ -683,6 +683,8 @@ class TokenFirstTest(TwoSources, PluginTest):
         path = self.RULES.replace("/all", "/users/chief")
         self.assertEqual(self.node.api(path, "PUT", rules)[0], 204)
         for client in late:
+            # Its worker gets the new rule before the answer to this later commit.
+            client.unsubscribe("due/#")
             client.close()
         got = [reader.message() for _ in range(3)]
         self.assertEqual(sorted((m.topic, m.payload) for m in got),
