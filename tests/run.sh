@@ -308,7 +308,7 @@ planted_bugs() {
 }
 
 # The process tests that count for coverage.
-measured=(-L '^(race|system|abuse|conformance|interop)$' -LE '^rotate_')
+measured=(-L '^(race|system|abuse|conformance|interop)$' -LE '^rotate_transport$')
 
 coverage() {
     tests/coverage.sh reset
