@@ -340,8 +340,8 @@ if(SANITIZE MATCHES "thread")
   set_tests_properties(${all_tests} PROPERTIES TIMEOUT 900)
   if(TEST system_broadcast)
     # Beside other clusters, these no longer get the CPU time that they assume.
-    set_tests_properties(system_broadcast system_clean_sessions PROPERTIES
-      RUN_SERIAL TRUE)
+    set_tests_properties(system_admin_operate system_broadcast
+      system_clean_sessions PROPERTIES RUN_SERIAL TRUE)
     # librdkafka starts C11 threads, in which gcc's ThreadSanitizer crashes.
     set_tests_properties(sinks_kafka PROPERTIES DISABLED TRUE)
     set_property(TEST sinks_broker APPEND PROPERTY ENVIRONMENT AVOCET_NO_KAFKA=1)
