@@ -22,7 +22,7 @@ def terms(cluster):
 
 def publish(port, sent):
     """All at once, as a script would."""
-    client = mqtt.Client(port, "publisher", timeout=600)
+    client = mqtt.Client(port, "publisher", timeout=600, keepalive=0)
     for payload in sent:
         client.publish("prices", payload, 1, wait=False)
     for _ in sent:
