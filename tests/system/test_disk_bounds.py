@@ -218,7 +218,7 @@ class BackupTest(unittest.TestCase):
                 for _ in range(64):
                     f.write(bytes(MIB))
             # The first backup starts the checkpoint that fails.
-            ctl(node, "backup", file, code=1)
+            self.assertIn("disk space", ctl(node, "backup", file, code=1).stderr)
             self.assertIn("no space", node.tail())
             self.assertIn("disk is full", ctl(node, "backup", file, code=1).stderr)
             os.remove(data(node, "other"))

@@ -163,6 +163,34 @@ static void export_run(void *owner, struct job *j)
     e->there = -1;
 }
 
+static void refuse_second(struct request *q)
+{
+    request_error(q, 409, "CONFLICT",
+                  "another backup is in progress; retry when it has finished");
+}
+
+/* The status line waits for the first byte, so that a checkpoint that fails at
+ * once is reported as an error, and not as a reset connection. */
+static void await_stream(struct request *q, struct job *j)
+{
+    struct export_job *e = (struct export_job *)j;
+    uint8_t first = 0;
+    ssize_t n = recv(e->here, &first, sizeof first, MSG_PEEK);
+    if (n < 0 && clock_boot_ms() < e->until_ms) {
+        job_pause(j, POLL_MS, await_stream);
+    } else if (n == 0) {
+        request_error(q, 503, "SERVICE_UNAVAILABLE",
+                      "this node could not write or read the checkpoint for a "
+                      "backup; check its disk space and its log, or use "
+                      "another node");
+    } else if (q->http->exporting != NULL) {
+        refuse_second(q);
+    } else {
+        begin(q, e->here);
+        e->here = -1;
+    }
+}
+
 static void export_done(struct request *q, struct job *j);
 
 static void export_retry(struct request *q, struct job *j)
@@ -193,13 +221,10 @@ static void export_done(struct request *q, struct job *j)
         return;
     }
     if (e->rc != 0 || q->http->exporting != NULL) {
-        request_error(
-            q, 409, "CONFLICT",
-            "another backup is in progress; retry when it has finished");
+        refuse_second(q);
         return;
     }
-    begin(q, e->here);
-    e->here = -1;
+    await_stream(q, j);
 }
 
 static void export_drop(struct job *j)
