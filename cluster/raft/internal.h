@@ -92,7 +92,7 @@ struct consensus {
         uint64_t term, index, at; /* term 0: none */
     } confirmed;                  /* the last positive answer to the leader */
     bool heartbeat;               /* the append at work has no entries */
-    uint64_t yields_until;        /* to another candidate, see break_tie() */
+    uint64_t yields_until; /* to another candidate, see break_tie() */
     bool stepping;
     struct log_block *incoming; /* holds the entries of the event at work */
     struct buf scratch;

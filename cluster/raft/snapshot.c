@@ -45,7 +45,8 @@ static uint64_t log_limit(const struct consensus *c, uint64_t index,
                           uint64_t states)
 {
     uint64_t least = c->opt.cache_bytes_max;
-    uint64_t bytes = states * (c->state_bytes > least ? c->state_bytes : least);
+    uint64_t bytes =
+        states * (c->state_bytes > least ? c->state_bytes : least);
     bytes = bytes < c->log_budget ? bytes : c->log_budget;
     return log_sizes_within(&c->sizes, &c->cache, index,
                             bytes > least ? bytes : least);
