@@ -130,8 +130,8 @@ room(transport broker/transport limits mqtt tls PkgConfig::EVENT OpenSSL::SSL
   ${WSLAY_LIBRARY})
 room(net broker/net transport trace session PkgConfig::EVENT)
 room(broker broker
-  net session route state cluster storage plugins mqtt tls base PkgConfig::PCRE2
-  PkgConfig::JANSSON m)
+  net session route state cluster storage plugins sink_common mqtt tls base
+  PkgConfig::PCRE2 PkgConfig::JANSSON m)
 
 add_subdirectory(plugins)
 add_subdirectory(admin)

@@ -177,6 +177,11 @@
     X(BACKLOG_SHELVED, "backlog.shelved")                                      \
     X(FANOUTS_CREATED, "fanout.created")                                       \
     X(FANOUTS_REFUSED, "fanout.refused")                                       \
+    X(DEDUP_DUPLICATES, "dedup.duplicates")                                    \
+    X(DEDUP_REFUSED, "dedup.refused")                                          \
+    X(STEPS_CONDITION_FAILED, "steps.condition_failed")                        \
+    X(STEPS_JOBS_COMPLETED, "steps.jobs_completed")                            \
+    X(STEPS_MALFORMED, "steps.malformed")                                      \
     X(SHARED_RETRIED, "shared.retried")                                        \
     X(SHARED_DEAD_LETTERS_DROPPED, "shared.dead_letters.dropped")              \
     X(MESSAGES_DELAYED_UNMATCHED, "messages.delayed.unmatched")                \

@@ -18,6 +18,7 @@ struct thread {
     char name[NAME_MAX_BYTES + 1];
     void (*fn)(void *arg);
     void *arg;
+    atomic_bool released; /* by the first of the thread and thread_detach() */
 };
 
 static void *run(void *arg)
@@ -29,6 +30,9 @@ static void *run(void *arg)
     budget_attach_thread();
     mem_free(mem_alloc(1));
     t->fn(t->arg);
+    if (atomic_exchange(&t->released, true)) {
+        mem_free(t);
+    }
     return NULL;
 }
 
@@ -66,6 +70,15 @@ void thread_join(struct thread *t)
     int rc = pthread_join(t->id, NULL);
     assert(rc == 0);
     mem_free(t);
+}
+
+void thread_detach(struct thread *t)
+{
+    int rc = pthread_detach(t->id);
+    assert(rc == 0);
+    if (atomic_exchange(&t->released, true)) {
+        mem_free(t);
+    }
 }
 
 unsigned thread_self(void)

@@ -12,6 +12,8 @@ struct thread *thread_start(const char *name, void (*fn)(void *arg), void *arg);
 
 /* Waits for the end and frees. */
 void thread_join(struct thread *t);
+/* Instead of thread_join(), for a thread that may never end. */
+void thread_detach(struct thread *t);
 
 /* A number that is unique per running thread, never 0. */
 unsigned thread_self(void);

@@ -12,6 +12,7 @@
 #include "broker/limits/admission.h"
 #include "broker/net/worker.h"
 #include "broker/sinks/file.h"
+#include "broker/sinks/secret_file.h"
 #include "broker/sinks/sinks.h"
 #include "broker/sys.h"
 #include "storage/dir.h"
@@ -264,6 +265,7 @@ static int open_replica(struct broker *b, char *error)
                     .map_bytes = cfg->map_bytes,
                     .level = BROKER_MACHINE_LEVEL},
         .data_dir = cfg->data_dir,
+        .node_name = cfg->node_name,
         .workers = b->worker_count,
         .retained_max = cfg->retained_max,
         .delayed_max = cfg->delayed_max,
@@ -274,6 +276,8 @@ static int open_replica(struct broker *b, char *error)
         .queue_disk_max = cfg->queue_disk_max,
         .backlog_bytes_max = cfg->backlog_bytes_max,
         .queue_head_max = cfg->queue_head_max,
+        .dedup_max = cfg->dedup_max,
+        .dedup_window_s = cfg->dedup_window_s,
         .groups = cfg->groups,
         .group_count = cfg->group_count,
         .access = b->settings->access,
@@ -416,6 +420,7 @@ int broker_open(struct broker **out, const struct config *cfg, char *error)
         return rc;
     }
     connect_workers(b);
+    secret_files_set_directory(b->config->sink_secrets_dir);
     b->sinks = sinks_create(b->replica);
     sinks_set_file(b->sinks, b->settings->sinks);
     *out = b;

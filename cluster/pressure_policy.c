@@ -32,7 +32,7 @@ static void report(struct core *core, const struct space_verdict *disk,
         .memory_free = uses_memory(sample, 100)
                            ? 0
                            : sample->memory_limit - sample->memory_used,
-        .busy = sample->busy,
+        .busy = sample->busy || core_checkpoint_is_slow(core),
         .behind = sample->behind || disk->wait || core_checkpoint_lags(core),
         .disk_low = disk->low || sample->state_full || sample->log_full,
         .memory_low = sample->memory_low,

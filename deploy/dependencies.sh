@@ -166,12 +166,14 @@ build) install_missing "${build_packages[@]}" ;;
 package) install_missing "${build_packages[@]}" "${package_packages[@]}" ;;
 test)
     install_missing "${build_packages[@]}" "${test_packages[@]}"
-    install_stopped mosquitto haproxy prometheus postgresql pgbouncer
+    install_stopped mosquitto haproxy prometheus postgresql pgbouncer \
+        influxdb clickhouse-server
     ;;
 all)
     install_missing "${build_packages[@]}" "${test_packages[@]}" \
         gnuplot-nox apache2-utils
-    install_stopped mosquitto haproxy prometheus postgresql pgbouncer
+    install_stopped mosquitto haproxy prometheus postgresql pgbouncer \
+        influxdb clickhouse-server
     ;;
 *) die "usage: $0 build|package|test|all" ;;
 esac

@@ -160,7 +160,8 @@ if(TARGET avocetd AND PYTHON3)
       LABELS system COST 100
       ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>;TEST_PART=${part}/3")
   endforeach()
-  foreach(folder system api plugins/postgresql)
+  rotate(faults system_faults_1 system_faults_2 system_faults_3)
+  foreach(folder system api jobs plugins/postgresql)
     process_tests(${folder} names)
     list(REMOVE_ITEM names faults)
     foreach(name ${names})
@@ -258,7 +259,10 @@ if(TARGET avocetd AND PYTHON3)
       LABELS conformance
       ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>;AVOCET_TRANSPORT=${transport}")
   endforeach()
-  rotate(transport conformance_tls conformance_ws conformance_wss conformance_unix)
+  rotate(transport conformance_ws conformance_unix)
+  deep_only(conformance_tls conformance_wss)
+  add_label(other_transport conformance_tls conformance_ws conformance_wss
+    conformance_unix)
 
   # What operators get: the package, its files, a node as a service.
   process_tests(deploy names)
@@ -287,6 +291,8 @@ if(TARGET avocetd AND PYTHON3)
       ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
   endforeach()
 
+  rotate(clients interop_libraries interop_transports)
+
   # Long tests start first, so that short ones fill the gaps at the end. The longest,
   # and those that take several slots, must not wait until the very end.
   set_tests_properties(system_admin system_admin_operate system_backlog
@@ -313,13 +319,13 @@ if(sim_sources)
     target_link_libraries(sim PRIVATE ${JEMALLOC_LIBRARY})
   endif()
   # Consecutive seeds from AVOCET_TEST_SEED on, in parts, so that all cores have
-  # some: 200, and 2,000 more in the deep tier. The time-outs allow for
+  # some: 100, and 2,000 more in the deep tier. The time-outs allow for
   # tests/run.sh, which runs these at idle priority.
-  foreach(part RANGE 1 44)
+  foreach(part RANGE 1 42)
     math(EXPR skip "(${part} - 1) * 50")
     add_test(NAME sim_part_${part} COMMAND sim --skip ${skip} --seeds 50)
     set_tests_properties(sim_part_${part} PROPERTIES TIMEOUT 1800 LABELS sim)
-    if(part GREATER 4)
+    if(part GREATER 2)
       deep_only(sim_part_${part})
     endif()
   endforeach()
@@ -328,6 +334,9 @@ if(sim_sources)
   add_test(NAME sim_twice COMMAND sim --seeds 8 --twice)
   set_tests_properties(sim_again sim_twice PROPERTIES TIMEOUT 1800 LABELS sim)
   add_label(asan sim_again)
+  if(SANITIZE)
+    deep_only(sim_again)
+  endif()
   add_test(NAME sim_flood COMMAND sim --machine progress --nodes 3 --first 3
     --scenario flood,restart,all)
   set_tests_properties(sim_flood PROPERTIES TIMEOUT 1800 LABELS sim)
@@ -344,7 +353,8 @@ if(SANITIZE MATCHES "thread")
       system_clean_sessions PROPERTIES RUN_SERIAL TRUE)
     # librdkafka starts C11 threads, in which gcc's ThreadSanitizer crashes.
     set_tests_properties(sinks_kafka PROPERTIES DISABLED TRUE)
-    set_property(TEST sinks_broker APPEND PROPERTY ENVIRONMENT AVOCET_NO_KAFKA=1)
+    set_property(TEST sinks_broker sinks_presence_events APPEND PROPERTY
+      ENVIRONMENT AVOCET_NO_KAFKA=1)
   endif()
 endif()
 

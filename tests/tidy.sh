@@ -76,7 +76,7 @@ includes broker/net "broker/(transport|trace|session|mesh|route|limits)|base/(sc
 includes broker/config "broker/(net|route)|cluster/common|plugins/api|$mqtt"
 includes broker/auth "broker/(config|session|$state)|plugins/(host|api)|$mqtt"
 includes broker/replica "broker/(auth|config|route|$state(/store)?|limits|filter)|cluster|plugins/(api|database)|storage|$mqtt"
-includes broker/sinks "broker/(replica|config|route|$state)|plugins/sinks|$mqtt"
+includes broker/sinks "broker/(replica|config|route|$state)|plugins/sinks(/common)?|$mqtt"
 includes broker/bridge "plugins/(kit|api)|$mqtt"
 includes broker "broker/[a-z]+|cluster|storage|base/tls|base"
 below="(broker|cluster|plugins|storage|base)[a-z/]*"
@@ -124,8 +124,8 @@ complain "raft.h is for cluster/raft/ only" \
     "$(grep -rln '#include <raft.h>' --include='*.[ch]' base broker storage plugins admin cluster | grep -v '^cluster/raft/')"
 complain "banned calls" \
     "$(grep -rnE '\b(strcpy|strcat|sprintf|strtok|atoi|atol|gets|system)\(' --include='*.[ch]' base broker cluster storage plugins admin)"
-complain "locks are for base, broker/limits, broker/expiry.c and broker/log_topic.c only" \
-    "$(grep -rn 'pthread_mutex\|pthread_cond\|pthread_rwlock' --include='*.[ch]' base broker cluster storage plugins admin | grep -vE '^(base/|broker/limits/|broker/(expiry|log_topic)\.c)')"
+complain "locks are for base, broker/limits, broker/expiry.c, broker/log_topic.c and secret_file.c only" \
+    "$(grep -rn 'pthread_mutex\|pthread_cond\|pthread_rwlock' --include='*.[ch]' base broker cluster storage plugins admin | grep -vE '^(base/|broker/limits/|broker/(expiry|log_topic|sinks/secret_file)\.c)')"
 complain "files over 800 lines" \
     "$(files '*.c' '*.h' '*.py' | xargs wc -l | awk '$1 > 800 && $2 != "total"')"
 # Tests, with their folder; options; counters; constants.

@@ -10,13 +10,14 @@
 #include <stdbool.h>
 
 /* Exit codes. */
-enum { DONE = 0, FAILED = 1, USAGE = 2, UNREACHABLE = 3 };
+enum { DONE = 0, FAILED = 1, USAGE = 2, UNREACHABLE = 3, NOT_PENDING = 4 };
 
 struct control {
     struct api api;
     bool json;
     const char *page, *limit;
     const char *qos;
+    const char *dedup_id, *delayed_cancel;
     const char *timeout;
     bool retain, base64;
     bool create, remove, scram;

@@ -5,12 +5,12 @@
 #include "admin/json/text.h"
 #include "base/clock.h"
 #include "base/mem.h"
+#include "broker/mqtt/schedule.h"
 
 #include <stdio.h>
 #include <string.h>
 
-#define MESSAGES     "/mqtt/delayed/messages"
-#define YEAR_1971_MS UINT64_C(31536000000)
+#define MESSAGES "/mqtt/delayed/messages"
 
 /* ---- which ones: words FILTER=VALUE of the options that were given */
 struct filters {
@@ -206,24 +206,26 @@ int delayed_cancel(const struct control *c)
 }
 
 /* Prints a usage error and returns false if the time is invalid. */
-static bool parse_new_time(struct due_time *out, const char *text)
+static bool parse_new_time(struct due_time *out, const char *text, bool repeats)
 {
     if (!values_due_time(out, "TIME", text, clock_wall_ms())) {
         return false;
     }
-    if (out->unix_ms < YEAR_1971_MS) {
-        (void)control_usage(
-            "'%s' is in 1970; use 'now' to publish the message immediately",
-            text);
+    if (schedule_is_too_old(out->unix_ms, repeats, clock_wall_ms())) {
+        (void)control_usage("'%s' is in %.4s, more than a year ago; use 'now' "
+                            "to publish the message immediately, or a delay "
+                            "such as +90s",
+                            text, out->text);
+        return false;
     }
-    return out->unix_ms >= YEAR_1971_MS;
+    return true;
 }
 
 int delayed_reschedule(const struct control *c)
 {
     struct due_time due;
     int rc;
-    if (!parse_new_time(&due, c->words[1])) {
+    if (!parse_new_time(&due, c->words[1], false)) {
         return USAGE;
     }
     char *path = message_path(c, &rc);
@@ -255,7 +257,8 @@ static json_t *timeout_schedule(const struct control *c)
     struct due_time due;
     json_t *body =
         values_object(c->words + 4, c->count - 4, "every times until");
-    if (body == NULL || !parse_new_time(&due, c->words[3]) ||
+    bool repeats = json_object_get(body, "every") != NULL;
+    if (body == NULL || !parse_new_time(&due, c->words[3], repeats) ||
         !values_number(body, "times", "times") ||
         !values_deadline(body, "until", clock_wall_ms())) {
         json_decref(body);
@@ -283,6 +286,8 @@ int timeouts_set(const struct control *c)
         json_decref(body);
         return rc;
     }
+    /* Version 0.2.0 of the node defaults to QoS 0. */
+    json_object_set_new(body, "qos", json_integer(1));
     (void)json_object_update_new(body, message);
     struct api_reply r;
     char *path = timeout_path(c);

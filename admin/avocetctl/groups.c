@@ -18,6 +18,8 @@ void groups_print(FILE *out, const json_t *group)
         {"IN FLIGHT", "inflight"},
         {"DELIVERED", "delivered"},
         {"REDELIVERED", "redelivered"},
+        {"WINDOW", "window"},
+        {"LEAVING", "leaving"},
     };
     const json_t *policy = json_object_get(group, "policy");
     const json_t *members = json_object_get(group, "members");
@@ -91,13 +93,24 @@ int groups_list(const struct control *c)
                                             {"QUEUED", "depth"},
                                             {"OLDEST", "oldest_age"},
                                             {"IN FLIGHT", "inflight"},
-                                            {"DEAD LETTERS", "dead_letters"}};
+                                            {"DEAD LETTERS", "dead_letters"},
+                                            {"PAUSED", "paused"}};
     return control_list(c, GROUPS, columns, COUNT(columns));
 }
 
 int groups_unset(const struct control *c)
 {
     return control_call_named(c, "DELETE", GROUPS "/", "");
+}
+
+int groups_pause(const struct control *c)
+{
+    return control_call_named(c, "POST", GROUPS "/", "/pause");
+}
+
+int groups_resume(const struct control *c)
+{
+    return control_call_named(c, "POST", GROUPS "/", "/resume");
 }
 
 int groups_drain(const struct control *c)
@@ -132,8 +145,10 @@ int groups_set(const struct control *c)
     char *path = control_path(GROUPS "/", c->words[0], "");
     int rc = control_look(c, path, &r);
     if (rc == DONE) {
-        (void)json_object_update_missing(policy,
-                                         json_object_get(r.body, "setting"));
+        json_t *stored = json_object_get(r.body, "setting");
+        /* The node keeps this one, and it may have changed since. */
+        (void)json_object_del(stored, "paused");
+        (void)json_object_update_missing(policy, stored);
         rc = control_change(c, "PUT", path, json_incref(policy));
     }
     json_decref(policy);
@@ -155,13 +170,64 @@ static int list_at(const struct control *c, char *path,
 
 int groups_queue(const struct control *c)
 {
-    static const struct column columns[] = {{"TOPIC", "topic"},
-                                            {"QOS", "qos"},
-                                            {"PUBLISHED", "publish_at"},
-                                            {"SIZE", "payload_size"},
-                                            {"PAYLOAD", "payload"}};
+    static const struct column columns[] = {
+        {"MSGID", "msgid"},    {"TOPIC", "topic"},
+        {"QOS", "qos"},        {"PUBLISHED", "publish_at"},
+        {"RETRY", "retry_at"}, {"SIZE", "payload_size"},
+        {"PAYLOAD", "payload"}};
     return list_at(c, control_path(GROUPS "/", c->words[0], "/messages"),
                    columns, COUNT(columns));
+}
+
+/* Sends the request and prints the response's field `outcome`, which is a
+ * number of messages. Frees `path`. */
+static int change_messages(const struct control *c, const char *method,
+                           char *path, json_t *body, const char *outcome)
+{
+    struct api_reply r;
+    int rc = control_call(c, method, path, body, &r);
+    if (rc == DONE && c->json) {
+        control_print_json(r.body);
+    } else if (rc == DONE) {
+        printf("%s: %" JSON_INTEGER_FORMAT "%s\n", outcome,
+               json_integer_value(json_object_get(r.body, outcome)),
+               json_is_true(json_object_get(r.body, "pending"))
+                   ? " (continuing in the background)"
+                   : "");
+    }
+    if (rc == DONE && !c->json &&
+        json_is_true(json_object_get(r.body, "group_full"))) {
+        printf("remaining: %" JSON_INTEGER_FORMAT " (the group is full; replay "
+               "again when it has room)\n",
+               json_integer_value(json_object_get(r.body, "remaining")));
+    }
+    api_reply_close(&r);
+    mem_free(path);
+    return rc;
+}
+
+/* The path of the message in the second word. The caller frees it. */
+static char *job_path(const struct control *c, const char *suffix)
+{
+    char *after = control_path("/messages/", c->words[1], suffix);
+    char *path = control_path(GROUPS "/", c->words[0], after);
+    mem_free(after);
+    return path;
+}
+
+int groups_retry(const struct control *c)
+{
+    if (c->all == (c->count > 1)) {
+        return control_usage("specify either a message ID or --all");
+    }
+    char *path = c->all ? control_path(GROUPS "/", c->words[0], "/retry")
+                        : job_path(c, "/retry");
+    return change_messages(c, "POST", path, NULL, "retried");
+}
+
+int groups_delete_job(const struct control *c)
+{
+    return change_messages(c, "DELETE", job_path(c, ""), NULL, "deleted");
 }
 
 /* ---- dead letters */
@@ -209,21 +275,8 @@ static int change_letters(const struct control *c, const char *method,
         json_array_append_new(json_object_get(body, "ids"),
                               json_string(c->words[i]));
     }
-    struct api_reply r;
-    char *path = letters_path(c->words[0], suffix);
-    int rc = control_call(c, method, path, body, &r);
-    if (rc == DONE && c->json) {
-        control_print_json(r.body);
-    } else if (rc == DONE) {
-        printf("%s: %" JSON_INTEGER_FORMAT "%s\n", outcome,
-               json_integer_value(json_object_get(r.body, outcome)),
-               json_is_true(json_object_get(r.body, "pending"))
-                   ? " (continuing in the background)"
-                   : "");
-    }
-    api_reply_close(&r);
-    mem_free(path);
-    return rc;
+    return change_messages(c, method, letters_path(c->words[0], suffix), body,
+                           outcome);
 }
 
 int dead_letters_replay(const struct control *c)

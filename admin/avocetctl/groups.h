@@ -10,8 +10,12 @@ int groups_list(const struct control *c);
 int groups_show(const struct control *c);
 int groups_set(const struct control *c);
 int groups_unset(const struct control *c);
+int groups_pause(const struct control *c);
+int groups_resume(const struct control *c);
 int groups_drain(const struct control *c);
 int groups_queue(const struct control *c);
+int groups_retry(const struct control *c);
+int groups_delete_job(const struct control *c);
 
 int dead_letters_list(const struct control *c);
 int dead_letters_replay(const struct control *c);

@@ -41,11 +41,16 @@ static int publish(const struct control *c, json_t *message)
     int rc = control_call(c, "POST", "/publish", message, &r);
     if (rc == DONE && c->json) {
         control_print_json(r.body);
+    } else if (rc == DONE &&
+               json_is_true(json_object_get(r.body, "duplicate"))) {
+        puts("duplicate: published before");
     } else if (rc == DONE && r.status == 202) {
         puts("published: no matching subscribers");
     } else if (rc == DONE) {
         printf("published: %s\n",
                json_string_value(json_object_get(r.body, "id")));
+    } else if (rc == FAILED && r.status == 409 && c->delayed_cancel != NULL) {
+        rc = NOT_PENDING;
     }
     api_reply_close(&r);
     return rc;
@@ -55,7 +60,6 @@ int ctl_message(const struct control *c, const char *topic, const char *text,
                 json_t **out)
 {
     struct buf payload = {0};
-    int qos = c->qos != NULL ? c->qos[0] - '0' : 0;
     if (!utf8_valid(bytes_str(topic))) {
         return control_usage("the topic is not valid UTF-8");
     }
@@ -76,18 +80,36 @@ int ctl_message(const struct control *c, const char *topic, const char *text,
                         c->base64 ? json_bytes(buf_bytes(&payload))
                                   : json_base64(buf_bytes(&payload)));
     json_object_set_new(message, "payload_encoding", json_string("base64"));
-    json_object_set_new(message, "qos", json_integer(qos));
+    if (c->qos != NULL) { /* the default depends on the kind of message */
+        json_object_set_new(message, "qos", json_integer(c->qos[0] - '0'));
+    }
     json_object_set_new(message, "retain", json_boolean(c->retain));
     buf_close(&payload);
     *out = message;
     return DONE;
 }
 
+static void set_if_given(json_t *message, const char *field, const char *value)
+{
+    if (value != NULL) {
+        json_object_set_new(message, field, json_string(value));
+    }
+}
+
 int ctl_publish(const struct control *c)
 {
+    if (!utf8_valid(bytes_str(c->dedup_id)) ||
+        !utf8_valid(bytes_str(c->delayed_cancel))) {
+        return control_usage("--dedup-id and --delayed-cancel must be UTF-8");
+    }
     json_t *message = NULL;
     int rc = ctl_message(c, c->words[0], c->words[1], &message);
-    return rc == DONE ? publish(c, message) : rc;
+    if (rc != DONE) {
+        return rc;
+    }
+    set_if_given(message, "dedup_id", c->dedup_id);
+    set_if_given(message, "delayed_cancel", c->delayed_cancel);
+    return publish(c, message);
 }
 
 int ctl_retained_list(const struct control *c)

@@ -22,7 +22,8 @@ int slow_list(const struct control *c)
     static const struct column columns[] = {
         {"CLIENTID", "clientid"}, {"NODE", "node"},
         {"QUEUED", "mqueue_len"}, {"IN FLIGHT", "inflight_cnt"},
-        {"OLDEST", "timespan"},   {"TOPIC", "topic"}};
+        {"OLDEST", "timespan"},   {"SILENT", "silent_ms"},
+        {"TOPIC", "topic"}};
     return control_list(c, "/slow_subscriptions", columns, COUNT(columns));
 }
 

@@ -83,6 +83,8 @@ static bool is_secret(const char *key, const char *value)
         return url_has_password(value) || strstr(value, "password=") != NULL;
     }
     return strcmp(key, "password") == 0 || strcmp(key, "hmac_secret") == 0 ||
+           strcmp(key, "bearer_token") == 0 ||
+           strcmp(key, "oauth2.client_secret") == 0 ||
            strcasecmp(key, "headers.Authorization") == 0;
 }
 
@@ -117,6 +119,17 @@ static char *read_value(const char *path)
     return text;
 }
 
+/* A setting has either a value or a secret file, so one replaces the other. */
+static void remove_counterpart(json_t *sink, const char *key)
+{
+    static const char files[] = "secret_files.";
+    if (strncmp(key, files, sizeof files - 1) == 0) {
+        sink_option_remove(sink, key + sizeof files - 1);
+    } else {
+        (void)json_object_del(json_object_get(sink, "secret_files"), key);
+    }
+}
+
 static int set_option(json_t *sink, const char *key, const char *value)
 {
     if (value[0] == '\0') {
@@ -133,6 +146,7 @@ static int set_option(json_t *sink, const char *key, const char *value)
     if (text == NULL) {
         return FAILED;
     }
+    remove_counterpart(sink, key);
     const char *wrong = sink_option_set(sink, key, text);
     mem_free(text);
     return wrong == NULL ? DONE : control_usage("%s %s", key, wrong);

@@ -65,7 +65,8 @@ static void print_screen(const json_t *screen)
     static const struct column clients[] = {
         {"SLOW CLIENT", "clientid"}, {"NODE", "node"},
         {"QUEUED", "mqueue_len"},    {"IN FLIGHT", "inflight_cnt"},
-        {"OLDEST", "timespan"},      {"TOPIC", "topic"}};
+        {"OLDEST", "timespan"},      {"SILENT", "silent_ms"},
+        {"TOPIC", "topic"}};
     const json_t *now = json_object_get(screen, "now");
     printf("%lld clients, %lld sessions, %lld subscriptions; "
            "messages per second: %lld received, %lld sent, %lld dropped\n",

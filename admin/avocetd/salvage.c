@@ -3,6 +3,7 @@
 #include "admin/avocetd/salvage.h"
 
 #include "base/text.h"
+#include "broker/state/ground/dedup.h"
 #include "broker/state/salvage/salvage.h"
 #include "cluster/offline/salvage.h"
 
@@ -106,13 +107,18 @@ static bool print_losses(const struct salvage_report *state,
                "changes\n",
                log->index);
     }
+    if (state->lost_key_pages > 0) {
+        printf("lost: up to %" PRIu64
+               " deduplication keys; their messages can be published again\n",
+               state->lost_key_pages * DEDUP_PAGE_KEYS);
+    }
     if (state->refused_messages > 0) {
         printf("lost: up to %" PRIu64
                " later message(s) that the replay of the log refused\n",
                state->refused_messages);
     }
     return state->loss_count > 0 || log->lost_entries > 0 || log->end_lost ||
-           state->refused_messages > 0;
+           state->refused_messages > 0 || state->lost_key_pages > 0;
 }
 
 static void print_report(const struct offline_options *opt,

@@ -48,6 +48,7 @@ static void answer_one_late(struct request *q)
     q->http->late_count++;
     if (q->route != NULL && (q->route->flags & ROUTE_LARGE) != 0) {
         json_t *answer = api_message_answer(ERR_UNKNOWN, 0, 0, &http);
+        api_step_mark_undecided(answer, q->body);
         request_reply(q, http, answer);
     } else {
         request_error(q, 503, "SERVICE_UNAVAILABLE",

@@ -34,6 +34,7 @@
 #define SOURCE    "/authorization/sources/built_in_database"
 #define RULES     SOURCE "/rules"
 #define LETTERS   "/shared_groups/{subscription}/dead_letters"
+#define JOB       "/shared_groups/{subscription}/messages/{job}"
 #define UNMATCHED "/mqtt/delayed/unmatched"
 #define PLUGINS   "/plugins/{plugin}/{route}"
 #define DATABASE  (ROUTE_FRESH | ROUTE_DATABASE)
@@ -209,9 +210,17 @@ const struct route http_routes[] = {
     CHANGE(HTTP_DELETE, "/shared_groups/{subscription}", 0, api_groups_unset),
     CHANGE(HTTP_POST, "/shared_groups/{subscription}/drain", ROUTE_FRESH,
            api_groups_drain),
+    CHANGE(HTTP_POST, "/shared_groups/{subscription}/pause", ROUTE_FRESH,
+           api_groups_pause),
+    CHANGE(HTTP_POST, "/shared_groups/{subscription}/resume", ROUTE_FRESH,
+           api_groups_resume),
 
     READ("/shared_groups/{subscription}/messages", ROUTE_FRESH,
          api_group_messages),
+    CHANGE(HTTP_POST, "/shared_groups/{subscription}/retry", ROUTE_FRESH,
+           api_jobs_retry_all),
+    CHANGE(HTTP_POST, JOB "/retry", ROUTE_FRESH, api_jobs_retry),
+    CHANGE(HTTP_DELETE, JOB, ROUTE_FRESH, api_jobs_delete),
     READ("/dead_letters", ROUTE_FRESH, api_dead_letters_summary),
     READ(LETTERS, ROUTE_FRESH, api_dead_letters_list),
     CHANGE(HTTP_POST, LETTERS "/replay", ROUTE_FRESH, api_dead_letters_change),

@@ -7,6 +7,7 @@
 #include "broker/bridge/identity.h"
 #include "broker/bridge/peer.h"
 #include "broker/mqtt/reason.h"
+#include "broker/mqtt/step.h"
 
 #include <inttypes.h>
 #include <openssl/ssl.h>
@@ -50,6 +51,7 @@ struct pair {
     bool was_up; /* the other broker took us, since the last try */
     struct rand rand;
     struct buf topic;         /* scratch */
+    struct buf relayed;       /* scratch: properties */
     struct buf properties[2]; /* of hellos */
     char *told_down; /* the reason last logged for this outage, or NULL */
     uint64_t local_down_ms; /* since when local attempts fail; 0: they do not */
@@ -173,10 +175,16 @@ static void on_message(struct peer *peer, const struct packet_publish *m)
         &p->peers[side == SIDE_LOCAL ? SIDE_REMOTE : SIDE_LOCAL];
     struct packet_publish one = *m;
     buf_clear(&p->topic);
+    buf_clear(&p->relayed);
+    const char *obstacle = NULL;
     if (topics_carry(&p->settings->topics, side, m->topic, &p->topic) == NULL) {
-        const struct peer_discard d = {.topic = m->topic,
-                                       .size = m->payload.len,
-                                       .reason = "no topic line matches it"};
+        obstacle = "no topic line matches it";
+    } else if (!step_put_relayed(&p->relayed, m->properties.raw)) {
+        obstacle = "job-ack and delayed-cancel cannot cross a bridge";
+    }
+    if (obstacle != NULL) {
+        const struct peer_discard d = {
+            .topic = m->topic, .size = m->payload.len, .reason = obstacle};
         on_discarded(peer, &d);
         if (m->qos > 0) {
             peer_ack(peer, peer_source(m));
@@ -184,6 +192,7 @@ static void on_message(struct peer *peer, const struct packet_publish *m)
         return;
     }
     one.topic = buf_bytes(&p->topic);
+    one.properties.raw = buf_bytes(&p->relayed);
     one.dup = false;
     one.qos = m->qos > 0 ? 1 : 0;
     one.retain =
@@ -418,6 +427,7 @@ static void release(struct pair *p)
         buf_close(&p->properties[side]);
     }
     buf_close(&p->topic);
+    buf_close(&p->relayed);
     mem_free(p->told_down);
     identity_close(&p->identity);
     SSL_CTX_free(p->tls);

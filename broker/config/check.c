@@ -1,6 +1,7 @@
 /* What one line of a configuration cannot tell. */
 #include "base/error.h"
 #include "broker/config/parser.h"
+#include "broker/config/secrets_dir.h"
 
 #include <errno.h>
 #include <stdarg.h>
@@ -275,6 +276,22 @@ static void check_file(struct check *k, const struct config_file *f)
     }
 }
 
+static void check_sink_secrets(struct check *k)
+{
+    const char *directory = k->config->sink_secrets_dir;
+    if (directory != NULL && directory[0] != '/') {
+        fail(k, nowhere, "sink_secrets_dir must be an absolute path");
+        return;
+    }
+    const char *exposed = config_secrets_dir_exposes(k->config);
+    if (exposed != NULL) {
+        fail(k, nowhere,
+             "sink_secrets_dir contains %s, which a sink could then send to "
+             "its destination; use a directory for the sinks' secrets only",
+             exposed);
+    }
+}
+
 int config_check(const struct config *c, FILE *errors)
 {
     struct check k = {.config = c, .errors = errors};
@@ -288,5 +305,8 @@ int config_check(const struct config *c, FILE *errors)
     }
     check_own_tls(&k);
     check_cluster(&k);
+    if (!c->reload) {
+        check_sink_secrets(&k);
+    }
     return k.failures > 0 ? ERR_SYNTAX : 0;
 }

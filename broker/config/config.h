@@ -95,8 +95,11 @@ struct config {
     uint64_t queue_disk_max;    /* bytes of all backlogs on disk */
     uint64_t backlog_bytes_max; /* of one session or undeclared group */
     uint64_t queue_head_max;    /* messages of one queue in memory */
+    uint64_t dedup_max;         /* deduplication keys */
+    uint64_t dedup_window_s;
     uint64_t memory_limit;      /* bytes, of this node; 0: automatic */
     uint32_t sys_interval_s; /* of $SYS; 0: off */
+    uint32_t consumer_silence_alarm_s; /* 0: no alarm */
 
     /* cluster; cluster_listener empty: a cluster of one */
     char *node_name; /* shown by the API; default "avocet@host" */
@@ -121,6 +124,7 @@ struct config {
                                   AVOCET_ADMIN_PASSWORD; else generated */
     char *admin_api_key_file;  /* NULL: none */
     bool admin_prometheus_anonymous;
+    char *sink_secrets_dir; /* NULL: sinks cannot name secret files */
     char *pid_file;
     char *user; /* switch to after binding, when root */
 

@@ -13,21 +13,44 @@ struct message *message_create(const struct message_parts *parts)
     assert(parts->properties.len <= PACKET_REMAINING_MAX);
     assert(parts->payload.len <= PACKET_REMAINING_MAX);
     assert(parts->qos <= 2);
-    size_t size = parts->topic.len + parts->properties.len + parts->payload.len;
-    struct message *m = mem_alloc(sizeof *m + size);
+    assert(parts->publisher.len <= MESSAGE_PUBLISHER_MAX);
+    struct message *m = mem_alloc(message_parts_size(parts));
     atomic_init(&m->refs, 1);
     m->payload_len = (uint32_t)parts->payload.len;
     m->properties_len = (uint32_t)parts->properties.len;
     m->topic_len = (uint16_t)parts->topic.len;
     m->qos = parts->qos;
     m->retain = parts->retain;
+    m->has_publisher = parts->publisher.len > 0;
     m->origin = parts->origin;
     m->published_ms = parts->published_ms;
     m->expires_ms = parts->expires_ms;
     uint8_t *w = bytes_put(m->wire, parts->topic);
     w = bytes_put(w, parts->properties);
-    bytes_put(w, parts->payload);
+    w = bytes_put(w, parts->payload);
+    if (m->has_publisher) {
+        w = bytes_put_u16(w, (uint16_t)parts->publisher.len);
+        bytes_put(w, parts->publisher);
+    }
     return m;
+}
+
+struct bytes message_publisher_encode(uint8_t *out, struct bytes client_id,
+                                      struct bytes username)
+{
+    client_id.len = client_id.len <= MESSAGE_NAME_MAX ? client_id.len : 0;
+    username.len = username.len <= MESSAGE_NAME_MAX ? username.len : 0;
+    uint8_t *end = bytes_put_u16(out, (uint16_t)client_id.len);
+    end = bytes_put(bytes_put(end, client_id), username);
+    return bytes_of(out, (size_t)(end - out));
+}
+
+void message_publisher_decode(struct bytes publisher, struct bytes *client_id,
+                              struct bytes *username)
+{
+    struct reader r = reader_of(publisher);
+    *client_id = reader_bytes(&r, reader_u16(&r));
+    *username = reader_bytes(&r, reader_left(&r));
 }
 
 struct message *message_ref(struct message *m)
@@ -79,22 +102,34 @@ void message_filter_properties(struct buf *out, const struct properties *p)
 
 #define FLAT_QOS    0x03u
 #define FLAT_RETAIN 0x04u
+#define FLAT_PUBLISHER 0x08u /* it follows the payload */
 
 void message_parts_encode(struct buf *out, const struct message_parts *parts)
 {
-    buf_add_u8(out, (uint8_t)(parts->qos | (parts->retain ? FLAT_RETAIN : 0)));
+    buf_add_u8(out, (uint8_t)(parts->qos | (parts->retain ? FLAT_RETAIN : 0) |
+                              (parts->publisher.len > 0 ? FLAT_PUBLISHER : 0)));
     buf_add_u64(out, parts->origin);
     buf_add_u64(out, parts->published_ms);
     buf_add_u64(out, parts->expires_ms);
     buf_add_blob(out, parts->topic);
     buf_add_blob(out, parts->properties);
     buf_add_blob(out, parts->payload);
+    if (parts->publisher.len > 0) {
+        buf_add_blob(out, parts->publisher);
+    }
 }
 
 void message_encode(struct buf *out, const struct message *m)
 {
     const struct message_parts parts = message_parts_of(m);
     message_parts_encode(out, &parts);
+}
+
+struct bytes message_publisher_read(struct reader *r)
+{
+    struct bytes publisher = reader_blob(r);
+    r->failed |= publisher.len == 0 || publisher.len > MESSAGE_PUBLISHER_MAX;
+    return publisher;
 }
 
 int message_decode(struct message_parts *out, struct reader *r)
@@ -109,6 +144,10 @@ int message_decode(struct message_parts *out, struct reader *r)
     out->topic = reader_blob(r);
     out->properties = reader_blob(r);
     out->payload = reader_blob(r);
+    if ((flags & FLAT_PUBLISHER) != 0) {
+        out->publisher = message_publisher_read(r);
+        flags ^= FLAT_PUBLISHER;
+    }
     if (r->failed || (flags & ~(FLAT_QOS | FLAT_RETAIN)) != 0 || out->qos > 2) {
         return ERR_CORRUPT;
     }

@@ -7,7 +7,10 @@
  * type, response topic, correlation data, user properties) in MQTT 5.0
  * encoding, without a length; expiry, aliases and subscription ids are per
  * delivery. The same bytes go into the log, the links and the receivers'
- * buffers. */
+ * buffers.
+ *
+ * A message for a sink also names its publisher, after the payload. No receiver
+ * is sent that part. It needs machine level 3. */
 #ifndef BROKER_MQTT_MESSAGE_H
 #define BROKER_MQTT_MESSAGE_H
 
@@ -24,7 +27,9 @@ struct message {
     uint32_t properties_len;
     uint16_t topic_len;
     uint8_t qos;     /* as published */
-    bool retain;     /* as published */
+    bool retain : 1; /* as published */
+    /* A bit, because the struct's size counts towards replicated limits. */
+    bool has_publisher : 1;
     uint64_t origin; /* registry id of the publishing client, 0: none (API) */
     uint64_t published_ms; /* cluster time of acceptance */
     uint64_t expires_ms;   /* cluster time; 0: never */
@@ -36,6 +41,7 @@ struct message_parts {
     struct bytes topic;
     struct bytes properties; /* filtered list, see message_properties() */
     struct bytes payload;
+    struct bytes publisher; /* from message_publisher_encode(), or empty */
     uint8_t qos;
     bool retain;
     uint64_t origin;
@@ -60,12 +66,22 @@ static inline struct bytes message_payload(const struct message *m)
 {
     return bytes_of(m->wire + m->topic_len + m->properties_len, m->payload_len);
 }
+/* Empty if it is unknown. It is stored after a length of two bytes. */
+static inline struct bytes message_publisher(const struct message *m)
+{
+    if (!m->has_publisher) {
+        return (struct bytes){0};
+    }
+    const uint8_t *p = message_payload(m).p + m->payload_len;
+    return bytes_of(p + 2, (size_t)p[0] << 8 | p[1]);
+}
 /* Views into the message. */
 static inline struct message_parts message_parts_of(const struct message *m)
 {
     return (struct message_parts){.topic = message_topic(m),
                                   .properties = message_properties(m),
                                   .payload = message_payload(m),
+                                  .publisher = message_publisher(m),
                                   .qos = m->qos,
                                   .retain = m->retain,
                                   .origin = m->origin,
@@ -75,8 +91,26 @@ static inline struct message_parts message_parts_of(const struct message *m)
 /* Memory that the message takes, for byte limits. */
 static inline size_t message_size(const struct message *m)
 {
-    return sizeof(*m) + m->topic_len + m->properties_len + m->payload_len;
+    return sizeof(*m) + m->topic_len + m->properties_len + m->payload_len +
+           (m->has_publisher ? 2 + message_publisher(m).len : 0);
 }
+/* The message_size() of the message that these parts make. */
+static inline size_t message_parts_size(const struct message_parts *parts)
+{
+    return sizeof(struct message) + parts->topic.len + parts->properties.len +
+           parts->payload.len +
+           (parts->publisher.len > 0 ? 2 + parts->publisher.len : 0);
+}
+
+#define MESSAGE_NAME_MAX      1024u /* bytes of a client id or a user name */
+#define MESSAGE_PUBLISHER_MAX (2 + 2 * MESSAGE_NAME_MAX)
+/* Writes at most MESSAGE_PUBLISHER_MAX bytes to `out`, and returns a view of
+ * them. A longer name than MESSAGE_NAME_MAX is left out. */
+struct bytes message_publisher_encode(uint8_t *out, struct bytes client_id,
+                                      struct bytes username);
+/* An unknown name is empty. Accepts any input. */
+void message_publisher_decode(struct bytes publisher, struct bytes *client_id,
+                              struct bytes *username);
 
 /* Appends the forwardable part of a PUBLISH's or will's property list. */
 void message_filter_properties(struct buf *out, const struct properties *p);
@@ -84,6 +118,9 @@ void message_filter_properties(struct buf *out, const struct properties *p);
 /* One flat form for log commands, mesh frames and rows. */
 void message_encode(struct buf *out, const struct message *m);
 void message_parts_encode(struct buf *out, const struct message_parts *parts);
+/* Reads a publisher that is stored as a blob. An empty or oversized one fails
+ * the reader. */
+struct bytes message_publisher_read(struct reader *r);
 /* Decodes into views (no copy): parts point into the reader's input. Returns 0
  * or ERR_CORRUPT. */
 int message_decode(struct message_parts *out, struct reader *r);

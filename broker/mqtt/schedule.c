@@ -28,7 +28,7 @@ static enum word word_of(struct bytes name)
     return (enum word)word;
 }
 
-static bool id_valid(struct bytes id)
+bool schedule_id_valid(struct bytes id)
 {
     for (size_t i = 0; i < id.len && i < SCHEDULE_ID_MAX; i++) {
         if (id.p[i] == '\0' || strchr("/;+#", id.p[i]) != NULL) {
@@ -58,7 +58,7 @@ static bool take_id(struct topic_publish *out, struct bytes id)
 {
     bool agrees = out->id.len == 0 || bytes_equal(out->id, id);
     out->id = id;
-    return agrees && id_valid(id);
+    return agrees && schedule_id_valid(id);
 }
 
 /* What is not known yet is 0. */
@@ -149,6 +149,25 @@ bool schedule_take_words(struct topic_publish *out, struct bytes words)
         seen |= 1u << word;
     }
     return is_complete(out);
+}
+
+bool schedule_is_too_old(uint64_t due_ms, bool repeats, uint64_t now_ms)
+{
+    return due_ms < now_ms && now_ms - due_ms > SCHEDULE_PAST_MS &&
+           (!repeats || due_ms <= TOPIC_DELAY_MAX_MS);
+}
+
+const char *schedule_check_time(const struct topic_publish *t,
+                                struct bytes payload, uint64_t now_ms)
+{
+    bool repeats = t->every_s != 0 || t->cron.len > 0;
+    if (!t->absolute || schedule_cancels(t, payload) ||
+        !schedule_is_too_old(t->delay, repeats, now_ms)) {
+        return NULL;
+    }
+    return "a delay of 42949670 or more is read as a UNIX time, and this one "
+           "is more than a year in the past; for a long delay, give the UNIX "
+           "time at which it ends";
 }
 
 /* ---- user properties */

@@ -15,6 +15,7 @@
 #include "broker/mqtt/topic.h"
 
 #define SCHEDULE_ID_MAX 64u
+bool schedule_id_valid(struct bytes id);
 
 /* Words of a topic, "id=order-42;every=60": each once, in any order. False when
  * they are malformed. */
@@ -29,6 +30,16 @@ static inline bool schedule_cancels(const struct topic_publish *t,
 {
     return t->id.len > 0 && payload.len == 0;
 }
+/* Is this absolute due time (UNIX ms) so old that it must be a mistake, such as
+ * a delay in seconds that reads as a date? That is more than SCHEDULE_PAST_MS
+ * before `now_ms`. A schedule that `repeats` may be anchored at an older time,
+ * unless that could be a delay of up to TOPIC_DELAY_MAX_MS. */
+#define SCHEDULE_PAST_MS (UINT64_C(366) * 24 * 3600 * 1000)
+bool schedule_is_too_old(uint64_t due_ms, bool repeats, uint64_t now_ms);
+/* NULL, or why the DELAY of this $delayed topic is too old. A cancellation may
+ * have any DELAY. Call it after schedule_take_properties(). */
+const char *schedule_check_time(const struct topic_publish *t,
+                                struct bytes payload, uint64_t now_ms);
 /* Takes them out of a valid list: they are for the broker. */
 void schedule_strip_properties(struct buf *list);
 

@@ -28,6 +28,10 @@ static const char *const reject_actions[] = {
     [SHARE_ON_REJECT_DEAD_LETTER] = "dead_letter",
     [SHARE_ON_REJECT_RETRY] = "retry",
 };
+static const char *const max_age_actions[] = {
+    [SHARE_ON_MAX_AGE_DROP] = "drop",
+    [SHARE_ON_MAX_AGE_DEAD_LETTER] = "dead_letter",
+};
 static const char *const booleans[] = {"false", "true"};
 
 const char *share_strategy_name(unsigned strategy)
@@ -41,6 +45,7 @@ struct share_policy share_policy_default(void)
         .strategy = SHARE_ROUND_ROBIN,
         .keep_dead_letters = true,
         .level = 1,
+        .rate_period_s = 1,
         .dead_letter_max_age_s = SHARE_DEAD_LETTER_AGE_S,
         .dead_letter_max_bytes = SHARE_DEAD_LETTER_BYTES,
     };
@@ -82,12 +87,13 @@ static bool take_number(struct bytes text, uint64_t max, uint64_t *out)
     return text.len > 0;
 }
 
-static bool take_u32(struct bytes text, uint32_t *out)
+static bool take_u32(struct bytes text, uint32_t min, uint32_t max,
+                     uint32_t *out)
 {
     uint64_t n = 0;
     bool taken = take_number(text, UINT32_MAX, &n);
     *out = (uint32_t)n;
-    return taken;
+    return taken && n >= min && n <= max;
 }
 
 static bool take_topic(struct bytes text, struct bytes *out)
@@ -115,6 +121,7 @@ enum word_type {
     .offset = offsetof(struct share_policy, member)
 #define NAMES(array)                                                           \
     .names = (array), .name_count = sizeof(array) / sizeof *(array)
+#define RANGE(min_, max_) .min = (min_), .max = (max_)
 
 static const struct word {
     const char *name;
@@ -123,6 +130,7 @@ static const struct word {
     size_t offset;
     const char *const *names; /* WORD_NAME */
     size_t name_count;
+    uint32_t min, max; /* WORD_U32; a `max` of 0 means UINT32_MAX */
 } known_words[] = {
     {WORD(ack_timeout_s, WORD_U32, 1)},
     {WORD(dead_letter, WORD_TOPIC, 1)},
@@ -130,16 +138,24 @@ static const struct word {
     {WORD(dead_letter_max_bytes, WORD_U64, 2)},
     {WORD(declared, WORD_BOOL, 1)},
     {WORD(grace_s, WORD_U32, 1)},
+    {WORD(job_properties, WORD_BOOL, 3)},
     {WORD(keep_dead_letters, WORD_BOOL, 2)},
     {WORD(key, WORD_TEXT, 1)},
     {WORD(linger_s, WORD_U32, 2)},
     {WORD(max_age_s, WORD_U32, 1)},
     {WORD(max_bytes, WORD_U64, 1)},
     {WORD(max_deliveries, WORD_U32, 1)},
+    {WORD(max_inflight, WORD_U32, 3)},
     {WORD(max_messages, WORD_U64, 1)},
+    {WORD(on_max_age, WORD_NAME, 3), NAMES(max_age_actions)},
     {WORD(on_reject, WORD_NAME, 2), NAMES(reject_actions)},
     {WORD(ordered, WORD_BOOL, 1)},
     {WORD(overflow, WORD_NAME, 1), NAMES(overflows)},
+    {WORD(paused, WORD_BOOL, 3)},
+    {WORD(prefetch, WORD_U32, 3), RANGE(0, SHARE_PREFETCH_MAX)},
+    {WORD(priority, WORD_U32, 3), RANGE(0, SHARE_PRIORITY_MAX)},
+    {WORD(rate_messages, WORD_U32, 3), RANGE(0, SHARE_RATE_MESSAGES_MAX)},
+    {WORD(rate_period_s, WORD_U32, 3), RANGE(1, SHARE_RATE_PERIOD_MAX_S)},
     {WORD(redeliver_qos2, WORD_BOOL, 2)},
     {WORD(retry_max_s, WORD_U32, 2)},
     {WORD(retry_min_s, WORD_U32, 2)},
@@ -157,6 +173,11 @@ static const struct word *find_word(struct bytes name)
     return NULL;
 }
 
+static uint32_t word_max(const struct word *w)
+{
+    return w->max != 0 ? w->max : UINT32_MAX;
+}
+
 static bool take_value(struct share_policy *p, const struct word *w,
                        struct bytes value)
 {
@@ -169,7 +190,7 @@ static bool take_value(struct share_policy *p, const struct word *w,
         return take_bool(value, member);
     }
     if (w->type == WORD_U32) {
-        return take_u32(value, member);
+        return take_u32(value, w->min, word_max(w), member);
     }
     if (w->type == WORD_U64) {
         return take_number(value, UINT64_MAX, member);
@@ -202,13 +223,16 @@ static int refuse_value(char *error, struct bytes word, const struct word *w)
     static const char *const hints[] = {
         [WORD_NAME] = "use ",
         [WORD_BOOL] = "use true or false",
-        [WORD_U32] = "use a whole number from 0 to 4294967295",
+        [WORD_U32] = "use a whole number",
         [WORD_U64] = "use a whole number",
         [WORD_TEXT] = "",
         [WORD_TOPIC] = "use an ordinary topic name without wildcards",
     };
     struct buf hint = {0};
     buf_add_str(&hint, hints[w->type]);
+    if (w->type == WORD_U32) {
+        buf_printf(&hint, " from %u to %u", w->min, word_max(w));
+    }
     for (size_t i = 0; i < w->name_count; i++) {
         const char *before = i == 0                  ? ""
                              : i + 1 < w->name_count ? ", "
@@ -281,7 +305,7 @@ int share_setting_name(struct buf *out, struct bytes subscription)
 
 /* ---- values */
 
-#define WORDS_MAX 24u
+#define WORDS_MAX 32u
 _Static_assert(WORDS_MAX > KNOWN_WORDS, "every keyword fits");
 
 static bool is_blank(uint8_t c)

@@ -39,6 +39,12 @@ enum share_on_reject {
     SHARE_ON_REJECT_RETRY,
 };
 
+/* What becomes of a message that has waited for max_age_s. */
+enum share_on_max_age {
+    SHARE_ON_MAX_AGE_DROP,
+    SHARE_ON_MAX_AGE_DEAD_LETTER,
+};
+
 /* Text: words `name=value` with one space between them, in any order; the names
  * are those of the members. Numbers: decimal; 0: no limit, or never. */
 struct share_policy {
@@ -63,6 +69,16 @@ struct share_policy {
     bool keep_dead_letters;
     uint32_t dead_letter_max_age_s; /* then a kept dead letter is deleted */
     uint64_t dead_letter_max_bytes; /* beyond it the oldest ones are */
+    /* These need machine level 3 (SHARE_JOB_CONTROL_LEVEL). */
+    uint32_t prefetch;      /* each member's fixed window; 0: adaptive */
+    uint32_t rate_messages; /* deliveries per period, in the whole cluster */
+    uint32_t rate_period_s; /* that period; never 0 */
+    uint32_t max_inflight;  /* unacknowledged messages of all members */
+    uint32_t priority;      /* among one consumer's groups; the highest first */
+    bool paused;            /* messages are stored, but none is assigned */
+    bool job_properties;    /* add job-id, job-attempt and job-due */
+    uint8_t on_max_age;     /* enum share_on_max_age */
+
     bool sink;     /* the group is a sink's; no text can set this */
     uint8_t level; /* the machine level that the words so far have needed */
     struct bytes key;         /* name of a user property; views into the text */
@@ -73,7 +89,14 @@ struct share_policy {
 #define SHARE_DEAD_LETTER_AGE_S (14u * 86400)
 #define SHARE_DEAD_LETTER_BYTES (UINT64_C(1) << 30)
 
-/* Round robin, reject, and no limits but those two. */
+#define SHARE_JOB_CONTROL_LEVEL 3U
+#define SHARE_PREFETCH_MAX      1024U
+#define SHARE_RATE_MESSAGES_MAX 1000000000U
+#define SHARE_RATE_PERIOD_MAX_S 86400U
+#define SHARE_PRIORITY_MAX      2U
+
+/* Round robin, reject, a rate period of 1 s, and no limits except those of the
+ * dead letters. */
 struct share_policy share_policy_default(void);
 /* Changes what the text names, so that a group's own policy may follow a more
  * general one. 0; or ERR_INVALID and a sentence in `error` (256 bytes), with

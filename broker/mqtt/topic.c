@@ -346,6 +346,16 @@ bool topic_is_system(struct bytes topic)
     return first_level_is(topic, "$SYS");
 }
 
+bool topic_starts_with(struct bytes topic, const char *level)
+{
+    return first_level_is(topic, level);
+}
+
+bool topic_is_event(struct bytes topic)
+{
+    return first_level_is(topic, "$events");
+}
+
 static bool is_reserved(struct bytes topic)
 {
     return first_level_is(topic, "$share") || first_level_is(topic, "$queue") ||

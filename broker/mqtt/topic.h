@@ -72,6 +72,11 @@ struct topic_publish {
 int topic_publish_parse(struct topic_publish *out, struct bytes topic);
 /* $SYS or below it. */
 bool topic_is_system(struct bytes topic);
+/* Is `level` the whole first level of the topic? */
+bool topic_starts_with(struct bytes topic, const char *level);
+/* $events or below it. It is reserved from feature level 3 on, so
+ * topic_publish_parse() cannot report it as such. */
+bool topic_is_event(struct bytes topic);
 /* Levels of a name or filter; at least 1. */
 size_t topic_levels(struct bytes s);
 

@@ -88,6 +88,7 @@ void connections_init(struct connections *cs, struct event_base *base,
     list_init(&cs->dead);
     list_init(&cs->throttled);
     list_init(&cs->claims);
+    list_init(&cs->postponed);
     connections_watch_begin(cs);
     cs->refill = evtimer_new(base, connections_on_refill, cs);
     if (cs->refill == NULL) {
@@ -481,7 +482,7 @@ bool connections_pending(const struct connections *cs)
 {
     return !list_empty(&cs->resumed) || !list_empty(&cs->closing) ||
            !list_empty(&cs->dead) || !list_empty(&cs->host->pool.deliveries) ||
-           !list_empty(&cs->host->pool.acks);
+           !list_empty(&cs->host->pool.acks) || !list_empty(&cs->postponed);
 }
 
 /* ---- time */

@@ -60,6 +60,7 @@ struct connections {
     struct list dead;      /* DEAD */
     struct list throttled; /* OPEN, beyond client_bytes_rate */
     struct event *refill;  /* while there are any of those */
+    struct list postponed; /* marked outboxes that wait for a later turn */
     struct connections_events events;
     struct refusals refusals;
     struct opener *opener;    /* where streams are opened; NULL: here and now */
@@ -111,7 +112,8 @@ void connections_poll(struct connections *cs);
 void connections_resume(struct connections *cs);
 /* Ends sessions whose connections are over; before session_host_flush(). */
 void connections_end_sessions(struct connections *cs);
-/* Writes: deliveries, last marked first; then acknowledgements. */
+/* Writes: deliveries, last marked first; then acknowledgements. Deliveries to
+ * many connections are spread over several turns. */
 void connections_flush(struct connections *cs);
 /* Frees what is dead. */
 void connections_reap(struct connections *cs);

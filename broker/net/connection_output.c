@@ -1,8 +1,16 @@
 #include "broker/net/connection_private.h"
 
+#include "base/clock.h"
 #include "base/counter.h"
 
 #include <assert.h>
+
+/* A broadcast takes one system call for each receiver. After so long, the other
+ * clients get their turn. */
+#define FLUSH_SLICE_US        5000U
+#define WRITES_PER_CLOCK_READ 16U
+/* Unwritten output per connection, on average, up to which that holds. */
+#define POSTPONED_BYTES ((size_t)4096)
 
 void connection_on_writable(struct connection *c)
 {
@@ -148,13 +156,34 @@ static struct connection *of_link(struct list *link)
     return container_of(link, struct connection, out.dirty);
 }
 
-/* What is marked while this list is written waits for the next turn. */
-static void flush_list(struct list *marked)
+/* A larger backlog must slow its publishers down, or it would grow. */
+static bool may_postpone(const struct connections *cs)
 {
+    const struct ledger *ledger = &cs->host->pool.ledger;
+    return !ledger->pressure && ledger->bytes <= cs->count * POSTPONED_BYTES;
+}
+
+/* Writes `marked` for at most `slice_us`, and postpones the rest. What is marked
+ * meanwhile waits for the next turn. */
+static void flush_list(struct connections *cs, struct list *marked,
+                       uint64_t slice_us)
+{
+    if (list_empty(marked)) {
+        return;
+    }
     struct list now;
     list_init(&now);
     list_splice_back(&now, marked);
-    while (!list_empty(&now)) {
+    uint64_t began_us = 0;
+    for (unsigned n = 1; !list_empty(&now); n++) {
+        if (n % WRITES_PER_CLOCK_READ == 0) {
+            uint64_t now_us = clock_mono_us();
+            began_us = began_us != 0 ? began_us : now_us;
+            if (now_us - began_us > slice_us && may_postpone(cs)) {
+                list_splice_back(&cs->postponed, &now);
+                return;
+            }
+        }
         struct connection *c = of_link(now.next);
         outbox_unmark(&c->out);
         if (c->blocked) {
@@ -167,6 +196,7 @@ static void flush_list(struct list *marked)
 
 void connections_flush(struct connections *cs)
 {
-    flush_list(&cs->host->pool.deliveries);
-    flush_list(&cs->host->pool.acks);
+    flush_list(cs, &cs->host->pool.deliveries, FLUSH_SLICE_US);
+    flush_list(cs, &cs->host->pool.acks, UINT64_MAX);
+    flush_list(cs, &cs->postponed, FLUSH_SLICE_US);
 }

@@ -237,6 +237,21 @@ static void schedule_acks(struct worker *w)
     }
 }
 
+static void schedule_jobs(struct worker *w)
+{
+    const struct session_host *h = &w->host;
+    if (h->jobs_due_ms == 0 || (h->jobs_due_ms == w->jobs_scheduled_ms &&
+                                evtimer_pending(w->jobs_due, NULL))) {
+        return;
+    }
+    w->jobs_scheduled_ms = h->jobs_due_ms;
+    uint64_t ms = h->jobs_due_ms > h->now_ms ? h->jobs_due_ms - h->now_ms : 0;
+    struct timeval after = {.tv_usec = (suseconds_t)ms * 1000};
+    if (event_add(w->jobs_due, &after) != 0) {
+        fatal("net", "cannot add an event to the event base");
+    }
+}
+
 static void end_turn(struct worker *w)
 {
     connections_end_sessions(&w->connections);
@@ -250,6 +265,7 @@ static void end_turn(struct worker *w)
     session_host_shed(&w->host);
     schedule_wake(w);
     schedule_acks(w);
+    schedule_jobs(w);
 }
 
 /* Polls without sleeping for a while, where the last gap was that short. True
@@ -439,7 +455,9 @@ struct worker *worker_create(const struct worker_options *opt)
     w->tick = event_new(w->base, -1, EV_PERSIST, on_tick, w);
     w->wake = evtimer_new(w->base, on_wake, w);
     w->acks_due = evtimer_new(w->base, on_wake, w);
-    if (w->tick == NULL || w->wake == NULL || w->acks_due == NULL) {
+    w->jobs_due = evtimer_new(w->base, on_wake, w);
+    if (w->tick == NULL || w->wake == NULL || w->acks_due == NULL ||
+        w->jobs_due == NULL) {
         fatal("net", "cannot create an event");
     }
     open_host(w);
@@ -545,6 +563,7 @@ void worker_destroy(struct worker *w)
     event_free(w->tick);
     event_free(w->wake);
     event_free(w->acks_due);
+    event_free(w->jobs_due);
     event_base_free(w->base);
     worker_free_listeners(w);
     admission_destroy(w->own_admission);

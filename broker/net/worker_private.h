@@ -32,6 +32,8 @@ struct worker {
     struct event *wake; /* ends the wait while something is polled for */
     struct event *acks_due; /* ends it at session_host.acks_due_ms */
     bool acks_scheduled;
+    struct event *jobs_due; /* ends it at session_host.jobs_due_ms */
+    uint64_t jobs_scheduled_ms;
 
     bool ended;    /* the loop is left */
     bool draining; /* a stop waits for the consumers of shared groups */

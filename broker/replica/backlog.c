@@ -21,6 +21,8 @@
 /* Lanes with a page that the next checkpoint must rewrite. At this number the
  * leader's rounds wait for that checkpoint to begin. */
 #define DIRTY_LANES_MAX 8192u
+/* Bytes that rounds return per millisecond while a node is busy. */
+#define PACED_BYTES_PER_MS 2048u
 
 /* The lanes' pages are measured again when they may have changed by this part
  * of queue_disk_max, but not for less than MEASURE_BYTES_MIN. */
@@ -193,6 +195,7 @@ static void on_fetched(void *ctx, struct lane_read *read)
                   "cannot read a backlog in %s: %s; " ERROR_DAMAGE_ADVICE,
                   r->state_env.path, error_text(rc));
         }
+        r->refill_due_ms = now_ms + command.len / PACED_BYTES_PER_MS;
         propose(r, &command);
         propose_shelve(r, now_ms);
     }
@@ -206,15 +209,26 @@ static bool waits_for_checkpoint(struct replica *r)
            !checkpoint_full(r->checkpoint);
 }
 
+/* What a round returns passes through the log and the next checkpoint. A fast
+ * consumer therefore slows down before all publishers have to wait for that
+ * checkpoint. On a full disk it does not, because it frees the space. */
+static bool is_paced(struct replica *r, uint64_t now_ms)
+{
+    return now_ms < r->refill_due_ms && cluster_any_busy(r->cluster) &&
+           cluster_refusal(r->cluster) == CLUSTER_ACCEPTS;
+}
+
 void replica_backlog_lead(struct replica *r, uint64_t now_ms)
 {
     if (machine_level(r->machine) < 2) {
         return;
     }
     review_bounds(r, now_ms);
-    if (r->refills_in_flight > 0 || waits_for_checkpoint(r)) {
+    if (r->refills_in_flight > 0 || waits_for_checkpoint(r) ||
+        is_paced(r, now_ms)) {
         return;
     }
+    backlog_set_busy(r->machine, cluster_any_busy(r->cluster));
     struct lane_read *read = backlog_plan(r->machine, now_ms);
     if (read == NULL) {
         propose_shelve(r, now_ms);

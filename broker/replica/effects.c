@@ -4,6 +4,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "broker/replica/internal.h"
+#include "broker/replica/job_properties.h"
 
 #include <assert.h>
 
@@ -306,6 +307,31 @@ static void set_subscription_ids(struct exchange_delivery *d,
     }
 }
 
+static bool speaks_5_0(const struct replica *r, uint64_t session)
+{
+    struct machine_session s;
+    return machine_session_by_id(r->machine, session, &s) &&
+           s.version == MQTT_5_0;
+}
+
+/* `job` is the group's entry that the message stands for, or NULL. */
+static void set_message(const struct replica *r, struct exchange_delivery *d,
+                        struct message *msg, const struct group_entry *job)
+{
+    if (job == NULL) {
+        d->message = message_ref(msg);
+        return;
+    }
+    d->group = job->group->row.key;
+    d->job = groups_job_of(job);
+    if (job->group->policy.job_properties && speaks_5_0(r, d->session)) {
+        d->message = job_properties_add(msg, job->row.key, job->deliveries,
+                                        job->due_ms);
+    } else {
+        d->message = message_ref(msg);
+    }
+}
+
 static void on_deliver(void *ctx, const struct machine_delivery *m)
 {
     struct replica *r = ctx;
@@ -323,7 +349,7 @@ static void on_deliver(void *ctx, const struct machine_delivery *m)
     d->session = m->session;
     d->seq = m->seq;
     set_subscription_ids(d, m->subscription_ids, m->subscription_id_count);
-    d->message = message_ref(m->message);
+    set_message(r, d, m->message, m->job);
 }
 
 static void on_pubrel(void *ctx, uint64_t node, uint64_t conn, uint64_t session,
@@ -339,6 +365,12 @@ static void on_pubrel(void *ctx, uint64_t node, uint64_t conn, uint64_t session,
     d->conn = conn;
     d->session = session;
     d->seq = seq;
+    const struct group_entry *job =
+        machine_queued_job(r->machine, session, seq);
+    if (job != NULL) {
+        d->group = job->group->row.key;
+        d->job = groups_job_of(job);
+    }
 }
 
 static void on_group_deliver(void *ctx, const struct group_member *m,
@@ -351,8 +383,11 @@ static void on_group_deliver(void *ctx, const struct group_member *m,
         return;
     }
     struct exchange_delivery *d = replica_delivery(r, worker);
+    const struct group_entry *job =
+        entry != 0 ? groups_entry(m->group->groups, entry) : NULL;
     d->kind = EXCHANGE_MEMBER;
-    d->qos = m->qos;
+    /* The member may have subscribed again between an offer and its claim. */
+    d->qos = job != NULL ? job->handed : m->qos;
     d->dup = dup;
     d->retain_as_published = m->retain_as_published;
     if (m->subscription_id != 0) {
@@ -363,7 +398,7 @@ static void on_group_deliver(void *ctx, const struct group_member *m,
     d->session = m->session;
     d->seq = entry;
     d->group = m->group->row.key;
-    d->message = message_ref(msg);
+    set_message(r, d, msg, job);
 }
 
 static void on_group_offer(void *ctx, const struct group_member *m,
@@ -394,6 +429,25 @@ static void on_group_revoke(void *ctx, const struct group_member *m,
     d->session = m->session;
     d->seq = id;
     d->group = m->durable ? 0 : m->group->row.key;
+}
+
+static void on_group_notice(void *ctx, const struct group_member *m,
+                            enum group_notice notice)
+{
+    static const uint8_t kinds[] = {[GROUP_NOTICE_RECALL] = EXCHANGE_JOB_RECALL,
+                                    [GROUP_NOTICE_POLICY] = EXCHANGE_JOB_POLICY,
+                                    [GROUP_NOTICE_LEFT] = EXCHANGE_JOB_LEFT};
+    struct replica *r = ctx;
+    if (!is_ours(r, m->node)) {
+        return;
+    }
+    struct exchange_delivery *d =
+        replica_delivery(r, EXCHANGE_CONN_WORKER(m->conn));
+    d->kind = kinds[notice];
+    d->conn = m->conn;
+    d->session = m->session;
+    d->group = m->group->row.key;
+    d->job = groups_job_terms(m);
 }
 
 static bool on_publish(void *ctx, struct message *msg, uint64_t index)
@@ -534,6 +588,7 @@ const struct machine_events replica_machine_events = {
     .discarded = on_discarded,
     .group_offer = on_group_offer,
     .group_revoke = on_group_revoke,
+    .group_notice = on_group_notice,
     .fanout_done = replica_fanout_done,
 };
 
@@ -546,6 +601,7 @@ static struct exchange_nodes *nodes_item(struct replica *r,
     x->self = r->self;
     x->live = cluster_live(r->cluster);
     x->incarnation = r->incarnation;
+    x->level = machine_level(r->machine);
     x->v = mem_zalloc(s->member_count + 1, sizeof(*x->v));
     for (size_t i = 0; i < s->member_count; i++) {
         const struct cluster_member *m = &s->members[i];

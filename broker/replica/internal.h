@@ -102,6 +102,7 @@ struct replica {
     struct disk_reader *reader; /* NULL while no state environment is open */
     unsigned refills_in_flight; /* reads and proposals of the current round */
     unsigned listings;
+    uint64_t refill_due_ms; /* cluster time of the next round, if it is paced */
     uint64_t bounds_due_ms; /* cluster time of the next look at the bounds */
     struct cluster_stores reviewed_stores; /* as of the last look */
     uint64_t measured_disk_bytes; /* see replica_backlog_ask_measure() */
@@ -128,6 +129,8 @@ struct replica {
     } * settings; /* as this node's file has them */
     size_t setting_count, setting_cap;
     bool settings_proposed;
+    char *node_name;            /* may be NULL */
+    uint64_t named_incarnation; /* see replica_node_name_step() */
     void (*on_config)(void *ctx, struct bytes option, struct bytes value);
     void *on_config_ctx;
     struct access *access; /* NULL: everything is allowed */

@@ -82,6 +82,7 @@ static void keep_limit(struct replica *r, const char *name, uint64_t value)
 
 void replica_settings_init(struct replica *r, const struct replica_options *opt)
 {
+    r->node_name = opt->node_name != NULL ? mem_strdup(opt->node_name) : NULL;
     r->on_config = opt->on_config;
     r->on_config_ctx = opt->on_config_ctx;
     keep_limit(r, "retained_max", opt->retained_max);
@@ -93,6 +94,8 @@ void replica_settings_init(struct replica *r, const struct replica_options *opt)
     keep_limit(r, "queue_disk_max", opt->queue_disk_max);
     keep_limit(r, "backlog_bytes_max", opt->backlog_bytes_max);
     keep_limit(r, "queue_head_max", opt->queue_head_max);
+    keep_limit(r, "dedup_max", opt->dedup_max);
+    keep_limit(r, "dedup_window", opt->dedup_window_s);
     for (size_t i = 0; i < opt->group_count; i++) {
         keep_setting(r, opt->groups[i].setting,
                      mem_strdup(opt->groups[i].value));
@@ -124,6 +127,7 @@ void replica_settings_close(struct replica *r)
         mem_free(r->settings[i].value);
     }
     mem_free(r->settings);
+    mem_free(r->node_name);
 }
 
 static void propose_setting(struct replica *r, const struct replica_setting *s)

@@ -1,6 +1,7 @@
 #include "broker/replica/pressure.h"
 
 #include "base/counter.h"
+#include "broker/mqtt/step.h"
 #include "broker/replica/internal.h"
 
 static bool clears_retained(const struct replica *r,
@@ -11,6 +12,24 @@ static bool clears_retained(const struct replica *r,
            retained_get(machine_retained(r->machine), m->topic) != NULL;
 }
 
+bool replica_lacks_level_for_step(const struct replica *r,
+                                  const struct command_publish *publish)
+{
+    return command_step_is_set(&publish->step) &&
+           machine_level(r->machine) < STEP_LEVEL;
+}
+
+bool replica_answers_duplicate(const struct replica *r,
+                               const struct command_publish *publish)
+{
+    if (cluster_refusal(r->cluster) == CLUSTER_ACCEPTS ||
+        !machine_is_duplicate(r->machine, publish, replica_now_ms(r))) {
+        return false;
+    }
+    counter_add(COUNTER_DEDUP_DUPLICATES, 1);
+    return true;
+}
+
 bool replica_refuses_publish(const struct replica *r,
                              const struct command_publish *publish)
 {
@@ -18,6 +37,10 @@ bool replica_refuses_publish(const struct replica *r,
     if (publish->cron.len > 0 && machine_level(r->machine) < 2) {
         counter_add(COUNTER_MESSAGES_DROPPED, 1);
         return true; /* an older node could not decode it */
+    }
+    if (replica_lacks_level_for_step(r, publish)) {
+        counter_add(COUNTER_MESSAGES_DROPPED, 1);
+        return true;
     }
     /* A refused repeat of a QoS 2 message would free its packet id for the
      * client but not for the machine, which would drop the next message with

@@ -9,9 +9,17 @@
 
 struct replica;
 
+/* Ask this first. True if the message is a duplicate that is to be acknowledged
+ * without the log, and counts it. At QoS 2 its packet id is not stored, because
+ * the key catches a repeat. */
+bool replica_answers_duplicate(const struct replica *r,
+                               const struct command_publish *publish);
 /* Both return true if the command is to be refused with 0x97, and count it. */
 bool replica_refuses_publish(const struct replica *r,
                              const struct command_publish *publish);
+/* Is it a step that an older node could not decode? It is refused too. */
+bool replica_lacks_level_for_step(const struct replica *r,
+                                  const struct command_publish *publish);
 bool replica_refuses_open(const struct replica *r,
                           const struct command_open *open);
 

@@ -1,6 +1,8 @@
 #include "base/counter.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "broker/mqtt/step.h"
+#include "broker/replica/downgrade.h"
 #include "broker/replica/internal.h"
 #include "broker/replica/pressure.h"
 #include "broker/state/commands/revoke.h"
@@ -57,6 +59,13 @@ void replica_propose_part(struct replica *r, enum replica_part_kind kind,
         .kind = kind, .count = count, .owner = owner, .done = done};
 }
 
+/* Explains why replica_refuses_publish() is true, if a step is the cause. */
+static uint8_t step_refusal_of(const struct replica *r,
+                               const struct command_publish *p)
+{
+    return replica_lacks_level_for_step(r, p) ? STEP_NEEDS_LEVEL : STEP_OK;
+}
+
 /* Disk or memory is short: publishers are refused, and not kept waiting. `rest`
  * gets the other commands; returns how many. */
 static uint32_t refuse_publishes(const struct replica *r,
@@ -70,9 +79,25 @@ static uint32_t refuse_publishes(const struct replica *r,
         const uint8_t *start = reader.p;
         int rc = command_next(&reader, &c);
         assert(rc == 1);
-        if (c.type == COMMAND_PUBLISH &&
-            replica_refuses_publish(r, &c.publish)) {
+        /* An older node has accepted it as an ordinary message. */
+        bool ordinary = c.type == COMMAND_STEP &&
+                        replica_lacks_level_for_step(r, &c.publish) &&
+                        machine_is_repeat(r->machine, &c.publish);
+        if (ordinary) {
+            c.type = COMMAND_PUBLISH;
+            c.publish.step = (struct command_step){0};
+        }
+        if (c.type == COMMAND_STEP &&
+            replica_answers_duplicate(r, &c.publish)) {
+            b->results[i].unlogged = true;
+        } else if (command_publishes(&c) &&
+                   replica_refuses_publish(r, &c.publish)) {
+            b->results[i].unlogged = true;
             b->results[i].reason = REASON_QUOTA_EXCEEDED;
+            b->results[i].refusal = step_refusal_of(r, &c.publish);
+        } else if (ordinary) {
+            command_encode(rest, &c);
+            kept++;
         } else {
             buf_add(rest, start, (size_t)(reader.p - start));
             kept++;
@@ -136,12 +161,15 @@ static void translate_to_level_1(struct exchange_batch *b)
     b->commands = out;
 }
 
-static bool has_cron(const struct exchange_batch *b)
+/* Has it a message that needs a higher feature level? */
+static bool exceeds_level(const struct exchange_batch *b, uint32_t level)
 {
     struct reader reader = reader_of(buf_bytes(&b->commands));
     struct command c;
     while (command_next(&reader, &c) == 1) {
-        if (c.type == COMMAND_PUBLISH && c.publish.cron.len > 0) {
+        if ((c.type == COMMAND_STEP && level < STEP_LEVEL) ||
+            (c.type == COMMAND_PUBLISH && c.publish.cron.len > 0 &&
+             level < 2)) {
             return true;
         }
     }
@@ -156,11 +184,15 @@ void replica_take_batch(struct replica *r, struct exchange_batch *b)
         replica_post(r, b->worker, &b->item);
         return;
     }
+    if (machine_level(r->machine) < 3) {
+        downgrade_to_level_2(&b->commands);
+    }
     if (machine_level(r->machine) < 2) {
         translate_to_level_1(b);
     }
+    uint32_t level = machine_level(r->machine);
     if (cluster_refusal(r->cluster) != CLUSTER_ACCEPTS ||
-        (machine_level(r->machine) < 2 && has_cron(b))) {
+        (level < STEP_LEVEL && exceeds_level(b, level))) {
         take_batch_when_full(r, b);
         return;
     }
@@ -284,6 +316,9 @@ static void apply_or_propose(struct replica *r,
 
 void replica_take_command(struct replica *r, struct exchange_command *c)
 {
+    if (machine_level(r->machine) < 3) {
+        downgrade_to_level_2(&c->command);
+    }
     struct bytes command = buf_bytes(&c->command);
     if (replica_bans_open(r, command)) {
         counter_add(COUNTER_CLIENT_REFUSED_BANNED, 1);
@@ -320,22 +355,35 @@ void replica_submit(struct replica *r, struct bytes command,
     struct reader reader = reader_of(command);
     struct command c;
     bool valid = command_next(&reader, &c) == 1;
-    if (done != NULL && valid && c.type == COMMAND_PUBLISH &&
-        replica_refuses_publish(r, &c.publish)) {
-        done(ctx, 0, &(struct machine_result){.reason = REASON_QUOTA_EXCEEDED});
+    if (done != NULL && valid && c.type == COMMAND_STEP &&
+        replica_answers_duplicate(r, &c.publish)) {
+        done(ctx, 0, &(struct machine_result){.duplicate = true});
         return;
     }
-    struct buf older = {0};
+    if (done != NULL && valid && command_publishes(&c) &&
+        replica_refuses_publish(r, &c.publish)) {
+        done(ctx, 0,
+             &(struct machine_result){.reason = REASON_QUOTA_EXCEEDED,
+                                      .refusal =
+                                          step_refusal_of(r, &c.publish)});
+        return;
+    }
+    struct buf changed = {0};
     if (valid && c.type == COMMAND_REVOKE &&
         machine_level(r->machine) < REVOKE_LEVEL) {
         /* Other nodes may not know it: only the account is deleted. */
-        command_encode(&older,
+        command_encode(&changed,
                        &(struct command){.type = COMMAND_SETTING,
                                          .setting.name = c.revoke.setting});
-        command = buf_bytes(&older);
+        command = buf_bytes(&changed);
+    } else if (valid && c.type == COMMAND_STEP &&
+               machine_is_subscribed(r->machine, &c.publish)) {
+        c.publish.step.subscribed = true;
+        command_encode(&changed, &c);
+        command = buf_bytes(&changed);
     }
     replica_propose_part(r, REPLICA_PART_SUBMIT, command, 1, ctx, done);
-    buf_close(&older);
+    buf_close(&changed);
 }
 
 void replica_propose_claims(struct replica *r)
@@ -388,6 +436,7 @@ struct exchange_result replica_result_of(const struct machine_result *result)
                                     .routed = result->routed,
                                     .missed = result->missed,
                                     .ignored = result->ignored,
+                                    .refusal = result->refusal,
                                     .fanout_bytes = result->fanout_bytes,
                                     .id = result->id};
 }
@@ -407,13 +456,12 @@ static void batch_applied(struct replica *r, struct exchange_batch *b,
 {
     b->status = 0;
     b->index = index;
-    bool refused = b->results != NULL; /* some were */
-    if (!refused) {
+    if (b->results == NULL) {
         b->results = mem_zalloc(b->count, sizeof(*b->results));
     }
     size_t at = 0;
     for (size_t i = 0; i < b->count; i++) {
-        if (refused && b->results[i].reason != REASON_SUCCESS) {
+        if (b->results[i].unlogged) {
             continue;
         }
         assert(at < n);

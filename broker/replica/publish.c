@@ -3,6 +3,7 @@
 
 #include "base/mem.h"
 #include "broker/mqtt/packet.h"
+#include "broker/mqtt/step.h"
 #include "broker/mqtt/topic.h"
 #include "plugins/api/avocet_plugin.h"
 
@@ -53,7 +54,10 @@ static bool take_properties(struct command_publish *c, struct buf *out,
     struct reader r = reader_of(buf_bytes(&whole));
     bool good = property_decode(&props, &r, PACKET_PUBLISH, true) == 0;
     if (good) {
-        message_filter_properties(out, &props);
+        struct buf filtered = {0};
+        message_filter_properties(&filtered, &props);
+        good = step_put_relayed(out, buf_bytes(&filtered));
+        buf_close(&filtered);
         c->message.properties = buf_bytes(out);
         c->expiry_s = property_has(&props, PROPERTY_MESSAGE_EXPIRY)
                           ? props.message_expiry
@@ -77,6 +81,7 @@ static bool compose(struct publishing *p, const struct avocet_message *m)
                 topic_name_check(c.publish.message.topic) == 0 &&
                 topic_publish_parse(&topic, c.publish.message.topic) == 0 &&
                 topic.kind == TOPIC_PLAIN &&
+                !step_is_requested(topic.topic, (struct bytes){0}) &&
                 take_properties(&c.publish, &properties, m->properties);
     if (good) {
         command_encode(&p->command, &c);

@@ -8,6 +8,7 @@
 #include "broker/replica/backlog.h"
 #include "broker/replica/bridges.h"
 #include "broker/replica/internal.h"
+#include "broker/replica/node_name.h"
 #include "broker/state/model/backlog.h"
 #include "storage/snapshot.h"
 
@@ -127,6 +128,7 @@ static void level(void *ctx, const struct cluster_entry *at, uint32_t n)
     machine_level_raised(r->machine, &entry);
     log_notice("cluster", "machine level is %u", n);
     r->settings_proposed = false; /* some policies need this level */
+    replica_send_nodes(r);
 }
 
 static void incarnation_open(void *ctx, uint64_t incarnation)
@@ -457,6 +459,7 @@ static bool before_sleep(void *ctx)
     if (r->on_turn != NULL) {
         r->on_turn(r->on_turn_ctx);
     }
+    replica_node_name_step(r);
     replica_propose_claims(r);
     replica_routes_flush(r);
     replica_subscribe_step(r);

@@ -19,6 +19,7 @@ struct config_group; /* config.h */
 struct replica_options {
     struct cluster_options cluster; /* state, position, events: set here */
     const char *data_dir;
+    const char *node_name; /* for presence events; may be NULL */
     unsigned workers;
     /* What the whole cluster agrees on, 0: no limit. The first leader's file
      * says it; one that says something else is warned about. */
@@ -26,7 +27,7 @@ struct replica_options {
     uint64_t clients_max;
     /* Bounds of backlogs, agreed on in the same way; 0: automatic. */
     uint64_t queue_memory_max, queue_disk_max, backlog_bytes_max;
-    uint64_t queue_head_max;
+    uint64_t queue_head_max, dedup_max, dedup_window_s;
     const struct config_group *groups; /* policies, likewise */
     size_t group_count;
     /* Who may publish late; a reference is taken. NULL: everybody. */

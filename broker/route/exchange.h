@@ -12,6 +12,7 @@
 #include "base/list.h"
 #include "base/tls/channel.h"
 #include "broker/mqtt/message.h"
+#include "broker/mqtt/share_job.h"
 
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -70,6 +71,8 @@ struct exchange_batch {
     struct exchange_result {
         uint8_t reason;
         bool routed, missed, ignored; /* struct machine_result */
+        uint8_t refusal;              /* the same */
+        bool unlogged;                /* answered without being proposed */
         uint32_t fanout_bytes; /* unless 0, an exchange_fanout has the result */
         uint64_t id;
     } * results;             /* count elements when status is 0 */
@@ -211,6 +214,17 @@ enum exchange_delivery_kind {
     /* A group's delivery to (conn, session) timed out. `seq` is the entry of
      * `group`, or without a group the sequence number of a durable session. */
     EXCHANGE_REVOKE,
+    /* Notices about the membership `job.member` of (conn, session). They have
+     * no message, and `job` has only the epoch and the policy. Each follows all
+     * earlier deliveries of that membership, but there may have been none.
+     *
+     * Answer with REPORT_RETURN for `job.epoch`, even without reservations,
+     * unless that epoch has been returned already. */
+    EXCHANGE_JOB_RECALL,
+    EXCHANGE_JOB_POLICY, /* it has changed, also for the jobs that were sent */
+    /* The membership has ended. Drop its reservations, and report those of a
+     * durable session with COMMAND_ACK_REFUSED, which frees their numbers. */
+    EXCHANGE_JOB_LEFT,
 };
 struct exchange_delivery {
     uint8_t kind;
@@ -223,9 +237,10 @@ struct exchange_delivery {
     uint32_t subscription_id_count;
     uint64_t conn, session;  /* session 0: whichever the connection has */
     uint64_t seq;            /* DELIVER, PUBREL: sequence; MEMBER: entry */
-    uint64_t group;          /* MEMBER: group id */
+    uint64_t group;          /* MEMBER, and with a `job`: group id */
     uint64_t index;          /* PUBLISH: log index */
     struct message *message; /* owned reference */
+    struct share_job job;    /* DELIVER, MEMBER, EXCHANGE_JOB_* */
 };
 struct exchange_deliveries {
     struct inbox_item item;
@@ -244,6 +259,8 @@ struct share_rotor { /* shared by the workers of a node, reference counted */
 struct share_room { /* one per member on this node, reference counted */
     _Atomic uint32_t refs;
     _Atomic bool full;        /* written by the member's worker */
+    _Atomic bool busy;        /* the same: a job would have to wait */
+    _Atomic bool affine;      /* see router_group_is_affine() */
     _Atomic bool counted;     /* its group wants to know these: */
     _Atomic uint32_t unacked; /* with the member; written by its worker */
     _Atomic uint32_t coming;  /* on the way from this node's other workers */
@@ -263,6 +280,8 @@ struct exchange_route {
                          durable no more */
     bool sink;        /* groups: a sink's */
     uint8_t strategy; /* enum share_strategy */
+    uint8_t priority; /* groups: the policy's */
+    uint16_t prefetch; /* groups: the policy's */
     struct bytes key; /* groups: the policy's; view into text */
     struct bytes full; /* durable groups: $share/NAME/FILTER; view into text */
     uint64_t nodes;    /* other nodes that want it, by id bit */
@@ -292,6 +311,7 @@ struct exchange_nodes {
     struct inbox_item item;
     uint64_t self, live;  /* id; bits */
     uint64_t incarnation; /* own */
+    uint32_t level;       /* the cluster's feature level */
     size_t count;
     struct exchange_peer {
         uint64_t id, incarnation;

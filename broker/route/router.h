@@ -61,6 +61,8 @@ struct router_group {
     bool durable;
     bool sink;        /* it stores QoS 0 messages too */
     uint8_t strategy; /* enum share_strategy */
+    uint8_t priority;
+    uint16_t prefetch;
     struct buf key;   /* of SHARE_HASH_TOPIC: name of a user property */
     struct buf full;  /* durable: its name and filter, as subscribed */
     struct share_rotor *rotor;
@@ -171,6 +173,8 @@ const struct router_member *router_pick(const struct router *r,
 
 /* The group of that id; NULL: it is not known here. */
 const struct router_group *router_group(const struct router *r, uint64_t id);
+/* Whether its strategy sends related messages to the same member. */
+bool router_group_is_affine(const struct router_group *g);
 /* Its member of that id, wherever it is; NULL: there is none. */
 const struct router_member *router_member_get(const struct router_group *g,
                                               uint64_t id);

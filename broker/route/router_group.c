@@ -46,6 +46,12 @@ static bool is_member(const struct router_group *g, size_t at, uint64_t id)
     return at < g->member_count && g->members[at].id == id;
 }
 
+bool router_group_is_affine(const struct router_group *g)
+{
+    return g->strategy == SHARE_STICKY || g->strategy == SHARE_HASH_TOPIC ||
+           g->strategy == SHARE_HASH_CLIENTID;
+}
+
 /* Whether the member's worker has to write down what it has under way. */
 static void count_unacked(const struct router_group *g,
                           const struct router_member *m)
@@ -54,14 +60,14 @@ static void count_unacked(const struct router_group *g,
         atomic_store_explicit(&m->room->counted,
                               g->strategy == SHARE_LEAST_INFLIGHT,
                               memory_order_relaxed);
+        atomic_store_explicit(&m->room->affine, router_group_is_affine(g),
+                              memory_order_relaxed);
     }
 }
 
 static void forget_keys(struct router_group *g)
 {
-    bool keeps = g->strategy == SHARE_STICKY ||
-                 g->strategy == SHARE_HASH_TOPIC ||
-                 g->strategy == SHARE_HASH_CLIENTID;
+    bool keeps = router_group_is_affine(g);
     mem_free(g->keys);
     g->keys = keeps ? mem_zalloc(1, sizeof *g->keys) : NULL;
 }
@@ -119,6 +125,8 @@ void router_group_settings(struct router_group *g,
 {
     g->durable = route->durable;
     g->sink = route->sink;
+    g->prefetch = route->prefetch;
+    g->priority = route->priority;
     buf_clear(&g->key);
     buf_add(&g->key, route->key.p, route->key.len);
     buf_clear(&g->full);

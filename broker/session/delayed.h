@@ -6,7 +6,7 @@
 #include "broker/mqtt/topic.h"
 #include "broker/state/ground/command.h"
 
-struct properties;
+struct packet_publish;
 struct session;
 
 /* Appends the file of an IANA time zone from $TZDIR or /usr/share/zoneinfo;
@@ -17,9 +17,10 @@ const char *delayed_compile_cron(struct buf *out, struct bytes expression,
                                  struct bytes zone, uint64_t now_ms);
 
 /* Adds the user properties to `t` and compiles its cron schedule, if it has
- * one. False if they are invalid: host_state.refusal then says why. */
+ * one. False if they or the due time are invalid: host_state.refusal then says
+ * why, and the cause is logged. */
 bool delayed_parse(struct session *s, struct topic_publish *t,
-                   const struct properties *properties);
+                   const struct packet_publish *p);
 /* Fills in the schedule that delayed_parse() has just accepted. */
 void delayed_describe(const struct session *s, const struct topic_publish *t,
                       struct command_publish *c);

@@ -33,7 +33,14 @@
  *   run.c            bursts of QoS 0 messages, copied as they arrived
  *   shared.c         delivery to shared groups
  *   forward.c        messages for the other workers of this node
- *   window.c         outbound window and its queue; see also window_size.h
+ *   window.c         outbound window and its queue
+ *   window_control.c the size of that window
+ *   jobs.c           the window and the reservations of shared groups' jobs
+ *   job_list.c       one list of reservations for each membership
+ *   job_window.c     the size of the job window
+ *   job_clock.c      time-outs of sent jobs, $job/extend
+ *   job_report.c     PACE, RETURN, TIMED_OUT and RIGHTS for the state machine
+ *   job_tick.c       the periodic check: time-outs, silence, stalls
  *   returns.c        acknowledgements from subscribers, COMMAND_ACK
  *   acks.c           acknowledgements to publishers, in order; PUBREL
  *   batch.c          commands for the log, and their results
@@ -227,6 +234,7 @@ struct session_host {
     bool alone;                             /* cluster of one */
     uint64_t self_node, live;               /* from exchange_nodes */
     uint64_t incarnation; /* the last that opened, EXCHANGE_INCARNATION */
+    bool events_reserved; /* no client may publish under $events */
     enum session_memory memory;
     struct rand rand;
     uint64_t now_ms;       /* CLOCK_BOOTTIME at the start of the turn */
@@ -237,11 +245,10 @@ struct session_host {
     /* being gathered in this turn; session_host_flush() posts them */
     struct exchange_batch *batch;
     unsigned batches_in_flight;
-    struct exchange_batch *acks; /* at most one ack batch in flight */
-    bool acks_in_flight;
     uint32_t acks_weight;  /* of those not yet posted; see returns.c */
     uint32_t ack_delay_ms; /* how long they may wait for a publish's commit */
     uint64_t acks_due_ms;  /* not 0: call session_host_flush() then */
+    uint64_t jobs_due_ms;  /* the same */
     struct exchange_forward *forwards[EXCHANGE_WORKERS_MAX];
     uint64_t batch_bytes_in_flight; /* admission: see session_blocked() */
 
@@ -363,12 +370,24 @@ struct session_info {
     bool connected, durable;
     bool asking; /* a SUBSCRIBE or UNSUBSCRIBE is under way */
     uint32_t inflight, inflight_max, queued, queued_max, awaiting_release;
+    /* Jobs of shared groups, which `inflight` includes: sent and neither
+     * acknowledged nor timed out; reserved but unsent; and their window. */
+    uint32_t jobs_held, jobs_reserved, jobs_window;
+    /* While it holds jobs: for how long it has held any since it last
+     * acknowledged or extended one. Otherwise 0. */
+    uint64_t jobs_silent_ms;
     uint32_t subscriptions;
     uint64_t received_bytes, received_packets, received_messages;
     uint64_t sent_bytes, sent_packets, sent_messages;
     uint64_t dropped_queue_full, dropped_expired, dropped_too_large;
 };
 void session_info(const struct session *s, struct session_info *out);
+/* Calls `fn` for each client that holds jobs and has been silent for at least
+ * `min_ms`. It looks only at clients that have had a job in the last second. */
+void session_host_each_silent(const struct session_host *h, uint64_t min_ms,
+                              void (*fn)(void *ctx,
+                                         const struct session_info *info),
+                              void *ctx);
 void session_subscriptions(const struct session *s,
                            void (*fn)(void *ctx,
                                       const struct exchange_filter *f),

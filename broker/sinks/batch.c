@@ -55,13 +55,16 @@ struct sink_batch sink_batch_build(struct sink_batch_buffer *b,
                                                .retain = m->retain,
                                                .published_ms = m->published_ms};
         read_properties(b, &b->messages[i], message_properties(m));
+        message_publisher_decode(message_publisher(m),
+                                 &b->publishers[i].client_id,
+                                 &b->publishers[i].username);
     }
     /* Only now has the array stopped moving. */
     for (size_t i = 0, first = 0; first < b->property_count; i++) {
         b->messages[i].user_properties = b->properties + first;
         first += b->messages[i].user_property_count;
     }
-    return (struct sink_batch){b->messages, count, ordered};
+    return (struct sink_batch){b->messages, count, ordered, b->publishers};
 }
 
 void sink_batch_buffer_close(struct sink_batch_buffer *b)

@@ -2,13 +2,17 @@
 
 #include "base/mem.h"
 #include "broker/sinks/destination.h"
+#include "broker/sinks/secrets.h"
+#include "broker/state/model/presence_sinks.h"
+#include "plugins/sinks/common/where.h"
 
 #include <stdio.h>
 #include <strings.h>
 
 /* The fields of a record's options that no destination gets. */
-static const char *const common_fields[] = {"type", "ordered", "batch_size",
-                                            "retry_min_ms", "retry_max_ms"};
+static const char *const common_fields[] = {
+    "type",         "ordered", "batch_size",   "retry_min_ms",
+    "retry_max_ms", "where",   "max_attempts", SINK_SECRETS_FIELD};
 /* The fields of a request that are not stored among the options. */
 static const char *const outer_fields[] = {"filter", "paused", "name", "group",
                                            "status"};
@@ -54,6 +58,22 @@ static int read_integer(const json_t *object, const char *name, uint32_t max,
     return 0;
 }
 
+/* Only a second failure can show that a message fails while others succeed. */
+static int read_max_attempts(const json_t *options, uint32_t *out, char *error)
+{
+    const json_t *value = json_object_get(options, "max_attempts");
+    json_int_t n = json_integer_value(value);
+    if (value != NULL && (n < 2 || n > SINK_ATTEMPTS_MAX)) {
+        (void)snprintf(error, SINK_ERROR_SIZE,
+                       "max_attempts must be an integer from 2 to %u; omit it "
+                       "for no limit",
+                       SINK_ATTEMPTS_MAX);
+        return -1;
+    }
+    *out = (uint32_t)n;
+    return 0;
+}
+
 static int read_common(struct sink_definition *d, const json_t *options,
                        char *error)
 {
@@ -65,7 +85,8 @@ static int read_common(struct sink_definition *d, const json_t *options,
         read_integer(options, "retry_min_ms", SINK_RETRY_AFTER_MAX_MS,
                      &d->retry_min_ms, error) != 0 ||
         read_integer(options, "retry_max_ms", SINK_RETRY_AFTER_MAX_MS,
-                     &d->retry_max_ms, error) != 0) {
+                     &d->retry_max_ms, error) != 0 ||
+        read_max_attempts(options, &d->max_attempts, error) != 0) {
         return -1;
     }
     if (d->retry_min_ms > d->retry_max_ms) {
@@ -75,6 +96,27 @@ static int read_common(struct sink_definition *d, const json_t *options,
         return -1;
     }
     return 0;
+}
+
+static int check_where(const json_t *list, char *error)
+{
+    if (list == NULL) {
+        return 0;
+    }
+    struct sink_where *where = sink_where_create(list, error);
+    int rc = where != NULL ? 0 : -1;
+    sink_where_destroy(where);
+    return rc;
+}
+
+bool sink_field_is_common(const char *name)
+{
+    for (size_t i = 0; i < COUNT(common_fields); i++) {
+        if (strcmp(common_fields[i], name) == 0) {
+            return true;
+        }
+    }
+    return false;
 }
 
 int sink_definition_load(struct sink_definition *out, struct bytes options,
@@ -89,7 +131,8 @@ int sink_definition_load(struct sink_definition *out, struct bytes options,
     if (type == NULL) {
         return fail(error, "type is required: http, postgresql or kafka");
     }
-    if (read_common(out, out->settings, error) != 0) {
+    if (read_common(out, out->settings, error) != 0 ||
+        check_where(json_object_get(out->settings, "where"), error) != 0) {
         return -1;
     }
     out->destination = sink_destination_load(type, error);
@@ -99,15 +142,18 @@ int sink_definition_load(struct sink_definition *out, struct bytes options,
     if (out->batch_size == 0) {
         out->batch_size = out->destination->default_batch_size;
     }
+    out->secret_files =
+        json_incref(json_object_get(out->settings, SINK_SECRETS_FIELD));
     for (size_t i = 0; i < COUNT(common_fields); i++) {
         (void)json_object_del(out->settings, common_fields[i]);
     }
-    return out->destination->validate(out->settings, error);
+    return sink_secrets_validate(out, error);
 }
 
 void sink_definition_close(struct sink_definition *d)
 {
     json_decref(d->settings);
+    json_decref(d->secret_files);
     *d = (struct sink_definition){0};
 }
 
@@ -124,7 +170,8 @@ static const char *restore_members(json_t *given, const json_t *shown,
     json_object_foreach(given, name, value)
     {
         json_t *original = json_object_get(secret, name);
-        if (json_equal(value, json_object_get(shown, name)) &&
+        if (original != NULL &&
+            json_equal(value, json_object_get(shown, name)) &&
             !json_equal(value, original)) {
             (void)json_object_set(given, name, original);
             restored = name;
@@ -161,7 +208,10 @@ static const char *changed_address(const struct sink_definition *old,
     for (; *field != NULL; field++) {
         json_t *before = address_values(old->settings, *field);
         json_t *after = address_values(options, *field);
-        bool same = json_equal(before, after);
+        bool same = json_equal(before, after) &&
+                    sink_secrets_agree(
+                        old->secret_files,
+                        json_object_get(options, SINK_SECRETS_FIELD), *field);
         json_decref(before);
         json_decref(after);
         if (!same) {
@@ -175,7 +225,7 @@ static int restore_from(json_t *options, const struct sink_definition *old,
                         char *error)
 {
     char secret[96] = ""; /* the name of one that was restored */
-    json_t *shown = old->destination->redact(old->settings);
+    json_t *shown = sink_secrets_redact(old);
     const char *name = NULL;
     json_t *value = NULL;
     json_object_foreach(options, name, value)
@@ -226,6 +276,11 @@ static char *dump_options(const json_t *body, const struct sink_record *stored,
     json_t *options = json_deep_copy(body);
     for (size_t i = 0; i < COUNT(outer_fields); i++) {
         (void)json_object_del(options, outer_fields[i]);
+    }
+    const char *filter = json_string_value(json_object_get(body, "filter"));
+    if (presence_filter_matches(bytes_str(filter)) &&
+        json_object_get(options, "ordered") == NULL) {
+        (void)json_object_set_new(options, "ordered", json_true());
     }
     char *text = NULL;
     if (stored == NULL || restore_secrets(options, stored, error) == 0) {
@@ -305,8 +360,16 @@ json_t *sink_definition_show(const struct sink_record *record)
                   record->filter.len, "paused", record->paused, "ordered",
                   d.ordered, "batch_size", (int)d.batch_size, "retry_min_ms",
                   (int)d.retry_min_ms, "retry_max_ms", (int)d.retry_max_ms);
+    if (json_object_get(options, "where") != NULL) {
+        (void)json_object_set(shown, "where",
+                              json_object_get(options, "where"));
+    }
+    if (d.max_attempts != 0) {
+        (void)json_object_set_new(shown, "max_attempts",
+                                  json_integer(d.max_attempts));
+    }
     if (valid) {
-        (void)json_object_update_new(shown, d.destination->redact(d.settings));
+        (void)json_object_update_new(shown, sink_secrets_redact(&d));
     }
     json_decref(options);
     sink_definition_close(&d);

@@ -13,14 +13,20 @@
 #define SINK_OPTIONS_MAX       (64u << 10) /* bytes of JSON */
 #define SINK_RETRY_MIN_DEFAULT 100u        /* ms */
 #define SINK_RETRY_MAX_DEFAULT 30000u      /* ms */
+#define SINK_ATTEMPTS_MAX      10000U
 
 /* The `options` of a record, parsed and validated. */
 struct sink_definition {
     const struct sink_destination *destination;
-    json_t *settings; /* the destination's own fields; owned */
+    json_t *settings;     /* the destination's own fields; owned */
+    json_t *secret_files; /* see secrets.h; owned; may be NULL */
     bool ordered;
     uint32_t batch_size, retry_min_ms, retry_max_ms;
+    uint32_t max_attempts; /* 0: no limit */
 };
+
+/* Is this a field of the options that no destination gets? */
+bool sink_field_is_common(const char *name);
 
 /* Returns 0, or -1 with an error. Close the definition in both cases. */
 int sink_definition_load(struct sink_definition *out, struct bytes options,

@@ -1,6 +1,7 @@
 #include "broker/sinks/destination.h"
 
 #include "base/log.h"
+#include "broker/sinks/legacy.h"
 
 #include <dlfcn.h>
 #include <limits.h>
@@ -55,9 +56,11 @@ const struct sink_destination *sink_destination_load(const char *type,
                        type, dlerror(), install_hint(type));
         return NULL;
     }
-    const struct sink_destination *d = dlsym(library, SINK_DESTINATION_SYMBOL);
+    const void *exported = dlsym(library, SINK_DESTINATION_SYMBOL);
     (void)dlclose(library); /* RTLD_NODELETE keeps it */
-    if (d == NULL || d->version != SINK_INTERFACE_VERSION) {
+    const struct sink_destination *d =
+        exported != NULL ? sink_destination_adapt(exported) : NULL;
+    if (d == NULL) {
         (void)snprintf(error, SINK_ERROR_SIZE,
                        "sink_%s.so belongs to another version of Avocet; "
                        "restart the node after an upgrade",

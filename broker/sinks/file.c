@@ -5,7 +5,9 @@
 #include "base/mem.h"
 #include "broker/replica/replica.h"
 #include "broker/sinks/definition.h"
+#include "broker/sinks/level.h"
 #include "broker/sinks/option.h"
+#include "broker/state/model/presence_sinks.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -60,7 +62,18 @@ static int add_sink(struct sink_file *f, const struct plugin_spec *spec,
                        SINK_NAME_MAX);
         return -1;
     }
-    return encode_spec(&s->record, spec, error);
+    if (encode_spec(&s->record, spec, error) != 0) {
+        return -1;
+    }
+    /* Version 0.2.0 accepted such a filter, so the node must still start. */
+    struct sink_record record;
+    if (sink_record_decode(&record, buf_bytes(&s->record)) &&
+        presence_filter_is_void(record.filter)) {
+        log_warning("config",
+                    "sink=%s is not created: its filter " PRESENCE_VOID_FILTER,
+                    s->name);
+    }
+    return 0;
 }
 
 int sink_file_open(struct sink_file **out, const struct config *cfg,
@@ -105,8 +118,9 @@ static void on_applied(void *name, int status,
     if (status == 0 && result->ignored) {
         log_warning(
             "config",
-            "cannot create sink=%s: a cluster can have at most %u sinks",
-            (const char *)name, SINKS_MAX);
+            "cannot create sink=%s: a cluster can have at most %u sinks, %u of "
+            "them for presence events",
+            (const char *)name, SINKS_MAX, PRESENCE_SINKS_MAX);
     }
     mem_free(name);
 }
@@ -132,17 +146,33 @@ static bool replaces(const char *name, const struct sink_record *record,
     return true;
 }
 
-void sink_file_propose(const struct sink_file *f, struct replica *r)
+bool sink_file_propose(const struct sink_file *f, struct replica *r,
+                       unsigned done_level)
 {
+    unsigned level = machine_level(replica_machine(r));
+    bool complete = true;
     for (size_t i = 0; i < f->count; i++) {
         const struct file_sink *s = &f->sinks[i];
         struct sink_record record;
         struct sink_record stored;
         bool valid = sink_record_decode(&record, buf_bytes(&s->record));
         assert(valid);
+        const struct sink_requirement need = sink_requirement_of(&record);
+        if (need.level > level) {
+            complete = false;
+            log_warning("config",
+                        "the file's definition of sink=%s does not apply yet: "
+                        "%s needs cluster feature level %u; finish upgrading "
+                        "all nodes",
+                        s->name, need.feature, need.level);
+        }
+        if (need.level > level || need.level <= done_level) {
+            continue;
+        }
         bool exists =
             sink_find(replica_machine(r), bytes_str(s->name), &stored);
-        if (exists && !replaces(s->name, &record, &stored)) {
+        if (exists ? !replaces(s->name, &record, &stored)
+                   : presence_filter_is_void(record.filter)) {
             continue;
         }
         struct buf command = {0};
@@ -152,4 +182,5 @@ void sink_file_propose(const struct sink_file *f, struct replica *r)
         replica_submit(r, buf_bytes(&command), on_applied, mem_strdup(s->name));
         buf_close(&command);
     }
+    return complete;
 }

@@ -14,8 +14,12 @@ struct sink_file;
  * none. */
 int sink_file_open(struct sink_file **out, const struct config *cfg,
                    char *error);
-/* On the leader's cluster thread, at SINK_LEVEL. */
-void sink_file_propose(const struct sink_file *f, struct replica *r);
+/* On the leader's cluster thread, from SINK_LEVEL on. It skips the sinks that
+ * need at most the feature level `done_level`, which an earlier call has
+ * handled. Returns false if a sink needs a higher level than the cluster has.
+ */
+bool sink_file_propose(const struct sink_file *f, struct replica *r,
+                       unsigned done_level);
 void sink_file_close(struct sink_file *f); /* accepts NULL */
 
 #endif

@@ -21,7 +21,8 @@ static bool is_integer(const char *key)
         return strcmp(key, "concurrency") == 0;
     }
     return strcmp(unit, "_s") == 0 || strcmp(unit, "_ms") == 0 ||
-           strcmp(unit, "_size") == 0 || strcmp(unit, "_bytes") == 0;
+           strcmp(unit, "_size") == 0 || strcmp(unit, "_bytes") == 0 ||
+           strcmp(unit, "_messages") == 0 || strcmp(unit, "_attempts") == 0;
 }
 
 static json_t *parse_boolean(const char *text)
@@ -35,6 +36,63 @@ static json_t *parse_integer(const char *text)
     size_t digits = strspn(text, "0123456789");
     bool valid = digits > 0 && digits <= DIGITS_MAX && text[digits] == '\0';
     return valid ? json_integer(strtoll(text, NULL, 10)) : NULL;
+}
+
+/* The length of a condition: up to a comma outside quotes and placeholders. */
+static size_t condition_length(const char *text)
+{
+    bool quoted = false;
+    const char *p = text;
+    for (; *p != '\0' && (quoted || *p != ','); p++) {
+        if (!quoted && strncmp(p, "${", 2) == 0 && strchr(p, '}') != NULL) {
+            p = strchr(p, '}');
+        } else if (quoted && p[0] == '\\' && p[1] != '\0') {
+            p++;
+        } else {
+            quoted ^= *p == '"';
+        }
+    }
+    return (size_t)(p - text);
+}
+
+static json_t *parse_conditions(const char *text)
+{
+    if (text[0] == '[') {
+        return json_loads(text, 0, NULL);
+    }
+    json_t *list = json_array();
+    for (;;) {
+        text += strspn(text, " ");
+        size_t len = condition_length(text);
+        if (json_array_append_new(list, json_stringn(text, len)) != 0) {
+            json_decref(list);
+            return NULL;
+        }
+        if (text[len] == '\0') {
+            return list;
+        }
+        text += len + 1;
+    }
+}
+
+static json_t *parse_body(const json_t *options, const char *text)
+{
+    bool is_text = text[strspn(text, " \t\r\n")] != '{' ||
+                   json_object_get(options, "escaping") != NULL;
+    json_t *object =
+        is_text ? NULL : json_loads(text, JSON_REJECT_DUPLICATES, NULL);
+    return object != NULL ? object : json_string(text);
+}
+
+/* `escaping` declares the body as text, even if it is set after the body. */
+static void make_body_text(json_t *options)
+{
+    const json_t *body = json_object_get(options, "body");
+    if (json_is_object(body)) {
+        char *text = json_dumps(body, JSON_COMPACT);
+        (void)json_object_set_new(options, "body", json_string(text));
+        mem_free(text);
+    }
 }
 
 static json_t *parse_list(const char *text, json_t *(*parse)(const char *text))
@@ -91,7 +149,15 @@ const char *sink_option_set(json_t *object, const char *key, const char *value)
     } else if (strcmp(key, "reject_statuses") == 0) {
         expected = "must be whole numbers, separated by commas";
         parsed = parse_list(value, parse_integer);
+    } else if (strcmp(key, "where") == 0) {
+        expected = "must be comparisons separated by commas, or a JSON array";
+        parsed = parse_conditions(value);
+    } else if (strcmp(key, "body") == 0) {
+        parsed = parse_body(object, value);
     } else {
+        if (strcmp(key, "escaping") == 0) {
+            make_body_text(object);
+        }
         parsed = json_string(value);
     }
     return json_object_set_new(object, key, parsed) == 0 ? NULL : expected;

@@ -3,11 +3,17 @@
  * password of digits stays a string:
  *
  *   paused, ordered, tls                       true or false
- *   concurrency, *_s, *_ms, *_size, *_bytes    an integer
+ *   concurrency, *_s, *_ms, *_size, *_bytes,
+ *   *_messages, *_attempts                     an integer
  *   parameters                                 strings, separated by commas
  *   reject_statuses                            integers, separated by commas
+ *   where                                      strings, or a JSON array
+ *   body                                       a JSON object, or a string
  *   OBJECT.MEMBER, such as headers.X-Api-Key   a string in that object
  *   any other key                              a string
+ *
+ * Commas outside "..." and ${...} separate the strings of `where`. `body` is a
+ * string if it is no JSON object, or if `escaping` is set.
  *
  * Pure. */
 #ifndef BROKER_SINKS_OPTION_H

@@ -4,12 +4,14 @@
 #include "base/thread.h"
 #include "broker/sinks/definition.h"
 #include "broker/sinks/destination.h"
+#include "broker/sinks/secrets.h"
 
 struct sink_probe {
     char *name;
     struct buf options;
     struct thread *thread;
     struct sink_connection connection;
+    struct sink_secrets secrets;
     atomic_bool finished; /* publishes the two fields below */
     bool passed;
     char error[SINK_ERROR_SIZE];
@@ -21,10 +23,13 @@ static void run(void *arg)
     struct sink_definition d;
     p->passed =
         sink_definition_load(&d, buf_bytes(&p->options), p->error) == 0 &&
+        sink_secrets_load(&p->secrets, &d, &p->connection.interrupted,
+                          p->error) == 0 &&
         sink_connection_open(&p->connection, d.destination, p->name, d.settings,
                              p->error) == 0 &&
         d.destination->test(p->connection.instance, p->error) == 0;
     sink_connection_close(&p->connection);
+    sink_secrets_close(&p->secrets);
     sink_definition_close(&d);
     atomic_store(&p->finished, true);
 }

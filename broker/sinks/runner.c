@@ -6,13 +6,20 @@
 #include "broker/sinks/batch.h"
 #include "broker/sinks/definition.h"
 #include "broker/sinks/destination.h"
+#include "broker/sinks/screen.h"
+#include "broker/sinks/secrets.h"
+#include "plugins/sinks/common/result.h"
 
-#define REOPEN_MS 1000 /* after the destination could not be opened */
-#define PRUNE_MS  1000 /* the longest wait while the window has messages */
+#define REOPEN_MS   1000 /* after the destination could not be opened */
+#define PRUNE_MS    1000 /* the longest wait while the window has messages */
+#define BLOCKERS_MS 50   /* between two looks for keys that should go to disk */
+#define NS_PER_S    UINT64_C(1000000000)
 
 /* An item of the runner's inbox. One without messages only wakes the thread. */
 struct feed {
     struct inbox_item item; /* first */
+    uint64_t *retained;     /* see sink_runner_retain(); usually NULL */
+    size_t retained_count;
     size_t count;
     struct sink_item items[];
 };
@@ -28,11 +35,18 @@ struct sink_runner {
 
     /* Written by the cluster thread. */
     atomic_bool stopping;
-    _Atomic uint64_t first_entry, cluster_ms;
+    _Atomic uint64_t first_entry, cluster_ms, interval_ns;
+    _Atomic uint32_t max_inflight, hold_count, hold_bytes;
+    atomic_bool may_move, has_key_lanes, has_backlog;
 
     /* The thread's own. */
     struct sink_connection connection;
+    struct sink_secrets secrets;
+    struct sink_where *where; /* may be NULL */
     struct sink_window window;
+    size_t reported_held;
+    uint64_t blockers_ms; /* of the next look */
+    bool had_blockers;
     struct sink_batch_buffer buffer;
     enum sink_outcome outcomes[SINK_BATCH_MAX];
     char reject_errors[SINK_BATCH_MAX][SINK_ERROR_SIZE];
@@ -44,6 +58,9 @@ void sink_report_free(struct sink_report *report)
 {
     buf_close(&report->delivered);
     buf_close(&report->rejected);
+    buf_close(&report->filtered);
+    buf_close(&report->blockers);
+    mem_free(report->spills);
     mem_free(report);
 }
 
@@ -57,20 +74,51 @@ static struct sink_report *report_create(const struct sink_runner *r)
 
 static void report_send(struct sink_runner *r, struct sink_report *report)
 {
-    report->failing |= r->window.held.count > 0;
-    report->released = r->window.released;
-    report->released_bytes = r->window.released_bytes;
-    r->window.released = 0;
-    r->window.released_bytes = 0;
+    struct sink_window *w = &r->window;
+    report->failing |= w->held > 0;
+    report->held = w->held;
+    report->held_bytes = w->held_bytes;
+    report->released = w->released;
+    report->released_bytes = w->released_bytes;
+    if (w->spill_count > 0) {
+        report->spills = mem_alloc(w->spill_count * sizeof *w->spills);
+        report->spill_count = w->spill_count;
+        memcpy(report->spills, w->spills, w->spill_count * sizeof *w->spills);
+    }
+    r->reported_held = w->held;
+    w->released = 0;
+    w->released_bytes = 0;
+    w->spill_count = 0;
     inbox_post(r->reports, &report->call.item);
 }
 
 /* ---- the thread */
 
+static void screen_feed(struct sink_runner *r, struct feed *feed)
+{
+    struct sink_report *report = report_create(r);
+    report->screened = true;
+    feed->count =
+        sink_screen(r->where, &r->buffer, feed->items, feed->count, report);
+    if (report->released > 0) {
+        inbox_post(r->reports, &report->call.item);
+    } else {
+        sink_report_free(report);
+    }
+}
+
 static void on_feed(void *ctx, struct inbox_item *item)
 {
     struct sink_runner *r = ctx;
     struct feed *feed = (struct feed *)item;
+    if (feed->retained != NULL) {
+        sink_window_retain(&r->window, feed->retained, feed->retained_count);
+        mem_free(feed->retained);
+    }
+    /* No report may follow the last one. */
+    if (r->where != NULL && feed->count > 0 && !atomic_load(&r->stopping)) {
+        screen_feed(r, feed);
+    }
     for (size_t i = 0; i < feed->count; i++) {
         sink_window_add(&r->window, &feed->items[i]);
     }
@@ -84,12 +132,15 @@ static bool open_destination(struct sink_runner *r)
     char *error = report->retry_error;
     bool opened =
         sink_definition_load(&d, buf_bytes(&r->options), error) == 0 &&
+        sink_secrets_load(&r->secrets, &d, &r->stopping, error) == 0 &&
         sink_connection_open(&r->connection, d.destination, r->name, d.settings,
                              error) == 0;
-    r->window.ordered = d.ordered;
-    r->window.batch_size = d.batch_size;
-    r->window.retry_min_ms = d.retry_min_ms;
-    r->window.retry_max_ms = d.retry_max_ms;
+    r->window.options =
+        (struct sink_window_options){.ordered = d.ordered,
+                                     .batch_size = d.batch_size,
+                                     .retry_min_ms = d.retry_min_ms,
+                                     .retry_max_ms = d.retry_max_ms,
+                                     .max_attempts = d.max_attempts};
     sink_definition_close(&d);
     if (opened) {
         error[0] = '\0';
@@ -109,29 +160,53 @@ static void wait_to_reopen(struct sink_runner *r)
     }
 }
 
+void sink_report_reject(struct sink_report *report, uint64_t entry,
+                        const char *error)
+{
+    buf_add_uvarint(&report->rejected, entry);
+    buf_add_blob(&report->rejected, bytes_str(error));
+}
+
+static void report_exhausted(const struct sink_runner *r,
+                             struct sink_report *report, uint64_t entry,
+                             const char *cause)
+{
+    char error[SINK_ERROR_SIZE];
+    (void)sink_error(error, "max_attempts (%u) reached: %s",
+                     r->window.options.max_attempts, cause);
+    sink_report_reject(report, entry, error);
+}
+
 static void write_batch(struct sink_runner *r, const struct sink_item *items,
                         size_t count)
 {
     const struct sink_batch batch =
-        sink_batch_build(&r->buffer, items, count, r->window.ordered);
+        sink_batch_build(&r->buffer, items, count, r->window.options.ordered);
     struct sink_result result = {.outcomes = r->outcomes,
                                  .reject_errors = r->reject_errors};
     r->connection.destination->deliver(r->connection.instance, &batch, &result);
+    if (atomic_load(&r->stopping)) {
+        r->window.options.max_attempts = 0; /* it may have been interrupted */
+    }
+    sink_window_finish(&r->window, &result, clock_mono_ms());
 
     struct sink_report *report = report_create(r);
     for (size_t i = 0; i < count; i++) {
-        if (r->outcomes[i] == SINK_DELIVERED) {
+        enum sink_outcome outcome = r->outcomes[i];
+        if (outcome == SINK_DELIVERED) {
             buf_add_uvarint(&report->delivered, items[i].entry);
-        } else if (r->outcomes[i] == SINK_REJECTED) {
-            buf_add_uvarint(&report->rejected, items[i].entry);
-            buf_add_blob(&report->rejected, bytes_str(r->reject_errors[i]));
+        } else if (outcome == SINK_REJECTED) {
+            sink_report_reject(report, items[i].entry, r->reject_errors[i]);
+        } else if (r->window.exhausted[i]) {
+            report_exhausted(r, report, items[i].entry,
+                             outcome == SINK_FAILED ? r->reject_errors[i]
+                                                    : result.retry_error);
         } else {
             report->retry_count++;
         }
     }
     memcpy(report->retry_error, result.retry_error, SINK_ERROR_SIZE);
     memcpy(report->reject_error, result.reject_error, SINK_ERROR_SIZE);
-    sink_window_finish(&r->window, &result, clock_mono_ms());
     report_send(r, report);
 }
 
@@ -139,39 +214,80 @@ static int wait_ms(const struct sink_runner *r)
 {
     uint64_t due_ms = sink_window_due(&r->window);
     uint64_t now_ms = clock_mono_ms();
+    uint64_t max_ms = r->had_blockers ? BLOCKERS_MS : PRUNE_MS;
     if (due_ms == UINT64_MAX) {
-        return -1;
+        return r->secrets.count > 0 ? (int)SECRET_POLL_MS : -1;
     }
     if (due_ms <= now_ms) {
         return 0;
     }
-    return due_ms - now_ms < PRUNE_MS ? (int)(due_ms - now_ms) : PRUNE_MS;
+    return (int)(due_ms - now_ms < max_ms ? due_ms - now_ms : max_ms);
+}
+
+static void follow_group(struct sink_runner *r)
+{
+    sink_window_prune(&r->window, atomic_load(&r->first_entry),
+                      atomic_load(&r->cluster_ms));
+    sink_window_limit(&r->window, atomic_load(&r->interval_ns),
+                      atomic_load(&r->max_inflight), clock_mono_ms());
+    r->window.has_backlog = atomic_load(&r->has_backlog);
+    r->window.hold_limit = (struct sink_hold_limit){
+        .may_move = atomic_load(&r->may_move),
+        .has_key_lanes = atomic_load(&r->has_key_lanes),
+        .count = atomic_load(&r->hold_count),
+        .bytes = atomic_load(&r->hold_bytes)};
+}
+
+/* Reports what has changed without a batch. */
+static void report_window(struct sink_runner *r)
+{
+    struct buf blockers = {0};
+    if (r->window.held > 0 && clock_mono_ms() >= r->blockers_ms) {
+        sink_window_blockers(&r->window, clock_mono_ms(), &blockers);
+        r->blockers_ms = clock_mono_ms() + BLOCKERS_MS;
+        r->had_blockers = blockers.len > 0;
+    }
+    if (blockers.len > 0 || r->window.released > 0 ||
+        r->window.held != r->reported_held) {
+        struct sink_report *report = report_create(r);
+        report->blockers = blockers;
+        report_send(r, report);
+    }
 }
 
 static void write_next(struct sink_runner *r)
 {
     const struct sink_item *items = NULL;
-    sink_window_prune(&r->window, atomic_load(&r->first_entry),
-                      atomic_load(&r->cluster_ms));
+    follow_group(r);
     size_t count = sink_window_begin(&r->window, clock_mono_ms(), &items);
     if (count > 0) {
         write_batch(r, items, count);
-    } else if (r->window.released > 0) {
-        report_send(r, report_create(r));
     }
+    report_window(r);
+}
+
+/* Returns when the runner stops, or a secret file changes. */
+static void serve(struct sink_runner *r)
+{
+    while (!atomic_load(&r->stopping) && !sink_secrets_changed(&r->secrets)) {
+        write_next(r);
+        (void)inbox_wait(r->inbox, wait_ms(r));
+    }
+    sink_connection_close(&r->connection);
 }
 
 static void run(void *arg)
 {
     struct sink_runner *r = arg;
-    while (!atomic_load(&r->stopping) && !open_destination(r)) {
-        wait_to_reopen(r);
-    }
+    r->where = sink_screen_load(buf_bytes(&r->options));
     while (!atomic_load(&r->stopping)) {
-        write_next(r);
-        (void)inbox_wait(r->inbox, wait_ms(r));
+        if (open_destination(r)) {
+            serve(r);
+        } else {
+            wait_to_reopen(r);
+        }
     }
-    sink_connection_close(&r->connection);
+    sink_secrets_close(&r->secrets);
     struct sink_report *report = report_create(r);
     report->ended = true;
     report_send(r, report);
@@ -187,6 +303,7 @@ struct sink_runner *sink_runner_start(const struct sink_runner_options *opt)
     r->reports = opt->inbox;
     r->on_report = opt->on_report;
     r->ctx = opt->ctx;
+    sink_window_init(&r->window);
     r->inbox = inbox_create(NULL, on_feed, r);
     r->thread = thread_start("sink", run, r);
     return r;
@@ -197,6 +314,38 @@ void sink_runner_update(struct sink_runner *r, uint64_t first_entry,
 {
     atomic_store_explicit(&r->first_entry, first_entry, memory_order_release);
     atomic_store_explicit(&r->cluster_ms, now_ms, memory_order_release);
+}
+
+void sink_runner_limit(struct sink_runner *r, const struct share_policy *p)
+{
+    uint64_t period_ns = p->rate_period_s * NS_PER_S;
+    uint64_t n = p->rate_messages;
+    atomic_store_explicit(&r->interval_ns, n == 0 ? 0 : (period_ns + n - 1) / n,
+                          memory_order_release);
+    atomic_store_explicit(&r->max_inflight, p->max_inflight,
+                          memory_order_release);
+}
+
+void sink_runner_hold_limit(struct sink_runner *r, struct sink_hold_limit limit)
+{
+    atomic_store_explicit(&r->hold_count, limit.count, memory_order_release);
+    atomic_store_explicit(&r->hold_bytes, limit.bytes, memory_order_release);
+    atomic_store_explicit(&r->has_key_lanes, limit.has_key_lanes,
+                          memory_order_release);
+    atomic_store_explicit(&r->may_move, limit.may_move, memory_order_release);
+}
+
+void sink_runner_note_backlog(struct sink_runner *r, bool has_backlog)
+{
+    atomic_store_explicit(&r->has_backlog, has_backlog, memory_order_release);
+}
+
+void sink_runner_retain(struct sink_runner *r, uint64_t *entries, size_t count)
+{
+    struct feed *feed = mem_zalloc(1, sizeof *feed);
+    feed->retained = entries;
+    feed->retained_count = count;
+    inbox_post(r->inbox, &feed->item);
 }
 
 void sink_runner_feed(struct sink_runner *r, const struct sink_item *items,
@@ -225,6 +374,7 @@ void sink_runner_destroy(struct sink_runner *r)
 {
     thread_join(r->thread);
     inbox_destroy(r->inbox);
+    sink_where_destroy(r->where);
     sink_window_close(&r->window);
     sink_batch_buffer_close(&r->buffer);
     buf_close(&r->options);

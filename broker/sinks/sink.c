@@ -28,10 +28,16 @@ struct sink {
 
     struct sink_runner *runner; /* NULL: none */
     bool stopping;
-    uint64_t interrupt_ms; /* while stopping; monotonic */
-    uint64_t cursor;       /* the last entry that was fed */
-    size_t fed, fed_bytes; /* what the runner holds */
-    unsigned proposals;    /* not yet applied */
+    uint64_t interrupt_ms;   /* while stopping; monotonic */
+    uint64_t cursor;         /* the last entry that was fed */
+    size_t fed, fed_bytes;   /* what the runner has */
+    size_t held, held_bytes; /* the part of that which it cannot write now */
+    bool reported,
+        failing;        /* it has sent a report, and what the last one said */
+    bool moving_keys;   /* a SINK_HOLD with blockers is not yet applied */
+    uint64_t deleted;   /* by an operator, when the group was last seen */
+    unsigned proposals; /* not yet applied */
+    unsigned spills;    /* those of them that move retries to disk */
 
     struct sink_status status;
     uint64_t sample_ms, sample_delivered; /* of the rate; monotonic */
@@ -55,23 +61,164 @@ void sink_destroy(struct sink *s)
     mem_free(s);
 }
 
+static void stop_runner(struct sink *s, uint32_t grace_ms)
+{
+    uint64_t deadline_ms = clock_mono_ms() + grace_ms;
+    s->status.state = SINK_STARTING;
+    if (s->runner == NULL) {
+        return;
+    }
+    if (!s->stopping) {
+        s->stopping = true;
+        s->interrupt_ms = deadline_ms;
+        sink_runner_stop(s->runner);
+    } else if (deadline_ms < s->interrupt_ms) {
+        s->interrupt_ms = deadline_ms;
+    }
+}
+
+/* NULL unless the sink has a runner that goes on. */
+static struct group *running_group(const struct sink *s)
+{
+    return s->runner != NULL && !s->stopping
+               ? groups_get(machine_groups(replica_machine(s->replica)),
+                            s->group)
+               : NULL;
+}
+
+struct listing {
+    uint64_t *entries;
+    size_t count;
+};
+
+static bool list_entry(void *listing, const struct group_entry *e)
+{
+    struct listing *l = listing;
+    l->entries[l->count++] = e->row.key;
+    return true;
+}
+
+/* The runner only learns which entry is the first. Call this when later ones
+ * have left the head without its knowledge. */
+static void send_entries(struct sink *s)
+{
+    const struct group *g = running_group(s);
+    if (g != NULL) {
+        struct listing l = {
+            .entries = mem_alloc((g->waiting.count + 1) * sizeof *l.entries)};
+        sink_entries(g, 0, list_entry, &l);
+        sink_runner_retain(s->runner, l.entries, l.count);
+    }
+}
+
 /* ---- reports of the runner */
 
+/* Entries that stay in the head after all are found by a new runner. */
 static void on_applied(void *ctx, int status,
                        const struct machine_result *result)
 {
     struct sink *s = ctx;
-    s->proposals--; /* if it was lost, feed() finds the entries again */
+    s->proposals--;
+    if (status != 0 || result->reason != 0) {
+        stop_runner(s, SINK_STOP_GRACE_MS);
+    }
+}
+
+static void on_spilled(void *ctx, int status,
+                       const struct machine_result *result)
+{
+    struct sink *s = ctx;
+    on_applied(s, status, result);
+    s->spills--;
+}
+
+static void on_keys_moved(void *ctx, int status,
+                          const struct machine_result *result)
+{
+    struct sink *s = ctx;
+    on_applied(s, status, result);
+    s->moving_keys = false;
+    send_entries(s);
+}
+
+static void submit(struct sink *s, const struct command *c,
+                   replica_done_fn *done)
+{
+    struct buf out = {0};
+    command_encode(&out, c);
+    s->proposals++;
+    replica_submit(s->replica, buf_bytes(&out), done, s);
+    buf_close(&out);
 }
 
 static void propose(struct sink *s, const struct command_sink *results)
 {
-    struct buf out = {0};
-    command_encode(&out,
-                   &(struct command){.type = COMMAND_SINK, .sink = *results});
-    s->proposals++;
-    replica_submit(s->replica, buf_bytes(&out), on_applied, s);
-    buf_close(&out);
+    submit(s, &(struct command){.type = COMMAND_SINK, .sink = *results},
+           on_applied);
+}
+
+static void propose_spills(struct sink *s, const struct sink_report *report)
+{
+    struct buf list = {0};
+    size_t count = 0;
+    size_t bytes = 0;
+    for (size_t i = 0; i < report->spill_count; i++) {
+        sink_retry_encode(&list, &report->spills[i].retry);
+        bytes += report->spills[i].bytes;
+        if (++count == SINK_HOLD_ENTRIES_MAX || bytes >= SINK_HOLD_BYTES_MAX ||
+            i + 1 == report->spill_count) {
+            s->spills++;
+            submit(s,
+                   &(struct command){.type = COMMAND_SINK_HOLD,
+                                     .sink_hold.retries = buf_bytes(&list)},
+                   on_spilled);
+            buf_clear(&list);
+            count = 0;
+            bytes = 0;
+        }
+    }
+    buf_close(&list);
+}
+
+static void propose_blockers(struct sink *s, struct bytes blockers)
+{
+    const struct group *g = running_group(s);
+    struct buf list = {0};
+    if (g == NULL || blockers.len == 0 || s->moving_keys) {
+        return;
+    }
+    sink_hold_select(replica_machine(s->replica), g, blockers, &list);
+    if (list.len > 0) {
+        s->moving_keys = true;
+        submit(s,
+               &(struct command){.type = COMMAND_SINK_HOLD,
+                                 .sink_hold.blockers = buf_bytes(&list)},
+               on_keys_moved);
+    }
+    buf_close(&list);
+}
+
+static void note_rejection(struct sink *s, struct bytes error, bool screened)
+{
+    if (!s->stopping) {
+        s->status.rejections++;
+        s->status.unparsed += screened;
+        (void)snprintf(s->status.rejection, sizeof s->status.rejection, "%.*s",
+                       (int)error.len, (const char *)error.p);
+    }
+}
+
+/* A filtered message shows that `where` works, but not that the destination
+ * does. */
+static void review_rejections(struct sink *s, const struct sink_report *report)
+{
+    if (report->delivered.len > 0) {
+        s->status.rejections = 0;
+        s->status.unparsed = 0;
+    } else if (report->filtered.len > 0) {
+        s->status.rejections -= s->status.unparsed;
+        s->status.unparsed = 0;
+    }
 }
 
 static void propose_results(struct sink *s, const struct sink_report *report)
@@ -81,6 +228,10 @@ static void propose_results(struct sink *s, const struct sink_report *report)
         propose(s, &(struct command_sink){.delivered =
                                               buf_bytes(&report->delivered)});
     }
+    if (report->filtered.len > 0) {
+        propose(s, &(struct command_sink){.filtered =
+                                              buf_bytes(&report->filtered)});
+    }
     while (reader_left(&rejected) > 0) {
         const uint8_t *entry = rejected.p;
         (void)reader_uvarint(&rejected);
@@ -88,7 +239,11 @@ static void propose_results(struct sink *s, const struct sink_report *report)
             .rejected = bytes_of(entry, (size_t)(rejected.p - entry))};
         one.error = reader_blob(&rejected);
         propose(s, &one);
+        note_rejection(s, one.error, report->screened);
     }
+    review_rejections(s, report);
+    propose_spills(s, report);
+    propose_blockers(s, buf_bytes(&report->blockers));
 }
 
 static void note_error(struct sink *s, const struct sink_report *report)
@@ -114,8 +269,20 @@ static void note_status(struct sink *s, const struct sink_report *report)
 {
     note_error(s, report);
     s->status.retries += report->retry_count;
-    s->status.state = report->failing ? SINK_RETRYING : SINK_RUNNING;
-    if (s->failure_logged && !report->failing) {
+    s->reported = true;
+    s->failing = report->failing;
+    s->held = report->held;
+    s->held_bytes = report->held_bytes;
+}
+
+/* Failing messages are in the window, in a proposal or in a side lane. */
+static void review_state(struct sink *s, const struct group *g)
+{
+    bool failing = s->failing || s->spills > 0 || g->sides != NULL;
+    if (s->reported) {
+        s->status.state = failing ? SINK_RETRYING : SINK_RUNNING;
+    }
+    if (s->failure_logged && s->status.state == SINK_RUNNING) {
         s->failure_logged = false;
         log_notice("sink", "no longer retrying sink=%s", s->name);
     }
@@ -131,6 +298,8 @@ static void on_report(void *owner, struct exchange_call *call)
     if (report->ended) {
         sink_runner_destroy(s->runner);
         s->runner = NULL;
+    } else if (report->screened) {
+        note_error(s, report);
     } else if (!s->stopping) { /* an interrupted batch is no failure */
         note_status(s, report);
     }
@@ -150,24 +319,11 @@ static void start_runner(struct sink *s)
     s->cursor = 0;
     s->fed = 0;
     s->fed_bytes = 0;
+    s->held = 0;
+    s->held_bytes = 0;
+    s->reported = false;
     s->runner = sink_runner_start(&opt);
     log_info("sink", "started sink=%s", s->name);
-}
-
-static void stop_runner(struct sink *s, uint32_t grace_ms)
-{
-    uint64_t deadline_ms = clock_mono_ms() + grace_ms;
-    s->status.state = SINK_STARTING;
-    if (s->runner == NULL) {
-        return;
-    }
-    if (!s->stopping) {
-        s->stopping = true;
-        s->interrupt_ms = deadline_ms;
-        sink_runner_stop(s->runner);
-    } else if (deadline_ms < s->interrupt_ms) {
-        s->interrupt_ms = deadline_ms;
-    }
 }
 
 void sink_configure(struct sink *s, const struct sink_record *record)
@@ -177,6 +333,8 @@ void sink_configure(struct sink *s, const struct sink_record *record)
     assert(g != NULL);
     if (g->row.key != s->group || record->paused != s->paused ||
         !bytes_equal(record->options, buf_bytes(&s->options))) {
+        s->status.rejections = 0;
+        s->status.unparsed = 0;
         stop_runner(s, SINK_STOP_GRACE_MS);
     }
     if (g->row.key != s->group || !s->wanted) {
@@ -219,7 +377,8 @@ static bool feed_entry(void *ctx, const struct group_entry *e)
     struct feeding *f = ctx;
     struct sink *s = f->sink;
     struct message *m = e->body->message;
-    if (s->fed >= SINK_WINDOW || s->fed_bytes >= SINK_WINDOW_BYTES) {
+    if (s->fed - s->held >= SINK_WINDOW ||
+        s->fed_bytes - s->held_bytes >= SINK_WINDOW_BYTES) {
         return false;
     }
     s->cursor = e->row.key;
@@ -229,8 +388,10 @@ static bool feed_entry(void *ctx, const struct group_entry *e)
     if (f->count == FEED_MAX) {
         flush(f);
     }
-    f->items[f->count++] = (struct sink_item){
-        .entry = e->row.key, .id = e->body->row.key, .message = message_ref(m)};
+    f->items[f->count++] = (struct sink_item){.entry = e->row.key,
+                                              .id = e->body->row.key,
+                                              .message = message_ref(m),
+                                              .attempt = e->deliveries};
     s->fed++;
     s->fed_bytes += message_size(m);
     return true;
@@ -245,10 +406,17 @@ static void feed(struct sink *s, const struct group *g)
     f.count = 0;
     sink_runner_update(
         s->runner, first != NULL ? first->row.key : s->cursor + 1, f.now_ms);
+    sink_runner_limit(s->runner, &g->policy);
+    sink_runner_hold_limit(s->runner,
+                           sink_hold_limit(replica_machine(s->replica), g));
     if (s->fed == 0 && s->proposals == 0) {
         s->cursor = 0; /* whatever waits now is unconfirmed */
     }
     sink_entries(g, s->cursor, feed_entry, &f);
+    const struct group_entry *last = ordered_last(&g->waiting);
+    sink_runner_note_backlog(s->runner,
+                             g->lane != NULL ||
+                                 (last != NULL && last->row.key > s->cursor));
     flush(&f);
 }
 
@@ -262,6 +430,15 @@ static void sample_rate(struct sink *s, const struct group *g, uint64_t now_ms)
     }
 }
 
+static void follow_deletions(struct sink *s, const struct group *g)
+{
+    uint64_t deleted = g->counts.dropped[GROUP_DROP_DRAINED];
+    if (deleted != s->deleted) {
+        send_entries(s);
+    }
+    s->deleted = deleted;
+}
+
 void sink_step(struct sink *s)
 {
     uint64_t now_ms = clock_mono_ms();
@@ -271,15 +448,22 @@ void sink_step(struct sink *s)
     if (!s->wanted) {
         return;
     }
-    const struct group *g =
+    struct group *g =
         groups_get(machine_groups(replica_machine(s->replica)), s->group);
     assert(g != NULL);
     sample_rate(s, g, now_ms);
-    if (s->runner == NULL && s->proposals == 0 && !s->paused) {
+    follow_deletions(s, g);
+    if (g->policy.paused) {
+        stop_runner(s, SINK_STOP_GRACE_MS);
+    } else if (s->runner == NULL && s->proposals == 0 && !s->paused) {
         start_runner(s);
     }
     if (s->runner != NULL && !s->stopping) {
         feed(s, g);
+        review_state(s, g);
+        sink_hold_note(g, s->held, s->held_bytes);
+    } else {
+        sink_hold_note(g, 0, 0);
     }
 }
 

@@ -7,8 +7,8 @@
 #include "broker/sinks/sinks.h"
 #include "broker/state/model/sinks.h"
 
-/* What a runner holds at most, so that it has the next batches at hand. One
- * message may exceed the bytes. */
+/* The fresh messages that a runner has at most, so that the next batches are at
+ * hand. One message may exceed the bytes. The head bounds the held ones. */
 #define SINK_WINDOW       8192u
 #define SINK_WINDOW_BYTES (16u << 20)
 /* How long a batch may go on after a pause, a change or a shutdown. */

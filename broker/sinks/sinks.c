@@ -25,7 +25,8 @@ struct sinks {
 
     const struct sink_file *file; /* NULL: it has no sinks */
     bool file_pending;            /* it is to be proposed */
-    uint64_t level_warning_ms;    /* monotonic; UINT64_MAX: it was logged */
+    unsigned file_level;       /* the feature level when it was last proposed */
+    uint64_t level_warning_ms; /* monotonic; UINT64_MAX: it was logged */
 
     bool stopping;
     struct stop_call *stop; /* waits for the runners; NULL: none does */
@@ -87,15 +88,18 @@ void sinks_set_file(struct sinks *all, const struct sink_file *file)
 {
     all->file = file;
     all->file_pending = file != NULL;
+    all->file_level = 0;
     all->level_warning_ms = clock_mono_ms() + LEVEL_WARNING_MS;
 }
 
 static void propose_file(struct sinks *all)
 {
-    if (machine_level(replica_machine(all->replica)) >= SINK_LEVEL) {
-        all->file_pending = false;
-        sink_file_propose(all->file, all->replica);
-    } else if (clock_mono_ms() >= all->level_warning_ms) {
+    unsigned level = machine_level(replica_machine(all->replica));
+    if (level >= SINK_LEVEL && level > all->file_level) {
+        all->file_pending =
+            !sink_file_propose(all->file, all->replica, all->file_level);
+        all->file_level = level;
+    } else if (level < SINK_LEVEL && clock_mono_ms() >= all->level_warning_ms) {
         all->level_warning_ms = UINT64_MAX;
         log_warning("config",
                     "sinks need cluster feature level %u and receive no "

@@ -3,8 +3,9 @@
  *
  *   sinks.c        follows the settings and the leadership
  *   sink.c         one sink: feeds its runner, proposes its results
- *   runner.c       its thread; window.c and batch.c are the pure parts
+ *   runner.c       its thread; window.c, rate.c and batch.c are pure
  *   definition.c   validation and redaction; option.c and file.c read text
+ *   secrets.c      settings from files, which secret_file.c watches
  *   destination.c  the shared objects; probe.c makes a test call
  *
  * Owner: the cluster thread, unless stated otherwise. */
@@ -19,6 +20,9 @@ struct sinks;
 
 enum sink_state { SINK_STARTING, SINK_RUNNING, SINK_RETRYING };
 
+/* After so many dead letters in a row, the sink is probably misconfigured. */
+#define SINK_REJECTING_MIN 3U
+
 /* What only the leader knows of a sink, since it became the leader. */
 struct sink_status {
     enum sink_state state;
@@ -26,7 +30,17 @@ struct sink_status {
     uint64_t retries;  /* failed attempts, counted per message */
     uint64_t error_ms; /* cluster time of `error`; 0: there was none */
     char error[SINK_ERROR_SIZE];
+    /* Dead letters since the last delivery or change, and the last one's error.
+     */
+    uint64_t rejections;
+    uint64_t unparsed; /* those of them whose payload `where` could not read */
+    char rejection[SINK_ERROR_SIZE];
 };
+
+static inline bool sink_is_rejecting(const struct sink_status *status)
+{
+    return status->rejections >= SINK_REJECTING_MIN;
+}
 
 /* Before replica_start(). */
 struct sinks *sinks_create(struct replica *r);

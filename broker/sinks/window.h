@@ -1,60 +1,150 @@
 /* The messages that a sink's thread holds, and which of them it writes next.
  * They are references to entries that still wait in the sink's group.
  *
- * A message is fresh until an attempt fails, and is then held for a retry. Each
- * kind has its own exponential back-off, so a message that keeps failing does
- * not delay the others. In an ordered sink, later messages with its topic are
- * held behind it.
+ * The window keeps one rule for all destinations: a message that would be
+ * accepted is delivered in bounded time, whatever happens to the others.
+ *
+ * - A message is fresh until an attempt fails, and is then held with a back-off
+ *   of its own. In an ordered sink, only the messages with its key follow it.
+ * - Held messages take no room from fresh ones. Beyond a limit they leave the
+ *   window, and the owner moves them to disk.
+ * - Retries that fail get a small share of the time. Each back-off length has
+ *   its own queue, so a new failure does not wait behind the old ones.
+ * - Failures that take time change the order of the fresh messages. Those of a
+ *   topic that keeps failing count as retries, and if none succeeds, the newest
+ *   ones go first.
+ * - If the destination names no message as the cause of a failure, the window
+ *   pauses and starts again with one message, from either end in turn. That
+ *   probes an outage, and finds a bad message without the destination's help.
+ *
+ * The policy of the sink's group may limit the rate and the size of a batch.
+ * Retries count towards the rate.
  *
  * Pure: times are arguments, in milliseconds. Owner: the sink's thread. */
 #ifndef BROKER_SINKS_WINDOW_H
 #define BROKER_SINKS_WINDOW_H
 
-#include "broker/mqtt/message.h"
+#include "base/hashmap.h"
+#include "base/list.h"
+#include "broker/sinks/rate.h"
+#include "broker/state/commands/sink_hold.h"
 #include "plugins/sinks/sink.h"
 
 #define SINK_BATCH_BYTES (4u << 20) /* one message may exceed it */
+/* The longest pause during an outage, unless retry_min_ms is longer. */
+#define SINK_PROBE_MS 1000U
+/* Failures are slow once they have held up fresh messages for so long. */
+#define SINK_SLOW_MS 500U
+/* Time that is spent on failures is followed by so many times as much for other
+ * messages, up to retry_max_ms. */
+#define SINK_SHARE_FACTOR 31U
+/* Lengths of back-off: none, and 1 ms doubled up to SINK_RETRY_AFTER_MAX_MS. */
+#define SINK_LEVELS 24U
+/* Topics whose failures it remembers. A collision makes it forget one. */
+#define SINK_SUSPECTS 4096U
 
 struct sink_item {
     uint64_t entry;          /* id of the group's entry */
     uint64_t id;             /* of the message */
     struct message *message; /* a reference */
+    uint16_t attempt;        /* from a retry lane: see sink_retry; else 0 */
 };
 
-struct sink_line {
-    struct sink_item *items;
-    size_t count, cap;
-    uint64_t due_ms;   /* no batch before this time */
-    uint32_t delay_ms; /* the last back-off; 0 after a success */
-};
-
-/* Set the first four fields and zero the rest. */
-struct sink_window {
+struct sink_window_options {
     bool ordered;
     uint32_t batch_size, retry_min_ms, retry_max_ms;
-    struct sink_line fresh, held;
-    struct sink_line *writing; /* has the current batch at its front, or NULL */
-    size_t writing_count;
-    /* Messages that have left, and their message_size(); the owner resets them.
-     */
-    size_t released, released_bytes;
+    uint32_t max_attempts; /* 0: no limit; else at least 2 */
 };
 
-/* Takes the item's reference. Entry ids must rise. Not during a batch. */
+/* A retry that has left the window for the disk. */
+struct sink_spill {
+    struct sink_retry retry;
+    size_t bytes; /* its message_size() */
+};
+
+enum sink_source { SINK_OLDEST, SINK_NEWEST, SINK_RETRIES, SINK_SOURCES };
+
+/* Holds back the fresh messages, or the retries. */
+struct sink_gate {
+    uint64_t due_ms;   /* no batch before this time */
+    uint32_t delay_ms; /* the last pause of an outage; 0: no outage */
+};
+
+struct sink_window {
+    /* The owner sets these, not during a batch. `ordered` must not change after
+     * the first batch. */
+    struct sink_window_options options;
+    struct sink_hold_limit hold_limit;
+    bool has_backlog; /* further messages wait to be added */
+
+    /* The owner reads these. Sizes are those of message_size(). */
+    size_t held, held_bytes; /* retries, and the messages that follow one */
+    bool exhausted[SINK_BATCH_MAX]; /* of the last batch: at max_attempts */
+    /* The owner reads and resets these. */
+    size_t released, released_bytes; /* messages that have left */
+    struct sink_spill *spills;       /* those of them that go to disk */
+    size_t spill_count;
+
+    /* Private. */
+    size_t spill_cap;
+    struct list all; /* in order of entry */
+    struct list fresh;
+    struct list retries[SINK_LEVELS]; /* each in order of due time */
+    struct u64map blocked;            /* struct blocked_key, if ordered */
+    struct sink_suspect {
+        uint32_t key, failures;
+    } suspects[SINK_SUSPECTS];
+    struct sink_gate fresh_gate, retry_gate;
+    uint8_t doublings[SINK_SOURCES]; /* a batch has at most 2^n messages */
+    unsigned next_level;
+    bool newest_first;
+    uint64_t newest_until_ms;
+    uint64_t stuck_ms; /* spent on fresh batches since one has made progress */
+    uint64_t successes;
+    bool healthy; /* no first attempt has failed since the last batch with a
+                     delivery */
+    uint64_t cluster_ms, next_expiry_ms; /* cluster time */
+    struct sink_rate rate;
+    uint32_t max_inflight; /* 0: no limit */
+    /* The current batch, or the last one if `count` is 0. */
+    enum sink_source source;
+    uint64_t begin_ms;
+    size_t count;
+    struct sink_slot *slots[SINK_BATCH_MAX];
+    struct sink_item items[SINK_BATCH_MAX];
+};
+
+/* The window must not move afterwards. */
+void sink_window_init(struct sink_window *w);
+
+/* ---- not during a batch */
+
+/* Sets the limits; 0 means none. */
+void sink_window_limit(struct sink_window *w, uint64_t interval_ns,
+                       uint32_t max_inflight, uint64_t now_ms);
+/* Takes the item's reference. Entry ids must rise. */
 void sink_window_add(struct sink_window *w, const struct sink_item *item);
 /* Releases what the group no longer has: entries below `first_entry`, and
- * messages that have expired at cluster time `now_ms`. Not during a batch. */
+ * messages that have expired at cluster time `now_ms`. */
 void sink_window_prune(struct sink_window *w, uint64_t first_entry,
                        uint64_t now_ms);
-
-/* When the next batch is due; UINT64_MAX if the window is empty. */
+/* Releases all entries but these, which are in ascending order. */
+void sink_window_retain(struct sink_window *w, const uint64_t *entries,
+                        size_t count);
+/* Appends the blockers (see sink_hold.h) whose followers should go to disk. The
+ * followers stay until sink_window_retain(). Linear in the blocked keys. */
+void sink_window_blockers(const struct sink_window *w, uint64_t now_ms,
+                          struct buf *out);
+/* When to call sink_window_begin(); UINT64_MAX if the window is empty. */
 uint64_t sink_window_due(const struct sink_window *w);
-/* Begins a batch and returns its size; 0 if none is due. The items are valid
- * until sink_window_finish(). */
+
+/* ---- a batch */
+
+/* Begins a batch and returns its size; 0 if none is due. The items' messages
+ * are valid until sink_window_finish(), and their ids until the next batch. */
 size_t sink_window_begin(struct sink_window *w, uint64_t now_ms,
                          const struct sink_item **items);
-/* Releases the batch's delivered and rejected messages, and holds the others.
- */
+/* Releases the batch's delivered, rejected and exhausted messages. */
 void sink_window_finish(struct sink_window *w, const struct sink_result *result,
                         uint64_t now_ms);
 

@@ -604,6 +604,11 @@ bool core_checkpoint_overdue(const struct core *c)
     return core_bytes_since_checkpoint(c) > c->opt.cache_bytes_max;
 }
 
+bool core_checkpoint_is_slow(const struct core *c)
+{
+    return core_bytes_since_checkpoint(c) > c->opt.cache_bytes_max / 2 * 3;
+}
+
 bool core_checkpoint_lags(const struct core *c)
 {
     return core_bytes_since_checkpoint(c) > 2 * c->opt.cache_bytes_max;

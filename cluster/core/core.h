@@ -126,6 +126,8 @@ void core_request_checkpoint(struct core *c);
 uint64_t core_bytes_since_checkpoint(const struct core *c);
 /* Another one is due, whatever it costs: the log has grown too long. */
 bool core_checkpoint_overdue(const struct core *c);
+/* Halfway from overdue to lagging: background work should wait. */
+bool core_checkpoint_is_slow(const struct core *c);
 /* Checkpoints lag so far that publishers should wait. If the lag doubles, a
  * follower stops accepting entries. */
 bool core_checkpoint_lags(const struct core *c);

@@ -15,7 +15,7 @@ _avocetctl()
         mapfile -t COMPREPLY < <(compgen -W "0 1 2" -- "$cur")
         return
         ;;
-    -u | --url | --proxy | --user | --page | --limit | --topic | --client | --username | --name | --from | --to | --timeout | --nodes | --algorithm | --salt-position | --mac | --iterations)
+    -u | --url | --proxy | --user | --page | --limit | --topic | --client | --username | --name | --from | --to | --dedup-id | --delayed-cancel | --timeout | --nodes | --algorithm | --salt-position | --mac | --iterations)
         return
         ;;
     esac
@@ -24,7 +24,7 @@ _avocetctl()
     local i typed=()
     for ((i = 1; i < cword; i++)); do
         case ${words[i]} in
-        --cafile | --password-file | --config | --qos | -u | --url | --proxy | --user | --page | --limit | --topic | --client | --username | --name | --from | --to | --timeout | --nodes | --algorithm | --salt-position | --mac | --iterations)
+        --cafile | --password-file | --config | --qos | -u | --url | --proxy | --user | --page | --limit | --topic | --client | --username | --name | --from | --to | --dedup-id | --delayed-cancel | --timeout | --nodes | --algorithm | --salt-position | --mac | --iterations)
             ((i++))
             ;;
         -*) ;;
@@ -36,7 +36,7 @@ _avocetctl()
     local next=
     if [[ $cur == -* ]]; then
         case "${typed[*]} " in
-        " ") next="--page --limit --topic --client --username --name --from --to --qos --retain --base64 --once --timeout --create --delete --scram --nodes --config --yes --inspect --all --force --dry-run --algorithm --salt-position --mac --iterations" ;;
+        " ") next="--page --limit --topic --client --username --name --from --to --qos --retain --base64 --dedup-id --delayed-cancel --once --timeout --create --delete --scram --nodes --config --yes --inspect --all --force --dry-run --algorithm --salt-position --mac --iterations" ;;
         "top "*) next="--once" ;;
         "alarms "*) next="--page --limit" ;;
         "audit "*) next="--page --limit" ;;
@@ -54,7 +54,7 @@ _avocetctl()
         "subscriptions list "*) next="--page --limit" ;;
         "topics list "*) next="--page --limit" ;;
         "ban list "*) next="--page --limit" ;;
-        "publish "*) next="--qos --retain --base64" ;;
+        "publish "*) next="--qos --retain --base64 --dedup-id --delayed-cancel" ;;
         "retained list "*) next="--page --limit" ;;
         "delayed list "*) next="--page --limit --topic --client --username --name --from --to" ;;
         "delayed cancel "*) next="--topic --client --username --name --from --to" ;;
@@ -63,6 +63,7 @@ _avocetctl()
         "timeouts cancel "*) next="--username" ;;
         "groups list "*) next="--page --limit" ;;
         "groups queue "*) next="--page --limit" ;;
+        "groups retry "*) next="--all" ;;
         "dead-letters list "*) next="--page --limit" ;;
         "dead-letters replay "*) next="--all" ;;
         "dead-letters delete "*) next="--all" ;;
@@ -97,7 +98,7 @@ _avocetctl()
         retained) next="list show delete" ;;
         delayed) next="list show cancel move" ;;
         timeouts) next="set show cancel" ;;
-        groups) next="list show queue set unset drain" ;;
+        groups) next="list show queue set pause resume unset retry delete-message drain" ;;
         dead-letters) next="list replay delete" ;;
         sinks) next="list show set test pause resume delete" ;;
         logins) next="list add passwd remove" ;;

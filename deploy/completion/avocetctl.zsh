@@ -16,7 +16,7 @@ _avocetctl_argument() {
     retained) _values 'subcommand' list show delete ;;
     delayed) _values 'subcommand' list show cancel move ;;
     timeouts) _values 'subcommand' set show cancel ;;
-    groups) _values 'subcommand' list show queue set unset drain ;;
+    groups) _values 'subcommand' list show queue set pause resume unset retry delete-message drain ;;
     dead-letters) _values 'subcommand' list replay delete ;;
     sinks) _values 'subcommand' list show set test pause resume delete ;;
     logins) _values 'subcommand' list add passwd remove ;;
@@ -52,6 +52,8 @@ _avocetctl() {
         --qos'[QoS\: 0, 1 or 2]:N:' \
         --retain'[Publish a retained message]' \
         --base64'[Decode the payload from Base64 before publishing it]' \
+        --dedup-id'[Publish nothing if this key was used on the topic within duplicate_window]:KEY:' \
+        --delayed-cancel'[Cancel this time-out and publish, or exit with status 4 if it is no longer pending]:NAME:' \
         --once'[Return immediately instead of waiting or refreshing]' \
         --timeout'[Stop waiting and fail after this time, such as 30s or 2h]:DURATION:' \
         {-c,--create}'[Create the file]' \
@@ -92,7 +94,7 @@ _avocetctl() {
             retained\:"list, show, delete"
             delayed\:"list, show, cancel, move"
             timeouts\:"set, show, cancel"
-            groups\:"list, show, queue, set, unset, drain"
+            groups\:"list, show, queue, set, pause, resume, unset, retry, delete-message, drain"
             dead-letters\:"list, replay, delete"
             sinks\:"list, show, set, test, pause, resume, delete"
             logins\:"list, add, passwd, remove"

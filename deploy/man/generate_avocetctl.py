@@ -74,6 +74,9 @@ The node is unreachable.
 For
 .BR "cluster recover" ", " restore " and " compact :
 the configuration is invalid.
+.TP
+.B 4
+Nothing was published, because the time-out to cancel is not pending.
 .SH SEE ALSO
 .BR avocetd (8),
 .BR avocet.conf (5)"""

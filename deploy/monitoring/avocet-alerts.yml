@@ -62,22 +62,31 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses clients because an authentication backend is unavailable"
       - alert: AvocetGroupWithoutConsumers
-        expr: max by (job, subscription) (avocet_shared_group_depth) > 0 and max by (job, subscription) (avocet_shared_group_consumers) == 0
+        expr: max by (job, subscription) (avocet_shared_group_depth) > 0 and max by (job, subscription) (avocet_shared_group_consumers) == 0 unless max by (job, subscription) (avocet_shared_group_paused{subscription!="other"}) > 0
         for: 10m
         annotations:
           summary: "Messages wait in {{ $labels.subscription }}, which has no consumer online"
       - alert: AvocetGroupBehind
-        expr: max by (job, subscription) (avocet_shared_group_oldest_age_seconds) > 900
+        expr: max by (job, subscription) (avocet_shared_group_oldest_age_seconds) > 900 unless max by (job, subscription) (avocet_shared_group_paused{subscription!="other"}) > 0
         for: 5m
         annotations:
-          summary: "The oldest message in {{ $labels.subscription }} has waited {{ $value | humanizeDuration }}"
+          summary: "The oldest message in {{ $labels.subscription }} is unfinished after {{ $value | humanizeDuration }}"
+      - alert: AvocetGroupPaused
+        expr: max by (job, subscription) (avocet_shared_group_paused) > 0
+        for: 1h
+        annotations:
+          summary: "{{ $labels.subscription }} has been paused for an hour; avocetctl groups resume continues it"
+      - alert: AvocetConsumerSilent
+        expr: avocet_alarm{name="consumer_silent"} > 0
+        annotations:
+          summary: "A consumer on {{ $labels.instance }} holds jobs and does not acknowledge them; avocetctl slow names it"
       - alert: AvocetDeadLetters
         expr: max by (job, subscription) (avocet_dead_letters_stored) > 0
         for: 5m
         annotations:
           summary: "{{ $labels.subscription }} has {{ $value }} dead letters; replay or delete them"
       - alert: AvocetAlarm
-        expr: avocet_alarm{name!~"messages_dropped|no_quorum|certificate_ends|disk_low|disk_full|memory_full|high_memory_usage|backlog_high|authentication_unavailable"} > 0
+        expr: avocet_alarm{name!~"messages_dropped|no_quorum|certificate_ends|disk_low|disk_full|memory_full|high_memory_usage|backlog_high|authentication_unavailable|consumer_silent"} > 0
         for: 1m
         annotations:
           summary: "{{ $labels.instance }} has the alarm {{ $labels.name }}; avocetctl alarms gives the details"

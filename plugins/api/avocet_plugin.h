@@ -276,7 +276,9 @@ struct avocet_host {
     /* Publishes a message to a topic that does not start with '$'. It bypasses
      * authorization and hooks. Returns 1 if the message was queued; it can
      * still be lost if this node fails. Returns 0 if the message is invalid,
-     * the queue is full, or the broker is not running yet. */
+     * the queue is full, or the broker is not running yet. The user properties
+     * job-ack and delayed-cancel are invalid here, and dedup-id is renamed to
+     * origin-dedup-id. */
     int (*publish)(const struct avocet_host *host,
                    const struct avocet_message *message);
 
@@ -382,7 +384,9 @@ struct avocet_plugin {
      * implements costs nothing. They cannot return AVOCET_LATER. */
 
     /* Called for a client's PUBLISH before authorization, which applies to the
-     * changed message. The topic is as the client sent it, without $delayed/.
+     * changed message. The topic is as the client sent it, without $dedup/KEY/
+     * and $delayed/. A hook can add dedup-id, job-ack or delayed-cancel, but
+     * removing one has no effect, and altering one refuses the message.
      * Return AVOCET_IGNORE to continue, or AVOCET_DENY to reject the message
      * (0x87). Under backpressure it can be called again for the same message
      * and must return the same result. It is called for wills and delayed
@@ -391,7 +395,9 @@ struct avocet_plugin {
     int (*publish)(void *state, const struct avocet_client *client,
                    const struct avocet_message *message,
                    const struct avocet_change *change);
-    /* Called exactly once for each message that was authorized and accepted. */
+    /* Called exactly once for each message that was authorized and accepted.
+     * That is before its commit, so it may yet turn out to be a duplicate, or
+     * be refused for a condition or a limit. */
     void (*published)(void *state, const struct avocet_client *client,
                       const struct avocet_message *message);
     /* Called for each filter of a SUBSCRIBE, or of an UNSUBSCRIBE (`remove` is

@@ -10,6 +10,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#define CERTIFIED_CONNECTION_S 60L
+
 static bool has_certificates(const char *path)
 {
     X509_STORE *store = X509_STORE_new();
@@ -98,9 +100,16 @@ void endpoint_apply(const struct endpoint_options *o, void *curl)
         curl_easy_setopt(curl, CURLOPT_CAINFO, o->cafile);
         /* libcurl would otherwise also trust its built-in CA directory. */
         curl_easy_setopt(curl, CURLOPT_CAPATH, NULL);
+        /* It would also ignore a change of the file for 24 hours. */
+        curl_easy_setopt(curl, CURLOPT_CA_CACHE_TIMEOUT, 0L);
     }
     if (o->certfile != NULL) {
         curl_easy_setopt(curl, CURLOPT_SSLCERT, o->certfile);
         curl_easy_setopt(curl, CURLOPT_SSLKEY, o->keyfile);
+        /* The certificate may be renewed. A resumed TLS session and an open
+         * connection would both keep the old one. */
+        curl_easy_setopt(curl, CURLOPT_SSL_SESSIONID_CACHE, 0L);
+        curl_easy_setopt(curl, CURLOPT_MAXLIFETIME_CONN,
+                         CERTIFIED_CONNECTION_S);
     }
 }

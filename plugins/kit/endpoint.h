@@ -20,7 +20,8 @@ int endpoint_check(const struct endpoint_options *o,
                    const struct avocet_host *host, const char *plugin,
                    char *error, size_t error_size);
 
-/* Configures a libcurl easy handle. */
+/* Configures a libcurl easy handle. Each new connection reads the certificate
+ * files again, and one with a client certificate is reused for a minute. */
 void endpoint_apply(const struct endpoint_options *o, void *curl);
 
 #endif

@@ -181,26 +181,33 @@ void postgresql_queue(struct postgresql_connection *connection, const char *sql)
                                                    NULL, NULL, NULL, 0));
 }
 
+static void start_pipeline(struct postgresql_connection *connection)
+{
+    connection->queued = 0;
+    connection->send_failed = false;
+    connection->rows_index = SIZE_MAX;
+    start_timer(connection);
+    connection->deadline_ms += connection->options.grace_ms;
+}
+
 void postgresql_begin(struct postgresql_connection *connection)
 {
     /* A commit must be on disk before its messages are acknowledged. The
      * time-outs free the server's process and locks if this client gives up or
-     * disappears. The settings are local, so that a pooler can share sessions.
-     */
+     * disappears; only lock_timeout applies during a commit. The settings are
+     * local, so that a pooler can share sessions. */
     char sql[400];
     unsigned timeout_ms = connection->options.timeout_ms;
     (void)snprintf(
         sql, sizeof sql,
         "SELECT set_config('statement_timeout', '%u', true),"
+        " set_config('lock_timeout', '%u', true),"
         " set_config('idle_in_transaction_session_timeout', '%u', true),"
         " CASE current_setting('synchronous_commit') WHEN 'off'"
         " THEN set_config('synchronous_commit', 'on', true) END",
-        timeout_ms, timeout_ms);
+        timeout_ms, timeout_ms, timeout_ms);
     assert(connection->pq != NULL);
-    connection->queued = 0;
-    connection->send_failed = false;
-    connection->rows_index = SIZE_MAX;
-    start_timer(connection);
+    start_pipeline(connection);
     postgresql_queue(connection, "BEGIN");
     postgresql_queue(connection, sql);
 }
@@ -325,6 +332,19 @@ void postgresql_reply_clear(struct postgresql_reply *reply)
     PQclear(reply->description);
     PQclear(reply->rows);
     *reply = (struct postgresql_reply){0};
+}
+
+int postgresql_sync(struct postgresql_connection *connection,
+                    struct postgresql_reply *reply, char *error)
+{
+    *reply = (struct postgresql_reply){0};
+    if (read_results(connection, reply, error) != 0) {
+        postgresql_reply_clear(reply);
+        postgresql_disconnect(connection);
+        return -1;
+    }
+    start_pipeline(connection);
+    return 0;
 }
 
 int postgresql_finish(struct postgresql_connection *connection, const char *end,

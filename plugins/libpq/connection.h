@@ -21,6 +21,9 @@ struct postgresql_options {
     const char *password;    /* may be NULL */
     const char *interrupted; /* the error after postgresql_interrupt() */
     unsigned timeout_ms;     /* for connecting, and for each pipeline */
+    /* A pipeline waits so much longer, to receive the server's own time-out,
+     * which names the command. */
+    unsigned grace_ms;
 };
 
 struct postgresql_row_limits {
@@ -75,6 +78,11 @@ void postgresql_count(struct postgresql_connection *connection, int sent);
  * reply has a failure, its rows may be incomplete. */
 void postgresql_want_rows(struct postgresql_connection *connection,
                           struct postgresql_row_limits limits);
+/* Waits for the results so far, and starts the transaction's next pipeline.
+ * After a failure, that must roll back to a savepoint, or end with ROLLBACK.
+ * Returns as postgresql_finish(). */
+int postgresql_sync(struct postgresql_connection *connection,
+                    struct postgresql_reply *reply, char *error);
 /* Ends the transaction with `end`, which is COMMIT or ROLLBACK, and waits for
  * all results. If a command fails, the transaction is rolled back, and the
  * function still returns 0. After -1 the connection is closed, the reply is

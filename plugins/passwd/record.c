@@ -371,7 +371,7 @@ int scram_hmac(uint8_t *out, struct bytes key, struct bytes text)
 static int scram_keys(struct bytes password, struct bytes salt,
                       uint32_t iterations, uint8_t *stored, uint8_t *server)
 {
-    uint8_t salted[SCRAM_KEY_SIZE];
+    uint8_t salted[SCRAM_KEY_SIZE] = {0};
     uint8_t client[SCRAM_KEY_SIZE];
     struct bytes key = bytes_of(salted, sizeof salted);
     int rc = scram_salt_password(salted, password, salt, iterations);

@@ -45,32 +45,46 @@ struct sink_message {
     size_t user_property_count;
 };
 
+/* An empty view is unknown. Both are UTF-8 without NUL. */
+struct sink_publisher {
+    struct bytes client_id, username;
+};
+
+/* New fields go to the end, so that older destinations can read it. */
 struct sink_batch {
     const struct sink_message *messages;
     size_t count; /* 1 to SINK_BATCH_MAX */
     /* Messages with the same topic must first arrive in the batch's order. If
-     * one of them gets SINK_RETRY, so do all later ones with that topic. */
+     * one of them gets SINK_RETRY or SINK_FAILED, all later ones with that
+     * topic get SINK_RETRY. For presence events, the client id takes the place
+     * of the topic. */
     bool ordered;
+    const struct sink_publisher *publishers; /* one for each message, or NULL */
 };
 
 enum sink_outcome {
-    /* The destination is unavailable or misconfigured, or the outcome is
-     * unknown. This is not the message's fault and uses up no attempt. */
+    /* The message was not attempted, the destination is unavailable or
+     * misconfigured, or the outcome is unknown. */
     SINK_RETRY,
     SINK_DELIVERED, /* the destination has confirmed the message */
     SINK_REJECTED,  /* the destination will never accept this message */
+    /* The attempt has failed, and this message may be the cause. The broker
+     * retries it apart from the others. A destination that cannot tell reports
+     * SINK_RETRY, and the broker finds the message with smaller batches. */
+    SINK_FAILED,
 };
 
 struct sink_result {
     /* One for each message. The caller provides the array. */
     enum sink_outcome *outcomes;
-    /* Likewise, or NULL. A message with SINK_REJECTED gets its cause. */
+    /* Likewise, or NULL. A message with SINK_REJECTED or SINK_FAILED gets its
+     * cause. */
     char (*reject_errors)[SINK_ERROR_SIZE];
     /* The destination asks for this pause before the next batch. 0: no request.
      * At most SINK_RETRY_AFTER_MAX_MS. */
     uint32_t retry_after_ms;
-    /* The cause of the first SINK_RETRY and of the first SINK_REJECTED. Empty
-     * if no message has that outcome. */
+    /* The cause of the first SINK_RETRY or SINK_FAILED, and of the first
+     * SINK_REJECTED. Empty if no message has that outcome. */
     char retry_error[SINK_ERROR_SIZE];
     char reject_error[SINK_ERROR_SIZE];
 };
@@ -104,7 +118,9 @@ struct sink_destination {
      * reconnect after a failure. Returns NULL with an error if the settings are
      * invalid or a file that they name is unusable. `name` is the sink's. */
     void *(*open)(const char *name, const json_t *settings, char *error);
-    /* Sets every field of `result` and every outcome. */
+    /* Sets every field of `result` and every outcome. It attempts the messages
+     * in the batch's order. After a failure it may leave the rest unattempted,
+     * and does so once it has run for half of "timeout_s". */
     void (*deliver)(void *instance, const struct sink_batch *batch,
                     struct sink_result *result);
     /* Checks the address, the credentials and the table or topic, and stores

@@ -56,6 +56,14 @@ class MonitoringTest(ApiCase):
         subprocess.run(["promtool", "check", "rules", MONITORING / "avocet-alerts.yml"],
                        check=True, capture_output=True, timeout=30)
 
+    def test_the_shipped_alerts_and_panels_name_existing_group_metrics(self):
+        self.call(200, "PUT", "/shared_groups/%24queue%2Fshipped", {"declared": True})
+        exported = set(re.findall(r"^# TYPE (\S+)", self.get("/prometheus/stats"), re.M))
+        for name in ("avocet-alerts.yml", "grafana.json"):
+            used = set(re.findall(r"avocet_shared_group_\w+", (MONITORING / name).read_text()))
+            self.assertIn("avocet_shared_group_paused", used)
+            self.assertEqual(used - exported, set(), name)
+
 
 class BackendTest(unittest.TestCase):
     def test_an_unavailable_authentication_backend_raises_an_alarm(self):

@@ -1,13 +1,17 @@
 """Time-outs by name over HTTP."""
 import base64
+import time
 import unittest
 
 import system_modules  # noqa: F401
 import mqtt
 from api_case import ApiCase, send
+from ctl import ctl
+from harness import wait_until
 
 NAMES = "/mqtt/delayed/names/"
 LATER = {"topic": "orders/timeout", "payload": "42", "qos": 1, "delay_s": 3600}
+TWO_YEARS = 63072000  # seconds; as a UNIX time, it is in 1972
 
 
 class TimeoutTest(ApiCase):
@@ -71,6 +75,70 @@ class TimeoutTest(ApiCase):
             self.refused(text, "PUT", NAMES + "bad", dict(LATER, **fields))
         self.refused("invalid name", "PUT", NAMES + "a%2Fb", LATER)
         self.call(404, "GET", NAMES + "bad")
+
+    def test_a_named_time_out_waits_for_a_consumer_by_default(self):
+        group = "/shared_groups/%24queue%2Fwaits"
+        self.call(200, "PUT", group, {"declared": True})
+        message = {"topic": "waits", "payload": "x"}
+        self.call(200, "PUT", NAMES + "w0", dict(message, delay_s="10ms", qos=0))
+        self.call(200, "PUT", NAMES + "w1", dict(message, delay_s="10ms"))
+        self.call(200, "POST", "/publish", dict(message, topic="$delayed/10ms;id=w2/waits"))
+        self.call(200, "POST", "/publish/bulk", [dict(
+            message, topic="$delayed/10ms/waits",
+            properties={"user_properties": {"delayed-id": "w3"}})])
+        ctl(self.node, "publish", "$delayed/10ms;id=w4/waits", "x")
+        ctl(self.node, "timeouts", "set", "w5", "waits", "x", "now", "--qos", "0")
+        ctl(self.node, "timeouts", "set", "w6", "waits", "x", "now")
+        wait_until(lambda: not self.get("/mqtt/delayed/messages?topic=waits")["data"], 10,
+                   "all have fired")
+        self.assertEqual(self.get(group)["depth"], 5)
+
+    def test_an_identical_put_changes_nothing(self):
+        yesterday = int(time.time()) - 86400
+        for schedule in ({"cron": "0 0 29 2 *", "timezone": "Europe/Berlin"},
+                         {"due_at": yesterday + 2 * 86400},
+                         {"due_at": yesterday, "every_s": "7d", "times": 3}):
+            with self.subTest(schedule):
+                body = dict(schedule, topic="same", payload="x")
+                self.call(200, "PUT", NAMES + "same", body)
+                wait_until(lambda: self.get(NAMES + "same")["delayed_remaining"] > 0, 10,
+                           "a start in the past has fired")
+                before = self.get(NAMES + "same")
+                after = self.call(200, "PUT", NAMES + "same", body).body
+                for field in ("msgid", "publish_at", "due_at", "delayed_times"):
+                    self.assertEqual(after[field], before[field], field)
+
+    def test_a_time_more_than_a_year_ago_is_refused(self):
+        cause = "more than a year"
+        long_ago = int(time.time()) - TWO_YEARS
+        reader = self.subscriber("old")
+        publisher = mqtt.Client(self.node.mqtt, version=5)
+        for delay in (TWO_YEARS, f"{TWO_YEARS};every=60", long_ago):
+            topic = f"$delayed/{delay}/old"
+            answer = publisher.publish(topic, "x", 1)
+            self.assertEqual(answer.reason, 0x90)
+            self.assertIn(cause.encode(), answer.body)
+            self.refused(cause, "POST", "/publish", {"topic": topic, "payload": "x"})
+        mqtt.Client(self.node.mqtt, "v311").publish(f"$delayed/{TWO_YEARS}/old", "x", 1)
+        self.assertRegex(self.node.tail(), f'delayed message refused .*{cause}.*client="v311"')
+        self.refused(cause, "PUT", NAMES + "old",
+                     {"topic": "old", "payload": "x", "due_at": long_ago})
+        row = self.call(200, "PUT", NAMES + "old", dict(LATER, topic="old")).body
+        self.refused(cause, "PUT", f"/mqtt/delayed/messages/{row['node']}/{row['msgid']}",
+                     {"expected_at": long_ago})
+        for words in (("timeouts", "set", "old", "old", "x"), ("delayed", "move", row["msgid"])):
+            self.assertIn(cause, ctl(self.node, *words, str(long_ago), code=2).stderr)
+        self.assertIsNone(reader.message(timeout=0.3))
+
+    def test_other_times_in_the_past_are_accepted(self):
+        reader = self.subscriber("past")
+        publisher = mqtt.Client(self.node.mqtt, version=5)
+        now = int(time.time())
+        for delay in (now - 360 * 86400, f"{now - TWO_YEARS};id=anchored;every=86400"):
+            self.assertEqual(publisher.publish(f"$delayed/{delay}/past", "x", 1).reason, 0)
+            self.assertEqual(reader.message().payload, b"x")
+        cancel = publisher.publish(f"$delayed/{TWO_YEARS};id=anchored/past", "", 1)
+        self.assertEqual(cancel.reason, 0)
 
 
 if __name__ == "__main__":

@@ -244,10 +244,8 @@ static inline void node_on_barrier(void *ctx, uint64_t cookie, bool ok)
 static inline void node_on_checkpoint_wanted(void *ctx)
 {
     struct node *n = ctx;
-    n->checkpoint_wanted = cluster_streaming(n->cluster);
-    if (!n->checkpoint_wanted) {
-        node_checkpoint(n);
-    }
+    /* Once a turn: the core asks after every entry while the log is long. */
+    n->checkpoint_wanted = true;
 }
 
 static inline void node_on_install(void *ctx, const char *staging,
@@ -381,6 +379,7 @@ static inline bool node_before_sleep(void *ctx)
     if (n->checkpoint_wanted && !cluster_streaming(n->cluster)) {
         n->checkpoint_wanted = false;
         node_checkpoint(n);
+        busy = true;
     }
     struct cluster_status status;
     cluster_status(n->cluster, &status);

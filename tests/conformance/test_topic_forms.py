@@ -8,7 +8,10 @@ import support
 from support_v3 import Case
 from wire import *  # noqa: F403
 
-setUpModule, tearDownModule = support.broker_of_module()
+# Members acknowledge only when a test collects their shares. With the adaptive
+# window of two jobs, the message that ends a test would overtake the others.
+setUpModule, tearDownModule = support.broker_of_module(
+    "max_inflight_messages 20")
 
 VERSIONS = (3, 4, 5)
 TOPIC_NAME_INVALID, FILTER_INVALID, NOT_AUTHORIZED = 0x90, 0x8F, 0x87

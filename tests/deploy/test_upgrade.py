@@ -64,6 +64,29 @@ class UpgradeTest(stored_state.Checks):
         absent.disconnect()
         self.extend_backlog(first, SESSION_BACKLOG)
 
+    def assert_job_control_is_refused(self, node):
+        path = "/api/v5/shared_groups/%24queue%2Fearly"
+        status, group = node.api(path, "PUT", {"max_deliveries": 3})
+        self.assertEqual(status, 200, group)
+        # A program may send back the policy that it has read, with its new fields.
+        status, again = node.api(path, "PUT", group["policy"])
+        self.assertEqual((status, again.get("policy")), (200, group["policy"]), again)
+        for route, method, body in (("", "PUT", {"prefetch": 1}), ("/pause", "POST", None),
+                                    ("/resume", "POST", None), ("/retry", "POST", None),
+                                    ("/messages/1", "DELETE", None)):
+            status, refusal = node.api(path + route, method, body)
+            self.assertEqual(status, 409, refusal)
+            self.assertIn("needs cluster feature level 3", refusal["message"])
+        self.assertEqual(node.api(path, "DELETE")[0], 204)
+
+    def assert_new_sink_settings_are_refused(self, node):
+        for settings in ({"where": ["qos > 0"]}, {"batch_format": "array"},
+                         {"url": "http://127.0.0.1/${clientid}"}):
+            status, refusal = node.api("/api/v5/sinks/early", "PUT", {
+                "type": "http", "filter": "unused", "url": "http://127.0.0.1/", **settings})
+            self.assertEqual(status, 409, refusal)
+            self.assertIn("needs cluster feature level 3", refusal["message"])
+
     def extend_backlog(self, node, count):
         publisher = mqtt.Client(node.mqtt, "backlog", version=5)
         messages = backlog(self.published, count)
@@ -118,6 +141,8 @@ class UpgradeTest(stored_state.Checks):
             stored_state.publish_all(node, "live", exported[-stored_state.QUEUED:])
             time.sleep(0.5)
         self.assertEqual(level(first), OLD_LEVEL)
+        if OLD_LEVEL >= 2:  # the leader decides; an old one refuses them as unknown
+            self.assert_new_sink_settings_are_refused(first)
         self.make_leader(third)
         if OLD_LEVEL < 2:
             status, refusal = first.api("/api/v5/sinks/early", "PUT", {
@@ -126,6 +151,7 @@ class UpgradeTest(stored_state.Checks):
             self.assertIn("needs cluster feature level 2", refusal["message"])
             # An old node could not decode a cron schedule.
             self.assertEqual(schedule_cron(first), (QUOTA_EXCEEDED, False))
+        self.assert_job_control_is_refused(first)
 
         self.install(NEW, third)
         for node in self.cluster.nodes:

@@ -7,6 +7,7 @@
 #include "admin/http/monitoring/traces.h"
 #include "admin/http/operations/listener_spec.h"
 #include "admin/http/routes.h"
+#include "broker/mqtt/share_edit.h"
 #include "broker/mqtt/topic.h"
 
 #include <assert.h>
@@ -70,8 +71,30 @@ static void check_message(const json_t *body)
         const struct message_parts *said = &m.command.publish.message;
         assert(topic_name_valid(said->topic));
         assert(said->qos <= 2 && said->payload.len <= limits.message_size_max);
+        assert(step_is_empty(&m.step.request) ||
+               (said->qos > 0 && m.step.request.job == 0));
     }
     api_message_close(&m);
+}
+
+/* Any text may be an edit or a stored policy. A pause keeps a policy valid. */
+static void check_edits(struct bytes words)
+{
+    char error[256];
+    struct buf stored = {0};
+    struct buf paused = {0};
+    const struct bytes pause = bytes_str(SHARE_EDIT_PAUSE);
+    (void)share_edit_apply(&paused, words, words, false);
+    (void)share_edit_apply(&paused, pause, words, false);
+    buf_clear(&paused);
+    if (share_setting_value(&stored, bytes_str("$share"), words, error) == 0) {
+        struct share_policy policy = share_policy_default();
+        assert(share_edit_apply(&paused, pause, buf_bytes(&stored), false));
+        assert(share_policy_apply(&policy, buf_bytes(&paused), error) == 0);
+        assert(policy.paused);
+    }
+    buf_close(&paused);
+    buf_close(&stored);
 }
 
 /* A policy that is taken is shown as what it is. */
@@ -94,6 +117,7 @@ static void check_policy(const json_t *body)
         buf_close(&again);
         json_decref(shown);
     }
+    check_edits(buf_bytes(&words));
     buf_close(&words);
 }
 
@@ -131,6 +155,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         }
         body = bytes_of(data + line, size - line);
     }
+    check_edits(body);
     if (json_count(body) > 1000) {
         return 0;
     }

@@ -1,6 +1,7 @@
 /* Property lists. The first byte chooses the place and (bit 7) the sender, the
  * rest is a list with its length. */
 #include "broker/mqtt/packet.h"
+#include "broker/mqtt/step.h"
 
 #include <assert.h>
 
@@ -22,6 +23,24 @@ static void rebuild(struct buf *out, struct bytes raw)
     assert(reader_done(&r));
 }
 
+/* Subscribers get the key and no condition, and a relay asks for nothing. */
+static void check_step(struct bytes raw)
+{
+    struct step step = {0};
+    struct buf out = {0};
+    if (step_parse_properties(&step, raw) == STEP_OK) {
+        struct step again = {0};
+        step_put_forwarded(&out, &step, raw);
+        assert(step_parse_properties(&again, buf_bytes(&out)) == STEP_OK);
+        assert(bytes_equal(again.key, step.key));
+        assert(again.job == 0 && again.cancel.len == 0);
+    }
+    buf_clear(&out);
+    assert(!step_put_relayed(&out, raw) ||
+           !step_is_requested(bytes_str("t"), buf_bytes(&out)));
+    buf_close(&out);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (size < 1) {
@@ -37,6 +56,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         rebuild(&out, p.raw);
         assert(bytes_equal(buf_bytes(&out), p.raw));
         buf_close(&out);
+        check_step(p.raw);
     }
     assert(rc == 0 || rc == -REASON_MALFORMED_PACKET ||
            rc == -REASON_PROTOCOL_ERROR || rc == -REASON_TOPIC_ALIAS_INVALID);

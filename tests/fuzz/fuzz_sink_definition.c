@@ -42,6 +42,15 @@ static void check_round_trip(struct bytes value)
     assert(sink_definition_load(&before, record.options, error) == 0);
     assert(sink_definition_load(&after, next.options, error) == 0);
     assert(json_equal(before.settings, after.settings));
+    assert(before.secret_files == NULL ||
+           json_equal(before.secret_files, after.secret_files));
+    const char *setting = NULL;
+    json_t *file = NULL;
+    json_object_foreach(after.secret_files, setting, file)
+    {
+        const char *name = json_string_value(file);
+        assert(name[0] != '/' && name[0] != '.' && strstr(name, "/.") == NULL);
+    }
     sink_definition_close(&after);
     sink_definition_close(&before);
     json_decref(shown);

@@ -1,5 +1,6 @@
 /* The settings and templates of sinks. The input's first line is a JSON object.
- * The rest is a message's topic, payload and user property. */
+ * The rest is a message's topic, payload and user property, and the response
+ * of an OAuth 2 token server. */
 #include "base/mem.h"
 #include "base/text.h"
 #include "broker/mqtt/topic.h"
@@ -41,9 +42,11 @@ static void check_request(const struct http_settings *settings,
 {
     char error[SINK_ERROR_SIZE];
     struct http_request request = {0};
-    if (http_request_init(&request, settings, message, 1, false, error) != 0) {
+    struct sink_values values = {.message = message};
+    if (http_request_init(&request, settings, &values, false, error) != 0) {
         check_error(error);
     } else {
+        http_request_finish(&request, settings, 1);
         const char *url = (const char *)request.url.data;
         const char *host = strstr(settings->url, "://") + 3;
         size_t fixed = (size_t)(host - settings->url) + strcspn(host, "/?");
@@ -55,6 +58,7 @@ static void check_request(const struct http_settings *settings,
         }
     }
     http_request_close(&request);
+    sink_values_close(&values);
 }
 
 static void check_settings(const json_t *json,
@@ -92,13 +96,29 @@ static void check_template(const char *text, const struct sink_message *message)
     }
     for (int encoding = 0; encoding <= SINK_ENCODE_DOTS; encoding++) {
         struct buf out = {0};
-        bool complete = sink_template_expand(&out, text, message,
+        struct sink_values values = {.message = message};
+        bool complete = sink_template_expand(&out, text, &values,
                                              (enum sink_encoding)encoding, "x");
         assert(complete);
         assert(sink_template_has_placeholder(text) ||
                bytes_equal_str(buf_bytes(&out), text));
+        sink_values_close(&values);
         buf_close(&out);
     }
+}
+
+/* No token can add a header. */
+static void check_token_response(struct bytes body, long status)
+{
+    static struct oauth2_token token;
+    char error[SINK_ERROR_SIZE];
+    if (oauth2_response_parse(&token, status, body, error) != 0) {
+        check_error(error);
+        return;
+    }
+    assert(status == 200 && token.text[0] != '\0');
+    assert(strpbrk(token.text, " \r\n") == NULL);
+    assert(token.lifetime_s > 0 && token.lifetime_s <= OAUTH2_LIFETIME_MAX_S);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -121,6 +141,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     json_t *json = json_loads(line, JSON_ALLOW_NUL, NULL);
     check_template(line, &message);
     check_settings(json, &message);
+    check_token_response(rest, 200);
+    check_token_response(rest, 400);
     json_decref(json);
     mem_free(line);
     return 0;

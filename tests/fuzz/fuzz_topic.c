@@ -5,6 +5,7 @@
 #include "broker/filter/index.h"
 #include "broker/mqtt/packet.h"
 #include "broker/mqtt/schedule.h"
+#include "broker/mqtt/step.h"
 
 #include <assert.h>
 
@@ -37,6 +38,14 @@ static void check_parsers(struct bytes line)
         assert(p.kind == TOPIC_DELAYED || p.topic.len == line.len);
         assert(p.id.len <= SCHEDULE_ID_MAX && p.id.len < line.len);
         assert(p.every_s > 0 || (p.times == 0 && p.until_ms == 0));
+    }
+    struct step step = {0};
+    struct bytes rest = line;
+    if (step_parse_topic(&step, &rest) == STEP_OK) {
+        assert(step.key.len <= STEP_KEY_MAX);
+        assert((step.key.len == 0) == (rest.len == line.len));
+        assert(!name || topic_name_valid(rest));
+        assert(!step_is_requested(rest, (struct bytes){0}));
     }
 }
 

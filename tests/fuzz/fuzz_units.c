@@ -1,10 +1,14 @@
-/* Sizes, durations and times: the input goes to each parser. An error message
- * is safe to display, and a value survives formatting and parsing again. */
+/* Sizes, durations, times and job ids: the input goes to each parser. An error
+ * message is safe to display, and a value survives formatting and parsing
+ * again. */
 #include "base/clock.h"
 #include "base/text.h"
 #include "base/units.h"
+#include "broker/session/flow/job_clock.h"
 
 #include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
 
 #define NOW_MS UINT64_C(1800000000000)
 
@@ -22,8 +26,23 @@ static bool accepted(int rc, const char *error)
     return rc == 0;
 }
 
+static void check_job_id(struct bytes text)
+{
+    uint64_t id = 0;
+    if (!job_clock_parse_id(text, &id)) {
+        return;
+    }
+    while (text.len > 0 && text.p[0] == '0') {
+        text = bytes_of(text.p + 1, text.len - 1);
+    }
+    char again[24];
+    (void)snprintf(again, sizeof again, "%" PRIu64, id);
+    assert(id == 0 ? text.len == 0 : bytes_equal_str(text, again));
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
+    check_job_id(bytes_of(data, size));
     struct bytes text = bytes_of(data, size);
     char error[UNITS_ERROR_SIZE];
     char out[UNITS_TEXT_SIZE];

@@ -2,6 +2,8 @@
 #include "tests/fuzz/scene.h"
 
 #include "base/error.h"
+#include "broker/state/commands/sink_hold.h"
+#include "broker/state/ground/groups/waiting.h"
 #include "broker/state/model/backlog.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/sinks.h"
@@ -24,7 +26,8 @@ static const char *const settings[] = {
     SHARE_SETTING,      SHARE_SETTING "/g", SHARE_SETTING "/g/t",
     "delayed_max",      "retained_max",     "retained_bytes_max",
     "shared_queue_max", "clients_max",      "queue_head_max",
-    "queue_memory_max", "queue_disk_max",   "backlog_bytes_max"};
+    "queue_memory_max", "queue_disk_max",   "backlog_bytes_max",
+    "dedup_max",        "dedup_window"};
 static const char *const values[] = {
     "",
     "ack_timeout_s=2 dead_letter=dead max_deliveries=2",
@@ -34,7 +37,10 @@ static const char *const values[] = {
     "ordered=true strategy=hash_clientid",
     "max_messages=1 overflow=drop_oldest strategy=local",
     "max_bytes=9 overflow=drop_newest strategy=least_inflight",
-    "2"};
+    "2",
+    "declared=true on_reject=retry retry_min_s=2 rate_messages=2",
+    "declared=true max_age_s=2 on_max_age=dead_letter paused=true",
+    "max_inflight=1 on_reject=retry ordered=true strategy=hash_topic"};
 
 /* What a step is about. */
 struct cue {
@@ -112,8 +118,66 @@ static void note_oldest_entry(void *ctx, const struct row *row)
     }
 }
 
+/* The session's first membership; NULL if it has none. */
+static const struct group_member *member_of(const struct machine *m,
+                                            const struct cue *c)
+{
+    const struct session *s = session_by_id(m, c->session.id);
+    return s == NULL || list_empty(&s->memberships)
+               ? NULL
+               : container_of(s->memberships.next, struct group_member,
+                              session_link);
+}
+
+static struct command_ack report_of(const struct machine *m, struct cue *c)
+{
+    const struct group_member *gm = member_of(m, c);
+    struct command_report report = {.kind = (enum report_kind)(c->how & 3u),
+                                    .session = c->session.id,
+                                    .conn = c->session.conn,
+                                    .serial = m->at.index - (c->how >> 6),
+                                    .window = c->which & 3u,
+                                    .limit = c->which & 7u,
+                                    .allowance = c->which,
+                                    .stalled = bit(c, 4),
+                                    .excused = bit(c, 4)};
+    if (gm != NULL && !bit(c, 5)) {
+        report.member = gm->row.key;
+        report.epoch = gm->returns + 1;
+    }
+    if (gm != NULL && gm->assigned > 0) {
+        const struct group_entry *e =
+            container_of(gm->entries.next, struct group_entry, link);
+        report.job = e->row.key;
+        report.number = e->number - (c->how >> 6);
+    }
+    command_report_put(&c->list, &report);
+    return (struct command_ack){.ranges = buf_bytes(&c->list), .count = 1};
+}
+
+static struct command_closed closed_of(const struct machine *m, struct cue *c)
+{
+    const struct group_member *gm = member_of(m, c);
+    if (gm != NULL && bit(c, 4)) {
+        const struct command_sent sent = {gm->row.key,
+                                          gm->last_number - (c->how >> 6)};
+        command_sent_put(&c->list, &sent);
+    }
+    return (struct command_closed){.session = c->session.id,
+                                   .conn = c->session.conn,
+                                   .discard_will = bit(c, 0),
+                                   .expiry_set = bit(c, 1),
+                                   .unsent_from = c->which,
+                                   .excused = bit(c, 2),
+                                   .sent_known = bit(c, 3),
+                                   .sent = buf_bytes(&c->list)};
+}
+
 static struct command_ack ack_of(struct machine *m, struct cue *c)
 {
+    if (bit(c, 2) && bit(c, 3)) {
+        return report_of(m, c);
+    }
     struct command_ack_range r = {.kind = (enum command_ack_kind)(
                                       (c->how & 15u) % (COMMAND_ACK_LAST + 1)),
                                   .session = c->session.id,
@@ -160,6 +224,47 @@ static struct command_letters letters_of(struct machine *m, struct cue *c)
                                     buf_bytes(&c->list)};
 }
 
+/* The oldest job in memory, or an id near the newest, which may be on disk. */
+static struct command_jobs jobs_of(struct machine *m, const struct cue *c)
+{
+    struct command_jobs jobs = {
+        .group = PICK(filters, c->which),
+        .action = (enum command_jobs_action)(c->how % COMMAND_JOBS_ACTIONS),
+        .id = m->last_id - (c->how >> 5)};
+    if (bit(c, 4)) {
+        groups_rows(machine_groups(m), note_oldest_entry, &jobs.id);
+    }
+    return jobs;
+}
+
+static struct command_shelve_blocked shelve_blocked_of(struct machine *m,
+                                                       const struct cue *c)
+{
+    struct command_shelve_blocked shelve = {.group = PICK(filters, c->which)};
+    const struct group *g = groups_named(machine_groups(m), shelve.group);
+    const struct group_entry *e = g != NULL ? ordered_last(&g->waiting) : NULL;
+    if (e != NULL) {
+        shelve.key = groups_message_key(g, e->body->message, e->publisher);
+    }
+    return shelve;
+}
+
+/* Its job is the oldest one in memory, or has an id near the newest. */
+static struct command_publish step_of(struct machine *m, const struct cue *c)
+{
+    struct command_publish p = publish_of(c);
+    p.message.qos = p.message.qos > 0 ? p.message.qos : 1;
+    if ((c->which & 4) != 0) {
+        p.step.job = jobs_of(m, c).id;
+    }
+    if (p.step.job == 0 || (c->which & 8) != 0) {
+        p.step.digest.high = 1 + c->how % 5;
+        p.step.cancel = bytes_str((c->which & 16) != 0 ? "name" : "");
+        p.step.subscribed = (c->which & 32) != 0;
+    }
+    return p;
+}
+
 static bool list_entry(void *list, const struct group_entry *e)
 {
     buf_add_uvarint(list, e->row.key);
@@ -171,8 +276,9 @@ static void sink_step(struct machine *m, struct cue *c, struct command *out)
 {
     const struct group *g = sink_group(m, bytes_str("s"));
     if (g == NULL) {
+        const char *filter = bit(c, 2) ? "$events/#" : "#";
         sink_record_encode(&c->list,
-                           &(struct sink_record){.filter = bytes_str("#")});
+                           &(struct sink_record){.filter = bytes_str(filter)});
     }
     if (g == NULL || bit(c, 1)) {
         out->type = COMMAND_SETTING;
@@ -182,8 +288,24 @@ static void sink_step(struct machine *m, struct cue *c, struct command *out)
     }
     sink_entries(g, 0, list_entry, &c->list);
     out->sink = (struct command_sink){.error = c->client};
-    *(bit(c, 0) ? &out->sink.rejected : &out->sink.delivered) =
-        buf_bytes(&c->list);
+    *(bit(c, 0)   ? &out->sink.rejected
+      : bit(c, 2) ? &out->sink.filtered
+                  : &out->sink.delivered) = buf_bytes(&c->list);
+}
+
+/* Moves the sink's first entry, or those that follow it, to a side lane. */
+static struct command_sink_hold sink_hold_of(struct machine *m, struct cue *c)
+{
+    const struct group *g = sink_group(m, bytes_str("s"));
+    const struct group_entry *e =
+        g != NULL ? ordered_at(&g->waiting, ordered_first()) : NULL;
+    uint64_t id = e != NULL ? e->row.key : c->which;
+    if (bit(c, 0)) {
+        buf_add_uvarint(&c->list, id);
+        return (struct command_sink_hold){.blockers = buf_bytes(&c->list)};
+    }
+    sink_retry_encode(&c->list, &(struct sink_retry){id, c->how * 10U, c->how});
+    return (struct command_sink_hold){.retries = buf_bytes(&c->list)};
 }
 
 static void command_fill(struct machine *m, struct cue *c, struct command *out)
@@ -195,11 +317,7 @@ static void command_fill(struct machine *m, struct cue *c, struct command *out)
         out->open = open_of(c);
         break;
     case COMMAND_CLOSED:
-        out->closed = (struct command_closed){.session = s->id,
-                                              .conn = s->conn,
-                                              .discard_will = bit(c, 0),
-                                              .expiry_set = bit(c, 1),
-                                              .unsent_from = c->which};
+        out->closed = closed_of(m, c);
         break;
     case COMMAND_SUBSCRIBE:
         out->subscribe = subscribe_of(c);
@@ -275,6 +393,9 @@ static void command_fill(struct machine *m, struct cue *c, struct command *out)
     case COMMAND_SINK:
         sink_step(m, c, out);
         break;
+    case COMMAND_SINK_HOLD:
+        out->sink_hold = sink_hold_of(m, c);
+        break;
     case COMMAND_REVOKE:
         out->revoke = (struct command_revoke){
             .api = bit(c, 0),
@@ -283,6 +404,15 @@ static void command_fill(struct machine *m, struct cue *c, struct command *out)
         break;
     case COMMAND_FANOUT:
         out->fanout_max = c->how;
+        break;
+    case COMMAND_JOBS:
+        out->jobs = jobs_of(m, c);
+        break;
+    case COMMAND_SHELVE_BLOCKED:
+        out->shelve_blocked = shelve_blocked_of(m, c);
+        break;
+    case COMMAND_STEP:
+        out->publish = step_of(m, c);
         break;
     }
 }
@@ -370,6 +500,80 @@ static void add_fanout(struct machine *m, struct machine_at *at)
     buf_close(&batch);
 }
 
+/* Rows with the values of level 3: a numbered job, reported windows, a key. */
+static void add_jobs(struct machine *m, struct machine_at *at)
+{
+    static const struct scene_step steps[] = {
+        {COMMAND_ACK, 40, 0x0c}, /* a: PACE for its membership */
+        {COMMAND_ACK, 40, 0x2c}, /* and for its session */
+        {COMMAND_PASS, 4, 0x01}, /* a job for $share/g/t */
+        {COMMAND_PASS, 4, 0x01},
+        {COMMAND_STEP, 12, 0x01}, /* a deduplication key */
+    };
+    struct buf batch = {0};
+    for (size_t i = 0; i < COUNT(steps); i++) {
+        buf_clear(&batch);
+        at->node = scene_command(m, steps[i], &batch);
+        at->index++;
+        int n = machine_apply(m, at, buf_bytes(&batch), NULL, 0);
+        assert(n == 1);
+    }
+    buf_close(&batch);
+    const struct session *a = session_by_name(m, bytes_str("a"));
+    assert(a->durable->queue.pace_serial != 0 && a->durable->queue.outside > 0);
+}
+
+static void apply_all(struct machine *m, struct machine_at *at,
+                      const struct command *commands, size_t count)
+{
+    struct buf batch = {0};
+    for (size_t i = 0; i < count; i++) {
+        command_encode(&batch, &commands[i]);
+    }
+    at->index++;
+    int n = machine_apply(m, at, buf_bytes(&batch), NULL, 0);
+    assert(n == (int)count);
+    buf_close(&batch);
+}
+
+/* An ordered group with three jobs of one key in its head. */
+static void add_hot_key(struct machine *m, struct machine_at *at)
+{
+    const struct command job = {
+        .type = COMMAND_PUBLISH,
+        .publish = {.expiry_s = 9,
+                    .message = {.topic = bytes_str("key"), .qos = 1}}};
+    const struct command fill[] = {
+        {.type = COMMAND_SETTING,
+         .setting = {bytes_str("queue_head_max"), bytes_str("3")}},
+        {.type = COMMAND_SETTING,
+         .setting = {bytes_str(SHARE_SETTING "/k/key"),
+                     bytes_str("declared=true ordered=true "
+                               "strategy=hash_topic")}},
+        job,
+        job,
+        job,
+        {.type = COMMAND_SETTING,
+         .setting = {bytes_str("queue_head_max"), bytes_str("1")}}};
+    apply_all(m, at, fill, COUNT(fill));
+}
+
+/* At level 3, that key gets a lane, in which a search is pending. */
+static void add_side_lane(struct machine *m, struct machine_at *at)
+{
+    const struct bytes name = bytes_str("$share/k/key");
+    const struct group *g = groups_named(machine_groups(m), name);
+    const struct group_entry *last = ordered_last(&g->waiting);
+    const struct command move[] = {
+        {.type = COMMAND_SHELVE_BLOCKED,
+         .shelve_blocked = {name, groups_message_key(g, last->body->message,
+                                                     last->publisher)}},
+        {.type = COMMAND_JOBS,
+         .jobs = {name, COMMAND_JOBS_DELETE, last->row.key}}};
+    apply_all(m, at, move, COUNT(move));
+    assert(g->sides != NULL && g->sides->request_count == 1);
+}
+
 struct machine *scene_create(struct machine_at *at)
 {
     static const struct scene_step past[] = {
@@ -405,7 +609,10 @@ struct machine *scene_create(struct machine_at *at)
     }
     buf_close(&batch);
     add_backlogs(m, at);
+    add_hot_key(m, at);
     add_fanout(m, at);
+    add_jobs(m, at);
+    add_side_lane(m, at);
     return m;
 }
 

@@ -62,6 +62,7 @@ struct sim_machine {
 extern const struct sim_machine sim_append;
 extern const struct sim_machine sim_mqtt;
 extern const struct sim_machine sim_progress;
+extern const struct sim_machine sim_jobs;
 
 enum { SIM_SCENARIO_SIZE = 64, SIM_PROPERTIES = 7 };
 /* Draws a scenario of sim_progress that has the words of `wish` (may be NULL)
@@ -108,6 +109,10 @@ struct sim_totals {
     uint64_t answered, past, delivered;
     uint64_t foreign; /* connections refused for another user's session */
     uint64_t revoked; /* repeating messages of deleted users */
+    uint64_t presence_events, presence_lost; /* checked; with node_down */
+    /* Of sim_jobs. */
+    uint64_t jobs, returns, time_outs, dead_letters;
+    uint64_t steps, late_steps, duplicates;
     uint64_t violations[SIM_PROPERTIES]; /* runs, by progress property */
 };
 extern struct sim_totals sim_totals;

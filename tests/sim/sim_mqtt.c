@@ -230,10 +230,12 @@ static void mqtt_step(void *m, struct rand *random, bool calm)
     struct mq_node *n = m;
     mq_clients_step(n, random, calm);
     mq_sink_write(n, random);
+    mq_presence_write(n, random);
     if (!calm || !cluster_is_leader(replica_cluster(n->replica))) {
         return;
     }
     mq_widen_heads(n);
+    mq_resume_group(n);
     if (mq_clients_idle(n->shared)) {
         probe(n);
     }
@@ -294,6 +296,7 @@ static void mqtt_verdict(const void *m)
         n->shared->checked = true;
         mq_clients_verdict(n->shared);
         mq_sink_verdict(n->shared);
+        mq_presence_verdict(n->shared);
     }
 }
 
@@ -305,6 +308,7 @@ static void mqtt_forget(void *shared)
     }
     mq_clients_close(s);
     mq_log_close(&s->log);
+    mq_presence_close(&s->presence);
     for (size_t i = 0; i < s->conn_n; i++) {
         struct mq_conn *c = s->conns[i];
         buf_close(&c->up);

@@ -9,6 +9,7 @@
  *   sim_mqtt_rights.c  who may publish late
  *   sim_mqtt_group.c   the durable group and its policies
  *   sim_mqtt_sink.c    a sink and its destination
+ *   sim_mqtt_presence.c a sink for presence events
  *   sim_mqtt_log.c     what the log promised: the reference, by log position
  *   sim_mqtt_delayed.c the same of delayed messages
  *
@@ -159,6 +160,7 @@ struct mq_owner {
 struct mq_place {
     struct mq_owner owner, pending;
     uint64_t attached; /* rises with each owner */
+    uint64_t attached_ms;
     uint64_t session;
     uint64_t ends_ms; /* of a session without an owner */
     uint64_t will_due_ms;
@@ -211,6 +213,22 @@ struct mq_group {
     uint64_t last[MQ_CLIENTS][MQ_TOPICS]; /* rank of what came last */
 };
 
+struct mq_event {
+    uint64_t id; /* of the message; 0 in the reference */
+    uint64_t connected_ms;
+    unsigned client;
+    bool connected, node_down;
+};
+
+struct mq_presence {
+    bool drawn, wanted; /* does this run have the sink? */
+    bool exists;        /* says the reference */
+    struct mq_events {
+        struct mq_event *v;
+        size_t count, cap;
+    } expected, received;
+};
+
 struct mq_shared {
     struct mq_message *messages; /* [0] is nobody */
     size_t message_n, message_cap;
@@ -219,6 +237,7 @@ struct mq_shared {
     struct mq_client clients[MQ_CLIENTS];
     struct mq_log log;
     struct mq_group group;
+    struct mq_presence presence;
     uint64_t clock;     /* counts what clients see and do */
     uint64_t left;      /* when a member of the transient group went last */
     struct u64map late; /* message by the id it is asked about with */
@@ -269,6 +288,8 @@ struct mq_packet {
     uint8_t reason, qos;
     bool dup, retain, present;
     uint16_t id;
+    uint32_t attempt; /* job-attempt; 0: none */
+    uint64_t job_id;  /* 0: none */
     uint64_t message; /* number */
 };
 bool mq_read(struct mq_conn *c, struct mq_packet *out);
@@ -290,6 +311,8 @@ const char *mq_listener(const struct mq_role *role);
 void mq_operate(struct mq_node *n, struct rand *random);
 /* After the faults: a head of one message costs three commits for each. */
 void mq_widen_heads(struct mq_node *n);
+/* Ends a pause of the group, so that it can come to rest. */
+void mq_resume_group(struct mq_node *n);
 /* The reference comes to a policy, to a message for the group. */
 void mq_group_setting(struct mq_shared *s, const struct command_setting *c);
 void mq_group_routed(struct mq_shared *s, struct mq_message *m);
@@ -310,6 +333,15 @@ void mq_sink_write(struct mq_node *n, struct rand *random);
 bool mq_sink_setting(struct mq_shared *s, const struct command_setting *c);
 void mq_sink_routed(const struct mq_shared *s, struct mq_message *m);
 void mq_sink_verdict(struct mq_shared *s);
+
+/* ---- sim_mqtt_presence.c: as for the other sink */
+void mq_presence_operate(struct mq_node *n, struct rand *random);
+void mq_presence_write(struct mq_node *n, struct rand *random);
+bool mq_presence_setting(struct mq_shared *s, const struct command_setting *c);
+/* The reference comes to a change of a session's owner. */
+void mq_presence_expect(struct mq_shared *s, struct mq_event event);
+void mq_presence_verdict(const struct mq_shared *s);
+void mq_presence_close(struct mq_presence *p);
 
 /* ---- sim_mqtt_client.c */
 void mq_clients_begin(struct mq_shared *s);

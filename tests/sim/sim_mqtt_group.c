@@ -29,15 +29,20 @@ static const char *const policies[] = {
     "ack_timeout_s=1 redeliver_qos2=true on_reject=retry",
     "strategy=sticky ack_timeout_s=1 max_deliveries=2",
     "strategy=hash_topic ordered=true ack_timeout_s=1 max_deliveries=2",
+    "rate_messages=200 max_inflight=4 ack_timeout_s=1",
+    "ack_timeout_s=1 retry_min_s=1 on_reject=retry",
+    "max_age_s=1 on_max_age=dead_letter",
+    "paused=true",
 };
 enum { POLICIES = sizeof policies / sizeof policies[0] };
 
 /* ---- the operator */
 
+static const char *const names[] = {SHARE_SETTING, SHARE_SETTING "/g",
+                                    SHARE_SETTING "/g/g/#"};
+
 static void set_policy(struct mq_node *n, uint64_t scope, uint64_t which)
 {
-    static const char *const names[] = {SHARE_SETTING, SHARE_SETTING "/g",
-                                        SHARE_SETTING "/g/g/#"};
     const struct command c = {.type = COMMAND_SETTING,
                               .setting = {.name = bytes_str(names[scope]),
                                           .value = bytes_str(policies[which])}};
@@ -76,6 +81,50 @@ void mq_widen_heads(struct mq_node *n)
     }
 }
 
+void mq_resume_group(struct mq_node *n)
+{
+    for (size_t scope = 0; scope < sizeof names / sizeof *names; scope++) {
+        struct bytes policy = machine_setting(replica_machine(n->replica),
+                                              bytes_str(names[scope]));
+        if (bytes_equal_str(policy, "paused=true")) {
+            set_policy(n, scope, 0);
+        }
+    }
+}
+
+static bool note_message_id(void *id, const struct lane_item *item)
+{
+    *(uint64_t *)id = item->record.id;
+    return true;
+}
+
+/* Retries or deletes a job, if possible one whose record is in a lane. */
+static void operate_jobs(struct mq_node *n, enum command_jobs_action action)
+{
+    struct machine *m = replica_machine(n->replica);
+    struct command c = {.type = COMMAND_JOBS,
+                        .jobs = {bytes_str("$share/g/g/#"), action, 0}};
+    const struct group *g = groups_named(machine_groups(m), c.jobs.group);
+    if (g == NULL || machine_level(m) < 3) {
+        return;
+    }
+    const struct group_entry *e =
+        ordered_last(g->deferred.count > 0 ? &g->deferred : &g->waiting);
+    c.jobs.id = e != NULL ? e->row.key : 0;
+    const struct lane *lane = group_next_lane(g, NULL);
+    if (lane != NULL) {
+        const struct lane_range range = {.lane = (uint32_t)lane->row.key,
+                                         .from = lane->back - 1,
+                                         .span = 1};
+        struct lane_read *read = lane_read_begin(machine_lanes(m));
+        uint32_t covered = 0;
+        (void)lane_read_walk(read, &range, note_message_id, &c.jobs.id,
+                             &covered);
+        lane_read_end(read);
+    }
+    mq_submit(n, &c);
+}
+
 static void operate_group(struct mq_node *n, struct rand *random)
 {
     struct mq_group *g = &n->shared->group;
@@ -85,8 +134,11 @@ static void operate_group(struct mq_node *n, struct rand *random)
         g->policy = rand_below(random, POLICIES + 3);
         set_policy(n, 0, g->policy < POLICIES ? g->policy : 0);
     }
-    if (rand_below(random, 300) == 0) {
+    uint64_t draw = rand_below(random, 300);
+    if (draw == 0) {
         set_heads(n, random);
+    } else if (draw <= COMMAND_JOBS_ACTIONS) {
+        operate_jobs(n, (enum command_jobs_action)(draw - 1));
     }
     if (g->policy < POLICIES) {
         return;
@@ -168,6 +220,7 @@ void mq_operate(struct mq_node *n, struct rand *random)
     operate_group(n, random);
     operate_import(n, random);
     mq_sink_operate(n, random);
+    mq_presence_operate(n, random);
 }
 
 /* ---- what the log says */
@@ -273,7 +326,7 @@ bool mq_group_rests(const struct mq_node *n)
     size_t cursor = 0;
     const struct group *g = NULL;
     while ((g = groups_next(gs, &cursor)) != NULL) {
-        if (g->entry_count > 0 || g->lane != NULL) {
+        if (g->entry_count > 0 || group_waiting(g) > 0) {
             return false;
         }
     }

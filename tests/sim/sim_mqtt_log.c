@@ -109,6 +109,11 @@ static void lost(struct mq_step *st, struct mq_place *p)
         w->will = w->will == MQ_WILL_SET ? MQ_WILL_DUE : w->will;
     }
     if (p->owner.token != 0) {
+        mq_presence_expect(
+            st->shared,
+            (struct mq_event){.client = client_of(st->log, p),
+                              .connected_ms = p->attached_ms,
+                              .node_down = !is_live(st->log, &p->owner)});
         p->ends_ms = st->stamp + UINT64_C(1000) * /* never: in 136 years */
                                      p->owner.expiry_s;
         p->will_due_ms =
@@ -133,6 +138,10 @@ static void given(struct mq_step *st, struct mq_place *p,
     p->owner = *owner;
     p->named = c->named;
     p->attached = ++st->log->attached;
+    p->attached_ms = st->stamp;
+    mq_presence_expect(st->shared, (struct mq_event){.client = c->client,
+                                                     .connected_ms = st->stamp,
+                                                     .connected = true});
     p->pending = (struct mq_owner){0};
     p->will = owner->will;
     if (p->will != 0) {
@@ -576,6 +585,7 @@ static void do_command(struct mq_step *st, const struct command *c,
         break;
     case COMMAND_SETTING:
         if (!bytes_equal_str(c->setting.name, "account") &&
+            !mq_presence_setting(st->shared, &c->setting) &&
             !mq_sink_setting(st->shared, &c->setting)) {
             mq_group_setting(st->shared, &c->setting);
         }
@@ -588,10 +598,14 @@ static void do_command(struct mq_step *st, const struct command *c,
     case COMMAND_PASS:
     case COMMAND_REFILL:
     case COMMAND_SHELVE:
+    case COMMAND_SHELVE_BLOCKED:
+    case COMMAND_JOBS:
     case COMMAND_LETTERS:
     case COMMAND_IMPORT:
     case COMMAND_SINK:
+    case COMMAND_SINK_HOLD:
     case COMMAND_FANOUT:
+    case COMMAND_STEP: /* only jobs runs have steps */
         break;
     }
     routed_wills(st);

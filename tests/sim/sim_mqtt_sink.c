@@ -3,7 +3,7 @@
  * delivered or as a dead letter, whatever happens to the nodes. */
 #include "tests/sim/sim_mqtt.h"
 
-#include "broker/state/model/sinks.h"
+#include "broker/state/commands/sink_hold.h"
 
 #define NAME   "k"
 #define FILTER "g/#"
@@ -47,6 +47,7 @@ struct writing {
     struct mq_shared *shared;
     struct rand *random;
     struct buf delivered, rejected;
+    struct buf retries, blockers;
 };
 
 static bool write_entry(void *ctx, const struct group_entry *e)
@@ -63,7 +64,13 @@ static bool write_entry(void *ctx, const struct group_entry *e)
     m->sink_id = e->body->row.key;
     if (outcome == 0) {
         buf_add_uvarint(&w->rejected, e->row.key);
-    } else if (outcome > 1) {
+    } else if (outcome == 1 && number % 2 == 0) {
+        buf_add_uvarint(&w->blockers, e->row.key);
+    } else if (outcome == 1) {
+        uint32_t delay_ms = (uint32_t)rand_below(w->random, 500);
+        sink_retry_encode(&w->retries,
+                          &(struct sink_retry){e->row.key, delay_ms, 2});
+    } else {
         m->sink_done = true;
         buf_add_uvarint(&w->delivered, e->row.key);
     }
@@ -80,11 +87,20 @@ void mq_sink_write(struct mq_node *n, struct rand *random)
     }
     sink_entries(g, 0, write_entry, &w);
     if (w.delivered.len + w.rejected.len > 0) {
-        mq_submit(n, &(struct command){.type = COMMAND_SINK,
-                                       .sink = {buf_bytes(&w.delivered),
-                                                buf_bytes(&w.rejected),
-                                                bytes_str("refused")}});
+        mq_submit(
+            n, &(struct command){.type = COMMAND_SINK,
+                                 .sink = {.delivered = buf_bytes(&w.delivered),
+                                          .rejected = buf_bytes(&w.rejected),
+                                          .error = bytes_str("refused")}});
     }
+    if (w.retries.len + w.blockers.len > 0 &&
+        sink_hold_limit(replica_machine(n->replica), g).may_move) {
+        mq_submit(n, &(struct command){.type = COMMAND_SINK_HOLD,
+                                       .sink_hold = {buf_bytes(&w.retries),
+                                                     buf_bytes(&w.blockers)}});
+    }
+    buf_close(&w.retries);
+    buf_close(&w.blockers);
     buf_close(&w.delivered);
     buf_close(&w.rejected);
 }

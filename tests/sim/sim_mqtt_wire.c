@@ -11,6 +11,20 @@ static uint64_t number_in(struct bytes payload)
     return reader_u64(&r);
 }
 
+static uint64_t property_in(struct bytes properties, const char *name)
+{
+    struct reader r = reader_of(properties);
+    struct property p;
+    uint64_t number = 0;
+    while (reader_left(&r) > 0 && property_next(&r, &p)) {
+        bool found = p.id == PROPERTY_USER && bytes_equal_str(p.value, name);
+        for (size_t i = 0; found && i < p.pair.len; i++) {
+            number = number * 10 + (uint64_t)(p.pair.p[i] - '0');
+        }
+    }
+    return number;
+}
+
 /* 0, or what the decoder says against it. */
 static int decode(struct mq_packet *out, const struct packet_header *h,
                   struct bytes body)
@@ -38,6 +52,9 @@ static int decode(struct mq_packet *out, const struct packet_header *h,
         out->retain = p.publish.retain;
         out->id = p.publish.id;
         out->message = number_in(p.publish.payload);
+        out->attempt =
+            (uint32_t)property_in(p.publish.properties.raw, "job-attempt");
+        out->job_id = property_in(p.publish.properties.raw, "job-id");
         return rc;
     case PACKET_PUBACK:
     case PACKET_PUBREC:

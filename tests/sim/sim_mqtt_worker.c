@@ -265,6 +265,11 @@ void mq_worker_turn(struct mq_worker *w)
         uint64_t wait_ms = w->host.acks_due_ms - w->host.now_ms;
         sim_wake_at(s->running, s->thread, s->now + wait_ms * SIM_MS);
     }
+    if (w->host.jobs_due_ms > w->host.now_ms) {
+        struct sim *s = sim_current;
+        uint64_t wait_ms = w->host.jobs_due_ms - w->host.now_ms;
+        sim_wake_at(s->running, s->thread, s->now + wait_ms * SIM_MS);
+    }
     mesh_flush(w->host.mesh);
     for (size_t i = 0; i < w->conn_n; i++) {
         write_some(w->conns[i], SOCKET_BYTES);

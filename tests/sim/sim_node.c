@@ -443,7 +443,7 @@ static struct core_options core_options_of(struct sim_node *n)
                                  .entry_bytes_max =
                                      machine_of(n)->entry_bytes_max,
                                  .cache_bytes_max = s->cache_bytes,
-                                 .level = 3,
+                                 .level = n->level_max != 0 ? n->level_max : 3,
                                  .bootstrap = s->bootstrap,
                                  .bootstrap_n = listed,
                                  .replica = (s->replicas >> n->id & 1) != 0,

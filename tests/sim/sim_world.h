@@ -91,6 +91,7 @@ struct sim_node {
     size_t late_n, late_cap;
     uint64_t stopped_until; /* us */
     bool alive, paused, cutting, installing;
+    uint32_t level_max; /* that it offers from its next start on; 0: all */
     bool wiped; /* joins again instead of beginning a cluster */
     uint64_t life;
     struct core *core;

@@ -6,10 +6,10 @@
  *
  *   {"open": SETTINGS}                  {"error": TEXT}
  *   {"test": true}                      {"error": TEXT}
- *   {"deliver": [MESSAGE], "ordered"}   {"outcomes": "DRX", ...}
+ *   {"deliver": [MESSAGE], "ordered"}   {"outcomes": "DRXF", ...}
  *
- * The outcomes are delivered, retry and rejected. SIGUSR1 interrupts the sink.
- */
+ * The outcomes are delivered, retry, rejected and failed. SIGUSR1 interrupts
+ * the sink. */
 #include "base/mem.h"
 #include "base/thread.h"
 #include "plugins/sinks/sink.h"
@@ -73,19 +73,22 @@ static struct sink_message read_message(const json_t *json)
 static json_t *deliver(const json_t *list, bool ordered)
 {
     static struct sink_message messages[SINK_BATCH_MAX];
+    static struct sink_publisher publishers[SINK_BATCH_MAX];
     enum sink_outcome outcomes[SINK_BATCH_MAX];
     char letters[SINK_BATCH_MAX + 1] = "";
-    const struct sink_batch batch = {messages, json_array_size(list), ordered};
+    const struct sink_batch batch = {messages, json_array_size(list), ordered,
+                                     publishers};
     struct sink_result result = {.outcomes = outcomes};
     assert(batch.count <= SINK_BATCH_MAX);
     for (size_t i = 0; i < batch.count; i++) {
-        messages[i] = read_message(json_array_get(list, i));
+        const json_t *json = json_array_get(list, i);
+        messages[i] = read_message(json);
+        publishers[i].client_id = text_of(json_object_get(json, "clientid"));
+        publishers[i].username = text_of(json_object_get(json, "username"));
     }
     destination->deliver(instance, &batch, &result);
     for (size_t i = 0; i < batch.count; i++) {
-        letters[i] = outcomes[i] == SINK_DELIVERED ? 'D'
-                     : outcomes[i] == SINK_RETRY   ? 'R'
-                                                   : 'X';
+        letters[i] = "RDXF"[outcomes[i]];
         mem_free((void *)messages[i].payload.p);
         mem_free((void *)messages[i].user_properties);
     }

@@ -45,7 +45,8 @@ class Driver:
         assert line, self.process.stderr.read()
         response = types.SimpleNamespace(**json.loads(line))
         if hasattr(response, "outcomes"):
-            assert ("R" in response.outcomes) == bool(response.retry_error), response
+            waiting = bool({"R", "F"} & set(response.outcomes))
+            assert waiting == bool(response.retry_error), response
             assert ("X" in response.outcomes) == bool(response.reject_error), response
         return response
 

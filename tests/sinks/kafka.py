@@ -67,6 +67,9 @@ class MockKafka:
     def set_topic_error(self, name, code):
         call("mock_topic_set_error", self.cluster, name.encode(), code)
 
+    def remove_leader(self, topic, partition):
+        assert call("mock_partition_set_leader", self.cluster, topic.encode(), partition, -1) == 0
+
     def fail_produce_requests(self, *codes):
         """The next requests get these error codes; 0 is a success."""
         call("mock_push_request_errors_array", self.cluster, PRODUCE, ctypes.c_size_t(len(codes)),
@@ -101,9 +104,13 @@ def read_frame(stream):
 
 
 class SecureProxy:
-    """Terminates TLS and SASL/PLAIN, which the mock cluster lacks, in front of one broker."""
+    """Terminates TLS and SASL/PLAIN, which the mock cluster lacks, in front of one broker.
 
-    def __init__(self, kafka, tls, username, password):
+    With SCRAM, it checks the client's final nonce as RFC 5802 demands, and refuses the login."""
+
+    def __init__(self, kafka, tls, username, password, mechanism="PLAIN"):
+        self.mechanism = mechanism.encode()
+        self.nonces_match = set()
         self.tls = tls
         self.token = f"\0{username}\0{password}".encode()
         self.broker_port = int(kafka.servers.split(":")[1])
@@ -128,13 +135,21 @@ class SecureProxy:
               socket.create_connection(("127.0.0.1", self.broker_port)) as broker,
               client.makefile("rb") as requests, broker.makefile("rb") as responses):
             authenticated = False
+            nonce = None
             while True:
                 request = read_frame(requests)
                 key, version, correlation, id_size = struct.unpack_from(">hh4sh", request)
                 body = request[10 + id_size:]
                 if key == SASL_HANDSHAKE:
-                    response = correlation + struct.pack(">hih5s", 0, 1, 5, b"PLAIN")
+                    response = (correlation + struct.pack(">hih", 0, 1, len(self.mechanism))
+                                + self.mechanism)
+                elif key == SASL_AUTHENTICATE and body[4:].startswith(b"n,,"):
+                    nonce = body.partition(b",r=")[2] + b"server"
+                    challenge = b"r=" + nonce + b",s=c2FsdA==,i=4096"
+                    response = correlation + struct.pack(">hhi", 0, 0, len(challenge)) + challenge
                 elif key == SASL_AUTHENTICATE:
+                    if nonce is not None:
+                        self.nonces_match.add(b",r=" + nonce + b",p=" in body)
                     authenticated = body[4:] == self.token
                     text = b"" if authenticated else b"Invalid username or password"
                     response = (correlation + struct.pack(">hh", 58 if text else 0, len(text))

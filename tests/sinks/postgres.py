@@ -1,9 +1,11 @@
 """A private PostgreSQL server from Debian's package, on a free loopback port."""
+import contextlib
 import glob
 import os
 import pathlib
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 import tempfile
@@ -82,6 +84,45 @@ class Postgres:
         if self.process is not None and self.process.poll() is None:
             self.process.send_signal(signal.SIGQUIT)
             self.process.wait(120)
+
+    @contextlib.contextmanager
+    def as_standby(self):
+        """Restarts the server as a standby without a primary, and promotes it afterwards."""
+        self.process.send_signal(signal.SIGINT)
+        self.process.wait(120)
+        pathlib.Path(self.dir, "data/standby.signal").touch()
+        if self.identity:
+            shutil.chown(f"{self.dir}/data/standby.signal", "postgres")
+        self.start()
+        try:
+            yield
+        finally:
+            self.sql("SELECT pg_promote()", user="admin")
+
+    @contextlib.contextmanager
+    def pgbouncer(self):
+        """Two server connections in transaction mode. Yields the port."""
+        program = shutil.which("pgbouncer", path=os.environ["PATH"] + ":/usr/sbin")
+        assert program, "PgBouncer is not installed; run deploy/dependencies.sh test"
+        port, = free_ports(1)
+        folder = pathlib.Path(self.dir)
+        (folder / "users").write_text(f'"sink" "{PASSWORD}"\n')
+        (folder / "pgbouncer.ini").write_text(
+            f"[databases]\nsink = host=127.0.0.1 port={self.port}\n[pgbouncer]\n"
+            f"listen_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\n"
+            "auth_type = scram-sha-256\nauth_file = users\n"
+            "pool_mode = transaction\ndefault_pool_size = 2\nserver_round_robin = 1\n")
+
+        def is_listening():
+            with socket.socket() as probe:
+                return probe.connect_ex(("127.0.0.1", port)) == 0
+        with subprocess.Popen([program, "-q", "pgbouncer.ini"], cwd=folder,
+                              **self.identity) as process:
+            try:
+                wait_until(is_listening, 60, "PgBouncer starts")
+                yield port
+            finally:
+                process.kill()
 
     def psql(self, user="sink", database="sink"):
         return [program("psql"), "-XqAt", "-v", "ON_ERROR_STOP=1", "-h", self.dir,

@@ -4,12 +4,14 @@ import email.utils
 import hashlib
 import hmac
 import json
+import shutil
 import ssl
 import threading
 import time
 import unittest
 
 from driver import DestinationCase, PATIENCE_S, message, numbered
+from harness import wait_until
 from http_service import Service
 from webserver import Http2Server
 
@@ -83,21 +85,22 @@ class HttpTest(DestinationCase):
         service = self.serve(lambda request: int(id_of(request)))
         sink = self.open(url=service.url)
         for outcome, statuses in [("D", [200, 202, 204]), ("X", [400, 409, 413, 414, 422, 431]),
-                                  ("R", [401, 403, 404, 405, 408, 410, 415, 429, 500, 502, 503])]:
+                                  ("F", [401, 403, 404, 405, 408, 410, 415, 500, 502]),
+                                  ("R", [429, 503])]:
             for status in statuses:
                 self.expect(sink.deliver([message(status)]), outcome,
                             "" if outcome == "D" else f"status {status}")
         sink = self.open(url=service.url, reject_statuses=[404])
-        self.expect(sink.deliver([message(404), message(400), message(200)]), "XRD")
+        self.expect(sink.deliver([message(404), message(400), message(200)]), "XFD")
 
     def test_failure_holds_back_only_its_topic_and_only_if_ordered(self):
         service = self.serve(lambda request: int(id_of(request)))
         sink = self.open(url=service.url, concurrency=1)
         batch = [message(500, topic="a"), message(400, topic="b"), message(201, topic="a"),
                  message(202, topic="b")]
-        self.expect(sink.deliver(batch, ordered=True), "RXRD")
+        self.expect(sink.deliver(batch, ordered=True), "FXRD")
         self.assertEqual([id_of(r) for r in service.requests], ["500", "400", "202"])
-        self.expect(sink.deliver(batch), "RXDD")
+        self.expect(sink.deliver(batch), "FXDD")
 
     def test_ordered_topics_run_in_parallel(self):
         barrier = threading.Barrier(4, timeout=PATIENCE_S)
@@ -112,10 +115,45 @@ class HttpTest(DestinationCase):
         self.assertEqual(sorted(ids, key=lambda n: n // 25), list(range(100)))
 
     def test_failing_service_does_not_get_the_whole_batch(self):
-        for status, requests in [(500, 16), (503, 1), (429, 1)]:
+        for status, requests, failed in [(500, 16, 16), (503, 1, 0), (429, 1, 0)]:
             service = self.serve(lambda request: status)
-            self.expect(self.open(url=service.url, concurrency=1).deliver(numbered(99)), "R" * 99)
+            self.expect(self.open(url=service.url, concurrency=1).deliver(numbered(99)),
+                        ("F" * failed).ljust(99, "R"))
             self.assertEqual(len(service.requests), requests)
+
+    def test_scattered_failures_do_not_end_the_batch(self):
+        service = self.serve(lambda request: [200, 500, None][int(id_of(request)) % 3])
+        self.expect(self.open(url=service.url, concurrency=1).deliver(numbered(60)), "DFF" * 20)
+
+    def test_a_message_that_times_out_fails_alone(self):
+        done = threading.Event()
+        self.addCleanup(done.set)
+        service = self.serve(lambda request: 200 if id_of(request) != "1" or done.wait() else None)
+        sink = self.open(url=service.url, concurrency=2, timeout_s=1)
+        self.expect(sink.deliver(numbered(6)), "DFDDDD", "timed out")
+
+    def test_errors_quote_the_start_of_the_response(self):
+        service = self.serve(lambda request: (int(id_of(request)), {}, request.body))
+        sink = self.open(url=service.url, format="raw")
+        self.expect(sink.deliver([message(500, "no such\r\n\tsensor\0\x1b")]), "F",
+                    "status 500: no such sensor??")
+        self.assertEqual(sink.deliver([message(400, "x" * 100000)]).reject_error,
+                         "the service responded with status 400: " + "x" * 200 + "...")
+
+    def test_a_quote_hides_the_secrets_of_the_request(self):
+        basic = base64.b64encode(b"me:p@ss").decode()
+        token = "0123456789abcdefghij"
+        service = self.serve(lambda request: (401, {}, request.body))
+        sink = self.open(url=service.url.replace("//", "//me:p%40ss@") + "/in?key=k%2F1&b=k2",
+                         format="raw", headers={"X-Key": "Bearer " + token, "X-Pin": "Pin 4711"})
+        for body, quote in [(f"bad token '{token}'", "bad token '******'"),
+                            (f"starts with [{token[:9]}]", "starts with [******]"),
+                            ("." * 197 + token, "." * 197 + "******..."),
+                            (f"[{basic}] [p@ss] [p%40ss]", "[******] [******] [******]"),
+                            ("[k/1] [k%2F1] [k2] [4711]", "[******] [******] [******] [******]"),
+                            ("some message", "some message")]:
+            self.assertEqual(sink.deliver([message(1, body)]).retry_error,
+                             "the service responded with status 401: " + quote)
 
     def test_retry_after(self):
         service = self.serve(lambda request: (503, {"Retry-After": request.body.decode()}))
@@ -130,7 +168,7 @@ class HttpTest(DestinationCase):
         service = self.serve(lambda request: (307, {"Location": other.url}))
         sink = self.open({"http_proxy": other.url, "ALL_PROXY": other.url, "no_proxy": ""},
                          url=service.url)
-        self.expect(sink.deliver(numbered(1)), "R", "redirects are not followed")
+        self.expect(sink.deliver(numbered(1)), "F", "redirects are not followed")
         self.assertEqual(other.requests, [])
         self.expect(self.open(url=service.url + "/x", proxy=other.url).deliver(numbered(1)), "D")
         self.assertEqual(other.requests[0].path, service.url + "/x")
@@ -140,7 +178,7 @@ class HttpTest(DestinationCase):
             port = self.reserve_port(listen).getsockname()[1]
             result = self.open(url=f"http://u:hidden@127.0.0.1:{port}/?key=hidden",
                                **({"timeout_s": 1} if listen else {})).deliver(numbered(20))
-            self.expect(result, "R" * 20, cause)
+            self.expect(result, ("F" * 8 * listen).ljust(20, "R"), cause)
             self.assertNotIn("hidden", result.retry_error)
 
     def test_interrupt(self):
@@ -155,20 +193,54 @@ class HttpTest(DestinationCase):
         url = self.serve(tls=context).url
         client = dict(certfile=path("client.pem"), keyfile=path("client.key"))
         self.expect(self.open(url=url, cafile=path("ca.pem"), **client).deliver(numbered(2)), "DD")
-        self.expect(self.open(url=url, cafile=path("ca.pem")).deliver(numbered(1)), "R")
+        # With TLS 1.3, the request may be sent before the service refuses the handshake.
+        self.assertIn(self.open(url=url, cafile=path("ca.pem")).deliver(numbered(1)).outcomes, "RF")
         self.expect(self.open(url=url, cafile=path("stranger.pem"), **client).deliver(numbered(1)),
                     "R", "certificate")
         self.assertIn("cannot read cafile", self.try_open(dict(url=url, cafile=path("none")))[1])
+
+    def test_a_new_connection_reads_the_certificate_files_again(self):
+        path = self.make_certificates().path
+        context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=path("ca.pem"))
+        context.load_verify_locations(path("stranger.pem"))
+        context.load_cert_chain(path("server.pem"), path("server.key"))
+        context.verify_mode = ssl.CERT_REQUIRED
+        service = self.serve(lambda request: (200, {"Connection": "close"}), tls=context)
+
+        def install(**sources):
+            for name, source in sources.items():
+                shutil.copy(path(source), path(name))
+            return {name: path(name) for name in sources}
+
+        sink = self.open(url=service.url, **install(cafile="stranger.pem", certfile="forged.pem",
+                                                    keyfile="forged.key"))
+        self.expect(sink.deliver(numbered(1)), "R", "certificate")
+        install(cafile="ca.pem")
+        self.expect(sink.deliver(numbered(1)), "D")
+        install(certfile="client.pem", keyfile="client.key")
+        self.expect(sink.deliver(numbered(1)), "D")
+        self.assertEqual(service.issuers, ["Another authority", "Test authority"])
 
     def test_a_silent_http2_connection_is_not_reused(self):
         path = self.make_certificates().path
         server = Http2Server(path("server.pem"), path("server.key"))
         self.addCleanup(server.stop)
-        sink = self.open(url=server.url("/"), cafile=path("ca.pem"), timeout_s=1)
-        self.expect(sink.deliver(numbered(1)), "D")
+        sink = self.open(url=server.url("/"), cafile=path("ca.pem"), timeout_s=1, format="raw")
+
+        def arrives(payload):
+            """A busy machine can take longer than timeout_s for a handshake."""
+            outcomes = sink.deliver([message(1, payload)]).outcomes
+            self.assertNotIn(payload, [body for connection, body in server.requests
+                                       if connection < server.silent_below])
+            return outcomes == "D"
+
+        wait_until(lambda: arrives(b"before"), PATIENCE_S, "a delivery")
         server.silence()
-        self.expect(sink.deliver(numbered(3)), "RRR", "timed out")
-        self.expect(sink.deliver(numbered(3)), "DDD")
+        # The first time-out closes the connection, and libcurl may then repeat the other two.
+        result = sink.deliver(numbered(3))
+        self.assertIn("F", result.outcomes)
+        self.assertIn("timed out", result.retry_error)
+        wait_until(lambda: arrives(b"after"), PATIENCE_S, "a delivery on a new connection")
 
     def test_test_call_is_marked(self):
         service = self.serve()

@@ -4,7 +4,8 @@ import unittest
 
 from driver import DestinationCase, PATIENCE_S, message, numbered
 from harness import wait_until
-from kafka import MockKafka, SecureProxy
+from kafka import MockKafka, SecureProxy, call
+import tier
 
 UNKNOWN_TOPIC, NOT_LEADER, TOO_LARGE, NOT_ENOUGH_REPLICAS = 3, 6, 10, 19
 TOPIC_FORBIDDEN, OUT_OF_ORDER, INVALID_RECORD = 29, 45, 87
@@ -44,6 +45,16 @@ class KafkaTest(DestinationCase):
                          [("key", "1"), (None, "5")])
         self.expect(sink.deliver([message(4, bytes(2000))]), "X", "max_message_bytes (1000)")
 
+    def test_body_and_payload_fields(self):
+        sink = self.connect(topic="${payload.to}", key="${clientid}", body={"n": "${payload.n}"})
+        self.expect(sink.deliver([
+            message(1, "out"), message(2, "{}"),
+            message(3, '{"to": "out", "n": 9007199254740993}', clientid="c", content_type="x/y"),
+        ]), "XXD", "not valid JSON")
+        self.assertRegex(self.kafka.consume("out", "-f", "%k|%s|%h").decode(),
+                         r'^c\|{"n":9007199254740993}\|.*,content-type=application/json$')
+        self.expect(self.connect(key="${payload.k}").deliver([message(4)]), "X", "not valid JSON")
+
     def test_temporary_errors_keep_the_order(self):
         self.kafka.fail_produce_requests(NOT_ENOUGH_REPLICAS, NOT_LEADER)
         self.expect(self.connect().deliver(numbered(1000), ordered=True), "D" * 1000)
@@ -80,6 +91,30 @@ class KafkaTest(DestinationCase):
             self.expect(result, "RR")
             return "Kafka topic out: Broker: Unknown topic" in result.retry_error
         wait_until(names_the_cause, PATIENCE_S, "an error that names the topic")
+
+    @tier.deep_only
+    def test_a_topic_that_a_message_chooses_fails_alone_until_it_exists(self):
+        self.kafka.create_topic("late")
+        self.kafka.set_topic_error("late", UNKNOWN_TOPIC)
+        # A real broker lists no partitions for a forbidden topic.
+        self.kafka.create_topic("forbidden", partitions=0)
+        self.kafka.set_topic_error("forbidden", TOPIC_FORBIDDEN)
+        sink = self.connect(topic="${topic}")
+        batch = [message(n, str(n), topic)
+                 for n, topic in enumerate(["late", "out", "forbidden"] * 2)]
+        self.expect(sink.deliver(batch), "FDFFDF", "Kafka topic ")
+        self.expect(sink.deliver(batch, ordered=True), "FDFRDR", "Kafka topic ")
+        self.kafka.set_topic_error("late", 0)
+        wait_until(lambda: sink.deliver(batch[::3], ordered=True).outcomes == "DD",
+                   PATIENCE_S, "a delivery")
+
+    @tier.deep_only
+    def test_a_partition_without_a_leader_fails_alone(self):
+        self.kafka.create_topic("orphan")
+        self.kafka.remove_leader("orphan", 0)
+        sink = self.connect(topic="${topic}", timeout_s=2)
+        batch = [message(1, topic="orphan"), message(2, topic="out")]
+        wait_until(lambda: sink.deliver(batch).outcomes == "FD", PATIENCE_S, "a partial success")
 
     def test_cluster_goes_down_and_returns(self):
         sink = self.connect(timeout_s=2)
@@ -126,6 +161,20 @@ class KafkaTest(DestinationCase):
             self.expect(result, "RR", cause)
             self.assertNotIn("hidden", result.retry_error)
         self.assertEqual(self.kafka.payloads("out"), ["0", "1"])
+
+    def test_scram_names_the_version_that_it_needs(self):
+        path = self.make_certificates().path
+        context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+        context.load_cert_chain(path("server.pem"), path("server.key"))
+        proxy = SecureProxy(self.kafka, context, "me", "s3cret", "SCRAM-SHA-256")
+        self.addCleanup(proxy.close)
+        sink = self.connect(bootstrap_servers=f"127.0.0.1:{proxy.port}", tls=True,
+                            cafile=path("ca.pem"), sasl_mechanism="SCRAM-SHA-256", username="me",
+                            password="s3cret")
+        is_old = call("version") < 0x02060100
+        for error in (sink.deliver(numbered(1)).retry_error, sink.test()):
+            self.assertEqual("needs librdkafka 2.6.1" in error, is_old, error)
+        self.assertEqual(proxy.nonces_match, {not is_old})
 
 
 if __name__ == "__main__":

@@ -7,6 +7,7 @@ import unittest
 from driver import DestinationCase, PATIENCE_S, message, numbered
 from harness import wait_until
 from postgres import PASSWORD, Postgres
+import tier
 
 
 class PostgresqlTest(DestinationCase):
@@ -39,6 +40,15 @@ class PostgresqlTest(DestinationCase):
     def wait_for_blocked(self, count):
         query = "SELECT count(*) FROM pg_locks WHERE NOT granted"
         wait_until(lambda: self.sql(query) == [str(count)], PATIENCE_S, f"{count} blocked")
+
+    def test_payload_fields_keep_their_digits(self):
+        self.sql("CREATE TABLE t (n numeric, missing text, by text)")
+        sink = self.connect(statement="INSERT INTO t VALUES ($1, $2, $3)",
+                            parameters=["${payload.n[0]}", "${payload.z}", "${username}"])
+        number = "123456789012345678901234567890.000000000000000000001"
+        batch = [message(1, "?"), message(2, f'{{"n": [{number}]}}', username="u")]
+        self.expect(sink.deliver(batch), "XD", "not valid JSON")
+        self.assertEqual(self.sql("SELECT n, missing IS NULL, by FROM t"), [number + "|t|u"])
 
     def test_default_table_is_created_and_drops_duplicates(self):
         sink = self.connect()
@@ -82,6 +92,23 @@ class PostgresqlTest(DestinationCase):
                           for n, m in enumerate(batch) if n not in bad])
         self.expect(sink.deliver([message(1, "{")]), "X", "SQLSTATE 22P02")
 
+    def test_each_good_row_is_written_once_and_in_order_also_through_a_pooler(self):
+        draw = random.Random(1)
+        pooler = self.enterContext(self.server.pgbouncer())
+        for port in (self.server.port, pooler):
+            self.sql("DROP TABLE IF EXISTS t")
+            sink = self.inserter("v int", connection=f"{self.server.connection} port={port}")
+            stored = []
+            for share in (0.002, 0.03, 0, 0.3, 0.01):
+                values = [draw.choice(["x", "\0"]) if draw.random() < share else str(n)
+                          for n in range(draw.randrange(300, 900))]
+                self.expect(sink.deliver([message(n, v) for n, v in enumerate(values)]),
+                            "".join("D" if v.isdigit() else "X" for v in values))
+                stored += filter(str.isdigit, values)
+            self.assertEqual(self.sql("SELECT v FROM t ORDER BY n"), stored)
+        self.assertEqual(self.sql("SELECT count(*) FROM pg_stat_activity WHERE state <> 'idle'"
+                                  " AND application_name = 'avocet'"), ["0"])
+
     def test_large_pipeline_does_not_deadlock(self):
         sink = self.connect(statement="SELECT $1::bytea", parameters=["${payload}"])
         self.expect(sink.deliver([message(n, bytes(10000)) for n in range(1000)]), "D" * 1000)
@@ -106,7 +133,87 @@ class PostgresqlTest(DestinationCase):
                 self.assertIn(cause, sink.test())
                 self.assertNotIn("hidden", result.retry_error)
         sink = self.connect(statement="INSERT INTO p VALUES ($1)", **one)
-        self.expect(sink.deliver(numbered(2)), "RR", "no partition")
+        self.expect(sink.deliver(numbered(2)), "FF", "no partition")
+
+    def test_a_message_that_may_succeed_later_fails_alone(self):
+        self.sql("""CREATE TABLE p (v int) PARTITION BY RANGE (v);
+            CREATE TABLE p1 PARTITION OF p FOR VALUES FROM (1) TO (1000);
+            CREATE TABLE t (v int);
+            CREATE TABLE guarded (v int);
+            ALTER TABLE guarded ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY;
+            CREATE POLICY positive ON guarded USING (v > 0);
+            CREATE FUNCTION find(n int) RETURNS int LANGUAGE plpgsql
+                AS 'BEGIN SELECT n INTO STRICT n WHERE n > 0; RETURN n; END'""")
+        bad = {0, 70, 71, 199}
+        batch = [message(n, "0" if n in bad else str(n)) for n in range(200)]
+        for table, value, cause in [
+                ("p", "$1", "no partition"), ("guarded", "$1", "42501"), ("t", "find($1)", "P0002"),
+                ("t", "(SELECT $1::int FROM generate_series(least($1::int, 1), 1))", "21000")]:
+            with self.subTest(cause):
+                sink = self.connect(statement=f"INSERT INTO {table} VALUES ({value})",
+                                    parameters=["${payload}"])
+                self.expect(sink.deliver(batch),
+                            "".join("F" if n in bad else "D" for n in range(200)), cause)
+                self.assertEqual(self.sql(f"SELECT v FROM {table} ORDER BY v; TRUNCATE {table}"),
+                                 [str(n) for n in range(200) if n not in bad])
+
+    def test_a_failed_message_holds_back_only_its_topic(self):
+        self.sql("CREATE TABLE p (v int) PARTITION BY RANGE (v);"
+                 "CREATE TABLE p1 PARTITION OF p FOR VALUES FROM (1) TO (1000)")
+        sink = self.connect(statement="INSERT INTO p VALUES ($1)", parameters=["${payload}"])
+        batch = [message(n, value, topic) for n, (topic, value) in enumerate(
+            ["a1", "b2", "a0", "a3", "bx", "ax", "b4"])]
+        self.expect(sink.deliver(batch, ordered=True), "DDFRXRD")
+        self.assertEqual(self.sql("SELECT v FROM p"), ["1", "2", "4"])
+        self.expect(sink.deliver([message(n, "0" if n else "5") for n in range(40)]),
+                    ("D" + "F" * 16).ljust(40, "R"))
+
+    @tier.deep_only
+    def test_a_message_that_times_out_fails_alone(self):
+        sink = self.connect(statement="SELECT pg_sleep($1)", parameters=["${payload}"], timeout_s=1)
+        self.expect(sink.deliver([message(1, "0"), message(2, "60"), message(3, "0")]), "DFR")
+
+    def test_a_changed_column_gets_the_exact_value(self):
+        sink = self.inserter("v real")
+        self.expect(sink.deliver([message(1, "1")]), "D")
+        for kind, payload, stored in [("double precision", "123456789.125", "123456789.125"),
+                                      ("text", "007", "007"), ("bytea", "\\x41", "\\x5c783431"),
+                                      ("text", "A", "A"), ("varchar(9)", "B", "B")]:
+            self.sql(f"TRUNCATE t; ALTER TABLE t ALTER v TYPE {kind} USING NULL")
+            self.expect(sink.deliver([message(2, payload)]), "D")
+            self.assertEqual(self.sql("SELECT v FROM t"), [stored])
+
+    def set_on_server(self, name, value):
+        self.sql(f"ALTER SYSTEM SET {name} = '{value}'; SELECT pg_reload_conf()", user="admin")
+        wait_until(lambda: self.sql(f"SHOW {name}") == [value], PATIENCE_S, name)
+
+    @tier.deep_only
+    def test_a_missing_synchronous_standby_costs_two_connections(self):
+        sink = self.inserter("v int", timeout_s=1)
+        self.set_on_server("synchronous_standby_names", "absent")
+        self.addCleanup(self.set_on_server, "synchronous_standby_names", "")
+        self.expect(sink.deliver([message(0, "0")]), "R", "did not respond")
+        for n in range(1, 5):
+            self.expect(sink.deliver([message(n, str(n))]), "R", "synchronous standby")
+        self.assertIn("synchronous standby", sink.test())
+        query = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'avocet'"
+        wait_until(lambda: self.sql(query) == ["1"], PATIENCE_S, "only the waiting commit")
+        self.set_on_server("synchronous_standby_names", "")
+        wait_until(lambda: sink.deliver([message(5, "5")]).outcomes == "D", PATIENCE_S, "a commit")
+
+    @tier.deep_only
+    def test_test_call_fails_where_no_message_can_be_written(self):
+        sink = self.inserter("v int")
+        self.sql("REVOKE INSERT ON t FROM sink")
+        self.assertIn("42501", sink.test())
+        self.sql("GRANT INSERT ON t TO sink; CREATE PROCEDURE p(int) LANGUAGE sql AS 'SELECT 1'")
+        self.assertEqual(self.connect(statement="CALL p($1)", parameters=["1"]).test(), "")
+        self.expect(self.connect().deliver(numbered(1)), "D")
+        with self.server.as_standby():
+            for other in (sink, self.connect()):
+                self.assertIn("read-only", other.test())
+                self.expect(other.deliver(numbered(2)), "RR", "25006")
+        self.assertEqual(sink.test(), "")
 
     def test_change_of_the_table_is_an_outage(self):
         self.expect(self.connect().deliver([message("first")]), "D")

@@ -219,6 +219,10 @@ class Client:
         self.send(packet(SUBSCRIBE, 2, body))
         if not wait:
             return id
+        return self.suback()
+
+    def suback(self):
+        """The next SUBACK's reason codes. MQTT lets messages precede it."""
         while True:
             p = self.receive()
             assert p is not None, "no SUBACK"

@@ -169,8 +169,8 @@ class Groups(Base):
         self.subscriber("$share/g/size", version=5,
                         properties=b"\x27" + struct.pack(">I", 100))
         large = self.subscriber("$share/g/size")
-        publish_all(self.client(), [("size", bytes(200))] * 10)
-        self.assertEqual(len(receive(large, 10)), 10)
+        publish_all(self.client(), [("size", bytes(200))] * 100)
+        self.assertEqual(len(receive(large, 100)), 100)  # also when it is full
 
 
 class Shutdown(Base):

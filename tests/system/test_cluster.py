@@ -132,6 +132,9 @@ class ClusterTest(unittest.TestCase):
         self.assertEqual(alive, 1)
 
     def test_round_robin_is_fair_over_the_cluster(self):
+        status, _ = self.cluster.leader().api(
+            "/api/v5/shared_groups/%24share%2Ffair", "PUT", {"prefetch": 20})
+        self.assertEqual(status, 200)
         members = [self.client(i % 3, "fair%d" % i) for i in range(6)]
         for m in members:
             m.subscribe("$share/fair/fair/t", 1)
@@ -165,11 +168,14 @@ class ClusterTest(unittest.TestCase):
         s.subscribe("saw", 1)
         follower = self.cluster.followers()[0]
         p = mqtt.Client(follower.mqtt, "sawp")
-        began = time.monotonic()
+        waits = []
         for i in range(100):
+            began = time.monotonic()
             p.publish("saw", str(i), 1)
-        # A heartbeat per message would take 100 * 50 ms (F8).
-        self.assertLess(time.monotonic() - began, 2.5)
+            waits.append(time.monotonic() - began)
+        # Waiting for a heartbeat would cost every message 50 ms (F8). A busy
+        # disk delays only some of them, so check the lower quartile.
+        self.assertLess(sorted(waits)[25], 0.025)
 
     def test_api_sees_the_cluster(self):
         for node in self.cluster.nodes:

@@ -186,7 +186,8 @@ class GroupsTest(unittest.TestCase):
         self.crowd.wait(300)
         self.assertEqual(members[1].got, [])
         members[1].connect(self.ports[0])
-        publish_all(self.ports[0], "offp", "off/t", numbers(30, "again"))
+        # One at a time: in a burst, a new connection gets less until its window is known.
+        publish_all(self.ports[0], "offp", "off/t", numbers(30, "again"), window=1)
         self.crowd.wait(330)
         self.assertEqual(len(members[1].got), 10)
 
@@ -227,7 +228,8 @@ class GroupsTest(unittest.TestCase):
         self.assertTrue(self.group("$share/conf/conf/t")["durable"])
         publish_all(self.ports[0], "confp", "conf/t", numbers(1000))
         self.assertEqual(self.group("$share/conf/conf/t")["depth"], 1000)
-        late = self.members("$share/conf/conf/t", 3)
+        with self.crowd.lock:  # or the first could finish all before the last has joined
+            late = self.members("$share/conf/conf/t", 3)
         self.crowd.wait(1000)
         self.assertGreater(min(len(m.got) for m in late), 0)
 
@@ -322,12 +324,13 @@ class GroupsTest(unittest.TestCase):
                                        version=5, receive_max=3, delay=None)
         publish_all(self.ports[0], "ctlp", "ctl/1", numbers(10))
         wait_until(lambda: len(member.got) == 3, 10, "its window is full")
+        wait_until(lambda: self.group(name)["inflight"] == 4, 10, "one more is reserved")
         shown = self.control("show", name).stdout
-        self.assertRegex(shown, r"depth +7\n")
-        self.assertRegex(shown, r"ctl-member +avocet3@127.0.0.1 +1 +no +3 ")
+        self.assertRegex(shown, r"depth +6\n")
+        self.assertRegex(shown, r"ctl-member +avocet3@127.0.0.1 +1 +no +4 ")
         self.assertIn(name, self.control("list").stdout)
         status, text = self.nodes[2].api("/api/v5/prometheus/stats")
-        self.assertIn('avocet_shared_group_depth{subscription="%s"} 7' % name,
+        self.assertIn('avocet_shared_group_depth{subscription="%s"} 6' % name,
                       text)
         self.assertEqual(self.control("drain", name).returncode, 0)
         self.assertEqual(self.group(name)["depth"], 0)

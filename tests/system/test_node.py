@@ -163,6 +163,9 @@ class NodeTest(unittest.TestCase):
         members = [self.client("m%d" % i) for i in range(4)]
         for m in members:
             m.subscribe("$share/g/shared/t", 1)
+        status, _ = self.node.api("/api/v5/shared_groups/%24share%2Fg%2Fshared%2Ft",
+                                  "PUT", {"declared": False, "prefetch": 20})
+        self.assertEqual(status, 200)
         p = self.client("sharepub")
         for i in range(60):  # within everybody's window of 20
             p.publish("shared/t", str(i), 1)

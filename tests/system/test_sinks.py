@@ -6,6 +6,7 @@ import signal
 import subprocess
 import tempfile
 import threading
+import time
 import unittest
 import urllib.parse
 
@@ -164,6 +165,31 @@ class DeliveryTest(SinkCase):
         self.wait_for(backlog=0)
         self.assertCountEqual(other.payloads(), numbers(0, 100))
         self.assertEqual(self.service.payloads(), [])
+
+    def test_the_policy_of_its_group_pauses_it_and_limits_its_rate(self):
+        self.create()
+        self.call(200, "PUT", self.group, {"declared": False, "rate_messages": 20, "paused": True})
+        self.addCleanup(self.call, 204, "DELETE", self.group)
+        self.publish(numbers(0, 23))
+        time.sleep(0.3)
+        self.wait_for(state="paused", backlog=23)
+        self.assertEqual(self.service.payloads(), [])
+        start = time.monotonic()
+        self.call(200, "POST", self.group + "/resume")
+        self.service.wait_for(numbers(0, 23))
+        self.assertGreater(time.monotonic() - start, 0.99)  # three may go at once
+
+    def test_a_deleted_message_is_not_written(self):
+        self.service.status = 503
+        self.create()
+        self.publish(numbers(0, 3))
+        self.wait_for(state="retrying", backlog=3)
+        middle = self.get(self.group + "/messages")["data"][1]["msgid"]
+        self.call(200, "DELETE", f"{self.group}/messages/{middle}")
+        time.sleep(0.3)  # the current batch ends
+        self.service.status = 200
+        self.wait_for(backlog=0)
+        self.assertCountEqual(self.service.payloads(), ["0", "2"])
 
     def test_an_unusable_file_is_an_outage(self):
         self.create(url="https://127.0.0.1:%d/" % self.service.server.port,

@@ -286,6 +286,8 @@ class FullTest(Storage):
             again.publish("once", "x", 2, wait=False, id=7)
             again.expect(mqtt.PUBREC)
             again = mqtt.Client(node.mqtt, "again", False, 5, expiry=60)
+            keyed = mqtt.Client(node.mqtt, "keyed", version=5)
+            keyed.publish("$dedup/known/once", "x", 1)
             balloon = data(node, "balloon")
             with open(balloon, "wb", buffering=0) as f, \
                     contextlib.suppress(OSError):
@@ -301,6 +303,8 @@ class FullTest(Storage):
                 old.expect(mqtt.PUBACK)
             _, metrics = node.api("/api/v5/metrics?aggregate=true")
             self.assertEqual(metrics["messages.dropped.storage_full"], 2)
+            self.assertEqual(keyed.publish("$dedup/new/once", "x", 1).reason, 0x97)
+            self.assertEqual(keyed.publish("$dedup/known/once", "x", 1).reason, 0)
             again.publish("once", "x", 2, wait=False, id=7, dup=True)
             answer = again.receive(0.3)
             os.unlink(balloon)

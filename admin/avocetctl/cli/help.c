@@ -68,7 +68,8 @@ static void print_overview(void)
     puts(
         "\nExit status: 0 success, 1 rejected or failed, 2 usage error, 3 node "
         "unreachable\n(for commands with --config: invalid "
-        "configuration).\n\n"
+        "configuration), 4 the time-out of\n--delayed-cancel is not "
+        "pending.\n\n"
         "Run 'avocetctl help COMMAND' for its arguments, options and "
         "examples.");
 }

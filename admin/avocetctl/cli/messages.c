@@ -8,12 +8,15 @@
 #define DELAYED_FILTERS                                                        \
     (OPTION(TOPIC) | OPTION(CLIENT) | OPTION(USERNAME) | OPTION(NAME) |        \
      OPTION(FROM) | OPTION(TO))
+#define HELP_JOB_ID                                                            \
+    "ID is a MSGID from 'groups queue', or the user property job-id."
 
 const struct ctl_command commands_messages[] = {
     {
         .name = "publish",
         .arguments = "TOPIC PAYLOAD",
-        .options = OPTION(QOS) | OPTION(RETAIN) | OPTION(BASE64),
+        .options = OPTION(QOS) | OPTION(RETAIN) | OPTION(BASE64) |
+                   OPTION(DEDUP_ID) | OPTION(DELAYED_CANCEL),
         .raw = true,
         .run = ctl_publish,
         .summary = "Publish a message",
@@ -22,6 +25,8 @@ const struct ctl_command commands_messages[] = {
         .examples =
             "avocetctl publish orders/new '{\"id\":17}' --qos 1\n"
             "avocetctl publish '$delayed/900;id=order-17/orders/timeout' 17\n"
+            "avocetctl publish orders/paid 17 --dedup-id payment-17 "
+            "--delayed-cancel order-17\n"
             "avocetctl publish firmware/latest - --retain <image.bin",
     },
     {
@@ -106,7 +111,7 @@ const struct ctl_command commands_messages[] = {
             "them as user:USER/NAME or key:KEY/NAME. With --username, an "
             "administrator works on the names of an MQTT user.\n" HELP_TIME,
         .examples =
-            "avocetctl timeouts set order-17 orders/timeout 17 +15m --qos 1\n"
+            "avocetctl timeouts set order-17 orders/timeout 17 +15m\n"
             "avocetctl timeouts set report reports/run daily 2030-01-02 "
             "every=1d",
     },
@@ -163,11 +168,32 @@ const struct ctl_command commands_messages[] = {
             "all groups. Settings that you do not name keep their values.\n"
             "The settings are those of shared_group in avocet.conf(5), such as "
             "strategy, ordered, max_messages, max_bytes, overflow, max_age_s, "
-            "max_deliveries, dead_letter, ack_timeout_s and grace_s.",
+            "on_max_age, max_deliveries, dead_letter, ack_timeout_s, grace_s, "
+            "prefetch, priority, rate_messages, rate_period_s, max_inflight "
+            "and job_properties.",
         .examples = "avocetctl groups set '$share/workers/jobs' "
                     "strategy=least_inflight\n"
                     "avocetctl groups set '$queue/jobs' max_deliveries=5 "
-                    "dead_letter=failed/jobs",
+                    "dead_letter=failed/jobs\n"
+                    "avocetctl groups set '$queue/mail' rate_messages=600 "
+                    "rate_period_s=1m",
+    },
+    {
+        .name = "groups pause",
+        .arguments = "SUBSCRIPTION",
+        .run = groups_pause,
+        .summary = "Stop a group's deliveries and keep its messages",
+        .details = "Consumers stay connected, and can acknowledge what they "
+                   "were sent. Queued messages still expire. $share/GROUP and "
+                   "$share pause all their durable groups.",
+        .examples = "avocetctl groups pause '$share/workers/jobs'",
+    },
+    {
+        .name = "groups resume",
+        .arguments = "SUBSCRIPTION",
+        .run = groups_resume,
+        .summary = "Resume a paused group",
+        .examples = "avocetctl groups resume '$share/workers/jobs'",
     },
     {
         .name = "groups unset",
@@ -175,6 +201,27 @@ const struct ctl_command commands_messages[] = {
         .run = groups_unset,
         .summary = "Remove the policy that 'groups set' stored",
         .examples = "avocetctl groups unset '$share/workers/jobs'",
+    },
+    {
+        .name = "groups retry",
+        .arguments = "SUBSCRIPTION [ID]",
+        .options = OPTION(ALL),
+        .run = groups_retry,
+        .summary = "Retry messages now that wait in a back-off",
+        .details = HELP_JOB_ID " The number of attempts is not reset.",
+        .examples = "avocetctl groups retry '$share/workers/jobs' --all\n"
+                    "avocetctl groups retry '$share/workers/jobs' "
+                    "00000000002A0000",
+    },
+    {
+        .name = "groups delete-message",
+        .arguments = "SUBSCRIPTION ID",
+        .run = groups_delete_job,
+        .summary = "Delete one queued message",
+        .details = HELP_JOB_ID " A message that a consumer holds cannot be "
+                               "deleted.",
+        .examples = "avocetctl groups delete-message '$share/workers/jobs' "
+                    "00000000002A0000",
     },
     {
         .name = "groups drain",
@@ -205,7 +252,8 @@ const struct ctl_command commands_messages[] = {
         .run = dead_letters_replay,
         .summary = "Return dead letters to their group",
         .details = "The group must have a consumer, or be declared with "
-                   "'groups set'. Messages under $delayed are published again.",
+                   "'groups set'. Messages that do not fit into the group stay "
+                   "dead letters. Messages under $delayed are published again.",
         .examples =
             "avocetctl dead-letters replay '$share/workers/jobs' --all\n"
             "avocetctl dead-letters replay '$share/workers/jobs' "

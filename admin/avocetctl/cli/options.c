@@ -50,11 +50,20 @@ const struct option_spec option_specs[OPTION_COUNT] = {
                      "Only messages due at or after TIME."},
     [OPTION_TO] = {"to", 0, "TIME", AT(to),
                    "Only messages due at or before TIME."},
-    [OPTION_QOS] = {"qos", 0, "N", AT(qos), "QoS: 0, 1 or 2. Default: 0."},
+    [OPTION_QOS] = {"qos", 0, "N", AT(qos),
+                    "QoS: 0, 1 or 2. Default: 1 for a named delayed message "
+                    "and with --dedup-id, otherwise 0."},
     [OPTION_RETAIN] = {"retain", 0, NULL, AT(retain),
                        "Publish a retained message."},
     [OPTION_BASE64] = {"base64", 0, NULL, AT(base64),
                        "Decode the payload from Base64 before publishing it."},
+    [OPTION_DEDUP_ID] = {"dedup-id", 0, "KEY", AT(dedup_id),
+                         "Publish nothing if this key was used on the topic "
+                         "within duplicate_window."},
+    [OPTION_DELAYED_CANCEL] =
+        {"delayed-cancel", 0, "NAME", AT(delayed_cancel),
+         "Cancel this time-out and publish, or exit with status 4 if it is no "
+         "longer pending. Requires --dedup-id."},
     [OPTION_ONCE] = {"once", 0, NULL, AT(once),
                      "Return immediately instead of waiting or refreshing."},
     [OPTION_TIMEOUT] = {"timeout", 0, "DURATION", AT(timeout),

@@ -28,11 +28,17 @@ const struct ctl_command commands_sinks[] = {
             "cannot change.\n"
             "KEY=@FILE reads the value from a file, and KEY=@- from standard "
             "input. Passwords must be given this way. headers.NAME=VALUE sets "
-            "one HTTP header. The items of a list are separated by commas.",
+            "one HTTP header. The items of a list are separated by commas. "
+            "where, body and batch_format select, shape and batch the "
+            "messages; see sink-templates.md.\n"
+            "secret_files.KEY=NAME stores no secret: each node reads the value "
+            "of KEY from the file NAME in its sink_secrets_dir.",
         .examples = "avocetctl sinks set orders type=http "
                     "'filter=orders/+/close' url=https://shop.example/orders\n"
                     "avocetctl sinks set orders hmac_secret=@secret.txt "
-                    "ordered=true",
+                    "ordered=true\n"
+                    "avocetctl sinks set orders 'where=payload.total > 100' "
+                    "'body={\"order\": \"${topic.2}\"}'",
     },
     {
         .name = "sinks test",

@@ -1,7 +1,7 @@
 /* GET /slow_subscriptions: the clients that are most behind, as everything is
  * at this moment; nothing is measured while messages pass. Durable sessions are
  * in the machine, with their queues; of the others each node asks its workers.
- */
+ * Only the workers know who holds jobs of a shared group and is silent. */
 #include "admin/http/clients/handlers.h"
 #include "admin/http/clients/slow_top.h"
 #include "admin/http/core/context.h"
@@ -17,6 +17,8 @@
  * oldest one is that old. */
 #define BEHIND_MS    1000u
 #define WORKER_SLICE 5000u
+/* A holder of jobs is listed after so long, or when it raises the alarm. */
+#define SILENT_MS 30000u
 
 struct slow_job {
     struct job job;
@@ -30,6 +32,7 @@ struct slow_job {
     /* in a worker */
     unsigned worker;
     size_t cursor;
+    uint64_t silent_ms; /* the shortest silence that is listed */
 };
 
 static void slow_drop(struct job *j)
@@ -80,6 +83,17 @@ static void machine_run(void *owner, struct job *j)
 
 /* ---- on a worker */
 
+static void offer_silent(void *ctx, const struct session_info *info)
+{
+    struct slow_job *w = ctx;
+    const struct slow_client c = {.client_id = info->client_id,
+                                  .node = w->self,
+                                  .queued = info->queued,
+                                  .inflight = info->inflight,
+                                  .silent_ms = info->jobs_silent_ms};
+    slow_top_offer(&w->top, &c);
+}
+
 static void worker_run(void *owner, struct job *j)
 {
     struct slow_job *w = (struct slow_job *)j;
@@ -90,6 +104,8 @@ static void worker_run(void *owner, struct job *j)
             u64map_next(&host->by_conn, &w->cursor, &conn);
         struct session_info info;
         if (s == NULL) {
+            session_host_each_silent(worker_sessions(owner), w->silent_ms,
+                                     offer_silent, w);
             w->end = true;
             return;
         }
@@ -122,37 +138,71 @@ static json_t *client_json_of(struct http *h, const struct slow_client *c)
         o, "timespan",
         known ? json_uint(now_ms > c->oldest_ms ? now_ms - c->oldest_ms : 0)
               : json_null());
+    json_object_set_new(o, "silent_ms",
+                        c->silent_ms != 0 ? json_uint(c->silent_ms)
+                                          : json_null());
     json_object_set_new(o, "last_update_time", json_uint(now_ms));
     return o;
 }
 
-static json_int_t behind(const json_t *row)
+static uint64_t number_of(const json_t *row, const char *name)
 {
-    return json_integer_value(json_object_get(row, "mqueue_len")) +
-           json_integer_value(json_object_get(row, "inflight_cnt"));
+    return (uint64_t)json_integer_value(json_object_get(row, name));
+}
+
+static uint64_t rank(const json_t *row)
+{
+    return slow_rank(
+        &(struct slow_client){.queued = number_of(row, "mqueue_len"),
+                              .inflight = number_of(row, "inflight_cnt"),
+                              .silent_ms = number_of(row, "silent_ms")});
 }
 
 static int farther_first(const void *a, const void *b)
 {
-    json_int_t x = behind(*(json_t *const *)a);
-    json_int_t y = behind(*(json_t *const *)b);
+    uint64_t x = rank(*(json_t *const *)a);
+    uint64_t y = rank(*(json_t *const *)b);
     return (x < y) - (x > y);
+}
+
+/* A silent client may also have a row for its queue, which says more. Returns
+ * an object with one row for each client id. */
+static json_t *merged(const json_t *rows)
+{
+    json_t *clients = json_object();
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        json_t *row = json_array_get(rows, i);
+        struct bytes id = json_get_bytes(row, "clientid");
+        const char *key = id.p != NULL ? (const char *)id.p : "";
+        json_t *other = json_object_getn(clients, key, id.len);
+        json_t *silent = number_of(row, "silent_ms") != 0 ? row : other;
+        json_t *kept = silent == row && other != NULL ? other : row;
+        if (number_of(silent, "silent_ms") != 0) {
+            json_object_set(kept, "silent_ms",
+                            json_object_get(silent, "silent_ms"));
+        }
+        json_object_setn_nocheck(clients, key, id.len, kept);
+    }
+    return clients;
 }
 
 /* The first SLOW_TOP_MAX of them, in order. */
 static json_t *sorted(const json_t *rows)
 {
-    size_t n = json_array_size(rows);
-    json_t **v = mem_alloc((n + 1) * sizeof(json_t *));
+    json_t *clients = merged(rows);
+    json_t **v = mem_alloc((json_object_size(clients) + 1) * sizeof(json_t *));
     json_t *out = json_array();
-    for (size_t i = 0; i < n; i++) {
-        v[i] = json_array_get(rows, i);
+    size_t n = 0;
+    for (void *it = json_object_iter(clients); it != NULL;
+         it = json_object_iter_next(clients, it)) {
+        v[n++] = json_object_iter_value(it);
     }
     qsort(v, n, sizeof(json_t *), farther_first);
     for (size_t i = 0; i < n && i < SLOW_TOP_MAX; i++) {
         json_array_append(out, v[i]);
     }
     mem_free(v);
+    json_decref(clients);
     return out;
 }
 
@@ -208,6 +258,9 @@ static struct slow_job *slow_job_create(const struct http *h)
 {
     struct slow_job *w = mem_zalloc(1, sizeof *w);
     w->self = http_self(h);
+    uint64_t alarm_ms =
+        broker_config(h->broker)->consumer_silence_alarm_s * UINT64_C(1000);
+    w->silent_ms = alarm_ms != 0 && alarm_ms < SILENT_MS ? alarm_ms : SILENT_MS;
     w->job.drop = slow_drop;
     return w;
 }

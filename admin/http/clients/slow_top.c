@@ -1,22 +1,22 @@
 #include "admin/http/clients/slow_top.h"
 
-static struct slow_place *place_for(struct slow_top *top, uint64_t behind)
+static struct slow_place *place_for(struct slow_top *top, uint64_t rank)
 {
     if (top->count < SLOW_TOP_MAX) {
         return &top->v[top->count++];
     }
     struct slow_place *least = &top->v[0];
     for (size_t i = 1; i < top->count; i++) {
-        if (slow_behind(&top->v[i].client) < slow_behind(&least->client)) {
+        if (slow_rank(&top->v[i].client) < slow_rank(&least->client)) {
             least = &top->v[i];
         }
     }
-    return slow_behind(&least->client) < behind ? least : NULL;
+    return slow_rank(&least->client) < rank ? least : NULL;
 }
 
 void slow_top_offer(struct slow_top *top, const struct slow_client *c)
 {
-    struct slow_place *p = place_for(top, slow_behind(c));
+    struct slow_place *p = place_for(top, slow_rank(c));
     if (p == NULL) {
         return;
     }

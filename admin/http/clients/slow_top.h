@@ -13,6 +13,7 @@ struct slow_client {
     uint64_t node;                 /* 0: it is away */
     uint64_t queued, inflight;     /* not sent; not acknowledged */
     uint64_t oldest_ms; /* when the oldest was published; 0: not known */
+    uint64_t silent_ms; /* while it holds jobs; 0: it is not silent */
 };
 
 /* Zero-initialised is empty and valid. */
@@ -28,7 +29,12 @@ static inline uint64_t slow_behind(const struct slow_client *c)
 {
     return c->queued + c->inflight;
 }
-/* Copies it, unless as many are farther behind. */
+/* Silent holders of jobs come first, however few they hold. */
+static inline uint64_t slow_rank(const struct slow_client *c)
+{
+    return slow_behind(c) + (c->silent_ms != 0 ? UINT64_C(1) << 62 : 0);
+}
+/* Copies it, unless as many have a higher rank. */
 void slow_top_offer(struct slow_top *top, const struct slow_client *c);
 void slow_top_close(struct slow_top *top);
 

@@ -183,8 +183,11 @@ static void submit_applied(void *ctx, int status,
     s->status = status;
     if (result != NULL) {
         s->reason = result->reason;
+        s->refusal = result->refusal;
         s->ignored = result->ignored;
+        s->duplicate = result->duplicate;
         s->id = result->id;
+        s->ticket = result->ticket;
     }
     if (a->closed) {
         /* The server is gone. */

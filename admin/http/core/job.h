@@ -62,8 +62,10 @@ struct submit {
     struct agent *agent;
     int status; /* 0, or ERR_UNKNOWN: nobody knows whether it was applied */
     uint8_t reason;
-    bool ignored;
+    uint8_t refusal; /* enum step_refusal */
+    bool ignored, duplicate;
     uint64_t id;
+    uint64_t ticket;
     size_t number; /* the maker's, to tell several apart */
 };
 /* What waits for a quorum is bounded: false when `n` more of together `bytes`

@@ -1,12 +1,13 @@
 /* Dead letters of shared groups, and delayed messages that matched no
  * subscriber: listing, replaying and deleting them. */
 #include "admin/http/core/context.h"
+#include "admin/http/messages/group_name.h"
 #include "admin/http/messages/handlers.h"
 #include "admin/http/messages/peek.h"
 #include "base/clock.h"
 #include "base/mem.h"
 #include "broker/mqtt/reason.h"
-#include "broker/mqtt/topic.h"
+#include "broker/state/model/tickets.h"
 #include "broker/state/routing/letters.h"
 
 #define LETTERS_LEVEL 2u
@@ -16,20 +17,11 @@
 /* Returns false after answering 400. */
 static bool find_name(struct request *q, struct bytes *name)
 {
-    struct topic_filter parsed;
     if (q->parameters.count == 0) {
         *name = bytes_str(LETTERS_UNMATCHED);
         return true;
     }
-    *name = request_parameter(q, 0);
-    if (topic_filter_parse(&parsed, *name) == 0 && parsed.group.len > 0) {
-        return true;
-    }
-    request_error(q, 400, "BAD_REQUEST",
-                  "invalid group \"%s\": use $share/NAME/FILTER or "
-                  "$queue/FILTER",
-                  BYTES_TEXT(*name));
-    return false;
+    return group_name_parse(q, name);
 }
 
 void api_group_messages(struct request *q)
@@ -112,25 +104,41 @@ void api_dead_letters_summary(struct request *q)
 struct progress {
     struct job job;
     struct bytes name;
-    uint64_t scheduled;
-    uint64_t until_ms; /* boot time */
-    bool pending;
+    uint64_t ticket;    /* 0: a deletion, or the feature level is below 3 */
+    uint64_t changed;   /* without a ticket: the letters that were scheduled */
+    uint64_t remaining; /* all letters of this name */
+    uint64_t until_ms;  /* boot time */
+    bool pending, full;
 };
 
-static void reply_changed(struct request *q, uint64_t count, bool pending)
+static void reply_changed(struct request *q, const struct progress *p)
 {
-    request_reply(q, pending ? 202 : 200,
-                  json_pack("{s:I,s:b}",
-                            q->method == HTTP_POST ? "replayed" : "deleted",
-                            (json_int_t)count, "pending", pending));
+    bool replay = q->method == HTTP_POST;
+    json_t *o = json_pack("{s:I,s:b}", replay ? "replayed" : "deleted",
+                          (json_int_t)p->changed, "pending", p->pending);
+    if (replay) {
+        json_object_set_new(o, "remaining", json_uint(p->remaining));
+        json_object_set_new(o, "group_full", json_boolean(p->full));
+    }
+    request_reply(q, p->pending ? 202 : 200, o);
 }
 
 static void progress_run(void *owner, struct job *j)
 {
     struct progress *p = (struct progress *)j;
-    const struct lane *lane =
-        lanes_find(machine_lanes(replica_machine(owner)), p->name);
+    struct machine *m = replica_machine(owner);
+    const struct lane *lane = lanes_find(machine_lanes(m), p->name);
+    p->remaining = lane != NULL ? lane->count : 0;
     p->pending = lane != NULL && lane->request_count > 0;
+    if (p->ticket == 0) {
+        return;
+    }
+    struct ticket_outcome outcome = ticket_outcome(m, p->name, p->ticket);
+    p->pending = outcome.pending;
+    if (outcome.known) {
+        p->changed = outcome.done;
+        p->full = outcome.full;
+    }
 }
 
 static void progress_done(struct request *q, struct job *j);
@@ -146,8 +154,20 @@ static void progress_done(struct request *q, struct job *j)
     if (p->pending && clock_boot_ms() < p->until_ms) {
         job_pause(j, POLL_MS, check_progress);
     } else {
-        reply_changed(q, p->scheduled, p->pending);
+        reply_changed(q, p);
     }
+}
+
+static void await_progress(struct request *q, uint64_t scheduled,
+                           uint64_t ticket)
+{
+    struct progress *p = mem_zalloc(1, sizeof *p);
+    *p = (struct progress){.name = *(const struct bytes *)q->state,
+                           .ticket = ticket,
+                           .changed = ticket == 0 ? scheduled : 0,
+                           .until_ms = clock_boot_ms() + WAIT_MS};
+    request_hurry(q, REQUEST_TIMEOUT_MS);
+    check_progress(q, &p->job);
 }
 
 static void committed(struct request *q, struct job *j)
@@ -157,7 +177,7 @@ static void committed(struct request *q, struct job *j)
     if (s->status != 0) {
         request_unconfirmed(q);
     } else if (s->ignored) {
-        reply_changed(q, 0, false);
+        reply_changed(q, &(struct progress){0});
     } else if (s->reason == REASON_NO_MATCHING_SUBSCRIBERS) {
         request_error(q, 409, "CONFLICT",
                       "group \"%s\" has no consumer and is not declared; start "
@@ -167,12 +187,7 @@ static void committed(struct request *q, struct job *j)
         request_error(q, 503, "SERVICE_UNAVAILABLE",
                       "too many replays or deletions are pending; retry later");
     } else {
-        struct progress *p = mem_zalloc(1, sizeof *p);
-        *p = (struct progress){.name = *name,
-                               .scheduled = s->id,
-                               .until_ms = clock_boot_ms() + WAIT_MS};
-        request_hurry(q, REQUEST_TIMEOUT_MS);
-        check_progress(q, &p->job);
+        await_progress(q, s->id, s->ticket);
     }
 }
 
@@ -234,7 +249,7 @@ void api_dead_letters_change(struct request *q)
                                         .all = !selective,
                                         .ids = buf_bytes(&ids)}};
         if (selective && ids.len == 0) {
-            reply_changed(q, 0, false);
+            await_progress(q, 0, 0);
         } else if (job_may_submit(q->http, 1, ids.len)) {
             job_submit(q, &c, 0, committed);
         } else {

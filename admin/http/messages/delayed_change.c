@@ -3,6 +3,7 @@
 
 #include "admin/http/messages/handlers.h"
 #include "base/mem.h"
+#include "broker/mqtt/schedule.h"
 #include "broker/mqtt/topic.h"
 
 /* Cancelled per round. */
@@ -54,6 +55,12 @@ static bool take_due(struct request *q, uint64_t *due_ms)
     }
     if (absolute) {
         (void)json_get_time(q->body, "expected_at", due_ms); /* validated */
+        if (schedule_is_too_old(*due_ms, false, q->now_ms)) {
+            request_error(q, 400, "BAD_REQUEST",
+                          "expected_at is more than a year in the past; to "
+                          "publish at once, set delayed_remaining to 0");
+            return false;
+        }
         return true;
     }
     if (!delayed_duration(q, "delayed_remaining", &delay_ms)) {

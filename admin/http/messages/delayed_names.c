@@ -160,6 +160,11 @@ static bool parse_due_time(struct request *q, struct command_publish *p)
     }
     p->delay_absolute = true;
     (void)json_get_time(q->body, "due_at", &p->delay); /* validated */
+    if (schedule_is_too_old(p->delay, has(q, "every_s") || has(q, "cron"),
+                            q->now_ms)) {
+        return refuse(q, "due_at is more than a year in the past; to publish "
+                         "at once, set delay_s to 0");
+    }
     return p->delay <= q->now_ms + TOPIC_DELAY_MAX_MS ||
            refuse(q, "due_at is more than ten years in the future");
 }
@@ -232,14 +237,19 @@ void api_delayed_name_put(struct request *q)
     }
     struct api_message m;
     struct command_publish *p = &m.command.publish;
-    const char *error = api_message_parse(&m, q->body, &q->http->limits);
+    const struct api_limits limits = api_limits_now(q->http);
+    const char *error = api_message_parse(&m, q->body, &limits);
     if (error != NULL) {
         request_reply(q, 400, api_message_refusal(m.reason, error));
     } else if (p->delayed) {
         (void)refuse(q, "topic must be the destination, without $delayed/");
+    } else if (!step_is_empty(&m.step.request)) {
+        (void)refuse(q, "dedup-id and delayed-cancel require POST /publish; "
+                        "use the topic $delayed/SECONDS;id=NAME/TOPIC there");
     } else if (p->message.payload.len == 0) {
         (void)refuse(q, "payload must not be empty; to cancel, use DELETE");
     } else if (parse_due_time(q, p) && parse_repetition(q, &m)) {
+        api_message_default_to_qos_1(&m, q->body);
         p->expiry_from_publish = q->http->limits.delayed_expiry_from_publish;
         submit(q, &m.command, scheduled);
     }

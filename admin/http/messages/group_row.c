@@ -1,5 +1,7 @@
 #include "admin/http/messages/group_row.h"
 
+#include "broker/state/ground/groups/waiting.h"
+
 #include <string.h>
 
 /* ---- there */
@@ -36,6 +38,7 @@ void group_row_put(struct buf *out, const struct group *g)
     buf_add_uvarint(out, group_waiting(g));
     buf_add_uvarint(out, group_waiting_bytes(g));
     buf_add_uvarint(out, group_inflight(g));
+    buf_add_uvarint(out, group_backoff_count(g));
     buf_add_uvarint(out, group_oldest_ms(g));
     put_policy(out, &g->policy);
     put_counts(out, &g->counts);
@@ -74,6 +77,7 @@ bool group_row_next(struct reader *r, struct group_row *out)
     out->waiting = reader_uvarint(r);
     out->bytes = reader_uvarint(r);
     out->inflight = reader_uvarint(r);
+    out->retrying = reader_uvarint(r);
     out->oldest_ms = reader_uvarint(r);
     take_policy(r, &out->policy);
     take_counts(r, &out->counts);
@@ -118,6 +122,9 @@ json_t *group_row_json(const struct group_row *row, uint64_t now_ms)
     set(o, "bytes", json_uint(row->bytes));
     set(o, "oldest_age", json_uint(age_ms / 1000));
     set(o, "inflight", json_uint(row->inflight));
+    set(o, "unfinished", json_uint(row->waiting + row->inflight));
+    set(o, "retrying", json_uint(row->retrying));
+    set(o, "paused", json_boolean(row->durable && row->policy.paused));
     set(o, "delivered", json_uint(row->counts.delivered));
     set(o, "redelivered", json_uint(row->counts.redelivered));
     set(o, "retried", json_uint(row->counts.retried));
@@ -160,6 +167,16 @@ json_t *group_policy_json(const struct share_policy *p)
     set(o, "keep_dead_letters", json_boolean(p->keep_dead_letters));
     set(o, "dead_letter_max_age_s", json_uint(p->dead_letter_max_age_s));
     set(o, "dead_letter_max_bytes", json_uint(p->dead_letter_max_bytes));
+    set(o, "on_max_age",
+        json_string(p->on_max_age == SHARE_ON_MAX_AGE_DROP ? "drop"
+                                                           : "dead_letter"));
+    set(o, "paused", json_boolean(p->paused));
+    set(o, "prefetch", json_uint(p->prefetch));
+    set(o, "priority", json_uint(p->priority));
+    set(o, "rate_messages", json_uint(p->rate_messages));
+    set(o, "rate_period_s", json_uint(p->rate_period_s));
+    set(o, "max_inflight", json_uint(p->max_inflight));
+    set(o, "job_properties", json_boolean(p->job_properties));
     return o;
 }
 
@@ -250,4 +267,33 @@ const char *group_words_of_json(struct buf *out, const json_t *object)
         }
     }
     return NULL;
+}
+
+static unsigned level_of(const char *name, json_t *value)
+{
+    char error[256];
+    struct share_policy p = share_policy_default();
+    struct buf word = {0};
+    json_t *field = json_pack("{s:O}", name, value);
+    (void)group_words_of_json(&word, field);
+    (void)share_policy_apply(&p, buf_bytes(&word), error);
+    json_decref(field);
+    buf_close(&word);
+    return p.level;
+}
+
+void group_policy_strip_defaults(json_t *object, unsigned level)
+{
+    const struct share_policy p = share_policy_default();
+    json_t *defaults = group_policy_json(&p);
+    const char *name;
+    json_t *value;
+    json_object_foreach(defaults, name, value)
+    {
+        if (json_equal(value, json_object_get(object, name)) &&
+            level_of(name, value) > (level > 1 ? level : 1)) {
+            (void)json_object_del(object, name);
+        }
+    }
+    json_decref(defaults);
 }

@@ -13,7 +13,8 @@ struct group_row {
     struct share_policy policy;
     uint64_t members, online;
     uint64_t waiting, bytes, inflight;
-    uint64_t oldest_ms; /* cluster time of the oldest that waits; 0: none */
+    uint64_t retrying;  /* of the waiting ones, those in a back-off */
+    uint64_t oldest_ms; /* cluster time of the oldest unfinished; 0: none */
     struct group_counts counts;
 };
 
@@ -32,5 +33,8 @@ json_t *group_row_json(const struct group_row *row, uint64_t now_ms);
 json_t *group_policy_json(const struct share_policy *p);
 json_t *group_words_json(struct bytes words);
 const char *group_words_of_json(struct buf *out, const json_t *object);
+/* Removes the fields that need a higher cluster level than `level` and have
+ * their default values. A caller can then send back the policy that it read. */
+void group_policy_strip_defaults(json_t *object, unsigned level);
 
 #endif

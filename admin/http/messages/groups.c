@@ -3,10 +3,12 @@
  * their own node knows. Policies are settings of the cluster. */
 #include "admin/http/core/context.h"
 #include "admin/http/core/node_names.h"
+#include "admin/http/messages/group_name.h"
 #include "admin/http/messages/group_row.h"
 #include "admin/http/messages/handlers.h"
 
 #include "base/mem.h"
+#include "broker/mqtt/share_edit.h"
 #include "broker/mqtt/topic.h"
 #include "broker/net/worker.h"
 
@@ -118,6 +120,8 @@ static void member_put(struct buf *out, const struct machine *m,
     buf_add_uvarint(out, gm->assigned);
     buf_add_uvarint(out, gm->delivered);
     buf_add_uvarint(out, gm->redelivered);
+    buf_add_uvarint(out, group_member_window(gm));
+    buf_add_u8(out, gm->leaving);
 }
 
 static void get_run(void *owner, struct job *j)
@@ -247,11 +251,12 @@ static void take_members(struct request *q, struct show *s, struct bytes rows,
         set(o, "durable", json_boolean(reader_u8(&r)));
         set(o, "qos", json_uint(reader_u8(&r)));
         static const char *const counts[] = {"inflight", "delivered",
-                                             "redelivered"};
-        for (size_t i = 0; i < 3; i++) {
+                                             "redelivered", "window"};
+        for (size_t i = 0; i < sizeof counts / sizeof *counts; i++) {
             uint64_t n = reader_uvarint(&r);
             set(o, counts[i], durable ? json_uint(n) : json_null());
         }
+        set(o, "leaving", json_boolean(reader_u8(&r)));
         json_array_append_new(s->members, o);
     }
 }
@@ -268,7 +273,8 @@ static void get_done(struct request *q, struct job *j)
     struct reader r = reader_of(buf_bytes(&g->rows));
     struct group_row row;
     bool there = group_row_next(&r, &row);
-    if (!there && g->setting.len == 0 && g->letters == 0) {
+    bool resumed = q->method == HTTP_POST; /* which may remove the setting */
+    if (!there && g->setting.len == 0 && g->letters == 0 && !resumed) {
         group_not_found(q);
         return;
     }
@@ -324,7 +330,7 @@ static void changed(struct request *q, struct job *j)
     const struct submit *s = (struct submit *)j;
     if (s->status != 0) {
         request_unconfirmed(q);
-    } else if (q->method == HTTP_PUT) {
+    } else if (q->method != HTTP_DELETE) {
         api_groups_get(q);
     } else if (s->ignored) {
         group_not_found(q);
@@ -362,11 +368,27 @@ static bool is_supported(struct request *q, struct bytes words)
            request_has_level(q, policy.level, "this policy");
 }
 
+static bool has_job_control(const struct request *q)
+{
+    return q->http->status.level >= SHARE_JOB_CONTROL_LEVEL;
+}
+
+/* A new policy leaves a paused group paused, unless it says otherwise. */
+static void replace(struct request *q, struct bytes words)
+{
+    struct buf edit = {0};
+    buf_add_str(&edit, has_job_control(q) ? SHARE_EDIT_SET : "");
+    buf_add(&edit, words.p, words.len);
+    change(q, buf_bytes(&edit));
+    buf_close(&edit);
+}
+
 void api_groups_configure(struct request *q)
 {
     if (!request_wants_object(q)) {
         return;
     }
+    group_policy_strip_defaults(q->body, q->http->status.level);
     char error[256];
     struct buf words = {0};
     struct buf value = {0};
@@ -384,7 +406,7 @@ void api_groups_configure(struct request *q)
                       "the policy is empty; set at least one field, or use "
                       "DELETE to remove it");
     } else if (is_supported(q, buf_bytes(&value))) {
-        change(q, buf_bytes(&value));
+        replace(q, buf_bytes(&value));
     }
     buf_close(&words);
     buf_close(&value);
@@ -393,6 +415,50 @@ void api_groups_configure(struct request *q)
 void api_groups_unset(struct request *q)
 {
     change(q, (struct bytes){0});
+}
+
+/* ---- pause and resume */
+
+static void pause_found(struct request *q, struct job *j)
+{
+    const struct groups_job *g = (struct groups_job *)j;
+    struct reader r = reader_of(buf_bytes(&g->rows));
+    struct group_row row;
+    bool exists = group_row_next(&r, &row);
+    if (!exists && group_name_is_valid(q)) {
+        group_not_found(q);
+    } else if (exists && !row.durable) {
+        request_error(q, 409, "CONFLICT",
+                      "group \"%s\" is transient, so it cannot store messages "
+                      "during a pause; declare it first",
+                      PARAMETER_TEXT(q, 0));
+    } else {
+        change(q, bytes_str(SHARE_EDIT_PAUSE));
+    }
+}
+
+static void resume_found(struct request *q, struct job *j)
+{
+    const struct groups_job *g = (struct groups_job *)j;
+    if (g->id == 0 && g->setting.len == 0 && group_name_is_valid(q)) {
+        group_not_found(q);
+    } else {
+        change(q, bytes_str(SHARE_EDIT_RESUME));
+    }
+}
+
+void api_groups_pause(struct request *q)
+{
+    if (request_has_level(q, SHARE_JOB_CONTROL_LEVEL, "pausing a group")) {
+        look_up(q, pause_found);
+    }
+}
+
+void api_groups_resume(struct request *q)
+{
+    if (request_has_level(q, SHARE_JOB_CONTROL_LEVEL, "resuming a group")) {
+        look_up(q, resume_found);
+    }
 }
 
 /* ---- draining: what waits now, in rounds */

@@ -31,11 +31,18 @@ void api_delayed_name_get(struct request *q);
 void api_delayed_name_put(struct request *q);
 void api_delayed_name_delete(struct request *q);
 
+/* group_jobs.c */
+void api_jobs_retry_all(struct request *q);
+void api_jobs_retry(struct request *q);
+void api_jobs_delete(struct request *q);
+
 /* groups.c */
 void api_groups_list(struct request *q);
 void api_groups_get(struct request *q);
 void api_groups_configure(struct request *q);
 void api_groups_unset(struct request *q);
+void api_groups_pause(struct request *q);
+void api_groups_resume(struct request *q);
 void api_groups_drain(struct request *q);
 
 /* publish.c */

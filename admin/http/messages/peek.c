@@ -4,6 +4,8 @@
 #include "base/mem.h"
 #include "broker/replica/backlog.h"
 #include "broker/state/ground/groups/groups.h"
+#include "broker/state/ground/groups/waiting.h"
+#include "broker/state/model/side_lanes.h"
 #include "broker/state/routing/letters.h"
 
 #define PAYLOAD_DEFAULT_MAX 16384u
@@ -21,11 +23,14 @@ struct peek {
     bool has_cursor;
     uint64_t cursor; /* the id of the first dead letter to list */
 
+    struct replica *replica;
     bool started, found;
     uint64_t total, skip, count;
     uint32_t lane, position; /* where the next read begins */
     bool more;               /* the lane continues there */
     int status;              /* of the last read */
+    uint32_t sides_done;     /* a group's side lanes up to this are listed */
+    bool main_done;          /* and so is its main lane */
     struct buf rows;
 };
 
@@ -51,6 +56,17 @@ static void add_message(struct peek *p, uint64_t id,
     p->count++;
 }
 
+/* When the back-off of a job on disk ends; 0 if it has none. */
+static uint64_t retry_ms_of(const struct peek *p, const struct lane_item *item)
+{
+    const struct lane *lane =
+        lanes_get(machine_lanes(replica_machine(p->replica)), p->lane);
+    struct lane_job job;
+    return lane != NULL && lane_job_decode(&job, lane, item->record.note)
+               ? job.due_ms
+               : 0;
+}
+
 static bool add_record(void *ctx, const struct lane_item *item)
 {
     struct peek *p = ctx;
@@ -62,6 +78,7 @@ static bool add_record(void *ctx, const struct lane_item *item)
         p->skip--;
     } else if (!p->letters) {
         add_message(p, item->record.id, &item->record.message);
+        buf_add_u64(&p->rows, retry_ms_of(p, item));
     } else if (letter_decode(&letter, p->lane, item)) {
         add_message(p, letter.id, &letter.message);
         buf_add_u8(&p->rows, (uint8_t)letter.reason);
@@ -85,6 +102,7 @@ static void add_entries(struct peek *p, const struct ordered *entries)
                                             .qos = e->qos,
                                             .published_ms = m->published_ms};
         add_message(p, e->body->row.key, &parts);
+        buf_add_u64(&p->rows, groups_is_in_backoff(e) ? e->assigned_ms : 0);
     }
 }
 
@@ -112,7 +130,6 @@ static void start(struct peek *p, struct machine *m)
         lane = lanes_find(machine_lanes(m), p->name);
         p->total = lane == NULL ? 0 : lane->count;
     } else if (group != NULL) {
-        lane = group->lane;
         p->total = group_waiting(group);
         add_entries(p, &group->waiting);
         add_entries(p, &group->deferred);
@@ -122,6 +139,24 @@ static void start(struct peek *p, struct machine *m)
     if (lane != NULL) {
         seek(p, lane);
     }
+}
+
+/* A group's side lanes come in order of number, and then its main lane. */
+static void seek_next_lane(struct peek *p, struct machine *m)
+{
+    const struct group *group = groups_named(machine_groups(m), p->name);
+    const struct lane *lane = NULL;
+    while (group != NULL && !p->more && !p->main_done &&
+           (lane = group_next_lane(group, lane)) != NULL) {
+        if (lane != group->lane && lane->row.key <= p->sides_done) {
+            continue;
+        }
+        p->sides_done = (uint32_t)lane->row.key;
+        p->main_done = lane == group->lane;
+        seek(p, lane);
+        p->skip -= p->more ? 0 : lane->count;
+    }
+    p->main_done = p->main_done || !p->more;
 }
 
 static void lane_listed(void *ctx, int status, bool more, uint32_t next)
@@ -138,8 +173,12 @@ static void lane_listed(void *ctx, int status, bool more, uint32_t next)
 static void peek_run(void *owner, struct job *j)
 {
     struct peek *p = (struct peek *)j;
+    p->replica = owner;
     if (!p->started) {
         start(p, replica_machine(owner));
+    }
+    if (!p->letters) {
+        seek_next_lane(p, replica_machine(owner));
     }
     if (!p->more || p->count == p->page.limit) {
         job_back(j);
@@ -193,6 +232,8 @@ static json_t *next_row(void *ctx)
             consumer.len == 0 ? json_null() : json_bytes(consumer));
         struct bytes error = reader_blob(in);
         set(o, "error", error.len == 0 ? json_null() : json_bytes(error));
+    } else {
+        set(o, "retry_at", json_time(reader_u64(in)));
     }
     return o;
 }
@@ -223,7 +264,8 @@ static void peek_done(struct request *q, struct job *j)
                       BYTES_TEXT(p->name));
     } else if (p->status != 0) {
         job_pause(j, BUSY_RETRY_MS, peek_again); /* until the deadline */
-    } else if (p->more && p->count < p->page.limit) {
+    } else if ((p->more || (!p->letters && !p->main_done)) &&
+               p->count < p->page.limit) {
         peek_again(q, j);
     } else {
         reply(q, p);

@@ -10,6 +10,8 @@
 #include "broker/mqtt/property.h"
 #include "broker/mqtt/reason.h"
 #include "broker/session/delayed.h"
+#include "broker/session/step.h"
+#include "broker/state/model/presence_sinks.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -34,6 +36,13 @@ struct api_limits api_limits_of(const struct config *cfg)
     };
 }
 
+struct api_limits api_limits_now(const struct http *h)
+{
+    struct api_limits limits = h->limits;
+    limits.events_reserved = h->status.level >= PRESENCE_LEVEL;
+    return limits;
+}
+
 /* ---- parsing */
 
 static bool is_beyond(size_t value, size_t max)
@@ -51,7 +60,8 @@ static const char *parse_topic(struct topic_publish *t, struct bytes topic,
         return "invalid topic: it has a wildcard or a control character, is "
                "too long, or is not of the form $delayed/SECONDS/TOPIC";
     }
-    if (t->kind == TOPIC_RESERVED) {
+    if (t->kind == TOPIC_RESERVED ||
+        (limits->events_reserved && topic_is_event(t->topic))) {
         return "this topic is reserved for the broker";
     }
     if (is_beyond(t->topic.len, limits->topic_length_max)) {
@@ -222,6 +232,12 @@ static const char *set_schedule(struct api_message *out,
         }
         p->cron = buf_bytes(&out->cron);
     }
+    const char *too_old =
+        schedule_check_time(t, p->message.payload, clock_wall_ms());
+    if (too_old != NULL) {
+        out->reason = REASON_TOPIC_NAME_INVALID;
+        return too_old;
+    }
     if (t->id.len > 0) { /* it may stand in what is stripped now */
         memcpy(out->delayed_id, t->id.p, t->id.len);
         p->delayed_id = bytes_of(out->delayed_id, t->id.len);
@@ -274,6 +290,27 @@ static const char *check_limits(struct api_message *out,
     return NULL;
 }
 
+void api_message_default_to_qos_1(struct api_message *m, const json_t *object)
+{
+    if (json_object_get(object, "qos") == NULL) {
+        m->command.publish.message.qos = 1;
+    }
+}
+
+static const char *set_step(struct api_message *out, const json_t *object,
+                            struct bytes topic)
+{
+    struct message_parts *m = &out->command.publish.message;
+    const char *wrong = api_step_parse(&out->step, object, &out->properties);
+    m->properties = buf_bytes(&out->properties);
+    if (wrong == NULL && !step_is_empty(&out->step.request)) {
+        api_message_default_to_qos_1(out, object);
+        wrong = api_step_check(&out->step, topic, m->qos);
+    }
+    out->reason = wrong != NULL ? REASON_TOPIC_NAME_INVALID : out->reason;
+    return wrong;
+}
+
 const char *api_message_parse(struct api_message *out, const json_t *object,
                               const struct api_limits *limits)
 {
@@ -284,8 +321,11 @@ const char *api_message_parse(struct api_message *out, const json_t *object,
         return "a message must be an object";
     }
     struct topic_publish topic;
-    const char *wrong =
-        parse_topic(&topic, json_get_bytes(object, "topic"), limits);
+    struct bytes name = json_get_bytes(object, "topic");
+    const char *wrong = api_step_parse_topic(&out->step, &name);
+    if (wrong == NULL) {
+        wrong = parse_topic(&topic, name, limits);
+    }
     if (wrong != NULL) {
         out->reason = REASON_TOPIC_NAME_INVALID;
         return wrong;
@@ -298,7 +338,13 @@ const char *api_message_parse(struct api_message *out, const json_t *object,
         wrong = parse_properties(out, json_object_get(object, "properties"));
     }
     if (wrong == NULL) {
+        wrong = set_step(out, object, name);
+    }
+    if (wrong == NULL) {
         wrong = set_schedule(out, &topic, limits);
+    }
+    if (p->delayed_id.len > 0) {
+        api_message_default_to_qos_1(out, object);
     }
     return wrong != NULL ? wrong : check_limits(out, limits);
 }
@@ -344,10 +390,11 @@ json_t *api_message_refusal(uint8_t reason, const char *wrong)
 
 static void busy(struct request *q)
 {
-    request_reply(q, 503,
-                  json_pack("{s:i,s:s}", "reason_code",
-                            REASON_IMPLEMENTATION_SPECIFIC, "message",
-                            "failed_to_dispatch"));
+    json_t *answer =
+        json_pack("{s:i,s:s}", "reason_code", REASON_IMPLEMENTATION_SPECIFIC,
+                  "message", "failed_to_dispatch");
+    api_step_mark_undecided(answer, q->body);
+    request_reply(q, 503, answer);
 }
 
 /* Several at once: the request's state. */
@@ -387,8 +434,14 @@ static void published(struct request *q, struct job *j)
     const struct submit *s = (struct submit *)j;
     int http;
     /* A command that was ignored was of an incarnation that is closed. */
-    json_t *answer = api_message_answer(s->ignored ? -1 : s->status, s->reason,
-                                        s->id, &http);
+    json_t *answer =
+        s->duplicate || s->refusal != STEP_OK
+            ? api_step_answer((enum step_refusal)s->refusal, &http)
+            : api_message_answer(s->ignored ? -1 : s->status, s->reason, s->id,
+                                 &http);
+    if (s->ignored || s->status != 0) {
+        api_step_mark_undecided(answer, message_of(q, s->number));
+    }
     settle(q, s->number, http, answer);
 }
 
@@ -405,11 +458,16 @@ static void count_message(const struct command_publish *p)
 /* Each caller is a publisher of its own, which waits for no other's fan-outs.
  * For a delayed message the name would ask for a client's permissions, so
  * `listener` names its owner; versions without owners ignore that field. */
-static void submit(struct request *q, struct command *c, size_t number)
+static void submit(struct request *q, struct api_message *m, size_t number)
 {
+    struct command *c = &m->command;
     struct buf caller = {0};
+    caller_put(&caller, q);
+    if (!step_is_empty(&m->step.request)) {
+        step_describe(c, &m->step.request,
+                      (struct delayed_owner){true, buf_bytes(&caller)});
+    }
     if (c->publish.delayed) {
-        caller_put(&caller, q);
         c->publish.listener = buf_bytes(&caller);
     } else {
         c->publish.client_id = buf_bytes(&q->who);
@@ -435,14 +493,15 @@ static void refuse(struct request *q, const char *place, const json_t *message,
 void api_publish_post(struct request *q)
 {
     struct api_message p;
-    const char *wrong = api_message_parse(&p, q->body, &q->http->limits);
+    const struct api_limits limits = api_limits_now(q->http);
+    const char *wrong = api_message_parse(&p, q->body, &limits);
     if (wrong != NULL) {
         refuse(q, "", q->body, p.reason, wrong);
     } else if (!job_may_submit(q->http, 1,
                                p.command.publish.message.payload.len)) {
         busy(q);
     } else {
-        submit(q, &p.command, 0);
+        submit(q, &p, 0);
     }
     api_message_close(&p);
 }
@@ -466,10 +525,11 @@ static void refuse_all(struct request *q, size_t number, uint8_t reason,
 static void submit_all(struct request *q, struct bulk *b,
                        struct api_message *all, size_t count)
 {
+    const struct api_limits limits = api_limits_now(q->http);
     size_t bytes = 0;
     for (size_t i = 0; i < count; i++) {
-        const char *wrong = api_message_parse(
-            &all[i], json_array_get(q->body, i), &q->http->limits);
+        const char *wrong =
+            api_message_parse(&all[i], json_array_get(q->body, i), &limits);
         if (wrong != NULL) {
             refuse_all(q, i, all[i].reason, wrong);
             return;
@@ -482,7 +542,7 @@ static void submit_all(struct request *q, struct bulk *b,
     }
     for (size_t i = 0; i < count; i++) {
         json_array_append_new(b->answers, json_null());
-        submit(q, &all[i].command, i);
+        submit(q, &all[i], i);
     }
 }
 

@@ -3,6 +3,7 @@
 #define ADMIN_HTTP_PUBLISH_H
 
 #include "admin/http/core/limits.h"
+#include "admin/http/messages/publish_step.h"
 #include "base/bytes.h"
 #include "broker/mqtt/schedule.h"
 #include "broker/state/ground/command.h"
@@ -10,19 +11,26 @@
 #include <jansson.h>
 
 struct config;
+struct http;
 
 struct api_message {
     struct command command;
     struct buf cron;                /* compiled */
     struct buf payload, properties; /* what the command points to */
     char delayed_id[SCHEDULE_ID_MAX];
+    struct api_step step;
     uint8_t reason; /* of what is wrong */
 };
 struct api_limits api_limits_of(const struct config *cfg);
+/* The server's limits, and those that depend on the feature level. */
+struct api_limits api_limits_now(const struct http *h);
 /* NULL, or what is wrong with the object, which must outlive the publication;
  * then out->reason says it in MQTT's words. */
 const char *api_message_parse(struct api_message *out, const json_t *object,
                               const struct api_limits *limits);
+/* The default of a named delayed message: at QoS 0, no group would store it for
+ * its consumers. api_message_parse() applies it if the topic has the name. */
+void api_message_default_to_qos_1(struct api_message *m, const json_t *object);
 void api_message_close(struct api_message *p);
 
 /* What the publisher hears: {"id":…} or {"reason_code":…,"message":…}, and

@@ -41,7 +41,10 @@ const char *alarm_kind_name(enum alarm_kind kind)
         [ALARM_GROUP_STALLED] = "group_stalled",
         [ALARM_AUTHENTICATION] = "authentication_unavailable",
         [ALARM_SINK_FAILING] = "sink_failing",
+        [ALARM_SINK_REJECTING] = "sink_rejecting",
         [ALARM_DELAYED_FULL] = "delayed_full",
+        [ALARM_CONSUMER_SILENT] = "consumer_silent",
+        [ALARM_DEDUP_HIGH] = "dedup_keys_high",
     };
     return names[kind];
 }

@@ -2,6 +2,7 @@
 
 #include "admin/http/core/node_names.h"
 #include "admin/http/monitoring/node_health.h"
+#include "admin/http/monitoring/silence.h"
 #include "base/budget.h"
 #include "base/clock.h"
 #include "base/discard.h"
@@ -20,6 +21,7 @@
 #define DISK_LOW_PERCENT     10u
 #define BACKLOG_HIGH_PERCENT 70u
 #define FILES_HIGH_PERCENT   90u
+#define DEDUP_HIGH_PERCENT   90u
 #define STALLED_GROUPS_MAX   32u /* alarms at one time */
 #define DISCARDS_NAMED       3u
 #define QUEUE_NAME_SHOWN_MAX 64u
@@ -36,8 +38,9 @@ struct event_watch {
 
 struct checks {
     struct event_watch authentication, memory;
+    struct silence silence;
     struct buf stalled; /* the last sample's: subscription, waiting, online */
-    struct buf sinks;   /* those that are retrying: name, error, backlog */
+    struct buf sinks;   /* for each alarm: kind, name, error, count */
     struct buf delayed; /* the alarm's text; empty: the limit is not reached */
     bool sampling;      /* a struct sample is on the cluster thread */
 };
@@ -52,6 +55,7 @@ void checks_destroy(struct checks *c)
     buf_close(&c->stalled);
     buf_close(&c->sinks);
     buf_close(&c->delayed);
+    silence_close(&c->silence);
     mem_free(c);
 }
 
@@ -282,14 +286,22 @@ static void check_sinks(const struct checks *c, struct alarms *alarms)
 {
     struct reader in = reader_of(buf_bytes(&c->sinks));
     while (reader_left(&in) > 0) {
+        bool rejects = reader_u8(&in) == ALARM_SINK_REJECTING;
         struct bytes name = reader_blob(&in);
         struct bytes error = reader_blob(&in);
         const char *text = BYTES_TEXT(name);
-        unsigned long long backlog = reader_u64(&in);
-        alarms_see(alarms, ALARM_SINK_FAILING, text,
-                   "sink \"%s\" cannot deliver and keeps retrying (backlog: "
-                   "%llu); check its destination: %.*s",
-                   text, backlog, (int)error.len, (const char *)error.p);
+        unsigned long long count = reader_u64(&in);
+        if (rejects) {
+            alarms_see(alarms, ALARM_SINK_REJECTING, text,
+                       "the last %llu messages of sink \"%s\" became dead "
+                       "letters; correct the cause and replay them: %.*s",
+                       count, text, (int)error.len, (const char *)error.p);
+        } else {
+            alarms_see(alarms, ALARM_SINK_FAILING, text,
+                       "sink \"%s\" cannot deliver and keeps retrying "
+                       "(backlog: %llu); check its destination: %.*s",
+                       text, count, (int)error.len, (const char *)error.p);
+        }
     }
 }
 
@@ -298,6 +310,20 @@ static void check_delayed(const struct checks *c, struct alarms *alarms)
     if (c->delayed.len > 0) {
         alarms_see(alarms, ALARM_DELAYED_FULL, NULL, "%.*s",
                    (int)c->delayed.len, (const char *)c->delayed.data);
+    }
+}
+
+static void check_dedup(const struct http *h, struct alarms *alarms)
+{
+    const struct backlog_status *b = &h->backlog;
+    if (b->dedup_keys > 0 &&
+        b->dedup_keys * 100 >= b->dedup_max * DEDUP_HIGH_PERCENT) {
+        alarms_see(alarms, ALARM_DEDUP_HIGH, NULL,
+                   "%llu of %llu deduplication keys are in use, and new keys "
+                   "are refused at the limit; raise max_dedup_keys or shorten "
+                   "duplicate_window",
+                   (unsigned long long)b->dedup_keys,
+                   (unsigned long long)b->dedup_max);
     }
 }
 
@@ -350,10 +376,17 @@ static void sample_sink(void *ctx, struct bytes name,
     const struct sink_status status =
         sinks_status(broker_sinks(h->broker), name);
     if (status.state == SINK_RETRYING) {
+        buf_add_u8(&s->sinks, ALARM_SINK_FAILING);
         buf_add_blob(&s->sinks, name);
         buf_add_blob(&s->sinks, bytes_str(status.error));
         buf_add_u64(&s->sinks, group_waiting(sink_group(
                                    replica_machine(h->replica), name)));
+    }
+    if (sink_is_rejecting(&status)) {
+        buf_add_u8(&s->sinks, ALARM_SINK_REJECTING);
+        buf_add_blob(&s->sinks, name);
+        buf_add_blob(&s->sinks, bytes_str(status.rejection));
+        buf_add_u64(&s->sinks, status.rejections);
     }
 }
 
@@ -430,8 +463,10 @@ void checks_run(struct checks *c, struct http *h, struct alarms *alarms)
     check_files(alarms);
     check_discards(alarms);
     check_groups(c, alarms);
+    silence_check(&c->silence, h, alarms);
     check_sinks(c, alarms);
     check_delayed(c, alarms);
+    check_dedup(h, alarms);
     check_authentication(c, alarms);
     if (!c->sampling) {
         struct sample *s = mem_zalloc(1, sizeof *s);

@@ -115,6 +115,8 @@ static void set_budgets(json_t *o, const struct http *h)
     set(o, "backlog_disk_limit", json_uint(h->backlog.disk_max));
     set(o, "backlog_disk_messages", json_uint(h->backlog.disk_messages));
     set(o, "backlog_fanouts", json_uint(h->backlog.fanouts));
+    set(o, "dedup_keys", json_uint(h->backlog.dedup_keys));
+    set(o, "dedup_keys_limit", json_uint(h->backlog.dedup_max));
 }
 
 static json_t *info_json(struct http *h)

@@ -132,6 +132,10 @@ static void put_budgets(struct buf *out, const struct http *h)
         "Messages in backlogs on disk.");
     put(out, "gauge", "backlog_fanouts", backlog->fanouts,
         "Stored messages that are still being copied to their receivers.");
+    put(out, "gauge", "dedup_keys", backlog->dedup_keys,
+        "Deduplication keys that the cluster remembers.");
+    put(out, "gauge", "dedup_keys_limit", backlog->dedup_max,
+        "Effective max_dedup_keys.");
 }
 
 static void put_gauges(struct buf *out, const struct http *h)

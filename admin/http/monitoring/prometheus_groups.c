@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "base/text.h"
+#include "broker/state/ground/groups/waiting.h"
 
 #include <stdlib.h>
 
@@ -13,7 +14,7 @@
 
 struct sampled_group {
     struct bytes subscription;
-    uint64_t depth, bytes, consumers, inflight;
+    uint64_t depth, bytes, consumers, inflight, unfinished, retrying, paused;
     uint64_t oldest_ms; /* when it was published; then its age in seconds */
     uint64_t delivered, redelivered, retried, dropped, dead_letters;
 };
@@ -39,6 +40,9 @@ static struct sampled_group sample(const struct group_row *row)
                               .bytes = row->bytes,
                               .consumers = row->online,
                               .inflight = row->inflight,
+                              .unfinished = row->waiting + row->inflight,
+                              .retrying = row->retrying,
+                              .paused = row->policy.paused,
                               .oldest_ms = row->oldest_ms,
                               .delivered = row->counts.delivered,
                               .redelivered = row->counts.redelivered,
@@ -60,6 +64,9 @@ static void add(struct sampled_group *sum, const struct group *g)
     sum->bytes += group_waiting_bytes(g);
     sum->consumers += g->online;
     sum->inflight += group_inflight(g);
+    sum->unfinished += group_unfinished(g);
+    sum->retrying += group_backoff_count(g);
+    sum->paused += g->policy.paused;
     sum->delivered += g->counts.delivered;
     sum->redelivered += g->counts.redelivered;
     sum->retried += g->counts.retried;
@@ -150,11 +157,18 @@ static const struct series {
      "Size of the messages waiting for a consumer."},
     {"shared_group_oldest_age_seconds", "gauge",
      offsetof(struct sampled_group, oldest_ms),
-     "Age of the oldest waiting message."},
+     "Age of the oldest message that waits or that a member holds."},
     {"shared_group_consumers", "gauge",
      offsetof(struct sampled_group, consumers), "Members that are online."},
     {"shared_group_inflight", "gauge", offsetof(struct sampled_group, inflight),
-     "Messages sent to a member and not yet acknowledged."},
+     "Messages assigned to a member and not yet acknowledged."},
+    {"shared_group_unfinished", "gauge",
+     offsetof(struct sampled_group, unfinished),
+     "Messages that wait or that a member holds."},
+    {"shared_group_retrying", "gauge", offsetof(struct sampled_group, retrying),
+     "Waiting messages that are in a back-off."},
+    {"shared_group_paused", "gauge", offsetof(struct sampled_group, paused),
+     "1 while the group is paused."},
     {"shared_group_delivered", "counter",
      offsetof(struct sampled_group, delivered),
      "Messages assigned to a member."},

@@ -3,7 +3,18 @@
 #include "admin/http/monitoring/prometheus_groups.h"
 #include "admin/http/sinks/sample.h"
 
-enum { BACKLOG, BYTES, AGE, PAUSED, FAILING, DELIVERED, REJECTED, RETRIES };
+enum {
+    BACKLOG,
+    BYTES,
+    AGE,
+    PAUSED,
+    FAILING,
+    REJECTING,
+    DELIVERED,
+    REJECTED,
+    FILTERED,
+    RETRIES
+};
 
 static const struct {
     const char *type, *name, *help;
@@ -16,10 +27,15 @@ static const struct {
     [PAUSED] = {"gauge", "sink_paused", "1 if the sink is paused."},
     [FAILING] = {"gauge", "sink_failing",
                  "1 if this node runs the sink and is retrying."},
+    [REJECTING] = {"gauge", "sink_rejecting",
+                   "1 if this node runs the sink and all its last messages "
+                   "became dead letters."},
     [DELIVERED] = {"counter", "sink_delivered",
                    "Messages that the destination has confirmed."},
     [REJECTED] = {"counter", "sink_rejected",
                   "Messages that the destination has rejected."},
+    [FILTERED] = {"counter", "sink_filtered",
+                  "Messages that did not match the sink's where setting."},
     [RETRIES] = {"counter", "sink_retries",
                  "Failed delivery attempts of this node, per message."},
 };
@@ -29,10 +45,12 @@ static uint64_t value_of(const struct sink_sample *s, size_t metric)
     const uint64_t values[] = {[BACKLOG] = s->backlog,
                                [BYTES] = s->backlog_bytes,
                                [AGE] = s->oldest_age_s,
-                               [PAUSED] = s->record.paused,
+                               [PAUSED] = s->record.paused || s->group_paused,
                                [FAILING] = s->status.state == SINK_RETRYING,
+                               [REJECTING] = sink_is_rejecting(&s->status),
                                [DELIVERED] = s->delivered,
                                [REJECTED] = s->rejected,
+                               [FILTERED] = s->filtered,
                                [RETRIES] = s->status.retries};
     return values[metric];
 }

@@ -4,6 +4,8 @@
 #include "admin/http/sinks/handlers.h"
 #include "admin/http/sinks/leader.h"
 #include "base/mem.h"
+#include "broker/sinks/level.h"
+#include "broker/state/model/presence_sinks.h"
 
 #define POLL_MS 2u
 
@@ -91,6 +93,39 @@ static void begin(struct request *q, job_done_fn *handler)
 
 /* ---- PUT */
 
+static bool has_level(struct request *q, const struct sink_record *record)
+{
+    const struct sink_requirement need = sink_requirement_of(record);
+    return request_has_level(q, need.level, need.feature);
+}
+
+/* Answers the request if a new sink cannot have this filter. */
+static bool admits_filter(struct request *q, const struct sink_samples *all,
+                          struct bytes filter)
+{
+    if (presence_filter_is_void(filter)) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "filter \"%s\" " PRESENCE_VOID_FILTER,
+                      BYTES_TEXT(filter));
+        return false;
+    }
+    if (!presence_filter_matches(filter)) {
+        return true;
+    }
+    size_t count = 0;
+    for (size_t i = 0; i < all->count; i++) {
+        count += presence_filter_matches(all->v[i].record.filter);
+    }
+    if (count >= PRESENCE_SINKS_MAX) {
+        request_error(q, 409, "CONFLICT",
+                      "at most %u sinks can receive presence events; delete "
+                      "one first",
+                      PRESENCE_SINKS_MAX);
+        return false;
+    }
+    return true;
+}
+
 static void put(struct request *q, struct job *j)
 {
     const struct sink_sample *stored =
@@ -98,7 +133,8 @@ static void put(struct request *q, struct job *j)
     struct sink_record record;
     struct buf value = {0};
     if (!request_has_level(q, SINK_LEVEL, "a sink") ||
-        !sink_draft_read(q, stored, &value, &record)) {
+        !sink_draft_read(q, stored, &value, &record) ||
+        !has_level(q, &record)) {
         /* answered */
     } else if (stored == NULL &&
                ((struct sink_samples *)j)->count >= SINKS_MAX) {
@@ -112,7 +148,8 @@ static void put(struct request *q, struct job *j)
                       "because its backlog belongs to it; create a second "
                       "sink, and delete this one when its backlog is empty",
                       stored->name, BYTES_TEXT(stored->record.filter));
-    } else {
+    } else if (stored != NULL ||
+               admits_filter(q, (struct sink_samples *)j, record.filter)) {
         store(q, &record);
     }
     buf_close(&value);

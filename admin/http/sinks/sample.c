@@ -11,11 +11,13 @@ static void sample_group(struct sink_sample *s, struct replica *r,
         lanes_find(machine_lanes(replica_machine(r)), buf_bytes(&subscription));
     uint64_t oldest_ms = group_oldest_ms(g);
     uint64_t now_ms = replica_now_ms(r);
+    s->group_paused = g->policy.paused;
     s->backlog = group_waiting(g);
     s->backlog_bytes = group_waiting_bytes(g);
     s->oldest_age_s =
         oldest_ms != 0 && oldest_ms < now_ms ? (now_ms - oldest_ms) / 1000 : 0;
     s->delivered = g->counts.delivered;
+    s->filtered = g->counts.filtered;
     s->rejected =
         g->counts.dead_letters + g->counts.dropped[GROUP_DROP_DELIVERIES];
     s->dead_letters = letters != NULL ? letters->count : 0;

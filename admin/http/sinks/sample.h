@@ -12,9 +12,10 @@ struct sink_sample {
     struct sink_record record; /* with secrets; points into `value` */
     struct buf value;
     struct sink_status status; /* zeros unless this node is the leader */
+    bool group_paused;         /* by the policy of its group */
     uint64_t backlog, backlog_bytes, oldest_age_s;
-    uint64_t delivered, rejected; /* since this node started */
-    uint64_t dead_letters;        /* stored now */
+    uint64_t delivered, rejected, filtered; /* since this node started */
+    uint64_t dead_letters;                  /* stored now */
 };
 
 struct sink_samples {

@@ -12,7 +12,12 @@ static const char *state_name(const struct sink_sample *s)
     static const char *const names[] = {[SINK_STARTING] = "starting",
                                         [SINK_RUNNING] = "running",
                                         [SINK_RETRYING] = "retrying"};
-    return s->record.paused ? "paused" : names[s->status.state];
+    if (s->record.paused || s->group_paused) {
+        return "paused";
+    }
+    return s->status.state == SINK_RUNNING && sink_is_rejecting(&s->status)
+               ? "rejecting"
+               : names[s->status.state];
 }
 
 static void set(json_t *o, const char *name, json_t *value)
@@ -32,6 +37,7 @@ static json_t *status_json(struct http *h, const struct sink_sample *s)
     set(o, "rate", json_real(round(status->rate * 2) / 2));
     set(o, "delivered", json_uint(s->delivered));
     set(o, "rejected", json_uint(s->rejected));
+    set(o, "filtered", json_uint(s->filtered));
     set(o, "retries", json_uint(status->retries));
     set(o, "dead_letters", json_uint(s->dead_letters));
     set(o, "last_error",

@@ -31,7 +31,8 @@ static bool is_displaced(const struct inflight *t,
 static void grow(struct inflight *t)
 {
     struct inflight old = *t;
-    t->cap = old.cap == 0 ? CAP_MIN : old.cap * 2;
+    t->cap = old.cap == 0 ? CAP_MIN << old.shift : old.cap * 2;
+    t->grew = old.cap != 0;
     t->slots = mem_zalloc(t->cap, sizeof(*t->slots));
     t->displaced = 0;
     for (uint32_t i = 0; i < old.cap; i++) {
@@ -74,6 +75,15 @@ static struct inflight_entry *close_hole(struct inflight *t, uint32_t hole)
     return &t->slots[hole];
 }
 
+/* Frees an empty table. A client that receives in bursts gets one of the same
+ * size next, or of half the size if this one did not have to grow. */
+static __attribute__((noinline)) void release(struct inflight *t)
+{
+    int shift = __builtin_ctz(t->cap / CAP_MIN) - (t->grew ? 0 : 1);
+    inflight_close(t);
+    t->shift = (uint8_t)shift;
+}
+
 void inflight_remove(struct inflight *t, struct inflight_entry *e)
 {
     assert(t->count > 0 && e->id != 0);
@@ -84,7 +94,7 @@ void inflight_remove(struct inflight *t, struct inflight_entry *e)
     }
     memset(e, 0, sizeof(*e));
     if (t->count == 0 && t->cap > CAP_KEPT) {
-        inflight_close(t);
+        release(t);
     }
 }
 

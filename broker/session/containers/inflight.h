@@ -9,6 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+struct held_job;
 struct message;
 
 enum inflight_state {
@@ -26,7 +27,8 @@ enum inflight_state {
 enum inflight_kind {
     INFLIGHT_PLAIN,   /* nothing has to be kept */
     INFLIGHT_DURABLE, /* seq: of the machine */
-    INFLIGHT_SHARED,  /* shared: owned */
+    INFLIGHT_SHARED,  /* shared: owned; timed by the state machine */
+    INFLIGHT_JOB,     /* job: see flow/jobs.h */
 };
 
 /* A message that a member of a group has and others may have to take over. */
@@ -43,6 +45,7 @@ struct inflight_entry {
     union {
         uint64_t seq;
         struct inflight_shared *shared;
+        struct held_job *job;
     };
     uint32_t bytes; /* of the payload, of what is sent */
     uint16_t id;    /* 0: free */
@@ -57,6 +60,8 @@ struct inflight {
     uint32_t cap; /* power of two or 0 */
     uint32_t count;
     uint32_t displaced; /* entries not where their id says */
+    uint8_t shift;      /* the next table has 2^shift times the minimum size */
+    bool grew;          /* this table has had to grow */
 };
 
 static inline struct inflight_entry *inflight_find(const struct inflight *t,

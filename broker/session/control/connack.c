@@ -163,6 +163,7 @@ void connect_opened(struct session_host *h, struct exchange_opened *o)
             struct command_closed c = {.session = o->session,
                                        .conn = o->conn,
                                        .discard_will = discard_will,
+                                       .lost = true,
                                        .unsent_from = 1};
             connect_post_closed(h, &c);
         } else {

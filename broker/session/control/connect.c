@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "broker/mqtt/message.h"
+#include "broker/mqtt/step.h"
 #include "broker/mqtt/topic.h"
 #include "broker/session/containers/rate.h"
 #include "broker/session/containers/recent.h"
@@ -22,8 +23,9 @@
 #include "broker/session/core/rights.h"
 #include "broker/session/core/session_state.h"
 #include "broker/session/flow/batch.h"
+#include "broker/session/flow/job_report.h"
 #include "broker/session/flow/returns.h"
-#include "broker/session/flow/window_size.h"
+#include "broker/session/flow/window.h"
 #include "broker/session/session.h"
 #include "broker/state/ground/command.h"
 
@@ -120,6 +122,10 @@ static uint8_t check_will(struct session *s, const struct packet_connect *p)
         /* 3.x has no such code; Mosquitto answers "not authorized" too. */
         return p->version == MQTT_5_0 ? REASON_PACKET_TOO_LARGE
                                       : REASON_NOT_AUTHORIZED;
+    }
+    if (step_is_requested(p->will_topic, p->will_properties.raw)) {
+        session_extra(s)->cause = step_refusal_text(STEP_IN_WILL);
+        return step_refusal_code(STEP_IN_WILL);
     }
     struct topic_publish topic;
     bool taken = topic_publish_parse(&topic, p->will_topic) == 0 &&
@@ -279,9 +285,9 @@ static void take_limits(struct session *s, const struct packet_connect *p)
 {
     const struct session_limits *l = &s->host->limits;
     const struct properties *props = &p->properties;
-    window_size_init(s, property_has(props, PROPERTY_RECEIVE_MAXIMUM)
-                            ? props->receive_maximum
-                            : UINT16_MAX);
+    window_init(s, property_has(props, PROPERTY_RECEIVE_MAXIMUM)
+                       ? props->receive_maximum
+                       : UINT16_MAX);
     s->receive_max = l->receive_max != 0 ? l->receive_max : UINT16_MAX;
     uint32_t asked = asked_expiry(p);
     s->connecting->expiry_asked = asked;
@@ -314,6 +320,9 @@ static uint8_t take_will(struct session *s, struct packet_connect *p,
     }
     struct topic_publish t = {.kind = TOPIC_PLAIN, .topic = p->will_topic};
     if (reason == 0 && mount_of(s).len > 0 && !mount_topic(s, &t)) {
+        reason = REASON_TOPIC_NAME_INVALID;
+    }
+    if (reason == 0 && s->host->events_reserved && topic_is_event(t.topic)) {
         reason = REASON_TOPIC_NAME_INVALID;
     }
     *topic = t.topic;
@@ -703,7 +712,12 @@ void connect_close(struct session *s)
         .expiry_set = s->expiry_set,
         .expiry_s = s->expiry_s,
         .reason = s->reason,
+        .by_client = s->parted,
+        .lost = s->lost,
         .unsent_from = (s->receiver == NULL ? 0 : s->receiver->sent_seq) + 1,
     };
+    struct buf sent = {0};
+    job_report_closed(s, &c, &sent);
     connect_post_closed(s->host, &c);
+    buf_close(&sent);
 }

@@ -16,6 +16,7 @@
 #include "broker/session/core/rights.h"
 #include "broker/session/core/session_state.h"
 #include "broker/session/flow/acks.h"
+#include "broker/session/flow/jobs.h"
 #include "broker/session/flow/replay.h"
 #include "broker/session/flow/returns.h"
 #include "broker/session/session.h"
@@ -225,6 +226,19 @@ static void send_reasons(struct session *s, const struct exchange_subscribe *x)
                   buf_bytes(reasons));
 }
 
+static bool leaves_group(const struct exchange_subscribe *x)
+{
+    for (uint32_t i = 0; x->remove && i < x->count; i++) {
+        struct topic_filter parsed;
+        if (x->filters[i].existed &&
+            topic_filter_parse(&parsed, x->filters[i].full) == 0 &&
+            parsed.group.len > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Sends it on its way; or answers it where nobody else has to hear of it. */
 static int conclude(struct session *s, struct exchange_subscribe *x,
                     bool others)
@@ -233,6 +247,9 @@ static int conclude(struct session *s, struct exchange_subscribe *x,
         send_reasons(s, x);
         exchange_free(&x->item);
         return TAKEN;
+    }
+    if (leaves_group(x)) {
+        jobs_unsubscribing(s);
     }
     s->requested += cost(x);
     post(s, x);
@@ -606,6 +623,9 @@ void subscribe_back(struct session_host *h, struct exchange_subscribe *x)
             take_back(s, &x->filters[i]);
             replace(s, &x->filters[i]);
             s->bound |= x->filters[i].reason < 0x80 && x->filters[i].qos > 0;
+        }
+        if (leaves_group(x)) {
+            jobs_unsubscribed(s);
         }
         send_reasons(s, x);
         if (s->state == SESSION_CONNECTED) {

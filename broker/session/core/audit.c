@@ -28,6 +28,8 @@ static const char *const event_names[AUDIT_EVENTS] = {
     [AUDIT_REFUSED] = "connection refused",
     [AUDIT_PUBLISH_DENIED] = "publish denied",
     [AUDIT_SUBSCRIBE_DENIED] = "subscribe denied",
+    [AUDIT_SCHEDULE_REFUSED] = "delayed message refused",
+    [AUDIT_STEP_REFUSED] = "step refused",
 };
 
 const char *audit_address(const struct session *s, char out[AUDIT_ADDRESS_SIZE])
@@ -91,6 +93,13 @@ void audit_connect(const struct session *s, enum audit_event event,
 void audit_denied(const struct session *s, enum audit_event event,
                   struct bytes topic)
 {
+    audit_refused(s, event, topic, REASON_NOT_AUTHORIZED,
+                  reason_text(REASON_NOT_AUTHORIZED));
+}
+
+void audit_refused(const struct session *s, enum audit_event event,
+                   struct bytes topic, uint8_t code, const char *cause)
+{
     unsigned long long suppressed = 0;
     if (!reserve_line(s, event, &suppressed)) {
         return;
@@ -102,7 +111,6 @@ void audit_denied(const struct session *s, enum audit_event event,
                "%s address=%s listener=%s code=0x%02x reason=\"%s\" "
                "client=\"%s\" user=\"%s\" topic=\"%s\" suppressed=%llu",
                event_names[event], audit_address(s, address), s->listener_name,
-               REASON_NOT_AUTHORIZED, reason_text(REASON_NOT_AUTHORIZED),
-               LOG_TEXT(id.p, id.len), LOG_TEXT(user.p, user.len),
+               code, cause, LOG_TEXT(id.p, id.len), LOG_TEXT(user.p, user.len),
                LOG_TEXT(topic.p, topic.len), suppressed);
 }

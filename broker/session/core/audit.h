@@ -25,6 +25,8 @@ enum audit_event {
     AUDIT_REFUSED,           /* "connection refused", for any other reason */
     AUDIT_PUBLISH_DENIED,    /* "publish denied" */
     AUDIT_SUBSCRIBE_DENIED,  /* "subscribe denied" */
+    AUDIT_SCHEDULE_REFUSED,  /* "delayed message refused" */
+    AUDIT_STEP_REFUSED,      /* "step refused" */
     AUDIT_EVENTS,
 };
 
@@ -34,6 +36,9 @@ void audit_connect(const struct session *s, enum audit_event event,
 /* `topic` is a topic name or filter. */
 void audit_denied(const struct session *s, enum audit_event event,
                   struct bytes topic);
+/* The same with another reason code and cause than "not authorized". */
+void audit_refused(const struct session *s, enum audit_event event,
+                   struct bytes topic, uint8_t code, const char *cause);
 
 /* Writes HOST:PORT of the client, an IPv6 host in brackets. Returns `out`. */
 #define AUDIT_ADDRESS_SIZE 80u

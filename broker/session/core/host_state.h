@@ -33,6 +33,7 @@ struct host_state {
     struct buf cron;       /* the schedule of the PUBLISH in hand */
     const char
         *refusal; /* why that PUBLISH is refused; NULL: as its code says */
+    struct buf step_properties; /* what a step forwards */
     struct buf encoded;    /* one command or list */
 
     /* fan-out over several filters */
@@ -73,6 +74,12 @@ struct host_state {
     size_t
         shared_unacked; /* groups' deliveries in the windows of all clients */
     bool draining;      /* no more of those are sent */
+    uint32_t commit_ms; /* of recent batches of acknowledgements */
+
+    /* jobs: lists of struct consumer */
+    struct list consumers;        /* those with an active job list */
+    struct list refusers;         /* those that have refused a job */
+    uint32_t refusers_generation; /* access_generation as those know it */
 
     uint64_t opened;    /* log index of the last OPEN */
     uint64_t requested; /* bytes, of all sessions */

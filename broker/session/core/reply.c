@@ -160,8 +160,8 @@ static const enum counter ack_counters[] = {
 };
 
 /* A refusal has a sentence, unless it does not fit [MQTT-3.4.2-2]. */
-static void send_reason(struct session *s, uint8_t type, uint16_t id,
-                        uint8_t reason)
+static __attribute__((noinline)) void
+send_reason(struct session *s, uint8_t type, uint16_t id, uint8_t reason)
 {
     struct buf *out = &host_state(s->host)->scratch;
     struct bytes list = {0};

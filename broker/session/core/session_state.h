@@ -10,6 +10,7 @@
 #include "broker/session/containers/outbox.h"
 #include "broker/session/containers/pending.h"
 #include "broker/session/containers/rate.h"
+#include "broker/session/containers/window_state.h"
 #include "broker/session/session.h"
 
 /* What every message passes: a call costs as much as what it does. */
@@ -69,7 +70,9 @@ struct window_item {
 struct window_queue {
     struct window_item *v;
     uint32_t cap, head, count; /* ring */
-    uint32_t live, replayed;   /* of count; the rest are live at QoS 0 */
+    /* Of count; the rest are live at QoS 0. `live` also counts the reserved
+     * jobs of transient groups, which are not in the ring. */
+    uint32_t live, replayed;
     uint64_t bytes, replay_bytes, qos0_bytes; /* of these three */
     uint64_t purge_ms; /* not before this */
 };
@@ -82,6 +85,7 @@ struct ack_slot {
     uint8_t reason;
     uint8_t type : 4; /* PACKET_PUBACK, PACKET_PUBREC */
     uint8_t path : 4; /* enum pending_path; PENDING_PATHS: none */
+    uint32_t refusal; /* enum step_refusal, which explains `reason` */
 };
 
 /* A publisher waits for a subscriber that lags: see backpressure.h. */
@@ -132,10 +136,13 @@ struct receiver {
     struct inflight outgoing;
     uint64_t unacked_bytes; /* payloads under way */
     uint64_t sent_seq; /* of the machine's deliveries, the last that was sent */
-    uint64_t round_ms; /* these three: see window_size.h */
-    uint32_t round_acks;
-    uint16_t window_initial;
+    struct window_control control; /* session.window copies its result */
     uint16_t revoked; /* entries of outgoing that `unacked` leaves out */
+    uint16_t jobs_in_flight; /* so are these; see flow/jobs.h */
+    uint16_t total_max;      /* for `unacked` and jobs_in_flight together */
+    uint16_t allowance;      /* as last reported; see flow/job_report.h */
+    uint64_t pace_serial;
+    struct consumer *consumer; /* NULL until it has to do with a job */
     /* acknowledged sequence numbers not yet in a command */
     struct returns_range {
         struct list link; /* in host_state.returning */
@@ -241,8 +248,10 @@ struct session {
                         right is to be asked, form is not FORM_OWN */
     uint8_t form;    /* FORM_… */
     bool lost : 1;   /* the connection ended without a DISCONNECT */
+    bool parted : 1; /* the client sent DISCONNECT */
     bool lagging : 1;  /* see backpressure.h */
     bool in_order : 1; /* QoS 0 queues too, behind retained messages */
+    bool window_adapts : 1; /* max_inflight_messages was not set at CONNECT */
     uint16_t window; /* QoS >= 1 messages under way at most */
     uint16_t next_id;
     uint32_t unacked; /* under way */
@@ -266,12 +275,12 @@ struct session {
     uint16_t room_count; /* of groups it is a member of: extra->rooms */
     uint8_t hold;        /* enum session_hold */
     uint8_t reason;      /* why it ends, for the registry */
-    bool room_full;      /* as told in rooms */
+    uint8_t room_load;   /* as told in rooms; see flow/shared.c */
     bool rooms_counted;  /* a room wants to know what is unacknowledged */
     bool opened;         /* the registry knows the connection */
     bool discard_will, expiry_set;
     uint16_t alias_max, receive_max; /* as announced */
-    uint16_t window_max;             /* see window_size.h */
+    uint16_t window_max;             /* see window_init() */
     uint16_t client_receive_max;
     uint16_t listener;
     uint8_t version; /* enum mqtt_version; 0 before CONNECT */

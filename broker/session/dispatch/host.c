@@ -13,6 +13,8 @@
 #include "broker/session/flow/backpressure.h"
 #include "broker/session/flow/batch.h"
 #include "broker/session/flow/forward.h"
+#include "broker/session/flow/job_report.h"
+#include "broker/session/flow/job_tick.h"
 #include "broker/session/flow/returns.h"
 #include "broker/session/publish/publish.h"
 #include "broker/session/session.h"
@@ -29,6 +31,8 @@ void session_host_init(struct session_host *h)
     list_init(&st->lagging);
     list_init(&st->lags);
     list_init(&st->returning);
+    list_init(&st->consumers);
+    list_init(&st->refusers);
     st->applied_wanted = UINT64_MAX;
     st->ticket_first = 1; /* 0: nobody waits (mesh.h) */
     st->ticket_next = 1;
@@ -54,6 +58,7 @@ void session_host_close(struct session_host *h)
     buf_close(&st->scratch);
     buf_close(&st->properties);
     buf_close(&st->cron);
+    buf_close(&st->step_properties);
     buf_close(&st->encoded);
     buf_close(&st->ranges);
     buf_close(&st->topic);
@@ -149,6 +154,11 @@ static void release_rate(struct session_host *h)
 void session_host_flush(struct session_host *h)
 {
     struct host_state *st = host_state(h);
+    if (h->jobs_due_ms != 0 && h->now_ms >= h->jobs_due_ms) {
+        rights_refresh(h);
+        job_tick(h);
+    }
+    job_report_rights(h);
     /* First what needs no log: another worker should not see a later message
      * of the same publisher sooner, though no topic's order asks for it. */
     forward_post(h);

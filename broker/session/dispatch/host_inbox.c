@@ -17,6 +17,7 @@
 #include "broker/session/flow/delivery.h"
 #include "broker/session/flow/forward.h"
 #include "broker/session/flow/handback.h"
+#include "broker/session/flow/jobs.h"
 #include "broker/session/flow/overflow.h"
 #include "broker/session/flow/replay.h"
 #include "broker/session/flow/returns.h"
@@ -24,6 +25,7 @@
 #include "broker/session/flow/window.h"
 #include "broker/session/session.h"
 #include "broker/state/ground/command.h"
+#include "broker/state/model/presence_sinks.h"
 
 #include <assert.h>
 
@@ -58,8 +60,22 @@ static void take_delivery(struct session_host *h, struct exchange_delivery *x)
     }
     struct session *s = session_connected(h, x->conn, x->session);
     bool connected = s != NULL;
+    if (x->job.member != 0 &&
+        (x->kind == EXCHANGE_DELIVER || x->kind == EXCHANGE_MEMBER)) {
+        if (connected) { /* otherwise CLOSED says that it was not sent */
+            jobs_deliver(s, x);
+        }
+        return;
+    }
     switch ((enum exchange_delivery_kind)x->kind) {
     case EXCHANGE_PUBLISH:
+        break;
+    case EXCHANGE_JOB_RECALL:
+    case EXCHANGE_JOB_POLICY:
+    case EXCHANGE_JOB_LEFT:
+        if (connected) {
+            jobs_notice(s, x);
+        }
         break;
     case EXCHANGE_DELIVER:
         if (connected) {
@@ -68,6 +84,7 @@ static void take_delivery(struct session_host *h, struct exchange_delivery *x)
         break;
     case EXCHANGE_PUBREL:
         if (connected) {
+            jobs_resume_released(s, x);
             returns_pubrel(s, x->seq);
         }
         break;
@@ -124,6 +141,7 @@ static void take_nodes(struct session_host *h, const struct exchange_nodes *n)
 {
     h->self_node = n->self;
     h->live = n->live;
+    h->events_reserved = n->level >= PRESENCE_LEVEL;
     router_set_node(h->router, n->self);
     if (h->mesh != NULL) {
         mesh_nodes(h->mesh, n);

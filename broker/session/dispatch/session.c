@@ -9,6 +9,7 @@
 #include "broker/session/control/connect.h"
 #include "broker/session/control/subscribe.h"
 #include "broker/session/core/hold.h"
+#include "broker/session/core/host_state.h"
 #include "broker/session/core/memory.h"
 #include "broker/session/core/reply.h"
 #include "broker/session/core/rights.h"
@@ -16,6 +17,7 @@
 #include "broker/session/flow/acks.h"
 #include "broker/session/flow/backpressure.h"
 #include "broker/session/flow/handback.h"
+#include "broker/session/flow/jobs.h"
 #include "broker/session/flow/publisher.h"
 #include "broker/session/flow/replay.h"
 #include "broker/session/flow/returns.h"
@@ -74,6 +76,7 @@ static int take_disconnect(struct session *s, const struct packet_header *h,
     }
     s->discard_will = p.reason == REASON_SUCCESS; /* [MQTT-3.14.4-3] */
     s->reason = p.reason;
+    s->parted = true;
     session_closing(s);
     return TAKEN_CLOSE;
 }
@@ -453,6 +456,22 @@ void session_destroy(struct session *s)
 
 /* ---- reading */
 
+static uint64_t silent_ms(const struct consumer *c)
+{
+    return consumer_in_flight(c) > 0 ? c->session->host->now_ms - c->progress_ms
+                                     : 0;
+}
+
+static void add_job_info(const struct consumer *c, struct session_info *out)
+{
+    out->jobs_held = consumer_in_flight(c);
+    out->jobs_reserved = c->reserved_count;
+    out->jobs_window = jobs_window(c);
+    out->jobs_silent_ms = silent_ms(c);
+    out->inflight += out->jobs_held;
+    out->queued += c->transient_count;
+}
+
 void session_info(const struct session *s, struct session_info *out)
 {
     const struct publisher *p = s->publisher;
@@ -483,4 +502,22 @@ void session_info(const struct session *s, struct session_info *out)
         .dropped_expired = x->dropped_expired,
         .dropped_too_large = x->dropped_too_large,
     };
+    if (consumer_of(s) != NULL) {
+        add_job_info(consumer_of(s), out);
+    }
+}
+
+void session_host_each_silent(const struct session_host *h, uint64_t min_ms,
+                              void (*fn)(void *ctx,
+                                         const struct session_info *info),
+                              void *ctx)
+{
+    LIST_FOREACH_LINK (it, &host_state(h)->consumers) {
+        const struct consumer *c = container_of(it, struct consumer, tick_link);
+        if (consumer_in_flight(c) > 0 && silent_ms(c) >= min_ms) {
+            struct session_info info;
+            session_info(c->session, &info);
+            fn(ctx, &info);
+        }
+    }
 }

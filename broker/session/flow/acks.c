@@ -5,6 +5,7 @@
 #include "broker/session/containers/inflight.h"
 #include "broker/session/containers/pending.h"
 #include "broker/session/core/hold.h"
+#include "broker/session/core/host_state.h"
 #include "broker/session/core/reply.h"
 #include "broker/session/core/session_state.h"
 #include "broker/session/flow/batch.h"
@@ -105,6 +106,19 @@ INLINED void send(struct session *s, uint8_t type, uint16_t id, uint8_t reason)
     session_send_ack(s, type, id, reason);
 }
 
+/* MQTT 3.x has no reason string, so there it becomes the cause of the end. */
+static __attribute__((noinline)) void send_step_refusal(struct session *s,
+                                                        const struct ack_slot *a)
+{
+    const char *text = step_refusal_text((enum step_refusal)a->refusal);
+    if (s->version != MQTT_5_0) {
+        session_extra(s)->cause = text;
+    }
+    host_state(s->host)->refusal = text;
+    send(s, a->type, a->id, a->reason);
+    host_state(s->host)->refusal = NULL;
+}
+
 /* Sends from the front what is ready [MQTT-4.6.0-2] [MQTT-4.6.0-3]. */
 static void send_front(struct session *s)
 {
@@ -114,7 +128,11 @@ static void send_front(struct session *s)
         struct ack_slot a = *slot_at(p, p->head);
         p->head++;
         p->pubacks -= a.type == PACKET_PUBACK ? 1 : 0;
-        send(s, a.type, a.id, a.reason);
+        if (a.refusal != STEP_OK) {
+            send_step_refusal(s, slot_at(p, p->head - 1));
+        } else {
+            send(s, a.type, a.id, a.reason);
+        }
     }
     if (p->head == p->tail && p->slot_cap > SLOTS_KEPT) {
         mem_free(p->slots);
@@ -135,6 +153,21 @@ void acks_ready(struct session *s, uint8_t type, uint16_t id, uint8_t reason)
     }
     uint32_t slot = acks_reserve(s, type, id, 0, PENDING_PATHS, 0);
     slot_at(p, slot)->reason = reason;
+}
+
+void acks_refuse_step(struct session *s, uint8_t type, uint16_t id,
+                      enum step_refusal refusal)
+{
+    uint32_t slot = acks_reserve(s, type, id, 0, PENDING_PATHS, 0);
+    slot_at(s->publisher, slot)->reason = step_refusal_code(refusal);
+    acks_explain(s, slot, refusal);
+    send_front(s);
+}
+
+void acks_explain(struct session *s, uint32_t slot, enum step_refusal refusal)
+{
+    assert(slot_exists(s->publisher, slot));
+    slot_at(s->publisher, slot)->refusal = refusal;
 }
 
 /* A topic may be free for the log now. */
@@ -245,6 +278,8 @@ void acks_released(struct session *s, uint16_t id, uint8_t reason)
     struct inflight_entry *e = inflight_find(&p->incoming, id);
     if (e != NULL && e->state == INFLIGHT_RELEASING) {
         inflight_remove(&p->incoming, e);
+        /* The state machine does not see every message: $job/extend. */
+        reason = reason == REASON_PACKET_ID_NOT_FOUND ? REASON_SUCCESS : reason;
     }
     send_pubcomp(s, id, reason);
 }

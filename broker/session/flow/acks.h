@@ -3,6 +3,7 @@
 #ifndef BROKER_SESSION_FLOW_ACKS_H
 #define BROKER_SESSION_FLOW_ACKS_H
 
+#include "broker/mqtt/step.h"
 #include "broker/session/containers/pending.h"
 #include "broker/session/core/session_state.h"
 
@@ -16,6 +17,11 @@ uint32_t acks_reserve(struct session *s, uint8_t type, uint16_t id,
                       uint32_t hash, enum pending_path path, uint32_t waits);
 /* Acknowledges at once, or when those before it are. */
 void acks_ready(struct session *s, uint8_t type, uint16_t id, uint8_t reason);
+/* As acks_ready(), with this refusal's reason code and reason string. */
+void acks_refuse_step(struct session *s, uint8_t type, uint16_t id,
+                      enum step_refusal refusal);
+/* Sets the reason string of a slot that is about to be answered. */
+void acks_explain(struct session *s, uint32_t slot, enum step_refusal refusal);
 /* One of the answers that a slot waits for. */
 void acks_answer(struct session *s, uint32_t slot, uint8_t reason);
 /* A QoS 0 message, which nobody answers, is there: its topic is free. */

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "broker/session/containers/pending.h"
+#include "broker/session/core/audit.h"
 #include "broker/session/core/hold.h"
 #include "broker/session/core/session_state.h"
 #include "broker/session/flow/acks.h"
@@ -101,6 +102,19 @@ static uint8_t reason_of(const struct session *s,
     return r->routed && s->version != MQTT_5_0 ? REASON_SUCCESS : r->reason;
 }
 
+/* Only an operator can help in two of the cases, so those are logged. */
+static __attribute__((noinline)) void
+refuse_step(struct session *s, uint32_t slot, enum step_refusal refusal)
+{
+    uint8_t code = step_refusal_code(refusal);
+    if (refusal == STEP_NEEDS_LEVEL || refusal == STEP_KEYS_FULL) {
+        audit_refused(s, AUDIT_STEP_REFUSED, bytes_str(""), code,
+                      step_refusal_text(refusal));
+    }
+    acks_explain(s, slot, refusal);
+    acks_answer(s, slot, code);
+}
+
 static void answer(struct session *s, uint64_t index,
                    const struct exchange_waiter *w,
                    const struct exchange_result *r)
@@ -125,6 +139,8 @@ static void answer(struct session *s, uint64_t index,
         acks_unanswered(s, w->slot, PENDING_LOG);
     } else if (w->kind == BATCH_REFUSAL) {
         acks_answer(s, w->slot, REASON_QUOTA_EXCEEDED);
+    } else if (r->refusal != STEP_OK) {
+        refuse_step(s, w->slot, (enum step_refusal)r->refusal);
     } else if (r->missed) {
         acks_release_and_refuse(s, w->slot);
     } else {

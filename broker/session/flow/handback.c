@@ -5,6 +5,7 @@
 #include "broker/session/containers/inflight.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/core/session_state.h"
+#include "broker/session/flow/jobs.h"
 #include "broker/session/flow/returns.h"
 #include "broker/session/flow/window.h"
 #include "broker/session/session.h"
@@ -16,6 +17,9 @@ void handback_disconnect(struct session *s)
 {
     if (s->state != SESSION_CONNECTED) {
         return;
+    }
+    if (consumer_of(s) != NULL) {
+        consumer_of(s)->blocked = true;
     }
     session_extra(s)->cause =
         "too many deliveries timed out without an acknowledgement";
@@ -62,19 +66,24 @@ static struct inflight_entry *find_sent(const struct session *s,
     return NULL;
 }
 
-static void revoke_sent(struct session *s, struct inflight_entry *e)
+void handback_count_revoked(struct session *s, struct inflight_entry *e)
 {
     struct receiver *r = s->receiver;
-    window_leave(s, e);
     e->revoked = true;
     r->revoked++;
+    if (r->revoked >= REVOKED_MAX || r->revoked * 2 >= s->client_receive_max) {
+        handback_disconnect(s);
+    }
+}
+
+static void revoke_sent(struct session *s, struct inflight_entry *e)
+{
+    window_leave(s, e);
     if (e->kind == INFLIGHT_SHARED) {
         message_unref(e->shared->message);
         e->shared->message = NULL;
     }
-    if (r->revoked >= REVOKED_MAX || r->revoked * 2 >= s->client_receive_max) {
-        handback_disconnect(s);
-    }
+    handback_count_revoked(s, e);
 }
 
 void handback_revoke(struct session *s, const struct exchange_delivery *x)
@@ -83,7 +92,7 @@ void handback_revoke(struct session *s, const struct exchange_delivery *x)
     struct inflight_entry *e = find_sent(s, x);
     if (e != NULL) {
         revoke_sent(s, e);
-    } else {
+    } else if (!jobs_revoke(s, x)) {
         window_remove_if(s, drop_if_revoked, x);
     }
     window_pump(s);

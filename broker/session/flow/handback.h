@@ -15,6 +15,8 @@
 
 /* Handles an EXCHANGE_REVOKE. */
 void handback_revoke(struct session *s, const struct exchange_delivery *x);
+/* Marks a delivery that has left the window as revoked. */
+void handback_count_revoked(struct session *s, struct inflight_entry *e);
 /* Ends a connection that revoked deliveries would stall. */
 void handback_disconnect(struct session *s);
 /* Reports the queued deliveries of durable groups as unsent, so that other

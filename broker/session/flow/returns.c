@@ -8,8 +8,10 @@
 #include "broker/session/core/session_state.h"
 #include "broker/session/flow/acks.h"
 #include "broker/session/flow/batch.h"
+#include "broker/session/flow/job_report.h"
+#include "broker/session/flow/jobs.h"
 #include "broker/session/flow/window.h"
-#include "broker/session/flow/window_size.h"
+#include "broker/session/flow/window_control.h"
 #include "broker/session/session.h"
 #include "broker/state/ground/command.h"
 
@@ -100,6 +102,19 @@ void returns_refuse_member(struct session *s, uint64_t group, uint64_t entry)
     returns_group(s->host, group, entry, s->id, COMMAND_ACK_GROUP_REFUSED);
 }
 
+void returns_report(struct session *s, const struct command_report *report,
+                    bool urgent)
+{
+    struct session_host *h = s->host;
+    struct command_report own = *report;
+    own.session = s->id;
+    own.conn = s->conn;
+    returns_close(s);
+    command_report_put(&host_state(h)->ranges, &own);
+    host_state(h)->range_count++;
+    h->acks_weight = urgent ? WEIGHT_URGENT : h->acks_weight + 1;
+}
+
 static void close_ranges(struct host_state *st)
 {
     while (!list_empty(&st->returning)) {
@@ -119,17 +134,18 @@ static struct exchange_batch *take_ranges(struct session_host *h)
         .ack = {.ranges = buf_bytes(&st->ranges), .count = st->range_count}};
     command_encode(&b->commands, &c);
     b->count = 1;
+    b->sent_ms = h->now_ms;
     buf_clear(&st->ranges);
     st->range_count = 0;
     st->acks_flying++;
-    h->acks_in_flight = true;
     return b;
 }
 
 struct exchange_batch *returns_take_batch(struct session_host *h)
 {
     struct host_state *st = host_state(h);
-    if (h->acks_in_flight && st->range_count < RETURNS_RANGES_MAX) {
+    if (st->acks_flying >= RETURNS_BATCHES_MAX &&
+        st->range_count < RETURNS_RANGES_MAX) {
         return NULL;
     }
     close_ranges(st);
@@ -163,6 +179,16 @@ void returns_post_now(struct session *s)
     }
 }
 
+/* The estimate rises faster than it falls: too small an allowance leaves the
+ * consumer idle, while too large a one costs little. */
+static void note_commit_time(struct host_state *st, uint64_t elapsed_ms)
+{
+    uint32_t ms = elapsed_ms < JOB_COMMIT_MAX_MS ? (uint32_t)elapsed_ms
+                                                 : JOB_COMMIT_MAX_MS;
+    st->commit_ms = ms > st->commit_ms ? (st->commit_ms + ms + 1) / 2
+                                       : (st->commit_ms * 7 + ms) / 8;
+}
+
 bool returns_batch_back(struct session_host *h, struct exchange_batch *b)
 {
     struct host_state *st = host_state(h);
@@ -177,12 +203,26 @@ bool returns_batch_back(struct session_host *h, struct exchange_batch *b)
     }
     assert(st->acks_flying > 0);
     st->acks_flying--;
-    h->acks_in_flight = st->acks_flying > 0;
+    note_commit_time(st, h->now_ms - b->sent_ms);
     exchange_free(&b->item);
     return true;
 }
 
 /* ---- what the client acknowledges */
+
+static uint32_t member_weight(uint32_t window)
+{
+    window = window < MEMBER_WINDOW ? window : MEMBER_WINDOW;
+    return (4 * WEIGHT_URGENT + window - 1) / window;
+}
+
+/* The same for clean and persistent sessions. */
+static uint32_t job_weight(const struct job_list *l)
+{
+    bool awaited = l->gated || l->reserved_count > 0 ||
+                   consumer_in_flight(l->consumer) > BURST_IN_FLIGHT;
+    return awaited ? WEIGHT_URGENT : member_weight(job_list_window(l));
+}
 
 INLINED void add_weight(struct session *s, const struct inflight_entry *e,
                         bool rejected)
@@ -194,10 +234,30 @@ INLINED void add_weight(struct session *s, const struct inflight_entry *e,
     if (rejected || e->revoked || s->unacked >= BURST_IN_FLIGHT) {
         weight = WEIGHT_URGENT;
     } else if (e->kind == INFLIGHT_SHARED) {
-        uint32_t window = s->window < MEMBER_WINDOW ? s->window : MEMBER_WINDOW;
-        weight = (4 * WEIGHT_URGENT + window - 1) / window;
+        weight = member_weight(s->window);
+    } else if (e->kind == INFLIGHT_JOB) {
+        weight = job_weight(e->job->list);
     }
     s->host->acks_weight += weight + e->bytes / WEIGHT_BYTES;
+}
+
+static __attribute__((noinline)) void
+report_job(struct session *s, const struct inflight_entry *e, bool rejected)
+{
+    const struct held_job *job = e->job;
+    if (rejected && job->list->ordered && !e->revoked) {
+        job_report_return(job->list); /* later jobs may have the same key */
+    }
+    if (job->seq != 0) {
+        add_to_range(s, job->seq,
+                     rejected ? COMMAND_ACK_REJECTED : COMMAND_ACK_DONE);
+    } else if (job->id != 0) {
+        put_group(s->host, job->list->group, job->id, s->id,
+                  rejected ? COMMAND_ACK_GROUP_REJECTED : COMMAND_ACK_GROUP);
+    }
+    if (job->id != 0) {
+        add_weight(s, e, rejected);
+    }
 }
 
 /* The message is finished: its id and its place in the window are free. */
@@ -205,27 +265,37 @@ INLINED void finish(struct session *s, struct inflight_entry *e, uint8_t reason)
 {
     bool rejected = reason >= 0x80;
     host_state(s->host)->acked++;
+    if (e->kind == INFLIGHT_JOB) {
+        if (e->job->list->member != 0) {
+            report_job(s, e, rejected);
+        }
+        jobs_acked(s, e);
+        return;
+    }
     if (e->revoked) {
         s->receiver->revoked--;
     } else {
         window_leave(s, e);
-        window_size_acknowledged(s);
+        struct window_control *c = &s->receiver->control;
+        window_control_acked(c, s->host->now_ms, e->id, s->unacked);
+        s->window = c->window;
     }
     if (e->kind == INFLIGHT_DURABLE) {
         add_to_range(s, e->seq,
                      rejected ? COMMAND_ACK_REJECTED : COMMAND_ACK_DONE);
         add_weight(s, e, rejected);
-    } else if (e->kind == INFLIGHT_SHARED) {
-        if (e->shared->entry != 0) {
-            put_group(s->host, e->shared->group, e->shared->entry, s->id,
-                      rejected ? COMMAND_ACK_GROUP_REJECTED
-                               : COMMAND_ACK_GROUP);
-            add_weight(s, e, rejected);
+        if (s->receiver->control.round_acks == 0) {
+            job_report_session_pace(s);
         }
+    } else if (e->kind == INFLIGHT_SHARED) {
+        put_group(s->host, e->shared->group, e->shared->entry, s->id,
+                  rejected ? COMMAND_ACK_GROUP_REJECTED : COMMAND_ACK_GROUP);
+        add_weight(s, e, rejected);
         shared_free(e->shared);
     }
     inflight_remove(&s->receiver->outgoing, e);
-    if (s->waiting != NULL || s->room_count > 0) {
+    if (s->waiting != NULL || s->room_count > 0 ||
+        s->receiver->consumer != NULL) {
         window_pump(s);
     }
 }
@@ -294,11 +364,11 @@ static int take_pubrec(struct session *s, const struct packet_ack *p,
         finish(s, e, p->reason);
         return TAKEN;
     }
-    if (e->state == INFLIGHT_PUBREC && e->kind == INFLIGHT_DURABLE) {
+    if (e->state == INFLIGHT_PUBREC && inflight_seq(e) != 0) {
         /* PUBREL goes out when the machine has it: a lost commit may then only
          * repeat the PUBLISH, whose id the client still holds. */
         e->state = INFLIGHT_COMMITTING;
-        returns_add(s, e->seq, COMMAND_ACK_RECEIVED);
+        returns_add(s, inflight_seq(e), COMMAND_ACK_RECEIVED);
         return TAKEN;
     }
     e->state = INFLIGHT_PUBCOMP;

@@ -8,8 +8,10 @@
 #include "broker/session/session.h"
 #include "broker/state/ground/command.h"
 
-/* Acknowledgement ranges after which they are proposed though an earlier
- * command is under way. */
+/* Batches of acknowledgements that a worker has in flight. With only one, an
+ * acknowledgement would wait for up to two commits. */
+#define RETURNS_BATCHES_MAX 4U
+/* Acknowledgement ranges after which a batch is proposed beyond that limit. */
 #define RETURNS_RANGES_MAX 1000u
 
 int returns_take_puback(struct session *s, const struct packet_header *h,
@@ -33,6 +35,10 @@ void returns_add_group(struct session_host *h, uint64_t group, uint64_t entry);
 void returns_add_member(struct session *s, uint64_t group, uint64_t entry);
 /* By one that has no right to it. */
 void returns_refuse_member(struct session *s, uint64_t group, uint64_t entry);
+/* Appends a report behind the session's acknowledgements, and fills in its
+ * session and connection. One that is not urgent waits like them. */
+void returns_report(struct session *s, const struct command_report *report,
+                    bool urgent);
 /* Moves the session's open range into the command being built. */
 void returns_close(struct session *s);
 /* Proposes what gathered, if it is urgent or was deferred for long enough. */
@@ -40,7 +46,7 @@ void returns_post(struct session_host *h);
 /* Proposes the session's acknowledgements, ahead of its next command. */
 void returns_post_now(struct session *s);
 /* What gathered, for the caller to post along with other commands. NULL:
- * nothing, or it waits for the previous batch to come back. */
+ * nothing, or it waits for an earlier batch to come back. */
 struct exchange_batch *returns_take_batch(struct session_host *h);
 /* A batch came back: true if it was one of acknowledgements. */
 bool returns_batch_back(struct session_host *h, struct exchange_batch *b);

@@ -16,6 +16,8 @@
 #include "broker/session/flow/batch.h"
 #include "broker/session/flow/delivery.h"
 #include "broker/session/flow/forward.h"
+#include "broker/session/flow/job_report.h"
+#include "broker/session/flow/jobs.h"
 #include "broker/session/flow/returns.h"
 #include "broker/session/flow/ticket.h"
 #include "broker/session/flow/window.h"
@@ -24,16 +26,38 @@
 
 /* ---- rooms: whether a member's window is full, for those who pick */
 
-static bool is_full(const struct session *s)
+INLINED enum room_load load_of(const struct session *s)
 {
-    return s->unacked >= s->window ||
-           (s->waiting != NULL && s->waiting->count > 0);
+    const struct consumer *c = consumer_of(s);
+    if (c == NULL) {
+        bool full = s->unacked >= s->window || s->waiting != NULL;
+        return full ? ROOM_FULL : ROOM_OPEN;
+    }
+    uint32_t jobs = consumer_in_flight(c) + c->reserved_count;
+    bool busy = jobs >= jobs_window(c);
+    if ((busy && jobs >= JOB_WINDOW_CONCURRENT) ||
+        s->unacked + jobs >= s->receiver->total_max) {
+        return ROOM_FULL;
+    }
+    return !busy ? ROOM_OPEN : c->transient_stalled ? ROOM_STALLED : ROOM_BUSY;
+}
+
+static void tell_load(const struct session *s, struct share_room *room)
+{
+    bool affine = atomic_load_explicit(&room->affine, memory_order_relaxed);
+    atomic_store_explicit(&room->full,
+                          s->room_load >= (affine ? ROOM_FULL : ROOM_STALLED),
+                          memory_order_relaxed);
+    atomic_store_explicit(&room->busy, s->room_load >= ROOM_BUSY,
+                          memory_order_relaxed);
 }
 
 /* Tells the groups that ask for it how much the client has to do. */
 static void tell_unacked(struct session *s)
 {
-    uint32_t n = s->unacked + (s->waiting != NULL ? s->waiting->count : 0);
+    const struct consumer *c = consumer_of(s);
+    uint32_t n = s->unacked + (s->waiting != NULL ? s->waiting->count : 0) +
+                 (c != NULL ? consumer_in_flight(c) + c->reserved_count : 0);
     s->rooms_counted = false;
     for (uint16_t i = 0; i < s->room_count; i++) {
         struct share_room *room = s->extra->rooms[i];
@@ -56,13 +80,13 @@ static void learn_room(struct session *s, struct share_room *room)
         return;
     }
     if (s->room_count == 0) {
-        s->room_full = is_full(s); /* nobody asked before */
+        s->room_load = (uint8_t)load_of(s); /* nobody asked before */
     }
     struct session_extra *x = session_extra(s);
     x->rooms = mem_realloc(x->rooms, (s->room_count + 1u) * sizeof(*x->rooms));
     x->rooms[s->room_count++] = share_room_ref(room);
     atomic_store_explicit(&room->teller, s->conn, memory_order_relaxed);
-    atomic_store_explicit(&room->full, s->room_full, memory_order_relaxed);
+    tell_load(s, room);
 }
 
 void shared_room_tell(struct session *s)
@@ -70,14 +94,13 @@ void shared_room_tell(struct session *s)
     if (s->rooms_counted) {
         tell_unacked(s);
     }
-    bool full = is_full(s);
-    if (full == s->room_full) {
+    enum room_load load = load_of(s);
+    if (load == s->room_load) {
         return;
     }
-    s->room_full = full;
+    s->room_load = (uint8_t)load;
     for (uint16_t i = 0; i < s->room_count; i++) {
-        atomic_store_explicit(&s->extra->rooms[i]->full, full,
-                              memory_order_relaxed);
+        tell_load(s, s->extra->rooms[i]);
     }
 }
 
@@ -88,6 +111,7 @@ void shared_rooms_close(struct session *s)
         if (atomic_load_explicit(&room->teller, memory_order_relaxed) ==
             s->conn) { /* the member's next connection has room */
             atomic_store_explicit(&room->full, false, memory_order_relaxed);
+            atomic_store_explicit(&room->busy, false, memory_order_relaxed);
             atomic_store_explicit(&room->unacked, 0, memory_order_relaxed);
         }
         share_room_unref(room);
@@ -123,21 +147,23 @@ enum given {
     TOO_LARGE, /* for its Maximum Packet Size */
 };
 
-static enum given give(struct session *s, struct publication *p,
-                       const struct membership *m)
+INLINED enum given give(struct session *s, struct publication *p,
+                        const struct membership *m)
 {
     struct delivery d = delivery_to(p, m);
     if (!rights_may_have(s, p, d.qos, d.retain)) {
         return DENIED;
     }
-    if (!delivery_fits(s, p, &d)) {
+    if (s->packet_max != UINT32_MAX && !delivery_fits(s, p, &d)) {
         session_extra(s)->dropped_too_large++;
         return TOO_LARGE;
     }
     /* The session may have had a copy of its own, whose bytes may be written
      * while this one is added. */
     p->encoded_bits = 0;
-    if (d.qos > 0) {
+    if (d.qos > 0 && m->entry == 0) {
+        jobs_give(s, p, &d, m->group);
+    } else if (d.qos > 0) {
         window_give(s, p, &d,
                     shared_create(publication_message(p), m->group, m->entry));
     } else {
@@ -163,6 +189,7 @@ static struct membership membership_of(uint64_t group,
  * goes to another place once, lest it wander about for ever. */
 enum reach {
     ANYWHERE,
+    DETOUR,    /* away from a full member: it stays unless it is refused */
     ONCE_MORE, /* anywhere, and that is the last place */
     THIS_NODE, /* on any worker of it, and that is the last place */
     HERE,      /* on this worker */
@@ -177,6 +204,9 @@ struct way {
 
 static uint64_t marked(uint64_t member, enum reach reach)
 {
+    if (reach == DETOUR) {
+        return member | SHARED_LAST | SHARED_DETOUR;
+    }
     return reach == ANYWHERE ? member : member | SHARED_LAST;
 }
 
@@ -342,9 +372,11 @@ static bool give_one(struct session_host *h, struct publication *p,
     return result == GIVEN;
 }
 
-bool shared_route(struct session_host *h, struct publication *p,
-                  const struct router_match *match, struct session *from,
-                  const uint32_t *slot)
+__attribute__((flatten)) bool shared_route(struct session_host *h,
+                                           struct publication *p,
+                                           const struct router_match *match,
+                                           struct session *from,
+                                           const uint32_t *slot)
 {
     const struct way way = {.from = from, .slot = slot};
     bool found = false;
@@ -404,6 +436,69 @@ bool shared_pass_on(struct session_host *h, struct inflight_shared *sh)
     return true;
 }
 
+static bool is_session(const struct session *s, const struct router_member *m)
+{
+    return m->node == s->host->self_node && m->conn == s->conn;
+}
+
+bool shared_has_only_others(const struct session *s, uint64_t group)
+{
+    const struct router_group *g = router_group(s->host->router, group);
+    for (size_t i = 0; g != NULL && i < g->member_count; i++) {
+        if (is_session(s, &g->members[i])) {
+            return false;
+        }
+    }
+    return has_members(s->host, group);
+}
+
+static bool is_taker(const struct session *s, const struct router_member *m,
+                     bool here)
+{
+    const struct session_host *h = s->host;
+    if (!here) {
+        return m->node != h->self_node && m->node != 0 && h->mesh != NULL &&
+               (h->live & SESSION_NODE_BIT(m->node)) != 0;
+    }
+    return m->node == h->self_node && m->conn != s->conn &&
+           (m->room == NULL ||
+            !atomic_load_explicit(&m->room->busy, memory_order_relaxed));
+}
+
+size_t shared_takers(struct session *s, uint64_t group,
+                     const struct router_member **out, size_t max)
+{
+    const struct router_group *g = router_group(s->host->router, group);
+    if (g == NULL || g->durable || g->member_count == 0 ||
+        router_group_is_affine(g)) {
+        return 0;
+    }
+    size_t start = rand_u64(&s->host->rand) % g->member_count;
+    size_t count = 0;
+    for (int round = 0; round < 2 && count == 0; round++) {
+        for (size_t i = 0; i < g->member_count && count < max; i++) {
+            const struct router_member *m =
+                &g->members[(start + i) % g->member_count];
+            if (is_taker(s, m, round == 0)) {
+                out[count++] = m;
+            }
+        }
+    }
+    return count;
+}
+
+bool shared_pass_to(struct session_host *h, struct message *m, uint64_t group,
+                    const struct router_member *to)
+{
+    struct publication p;
+    publication_of(&p, h, m);
+    const struct way way = {.reach = ANYWHERE};
+    /* A link that is full must not collect messages that have a place here. */
+    return !delivery_expired(h, m) &&
+           (to->node == h->self_node || list_empty(&host_state(h)->retries)) &&
+           give_to(h, &p, router_group(h->router, group), to, &way) == GIVEN;
+}
+
 /* Only this node knows that the windows of its members are full: what was meant
  * for one goes to another node, where it stays. */
 static bool give_free(struct session_host *h, struct publication *p,
@@ -415,7 +510,7 @@ static bool give_free(struct session_host *h, struct publication *p,
     if (!full || g->strategy == SHARE_STICKY || h->mesh == NULL) {
         return false;
     }
-    const struct way way = {.reach = ONCE_MORE};
+    const struct way way = {.reach = DETOUR};
     const struct router_choice choice = {
         .live = h->live & ~SESSION_NODE_BIT(h->self_node),
         .draw = rand_u64(&h->rand),
@@ -441,7 +536,7 @@ static void give_chosen(struct session_host *h, struct message *m,
         given = give_here(h, &p, g->id, to, reach);
     }
     if (given != GIVEN) {
-        bool as_far = (reach == ANYWHERE) == (given == GONE);
+        bool as_far = reach != DETOUR && (reach == ANYWHERE) == (given == GONE);
         give_group(h, m, g->id, as_far ? reach : ONCE_MORE);
     }
 }
@@ -463,12 +558,22 @@ void shared_to_member(struct session_host *h, struct message *m, uint64_t group,
         count_nobody();
         return;
     }
-    uint64_t id = member & ~(SHARED_LAST | SHARED_COMING);
+    uint64_t id = member & ~SHARED_MARKS;
+    enum reach reach = from_node ? THIS_NODE : HERE;
+    if ((member & SHARED_LAST) == 0) {
+        reach = ANYWHERE;
+    } else if ((member & SHARED_DETOUR) != 0) {
+        reach = DETOUR;
+    }
+    /* At the last place even a full member gets it: the one with room may be
+     * the one that has refused it. */
     const struct router_member *to =
-        from_node ? router_member_arrived(h->router, g, id)
-                  : router_member_here(h->router, g, id);
-    bool last = (member & SHARED_LAST) != 0;
-    give_chosen(h, m, g, to, !last ? ANYWHERE : from_node ? THIS_NODE : HERE);
+        reach >= THIS_NODE ? router_member_get(g, id) : NULL;
+    if (to == NULL || to->node != h->self_node) {
+        to = from_node ? router_member_arrived(h->router, g, id)
+                       : router_member_here(h->router, g, id);
+    }
+    give_chosen(h, m, g, to, reach);
     if ((member & SHARED_COMING) != 0) {
         uncount(g, id);
     }
@@ -479,9 +584,7 @@ void shared_lost(struct session_host *h, struct message *m, uint64_t group,
 {
     const struct router_group *g = router_group(h->router, group);
     const struct router_member *to =
-        g == NULL
-            ? NULL
-            : router_member_get(g, member & ~(SHARED_LAST | SHARED_COMING));
+        g == NULL ? NULL : router_member_get(g, member & ~SHARED_MARKS);
     uint8_t qos = to != NULL && to->qos < m->qos ? to->qos : m->qos;
     if (sent && qos != 1) {
         /* At most once, or begun perhaps [MQTT-4.8.2-5]. */
@@ -501,6 +604,7 @@ void shared_deny(struct session *s, const struct inflight_shared *sh)
     } else {
         rights_count_denied();
         returns_refuse_member(s, sh->group, sh->entry);
+        job_report_refused(s);
     }
 }
 

@@ -16,11 +16,13 @@
 #include "broker/session/flow/backpressure.h"
 #include "broker/session/flow/delivery.h"
 #include "broker/session/flow/handback.h"
+#include "broker/session/flow/job_report.h"
+#include "broker/session/flow/jobs.h"
 #include "broker/session/flow/overflow.h"
 #include "broker/session/flow/replay.h"
 #include "broker/session/flow/returns.h"
 #include "broker/session/flow/shared.h"
-#include "broker/session/flow/window_size.h"
+#include "broker/session/flow/window_control.h"
 #include "broker/session/session.h"
 #include "broker/state/ground/command.h"
 
@@ -29,12 +31,28 @@
 /* A queue with more slots shrinks again after a burst. */
 #define QUEUE_KEPT_SLOTS 4096u
 
+void window_init(struct session *s, uint16_t receive_max)
+{
+    const struct session_limits *l = &s->host->limits;
+    uint16_t initial = l->inflight_max != 0 ? l->inflight_max : UINT16_MAX;
+    uint16_t max = l->inflight_adaptive && initial < WINDOW_ADAPTIVE_MAX
+                       ? WINDOW_ADAPTIVE_MAX
+                       : initial;
+    s->window_adapts = l->inflight_adaptive;
+    s->client_receive_max = receive_max; /* [MQTT-3.3.4-9] */
+    s->window = initial < receive_max ? initial : receive_max;
+    s->window_max = max < receive_max ? max : receive_max;
+}
+
 struct receiver *window_create(struct session *s)
 {
     assert(s->receiver == NULL);
     s->receiver = mem_zalloc(1, sizeof(*s->receiver));
     s->receiver->returns.session = s;
-    s->receiver->window_initial = s->window;
+    window_control_init(&s->receiver->control, s->window, s->window_max);
+    s->receiver->total_max =
+        s->window_adapts ? s->client_receive_max : s->window_max;
+    s->receiver->allowance = SESSION_ALLOWANCE_MIN;
     list_init(&s->receiver->returns.link);
     return s->receiver;
 }
@@ -49,21 +67,9 @@ static struct ledger *ledger_of(const struct session *s)
     return &s->host->pool.ledger;
 }
 
-INLINED bool outbox_has_room(const struct session *s)
-{
-    size_t bytes = s->out->bytes;
-    return bytes <= s->host->limits.outbox_bytes_max &&
-           (bytes <= OUTBOX_PRESSURE_BYTES || !ledger_of(s)->pressure);
-}
-
 INLINED bool has_room(const struct session *s)
 {
-    const struct session_limits *l = &s->host->limits;
-    uint32_t revoked = s->receiver == NULL ? 0 : s->receiver->revoked;
-    return s->unacked < s->window &&
-           s->unacked + revoked < s->client_receive_max && outbox_has_room(s) &&
-           (l->inflight_bytes_max == 0 ||
-            unacked_bytes(s) < l->inflight_bytes_max);
+    return s->unacked < s->window && window_has_common_room(s);
 }
 
 static bool is_waiting(const struct session *s)
@@ -73,27 +79,15 @@ static bool is_waiting(const struct session *s)
 
 /* ---- sending */
 
-/* [MQTT-2.2.1-4]: in order, passing over ids that are in use. */
-INLINED uint16_t take_id(struct session *s)
-{
-    assert(s->receiver == NULL || s->receiver->outgoing.count < UINT16_MAX);
-    uint16_t id = s->next_id;
-    while (window_find(s, id) != NULL) {
-        id = id == UINT16_MAX ? 1 : (uint16_t)(id + 1);
-    }
-    s->next_id = id == UINT16_MAX ? 1 : (uint16_t)(id + 1);
-    return id;
-}
-
 static inline struct inflight_entry *begin(struct session *s,
                                            const struct publication *p,
                                            const struct delivery *d,
                                            enum inflight_kind kind)
 {
     struct receiver *r = window_state(s);
-    window_size_sending(s);
     if (kind == INFLIGHT_SHARED) {
-        window_size_fix(s);
+        /* A member must not hoard messages that others could process. */
+        window_control_fix(&r->control);
         host_state(s->host)->shared_unacked++;
     }
     struct inflight_entry *e = inflight_add(&r->outgoing, d->id);
@@ -102,15 +96,10 @@ static inline struct inflight_entry *begin(struct session *s,
     e->bytes = (uint32_t)p->payload.len;
     s->unacked++;
     r->unacked_bytes += e->bytes;
+    window_control_sent(&r->control, s->host->now_ms, d->id, d->qos,
+                        s->unacked);
+    s->window = r->control.window;
     return e;
-}
-
-void window_leave_shared(struct session *s, const struct inflight_shared *sh)
-{
-    host_state(s->host)->shared_unacked--;
-    if (sh->entry == 0) {
-        ledger_release_sole(ledger_of(s), sh->message);
-    }
 }
 
 /* What cannot be sent counts as acknowledged [MQTT-3.1.2-25]. */
@@ -119,25 +108,20 @@ static void skip_shared(struct session *s, struct inflight_shared *shared)
     if (shared == NULL) {
         return;
     }
-    if (shared->entry != 0) {
-        returns_add_member(s, shared->group, shared->entry);
-    }
+    returns_add_member(s, shared->group, shared->entry);
     shared_free(shared);
 }
 
 INLINED void send_transient(struct session *s, struct publication *p,
                             struct delivery *d, struct inflight_shared *shared)
 {
-    d->id = take_id(s);
+    d->id = window_take_id(s);
     if (!delivery_write(s, p, d)) {
         skip_shared(s, shared);
         return;
     }
     begin(s, p, d, shared != NULL ? INFLIGHT_SHARED : INFLIGHT_PLAIN)->shared =
         shared;
-    if (shared != NULL && shared->entry == 0) {
-        ledger_hold_sole(ledger_of(s), shared->message);
-    }
 }
 
 /* Has another message the packet id that follows from the number? None should:
@@ -147,7 +131,7 @@ INLINED void send_transient(struct session *s, struct publication *p,
 static bool id_is_taken(const struct session *s, uint64_t seq)
 {
     const struct inflight_entry *e = window_find(s, command_delivery_id(seq));
-    return e != NULL && e->kind != INFLIGHT_DURABLE;
+    return e != NULL && inflight_seq(e) == 0;
 }
 
 static void send_durable(struct session *s, struct publication *p,
@@ -155,7 +139,7 @@ static void send_durable(struct session *s, struct publication *p,
 {
     d->id = command_delivery_id(seq);
     const struct inflight_entry *e = window_find(s, d->id);
-    if (e != NULL && e->seq != seq) {
+    if (e != NULL && inflight_seq(e) != seq) {
         handback_disconnect(s); /* a revoked delivery still has the id */
     }
     if (e != NULL) {
@@ -237,7 +221,8 @@ static void resize(struct session *s, uint32_t cap)
     q->head = 0;
 }
 
-static void push(struct session *s, const struct window_item *item)
+/* Call before a message is counted in. */
+static void open_queue(struct session *s)
 {
     uint64_t bytes_max = s->host->limits.inflight_bytes_max;
     if (bytes_max != 0 && unacked_bytes(s) >= bytes_max) {
@@ -246,6 +231,12 @@ static void push(struct session *s, const struct window_item *item)
     if (s->waiting == NULL) {
         s->waiting = mem_zalloc(1, sizeof(*s->waiting));
     }
+    s->out->awaited |= s->out->bytes > OUTBOX_WRITE_AT;
+}
+
+static void push(struct session *s, const struct window_item *item)
+{
+    open_queue(s);
     struct window_queue *q = s->waiting;
     if (q->count == q->cap) {
         resize(s, q->cap == 0 ? 8 : q->cap * 2);
@@ -253,7 +244,6 @@ static void push(struct session *s, const struct window_item *item)
     *item_at(q, q->count) = *item;
     q->count++;
     count_in(s, item);
-    s->out->awaited |= s->out->bytes > OUTBOX_WRITE_AT;
 }
 
 static void free_queue(struct session *s)
@@ -264,6 +254,34 @@ static void free_queue(struct session *s)
     s->waiting = NULL;
 }
 
+static bool is_empty(const struct window_queue *q)
+{
+    return q->count == 0 && q->live == 0;
+}
+
+void window_charge(struct session *s, struct message *m, size_t overhead)
+{
+    open_queue(s);
+    count_in(s, &(struct window_item){.message = m, .qos = 1});
+    ledger_add(ledger_of(s), overhead);
+}
+
+void window_discharge(struct session *s, struct message *m, size_t overhead)
+{
+    ledger_subtract(ledger_of(s), overhead);
+    count_out(s, &(struct window_item){.message = m, .qos = 1});
+    if (is_empty(s->waiting)) {
+        free_queue(s);
+    }
+}
+
+bool window_is_next(const struct session *s, uint64_t seq)
+{
+    /* CLOSED can only say that a suffix of the other messages is unsent. */
+    return !id_is_taken(s, seq) &&
+           (!is_waiting(s) || item_at(s->waiting, 0)->seq > seq);
+}
+
 /* The oldest; the caller owns what it holds. */
 static struct window_item pop(struct session *s)
 {
@@ -272,7 +290,7 @@ static struct window_item pop(struct session *s)
     q->head = (q->head + 1) & (q->cap - 1);
     q->count--;
     count_out(s, &item);
-    if (q->count == 0) {
+    if (is_empty(q)) {
         free_queue(s);
     } else if (q->cap > QUEUE_KEPT_SLOTS && q->count < q->cap / 4) {
         resize(s, q->cap / 2);
@@ -291,7 +309,7 @@ static void drop_expired(struct session *s, const struct window_item *item)
     session_extra(s)->dropped_expired++;
     counter_add(COUNTER_DELIVERY_DROPPED, 1);
     counter_add(COUNTER_DELIVERY_DROPPED_EXPIRED, 1);
-    if (item->kind == INFLIGHT_SHARED && item->entry != 0) {
+    if (item->kind == INFLIGHT_SHARED) {
         returns_add_member(s, item->group, item->entry);
     }
 }
@@ -321,7 +339,7 @@ void window_remove_if(struct session *s, window_filter *fn, const void *ctx)
         }
     }
     q->count = kept;
-    if (kept == 0) {
+    if (is_empty(q)) {
         free_queue(s);
     }
 }
@@ -345,9 +363,12 @@ static void purge_expired(struct session *s)
     }
     q->purge_ms = s->host->now_ms + 1000;
     window_remove_if(s, drop_if_expired, NULL);
+    if (consumer_of(s) != NULL) {
+        jobs_purge_expired(consumer_of(s));
+    }
 }
 
-static enum overflow check_limits(struct session *s, const struct message *m)
+enum overflow window_check_limits(struct session *s, const struct message *m)
 {
     enum overflow overflow = overflow_check(s, m);
     if (overflow != OVERFLOW_NONE) {
@@ -387,16 +408,12 @@ static void wait_transient(struct session *s, struct publication *p,
     struct message *m = publication_message(p);
     /* An entry of a durable group is counted by the machine, which gives a
      * member no more than its window. */
-    bool limited = shared == NULL || shared->entry == 0;
-    enum overflow overflow = limited ? check_limits(s, m) : OVERFLOW_NONE;
+    enum overflow overflow =
+        shared == NULL ? window_check_limits(s, m) : OVERFLOW_NONE;
     if (overflow == OVERFLOW_DROP) {
         overflow_count_drop(s);
-        if (shared != NULL) {
-            shared_free(shared);
-        }
         return;
     }
-    /* On overflow too: a group's message then goes to another member. */
     push_live(s, m, d, shared);
     if (overflow == OVERFLOW_DISCONNECT) {
         overflow_disconnect(s);
@@ -415,7 +432,7 @@ void window_queue_qos0(struct session *s, struct publication *p,
 void window_give(struct session *s, struct publication *p, struct delivery *d,
                  struct inflight_shared *shared)
 {
-    assert(d->qos > 0);
+    assert(d->qos > 0 && (shared == NULL || shared->entry != 0));
     if (has_room(s) && !is_waiting(s) &&
         (shared == NULL || !host_state(s->host)->draining)) {
         send_transient(s, p, d, shared);
@@ -428,7 +445,7 @@ void window_give(struct session *s, struct publication *p, struct delivery *d,
 /* The client is not authorized to receive a durable delivery. If it may hold
  * the packet id of an earlier attempt at QoS 2, PUBREL frees that id. Otherwise
  * it would take the next message with this id for a duplicate. */
-static void deny_durable(struct session *s, uint64_t seq, uint8_t qos,
+void window_deny_durable(struct session *s, uint64_t seq, uint8_t qos,
                          bool begun)
 {
     uint16_t id = command_delivery_id(seq);
@@ -444,7 +461,7 @@ void window_deliver(struct session *s, struct exchange_delivery *x)
     struct publication p;
     publication_of(&p, s->host, x->message);
     if (!rights_may_have(s, &p, x->qos, x->retain)) {
-        deny_durable(s, x->seq, x->qos, x->begun);
+        window_deny_durable(s, x->seq, x->qos, x->begun);
         return;
     }
     bool several = x->subscription_ids != NULL;
@@ -488,7 +505,7 @@ static void deny_item(struct session *s, const struct window_item *item)
         return;
     }
     if (item->kind == INFLIGHT_DURABLE) {
-        deny_durable(s, item->seq, item->qos, item->begun);
+        window_deny_durable(s, item->seq, item->qos, item->begun);
     } else {
         rights_count_denied();
     }
@@ -558,6 +575,10 @@ void window_replay(struct session *s, struct message *m, uint8_t qos,
 
 void window_pump(struct session *s)
 {
+    struct consumer *c = consumer_of(s);
+    if (c != NULL && !c->yields) {
+        jobs_pump(c);
+    }
     while (s->state != SESSION_CLOSING && is_waiting(s) &&
            may_send(s, item_at(s->waiting, 0))) {
         struct window_item item = pop(s);
@@ -568,7 +589,12 @@ void window_pump(struct session *s)
         }
         item_close(&item);
     }
-    s->out->awaited = is_waiting(s) && s->out->bytes > OUTBOX_WRITE_AT;
+    if (c != NULL) {
+        c->yields = false;
+        jobs_pump(c);
+    }
+    s->out->awaited = (is_waiting(s) || (c != NULL && c->reserved_count > 0)) &&
+                      s->out->bytes > OUTBOX_WRITE_AT;
     shared_room_update(s);
     backpressure_relieve(s);
     replay_continue(s);
@@ -588,29 +614,13 @@ static void count_lost(const struct session *s, uint64_t n)
     }
 }
 
-/* A message of a group that the session leaves unfinished. One of QoS 2 whose
- * delivery was begun goes to nobody else [MQTT-4.8.2-5]; what belongs to a
- * durable group is the machine's. True if the message is lost. */
-static bool leave_shared(struct session *s, struct inflight_shared *sh,
-                         bool begun_qos2)
-{
-    bool lost = sh->entry == 0 && (begun_qos2 || !shared_pass_on(s->host, sh));
-    shared_free(sh);
-    return lost;
-}
-
 /* This and leave_sent() return how many messages are lost. */
 static uint64_t leave_waiting(struct session *s)
 {
     uint64_t lost = 0;
     while (is_waiting(s)) {
         struct window_item item = pop(s);
-        if (item.kind == INFLIGHT_SHARED) {
-            lost += leave_shared(
-                s, shared_create(item.message, item.group, item.entry), false);
-        } else if (item.kind == INFLIGHT_PLAIN) {
-            lost++;
-        }
+        lost += item.kind == INFLIGHT_PLAIN;
         item_close(&item);
     }
     if (s->waiting != NULL) {
@@ -629,7 +639,7 @@ static uint64_t leave_sent(struct session *s)
             if (!e->revoked) {
                 window_leave(s, e);
             }
-            lost += leave_shared(s, e->shared, e->state != INFLIGHT_PUBACK);
+            shared_free(e->shared);
         } else if (e->kind == INFLIGHT_PLAIN) {
             lost++;
         }
@@ -639,7 +649,8 @@ static uint64_t leave_sent(struct session *s)
 
 void window_close(struct session *s)
 {
-    uint64_t lost = s->receiver != NULL ? leave_sent(s) : 0;
+    uint64_t lost = jobs_close(s);
+    lost += s->receiver != NULL ? leave_sent(s) : 0;
     count_lost(s, lost + leave_waiting(s));
     if (s->receiver != NULL) {
         inflight_close(&s->receiver->outgoing);

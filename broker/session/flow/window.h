@@ -5,12 +5,18 @@
 
 #include "broker/mqtt/message.h"
 #include "broker/session/containers/inflight.h"
+#include "broker/session/core/host_state.h"
 #include "broker/session/core/publication.h"
 #include "broker/session/core/session_state.h"
 #include "broker/session/flow/delivery.h"
+#include "broker/session/flow/overflow.h"
 
 #include <assert.h>
 
+/* Sets the initial and the largest window. They are equal if
+ * max_inflight_messages is set. `receive_max` is the client's Receive Maximum.
+ */
+void window_init(struct session *s, uint16_t receive_max);
 struct receiver *window_create(struct session *s);
 static inline struct receiver *window_state(struct session *s)
 {
@@ -23,18 +29,59 @@ static inline struct inflight_entry *window_find(const struct session *s,
     return s->receiver == NULL ? NULL
                                : inflight_find(&s->receiver->outgoing, id);
 }
-/* A transient receiver gets a message of QoS >= 1, which is numbered here;
- * `shared` (taken) or NULL. */
+/* [MQTT-2.2.1-4]: in order, passing over ids that are in use. */
+INLINED uint16_t window_take_id(struct session *s)
+{
+    assert(s->receiver == NULL || s->receiver->outgoing.count < UINT16_MAX);
+    uint16_t id = s->next_id;
+    while (window_find(s, id) != NULL) {
+        id = id == UINT16_MAX ? 1 : (uint16_t)(id + 1);
+    }
+    s->next_id = id == UINT16_MAX ? 1 : (uint16_t)(id + 1);
+    return id;
+}
+/* Checks the limits that jobs and other messages have in common. */
+INLINED bool window_has_common_room(const struct session *s)
+{
+    const struct session_limits *l = &s->host->limits;
+    const struct receiver *r = s->receiver;
+    size_t bytes = s->out->bytes;
+    if (bytes > l->outbox_bytes_max ||
+        (bytes > OUTBOX_PRESSURE_BYTES && s->host->pool.ledger.pressure)) {
+        return false;
+    }
+    if (r == NULL) {
+        return true;
+    }
+    uint32_t total = s->unacked + r->jobs_in_flight;
+    return total < r->total_max && total + r->revoked < s->client_receive_max &&
+           (l->inflight_bytes_max == 0 ||
+            r->unacked_bytes < l->inflight_bytes_max);
+}
+/* A transient receiver gets a message of QoS >= 1, which is numbered here.
+ * `shared` (taken) is a durable group's entry that is not a job of jobs.h, or
+ * NULL. */
 void window_give(struct session *s, struct publication *p, struct delivery *d,
                  struct inflight_shared *shared);
 /* A delivery of the machine to a durable session. */
 void window_deliver(struct session *s, struct exchange_delivery *d);
+/* The client is not authorized to receive that delivery. */
+void window_deny_durable(struct session *s, uint64_t seq, uint8_t qos,
+                         bool begun);
+/* Whether a persistent session's job with this number may be sent: its packet
+ * id is free for it, and no other message waits ahead of it. */
+bool window_is_next(const struct session *s, uint64_t seq);
+/* What follows if `m` is queued. Drops expired messages to make room. */
+enum overflow window_check_limits(struct session *s, const struct message *m);
+/* Count a message that waits elsewhere towards the limits of the queue.
+ * `overhead` is the size of its record, in bytes. */
+void window_charge(struct session *s, struct message *m, size_t overhead);
+void window_discharge(struct session *s, struct message *m, size_t overhead);
 /* See replay.h: a retained message, and a live one of QoS 0 behind those. */
 void window_replay(struct session *s, struct message *m, uint8_t qos,
                    uint32_t subscription_id);
 void window_queue_qos0(struct session *s, struct publication *p,
                        const struct delivery *d);
-void window_leave_shared(struct session *s, const struct inflight_shared *sh);
 /* A delivery in flight stops counting against the window. */
 INLINED void window_leave(struct session *s, const struct inflight_entry *e)
 {
@@ -42,14 +89,14 @@ INLINED void window_leave(struct session *s, const struct inflight_entry *e)
     s->unacked--;
     s->receiver->unacked_bytes -= e->bytes;
     if (e->kind == INFLIGHT_SHARED) {
-        window_leave_shared(s, e->shared);
+        host_state(s->host)->shared_unacked--;
     }
 }
 /* Removes the waiting items for which `fn` returns true. */
 typedef bool window_filter(struct session *s, const struct window_item *item,
                            const void *ctx);
 void window_remove_if(struct session *s, window_filter *fn, const void *ctx);
-/* Sends what waits, as far as there is room. */
+/* Sends what waits, jobs included, as far as there is room. */
 void window_pump(struct session *s);
 void window_close(struct session *s);
 

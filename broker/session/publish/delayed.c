@@ -4,6 +4,7 @@
 #include "broker/calendar/timezone.h"
 #include "broker/mqtt/schedule.h"
 #include "broker/mqtt/topic.h"
+#include "broker/session/core/audit.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/core/rights.h"
 #include "broker/session/core/session_state.h"
@@ -58,15 +59,23 @@ const char *delayed_compile_cron(struct buf *out, struct bytes expression,
 }
 
 bool delayed_parse(struct session *s, struct topic_publish *t,
-                   const struct properties *properties)
+                   const struct packet_publish *p)
 {
     struct host_state *st = host_state(s->host);
-    if (!schedule_take_properties(t, properties)) {
+    if (!schedule_take_properties(t, &p->properties)) {
         st->refusal = "a delayed-* user property is malformed, or conflicts "
                       "with another one or with the topic";
     } else if (t->cron.len > 0) {
         st->refusal = delayed_compile_cron(&st->cron, t->cron, t->timezone,
                                            host_cluster_ms(s->host));
+    }
+    if (st->refusal == NULL) {
+        st->refusal =
+            schedule_check_time(t, p->payload, host_cluster_ms(s->host));
+    }
+    if (st->refusal != NULL) { /* MQTT 3.x cannot tell the client */
+        audit_refused(s, AUDIT_SCHEDULE_REFUSED, p->topic,
+                      REASON_TOPIC_NAME_INVALID, st->refusal);
     }
     return st->refusal == NULL;
 }

@@ -12,6 +12,7 @@
 #include "broker/session/flow/acks.h"
 #include "broker/session/flow/batch.h"
 #include "broker/session/publish/publishing.h"
+#include "broker/session/publish/step_request.h"
 #include "broker/state/ground/command.h"
 
 static struct command publish_command(const struct publishing *w)
@@ -100,6 +101,14 @@ int publish_log(struct publishing *w, const struct router_match *match)
     struct command c = publish_command(w);
     if (is_by_client(match)) {
         c.publish.client_id = session_client_id(s);
+    }
+    uint8_t publisher[MESSAGE_PUBLISHER_MAX];
+    if (match->sink && !c.publish.delayed) {
+        c.publish.message.publisher = message_publisher_encode(
+            publisher, session_client_id(s), session_username(s));
+    }
+    if (w->is_step) {
+        step_request_describe(w, match, &c);
     }
     if (p->qos == 0 || is_answered_early(w)) {
         pending_add(&w->publisher->pending, topic_hash(w), PENDING_LOG);

@@ -19,9 +19,11 @@
 #include "broker/session/delayed.h"
 #include "broker/session/flow/acks.h"
 #include "broker/session/flow/backpressure.h"
+#include "broker/session/flow/job_clock.h"
 #include "broker/session/flow/publisher.h"
 #include "broker/session/publish/durable.h"
 #include "broker/session/publish/publishing.h"
+#include "broker/session/publish/step_request.h"
 #include "broker/session/publish/transient.h"
 #include "broker/session/session.h"
 
@@ -121,7 +123,7 @@ static bool may_be_published(struct publishing *w)
         return false;
     }
     if (w->topic.kind == TOPIC_DELAYED &&
-        !delayed_parse(s, &w->topic, &w->packet.properties)) {
+        !delayed_parse(s, &w->topic, &w->packet)) {
         return false;
     }
     if (topic_over_limits(s, w->topic.topic)) {
@@ -152,13 +154,15 @@ static enum session_decision ask(const struct publishing *w)
 }
 
 /* For the next message on the topic. What a mount point stands before is not
- * remembered: its packets do not have the topic that is routed. */
+ * remembered: its packets do not have the topic that is routed. Nor is one
+ * under $events, which becomes reserved when the feature level rises. */
 static void remember(struct publishing *w, uint8_t bit, bool allowed)
 {
     struct publisher *pub = w->publisher;
     uint32_t generation = w->session->host->access_generation;
     struct bytes topic = w->packet.topic;
-    if (w->topic.kind != TOPIC_PLAIN || mount_of(w->session).len > 0) {
+    if (w->topic.kind != TOPIC_PLAIN || mount_of(w->session).len > 0 ||
+        topic_is_event(topic)) {
         return;
     }
     if (!w->same_topic) {
@@ -189,6 +193,11 @@ static int decide_topic(struct publishing *w)
         return (pub->allowed & bit) != 0 ? 0 : REASON_NOT_AUTHORIZED;
     }
     if (!may_be_published(w)) {
+        return REASON_TOPIC_NAME_INVALID;
+    }
+    if (w->session->host->events_reserved && topic_is_event(w->topic.topic)) {
+        host_state(w->session->host)->refusal =
+            "$events is reserved for the broker's presence events";
         return REASON_TOPIC_NAME_INVALID;
     }
     enum session_decision d = ask(w);
@@ -325,7 +334,7 @@ static const struct router_match *find_route(struct publishing *w)
 static bool takes_log(struct publishing *w, const struct router_match *match)
 {
     const struct packet_publish *p = &w->packet;
-    return p->retain || w->topic.kind == TOPIC_DELAYED ||
+    return p->retain || w->is_step || w->topic.kind == TOPIC_DELAYED ||
            (match->durable && (p->qos >= 1 || match->sink)) ||
            (p->qos == 2 && w->session->durable) || is_pending(w, PENDING_LOG);
 }
@@ -377,6 +386,22 @@ static int route(struct publishing *w)
     return rc;
 }
 
+/* It reaches no subscriber, so it needs no permission. */
+static __attribute__((noinline)) int extend_jobs(struct publishing *w)
+{
+    const struct packet_publish *p = &w->packet;
+    uint8_t reason = job_clock_extend(w->session, p->payload);
+    if (reason >= 0x80) {
+        return reject(w, reason);
+    }
+    count_received(w);
+    begin_qos2(w);
+    if (p->qos > 0) {
+        acks_ready(w->session, ack_type(p->qos), p->id, reason);
+    }
+    return TAKEN;
+}
+
 static int take(struct session *s, const struct packet_header *h,
                 struct bytes body)
 {
@@ -384,6 +409,7 @@ static int take(struct session *s, const struct packet_header *h,
     w.session = s;
     w.publisher = publish_state(s);
     w.hash = 0;
+    w.is_step = false;
     int rc = decode(&w, h, body);
     if (rc == 0) {
         rc = check_announced(&w);
@@ -401,10 +427,26 @@ static int take(struct session *s, const struct packet_header *h,
             return not_admitted(&w, rc);
         }
     }
+    enum step_refusal refusal =
+        step_request_is_possible(&w) ? step_request_read(&w) : STEP_OK;
+    if (refusal != STEP_OK) {
+        return step_request_refuse(&w, refusal);
+    }
+    if (!w.same_topic && w.packet.topic.p[0] == '$' &&
+        bytes_equal_str(w.packet.topic, JOB_EXTEND_TOPIC)) {
+        return extend_jobs(&w);
+    }
     if (hooked(s, SESSION_HOOK_PUBLISH)) {
         uint8_t reason = apply_hooks(&w);
         if (reason != 0) {
-            return reject(&w, reason);
+            /* To a step's publisher, 0x83 means that its time-out is over. */
+            bool ambiguous =
+                w.is_step && reason == REASON_IMPLEMENTATION_SPECIFIC;
+            return reject(&w, ambiguous ? REASON_TOPIC_NAME_INVALID : reason);
+        }
+        refusal = step_request_read(&w);
+        if (refusal != STEP_OK) {
+            return step_request_refuse(&w, refusal);
         }
     }
     return route(&w);

@@ -4,6 +4,7 @@
 #define BROKER_SESSION_PUBLISH_PUBLISHING_H
 
 #include "base/hash.h"
+#include "broker/mqtt/step.h"
 #include "broker/mqtt/topic.h"
 #include "broker/session/containers/inflight.h"
 #include "broker/session/containers/pending.h"
@@ -18,7 +19,9 @@ struct publishing {
     struct packet_publish packet;
     struct topic_publish topic;
     bool same_topic; /* as the one before */
-    uint32_t hash;   /* of the real topic */
+    bool is_step;
+    uint32_t hash;    /* of the real topic */
+    struct step step; /* only if is_step */
 };
 
 static inline void count_received(const struct publishing *w)

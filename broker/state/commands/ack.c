@@ -79,7 +79,13 @@ void machine_do_ack(struct machine *m, const struct command_ack *a,
     struct command_ack_range range;
     bool used = false;
     while (command_ack_next(&r, &range)) {
-        if (range.kind >= COMMAND_ACK_REJECTED && machine_level(m) < 2) {
+        if ((range.kind >= COMMAND_ACK_REJECTED && machine_level(m) < 2) ||
+            (range.kind == COMMAND_ACK_REPORT && machine_level(m) < 3)) {
+            continue;
+        }
+        if (range.kind == COMMAND_ACK_REPORT) {
+            machine_group_report(m, range.report);
+            used = true;
             continue;
         }
         used |= command_ack_is_group(range.kind) ? ack_group(m, &range)

@@ -5,6 +5,8 @@
 #include "base/error.h"
 #include "base/mem.h"
 #include "broker/state/commands/backlog_refill.h"
+#include "broker/state/commands/backlog_side.h"
+#include "broker/state/model/side_lanes.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/route.h"
 
@@ -36,13 +38,44 @@ static struct head_size room_of(struct head_size head, struct head_size size)
     return (struct head_size){size.count - head.count, size.bytes - head.bytes};
 }
 
+/* What a sink cannot write now does not count, up to the look-ahead size. */
+static struct head_size sink_room(const struct machine *m,
+                                  const struct group *g, struct head_size head,
+                                  struct head_size size)
+{
+    struct head_size max = backlog_group_lookahead_size(m, g);
+    head.count -= min_u64(head.count, g->sink_held);
+    head.bytes -= min_u64(head.bytes, g->sink_held_bytes);
+    max.count -= min_u64(max.count, g->sink_held);
+    max.bytes -= min_u64(max.bytes, g->sink_held_bytes);
+    if (max.count == 0 || max.bytes == 0) {
+        return (struct head_size){0};
+    }
+    return room_of(head, (struct head_size){min_u64(size.count, max.count),
+                                            min_u64(size.bytes, max.bytes)});
+}
+
+static struct head_size group_room(const struct machine *m,
+                                   const struct group *g)
+{
+    struct head_size head = backlog_group_head(m, g);
+    struct head_size size = backlog_group_refill_size(m, g);
+    if (g->policy.sink && g->sink_held > 0) {
+        return sink_room(m, g, head, size);
+    }
+    if (machine_level(m) >= 3 && backlog_group_is_starved(m, g) &&
+        head.count < size.count && head.bytes < size.bytes) {
+        return (struct head_size){size.count - head.count,
+                                  size.bytes - head.bytes};
+    }
+    return room_of(head, size);
+}
+
 static struct head_size head_room(const struct machine *m,
                                   const struct lane *lane)
 {
     if (lane->kind == LANE_GROUP) {
-        const struct group *g = groups_get(m->groups, lane->owner);
-        return room_of(backlog_group_head(m, g),
-                       backlog_group_refill_size(m, g));
+        return group_room(m, groups_get(m->groups, lane->owner));
     }
     const struct session *s = session_by_id(m, lane->owner);
     if (lane->kind != LANE_SESSION || !session_served(m, s)) {
@@ -62,27 +95,60 @@ static void plan_request(const struct lane *lane, struct lane_range *range)
     gone = (uint32_t)min_u64(gone, request->span);
     range->from = request->from + gone;
     range->span = request->span - gone;
-    range->purpose = REFILL_REQUEST;
+    range->purpose = lane->kind == LANE_NAMED ? REFILL_REQUEST : REFILL_SEARCH;
+    if (range->span > 0 && lane->kind != LANE_NAMED) {
+        /* Salvage may have shortened the lane. */
+        range->span = (uint32_t)min_u64(range->span, lane->back - range->from);
+        range->span = request->id != 0 ? range->span : 0;
+    }
 }
 
-/* False if the lane needs nothing now. */
-static bool plan_lane(const struct machine *m, const struct lane *lane,
-                      struct lane_range *range)
+/* No consumer paces the move from a main lane to key lanes, so it yields to
+ * checkpoints. It also needs space, because a shared message is copied. */
+static bool waits_to_move(const struct machine *m, const struct lane *lane)
 {
-    *range = (struct lane_range){.lane = (uint32_t)lane->row.key,
-                                 .from = lane->front,
-                                 .span = lane_span(lane),
-                                 .max_bytes = LANE_READ_BYTES,
-                                 .purpose = REFILL_TRIM};
+    return lane->kind == LANE_GROUP &&
+           (m->nodes_are_busy || backlog_disk_is_full(m)) &&
+           side_lane_count(groups_get(m->groups, lane->owner), true) > 0;
+}
+
+/* False if the lane's owner needs none of its records now. */
+static bool plan_refill(const struct machine *m, struct lane *lane,
+                        uint64_t now_ms, struct lane_range *range)
+{
+    if (lane->kind == LANE_SIDE) {
+        return backlog_side_plan(m, lane, now_ms, range);
+    }
+    if (waits_to_move(m, lane)) {
+        return false;
+    }
     struct head_size room = head_room(m, lane);
     if (room.count > 0) {
         bool fits = lane->count < room.count && lane->bytes < room.bytes;
         range->span = (uint32_t)min_u64(range->span, room.count);
         range->max_bytes = room.bytes;
         range->purpose = fits ? REFILL_CATCH_UP : REFILL_HEAD;
+    }
+    return room.count > 0;
+}
+
+/* False if the lane needs nothing now. */
+static bool plan_lane(const struct machine *m, struct lane *lane,
+                      uint64_t now_ms, struct lane_range *range)
+{
+    *range = (struct lane_range){.lane = (uint32_t)lane->row.key,
+                                 .from = lane->front,
+                                 .span = lane_span(lane),
+                                 .max_bytes = LANE_READ_BYTES,
+                                 .purpose = REFILL_TRIM};
+    /* Requests and refills take turns, so that neither holds up the other. */
+    bool request_first = lane->request_count > 0 && !lane->searched;
+    lane->searched = false;
+    if (!request_first && plan_refill(m, lane, now_ms, range)) {
         return true;
     }
     if (lane->request_count > 0) {
+        lane->searched = true;
         plan_request(lane, range);
         return true;
     }
@@ -100,12 +166,17 @@ static bool plan_lane(const struct machine *m, const struct lane *lane,
  * full disk no fan-out ends, and a group must go on to free space. */
 static bool waits_for_fanouts(const struct machine *m, const struct lane *lane)
 {
-    if (lane->kind == LANE_GROUP) {
+    if (lane_is_of_group(lane)) {
         return backlog_holds_group(m, groups_get(m->groups, lane->owner)) &&
                !backlog_disk_is_full(m);
     }
     return lane->request_count > 0 && lane->requests[0].replay &&
            backlog_fanouts_are_full(m, FANOUT_OF_DELAYED);
+}
+
+void backlog_set_busy(struct machine *m, bool busy)
+{
+    m->nodes_are_busy = busy;
 }
 
 struct lane_read *backlog_plan(struct machine *m, uint64_t now_ms)
@@ -124,8 +195,12 @@ struct lane_read *backlog_plan(struct machine *m, uint64_t now_ms)
         if (waits_for_fanouts(m, lane)) {
             continue;
         }
-        if (!plan_lane(m, lane, &range)) {
-            list_remove(&lane->work);
+        bool stays_awake =
+            lane_is_of_group(lane) && backlog_side_notice(m, lane, now_ms);
+        if (!plan_lane(m, lane, now_ms, &range)) {
+            if (!stays_awake && !waits_to_move(m, lane)) {
+                list_remove(&lane->work);
+            }
             continue;
         }
         range.span = (uint32_t)min_u64(range.span, ROUND_RECORDS - records);
@@ -153,6 +228,8 @@ struct building {
     size_t bytes;          /* of the command so far */
 
     /* The current run. */
+    struct lane *lane;
+    uint64_t now_ms;
     struct refill_run run;
     size_t run_offset; /* in `runs` */
     bool with_values;
@@ -186,6 +263,22 @@ static void use_shelf(struct building *b, const struct lane_item *item,
     }
 }
 
+/* Does the run stop at this job, because it is not due? */
+static bool is_not_due(struct building *b, const struct lane_item *item)
+{
+    struct lane *lane = b->lane;
+    struct lane_job job;
+    if (b->run.action != REFILL_HEAD || lane->kind != LANE_SIDE ||
+        lane->side->has_key ||
+        !lane_job_decode(&job, lane, item->record.note)) {
+        return false;
+    }
+    lane->side->front_due_ms = job.due_ms;
+    lane->side->draining =
+        side_lane_is_due(lane, job.due_ms, b->now_ms + SIDE_LOOKAHEAD_MS);
+    return !lane->side->draining;
+}
+
 static bool add_record(void *ctx, const struct lane_item *item)
 {
     struct building *b = ctx;
@@ -196,6 +289,13 @@ static bool add_record(void *ctx, const struct lane_item *item)
     }
     if (b->run.action != REFILL_TRIM && b->bytes_left == 0) {
         return false;
+    }
+    if (is_not_due(b, item)) {
+        return false;
+    }
+    if (b->run.action == REFILL_SEARCH &&
+        !refill_is_sought(b->lane, &item->record, &b->lane->requests[0])) {
+        return true;
     }
     struct shelf_use *use = u64map_get(&b->shelves, item->record.shelf);
     struct bytes value = b->with_values ? item->value : (struct bytes){0};
@@ -222,9 +322,11 @@ static bool add_record(void *ctx, const struct lane_item *item)
 }
 
 static void begin_run(struct building *b, const struct machine *m,
-                      const struct lane *lane, const struct lane_range *range,
+                      struct lane *lane, const struct lane_range *range,
                       uint64_t now_ms)
 {
+    b->lane = lane;
+    b->now_ms = now_ms;
     b->run = (struct refill_run){.lane = range->lane,
                                  .action = (enum refill_action)range->purpose,
                                  .from = range->from};
@@ -244,6 +346,8 @@ static void begin_run(struct building *b, const struct machine *m,
     } else if (b->run.action == REFILL_REQUEST) {
         b->with_values = lane->requests[0].replay;
         b->bytes_left = UINT64_MAX;
+    } else if (b->run.action == REFILL_SEARCH) {
+        b->bytes_left = 1; /* it ends after the job */
     }
 }
 
@@ -372,7 +476,8 @@ static void list_groups(struct machine *m, struct buf *queues)
 
 void backlog_propose_shelve(struct machine *m, uint64_t now_ms, struct buf *out)
 {
-    if (!backlog_wants_shelving(m) || backlog_disk_is_full(m)) {
+    if (backlog_side_propose(m, now_ms, out) || !backlog_wants_shelving(m) ||
+        backlog_disk_is_full(m)) {
         return;
     }
     struct buf queues = {0};

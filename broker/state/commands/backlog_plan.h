@@ -6,14 +6,18 @@
 
 #include "broker/state/model/backlog.h"
 
+/* While a node is busy with its checkpoint, no round moves a hot key's jobs
+ * from one lane to another. Not replicated. */
+void backlog_set_busy(struct machine *m, bool busy);
 /* NULL if no lane needs to be read. `now_ms` is cluster time. */
 struct lane_read *backlog_plan(struct machine *m, uint64_t now_ms);
 /* Appends the REFILL for a fetched read, unless that is outdated or has found
  * nothing to do. Returns 0, or ERR_CORRUPT if the store is damaged. */
 int backlog_propose(struct machine *m, const struct lane_read *read,
                     uint64_t now_ms, struct buf *out);
-/* Appends a SHELVE if the heads take too much memory. It ends the epoch, so it
- * goes after the REFILL of a round, or into a round without one. */
+/* Appends a SHELVE_BLOCKED if blocked jobs take up a group's head, or else a
+ * SHELVE if the heads take too much memory. Either ends the epoch, so it goes
+ * after the REFILL of a round, or into a round without one. */
 void backlog_propose_shelve(struct machine *m, uint64_t now_ms,
                             struct buf *out);
 

@@ -5,12 +5,11 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "broker/state/commands/handlers.h"
+#include "broker/state/ground/groups/waiting.h"
+#include "broker/state/model/side_lanes.h"
 #include "broker/state/routing/letters_private.h"
 
 #include <assert.h>
-
-/* One SHELVE stops after writing this many bytes. */
-#define SHELVE_BYTES (4u << 20)
 
 /* ---- encoding */
 
@@ -144,28 +143,117 @@ static struct body *body_of(struct machine *m, const struct lane_record *record)
     return body;
 }
 
-/* Adds the record to the head of the lane's owner, without delivering it yet.
- * False if it is malformed. */
-static bool restore(struct machine *m, const struct lane *lane,
-                    const struct lane_record *record)
+static bool restore_to_session(struct machine *m, const struct lane *lane,
+                               const struct lane_record *record,
+                               struct body *body)
 {
     struct queue_new n;
-    struct group_origin origin;
-    bool session = lane->kind == LANE_SESSION;
-    if (record->id > m->last_id ||
-        !(session ? backlog_session_note(m, record->note, &n)
-                  : backlog_group_note(record->note, &origin))) {
+    if (!backlog_session_note(m, record->note, &n)) {
+        return false;
+    }
+    n.body = body;
+    queue_add(m, session_by_id(m, lane->owner), &n);
+    return true;
+}
+
+bool refill_is_sought(const struct lane *lane, const struct lane_record *record,
+                      const struct lane_request *search)
+{
+    struct lane_job job;
+    return search->id != 0 && (search->id == record->id ||
+                               (lane_job_decode(&job, lane, record->note) &&
+                                search->id == job.id));
+}
+
+/* Ends a search on all lanes of its group. */
+static void end_search(struct machine *m, const struct group *g,
+                       struct lane_request found)
+{
+    ticket_count(m, found.ticket);
+    for (struct lane *l = NULL; (l = group_next_lane(g, l)) != NULL;) {
+        for (uint32_t i = 0; i < l->request_count; i++) {
+            if (l->requests[i].id == found.id &&
+                l->requests[i].replay == found.replay) {
+                lane_request_spend(l, i);
+            }
+        }
+    }
+}
+
+/* Does an operator's request to retry or to delete wait for this record? A job
+ * may leave its lane before the search reaches it. */
+static bool claim_search(struct machine *m, const struct lane *lane,
+                         const struct lane_record *record, bool retry)
+{
+    for (uint32_t i = 0; i < lane->request_count; i++) {
+        const struct lane_request *search = &lane->requests[i];
+        if (search->replay == retry && refill_is_sought(lane, record, search)) {
+            end_search(m, groups_get(m->groups, lane->owner), *search);
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The jobs that are still in the side lane come after this one. */
+static void note_departure(struct lane *lane, const struct lane_job *job,
+                           const struct lane_record *record)
+{
+    struct lane_side *side = lane_side_change(lane);
+    side->after_id = job->id > side->after_id ? job->id : side->after_id;
+    side->oldest_ms = record->message.published_ms;
+}
+
+static bool restore_to_group(struct machine *m, struct lane *lane,
+                             const struct lane_record *record,
+                             struct body *body, enum refill_action action)
+{
+    struct group *g = groups_get(m->groups, lane->owner);
+    struct lane_job job;
+    if (!lane_job_decode(&job, lane, record->note)) {
+        return false;
+    }
+    if (lane->kind == LANE_SIDE && action != REFILL_SEARCH) {
+        note_departure(lane, &job, record);
+    }
+    if (claim_search(m, lane, record, false)) {
+        g->counts.dropped[GROUP_DROP_DRAINED]++;
+        machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_DRAINED, 1);
+        return true;
+    }
+    if (action == REFILL_OVERFLOW) {
+        g->counts.dropped[GROUP_DROP_FULL]++;
+        machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_QUEUE_FULL, 1);
+        return true;
+    }
+    if (lane->kind == LANE_SIDE) {
+        side_lane_restore(m, lane, body, &job,
+                          claim_search(m, lane, record, true));
+        return true;
+    }
+    struct lane *key_lane = side_lane_of_message(g, body->message, &job.origin);
+    job.id = machine_new_id(m);
+    if (key_lane != NULL) {
+        side_lane_append(m, key_lane, body, &job);
+    } else {
+        groups_add(m->groups, g, job.id, body, &job.origin);
+    }
+    return true;
+}
+
+/* Passes the record to the lane's owner, without delivering it yet. False if it
+ * is malformed. */
+static bool restore(struct machine *m, struct lane *lane,
+                    const struct lane_record *record, enum refill_action action)
+{
+    if (record->id > m->last_id) {
         return false;
     }
     struct body *body = body_of(m, record);
-    bool valid = body->message->qos > 0;
-    if (valid && session) {
-        n.body = body;
-        queue_add(m, session_by_id(m, lane->owner), &n);
-    } else if (valid) {
-        groups_add(m->groups, groups_get(m->groups, lane->owner),
-                   machine_new_id(m), body, &origin);
-    }
+    bool valid = body->message->qos > 0 &&
+                 (lane->kind == LANE_SESSION
+                      ? restore_to_session(m, lane, record, body)
+                      : restore_to_group(m, lane, record, body, action));
     body_unref(m->bodies, body);
     machine_counted(m, COUNTER_BACKLOG_REFILLED);
     return valid;
@@ -175,64 +263,118 @@ static bool restore(struct machine *m, const struct lane *lane,
  * have become an orphan since. */
 static bool run_fits(const struct lane *lane, const struct refill_run *run)
 {
-    if (lane == NULL || run->count > run->span || run->count > lane->count ||
-        run->span - run->count > lane_span(lane) - lane->count) {
+    if (lane == NULL || run->count > run->span || run->count > lane->count) {
         return false;
     }
     uint64_t end = (uint64_t)(run->from - lane->front) + run->span;
+    bool requested =
+        lane->request_count > 0 && (run->span == 0 || end <= lane_span(lane));
+    if (run->action == REFILL_SEARCH) {
+        return requested && lane_is_of_group(lane) && run->count <= 1;
+    }
+    if (run->span - run->count > lane_span(lane) - lane->count) {
+        return false;
+    }
     if (run->action == REFILL_REQUEST) {
-        return lane->request_count > 0 &&
-               (run->span == 0 || end <= lane_span(lane));
+        return requested && lane->kind == LANE_NAMED;
+    }
+    if (run->action == REFILL_OVERFLOW && lane->kind != LANE_SIDE) {
+        return false;
     }
     return run->from == lane->front && end <= lane_span(lane) &&
            (lane->kind != LANE_NAMED || run->action == REFILL_TRIM);
 }
 
-/* Handles the message of a record that is about to be removed. */
-static bool consume(struct refilling *f, struct lane *lane,
-                    const struct refill_run *run, struct bytes value)
+/* What becomes of one record of a run. */
+enum verdict {
+    RECORD_MALFORMED,
+    RECORD_LEAVES,
+    RECORD_STAYS,
+    RECORD_ENDS_RUN, /* it stays, and so do the rest */
+};
+
+static bool overflows(const struct machine *m, const struct lane *lane)
 {
+    const struct group *g = groups_get(m->groups, lane->owner);
+    struct group_excess excess = group_excess(g);
+    return g->policy.overflow == SHARE_DROP_OLDEST &&
+           excess.count + excess.bytes > 0;
+}
+
+/* Handles the message of a record. */
+static enum verdict consume(struct refilling *f, struct lane *lane,
+                            const struct refill_run *run, struct bytes value)
+{
+    static const enum verdict of_letter[] = {
+        [LETTER_MALFORMED] = RECORD_MALFORMED,
+        [LETTER_REPLAYED] = RECORD_LEAVES,
+        [LETTER_STAYS] = RECORD_STAYS,
+        [LETTER_NO_ROOM] = RECORD_ENDS_RUN};
     struct lane_record record;
     if (lane->kind == LANE_ORPHAN || run->action == REFILL_TRIM ||
         (run->action == REFILL_REQUEST && !lane->requests[0].replay)) {
-        return true;
+        return RECORD_LEAVES;
     }
     if (!decode(f, value, &record)) {
-        return false;
+        return RECORD_MALFORMED;
     }
-    return run->action == REFILL_REQUEST
-               ? letters_replay(f->m, lane, &record, &f->wanted)
-               : restore(f->m, lane, &record);
+    if (run->action == REFILL_REQUEST) {
+        return of_letter[letters_replay(f->m, lane, &record, &f->wanted)];
+    }
+    if ((run->action == REFILL_OVERFLOW && !overflows(f->m, lane)) ||
+        (run->action == REFILL_SEARCH &&
+         !refill_is_sought(lane, &record, &lane->requests[0]))) {
+        return RECORD_ENDS_RUN;
+    }
+    return restore(f->m, lane, &record, run->action) ? RECORD_LEAVES
+                                                     : RECORD_MALFORMED;
 }
 
-/* Returns how many records it removed: all, unless the run is malformed. */
-static uint32_t remove_records(struct refilling *f, struct lane *lane,
-                               const struct refill_run *run, struct reader *r)
+struct run_outcome {
+    uint32_t removed; /* records */
+    uint32_t cleared; /* leading positions that hold no record now */
+    bool ended;       /* by RECORD_ENDS_RUN */
+    bool malformed;
+};
+
+static struct run_outcome remove_records(struct refilling *f, struct lane *lane,
+                                         const struct refill_run *run,
+                                         struct reader *r)
 {
+    bool search = run->action == REFILL_SEARCH;
+    bool dense =
+        !search && lane_is_queue(lane) && lane->count == lane_span(lane);
+    struct run_outcome out = {.cleared = search ? 0 : run->span};
     uint32_t offset = 0; /* the lowest that the next record may have */
-    for (uint32_t n = 0; n < run->count; n++) {
+    for (uint32_t n = 0; n < run->count && !out.malformed; n++) {
         struct lane_receipt receipt;
         struct bytes value;
-        if (!next_record(r, &receipt, &value)) {
-            return n;
+        out.malformed = !next_record(r, &receipt, &value);
+        if (out.malformed || out.ended) {
+            continue;
         }
         uint32_t at = receipt.position - run->from;
         struct shelf *shelf = u64map_get(&f->shelves, receipt.shelf);
         bool has_shelf = shelf != NULL && shelf->receipt.refs > 0;
-        if (at < offset || at >= run->span ||
-            (lane_is_queue(lane) && at != n) ||
-            (receipt.shelf != 0) != has_shelf ||
-            !consume(f, lane, run, value)) {
-            return n;
+        bool valid = at >= offset && at < run->span && (!dense || at == n) &&
+                     (receipt.shelf != 0) == has_shelf;
+        enum verdict verdict =
+            valid ? consume(f, lane, run, value) : RECORD_MALFORMED;
+        offset = at + 1;
+        if (verdict != RECORD_LEAVES) {
+            out.cleared = at < out.cleared ? at : out.cleared;
+            out.ended = verdict == RECORD_ENDS_RUN;
+            out.malformed = verdict == RECORD_MALFORMED;
+            continue;
         }
         if (has_shelf) {
             shelf->receipt.refs--;
             shelf->used = true;
         }
         lane_remove(lane, &receipt);
-        offset = at + 1;
+        out.removed++;
     }
-    return run->count;
+    return out;
 }
 
 /* The refill has reached the end of what the leader had seen. */
@@ -245,7 +387,7 @@ static void catch_up(struct machine *m, struct lane *lane)
         assert(decoded && record.shelf == 0);
         const struct lane_receipt receipt =
             lane_receipt_of(lane->front, value, &record);
-        (void)restore(m, lane, &record);
+        (void)restore(m, lane, &record, REFILL_CATCH_UP);
         lane_remove(lane, &receipt);
     }
     if (lane->count > 0) {
@@ -259,7 +401,7 @@ static void count_trimmed(struct machine *m, const struct lane *lane,
     if (lane->kind == LANE_SESSION) {
         machine_session_dropped(m, session_by_id(m, lane->owner),
                                 COUNTER_DELIVERY_DROPPED_EXPIRED, n);
-    } else if (lane->kind == LANE_GROUP) {
+    } else if (lane_is_of_group(lane)) {
         struct group *g = groups_get(m->groups, lane->owner);
         g->counts.dropped[GROUP_DROP_EXPIRED] += n;
         machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_EXPIRED, n);
@@ -276,7 +418,7 @@ static void resume(struct machine *m, enum lane_kind kind, uint64_t owner)
         struct session *s = session_by_id(m, owner);
         queue_hand_over(m, s);
         backlog_note_idle(m, s);
-    } else if (kind == LANE_GROUP) {
+    } else if (kind == LANE_GROUP || kind == LANE_SIDE) {
         groups_settle(m->groups, groups_get(m->groups, owner));
     }
 }
@@ -288,6 +430,16 @@ static bool skip_records(struct reader *r, uint32_t count)
     for (uint32_t n = 0; n < count && next_record(r, &receipt, &value); n++) {
     }
     return !r->failed;
+}
+
+static void advance_request(struct lane *lane, const struct refill_run *run,
+                            bool ended)
+{
+    if (ended || (run->action == REFILL_SEARCH && lane->requests[0].id == 0)) {
+        lane_request_end(lane);
+    } else {
+        lane_request_advance(lane, run->from + run->span);
+    }
 }
 
 /* False if the rest of the command cannot be read. */
@@ -302,18 +454,23 @@ static bool apply_run(struct refilling *f, struct reader *r)
     if (!run_fits(lane, &run)) {
         return skip_records(r, run.count);
     }
-    uint32_t removed = remove_records(f, lane, &run, r);
-    bool whole = removed == run.count;
+    bool refills = run.action == REFILL_HEAD || run.action == REFILL_CATCH_UP;
+    if (refills && run.count > 0 && lane->kind == LANE_SIDE) {
+        lane_side_change(lane)->after_id = 0; /* it follows from this run */
+    }
+    const struct run_outcome out = remove_records(f, lane, &run, r);
+    bool whole = !out.malformed;
     if (run.action == REFILL_TRIM) {
-        count_trimmed(m, lane, removed);
-    } else if (whole && run.action == REFILL_REQUEST) {
-        lane_request_advance(lane, run.from + run.span);
+        count_trimmed(m, lane, out.removed);
+    } else if (whole &&
+               (run.action == REFILL_REQUEST || run.action == REFILL_SEARCH)) {
+        advance_request(lane, &run, out.ended);
     } else if (whole && run.action == REFILL_CATCH_UP && lane_is_queue(lane)) {
         catch_up(m, lane);
     }
     enum lane_kind kind = lane->kind;
     uint64_t owner = lane->owner;
-    (void)lane_advance(lane, run.from, whole ? run.span : 0);
+    (void)lane_advance(lane, run.from, whole ? out.cleared : 0);
     resume(m, kind, owner);
     return whole;
 }
@@ -341,8 +498,13 @@ struct group_entry *backlog_group_shelvable(const struct machine *m,
     /* What stays must be more than half a head, or REFILL would undo it. */
     struct head_size keep = backlog_group_refill_size(m, g);
     struct group_entry *e = ordered_last(&g->waiting);
-    if (e == NULL || groups_is_served(g) || e->deliveries > 0 ||
-        e->seen != NULL || e->refused != NULL) {
+    if (e == NULL || (groups_is_served(g) && !groups_gate_is_paused(g)) ||
+        e->deliveries > 0 || e->seen != NULL || e->refused != NULL) {
+        return NULL;
+    }
+    /* From the main lane it would follow the newer jobs in its key's lane. */
+    const struct group_origin origin = {e->node, e->publisher, e->due_ms};
+    if (side_lane_of_message(g, e->body->message, &origin) != NULL) {
         return NULL;
     }
     uint64_t bytes = g->waiting_bytes - message_size(e->body->message);
@@ -385,7 +547,7 @@ static void shelve_group(struct shelving *w, struct group *g)
     struct group_entry *e = NULL;
     while (g != NULL && (e = backlog_group_shelvable(w->m, g)) != NULL &&
            may_go_on(w, g->lane)) {
-        const struct group_origin origin = {e->node, e->publisher};
+        const struct group_origin origin = {e->node, e->publisher, e->due_ms};
         const struct lane_record record =
             backlog_group_record(w->m, e->body, &origin);
         lane_prepend(backlog_group_lane(w->m, g), &record);

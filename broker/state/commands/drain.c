@@ -11,12 +11,13 @@ void machine_do_drain(struct machine *m, const struct command_drain *c,
         result->ignored = true;
         return;
     }
-    if (g->lane != NULL) {
+    struct lane *lane = NULL;
+    while ((lane = group_next_lane(g, NULL)) != NULL) {
         /* All of it goes: REFILL would otherwise feed the head meanwhile. */
-        g->counts.dropped[GROUP_DROP_DRAINED] += g->lane->count;
+        g->counts.dropped[GROUP_DROP_DRAINED] += lane->count;
         machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_DRAINED,
-                              g->lane->count);
-        lane_orphan(g->lane);
+                              lane->count);
+        lane_orphan(lane);
     }
     uint64_t waiting = group_waiting(g);
     size_t max = c->max < MACHINE_SLICE_MAX ? c->max : MACHINE_SLICE_MAX;

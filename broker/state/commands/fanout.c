@@ -2,6 +2,7 @@
 #include "broker/state/commands/fanout.h"
 
 #include "broker/state/commands/handlers.h"
+#include "broker/state/model/backlog_private.h"
 #include "broker/state/routing/deliver.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/receivers.h"
@@ -71,25 +72,25 @@ static void finish(struct machine *m, struct fanout *f)
 void machine_do_fanout(struct machine *m, const uint32_t *command,
                        struct machine_result *result)
 {
-    size_t budget =
-        *command < MACHINE_FANOUT_MAX ? *command : MACHINE_FANOUT_MAX;
+    size_t size = *command < MACHINE_FANOUT_MAX ? *command : MACHINE_FANOUT_MAX;
+    struct fanout_slice slice = fanouts_begin_slice(m->fanouts, size);
     struct fanout *f = NULL;
-    fanouts_begin_slice(m->fanouts);
-    while (budget > 0 && (f = fanouts_next_turn(m->fanouts)) != NULL) {
+    while ((f = fanouts_next(m->fanouts, &slice)) != NULL) {
         struct routing r = {.m = m,
                             .msg = f->body->message,
                             .id = f->row.key,
                             .body = body_ref(f->body),
+                            .promised = f->promised,
                             .admission = (f->flags & FANOUT_ACCEPTED) != 0
                                              ? BACKLOG_ACCEPTED
                                              : BACKLOG_ADMITTED};
-        bool done = serve(&r, f, &budget);
+        bool done = serve(&r, f, &slice.budget);
         routing_close(&r);
         f->flags |=
             (r.matched ? FANOUT_MATCHED : 0u) | (r.missed ? FANOUT_MISSED : 0u);
         if (done) {
             finish(m, f);
-            spend(&budget, 1);
+            spend(&slice.budget, 1);
         }
     }
 }
@@ -98,7 +99,7 @@ void machine_do_fanout(struct machine *m, const uint32_t *command,
 
 bool machine_propose_fanout(struct machine *m, struct buf *out)
 {
-    if (fanouts_count(m->fanouts) == 0 || backlog_disk_is_full(m)) {
+    if (fanouts_count(m->fanouts) == 0 || backlog_blocks_fanouts(m)) {
         return false;
     }
     command_encode(out, &(struct command){.type = COMMAND_FANOUT,

@@ -7,6 +7,7 @@
 #include "broker/calendar/cron.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/commands/machine_read.h"
+#include "broker/state/commands/reschedule.h"
 #include "broker/state/commands/revoke.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/rights.h"
@@ -70,21 +71,21 @@ bool machine_find_delayed(const struct machine *m,
            delayed_find_owned(m->delayed, unknown, v.name, out);
 }
 
-static void add(struct machine *m, const struct command_publish *p, uint64_t id,
-                uint64_t due_ms)
+/* The row of a new message, without its id and due time. */
+static struct delayed_view view_of(const struct machine *m,
+                                   const struct command_publish *p)
 {
     struct delayed_view v = outline_of(m, p);
-    v.id = id;
-    v.due_ms = due_ms;
     v.expiry_s = p->expiry_s;
     v.expiry_from_publish = p->expiry_from_publish;
     v.external_login = p->external_login && machine_level(m) >= 3;
     v.left = p->times;
+    v.times = machine_level(m) >= 3 ? p->times : 0;
     v.until_ms = p->until_ms;
     v.message = p->message;
     v.message.origin = p->session;
     v.message.published_ms = m->at.stamp_ms;
-    delayed_add(m->delayed, &v);
+    return v;
 }
 
 static void take_back(struct machine *m, uint64_t id,
@@ -117,8 +118,8 @@ bool machine_publish_later(struct machine *m, const struct command_publish *p,
         take_back(m, old.id, result);
         return true;
     }
-    const struct delayed_view outline = outline_of(m, p);
-    if (revoke_bars(m, &outline)) {
+    struct delayed_view v = view_of(m, p);
+    if (revoke_bars(m, &v)) {
         result->reason = REASON_NOT_AUTHORIZED;
         return true;
     }
@@ -132,6 +133,18 @@ bool machine_publish_later(struct machine *m, const struct command_publish *p,
     /* One whose time has passed must not overtake those that wait for FIRE. */
     later |= machine_level(m) >= 2 && p->delay_absolute &&
              delayed_next(m->delayed) <= due_ms;
+    /* Routing could still refuse a step, after the old message was removed. */
+    later |= old.id != 0 && command_step_is_set(&p->step);
+    if (old.id != 0 && machine_level(m) >= 3 && !revoke_covers(m, &old) &&
+        reschedule_continues(&old, p, due_ms, m->at.stamp_ms)) {
+        if (reschedule_is_identical(&old, &v)) {
+            result->id = old.id;
+            return true;
+        }
+        v.left = reschedule_has_same_content(&old, &v) ? old.left : v.left;
+        due_ms = old.due_ms;
+        later = true;
+    }
     if ((p->until_ms != 0 && due_ms > p->until_ms) ||
         (p->cron.len > 0 && due_ms == 0)) {
         result->reason = REASON_IMPLEMENTATION_SPECIFIC;
@@ -146,7 +159,9 @@ bool machine_publish_later(struct machine *m, const struct command_publish *p,
         delayed_remove(m->delayed, old.id);
     }
     if (later) {
-        add(m, p, result->id, due_ms);
+        v.id = result->id;
+        v.due_ms = due_ms;
+        delayed_add(m->delayed, &v);
     }
     return later;
 }
@@ -193,7 +208,10 @@ static void publish_due(struct machine *m, const struct delayed_view *v,
     machine_counted(m, COUNTER_MESSAGES_DELAYED_FIRED);
     const struct route_context context = {
         .publisher = v->client_id,
+        .adds_publisher = true,
+        .username = v->username,
         .delayed = true,
+        .due_ms = v->due_ms,
         .keep_unmatched = !machine_is_wanted(wanted, v->id) && msg->qos > 0 &&
                           !msg->retain && machine_level(m) >= 2};
     if (!machine_route(m, msg, machine_new_id(m), context) &&

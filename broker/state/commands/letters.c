@@ -14,7 +14,10 @@ static void request_ids(struct lane *lane, const struct command_letters *c,
     struct reader r = reader_of(c->ids);
     while (reader_left(&r) >= sizeof(uint64_t)) {
         uint64_t id = reader_u64(&r);
-        const struct lane_request request = {(uint32_t)id, 1, c->replay};
+        const struct lane_request request = {.from = (uint32_t)id,
+                                             .span = 1,
+                                             .replay = c->replay,
+                                             .ticket = result->ticket};
         if (id >> 32 == lane->row.key &&
             request.from - lane->front < lane_span(lane)) {
             result->id += lane_request_add(lane, &request);
@@ -34,11 +37,17 @@ void machine_do_letters(struct machine *m, const struct command_letters *c,
         result->reason = REASON_NO_MATCHING_SUBSCRIBERS;
         return;
     }
+    if (c->replay && machine_level(m) >= 3) {
+        result->ticket = ticket_issue(m);
+    }
     if (!c->all) {
         request_ids(lane, c, result);
         return;
     }
-    const struct lane_request all = {lane->front, lane_span(lane), true};
+    const struct lane_request all = {.from = lane->front,
+                                     .span = lane_span(lane),
+                                     .replay = true,
+                                     .ticket = result->ticket};
     if (c->replay && !lane_request_add(lane, &all)) {
         result->reason = REASON_QUOTA_EXCEEDED;
         return;

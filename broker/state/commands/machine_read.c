@@ -126,6 +126,9 @@ static void list_shared(const struct session *s, subscription_fn *fn, void *ctx)
     LIST_FOREACH_LINK (it, &s->memberships) {
         const struct group_member *gm =
             container_of(it, const struct group_member, session_link);
+        if (gm->leaving) {
+            continue;
+        }
         buf_clear(&full);
         groups_full(&full, gm->group);
         const struct machine_subscription out = {
@@ -183,6 +186,19 @@ void machine_queue_list(const struct machine *m, uint64_t session,
     }
 }
 
+const struct group_entry *machine_queued_job(const struct machine *m,
+                                             uint64_t session, uint64_t seq)
+{
+    const struct session *s = session_by_id(m, session);
+    if (s == NULL || s->durable == NULL) {
+        return NULL;
+    }
+    const struct queue *q = &s->durable->queue;
+    const struct entry *e =
+        seq >= q->first && seq < q->next ? q->ring[seq & (q->cap - 1)] : NULL;
+    return e != NULL ? queue_job(m, e) : NULL;
+}
+
 struct retained *machine_retained(struct machine *m)
 {
     return m->retained;
@@ -204,7 +220,7 @@ void machine_counts(const struct machine *m, struct machine_counts *out)
     size_t cursor = 0;
     const struct group *g = NULL;
     while ((g = groups_next(m->groups, &cursor)) != NULL) {
-        memberships += g->member_count;
+        memberships += g->member_count - g->leaving;
     }
     *out = (struct machine_counts){
         .sessions = m->sessions.count,
@@ -241,11 +257,13 @@ void machine_announce(struct machine *m)
     const struct group *g = NULL;
     while ((g = groups_next(m->groups, &cursor)) != NULL) {
         LIST_FOREACH_LINK (it, &g->members) {
-            m->opt.events->group_changed(
-                m->opt.ctx, g, container_of(it, struct group_member, link),
-                true);
+            const struct group_member *gm =
+                container_of(it, struct group_member, link);
+            if (!gm->leaving) {
+                m->opt.events->group_changed(m->opt.ctx, g, gm, true);
+            }
         }
-        if (list_empty(&g->members) && g->durable) {
+        if (g->member_count == g->leaving && g->durable) {
             m->opt.events->group_changed(m->opt.ctx, g, NULL, true);
         }
     }

@@ -3,6 +3,7 @@
 #define BROKER_STATE_COMMANDS_MACHINE_READ_H
 
 #include "broker/state/ground/delayed.h"
+#include "broker/state/ground/groups/jobs.h"
 #include "broker/state/ground/retained.h"
 #include "broker/state/model/events.h"
 
@@ -26,6 +27,11 @@ bool machine_find_delayed(const struct machine *m,
 /* Is this a message of QoS 2 that was accepted before, and not released? */
 bool machine_is_repeat(const struct machine *m,
                        const struct command_publish *p);
+/* For the proposer of a STEP: see command_step.subscribed. */
+bool machine_is_subscribed(struct machine *m, const struct command_publish *p);
+/* Is this a STEP whose key is known, and within its window at that time? */
+bool machine_is_duplicate(const struct machine *m,
+                          const struct command_publish *p, uint64_t now_ms);
 
 struct machine_session {
     uint64_t id;
@@ -67,6 +73,9 @@ void machine_queue_list(const struct machine *m, uint64_t session,
                         uint64_t after,
                         bool (*fn)(void *ctx, const struct machine_queued *q),
                         void *ctx);
+/* The group's job that has this number in that queue, or NULL. */
+const struct group_entry *machine_queued_job(const struct machine *m,
+                                             uint64_t session, uint64_t seq);
 struct retained *machine_retained(struct machine *m);
 struct delayed *machine_delayed(struct machine *m);
 struct groups *machine_groups(struct machine *m);

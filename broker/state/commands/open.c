@@ -12,6 +12,8 @@
 #include "broker/state/commands/machine_read.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/machine_internal.h"
+#include "broker/state/routing/presence.h"
+#include "broker/state/routing/reports.h"
 #include "broker/state/routing/rights.h"
 #include "broker/state/routing/route.h"
 #include "broker/state/routing/will.h"
@@ -125,6 +127,7 @@ static void session_begin(struct machine *m, const struct opening *o)
     session_set(m, s, o->open);
     session_attach(m, s, &o->owner);
     will_set(m, s, &o->open->will, o->will_id);
+    presence_connected(m, s);
     tell(m, s, false, false);
 }
 
@@ -137,6 +140,7 @@ static void session_resume(struct machine *m, struct session *s,
     session_attach(m, s, &o->owner);
     s->durable->end_ms = 0;
     will_set(m, s, &o->open->will, o->will_id);
+    presence_connected(m, s);
     tell(m, s, true, same_user);
 }
 
@@ -304,6 +308,7 @@ static void open_refuse(struct machine *m, const struct opening *o,
 static void tell_lost(struct machine *m, const struct session *s,
                       const struct machine_owner *next)
 {
+    presence_disconnected(m, s, NULL);
     if (m->opt.events->client_lost == NULL) {
         return;
     }
@@ -465,9 +470,12 @@ void machine_do_closed(struct machine *m, const struct command_closed *c,
     if (c->expiry_set && s->durable != NULL && s->expiry_s != 0) {
         s->expiry_s = c->expiry_s;
     }
+    s->excused = c->excused;
+    reports_apply_closed(m, s, c);
     if (s->durable != NULL) {
         queue_return(m, s, c->unsent_from);
     }
+    presence_disconnected(m, s, c);
     session_let_go(m, s);
 }
 

@@ -20,7 +20,9 @@ uint64_t machine_next_expire(struct machine *m)
     uint64_t sessions = wheel_next(m->timers);
     uint64_t retained = retained_next_expiry(m->retained);
     uint64_t groups = groups_next_due(m->groups);
+    uint64_t keys = dedup_next_expiry(m->dedup);
     uint64_t first = sessions < retained ? sessions : retained;
+    first = first < keys ? first : keys;
     return first < groups ? first : groups;
 }
 
@@ -192,6 +194,7 @@ bool machine_propose_expire(struct machine *m, uint64_t now_ms, uint32_t max,
     }
     bool some = judge == NULL || a.found > 0 ||
                 retained_next_expiry(m->retained) <= now_ms ||
+                dedup_next_expiry(m->dedup) <= now_ms ||
                 groups_next_due(m->groups) <= now_ms;
     if (some) {
         const struct command c = {

@@ -1,9 +1,10 @@
-/* PUBLISH, PASS and RELEASE. */
+/* PUBLISH, STEP, PASS and RELEASE. */
 #include "base/counter.h"
 #include "base/planted.h"
 #include "broker/state/commands/fire.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/commands/machine_read.h"
+#include "broker/state/commands/step.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/routing/route.h"
 
@@ -20,7 +21,16 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
     parts.published_ms = m->at.stamp_ms;
     parts.expires_ms = machine_expires(m, p->expiry_s);
     struct message *msg = message_create(&parts);
-    const struct route_context context = {.publisher = p->client_id};
+    struct route_context context = {.publisher = p->client_id,
+                                    .step = command_step_is_set(&p->step),
+                                    .completes_job = p->step.job != 0};
+    context.needs_no_queue =
+        p->step.subscribed && !command_step_has_condition(&p->step);
+    if (p->delayed) { /* it is due already */
+        context.due_ms = p->delay_absolute ? p->delay : m->at.stamp_ms;
+        context.adds_publisher = true;
+        context.username = p->username;
+    }
     struct route_result r =
         machine_route_new(m, msg, result->id, context, whole);
     result->routed = r.routed;
@@ -29,10 +39,27 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
      * decide whether a packet id is stored. */
     result->reason = r.reason;
     result->fanout_bytes = r.fanout_bytes;
-    result->on_miss = p->packet_id == 0 ? MACHINE_MISS_REFUSE
-                      : whole           ? MACHINE_MISS_RELEASE
-                                        : MACHINE_MISS_ACCEPT;
+    result->on_miss = context.step        ? MACHINE_MISS_ACCEPT
+                      : p->packet_id == 0 ? MACHINE_MISS_REFUSE
+                      : whole             ? MACHINE_MISS_RELEASE
+                                          : MACHINE_MISS_ACCEPT;
     machine_result_resolve(result, false, r.missed && r.fanout_bytes == 0);
+    return result->reason;
+}
+
+static uint8_t publish_or_step(struct machine *m,
+                               const struct command_publish *p, bool whole,
+                               struct machine_result *result)
+{
+    bool is_step = command_step_is_set(&p->step);
+    struct step_plan plan;
+    if (is_step && !step_begin(m, p, &plan, result)) {
+        return result->reason;
+    }
+    (void)publish(m, p, whole || is_step, result);
+    if (is_step) {
+        step_end(m, p, &plan, result);
+    }
     return result->reason;
 }
 
@@ -62,7 +89,7 @@ void machine_do_publish(struct machine *m, const struct command_publish *p,
         return;
     }
     if (p->packet_id == 0) {
-        result->reason = publish(m, p, false, result);
+        result->reason = publish_or_step(m, p, false, result);
         return;
     }
     struct session *s = publisher(m, p->session, p->conn);
@@ -76,11 +103,17 @@ void machine_do_publish(struct machine *m, const struct command_publish *p,
     /* After a PUBREC with an error the id is free [MQTT-4.3.3-9]. If that is
      * lost, the message comes again as a new one: nobody may have got it. 3.x
      * has no such PUBREC. */
-    result->reason = publish(m, p, s->version == MQTT_5_0, result);
+    result->reason = publish_or_step(m, p, s->version == MQTT_5_0, result);
     if (result->reason < REASON_UNSPECIFIED ||
         (result->routed && s->version != MQTT_5_0)) {
         session_received_add(m, s, p->packet_id);
     }
+}
+
+void machine_do_step(struct machine *m, const struct command_publish *p,
+                     struct machine_result *result)
+{
+    machine_do_publish(m, p, result);
 }
 
 void machine_do_pass(struct machine *m, const struct command_pass *c,

@@ -1,5 +1,6 @@
 /* SETTING: stores a value, and updates the groups that it concerns. */
 #include "base/mem.h"
+#include "broker/mqtt/share_edit.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/commands/sinks.h"
 #include "broker/state/model/machine_internal.h"
@@ -120,8 +121,8 @@ static void setting_review(struct machine *m, const struct command_setting *c,
     sink_setting_changed(m, c);
 }
 
-void machine_do_setting(struct machine *m, const struct command_setting *c,
-                        struct machine_result *result)
+static void store(struct machine *m, const struct command_setting *c,
+                  struct machine_result *result)
 {
     struct bytes scope;
     if ((!settings_has(m, c->name) && c->value.len == 0) ||
@@ -134,4 +135,38 @@ void machine_do_setting(struct machine *m, const struct command_setting *c,
     settings_store(m, c);
     setting_review(m, c, queue_max);
     settings_tell(m, c->name, c->value);
+}
+
+/* Do the more general policies pause the groups of this setting? Their names
+ * end at the first two slashes of its name. */
+static bool inherits_pause(const struct machine *m, struct bytes name)
+{
+    struct share_policy p = share_policy_default();
+    char error[ERROR_SIZE];
+    unsigned slashes = 0;
+    for (size_t i = 0; i < name.len && slashes < 2; i++) {
+        if (name.p[i] == '/') {
+            slashes++;
+            p.ordered = false; /* each policy is only valid by itself */
+            (void)share_policy_apply(
+                &p, machine_setting(m, bytes_of(name.p, i)), error);
+        }
+    }
+    return p.paused;
+}
+
+void machine_do_setting(struct machine *m, const struct command_setting *c,
+                        struct machine_result *result)
+{
+    struct command_setting resolved = *c;
+    struct buf words = {0};
+    struct bytes scope;
+    if (machine_level(m) >= SHARE_JOB_CONTROL_LEVEL &&
+        scope_of(c->name, &scope) &&
+        share_edit_apply(&words, c->value, machine_setting(m, c->name),
+                         inherits_pause(m, c->name))) {
+        resolved.value = buf_bytes(&words);
+    }
+    store(m, &resolved, result);
+    buf_close(&words);
 }

@@ -141,6 +141,7 @@ void machine_do_expire(struct machine *m, const struct command_expire *c,
     if (left > 0) {
         (void)retained_expire(m->retained, m->at.stamp_ms, left);
     }
+    dedup_expire(m->dedup, m->at.stamp_ms);
 }
 
 /* ---- REPLAY */

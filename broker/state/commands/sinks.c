@@ -30,7 +30,7 @@ bool sink_setting_allowed(const struct machine *m,
     }
     size_t count = 0;
     sink_each(m, count_sink, &count);
-    return count < SINKS_MAX;
+    return count < SINKS_MAX && presence_admits_filter(m, next.filter);
 }
 
 static void declare_group(struct machine *m, struct bytes group,
@@ -71,25 +71,32 @@ void sink_setting_changed(struct machine *m, const struct command_setting *c)
     } else {
         end_group(m, buf_bytes(&group));
     }
+    presence_sinks_review(m);
     buf_close(&group);
 }
 
 /* ---- COMMAND_SINK */
 
-/* Returns how many of the listed entries were still waiting. With an `error`
- * they are rejected. */
+enum ending { DELIVERED, REJECTED, FILTERED };
+
+/* Returns how many of the listed entries were still waiting. */
 static size_t finish_entries(struct machine *m, struct bytes list,
-                             const struct bytes *error)
+                             enum ending ending, struct bytes error)
 {
     struct reader r = reader_of(list);
     size_t finished = 0;
     for (size_t n = 0; n < COMMAND_SINK_ENTRIES_MAX && reader_left(&r) > 0;
          n++) {
         struct group_entry *e = groups_entry(m->groups, reader_uvarint(&r));
-        if (e != NULL && e->state == GROUP_ENTRY_WAITING) {
-            groups_consume(m->groups, e, error);
-            finished++;
+        if (e == NULL || e->state != GROUP_ENTRY_WAITING) {
+            continue;
         }
+        if (ending == FILTERED) {
+            groups_skip(m->groups, e);
+        } else {
+            groups_consume(m->groups, e, ending == REJECTED ? &error : NULL);
+        }
+        finished++;
     }
     return finished;
 }
@@ -97,7 +104,8 @@ static size_t finish_entries(struct machine *m, struct bytes list,
 void machine_do_sink(struct machine *m, const struct command_sink *c,
                      struct machine_result *result)
 {
-    result->id = finish_entries(m, c->delivered, NULL);
-    result->id += finish_entries(m, c->rejected, &c->error);
+    result->id = finish_entries(m, c->delivered, DELIVERED, c->error);
+    result->id += finish_entries(m, c->rejected, REJECTED, c->error);
+    result->id += finish_entries(m, c->filtered, FILTERED, c->error);
     result->ignored = result->id == 0;
 }

@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "broker/state/commands/handlers.h"
+#include "broker/state/ground/groups/jobs.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/sinks.h"
 
@@ -25,6 +26,17 @@ static uint64_t identity_of(const struct session *s, struct bytes client_id)
     bool told = (s->row.key & MACHINE_VOLATILE_BIT) != 0;
     return machine_identity(told ? client_id
                                  : session_text(s, SESSION_CLIENT_ID));
+}
+
+/* NULL if the session is not subscribed to the group. */
+static struct group_member *membership(const struct machine *m,
+                                       const struct session *s,
+                                       const struct topic_filter *t)
+{
+    const struct group *g = groups_find(m->groups, t->group, t->filter);
+    struct group_member *gm =
+        g == NULL ? NULL : groups_member_find(m->groups, g, s->row.key);
+    return gm == NULL || gm->leaving ? NULL : gm;
 }
 
 static uint8_t join(struct machine *m, struct session *s,
@@ -51,12 +63,12 @@ static uint8_t join(struct machine *m, struct session *s,
      * volatile members, which a replay of the log does not see. */
     uint64_t group_id = machine_new_id(m);
     uint64_t id = machine_new_id(m);
+    s->membership_count += membership(m, s, t) == NULL;
     struct group_member *gm =
         groups_join(m->groups, group_id, id, t->group, t->filter, &options);
     filter_group_add(filter_make(m, t->filter), gm->group);
     if (list_empty(&gm->session_link)) {
         list_push_back(&s->memberships, &gm->session_link);
-        s->membership_count++;
     }
     return c->qos;
 }
@@ -263,13 +275,11 @@ static uint8_t unsubscribe_one(struct machine *m, struct session *s,
         return REASON_TOPIC_FILTER_INVALID;
     }
     if (t.group.len > 0) {
-        const struct group *g = groups_find(m->groups, t.group, t.filter);
-        struct group_member *gm =
-            g == NULL ? NULL : groups_member_find(m->groups, g, s->row.key);
+        struct group_member *gm = membership(m, s, &t);
         if (gm == NULL) {
             return REASON_NO_SUBSCRIPTION_EXISTED;
         }
-        groups_leave(m->groups, gm);
+        groups_unsubscribe(m->groups, gm);
         s->membership_count--;
         return REASON_SUCCESS;
     }

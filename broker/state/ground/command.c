@@ -20,7 +20,11 @@ enum {
 
     CLOSED_DISCARD_WILL = 1u << 0,
     CLOSED_EXPIRY_SET = 1u << 1,
-    CLOSED_MASK = 0x03,
+    CLOSED_EXCUSED = 1u << 2,
+    CLOSED_SENT_KNOWN = 1u << 3,
+    CLOSED_BY_CLIENT = 1u << 4,
+    CLOSED_LOST = 1u << 5,
+    CLOSED_MASK = 0x3f,
 
     FILTER_QOS_MASK = 0x03,
     FILTER_NO_LOCAL = 1u << 2,
@@ -37,6 +41,7 @@ enum {
     /* Versions before 0.3.0 ignore that bit in a delayed message. */
     PUBLISH_EXTERNAL_LOGIN = PUBLISH_CLIENT,
     PUBLISH_CRON = 1u << 7,
+    PUBLISH_PUBLISHER = PUBLISH_CRON, /* not delayed; needs machine level 3 */
     PUBLISH_MASK = 0xff,
 
     FIRE_WANTED = 2, /* where the rights begin with 0 or 1 */
@@ -249,7 +254,11 @@ static void open_take(struct reader *r, struct command_open *o)
 static void closed_put(struct buf *out, const struct command_closed *c)
 {
     buf_add_u8(out, (uint8_t)(flag(c->discard_will, CLOSED_DISCARD_WILL) |
-                              flag(c->expiry_set, CLOSED_EXPIRY_SET)));
+                              flag(c->expiry_set, CLOSED_EXPIRY_SET) |
+                              flag(c->excused, CLOSED_EXCUSED) |
+                              flag(c->by_client, CLOSED_BY_CLIENT) |
+                              flag(c->lost, CLOSED_LOST) |
+                              flag(c->sent_known, CLOSED_SENT_KNOWN)));
     buf_add_uvarint(out, c->session);
     buf_add_uvarint(out, c->conn);
     buf_add_u8(out, c->reason);
@@ -257,6 +266,7 @@ static void closed_put(struct buf *out, const struct command_closed *c)
         buf_add_uvarint(out, c->expiry_s);
     }
     buf_add_uvarint(out, c->unsent_from);
+    buf_add(out, c->sent.p, c->sent_known ? c->sent.len : 0);
 }
 
 static void closed_take(struct reader *r, struct command_closed *c)
@@ -271,6 +281,11 @@ static void closed_take(struct reader *r, struct command_closed *c)
         c->expiry_s = take_u32(r);
     }
     c->unsent_from = reader_uvarint(r);
+    c->excused = (flags & CLOSED_EXCUSED) != 0;
+    c->by_client = (flags & CLOSED_BY_CLIENT) != 0;
+    c->lost = (flags & CLOSED_LOST) != 0;
+    c->sent_known = (flags & CLOSED_SENT_KNOWN) != 0;
+    c->sent = c->sent_known ? command_sent_take(r) : (struct bytes){0};
 }
 
 /* ---- SUBSCRIBE, UNSUBSCRIBE, INTEREST */
@@ -379,12 +394,14 @@ static void interest_take(struct reader *r, struct command_interest *i)
 
 static void publish_put(struct buf *out, const struct command_publish *p)
 {
+    bool named = !p->delayed && p->message.publisher.len > 0;
     unsigned flags = p->message.qos & PUBLISH_QOS_MASK;
     flags |= flag(p->message.retain, PUBLISH_RETAIN) |
              flag(p->delayed, PUBLISH_DELAYED) |
              flag(p->delay_absolute, PUBLISH_ABSOLUTE) |
              flag(p->expiry_from_publish, PUBLISH_EXPIRES) |
              flag(p->cron.len > 0, PUBLISH_CRON) |
+             flag(named, PUBLISH_PUBLISHER) |
              flag(p->delayed && p->external_login, PUBLISH_EXTERNAL_LOGIN) |
              flag(!p->delayed && p->client_id.len > 0, PUBLISH_CLIENT);
     buf_add_u8(out, (uint8_t)flags);
@@ -404,8 +421,8 @@ static void publish_put(struct buf *out, const struct command_publish *p)
     } else if (p->client_id.len > 0) {
         buf_add_blob(out, p->client_id);
     }
-    if (p->cron.len > 0) {
-        buf_add_blob(out, p->cron);
+    if (p->cron.len > 0 || named) {
+        buf_add_blob(out, named ? p->message.publisher : p->cron);
     }
     buf_add_blob(out, p->message.topic);
     buf_add_blob(out, p->message.properties);
@@ -437,14 +454,29 @@ static void publish_take(struct reader *r, struct command_publish *p)
     } else if ((flags & PUBLISH_CLIENT) != 0) {
         p->client_id = reader_blob(r);
     }
-    if ((flags & PUBLISH_CRON) != 0) {
+    if (p->delayed && (flags & PUBLISH_CRON) != 0) {
         p->cron = reader_blob(r);
-        r->failed = r->failed || !p->delayed || p->cron.len == 0;
+        r->failed = r->failed || p->cron.len == 0;
+    } else if ((flags & PUBLISH_PUBLISHER) != 0) {
+        p->message.publisher = message_publisher_read(r);
     }
     p->message.topic = reader_blob(r);
     p->message.properties = reader_blob(r);
     p->message.payload = reader_blob(r);
     p->message.origin = p->session;
+}
+
+static void step_put(struct buf *out, const struct command_publish *p)
+{
+    command_step_encode(out, &p->step);
+    publish_put(out, p);
+}
+
+static void step_take(struct reader *r, struct command_publish *p)
+{
+    command_step_decode(r, &p->step);
+    publish_take(r, p);
+    r->failed |= p->message.qos == 0;
 }
 
 static void release_put(struct buf *out, const struct command_release *c)
@@ -466,6 +498,10 @@ static void release_take(struct reader *r, struct command_release *c)
 void command_ack_put(struct buf *out, const struct command_ack_range *r)
 {
     buf_add_u8(out, (uint8_t)r->kind);
+    if (r->kind == COMMAND_ACK_REPORT) {
+        buf_add(out, r->report.p, r->report.len);
+        return;
+    }
     buf_add_uvarint(out, r->session);
     buf_add_uvarint(out, r->first);
     buf_add_uvarint(out, r->count);
@@ -479,8 +515,10 @@ bool command_ack_next(struct reader *r, struct command_ack_range *out)
     }
     uint8_t kind = reader_u8(r);
     if (kind > COMMAND_ACK_LAST) {
-        r->failed = true;
-        return false;
+        r->failed |= kind != COMMAND_ACK_REPORT;
+        out->kind = COMMAND_ACK_REPORT;
+        out->report = command_report_skip(r);
+        return !r->failed;
     }
     out->kind = (enum command_ack_kind)kind;
     out->session = reader_uvarint(r);
@@ -660,16 +698,6 @@ static void pass_take(struct reader *r, struct command_pass *c)
     r->failed |= message_decode(&c->message, r) != 0;
 }
 
-static void shelve_put(struct buf *out, const struct command_shelve *c)
-{
-    buf_add_blob(out, c->queues);
-}
-
-static void shelve_take(struct reader *r, struct command_shelve *c)
-{
-    c->queues = reader_blob(r);
-}
-
 static void import_put(struct buf *out, const struct bytes *c)
 {
     buf_add_blob(out, *c);
@@ -713,12 +741,12 @@ static bool body_take(struct reader *r, struct command *c)
  * always and big payloads are not moved. */
 static size_t body_guess(const struct command *c)
 {
-    const struct message_parts *m = c->type == COMMAND_PUBLISH
-                                        ? &c->publish.message
+    const struct message_parts *m = command_publishes(c) ? &c->publish.message
                                     : c->type == COMMAND_PASS ? &c->pass.message
                                                               : NULL;
     if (m != NULL) {
-        return m->topic.len + m->properties.len + m->payload.len + 16;
+        return m->topic.len + m->properties.len + m->payload.len +
+               m->publisher.len + 16;
     }
     if (c->type == COMMAND_REFILL) {
         return c->refill.shelves.len + c->refill.runs.len;

@@ -10,6 +10,8 @@
 
 #include "base/bytes.h"
 #include "broker/mqtt/message.h"
+#include "broker/state/ground/command_report.h"
+#include "broker/state/ground/command_step.h"
 #include "broker/state/ground/command_table.h"
 
 #include <stdbool.h>
@@ -43,8 +45,12 @@ enum command_type {
     /* From machine level 3 on. */
     COMMAND_FANOUT, /* leader: a slice of the pending fan-outs */
     COMMAND_REVOKE, /* an account is deleted, with its repeating messages */
+    COMMAND_JOBS,   /* administrator: retry or delete waiting jobs */
+    COMMAND_SHELVE_BLOCKED, /* leader: blocked jobs move to side lanes */
+    COMMAND_SINK_HOLD,      /* leader: a sink's failing messages do */
+    COMMAND_STEP, /* a PUBLISH with a deduplication key or with conditions */
 };
-#define COMMAND_LAST COMMAND_REVOKE
+#define COMMAND_LAST COMMAND_STEP
 
 /* What the proposer was told when it asked whether messages whose publishers
  * are not there any more (delayed ones, wills) may go out. Apply never judges
@@ -108,6 +114,17 @@ struct command_closed {
     /* The first delivery, by sequence number, that was handed to the connection
      * and not sent by it; 0: not known, all may have been. */
     uint64_t unsent_from;
+    /* The rest needs machine level 3; the replica removes it below that.
+     * The client is not to blame (shutdown, evacuation, a lost lease), so the
+     * jobs that it was sent use no attempt. */
+    bool excused;
+    bool by_client; /* it sent DISCONNECT, so `reason` is its own */
+    bool lost;      /* the connection ended without a DISCONNECT */
+    /* With `sent_known`, `sent` lists the memberships for which the connection
+     * has sent a job (command_sent_next()). All later assignments, and those of
+     * other memberships, were never sent. Without it, all may have been. */
+    bool sent_known;
+    struct bytes sent;
 };
 
 struct command_filter {
@@ -160,6 +177,7 @@ struct command_publish {
      * owner as delayed_owner_of() describes. */
     struct bytes client_id, username, listener;
     struct message_parts message; /* origin, times are set by apply */
+    struct command_step step;
 };
 
 /* A group gave it to a member while it was transient; now that it is durable
@@ -189,12 +207,14 @@ enum command_ack_kind {
     COMMAND_ACK_GROUP_REJECTED, /* the same; as COMMAND_ACK_GROUP */
     COMMAND_ACK_GROUP_UNSENT,   /* no byte of it was written to the client */
     COMMAND_ACK_GROUP_CLAIM,    /* the member's node is about to send it */
+    /* From machine level 3 on: not a range, see command_report.h. */
+    COMMAND_ACK_REPORT,
 };
-#define COMMAND_ACK_LAST COMMAND_ACK_GROUP_CLAIM
+#define COMMAND_ACK_LAST COMMAND_ACK_GROUP_CLAIM /* of the ranges */
 static inline bool command_ack_is_group(enum command_ack_kind kind)
 {
     return kind == COMMAND_ACK_GROUP || kind == COMMAND_ACK_GROUP_REFUSED ||
-           kind >= COMMAND_ACK_GROUP_REJECTED;
+           (kind >= COMMAND_ACK_GROUP_REJECTED && kind <= COMMAND_ACK_LAST);
 }
 /* A durable session's deliveries have numbers, `seq`, from which their packet
  * ids follow: 1 to this. */
@@ -209,6 +229,7 @@ struct command_ack_range {
     uint64_t first; /* sequence number */
     uint64_t count;
     enum command_ack_kind kind;
+    struct bytes report; /* COMMAND_ACK_REPORT: for command_report_take() */
 };
 struct command_ack {
     struct bytes ranges; /* command_ack_next() */
@@ -267,14 +288,41 @@ struct command_refill {
 struct command_shelve {
     struct bytes queues; /* list: a session id, or 0 and a group's name */
 };
-/* The result's id is the number of letters that were scheduled. Its reason is
- * 0x10 if no group could take a replay, and 0x97 if too many requests are
- * pending. It is ignored if the name has no letters. */
+struct command_shelve_blocked {
+    struct bytes group; /* named, as for DRAIN */
+    uint64_t key;       /* of an ordered group: the hot key */
+};
+/* The result's id is the number of letters that were scheduled. From level 3 on
+ * a replay has a ticket, which tells how many were replayed. Its reason is 0x10
+ * if no group could take a replay, and 0x97 if too many requests are pending.
+ * It is ignored if the name has no letters. */
 struct command_letters {
     struct bytes name; /* see letters.h */
     bool replay;       /* else delete */
     bool all;
     struct bytes ids; /* unless `all`: u64 each, at most LANE_REQUESTS_MAX */
+};
+
+enum command_jobs_action {
+    COMMAND_JOBS_RETRY_ALL, /* ends every back-off of the group */
+    COMMAND_JOBS_RETRY,     /* ends one job's back-off */
+    COMMAND_JOBS_DELETE,    /* drops one waiting job */
+    COMMAND_JOBS_ACTIONS
+};
+/* The reason in the result of JOBS, unless that is 0. */
+enum command_jobs_refusal {
+    COMMAND_JOBS_NO_BACKOFF = 0x83, /* it waits, but not for a retry */
+    COMMAND_JOBS_HELD = 0x91,       /* a member holds it */
+    COMMAND_JOBS_NOT_FOUND = 0x92,
+    COMMAND_JOBS_BUSY = 0x97, /* LANE_SEARCHES_MAX searches are pending */
+};
+/* It is ignored if there is no such group. The result's id is the number of
+ * jobs that were retried or deleted. If the result has a ticket instead, the
+ * leader searches the disk for the job (model/tickets.h). */
+struct command_jobs {
+    struct bytes group; /* named, as for DRAIN */
+    enum command_jobs_action action;
+    uint64_t id; /* a job id or a message id; not for COMMAND_JOBS_RETRY_ALL */
 };
 
 /* Lists of group entry ids (uvarints); those that no longer wait are skipped.
@@ -285,6 +333,15 @@ struct command_sink {
     struct bytes delivered;
     struct bytes rejected; /* they become dead letters */
     struct bytes error;    /* of those; printable UTF-8 */
+    struct bytes filtered; /* by the sink's `where`; needs machine level 3 */
+};
+
+/* The lists are described in commands/sink_hold.h. The result's id is the
+ * number of entries that have left the head. Its reason is 0x97 if `retries`
+ * exceeds the limits of one command; the rest of it stays in the head. */
+struct command_sink_hold {
+    struct bytes retries;
+    struct bytes blockers;
 };
 
 /* A decoded command; views point into the batch. */
@@ -314,10 +371,19 @@ struct command {
         struct command_shelve shelve;
         struct command_letters letters;
         struct command_sink sink;
+        struct command_sink_hold sink_hold;
         struct command_revoke revoke;
+        struct command_jobs jobs;
+        struct command_shelve_blocked shelve_blocked;
         struct bytes import; /* see import_record.h */
     };
 };
+
+/* Is `publish` its member? */
+static inline bool command_publishes(const struct command *c)
+{
+    return c->type == COMMAND_PUBLISH || c->type == COMMAND_STEP;
+}
 
 /* Appends one command. */
 void command_encode(struct buf *out, const struct command *c);

@@ -23,6 +23,16 @@ void command_refill_decode(struct reader *r, struct command_refill *f)
     f->wanted = reader_blob(r);
 }
 
+void command_shelve_encode(struct buf *out, const struct command_shelve *c)
+{
+    buf_add_blob(out, c->queues);
+}
+
+void command_shelve_decode(struct reader *r, struct command_shelve *c)
+{
+    c->queues = reader_blob(r);
+}
+
 void command_letters_encode(struct buf *out, const struct command_letters *l)
 {
     buf_add_blob(out, l->name);
@@ -44,6 +54,9 @@ void command_sink_encode(struct buf *out, const struct command_sink *s)
     buf_add_blob(out, s->delivered);
     buf_add_blob(out, s->rejected);
     buf_add_blob(out, s->error);
+    if (s->filtered.len > 0) {
+        buf_add_blob(out, s->filtered);
+    }
 }
 
 void command_sink_decode(struct reader *r, struct command_sink *s)
@@ -52,4 +65,51 @@ void command_sink_decode(struct reader *r, struct command_sink *s)
     s->rejected = reader_blob(r);
     s->error = reader_blob(r);
     r->failed |= s->error.len > COMMAND_SINK_ERROR_MAX;
+    if (!r->failed && reader_left(r) > 0) {
+        s->filtered = reader_blob(r);
+        r->failed |= s->filtered.len == 0;
+    }
+}
+
+void command_sink_hold_encode(struct buf *out,
+                              const struct command_sink_hold *h)
+{
+    buf_add_blob(out, h->retries);
+    buf_add_blob(out, h->blockers);
+}
+
+void command_sink_hold_decode(struct reader *r, struct command_sink_hold *h)
+{
+    h->retries = reader_blob(r);
+    h->blockers = reader_blob(r);
+}
+
+void command_jobs_encode(struct buf *out, const struct command_jobs *j)
+{
+    buf_add_blob(out, j->group);
+    buf_add_uvarint(out, j->action);
+    buf_add_uvarint(out, j->id);
+}
+
+void command_jobs_decode(struct reader *r, struct command_jobs *j)
+{
+    j->group = reader_blob(r);
+    uint64_t action = reader_uvarint(r);
+    r->failed |= action >= COMMAND_JOBS_ACTIONS;
+    j->action = (enum command_jobs_action)(action % COMMAND_JOBS_ACTIONS);
+    j->id = reader_uvarint(r);
+}
+
+void command_shelve_blocked_encode(struct buf *out,
+                                   const struct command_shelve_blocked *s)
+{
+    buf_add_blob(out, s->group);
+    buf_add_u64(out, s->key);
+}
+
+void command_shelve_blocked_decode(struct reader *r,
+                                   struct command_shelve_blocked *s)
+{
+    s->group = reader_blob(r);
+    s->key = reader_u64(r);
 }

@@ -1,5 +1,7 @@
 /* Encodes and decodes the bodies of the commands that work on backlogs: REFILL,
- * LETTERS and SINK. A malformed body fails the reader. Private to command.c. */
+ * SHELVE, LETTERS, SINK, SINK_HOLD, JOBS and SHELVE_BLOCKED. A malformed body
+ * fails the reader.
+ * Private to command.c. */
 #ifndef BROKER_STATE_GROUND_COMMAND_BACKLOG_H
 #define BROKER_STATE_GROUND_COMMAND_BACKLOG_H
 
@@ -7,9 +9,20 @@
 
 void command_refill_encode(struct buf *out, const struct command_refill *f);
 void command_refill_decode(struct reader *r, struct command_refill *f);
+void command_shelve_encode(struct buf *out, const struct command_shelve *c);
+void command_shelve_decode(struct reader *r, struct command_shelve *c);
 void command_letters_encode(struct buf *out, const struct command_letters *l);
 void command_letters_decode(struct reader *r, struct command_letters *l);
 void command_sink_encode(struct buf *out, const struct command_sink *s);
 void command_sink_decode(struct reader *r, struct command_sink *s);
+void command_sink_hold_encode(struct buf *out,
+                              const struct command_sink_hold *h);
+void command_sink_hold_decode(struct reader *r, struct command_sink_hold *h);
+void command_jobs_encode(struct buf *out, const struct command_jobs *j);
+void command_jobs_decode(struct reader *r, struct command_jobs *j);
+void command_shelve_blocked_encode(struct buf *out,
+                                   const struct command_shelve_blocked *s);
+void command_shelve_blocked_decode(struct reader *r,
+                                   struct command_shelve_blocked *s);
 
 #endif

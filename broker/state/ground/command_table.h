@@ -32,13 +32,21 @@
     X(PASS, pass, 1, pass_put, pass_take, machine_do_pass)                     \
     X(REFILL, refill, 2, command_refill_encode, command_refill_decode,         \
       machine_do_refill)                                                       \
-    X(SHELVE, shelve, 2, shelve_put, shelve_take, machine_do_shelve)           \
+    X(SHELVE, shelve, 2, command_shelve_encode, command_shelve_decode,         \
+      machine_do_shelve)                                                       \
     X(LETTERS, letters, 2, command_letters_encode, command_letters_decode,     \
       machine_do_letters)                                                      \
     X(IMPORT, import, 2, import_put, import_take, import_apply)                \
     X(SINK, sink, 2, command_sink_encode, command_sink_decode,                 \
       machine_do_sink)                                                         \
     X(FANOUT, fanout_max, 3, slice_put, slice_take, machine_do_fanout)         \
-    X(REVOKE, revoke, 3, revoke_put, revoke_take, machine_do_revoke)
+    X(REVOKE, revoke, 3, revoke_put, revoke_take, machine_do_revoke)           \
+    X(JOBS, jobs, 3, command_jobs_encode, command_jobs_decode,                 \
+      machine_do_jobs)                                                         \
+    X(SHELVE_BLOCKED, shelve_blocked, 3, command_shelve_blocked_encode,        \
+      command_shelve_blocked_decode, machine_do_shelve_blocked)                \
+    X(SINK_HOLD, sink_hold, 3, command_sink_hold_encode,                       \
+      command_sink_hold_decode, machine_do_sink_hold)                          \
+    X(STEP, publish, 3, step_put, step_take, machine_do_step)
 
 #endif

@@ -58,7 +58,8 @@ struct delayed {
 #define FLAG_CRON         0x02u /* a schedule follows the message */
 #define FLAG_ANONYMOUS    0x04u
 #define FLAG_EXTERNAL     0x08u
-#define FLAGS_KNOWN       0x0fu
+#define FLAG_TIMES        0x10u /* `times` comes last */
+#define FLAGS_KNOWN       0x1fu
 
 static void value_encode(struct buf *out, const struct delayed_view *v)
 {
@@ -67,7 +68,8 @@ static void value_encode(struct buf *out, const struct delayed_view *v)
     buf_add_u8(out, (uint8_t)((v->expiry_from_publish ? FLAG_FROM_PUBLISH : 0) |
                               (v->cron.len > 0 ? FLAG_CRON : 0) |
                               (v->for_anonymous ? FLAG_ANONYMOUS : 0) |
-                              (v->external_login ? FLAG_EXTERNAL : 0)));
+                              (v->external_login ? FLAG_EXTERNAL : 0) |
+                              (v->times != 0 ? FLAG_TIMES : 0)));
     buf_add_u32(out, v->expiry_s);
     buf_add_uvarint(out, v->every_s);
     buf_add_uvarint(out, v->until_ms);
@@ -78,6 +80,9 @@ static void value_encode(struct buf *out, const struct delayed_view *v)
     message_parts_encode(out, &v->message);
     if (v->cron.len > 0) {
         buf_add_blob(out, v->cron);
+    }
+    if (v->times != 0) {
+        buf_add_u32(out, v->times);
     }
 }
 
@@ -103,6 +108,9 @@ static int value_decode(struct bytes value, uint64_t id,
     bool valid = message_decode(&out->message, &r) == 0;
     if ((flags & FLAG_CRON) != 0) {
         out->cron = reader_blob(&r);
+    }
+    if ((flags & FLAG_TIMES) != 0) {
+        out->times = reader_u32(&r);
     }
     valid = valid && reader_done(&r) && every_s <= UINT32_MAX &&
             (flags & ~FLAGS_KNOWN) == 0;

@@ -31,6 +31,7 @@ struct delayed_view {
     struct bytes
         cron; /* repeats by this schedule instead (broker/calendar/cron.h) */
     uint32_t left;            /* how often it still fires; 0: no end */
+    uint32_t times;           /* `left` at first; 0 below machine level 3 */
     uint64_t until_ms;        /* cluster time, not after it; 0: no end */
     struct bytes name;        /* among its user's; empty: none */
     struct bytes client_id;   /* of the publisher, empty for the API */

@@ -29,6 +29,7 @@ struct fanouts {
     /* Those without blockers, by ticket. */
     struct ordered runnable[FANOUT_SOURCES];
     uint64_t bytes[FANOUT_SOURCES];
+    uint64_t results; /* fan-outs with FANOUT_RESULT */
 };
 
 static void encode(void *ctx, const struct row *row, struct buf *out)
@@ -45,8 +46,10 @@ static void encode(void *ctx, const struct row *row, struct buf *out)
     buf_add_u8(out, (uint8_t)f->flags);
     buf_add_uvarint(out, f->ticket);
     buf_add_uvarint(out, f->publisher);
+    buf_add_uvarint(out, f->promised);
     buf_add_u8(out, (uint8_t)f->origin.node);
     buf_add_u32(out, f->origin.publisher);
+    buf_add_uvarint(out, f->origin.due_ms);
     buf_add_uvarint(out, f->session_next);
     buf_add_uvarint(out, f->group_next);
     for (uint32_t i = 0; i < f->group_count; i++) {
@@ -193,6 +196,7 @@ static struct fanout *enter(struct fanouts *fs, const struct fanout *model,
     *f = (struct fanout){.body = body_ref(model->body),
                          .publisher = model->publisher,
                          .ticket = ticket,
+                         .promised = model->promised,
                          .origin = model->origin,
                          .flags = model->flags,
                          .group_count = model->group_count,
@@ -216,6 +220,7 @@ static struct fanout *enter(struct fanouts *fs, const struct fanout *model,
     }
     review(fs, f);
     fs->bytes[source_of(f)] += fanout_bytes(f);
+    fs->results += (f->flags & FANOUT_RESULT) != 0;
     return f;
 }
 
@@ -231,25 +236,55 @@ const struct fanout *fanouts_get(const struct fanouts *fs, uint64_t id)
     return u64map_get(&fs->by_id, id);
 }
 
-void fanouts_begin_slice(struct fanouts *fs)
+struct fanout_slice fanouts_begin_slice(struct fanouts *fs, size_t size)
 {
     if (fs->by_id.count > 0) {
         touch(fs);
         fs->first_source = (uint8_t)((fs->first_source + 1) % FANOUT_SOURCES);
     }
+    return (struct fanout_slice){.size = size, .budget = size, .end = size};
 }
 
-struct fanout *fanouts_next_turn(struct fanouts *fs)
+static bool precedes_turn(const void *element, const void *key)
 {
-    if (fs->by_id.count == 0) {
-        return NULL;
-    }
+    const struct fanout *f = element;
+    const struct fanout_slice *slice = key;
+    return f->ticket <= slice->ticket;
+}
+
+/* NULL if the turn is over. */
+static struct fanout *continue_turn(const struct fanouts *fs,
+                                    const struct fanout_slice *slice)
+{
+    const struct ordered *line = &fs->runnable[slice->source];
+    return slice->budget > slice->end
+               ? ordered_at(line, ordered_seek(line, precedes_turn, slice))
+               : NULL;
+}
+
+static struct fanout *begin_turn(const struct fanouts *fs,
+                                 struct fanout_slice *slice)
+{
     struct fanout *f = NULL;
     for (size_t i = 0; f == NULL && i < FANOUT_SOURCES; i++) {
         size_t source = (fs->first_source + i) % FANOUT_SOURCES;
         f = ordered_at(&fs->runnable[source], ordered_first());
     }
     assert(f != NULL); /* the oldest has no blocker */
+    slice->source = source_of(f);
+    slice->ticket = fs->last_ticket;
+    size_t part = slice->size / fs->runnable[slice->source].count;
+    slice->end = slice->budget > part ? slice->budget - part : 0;
+    return f;
+}
+
+struct fanout *fanouts_next(struct fanouts *fs, struct fanout_slice *slice)
+{
+    if (fs->by_id.count == 0 || slice->budget == 0) {
+        return NULL;
+    }
+    struct fanout *f = continue_turn(fs, slice);
+    f = f != NULL ? f : begin_turn(fs, slice);
     leave_line(fs, f);
     line_up(fs, f);
     return f;
@@ -287,6 +322,7 @@ void fanouts_remove(struct fanouts *fs, struct fanout *f)
             topic_key(message_topic(f->body->message)));
     (void)u64map_remove(&fs->by_id, f->row.key);
     fs->bytes[source_of(f)] -= fanout_bytes(f);
+    fs->results -= (f->flags & FANOUT_RESULT) != 0;
     rows_remove(fs->rows, &f->row);
     body_unref(fs->bodies, f->body);
     fanout_free(f);
@@ -297,6 +333,11 @@ void fanouts_remove(struct fanouts *fs, struct fanout *f)
 uint64_t fanouts_count(const struct fanouts *fs)
 {
     return fs->by_id.count;
+}
+
+bool fanouts_have_result(const struct fanouts *fs)
+{
+    return fs->results > 0;
 }
 
 uint64_t fanout_bytes(const struct fanout *f)
@@ -333,8 +374,10 @@ int fanouts_load(struct fanouts *fs, uint64_t key, struct bytes value)
     f.flags = reader_u8(&r);
     f.ticket = reader_uvarint(&r);
     f.publisher = reader_uvarint(&r);
+    f.promised = reader_uvarint(&r);
     f.origin.node = reader_u8(&r);
     f.origin.publisher = reader_u32(&r);
+    f.origin.due_ms = reader_uvarint(&r);
     f.session_next = reader_uvarint(&r);
     uint64_t group_next = reader_uvarint(&r);
     f.group_count = (uint32_t)(reader_left(&r) / sizeof *f.groups);

@@ -2,7 +2,10 @@
  * A message for many receivers is stored once, and FANOUT commands copy it in
  * slices. The fan-outs of one publisher are served in order, and so are those
  * of one topic. The sources take turns at beginning a slice. Within a source,
- * publishers take turns, and the one that has waited longest is next.
+ * publishers take turns, and the one that has waited longest is next. A turn
+ * goes on with the fan-outs that it unblocks, until it has used an equal part
+ * of the slice. Otherwise a run of small messages would advance by one message
+ * for each slice of a broadcast.
  *
  * A credit, which grows with cluster time, lets some messages be served at
  * once instead. ROW_FANOUT holds the credit and the turns under key 0, and each
@@ -28,7 +31,8 @@ enum fanout_flag {
     FANOUT_MATCHED = 1u << 2,  /* a receiver has it */
     FANOUT_MISSED = 1u << 3,   /* a queue was at its bound */
     FANOUT_DELAYED = 1u << 4,  /* a delayed message; it is accepted too */
-    FANOUT_FLAGS = (1u << 5) - 1
+    FANOUT_RESULT = 1u << 5,   /* its step has completed a job */
+    FANOUT_FLAGS = (1u << 6) - 1
 };
 
 /* Each source has its own share of memory, and waits only for its own fan-outs.
@@ -45,6 +49,7 @@ struct fanout {
     struct body *body;
     uint64_t publisher; /* any number that identifies it */
     uint64_t ticket;    /* its place in line, once it has no blocker */
+    uint64_t promised;  /* see struct routing */
     struct group_origin origin;
     unsigned flags;
     /* The cursor: the groups that are left, and then the sessions by id. */
@@ -55,6 +60,16 @@ struct fanout {
     /* Derived from the rows. */
     struct fanout *next_of_publisher, *next_of_topic;
     uint8_t blockers; /* how many of those two links point to this one */
+};
+
+/* The progress of one FANOUT command. It is not stored. Sizes are in copies. */
+struct fanout_slice {
+    size_t size;
+    size_t budget; /* what is left; the caller lowers it */
+    /* The current turn. */
+    enum fanout_source source;
+    uint64_t ticket; /* fan-outs with higher tickets continue it */
+    size_t end;      /* the budget at which it is over */
 };
 
 struct fanouts;
@@ -79,17 +94,19 @@ const struct fanout *fanouts_add(struct fanouts *fs,
 /* NULL if this message has no fan-out. */
 const struct fanout *fanouts_get(const struct fanouts *fs, uint64_t id);
 /* Makes the next source the first to be served. */
-void fanouts_begin_slice(struct fanouts *fs);
-/* The next publisher's fan-out that waits for no other; NULL if there is no
- * fan-out. The caller may change its flags and its cursor. */
-struct fanout *fanouts_next_turn(struct fanouts *fs);
+struct fanout_slice fanouts_begin_slice(struct fanouts *fs, size_t size);
+/* The next fan-out to be served; NULL if there is none, or no budget. The
+ * caller may change its flags and its cursor. */
+struct fanout *fanouts_next(struct fanouts *fs, struct fanout_slice *slice);
 /* Makes it end at its next turn, without serving another receiver. False if it
  * was cancelled before. */
 bool fanouts_cancel(struct fanouts *fs, uint64_t id);
-/* Removes one that fanouts_next_turn() has returned. */
+/* Removes one that fanouts_next() has returned. */
 void fanouts_remove(struct fanouts *fs, struct fanout *f);
 
 uint64_t fanouts_count(const struct fanouts *fs);
+/* Does a fan-out have FANOUT_RESULT? */
+bool fanouts_have_result(const struct fanouts *fs);
 /* Memory that a fan-out holds, in bytes; it is equal on all replicas. */
 uint64_t fanout_bytes(const struct fanout *f);
 /* The sum for one source. */

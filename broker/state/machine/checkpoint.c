@@ -140,13 +140,15 @@ static int write_rows(struct rows *rows, struct tables *tables,
         fatal(MODULE, "cannot write the state: %s", error_text(rc));
     }
     uint64_t bytes = 0;
+    size_t row_count = n;
     for (size_t i = 0; i < n; i++) {
         bytes += writes[i].value.len;
+        row_count += writes[i].further;
     }
     counter_add(COUNTER_CHECKPOINTS, 1);
-    counter_add(COUNTER_CHECKPOINT_ROWS, n);
+    counter_add(COUNTER_CHECKPOINT_ROWS, row_count);
     counter_add(COUNTER_CHECKPOINT_BYTES, bytes);
-    log_debug(MODULE, "written rows=%zu bytes=%llu duration_ms=%llu", n,
+    log_debug(MODULE, "written rows=%zu bytes=%llu duration_ms=%llu", row_count,
               (unsigned long long)bytes,
               (unsigned long long)(clock_mono_ms() - start));
     return 0;

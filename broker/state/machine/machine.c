@@ -32,6 +32,7 @@ struct machine *machine_create(const struct machine_options *opt)
     m->bodies = bodies_create(m->rows);
     m->lanes = lanes_create(m->rows);
     m->fanouts = fanouts_create(m->rows, m->bodies);
+    m->dedup = dedup_create(m->rows);
     backlog_review_limits(m);
     list_init(&m->idle_queues);
     m->retained = retained_create(m->rows, m->bodies);
@@ -58,6 +59,7 @@ void machine_destroy(struct machine *m)
     groups_destroy(m->groups);
     lanes_destroy(m->lanes);
     fanouts_destroy(m->fanouts);
+    dedup_destroy(m->dedup);
     delayed_destroy(m->delayed);
     retained_destroy(m->retained);
     bodies_destroy(m->bodies);
@@ -187,6 +189,15 @@ static void apply_one(struct machine *m, const struct command *c,
     result->reasons = (uint8_t *)(uintptr_t)offset;
 }
 
+/* The lookup of a key misses the cache. Returns the number of commands. */
+static size_t prefetch_keys(const struct machine *m, struct reader commands)
+{
+    struct pair keys[DEDUP_PREFETCH_MAX];
+    size_t count = command_step_peek_digests(commands, keys, DEDUP_PREFETCH_MAX);
+    dedup_prefetch(m->dedup, keys, count);
+    return count;
+}
+
 static int apply(struct machine *m, const struct machine_at *at,
                  struct bytes batch, struct machine_result *results, size_t max)
 {
@@ -199,7 +210,11 @@ static int apply(struct machine *m, const struct machine_at *at,
     struct machine_result unseen;
     int count = 0;
     int status = 0;
+    size_t prefetched = 0;
     while ((status = command_next(&r, &c)) == 1) {
+        if (c.type == COMMAND_STEP) {
+            prefetched = prefetched > 1 ? prefetched - 1 : prefetch_keys(m, r);
+        }
         bool seen = results != NULL && (size_t)count < max;
         apply_one(m, &c, seen ? &results[count] : &unseen);
         count++;
@@ -246,7 +261,7 @@ static bool open_needs_log(const struct machine *m,
                            const struct command_open *o)
 {
     const struct session *s = session_by_name(m, o->client_id);
-    return o->expiry_s > 0 || o->will.present ||
+    return o->expiry_s > 0 || o->will.present || presence_is_wanted(m) ||
            (s != NULL && !stays_volatile(s));
 }
 

@@ -13,7 +13,8 @@
  * retained_max, retained_bytes_max, shared_queue_max (messages waiting in a
  * durable group, unless its policy says another number), clients_max (client
  * ids in the registry); SHARE_SETTING… (broker/mqtt/share.h): policies of
- * shared groups. */
+ * shared groups; dedup_max and dedup_window (seconds), for which 0 selects a
+ * default. */
 #ifndef BROKER_STATE_MACHINE_MACHINE_H
 #define BROKER_STATE_MACHINE_MACHINE_H
 

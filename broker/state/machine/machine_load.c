@@ -101,6 +101,12 @@ static int load_fanout(struct machine *m, uint64_t id, struct bytes value)
     return m->level >= 3 ? fanouts_load(m->fanouts, id, value) : ERR_CORRUPT;
 }
 
+static int load_dedup(struct machine *m, uint64_t id, struct bytes value)
+{
+    return m->level >= 3 && id <= m->last_id ? dedup_load(m->dedup, id, value)
+                                             : ERR_CORRUPT;
+}
+
 /* In an order in which everything is there before what refers to it. */
 static const struct loader {
     enum row_table table;
@@ -121,6 +127,7 @@ static const struct loader {
     {ROW_RETAINED, "retained message", load_retained},
     {ROW_DELAYED, "delayed message", load_delayed},
     {ROW_FANOUT, "fan-out", load_fanout},
+    {ROW_DEDUP, "page of deduplication keys", load_dedup},
 };
 
 struct loading {
@@ -201,7 +208,7 @@ static int link_groups(struct machine *m)
         status = s == NULL ? ERR_CORRUPT : 0;
         if (s != NULL) {
             list_push_back(&s->memberships, &members[i]->session_link);
-            s->membership_count++;
+            s->membership_count += !members[i]->leaving;
         }
     }
     mem_free(members);
@@ -269,6 +276,7 @@ int machine_load(struct machine *m, struct tables_view *v, char *error)
     }
     (void)filter_index_foreach(m->subs.index, link_filter, m);
     link_queues(m);
+    presence_sinks_review(m);
     return 0;
 }
 
@@ -327,6 +335,7 @@ uint64_t machine_hash(struct machine *m)
     groups_rows(m->groups, hash_row, &h);
     lanes_rows(m->lanes, hash_row, &h);
     fanouts_rows(m->fanouts, hash_row, &h);
+    dedup_rows(m->dedup, hash_row, &h);
     buf_close(&h.text);
     return h.sum;
 }

@@ -5,6 +5,7 @@
 #include "base/counter.h"
 #include "base/error.h"
 #include "base/mem.h"
+#include "broker/state/model/side_lanes.h"
 
 /* The sizes of one head, from an idle cluster to one under memory pressure. */
 static const struct head_size large_head = {UINT64_MAX, 16u << 20};
@@ -18,6 +19,8 @@ static const struct head_size minimal_head = {16, 16u << 10};
 #define DISK_SHARE_LONG  70u
 #define DISK_SHARE_SHORT 85u
 #define SHORT_BACKLOG    1000u
+/* See backlog_blocks_result(). */
+#define DISK_SHARE_RESULTS 110U
 
 #define SCALE_STEP 5u
 
@@ -81,7 +84,7 @@ static bool reads_from_disk(const struct session *s)
     LIST_FOREACH_LINK (it, &s->memberships) {
         const struct group_member *member =
             container_of(it, const struct group_member, session_link);
-        if (member->group->lane != NULL) {
+        if (group_next_lane(member->group, NULL) != NULL) {
             return true;
         }
     }
@@ -130,24 +133,57 @@ struct head_size backlog_refill_size(const struct machine *m)
     return capped(m, memory_is_ample(m) ? refill_head : tight_size(m));
 }
 
-/* A group always keeps a head, because max_age_s and drop_oldest work on it. */
-struct head_size backlog_group_refill_size(const struct machine *m,
-                                           const struct group *g)
+/* A consumer or a sink takes its jobs. */
+static bool is_consumed(const struct group *g)
 {
-    /* A member has room, but none of the waiting messages may go to it: their
-     * keys are busy, or they wait for a retry. Others may be in the lane. */
-    bool starved = g->ready.count > 0 && group_head_count(g) > 0 &&
-                   g->policy.strategy != SHARE_STICKY;
+    return groups_is_served(g) && !groups_gate_is_paused(g);
+}
+
+bool backlog_group_is_starved(const struct machine *m, const struct group *g)
+{
+    if (group_head_count(g) == 0 || groups_gate_is_closed(g)) {
+        return false;
+    }
+    /* The second case covers sticky groups, and members that wait for probes.
+     */
+    return (g->ready.count > 0 && g->policy.strategy != SHARE_STICKY) ||
+           (machine_level(m) >= 3 && g->online > 0 && g->waiting.count == 0);
+}
+
+/* A group always keeps a head, because max_age_s and drop_oldest work on it. */
+struct head_size backlog_group_base_size(const struct machine *m,
+                                         const struct group *g)
+{
     /* What a sink is writing stays in the head until it is confirmed. */
-    if ((starved && memory_used(m) <= memory_max(m)) ||
-        (g->policy.sink && memory_is_ample(m))) {
+    if (g->policy.sink && is_consumed(g) && memory_is_ample(m)) {
         return capped(m, large_head);
     }
-    if (groups_is_served(g) || group_is_abandoned(g) ||
-        g->policy.max_age_s != 0 || g->policy.overflow == SHARE_DROP_OLDEST) {
+    if (is_consumed(g) || group_is_abandoned(g) || g->policy.max_age_s != 0 ||
+        g->policy.overflow == SHARE_DROP_OLDEST) {
         return backlog_refill_size(m);
     }
     return capped(m, minimal_head);
+}
+
+struct head_size backlog_group_lookahead_size(const struct machine *m,
+                                              const struct group *g)
+{
+    return memory_used(m) <= memory_max(m) ? capped(m, large_head)
+                                           : backlog_group_base_size(m, g);
+}
+
+struct head_size backlog_group_refill_size(const struct machine *m,
+                                           const struct group *g)
+{
+    return backlog_group_is_starved(m, g) ? backlog_group_lookahead_size(m, g)
+                                          : backlog_group_base_size(m, g);
+}
+
+bool backlog_group_is_overfull(const struct machine *m, const struct group *g)
+{
+    struct head_size size = capped(m, large_head);
+    return group_head_count(g) / 2 >= size.count ||
+           g->waiting_bytes / 2 >= size.bytes;
 }
 
 struct head_size backlog_session_head(const struct machine *m,
@@ -222,6 +258,17 @@ bool backlog_disk_is_full(const struct machine *m)
     return disk_is_at(m, 100);
 }
 
+bool backlog_is_full_for_results(const struct machine *m)
+{
+    return disk_is_at(m, DISK_SHARE_RESULTS);
+}
+
+bool backlog_blocks_fanouts(const struct machine *m)
+{
+    return fanouts_have_result(m->fanouts) ? backlog_is_full_for_results(m)
+                                           : backlog_disk_is_full(m);
+}
+
 void backlog_status(const struct machine *m, struct backlog_status *out)
 {
     const struct lanes_totals *totals = lanes_totals(m->lanes);
@@ -231,44 +278,67 @@ void backlog_status(const struct machine *m, struct backlog_status *out)
                                    .disk_max = m->limits.queue_disk_max,
                                    .disk_messages = totals->queued,
                                    .lanes = totals->lanes,
-                                   .fanouts = fanouts_count(m->fanouts)};
+                                   .fanouts = fanouts_count(m->fanouts),
+                                   .dedup_keys = dedup_count(m->dedup),
+                                   .dedup_max = machine_dedup_max(m)};
 }
 
 /* ---- the decision */
 
 struct queue_view {
-    const struct lane *lane;
     struct head_size head;
-    bool served;   /* a client reads it */
-    bool reserved; /* it may use all of queue_disk_max */
-    bool bounded;  /* backlog_bytes_max applies */
+    struct head_size stored; /* the positions and bytes of its lanes */
+    bool has_lane;           /* new messages must follow others on disk */
+    bool served;             /* a client reads it */
+    bool reserved;           /* it may use all of queue_disk_max */
+    bool bounded;            /* backlog_bytes_max applies */
 };
+
+static void add_stored(struct head_size *sum, const struct lane *lane)
+{
+    if (lane != NULL) {
+        sum->count += lane_span(lane);
+        sum->bytes += lane->bytes;
+    }
+}
 
 static struct queue_view view_session(const struct machine *m,
                                       const struct session *s)
 {
     bool online = session_online(m, s);
-    return (struct queue_view){.lane = s->durable->queue.lane,
-                               .head = backlog_session_head(m, s),
+    const struct lane *lane = s->durable->queue.lane;
+    struct head_size stored = {0};
+    add_stored(&stored, lane);
+    return (struct queue_view){.head = backlog_session_head(m, s),
+                               .stored = stored,
+                               .has_lane = lane != NULL,
                                .served = online,
                                .reserved = online,
                                .bounded = s->queue_bytes_max == 0};
 }
 
+/* It assumes that a message has a hot key, if the group has one. */
 static struct queue_view view_group(const struct machine *m,
                                     const struct group *g)
 {
     const struct share_policy *p = &g->policy;
-    return (struct queue_view){.lane = g->lane,
-                               .head = backlog_group_head(m, g),
-                               .served = groups_is_served(g),
+    struct head_size stored = {0};
+    bool has_lane = false;
+    for (const struct lane *l = NULL; (l = group_next_lane(g, l)) != NULL;) {
+        add_stored(&stored, l);
+        has_lane |= l == g->lane || l->side->has_key;
+    }
+    return (struct queue_view){.head = backlog_group_head(m, g),
+                               .stored = stored,
+                               .has_lane = has_lane,
+                               .served = is_consumed(g),
                                .reserved = p->declared,
                                .bounded = !p->declared && p->max_bytes == 0};
 }
 
 static bool needs_lane(const struct machine *m, const struct queue_view *q)
 {
-    return q->lane != NULL || !has_room(q->head, append_size(m, q->served));
+    return q->has_lane || !has_room(q->head, append_size(m, q->served));
 }
 
 static enum backlog_route route(const struct machine *m,
@@ -278,8 +348,8 @@ static enum backlog_route route(const struct machine *m,
     if (machine_level(m) < 2) {
         return BACKLOG_TO_HEAD;
     }
-    uint64_t count = q->head.count + (q->lane != NULL ? q->lane->count : 0);
-    uint64_t bytes = q->head.bytes + (q->lane != NULL ? q->lane->bytes : 0);
+    uint64_t count = q->head.count + q->stored.count;
+    uint64_t bytes = q->head.bytes + q->stored.bytes;
     uint64_t max = m->limits.backlog_bytes_max;
     max = max != 0 ? max : BACKLOG_BYTES_DEFAULT;
     if (count >= LANE_COUNT_MAX ||
@@ -295,8 +365,8 @@ static enum backlog_route route(const struct machine *m,
                                                      : BACKLOG_TO_LANE;
 }
 
-static void append(struct machine *m, struct lane *lane,
-                   const struct lane_record *record)
+void backlog_append(struct machine *m, struct lane *lane,
+                    const struct lane_record *record)
 {
     if (lanes_totals(m->lanes)->pinned_bytes > memory_max(m) / 8) {
         lane_unpin(lane);
@@ -390,7 +460,7 @@ void backlog_append_session(struct machine *m, struct session *s,
 {
     const struct lane_record record = backlog_session_record(m, n);
     struct lane *lane = backlog_session_lane(m, s);
-    append(m, lane, &record);
+    backlog_append(m, lane, &record);
     if (s->node != 0) {
         lane_wake(lane);
     }
@@ -424,17 +494,47 @@ struct lane_record backlog_group_record(struct machine *m,
                                         const struct group_origin *origin)
 {
     buf_clear(&m->note);
-    buf_add_u8(&m->note, (uint8_t)origin->node);
+    unsigned has_due = origin->due_ms != 0 ? BACKLOG_NOTE_HAS_DUE : 0;
+    buf_add_u8(&m->note, (uint8_t)(origin->node | has_due));
     buf_add_u32(&m->note, origin->publisher);
+    if (origin->due_ms != 0) {
+        buf_add_uvarint(&m->note, origin->due_ms);
+    }
     return record_of(m, body);
 }
 
-bool backlog_group_note(struct bytes note, struct group_origin *out)
+bool backlog_group_may_shelve(const struct machine *m, const struct group *g)
 {
-    struct reader r = reader_of(note);
-    out->node = reader_u8(&r);
-    out->publisher = reader_u32(&r);
-    return reader_done(&r);
+    return !disk_is_at(m, g->policy.declared ? 100 : DISK_SHARE_LONG);
+}
+
+enum backlog_fit backlog_group_fit(const struct machine *m,
+                                   const struct group *g, size_t size)
+{
+    const struct share_policy *p = &g->policy;
+    const struct queue_view q = view_group(m, g);
+    if (p->max_bytes != 0 && size > p->max_bytes) {
+        return BACKLOG_TOO_LARGE;
+    }
+    bool full =
+        (p->max_messages != 0 && group_waiting(g) >= p->max_messages) ||
+        (p->max_bytes != 0 && group_waiting_bytes(g) + size > p->max_bytes) ||
+        route(m, &q, size, false) == BACKLOG_DROP;
+    return full ? BACKLOG_NO_ROOM : BACKLOG_FITS;
+}
+
+bool backlog_group_has_room(const struct machine *m, const struct group *g,
+                            const struct message *msg)
+{
+    const struct queue_view q = view_group(m, g);
+    return route(m, &q, message_size(msg), false) != BACKLOG_DROP &&
+           !groups_drops_newest(g, msg);
+}
+
+static bool needs_reserved_lane(const struct machine *m, const struct group *g)
+{
+    const struct queue_view q = view_group(m, g);
+    return g->durable && q.reserved && needs_lane(m, &q);
 }
 
 bool backlog_blocks_group(const struct machine *m, const struct group *g)
@@ -443,8 +543,13 @@ bool backlog_blocks_group(const struct machine *m, const struct group *g)
     if (machine_level(m) >= 3 && g->durable && g->policy.dead_letter.len > 0) {
         return true;
     }
-    const struct queue_view q = view_group(m, g);
-    return g->durable && q.reserved && needs_lane(m, &q);
+    return needs_reserved_lane(m, g);
+}
+
+bool backlog_blocks_result(const struct machine *m, const struct group *g)
+{
+    return backlog_is_full_for_results(m) ? backlog_blocks_group(m, g)
+                                          : needs_reserved_lane(m, g);
 }
 
 enum backlog_outcome backlog_enqueue_group(struct machine *m, struct group *g,
@@ -452,10 +557,16 @@ enum backlog_outcome backlog_enqueue_group(struct machine *m, struct group *g,
                                            const struct group_origin *origin,
                                            enum backlog_admission admission)
 {
-    const struct queue_view q = view_group(m, g);
+    struct queue_view q = view_group(m, g);
     const struct message *msg = body->message;
+    /* The main lane may hold older jobs of a hot key, so it comes first. */
+    struct lane *key_lane =
+        g->lane == NULL ? side_lane_of_message(g, msg, origin) : NULL;
+    q.has_lane = g->lane != NULL || key_lane != NULL;
     uint64_t id = machine_new_id(m);
-    bool accepted = admission == BACKLOG_ACCEPTED && (q.served || q.reserved);
+    bool promised = admission == BACKLOG_PROMISED;
+    bool accepted = promised || (admission == BACKLOG_ACCEPTED &&
+                                 (groups_is_served(g) || q.reserved));
     enum backlog_route to = route(m, &q, message_size(msg), accepted);
     if (to == BACKLOG_DROP) {
         g->counts.dropped[GROUP_DROP_FULL]++;
@@ -464,7 +575,8 @@ enum backlog_outcome backlog_enqueue_group(struct machine *m, struct group *g,
     }
     to = backlog_holds_group(m, g) ? BACKLOG_TO_LANE : to;
     bool rejects = g->policy.overflow == SHARE_REJECT;
-    bool passes = rejects && (accepted || admission == BACKLOG_ADMITTED);
+    bool passes =
+        promised || (rejects && (accepted || admission == BACKLOG_ADMITTED));
     if (passes && to == BACKLOG_TO_HEAD) {
         groups_add(m->groups, g, id, body, origin);
         groups_settle(m->groups, g);
@@ -480,8 +592,13 @@ enum backlog_outcome backlog_enqueue_group(struct machine *m, struct group *g,
         machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_QUEUE_FULL, 1);
         return rejects ? BACKLOG_REJECTED : BACKLOG_QUEUED;
     }
-    const struct lane_record record = backlog_group_record(m, body, origin);
-    append(m, backlog_group_lane(m, g), &record);
+    if (key_lane != NULL) {
+        side_lane_append(m, key_lane, body,
+                         &(struct lane_job){.origin = *origin, .id = id});
+    } else {
+        const struct lane_record record = backlog_group_record(m, body, origin);
+        backlog_append(m, backlog_group_lane(m, g), &record);
+    }
     groups_settle(m->groups, g);
     return BACKLOG_QUEUED;
 }
@@ -506,6 +623,14 @@ int backlog_link(struct machine *m)
     struct lane *lane = NULL;
     while ((lane = lanes_next(m->lanes, &cursor)) != NULL) {
         if (!lane_is_queue(lane)) {
+            continue;
+        }
+        if (lane->kind == LANE_SIDE) {
+            struct group *g = groups_get(m->groups, lane->owner);
+            if (g == NULL || machine_level(m) < 3) {
+                return ERR_CORRUPT;
+            }
+            lane_side_link(lane, &g->sides);
             continue;
         }
         lane->slot = slot_of(m, lane);

@@ -11,6 +11,8 @@
  * level 2.
  *
  *   backlog.c                  where a message goes, and the bounds
+ *   side_lanes.c               further lanes for a group's blocked jobs
+ *   commands/backlog_side.c    when jobs move there, and back
  *   commands/backlog_plan.c    what the leader reads and proposes
  *   commands/backlog_refill.c  REFILL and SHELVE
  *
@@ -43,6 +45,7 @@ struct backlog_status {
     uint64_t disk_messages;            /* without dead letters */
     uint64_t lanes;
     uint64_t fanouts; /* messages that some receivers still lack */
+    uint64_t dedup_keys, dedup_max;
 };
 void backlog_status(const struct machine *m, struct backlog_status *out);
 /* True while the lanes are at queue_disk_max. */

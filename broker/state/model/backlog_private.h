@@ -39,16 +39,41 @@ enum backlog_admission {
     BACKLOG_NEW,      /* its publisher can still be refused */
     BACKLOG_ADMITTED, /* it has passed the check for overflow=reject */
     BACKLOG_ACCEPTED, /* it was acknowledged earlier */
+    BACKLOG_PROMISED, /* backlog_group_has_room() was true for it */
 };
 enum backlog_outcome backlog_enqueue_group(struct machine *m, struct group *g,
                                            struct body *body,
                                            const struct group_origin *origin,
                                            enum backlog_admission admission);
 
+/* Could the group accept a message of this message_size() without exceeding a
+ * limit or dropping anything, whatever its overflow policy is? */
+enum backlog_fit {
+    BACKLOG_FITS,
+    BACKLOG_NO_ROOM,
+    BACKLOG_TOO_LARGE, /* for max_bytes, even if the group were empty */
+};
+enum backlog_fit backlog_group_fit(const struct machine *m,
+                                   const struct group *g, size_t size);
+/* Would the group keep a new message? It may drop an older one for it. */
+bool backlog_group_has_room(const struct machine *m, const struct group *g,
+                            const struct message *msg);
+/* Appends a record for a message that has not been in a head. */
+void backlog_append(struct machine *m, struct lane *lane,
+                    const struct lane_record *record);
+
 /* With a full disk: would a message for this queue need a lane that the queue
  * is entitled to? Then the publisher is refused. */
 bool backlog_blocks_session(const struct machine *m, const struct session *s);
 bool backlog_blocks_group(const struct machine *m, const struct group *g);
+/* The same for the message of a step that completes a job. Such steps free the
+ * disk, so they pass a dead_letter topic, up to a tenth above the bound. */
+bool backlog_blocks_result(const struct machine *m, const struct group *g);
+/* Is that tenth used up? */
+bool backlog_is_full_for_results(const struct machine *m);
+/* Must all fan-outs wait for the disk? While a step's result is among them,
+ * they use that tenth too: the result may be behind any of the others. */
+bool backlog_blocks_fanouts(const struct machine *m);
 
 /* Do this source's fan-outs hold its share of the heads' memory bound? */
 bool backlog_fanouts_are_full(const struct machine *m,
@@ -65,6 +90,18 @@ bool backlog_reserves_will(const struct machine *m, const struct session *s);
 struct head_size backlog_refill_size(const struct machine *m);
 struct head_size backlog_group_refill_size(const struct machine *m,
                                            const struct group *g);
+/* A member could take a job, but all jobs in the head are blocked: their keys
+ * are busy, or they wait for a retry. Others may be in the lane. */
+bool backlog_group_is_starved(const struct machine *m, const struct group *g);
+/* That size for a group that is not starved, and for one that is. */
+struct head_size backlog_group_base_size(const struct machine *m,
+                                         const struct group *g);
+struct head_size backlog_group_lookahead_size(const struct machine *m,
+                                              const struct group *g);
+/* Its head has twice the largest size, so even its side lanes must wait. */
+bool backlog_group_is_overfull(const struct machine *m, const struct group *g);
+/* Is there disk space to which this group may move blocked jobs? */
+bool backlog_group_may_shelve(const struct machine *m, const struct group *g);
 /* What the head of a queue holds, measured against that size. */
 struct head_size backlog_session_head(const struct machine *m,
                                       const struct session *s);
@@ -73,15 +110,17 @@ struct head_size backlog_group_head(const struct machine *m,
 bool backlog_wants_shelving(const struct machine *m);
 
 /* Convert between queue entries and lane records. The record and `note` live
- * until the next call; the decoders return false for a malformed note. */
+ * until the next call; the decoder returns false for a malformed note. For a
+ * group's notes, see lane_job_decode(). */
 struct lane_record backlog_session_record(struct machine *m,
                                           const struct queue_new *n);
 bool backlog_session_note(struct machine *m, struct bytes note,
                           struct queue_new *out);
+/* With the node in a group record's note: group_origin.due_ms follows. */
+#define BACKLOG_NOTE_HAS_DUE 0x80u
 struct lane_record backlog_group_record(struct machine *m,
                                         const struct body *body,
                                         const struct group_origin *origin);
-bool backlog_group_note(struct bytes note, struct group_origin *out);
 struct lane *backlog_session_lane(struct machine *m, struct session *s);
 struct lane *backlog_group_lane(struct machine *m, struct group *g);
 

@@ -28,6 +28,7 @@ struct machine_delivery {
     struct message *message; /* borrowed */
     const uint32_t *subscription_ids;
     size_t subscription_id_count;
+    const struct group_entry *job; /* that it stands for; NULL: none */
 };
 
 /* Answer to an OPEN, once the session is free for its new owner. */
@@ -92,7 +93,7 @@ struct machine_events {
     /* A member gets this message, at min(its QoS, the message's): a transient
      * one of any kind of group, or a durable one at QoS 0. entry 0: nothing to
      * acknowledge to the machine; else COMMAND_ACK_GROUP, after a QoS 0
-     * delivery too. */
+     * delivery too, and the QoS is group_entry.handed. */
     void (*group_deliver)(void *ctx, const struct group_member *m,
                           uint64_t entry, struct message *msg, bool dup);
     /* A message that took the log: each node gives it to its connections'
@@ -132,6 +133,9 @@ struct machine_events {
      * `id` is the sequence number if the member is durable, else the group
      * entry. May be NULL. */
     void (*group_revoke)(void *ctx, const struct group_member *m, uint64_t id);
+    /* For the worker of this node's member. May be NULL. */
+    void (*group_notice)(void *ctx, const struct group_member *m,
+                         enum group_notice notice);
     /* The last receiver of a fan-out is served; by every replica. For the
      * flags, see machine_result_resolve(). May be NULL. */
     void (*fanout_done)(void *ctx, uint64_t id, bool matched, bool missed);
@@ -164,8 +168,11 @@ struct machine_result {
                        is stored. Release it, and then refuse the message. */
     bool ignored;   /* not the owner at this log position, unknown …; an OPEN
                        that was refused (0x87, 0x89, 0x97) */
-    uint64_t id;    /* PUBLISH: message id; delayed: its id; KICK: the
-                       session; DRAIN: how many messages still wait */
+    bool duplicate; /* STEP: its key is known, so it had no effect */
+    uint8_t refusal;  /* STEP: enum step_refusal, which explains `reason` */
+    uint64_t id;      /* PUBLISH: message id; delayed: its id; KICK: the
+                         session; DRAIN: how many messages still wait */
+    uint64_t ticket;  /* LETTERS, JOBS: see model/tickets.h; 0: none */
     uint8_t *reasons; /* borrowed until the next apply */
     size_t reason_count;
     /* PUBLISH: unless 0, the message is stored as a fan-out of this size. Its
@@ -183,5 +190,7 @@ void machine_result_resolve(struct machine_result *r, bool matched,
 /* The feature level of the state: at least 1, and never falling. A proposer
  * checks it before it sends what a lower level does not know. */
 uint32_t machine_level(const struct machine *m);
+/* The effective max_dedup_keys. */
+uint64_t machine_dedup_max(const struct machine *m);
 
 #endif

@@ -7,6 +7,11 @@ uint32_t machine_level(const struct machine *m)
     return m->level;
 }
 
+uint64_t machine_dedup_max(const struct machine *m)
+{
+    return m->limits.dedup_max != 0 ? m->limits.dedup_max : DEDUP_KEYS_DEFAULT;
+}
+
 void machine_result_resolve(struct machine_result *r, bool matched, bool missed)
 {
     if (r->reason != REASON_NO_MATCHING_SUBSCRIBERS) {
@@ -140,4 +145,15 @@ void machine_group_heard(struct machine *m, const struct group_member *gm)
     if (gm != NULL && gm->held) {
         finished_add(m, &(struct machine_finished){.member = gm->row.key});
     }
+}
+
+void machine_group_resume(struct machine *m, const struct group_member *gm)
+{
+    finished_add(
+        m, &(struct machine_finished){.member = gm->row.key, .resume = true});
+}
+
+void machine_group_report(struct machine *m, struct bytes report)
+{
+    finished_add(m, &(struct machine_finished){.report = report});
 }

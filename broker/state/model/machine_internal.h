@@ -22,14 +22,17 @@
 #include "broker/mqtt/reason.h"
 #include "broker/mqtt/share_key.h"
 #include "broker/mqtt/topic.h"
+#include "broker/state/ground/dedup.h"
 #include "broker/state/ground/delayed.h"
 #include "broker/state/ground/fanouts.h"
 #include "broker/state/ground/retained.h"
 #include "broker/state/ground/store/lanes.h"
 #include "broker/state/model/events.h"
+#include "broker/state/model/presence_sinks.h"
 #include "broker/state/model/queue.h"
 #include "broker/state/model/sessions.h"
 #include "broker/state/model/subs.h"
+#include "broker/state/model/tickets.h"
 
 #define MACHINE_NODES        64u
 #define MACHINE_NEVER        UINT64_MAX
@@ -45,8 +48,9 @@
  * on credit. Other messages become fan-outs. */
 #define MACHINE_RECEIVERS_FREE  8u
 #define MACHINE_RECEIVERS_ENTRY 32768u
-/* Receivers of one FANOUT. */
-#define MACHINE_FANOUT_MAX 4096u
+/* Receivers of one FANOUT. Other commands wait for it on the leader and again
+ * on their own node, and for the checkpoint work that it causes. */
+#define MACHINE_FANOUT_MAX 1536u
 
 /* One node as the log has it. Commands of an incarnation that is not the live
  * one are void; what it left behind is settled in slices, oldest first. */
@@ -66,6 +70,7 @@ struct machine_limits {
     uint64_t queue_memory_max, queue_disk_max; /* these four: see backlog.h */
     uint64_t backlog_bytes_max, queue_head_max;
     uint64_t queue_disk_scale; /* percent; also see backlog.h */
+    uint64_t dedup_max;        /* 0: see machine_dedup_max() */
 };
 
 /* What the command that is being applied says of rights. */
@@ -82,6 +87,8 @@ struct machine_finished {
     enum command_ack_kind why; /* a kind of groups, not COMMAND_ACK_GROUP */
     bool late;        /* acknowledged by one that it was taken back from */
     bool abandoned;   /* see machine_group_abandon() */
+    bool resume;      /* of `member`: see machine_group_resume() */
+    struct bytes report; /* see machine_group_report(); else empty */
 };
 /* A dead letter on its way to its group's dead_letter topic. */
 struct machine_letter {
@@ -112,6 +119,7 @@ struct machine {
     struct groups *groups;
     struct lanes *lanes;
     struct fanouts *fanouts;
+    struct dedup *dedup;
     struct sessions sessions;
     struct subs subs;
     struct ordered settings; /* by name */
@@ -138,17 +146,22 @@ struct machine {
     size_t sweep_budget;
     /* What the retained messages of its SUBSCRIBE may still cost. */
     size_t replay_budget;
-    /* How many receivers this entry may still serve on credit. */
+    /* How many receivers this entry may still serve on credit. Steps pay
+     * from it for the queues and side lanes that they look at. */
     uint64_t receiver_budget;
     uint64_t entries; /* queue entries of all sessions */
 
     /* Not replicated: where the leader looks for heads to shelve. */
     struct list idle_queues; /* struct queue.idle */
     uint64_t group_scan_ms;
+    uint64_t crowded_group; /* see commands/backlog_side.h; 0: none */
+    bool nodes_are_busy;    /* see backlog_set_busy() */
+    struct ticket tickets[TICKETS_MAX];
     /* See letters_review_space(). */
     uint64_t letters_scan_ms, letters_threshold, letters_cap;
 
     uint64_t sink_generation; /* not replicated; see sink_generation() */
+    struct presence_sinks presence;
 
     /* Scratch of one apply. */
     struct buf note;
@@ -211,5 +224,9 @@ void machine_group_return(struct machine *m, uint64_t entry, uint64_t session,
 void machine_group_abandon(struct machine *m, uint64_t entry, uint64_t session);
 /* As above: the member (may be NULL) has acknowledged something. */
 void machine_group_heard(struct machine *m, const struct group_member *gm);
+/* As above: groups_member_resume(), after all that was deferred so far. */
+void machine_group_resume(struct machine *m, const struct group_member *gm);
+/* As above: an encoded report, which is a view into the command. */
+void machine_group_report(struct machine *m, struct bytes report);
 
 #endif

@@ -4,6 +4,7 @@
 #include "base/error.h"
 #include "base/mem.h"
 #include "base/planted.h"
+#include "broker/state/ground/groups/jobs.h"
 #include "broker/state/model/backlog_private.h"
 
 #include <assert.h>
@@ -113,6 +114,21 @@ static uint64_t entry_group(const struct entry *e)
     return id;
 }
 
+/* With ENTRY_JOB, after the group's words. */
+struct entry_job {
+    uint64_t member, number;
+};
+#define JOB_WORDS (sizeof(struct entry_job) / sizeof(uint32_t))
+
+static struct entry_job entry_job(const struct entry *e)
+{
+    struct entry_job job = {0};
+    if ((e->flags & ENTRY_JOB) != 0) {
+        memcpy(&job, e->tail + e->id_count + GROUP_WORDS, sizeof job);
+    }
+    return job;
+}
+
 /* ---- removal */
 
 /* Its group knows it as this session's. */
@@ -132,20 +148,28 @@ static void waiting_sub(struct queue *q, const struct entry *e)
     q->waiting_bytes -= message_size(e->body->message);
 }
 
+/* Reservations must not hold up ordinary messages: a job may await one. */
+static bool is_outside_window(const struct entry *e)
+{
+    return (e->flags & (ENTRY_TAKEN | ENTRY_JOB)) != 0;
+}
+
 static size_t window_bytes_of(const struct entry *e)
 {
-    return (e->flags & ENTRY_TAKEN) != 0 ? 0 : message_size(e->body->message);
+    return is_outside_window(e) ? 0 : message_size(e->body->message);
 }
 
 static void inflight_add(struct queue *q, const struct entry *e)
 {
     q->inflight++;
+    q->outside += is_outside_window(e);
     q->inflight_bytes += window_bytes_of(e);
 }
 
 static void inflight_sub(struct queue *q, const struct entry *e)
 {
     q->inflight--;
+    q->outside -= is_outside_window(e);
     q->inflight_bytes -= window_bytes_of(e);
 }
 
@@ -223,10 +247,38 @@ enum group_return queue_take_back(struct machine *m, uint64_t group_entry)
     }
     rows_touch(m->rows, &e->row);
     (void)u64map_remove(&m->group_entries, group_entry);
-    q->inflight_bytes -= window_bytes_of(e);
+    inflight_sub(q, e);
     e->flags |= ENTRY_TAKEN;
+    inflight_add(q, e);
     q->taken++;
     return GROUP_RETURN_SEEN;
+}
+
+void queue_withdraw(struct machine *m, uint64_t group_entry)
+{
+    struct entry *e = u64map_get(&m->group_entries, group_entry);
+    if (e != NULL) {
+        struct session *s = e->session;
+        entry_remove(m, e);
+        session_review(m, s);
+    }
+}
+
+void queue_forget_unsent(struct machine *m, struct session *s, uint64_t member,
+                         uint64_t number)
+{
+    const struct queue *q = &s->durable->queue;
+    for (uint64_t seq = q->handed < q->next ? q->handed + 1 : q->next;
+         seq-- > q->first;) {
+        struct entry *e = entry_at(q, seq);
+        if (e == NULL || entry_job(e).member != member) {
+            continue;
+        }
+        if (entry_job(e).number <= number) {
+            break;
+        }
+        entry_remove(m, e);
+    }
 }
 
 void queue_detach(struct machine *m, uint64_t group_entry)
@@ -278,6 +330,11 @@ void queue_refuse(struct machine *m, struct session *s, uint64_t seq,
         entry_finish(m, e);
         return;
     }
+    if (why == COMMAND_ACK_GROUP_REFUSED && !is_groups(e) &&
+        machine_level(m) >= 3) {
+        entry_remove(m, e); /* the worker has dropped a revoked reservation */
+        return;
+    }
     if (why == COMMAND_ACK_GROUP_REFUSED && e->qos == 2 &&
         seq <= s->durable->queue.sent && machine_level(m) >= 3) {
         machine_group_abandon(m, entry_group(e), s->row.key);
@@ -289,9 +346,22 @@ void queue_refuse(struct machine *m, struct session *s, uint64_t seq,
 
 /* ---- handing over */
 
+struct group_entry *queue_job(const struct machine *m, const struct entry *e)
+{
+    struct group_entry *job =
+        is_groups(e) ? groups_entry(m->groups, entry_group(e)) : NULL;
+    bool held = job != NULL && job->member != NULL &&
+                job->member->session == e->session->row.key;
+    return held ? job : NULL;
+}
+
 static void deliver(struct machine *m, const struct session *s,
                     const struct entry *e, bool dup, bool begun)
 {
+    struct group_entry *job = queue_job(m, e);
+    if (job != NULL) {
+        groups_unpark(m->groups, job);
+    }
     if (!machine_is_self(m, s->node)) {
         return;
     }
@@ -307,6 +377,7 @@ static void deliver(struct machine *m, const struct session *s,
         .message = e->body->message,
         .subscription_ids = e->tail,
         .subscription_id_count = e->id_count,
+        .job = job,
     };
     m->opt.events->deliver(m->opt.ctx, &d);
 }
@@ -344,8 +415,9 @@ static bool window_open(const struct machine *m, const struct session *s)
     const struct queue *q = &s->durable->queue;
     uint32_t window =
         s->receive_max < QUEUE_WINDOW_MIN ? QUEUE_WINDOW_MIN : s->receive_max;
+    window = q->allowance > window ? q->allowance : window;
     bool has_room = machine_level(m) >= 2
-                        ? q->inflight - q->taken < window &&
+                        ? q->inflight - q->outside < window &&
                               q->inflight_bytes < QUEUE_WINDOW_BYTES
                         : q->inflight < window;
     return has_room && next_number(q) - q->first < QUEUE_SPAN;
@@ -355,6 +427,12 @@ bool queue_takes_any(const struct machine *m, const struct session *s)
 {
     return queue_waiting(&s->durable->queue) == 0 &&
            (s->queue_bytes_max == 0 || window_open(m, s));
+}
+
+bool queue_is_flowing(const struct machine *m, const struct session *s)
+{
+    return s->durable->queue.waiting == 0 && window_open(m, s) &&
+           session_served(m, s);
 }
 
 bool queue_stalled(const struct machine *m, const struct session *s)
@@ -436,6 +514,8 @@ void queue_return(struct machine *m, struct session *s, uint64_t unsent_from)
     struct queue *q = &s->durable->queue;
     session_touch(m, s);
     taken_drop(m, q);
+    q->pace_serial = 0;
+    q->allowance = 0;
     uint64_t sent = unsent_from == 0 ? q->handed : unsent_from - 1;
     sent = sent < q->handed ? sent : q->handed;
     q->sent = sent > q->sent ? sent : q->sent;
@@ -485,11 +565,12 @@ static bool is_full(const struct machine *m, const struct session *s,
 }
 
 /* Of what waits the oldest that have expired give way to what comes. */
-static bool make_room(struct machine *m, struct session *s,
-                      const struct queue_new *n)
+bool queue_make_room(struct machine *m, struct session *s,
+                     const struct queue_new *n)
 {
     struct queue *q = &s->durable->queue;
     while (is_full(m, s, n)) {
+        session_touch(m, s);
         struct entry *e = q->waiting == 0 ? NULL : next_waiting(q);
         if (e == NULL || !is_expired(m, e)) {
             return false;
@@ -508,7 +589,9 @@ static struct entry *entry_new(struct machine *m, struct session *s,
 {
     size_t ids = n->subscription_id_count;
     ids = ids > UINT16_MAX ? UINT16_MAX : ids;
-    size_t words = ids + (n->group_entry != 0 ? GROUP_WORDS : 0);
+    size_t words = ids + (n->job_member != 0    ? GROUP_WORDS + JOB_WORDS
+                          : n->group_entry != 0 ? GROUP_WORDS
+                                                : 0);
     struct entry *e = mem_alloc(sizeof *e + words * sizeof e->tail[0]);
     e->session = s;
     e->body = body_ref_queued(m->bodies, n->body);
@@ -521,6 +604,11 @@ static struct entry *entry_new(struct machine *m, struct session *s,
     }
     if (n->group_entry != 0) {
         entry_set_group(e, n->group_entry);
+    }
+    if (n->job_member != 0) {
+        const struct entry_job job = {n->job_member, n->job_number};
+        memcpy(e->tail + ids + GROUP_WORDS, &job, sizeof job);
+        e->flags |= ENTRY_JOB;
     }
     return e;
 }
@@ -564,11 +652,8 @@ static bool refuse(struct machine *m, struct session *s, int counter)
 bool queue_append(struct machine *m, struct session *s,
                   const struct queue_new *n)
 {
-    if (is_full(m, s, n)) {
-        session_touch(m, s);
-        if (!make_room(m, s, n)) {
-            return refuse(m, s, COUNTER_DELIVERY_DROPPED_QUEUE_FULL);
-        }
+    if (is_full(m, s, n) && !queue_make_room(m, s, n)) {
+        return refuse(m, s, COUNTER_DELIVERY_DROPPED_QUEUE_FULL);
     }
     switch (backlog_route_session(m, s, n)) {
     case BACKLOG_DROP:
@@ -648,6 +733,10 @@ void entry_row_encode(void *ctx, const struct row *row, struct buf *out)
     if ((e->flags & ENTRY_GROUP) != 0) {
         buf_add_uvarint(out, entry_group(e));
     }
+    if ((e->flags & ENTRY_JOB) != 0) {
+        buf_add_uvarint(out, entry_job(e).member);
+        buf_add_uvarint(out, entry_job(e).number);
+    }
 }
 
 /* A number that is not older than what is known: rows come in the order of
@@ -686,6 +775,10 @@ int entry_load(struct machine *m, uint64_t id, struct bytes value)
     n.subscription_ids = ids;
     if ((flags & ENTRY_GROUP) != 0) {
         n.group_entry = reader_uvarint(&r);
+    }
+    if ((flags & ENTRY_JOB) != 0) {
+        n.job_member = reader_uvarint(&r);
+        n.job_number = reader_uvarint(&r);
     }
     int status =
         reader_done(&r) ? entry_place(&s->durable->queue, seq) : ERR_CORRUPT;

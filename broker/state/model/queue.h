@@ -35,6 +35,8 @@ enum {
     ENTRY_TAKEN = 1u << 4, /* its group took it back, but the connection may
                               have sent it: holds the number, and what the
                               client says of it counts */
+    ENTRY_JOB = 1u << 5,   /* a numbered assignment. Its member's allowance
+                              limits it, and the session's window does not */
 };
 
 struct entry {
@@ -46,7 +48,7 @@ struct entry {
     uint8_t flags; /* ENTRY_* */
     uint16_t id_count;
     /* Subscription ids; with ENTRY_GROUP then the id of the group's entry in
-     * two words. */
+     * two words; with ENTRY_JOB then its member and its number likewise. */
     uint32_t tail[];
 };
 
@@ -59,7 +61,10 @@ struct queue {
     uint64_t sent;     /* the last one that an earlier owner may have sent */
     uint64_t inflight; /* handed over and unfinished */
     uint64_t taken;    /* of those, ENTRY_TAKEN */
-    uint64_t inflight_bytes; /* message_size(), without ENTRY_TAKEN */
+    uint64_t outside;  /* of those, ENTRY_TAKEN or ENTRY_JOB */
+    uint64_t inflight_bytes; /* message_size(), without `outside` */
+    uint64_t pace_serial;    /* of the connection's last PACE; 0: none */
+    uint32_t allowance;      /* that it has reported */
     uint64_t waiting, waiting_bytes;
     uint64_t dropped; /* in the session's life */
     struct lane *lane; /* messages after the waiting ones; NULL: none */
@@ -73,6 +78,8 @@ struct queue_new {
     const uint32_t *subscription_ids;
     size_t subscription_id_count;
     uint64_t group_entry; /* 0: not from a group */
+    uint64_t job_member;  /* 0: not ENTRY_JOB */
+    uint64_t job_number;
     bool again;           /* ENTRY_AGAIN */
     bool accepted;        /* it cannot be refused any more: no bound applies */
     bool replayed;        /* a retained message for a new subscription */
@@ -86,6 +93,10 @@ void queue_close(struct machine *m, struct queue *q);
  * Entries of groups are bounded by the group and always find room. */
 bool queue_append(struct machine *m, struct session *s,
                   const struct queue_new *n);
+/* Is there room for it within the session's limits? Drops expired messages if
+ * that is needed. */
+bool queue_make_room(struct machine *m, struct session *s,
+                     const struct queue_new *n);
 /* Appends to the head, whatever the bounds are, and hands nothing over. */
 void queue_add(struct machine *m, struct session *s, const struct queue_new *n);
 /* The newest entry of an offline session, if no client can have seen it and
@@ -119,11 +130,21 @@ bool queue_stalled(const struct machine *m, const struct session *s);
 /* The entry that stands for this group entry is taken out again, unless its
  * QoS 2 delivery has begun. */
 enum group_return queue_take_back(struct machine *m, uint64_t group_entry);
+/* The same for one that the connection has provably not sent, at any QoS. */
+void queue_withdraw(struct machine *m, uint64_t group_entry);
+/* The connection has discarded the jobs of this member above `number`. Removes
+ * those that the group had already taken back or finished. */
+void queue_forget_unsent(struct machine *m, struct session *s, uint64_t member,
+                         uint64_t number);
+/* Would an entry that is appended now be handed over at once? */
+bool queue_is_flowing(const struct machine *m, const struct session *s);
 /* The entry that stands for this group entry is the session's own from now on.
  */
 void queue_detach(struct machine *m, uint64_t group_entry);
 /* Its number, if it was handed over; else 0. */
 uint64_t queue_handed_seq(const struct machine *m, uint64_t group_entry);
+/* The group's job that the entry stands for, or NULL. */
+struct group_entry *queue_job(const struct machine *m, const struct entry *e);
 /* In the head and in the lane. */
 static inline uint64_t queue_waiting(const struct queue *q)
 {

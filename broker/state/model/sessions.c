@@ -5,10 +5,15 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/planted.h"
+#include "broker/state/ground/groups/jobs.h"
 #include "broker/state/model/backlog_private.h"
 
 #include <assert.h>
 #include <string.h>
+
+/* A row's flags are full, so this one shares the byte of the MQTT version. Only
+ * machine level 3 sets it. */
+#define VERSION_ANNOUNCED 0x80u
 
 void sessions_init(struct sessions *ss)
 {
@@ -198,7 +203,7 @@ void session_set(struct machine *m, struct session *s,
     s->receive_max = window > UINT16_MAX ? UINT16_MAX : window;
     s->queue_max = o->queue_max;
     s->queue_bytes_max = o->queue_bytes_max;
-    s->version = o->version;
+    s->version = o->version & (uint8_t)~VERSION_ANNOUNCED;
     s->keep_alive = o->keep_alive;
     s->port = o->port;
 }
@@ -227,6 +232,10 @@ void session_detach(struct machine *m, struct session *s)
     assert(s->node != 0);
     session_touch(m, s);
     session_unschedule(m, s);
+    groups_connection_ends(m->groups, &s->memberships,
+                           s->excused || !session_online(m, s));
+    s->excused = false;
+    s->announced = false;
     if (s->durable != NULL) {
         queue_return(m, s, 0); /* unless CLOSED has said what was not sent */
     }
@@ -239,11 +248,15 @@ void session_detach(struct machine *m, struct session *s)
     if (s->durable != NULL) {
         backlog_note_idle(m, s);
     }
-    LIST_FOREACH_LINK (it, &s->memberships) {
+    LIST_FOREACH_SAFE (it, &s->memberships) {
         struct group_member *gm =
             container_of(it, struct group_member, session_link);
         groups_member_offline(m->groups, gm);
-        m->opt.events->group_changed(m->opt.ctx, gm->group, gm, true);
+        if (gm->leaving) {
+            groups_leave(m->groups, gm);
+        } else {
+            m->opt.events->group_changed(m->opt.ctx, gm->group, gm, true);
+        }
     }
 }
 
@@ -517,6 +530,10 @@ static void durable_put(struct buf *out, const struct durable *d)
         buf_add_uvarint(out, d->received[i] - last);
         last = d->received[i];
     }
+    if (d->queue.pace_serial != 0) {
+        buf_add_uvarint(out, d->queue.pace_serial);
+        buf_add_uvarint(out, d->queue.allowance);
+    }
 }
 
 static void pending_put(struct buf *out, const struct pending_open *p)
@@ -546,7 +563,7 @@ void session_row_encode(void *ctx, const struct row *row, struct buf *out)
 {
     const struct session *s = container_of(row, const struct session, row);
     buf_add_u8(out, (uint8_t)row_flags(s));
-    buf_add_u8(out, s->version);
+    buf_add_u8(out, s->version | (s->announced ? VERSION_ANNOUNCED : 0));
     for (unsigned i = 0; i < SESSION_TEXTS; i++) {
         buf_add_blob(out, session_text(s, (enum session_text)i));
     }
@@ -603,6 +620,11 @@ static void durable_take(struct reader *r, struct durable *d)
         }
         d->received[d->received_count] = (uint16_t)id;
         d->received_count += PLANTED(forget_received_ids) ? 0 : 1;
+    }
+    if (reader_left(r) > 0) {
+        d->queue.pace_serial = reader_uvarint(r);
+        d->queue.allowance = (uint32_t)reader_uvarint(r);
+        r->failed |= d->queue.pace_serial == 0;
     }
 }
 
@@ -704,6 +726,8 @@ int session_load(struct machine *m, uint64_t id, struct bytes value)
     s->ended = (flags & SESSION_ENDED) != 0;
     s->external_login = (flags & SESSION_EXTERNAL_LOGIN) != 0;
     s->version = reader_u8(&r);
+    s->announced = (s->version & VERSION_ANNOUNCED) != 0;
+    s->version &= (uint8_t)~VERSION_ANNOUNCED;
     texts_take(&r, s);
     numbers_take(&r, s);
     if ((flags & SESSION_ATTACHED) != 0) {

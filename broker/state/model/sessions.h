@@ -82,6 +82,8 @@ struct session {
     bool ended;      /* only its rows are left, freed in slices */
     bool subscribes; /* a volatile one, whose SUBSCRIBE goes to the log */
     bool external_login; /* see struct command_open */
+    bool excused; /* from CLOSED until session_detach(): see command_closed */
+    bool announced; /* no sink missed this connection's connected event */
     uint32_t text_len[SESSION_TEXTS];
     uint8_t *text; /* one after the other */
 };

@@ -93,6 +93,18 @@ static uint64_t limit_or(const struct machine *m, const char *name,
     return value != 0 ? value : limit(m, automatic);
 }
 
+/* By default the keys take at most a third of what the queues' heads get, so
+ * that they fit on a small node. */
+static uint64_t dedup_limit(const struct machine *m)
+{
+    uint64_t max = limit(m, "dedup_max");
+    if (max != 0) {
+        return max < DEDUP_KEYS_MAX ? max : DEDUP_KEYS_MAX;
+    }
+    max = limit(m, "queue_memory_auto") / 3 / DEDUP_KEY_BYTES;
+    return max < DEDUP_KEYS_DEFAULT ? max : DEDUP_KEYS_DEFAULT;
+}
+
 static void limits_review(struct machine *m)
 {
     m->limits = (struct machine_limits){
@@ -109,7 +121,9 @@ static void limits_review(struct machine *m)
         .queue_disk_scale = limit(m, "queue_disk_scale"),
         .backlog_bytes_max = limit(m, "backlog_bytes_max"),
         .queue_head_max = limit(m, "queue_head_max"),
+        .dedup_max = dedup_limit(m),
     };
+    dedup_set_window(m->dedup, limit(m, "dedup_window"));
     backlog_review_limits(m);
 }
 

@@ -1,5 +1,6 @@
 #include "broker/state/model/sinks.h"
 
+#include "base/hash.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/settings.h"
 
@@ -172,6 +173,17 @@ void sink_each(const struct machine *m, sink_visit_fn *fn, void *ctx)
 uint64_t sink_generation(const struct machine *m)
 {
     return m->sink_generation;
+}
+
+uint64_t sink_order_key(const struct message *msg)
+{
+    struct bytes client_id = {0};
+    struct bytes username;
+    if (topic_is_event(message_topic(msg))) {
+        message_publisher_decode(message_publisher(msg), &client_id, &username);
+    }
+    struct bytes key = client_id.len > 0 ? client_id : message_topic(msg);
+    return hash_stable(0, key.p, key.len);
 }
 
 static bool is_not_after(const void *element, const void *key)

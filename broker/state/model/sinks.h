@@ -1,8 +1,9 @@
 /* Sinks in the state machine. A sink is a setting, SINK_SETTING + name, which
  * declares the group `$share/$sink.NAME/FILTER`. That group assigns nothing to
  * members. The leader reads its waiting entries, and proposes COMMAND_SINK for
- * those that the destination has confirmed or rejected. So neither an outage
- * nor a failover changes an entry, and no delivery attempt is counted.
+ * those that the destination has confirmed or rejected. So a failover changes
+ * no entry. Failing messages that crowd the head move to side lanes: see
+ * broker/state/commands/sink_hold.h.
  *
  * When a sink is deleted, its backlog becomes dead letters. All of this needs
  * machine level SINK_LEVEL. Owner: the machine's thread. */
@@ -60,6 +61,11 @@ bool sink_owns_group(const struct machine *m, struct bytes group,
 bool sink_name_of_setting(struct bytes setting, struct bytes *name);
 /* Changes whenever a sink's setting does. It is not replicated. */
 uint64_t sink_generation(const struct machine *m);
+
+/* An ordered sink keeps the order of the messages that have the same key: the
+ * topic, or the client id of a presence event. The result is stored, so it must
+ * never change. */
+uint64_t sink_order_key(const struct message *msg);
 
 /* Visits the group's entries in memory whose ids are above `after`, oldest
  * first, until `fn` returns false. */

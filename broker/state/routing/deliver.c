@@ -79,7 +79,8 @@ void deliver_to_session(struct routing *r, size_t count)
         .retain = as_published && r->msg->retain,
         .subscription_ids = m->subscription_ids,
         .subscription_id_count = ids,
-        .accepted = is_accepted(r) && session_online(m, s),
+        .accepted = (is_accepted(r) && session_online(m, s)) ||
+                    s->row.key == r->promised,
     };
     allow_drop(m);
     bool queued = queue_append(m, s, &n) || machine_level(m) < 2;
@@ -116,10 +117,13 @@ static void route_group(struct routing *r, struct group *g,
     struct machine *m = r->m;
     /* No publisher could repeat a message that was accepted earlier, so it
      * waits for its acknowledgement in a transient group as well. */
-    bool queues = g->durable || (is_accepted(r) && g->member_count > 0);
+    bool queues =
+        g->durable || (is_accepted(r) && g->member_count > g->leaving);
     if (queues && r->msg->qos > 0) {
+        enum backlog_admission admission =
+            g->row.key == r->promised ? BACKLOG_PROMISED : r->admission;
         enum backlog_outcome outcome =
-            backlog_enqueue_group(m, g, routing_body(r), origin, r->admission);
+            backlog_enqueue_group(m, g, routing_body(r), origin, admission);
         r->matched |= outcome == BACKLOG_QUEUED;
         r->missed |= outcome != BACKLOG_QUEUED;
         if (outcome == BACKLOG_REJECTED) {
@@ -150,4 +154,37 @@ void deliver_to_group(struct routing *r, struct group *g,
     } else {
         route_group(r, g, origin);
     }
+}
+
+bool deliver_queues(const struct routing *r, size_t count)
+{
+    bool queues = false;
+    for (size_t at = 0; at < count; at++) {
+        queues |= r->m->hits[at]->qos > 0 && deliver_applies(r, r->m->hits[at]);
+    }
+    return queues;
+}
+
+enum deliver_outlook deliver_session_outlook(struct routing *r, size_t count)
+{
+    struct machine *m = r->m;
+    if (!deliver_queues(r, count)) {
+        return DELIVER_NOT_QUEUED;
+    }
+    struct session *s = m->hits[0]->session;
+    const struct queue_new n = {.body = routing_body(r)};
+    return queue_make_room(m, s, &n) &&
+                   backlog_route_session(m, s, &n) != BACKLOG_DROP
+               ? DELIVER_QUEUED
+               : DELIVER_NO_ROOM;
+}
+
+enum deliver_outlook deliver_group_outlook(const struct routing *r,
+                                           const struct group *g)
+{
+    if (g == NULL || !g->durable) {
+        return DELIVER_NOT_QUEUED;
+    }
+    return backlog_group_has_room(r->m, g, r->msg) ? DELIVER_QUEUED
+                                                   : DELIVER_NO_ROOM;
 }

@@ -16,6 +16,9 @@ struct routing {
     bool matched;          /* a receiver that all replicas know has it */
     bool missed;           /* a queue was at its bound */
     uint8_t reason;
+    /* The session or group that gets the message even if it is full by now,
+     * because it had room when the message was accepted; 0: none. */
+    uint64_t promised;
 };
 
 struct body *routing_body(struct routing *r);
@@ -28,5 +31,14 @@ bool deliver_applies(const struct routing *r, const struct subscription *sub);
 void deliver_to_session(struct routing *r, size_t count);
 void deliver_to_group(struct routing *r, struct group *g,
                       const struct group_origin *origin);
+
+/* Would deliver_to_session() put a message of QoS 1 or 2 into the queue? */
+bool deliver_queues(const struct routing *r, size_t count);
+/* What such a delivery would do with a new message of QoS 1 or 2. */
+enum deliver_outlook { DELIVER_NOT_QUEUED, DELIVER_NO_ROOM, DELIVER_QUEUED };
+/* May drop expired messages to make room. */
+enum deliver_outlook deliver_session_outlook(struct routing *r, size_t count);
+enum deliver_outlook deliver_group_outlook(const struct routing *r,
+                                           const struct group *g);
 
 #endif

@@ -7,8 +7,10 @@
 #include "base/counter.h"
 #include "base/mem.h"
 #include "broker/mqtt/property.h"
+#include "broker/state/ground/groups/jobs.h"
 #include "broker/state/model/settings_private.h"
 #include "broker/state/routing/letters_private.h"
+#include "broker/state/routing/reports.h"
 #include "broker/state/routing/route.h"
 
 #include <stdio.h>
@@ -34,8 +36,12 @@ static void on_assign(void *ctx, struct group_entry *e, struct group_member *gm,
     }
     if (!gm->durable || qos == 0) {
         const struct session *s = session_by_id(m, gm->session);
-        if (s != NULL && !session_online(m, s)) {
+        bool lost = s != NULL && !session_online(m, s);
+        if (lost && machine_level(m) >= GROUP_JOBS_LEVEL) {
+            groups_park(m->groups, e);
+        } else if (lost) {
             /* To nobody: its node is gone, SETTLE is to come. */
+            gm->assigned_qos2 -= e->handed == 2;
             e->handed = 0;
             e->deliveries--;
         } else if (machine_is_self(m, gm->node)) {
@@ -51,9 +57,54 @@ static void on_assign(void *ctx, struct group_entry *e, struct group_member *gm,
         .subscription_ids = &gm->subscription_id,
         .subscription_id_count = gm->subscription_id != 0,
         .group_entry = e->row.key,
+        .job_member = e->number != 0 ? gm->row.key : 0,
+        .job_number = e->number,
         .again = again,
     };
-    (void)queue_append(m, session_by_id(m, gm->session), &n);
+    struct session *s = session_by_id(m, gm->session);
+    (void)queue_append(m, s, &n);
+    if (e->number != 0 && s->durable->queue.waiting > 0) {
+        groups_park(m->groups, e); /* it is the last one that waits */
+    }
+}
+
+static void on_withdraw(void *ctx, const struct group_entry *e)
+{
+    queue_withdraw(ctx, e->row.key);
+}
+
+static bool is_reachable(void *ctx, const struct group_member *gm)
+{
+    const struct machine *m = ctx;
+    const struct session *s = session_by_id(m, gm->session);
+    return s != NULL && session_served(m, s) &&
+           (!gm->durable || queue_is_flowing(m, s));
+}
+
+static void on_notify(void *ctx, const struct group_member *gm,
+                      enum group_notice notice)
+{
+    struct machine *m = ctx;
+    const struct session *s = session_by_id(m, gm->session);
+    if (machine_is_self(m, gm->node) && s != NULL && session_online(m, s) &&
+        m->opt.events->group_notice != NULL) {
+        m->opt.events->group_notice(m->opt.ctx, gm, notice);
+    }
+}
+
+static void on_resume(void *ctx, const struct group_member *gm,
+                      bool whole_session)
+{
+    struct machine *m = ctx;
+    const struct session *s = session_by_id(m, gm->session);
+    if (!whole_session || s == NULL) {
+        machine_group_resume(m, gm);
+        return;
+    }
+    LIST_FOREACH_LINK (it, &s->memberships) {
+        machine_group_resume(
+            m, container_of(it, const struct group_member, session_link));
+    }
 }
 
 static enum group_return on_unassign(void *ctx, struct group_entry *e,
@@ -257,6 +308,10 @@ struct groups_events machine_groups_events(struct machine *m)
         .detach = on_detach,
         .revoke = on_revoke,
         .policy = on_policy,
+        .withdraw = on_withdraw,
+        .notify = on_notify,
+        .resume = on_resume,
+        .is_reachable = is_reachable,
         .ctx = m,
     };
 }
@@ -306,15 +361,22 @@ static void return_one(struct machine *m, struct group_entry *e,
 
 static void finish_one(struct machine *m, const struct machine_finished *f)
 {
+    if (f->report.len > 0) {
+        reports_apply(m, f->report);
+        return;
+    }
     struct group_member *gm = groups_member(m->groups, f->member);
-    if (gm != NULL) {
+    if (gm != NULL && f->resume) {
+        groups_member_resume(m->groups, gm);
+    } else if (gm != NULL) {
         groups_heard(m->groups, gm);
     }
     struct group_entry *e = groups_entry(m->groups, f->entry);
     if (e != NULL && f->session != 0) {
         return_one(m, e, f);
     } else if (e != NULL) {
-        if (f->late) {
+        /* From level 3 on, an earlier report may have moved it meanwhile. */
+        if (f->late || machine_level(m) >= GROUP_JOBS_LEVEL) {
             take_from_session(m, e);
         }
         (void)groups_done(m->groups, e->group, f->entry);

@@ -7,9 +7,12 @@
 
 #include <assert.h>
 
-/* The time between two scans of all lanes of dead letters grows with them. */
-#define SPACE_SCAN_MS      100u
+/* The time between two scans of all lanes of dead letters grows with them. A
+ * publisher must not be able to fill a small bound between two scans. */
+#define SPACE_SCAN_MS      5u
 #define SPACE_LANES_PER_MS 100u
+
+#define THRESHOLD_STEP_DIVISOR 16u
 
 const char *letter_reason_name(enum letter_reason reason)
 {
@@ -20,6 +23,7 @@ const char *letter_reason_name(enum letter_reason reason)
         [LETTER_DENIED] = "denied",
         [LETTER_NO_CONSUMER] = "no_consumer",
         [LETTER_NO_SUBSCRIBER] = "no_subscriber",
+        [LETTER_MAX_AGE] = "max_age",
     };
     assert(reason < LETTER_REASONS);
     return names[reason];
@@ -121,8 +125,11 @@ static void review_threshold(struct machine *m)
                          ? UINT64_MAX
                          : status.disk_max / 100 * LETTERS_DISK_SHARE;
     uint64_t before = m->letters_threshold;
-    uint64_t kept =
-        before != 0 && before < status.disk_bytes ? before : status.disk_bytes;
+    /* Trimming rounds up. If the size followed that too, each new dead letter
+     * would displace more than one. */
+    bool stays = before != 0 &&
+                 before - before / THRESHOLD_STEP_DIVISOR < status.disk_bytes;
+    uint64_t kept = stays ? before : status.disk_bytes;
     m->letters_threshold = share > kept ? share : kept;
 }
 
@@ -235,35 +242,67 @@ static bool takes_letters(const struct group *g)
     return g != NULL && (g->durable || g->member_count > 0);
 }
 
-bool letters_replay(struct machine *m, const struct lane *lane,
-                    const struct lane_record *record, struct bytes *wanted)
+/* False if no queue takes the message. */
+static bool send_again(struct machine *m, struct bytes name,
+                       struct message *msg, const struct group_origin *origin,
+                       bool wanted)
+{
+    if (is_unmatched(name)) {
+        const struct route_context context = {.delayed = true,
+                                              .keep_unmatched = !wanted};
+        return machine_route(m, msg, machine_new_id(m), context) || wanted;
+    }
+    struct group *g = groups_named(m->groups, name);
+    return takes_letters(g) && requeue(m, g, msg, origin);
+}
+
+static enum backlog_fit fit_of(struct machine *m, struct bytes name,
+                               const struct message *msg)
+{
+    if (machine_level(m) < 3) {
+        return BACKLOG_FITS;
+    }
+    if (is_unmatched(name)) {
+        return machine_route_fits(m, msg) ? BACKLOG_FITS : BACKLOG_NO_ROOM;
+    }
+    const struct group *g = groups_named(m->groups, name);
+    return takes_letters(g) ? backlog_group_fit(m, g, message_size(msg))
+                            : BACKLOG_NO_ROOM;
+}
+
+enum letter_fate letters_replay(struct machine *m, const struct lane *lane,
+                                const struct lane_record *record,
+                                struct bytes *wanted)
 {
     struct bytes name = buf_bytes(&lane->name);
+    uint64_t ticket = lane->requests[0].ticket;
     struct letter letter;
     if (!decode(&letter, record)) {
-        return false;
+        return LETTER_MALFORMED;
     }
     /* The operator wants it delivered, however old it is. */
     struct message_parts parts = letter.message;
     parts.published_ms = m->at.stamp_ms;
     parts.expires_ms = 0;
     struct message *msg = message_create(&parts);
-    struct group *g = groups_named(m->groups, name);
-    bool taken = false;
-    if (is_unmatched(name)) {
-        const struct route_context context = {
-            .delayed = true,
-            .keep_unmatched = !machine_is_wanted(wanted, record->id)};
-        taken = machine_route(m, msg, machine_new_id(m), context) ||
-                !context.keep_unmatched;
-    } else if (takes_letters(g)) {
-        taken = requeue(m, g, msg, &letter.origin);
-    }
-    if (!taken) {
+    bool is_wanted =
+        is_unmatched(name) && machine_is_wanted(wanted, record->id);
+    enum backlog_fit fit = fit_of(m, name, msg);
+    enum letter_fate fate = LETTER_REPLAYED;
+    if (fit != BACKLOG_FITS) {
+        ticket_mark_full(m, ticket);
+        /* The next unmatched message may be for another group. */
+        bool ends = fit == BACKLOG_NO_ROOM && !is_unmatched(name);
+        fate = ends ? LETTER_NO_ROOM : LETTER_STAYS;
+    } else if (send_again(m, name, msg, &letter.origin, is_wanted)) {
+        ticket_count(m, ticket);
+    } else if (machine_level(m) < 3) {
         letters_keep(m, name, &letter);
+    } else {
+        fate = LETTER_STAYS;
     }
     message_unref(msg);
-    return true;
+    return fate;
 }
 
 bool letters_can_replay(const struct machine *m, struct bytes name)

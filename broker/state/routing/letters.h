@@ -8,7 +8,9 @@
  * it, the largest lanes of dead letters are trimmed, but all of them together
  * keep LETTERS_DISK_FLOOR percent.
  * COMMAND_LETTERS records a request to replay or delete some, and the leader
- * carries it out with REFILL commands. Owner: the machine's thread. */
+ * carries it out with REFILL commands. From level 3 on, a replay ends at the
+ * first letter for which its group has no room. That letter and the rest keep
+ * their ids and ages. Owner: the machine's thread. */
 #ifndef BROKER_STATE_ROUTING_LETTERS_H
 #define BROKER_STATE_ROUTING_LETTERS_H
 
@@ -31,8 +33,8 @@ struct letter {
     struct message_parts message;
 };
 
-/* "max_deliveries", "rejected", "unconfirmed", "denied", "no_consumer" or
- * "no_subscriber". */
+/* "max_deliveries", "rejected", "unconfirmed", "denied", "no_consumer",
+ * "no_subscriber" or "max_age". */
 const char *letter_reason_name(enum letter_reason reason);
 /* Decodes a record of the named lane with this number. The views point into
  * the item. False if it is malformed. */

@@ -12,11 +12,19 @@ void letters_keep(struct machine *m, struct bytes name,
 void letters_keep_unmatched(struct machine *m, const struct message *msg);
 /* False if the name is a group's that has no place for its letters. */
 bool letters_can_replay(const struct machine *m, struct bytes name);
-/* Sends a record of this named lane on its way again, or appends it to the
- * lane again if no queue takes it. False if it is malformed. For `wanted`, see
+enum letter_fate {
+    LETTER_MALFORMED,
+    LETTER_REPLAYED, /* the caller removes its record */
+    LETTER_STAYS,    /* no queue takes it; other letters may fare better */
+    LETTER_NO_ROOM,  /* it stays, and the replay ends */
+};
+/* Sends a record of this named lane on its way again, and notes that on the
+ * ticket of the lane's oldest request. Below level 3, one that no queue takes
+ * is appended to the lane again and counts as replayed. For `wanted`, see
  * machine_is_wanted(). */
-bool letters_replay(struct machine *m, const struct lane *lane,
-                    const struct lane_record *record, struct bytes *wanted);
+enum letter_fate letters_replay(struct machine *m, const struct lane *lane,
+                                const struct lane_record *record,
+                                struct bytes *wanted);
 
 /* On the leader, before letters_excess_bytes(): shares the disk space for dead
  * letters among their lanes, and wakes those that have too much. Changes no

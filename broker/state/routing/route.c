@@ -76,7 +76,8 @@ static size_t groups_collect(struct machine *m)
                                     n + f->group_count, sizeof *m->group_ids);
         }
         for (uint32_t k = 0; k < f->group_count; k++) {
-            m->group_ids[n++] = f->groups[k];
+            m->group_ids[n] = f->groups[k];
+            n += !presence_owns_group(m, f->groups[k]);
         }
     }
     if (n > 1) {
@@ -206,11 +207,35 @@ static uint32_t route_groups(struct routing *r, const struct plan *plan,
     return deferred;
 }
 
+/* Replaces the message by a copy that names its publisher, if a sink needs
+ * that. Returns the copy, which the caller releases, or NULL. */
+static struct message *add_publisher(struct routing *r, const struct plan *plan)
+{
+    const struct route_context *context = &plan->context;
+    if (!context->adds_publisher || context->publisher.len == 0 ||
+        machine_level(r->m) < 3) {
+        return NULL;
+    }
+    for (size_t i = 0; i < plan->groups; i++) {
+        const struct group *g = planned_group(r->m, plan, i);
+        if (g != NULL && g->policy.sink) {
+            uint8_t publisher[MESSAGE_PUBLISHER_MAX];
+            struct message_parts parts = message_parts_of(r->msg);
+            parts.publisher = message_publisher_encode(
+                publisher, context->publisher, context->username);
+            r->msg = message_create(&parts);
+            return r->msg;
+        }
+    }
+    return NULL;
+}
+
 static struct route_result route(struct routing *r, const struct plan *plan)
 {
     struct machine *m = r->m;
     uint64_t on_disk = lanes_totals(m->lanes)->queued;
-    struct fanout rest = {.publisher = plan->publisher};
+    struct fanout rest = {.publisher = plan->publisher,
+                          .promised = r->promised};
     route_retained(r);
     r->matched = anyone_interested(m);
     if (r->msg->qos > 0 && !plan->deferred) {
@@ -218,6 +243,7 @@ static struct route_result route(struct routing *r, const struct plan *plan)
     }
     if (plan->groups > 0) {
         rest.origin = origin_of(r, plan->context.publisher);
+        rest.origin.due_ms = machine_level(m) >= 3 ? plan->context.due_ms : 0;
         rest.group_count = route_groups(r, plan, &rest.origin);
     }
     uint64_t now_on_disk = lanes_totals(m->lanes)->queued;
@@ -234,6 +260,7 @@ static struct route_result route(struct routing *r, const struct plan *plan)
         rest.flags =
             (r->admission == BACKLOG_ACCEPTED ? FANOUT_ACCEPTED : 0u) |
             (plan->context.delayed ? FANOUT_DELAYED : 0u) |
+            (plan->context.completes_job ? FANOUT_RESULT : 0u) |
             (plan->context.keep_unmatched && !r->matched ? FANOUT_LETTER : 0u);
         result.fanout_bytes =
             (uint32_t)fanout_bytes(fanouts_add(m->fanouts, &rest));
@@ -253,8 +280,24 @@ bool machine_route(struct machine *m, struct message *msg, uint64_t id,
 {
     struct routing r = {.m = m, .msg = msg, .id = id, .admission = accepted(m)};
     const struct plan plan = plan_of(&r, context);
+    struct message *copy = add_publisher(&r, &plan);
     (void)route(&r, &plan);
+    message_unref(copy);
     return r.matched || plan.deferred;
+}
+
+bool machine_route_fits(struct machine *m, const struct message *msg)
+{
+    filter_index_match(m->subs.index, message_topic(msg), &m->matches);
+    size_t groups = groups_collect(m);
+    for (size_t i = 0; i < groups; i++) {
+        const struct group *g = groups_get(m->groups, m->group_ids[i]);
+        if (g != NULL && g->durable &&
+            backlog_group_fit(m, g, message_size(msg)) != BACKLOG_FITS) {
+            return false;
+        }
+    }
+    return true;
 }
 
 bool machine_blocks_will(struct machine *m, uint64_t session,
@@ -273,6 +316,20 @@ bool machine_blocks_will(struct machine *m, uint64_t session,
     }
     return receivers > MACHINE_RECEIVERS_FREE ||
            fanouts_precede(m->fanouts, session, topic);
+}
+
+bool machine_route_is_subscribed(struct machine *m, struct bytes topic)
+{
+    filter_index_match(m->subs.index, topic, &m->matches);
+    size_t groups = groups_collect(m);
+    for (size_t i = 0; i < groups; i++) {
+        const struct group *g = groups_get(m->groups, m->group_ids[i]);
+        if (g != NULL && !g->durable && g->online > 0) {
+            return true;
+        }
+    }
+    return anyone_interested(m) ||
+           (m->opt.is_wanted != NULL && m->opt.is_wanted(m->opt.ctx, topic));
 }
 
 void machine_note_wanted(const struct machine *m, uint64_t id,
@@ -301,31 +358,41 @@ bool machine_is_wanted(struct bytes *wanted, uint64_t id)
 
 static bool session_needs_full_disk(const struct routing *r, size_t count)
 {
-    bool queues = false;
-    for (size_t i = 0; i < count; i++) {
-        queues |= r->m->hits[i]->qos > 0 && deliver_applies(r, r->m->hits[i]);
-    }
-    return queues && backlog_blocks_session(r->m, r->m->hits[0]->session);
+    return deliver_queues(r, count) &&
+           backlog_blocks_session(r->m, r->m->hits[0]->session);
 }
 
 /* Is the disk full, and would a queue that may use all of it need a lane? For a
- * fan-out that is assumed, because looking is unbounded work. */
+ * fan-out that is assumed, because looking is unbounded work. A step that
+ * completes a job frees the disk, so it has a higher bound for its fan-out. */
 static bool needs_full_disk(struct routing *r, const struct plan *plan)
 {
     struct machine *m = r->m;
     if (!backlog_disk_is_full(m)) {
         return false;
     }
-    bool needs = plan->deferred;
+    bool needs = plan->deferred && (!plan->context.completes_job ||
+                                    backlog_is_full_for_results(m));
     struct receivers receivers = receivers_begin(m, 0);
-    while (!needs && !receivers_done(&receivers)) {
+    while (!needs && !plan->deferred && !receivers_done(&receivers)) {
         needs = session_needs_full_disk(r, receivers_next(&receivers));
     }
     for (size_t i = 0; i < plan->groups && !needs; i++) {
         const struct group *g = planned_group(m, plan, i);
-        needs = g != NULL && backlog_blocks_group(m, g);
+        needs = g != NULL &&
+                (plan->context.completes_job ? backlog_blocks_result(m, g)
+                                             : backlog_blocks_group(m, g));
     }
     return needs;
+}
+
+/* Fan-outs that wait for the disk never free their share of memory. One result
+ * may then exceed the share, because that makes them advance. */
+static bool exceeds_fanout_share(const struct machine *m,
+                                 const struct plan *plan)
+{
+    return plan->deferred && backlog_fanouts_are_full(m, FANOUT_OF_PUBLISHER) &&
+           !(plan->context.completes_job && backlog_blocks_fanouts(m));
 }
 
 /* Must the message be refused as a whole? Counted if so. From level 2 on, a
@@ -340,7 +407,7 @@ static bool meets_limit(struct routing *r, const struct plan *plan, bool whole)
         machine_dropped(m, COUNTER_DROPPED_STORAGE_FULL, 1);
         return true;
     }
-    if (plan->deferred && backlog_fanouts_are_full(m, FANOUT_OF_PUBLISHER)) {
+    if (exceeds_fanout_share(m, plan)) {
         machine_dropped(m, COUNTER_DROPPED_QUOTA, 1);
         machine_counted(m, COUNTER_FANOUTS_REFUSED);
         return true;
@@ -351,8 +418,8 @@ static bool meets_limit(struct routing *r, const struct plan *plan, bool whole)
     for (size_t i = 0; i < n && !met; i++) {
         struct group *g = groups_get(m->groups, m->group_ids[i]);
         /* A consumer that is ready takes it even if it is too large to wait. */
-        bool ready =
-            !whole && g != NULL && g->ready.count > 0 && group_waiting(g) == 0;
+        bool ready = !whole && g != NULL && g->ready.count > 0 &&
+                     group_waiting(g) == 0 && groups_gate_admits(m->groups, g);
         met = g != NULL && ((!ready && groups_reject(g, msg)) ||
                             (g->durable && backlog_holds_group(m, g)));
     }
@@ -362,17 +429,64 @@ static bool meets_limit(struct routing *r, const struct plan *plan, bool whole)
     return met;
 }
 
+/* Promises a step's message to the first queue that has room. False, and
+ * counted, if only full queues match. For a fan-out, the search is paid from
+ * the entry's budget, and finds nothing when that ends. */
+static bool promise_queue(struct routing *r, const struct plan *plan)
+{
+    struct machine *m = r->m;
+    struct receivers receivers = receivers_begin(m, 0);
+    uint64_t full = 0;
+    uint64_t looks = 0;
+    bool full_online = false;
+    for (size_t i = 0; i < plan->groups && r->promised == 0; i++) {
+        const struct group *g = planned_group(m, plan, i);
+        enum deliver_outlook outlook = deliver_group_outlook(r, g);
+        r->promised = outlook == DELIVER_QUEUED ? g->row.key : 0;
+        full += outlook == DELIVER_NO_ROOM;
+    }
+    while (r->promised == 0 && !receivers_done(&receivers)) {
+        if (plan->deferred && ++looks > MACHINE_RECEIVERS_FREE) {
+            if (m->receiver_budget == 0) {
+                break;
+            }
+            m->receiver_budget--;
+        }
+        enum deliver_outlook outlook =
+            deliver_session_outlook(r, receivers_next(&receivers));
+        r->promised =
+            outlook == DELIVER_QUEUED ? m->hits[0]->session->row.key : 0;
+        full += outlook == DELIVER_NO_ROOM;
+        full_online |= outlook == DELIVER_NO_ROOM &&
+                       session_online(m, m->hits[0]->session);
+    }
+    /* The connected subscriber may be a full session itself. */
+    bool reaches_one = r->promised != 0 ||
+                       (plan->context.needs_no_queue && !full_online);
+    if (!reaches_one && (full > 0 || !receivers_done(&receivers))) {
+        machine_dropped(m, COUNTER_DROPPED_QUOTA, 1);
+        return false;
+    }
+    return true;
+}
+
 struct route_result machine_route_new(struct machine *m, struct message *msg,
                                       uint64_t id, struct route_context context,
                                       bool whole)
 {
     struct routing r = {.m = m, .msg = msg, .id = id};
     const struct plan plan = plan_of(&r, context);
-    if (meets_limit(&r, &plan, whole)) {
+    struct message *copy = add_publisher(&r, &plan);
+    struct route_result result = {.reason = REASON_QUOTA_EXCEEDED};
+    if (meets_limit(&r, &plan, whole) ||
+        (context.step && !promise_queue(&r, &plan))) {
         charge(m, &plan, 0);
-        return (struct route_result){.reason = REASON_QUOTA_EXCEEDED};
+        routing_close(&r);
+    } else {
+        result = route(&r, &plan);
     }
-    return route(&r, &plan);
+    message_unref(copy);
+    return result;
 }
 
 uint8_t machine_route_group(struct machine *m, struct message *msg, uint64_t id,

@@ -11,6 +11,17 @@ struct route_context {
     uint64_t skip_group;    /* does not get the message; 0: none */
     bool keep_unmatched; /* a fan-out that serves none leaves a dead letter */
     bool delayed;        /* the source of its fan-out is FANOUT_OF_DELAYED */
+    uint64_t due_ms;     /* of a delayed message */
+    /* Of an atomic step, whose outcome must be known at once. It is refused if
+     * only full queues match. Otherwise one queue is sure to store it. */
+    bool step;
+    /* With `step`: a connected subscriber may get the message instead. */
+    bool needs_no_queue;
+    bool completes_job; /* with `step` */
+    /* A will or a delayed message gets its publisher's names only now, if it
+     * reaches a sink. */
+    bool adds_publisher;
+    struct bytes username;
 };
 
 struct route_result {
@@ -35,10 +46,14 @@ uint8_t machine_route_group(struct machine *m, struct message *msg, uint64_t id,
  * replicas know has it, or a fan-out. */
 bool machine_route(struct machine *m, struct message *msg, uint64_t id,
                    struct route_context context);
+/* Has every durable group that matches the message room for it? */
+bool machine_route_fits(struct machine *m, const struct message *msg);
 /* A will cannot be refused, so its CONNECT is. True if the fan-outs of wills
  * are full, and this one would add to them. `session`: 0 for a new one. */
 bool machine_blocks_will(struct machine *m, uint64_t session,
                          struct bytes topic);
+/* Has the topic a connected subscriber? Not for apply: see below. */
+bool machine_route_is_subscribed(struct machine *m, struct bytes topic);
 /* A cluster of one keeps the subscriptions of clean sessions out of the log.
  * So a command that publishes stored messages lists the ids (uvarints) of those
  * that such a subscription matches. The proposer appends to the list with the

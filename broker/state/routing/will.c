@@ -46,7 +46,8 @@ void will_drop(struct machine *m, struct session *s)
 
 /* Consumes the reference. One that is not allowed is dropped. */
 static void machine_will_publish(struct machine *m, struct body *will,
-                                 uint32_t expiry_s, struct bytes client_id)
+                                 uint32_t expiry_s, struct bytes client_id,
+                                 struct bytes username)
 {
     if (machine_right_of(m, will->row.key) != RIGHT_ALLOWED ||
         PLANTED(forget_will)) {
@@ -59,7 +60,9 @@ static void machine_will_publish(struct machine *m, struct body *will,
     body_unref(m->bodies, will);
     machine_counted(m, COUNTER_WILL_PUBLISHED);
     (void)machine_route(m, msg, machine_new_id(m),
-                        (struct route_context){.publisher = client_id});
+                        (struct route_context){.publisher = client_id,
+                                               .adds_publisher = true,
+                                               .username = username});
     message_unref(msg);
 }
 
@@ -75,7 +78,8 @@ void will_fire(struct machine *m, struct session *s)
         s->durable->will_due_ms = 0;
     }
     machine_will_publish(m, will, s->will_expiry_s,
-                         session_text(s, SESSION_CLIENT_ID));
+                         session_text(s, SESSION_CLIENT_ID),
+                         session_text(s, SESSION_USERNAME));
 }
 
 void session_unregister(struct machine *m, struct session *s)
@@ -85,13 +89,18 @@ void session_unregister(struct machine *m, struct session *s)
     uint32_t will_expiry = s->will_expiry_s;
     s->will = NULL;
     struct buf client_id = {0};
+    struct buf username = {0};
     if (will != NULL) {
         struct bytes text = session_text(s, SESSION_CLIENT_ID);
         buf_add(&client_id, text.p, text.len);
+        text = session_text(s, SESSION_USERNAME);
+        buf_add(&username, text.p, text.len);
     }
     session_remove(m, s);
     if (will != NULL) {
-        machine_will_publish(m, will, will_expiry, buf_bytes(&client_id));
+        machine_will_publish(m, will, will_expiry, buf_bytes(&client_id),
+                             buf_bytes(&username));
+        buf_close(&username);
         buf_close(&client_id);
     }
 }

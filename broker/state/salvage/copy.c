@@ -149,6 +149,11 @@ static int copy_damaged(struct copying *c, const struct table_row *row,
     if (row->table == ROW_SHELF_REFS) {
         return 0; /* they are counted again */
     }
+    if (row->table == ROW_DEDUP) {
+        s->report.lost_key_pages++;
+        s->inexact = true; /* the replay may publish a duplicate */
+        return 0;
+    }
     if (row->table == ROW_LANE && row->key >= LANE_JOURNAL_KEY) {
         s->buffers_damaged = true;
         return write_row(c, row);

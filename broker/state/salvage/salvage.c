@@ -194,7 +194,20 @@ void salvage_gap(struct salvage *s)
 static bool removes_by_position(const struct command *c)
 {
     return c->type == COMMAND_ACK || c->type == COMMAND_REFILL ||
-           c->type == COMMAND_LETTERS || c->type == COMMAND_SINK;
+           c->type == COMMAND_LETTERS || c->type == COMMAND_SINK ||
+           c->type == COMMAND_JOBS;
+}
+
+/* A job's id may differ in this replay, so its result is published without
+ * completing it. */
+static struct bytes without_job(struct command *c, struct buf *out)
+{
+    c->publish.step.job = 0;
+    if (!command_step_is_set(&c->publish.step)) {
+        c->type = COMMAND_PUBLISH;
+    }
+    command_encode(out, c);
+    return buf_bytes(out);
 }
 
 static int apply_inexact(struct salvage *s, const struct machine_at *at,
@@ -211,10 +224,16 @@ static int apply_inexact(struct salvage *s, const struct machine_at *at,
         }
         struct machine_result result;
         struct bytes command = bytes_of(start, (size_t)(r.p - start));
+        struct buf changed = {0};
+        if (c.type == COMMAND_STEP && c.publish.step.job != 0) {
+            command = without_job(&c, &changed);
+            s->report.skipped_commands++;
+        }
         int applied = machine_apply(s->machine, at, command, &result, 1);
+        buf_close(&changed);
         assert(applied == 1);
         s->report.refused_messages +=
-            c.type == COMMAND_PUBLISH &&
+            command_publishes(&c) &&
             (result.ignored || result.reason >= REASON_UNSPECIFIED);
     }
     return rc;

@@ -1,9 +1,10 @@
 /* Delivers a batch in chunks, to a destination at which one bad message makes
  * others fail too: a transaction, or a Kafka record batch.
  *
- * A chunk that is refused is halved, and a message is rejected only when it is
- * refused alone. A chunk that times out is halved as well, so that a slow
- * destination still makes progress. Owner: the sink's thread. */
+ * A destination that knows which message has failed names it. A chunk that is
+ * only refused is halved, until the message is refused alone. A chunk that
+ * times out is halved as well, so that a slow destination still makes progress.
+ * Owner: the sink's thread. */
 #ifndef PLUGINS_SINKS_COMMON_CHUNKS_H
 #define PLUGINS_SINKS_COMMON_CHUNKS_H
 
@@ -21,12 +22,24 @@ struct sink_chunk {
     struct sink_result *result;
     const size_t *indexes; /* of the chunk's messages in the batch, ascending */
     size_t count;
+    struct sink_chunk_progress *progress; /* of the whole batch */
 };
 
+/* ---- for write(); `index` is a position in the batch */
+
+/* Is the message still to be written? In an ordered batch, it is not after an
+ * earlier one with its topic has failed. */
+bool sink_chunk_is_pending(const struct sink_chunk *chunk, size_t index);
+/* Gives the message SINK_FAILED. */
+void sink_chunk_fail(const struct sink_chunk *chunk, size_t index,
+                     const char *cause);
+/* Have the failures become so many or so slow that the batch should end? */
+bool sink_chunk_should_stop(const struct sink_chunk *chunk);
+
 struct sink_chunks {
-    /* Sets the outcome of each message that it delivers or finds invalid. After
-     * SINK_CHUNK_WRITTEN, that is all of them. Any other status comes with an
-     * error. */
+    /* Sets the outcome of each message that it delivers, rejects or names as
+     * failed. After SINK_CHUNK_WRITTEN, that is at least one, and the others
+     * come again. Any other status comes with an error. */
     enum sink_chunk_status (*write)(void *context,
                                     const struct sink_chunk *chunk,
                                     char *error);

@@ -1,89 +1,73 @@
 #include "plugins/sinks/common/envelope.h"
 
 #include "base/clock.h"
-#include "base/mem.h"
+#include "plugins/sinks/common/quote.h"
 
 #include <assert.h>
 #include <limits.h>
 #include <openssl/evp.h>
 
-/* Returns NULL if the text is not UTF-8. */
-static json_t *text_of(struct bytes text)
-{
-    return json_stringn(text.len > 0 ? (const char *)text.p : "", text.len);
-}
-
-static json_t *base64_of(struct bytes data)
+static void add_base64(struct buf *out, struct bytes data)
 {
     assert(data.len <= INT_MAX / 2);
-    char *encoded = mem_alloc(data.len / 3 * 4 + 5);
-    int size = EVP_EncodeBlock((unsigned char *)encoded, data.p, (int)data.len);
-    json_t *text = json_stringn_nocheck(encoded, (size_t)size);
-    mem_free(encoded);
-    return text;
+    buf_add_u8(out, '"');
+    uint8_t *encoded = buf_reserve(out, data.len / 3 * 4 + 5);
+    out->len += (size_t)EVP_EncodeBlock(encoded, data.p, (int)data.len);
+    buf_add_u8(out, '"');
 }
 
-static void set(json_t *object, const char *name, json_t *value)
+/* `prefix` is the JSON text before the value. */
+static void add_text(struct buf *out, const char *prefix, struct bytes text)
 {
-    (void)json_object_set_new_nocheck(object, name, value);
-}
-
-static json_t *properties_of(const struct sink_message *message)
-{
-    json_t *array = json_array();
-    for (size_t i = 0; i < message->user_property_count; i++) {
-        json_t *pair = json_object();
-        set(pair, "name", text_of(message->user_properties[i].name));
-        set(pair, "value", text_of(message->user_properties[i].value));
-        (void)json_array_append_new(array, pair);
-    }
-    return array;
-}
-
-static int append(const char *text, size_t size, void *out)
-{
-    buf_add(out, text, size);
-    return 0;
-}
-
-static void write_and_release(struct buf *out, json_t *value)
-{
-    int status = json_dump_callback(value, append, out, JSON_COMPACT);
-    assert(status == 0);
-    json_decref(value);
+    buf_add_str(out, prefix);
+    sink_json_quote(out, text);
 }
 
 void sink_envelope_write(struct buf *out, const struct sink_message *message)
 {
     char time[32];
-    json_t *object = json_object();
-    json_t *plain = text_of(message->payload);
-    set(object, "id", json_string(message->id));
-    set(object, "topic", text_of(message->topic));
-    set(object, "payload_encoding",
-        json_string(plain != NULL ? "plain" : "base64"));
-    set(object, "payload", plain != NULL ? plain : base64_of(message->payload));
-    set(object, "qos", json_integer(message->qos));
-    set(object, "retain", json_boolean(message->retain));
-    set(object, "published_at",
-        json_string(clock_rfc3339(message->published_ms, time)));
+    assert(message->qos <= 2);
+    add_text(out, "{\"id\":", bytes_str(message->id));
+    add_text(out, ",\"topic\":", message->topic);
+    if (sink_is_utf8(message->payload)) {
+        add_text(out, ",\"payload_encoding\":\"plain\",\"payload\":",
+                 message->payload);
+    } else {
+        buf_add_str(out, ",\"payload_encoding\":\"base64\",\"payload\":");
+        add_base64(out, message->payload);
+    }
+    buf_add_str(out, ",\"qos\":");
+    buf_add_u8(out, (uint8_t)('0' + message->qos));
+    buf_add_str(out,
+                message->retain ? ",\"retain\":true" : ",\"retain\":false");
+    add_text(out, ",\"published_at\":",
+             bytes_str(clock_rfc3339(message->published_ms, time)));
     if (message->content_type.len > 0) {
-        set(object, "content_type", text_of(message->content_type));
+        add_text(out, ",\"content_type\":", message->content_type);
     }
     if (message->response_topic.len > 0) {
-        set(object, "response_topic", text_of(message->response_topic));
+        add_text(out, ",\"response_topic\":", message->response_topic);
     }
     if (message->correlation_data.len > 0) {
-        set(object, "correlation_data", base64_of(message->correlation_data));
+        buf_add_str(out, ",\"correlation_data\":");
+        add_base64(out, message->correlation_data);
     }
     if (message->user_property_count > 0) {
-        set(object, "user_properties", properties_of(message));
+        buf_add_str(out, ",\"user_properties\":");
+        sink_envelope_write_properties(out, message);
     }
-    write_and_release(out, object);
+    buf_add_u8(out, '}');
 }
 
 void sink_envelope_write_properties(struct buf *out,
                                     const struct sink_message *message)
 {
-    write_and_release(out, properties_of(message));
+    buf_add_u8(out, '[');
+    for (size_t i = 0; i < message->user_property_count; i++) {
+        const struct sink_property *property = &message->user_properties[i];
+        add_text(out, i > 0 ? ",{\"name\":" : "{\"name\":", property->name);
+        add_text(out, ",\"value\":", property->value);
+        buf_add_u8(out, '}');
+    }
+    buf_add_u8(out, ']');
 }

@@ -77,6 +77,8 @@ static int read_field(const struct sink_field *field, json_t *value,
             return sink_error(error, "%s must be true or false", field->name);
         }
         *field->flag = json_is_true(value);
+    } else if (field->any != NULL) {
+        *field->any = value;
     } else if (field->array != NULL) {
         if (!json_is_array(value) || json_array_size(value) > SINK_ITEMS_MAX) {
             return sink_error(error, "%s must be an array of at most %u items",

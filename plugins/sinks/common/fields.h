@@ -18,6 +18,7 @@ struct sink_field {
     bool *flag;
     json_t **array;
     json_t **object;
+    json_t **any; /* the caller checks its type */
     unsigned min, max;
     const char *choices; /* of a text, separated by ", "; NULL: any */
     bool required;

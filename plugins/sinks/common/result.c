@@ -41,6 +41,16 @@ void sink_result_reject(struct sink_result *result, size_t index,
     }
 }
 
+void sink_result_fail(struct sink_result *result, size_t index,
+                      const char *cause)
+{
+    result->outcomes[index] = SINK_FAILED;
+    if (result->reject_errors != NULL) {
+        (void)sink_error(result->reject_errors[index], "%s", cause);
+    }
+    sink_result_explain_retry(result, cause);
+}
+
 void sink_result_explain_retry(struct sink_result *result, const char *cause)
 {
     if (result->retry_error[0] == '\0') {
@@ -49,7 +59,7 @@ void sink_result_explain_retry(struct sink_result *result, const char *cause)
 }
 
 struct position {
-    struct bytes topic;
+    struct bytes key;
     size_t index;
 };
 
@@ -57,11 +67,20 @@ static int compare_positions(const void *left, const void *right)
 {
     const struct position *a = left;
     const struct position *b = right;
-    if (a->topic.len != b->topic.len) {
-        return a->topic.len < b->topic.len ? -1 : 1;
+    if (a->key.len != b->key.len) {
+        return a->key.len < b->key.len ? -1 : 1;
     }
-    int order = memcmp(a->topic.p, b->topic.p, a->topic.len);
+    int order = memcmp(a->key.p, b->key.p, a->key.len);
     return order != 0 ? order : (a->index > b->index) - (a->index < b->index);
+}
+
+struct bytes sink_message_order_key(const struct sink_message *message,
+                                    struct bytes client_id)
+{
+    static const char events[] = "$events/";
+    bool is_event = message->topic.len >= sizeof events - 1 &&
+                    memcmp(message->topic.p, events, sizeof events - 1) == 0;
+    return is_event && client_id.len > 0 ? client_id : message->topic;
 }
 
 void sink_batch_link_topics(const struct sink_batch *batch, size_t *next)
@@ -70,12 +89,16 @@ void sink_batch_link_topics(const struct sink_batch *batch, size_t *next)
     assert(batch->count <= SINK_BATCH_MAX);
     for (size_t i = 0; i < batch->count; i++) {
         assert(batch->messages[i].topic.len > 0);
-        sorted[i] = (struct position){batch->messages[i].topic, i};
+        struct bytes client_id = batch->publishers != NULL
+                                     ? batch->publishers[i].client_id
+                                     : (struct bytes){0};
+        sorted[i] = (struct position){
+            sink_message_order_key(&batch->messages[i], client_id), i};
         next[i] = 0;
     }
     qsort(sorted, batch->count, sizeof sorted[0], compare_positions);
     for (size_t i = 1; i < batch->count; i++) {
-        if (bytes_equal(sorted[i - 1].topic, sorted[i].topic)) {
+        if (bytes_equal(sorted[i - 1].key, sorted[i].key)) {
             next[sorted[i - 1].index] = sorted[i].index;
         }
     }

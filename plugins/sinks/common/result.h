@@ -5,6 +5,9 @@
 #include "plugins/sinks/sink.h"
 
 #define SINK_INTERRUPTED "the sink is stopping"
+/* A batch ends after so many SINK_FAILED in a row, because the cause is then
+ * probably the destination. */
+#define SINK_FAILURES_MAX 16U
 
 /* Formats one line into `error` (SINK_ERROR_SIZE bytes). Runs of white space
  * become one space, and other unsafe bytes become '?'. Returns -1. */
@@ -15,13 +18,19 @@ int sink_error(char *error, const char *format, ...)
 void sink_result_init(struct sink_result *result,
                       const struct sink_batch *batch);
 
-/* These two keep the first cause that they are given. */
+/* These three keep the first cause that they are given. */
 void sink_result_reject(struct sink_result *result, size_t index,
                         const char *cause);
+void sink_result_fail(struct sink_result *result, size_t index,
+                      const char *cause);
 void sink_result_explain_retry(struct sink_result *result, const char *cause);
 
-/* Sets next[i] to the index of the next message with the topic of message i, or
- * to 0 for the last one. */
+/* What an ordered sink keeps in order: a message's topic, or the client id of a
+ * presence event. `client_id` is the publisher's. */
+struct bytes sink_message_order_key(const struct sink_message *message,
+                                    struct bytes client_id);
+/* Sets next[i] to the index of the next message with the order key of message
+ * i, or to 0 for the last one. */
 void sink_batch_link_topics(const struct sink_batch *batch, size_t *next);
 
 #endif

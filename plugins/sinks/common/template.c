@@ -1,108 +1,48 @@
 #include "plugins/sinks/common/template.h"
 
-#include "base/clock.h"
 #include "plugins/kit/template.h"
-#include "plugins/sinks/common/envelope.h"
 #include "plugins/sinks/common/result.h"
 
 #include <assert.h>
 
-enum part {
-    PART_ID,
-    PART_TOPIC,
-    PART_PAYLOAD,
-    PART_QOS,
-    PART_RETAIN,
-    PART_PUBLISHED_AT,
-    PART_CONTENT_TYPE,
-    PART_USER_PROPERTIES,
-    PART_LEVEL,
-    PART_PROPERTY,
-};
-
-static const char *const part_names[] = {
-    [PART_ID] = "id",
-    [PART_TOPIC] = "topic",
-    [PART_PAYLOAD] = "payload",
-    [PART_QOS] = "qos",
-    [PART_RETAIN] = "retain",
-    [PART_PUBLISHED_AT] = "published_at",
-    [PART_CONTENT_TYPE] = "content_type",
-    [PART_USER_PROPERTIES] = "user_properties",
-};
-
-struct placeholder {
-    enum part part;
-    unsigned level;        /* PART_LEVEL: the first is 1 */
-    struct bytes property; /* PART_PROPERTY: its name */
-    const char *end;       /* after the closing brace */
-};
-
-static bool remove_prefix(struct bytes *text, const char *prefix)
+/* Returns false if the piece's placeholder is invalid. */
+static bool read_piece(const char **text, struct sink_piece *piece)
 {
-    size_t size = strlen(prefix);
-    if (text->len <= size || memcmp(text->p, prefix, size) != 0) {
-        return false;
-    }
-    *text = bytes_of(text->p + size, text->len - size);
-    return true;
-}
-
-static bool parse_level(struct bytes digits, unsigned *level)
-{
-    *level = 0;
-    for (size_t i = 0; i < digits.len; i++) {
-        if (digits.p[i] < '0' || digits.p[i] > '9') {
-            return false;
-        }
-        *level = *level * 10 + (unsigned)(digits.p[i] - '0');
-        if (*level == 0 || *level > SINK_TOPIC_LEVEL_MAX) {
-            return false;
-        }
-    }
-    return true;
-}
-
-/* `start` points to "${". */
-static bool parse_placeholder(const char *start, struct placeholder *out)
-{
-    const char *brace = strchr(start, '}');
-    if (brace == NULL) {
-        return false;
-    }
-    struct bytes name = bytes_of(start + 2, (size_t)(brace - start - 2));
-    *out = (struct placeholder){.end = brace + 1};
-    for (size_t i = 0; i < sizeof part_names / sizeof part_names[0]; i++) {
-        if (bytes_equal_str(name, part_names[i])) {
-            out->part = (enum part)i;
-            return true;
-        }
-    }
-    if (remove_prefix(&name, "topic.")) {
-        out->part = PART_LEVEL;
-        return parse_level(name, &out->level);
-    }
-    if (remove_prefix(&name, "property.")) {
-        out->part = PART_PROPERTY;
-        out->property = name;
+    const char *start = strstr(*text, "${");
+    if (start == NULL) {
+        *piece = (struct sink_piece){.text = bytes_str(*text)};
+        *text += piece->text.len;
         return true;
     }
-    return false;
+    *piece =
+        (struct sink_piece){.text = bytes_of(*text, (size_t)(start - *text))};
+    const char *brace = strchr(start, '}');
+    *text = start;
+    if (brace == NULL ||
+        !sink_placeholder_parse(
+            &piece->placeholder,
+            bytes_of(start + 2, (size_t)(brace - start - 2)))) {
+        return false;
+    }
+    *text = brace + 1;
+    piece->source = bytes_of(start, (size_t)(*text - start));
+    return true;
 }
 
 int sink_template_check(const char *text, const char *field, char *error)
 {
-    struct placeholder placeholder;
-    for (const char *p = strstr(text, "${"); p != NULL;
-         p = strstr(placeholder.end, "${")) {
-        if (!parse_placeholder(p, &placeholder)) {
+    struct sink_piece piece;
+    for (const char *p = text; *p != '\0';) {
+        if (!read_piece(&p, &piece)) {
             /* The text may be a secret, so the error gives only a position. */
             return sink_error(
                 error,
                 "%s has an invalid placeholder at byte %zu; use ${id}, "
-                "${topic}, ${topic.1} to ${topic.%u}, ${payload}, ${qos}, "
-                "${retain}, ${published_at}, ${content_type}, "
-                "${user_properties} or ${property.NAME}",
+                "${topic}, ${topic.1} to ${topic.%u}, ${payload}, "
+                "${payload.FIELD}, ${clientid}, ${username}, ${qos}, "
+                "${retain}, ${published_at}, ${published_ms}, "
+                "${published_ns}, "
+                "${content_type}, ${user_properties} or ${property.NAME}",
                 field, (size_t)(p - text) + 1, SINK_TOPIC_LEVEL_MAX);
         }
     }
@@ -114,73 +54,11 @@ bool sink_template_has_placeholder(const char *text)
     return strstr(text, "${") != NULL;
 }
 
-static bool find_level(struct bytes topic, unsigned level, struct bytes *value)
+bool sink_template_next(const char **text, struct sink_piece *piece)
 {
-    size_t start = 0;
-    for (size_t i = 0; i <= topic.len; i++) {
-        if (i == topic.len || topic.p[i] == '/') {
-            if (--level == 0) {
-                *value = bytes_of(topic.p + start, i - start);
-                return true;
-            }
-            start = i + 1;
-        }
-    }
-    return false;
-}
-
-static bool find_property(const struct sink_message *message, struct bytes name,
-                          struct bytes *value)
-{
-    for (size_t i = 0; i < message->user_property_count; i++) {
-        if (bytes_equal(message->user_properties[i].name, name)) {
-            *value = message->user_properties[i].value;
-            return true;
-        }
-    }
-    return false;
-}
-
-/* The value may point into `scratch`. */
-static bool find_value(const struct placeholder *placeholder,
-                       const struct sink_message *message, struct buf *scratch,
-                       struct bytes *value)
-{
-    buf_clear(scratch);
-    switch (placeholder->part) {
-    case PART_ID:
-        *value = bytes_str(message->id);
-        return true;
-    case PART_TOPIC:
-        *value = message->topic;
-        return true;
-    case PART_PAYLOAD:
-        *value = message->payload;
-        return true;
-    case PART_QOS:
-        assert(message->qos <= 2);
-        *value = bytes_of(&"012"[message->qos], 1);
-        return true;
-    case PART_RETAIN:
-        *value = bytes_str(message->retain ? "true" : "false");
-        return true;
-    case PART_PUBLISHED_AT:
-        *value = bytes_str(clock_rfc3339(message->published_ms,
-                                         (char *)buf_reserve(scratch, 32)));
-        return true;
-    case PART_CONTENT_TYPE:
-        *value = message->content_type;
-        return value->len > 0;
-    case PART_USER_PROPERTIES:
-        sink_envelope_write_properties(scratch, message);
-        *value = buf_bytes(scratch);
-        return true;
-    case PART_LEVEL:
-        return find_level(message->topic, placeholder->level, value);
-    case PART_PROPERTY:
-        return find_property(message, placeholder->property, value);
-    }
-    return false;
+    bool valid = read_piece(text, piece);
+    assert(valid);
+    return piece->source.len > 0;
 }
 
 static bool encode(struct buf *out, struct bytes value,
@@ -206,26 +84,19 @@ static bool encode(struct buf *out, struct bytes value,
 }
 
 bool sink_template_expand(struct buf *out, const char *text,
-                          const struct sink_message *message,
+                          struct sink_values *values,
                           enum sink_encoding encoding, const char *fallback)
 {
-    struct buf scratch = {0};
-    bool complete = true;
-    for (const char *start; complete && (start = strstr(text, "${")) != NULL;) {
-        struct placeholder placeholder;
-        struct bytes value;
-        bool valid = parse_placeholder(start, &placeholder);
-        assert(valid);
-        buf_add(out, text, (size_t)(start - text));
-        text = placeholder.end;
-        complete =
-            (find_value(&placeholder, message, &scratch, &value) &&
-             encode(out, value, encoding)) ||
-            (fallback != NULL && encode(out, bytes_str(fallback), encoding));
+    struct sink_piece piece;
+    while (sink_template_next(&text, &piece)) {
+        buf_add(out, piece.text.p, piece.text.len);
+        struct sink_value value = sink_values_get(values, &piece.placeholder);
+        if ((value.type == SINK_VALUE_MISSING ||
+             !encode(out, value.text, encoding)) &&
+            (fallback == NULL || !encode(out, bytes_str(fallback), encoding))) {
+            return false;
+        }
     }
-    if (complete) {
-        buf_add_str(out, text);
-    }
-    buf_close(&scratch);
-    return complete;
+    buf_add(out, piece.text.p, piece.text.len);
+    return true;
 }

@@ -1,30 +1,31 @@
-/* The HTTP destination: one POST for each message, several at a time. */
+/* The HTTP destination: one request for each message or for many, several at a
+ * time. */
 #include "base/clock.h"
 #include "base/mem.h"
 #include "plugins/kit/sockets.h"
 #include "plugins/sinks/common/fields.h"
 #include "plugins/sinks/common/result.h"
-#include "plugins/sinks/http/request.h"
+#include "plugins/sinks/http/oauth2.h"
+#include "plugins/sinks/http/response.h"
+#include "plugins/sinks/http/schedule.h"
 
 #include <assert.h>
 #include <curl/curl.h>
 #include <stdatomic.h>
 
-/* A batch continues after an error response, because the service may fail for
- * that message only. After this many, the service counts as unavailable. */
-#define FAILURES_MAX 16u
-
 struct transfer {
     CURL *curl;
     bool active;
-    size_t index; /* of the message */
     struct http_request request;
+    struct http_response response;
     char detail[CURL_ERROR_SIZE];
 };
 
 struct http_sink {
     json_t *json;
     struct http_settings settings;
+    struct http_schedule *schedule;
+    struct oauth2 *oauth2; /* NULL: not used */
     CURLM *multi;
     struct sockets sockets;
     atomic_bool interrupted;
@@ -33,25 +34,18 @@ struct http_sink {
 
 /* The state of one batch. */
 struct delivery {
-    const struct sink_batch *batch;
     struct sink_result *result;
-    bool is_test;
-    size_t next[SINK_BATCH_MAX]; /* the message that waits for this one, or 0 */
-    size_t ready[SINK_BATCH_MAX]; /* queue of messages that wait for no other */
-    size_t ready_count, started;
-    unsigned active, failures;
-    bool unavailable; /* start no further request */
+    unsigned active;
+    unsigned failures; /* since the last success */
+    uint64_t start_ms;
+    uint64_t progress_ms; /* the start, or the last delivery or rejection */
+    bool unavailable;     /* start no further request */
 };
 
 static int validate(const json_t *settings, char *error)
 {
     struct http_settings parsed;
     return http_settings_read(&parsed, settings, error);
-}
-
-static size_t discard_body(char *data, size_t size, size_t count, void *unused)
-{
-    return size * count;
 }
 
 static void close_sink(void *instance)
@@ -63,6 +57,8 @@ static void close_sink(void *instance)
     }
     (void)curl_multi_cleanup(sink->multi);
     sockets_close(&sink->sockets);
+    oauth2_destroy(sink->oauth2);
+    http_schedule_destroy(sink->schedule);
     json_decref(sink->json);
     mem_free(sink);
 }
@@ -86,14 +82,21 @@ static bool create_handles(struct http_sink *sink)
         }
         endpoint_apply(&sink->settings.endpoint, curl);
         sockets_watch(&sink->sockets, curl);
+        curl_easy_setopt(curl, CURLOPT_CUSTOMREQUEST, sink->settings.method);
         curl_easy_setopt(curl, CURLOPT_FOLLOWLOCATION, 0L);
         curl_easy_setopt(curl, CURLOPT_TCP_KEEPALIVE, 1L);
         curl_easy_setopt(curl, CURLOPT_USERAGENT, "Avocet/" AVOCET_VERSION);
-        curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, discard_body);
+        curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, http_response_write);
+        curl_easy_setopt(curl, CURLOPT_WRITEDATA, &transfer->response);
         curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, transfer->detail);
         curl_easy_setopt(curl, CURLOPT_PRIVATE, transfer);
     }
-    return true;
+    if (sink->settings.oauth2.token_url == NULL) {
+        return true;
+    }
+    sink->oauth2 =
+        oauth2_create(&sink->settings.oauth2, &sink->settings.endpoint);
+    return sink->oauth2 != NULL;
 }
 
 static void *open_sink(const char *name, const json_t *settings, char *error)
@@ -103,9 +106,12 @@ static void *open_sink(const char *name, const json_t *settings, char *error)
     sink->json = json_deep_copy(settings);
     if (http_settings_read(&sink->settings, sink->json, error) == 0 &&
         sink_field_check_file("cafile", endpoint->cafile, error) == 0 &&
+        sink_field_check_file("oauth2.cafile", sink->settings.oauth2.cafile,
+                              error) == 0 &&
         sink_field_check_file("certfile", endpoint->certfile, error) == 0 &&
         sink_field_check_file("keyfile", endpoint->keyfile, error) == 0) {
         if (create_handles(sink)) {
+            sink->schedule = http_schedule_create(&sink->settings);
             return sink;
         }
         (void)sink_error(error, "libcurl could not be initialized");
@@ -114,61 +120,83 @@ static void *open_sink(const char *name, const json_t *settings, char *error)
     return NULL;
 }
 
-static void release_successor(struct delivery *delivery, size_t index)
-{
-    if (delivery->next[index] != 0) {
-        delivery->ready[delivery->ready_count++] = delivery->next[index];
-    }
-}
-
 static void fail_batch(struct delivery *delivery, const char *cause)
 {
     sink_result_explain_retry(delivery->result, cause);
     delivery->unavailable = true;
 }
 
+/* The transfer has its request already. */
 static void start_transfer(struct http_sink *sink, struct delivery *delivery,
                            struct transfer *transfer)
 {
-    char error[SINK_ERROR_SIZE];
     struct http_request *request = &transfer->request;
-    size_t index = delivery->ready[delivery->started++];
-    if (http_request_init(
-            request, &sink->settings, &delivery->batch->messages[index],
-            clock_wall_ms() / 1000, delivery->is_test, error) != 0) {
-        http_request_close(request);
-        sink_result_reject(delivery->result, index, error);
-        release_successor(delivery, index);
-        return;
-    }
     CURL *curl = transfer->curl;
     curl_easy_setopt(curl, CURLOPT_URL, request->url.data);
     curl_easy_setopt(curl, CURLOPT_HTTPHEADER, request->headers);
-    curl_easy_setopt(curl, CURLOPT_POSTFIELDSIZE_LARGE,
-                     (curl_off_t)request->body.len);
-    /* With NULL, libcurl would read the body from standard input. */
-    curl_easy_setopt(curl, CURLOPT_POSTFIELDS,
-                     request->body.len > 0 ? (const char *)request->body.p
-                                           : "");
+    if (sink->settings.has_body) {
+        curl_easy_setopt(curl, CURLOPT_POSTFIELDSIZE_LARGE,
+                         (curl_off_t)request->body.len);
+        /* With NULL, libcurl would read the body from standard input. */
+        curl_easy_setopt(curl, CURLOPT_POSTFIELDS,
+                         request->body.len > 0 ? (const char *)request->body.p
+                                               : "");
+    }
     transfer->detail[0] = '\0';
+    transfer->response.size = 0;
     CURLMcode code = curl_multi_add_handle(sink->multi, curl);
     if (code != CURLM_OK) {
         http_request_close(request);
         fail_batch(delivery, curl_multi_strerror(code));
         return;
     }
-    transfer->index = index;
     transfer->active = true;
     delivery->active++;
 }
 
+/* A token is renewed only while no request is in flight. So none waits for the
+ * token server, and a 401 always concerns the current token. */
+static bool awaits_token(const struct http_sink *sink,
+                         const struct delivery *delivery)
+{
+    return sink->oauth2 != NULL && delivery->active > 0 &&
+           oauth2_is_due(sink->oauth2);
+}
+
+/* Without a token, it ends the batch and closes the request. */
+static bool authorize(struct http_sink *sink, struct delivery *delivery,
+                      struct http_request *request)
+{
+    char error[SINK_ERROR_SIZE];
+    if (sink->oauth2 != NULL && delivery->active == 0 &&
+        oauth2_renew(sink->oauth2, error) != 0) {
+        http_request_close(request);
+        fail_batch(delivery, error);
+        return false;
+    }
+    const char *token = sink->oauth2 != NULL ? oauth2_token(sink->oauth2)
+                                             : sink->settings.bearer_token;
+    if (token != NULL) {
+        http_request_authorize(request, token);
+    }
+    return true;
+}
+
 static void start_transfers(struct http_sink *sink, struct delivery *delivery)
 {
-    for (size_t i = 0; i < sink->settings.concurrency; i++) {
-        while (!sink->transfers[i].active && !delivery->unavailable &&
-               delivery->started < delivery->ready_count) {
-            start_transfer(sink, delivery, &sink->transfers[i]);
+    for (size_t i = 0; i < sink->settings.concurrency && !delivery->unavailable;
+         i++) {
+        struct transfer *transfer = &sink->transfers[i];
+        if (transfer->active) {
+            continue;
         }
+        if (awaits_token(sink, delivery) ||
+            !http_schedule_next(sink->schedule, &transfer->request,
+                                clock_wall_ms() / 1000) ||
+            !authorize(sink, delivery, &transfer->request)) {
+            return;
+        }
+        start_transfer(sink, delivery, transfer);
     }
 }
 
@@ -181,10 +209,9 @@ static void end_transfer(struct http_sink *sink, struct delivery *delivery,
     delivery->active--;
 }
 
-static void record_retry(struct delivery *delivery, CURL *curl, long status,
-                         const char *cause)
+/* Does the service ask for a pause? The message is then not the cause. */
+static bool record_overload(struct sink_result *result, CURL *curl, long status)
 {
-    struct sink_result *result = delivery->result;
     /* Negative for a date in the past. */
     curl_off_t pause_s = 0;
     (void)curl_easy_getinfo(curl, CURLINFO_RETRY_AFTER, &pause_s);
@@ -196,11 +223,44 @@ static void record_retry(struct delivery *delivery, CURL *curl, long status,
             result->retry_after_ms = pause_ms;
         }
     }
-    sink_result_explain_retry(result, cause);
-    if (++delivery->failures >= FAILURES_MAX || pause_s > 0 || status == 429 ||
-        status == 503) {
+    return pause_s > 0 || status == 429 || status == 503;
+}
+
+/* The batch continues, because the service may fail for this message only. */
+static void fail_message(const struct http_sink *sink,
+                         struct delivery *delivery, size_t index,
+                         const char *cause)
+{
+    sink_result_fail(delivery->result, index, cause);
+    if (++delivery->failures >= SINK_FAILURES_MAX ||
+        clock_mono_ms() - delivery->start_ms >=
+            sink->settings.endpoint.timeout_ms / 2) {
         delivery->unavailable = true;
     }
+    if (delivery->failures >= SINK_FAILURES_MAX) {
+        http_schedule_probe(sink->schedule);
+    }
+}
+
+/* Has the service received the request? It may then have hung or crashed on it.
+ */
+static bool was_sent(CURL *curl)
+{
+    long size = 0;
+    curl_off_t ready_us = 0;
+    (void)curl_easy_getinfo(curl, CURLINFO_REQUEST_SIZE, &size);
+    (void)curl_easy_getinfo(curl, CURLINFO_PRETRANSFER_TIME_T, &ready_us);
+    return size > 0 && ready_us > 0;
+}
+
+/* Each split may take as long as the request did, and holds up the whole sink.
+ * The window finds a slow message with smaller batches instead. */
+static bool is_too_slow_to_split(const struct http_sink *sink,
+                                 const struct delivery *delivery, CURLcode code)
+{
+    return code == CURLE_OPERATION_TIMEDOUT ||
+           clock_mono_ms() - delivery->progress_ms >=
+               sink->settings.endpoint.timeout_ms / 2;
 }
 
 static void record_response(const struct http_sink *sink,
@@ -208,27 +268,41 @@ static void record_response(const struct http_sink *sink,
                             const struct transfer *transfer, CURLcode code)
 {
     char cause[SINK_ERROR_SIZE];
+    const struct http_request *request = &transfer->request;
     long status = 0;
     (void)curl_easy_getinfo(transfer->curl, CURLINFO_RESPONSE_CODE, &status);
     if (code == CURLE_OK && status / 100 == 2) {
-        delivery->result->outcomes[transfer->index] = SINK_DELIVERED;
-        release_successor(delivery, transfer->index);
+        http_schedule_deliver(sink->schedule, request);
+        delivery->failures = 0;
+        delivery->progress_ms = clock_mono_ms();
         return;
     }
-    /* The body is left out, because it may echo a secret. */
-    (void)sink_error(cause, "the service responded with status %ld%s", status,
-                     status / 100 == 3 ? "; redirects are not followed" : "");
     /* A service may send 413 and close the connection during the upload, so a
      * rejection counts even if the transfer failed. */
-    if (http_settings_rejects(&sink->settings, status)) {
-        sink_result_reject(delivery->result, transfer->index, cause);
-        release_successor(delivery, transfer->index);
-    } else if (code == CURLE_OK) {
-        record_retry(delivery, transfer->curl, status, cause);
+    bool rejects = http_settings_rejects(&sink->settings, status);
+    if (code == CURLE_OK || rejects) {
+        http_response_describe(&transfer->response, status, request,
+                               &sink->settings, cause);
     } else {
-        fail_batch(delivery, transfer->detail[0] != '\0'
-                                 ? transfer->detail
-                                 : curl_easy_strerror(code));
+        (void)sink_error(cause, "%s",
+                         transfer->detail[0] != '\0'
+                             ? transfer->detail
+                             : curl_easy_strerror(code));
+    }
+    if (!rejects &&
+        (record_overload(delivery->result, transfer->curl, status) ||
+         (status == 401 && sink->oauth2 != NULL &&
+          oauth2_discard(sink->oauth2)) ||
+         (code != CURLE_OK && !was_sent(transfer->curl)) ||
+         (request->count > 1 && is_too_slow_to_split(sink, delivery, code)))) {
+        fail_batch(delivery, cause);
+    } else if (request->count > 1) {
+        http_schedule_split(sink->schedule, request);
+    } else if (rejects) {
+        http_schedule_reject(sink->schedule, request, cause);
+        delivery->progress_ms = clock_mono_ms();
+    } else {
+        fail_message(sink, delivery, request->first, cause);
     }
 }
 
@@ -256,29 +330,14 @@ static CURLMcode advance(struct http_sink *sink, struct delivery *delivery)
     return curl_multi_poll(sink->multi, NULL, 0, 1000, NULL);
 }
 
-static void queue_messages(struct delivery *delivery)
-{
-    bool waits[SINK_BATCH_MAX] = {false};
-    if (delivery->batch->ordered) {
-        sink_batch_link_topics(delivery->batch, delivery->next);
-    }
-    for (size_t i = 0; i < delivery->batch->count; i++) {
-        if (!waits[i]) {
-            delivery->ready[delivery->ready_count++] = i;
-        }
-        if (delivery->next[i] != 0) {
-            waits[delivery->next[i]] = true;
-        }
-    }
-}
-
 static void post_batch(struct http_sink *sink, const struct sink_batch *batch,
                        struct sink_result *result, bool is_test)
 {
+    uint64_t now_ms = clock_mono_ms();
     struct delivery delivery = {
-        .batch = batch, .result = result, .is_test = is_test};
+        .result = result, .start_ms = now_ms, .progress_ms = now_ms};
     sink_result_init(result, batch);
-    queue_messages(&delivery);
+    http_schedule_begin(sink->schedule, batch, result, is_test);
     for (;;) {
         start_transfers(sink, &delivery);
         if (delivery.active == 0) {
@@ -328,10 +387,14 @@ static void interrupt(void *instance)
     struct http_sink *sink = instance;
     atomic_store(&sink->interrupted, true);
     (void)curl_multi_wakeup(sink->multi);
+    if (sink->oauth2 != NULL) {
+        oauth2_interrupt(sink->oauth2);
+    }
 }
 
-static const char *const address_fields[] = {"url", "proxy", "cafile",
-                                             "headers.host", NULL};
+static const char *const address_fields[] = {
+    "url",           "proxy", "cafile", "headers.host", "oauth2.token_url",
+    "oauth2.cafile", NULL};
 
 const struct sink_destination avocet_sink_destination = {
     .version = SINK_INTERFACE_VERSION,

@@ -9,6 +9,7 @@
 #include <inttypes.h>
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
+#include <openssl/sha.h>
 #include <strings.h>
 
 /* Adds the header in `line`, and clears `line`. */
@@ -24,12 +25,12 @@ static void add_line(struct http_request *request, struct buf *line)
 /* Omits a header whose value is missing or empty. */
 static void add_header(struct http_request *request, struct buf *line,
                        const char *name, const char *template,
-                       const struct sink_message *message)
+                       struct sink_values *values)
 {
     buf_add_str(line, name);
     buf_add_str(line, ": ");
     size_t start = line->len;
-    if (sink_template_expand(line, template, message, SINK_ENCODE_HEADER,
+    if (sink_template_expand(line, template, values, SINK_ENCODE_HEADER,
                              NULL) &&
         line->len > start) {
         add_line(request, line);
@@ -37,9 +38,8 @@ static void add_header(struct http_request *request, struct buf *line,
     buf_clear(line);
 }
 
-static struct bytes content_type_of(const struct sink_message *message)
+static struct bytes content_type_of(struct bytes type)
 {
-    struct bytes type = message->content_type;
     bool usable = type.len > 0 && type.p[0] != ' ';
     for (size_t i = 0; i < type.len; i++) {
         usable &= type.p[i] >= ' ' && type.p[i] < 0x7F;
@@ -48,13 +48,15 @@ static struct bytes content_type_of(const struct sink_message *message)
 }
 
 static void add_signature(struct http_request *request, struct buf *line,
-                          const char *secret,
-                          const struct sink_message *message, uint64_t now_s)
+                          const char *secret, uint64_t now_s)
 {
     struct buf text = {0};
     buf_printf(&text, "%" PRIu64 "\n", now_s);
-    (void)sink_template_expand(&text, "${id}\n${topic}\n", message,
-                               SINK_ENCODE_HEADER, NULL);
+    struct sink_values values = {.message = request->only};
+    (void)sink_template_expand(
+        &text, request->only != NULL ? "${id}\n${topic}\n" : "\n\n", &values,
+        SINK_ENCODE_HEADER, NULL);
+    sink_values_close(&values);
     buf_add(&text, request->body.p, request->body.len);
     uint8_t digest[EVP_MAX_MD_SIZE];
     unsigned size = 0;
@@ -72,40 +74,64 @@ static void add_signature(struct http_request *request, struct buf *line,
     add_line(request, line);
 }
 
-static void add_message_headers(struct http_request *request, struct buf *line,
-                                const struct http_settings *settings,
-                                const struct sink_message *message)
+static void add_content_type(struct http_request *request, struct buf *line,
+                             const struct http_settings *settings)
 {
-    bool has_content_type = false;
     const char *name;
     json_t *value;
     json_object_foreach(settings->headers, name, value)
     {
-        has_content_type |= strcasecmp(name, "Content-Type") == 0;
-        add_header(request, line, name, json_string_value(value), message);
+        if (strcasecmp(name, "Content-Type") == 0) {
+            return;
+        }
     }
-    if (!has_content_type) {
-        struct bytes type = settings->raw ? content_type_of(message)
-                                          : bytes_str("application/json");
-        buf_add_str(line, "Content-Type: ");
-        buf_add(line, type.p, type.len);
-        add_line(request, line);
-    }
-    add_header(request, line, "Avocet-Message-Id", "${id}", message);
-    add_header(request, line, "Avocet-Topic", "${topic}", message);
-    /* Otherwise libcurl waits for "100 Continue" before a large body. */
-    buf_add_str(line, "Expect:");
+    assert(settings->content_type != NULL || request->only != NULL);
+    struct bytes type = settings->content_type != NULL
+                            ? bytes_str(settings->content_type)
+                            : content_type_of(request->only->content_type);
+    buf_add_str(line, "Content-Type: ");
+    buf_add(line, type.p, type.len);
     add_line(request, line);
 }
 
-int http_request_init(struct http_request *request,
-                      const struct http_settings *settings,
-                      const struct sink_message *message, uint64_t now_s,
-                      bool is_test, char *error)
+/* ---- the target: the URL and the headers that depend on the message */
+
+static void add_target_headers(struct http_request *request,
+                               const struct http_settings *settings,
+                               struct sink_values *values, bool is_test)
 {
-    assert(request->headers == NULL && request->url.len == 0);
-    if (!sink_template_expand(&request->url, settings->url, message,
-                              SINK_ENCODE_URL, is_test ? "test" : NULL)) {
+    struct buf line = {0};
+    const char *name;
+    json_t *value;
+    json_object_foreach(settings->headers, name, value)
+    {
+        add_header(request, &line, name, json_string_value(value), values);
+    }
+    if (settings->has_body) {
+        add_content_type(request, &line, settings);
+    }
+    if (request->only != NULL) {
+        add_header(request, &line, "Avocet-Message-Id", "${id}", values);
+        add_header(request, &line, "Avocet-Topic", "${topic}", values);
+    }
+    if (is_test) {
+        add_header(request, &line, "Avocet-Test", "true", values);
+    }
+    buf_close(&line);
+}
+
+static int set_target(struct http_request *request,
+                      const struct http_settings *settings,
+                      struct sink_values *values, bool is_test, char *error)
+{
+    bool complete =
+        sink_template_expand(&request->url, settings->url, values,
+                             SINK_ENCODE_URL, is_test ? "test" : NULL);
+    add_target_headers(request, settings, values, is_test);
+    if (values->failed) {
+        return sink_error(error, "%s", values->error);
+    }
+    if (!complete) {
         return sink_error(error, "a value for a placeholder in url is missing, "
                                  "empty, \".\" or \"..\"");
     }
@@ -113,34 +139,182 @@ int http_request_init(struct http_request *request,
         return sink_error(error, "the URL has %zu bytes; the limit is %u",
                           request->url.len, HTTP_URL_MAX);
     }
-    buf_add_u8(&request->url, 0);
-
-    request->body = message->payload;
-    if (!settings->raw) {
-        sink_envelope_write(&request->envelope, message);
-        request->body = buf_bytes(&request->envelope);
-    }
-
-    struct buf line = {0};
-    add_message_headers(request, &line, settings, message);
-    if (is_test) {
-        add_header(request, &line, "Avocet-Test", "true", message);
-    }
-    if (settings->hmac_secret != NULL) {
-        add_signature(request, &line, settings->hmac_secret, message, now_s);
-    }
-    buf_close(&line);
     if (request->header_bytes > HTTP_HEADERS_MAX) {
         return sink_error(error, "the headers have %zu bytes; the limit is %u",
                           request->header_bytes, HTTP_HEADERS_MAX);
     }
+    buf_add_u8(&request->url, 0);
     return 0;
+}
+
+void http_request_target(uint8_t *digest, const struct http_settings *settings,
+                         struct sink_values *values)
+{
+    _Static_assert(HTTP_TARGET_SIZE == SHA256_DIGEST_LENGTH, "it is SHA-256");
+    char error[SINK_ERROR_SIZE];
+    struct http_request request = {0};
+    struct buf *text = &request.url;
+    /* A message without a target starts a request of its own, which fails. */
+    memset(digest, 0, HTTP_TARGET_SIZE);
+    if (set_target(&request, settings, values, false, error) == 0) {
+        for (struct curl_slist *h = request.headers; h != NULL; h = h->next) {
+            buf_add(text, h->data, strlen(h->data) + 1);
+        }
+        (void)SHA256(text->data, text->len, digest);
+    }
+    http_request_close(&request);
+}
+
+/* ---- the body */
+
+/* A payload may end with a line break, but must not contain another line. */
+static int write_raw_line(struct buf *out, struct bytes payload, char *error)
+{
+    while (payload.len > 0 && (payload.p[payload.len - 1] == '\n' ||
+                               payload.p[payload.len - 1] == '\r')) {
+        payload.len--;
+    }
+    if (payload.len > 0 && (memchr(payload.p, '\n', payload.len) != NULL ||
+                            memchr(payload.p, '\r', payload.len) != NULL)) {
+        return sink_error(error, "the payload has a line break, so it cannot "
+                                 "be one line of a request");
+    }
+    buf_add(out, payload.p, payload.len);
+    return 0;
+}
+
+static int write_raw_element(struct buf *out, struct bytes text, char *error)
+{
+    struct sink_payload payload;
+    bool parsed =
+        sink_payload_parse(&payload, text, error) == SINK_PAYLOAD_PARSED;
+    if (parsed) {
+        sink_payload_write(out, &payload, payload.root);
+    }
+    sink_payload_close(&payload);
+    return parsed ? 0 : -1;
+}
+
+static int write_message(struct buf *out, const struct http_settings *settings,
+                         struct sink_values *values, bool is_test, char *error)
+{
+    const struct sink_message *message = values->message;
+    if (settings->body.template != NULL) {
+        return sink_body_write(out, &settings->body, values, is_test, error);
+    }
+    if (!settings->raw) {
+        sink_envelope_write(out, message);
+        return 0;
+    }
+    assert(settings->batch_format != HTTP_BATCH_NONE);
+    return settings->batch_format == HTTP_BATCH_ARRAY
+               ? write_raw_element(out, message->payload, error)
+               : write_raw_line(out, message->payload, error);
+}
+
+enum http_addition http_request_add(struct http_request *request,
+                                    const struct http_settings *settings,
+                                    struct sink_values *values, char *error)
+{
+    struct buf *out = &request->content;
+    bool is_array = settings->batch_format == HTTP_BATCH_ARRAY;
+    size_t start = out->len;
+    assert(settings->batch_format != HTTP_BATCH_NONE);
+    buf_add_str(out, is_array && request->count > 0 ? "," : "");
+    if (write_message(out, settings, values, false, error) != 0) {
+        out->len = start;
+        return HTTP_UNFIT;
+    }
+    if (!is_array && (out->len == start || out->data[out->len - 1] != '\n')) {
+        buf_add_u8(out, '\n');
+    }
+    if (request->count > 0 &&
+        out->len + (is_array ? 1 : 0) > settings->request_bytes_max) {
+        out->len = start;
+        return HTTP_FULL;
+    }
+    request->count++;
+    return HTTP_ADDED;
+}
+
+static int set_only_message(struct http_request *request,
+                            const struct http_settings *settings,
+                            struct sink_values *values, bool is_test,
+                            char *error)
+{
+    /* InfluxDB would store the test message. */
+    bool is_empty =
+        !settings->has_body ||
+        (is_test && settings->body.escaping == SINK_ESCAPE_INFLUXDB);
+    request->count = 1;
+    if (is_empty) {
+        return 0;
+    }
+    if (settings->raw) {
+        request->body = values->message->payload;
+        return 0;
+    }
+    int status =
+        write_message(&request->content, settings, values, is_test, error);
+    request->body = buf_bytes(&request->content);
+    return status;
+}
+
+int http_request_init(struct http_request *request,
+                      const struct http_settings *settings,
+                      struct sink_values *values, bool is_test, char *error)
+{
+    assert(request->headers == NULL && request->url.len == 0);
+    if (settings->batch_format == HTTP_BATCH_NONE) {
+        request->only = values->message;
+    }
+    if (set_target(request, settings, values, is_test, error) != 0) {
+        return -1;
+    }
+    if (request->only != NULL) {
+        return set_only_message(request, settings, values, is_test, error);
+    }
+    buf_add_str(&request->content,
+                settings->batch_format == HTTP_BATCH_ARRAY ? "[" : "");
+    if (is_test) {
+        request->count = 1;
+        return 0;
+    }
+    return http_request_add(request, settings, values, error) == HTTP_ADDED
+               ? 0
+               : -1;
+}
+
+void http_request_finish(struct http_request *request,
+                         const struct http_settings *settings, uint64_t now_s)
+{
+    struct buf line = {0};
+    if (settings->batch_format != HTTP_BATCH_NONE) {
+        buf_add_str(&request->content,
+                    settings->batch_format == HTTP_BATCH_ARRAY ? "]" : "");
+        request->body = buf_bytes(&request->content);
+    }
+    /* Otherwise libcurl waits for "100 Continue" before a large body. */
+    buf_add_str(&line, "Expect:");
+    add_line(request, &line);
+    if (settings->hmac_secret != NULL) {
+        add_signature(request, &line, settings->hmac_secret, now_s);
+    }
+    buf_close(&line);
+}
+
+void http_request_authorize(struct http_request *request, const char *token)
+{
+    struct buf line = {0};
+    buf_printf(&line, "Authorization: Bearer %s", token);
+    add_line(request, &line);
+    buf_close(&line);
 }
 
 void http_request_close(struct http_request *request)
 {
     buf_close(&request->url);
-    buf_close(&request->envelope);
+    buf_close(&request->content);
     curl_slist_free_all(request->headers);
     *request = (struct http_request){0};
 }

@@ -8,8 +8,9 @@
 #include <stdio.h>
 #include <strings.h>
 
-#define CONCURRENCY_DEFAULT 8u
-#define HEADER_NAME_MAX     64u
+#define CONCURRENCY_DEFAULT   8u
+#define HEADER_NAME_MAX       64u
+#define REQUEST_BYTES_DEFAULT 1000000u /* nginx accepts 1 MiB by default */
 
 /* Returns the authority (credentials, host and port) of an HTTP(S) URL, or an
  * empty view. */
@@ -25,7 +26,9 @@ static bool is_valid_url(const char *template)
 {
     const struct sink_message sample = {.id = "1", .topic = bytes_str("t")};
     struct buf text = {0};
-    (void)sink_template_expand(&text, template, &sample, SINK_ENCODE_URL, "x");
+    struct sink_values values = {.message = &sample};
+    (void)sink_template_expand(&text, template, &values, SINK_ENCODE_URL, "x");
+    sink_values_close(&values);
     buf_add_u8(&text, 0);
     CURLU *url = curl_url();
     bool valid = url != NULL && curl_url_set(url, CURLUPART_URL,
@@ -111,18 +114,128 @@ static int check_lists(const struct http_settings *settings, char *error)
     return 0;
 }
 
+/* A request has one Authorization header, so it must have one source. */
+static int check_authorization(const struct http_settings *settings,
+                               char *error)
+{
+    const char *token = settings->bearer_token;
+    bool has_oauth2 = settings->oauth2.token_url != NULL;
+    struct bytes authority = authority_of(settings->url);
+    bool has_other = memchr(authority.p, '@', authority.len) != NULL;
+    const char *name;
+    json_t *value;
+    json_object_foreach(settings->headers, name, value)
+    {
+        has_other |= strcasecmp(name, "Authorization") == 0;
+    }
+    if ((token != NULL) + has_oauth2 + has_other > 1) {
+        return sink_error(error, "give only one of oauth2, bearer_token, and "
+                                 "an Authorization header or credentials in "
+                                 "url");
+    }
+    if (token != NULL && !oauth2_token_is_valid(bytes_str(token))) {
+        return sink_error(error, "bearer_token must be visible ASCII without "
+                                 "spaces, and without the word Bearer");
+    }
+    if (has_oauth2 && http_settings_rejects(settings, 401)) {
+        return sink_error(error, "with oauth2, status 401 renews the token; "
+                                 "remove it from reject_statuses");
+    }
+    return 0;
+}
+
+/* `format` is NULL if it is not set. */
+static int read_body(struct http_settings *out, const char *format, char *error)
+{
+    bool has_template = out->body.template != NULL;
+    out->raw = format != NULL && strcmp(format, "raw") == 0;
+    out->has_body = strcmp(out->method, "GET") != 0;
+    if (format != NULL && has_template) {
+        return sink_error(error, "give either format or body, not both");
+    }
+    if (!out->has_body && (format != NULL || has_template ||
+                           out->batch_format != HTTP_BATCH_NONE)) {
+        return sink_error(error, "method GET sends no body; remove format, "
+                                 "body and batch_format");
+    }
+    if (sink_body_check(&out->body, error) != 0) {
+        return -1;
+    }
+    out->content_type = out->raw ? NULL : sink_body_content_type(&out->body);
+    return 0;
+}
+
+static bool has_placeholders(const struct http_settings *settings)
+{
+    bool found = sink_template_has_placeholder(settings->url);
+    const char *name;
+    json_t *value;
+    json_object_foreach(settings->headers, name, value)
+    {
+        found |= sink_template_has_placeholder(json_string_value(value));
+    }
+    return found;
+}
+
+static int read_batching(struct http_settings *out, char *error)
+{
+    if (out->batch_format == HTTP_BATCH_NONE) {
+        bool limited =
+            out->request_messages_max != 0 || out->request_bytes_max != 0;
+        out->request_messages_max = 1;
+        return limited
+                   ? sink_error(error, "max_request_messages and "
+                                       "max_request_bytes require batch_format")
+                   : 0;
+    }
+    if (out->batch_format == HTTP_BATCH_ARRAY) {
+        if (out->body.template != NULL && !out->body.is_one_json_value) {
+            return sink_error(error, "batch_format array requires a body that "
+                                     "is one JSON value; use lines");
+        }
+        out->content_type = "application/json";
+    } else if (out->raw) {
+        out->content_type = "text/plain";
+    } else if (out->body.escaping == SINK_ESCAPE_JSON) {
+        out->content_type = "application/x-ndjson";
+    } else if (out->body.escaping == SINK_ESCAPE_NONE) {
+        out->body.escaping = SINK_ESCAPE_LINE;
+    }
+    if (out->request_messages_max == 0) {
+        out->request_messages_max = SINK_BATCH_MAX;
+    }
+    if (out->request_bytes_max == 0) {
+        out->request_bytes_max = REQUEST_BYTES_DEFAULT;
+    }
+    out->target_varies = has_placeholders(out);
+    return 0;
+}
+
 int http_settings_read(struct http_settings *out, const json_t *settings,
                        char *error)
 {
-    *out = (struct http_settings){.concurrency = CONCURRENCY_DEFAULT};
+    *out = (struct http_settings){.method = "POST",
+                                  .concurrency = CONCURRENCY_DEFAULT};
     struct endpoint_options *endpoint = &out->endpoint;
-    const char *format = "json";
+    const char *format = NULL;
+    const char *batch_format = NULL;
+    json_t *oauth2 = NULL;
     unsigned timeout_s = SINK_TIMEOUT_DEFAULT_S;
     const struct sink_field fields[] = {
         {"url", .text = &out->url, .required = true, .secret = true},
         {"format", .text = &format, .choices = "json, raw"},
+        {"method", .text = &out->method,
+         .choices = "POST, PUT, PATCH, DELETE, GET"},
+        SINK_BODY_FIELDS(&out->body),
+        {"batch_format", .text = &batch_format, .choices = "array, lines"},
+        {"max_request_messages", .number = &out->request_messages_max, .min = 1,
+         .max = SINK_BATCH_MAX},
+        {"max_request_bytes", .number = &out->request_bytes_max, .min = 100,
+         .max = SINK_BODY_MAX},
         {"headers", .object = &out->headers},
         {"hmac_secret", .text = &out->hmac_secret, .secret = true},
+        {"bearer_token", .text = &out->bearer_token, .secret = true},
+        {"oauth2", .object = &oauth2},
         {"reject_statuses", .array = &out->reject_statuses},
         {"concurrency", .number = &out->concurrency, .min = 1,
          .max = HTTP_CONCURRENCY_MAX},
@@ -136,7 +249,9 @@ int http_settings_read(struct http_settings *out, const json_t *settings,
     if (sink_fields_read(fields, sizeof fields / sizeof fields[0], settings,
                          error) != 0 ||
         check_url("url", out->url, error) != 0 ||
-        check_lists(out, error) != 0) {
+        check_lists(out, error) != 0 ||
+        oauth2_settings_read(&out->oauth2, oauth2, error) != 0 ||
+        check_authorization(out, error) != 0) {
         return -1;
     }
     if (endpoint->proxy != NULL &&
@@ -150,9 +265,13 @@ int http_settings_read(struct http_settings *out, const json_t *settings,
         strncmp(out->url, "https:", 6) != 0) {
         return sink_error(error, "cafile and certfile require an https:// url");
     }
-    out->raw = strcmp(format, "raw") == 0;
     endpoint->timeout_ms = timeout_s * 1000;
-    return 0;
+    if (batch_format != NULL) {
+        out->batch_format = strcmp(batch_format, "array") == 0
+                                ? HTTP_BATCH_ARRAY
+                                : HTTP_BATCH_LINES;
+    }
+    return read_body(out, format, error) != 0 ? -1 : read_batching(out, error);
 }
 
 bool http_settings_rejects(const struct http_settings *settings, long status)
@@ -206,6 +325,8 @@ json_t *http_settings_redact(const json_t *settings)
         (void)json_string_set(value, SINK_REDACTED);
     }
     sink_field_redact(copy, "hmac_secret");
+    sink_field_redact(copy, "bearer_token");
+    sink_field_redact(json_object_get(copy, "oauth2"), "client_secret");
     redact_url(copy, "url");
     redact_url(copy, "proxy");
     return copy;

@@ -3,17 +3,29 @@
 #define PLUGINS_SINKS_HTTP_SETTINGS_H
 
 #include "plugins/kit/endpoint.h"
-#include "plugins/sinks/sink.h"
+#include "plugins/sinks/common/body.h"
+#include "plugins/sinks/http/oauth2_protocol.h"
 
 #define HTTP_CONCURRENCY_MAX 64u
+
+enum http_batch_format { HTTP_BATCH_NONE, HTTP_BATCH_ARRAY, HTTP_BATCH_LINES };
 
 /* Borrows from the JSON object that it was read from. */
 struct http_settings {
     const char *url; /* a template */
+    const char *method;
+    bool has_body; /* the method has one */
     bool raw;
-    json_t *headers;         /* names and templates; may be NULL */
-    json_t *reject_statuses; /* NULL: the default */
-    const char *hmac_secret; /* may be NULL */
+    struct sink_body body;
+    const char *content_type; /* NULL: that of the message */
+    enum http_batch_format batch_format;
+    unsigned request_messages_max, request_bytes_max;
+    bool target_varies;       /* the URL or a header has a placeholder */
+    json_t *headers;          /* names and templates; may be NULL */
+    json_t *reject_statuses;  /* NULL: the default */
+    const char *hmac_secret;  /* may be NULL */
+    const char *bearer_token; /* may be NULL */
+    struct oauth2_settings oauth2;
     unsigned concurrency;
     struct endpoint_options endpoint;
 };
@@ -25,8 +37,8 @@ int http_settings_read(struct http_settings *out, const json_t *settings,
 /* Does this response status reject a message for good? */
 bool http_settings_rejects(const struct http_settings *settings, long status);
 
-/* Hides header values, the HMAC secret, and the credentials and query of URLs.
- */
+/* Hides header values, the HMAC secret, the bearer token, the OAuth 2 client
+ * secret, and the credentials and query of URLs. */
 json_t *http_settings_redact(const json_t *settings);
 
 #endif

@@ -92,43 +92,6 @@ static enum sink_chunk_status check_wait(const struct kafka_sink *sink,
     return SINK_CHUNK_WRITTEN;
 }
 
-/* Returns the number of messages that it has handled. It stops at the first one
- * that must be retried, so that no later one overtakes it. */
-static size_t send_messages(struct kafka_sink *sink,
-                            const struct sink_chunk *chunk)
-{
-    char error[SINK_ERROR_SIZE];
-    for (size_t i = 0; i < chunk->count; i++) {
-        size_t index = chunk->indexes[i];
-        kafka_producer_send(&sink->producer, &sink->settings,
-                            &chunk->batch->messages[index], &sink->reports[i]);
-        if (sink->reports[i] == RD_KAFKA_RESP_ERR__BAD_MSG) {
-            sink_result_reject(chunk->result, index,
-                               "a value for a placeholder in topic is missing "
-                               "or invalid: " KAFKA_TOPIC_RULE);
-        } else if (sink->reports[i] == RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE) {
-            (void)sink_error(error, "the record exceeds max_message_bytes (%u)",
-                             sink->settings.max_message_bytes);
-            sink_result_reject(chunk->result, index, error);
-        } else if (sink->reports[i] != RD_KAFKA_RESP_ERR__IN_PROGRESS) {
-            return i + 1;
-        }
-    }
-    return chunk->count;
-}
-
-static void report_failure(const struct kafka_sink *sink,
-                           const struct sink_message *message,
-                           rd_kafka_resp_err_t code, char *error)
-{
-    struct buf topic = {0};
-    (void)sink_template_expand(&topic, sink->settings.topic, message,
-                               SINK_ENCODE_DOTS, NULL);
-    (void)sink_error(error, "Kafka topic %.*s: %s", (int)topic.len,
-                     (const char *)topic.data, rd_kafka_err2str(code));
-    buf_close(&topic);
-}
-
 /* Such a message failed because of another one, or because the wait ended. */
 static bool is_abandoned(rd_kafka_resp_err_t code)
 {
@@ -136,6 +99,100 @@ static bool is_abandoned(rd_kafka_resp_err_t code)
            code == RD_KAFKA_RESP_ERR__PURGE_QUEUE ||
            code == RD_KAFKA_RESP_ERR__PURGE_INFLIGHT ||
            code == RD_KAFKA_RESP_ERR__FATAL;
+}
+
+/* Has the message chosen a topic that cannot be written now? */
+static bool is_caused_by_topic(const struct kafka_sink *sink,
+                               rd_kafka_resp_err_t code)
+{
+    return sink_template_has_placeholder(sink->settings.topic) &&
+           (code == RD_KAFKA_RESP_ERR__UNKNOWN_TOPIC ||
+            code == RD_KAFKA_RESP_ERR__UNKNOWN_PARTITION ||
+            code == RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART ||
+            code == RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED);
+}
+
+static void report_failure(const struct kafka_sink *sink,
+                           const struct sink_batch *batch, size_t index,
+                           rd_kafka_resp_err_t code, char *error)
+{
+    struct buf topic = {0};
+    struct sink_values values;
+    sink_values_init(&values, batch, index);
+    (void)sink_template_expand(&topic, sink->settings.topic, &values,
+                               SINK_ENCODE_DOTS, NULL);
+    sink_values_close(&values);
+    (void)sink_error(error, "Kafka topic %.*s: %s", (int)topic.len,
+                     (const char *)topic.data, rd_kafka_err2str(code));
+    buf_close(&topic);
+}
+
+static void fail_message(const struct kafka_sink *sink,
+                         const struct sink_chunk *chunk, size_t index,
+                         rd_kafka_resp_err_t code)
+{
+    char error[SINK_ERROR_SIZE];
+    report_failure(sink, chunk->batch, index, code, error);
+    sink_chunk_fail(chunk, index, error);
+}
+
+/* Returns the number of messages that it has handled. It stops at an error of
+ * the producer, so that no later message overtakes that one. */
+static size_t send_messages(struct kafka_sink *sink,
+                            const struct sink_chunk *chunk)
+{
+    char error[SINK_ERROR_SIZE];
+    for (size_t i = 0; i < chunk->count; i++) {
+        size_t index = chunk->indexes[i];
+        sink->reports[i] = RD_KAFKA_RESP_ERR__PURGE_QUEUE;
+        if (!sink_chunk_is_pending(chunk, index)) {
+            continue;
+        }
+        struct sink_values values;
+        sink_values_init(&values, chunk->batch, index);
+        kafka_producer_send(&sink->producer, &sink->settings, &values,
+                            &sink->reports[i], error);
+        sink_values_close(&values);
+        if (sink->reports[i] == RD_KAFKA_RESP_ERR__BAD_MSG) {
+            sink_result_reject(chunk->result, index, error);
+        } else if (sink->reports[i] == RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE) {
+            (void)sink_error(error, "the record exceeds max_message_bytes (%u)",
+                             sink->settings.max_message_bytes);
+            sink_result_reject(chunk->result, index, error);
+        } else if (is_caused_by_topic(sink, sink->reports[i])) {
+            fail_message(sink, chunk, index, sink->reports[i]);
+        } else if (sink->reports[i] != RD_KAFKA_RESP_ERR__IN_PROGRESS) {
+            return i + 1;
+        }
+    }
+    return chunk->count;
+}
+
+/* Sets the outcomes that concern single messages. A message that times out
+ * while others are confirmed has a partition that is unavailable. */
+static void read_outcomes(const struct kafka_sink *sink,
+                          const struct sink_chunk *chunk, size_t count,
+                          const char *timeout_error)
+{
+    bool confirmed = false;
+    for (size_t i = 0; i < count; i++) {
+        if (sink->reports[i] == RD_KAFKA_RESP_ERR_NO_ERROR) {
+            chunk->result->outcomes[chunk->indexes[i]] = SINK_DELIVERED;
+            confirmed = true;
+        }
+    }
+    for (size_t i = 0; i < count; i++) {
+        size_t index = chunk->indexes[i];
+        if (!sink_chunk_is_pending(chunk, index)) {
+            continue;
+        }
+        if (is_caused_by_topic(sink, sink->reports[i])) {
+            fail_message(sink, chunk, index, sink->reports[i]);
+        } else if (confirmed && timeout_error != NULL &&
+                   is_abandoned(sink->reports[i])) {
+            sink_chunk_fail(chunk, index, timeout_error);
+        }
+    }
 }
 
 /* `status` and `error` say how the wait ended. A broker's own error for a
@@ -146,17 +203,16 @@ read_reports(const struct kafka_sink *sink, const struct sink_chunk *chunk,
 {
     bool complete = count == chunk->count;
     bool explained = false;
+    read_outcomes(sink, chunk, count,
+                  status == SINK_CHUNK_TIMED_OUT ? error : NULL);
     for (size_t i = 0; i < count; i++) {
         size_t index = chunk->indexes[i];
         rd_kafka_resp_err_t code = sink->reports[i];
-        if (code == RD_KAFKA_RESP_ERR_NO_ERROR) {
-            chunk->result->outcomes[index] = SINK_DELIVERED;
-        } else if (chunk->result->outcomes[index] == SINK_RETRY) {
+        if (sink_chunk_is_pending(chunk, index)) {
             complete = false;
             if (!explained && (!is_abandoned(code) || error[0] == '\0')) {
                 explained = !is_abandoned(code);
-                report_failure(sink, &chunk->batch->messages[index], code,
-                               error);
+                report_failure(sink, chunk->batch, index, code, error);
                 status = is_caused_by_message(sink, code) ? SINK_CHUNK_REFUSED
                                                           : SINK_CHUNK_FAILED;
             }

@@ -8,6 +8,8 @@
 #include <stdio.h>
 
 #define HEADER_PREFIX "avocet-"
+/* Older versions repeat the client's nonce in SCRAM, against RFC 5802. */
+#define SCRAM_VERSION_MIN 0x02060100 /* 2.6.1 */
 
 static void on_report(rd_kafka_t *handle, const rd_kafka_message_t *message,
                       void *opaque)
@@ -27,7 +29,13 @@ static void on_error(rd_kafka_t *handle, int code, const char *reason,
     bool all_down = code == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN;
     producer->all_brokers_down |= all_down;
     /* That event only follows others, which have the cause. */
-    if (!all_down || producer->last_error[0] == '\0') {
+    if (code == RD_KAFKA_RESP_ERR__AUTHENTICATION && producer->has_bad_nonce) {
+        (void)sink_error(producer->last_error,
+                         "SCRAM with Kafka 4 needs librdkafka 2.6.1 or later, "
+                         "and this node has %s; upgrade it, or use PLAIN with "
+                         "TLS: %s",
+                         rd_kafka_version_str(), reason);
+    } else if (!all_down || producer->last_error[0] == '\0') {
         (void)sink_error(producer->last_error, "%s", reason);
     }
 }
@@ -45,11 +53,8 @@ static int configure(rd_kafka_conf_t *conf,
                      char *error)
 {
     char max_bytes[16];
-    char half_timeout_ms[16];
     (void)snprintf(max_bytes, sizeof max_bytes, "%u",
                    settings->max_message_bytes);
-    (void)snprintf(half_timeout_ms, sizeof half_timeout_ms, "%u",
-                   settings->timeout_ms / 2);
     const char *const properties[][2] = {
         {"bootstrap.servers", settings->bootstrap_servers},
         {"client.id", "avocet"},
@@ -57,8 +62,9 @@ static int configure(rd_kafka_conf_t *conf,
         {"enable.idempotence", "true"},
         {"enable.gapless.guarantee", ordered ? "true" : "false"},
         {"message.timeout.ms", "0"},
-        /* Report an unknown topic before the sink's time-out. */
-        {"topic.metadata.propagation.max.ms", half_timeout_ms},
+        /* Report an unknown topic at once. The sink retries its messages, and
+         * the rest of the batch does not wait. */
+        {"topic.metadata.propagation.max.ms", "0"},
         {"partitioner", "murmur2_random"}, /* as in the Java client */
         {"compression.codec", settings->compression},
         {"message.max.bytes", max_bytes},
@@ -89,7 +95,12 @@ int kafka_producer_start(struct kafka_producer *producer,
                          char *error)
 {
     assert(producer->handle == NULL);
-    *producer = (struct kafka_producer){.ordered = ordered};
+    const char *mechanism = settings->sasl_mechanism;
+    *producer = (struct kafka_producer){
+        .ordered = ordered,
+        .has_bad_nonce = mechanism != NULL &&
+                         strstr(mechanism, "SCRAM") != NULL &&
+                         rd_kafka_version() < SCRAM_VERSION_MIN};
     rd_kafka_conf_t *conf = rd_kafka_conf_new();
     rd_kafka_conf_set_opaque(conf, producer);
     rd_kafka_conf_set_dr_msg_cb(conf, on_report);
@@ -123,7 +134,8 @@ static void add_header(rd_kafka_headers_t *headers, struct bytes name,
                               non_null(value), (ssize_t)value.len);
 }
 
-static rd_kafka_headers_t *headers_of(const struct sink_message *message)
+static rd_kafka_headers_t *headers_of(const struct sink_message *message,
+                                      struct bytes content_type)
 {
     char time[32];
     rd_kafka_headers_t *headers =
@@ -133,8 +145,8 @@ static rd_kafka_headers_t *headers_of(const struct sink_message *message)
     add_header(headers, bytes_str(HEADER_PREFIX "topic"), message->topic);
     add_header(headers, bytes_str(HEADER_PREFIX "published-at"),
                bytes_str(clock_rfc3339(message->published_ms, time)));
-    if (message->content_type.len > 0) {
-        add_header(headers, bytes_str("content-type"), message->content_type);
+    if (content_type.len > 0) {
+        add_header(headers, bytes_str("content-type"), content_type);
     }
     struct buf renamed = {0};
     for (size_t i = 0; i < message->user_property_count; i++) {
@@ -154,20 +166,41 @@ static rd_kafka_headers_t *headers_of(const struct sink_message *message)
 }
 
 static rd_kafka_resp_err_t produce(struct kafka_producer *producer,
-                                   const char *key_template,
-                                   const struct sink_message *message,
-                                   rd_kafka_resp_err_t *report)
+                                   const struct kafka_settings *settings,
+                                   struct sink_values *values,
+                                   rd_kafka_resp_err_t *report, char *error)
 {
+    struct bytes value = values->message->payload;
+    struct bytes content_type = values->message->content_type;
     struct buf *key = &producer->text;
     buf_clear(key);
-    bool has_key = sink_template_expand(key, key_template, message,
+    bool has_key = settings->key == NULL ||
+                   sink_template_expand(key, settings->key, values,
                                         SINK_ENCODE_NONE, NULL);
-    rd_kafka_headers_t *headers = headers_of(message);
+    if (settings->key == NULL) {
+        struct bytes order_key = sink_message_order_key(
+            values->message, values->publisher.client_id);
+        buf_add(key, order_key.p, order_key.len);
+    }
+    if (values->failed) {
+        (void)sink_error(error, "%s", values->error);
+        return RD_KAFKA_RESP_ERR__BAD_MSG;
+    }
+    if (settings->body.template != NULL) {
+        buf_clear(&producer->body);
+        if (sink_body_write(&producer->body, &settings->body, values, false,
+                            error) != 0) {
+            return RD_KAFKA_RESP_ERR__BAD_MSG;
+        }
+        value = buf_bytes(&producer->body);
+        content_type = bytes_str(sink_body_content_type(&settings->body));
+    }
+    rd_kafka_headers_t *headers = headers_of(values->message, content_type);
     rd_kafka_resp_err_t code = rd_kafka_producev(
         producer->handle, RD_KAFKA_V_RKT(producer->topic),
         RD_KAFKA_V_KEY(has_key ? non_null(buf_bytes(key)) : NULL,
                        has_key ? key->len : 0),
-        RD_KAFKA_V_VALUE(non_null(message->payload), message->payload.len),
+        RD_KAFKA_V_VALUE(non_null(value), value.len),
         RD_KAFKA_V_HEADERS(headers), RD_KAFKA_V_MSGFLAGS(RD_KAFKA_MSG_F_COPY),
         RD_KAFKA_V_OPAQUE(report), RD_KAFKA_V_END);
     if (code != RD_KAFKA_RESP_ERR_NO_ERROR) {
@@ -209,16 +242,22 @@ static rd_kafka_resp_err_t select_topic(struct kafka_producer *producer)
 
 void kafka_producer_send(struct kafka_producer *producer,
                          const struct kafka_settings *settings,
-                         const struct sink_message *message,
-                         rd_kafka_resp_err_t *report)
+                         struct sink_values *values,
+                         rd_kafka_resp_err_t *report, char *error)
 {
     buf_clear(&producer->text);
-    *report = sink_template_expand(&producer->text, settings->topic, message,
+    *report = sink_template_expand(&producer->text, settings->topic, values,
                                    SINK_ENCODE_DOTS, NULL)
                   ? select_topic(producer)
                   : RD_KAFKA_RESP_ERR__BAD_MSG;
     if (*report == RD_KAFKA_RESP_ERR_NO_ERROR) {
-        *report = produce(producer, settings->key, message, report);
+        *report = produce(producer, settings, values, report, error);
+    } else if (*report == RD_KAFKA_RESP_ERR__BAD_MSG) {
+        (void)sink_error(error, "%s",
+                         values->failed
+                             ? values->error
+                             : "a value for a placeholder in topic is missing "
+                               "or invalid: " KAFKA_TOPIC_RULE);
     }
 }
 
@@ -233,6 +272,7 @@ void kafka_producer_stop(struct kafka_producer *producer)
     release_topic(producer);
     rd_kafka_destroy(producer->handle);
     buf_close(&producer->text);
+    buf_close(&producer->body);
     json_decref(producer->topics);
     producer->handle = NULL;
 }

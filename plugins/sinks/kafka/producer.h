@@ -12,8 +12,10 @@
 struct kafka_producer {
     rd_kafka_t *handle; /* NULL: stopped */
     bool ordered;
-    json_t *topics;          /* the names that it has produced to, as keys */
+    bool has_bad_nonce; /* it uses SCRAM, and librdkafka is older than 2.6.1 */
+    json_t *topics;     /* the names that it has produced to, as keys */
     rd_kafka_topic_t *topic; /* of the last message, or NULL */
+    struct buf body;         /* of the last message, if the sink has one */
     struct buf text;         /* an expanded template */
     size_t in_flight;        /* messages without a delivery report */
     bool has_delivered;
@@ -31,11 +33,12 @@ int kafka_producer_start(struct kafka_producer *producer,
 /* Queues a copy of the message. `*report` receives the outcome, at once or
  * while the producer is polled, and must stay valid until then or until the
  * producer is stopped. It is RD_KAFKA_RESP_ERR__IN_PROGRESS meanwhile, and
- * RD_KAFKA_RESP_ERR__BAD_MSG if the message gives no valid topic name. */
+ * RD_KAFKA_RESP_ERR__BAD_MSG if the templates give no valid record. Only that
+ * report comes with an error. */
 void kafka_producer_send(struct kafka_producer *producer,
                          const struct kafka_settings *settings,
-                         const struct sink_message *message,
-                         rd_kafka_resp_err_t *report);
+                         struct sink_values *values,
+                         rd_kafka_resp_err_t *report, char *error);
 
 /* Discards the messages in flight. Accepts a stopped producer. */
 void kafka_producer_stop(struct kafka_producer *producer);

@@ -53,7 +53,9 @@ static int check_topic(const char *template, char *error)
     const struct sink_message sample = {
         .id = "1", .topic = bytes_str("t"), .payload = bytes_str("p")};
     struct buf name = {0};
-    (void)sink_template_expand(&name, template, &sample, SINK_ENCODE_DOTS, "x");
+    struct sink_values values = {.message = &sample};
+    (void)sink_template_expand(&name, template, &values, SINK_ENCODE_DOTS, "x");
+    sink_values_close(&values);
     bool valid = kafka_topic_is_valid(buf_bytes(&name));
     buf_close(&name);
     return valid ? 0
@@ -82,14 +84,15 @@ static int check_security(const struct kafka_settings *settings, char *error)
 int kafka_settings_read(struct kafka_settings *out, const json_t *settings,
                         char *error)
 {
-    *out = (struct kafka_settings){
-        .key = "${topic}", .compression = "none", .max_message_bytes = 1000000};
+    *out = (struct kafka_settings){.compression = "none",
+                                   .max_message_bytes = 1000000};
     unsigned timeout_s = SINK_TIMEOUT_DEFAULT_S;
     const struct sink_field fields[] = {
         {"bootstrap_servers", .text = &out->bootstrap_servers,
          .required = true},
         {"topic", .text = &out->topic, .required = true},
         {"key", .text = &out->key},
+        SINK_BODY_FIELDS(&out->body),
         {"compression", .text = &out->compression,
          .choices = "none, gzip, snappy, lz4, zstd"},
         {"max_message_bytes", .number = &out->max_message_bytes, .min = 1000,
@@ -108,7 +111,9 @@ int kafka_settings_read(struct kafka_settings *out, const json_t *settings,
     if (sink_fields_read(fields, sizeof fields / sizeof fields[0], settings,
                          error) != 0 ||
         check_topic(out->topic, error) != 0 ||
-        sink_template_check(out->key, "key", error) != 0) {
+        (out->key != NULL &&
+         sink_template_check(out->key, "key", error) != 0) ||
+        sink_body_check(&out->body, error) != 0) {
         return -1;
     }
     if (!is_server_list(out->bootstrap_servers)) {

@@ -2,7 +2,7 @@
 #ifndef PLUGINS_SINKS_KAFKA_SETTINGS_H
 #define PLUGINS_SINKS_KAFKA_SETTINGS_H
 
-#include "plugins/sinks/sink.h"
+#include "plugins/sinks/common/body.h"
 
 #define KAFKA_TOPIC_MAX 249u
 #define KAFKA_TOPIC_RULE                                                       \
@@ -11,7 +11,8 @@
 /* Borrows from the JSON object that it was read from. Absent texts are NULL. */
 struct kafka_settings {
     const char *bootstrap_servers;
-    const char *topic, *key; /* templates */
+    const char *topic, *key; /* templates; no key: the order key */
+    struct sink_body body;
     const char *compression;
     unsigned max_message_bytes;
     unsigned timeout_ms;

@@ -316,3 +316,47 @@ Test(message, a_receiver_may_have_its_own_name_of_the_topic)
     }
     message_unref(m);
 }
+
+static void expect_names(struct bytes publisher, const char *client_id,
+                         const char *username)
+{
+    struct bytes found_id;
+    struct bytes found_name;
+    message_publisher_decode(publisher, &found_id, &found_name);
+    cr_assert(bytes_equal(found_id, bytes_str(client_id)));
+    cr_assert(bytes_equal(found_name, bytes_str(username)));
+}
+
+Test(message, the_publisher_is_kept_and_encoded)
+{
+    uint8_t names[MESSAGE_PUBLISHER_MAX];
+    struct message *m = message_create(&(struct message_parts){
+        .topic = bytes_str("t"),
+        .payload = bytes_str("payload"),
+        .publisher = message_publisher_encode(names, bytes_str("till"),
+                                              bytes_str("shop"))});
+    struct buf flat = {0};
+    message_encode(&flat, m);
+    struct message_parts parts;
+    struct reader r = reader_of(buf_bytes(&flat));
+    cr_assert_eq(message_decode(&parts, &r), 0);
+    cr_assert(reader_done(&r));
+    cr_assert(bytes_equal(parts.payload, bytes_str("payload")));
+    expect_names(parts.publisher, "till", "shop");
+
+    r = reader_of(bytes_of(flat.data, flat.len - 1));
+    cr_assert_eq(message_decode(&parts, &r), ERR_CORRUPT);
+    buf_close(&flat);
+    message_unref(m);
+}
+
+Test(message, a_publisher_name_that_is_too_long_is_left_out)
+{
+    static const uint8_t name[MESSAGE_NAME_MAX + 1] = {'x'};
+    const struct bytes too_long = bytes_of(name, sizeof name);
+    uint8_t names[MESSAGE_PUBLISHER_MAX];
+    expect_names(message_publisher_encode(names, too_long, bytes_str("shop")),
+                 "", "shop");
+    expect_names(message_publisher_encode(names, bytes_str("till"), too_long),
+                 "till", "");
+}

@@ -214,3 +214,31 @@ Test(schedule, its_properties_are_taken_out_of_a_list)
     buf_close(&list);
     buf_close(&want);
 }
+
+#define NOW_MS UINT64_C(1800000000000)
+
+static bool is_refused(const char *topic, const char *payload)
+{
+    struct topic_publish p;
+    cr_assert_eq(parse(&p, topic), 0, "%s", topic);
+    return schedule_check_time(&p, bytes_str(payload), NOW_MS) != NULL;
+}
+
+Test(schedule, a_time_more_than_a_year_ago_is_refused)
+{
+    cr_assert(is_refused("$delayed/63072000/t", "two years, read as 1972"));
+    cr_assert(is_refused("$delayed/1700000000/t", "three years ago"));
+    cr_assert_not(is_refused("$delayed/1790000000/t", "four months ago"));
+    cr_assert_not(is_refused("$delayed/1900000000/t", "in three years"));
+    cr_assert_not(is_refused("$delayed/60/t", "a delay"));
+    cr_assert_not(
+        schedule_is_too_old(NOW_MS - SCHEDULE_PAST_MS, false, NOW_MS));
+    cr_assert(
+        schedule_is_too_old(NOW_MS - SCHEDULE_PAST_MS - 1, false, NOW_MS));
+}
+
+Test(schedule, a_repeating_schedule_may_begin_long_ago)
+{
+    cr_assert_not(schedule_is_too_old(UINT64_C(1700000000000), true, NOW_MS));
+    cr_assert(schedule_is_too_old(UINT64_C(63072000000), true, NOW_MS));
+}

@@ -147,3 +147,58 @@ Test(share, equal_policies_have_equal_texts)
         buf_close(&out);
     }
 }
+
+Test(share, job_control_keywords_need_level_3)
+{
+    static const char *const words[] = {
+        "prefetch=0",      "paused=false",         "rate_messages=0",
+        "rate_period_s=1", "max_inflight=0",       "priority=0",
+        "on_max_age=drop", "job_properties=false",
+    };
+    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+        struct share_policy p = share_policy_default();
+        cr_assert_eq(apply(&p, words[i]), 0, "%s", words[i]);
+        cr_assert_eq(p.level, SHARE_JOB_CONTROL_LEVEL, "%s", words[i]);
+    }
+}
+
+Test(share, job_control_keywords_accept_their_highest_values)
+{
+    struct share_policy p = share_policy_default();
+    cr_assert_eq(p.rate_period_s, 1);
+    cr_assert_eq(apply(&p, "prefetch=1024 paused=true priority=2 "
+                           "rate_messages=1000000000 rate_period_s=86400 "
+                           "max_inflight=4294967295 job_properties=true "
+                           "on_max_age=dead_letter"),
+                 0);
+    cr_assert_eq(p.prefetch, SHARE_PREFETCH_MAX);
+    cr_assert_eq(p.priority, SHARE_PRIORITY_MAX);
+    cr_assert_eq(p.rate_messages, SHARE_RATE_MESSAGES_MAX);
+    cr_assert_eq(p.rate_period_s, SHARE_RATE_PERIOD_MAX_S);
+    cr_assert_eq(p.max_inflight, UINT32_MAX);
+    cr_assert_eq(p.on_max_age, SHARE_ON_MAX_AGE_DEAD_LETTER);
+    cr_assert(p.paused && p.job_properties);
+}
+
+Test(share, an_error_states_the_allowed_values)
+{
+    static const struct {
+        const char *word, *hint;
+    } rows[] = {
+        {"prefetch=1025", "from 0 to 1024"},
+        {"priority=3", "from 0 to 2"},
+        {"priority=-1", "from 0 to 2"},
+        {"rate_messages=1000000001", "from 0 to 1000000000"},
+        {"rate_period_s=0", "from 1 to 86400"},
+        {"rate_period_s=86401", "from 1 to 86400"},
+        {"max_inflight=4294967296", "from 0 to 4294967295"},
+        {"on_max_age=keep", "use drop or dead_letter"},
+        {"paused=1", "use true or false"},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct share_policy p = share_policy_default();
+        cr_assert_eq(apply(&p, rows[i].word), ERR_INVALID, "%s", rows[i].word);
+        cr_assert_not_null(strstr(error, rows[i].word), "%s", error);
+        cr_assert_not_null(strstr(error, rows[i].hint), "%s", error);
+    }
+}

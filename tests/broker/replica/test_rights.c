@@ -5,7 +5,9 @@
 #include "base/hash.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "broker/mqtt/property.h"
 #include "broker/replica/internal.h"
+#include "plugins/api/avocet_plugin.h"
 #include "tests/support/port.h"
 
 #include <criterion/criterion.h>
@@ -394,6 +396,30 @@ Test(replica_rights, the_access_that_is_set_last_decides)
     (void)publish_later(1, "t/z/x", 1);
     (void)agree();
     cr_assert_eq(counter_sum(COUNTER_DELIVERY_DROPPED_DENIED), 1);
+}
+
+static bool plugin_publishes(const char *topic, const char *property)
+{
+    struct buf list = {0};
+    property_put_pair(&list, bytes_str(property), bytes_str("1"));
+    const struct avocet_message m = {
+        .struct_size = sizeof m,
+        .topic = {topic, strlen(topic)},
+        .properties = {(const char *)list.data, list.len}};
+    bool queued = replica_publish(nodes[1].replica, &m);
+    buf_close(&list);
+    return queued;
+}
+
+Test(replica_rights, a_plugin_may_pass_a_key_on_but_cannot_make_a_step)
+{
+    await_serving();
+    cr_assert(plugin_publishes("t", "dedup-id"));
+    cr_assert_not(plugin_publishes("t", "job-ack"));
+    cr_assert_not(plugin_publishes("t", "delayed-cancel"));
+    cr_assert_not(plugin_publishes("$dedup/k/t", "other"));
+    (void)publish_later(1, "t/a", 1); /* commits behind the first one */
+    cr_assert(agree().kept);
 }
 
 static struct command open_of(const char *client, const char *will)

@@ -1,6 +1,8 @@
 /* Acknowledgements that wait for the commit of the next publish. */
 #include "harness.h"
 
+#include "broker/session/flow/returns.h"
+
 #define GROUP 7u
 
 static void set_up(void)
@@ -102,6 +104,28 @@ Test(deferred_acks, a_backlog_is_not_slowed)
     }
     send_ack(c, PACKET_PUBACK, first, 0);
     cr_assert_eq(count_proposed(COMMAND_ACK), 1);
+}
+
+Test(deferred_acks, the_fifth_batch_waits_for_a_commit)
+{
+    struct client *c = connected_durable(MQTT_5_0, "s");
+    uint16_t ids[RETURNS_BATCHES_MAX + 1];
+    for (unsigned i = 0; i <= RETURNS_BATCHES_MAX; i++) {
+        ids[i] = deliver(c, 0, i + 1, 2);
+    }
+    rig.manual = true;
+    struct inbox_item *batches[RETURNS_BATCHES_MAX + 1];
+    for (unsigned i = 0; i <= RETURNS_BATCHES_MAX; i++) {
+        send_ack(c, PACKET_PUBREC, ids[i], 0);
+        batches[i] = (void *)rig_take_type(EXCHANGE_BATCH);
+        cr_assert_eq(batches[i] != NULL, i < RETURNS_BATCHES_MAX);
+    }
+    rig.manual = false;
+    for (unsigned i = 0; i < RETURNS_BATCHES_MAX; i++) {
+        session_host_receive(&rig.host, batches[i]);
+        rig_turn();
+        cr_assert_eq(count_proposed(COMMAND_ACK), 1);
+    }
 }
 
 Test(deferred_acks, pubrec_and_rejections_do_not_wait)

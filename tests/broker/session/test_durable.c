@@ -1,5 +1,8 @@
 #include "harness.h"
 
+#include "broker/session/core/host_state.h"
+#include "broker/session/flow/returns.h"
+
 TestSuite(durable, .init = rig_setup, .fini = rig_teardown);
 
 static void deliver(struct client *c, uint64_t seq, const char *payload,
@@ -56,24 +59,28 @@ Test(durable, the_packet_id_follows_from_the_sequence_number)
 
 Test(durable, acknowledgements_become_ranges_of_one_command)
 {
+    const uint16_t n = RETURNS_BATCHES_MAX;
+    rig.host.limits.inflight_max = n + 3;
     struct client *s = connected_durable(MQTT_5_0, "s");
     uint64_t session = rig.next_session;
-    for (uint64_t seq = 0; seq < 4; seq++) {
+    for (uint64_t seq = 0; seq < n + 3u; seq++) {
         deliver(s, seq, "x", 1, false);
         expect_publish(s, "t", "x", 1);
     }
     rig.manual = true;
-    send_ack(s, PACKET_PUBACK, 1, 0); /* leaves at once */
-    send_ack(s, PACKET_PUBACK, 2, 0); /* gather behind it */
-    send_ack(s, PACKET_PUBACK, 3, 0);
-    send_ack(s, PACKET_PUBACK, 4, REASON_UNSPECIFIED);
+    for (uint16_t id = 1; id <= n; id++) {
+        send_ack(s, PACKET_PUBACK, id, 0); /* leaves at once */
+    }
+    send_ack(s, PACKET_PUBACK, n + 1, 0); /* gather behind them */
+    send_ack(s, PACKET_PUBACK, n + 2, 0);
+    send_ack(s, PACKET_PUBACK, n + 3, REASON_UNSPECIFIED);
     rig.manual = false;
     rig_turn();
     session_host_flush(&rig.host);
     rig_turn();
-    cr_assert_eq(count_proposed(COMMAND_ACK), 2);
-    expect_range(0, COMMAND_ACK_DONE, 1, 2);
-    expect_range(1, COMMAND_ACK_REJECTED, 3, 1);
+    cr_assert_eq(count_proposed(COMMAND_ACK), n + 1u);
+    expect_range(0, COMMAND_ACK_DONE, n, 2);
+    expect_range(1, COMMAND_ACK_REJECTED, n + 2, 1);
     cr_assert_eq(ack_at(0).session, session);
 }
 
@@ -289,7 +296,7 @@ Test(durable, a_command_of_acknowledgements_is_repeated_until_it_is_applied)
     rig_turn();
     expect_range(0, COMMAND_ACK_DONE, 1, 1);
     cr_assert_not(s->closed);
-    cr_assert_not(rig.host.acks_in_flight);
+    cr_assert_eq(host_state(&rig.host)->acks_flying, 0);
 }
 
 Test(durable, releases_wait_while_too_much_is_proposed)

@@ -6,7 +6,7 @@
 #include "base/discard.h"
 #include "broker/session/flow/backpressure.h"
 #include "broker/session/flow/overflow.h"
-#include "broker/session/flow/window_size.h"
+#include "broker/session/flow/window_control.h"
 
 #define KIB ((size_t)1024)
 
@@ -256,12 +256,20 @@ Test(flow_control, the_window_follows_the_speed_of_the_client)
 {
     rig.host.limits.inflight_adaptive = true;
     struct client *s = subscriber("s", "t", 1);
-    cr_assert_eq(window_after(s, 5, WINDOW_FAST_MS + 1), 4);
+    cr_assert_eq(window_after(s, 1, 1), 4);
+    cr_assert_eq(window_after(s, 8, 50), 4);
     cr_assert_eq(window_after(s, 12, 1), WINDOW_ADAPTIVE_MAX);
-    pass_ms(WINDOW_SLOW_MS + 1);
+    pass_ms(WINDOW_ROUND_MS + 1);
     cr_assert_eq(consume(s, 1), WINDOW_ADAPTIVE_MAX);
     cr_assert_eq(info_of(s).inflight_max, 4);
     expect_nothing(s);
+}
+
+Test(flow_control, the_window_grows_for_a_distant_client)
+{
+    rig.host.limits.inflight_adaptive = true;
+    struct client *s = subscriber("s", "t", 1);
+    cr_assert_eq(window_after(s, 12, 150), WINDOW_ADAPTIVE_MAX);
 }
 
 Test(flow_control, the_window_starts_small_after_a_pause)

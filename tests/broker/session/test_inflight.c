@@ -76,3 +76,29 @@ Test(inflight, an_emptied_table_keeps_little_memory)
     }
     inflight_close(&t);
 }
+
+/* Returns the table's capacity after the first of `count` entries. */
+static uint32_t burst(struct inflight *t, uint16_t count)
+{
+    (void)inflight_add(t, 1);
+    uint32_t first_cap = t->cap;
+    for (uint16_t id = 2; id <= count; id++) {
+        (void)inflight_add(t, id);
+    }
+    for (uint16_t id = 1; id <= count; id++) {
+        inflight_remove(t, inflight_find(t, id));
+    }
+    return first_cap;
+}
+
+Test(inflight, the_next_burst_starts_with_the_size_of_the_last)
+{
+    struct inflight t = {0};
+    cr_assert_eq(burst(&t, 300), 8);
+    cr_assert_eq(burst(&t, 300), 512);
+    cr_assert_eq(burst(&t, 1), 256);
+    cr_assert_eq(burst(&t, 1), 128);
+    cr_assert_eq(burst(&t, 1), 64);
+    cr_assert_eq(t.cap, 64);
+    inflight_close(&t);
+}

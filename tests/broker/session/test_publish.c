@@ -648,3 +648,13 @@ Test(publish, a_credit_waits_for_a_receiver_that_lags)
     }
     cr_assert_eq(credited, 10 * size);
 }
+
+Test(publish, events_become_reserved_for_a_client_that_has_published_there)
+{
+    struct client *c = connected(MQTT_5_0, "c");
+    publish(c, "$events/mine", "x", 1, 1);
+    expect_ack(c, PACKET_PUBACK, 1, REASON_NO_MATCHING_SUBSCRIBERS);
+    rig.host.events_reserved = true;
+    publish(c, "$events/mine", "x", 1, 2);
+    expect_ack(c, PACKET_PUBACK, 2, REASON_TOPIC_NAME_INVALID);
+}

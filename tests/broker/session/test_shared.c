@@ -74,6 +74,7 @@ Test(shared, members_here_take_turns)
 /* What other workers and nodes add to a member's number (shared.h). */
 #define LAST   (UINT64_C(1) << 62)
 #define COMING (UINT64_C(1) << 61)
+#define DETOUR (UINT64_C(1) << 60)
 
 static void give_forward(struct message *m, uint64_t to)
 {
@@ -154,7 +155,7 @@ Test(shared, what_comes_for_a_full_member_goes_on_to_another_node)
     cr_assert_eq(rig.mesh_count, 0);
     cr_assert(session_mesh_received(&rig.host, m, 5, 1, 0));
     cr_assert_eq(rig.mesh_count, 1);
-    cr_assert_eq(rig.mesh[0].member, 4 | LAST);
+    cr_assert_eq(rig.mesh[0].member, 4 | LAST | DETOUR);
     /* What was sent on once stays, whoever is full. */
     cr_assert(session_mesh_received(&rig.host, m, 5, 1 | LAST, 0));
     cr_assert_eq(rig.mesh_count, 1);

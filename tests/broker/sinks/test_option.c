@@ -23,6 +23,36 @@ Test(option, the_key_decides_the_type)
     json_decref(found);
 }
 
+static void expect_options(const char *const *pairs, const char *expected)
+{
+    json_t *found = json_object();
+    for (; *pairs != NULL; pairs += 2) {
+        cr_assert_null(sink_option_set(found, pairs[0], pairs[1]));
+    }
+    json_t *wanted = json_loads(expected, 0, NULL);
+    cr_expect(json_equal(found, wanted), "%s", expected);
+    json_decref(wanted);
+    json_decref(found);
+}
+#define EXPECT_OPTIONS(expected, ...)                                          \
+    expect_options((const char *[]){__VA_ARGS__, NULL}, expected)
+
+Test(option, conditions_may_contain_commas)
+{
+    EXPECT_OPTIONS("{\"where\": [\"a == \\\",\\\"\", \"${a,b} > 1\"]}", "where",
+                   "a == \",\", ${a,b} > 1");
+    EXPECT_OPTIONS("{\"where\": [\"a, b\"]}", "where", "[\"a, b\"]");
+}
+
+Test(option, escaping_makes_the_body_text_in_either_order)
+{
+    const char *text = "{\"body\": \"{}\", \"escaping\": \"json\"}";
+    EXPECT_OPTIONS(text, "body", "{}", "escaping", "json");
+    EXPECT_OPTIONS(text, "escaping", "json", "body", "{}");
+    EXPECT_OPTIONS("{\"body\": {}}", "body", " {}");
+    EXPECT_OPTIONS("{\"body\": \"[]\"}", "body", "[]");
+}
+
 Test(option, a_wrong_value_sets_nothing)
 {
     json_t *o = json_pack("{s:s}", "url", "x");

@@ -54,19 +54,6 @@ static struct effect *effect_add(struct fixture *f, enum effect_kind kind)
     return e;
 }
 
-static void effect_text(char *out, struct bytes text)
-{
-    (void)snprintf(out, 64, "%.*s", (int)text.len, (const char *)text.p);
-}
-
-static void effect_message(struct effect *e, const struct message *m)
-{
-    effect_text(e->topic, message_topic(m));
-    effect_text(e->payload, message_payload(m));
-    e->expires_ms = m->expires_ms;
-    e->published_ms = m->published_ms;
-}
-
 static void on_opened(void *ctx, const struct machine_opened *o)
 {
     struct fixture_node *n = ctx;
@@ -119,6 +106,7 @@ static void on_deliver(void *ctx, const struct machine_delivery *d)
         e->ids[i] = d->subscription_ids[i];
     }
     effect_message(e, d->message);
+    effect_job(e, d->job);
 }
 
 static void on_pubrel(void *ctx, uint64_t node, uint64_t conn, uint64_t session,
@@ -144,6 +132,7 @@ static void on_group_deliver(void *ctx, const struct group_member *m,
     e->qos = m->qos;
     e->dup = dup;
     effect_message(e, msg);
+    effect_job(e, groups_entry(m->group->groups, entry));
 }
 
 static void member_effect(void *ctx, enum effect_kind kind,
@@ -164,6 +153,14 @@ static void on_offer(void *ctx, const struct group_member *m, uint64_t entry)
 static void on_revoke(void *ctx, const struct group_member *m, uint64_t id)
 {
     member_effect(ctx, EFFECT_REVOKE, m, id);
+}
+
+static void on_notice(void *ctx, const struct group_member *m,
+                      enum group_notice notice)
+{
+    const struct fixture *f = ((struct fixture_node *)ctx)->f;
+    member_effect(ctx, EFFECT_NOTICE, m, notice);
+    effect_terms(&f->effects[f->count - 1], groups_job_terms(m));
 }
 
 static bool common(const struct fixture_node *n)
@@ -243,6 +240,7 @@ static const struct machine_events fixture_events = {
     .setting = on_setting,
     .group_offer = on_offer,
     .group_revoke = on_revoke,
+    .group_notice = on_notice,
 };
 
 /* A row that an earlier checkpoint wrote. */

@@ -14,6 +14,7 @@
 #define LEVEL_2_SEED 10000u /* from this seed on; with lanes */
 #define LEVEL_3_SEED 20000u /* from this seed on; rises in the middle */
 #define KNOWN        512u   /* sessions; the oldest are over */
+#define JOBS_KNOWN   16u    /* the latest assignments and notices */
 
 struct conn {
     bool used, open, closing;
@@ -53,6 +54,8 @@ struct world {
         uint64_t group, entry, node;
     } shared[256];
     size_t shared_count;
+    struct effect jobs[JOBS_KNOWN];
+    size_t job_count;
 };
 
 static struct world *w;
@@ -159,6 +162,9 @@ static void check_effects(void)
 {
     for (size_t i = 0; i < w->f->count; i++) {
         const struct effect *e = &w->f->effects[i];
+        if (e->member != 0) {
+            w->jobs[w->job_count++ % JOBS_KNOWN] = *e;
+        }
         if (e->kind == EFFECT_OPENED) {
             check_opened(i);
         } else if (e->kind == EFFECT_DELIVER) {

@@ -332,6 +332,19 @@ Test(checkpoint, counters_tell_what_was_written)
     node_close(n);
 }
 
+Test(checkpoint, each_row_of_a_deleted_run_is_counted)
+{
+    struct node *n = node_open();
+    uint64_t rows = counter_sum(COUNTER_CHECKPOINT_ROWS);
+    publish_many(n, 1);
+    for (uint64_t key = 1; key <= 100; key++) {
+        rows_delete(machine_rows(n->machine), ROW_RECORD, key);
+    }
+    checkpoint_now(n);
+    cr_assert_geq(counter_sum(COUNTER_CHECKPOINT_ROWS), rows + 100);
+    node_close(n);
+}
+
 Test(checkpoint, the_final_one_has_everything)
 {
     struct node *n = node_open();

@@ -141,6 +141,21 @@ Test(disk_bound, dead_letters_give_way_to_backlogs_down_to_their_floor)
               before);
 }
 
+Test(disk_bound, dead_letters_give_way_to_a_burst)
+{
+    start_rejecting("declared=true");
+    reject_jobs(1, 1000);
+    set_number("queue_head_max", 1);
+    (void)fixture_setting(f, "shared_group/other/burst", "declared=true");
+    /* Half of the bound within 100 ms. */
+    for (unsigned n = 0; n < 50; n++) {
+        cr_assert_eq(publish_sized("burst", 900), REASON_SUCCESS, "at %u", n);
+        f->at.stamp_ms += 2;
+        settle();
+    }
+    cr_assert_lt(disk_percent(), 70);
+}
+
 Test(disk_bound, a_bound_that_falls_deletes_no_dead_letter)
 {
     start_rejecting("declared=true");
@@ -150,7 +165,7 @@ Test(disk_bound, a_bound_that_falls_deletes_no_dead_letter)
     cr_assert_eq(read_letters(GROUP), 200);
     reject_jobs(201, 300);
     unsigned count = read_letters(GROUP);
-    cr_assert(count > 100 && count <= 200, "new ones displace old: %u", count);
+    cr_assert(count > 185 && count <= 200, "new ones displace old: %u", count);
 }
 
 Test(disk_bound, a_group_with_few_dead_letters_keeps_them)

@@ -408,6 +408,32 @@ Test(fanout, a_publisher_does_not_wait_for_the_turns_of_many_wills)
     }
 }
 
+Test(fanout, small_messages_get_as_many_copies_as_a_broadcast)
+{
+    const unsigned crowd = 300;
+    for (unsigned i = 0; i < crowd; i++) {
+        (void)subscriber(i, "wide", false);
+    }
+    (void)subscriber(crowd, "narrow/+", false);
+    use_credit();
+    (void)publish(1, "wide", "x");
+    uint64_t small = publish(1, "narrow/all", "others must follow this").id;
+    uint64_t broadcast = 0;
+    for (unsigned i = 0; i < 10; i++) {
+        broadcast = publish(1, "wide", "x").id;
+    }
+    for (unsigned i = 0; i < crowd / 6; i++) {
+        (void)publish(2 + i % 2, i % 2 ? "narrow/odd" : "narrow/even", "x");
+        small = publish(2 + i % 2, "narrow/all", "x").id;
+    }
+    for (unsigned slices = 0; is_pending(small); slices++) {
+        cr_assert_lt(slices, 8);
+        slice(crowd);
+        fixture_reload(f, 1);
+    }
+    cr_assert(is_pending(broadcast));
+}
+
 Test(fanout, wills_that_wait_behind_their_own_session_are_bounded)
 {
     subscribe_all("wide", false);

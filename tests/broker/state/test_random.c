@@ -120,6 +120,8 @@ static void do_close(struct conn *c)
                    .discard_will = below(2) == 0,
                    .expiry_set = below(6) == 0,
                    .expiry_s = 30,
+                   .excused = w->f->at.level >= 3 && below(3) == 0,
+                   .sent_known = w->f->at.level >= 3 && below(2) == 0,
                    .unsent_from = leave_unsent(known_of(c->session))}};
     c->open = false;
     put(c->node, &cmd);
@@ -177,6 +179,25 @@ static void do_subscribe(void)
     buf_close(&names);
 }
 
+/* Few keys, so that they repeat; often a job that a client was assigned. */
+static void make_step(struct command *cmd)
+{
+    static const char *const names[6] = {"a", "b"}; /* others: none */
+    struct command_publish *p = &cmd->publish;
+    size_t recent = w->job_count < JOBS_KNOWN ? w->job_count : JOBS_KNOWN;
+    if (recent > 0 && below(2) == 0) {
+        const struct effect *job = &w->jobs[below(recent)];
+        p->step.job = job->job;
+        p->session = p->packet_id == 0 ? job->session : p->session;
+    }
+    if (p->step.job == 0 || below(2) == 0) {
+        p->step.digest = (struct pair){1 + below(60), 0};
+        p->step.cancel = bytes_str(names[below(6)]);
+        p->step.subscribed = below(2) == 0;
+    }
+    cmd->type = COMMAND_STEP;
+}
+
 static void do_publish(void)
 {
     static const char *const topics[] = {"p/a", "p/b", "p/w", "s/a", "s/b"};
@@ -184,7 +205,7 @@ static void do_publish(void)
     static const char *const names[8] = {"a", "b", "c"}; /* others: none */
     const struct conn *c = any_open();
     bool two = c != NULL && below(3) == 0;
-    const struct command cmd = {
+    struct command cmd = {
         .type = COMMAND_PUBLISH,
         .publish = {.session = c == NULL ? 0 : c->session,
                     .conn = c == NULL ? 0 : number_of(c),
@@ -205,6 +226,9 @@ static void do_publish(void)
                                                          : bytes_str("x"),
                                 .qos = two ? 2 : (uint8_t)below(3),
                                 .retain = below(4) == 0}}};
+    if (w->f->at.level >= 3 && cmd.publish.message.qos > 0 && below(3) == 0) {
+        make_step(&cmd);
+    }
     put(c == NULL ? 1 : c->node, &cmd);
 }
 
@@ -271,6 +295,38 @@ static void do_ack_group(void)
     buf_close(&list);
 }
 
+/* About a recent assignment, so it may be stale, repeated or out of order. */
+static void do_report(void)
+{
+    if (w->job_count == 0) {
+        return;
+    }
+    size_t recent = w->job_count < JOBS_KNOWN ? w->job_count : JOBS_KNOWN;
+    const struct effect *job = &w->jobs[below(recent)];
+    struct buf list = {0};
+    uint32_t count = 1 + (uint32_t)below(3);
+    for (uint32_t i = 0; i < count; i++) {
+        const struct command_report report = {
+            .kind = (enum report_kind)below(REPORT_RIGHTS + 1),
+            .session = job->session,
+            .conn = job->conn,
+            .member = below(10) == 0 ? 0 : job->member,
+            .number = job->number,
+            .job = job->job,
+            .epoch = job->epoch,
+            .serial = w->job_count + below(4),
+            .window = (uint32_t)below(4),
+            .limit = (uint32_t)below(6),
+            .allowance = (uint32_t)below(12),
+            .stalled = below(4) == 0,
+            .excused = below(2) == 0};
+        command_report_put(&list, &report);
+    }
+    put(job->node, &(struct command){.type = COMMAND_ACK,
+                                     .ack = {buf_bytes(&list), count}});
+    buf_close(&list);
+}
+
 static void do_setting(void)
 {
     static const char *const names[] = {"shared_group", "shared_group/g",
@@ -283,11 +339,14 @@ static void do_setting(void)
         "strategy=local max_messages=4 overflow=drop_oldest",
         "strategy=hash_clientid declared=true max_age_s=20",
         "strategy=least_inflight max_deliveries=2 dead_letter=p/a",
-        "max_deliveries=1 ack_timeout_s=1 dead_letter=s/a"};
+        "max_deliveries=1 ack_timeout_s=1 dead_letter=s/a",
+        "on_reject=retry retry_min_s=4 rate_messages=1 max_inflight=5",
+        "max_age_s=9 on_max_age=dead_letter paused=true"};
+    size_t count = w->f->at.level >= 3 ? 9 : 7;
     const struct command cmd = {
         .type = COMMAND_SETTING,
         .setting = {.name = bytes_str(names[below(4)]),
-                    .value = bytes_str(texts[below(7)])}};
+                    .value = bytes_str(texts[below(count)])}};
     put(1 + below(2), &cmd);
 }
 
@@ -306,6 +365,18 @@ static void do_group(void)
                                   .drain = {.group = bytes_str(names[below(3)]),
                                             .max = (uint32_t)below(3)}};
     put(1 + below(2), below(2) == 0 ? &pass : &drain);
+    if (w->f->at.level < 3) {
+        return;
+    }
+    const struct command jobs = {
+        .type = COMMAND_JOBS,
+        .jobs = {bytes_str(names[below(3)]),
+                 (enum command_jobs_action)below(COMMAND_JOBS_ACTIONS),
+                 ((w->f->at.index - below(8)) << 16) + below(4)}};
+    const struct command shelve = {
+        .type = COMMAND_SHELVE_BLOCKED,
+        .shelve_blocked.group = bytes_str(names[below(3)])};
+    put(1 + below(2), below(2) == 0 ? &jobs : &shelve);
 }
 
 static void do_kick(void)
@@ -479,6 +550,9 @@ static void step(void)
     if (w->f->at.level >= 2 && below(10) == 0) {
         do_import();
     }
+    if (w->f->at.level >= 3 && below(4) == 0) {
+        do_report();
+    }
     uint64_t what = below(100);
     if (what < 8) {
         do_open();
@@ -522,6 +596,10 @@ static void begin(uint64_t seed)
         fixture_level_2(w->f, seed % 2 == 0 ? "2" : "");
         (void)fixture_setting(w->f, "queue_memory_max",
                               seed % 3 == 0 ? "" : "4000");
+    }
+    if (seed >= LEVEL_3_SEED) {
+        (void)fixture_setting(w->f, "dedup_window", "10");
+        (void)fixture_setting(w->f, "dedup_max", seed % 2 == 0 ? "" : "12");
     }
 }
 
@@ -577,6 +655,10 @@ static void wind_down(void)
     cr_assert_eq(counts.groups, counts.bodies == 0 ? 0 : counts.groups);
     cr_assert_eq(counts.subscriptions, 0);
     cr_assert_eq(counts.routes, 0);
+    for (unsigned n = 0; fixture_backlog(f).dedup_keys > 0; n++) {
+        cr_assert_lt(n, 100, "all keys expire");
+        fixture_expire(f);
+    }
 }
 
 /* `again`: how often another machine is loaded, that goes on beside; 0: never.

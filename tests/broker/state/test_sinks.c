@@ -1,7 +1,8 @@
 /* A sink's group keeps every message until COMMAND_SINK finishes it. */
 #include "tests/broker/state/queue_world.h"
 
-#include "broker/state/model/sinks.h"
+#include "broker/state/commands/sink_hold.h"
+#include "broker/state/model/side_lanes.h"
 
 #define SINK_GROUP "$share/$sink.s/t/#"
 
@@ -184,4 +185,224 @@ Test(sinks, level_1_has_none)
     f = fixture_open();
     cr_assert_not(set_sink("s", "t/#"));
     cr_assert_null(group_of(0));
+}
+
+/* ---- SINK_HOLD */
+
+static void open_level_3(const char *head)
+{
+    fixture_level_2(f, head);
+    f->at.level = 3;
+    cr_assert(set_sink("s", "t/#"));
+}
+
+static struct machine_result hold(struct command_sink_hold lists)
+{
+    return fixture_apply(
+        f, 1, &(struct command){.type = COMMAND_SINK_HOLD, .sink_hold = lists});
+}
+
+static struct machine_result hold_retries(size_t count, uint32_t delay_ms)
+{
+    struct buf list = {0};
+    for (size_t i = 0; i < count; i++) {
+        sink_retry_encode(
+            &list, &(struct sink_retry){entry_at(0, i)->row.key, delay_ms, 7});
+    }
+    struct machine_result result =
+        hold((struct command_sink_hold){.retries = buf_bytes(&list)});
+    buf_close(&list);
+    return result;
+}
+
+/* The first `count` entries are blockers. Returns how many entries move. */
+static uint64_t hold_followers(size_t count)
+{
+    struct buf list = {0};
+    for (size_t i = 0; i < count; i++) {
+        buf_add_uvarint(&list, entry_at(0, i)->row.key);
+    }
+    uint64_t moved =
+        hold((struct command_sink_hold){.blockers = buf_bytes(&list)}).id;
+    buf_close(&list);
+    return moved;
+}
+
+static unsigned job_at(size_t index)
+{
+    char payload[64];
+    effect_text(payload, message_payload(entry_at(1, index)->body->message));
+    return (unsigned)strtoul(payload, NULL, 10);
+}
+
+Test(sinks, a_retry_waits_on_disk_and_returns_after_the_other_entries)
+{
+    open_level_3("");
+    publish_jobs(0, 1, 1);
+    uint64_t message = entry_at(0, 0)->body->row.key;
+    cr_assert_eq(hold_retries(1, 5000).id, 1);
+    fixture_reload(f, 1);
+    pass_seconds(4);
+    cr_assert_eq(group_head_count(group_of(1)), 1);
+    cr_assert_eq(group_waiting(group_of(1)), 2);
+    pass_seconds(1);
+    cr_assert_eq(entry_at(1, 1)->body->row.key, message);
+    cr_assert_eq(entry_at(1, 1)->deliveries, 7);
+    cr_assert_null(group_of(1)->sides);
+}
+
+Test(sinks, retries_get_a_lane_whatever_their_delays_are)
+{
+    open_level_3("");
+    publish_jobs(0, 99, 1);
+    for (uint32_t i = 0; i < 100; i++) {
+        cr_assert_eq(hold_retries(1, (100 - i) * 1000).id, 1);
+    }
+    cr_assert_eq(side_lane_count(group_of(0), false), SIDE_RETRY_LANES_MAX);
+    for (unsigned second = 0; second < 102; second++) {
+        pass_seconds(1);
+        for (; group_head_count(group_of(0)) > 0; settle()) {
+            (void)finish(entry_at(0, 0)->row.key, NULL);
+        }
+    }
+    cr_assert_eq(group_of(0)->counts.delivered, 100);
+}
+
+Test(sinks, a_retry_ends_at_max_age)
+{
+    open_level_3("");
+    (void)fixture_setting(f, "shared_group", "max_age_s=2");
+    publish_jobs(0, 0, 1);
+    (void)hold_retries(1, 1000);
+    f->at.stamp_ms += 3000;
+    settle();
+    (void)hold_retries(group_head_count(group_of(0)), 1000);
+    cr_assert_eq(group_waiting(group_of(0)), 0);
+    cr_assert_eq(group_of(0)->counts.dropped[GROUP_DROP_AGE], 1);
+}
+
+Test(sinks, one_command_moves_a_bounded_number_of_entries)
+{
+    open_level_3("");
+    publish_jobs(0, 2499, 1);
+    cr_assert_eq(hold_followers(1), SINK_HOLD_ENTRIES_MAX);
+    struct machine_result result = hold_retries(1001, 1000);
+    cr_assert_eq(result.id, SINK_HOLD_ENTRIES_MAX);
+    cr_assert_eq(result.reason, REASON_QUOTA_EXCEEDED);
+}
+
+Test(sinks, a_blocked_topic_waits_on_disk_and_keeps_its_order)
+{
+    open_level_3("16");
+    publish_jobs(0, 99, 1);
+    (void)publish_job(500, "t/b", 1, 0);
+    cr_assert_eq(hold_followers(1), 15);
+    fixture_reload(f, 1);
+    settle();
+    publish_jobs(100, 109, 1);
+    cr_assert_eq(group_head_count(group_of(1)), 2);
+    cr_assert_eq(job_at(1), 500);
+    (void)finish(entry_at(1, 1)->row.key, NULL);
+    for (unsigned job = 0; job < 110; job++) {
+        settle();
+        cr_assert_eq(job_at(0), job);
+        (void)finish(entry_at(1, 0)->row.key, NULL);
+    }
+    cr_assert_eq(group_waiting(group_of(0)), 0);
+}
+
+Test(sinks, the_lanes_for_blocked_topics_are_limited)
+{
+    const unsigned topics = SIDE_SINK_LANES_MAX + 1;
+    open_level_3("");
+    for (unsigned job = 0; job < 2 * topics; job++) {
+        char topic[16];
+        (void)snprintf(topic, sizeof topic, "t/%u", job % topics);
+        (void)publish_job(job, topic, 1, 0);
+    }
+    cr_assert_eq(hold_followers(topics), SIDE_SINK_LANES_MAX);
+    cr_assert(set_sink("s", NULL));
+    pass_seconds(2);
+    cr_assert_eq(read_letters(SINK_GROUP), 2 * topics);
+}
+
+Test(sinks, held_messages_do_not_keep_others_out_of_the_head)
+{
+    fixture_level_2(f, "16");
+    cr_assert(set_sink("s", "t/#"));
+    publish_jobs(0, 29, 1);
+    for (unsigned job = 0; job < 4; job++) {
+        (void)finish(entry_at(0, 12)->row.key, NULL);
+    }
+    settle();
+    cr_assert_eq(group_head_count(group_of(1)), 12);
+    sink_hold_note(groups_named(machine_groups(f->m[1]), bytes_str(SINK_GROUP)),
+                   12, group_of(1)->waiting_bytes);
+    settle();
+    cr_assert_eq(group_head_count(group_of(1)), 16);
+    cr_assert(hold_retries(1, 1000).ignored, "level 2 has no side lanes");
+}
+
+/* ---- where, and the publisher */
+
+Test(sinks, a_filtered_message_is_neither_delivered_nor_a_dead_letter)
+{
+    struct buf list = {0};
+    open_level_3("4");
+    publish_jobs(0, 1, 1);
+    buf_add_uvarint(&list, entry_at(0, 1)->row.key);
+    const struct command c = {.type = COMMAND_SINK,
+                              .sink.filtered = buf_bytes(&list)};
+    cr_assert_eq(fixture_apply(f, 1, &c).id, 1);
+    cr_assert(fixture_apply(f, 1, &c).ignored);
+    cr_assert_eq(group_waiting(group_of(0)), 1);
+    cr_assert_eq(group_of(0)->counts.filtered, 1);
+    cr_assert_eq(group_of(0)->counts.delivered, 0);
+    cr_assert_eq(read_letters(SINK_GROUP), 0);
+    buf_close(&list);
+}
+
+Test(sinks, the_publisher_survives_the_disk_and_is_accounted_for)
+{
+    uint8_t names[MESSAGE_PUBLISHER_MAX];
+    const struct command c = {
+        .type = COMMAND_PUBLISH,
+        .publish = {.expiry_s = UINT32_MAX,
+                    .message = {.topic = bytes_str("t/a"),
+                                .payload = bytes_str("0"),
+                                .publisher = message_publisher_encode(
+                                    names, bytes_str("c"), bytes_str("u")),
+                                .qos = 1}}};
+    open_level_3("4");
+    for (unsigned i = 0; i < 50; i++) {
+        cr_assert_eq(fixture_apply(f, 1, &c).reason, 0);
+    }
+    cr_assert_not_null(group_of(0)->lane);
+    fixture_reload(f, 1);
+    for (unsigned left = 50; left > 0; left--) {
+        struct bytes client_id;
+        struct bytes username;
+        settle();
+        const struct message *m = entry_at(1, 0)->body->message;
+        cr_assert_eq(group_waiting_bytes(group_of(1)), left * message_size(m));
+        message_publisher_decode(message_publisher(m), &client_id, &username);
+        cr_assert(bytes_equal_str(client_id, "c"));
+        cr_assert(bytes_equal_str(username, "u"));
+        cr_assert_eq(finish(entry_at(1, 0)->row.key, NULL).id, 1);
+    }
+}
+
+Test(sinks, a_refill_follows_when_the_held_messages_have_left)
+{
+    open_level_3("16");
+    publish_jobs(0, 15, 1);
+    (void)publish_job(500, "t/b", 1, 0);
+    struct group *g =
+        groups_named(machine_groups(f->m[1]), bytes_str(SINK_GROUP));
+    sink_hold_note(g, 16, g->waiting_bytes);
+    cr_assert_eq(hold_followers(1), 15);
+    settle(); /* the sink's thread has not heard of it yet */
+    sink_hold_note(g, 1, g->waiting_bytes);
+    settle();
+    cr_assert_eq(group_head_count(g), 2);
 }

@@ -1,17 +1,14 @@
 """Logins and rules from PostgreSQL: outages, overload, reloads and PgBouncer."""
 import os
 import pathlib
-import shutil
 import signal
 import socket
-import subprocess
 import unittest
 
 from login_case import (ACCEPTED, ACL_QUERY, BAD_PASSWORD, BUSY, LoginCase, PATIENCE_S,
                         UNAVAILABLE)
 import mqtt
-from harness import free_ports, wait_until
-from postgres import PASSWORD
+from harness import wait_until
 
 SESSIONS = "FROM pg_stat_activity WHERE application_name = 'avocet'"
 
@@ -128,32 +125,9 @@ class FaultTest(LoginCase):
         self.wait_for_blocked(1)
         self.assertEqual(self.node.terminate(PATIENCE_S), 0)
 
-    def start_pgbouncer(self):
-        """Two server connections in transaction mode. Returns the port."""
-        program = shutil.which("pgbouncer", path=os.environ["PATH"] + ":/usr/sbin")
-        self.assertTrue(program, "PgBouncer is not installed; run deploy/dependencies.sh test")
-        port, = free_ports(1)
-        folder = pathlib.Path(self.server.dir)
-        (folder / "users").write_text(f'"sink" "{PASSWORD}"\n')
-        (folder / "pgbouncer.ini").write_text(
-            f"[databases]\nsink = host=127.0.0.1 port={self.server.port}\n[pgbouncer]\n"
-            f"listen_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\n"
-            "auth_type = scram-sha-256\nauth_file = users\n"
-            "pool_mode = transaction\ndefault_pool_size = 2\n")
-        process = subprocess.Popen([program, "-q", "pgbouncer.ini"], cwd=folder,
-                                   **self.server.identity)
-        self.addCleanup(process.wait)
-        self.addCleanup(process.kill)
-
-        def is_listening():
-            with socket.socket() as probe:
-                return probe.connect_ex(("127.0.0.1", port)) == 0
-        wait_until(is_listening, PATIENCE_S, "PgBouncer starts")
-        return port
-
     def test_pgbouncer_in_transaction_mode(self):
         self.add_rules("alice", ("allow", "all", "t"))
-        port = self.start_pgbouncer()
+        port = self.enterContext(self.server.pgbouncer())
         self.start(connection=f"{self.server.connection} port={port}", timeout=30000, acl_cache=0,
                    acl_query=ACL_QUERY, auth_query="SELECT *, pg_sleep(0.005) FROM mqtt_user "
                                                    "WHERE id = ${clientid}::int / 1000")

@@ -19,7 +19,9 @@ static void expect_expansion(const char *text, enum sink_encoding encoding,
     char error[SINK_ERROR_SIZE];
     struct buf out = {0};
     cr_assert_eq(sink_template_check(text, "f", error), 0, "%s", text);
-    bool complete = sink_template_expand(&out, text, &message, encoding, NULL);
+    struct sink_values values = {.message = &message};
+    bool complete = sink_template_expand(&out, text, &values, encoding, NULL);
+    sink_values_close(&values);
     cr_expect_eq(complete, expected != NULL, "%s", text);
     cr_expect(!complete || bytes_equal_str(buf_bytes(&out), expected), "%s",
               text);
@@ -108,7 +110,7 @@ static const char *deliver(struct sink_chunks *chunks, const char *payloads,
     static struct sink_message messages[SINK_BATCH_MAX];
     static char letters[SINK_BATCH_MAX + 1];
     enum sink_outcome outcomes[SINK_BATCH_MAX];
-    const struct sink_batch batch = {messages, strlen(payloads), ordered};
+    const struct sink_batch batch = {messages, strlen(payloads), ordered, NULL};
     struct sink_result result = {.outcomes = outcomes};
     for (size_t i = 0; i < batch.count; i++) {
         messages[i].topic = bytes_str(i % 2 == 0 ? "a" : "b");

@@ -2,10 +2,9 @@
  */
 #include "tests/sim/progress/progress.h"
 
-#include "base/log.h"
 #include "base/mem.h"
-#include "broker/config/config.h"
 #include "broker/state/model/backlog.h"
+#include "tests/sim/default_node.h"
 
 /* The sizes of the state that an entry may change. */
 enum { QUEUED, ON_DISK, SESSIONS, SUBSCRIPTIONS, DELAYED, RETAINED, SIZES };
@@ -25,41 +24,10 @@ static struct progress *progress_of(const struct node *n)
     return *sim_node_shared(n->mqtt.node);
 }
 
-static void open_workers(struct mq_node *n)
-{
-    struct config defaults;
-    config_init(&defaults);
-    defaults.limits.log_connections = false;
-    struct inbox *inboxes[MQ_WORKERS];
-    for (unsigned w = 0; w < MQ_WORKERS; w++) {
-        sim_run_as(n->node, w + 1);
-        mq_worker_open(&n->workers[w], n, w);
-        n->workers[w].host.limits = defaults.limits;
-        inboxes[w] = n->workers[w].inbox;
-    }
-    for (unsigned w = 0; w < MQ_WORKERS; w++) {
-        memcpy(n->workers[w].host.inboxes, inboxes, sizeof inboxes);
-    }
-    config_close(&defaults);
-    sim_run_as(n->node, 0);
-    replica_connect(n->replica, inboxes, MQ_WORKERS);
-}
-
 static void *node_load(struct sim_node *node, struct bytes rows)
 {
     struct node *n = mem_zalloc(1, sizeof *n);
-    const struct replica_options options = {.cluster.id = node->id,
-                                            .cluster.listen = "",
-                                            .data_dir = "",
-                                            .workers = MQ_WORKERS};
-    char error[256] = "";
-    n->mqtt.node = node;
-    sim_state_found(rows);
-    if (replica_open(&n->mqtt.replica, &options, error) != 0) {
-        fatal("sim", "cannot open node %d: %s", (int)node->id, error);
-    }
-    open_workers(&n->mqtt);
-    replica_start(n->mqtt.replica);
+    default_node_open(&n->mqtt, node, rows);
     return n;
 }
 
@@ -77,22 +45,7 @@ static void node_destroy(void *m)
 {
     struct mq_node *n = m;
     const struct progress *p = progress_of(m);
-    for (unsigned w = 0; w < MQ_WORKERS; w++) {
-        sim_run_as(n->node, w + 1);
-        mq_worker_stop(&n->workers[w]);
-    }
-    for (unsigned w = 0; w < MQ_WORKERS; w++) {
-        sim_run_as(n->node, w + 1);
-        mq_worker_close(&n->workers[w]);
-    }
-    for (size_t i = 0; i < p->conn_count; i++) {
-        if (p->conns[i]->node == n) {
-            p->conns[i]->node = NULL;
-        }
-    }
-    sim_run_as(n->node, 0);
-    replica_stop(n->replica, false);
-    replica_destroy(n->replica);
+    default_node_close(n, p->conns, p->conn_count);
     mem_free(n);
 }
 

@@ -40,7 +40,10 @@ static uint64_t earliest(uint64_t a, uint64_t b)
 }
 
 /* QoS 1 that is unacknowledged goes to others after a time. QoS 2 may not: it
- * becomes a dead letter then, from level 2 on. */
+ * becomes a dead letter then, from level 2 on. While the member is online, its
+ * worker times the numbered entries, and an offer is a reservation. But if all
+ * are parked, the worker has nothing by which to notice that the client hangs.
+ */
 static uint64_t entry_deadline(const struct groups *gs,
                                const struct group_entry *e)
 {
@@ -49,6 +52,10 @@ static uint64_t entry_deadline(const struct groups *gs,
     bool stuck = e->state == GROUP_ENTRY_STUCK;
     if (timeout == 0 || (gs->level < 2 && (stuck || e->handed == 2)) ||
         (m->node == 0 && !stuck)) {
+        return GROUP_NEVER;
+    }
+    if (m->node != 0 && gs->level >= GROUP_JOBS_LEVEL &&
+        (e->number != 0 || e->offered) && m->parked < m->assigned) {
         return GROUP_NEVER;
     }
     /* With a new connection it was sent again. */
@@ -61,6 +68,9 @@ static uint64_t entry_deadline(const struct groups *gs,
 static uint64_t member_deadline(const struct groups *gs,
                                 const struct group_member *m)
 {
+    if (m->node != 0 && m->group->policy.ack_timeout_s == 0) {
+        return groups_leave_deadline(m);
+    }
     uint64_t due = GROUP_NEVER;
     LIST_FOREACH_LINK (it, &m->entries) {
         const struct group_entry *e =
@@ -74,7 +84,7 @@ static uint64_t member_deadline(const struct groups *gs,
             break;
         }
     }
-    return due;
+    return earliest(due, groups_leave_deadline(m));
 }
 
 void groups_member_arm(struct groups *gs, struct group_member *m)
@@ -88,7 +98,8 @@ void groups_member_disarm(struct groups *gs, struct group_member *m)
     disarm(gs->members_due, &m->timer, &m->timed);
 }
 
-static void time_out(struct groups *gs, struct group_entry *e, bool late)
+static void time_out(struct groups *gs, struct group_entry *e, bool late,
+                     bool excused)
 {
     if (gs->level >= 2) {
         /* It is no probe for this member, even if it was never sent. */
@@ -98,7 +109,33 @@ static void time_out(struct groups *gs, struct group_entry *e, bool late)
     if (gs->level >= 2 && !e->offered && (late || e->handed < 2)) {
         gs->events.revoke(gs->events.ctx, e);
     }
-    groups_entry_take_back(gs, e, late && gs->level >= 2);
+    excused = gs->level >= GROUP_JOBS_LEVEL && (excused || !late);
+    groups_entry_return(gs, e, late && gs->level >= 2,
+                        excused ? GROUP_CAUSE_EXCUSED : GROUP_CAUSE_FAILED);
+}
+
+void groups_time_out(struct groups *gs, struct group_entry *e, bool excused)
+{
+    struct group_member *m = e->member;
+    bool keyed = e->key != NULL;
+    gs->revocation++;
+    if (keyed) {
+        groups_key_revoke(gs, e);
+    }
+    groups_member_hold(gs, m, true);
+    if (keyed) {
+        LIST_FOREACH_SAFE (it, &m->entries) {
+            struct group_entry *of = container_of(it, struct group_entry, link);
+            if (of != e && of->key != NULL && groups_key_revoked(gs, of)) {
+                time_out(gs, of, false, true);
+            }
+        }
+    }
+    time_out(gs, e, true, excused);
+    if (m->assigned > 0) {
+        groups_recall(gs, m);
+    }
+    groups_member_review(m);
 }
 
 /* Its grace is over, or the time of a QoS 2 delivery that has stayed with it.
@@ -132,7 +169,7 @@ static void member_silent(struct groups *gs, struct group_member *m)
         struct group_entry *e = container_of(it, struct group_entry, link);
         bool late = entry_deadline(gs, e) <= gs->now_ms;
         if (late || (e->key != NULL && groups_key_revoked(gs, e))) {
-            time_out(gs, e, late);
+            time_out(gs, e, late, false);
         }
     }
 }
@@ -142,6 +179,10 @@ static size_t member_due(struct groups *gs, struct group_member *m)
 {
     struct group *g = m->group;
     size_t had = m->assigned;
+    if (groups_leave_deadline(m) <= gs->now_ms) {
+        groups_leave(gs, m);
+        return had;
+    }
     g->busy = true;
     if (m->node == 0) {
         member_absent(gs, m);
@@ -202,13 +243,23 @@ static uint64_t linger_due(const struct group *g)
                : after_s(g->left_ms, g->policy.linger_s);
 }
 
+static uint64_t lapse_due(const struct group *g)
+{
+    return g->lapse_ms == 0 ? GROUP_NEVER : g->lapse_ms;
+}
+
 static uint64_t group_deadline(const struct group *g)
 {
     if (group_is_abandoned(g) && g->waiting.count > 0) {
         return 1; /* at once: one command could not bury them all */
     }
+    if (g->gate.release_ms != 0) {
+        return 1;
+    }
     uint64_t due = 0;
     (void)ends_next(g, &due);
+    due = g->gate.wake_ms != 0 ? earliest(due, g->gate.wake_ms) : due;
+    due = earliest(due, lapse_due(g));
     return earliest(due, earliest(retry_due(g), linger_due(g)));
 }
 
@@ -234,9 +285,13 @@ static void end_linger(struct groups *gs, struct group *g)
 /* Returns how many messages were retried or dropped. */
 static size_t group_due(struct groups *gs, struct group *g, size_t max)
 {
-    size_t n = 0;
+    size_t n = g->gate.release_ms != 0 ? groups_retry_slice(gs, g, max) : 0;
+    groups_gate_wake(gs, g);
     if (linger_due(g) <= gs->now_ms) {
         end_linger(gs, g);
+    }
+    if (lapse_due(g) <= gs->now_ms) {
+        groups_refusals_lapse(gs, g);
     }
     for (; n < max && retry_due(g) <= gs->now_ms; n++) {
         groups_entry_release(gs, ordered_at(&g->deferred, ordered_first()));
@@ -247,7 +302,7 @@ static size_t group_due(struct groups *gs, struct group *g, size_t max)
         enum group_drop why = GROUP_DROP_AGE;
         (void)groups_entry_ended(gs, e, &why);
         groups_entry_unwait(gs, e);
-        groups_entry_drop(gs, e, why);
+        groups_entry_age_out(gs, e, why);
         n++;
         e = ends_next(g, &due);
     }

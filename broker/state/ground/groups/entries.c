@@ -22,7 +22,7 @@ static void remember(struct group_seen **list, uint64_t session, size_t max)
     *list = mem_realloc(*list,
                         sizeof **list + (n + 1) * sizeof(*list)->sessions[0]);
     (*list)->sessions[n] = session;
-    (*list)->count = n + 1;
+    (*list)->count = (uint32_t)n + 1;
 }
 
 static bool remembers(const struct group_seen *list, uint64_t session)
@@ -50,9 +50,17 @@ bool groups_seen_by(const struct group_entry *e, uint64_t session)
     return remembers(e->seen, session);
 }
 
+bool groups_was_delivered(const struct group_entry *e, uint64_t session)
+{
+    bool holds = e->member != NULL && e->member->session == session &&
+                 !e->offered && !e->parked;
+    return holds || groups_seen_by(e, session);
+}
+
 bool groups_refused_by(const struct group_entry *e, uint64_t session)
 {
-    return remembers(e->refused, session);
+    return e->refused != NULL && groups_is_refused(e) &&
+           remembers(e->refused, session);
 }
 
 /* ---- life */
@@ -130,9 +138,11 @@ void groups_entry_wait(struct groups *gs, struct group_entry *e)
     list_init(&e->link);
     if (e->deferred) {
         ordered_insert(&g->deferred, ordered_seek(&g->deferred, earlier, e), e);
+        g->deferred_bytes += message_size(e->body->message);
     } else {
         ordered_insert(&g->waiting,
                        ordered_seek(&g->waiting, entry_before, &e->row.key), e);
+        groups_suspects_wait(e);
     }
     g->waiting_bytes += message_size(e->body->message);
     bool expires = e->body->message->expires_ms != 0;
@@ -161,6 +171,9 @@ void groups_entry_unwait(struct groups *gs, struct group_entry *e)
     if (e->deferred) {
         rows_touch(gs->rows, &e->row);
         e->deferred = false;
+        g->deferred_bytes -= message_size(e->body->message);
+    } else {
+        groups_suspects_unwait(e);
     }
     g->waiting_bytes -= message_size(e->body->message);
     if (e->body->message->expires_ms != 0) {
@@ -190,6 +203,7 @@ void groups_entry_give(struct group_entry *e, struct group_member *m)
     m->assigned_bytes += message_size(e->body->message);
     e->group->assigned_bytes += message_size(e->body->message);
     m->offers += e->offered;
+    groups_pace_give(e);
     groups_member_review(m);
 }
 
@@ -199,6 +213,7 @@ void groups_entry_ungive(struct group_entry *e)
     if (e->key != NULL) {
         groups_key_ungive(e);
     }
+    groups_pace_ungive(e);
     e->member->assigned--;
     e->member->assigned_bytes -= message_size(e->body->message);
     e->group->assigned_bytes -= message_size(e->body->message);
@@ -224,20 +239,23 @@ static void entry_assign(struct groups *gs, struct group_entry *e,
     if (e->deliveries < UINT16_MAX) {
         e->deliveries++;
     }
+    groups_number(gs, e, m);
     groups_entry_give(e, m);
     if (e->key != NULL) {
         groups_key_give(e);
         groups_key_settle(e);
     }
     groups_served(gs, e->group, m, e->node);
+    groups_gate_pass(gs, e->group);
     bool again = e->deliveries > 1;
     e->group->counts.delivered++;
     e->group->counts.redelivered += again;
     m->delivered++;
     m->redelivered += again;
+    bool worker_times_it = gs->level >= GROUP_JOBS_LEVEL && e->handed > 0;
     gs->events.assign(gs->events.ctx, e, m, remembers(e->seen, m->session));
     /* Only now: QoS 2 that was handed to nobody has a deadline after all. */
-    if (m->group->policy.ack_timeout_s != 0) {
+    if (m->group->policy.ack_timeout_s != 0 && !worker_times_it) {
         groups_member_arm(gs, m);
     }
 }
@@ -263,8 +281,33 @@ static bool is_wanted(const struct group_entry *e)
 
 /* What members have refused waits at the head for one that has not, and holds
  * nobody up, unless it is very much; without *to it ends: nobody is left. */
-static struct group_entry *next_of(const struct groups *gs,
-                                   const struct group *g,
+static struct group_entry *next_in(const struct group *g,
+                                   const struct ordered *set,
+                                   struct ordered_pos pos,
+                                   struct group_member **to)
+{
+    struct group_entry *e = NULL;
+    for (size_t passed = 0; (e = ordered_at(set, pos)) != NULL;
+         pos = ordered_next(set, pos)) {
+        if (groups_is_suspect(e) && set != &g->suspects) {
+            continue;
+        }
+        *to = groups_choose(g, e);
+        if (*to != NULL) {
+            return e;
+        }
+        if (!groups_is_refused(e) ||
+            (passed == GROUP_PASSED_MAX && g->groups->level < 2)) {
+            return NULL;
+        }
+        if (!is_wanted(e) || passed++ == GROUP_PASSED_MAX) {
+            return e;
+        }
+    }
+    return NULL;
+}
+
+static struct group_entry *next_of(const struct groups *gs, struct group *g,
                                    struct group_member **to)
 {
     *to = NULL;
@@ -273,6 +316,9 @@ static struct group_entry *next_of(const struct groups *gs,
     }
     if (g->policy.sink) {
         return NULL; /* the leader reads what waits */
+    }
+    if (!groups_gate_admits(gs, g)) {
+        return NULL;
     }
     struct group_entry *probe = groups_next_probe(gs, g, to);
     if (probe != NULL) {
@@ -284,24 +330,10 @@ static struct group_entry *next_of(const struct groups *gs,
     if (g->ready.count == 0) {
         return NULL;
     }
-    struct ordered_pos pos = ordered_first();
-    struct group_entry *e = NULL;
-    for (size_t passed = 0; (e = ordered_at(&g->waiting, pos)) != NULL;
-         passed++) {
-        *to = groups_choose(g, e);
-        if (*to != NULL) {
-            return e;
-        }
-        if (e->refused == NULL ||
-            (passed == GROUP_PASSED_MAX && gs->level < 2)) {
-            return NULL;
-        }
-        if (!is_wanted(e) || passed == GROUP_PASSED_MAX) {
-            return e;
-        }
-        pos = ordered_next(&g->waiting, pos);
-    }
-    return NULL;
+    struct group_entry *e = g->suspects.count > 0
+                                ? next_in(g, &g->suspects, ordered_first(), to)
+                                : NULL;
+    return e != NULL ? e : next_in(g, &g->waiting, groups_suspects_skip(g), to);
 }
 
 /* No member can get this entry now, and it is in the way. */
@@ -326,7 +358,8 @@ void groups_serve(struct groups *gs, struct group *g)
     g->busy = true;
     struct group_member *to = NULL;
     struct group_entry *e = NULL;
-    while ((e = next_of(gs, g, &to)) != NULL) {
+    while ((e = next_of(gs, g, &to)) != NULL ||
+           (e = groups_rebalance(gs, g, &to)) != NULL) {
         enum group_drop why = GROUP_DROP_EXPIRED;
         bool ended = groups_entry_ended(gs, e, &why);
         if (!ended && to != NULL) {
@@ -337,16 +370,15 @@ void groups_serve(struct groups *gs, struct group *g)
         } else if (ended) {
             gs->budget--;
             groups_entry_unwait(gs, e);
-            groups_entry_drop(gs, e, why);
+            groups_entry_age_out(gs, e, why);
         } else {
             gs->budget--;
             set_aside(gs, e);
         }
     }
     g->busy = false;
-    if (g->lane != NULL) {
-        lane_wake(g->lane);
-    }
+    groups_gate_review(gs, g);
+    group_wake_lanes(g);
 }
 
 /* ---- its limits */
@@ -389,7 +421,8 @@ struct group_entry *groups_oldest(const struct group *g)
 /* The rest follows when REFILL has brought more of the lane. */
 static void drop_oldest(struct groups *gs, struct group *g)
 {
-    for (; is_over(g) && group_head_count(g) > 0 && gs->budget > 0;
+    for (; is_over(g) && group_head_count(g) > 0 && gs->budget > 0 &&
+           group_oldest_side(g) == NULL;
          gs->budget--) {
         drop_waiting(gs, groups_oldest(g), GROUP_DROP_FULL);
     }
@@ -430,6 +463,7 @@ void groups_add(struct groups *gs, struct group *g, uint64_t entry_id,
     rows_persist(gs->rows, &g->row);
     struct group_entry *e = groups_entry_new(gs, g, entry_id, body);
     e->publisher = origin->publisher;
+    e->due_ms = gs->level >= GROUP_JOBS_LEVEL ? origin->due_ms : 0;
     e->node = (uint8_t)(origin->node % GROUP_NODES);
     rows_add(gs->rows, &e->row, ROW_GROUP_ENTRY, entry_id);
     groups_entry_wait(gs, e);

@@ -30,6 +30,7 @@ static void group_free(struct group *g)
     ordered_close(&g->waiting);
     ordered_close(&g->expiring);
     ordered_close(&g->deferred);
+    ordered_close(&g->suspects);
     mem_free(g->rotors);
     mem_free((void *)(uintptr_t)g->policy.key.p); /* both texts */
     mem_free((void *)(uintptr_t)g->name.p);       /* both texts */
@@ -63,6 +64,7 @@ void groups_destroy(struct groups *gs)
     hashmap_close(&gs->by_session);
     u64map_close(&gs->by_id);
     u64map_close(&gs->members);
+    u64map_close(&gs->suspects);
     id_index_close(&gs->entries);
     wheel_destroy(gs->members_due);
     wheel_destroy(gs->groups_due);
@@ -77,18 +79,21 @@ static uint64_t window_bytes(const struct groups *gs)
 void groups_set_level(struct groups *gs, uint32_t level)
 {
     bool reaches_2 = gs->level < 2 && level >= 2;
+    bool reaches_3 = gs->level < 3 && level >= 3;
     gs->level = level;
-    if (!reaches_2) {
+    if (!reaches_2 && !reaches_3) {
         return;
     }
     size_t cursor = 0;
     struct group *g = NULL;
     while ((g = groups_next(gs, &cursor)) != NULL) {
         g->window_bytes = window_bytes(gs);
-        LIST_FOREACH_LINK (it, &g->members) {
-            groups_member_review(container_of(it, struct group_member, link));
+        if (reaches_3 && g->waiting.count > 0) {
+            /* The stored refusals no longer count: EXPIRE serves it at once. */
+            rows_touch(gs->rows, &g->row);
+            g->lapse_ms = 1;
         }
-        groups_take_policy(gs, g); /* QoS 2 has deadlines now */
+        groups_take_policy(gs, g); /* windows and deadlines have changed */
     }
 }
 
@@ -192,14 +197,25 @@ const char *group_drop_name(unsigned drop)
 uint64_t group_oldest_ms(const struct group *g)
 {
     const struct group_entry *e = groups_oldest(g);
-    return e == NULL ? 0 : e->body->message->published_ms;
+    uint64_t oldest = e == NULL ? UINT64_MAX : e->body->message->published_ms;
+    LIST_FOREACH_LINK (it, &g->members) {
+        const struct group_member *m =
+            container_of(it, const struct group_member, link);
+        LIST_FOREACH_LINK (at, &m->entries) {
+            e = container_of(at, const struct group_entry, link);
+            uint64_t published = e->body->message->published_ms;
+            oldest = published < oldest ? published : oldest;
+        }
+    }
+    return group_oldest_with_sides(g, oldest == UINT64_MAX ? 0 : oldest);
 }
 
 bool group_is_stalled(struct group *g, uint64_t now_ms)
 {
     uint64_t limit = g->policy.ack_timeout_s * UINT64_C(2000);
     limit = limit > GROUP_STALL_MS ? limit : GROUP_STALL_MS;
-    if (g->moved_ms == 0 || g->waiting.count == 0 || g->online == 0) {
+    if (g->moved_ms == 0 || group_waiting(g) == group_backoff_count(g) ||
+        g->online == 0 || groups_gate_delays(g)) {
         g->moved_ms = now_ms;
     }
     return now_ms > g->moved_ms + limit;
@@ -228,6 +244,7 @@ struct group *groups_group_new(struct groups *gs, uint64_t id,
                                const struct group_name *key)
 {
     struct group *g = mem_zalloc(1, sizeof *g);
+    g->groups = gs;
     g->name = key->name;
     g->filter = key->filter;
     texts_copy(&g->name, &g->filter);
@@ -243,7 +260,8 @@ struct group *groups_group_new(struct groups *gs, uint64_t id,
 void groups_group_review(struct groups *gs, struct group *g)
 {
     if (g->busy || g->member_count > 0 || g->entry_count > 0 ||
-        g->lane != NULL || g->left_ms != 0 || g->policy.declared) {
+        g->lane != NULL || g->sides != NULL || g->left_ms != 0 ||
+        g->policy.declared) {
         return;
     }
     gs->events.changed(gs->events.ctx, g, NULL, false);
@@ -295,7 +313,9 @@ void groups_take_policy(struct groups *gs, struct group *g)
     }
     groups_group_arm(gs, g);
     LIST_FOREACH_LINK (it, &g->members) {
-        groups_member_arm(gs, container_of(it, struct group_member, link));
+        struct group_member *m = container_of(it, struct group_member, link);
+        groups_member_review(m);
+        groups_member_arm(gs, m);
     }
 }
 
@@ -303,6 +323,7 @@ void groups_review_policy(struct groups *gs, struct group *g)
 {
     groups_take_policy(gs, g);
     gs->events.changed(gs->events.ctx, g, NULL, true);
+    groups_announce_policy(gs, g);
     groups_serve(gs, g);
     groups_group_review(gs, g);
 }
@@ -374,10 +395,10 @@ void groups_member_review(struct group_member *m)
 {
     member_set_room(m,
                     groups_member_serves(m) && groups_member_window_is_open(m));
+    groups_pace_review(m);
 }
 
-/* It serves now, or does not any more. */
-static void member_serves(struct group_member *m)
+void groups_member_serves_changed(struct group_member *m)
 {
     m->group->online -= m->online;
     m->online = m->node != 0;
@@ -396,7 +417,7 @@ void groups_member_hold(struct groups *gs, struct group_member *m, bool held)
         m->probe_due = held && gs->level >= 2;
         gs->held += held ? 1 : (size_t)-1;
         m->group->held += held ? 1 : (size_t)-1;
-        member_serves(m);
+        groups_member_serves_changed(m);
     }
 }
 
@@ -473,11 +494,12 @@ void groups_member_link(struct groups *gs, struct group *g,
     g->member_count++;
     gs->held += m->held;
     g->held += m->held;
+    g->leaving += m->leaving;
     struct member_key key = {.session = m->session, .group = g};
     hashmap_add(&gs->by_session, &m->node_of, member_hash(&key));
     void *before = u64map_put(&gs->members, m->row.key, m);
     assert(before == NULL);
-    member_serves(m);
+    groups_member_serves_changed(m);
 }
 
 static void online_now(const struct groups *gs, struct group_member *m)
@@ -510,7 +532,8 @@ struct group_member *groups_join(struct groups *gs, uint64_t group_id,
     if (m != NULL) {
         rows_touch(gs->rows, &m->row);
         groups_member_set(m, options);
-        member_serves(m);
+        groups_leaving_end(m);
+        groups_member_serves_changed(m);
     } else {
         m = member_new(gs, g, id, options);
     }
@@ -544,7 +567,7 @@ static void take_back_unqueued(struct groups *gs, struct group_member *m)
     m->group->busy = true;
     LIST_FOREACH_SAFE (it, &m->entries) {
         struct group_entry *e = container_of(it, struct group_entry, link);
-        if (e->handed == 0 || e->offered) {
+        if (e->handed == 0 || e->offered || e->parked) {
             groups_entry_take_back(gs, e, false);
         }
     }
@@ -555,6 +578,11 @@ void groups_leave(struct groups *gs, struct group_member *m)
 {
     struct group *g = m->group;
     groups_member_hold(gs, m, true); /* nothing more for it */
+    groups_notify(gs, m, GROUP_NOTICE_LEFT);
+    rows_touch(gs->rows, &m->row);
+    groups_leaving_end(m);
+    groups_pace_reset(m);
+    groups_member_review(m);
     take_back(gs, m, true);
     assert(m->keys.count == 0);
     ordered_close(&m->keys);
@@ -588,8 +616,10 @@ void groups_member_online(struct groups *gs, struct group_member *m,
     m->conn = conn;
     m->receive_max = receive_max;
     online_now(gs, m);
+    m->end = GROUP_END_LOST;
+    groups_rights_changed(gs, m); /* it has logged in again */
     groups_member_hold(gs, m, false);
-    member_serves(m);
+    groups_member_serves_changed(m);
     groups_member_arm(gs, m);
     groups_serve(gs, m->group);
 }
@@ -603,8 +633,13 @@ void groups_member_offline(struct groups *gs, struct group_member *m)
     m->node = 0;
     m->conn = 0;
     m->changed_ms = gs->now_ms;
-    member_serves(m);
-    if (m->durable && m->group->policy.grace_s != 0) {
+    bool crashes = groups_member_may_be_crashing(m);
+    if (m->end != GROUP_END_EXCUSED) {
+        m->lost_upto = m->last_number;
+    }
+    groups_pace_reset(m);
+    groups_member_serves_changed(m);
+    if (m->durable && m->group->policy.grace_s != 0 && !crashes) {
         take_back_unqueued(gs, m);
     } else {
         take_back(gs, m, !m->durable);

@@ -17,14 +17,20 @@
 
 #include "base/wheel.h"
 #include "broker/mqtt/share.h"
+#include "broker/state/ground/groups/gate.h"
 #include "broker/state/ground/store/bodies.h"
 #include "broker/state/ground/store/lanes.h"
 #include "broker/state/ground/store/ordered.h"
 
-#define GROUP_MEMBER_WINDOW 100u /* unacknowledged messages per member */
+/* Unacknowledged messages of a member below level 3, or at QoS 0. See jobs.h
+ * for the others. */
+#define GROUP_MEMBER_WINDOW 100u
 /* From level 2 on, a member gets no further message once its unacknowledged
  * ones have this many bytes. */
 #define GROUP_MEMBER_WINDOW_BYTES (16u << 20)
+
+/* group_entry.losses of a job that is suspected of crashing its consumer. */
+#define GROUP_SUSPECT 2U
 
 struct group;
 struct group_key;
@@ -53,6 +59,7 @@ enum letter_reason {
     LETTER_DENIED,        /* no member may receive it */
     LETTER_NO_CONSUMER,   /* the group ended while it waited */
     LETTER_NO_SUBSCRIBER, /* a delayed message matched no subscription */
+    LETTER_MAX_AGE,       /* it waited for max_age_s; from level 3 on */
     LETTER_REASONS
 };
 struct letter_cause {
@@ -66,8 +73,24 @@ struct group_counts {
     uint64_t delivered;   /* assigned to a member */
     uint64_t redelivered; /* of those, not for the first time */
     uint64_t retried;     /* were delayed before another delivery */
+    uint64_t filtered;    /* did not match the `where` of its sink */
     uint64_t dead_letters;
     uint64_t dropped[GROUP_DROPS];
+};
+
+/* What a member's connection has reported last: see REPORT_PACE. */
+struct group_pace {
+    uint64_t serial; /* 0: nothing yet */
+    uint32_t window, limit, allowance;
+    bool stalled;
+};
+
+/* How a member's last connection has ended. Stored by number. */
+enum group_end {
+    GROUP_END_LOST,     /* each job that it was sent uses an attempt */
+    GROUP_END_SUSPECTS, /* the same, and they all become suspects */
+    GROUP_END_ONE_JOB,  /* the same, but it had only one */
+    GROUP_END_EXCUSED,  /* by its node's restart, failure or evacuation */
 };
 
 struct group_member {
@@ -104,7 +127,27 @@ struct group_member {
     bool online;   /* it is counted in group.online */
     bool timed;    /* the timer runs */
     bool runnable; /* see keys.c */
+
+    /* From level 3 on: see jobs.h. */
+    struct group_pace pace;
+    uint64_t last_number;        /* of its assignments */
+    uint64_t resent_upto;        /* the last one of its earlier connections */
+    uint64_t lost_upto;          /* the same, without the excused ones */
+    uint64_t unsubscribed_ms;    /* while it is leaving; else 0 */
+    uint32_t returns;            /* its epoch, less 1 */
+    uint32_t refusal_generation; /* in which it has refused a job last */
+    uint8_t end;                 /* enum group_end */
+    bool has_reserved;           /* it was assigned a job in this epoch */
+    bool recalled;               /* its worker owes a RETURN */
+    bool leaving;                /* it has unsubscribed, and still holds jobs */
+    /* Derived from the rows. */
+    bool is_free;           /* it has room, and is below its window */
+    bool recallable;        /* it has stalled, and may have reservations */
+    uint32_t assigned_qos2; /* of `assigned` */
+    uint32_t parked;        /* of `assigned` */
 };
+/* How many jobs the member's client is sent at once. */
+uint32_t group_member_window(const struct group_member *m);
 
 enum group_entry_state {
     GROUP_ENTRY_WAITING,
@@ -123,6 +166,8 @@ struct group_entry {
     struct group_seen *seen;     /* who may have had it; NULL: nobody */
     struct group_seen *refused;  /* who has no right to it; NULL: nobody */
     uint64_t assigned_ms;        /* to `member`; if deferred, until when */
+    uint64_t number;             /* see share_job; 0: the groups time it */
+    uint64_t due_ms;             /* see struct group_origin */
     uint32_t publisher;          /* hash of its client id */
     uint16_t deliveries;         /* how often it was handed out; stays at the
                                     highest */
@@ -133,6 +178,10 @@ struct group_entry {
     uint8_t state : 2;           /* enum group_entry_state */
     bool offered : 1;  /* assigned, but its member's node has not claimed it */
     bool deferred : 1; /* waiting, in group.deferred */
+    /* Lost connections that it was charged for, up to GROUP_SUSPECT. Change it
+     * only while the entry is neither waiting nor assigned. */
+    uint8_t losses : 2;
+    bool parked : 1; /* assigned, but not handed to the connection */
 };
 
 struct group {
@@ -151,12 +200,19 @@ struct group {
     uint64_t left_ms;  /* while it lingers: when its last member left; else 0 */
     uint64_t moved_ms; /* when it made progress last; of this node's life */
     struct lane *lane;       /* messages after the waiting ones; NULL: none */
+    struct lane *sides;      /* its first side lane; NULL: none */
+    uint64_t side_scan_ms;   /* the leader next looks for blocked jobs */
+    /* Entries of the head that a sink cannot write now, and their bytes. Only
+     * the leader knows them, so apply must not read these. */
+    uint64_t sink_held, sink_held_bytes;
+    struct group_gate gate;
     struct ordered deferred; /* entries that wait for a retry, by time and id */
     struct ordered ready;    /* members with room, by id */
     struct ordered waiting;  /* entries by id */
     struct ordered expiring; /* those of them that expire, by time and id */
     struct group_keys *keys; /* NULL: not ordered */
     uint64_t waiting_bytes;  /* of `waiting` and `deferred` */
+    uint64_t deferred_bytes;
     uint64_t assigned_bytes; /* of all members */
     uint64_t window_bytes;   /* of each member; depends on the level */
     uint64_t entry_count;    /* waiting and assigned */
@@ -166,24 +222,71 @@ struct group {
     bool timed;
     bool busy; /* a call is at work: nested ones leave the rest */
     struct group_counts counts;
+    struct groups *groups; /* that it belongs to */
+
+    /* From level 3 on: see jobs.h. */
+    uint64_t lapse_ms; /* when its refusals lapse; 0: there are none */
+    uint32_t lapses;   /* how often they have */
+    /* Derived from the rows. */
+    size_t leaving, free_count, recallable_count; /* members */
+    size_t parked;                                /* entries */
+    struct ordered suspects; /* those of `waiting`, by id */
+    uint64_t suspects_below; /* all of `waiting` below this id are suspects */
 };
 /* Messages in memory that no member has. */
 static inline uint64_t group_head_count(const struct group *g)
 {
     return g->waiting.count + g->deferred.count;
 }
-/* The same with those on disk, and their message_size(). */
+/* Visits its side lanes and then its main lane: start with NULL. */
+static inline struct lane *group_next_lane(const struct group *g,
+                                           const struct lane *lane)
+{
+    if (lane != NULL && lane == g->lane) {
+        return NULL;
+    }
+    struct lane *side = lane == NULL ? g->sides : lane->side->next;
+    return side != NULL ? side : g->lane;
+}
+/* Its lanes may have something for the leader to do. */
+static inline void group_wake_lanes(const struct group *g)
+{
+    for (struct lane *l = NULL; (l = group_next_lane(g, l)) != NULL;) {
+        lane_wake(l);
+    }
+}
+/* Messages that no member has, also those on disk, and their message_size(). */
 static inline uint64_t group_waiting(const struct group *g)
 {
-    return group_head_count(g) + (g->lane != NULL ? g->lane->count : 0);
+    uint64_t count = group_head_count(g);
+    for (const struct lane *l = NULL; (l = group_next_lane(g, l)) != NULL;) {
+        count += l->count;
+    }
+    return count;
 }
 static inline uint64_t group_waiting_bytes(const struct group *g)
 {
-    return g->waiting_bytes + (g->lane != NULL ? g->lane->bytes : 0);
+    uint64_t bytes = g->waiting_bytes;
+    for (const struct lane *l = NULL; (l = group_next_lane(g, l)) != NULL;) {
+        bytes += l->bytes;
+    }
+    return bytes;
 }
 static inline uint64_t group_inflight(const struct group *g)
 {
     return g->entry_count - group_head_count(g);
+}
+/* Jobs that wait or that a member holds. */
+static inline uint64_t group_unfinished(const struct group *g)
+{
+    return group_waiting(g) + group_inflight(g);
+}
+/* Does the strategy keep related jobs at one member? */
+static inline bool group_has_affinity(const struct group *g)
+{
+    return g->policy.strategy == SHARE_HASH_CLIENTID ||
+           g->policy.strategy == SHARE_HASH_TOPIC ||
+           g->policy.strategy == SHARE_STICKY;
 }
 static inline bool groups_is_served(const struct group *g)
 {
@@ -199,7 +302,8 @@ static inline bool group_is_abandoned(const struct group *g)
  * GROUP_STALL_MS, or for two acknowledgement time-outs if that is longer. */
 #define GROUP_STALL_MS 30000u
 bool group_is_stalled(struct group *g, uint64_t now_ms);
-/* When the oldest waiting message was published (cluster time); 0: none. */
+/* When the oldest message that waits or that a member holds was published
+ * (cluster time); 0: none. Linear in what the members hold. */
 uint64_t group_oldest_ms(const struct group *g);
 
 /* What becomes of an entry that its durable member has not acknowledged. */
@@ -207,6 +311,13 @@ enum group_return {
     GROUP_RETURN_UNSEEN, /* it was not handed out: as if never assigned */
     GROUP_RETURN_SEEN, /* the client may have it, and may acknowledge it yet */
     GROUP_RETURN_NOT,  /* its QoS 2 delivery has begun */
+};
+
+/* See EXCHANGE_JOB_RECALL and the two kinds after it. */
+enum group_notice {
+    GROUP_NOTICE_RECALL,
+    GROUP_NOTICE_POLICY,
+    GROUP_NOTICE_LEFT,
 };
 
 /* What the groups want done; during groups_* calls. */
@@ -253,6 +364,17 @@ struct groups_events {
      * May be NULL. */
     void (*policy)(void *ctx, struct bytes name, struct bytes filter,
                    struct share_policy *out);
+    /* These four are called from level 3 on, and may be NULL. A durable member
+     * was never sent the entry: it leaves the session's queue at any QoS. */
+    void (*withdraw)(void *ctx, const struct group_entry *e);
+    /* For the worker thread of an online member. */
+    void (*notify)(void *ctx, const struct group_member *m,
+                   enum group_notice notice);
+    /* Call groups_member_resume() once the groups are done: for this member, or
+     * with `whole_session` for all members of its session. */
+    void (*resume)(void *ctx, const struct group_member *m, bool whole_session);
+    /* Would `assign` hand an entry to this member's connection at once? */
+    bool (*is_reachable)(void *ctx, const struct group_member *m);
     void *ctx;
 };
 
@@ -274,6 +396,9 @@ struct group *groups_next(const struct groups *gs, size_t *cursor);
 /* By id; NULL when there is none. */
 struct group_member *groups_member(const struct groups *gs, uint64_t id);
 struct group_entry *groups_entry(const struct groups *gs, uint64_t id);
+/* May this session's client have received the entry, now or earlier? Only the
+ * last 16 sessions are remembered. */
+bool groups_was_delivered(const struct group_entry *e, uint64_t session);
 
 /* The machine level decides some of the behaviour; it is 1 at first. */
 void groups_set_level(struct groups *gs, uint32_t level);
@@ -312,7 +437,8 @@ struct group_member *groups_join(struct groups *gs, uint64_t group_id,
  */
 void groups_leave(struct groups *gs, struct group_member *m);
 /* On- and offline (node 0). Offline: as groups_leave for the entries, at once
- * or, if it is durable, after the policy's grace_s; the member stays. */
+ * or, if it is durable, after the policy's grace_s (but see
+ * groups_member_may_be_crashing()); the member stays. */
 void groups_member_online(struct groups *gs, struct group_member *m,
                           uint64_t node, uint64_t conn, uint32_t receive_max);
 void groups_member_offline(struct groups *gs, struct group_member *m);
@@ -328,6 +454,7 @@ struct group_member *groups_member_find(const struct groups *gs,
 struct group_origin {
     uint64_t node;      /* its publisher's */
     uint32_t publisher; /* hash of that one's client id */
+    uint64_t due_ms;    /* of a delayed message, from level 3 on; else 0 */
 };
 
 /* Would its limits reject the message, if that had to wait? Counted as dropped
@@ -366,6 +493,8 @@ void groups_unsent(struct groups *gs, struct group_entry *e, uint64_t session);
 /* Its node is about to send an entry that was offered: `assign` is called
  * again, with `offered` cleared. */
 void groups_claim(struct groups *gs, struct group_entry *e, uint64_t session);
+/* This waiting entry does not match the `where` of its sink. */
+void groups_skip(struct groups *gs, struct group_entry *e);
 /* A sink's destination has confirmed this waiting entry (`error` is NULL), or
  * has rejected it, which makes it a dead letter. Frees the group if nothing is
  * left. */

@@ -7,12 +7,16 @@
  *   due.c      what time brings: timeouts, grace, ages
  *   load.c     rows: their values, loading, walking
  *
+ * jobs.h lists the files that level 3 adds.
+ *
  * Private to this folder. Owner: the machine's thread. */
 #ifndef BROKER_STATE_GROUND_GROUPS_INTERNAL_H
 #define BROKER_STATE_GROUND_GROUPS_INTERNAL_H
 
 #include "base/hashmap.h"
 #include "broker/state/ground/groups/groups.h"
+#include "broker/state/ground/groups/jobs_internal.h"
+#include "broker/state/ground/groups/waiting.h"
 #include "broker/state/ground/store/id_index.h"
 
 #define GROUP_NODES       64u
@@ -40,6 +44,7 @@ struct groups {
     size_t budget;          /* drops that are left to it */
     size_t held;            /* members that are */
     uint64_t revocation;    /* numbers them: struct group_key */
+    struct u64map suspects; /* sessions that hold one: see suspects.c */
 };
 
 struct group_name {
@@ -50,7 +55,8 @@ struct group_name {
 /* Sessions that may have had an entry, the latest last: to these it goes with
  * DUP; or those that had no right to it: to these it does not go. */
 struct group_seen {
-    size_t count;
+    uint32_t count;
+    uint32_t generation; /* of refusals: see refusals.c */
     uint64_t sessions[];
 };
 
@@ -69,16 +75,13 @@ void groups_member_link(struct groups *gs, struct group *g,
                         struct group_member *m);
 /* Has it room now? */
 void groups_member_review(struct group_member *m);
-static inline bool groups_member_window_is_open(const struct group_member *m)
-{
-    return m->assigned < m->receive_max && m->assigned < GROUP_MEMBER_WINDOW &&
-           m->assigned_bytes < m->group->window_bytes;
-}
 /* May it get anything, once it has room? */
 static inline bool groups_member_serves(const struct group_member *m)
 {
-    return m->node != 0 && !m->held;
+    return m->node != 0 && !m->held && !m->leaving;
 }
+/* It serves now, or does not any more. */
+void groups_member_serves_changed(struct group_member *m);
 void groups_member_hold(struct groups *gs, struct group_member *m, bool held);
 
 /* ---- entries.c */

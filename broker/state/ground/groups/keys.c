@@ -28,6 +28,10 @@ struct group_key {
                                    set; 0: it does not */
     uint64_t revocation;        /* the last one */
     size_t inflight;
+    uint64_t waiting_count, waiting_bytes;
+    /* The waiting entry that came back last, or NULL. A member returns
+     * thousands in order of id, so the next one's place is sought from here. */
+    struct group_entry *returned;
 };
 
 struct group_keys {
@@ -185,18 +189,27 @@ void groups_key_wait(struct group_entry *e)
     /* New ones go to the end, those that come back near the front. */
     struct list *next = &k->waiting;
     if (!list_empty(next) && entry_of(next->prev)->row.key > e->row.key) {
-        next = next->next;
+        bool follows = k->returned != NULL && k->returned->row.key < e->row.key;
+        next = follows ? &k->returned->link : next->next;
         while (entry_of(next)->row.key < e->row.key) {
             next = next->next;
         }
+        k->returned = e;
     }
     list_insert_between(next->prev, next, &e->link);
+    k->waiting_count++;
+    k->waiting_bytes += message_size(e->body->message);
 }
 
 void groups_key_unwait(struct group_entry *e)
 {
     lift(e->key);
     list_remove(&e->link);
+    if (e->key->returned == e) {
+        e->key->returned = NULL;
+    }
+    e->key->waiting_count--;
+    e->key->waiting_bytes -= message_size(e->body->message);
 }
 
 void groups_key_give(struct group_entry *e)
@@ -235,15 +248,62 @@ bool groups_key_revoked(const struct groups *gs, const struct group_entry *e)
     return e->key->revocation == gs->revocation;
 }
 
+/* A key waits while its first entry is a suspect that the member cannot have.
+ */
+static struct group_entry *next_for(const struct group_member *m)
+{
+    struct ordered_pos pos = ordered_first();
+    struct group_key *k = NULL;
+    for (size_t passed = 0;
+         passed < GROUP_PASSED_MAX && (k = ordered_at(&m->keys, pos)) != NULL;
+         passed++, pos = ordered_next(&m->keys, pos)) {
+        if (!groups_suspect_bars(entry_of(k->waiting.next), m)) {
+            return entry_of(k->waiting.next);
+        }
+    }
+    return NULL;
+}
+
 struct group_entry *groups_keys_next(const struct group *g,
                                      struct group_member **to)
 {
-    if (g->keys->runnable.count == 0) {
-        return NULL;
+    const struct ordered *runnable = &g->keys->runnable;
+    for (struct ordered_pos pos = ordered_first();
+         (*to = ordered_at(runnable, pos)) != NULL;
+         pos = ordered_next(runnable, pos)) {
+        struct group_entry *e = next_for(*to);
+        if (e != NULL) {
+            return e;
+        }
     }
-    *to = ordered_at(&g->keys->runnable, ordered_first());
-    struct group_key *k = ordered_at(&(*to)->keys, ordered_first());
-    return entry_of(k->waiting.next);
+    return NULL;
+}
+
+static struct key_load load_of(const struct group_key *k)
+{
+    return (struct key_load){
+        .key = k->hash,
+        .count = k->waiting_count,
+        .bytes = k->waiting_bytes,
+        .inflight = k->inflight,
+        .last = k->waiting_count > 0 ? entry_of(k->waiting.prev) : NULL};
+}
+
+struct key_load groups_key_load(const struct group *g, uint64_t key)
+{
+    const struct group_key *k = u64map_get(&g->keys->by_hash, key);
+    return k != NULL ? load_of(k) : (struct key_load){0};
+}
+
+bool groups_key_load_next(const struct group *g, size_t *cursor,
+                          struct key_load *out)
+{
+    uint64_t hash = 0;
+    const struct group_key *k = u64map_next(&g->keys->by_hash, cursor, &hash);
+    if (k != NULL) {
+        *out = load_of(k);
+    }
+    return k != NULL;
 }
 
 /* ---- members */

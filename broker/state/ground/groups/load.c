@@ -7,10 +7,10 @@
 #define MEMBER_DURABLE 0x01u
 #define MEMBER_RAP     0x02u
 #define MEMBER_HELD    0x04u
-#define MEMBER_MASK    0x07u
+#define MEMBER_MASK    0x0fu
 /* With an entry's state: at which QoS its member got it, and whether that
  * member is not stored. */
-#define ENTRY_STATE_MASK   0x0fu
+#define ENTRY_STATE_MASK   0x07u
 #define ENTRY_HANDED_SHIFT 4u
 #define ENTRY_OFFERED      0x40u
 #define ENTRY_VOLATILE     0x80u
@@ -23,6 +23,96 @@
 #define MEMBER_PROBE_DUE (UINT64_C(1) << 62)
 /* In the list of a group's rotors, this stands for group.left_ms. */
 #define ROTOR_LEFT_MS 0u
+/* These stand for the members of group.gate, from level 3 on. */
+#define ROTOR_GATE_SLOT    65u
+#define ROTOR_GATE_WAKE    66u
+#define ROTOR_GATE_RELEASE 67u
+
+/* A row has the values of level 3 only while one of them is not 0. So the rows
+ * of lower levels stay as they are when the level rises. */
+#define GROUP_TAG_REFUSALS 64u /* in the list of rotors */
+#define MEMBER_LEVEL_3     0x08u
+#define ENTRY_LEVEL_3      0x08u /* with its state */
+enum {
+    JOBS_END_MASK = 0x03,
+    JOBS_STALLED = 0x04,
+    JOBS_HAS_RESERVED = 0x08,
+    JOBS_RECALLED = 0x10,
+    JOBS_LEAVING = 0x20,
+    JOBS_MASK = 0x3f,
+
+    JOB_LOSSES_MASK = 0x03,
+    JOB_PARKED = 0x04,
+    JOB_MASK = 0x07,
+};
+
+static unsigned member_job_flags(const struct group_member *m)
+{
+    return m->end | (m->pace.stalled ? JOBS_STALLED : 0u) |
+           (m->has_reserved ? JOBS_HAS_RESERVED : 0u) |
+           (m->recalled ? JOBS_RECALLED : 0u) |
+           (m->leaving ? JOBS_LEAVING : 0u);
+}
+
+static bool member_has_level_3(const struct group_member *m)
+{
+    return member_job_flags(m) != 0 || m->pace.serial != 0 ||
+           m->last_number != 0 || m->returns != 0 || m->refusal_generation != 0;
+}
+
+static void member_put_level_3(const struct group_member *m, struct buf *out)
+{
+    buf_add_u8(out, (uint8_t)member_job_flags(m));
+    buf_add_uvarint(out, m->pace.serial);
+    buf_add_uvarint(out, m->pace.window);
+    buf_add_uvarint(out, m->pace.limit);
+    buf_add_uvarint(out, m->pace.allowance);
+    buf_add_uvarint(out, m->last_number);
+    buf_add_uvarint(out, m->resent_upto);
+    buf_add_uvarint(out, m->lost_upto);
+    buf_add_uvarint(out, m->unsubscribed_ms);
+    buf_add_uvarint(out, m->returns);
+    buf_add_uvarint(out, m->refusal_generation);
+}
+
+static uint32_t read_u32(struct reader *r)
+{
+    uint64_t value = reader_uvarint(r);
+    r->failed |= value > UINT32_MAX;
+    return (uint32_t)value;
+}
+
+static void member_take_level_3(struct reader *r, struct group_member *m)
+{
+    unsigned flags = reader_u8(r);
+    m->end = flags & JOBS_END_MASK;
+    m->pace.stalled = (flags & JOBS_STALLED) != 0;
+    m->has_reserved = (flags & JOBS_HAS_RESERVED) != 0;
+    m->recalled = (flags & JOBS_RECALLED) != 0;
+    m->leaving = (flags & JOBS_LEAVING) != 0;
+    m->pace.serial = reader_uvarint(r);
+    m->pace.window = read_u32(r);
+    m->pace.limit = read_u32(r);
+    m->pace.allowance = read_u32(r);
+    m->last_number = reader_uvarint(r);
+    m->resent_upto = reader_uvarint(r);
+    m->lost_upto = reader_uvarint(r);
+    m->unsubscribed_ms = reader_uvarint(r);
+    m->returns = read_u32(r);
+    m->refusal_generation = read_u32(r);
+    r->failed |= (flags & ~(unsigned)JOBS_MASK) != 0;
+}
+
+static uint32_t entry_generation(const struct group_entry *e)
+{
+    return e->refused == NULL ? 0 : e->refused->generation;
+}
+
+static bool entry_has_level_3(const struct group_entry *e)
+{
+    return e->losses != 0 || e->parked || e->number != 0 || e->due_ms != 0 ||
+           entry_generation(e) != 0;
+}
 
 static void encode_group(void *ctx, const struct row *row, struct buf *out)
 {
@@ -34,6 +124,23 @@ static void encode_group(void *ctx, const struct row *row, struct buf *out)
     if (g->left_ms != 0) {
         buf_add_u8(out, ROTOR_LEFT_MS);
         buf_add_uvarint(out, g->left_ms);
+    }
+    if (g->lapses != 0 || g->lapse_ms != 0) {
+        buf_add_u8(out, GROUP_TAG_REFUSALS);
+        buf_add_uvarint(out, g->lapses);
+        buf_add_uvarint(out, g->lapse_ms);
+    }
+    if (g->gate.slot_ns != 0) {
+        buf_add_u8(out, ROTOR_GATE_SLOT);
+        buf_add_uvarint(out, g->gate.slot_ns);
+    }
+    if (g->gate.wake_ms != 0) {
+        buf_add_u8(out, ROTOR_GATE_WAKE);
+        buf_add_uvarint(out, g->gate.wake_ms);
+    }
+    if (g->gate.release_ms != 0) {
+        buf_add_u8(out, ROTOR_GATE_RELEASE);
+        buf_add_uvarint(out, g->gate.release_ms);
     }
     for (size_t node = 1; g->rotors != NULL && node < GROUP_NODES; node++) {
         if (g->rotors[node] != 0) {
@@ -49,7 +156,8 @@ static void encode_member(void *ctx, const struct row *row, struct buf *out)
         container_of(row, const struct group_member, row);
     unsigned flags = (m->durable ? MEMBER_DURABLE : 0) |
                      (m->retain_as_published ? MEMBER_RAP : 0) |
-                     (m->held ? MEMBER_HELD : 0);
+                     (m->held ? MEMBER_HELD : 0) |
+                     (member_has_level_3(m) ? MEMBER_LEVEL_3 : 0);
     buf_add_uvarint(out, m->group->row.key);
     buf_add_uvarint(out, m->session);
     buf_add_uvarint(out, m->node);
@@ -61,6 +169,9 @@ static void encode_member(void *ctx, const struct row *row, struct buf *out)
     buf_add_u64(out, m->identity);
     buf_add_uvarint(out, m->since);
     buf_add_uvarint(out, m->changed_ms | (m->probe_due ? MEMBER_PROBE_DUE : 0));
+    if (member_has_level_3(m)) {
+        member_put_level_3(m, out);
+    }
 }
 
 static void encode_entry(void *ctx, const struct row *row, struct buf *out)
@@ -74,11 +185,18 @@ static void encode_entry(void *ctx, const struct row *row, struct buf *out)
     buf_add_u8(out, e->qos);
     unsigned state = e->state | (unsigned)e->handed << ENTRY_HANDED_SHIFT;
     state |= e->offered ? ENTRY_OFFERED : 0;
+    state |= entry_has_level_3(e) ? ENTRY_LEVEL_3 : 0;
     buf_add_u8(out, (uint8_t)(state | (volatile_member ? ENTRY_VOLATILE : 0)));
     buf_add_u8(out, e->node);
     buf_add_u32(out, e->publisher);
     buf_add_uvarint(out, e->deliveries);
     buf_add_uvarint(out, e->member != NULL || e->deferred ? e->assigned_ms : 0);
+    if (entry_has_level_3(e)) {
+        buf_add_u8(out, (uint8_t)(e->losses | (e->parked ? JOB_PARKED : 0)));
+        buf_add_uvarint(out, e->number);
+        buf_add_uvarint(out, e->due_ms);
+        buf_add_uvarint(out, entry_generation(e));
+    }
     for (size_t i = 0; e->seen != NULL && i < e->seen->count; i++) {
         buf_add_uvarint(out, e->seen->sessions[i]);
     }
@@ -100,7 +218,18 @@ static void rotors_take(struct reader *r, struct group *g)
 {
     while (!r->failed && reader_left(r) > 0) {
         uint8_t node = reader_u8(r);
+        if (node == GROUP_TAG_REFUSALS) {
+            g->lapses = read_u32(r);
+            g->lapse_ms = reader_uvarint(r);
+            continue;
+        }
         uint64_t member = reader_uvarint(r);
+        if (node >= ROTOR_GATE_SLOT && node <= ROTOR_GATE_RELEASE) {
+            uint64_t *const times[] = {&g->gate.slot_ns, &g->gate.wake_ms,
+                                       &g->gate.release_ms};
+            *times[node - ROTOR_GATE_SLOT] = member;
+            continue;
+        }
         if (node >= GROUP_NODES || member == 0) {
             r->failed = true;
             return;
@@ -137,7 +266,10 @@ int groups_load_group(struct groups *gs, uint64_t id, struct bytes value)
     g->durable = durable != 0;
     g->rotor = rotor;
     g->rotors = rotors.rotors;
+    g->gate = rotors.gate;
     g->left_ms = gs->level >= 2 ? rotors.left_ms : 0;
+    g->lapses = rotors.lapses;
+    g->lapse_ms = rotors.lapse_ms;
     return 0;
 }
 
@@ -167,6 +299,10 @@ int groups_load_member(struct groups *gs, uint64_t id, struct bytes value)
     o.identity = reader_u64(&r);
     o.since = reader_uvarint(&r);
     o.changed_ms = reader_uvarint(&r);
+    if ((flags & MEMBER_LEVEL_3) != 0) {
+        member_take_level_3(&r, &o);
+        r.failed |= gs->level < GROUP_JOBS_LEVEL;
+    }
     if (!reader_done(&r) || g == NULL || !member_valid(&o, flags) ||
         subscription_id > UINT32_MAX || receive_max > UINT32_MAX ||
         groups_member(gs, id) != NULL ||
@@ -174,11 +310,8 @@ int groups_load_member(struct groups *gs, uint64_t id, struct bytes value)
         (o.durable && !g->durable)) {
         return ERR_CORRUPT;
     }
-    struct group_member *m = mem_zalloc(1, sizeof *m);
+    struct group_member *m = mem_dup(&o, sizeof o);
     rows_adopt(gs->rows, &m->row, ROW_GROUP_MEMBER, id);
-    groups_member_set(m, &o);
-    m->held = o.held;
-    m->since = o.since;
     m->changed_ms = o.changed_ms & ~MEMBER_PROBE_DUE;
     m->probe_due = (o.changed_ms & MEMBER_PROBE_DUE) != 0;
     groups_member_link(gs, g, m);
@@ -188,7 +321,10 @@ int groups_load_member(struct groups *gs, uint64_t id, struct bytes value)
 /* An entry whose member was volatile, so that a restart has ended it. */
 static void entry_orphaned(struct groups *gs, struct group_entry *e)
 {
-    if (e->handed < 2 || e->offered) {
+    bool unsent = e->offered || e->parked;
+    e->parked = false;
+    e->number = 0;
+    if (e->handed < 2 || unsent) {
         e->offered = false;
         rows_touch(gs->rows, &e->row);
         groups_entry_wait(gs, e);
@@ -210,6 +346,9 @@ struct entry_value {
     uint8_t state;
     bool volatile_member;
     bool offered;
+    uint8_t job_flags;
+    uint32_t generation;
+    uint64_t number, due_ms;
     struct reader seen;
 };
 
@@ -230,6 +369,16 @@ static bool entry_decode(const struct groups *gs, struct bytes value,
     out->publisher = reader_u32(&r);
     out->deliveries = reader_uvarint(&r);
     out->assigned_ms = reader_uvarint(&r);
+    if ((state & ENTRY_LEVEL_3) != 0) {
+        out->job_flags = reader_u8(&r);
+        out->number = reader_uvarint(&r);
+        out->due_ms = reader_uvarint(&r);
+        out->generation = read_u32(&r);
+        bool assigned = out->number != 0 || (out->job_flags & JOB_PARKED) != 0;
+        r.failed |= gs->level < GROUP_JOBS_LEVEL || out->job_flags > JOB_MASK ||
+                    (out->job_flags & JOB_LOSSES_MASK) > GROUP_SUSPECT ||
+                    (assigned && (out->member == 0 || out->offered));
+    }
     out->seen = r;
     while (!r.failed && reader_left(&r) > 0) {
         (void)reader_uvarint(&r);
@@ -263,12 +412,17 @@ static void entry_fill(struct group_entry *e, const struct entry_value *v)
     e->handed = v->handed & 3u;
     e->state = v->state & 3u;
     e->offered = v->offered;
+    e->losses = v->job_flags & 3u;
+    e->parked = (v->job_flags & JOB_PARKED) != 0;
+    e->number = v->number;
+    e->due_ms = v->due_ms;
     e->deferred = v->member == 0 && v->assigned_ms != 0;
     struct reader seen = v->seen;
     while (reader_left(&seen) > 0) {
         uint64_t session = reader_uvarint(&seen);
         if ((session & ENTRY_REFUSED) != 0) {
             groups_refused_add(e, session & ~ENTRY_REFUSED);
+            e->refused->generation = v->generation;
         } else {
             groups_seen_add(e, session);
         }
@@ -277,7 +431,7 @@ static void entry_fill(struct group_entry *e, const struct entry_value *v)
 
 int groups_load_entry(struct groups *gs, uint64_t id, struct bytes value)
 {
-    struct entry_value v;
+    struct entry_value v = {0};
     if (!entry_decode(gs, value, &v) || groups_entry(gs, id) != NULL) {
         return ERR_CORRUPT;
     }

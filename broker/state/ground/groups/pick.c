@@ -14,10 +14,18 @@ struct wish {
     uint64_t live;                   /* members on these nodes only, bits */
     const struct group_entry *entry; /* members that have not refused it only;
                                         NULL: all */
+    bool free_only;                  /* members below their window */
 };
 
+/* The members compete for the places of max_inflight. In turn or at random, a
+ * member that is stuck in one job would collect them all. */
 static enum share_strategy strategy_of(const struct group *g)
 {
+    bool blind = g->policy.strategy == SHARE_ROUND_ROBIN ||
+                 g->policy.strategy == SHARE_RANDOM;
+    if (blind && g->durable && g->policy.max_inflight != 0) {
+        return SHARE_LEAST_INFLIGHT;
+    }
     return (enum share_strategy)g->policy.strategy;
 }
 
@@ -107,9 +115,15 @@ static uint64_t score(const struct group *g, const struct wish *w,
 
 static bool may_have(const struct group_member *m, const struct wish *w)
 {
-    return m->node != 0 && m->node < GROUP_NODES &&
+    return m->node != 0 && m->node < GROUP_NODES && !m->leaving &&
            (w->live >> m->node & 1) != 0 &&
            (w->entry == NULL || !groups_refused_by(w->entry, m->session));
+}
+
+static bool may_have_now(const struct group_member *m, const struct wish *w)
+{
+    return (m->is_free || !w->free_only) && may_have(m, w) &&
+           (w->entry == NULL || !groups_suspect_bars(w->entry, m));
 }
 
 /* Of those with room, or of all that are there. */
@@ -121,7 +135,7 @@ static struct group_member *scan(const struct group *g, const struct wish *w,
     uint64_t best_score = 0;
     LIST_FOREACH_LINK (it, &g->members) {
         struct group_member *m = container_of(it, struct group_member, link);
-        if (!(room ? m->has_room : m->node != 0) || !may_have(m, w)) {
+        if (!(room ? m->has_room : m->node != 0) || !may_have_now(m, w)) {
             continue;
         }
         uint64_t s = score(g, w, m);
@@ -150,7 +164,7 @@ static struct group_member *go_round(const struct group *g,
     uint64_t after = g->rotor;
     if (ready->count > 0 && strategy_of(g) == SHARE_RANDOM) {
         struct group_member *m = ordered_nth(ready, w->draw % ready->count);
-        if (may_have(m, w)) {
+        if (may_have_now(m, w)) {
             return m;
         }
         after = m->row.key;
@@ -161,7 +175,7 @@ static struct group_member *go_round(const struct group *g,
             pos = ordered_first();
         }
         struct group_member *m = ordered_at(ready, pos);
-        if (may_have(m, w)) {
+        if (may_have_now(m, w)) {
             return m;
         }
         pos = ordered_next(ready, pos);
@@ -186,6 +200,14 @@ static struct group_member *eldest(const struct group *g, const struct wish *w)
     return best;
 }
 
+static struct group_member *choose_with_room(const struct group *g,
+                                             const struct wish *w)
+{
+    bool turns =
+        strategy_of(g) == SHARE_ROUND_ROBIN || strategy_of(g) == SHARE_RANDOM;
+    return turns ? go_round(g, w) : scan(g, w, true);
+}
+
 struct group_member *groups_choose(const struct group *g,
                                    const struct group_entry *e)
 {
@@ -196,17 +218,21 @@ struct group_member *groups_choose(const struct group *g,
                      .node = e->node,
                      .live = UINT64_MAX,
                      .entry = e};
-    if (strategy_of(g) == SHARE_ROUND_ROBIN || strategy_of(g) == SHARE_RANDOM) {
-        return go_round(g, &w);
-    }
     if (strategy_of(g) == SHARE_STICKY) {
         struct group_member *m = eldest(g, &w);
-        return m != NULL && m->has_room ? m : NULL;
+        return m != NULL && m->has_room && may_have_now(m, &w) ? m : NULL;
     }
     if (hashes(g)) {
         w.key = groups_key_of(g, e->body->message, e->publisher);
+    } else if (g->free_count > 0 && g->free_count < g->ready.count) {
+        w.free_only = true;
+        struct group_member *m = choose_with_room(g, &w);
+        if (m != NULL) {
+            return m;
+        }
+        w.free_only = false;
     }
-    return scan(g, &w, true);
+    return choose_with_room(g, &w);
 }
 
 struct group_member *groups_pick(struct groups *gs, struct group *g,

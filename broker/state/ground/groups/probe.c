@@ -31,7 +31,7 @@ static struct group_entry *probe_for(const struct group *g,
     for (size_t n = 0;
          n < GROUP_PASSED_MAX && (e = ordered_at(&g->waiting, pos)) != NULL;
          n++, pos = ordered_next(&g->waiting, pos)) {
-        if (groups_refused_by(e, m->session) ||
+        if (groups_refused_by(e, m->session) || groups_suspect_bars(e, m) ||
             (e->key != NULL && !groups_key_is_free(e))) {
             continue;
         }

@@ -11,6 +11,7 @@ static void bury(struct groups *gs, struct group_entry *e,
         [LETTER_UNCONFIRMED] = GROUP_DROP_MEMBER,
         [LETTER_DENIED] = GROUP_DROP_DENIED,
         [LETTER_NO_CONSUMER] = GROUP_DROP_MEMBER,
+        [LETTER_MAX_AGE] = GROUP_DROP_AGE,
     };
     const struct groups_events *events = &gs->events;
     bool kept = gs->level >= 2
@@ -57,18 +58,27 @@ static void uncount_delivery(struct group_entry *e)
     }
 }
 
-/* To the others, unless enough have tried. */
+/* To the others, unless enough have tried. `m` is the member that had it, and
+ * is needed for GROUP_CAUSE_LOST only. With max_deliveries=1, an entry that may
+ * have been sent is never sent again, whatever the cause. */
 static void entry_return(struct groups *gs, struct group_entry *e,
-                         uint64_t session, bool seen)
+                         uint64_t session, enum group_cause cause,
+                         const struct group_member *m)
 {
     const struct share_policy *p = &e->group->policy;
-    if (!seen) {
+    if (cause != GROUP_CAUSE_UNSENT) {
+        groups_seen_add(e, session);
+    }
+    if (cause == GROUP_CAUSE_UNSENT ||
+        (cause == GROUP_CAUSE_EXCUSED && p->max_deliveries != 1)) {
         uncount_delivery(e);
         groups_entry_wait(gs, e);
         return;
     }
-    groups_seen_add(e, session);
-    if (p->max_deliveries != 0 && e->deliveries >= p->max_deliveries) {
+    bool may_bury = cause != GROUP_CAUSE_LOST ||
+                    groups_count_loss(e, (enum group_end)m->end);
+    if (may_bury && p->max_deliveries != 0 &&
+        e->deliveries >= p->max_deliveries) {
         groups_entry_bury(gs, e, LETTER_MAX_DELIVERIES, session);
     } else if (p->retry_min_s != 0) {
         e->group->counts.retried++;
@@ -78,9 +88,16 @@ static void entry_return(struct groups *gs, struct group_entry *e,
     }
 }
 
-static enum group_return may_return(struct groups *gs, struct group_entry *e)
+static enum group_return may_return(struct groups *gs, struct group_entry *e,
+                                    enum group_cause cause)
 {
     if (e->offered) {
+        return GROUP_RETURN_UNSEEN;
+    }
+    if (cause == GROUP_CAUSE_UNSENT || e->parked) {
+        if (e->member->durable && gs->events.withdraw != NULL) {
+            gs->events.withdraw(gs->events.ctx, e);
+        }
         return GROUP_RETURN_UNSEEN;
     }
     if (e->member->durable) {
@@ -94,7 +111,8 @@ static enum group_return may_return(struct groups *gs, struct group_entry *e)
  * has only unsubscribed may yet complete it, and the node of a closed
  * connection may yet report that it never sent it: so it is in doubt first. */
 static void entry_unconfirmed(struct groups *gs, struct group_entry *e,
-                              const struct group_member *m, bool left)
+                              const struct group_member *m, bool left,
+                              enum group_cause cause)
 {
     if (gs->level < 2 && m->durable) {
         groups_entry_free(gs, e); /* it is the session's alone */
@@ -102,7 +120,7 @@ static void entry_unconfirmed(struct groups *gs, struct group_entry *e,
     }
     if (e->group->policy.redeliver_qos2) {
         gs->events.detach(gs->events.ctx, e);
-        entry_return(gs, e, m->session, true);
+        entry_return(gs, e, m->session, cause, m);
     } else if (gs->level >= 2 && left) {
         groups_seen_add(e, m->session);
         e->deferred = true;
@@ -126,11 +144,11 @@ void groups_entry_release(struct groups *gs, struct group_entry *e)
 }
 
 static void take_back(struct groups *gs, struct group_entry *e, bool gone,
-                      bool left)
+                      bool left, enum group_cause cause)
 {
     struct group_member *m = e->member;
     rows_touch(gs->rows, &e->row);
-    enum group_return how = may_return(gs, e);
+    enum group_return how = may_return(gs, e, cause);
     if (how == GROUP_RETURN_NOT && !gone) {
         e->state = GROUP_ENTRY_STUCK;
         if (e->key != NULL) {
@@ -141,15 +159,31 @@ static void take_back(struct groups *gs, struct group_entry *e, bool gone,
     }
     groups_entry_ungive(e);
     if (how == GROUP_RETURN_NOT) {
-        entry_unconfirmed(gs, e, m, left);
+        entry_unconfirmed(gs, e, m, left, cause);
     } else {
-        entry_return(gs, e, m->session, how == GROUP_RETURN_SEEN);
+        entry_return(gs, e, m->session,
+                     how == GROUP_RETURN_SEEN ? cause : GROUP_CAUSE_UNSENT, m);
     }
+}
+
+static enum group_cause cause_of(const struct groups *gs,
+                                 const struct group_member *m)
+{
+    if (gs->level < GROUP_JOBS_LEVEL || m->node != 0) {
+        return GROUP_CAUSE_FAILED;
+    }
+    return m->end == GROUP_END_EXCUSED ? GROUP_CAUSE_EXCUSED : GROUP_CAUSE_LOST;
+}
+
+void groups_entry_return(struct groups *gs, struct group_entry *e, bool gone,
+                         enum group_cause cause)
+{
+    take_back(gs, e, gone, false, cause);
 }
 
 void groups_entry_take_back(struct groups *gs, struct group_entry *e, bool gone)
 {
-    take_back(gs, e, gone, false);
+    take_back(gs, e, gone, false, cause_of(gs, e->member));
 }
 
 void groups_member_take_back(struct groups *gs, struct group_member *m,
@@ -158,7 +192,7 @@ void groups_member_take_back(struct groups *gs, struct group_member *m,
     LIST_FOREACH_SAFE (it, &m->entries) {
         struct group_entry *e = container_of(it, struct group_entry, link);
         if (gone || e->state == GROUP_ENTRY_ASSIGNED) {
-            take_back(gs, e, gone, gone);
+            take_back(gs, e, gone, gone, cause_of(gs, m));
         }
     }
 }
@@ -187,7 +221,7 @@ static void go_on(struct groups *gs, struct group_member *m)
 void groups_refuse(struct groups *gs, struct group_entry *e, uint64_t session)
 {
     rows_touch(gs->rows, &e->row);
-    groups_refused_add(e, session);
+    groups_refusal_note(gs, e, session);
     bool ordered = e->key != NULL; /* then its messages are for one only */
     struct group_member *m = take_from(gs, e, session);
     if (m == NULL) {
@@ -197,7 +231,7 @@ void groups_refuse(struct groups *gs, struct group_entry *e, uint64_t session)
         uncount_delivery(e);
         groups_entry_bury(gs, e, LETTER_DENIED, session);
     } else {
-        entry_return(gs, e, session, false);
+        entry_return(gs, e, session, GROUP_CAUSE_UNSENT, NULL);
     }
     go_on(gs, m);
 }
@@ -221,7 +255,7 @@ void groups_nack(struct groups *gs, struct group_entry *e, uint64_t session)
         return;
     }
     if (e->group->policy.on_reject == SHARE_ON_REJECT_RETRY) {
-        entry_return(gs, e, session, true);
+        entry_return(gs, e, session, GROUP_CAUSE_FAILED, NULL);
     } else {
         groups_entry_bury(gs, e, LETTER_REJECTED, session);
     }
@@ -232,7 +266,7 @@ void groups_unsent(struct groups *gs, struct group_entry *e, uint64_t session)
 {
     if (groups_is_in_doubt(e) && groups_last_seen(e) == session) {
         groups_entry_unwait(gs, e);
-        entry_return(gs, e, session, false);
+        entry_return(gs, e, session, GROUP_CAUSE_UNSENT, NULL);
         struct group *g = e->group;
         groups_serve(gs, g);
         groups_group_review(gs, g);
@@ -246,7 +280,7 @@ void groups_unsent(struct groups *gs, struct group_entry *e, uint64_t session)
     rows_touch(gs->rows, &m->row);
     m->receive_max = 0;
     groups_member_review(m);
-    entry_return(gs, e, session, false);
+    entry_return(gs, e, session, GROUP_CAUSE_UNSENT, NULL);
     go_on(gs, m);
 }
 
@@ -267,6 +301,17 @@ void groups_consume(struct groups *gs, struct group_entry *e,
     groups_group_review(gs, g);
 }
 
+void groups_skip(struct groups *gs, struct group_entry *e)
+{
+    struct group *g = e->group;
+    rows_touch(gs->rows, &e->row);
+    groups_entry_unwait(gs, e);
+    g->counts.filtered++;
+    groups_entry_free(gs, e);
+    groups_serve(gs, g);
+    groups_group_review(gs, g);
+}
+
 void groups_claim(struct groups *gs, struct group_entry *e, uint64_t session)
 {
     struct group_member *m = e->member;
@@ -276,5 +321,6 @@ void groups_claim(struct groups *gs, struct group_entry *e, uint64_t session)
     rows_touch(gs->rows, &e->row);
     e->offered = false;
     m->offers--;
+    groups_number(gs, e, m);
     gs->events.assign(gs->events.ctx, e, m, groups_seen_by(e, session));
 }

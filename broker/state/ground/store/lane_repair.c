@@ -178,7 +178,7 @@ static struct suspect_range suspects_of(const struct rewriting *w,
     return sum == lane->crc_sum ? (struct suspect_range){0} : *range;
 }
 
-/* A queue has no holes, so its records move up. A dead letter keeps its
+/* The records of a queue move up, and leave no holes. A dead letter keeps its
  * position, which is part of its id. */
 static int rewrite_records(struct rewriting *w, struct lane *lane)
 {

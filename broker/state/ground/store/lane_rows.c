@@ -26,10 +26,16 @@ static void encode_lane(const struct lane *lane, struct buf *out)
     buf_add_uvarint(out, lane->crc_sum);
     buf_add_u8(out, lane->pinned);
     buf_add_u32(out, lane->pin);
+    if (lane->kind == LANE_SIDE) {
+        lane_side_encode(lane->side, out);
+    }
     for (uint32_t i = 0; i < lane->request_count; i++) {
         buf_add_u32(out, lane->requests[i].from);
         buf_add_u32(out, lane->requests[i].span);
         buf_add_u8(out, lane->requests[i].replay);
+        if (lane_is_of_group(lane)) {
+            buf_add_uvarint(out, lane->requests[i].id);
+        }
     }
 }
 
@@ -65,14 +71,16 @@ static void load_requests(struct lane *lane, struct reader *r)
 {
     size_t cap = 0;
     while (!r->failed && reader_left(r) > 0) {
-        struct lane_request request;
+        struct lane_request request = {0};
         request.from = reader_u32(r);
         request.span = reader_u32(r);
         request.replay = reader_u8(r) != 0;
+        request.id = lane_is_of_group(lane) ? reader_uvarint(r) : 0;
         lane->requests = mem_grow(lane->requests, &cap, lane->request_count + 1,
                                   sizeof request);
         lane->requests[lane->request_count++] = request;
-        r->failed |= request.span == 0 || lane->kind != LANE_NAMED ||
+        r->failed |= request.span == 0 ||
+                     (lane->kind != LANE_NAMED && !lane_is_of_group(lane)) ||
                      lane->request_count > LANE_REQUESTS_MAX;
     }
 }
@@ -82,7 +90,7 @@ static bool is_consistent(const struct lane *lane)
     bool queue = lane_is_queue(lane);
     uint32_t span = lane_span(lane);
     return lane->count > 0 && lane->count <= span && span <= LANE_COUNT_MAX &&
-           (!queue || lane->count == span) &&
+           (lane->kind != LANE_SESSION || lane->count == span) &&
            (!lane->pinned || (queue && lane->pin - lane->front <= span &&
                               lane->back - lane->pin <= LANE_TAIL_COUNT_MAX));
 }
@@ -116,6 +124,9 @@ int lanes_load(struct lanes *ls, uint64_t key, struct bytes value)
     lane->crc_sum = reader_uvarint(&r);
     lane->pinned = reader_u8(&r) != 0;
     lane->pin = reader_u32(&r);
+    if (lane->kind == LANE_SIDE) {
+        lane_side_decode(lane->side, &r);
+    }
     load_requests(lane, &r);
     if (lane_is_queue(lane)) {
         ls->totals.queued += lane->count;

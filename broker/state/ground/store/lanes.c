@@ -18,6 +18,7 @@ struct lanes *lanes_create(struct rows *rs)
     row_cache_init(&ls->cache, rs);
     lane_buffers_init(&ls->buffers);
     list_init(&ls->awake);
+    list_init(&ls->sides);
     ls->timers = wheel_create(0);
     rows_set_encoder(rs, ROW_LANE, lanes_encode_row, NULL);
     return ls;
@@ -26,6 +27,7 @@ struct lanes *lanes_create(struct rows *rs)
 static void lane_free(struct lane *lane)
 {
     buf_close(&lane->name);
+    mem_free(lane->side);
     mem_free(lane->requests);
     mem_free(lane->buffer.values);
     mem_free(lane);
@@ -145,6 +147,9 @@ struct lane *lanes_insert(struct lanes *ls, uint32_t number,
         ordered_insert(&ls->by_name,
                        ordered_seek(&ls->by_name, name_before, &name), lane);
     }
+    if (kind == LANE_SIDE) {
+        lane_side_create(lane);
+    }
     ls->totals.lanes++;
     return lane;
 }
@@ -180,11 +185,24 @@ struct lane *lanes_open_named(struct lanes *ls, struct bytes name)
     return open_lane(ls, LANE_NAMED, name);
 }
 
+struct lane *lanes_open_side(struct lanes *ls, uint64_t owner,
+                             struct lane **list)
+{
+    struct lane *lane = open_lane(ls, LANE_SIDE, (struct bytes){0});
+    lane->owner = owner;
+    lane_side_link(lane, list);
+    lane_side_advance(lane);
+    return lane;
+}
+
 void lane_orphan(struct lane *lane)
 {
     struct lanes *ls = lane->lanes;
     touch(lane);
     lane_unpin(lane);
+    if (lane->kind == LANE_SIDE) {
+        lane_side_unlink(lane);
+    }
     if (lane->slot != NULL) {
         *lane->slot = NULL;
     }
@@ -240,12 +258,6 @@ uint64_t lanes_disk_charge(uint64_t length, bool shelf)
     return disk_bytes_of(length) + (shelf ? ROW_OVERHEAD : 0);
 }
 
-static size_t size_of(const struct message_parts *m)
-{
-    return sizeof(struct message) + m->topic.len + m->properties.len +
-           m->payload.len;
-}
-
 static struct cached_row *put_refs(struct lanes *ls, uint64_t shelf,
                                    uint32_t refs)
 {
@@ -272,7 +284,7 @@ static struct cached_row *shelve(struct lanes *ls,
  * command share one copy. Returns the shelf id, or 0 for inline. */
 static uint64_t share(struct lanes *ls, const struct lane_record *record)
 {
-    if (size_of(&record->message) < LANE_SHARE_MIN) {
+    if (message_parts_size(&record->message) < LANE_SHARE_MIN) {
         return 0;
     }
     void *stored = u64map_get(&ls->stored, record->id);
@@ -339,7 +351,7 @@ static void put(struct lane *lane, uint32_t position,
     struct bytes value = buf_bytes(&ls->scratch);
     store(lane, position, value);
     lane->count++;
-    lane->bytes += size_of(&record->message);
+    lane->bytes += message_parts_size(&record->message);
     lane->crc_sum += hash_crc32c(0, value.p, value.len);
     ls->totals.queued += lane_is_queue(lane);
     ls->totals.disk_bytes += disk_bytes_of(value.len);
@@ -356,8 +368,9 @@ void lane_append(struct lane *lane, const struct lane_record *record)
 {
     assert(lane_span(lane) < LANE_COUNT_MAX);
     touch(lane);
-    if (lane->pinned && (lane->back - lane->pin >= LANE_TAIL_COUNT_MAX ||
-                         size_of(&record->message) > LANE_TAIL_SIZE_MAX)) {
+    if (lane->pinned &&
+        (lane->back - lane->pin >= LANE_TAIL_COUNT_MAX ||
+         message_parts_size(&record->message) > LANE_TAIL_SIZE_MAX)) {
         lane_unpin(lane);
     }
     put(lane, lane->back++, record);
@@ -368,7 +381,12 @@ void lane_prepend(struct lane *lane, const struct lane_record *record)
     assert(lane_span(lane) < LANE_COUNT_MAX && lane_is_queue(lane));
     touch(lane);
     lane_unpin(lane);
-    put(lane, --lane->front, record);
+    struct row_cache *cache = &lane->lanes->cache;
+    uint64_t key = lane_key(lane, --lane->front);
+    if (row_cache_get(cache, ROW_RECORD, key) != NULL) {
+        row_cache_remove(cache, ROW_RECORD, key, false); /* a former hole */
+    }
+    put(lane, lane->front, record);
 }
 
 bool lane_record_decode(struct lane_record *out, struct bytes value)
@@ -397,12 +415,13 @@ bool lane_shelf_decode(struct message_parts *out, struct bytes value)
 struct lane_receipt lane_receipt_of(uint32_t position, struct bytes value,
                                     const struct lane_record *record)
 {
-    return (struct lane_receipt){.position = position,
-                                 .size = (uint32_t)size_of(&record->message),
-                                 .length = (uint32_t)value.len,
-                                 .crc = hash_crc32c(0, value.p, value.len),
-                                 .timed = record->time_ms != 0,
-                                 .shelf = record->shelf};
+    return (struct lane_receipt){
+        .position = position,
+        .size = (uint32_t)message_parts_size(&record->message),
+        .length = (uint32_t)value.len,
+        .crc = hash_crc32c(0, value.p, value.len),
+        .timed = record->time_ms != 0,
+        .shelf = record->shelf};
 }
 
 /* When a cluster of one replays its log, a dead letter may lack the name of its
@@ -425,12 +444,13 @@ void lane_remove(struct lane *lane, const struct lane_receipt *receipt)
     assert(lane->count > 0 && position - lane->front < lane_span(lane));
     touch(lane);
     lane_buffer_flush(lane);
-    if (is_pinned(lane, position)) {
-        assert(position == lane->pin);
+    if (is_pinned(lane, position) && position != lane->pin) {
+        lane_unpin(lane); /* a pinned tail has no holes */
+    } else if (is_pinned(lane, position)) {
         ls->totals.pinned_bytes -= lane_pinned_value(lane, position).len;
         lane->pin++;
     }
-    bool hole = !lane_is_queue(lane) && position != lane->front;
+    bool hole = position != lane->front;
     row_cache_remove(&ls->cache, ROW_RECORD, lane_key(lane, position), hole);
     lane->front += position == lane->front;
     lane->count--;
@@ -463,6 +483,9 @@ bool lane_advance(struct lane *lane, uint32_t from, uint32_t span)
     }
     if (lane->front - from < span) {
         lane->front = from + span;
+    }
+    if (lane->kind == LANE_SIDE) {
+        lane_side_advance(lane);
     }
     return true;
 }
@@ -509,7 +532,8 @@ struct bytes lane_pinned_value(const struct lane *lane, uint32_t position)
 
 bool lane_request_add(struct lane *lane, const struct lane_request *request)
 {
-    assert(lane->kind == LANE_NAMED && request->span > 0);
+    assert((lane->kind == LANE_NAMED || lane_is_of_group(lane)) &&
+           request->span > 0);
     if (lane->request_count == LANE_REQUESTS_MAX) {
         return false;
     }
@@ -532,8 +556,23 @@ void lane_request_advance(struct lane *lane, uint32_t position)
         first->span -= done;
         return;
     }
+    lane_request_end(lane);
+}
+
+void lane_request_end(struct lane *lane)
+{
+    assert(lane->request_count > 0);
+    touch(lane);
     lane->request_count--;
-    memmove(first, first + 1, lane->request_count * sizeof *first);
+    memmove(lane->requests, lane->requests + 1,
+            lane->request_count * sizeof *lane->requests);
+}
+
+void lane_request_spend(struct lane *lane, uint32_t index)
+{
+    assert(lane_is_of_group(lane) && index < lane->request_count);
+    touch(lane);
+    lane->requests[index].id = 0;
 }
 
 /* ---- upkeep */

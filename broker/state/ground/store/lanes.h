@@ -28,8 +28,9 @@
 /* The limits of a pinned tail: records, and bytes of one message. */
 #define LANE_TAIL_COUNT_MAX 4096u
 #define LANE_TAIL_SIZE_MAX  (64u << 10)
-/* Pending requests of one lane. */
+/* Pending requests of a named lane, and of a group's lane. */
 #define LANE_REQUESTS_MAX 1024u
+#define LANE_SEARCHES_MAX 16u
 
 struct lanes;
 
@@ -38,13 +39,41 @@ enum lane_kind {
     LANE_SESSION, /* the backlog of a persistent session */
     LANE_GROUP,   /* the backlog of a durable group */
     LANE_NAMED,   /* dead letters; it belongs to a name, not to an object */
+    LANE_SIDE,    /* blocked jobs of a group; needs machine level 3 */
     LANE_KINDS
 };
 
-/* An operator's request to replay or delete the records of some positions. */
+/* An operator's request to replay or delete the records of some positions. On
+ * a group's lane it is a search for one job, and `replay` means to retry it. */
 struct lane_request {
     uint32_t from, span;
     bool replay;
+    uint64_t id;     /* a search: the job or message id; 0 once it is found */
+    uint64_t ticket; /* not replicated; see broker/state/model/tickets.h */
+};
+
+/* Job ids from `min` to `max`; none if `max` is 0. */
+struct lane_ids {
+    uint64_t min, max;
+};
+
+/* What only a side lane has; see broker/state/model/side_lanes.h. */
+struct lane_side {
+    struct lane *next; /* of the same group, in order of number */
+    bool has_key;      /* else it is a retry lane */
+    uint64_t key;
+    uint64_t after_id;    /* the newest job that it last left in the head */
+    uint64_t last_due_ms; /* the latest due time of any of its jobs */
+    uint64_t released_ms; /* an operator has ended the back-offs up to this */
+    uint64_t oldest_ms;   /* about when its first job was published */
+    /* Of the jobs that a consumer may have had: `older` covers the positions
+     * before `older_end`, and `newer` the rest. See lanes_side_may_hold(). */
+    struct lane_ids older, newer;
+    uint32_t older_end;
+    struct list all; /* in the list of all side lanes */
+    /* Not replicated: what the leader knows about a retry lane. */
+    uint64_t front_due_ms; /* its first job is not due before this */
+    bool draining;         /* the last read found only jobs that were due */
 };
 
 /* A lane's last records while they wait to be written; see lane_buffer.h. */
@@ -63,10 +92,11 @@ struct lane {
     struct row row; /* key: the lane number */
     struct lanes *lanes;
     enum lane_kind kind;
-    uint64_t owner;     /* id of the session or group */
-    struct lane **slot; /* the owner's pointer to this lane; may be NULL */
-    struct buf name;    /* LANE_NAMED */
-    /* Records are at positions [front, back). Only a named lane has holes. */
+    uint64_t owner;         /* id of the session or group */
+    struct lane **slot;     /* the owner's pointer to this lane; may be NULL */
+    struct buf name;        /* LANE_NAMED */
+    struct lane_side *side; /* LANE_SIDE */
+    /* Records are at positions [front, back). A session's lane has no holes. */
     uint32_t front, back;
     uint32_t count;
     uint32_t timed;   /* records that have a time_ms */
@@ -77,7 +107,7 @@ struct lane {
     bool pinned;
     uint32_t pin;
     struct list pinned_rows;
-    struct lane_request *requests; /* LANE_NAMED; the oldest first */
+    struct lane_request *requests; /* the oldest first */
     uint32_t request_count;
 
     /* Not replicated: when the leader looks at this lane. */
@@ -86,6 +116,7 @@ struct lane {
     bool timer_runs;
     bool trim_due;
     bool trimming; /* the last look found only records to trim */
+    bool searched; /* the last look was for a request */
 
     struct lane_buffer buffer; /* not replicated */
 };
@@ -150,6 +181,19 @@ struct lane *lanes_named_at(const struct lanes *ls, size_t index);
 struct lane *lanes_open(struct lanes *ls, enum lane_kind kind, uint64_t owner,
                         struct lane **slot);
 struct lane *lanes_open_named(struct lanes *ls, struct bytes name);
+/* The same for a side lane, which joins this list of its group. */
+struct lane *lanes_open_side(struct lanes *ls, uint64_t owner,
+                             struct lane **list);
+/* Adds a side lane that was loaded to that list. */
+void lane_side_link(struct lane *lane, struct lane **list);
+/* Call before changing a replicated member of lane->side, which it returns. */
+struct lane_side *lane_side_change(struct lane *lane);
+/* Call when a job that a consumer may have had is prepended or appended. */
+void lane_side_note_job(struct lane *lane, uint64_t id, bool prepended);
+/* False if no side lane holds such a job with this id. True is a guess from
+ * ranges of ids. Linear in lanes_side_count(). */
+bool lanes_side_may_hold(const struct lanes *ls, uint64_t id);
+size_t lanes_side_count(const struct lanes *ls);
 /* Detaches the lane from its owner or name. */
 void lane_orphan(struct lane *lane);
 
@@ -183,6 +227,10 @@ struct bytes lane_pinned_value(const struct lane *lane, uint32_t position);
 bool lane_request_add(struct lane *lane, const struct lane_request *request);
 /* The oldest request is done up to (not including) this position. */
 void lane_request_advance(struct lane *lane, uint32_t position);
+/* Ends the oldest request, wherever it is. */
+void lane_request_end(struct lane *lane);
+/* The job of this search was found. The request ends at the next look. */
+void lane_request_spend(struct lane *lane, uint32_t index);
 
 /* Appends the value of a row; the message only if record->shelf is 0. */
 void lane_record_encode(struct buf *out, const struct lane_record *record);
@@ -196,9 +244,13 @@ static inline uint64_t lane_key(const struct lane *lane, uint32_t position)
 {
     return lane->row.key << 32 | position;
 }
+static inline bool lane_is_of_group(const struct lane *lane)
+{
+    return lane->kind == LANE_GROUP || lane->kind == LANE_SIDE;
+}
 static inline bool lane_is_queue(const struct lane *lane)
 {
-    return lane->kind == LANE_SESSION || lane->kind == LANE_GROUP;
+    return lane->kind == LANE_SESSION || lane_is_of_group(lane);
 }
 static inline uint32_t lane_span(const struct lane *lane)
 {

@@ -1,5 +1,5 @@
 /* Private to lanes.c, lane_buffer.c, lane_rows.c, lane_read.c,
- * lane_measure.c and lane_repair.c. */
+ * lane_measure.c, lane_repair.c and lane_side.c. */
 #ifndef BROKER_STATE_GROUND_STORE_LANES_PRIVATE_H
 #define BROKER_STATE_GROUND_STORE_LANES_PRIVATE_H
 
@@ -28,6 +28,8 @@ struct lanes {
      * ROW_SHELF_REFS, or this struct while there is only one inline copy. */
     struct u64map stored;
     struct list awake;
+    struct list sides; /* struct lane_side.all, in no order */
+    size_t side_count;
     struct wheel *timers;
     struct buf scratch;
 };
@@ -38,6 +40,14 @@ struct lane *lanes_insert(struct lanes *ls, uint32_t number,
 void lanes_encode_row(void *ctx, const struct row *row, struct buf *out);
 /* Decodes key 0 of ROW_LANE. Errors set r->failed. */
 void lanes_decode_totals(struct lanes *ls, struct reader *r);
+/* Allocates lane->side. */
+void lane_side_create(struct lane *lane);
+/* Call when the front of a side lane has moved forward, or is new. */
+void lane_side_advance(struct lane *lane);
+/* Takes a side lane out of its group's list, and frees lane->side. */
+void lane_side_unlink(struct lane *lane);
+void lane_side_encode(const struct lane_side *side, struct buf *out);
+void lane_side_decode(struct lane_side *side, struct reader *r);
 /* What a record or a shelf of `length` bytes adds to totals.disk_bytes. */
 uint64_t lanes_disk_charge(uint64_t length, bool shelf);
 

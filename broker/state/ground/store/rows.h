@@ -36,6 +36,7 @@ enum row_table {
     ROW_SHELF,
     ROW_SHELF_REFS,
     ROW_FANOUT, /* this and further tables need machine level 3 */
+    ROW_DEDUP,
     ROW_TABLES
 };
 #define ROW_LANE_TABLES_END (ROW_SHELF_REFS + 1)

@@ -160,6 +160,43 @@ Test(command, publish_of_every_length_round_trips)
     }
 }
 
+Test(command, a_step_round_trips_and_is_never_empty)
+{
+    struct command c = {
+        .type = COMMAND_STEP,
+        .publish = {.delayed = true,
+                    .delay = 5,
+                    .message = {.topic = bytes_str("a"), .qos = 1},
+                    .step = {{1, UINT64_MAX},
+                             UINT64_MAX,
+                             bytes_str("name"),
+                             bytes_str("key:k"),
+                             true,
+                             true}}};
+    const struct command_step s = again(&c).publish.step;
+    cr_assert(s.digest.high == 1 && s.digest.low == UINT64_MAX && s.api &&
+              s.job == UINT64_MAX && bytes_equal_str(s.cancel, "name") &&
+              bytes_equal_str(s.owner, "key:k") && s.subscribed);
+
+    struct pair first;
+    cr_assert_eq(
+        command_step_peek_digests(reader_of(buf_bytes(&out)), &first, 1), 1);
+    cr_assert(first.high == 1 && first.low == UINT64_MAX);
+
+    struct buf encoded = {0};
+    c.publish.step = (struct command_step){.job = 1};
+    command_encode(&encoded, &c);
+    struct pair digest;
+    cr_assert_eq(
+        command_step_peek_digests(reader_of(buf_bytes(&encoded)), &digest, 1),
+        0);
+    cr_assert_eq(encoded.data[4], 1, "the job");
+    encoded.data[4] = 0;
+    struct reader r = reader_of(buf_bytes(&encoded));
+    cr_assert_eq(command_next(&r, &c), ERR_CORRUPT);
+    buf_close(&encoded);
+}
+
 Test(command, ack_ranges_keep_their_kind)
 {
     struct buf list = {0};
@@ -197,6 +234,12 @@ Test(command, the_small_ones_round_trip)
         {.type = COMMAND_PASS,
          .pass = {.group = bytes_str("$share/g/t"),
                   .message = {.topic = bytes_str("t"), .qos = 2}}},
+        {.type = COMMAND_JOBS,
+         .jobs = {bytes_str("$queue/t"), COMMAND_JOBS_DELETE, UINT64_MAX}},
+        {.type = COMMAND_SHELVE_BLOCKED,
+         .shelve_blocked = {bytes_str("$queue/t"), UINT64_MAX}},
+        {.type = COMMAND_SINK_HOLD,
+         .sink_hold = {bytes_str("retries"), bytes_str("blockers")}},
         {.type = COMMAND_EXPIRE, .expire = {.max = 7}},
         {.type = COMMAND_SETTLE,
          .settle = {.node = 63, .incarnation = 9, .max = 256}},
@@ -211,6 +254,21 @@ Test(command, the_small_ones_round_trip)
         struct command d = again(&commands[i]);
         cr_assert_eq(d.type, commands[i].type);
     }
+}
+
+Test(command, jobs_keeps_its_fields_and_refuses_an_unknown_action)
+{
+    struct command c = {
+        .type = COMMAND_JOBS,
+        .jobs = {bytes_str("$queue/t"), COMMAND_JOBS_RETRY, UINT64_MAX}};
+    const struct command d = again(&c);
+    cr_assert(bytes_equal(d.jobs.group, c.jobs.group));
+    cr_assert(d.jobs.action == COMMAND_JOBS_RETRY && d.jobs.id == UINT64_MAX);
+    c.jobs.action = COMMAND_JOBS_ACTIONS;
+    buf_clear(&out);
+    command_encode(&out, &c);
+    struct reader r = reader_of(buf_bytes(&out));
+    cr_assert_eq(command_next(&r, &c), ERR_CORRUPT);
 }
 
 static struct buf rights_list(void)

@@ -224,7 +224,7 @@ Test(groups, it_is_counted_what_members_get)
     struct group *g = the_group(f);
     cr_assert(g->counts.delivered == 3 && g->counts.redelivered == 1);
     cr_assert(m->delivered == 2 && m->redelivered == 1);
-    cr_assert_eq(group_oldest_ms(g), 0);
+    cr_assert_eq(group_oldest_ms(g), f->now_ms, "held messages count");
     cr_assert_str_eq(group_drop_name(GROUP_DROP_FULL), "queue_full");
     cr_assert_null(group_drop_name(GROUP_DROPS));
     fixture_close(f);

@@ -1,0 +1,172 @@
+/* Retries or deletes the jobs that wait in a shared group. A job that is on
+ * disk is searched by the leader, and the response waits a while for that. */
+#include "admin/http/core/context.h"
+#include "admin/http/messages/group_name.h"
+#include "admin/http/messages/handlers.h"
+#include "base/clock.h"
+#include "base/mem.h"
+#include "broker/mqtt/share.h"
+#include "broker/state/model/tickets.h"
+
+#define WAIT_MS      2000U
+#define POLL_MS      10U
+#define MSGID_DIGITS 16U
+
+static bool is_retry(const struct request *q)
+{
+    return q->method == HTTP_POST;
+}
+
+static void reply_changed(struct request *q, uint64_t count, bool pending)
+{
+    request_reply(q, pending ? 202 : 200,
+                  json_pack("{s:I,s:b}", is_retry(q) ? "retried" : "deleted",
+                            (json_int_t)count, "pending", pending));
+}
+
+static void reply_not_found(struct request *q)
+{
+    request_error(q, 404, "MESSAGE_NOT_FOUND",
+                  "message %s does not wait %sin group \"%s\"; it may already "
+                  "be finished",
+                  PARAMETER_TEXT(q, 1), is_retry(q) ? "for a retry " : "",
+                  PARAMETER_TEXT(q, 0));
+}
+
+/* ---- the search on disk */
+
+struct search {
+    struct job job;
+    struct bytes group; /* points into the request */
+    uint64_t ticket;
+    uint64_t until_ms; /* boot time */
+    struct ticket_outcome outcome;
+};
+
+static void search_run(void *owner, struct job *j)
+{
+    struct search *s = (struct search *)j;
+    s->outcome = ticket_outcome(replica_machine(owner), s->group, s->ticket);
+}
+
+static void search_done(struct request *q, struct job *j);
+
+static void check_search(struct request *q, struct job *j)
+{
+    job_cluster(q->http, q, j, search_run, search_done);
+}
+
+static void search_done(struct request *q, struct job *j)
+{
+    const struct search *s = (const struct search *)j;
+    if (s->outcome.done > 0) {
+        reply_changed(q, s->outcome.done, false);
+    } else if (s->outcome.pending && clock_boot_ms() < s->until_ms) {
+        job_pause(j, POLL_MS, check_search);
+    } else if (s->outcome.pending) {
+        reply_changed(q, 0, true);
+    } else if (s->outcome.known) {
+        reply_not_found(q);
+    } else {
+        request_unconfirmed(q);
+    }
+}
+
+static void await_search(struct request *q, uint64_t ticket)
+{
+    struct search *s = mem_zalloc(1, sizeof *s);
+    s->group = request_parameter(q, 0);
+    s->ticket = ticket;
+    s->until_ms = clock_boot_ms() + WAIT_MS;
+    request_hurry(q, REQUEST_TIMEOUT_MS);
+    check_search(q, &s->job);
+}
+
+/* ---- the command */
+
+static void reply_refused(struct request *q, uint8_t reason)
+{
+    if (reason == COMMAND_JOBS_HELD) {
+        request_error(q, 409, "CONFLICT",
+                      "a consumer holds message %s; wait until it is "
+                      "acknowledged or times out, or pause the group and "
+                      "disconnect that consumer",
+                      PARAMETER_TEXT(q, 1));
+    } else if (reason == COMMAND_JOBS_NO_BACKOFF) {
+        request_error(
+            q, 409, "CONFLICT",
+            "message %s is not in a back-off; it waits for a consumer",
+            PARAMETER_TEXT(q, 1));
+    } else if (reason == COMMAND_JOBS_BUSY) {
+        request_error(q, 503, "SERVICE_UNAVAILABLE",
+                      "too many searches in this group's backlog are pending; "
+                      "retry later");
+    } else {
+        reply_not_found(q);
+    }
+}
+
+static void committed(struct request *q, struct job *j)
+{
+    const struct submit *s = (const struct submit *)j;
+    if (s->status != 0) {
+        request_unconfirmed(q);
+    } else if (s->ignored) {
+        request_error(q, 404, "NOT_FOUND", "shared group \"%s\" not found",
+                      PARAMETER_TEXT(q, 0));
+    } else if (s->reason != 0) {
+        reply_refused(q, s->reason);
+    } else if (s->ticket != 0) {
+        await_search(q, s->ticket);
+    } else {
+        reply_changed(q, s->id, false);
+    }
+}
+
+/* A msgid is hexadecimal and padded with zeros. A job-id is decimal and not
+ * padded, so neither can be mistaken for the other. False after answering. */
+static bool parse_id(struct request *q, uint64_t *id)
+{
+    struct bytes text = request_parameter(q, 1);
+    bool padded = text.len > 0 && text.p[0] == '0';
+    if (padded ? text.len == MSGID_DIGITS && text_hex(text, id)
+               : text_number(text, id)) {
+        return true;
+    }
+    request_error(q, 400, "BAD_REQUEST",
+                  "invalid id \"%s\"; use the msgid of a queued message, or "
+                  "the user property job-id",
+                  BYTES_TEXT(text));
+    return false;
+}
+
+static void submit(struct request *q, enum command_jobs_action action)
+{
+    struct command c = {.type = COMMAND_JOBS, .jobs = {.action = action}};
+    if (!group_name_parse(q, &c.jobs.group) ||
+        (action != COMMAND_JOBS_RETRY_ALL && !parse_id(q, &c.jobs.id)) ||
+        !request_has_level(q, SHARE_JOB_CONTROL_LEVEL,
+                           "retrying or deleting a queued message")) {
+        return;
+    }
+    if (job_may_submit(q->http, 1, c.jobs.group.len)) {
+        job_submit(q, &c, 0, committed);
+    } else {
+        request_unconfirmed(q);
+    }
+}
+
+void api_jobs_retry_all(struct request *q)
+{
+    submit(q, COMMAND_JOBS_RETRY_ALL);
+}
+
+void api_jobs_retry(struct request *q)
+{
+    submit(q, COMMAND_JOBS_RETRY);
+}
+
+void api_jobs_delete(struct request *q)
+{
+    submit(q, COMMAND_JOBS_DELETE);
+}

@@ -1,0 +1,121 @@
+#include "admin/http/messages/publish_step.h"
+
+#include "admin/json/reply.h"
+#include "broker/mqtt/reason.h"
+
+/* The fields have other names than the user properties. */
+static const char *error_of(enum step_refusal refusal)
+{
+    if (refusal == STEP_BAD_KEY) {
+        return "dedup_id must be a string of 1 to 128 bytes";
+    }
+    if (refusal == STEP_BAD_NAME) {
+        return "delayed_cancel must be a string of 1 to 64 bytes, without "
+               "/ ; + and #";
+    }
+    if (refusal == STEP_NEEDS_KEY) {
+        return "delayed_cancel requires dedup_id";
+    }
+    if (refusal == STEP_NEEDS_QOS) {
+        return "dedup_id requires qos 1 or 2";
+    }
+    return refusal == STEP_OK ? NULL : step_refusal_text(refusal);
+}
+
+const char *api_step_parse_topic(struct api_step *step, struct bytes *topic)
+{
+    return error_of(step_parse_topic(&step->request, topic));
+}
+
+static enum step_refusal parse_fields(struct step *step, const json_t *message)
+{
+    enum step_refusal refusal = STEP_OK;
+    if (json_object_get(message, "dedup_id") != NULL) {
+        refusal = step_set_key(step, json_get_bytes(message, "dedup_id"));
+    }
+    if (refusal == STEP_OK &&
+        json_object_get(message, "delayed_cancel") != NULL) {
+        refusal =
+            step_set_cancel(step, json_get_bytes(message, "delayed_cancel"));
+    }
+    return refusal;
+}
+
+static struct bytes copy_to(uint8_t *storage, struct bytes text)
+{
+    (void)bytes_put(storage, text);
+    return bytes_of(storage, text.len);
+}
+
+const char *api_step_parse(struct api_step *step, const json_t *message,
+                           struct buf *properties)
+{
+    struct step *request = &step->request;
+    enum step_refusal refusal = parse_fields(request, message);
+    if (refusal == STEP_OK) {
+        refusal = step_parse_properties(request, buf_bytes(properties));
+    }
+    if (refusal == STEP_BAD_JOB || request->job != 0) {
+        return "job-ack requires the MQTT connection that received the job";
+    }
+    if (refusal != STEP_OK || step_is_empty(request)) {
+        return error_of(refusal);
+    }
+    request->key = copy_to(step->key, request->key);
+    request->cancel = copy_to(step->cancel, request->cancel);
+    struct buf forwarded = {0};
+    step_put_forwarded(&forwarded, request, buf_bytes(properties));
+    buf_close(properties);
+    *properties = forwarded;
+    return NULL;
+}
+
+const char *api_step_check(const struct api_step *step, struct bytes topic,
+                           uint8_t qos)
+{
+    return error_of(step_check(&step->request, topic, qos));
+}
+
+json_t *api_step_answer(enum step_refusal refusal, int *http)
+{
+    if (refusal == STEP_OK) {
+        *http = 200;
+        return json_pack("{s:b}", "duplicate", true);
+    }
+    const char *code = "SERVICE_UNAVAILABLE";
+    *http = 503;
+    if (refusal == STEP_NOT_PENDING) {
+        code = "CONFLICT";
+        *http = 409;
+    } else if (refusal == STEP_SCHEDULE_OVER) {
+        code = "BAD_REQUEST";
+        *http = 400;
+    }
+    json_t *answer = json_error(code, step_refusal_text(refusal));
+    json_object_set_new(answer, "reason_code",
+                        json_integer(step_refusal_code(refusal)));
+    return answer;
+}
+
+static bool cancels(const json_t *message)
+{
+    const json_t *pairs = json_object_get(
+        json_object_get(message, "properties"), "user_properties");
+    return json_object_get(message, "delayed_cancel") != NULL ||
+           json_object_get(pairs, STEP_CANCEL_PROPERTY) != NULL;
+}
+
+void api_step_mark_undecided(json_t *answer, const json_t *body)
+{
+    bool found = cancels(body);
+    for (size_t i = 0; !found && i < json_array_size(body); i++) {
+        found = cancels(json_array_get(body, i));
+    }
+    if (found) {
+        json_object_set_new(answer, "reason_code",
+                            json_integer(REASON_QUOTA_EXCEEDED));
+        json_object_set_new(answer, "message",
+                            json_string("the outcome is unknown; repeat the "
+                                        "request with the same dedup_id"));
+    }
+}

@@ -1,0 +1,36 @@
+/* What a member's worker thread learns about a job of a durable group. Data
+ * only. The worker answers with the reports of
+ * broker/state/ground/command_report.h. */
+#ifndef BROKER_MQTT_SHARE_JOB_H
+#define BROKER_MQTT_SHARE_JOB_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* The state machine assumes these until a connection reports others. */
+#define SHARE_JOB_WINDOW    2U
+#define SHARE_JOB_ALLOWANCE 3U
+
+/* One assignment of a job to a member, and the group's policy at that time. */
+struct share_job {
+    /* Id of the membership, never reused. 0: the delivery is an ordinary
+     * message, or an assignment that the state machine times itself (QoS 0, or
+     * made below feature level 3). The other fields are 0 then. */
+    uint64_t member;
+    uint64_t id; /* of the group's entry; it survives redelivery */
+    /* From 1. It rises with each delivery to this membership, across epochs and
+     * connections, and may skip values. */
+    uint64_t number;
+    uint32_t epoch;         /* from 1; each applied RETURN raises it */
+    uint32_t ack_timeout_s; /* 0: none */
+    uint16_t prefetch;      /* 0: the window adapts */
+    uint8_t priority;
+    bool ordered; /* a rejection needs a RETURN directly before it */
+    bool gated;   /* the group has a rate or max_inflight */
+    /* An earlier connection of the session may have sent it. It is not a
+     * reservation: send it in the order of arrival, and time it. RETURN and
+     * CLOSED do not give it back. */
+    bool resent;
+};
+
+#endif

@@ -1,0 +1,241 @@
+#include "broker/mqtt/step.h"
+
+#include "broker/mqtt/property.h"
+#include "broker/mqtt/reason.h"
+#include "broker/mqtt/schedule.h"
+#include "broker/mqtt/topic.h"
+
+#include <assert.h>
+#include <string.h>
+
+#define PREFIX "$dedup"
+
+/* 0x80 and 0x83 make a client acknowledge a job or refund a payment, so no
+ * other refusal may use them. */
+static const struct {
+    uint8_t code;
+    const char *text;
+} refusals[STEP_REFUSALS] = {
+    [STEP_BAD_KEY] = {REASON_TOPIC_NAME_INVALID,
+                      "dedup-id must have 1 to 128 bytes of UTF-8"},
+    [STEP_BAD_JOB] = {REASON_TOPIC_NAME_INVALID,
+                      "job-ack must be the job-id of a delivery"},
+    [STEP_BAD_NAME] = {REASON_TOPIC_NAME_INVALID,
+                       "delayed-cancel must have 1 to 64 bytes, without / ; + "
+                       "and #"},
+    [STEP_BAD_TOPIC] = {REASON_TOPIC_NAME_INVALID,
+                        "use $dedup/KEY/TOPIC or $dedup/KEY/$delayed/DELAY/"
+                        "TOPIC; TOPIC cannot start with $dedup or $job"},
+    [STEP_CONFLICT] = {REASON_TOPIC_NAME_INVALID,
+                       "dedup-id, job-ack or delayed-cancel has two different "
+                       "values"},
+    [STEP_NEEDS_KEY] = {REASON_TOPIC_NAME_INVALID,
+                        "delayed-cancel requires dedup-id"},
+    [STEP_NEEDS_QOS] = {REASON_TOPIC_NAME_INVALID,
+                        "dedup-id, job-ack and delayed-cancel require QoS 1 "
+                        "or 2"},
+    [STEP_IN_WILL] = {REASON_TOPIC_NAME_INVALID,
+                      "a will cannot use dedup-id, job-ack or delayed-cancel"},
+    [STEP_SCHEDULE_OVER] = {REASON_TOPIC_NAME_INVALID,
+                            "the schedule ends before its first due time"},
+    [STEP_NEEDS_LEVEL] = {REASON_QUOTA_EXCEEDED,
+                          "dedup-id, job-ack and delayed-cancel require "
+                          "feature level 3; upgrade all nodes"},
+    [STEP_KEYS_FULL] = {REASON_QUOTA_EXCEEDED,
+                        "dedup-id: max_dedup_keys is reached; retry later"},
+    [STEP_JOB_ON_DISK] = {REASON_QUOTA_EXCEEDED,
+                          "job-ack: the job may be waiting on disk for another "
+                          "attempt; retry later"},
+    [STEP_JOB_FINISHED] = {REASON_UNSPECIFIED,
+                           "job-ack: the job is already finished"},
+    [STEP_JOB_NOT_DELIVERED] = {REASON_NOT_AUTHORIZED,
+                                "job-ack: the job was not delivered to this "
+                                "session"},
+    [STEP_NOT_PENDING] = {REASON_IMPLEMENTATION_SPECIFIC,
+                          "delayed-cancel: no delayed message of this name is "
+                          "pending"},
+};
+
+uint8_t step_refusal_code(enum step_refusal refusal)
+{
+    assert(refusal > STEP_OK && refusal < STEP_REFUSALS);
+    return refusals[refusal].code;
+}
+
+const char *step_refusal_text(enum step_refusal refusal)
+{
+    assert(refusal > STEP_OK && refusal < STEP_REFUSALS);
+    return refusals[refusal].text;
+}
+
+/* ---- values */
+
+static enum step_refusal set_text(struct bytes *to, struct bytes value)
+{
+    if (to->len > 0 && !bytes_equal(*to, value)) {
+        return STEP_CONFLICT;
+    }
+    *to = value;
+    return STEP_OK;
+}
+
+enum step_refusal step_set_key(struct step *step, struct bytes key)
+{
+    bool valid = key.len > 0 && key.len <= STEP_KEY_MAX && utf8_valid(key);
+    return valid ? set_text(&step->key, key) : STEP_BAD_KEY;
+}
+
+enum step_refusal step_set_cancel(struct step *step, struct bytes name)
+{
+    bool valid = schedule_id_valid(name) && utf8_valid(name);
+    return valid ? set_text(&step->cancel, name) : STEP_BAD_NAME;
+}
+
+static enum step_refusal set_job(struct step *step, struct bytes text)
+{
+    uint64_t id = 0;
+    for (size_t i = 0; i < text.len; i++) {
+        unsigned digit = (unsigned)text.p[i] - '0';
+        if (digit > 9 || id > (UINT64_MAX - digit) / 10) {
+            return STEP_BAD_JOB;
+        }
+        id = id * 10 + digit;
+    }
+    if (id == 0) {
+        return STEP_BAD_JOB;
+    }
+    if (step->job != 0 && step->job != id) {
+        return STEP_CONFLICT;
+    }
+    step->job = id;
+    return STEP_OK;
+}
+
+/* ---- topics */
+
+/* The topic without $delayed/DELAY/. */
+static struct bytes destination_of(struct bytes topic)
+{
+    struct topic_publish parsed;
+    return topic_publish_parse(&parsed, topic) == 0 ? parsed.topic : topic;
+}
+
+enum step_refusal step_parse_topic(struct step *step, struct bytes *topic)
+{
+    if (topic->len == 0 || topic->p[0] != '$') {
+        return STEP_OK;
+    }
+    struct bytes rest = *topic;
+    if (topic_starts_with(rest, PREFIX)) {
+        const uint8_t *end = rest.p + rest.len;
+        const uint8_t *key =
+            rest.len > strlen(PREFIX) ? rest.p + strlen(PREFIX "/") : end;
+        const uint8_t *slash = memchr(key, '/', (size_t)(end - key));
+        if (slash == NULL || slash + 1 == end) {
+            return STEP_BAD_TOPIC;
+        }
+        enum step_refusal refusal =
+            step_set_key(step, bytes_of(key, (size_t)(slash - key)));
+        if (refusal != STEP_OK) {
+            return refusal;
+        }
+        rest = bytes_of(slash + 1, (size_t)(end - slash - 1));
+    }
+    if (topic_starts_with(destination_of(rest), PREFIX)) {
+        return STEP_BAD_TOPIC;
+    }
+    *topic = rest;
+    return STEP_OK;
+}
+
+/* ---- properties */
+
+static inline bool is_named(const struct property *p, const char *name)
+{
+    return p->id == PROPERTY_USER && p->value.len == strlen(name) &&
+           memcmp(p->value.p, name, strlen(name)) == 0;
+}
+
+static bool is_condition(const struct property *p)
+{
+    return is_named(p, STEP_JOB_PROPERTY) || is_named(p, STEP_CANCEL_PROPERTY);
+}
+
+enum step_refusal step_parse_properties(struct step *step, struct bytes list)
+{
+    struct reader r = reader_of(list);
+    struct property p;
+    enum step_refusal refusal = STEP_OK;
+    while (refusal == STEP_OK && reader_left(&r) > 0 && property_next(&r, &p)) {
+        if (is_named(&p, STEP_KEY_PROPERTY)) {
+            refusal = step_set_key(step, p.pair);
+        } else if (is_named(&p, STEP_JOB_PROPERTY)) {
+            refusal = set_job(step, p.pair);
+        } else if (is_named(&p, STEP_CANCEL_PROPERTY)) {
+            refusal = step_set_cancel(step, p.pair);
+        }
+    }
+    return refusal;
+}
+
+enum step_refusal step_check(const struct step *step, struct bytes topic,
+                             uint8_t qos)
+{
+    if (step_is_empty(step)) {
+        return STEP_OK;
+    }
+    if (qos == 0) {
+        return STEP_NEEDS_QOS;
+    }
+    if (step->cancel.len > 0 && step->key.len == 0) {
+        return STEP_NEEDS_KEY;
+    }
+    return topic_starts_with(topic, "$job") ? STEP_BAD_TOPIC : STEP_OK;
+}
+
+bool step_is_requested(struct bytes topic, struct bytes list)
+{
+    struct step step = {0};
+    return step_parse_topic(&step, &topic) != STEP_OK ||
+           step_parse_properties(&step, list) != STEP_OK ||
+           !step_is_empty(&step);
+}
+
+void step_put_forwarded(struct buf *out, const struct step *step,
+                        struct bytes list)
+{
+    bool key_is_listed = (uintptr_t)step->key.p - (uintptr_t)list.p < list.len;
+    if (key_is_listed && step->job == 0 && step->cancel.len == 0) {
+        buf_add(out, list.p, list.len);
+        return;
+    }
+    struct reader r = reader_of(list);
+    struct property p;
+    bool has_key = false;
+    while (reader_left(&r) > 0 && property_next(&r, &p)) {
+        has_key |= is_named(&p, STEP_KEY_PROPERTY);
+        if (!is_condition(&p)) {
+            buf_add(out, p.raw.p, p.raw.len);
+        }
+    }
+    if (step->key.len > 0 && !has_key) {
+        property_put_pair(out, bytes_str(STEP_KEY_PROPERTY), step->key);
+    }
+}
+
+bool step_put_relayed(struct buf *out, struct bytes list)
+{
+    struct reader r = reader_of(list);
+    struct property p;
+    while (reader_left(&r) > 0 && property_next(&r, &p)) {
+        if (is_condition(&p)) {
+            return false;
+        }
+        if (is_named(&p, STEP_KEY_PROPERTY)) {
+            property_put_pair(out, bytes_str(STEP_RELAYED_PROPERTY), p.pair);
+        } else {
+            buf_add(out, p.raw.p, p.raw.len);
+        }
+    }
+    return true;
+}

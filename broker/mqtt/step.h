@@ -1,0 +1,87 @@
+/* An atomic step: a PUBLISH with a deduplication key or with conditions, which
+ * take effect together with the message or not at all.
+ *
+ *   dedup-id, or $dedup/KEY/TOPIC  a repeat of this key has no effect
+ *   job-ack                        completes the job with this job-id
+ *   delayed-cancel                 cancels the delayed message of this name
+ *
+ * This file has the syntax and the reasons for a refusal. Pure. */
+#ifndef BROKER_MQTT_STEP_H
+#define BROKER_MQTT_STEP_H
+
+#include "base/bytes.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define STEP_KEY_MAX 128U /* bytes */
+#define STEP_LEVEL   3U   /* the lowest feature level */
+
+#define STEP_KEY_PROPERTY     "dedup-id"
+#define STEP_JOB_PROPERTY     "job-ack"
+#define STEP_CANCEL_PROPERTY  "delayed-cancel"
+#define STEP_RELAYED_PROPERTY "origin-dedup-id"
+
+enum step_refusal {
+    STEP_OK,
+    /* The request is malformed. */
+    STEP_BAD_KEY,
+    STEP_BAD_JOB,
+    STEP_BAD_NAME,
+    STEP_BAD_TOPIC,
+    STEP_CONFLICT,
+    STEP_NEEDS_KEY,
+    STEP_NEEDS_QOS,
+    STEP_IN_WILL,
+    STEP_SCHEDULE_OVER,
+    /* It may succeed later. */
+    STEP_NEEDS_LEVEL,
+    STEP_KEYS_FULL,
+    STEP_JOB_ON_DISK,
+    /* A condition does not hold. */
+    STEP_JOB_FINISHED,
+    STEP_JOB_NOT_DELIVERED,
+    STEP_NOT_PENDING,
+    STEP_REFUSALS
+};
+/* The MQTT reason code and the reason string. Not for STEP_OK. */
+uint8_t step_refusal_code(enum step_refusal refusal);
+const char *step_refusal_text(enum step_refusal refusal);
+
+/* Zero-initialised, it asks for nothing. The views point into the input. */
+struct step {
+    struct bytes key;
+    struct bytes cancel;
+    uint64_t job;
+};
+static inline bool step_is_empty(const struct step *step)
+{
+    return step->key.len == 0 && step->cancel.len == 0 && step->job == 0;
+}
+
+/* These four add to `step`. A value that differs from an earlier one is
+ * STEP_CONFLICT. */
+enum step_refusal step_set_key(struct step *step, struct bytes key);
+enum step_refusal step_set_cancel(struct step *step, struct bytes name);
+/* Removes $dedup/KEY/ from a valid topic name, if it starts with that. */
+enum step_refusal step_parse_topic(struct step *step, struct bytes *topic);
+/* `list` is a validated property list. */
+enum step_refusal step_parse_properties(struct step *step, struct bytes list);
+/* Call last, with the topic that step_parse_topic() has left. */
+enum step_refusal step_check(const struct step *step, struct bytes topic,
+                             uint8_t qos);
+/* Does a message with this topic and these properties ask for any of this,
+ * even in a malformed way? */
+bool step_is_requested(struct bytes topic, struct bytes list);
+
+/* Appends the properties for subscribers: `list` without the conditions, and
+ * with the key. */
+void step_put_forwarded(struct buf *out, const struct step *step,
+                        struct bytes list);
+/* Appends the properties for a bridge or a plugin that publishes a message
+ * again. A key is scoped by its first publisher's user, so it is renamed to
+ * STEP_RELAYED_PROPERTY. False if there is a condition, which cannot be
+ * relayed. */
+bool step_put_relayed(struct buf *out, struct bytes list);
+
+#endif

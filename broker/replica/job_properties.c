@@ -1,0 +1,47 @@
+#include "broker/replica/job_properties.h"
+
+#include "broker/mqtt/property.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#define JOB_ID      "job-id"
+#define JOB_ATTEMPT "job-attempt"
+#define JOB_DUE     "job-due"
+
+static bool is_job_property(const struct property *p)
+{
+    return p->id == PROPERTY_USER && (bytes_equal_str(p->value, JOB_ID) ||
+                                      bytes_equal_str(p->value, JOB_ATTEMPT) ||
+                                      bytes_equal_str(p->value, JOB_DUE));
+}
+
+static void put_number(struct buf *out, const char *name, uint64_t value)
+{
+    char text[sizeof "18446744073709551615"];
+    (void)snprintf(text, sizeof text, "%" PRIu64, value);
+    property_put_pair(out, bytes_str(name), bytes_str(text));
+}
+
+struct message *job_properties_add(const struct message *message, uint64_t id,
+                                   unsigned attempt, uint64_t due_ms)
+{
+    struct message_parts parts = message_parts_of(message);
+    struct reader reader = reader_of(parts.properties);
+    struct buf properties = {0};
+    struct property p;
+    while (reader_left(&reader) > 0 && property_next(&reader, &p)) {
+        if (!is_job_property(&p)) {
+            buf_add(&properties, p.raw.p, p.raw.len);
+        }
+    }
+    put_number(&properties, JOB_ID, id);
+    put_number(&properties, JOB_ATTEMPT, attempt);
+    if (due_ms != 0) {
+        put_number(&properties, JOB_DUE, due_ms);
+    }
+    parts.properties = buf_bytes(&properties);
+    struct message *copy = message_create(&parts);
+    buf_close(&properties);
+    return copy;
+}

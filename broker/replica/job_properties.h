@@ -1,0 +1,14 @@
+/* The policy `job_properties`. Private to broker/replica. Pure. */
+#ifndef BROKER_REPLICA_JOB_PROPERTIES_H
+#define BROKER_REPLICA_JOB_PROPERTIES_H
+
+#include "broker/mqtt/message.h"
+
+/* Returns a copy of the message, with one reference, that ends in the user
+ * properties job-id, job-attempt and, unless `due_ms` is 0, job-due (UNIX time
+ * in milliseconds). All are decimal. The publisher's properties of these three
+ * names are left out, so a consumer can trust them. */
+struct message *job_properties_add(const struct message *message, uint64_t id,
+                                   unsigned attempt, uint64_t due_ms);
+
+#endif

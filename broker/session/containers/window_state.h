@@ -1,0 +1,26 @@
+/* The state of one adaptive in-flight window. flow/window_control.h has the
+ * rule and the functions. Times are the low 32 bits of a clock in milliseconds.
+ * Private to broker/session. Owner: the session's worker. */
+#ifndef BROKER_SESSION_CONTAINERS_WINDOW_STATE_H
+#define BROKER_SESSION_CONTAINERS_WINDOW_STATE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct window_control {
+    uint32_t round_ms;     /* start of the round, moved forward by idle time */
+    uint32_t round_max_ms; /* duration after which the round ends early */
+    uint32_t active_ms;    /* last acknowledgement, or end of an idle period */
+    uint32_t timed_ms;     /* when the timed message was sent */
+    uint32_t rate_per_s;   /* acknowledgements in the last round */
+    uint16_t window;       /* the result: floor <= window <= max */
+    uint16_t floor, max;
+    uint16_t round_acks, round_size;
+    uint16_t lowest_ms[2]; /* send to acknowledgement, at QoS 1 and 2 */
+    uint16_t delay_ms;     /* the one of these that was last sampled; or 0 */
+    uint16_t timed_id;     /* 0: no message is being timed */
+    bool timed_qos2;
+    bool was_full; /* in this round */
+};
+
+#endif

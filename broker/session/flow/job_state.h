@@ -1,0 +1,153 @@
+/* The jobs that a connection has from shared groups. A job is reserved (in its
+ * membership's list, unsent), sent, or revoked (timed out, but the client still
+ * holds its packet id). jobs.h describes how jobs move.
+ * Private to broker/session. Owner: the worker. */
+#ifndef BROKER_SESSION_FLOW_JOB_STATE_H
+#define BROKER_SESSION_FLOW_JOB_STATE_H
+
+#include "base/hashmap.h"
+#include "base/list.h"
+#include "broker/mqtt/share.h"
+#include "broker/session/containers/inflight.h"
+#include "broker/session/core/session_state.h"
+#include "broker/session/flow/job_window.h"
+
+struct held_job {
+    struct list link; /* job_list.reserved, consumer.sent or .revoked */
+    struct job_list *list;
+    /* A reference. NULL once a durable group's job is sent. */
+    struct message *message;
+    uint64_t id, number; /* as in struct share_job; 0 in a transient group */
+    uint64_t seq;        /* in a persistent session's queue; otherwise 0 */
+    uint64_t order;      /* of sending on this connection, from 1 */
+    uint64_t since_ms;   /* when it was reserved, sent or extended */
+    union {
+        /* Sent: the clocks of this job and all later ones restarted then. */
+        uint64_t restart_ms;
+        /* Revoked: the order of the last job that had been sent by then. */
+        uint64_t revoked_order;
+    };
+    uint32_t subscription_id;
+    uint16_t packet_id;
+    uint8_t qos;
+    bool retain : 1, dup : 1;
+    bool begun : 1;  /* see struct machine_delivery */
+    bool resent : 1; /* see struct share_job */
+};
+
+/* The numbers of a REPORT_PACE. */
+struct job_pace {
+    uint16_t window, limit, allowance;
+    bool stalled;
+};
+
+/* One membership of the connection. */
+struct job_list {
+    struct consumer *consumer;
+    struct list reserved;    /* oldest first */
+    struct list ready_link;  /* in consumer.ready, if it may have one to send */
+    struct list active_link; /* in consumer.active, or in none */
+    uint64_t member;         /* 0: a transient group */
+    uint64_t group;
+    uint64_t used_ms; /* when a job last arrived or ended */
+    uint32_t reserved_count, sent_count, revoked_count;
+    uint32_t ack_timeout_s;
+    uint16_t prefetch;
+    uint8_t priority;
+
+    /* transient groups */
+    uint64_t route_generation; /* at which the policy was read */
+    uint64_t passed_ms;        /* when reservations were last passed on */
+
+    /* durable groups */
+    uint64_t sent_number;   /* the highest */
+    uint64_t stalled_ms;    /* when the stall began */
+    uint64_t kept_until_ms; /* see job_tick_keep_place(); otherwise 0 */
+    uint32_t epoch, returned_epoch;
+    struct job_pace reported;
+    bool stalled;
+    bool ordered, gated;
+    bool qos2; /* its last job needed a second commit */
+    bool left; /* the membership has ended; it is not in consumer.members */
+};
+
+struct consumer {
+    struct session *session;
+    struct job_window window;
+    struct u64map members; /* durable groups: member id -> struct job_list */
+    struct u64map groups;  /* transient groups: group id -> struct job_list */
+    struct job_list *last; /* the one that was looked up last, or NULL */
+    struct list ready[SHARE_PRIORITY_MAX + 1]; /* lists, served in turn */
+    struct list active;    /* lists that were used in the last second */
+    struct list sent;      /* in sending order */
+    struct list revoked;   /* in the order of revocation */
+    struct list tick_link; /* in host_state.consumers while a list is active */
+    struct list refuser_link;    /* in host_state.refusers, or in none */
+    uint64_t sent_order;         /* of the last job that was sent */
+    uint64_t acked_order;        /* the highest that was acknowledged */
+    uint64_t acked_ms;           /* when a job last left the window */
+    uint64_t progress_ms;        /* see session_info.jobs_silent_ms */
+    uint64_t due_ms;             /* no job times out earlier */
+    uint32_t reserved_count;     /* of all lists */
+    uint32_t transient_count;    /* of those, in transient groups */
+    uint32_t stalled_count;      /* lists */
+    uint32_t unsubscribing;      /* UNSUBSCRIBE packets in progress */
+    uint32_t refused_generation; /* access_generation of the last refusal */
+    uint16_t prefetch_max;       /* of the active lists */
+    bool adaptive;               /* an active list has no prefetch */
+    bool unordered;         /* it has acknowledged a job before an older one */
+    bool transient_stalled; /* until it has worked off its reservations */
+    bool blocked; /* its time-outs end the connection; see job_clock.h */
+    bool yields;  /* other messages get the next free place under a common limit
+                   */
+};
+
+static inline struct consumer *consumer_of(const struct session *s)
+{
+    return s->receiver != NULL ? s->receiver->consumer : NULL;
+}
+
+/* Jobs in the window: sent, and neither acknowledged nor revoked. */
+static inline uint32_t consumer_in_flight(const struct consumer *c)
+{
+    return c->session->receiver->jobs_in_flight;
+}
+
+static inline struct held_job *held_job_of(const struct list *link)
+{
+    return container_of(link, struct held_job, link);
+}
+
+/* The number of a delivery in a persistent session's queue; otherwise 0. */
+static inline uint64_t inflight_seq(const struct inflight_entry *e)
+{
+    if (e->kind == INFLIGHT_JOB) {
+        return e->job->seq;
+    }
+    return e->kind == INFLIGHT_DURABLE ? e->seq : 0;
+}
+
+/* A configured max_inflight_messages fixes the window, and is often far too
+ * large for jobs. A durable group without `prefetch` then sends at most this
+ * many, so that one member does not take the whole queue. */
+#define JOB_CONFIGURED_MAX 100U
+
+/* Applies that limit to a window of a list without `prefetch`. */
+static inline uint32_t job_list_cap(const struct job_list *l, uint32_t window)
+{
+    bool capped = l->member != 0 && !l->consumer->session->window_adapts;
+    return capped && window > JOB_CONFIGURED_MAX ? JOB_CONFIGURED_MAX : window;
+}
+
+/* The membership's window, without the adjustments for pairs and silence. */
+static inline uint32_t job_list_window(const struct job_list *l)
+{
+    const struct consumer *c = l->consumer;
+    uint32_t max = c->session->receiver->total_max;
+    if (l->prefetch == 0) {
+        return job_list_cap(l, c->window.control.window);
+    }
+    return l->prefetch < max ? l->prefetch : max;
+}
+
+#endif

@@ -1,0 +1,133 @@
+#include "broker/session/flow/job_window.h"
+
+#include <assert.h>
+
+/* Two acknowledgements that are at most this far apart indicate concurrency,
+ * for so many acknowledgements. */
+#define TOGETHER_MS   2U
+#define TOGETHER_ACKS 64U
+/* So do two that are at most the mean job time divided by CLOSE_DIVISOR apart.
+ * A serial consumer's short job looks the same, so only a pair can start this,
+ * and it counts briefly. A pool that gets more jobs then gives CLOSE_RUN such
+ * signs in a row, which count for TOGETHER_ACKS. */
+#define CLOSE_DIVISOR 256U
+#define CLOSE_ACKS    4U
+#define CLOSE_RUN     4U
+
+#define ROUND_TRIP_MAX_MS 250U
+#define ROUND_TRIP_GAIN   4U /* covers a run of short jobs */
+#define SILENCE_FACTOR    4U
+#define MEAN_WEIGHT       16U
+#define LONGEST_WEIGHT    64U
+
+static uint32_t lesser(uint64_t a, uint32_t b)
+{
+    return a < b ? (uint32_t)a : b;
+}
+
+void job_window_init(struct job_window *w, uint16_t prefetch,
+                     uint16_t receive_max)
+{
+    assert(receive_max >= 1);
+    *w = (struct job_window){.shortest_ms = UINT32_MAX, .fixed = prefetch != 0};
+    uint16_t floor = w->fixed ? prefetch : JOB_WINDOW_SERIAL;
+    uint16_t max = w->fixed ? prefetch : WINDOW_ADAPTIVE_MAX;
+    window_control_init(&w->control, (uint16_t)lesser(floor, receive_max),
+                        (uint16_t)lesser(max, receive_max));
+}
+
+static void record_job_time(struct job_window *w, uint32_t job_ms)
+{
+    uint64_t job_us = job_ms * UINT64_C(1000);
+    w->mean_us = w->shortest_ms == UINT32_MAX
+                     ? job_us
+                     : (w->mean_us * (MEAN_WEIGHT - 1) + job_us) / MEAN_WEIGHT;
+    w->shortest_ms = lesser(job_ms, w->shortest_ms);
+    w->longest_ms -= w->longest_ms / LONGEST_WEIGHT;
+    w->longest_ms = job_ms > w->longest_ms ? job_ms : w->longest_ms;
+}
+
+static uint32_t floor_of(const struct job_window *w)
+{
+    if (w->concurrent_acks > 0) {
+        return JOB_WINDOW_CONCURRENT;
+    }
+    assert(w->mean_us > 0); /* the last job time was above TOGETHER_MS */
+    uint32_t delay_ms = w->control.delay_ms;
+    uint64_t round_trip_ms =
+        lesser(delay_ms - lesser(w->shortest_ms, delay_ms), ROUND_TRIP_MAX_MS);
+    uint64_t ahead =
+        (ROUND_TRIP_GAIN * round_trip_ms * 1000 + w->mean_us / 2) / w->mean_us;
+    return lesser(JOB_WINDOW_SERIAL + ahead, JOB_WINDOW_CONCURRENT);
+}
+
+/* Is the next acknowledgement that of the second job of a pair? That job was
+ * the last of a full window. The floor is a serial consumer's window, and
+ * window_control_acked() does not change it. */
+static bool ends_pair(const struct job_window *w)
+{
+    return w->acks % JOB_WINDOW_PAIR_ACKS ==
+           (w->control.floor - 1U) % JOB_WINDOW_PAIR_ACKS;
+}
+
+void job_window_acked(struct job_window *w, uint64_t now_ms, uint16_t id,
+                      uint32_t in_flight, bool in_order)
+{
+    struct window_control *c = &w->control;
+    uint32_t job_ms = (uint32_t)now_ms - c->active_ms;
+    window_control_acked(c, now_ms, id, in_flight);
+    if (w->fixed) {
+        return;
+    }
+    bool is_close = job_ms <= w->mean_us / 1000 / CLOSE_DIVISOR;
+    w->close_run = is_close ? (uint8_t)lesser(w->close_run + 1U, CLOSE_RUN) : 0;
+    if (!in_order || job_ms <= TOGETHER_MS ||
+        (w->close_run == CLOSE_RUN && w->concurrent_acks > 0)) {
+        w->concurrent_acks = TOGETHER_ACKS;
+    } else if (is_close && w->concurrent_acks <= CLOSE_ACKS &&
+               (w->concurrent_acks > 0 || ends_pair(w))) {
+        w->concurrent_acks = CLOSE_ACKS;
+    } else if (w->concurrent_acks > 0) {
+        w->concurrent_acks--;
+    }
+    record_job_time(w, job_ms);
+    w->acks++;
+    w->silent_ms = (uint32_t)now_ms;
+    w->silence_window = 0;
+    c->floor = (uint16_t)lesser(floor_of(w), c->max);
+    if (job_window_is_serial(w) || c->window < c->floor) {
+        c->window = c->floor;
+    }
+}
+
+bool job_window_tick(struct job_window *w, uint64_t now_ms, uint32_t in_flight)
+{
+    uint32_t limit = job_window_limit(w);
+    uint32_t ceiling = lesser(JOB_WINDOW_CONCURRENT, w->control.max);
+    uint32_t silence_ms = (uint32_t)now_ms - w->silent_ms;
+    if (in_flight < limit || limit >= ceiling ||
+        silence_ms < JOB_WINDOW_SILENCE_MS ||
+        silence_ms / SILENCE_FACTOR < w->longest_ms) {
+        return false;
+    }
+    w->silence_window = (uint16_t)lesser(limit * UINT64_C(2), ceiling);
+    w->silent_ms = (uint32_t)now_ms;
+    w->longest_ms *= 2; /* so that one long job does not attract many others */
+    return true;
+}
+
+uint32_t job_window_rate(const struct job_window *w)
+{
+    /* A serial consumer's rounds are too short to measure its rate. */
+    return job_window_is_serial(w) && w->mean_us > 0
+               ? (uint32_t)(1000000 / w->mean_us)
+               : w->control.rate_per_s;
+}
+
+uint32_t job_window_allowance(const struct job_window *w, uint32_t commit_ms)
+{
+    const struct window_control *c = &w->control;
+    uint32_t window =
+        w->silence_window > c->window ? w->silence_window : c->window;
+    return window_allowance(window, job_window_rate(w), commit_ms);
+}

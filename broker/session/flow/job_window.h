@@ -1,0 +1,94 @@
+/* Sizes the in-flight window of a member of a shared group. A job that waits in
+ * one consumer is lost to the others, so the window is as small as keeps the
+ * consumer busy.
+ *
+ * A consumer is serial unless one of its last 64 acknowledgements was out of
+ * order or directly followed the previous one. One that followed closely, as
+ * measured by the mean job time, counts for four, and four such in a row count
+ * in full. A serial consumer gets
+ *
+ *     window = 2 + 4 * round trip / mean job time
+ *
+ * The round trip is the lowest send-to-acknowledgement time less the shortest
+ * job time, and at most 250 ms. Any other consumer, and a serial one for which
+ * this reaches 20, gets the window of window_control.h with a floor of 20.
+ *
+ * Two rules keep a consumer from being taken for serial by mistake:
+ * - Pairs. After every eighth acknowledgement one job is withheld, and sent
+ *   together with the next. A pool finishes the two together or out of order.
+ * - Silence. A full window doubles, up to 20, after 500 ms without an
+ *   acknowledgement, or four times the longest recent job time if that is
+ *   longer. The latter doubles each time. So a consumer that waits for a batch
+ *   gets it.
+ *
+ * Pure: `now_ms` is any monotonic clock. Owner: the caller's thread. */
+#ifndef BROKER_SESSION_FLOW_JOB_WINDOW_H
+#define BROKER_SESSION_FLOW_JOB_WINDOW_H
+
+#include "broker/session/flow/window_control.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define JOB_WINDOW_SERIAL     2U
+#define JOB_WINDOW_CONCURRENT 20U
+#define JOB_WINDOW_SILENCE_MS 500U
+#define JOB_WINDOW_PAIR_ACKS  8U
+
+/* A job time is the interval between two acknowledgements, less idle time. */
+struct job_window {
+    struct window_control control; /* control.window is the one to report */
+    uint64_t mean_us;              /* job time, moving average */
+    uint32_t shortest_ms;          /* job time; UINT32_MAX: none yet */
+    uint32_t longest_ms;           /* job time, decaying */
+    uint32_t silent_ms;            /* last send, acknowledgement or doubling */
+    uint16_t silence_window;       /* 0: silence has not raised the limit */
+    uint8_t concurrent_acks;       /* until the consumer counts as serial */
+    uint8_t close_run;             /* close acknowledgements in a row */
+    uint8_t acks;                  /* modulo 256 */
+    bool fixed;
+};
+
+/* `prefetch` fixes the window; 0 lets it adapt. It never exceeds `receive_max`,
+ * which is at least 1. */
+void job_window_init(struct job_window *w, uint16_t prefetch,
+                     uint16_t receive_max);
+/* As window_control_sent(). */
+static inline void job_window_sent(struct job_window *w, uint64_t now_ms,
+                                   uint16_t id, uint8_t qos, uint32_t in_flight)
+{
+    window_control_sent(&w->control, now_ms, id, qos, in_flight);
+    w->silent_ms = (uint32_t)now_ms;
+}
+/* As window_control_acked(). `in_order`: no job in flight was sent earlier. */
+void job_window_acked(struct job_window *w, uint64_t now_ms, uint16_t id,
+                      uint32_t in_flight, bool in_order);
+/* Applies the silence rule. Call every 100 ms or so while jobs are in flight.
+ * Returns true if the limit and the allowance have grown. */
+bool job_window_tick(struct job_window *w, uint64_t now_ms, uint32_t in_flight);
+
+static inline bool job_window_is_serial(const struct job_window *w)
+{
+    return !w->fixed && w->control.floor < JOB_WINDOW_CONCURRENT &&
+           w->concurrent_acks == 0;
+}
+
+/* How many jobs may be in flight now: the window, adjusted for pairs and
+ * silence. At least 1. */
+static inline uint32_t job_window_limit(const struct job_window *w)
+{
+    uint32_t window = w->control.window;
+    if (w->silence_window != 0) {
+        return w->silence_window;
+    }
+    bool withholds = job_window_is_serial(w) && window > 1 &&
+                     w->acks % JOB_WINDOW_PAIR_ACKS == JOB_WINDOW_PAIR_ACKS - 1;
+    return withholds ? window - 1 : window;
+}
+
+/* Acknowledgements per second while the consumer is busy. */
+uint32_t job_window_rate(const struct job_window *w);
+/* See window_allowance(). */
+uint32_t job_window_allowance(const struct job_window *w, uint32_t commit_ms);
+
+#endif

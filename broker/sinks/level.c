@@ -1,0 +1,103 @@
+#include "broker/sinks/level.h"
+
+#include "broker/sinks/definition.h"
+#include "broker/state/model/presence_sinks.h"
+#include "plugins/sinks/common/template.h"
+
+#include <stdio.h>
+
+/* The fields of version 0.2.0, each between two spaces. These lists never grow,
+ * so every later field needs level 3 without further code. */
+static const char common_fields[] =
+    " type ordered batch_size retry_min_ms retry_max_ms timeout_s ";
+static const struct known_type {
+    const char *name, *templates, *others;
+} types[] = {
+    {"http", " url headers ",
+     " format hmac_secret reject_statuses concurrency cafile certfile keyfile"
+     " proxy "},
+    {"postgresql", " parameters ", " connection password table statement "},
+    {"kafka", " topic key ",
+     " bootstrap_servers compression max_message_bytes tls cafile certfile"
+     " keyfile sasl_mechanism username password "},
+};
+
+static bool is_listed(const char *list, const char *name)
+{
+    char word[40];
+    int size = snprintf(word, sizeof word, " %s ", name);
+    return (size_t)size < sizeof word && strstr(list, word) != NULL;
+}
+
+/* `value` is a template, or an array or an object of templates. */
+static bool has_new_placeholder(json_t *value)
+{
+    bool found = false;
+    const char *text = json_string_value(value);
+    struct sink_piece piece;
+    while (text != NULL && sink_template_next(&text, &piece)) {
+        found |= piece.placeholder.part >= SINK_PART_FIELD;
+    }
+    for (size_t i = 0; i < json_array_size(value); i++) {
+        found |= has_new_placeholder(json_array_get(value, i));
+    }
+    const char *name;
+    json_t *member;
+    json_object_foreach(value, name, member)
+    {
+        found |= has_new_placeholder(member);
+    }
+    return found;
+}
+
+static const struct known_type *find_type(const json_t *options)
+{
+    const char *name = json_string_value(json_object_get(options, "type"));
+    for (size_t i = 0; name != NULL && i < sizeof types / sizeof *types; i++) {
+        if (strcmp(types[i].name, name) == 0) {
+            return &types[i];
+        }
+    }
+    return NULL;
+}
+
+/* Returns the words before the field's name, or NULL if 0.2.0 can read it. The
+ * fields of another type of destination are that destination's own matter. */
+static const char *novelty_of(const struct known_type *type, const char *name,
+                              json_t *value)
+{
+    if (type != NULL && is_listed(type->templates, name)) {
+        return has_new_placeholder(value) ? "a placeholder in" : NULL;
+    }
+    bool known =
+        type != NULL
+            ? is_listed(common_fields, name) || is_listed(type->others, name)
+            : !sink_field_is_common(name) || is_listed(common_fields, name);
+    return known ? NULL : "the sink setting";
+}
+
+struct sink_requirement sink_requirement_of(const struct sink_record *record)
+{
+    if (presence_filter_matches(record->filter)) {
+        return (struct sink_requirement){PRESENCE_LEVEL,
+                                         "a sink for presence events"};
+    }
+    struct sink_requirement need = {SINK_LEVEL, "a sink"};
+    json_t *options = json_loadb((const char *)record->options.p,
+                                 record->options.len, 0, NULL);
+    const struct known_type *type = find_type(options);
+    const char *name;
+    json_t *value;
+    json_object_foreach(options, name, value)
+    {
+        const char *novelty = novelty_of(type, name, value);
+        if (novelty != NULL) {
+            need.level = 3;
+            (void)snprintf(need.feature, sizeof need.feature, "%s %.40s",
+                           novelty, name);
+            break;
+        }
+    }
+    json_decref(options);
+    return need;
+}

@@ -1,0 +1,22 @@
+/* Which jobs SHELVE moves to side lanes, and when REFILL brings them back. See
+ * broker/state/model/side_lanes.h. Private to this folder. */
+#ifndef BROKER_STATE_COMMANDS_BACKLOG_SIDE_H
+#define BROKER_STATE_COMMANDS_BACKLOG_SIDE_H
+
+#include "broker/state/model/backlog_private.h"
+
+/* ---- on the leader; nothing here changes replicated state */
+
+/* Call for each of a group's lanes that is awake. It notes one group for each
+ * round whose head is taken up by blocked jobs. True if the lane must stay
+ * awake, because its group has to wait for a later round. */
+bool backlog_side_notice(struct machine *m, struct lane *lane, uint64_t now_ms);
+/* Appends a SHELVE_BLOCKED for the group that was noted. False if there is
+ * none, or none of its jobs can move. */
+bool backlog_side_propose(struct machine *m, uint64_t now_ms, struct buf *out);
+/* Sets the size and purpose of a range that covers this side lane. False if
+ * none of its jobs is needed in the head now. */
+bool backlog_side_plan(const struct machine *m, struct lane *lane,
+                       uint64_t now_ms, struct lane_range *range);
+
+#endif

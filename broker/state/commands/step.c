@@ -1,0 +1,198 @@
+#include "broker/state/commands/step.h"
+
+#include "base/counter.h"
+#include "base/planted.h"
+#include "broker/mqtt/step.h"
+#include "broker/state/commands/machine_read.h"
+#include "broker/state/model/machine_internal.h"
+#include "broker/state/routing/route.h"
+
+bool machine_is_duplicate(const struct machine *m,
+                          const struct command_publish *p, uint64_t now_ms)
+{
+    return command_step_has_key(&p->step) &&
+           dedup_is_current(m->dedup, p->step.digest, now_ms);
+}
+
+bool machine_is_subscribed(struct machine *m, const struct command_publish *p)
+{
+    return machine_route_is_subscribed(m, p->message.topic);
+}
+
+static bool keys_are_full(const struct machine *m)
+{
+    return dedup_count(m->dedup) >= machine_dedup_max(m);
+}
+
+/* ---- the conditions */
+
+/* Kept among the keys for a job that a step has completed, if another step for
+ * it may follow. No key has such a digest. */
+static struct pair tombstone_of(uint64_t job)
+{
+    return (struct pair){.low = job};
+}
+
+/* Apply cannot read a side lane. If it called a job there finished, the
+ * consumer's PUBACK could complete it later, without any result. */
+static bool may_be_on_disk(struct machine *m, uint64_t job)
+{
+    if (dedup_contains(m->dedup, tombstone_of(job))) {
+        return false;
+    }
+    uint64_t cost = lanes_side_count(m->lanes);
+    if (cost > m->receiver_budget) {
+        return true;
+    }
+    m->receiver_budget -= cost;
+    return lanes_side_may_hold(m->lanes, job);
+}
+
+static enum step_refusal check_job(struct machine *m,
+                                   const struct command_publish *p,
+                                   struct step_plan *plan)
+{
+    const struct group_entry *e = groups_entry(m->groups, p->step.job);
+    if (e != NULL) {
+        plan->job_is_shared = e->seen != NULL;
+        return groups_was_delivered(e, p->session) ? STEP_OK
+                                                   : STEP_JOB_NOT_DELIVERED;
+    }
+    if (p->step.job > m->last_id) {
+        return STEP_JOB_NOT_DELIVERED;
+    }
+    if (may_be_on_disk(m, p->step.job)) {
+        return STEP_JOB_ON_DISK;
+    }
+    return PLANTED(finished_job_accepted) ? STEP_OK : STEP_JOB_FINISHED;
+}
+
+static enum step_refusal check_cancel(const struct machine *m,
+                                      const struct command_step *step,
+                                      struct step_plan *plan)
+{
+    const struct delayed_owner owner = {step->api, step->owner};
+    /* As in machine_find_delayed(): older versions stored no API caller. */
+    const struct delayed_owner unknown = {.api = true};
+    struct delayed_view v;
+    if (delayed_find_owned(m->delayed, owner, step->cancel, &v) ||
+        (owner.api &&
+         delayed_find_owned(m->delayed, unknown, step->cancel, &v))) {
+        plan->delayed = v.id;
+        return STEP_OK;
+    }
+    return PLANTED(fired_timeout_accepted) ? STEP_OK : STEP_NOT_PENDING;
+}
+
+static enum step_refusal check(struct machine *m,
+                               const struct command_publish *p,
+                               struct step_plan *plan)
+{
+    const struct command_step *step = &p->step;
+    enum step_refusal refusal =
+        step->job != 0 ? check_job(m, p, plan) : STEP_OK;
+    if (refusal == STEP_OK && step->cancel.len > 0) {
+        refusal = check_cancel(m, step, plan);
+    }
+    if (refusal != STEP_OK) {
+        machine_counted(m, COUNTER_STEPS_CONDITION_FAILED);
+        return refusal;
+    }
+    if (command_step_has_key(step) && keys_are_full(m)) {
+        machine_dropped(m, COUNTER_DROPPED_QUOTA, 1);
+        machine_counted(m, COUNTER_DEDUP_REFUSED);
+        return STEP_KEYS_FULL;
+    }
+    return STEP_OK;
+}
+
+static void refuse(struct machine_result *result, enum step_refusal refusal)
+{
+    result->refusal = (uint8_t)refusal;
+    result->reason = step_refusal_code(refusal);
+}
+
+bool step_begin(struct machine *m, const struct command_publish *p,
+                struct step_plan *plan, struct machine_result *result)
+{
+    *plan = (struct step_plan){0};
+    if (command_step_has_key(&p->step) &&
+        dedup_contains(m->dedup, p->step.digest)) {
+        machine_counted(m, COUNTER_DEDUP_DUPLICATES);
+        result->duplicate = true;
+        return false;
+    }
+    enum step_refusal refusal = check(m, p, plan);
+    if (refusal != STEP_OK) {
+        refuse(result, refusal);
+    }
+    return refusal == STEP_OK;
+}
+
+/* ---- the effects */
+
+static void remember(struct machine *m, struct pair digest)
+{
+    dedup_add(m->dedup, digest, machine_new_id(m), m->at.stamp_ms);
+}
+
+/* A step without a key may be repeated after a reconnect, and the ranges of any
+ * group's side lanes may then cover its job. Such tombstones are many, so they
+ * leave half of the limit to the keys. */
+static bool wants_tombstone(const struct machine *m,
+                            const struct command_step *step, bool is_shared)
+{
+    if (is_shared) {
+        return !keys_are_full(m);
+    }
+    return !command_step_has_key(step) && lanes_side_count(m->lanes) > 0 &&
+           dedup_count(m->dedup) < machine_dedup_max(m) / 2;
+}
+
+static void complete_job(struct machine *m, const struct command_step *step,
+                         bool is_shared)
+{
+    uint64_t job = step->job;
+    machine_group_finish(m, job, true);
+    machine_counted(m, COUNTER_STEPS_JOBS_COMPLETED);
+    if (wants_tombstone(m, step, is_shared) &&
+        !dedup_contains(m->dedup, tombstone_of(job))) {
+        remember(m, tombstone_of(job));
+    }
+}
+
+/* A delayed message of the same name has replaced it, or is identical to it. */
+static void cancel(struct machine *m, uint64_t id, uint64_t published_id)
+{
+    struct delayed_view v;
+    if (id != published_id && delayed_get(m->delayed, id, &v)) {
+        machine_counted(m, COUNTER_MESSAGES_DELAYED_CANCELLED);
+        delayed_remove(m->delayed, id);
+    }
+}
+
+void step_end(struct machine *m, const struct command_publish *p,
+              const struct step_plan *plan, struct machine_result *result)
+{
+    /* Unless the message was routed, its reason is the same on all nodes. */
+    bool accepted = result->routed || result->reason < REASON_UNSPECIFIED;
+    if (command_step_has_key(&p->step) &&
+        (accepted || PLANTED(key_stored_first))) {
+        remember(m, p->step.digest);
+    }
+    if (!accepted) {
+        if (result->reason == REASON_IMPLEMENTATION_SPECIFIC) {
+            refuse(result, STEP_SCHEDULE_OVER);
+        }
+        return;
+    }
+    if (result->reason >= REASON_UNSPECIFIED) {
+        result->reason = REASON_SUCCESS;
+    }
+    if (p->step.job != 0) {
+        complete_job(m, &p->step, plan->job_is_shared);
+    }
+    if (plan->delayed != 0) {
+        cancel(m, plan->delayed, result->id);
+    }
+}

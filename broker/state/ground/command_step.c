@@ -1,0 +1,77 @@
+#include "broker/state/ground/command_step.h"
+
+#include "broker/state/ground/command.h"
+
+#include <assert.h>
+
+enum {
+    HAS_KEY = 1U << 0,
+    HAS_JOB = 1U << 1,
+    HAS_CANCEL = 1U << 2,
+    API_OWNER = 1U << 3,
+    SUBSCRIBED = 1U << 4,
+};
+
+static unsigned flags_of(const struct command_step *step)
+{
+    bool cancels = step->cancel.len > 0 && command_step_has_key(step);
+    return (command_step_has_key(step) ? HAS_KEY : 0U) |
+           (step->job != 0 ? HAS_JOB : 0U) | (cancels ? HAS_CANCEL : 0U) |
+           (cancels && step->api ? API_OWNER : 0U) |
+           (step->subscribed && command_step_has_key(step) ? SUBSCRIBED : 0U);
+}
+
+void command_step_encode(struct buf *out, const struct command_step *step)
+{
+    unsigned flags = flags_of(step);
+    assert(flags != 0 && (step->cancel.len == 0 || (flags & HAS_CANCEL) != 0));
+    buf_add_u8(out, (uint8_t)flags);
+    if ((flags & HAS_KEY) != 0) {
+        buf_add_u64(out, step->digest.high);
+        buf_add_u64(out, step->digest.low);
+    }
+    if ((flags & HAS_JOB) != 0) {
+        buf_add_uvarint(out, step->job);
+    }
+    if ((flags & HAS_CANCEL) != 0) {
+        buf_add_blob(out, step->cancel);
+        buf_add_blob(out, step->owner);
+    }
+}
+
+void command_step_decode(struct reader *r, struct command_step *step)
+{
+    unsigned flags = reader_u8(r);
+    if ((flags & HAS_KEY) != 0) {
+        step->digest.high = reader_u64(r);
+        step->digest.low = reader_u64(r);
+    }
+    if ((flags & HAS_JOB) != 0) {
+        step->job = reader_uvarint(r);
+    }
+    if ((flags & HAS_CANCEL) != 0) {
+        step->cancel = reader_blob(r);
+        step->owner = reader_blob(r);
+        step->api = (flags & API_OWNER) != 0;
+    }
+    step->subscribed = (flags & SUBSCRIBED) != 0;
+    r->failed |= flags == 0 || flags != flags_of(step);
+}
+
+size_t command_step_peek_digests(struct reader commands, struct pair *digests,
+                                 size_t max)
+{
+    size_t count = 0;
+    while (count < max && reader_u8(&commands) == COMMAND_STEP) {
+        (void)reader_u8(&commands); /* the version */
+        struct reader body = reader_of(reader_blob(&commands));
+        bool has_key = (reader_u8(&body) & HAS_KEY) != 0;
+        digests[count].high = reader_u64(&body);
+        digests[count].low = reader_u64(&body);
+        if (!has_key || body.failed) {
+            break;
+        }
+        count++;
+    }
+    return count;
+}

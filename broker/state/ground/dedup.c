@@ -1,0 +1,266 @@
+#include "broker/state/ground/dedup.h"
+
+#include "base/error.h"
+#include "base/hash.h"
+#include "base/mem.h"
+#include "broker/state/ground/store/position_index.h"
+
+#include <assert.h>
+
+/* A position in the index is a page's number, which wraps, and a slot. */
+#define SLOT_BITS 7U
+#define PAGES_MAX (UINT32_C(1) << (32 - SLOT_BITS))
+#define RING_MIN  16U
+/* A page takes keys for this part of the window. */
+#define SPANS_PER_WINDOW 64U
+/* Pages expire at multiples of this, so that they share a command. */
+#define EXPIRY_STEP_MS 100U
+#define TIME_MAX_MS    (UINT64_C(1) << 62)
+
+_Static_assert(DEDUP_PAGE_KEYS <= 1U << SLOT_BITS, "a slot fits its bits");
+
+struct page {
+    struct row row;
+    uint64_t first_ms, last_ms; /* when its first and last key were added */
+    uint32_t count;
+    struct pair digests[DEDUP_PAGE_KEYS];
+};
+
+struct dedup {
+    struct rows *rows;
+    uint64_t window_ms;
+    uint64_t count;
+    /* Not replicated: the pages' numbers, and the index. */
+    struct page **ring; /* by number; its capacity is a power of two */
+    uint32_t capacity;
+    uint32_t first, pages;
+    struct position_index index;
+};
+
+static struct page *page_at(const struct dedup *d, uint32_t number)
+{
+    return d->ring[number & (d->capacity - 1)];
+}
+
+/* Keyed, because a client can search for digests that share some bits. */
+static uint64_t hash_of(struct pair digest)
+{
+    return hash_bytes(&digest, sizeof digest);
+}
+
+static void encode(void *ctx, const struct row *row, struct buf *out)
+{
+    const struct page *page = container_of(row, const struct page, row);
+    buf_add_uvarint(out, page->first_ms);
+    buf_add_uvarint(out, page->last_ms);
+    for (uint32_t i = 0; i < page->count; i++) {
+        buf_add_u64(out, page->digests[i].high);
+        buf_add_u64(out, page->digests[i].low);
+    }
+}
+
+struct dedup *dedup_create(struct rows *rs)
+{
+    struct dedup *d = mem_zalloc(1, sizeof *d);
+    d->rows = rs;
+    dedup_set_window(d, 0);
+    rows_set_encoder(rs, ROW_DEDUP, encode, NULL);
+    return d;
+}
+
+void dedup_destroy(struct dedup *d)
+{
+    for (uint32_t i = 0; i < d->pages; i++) {
+        mem_free(page_at(d, d->first + i));
+    }
+    mem_free(d->ring);
+    position_index_close(&d->index);
+    mem_free(d);
+}
+
+void dedup_set_window(struct dedup *d, uint64_t window_s)
+{
+    window_s = window_s != 0 ? window_s : DEDUP_WINDOW_DEFAULT_S;
+    window_s = window_s < DEDUP_WINDOW_MAX_S ? window_s : DEDUP_WINDOW_MAX_S;
+    d->window_ms = window_s * 1000;
+}
+
+uint64_t dedup_count(const struct dedup *d)
+{
+    return d->count;
+}
+
+struct search {
+    const struct dedup *dedup;
+    struct pair digest;
+    uint64_t now_ms;
+};
+
+static bool is_at(const void *ctx, uint32_t position)
+{
+    const struct search *search = ctx;
+    const struct page *page = page_at(search->dedup, position >> SLOT_BITS);
+    struct pair found = page->digests[position & ((1U << SLOT_BITS) - 1)];
+    return found.high == search->digest.high &&
+           found.low == search->digest.low &&
+           search->now_ms <= page->last_ms + search->dedup->window_ms;
+}
+
+bool dedup_is_current(const struct dedup *d, struct pair digest,
+                      uint64_t now_ms)
+{
+    const struct search search = {d, digest, now_ms};
+    return position_index_contains(&d->index, hash_of(digest), is_at, &search);
+}
+
+bool dedup_contains(const struct dedup *d, struct pair digest)
+{
+    return dedup_is_current(d, digest, 0);
+}
+
+/* Also returns the hashes. */
+static void prefetch(const struct dedup *d, const struct pair *digests,
+                     size_t count, uint64_t *hashes)
+{
+    if (count == 0) {
+        return;
+    }
+    for (size_t i = 0; i < count; i++) {
+        hashes[i] = hash_of(digests[i]);
+    }
+    position_index_prefetch(&d->index, hashes, count);
+}
+
+void dedup_prefetch(const struct dedup *d, const struct pair *digests,
+                    size_t count)
+{
+    assert(count <= DEDUP_PREFETCH_MAX);
+    uint64_t hashes[DEDUP_PREFETCH_MAX];
+    prefetch(d, digests, count, hashes);
+}
+
+/* ---- adding */
+
+static void grow_ring(struct dedup *d)
+{
+    uint32_t capacity = d->capacity == 0 ? RING_MIN : d->capacity * 2;
+    assert(capacity <= PAGES_MAX);
+    struct page **ring = mem_zalloc(capacity, sizeof(struct page *));
+    for (uint32_t i = 0; i < d->pages; i++) {
+        ring[(d->first + i) & (capacity - 1)] = page_at(d, d->first + i);
+    }
+    mem_free(d->ring);
+    d->ring = ring;
+    d->capacity = capacity;
+}
+
+/* The caller sets up its row. */
+static struct page *append_page(struct dedup *d, uint64_t first_ms)
+{
+    if (d->pages == d->capacity) {
+        grow_ring(d);
+    }
+    struct page *page = mem_zalloc(1, sizeof *page);
+    page->first_ms = first_ms;
+    page->last_ms = first_ms;
+    d->ring[(d->first + d->pages++) & (d->capacity - 1)] = page;
+    return page;
+}
+
+static void append_digest(struct dedup *d, struct pair digest)
+{
+    uint32_t number = d->first + d->pages - 1;
+    struct page *page = page_at(d, number);
+    position_index_add(&d->index, hash_of(digest),
+                       number << SLOT_BITS | page->count);
+    page->digests[page->count++] = digest;
+    d->count++;
+}
+
+void dedup_add(struct dedup *d, struct pair digest, uint64_t id,
+               uint64_t now_ms)
+{
+    struct page *page =
+        d->pages > 0 ? page_at(d, d->first + d->pages - 1) : NULL;
+    if (page == NULL || page->count == DEDUP_PAGE_KEYS ||
+        now_ms > page->first_ms + d->window_ms / SPANS_PER_WINDOW) {
+        assert(page == NULL || id > page->row.key);
+        page = append_page(d, now_ms);
+        rows_add(d->rows, &page->row, ROW_DEDUP, id);
+        rows_resize(d->rows, &page->row, sizeof page->digests);
+    } else {
+        rows_touch(d->rows, &page->row);
+    }
+    page->last_ms = now_ms > page->last_ms ? now_ms : page->last_ms;
+    append_digest(d, digest);
+}
+
+/* ---- expiry */
+
+uint64_t dedup_next_expiry(const struct dedup *d)
+{
+    if (d->pages == 0) {
+        return UINT64_MAX;
+    }
+    uint64_t end_ms = page_at(d, d->first)->last_ms + d->window_ms;
+    return (end_ms / EXPIRY_STEP_MS + 1) * EXPIRY_STEP_MS;
+}
+
+static void remove_first_page(struct dedup *d)
+{
+    struct page *page = page_at(d, d->first);
+    const uint32_t count = page->count;
+    uint64_t hashes[DEDUP_PAGE_KEYS];
+    prefetch(d, page->digests, count, hashes);
+    for (uint32_t i = 0; i < count; i++) {
+        position_index_remove(&d->index, hashes[i], d->first << SLOT_BITS | i);
+    }
+    d->count -= count;
+    d->first++;
+    d->pages--;
+    rows_remove(d->rows, &page->row);
+    mem_free(page);
+}
+
+void dedup_expire(struct dedup *d, uint64_t now_ms)
+{
+    for (unsigned n = 0; n < DEDUP_EXPIRE_PAGES && d->pages > 0 &&
+                         dedup_next_expiry(d) <= now_ms;
+         n++) {
+        remove_first_page(d);
+    }
+}
+
+/* ---- rows */
+
+int dedup_load(struct dedup *d, uint64_t key, struct bytes value)
+{
+    struct reader r = reader_of(value);
+    uint64_t first_ms = reader_uvarint(&r);
+    uint64_t last_ms = reader_uvarint(&r);
+    size_t count = reader_left(&r) / sizeof(struct pair);
+    if (r.failed || first_ms > last_ms || last_ms > TIME_MAX_MS || count == 0 ||
+        count > DEDUP_PAGE_KEYS || d->pages == PAGES_MAX) {
+        return ERR_CORRUPT;
+    }
+    struct page *page = append_page(d, first_ms);
+    page->last_ms = last_ms;
+    rows_adopt(d->rows, &page->row, ROW_DEDUP, key);
+    for (size_t i = 0; i < count; i++) {
+        struct pair digest;
+        digest.high = reader_u64(&r);
+        digest.low = reader_u64(&r);
+        if (dedup_contains(d, digest)) {
+            return ERR_CORRUPT;
+        }
+        append_digest(d, digest);
+    }
+    return reader_done(&r) ? 0 : ERR_CORRUPT;
+}
+
+void dedup_rows(const struct dedup *d, rows_visit_fn *fn, void *ctx)
+{
+    for (uint32_t i = 0; i < d->pages; i++) {
+        fn(ctx, &page_at(d, d->first + i)->row);
+    }
+}

@@ -1,0 +1,254 @@
+#include "broker/state/model/side_lanes.h"
+
+#include "base/counter.h"
+#include "broker/state/ground/groups/waiting.h"
+#include "broker/state/model/backlog_private.h"
+#include "broker/state/model/sinks.h"
+
+#include <assert.h>
+
+/* ---- records */
+
+bool lane_job_decode(struct lane_job *out, const struct lane *lane,
+                     struct bytes note)
+{
+    struct reader r = reader_of(note);
+    *out = (struct lane_job){0};
+    unsigned node = reader_u8(&r);
+    out->origin.node = node & ~BACKLOG_NOTE_HAS_DUE;
+    out->origin.publisher = reader_u32(&r);
+    if ((node & BACKLOG_NOTE_HAS_DUE) != 0) {
+        out->origin.due_ms = reader_uvarint(&r);
+    }
+    if (lane->kind != LANE_SIDE) {
+        return reader_done(&r);
+    }
+    out->id = reader_uvarint(&r);
+    out->due_ms = reader_uvarint(&r);
+    out->history = reader_bytes(&r, reader_left(&r));
+    return !r.failed && out->id != 0;
+}
+
+/* `e` is the job's entry, or NULL if it has no history. The record lives until
+ * the next use of m->note. */
+static struct lane_record record_of(struct machine *m, const struct body *body,
+                                    const struct lane_job *job,
+                                    const struct group_entry *e)
+{
+    struct lane_record record = backlog_group_record(m, body, &job->origin);
+    buf_add_uvarint(&m->note, job->id);
+    buf_add_uvarint(&m->note, job->due_ms);
+    if (e != NULL) {
+        groups_history_encode(m->groups, e, &m->note);
+    }
+    record.note = buf_bytes(&m->note);
+    return record;
+}
+
+/* ---- finding lanes */
+
+struct lane *side_lane_of_key(const struct group *g, uint64_t key)
+{
+    struct lane *lane = g->sides;
+    while (lane != NULL && (!lane->side->has_key || lane->side->key != key)) {
+        lane = lane->side->next;
+    }
+    return lane;
+}
+
+struct lane *side_lane_of_message(const struct group *g,
+                                  const struct message *msg,
+                                  const struct group_origin *origin)
+{
+    if (g->sides != NULL && g->policy.sink) {
+        return side_lane_of_key(g, sink_order_key(msg));
+    }
+    if (g->sides == NULL || g->keys == NULL) {
+        return NULL;
+    }
+    return side_lane_of_key(g, groups_message_key(g, msg, origin->publisher));
+}
+
+unsigned side_lane_count(const struct group *g, bool has_key)
+{
+    unsigned count = 0;
+    for (const struct lane *l = g->sides; l != NULL; l = l->side->next) {
+        count += l->side->has_key == has_key;
+    }
+    return count;
+}
+
+bool side_lane_is_due(const struct lane *lane, uint64_t due_ms, uint64_t now_ms)
+{
+    return due_ms <= now_ms || due_ms <= lane->side->released_ms;
+}
+
+bool side_lane_for_retry(const struct group *g, uint64_t due_ms,
+                         struct lane **out)
+{
+    *out = NULL;
+    for (struct lane *l = g->sides; l != NULL; l = l->side->next) {
+        const struct lane_side *side = l->side;
+        if (!side->has_key && side->last_due_ms <= due_ms &&
+            side->released_ms < due_ms && lane_span(l) < LANE_COUNT_MAX &&
+            (*out == NULL || side->last_due_ms > (*out)->side->last_due_ms)) {
+            *out = l;
+        }
+    }
+    return *out != NULL || side_lane_count(g, false) < SIDE_RETRY_LANES_MAX;
+}
+
+/* ---- into a lane */
+
+static void account(struct lane *lane, const struct body *body, uint64_t due_ms)
+{
+    const struct message *msg = body->message;
+    struct lane_side *side = lane_side_change(lane);
+    if (due_ms > side->last_due_ms) {
+        side->last_due_ms = due_ms;
+    }
+    if (side->oldest_ms == 0 || msg->published_ms < side->oldest_ms) {
+        side->oldest_ms = msg->published_ms;
+    }
+    if (msg->expires_ms != 0 && lane->timed == 0) {
+        lane_trim_at(lane,
+                     msg->expires_ms); /* its timer may wait for a retry */
+    }
+}
+
+void side_lane_append(struct machine *m, struct lane *lane,
+                      const struct body *body, const struct lane_job *job)
+{
+    const struct lane_record record = record_of(m, body, job, NULL);
+    account(lane, body, 0);
+    backlog_append(m, lane, &record);
+}
+
+static void shelve(struct machine *m, struct group_entry *e, struct lane *lane,
+                   uint64_t due_ms)
+{
+    const struct lane_job job = {.origin = {e->node, e->publisher, e->due_ms},
+                                 .id = e->row.key,
+                                 .due_ms = due_ms};
+    const struct lane_record record = record_of(m, e->body, &job, e);
+    account(lane, e->body, job.due_ms);
+    if (lane->side->has_key) {
+        lane_prepend(lane, &record);
+    } else {
+        lane_append(lane, &record);
+    }
+    if (e->seen != NULL) {
+        lane_side_note_job(lane, job.id, lane->side->has_key);
+    }
+    groups_shelve(m->groups, e);
+    machine_counted(m, COUNTER_BACKLOG_SHELVED);
+}
+
+static struct lane *open_retry_lane(struct machine *m, struct group *g,
+                                    uint64_t due_ms)
+{
+    struct lane *lane = lanes_open_side(m->lanes, g->row.key, &g->sides);
+    lane->side->front_due_ms = due_ms;
+    return lane;
+}
+
+static struct lane *key_lane(struct machine *m, struct group *g, uint64_t key)
+{
+    struct lane *lane = side_lane_of_key(g, key);
+    if (lane == NULL) {
+        lane = lanes_open_side(m->lanes, g->row.key, &g->sides);
+        lane->side->has_key = true;
+        lane->side->key = key;
+    }
+    return lane;
+}
+
+void side_lane_shelve_retry(struct machine *m, struct group_entry *e,
+                            struct lane *lane)
+{
+    assert(groups_is_in_backoff(e));
+    if (lane == NULL) {
+        lane = open_retry_lane(m, e->group, e->assigned_ms);
+    }
+    shelve(m, e, lane, e->assigned_ms);
+}
+
+void side_lane_shelve_key(struct machine *m, struct group_entry *e,
+                          uint64_t key)
+{
+    struct group *g = e->group;
+    struct lane *lane = key_lane(m, g, key);
+    shelve(m, e, lane, e->deferred ? e->assigned_ms : 0);
+    const struct group_entry *last = groups_key_load(g, key).last;
+    assert(last != NULL);
+    lane_side_change(lane)->after_id = last->row.key;
+}
+
+static struct lane *earliest_retry_lane(const struct group *g)
+{
+    struct lane *best = NULL;
+    for (struct lane *l = g->sides; l != NULL; l = l->side->next) {
+        if (!l->side->has_key && lane_span(l) < LANE_COUNT_MAX &&
+            (best == NULL || l->side->last_due_ms < best->side->last_due_ms)) {
+            best = l;
+        }
+    }
+    return best;
+}
+
+void side_lane_hold_retry(struct machine *m, struct group_entry *e,
+                          uint64_t due_ms)
+{
+    struct lane *lane = NULL;
+    if (!side_lane_for_retry(e->group, due_ms, &lane)) {
+        lane = earliest_retry_lane(e->group);
+    }
+    if (lane == NULL) {
+        lane = open_retry_lane(m, e->group, due_ms);
+    }
+    shelve(m, e, lane, due_ms);
+}
+
+void side_lane_hold_key(struct machine *m, struct group_entry *e, uint64_t key,
+                        uint64_t previous)
+{
+    struct lane *lane = key_lane(m, e->group, key);
+    shelve(m, e, lane, 0);
+    lane_side_change(lane)->after_id = previous;
+}
+
+/* ---- out of a lane */
+
+void side_lane_restore(struct machine *m, struct lane *lane, struct body *body,
+                       const struct lane_job *job, bool early)
+{
+    struct group *g = groups_get(m->groups, lane->owner);
+    bool id_is_free =
+        job->id <= m->last_id && groups_entry(m->groups, job->id) == NULL;
+    uint64_t id = id_is_free && !g->policy.sink ? job->id : machine_new_id(m);
+    if (g->policy.sink) {
+        lane_side_change(lane)->after_id = id;
+    }
+    struct group_entry *e =
+        job->history.len > 0
+            ? groups_unshelve(m->groups, g, id, body, job->history)
+            : NULL;
+    if (e == NULL) {
+        groups_add(m->groups, g, id, body, &job->origin);
+    } else if (groups_is_in_backoff(e) &&
+               (early ||
+                side_lane_is_due(lane, e->assigned_ms, m->at.stamp_ms))) {
+        groups_retry(m->groups, e);
+    }
+}
+
+uint64_t side_lanes_release(struct group *g)
+{
+    uint64_t count = 0;
+    for (struct lane *l = g->sides; l != NULL; l = l->side->next) {
+        struct lane_side *side = lane_side_change(l);
+        side->released_ms = side->last_due_ms;
+        count += side->has_key ? 0 : l->count;
+    }
+    return count;
+}

@@ -1,0 +1,207 @@
+#include "plugins/sinks/http/oauth2.h"
+
+#include "base/clock.h"
+#include "base/mem.h"
+#include "plugins/sinks/common/result.h"
+
+#include <curl/curl.h>
+#include <stdatomic.h>
+
+#define REQUEST_INTERVAL_MS 1000U
+#define DISCARD_INTERVAL_MS 5000U
+
+struct oauth2 {
+    CURLM *multi;
+    CURL *curl;
+    struct curl_slist *headers;
+    atomic_bool interrupted;
+    struct buf response;
+    char detail[CURL_ERROR_SIZE];
+
+    struct oauth2_token token;
+    /* Boot times. The first is 0 if there is no token to use. */
+    uint64_t expires_ms, renew_ms, next_request_ms, next_discard_ms;
+    char cause[SINK_ERROR_SIZE]; /* why the token is missing */
+};
+
+static size_t collect(char *data, size_t size, size_t count, void *ctx)
+{
+    struct oauth2 *o = ctx;
+    if (o->response.len + size * count > OAUTH2_RESPONSE_MAX) {
+        return 0; /* CURLE_WRITE_ERROR */
+    }
+    buf_add(&o->response, data, size * count);
+    return size * count;
+}
+
+/* libcurl has copied the text when this returns, so `text` is wiped. */
+static void set_text(CURL *curl, CURLoption option, struct buf *text)
+{
+    buf_add_u8(text, 0);
+    curl_easy_setopt(curl, option, text->data);
+    explicit_bzero(text->data, text->len);
+    buf_close(text);
+}
+
+static void set_request(CURL *curl, const struct oauth2_settings *settings)
+{
+    struct buf body = {0};
+    curl_easy_setopt(curl, CURLOPT_URL, settings->token_url);
+    oauth2_request_body(&body, settings);
+    set_text(curl, CURLOPT_COPYPOSTFIELDS, &body);
+    if (!settings->credentials_in_body) {
+        struct buf user = {0};
+        struct buf password = {0};
+        oauth2_form_encode(&user, settings->client_id);
+        oauth2_form_encode(&password, settings->client_secret);
+        set_text(curl, CURLOPT_USERNAME, &user);
+        set_text(curl, CURLOPT_PASSWORD, &password);
+    }
+}
+
+struct oauth2 *oauth2_create(const struct oauth2_settings *settings,
+                             const struct endpoint_options *endpoint)
+{
+    struct oauth2 *o = mem_zalloc(1, sizeof *o);
+    o->multi = curl_multi_init();
+    o->curl = curl_easy_init();
+    o->headers = curl_slist_append(NULL, "Accept: application/json");
+    if (o->multi == NULL || o->curl == NULL || o->headers == NULL) {
+        oauth2_destroy(o);
+        return NULL;
+    }
+    struct endpoint_options own = *endpoint;
+    own.cafile = settings->cafile != NULL ? settings->cafile : own.cafile;
+    endpoint_apply(&own, o->curl);
+    set_request(o->curl, settings);
+    curl_easy_setopt(o->curl, CURLOPT_HTTPHEADER, o->headers);
+    curl_easy_setopt(o->curl, CURLOPT_USERAGENT, "Avocet/" AVOCET_VERSION);
+    curl_easy_setopt(o->curl, CURLOPT_FOLLOWLOCATION, 0L);
+    /* Requests are rare, and an idle connection may have gone silent. */
+    curl_easy_setopt(o->curl, CURLOPT_FORBID_REUSE, 1L);
+    curl_easy_setopt(o->curl, CURLOPT_WRITEFUNCTION, collect);
+    curl_easy_setopt(o->curl, CURLOPT_WRITEDATA, o);
+    curl_easy_setopt(o->curl, CURLOPT_ERRORBUFFER, o->detail);
+    return o;
+}
+
+void oauth2_destroy(struct oauth2 *o)
+{
+    if (o == NULL) {
+        return;
+    }
+    curl_easy_cleanup(o->curl);
+    (void)curl_multi_cleanup(o->multi);
+    curl_slist_free_all(o->headers);
+    buf_close(&o->response);
+    explicit_bzero(&o->token, sizeof o->token);
+    mem_free(o);
+}
+
+/* ---- the token request */
+
+static const char *transfer_problem(const struct oauth2 *o, CURLcode code)
+{
+    if (code == CURLE_OK) {
+        return NULL;
+    }
+    if (code == CURLE_WRITE_ERROR) {
+        return "its response exceeds 64 KiB";
+    }
+    return o->detail[0] != '\0' ? o->detail : curl_easy_strerror(code);
+}
+
+/* Returns NULL if there is a response, or what went wrong. */
+static const char *await_response(struct oauth2 *o)
+{
+    CURLMcode code = CURLM_OK;
+    while (code == CURLM_OK && !atomic_load(&o->interrupted)) {
+        int count = 0;
+        code = curl_multi_perform(o->multi, &count);
+        const CURLMsg *done = curl_multi_info_read(o->multi, &count);
+        if (done != NULL) {
+            return transfer_problem(o, done->data.result);
+        }
+        if (code == CURLM_OK) {
+            code = curl_multi_poll(o->multi, NULL, 0, 1000, NULL);
+        }
+    }
+    return code != CURLM_OK ? curl_multi_strerror(code) : SINK_INTERRUPTED;
+}
+
+static int request_token(struct oauth2 *o)
+{
+    long status = 0;
+    o->detail[0] = '\0';
+    buf_clear(&o->response);
+    CURLMcode code = curl_multi_add_handle(o->multi, o->curl);
+    const char *problem =
+        code == CURLM_OK ? await_response(o) : curl_multi_strerror(code);
+    (void)curl_easy_getinfo(o->curl, CURLINFO_RESPONSE_CODE, &status);
+    (void)curl_multi_remove_handle(o->multi, o->curl);
+    if (atomic_load(&o->interrupted)) {
+        return sink_error(o->cause, SINK_INTERRUPTED);
+    }
+    if (problem != NULL) {
+        return sink_error(o->cause, "no token from the token server: %s",
+                          problem);
+    }
+    return oauth2_response_parse(&o->token, status, buf_bytes(&o->response),
+                                 o->cause);
+}
+
+static void renew(struct oauth2 *o)
+{
+    uint64_t begun_ms = clock_boot_ms();
+    int rc = request_token(o);
+    uint64_t now_ms = clock_boot_ms();
+    o->next_request_ms = begun_ms + REQUEST_INTERVAL_MS;
+    if (rc == 0) {
+        uint64_t lifetime_ms = o->token.lifetime_s * UINT64_C(1000);
+        o->expires_ms = now_ms + lifetime_ms;
+        o->renew_ms = now_ms + lifetime_ms / 4 * 3;
+    } else if (o->expires_ms > now_ms) {
+        o->renew_ms = now_ms + (o->expires_ms - now_ms) / 2;
+    }
+}
+
+bool oauth2_is_due(const struct oauth2 *o)
+{
+    uint64_t now_ms = clock_boot_ms();
+    return now_ms >= o->expires_ms ||
+           (now_ms >= o->renew_ms && now_ms >= o->next_request_ms);
+}
+
+int oauth2_renew(struct oauth2 *o, char *error)
+{
+    if (!oauth2_is_due(o)) {
+        return 0;
+    }
+    if (clock_boot_ms() >= o->next_request_ms) {
+        renew(o);
+    }
+    return clock_boot_ms() < o->expires_ms ? 0
+                                           : sink_error(error, "%s", o->cause);
+}
+
+const char *oauth2_token(const struct oauth2 *o)
+{
+    return o->token.text;
+}
+
+bool oauth2_discard(struct oauth2 *o)
+{
+    uint64_t now_ms = clock_boot_ms();
+    if (now_ms >= o->next_discard_ms) {
+        o->next_discard_ms = now_ms + DISCARD_INTERVAL_MS;
+        o->expires_ms = 0;
+        o->next_request_ms = 0;
+    }
+    return now_ms >= o->expires_ms;
+}
+
+void oauth2_interrupt(struct oauth2 *o)
+{
+    atomic_store(&o->interrupted, true);
+    (void)curl_multi_wakeup(o->multi);
+}

@@ -1,0 +1,341 @@
+/* Invariants J1 to J7 and J9, from the packets on the wire and the reference
+ * machine.
+ */
+#include "tests/sim/jobs/jobs.h"
+
+#include "broker/state/model/backlog.h"
+#include "broker/state/routing/letters.h"
+
+#include <inttypes.h>
+
+#define UNSENT_MAX_US  (2 * JOBS_SECOND)
+#define PAUSE_TAKES_US JOBS_SECOND
+
+static bool has_node_faults(const struct jobs_scenario *s)
+{
+    return s->trouble >= TROUBLE_NODES;
+}
+
+/* Does anything happen that may use an attempt? Below level 3, all does. */
+static bool has_blame(const struct jobs_scenario *s)
+{
+    return s->trouble > TROUBLE_PAUSES && s->trouble != TROUBLE_NODES;
+}
+
+/* A failover can delay PUBREL for longer than the time-out. */
+static bool may_time_out(const struct jobs_scenario *s)
+{
+    return s->ack_timeout_s != 0 &&
+           (s->trouble == TROUBLE_ABANDONED || s->trouble == TROUBLE_UPGRADE ||
+            ((s->qos == 2 || s->steps) && has_node_faults(s)) ||
+            jobs_run_late(s));
+}
+
+struct group *jobs_group(const struct jobs *j)
+{
+    return groups_named(machine_groups(j->reference), bytes_str(JOBS_GROUP));
+}
+
+static uint32_t number_of(struct bytes payload)
+{
+    struct reader r = reader_of(payload);
+    uint64_t number = reader_u64(&r);
+    if (number == 0 || number > JOBS_MAX) {
+        sim_fail("there is no job %" PRIu64, number);
+        return 0;
+    }
+    return (uint32_t)number;
+}
+
+/* ---- the wire */
+
+void jobs_oracle_written(struct jobs *j, uint64_t session,
+                         const struct mq_packet *publish)
+{
+    const struct jobs_scenario *s = &j->scenario;
+    if (publish->message > j->published ||
+        j->jobs[publish->message].rank == 0) {
+        sim_fail("job %" PRIu64 " is not in the log", publish->message);
+        return;
+    }
+    uint32_t number = (uint32_t)publish->message;
+    struct job *job = &j->jobs[number];
+    sim_trace(j->sim, "job %u goes to session %" PRIu64 ", attempt %u", number,
+              session, publish->attempt);
+    sim_totals.delivered++;
+    job->written++;
+    job->session = job->session != 0 ? job->session : session;
+    if (publish->attempt > job->written) {
+        sim_fail("J2: PUBLISH %u of job %u is attempt %u", job->written, number,
+                 publish->attempt);
+    } else if (publish->attempt != 1 && !has_blame(s) && !may_time_out(s)) {
+        sim_fail("J2: job %u is at attempt %u without a consumer's fault",
+                 number, publish->attempt);
+    } else if (job->written > 1 && s->trouble <= TROUBLE_PAUSES) {
+        sim_fail("J2: job %u is sent twice without a fault", number);
+    } else if (job->session != session &&
+               (s->qos == 2 || s->max_deliveries == 1)) {
+        sim_fail("J3: job %u reaches a second session", number);
+    }
+    if (!s->ordered || s->qos != 1 || job->written > 1) {
+        return;
+    }
+    uint64_t *first = &j->first_rank[jobs_key_of(number)];
+    if (job->rank < *first) {
+        sim_fail("J4: job %u is first sent after a later one of its key",
+                 number);
+    }
+    *first = job->rank;
+}
+
+static void check_one_holder(const struct jobs *j, const struct job_consumer *c,
+                             uint32_t job)
+{
+    for (size_t i = 0; i < j->consumer_count; i++) {
+        const struct job_consumer *other = &j->consumers[i];
+        for (size_t k = 0; other != c && k < other->task_count; k++) {
+            const struct task *t = &other->tasks[k];
+            if (!t->acknowledged && jobs_key_of(t->job) == jobs_key_of(job)) {
+                sim_fail("J4: jobs %u and %u of one key have two holders",
+                         t->job, job);
+            }
+        }
+    }
+}
+
+void jobs_oracle_received(struct jobs *j, const struct job_consumer *c,
+                          uint32_t job)
+{
+    const struct jobs_scenario *s = &j->scenario;
+    bool disconnects = s->trouble >= TROUBLE_POISON;
+    /* A QoS 2 job stays with its offline member, and its key goes on. */
+    if (s->ordered && !may_time_out(s) && (s->qos == 1 || !disconnects)) {
+        check_one_holder(j, c, job);
+    }
+    if (c->state == CONSUMER_UNSUBSCRIBED && j->jobs[job].written == 1 &&
+        !has_node_faults(s)) {
+        sim_fail("job %u is sent after UNSUBACK", job);
+    }
+    if (s->trouble == TROUBLE_PAUSES && j->paused_at != 0 &&
+        j->sim->now > j->paused_at + PAUSE_TAKES_US) {
+        sim_fail("job %u is sent during a pause", job);
+    }
+}
+
+/* ---- the log */
+
+static void note_report(struct jobs *j, uint64_t node, struct bytes encoded)
+{
+    struct reader r = reader_of(encoded);
+    struct logged_report *slot =
+        &j->reports[j->report_count++ % JOBS_REPORTS_MAX];
+    const struct command_report *report = &slot->report;
+    slot->node = node;
+    command_report_take(&r, &slot->report);
+    sim_trace(j->sim,
+              "report %d of member %" PRIx64 ": number %" PRIu64 ", window %u, "
+              "allowance %u, stalled %d, excused %d",
+              (int)report->kind, report->member, report->number, report->window,
+              report->allowance, report->stalled, report->excused);
+    sim_totals.returns += report->kind == REPORT_RETURN;
+    sim_totals.time_outs += report->kind == REPORT_TIMED_OUT;
+    if (machine_level(j->reference) < 3) {
+        sim_fail("a report is in the log below level 3");
+    } else if (report->kind == REPORT_TIMED_OUT &&
+               !may_time_out(&j->scenario)) {
+        sim_fail("J5: a job times out although each one meets the time-out");
+    }
+}
+
+static void note_step(struct jobs *j, const struct command_publish *p,
+                      const struct machine_result *result)
+{
+    uint32_t number = number_of(p->message.payload);
+    struct job *job = &j->jobs[number];
+    if (p->step.job != 0) {
+        sim_totals.steps += result->routed;
+        sim_totals.late_steps += result->reason == REASON_UNSPECIFIED;
+        job->acknowledged |= result->routed;
+        job->results += result->routed;
+        if (job->results > 1) {
+            sim_fail("J9: job %u has two results", number);
+        }
+    } else if (result->duplicate != (job->rank != 0) ||
+               result->duplicate == result->routed) {
+        sim_fail("J9: the key of job %u is lost, or known too early", number);
+    } else if (result->duplicate) {
+        sim_totals.duplicates++;
+    } else {
+        job->rank = ++j->ranks;
+        sim_totals.jobs++;
+    }
+}
+
+void jobs_oracle_command(struct jobs *j, uint64_t node, const struct command *c,
+                         const struct machine_result *result)
+{
+    if (c->type == COMMAND_STEP) {
+        note_step(j, &c->publish, result);
+    } else if (c->type == COMMAND_PUBLISH) {
+        j->jobs[number_of(c->publish.message.payload)].rank = ++j->ranks;
+        sim_totals.jobs++;
+    } else if (c->type == COMMAND_CLOSED && machine_level(j->reference) < 3 &&
+               (c->closed.excused || c->closed.sent_known)) {
+        sim_fail("CLOSED has fields of level 3 below that level");
+    } else if (c->type == COMMAND_ACK) {
+        struct reader r = reader_of(c->ack.ranges);
+        struct command_ack_range range;
+        while (command_ack_next(&r, &range)) {
+            if (range.kind == COMMAND_ACK_REPORT) {
+                note_report(j, node, range.report);
+            }
+        }
+    }
+}
+
+/* ---- the state */
+
+static void note_entry(void *ctx, const struct row *row)
+{
+    struct jobs *j = ctx;
+    if (row->table != ROW_GROUP_ENTRY) {
+        return;
+    }
+    const struct group_entry *e =
+        container_of(row, const struct group_entry, row);
+    uint32_t number = number_of(message_payload(e->body->message));
+    struct job *job = &j->jobs[number];
+    if (job->seen_at == j->sim->now || job->vanished) {
+        sim_fail("J1: job %u is in two places", number);
+    }
+    job->seen_at = j->sim->now;
+    bool eligible = job->holders == 0 && !job->acknowledged && !e->deferred &&
+                    (e->member == NULL || e->member->node != 0);
+    if (!eligible) {
+        job->unsent_since = 0;
+    } else if (job->unsent_since == 0) {
+        job->unsent_since = j->sim->now;
+    }
+}
+
+static bool has_long_idle_consumer(const struct jobs *j)
+{
+    for (size_t i = 0; i < j->consumer_count; i++) {
+        uint64_t since = j->consumers[i].idle_since;
+        if (since != 0 && j->sim->now > since + UNSENT_MAX_US) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Affinity and a member's hold after a time-out keep jobs from idle members. */
+static bool may_wait(const struct jobs *j)
+{
+    const struct group *g = jobs_group(j);
+    return group_has_affinity(g) || g->held > 0 || j->paused_at != 0 ||
+           g->policy.paused || j->sim->now < j->stable_from ||
+           machine_level(j->reference) < 3;
+}
+
+void jobs_oracle_step(struct jobs *j)
+{
+    uint64_t now = j->sim->now;
+    groups_rows(machine_groups(j->reference), note_entry, j);
+    bool waits = may_wait(j);
+    bool idle = has_long_idle_consumer(j);
+    for (uint32_t number = 1; number <= j->published; number++) {
+        struct job *job = &j->jobs[number];
+        if (job->seen_at != now) {
+            job->vanished |= job->rank != 0 && !job->acknowledged;
+        }
+        if (job->seen_at != now || waits) {
+            job->unsent_since = 0;
+        }
+        if (idle && job->unsent_since != 0 &&
+            now > job->unsent_since + UNSENT_MAX_US) {
+            sim_fail("J7: job %u stays unsent beside an idle consumer", number);
+        }
+    }
+}
+
+/* ---- the end */
+
+static bool may_be_a_letter(const struct jobs_scenario *s, uint32_t number)
+{
+    if (s->bad_job != 0) {
+        return number == s->bad_job;
+    }
+    bool fragile = s->qos == 2 || s->max_deliveries == 1;
+    return has_blame(s) || (has_node_faults(s) && fragile);
+}
+
+struct letter_walk {
+    struct jobs *jobs;
+    uint32_t lane;
+};
+
+static bool note_letter(void *ctx, const struct lane_item *item)
+{
+    const struct letter_walk *walk = ctx;
+    const struct jobs_scenario *s = &walk->jobs->scenario;
+    struct letter letter;
+    if (!letter_decode(&letter, walk->lane, item)) {
+        sim_fail("a dead letter is malformed");
+        return false;
+    }
+    uint32_t number = number_of(letter.message.payload);
+    struct job *job = &walk->jobs->jobs[number];
+    /* A failed node cannot report what it has not sent. */
+    bool unknown = has_node_faults(s) && (s->max_deliveries == 1 ||
+                                          letter.reason == LETTER_UNCONFIRMED);
+    sim_totals.dead_letters++;
+    if (++job->letters > 1) {
+        sim_fail("J1: job %u is a dead letter twice", number);
+    } else if (!may_be_a_letter(s, number)) {
+        sim_fail("J6: job %u is a dead letter (%s)", number,
+                 letter_reason_name(letter.reason));
+    } else if (letter.deliveries > job->written && !unknown &&
+               s->trouble != TROUBLE_UPGRADE) {
+        sim_fail("J2: job %u is buried after %u attempts and %u packets",
+                 number, letter.deliveries, job->written);
+    }
+    return true;
+}
+
+/* The reference has all its records in memory. */
+static void read_letters(struct jobs *j)
+{
+    struct lanes *lanes = machine_lanes(j->reference);
+    const struct lane *lane = lanes_find(lanes, bytes_str(JOBS_GROUP));
+    if (lane == NULL) {
+        return;
+    }
+    struct letter_walk walk = {j, (uint32_t)lane->row.key};
+    struct lane_read *read = lane_read_begin(lanes);
+    const struct lane_range all = {
+        .lane = walk.lane, .from = lane->front, .span = lane_span(lane)};
+    uint32_t covered = 0;
+    if (lane_read_walk(read, &all, note_letter, &walk, &covered) != 0 ||
+        covered != all.span) {
+        sim_fail("the dead letters cannot be read");
+    }
+    lane_read_end(read);
+}
+
+void jobs_oracle_finish(struct jobs *j)
+{
+    jobs_oracle_step(j);
+    read_letters(j);
+    for (uint32_t number = 1; number <= j->published; number++) {
+        const struct job *job = &j->jobs[number];
+        if (job->vanished && job->letters == 0) {
+            sim_fail("J1: job %u has left the group without an end", number);
+        }
+        if (j->scenario.steps && job->rank != 0 &&
+            job->results + job->letters != 1) {
+            sim_fail("J9: job %u has %u results and %u dead letters", number,
+                     job->results, job->letters);
+        }
+    }
+}
