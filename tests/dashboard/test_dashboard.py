@@ -374,6 +374,41 @@ class DashboardTest(unittest.TestCase):
         replayed = consumer.message()
         self.assertEqual(replayed.payload, b"second")
 
+    def test_jobs_are_paused_retried_and_deleted(self):
+        group = "/api/v5/shared_groups/%24queue%2Fcontrol"
+        self.node.api(group, "PUT", {"on_reject": "retry", "retry_min_s": 600})
+        consumer = mqtt.Client(self.node.mqtt, "controlled", version=5)
+        self.addCleanup(consumer.close)
+        consumer.subscribe("$queue/control", 1)
+        for text in ("first", "second", "third"):
+            self.node.api("/api/v5/publish", "POST",
+                          {"topic": "control", "payload": text, "qos": 1})
+            job = consumer.message(ack=False)
+            consumer.send(mqtt.packet(mqtt.PUBACK, 0,
+                                      job.id.to_bytes(2, "big") + b"\x80"))
+        self.go("groups/%24queue%2Fcontrol")
+        self.wait(".pager", "of 3")
+        self.click("td button", "Retry now")
+        self.assertEqual(consumer.message().payload, b"first")
+        self.wait(".pager", "of 2")
+        self.click("td button", "Delete")
+        self.click("dialog button", "Delete")
+        self.wait(".pager", "of 1")
+        self.click("button", "Pause")
+        self.wait(".badge", "Paused")
+        self.click("button", "Edit policy")
+        label = self.wait("dialog label", "Rate (messages per period)")
+        rate = self.browser.find("#" + label.get_attribute("for"))
+        rate.clear()
+        rate.send_keys("50")
+        self.click("dialog button", "Save")
+        wait_until(lambda: self.node.api(group)[1]["policy"]["rate_messages"]
+                   == 50, 10, "the policy is saved")
+        self.click("button", "Retry all now")
+        self.assertIsNone(consumer.message(timeout=0.5))
+        self.click("button", "Resume")
+        self.assertEqual(consumer.message().payload, b"third")
+
     def test_a_sink_is_created_tested_paused_and_deleted(self):
         service = WebServer(lambda request: (503, b""))
         self.addCleanup(service.stop)
@@ -384,17 +419,31 @@ class DashboardTest(unittest.TestCase):
         for name, text in (("name", "shop"), ("filter", "shop/<b>"),
                            ("url", service.url("/in?key=hidden"))):
             self.wait("dialog input[name=%s]" % name).send_keys(text)
-        more = self.browser.find("dialog textarea")
+        more = self.browser.find("dialog textarea[name=more]")
         more.send_keys('{"retry_max": 200}')
         self.click("dialog button", "Create")
         self.wait(".toast.bad", "unknown field 'retry_max'")
         more.clear()
         more.send_keys('{"retry_max_ms": 200}')
+        self.browser.find("dialog select[name=batch_format]").send_keys("array")
+        self.browser.find("dialog textarea[name=body]").send_keys('{"by": "${clientid}"}')
+        where = self.browser.find("dialog textarea[name=where]")
+        where.send_keys("qos == 1\npayload !=")
+        self.click("dialog button", "Create")
+        self.wait(".toast.bad", "where[1] is invalid at byte 11")
+        where.send_keys(" skip")
+        token_file = self.browser.find("dialog input[name=bearer_token_file]")
+        token_file.send_keys("shop-token")
+        self.click("dialog button", "Test")
+        self.wait(".toast.bad", "secret file shop-token")
+        token_file.clear()
         self.click("dialog button", "Test")
         self.wait(".toast.bad", "status 503")
         self.click("dialog button", "Create")
         self.wait("td", "shop/<b>")
 
+        publisher.publish("shop/<b>", "skip", 1)
+        self.wait("td small", "1 filtered")
         publisher.publish("shop/<b>", "x", 1)
         self.wait("td .badge", "Retrying")
         self.wait("td[data-label='Last error']", "status 503")
@@ -411,6 +460,7 @@ class DashboardTest(unittest.TestCase):
         self.wait("td .badge", "Running")
         wait_until(lambda: self.browser.texts("td[data-label=Backlog]") == ["0"],
                    30, "an empty backlog")
+        self.assertEqual(service.seen[-1].body, b'[{"by":"sink-publisher"}]')
         self.assertNotIn("hidden", self.browser.body())
 
         service.answer = lambda request: (422, b"")

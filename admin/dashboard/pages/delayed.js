@@ -11,6 +11,7 @@ const SPANS = [
 ];
 const ONE_BY_ONE = 60;  // messages that the time line shows as such
 const LISTED = 100;
+const DELAY_MAX_S = 42949669;  // the broker reads a larger number as a UNIX time
 const LONG_MS = 6 * 86400e3;  // later ones do not make the first view longer
 
 const pathOf = (message) => api.path`/mqtt/delayed/messages/${message.node}/${message.msgid}`;
@@ -64,7 +65,7 @@ async function openMessage(message, done) {
 function newDialog(done) {
   const topic = input({required: true, placeholder: "orders/42/close"});
   const payload = h("textarea", {rows: 3});
-  const seconds = input({type: "number", min: 0, value: 900, required: true});
+  const seconds = input({type: "number", min: 0, max: DELAY_MAX_S, value: 900, required: true});
   const every = input({type: "number", min: 1});
   const name = input({maxlength: 64, pattern: "[^/;+#]*"});
   const qos = select([["0", "0"], ["1", "1"], ["2", "2"]], {value: "1"});

@@ -4,15 +4,22 @@ import {h, show} from "../lib/dom.js";
 import {bytes, duration, number, when} from "../lib/format.js";
 import {sizeColumn, topicColumn} from "../lib/messages.js";
 import {t, textOr} from "../lib/text.js";
-import {attempt, badge, button, check, code, confirm, dialog, facts, field, input, link, pagedTable, section, select, table} from "../lib/ui.js";
+import {attempt, badge, button, check, code, confirm, dialog, facts, field, input, link, pagedTable, say, section, select, table} from "../lib/ui.js";
 
 const STRATEGIES =
   ["round_robin", "random", "least_inflight", "local", "sticky", "hash_topic", "hash_clientid"];
 
 const NUMBERS = [
   "max_messages", "max_age_s", "max_deliveries", "ack_timeout_s", "retry_min_s", "retry_max_s", "grace_s",
-  "linger_s"
+  "linger_s", "prefetch", "priority", "max_inflight", "rate_messages", "rate_period_s"
 ];
+const RANGES = {
+  prefetch: {max: 1024},
+  priority: {max: 2},
+  rate_messages: {max: 1e9},
+  rate_period_s: {min: 1, max: 86400},
+};
+const MAX_AGE_ACTIONS = ["drop", "dead_letter"];
 const OVERFLOWS = ["reject", "drop_oldest", "drop_newest"];
 
 const pathOf = (subscription) => api.path`/shared_groups/${subscription}`;
@@ -35,7 +42,7 @@ function listPage(page) {
         kind: "long",
         show: (g) =>
           [link(`groups/${encodeURIComponent(g.subscription)}`, code(g.subscription)),
-           g.durable && [" ", badge(t("durable"), "blue")]]
+           g.durable && [" ", badge(t("durable"), "blue")], g.paused && [" ", badge(t("groups.paused"), "bad")]]
       },
       {title: t("strategy"), show: (g) => strategyName(g.strategy)},
       {title: t("groups.members"), kind: "number", show: members},
@@ -44,7 +51,7 @@ function listPage(page) {
       {
         title: t("groups.oldest"),
         kind: "number",
-        show: (g) => g.depth > 0 ? duration(g.oldest_age * 1000) : "–"
+        show: (g) => g.unfinished > 0 ? duration(g.oldest_age * 1000) : "–"
       },
     ],
   });
@@ -67,13 +74,17 @@ function listPage(page) {
 function policyDialog(group, done) {
   const {policy} = group;
   const subscription = input({value: group.subscription, required: true, placeholder: "$share/workers/jobs"});
-  const numbers = Object.fromEntries(
-    NUMBERS.map((name) => [name, input({type: "number", min: 0, value: policy[name], required: true})]));
+  const numbers = Object.fromEntries(NUMBERS.map(
+    (name) => [name, input({type: "number", min: 0, ...RANGES[name], value: policy[name], required: true})]));
   const strategy = select(STRATEGIES.map((s) => [s, strategyName(s)]), {value: policy.strategy});
   const overflow = select(OVERFLOWS.map((o) => [o, t(`overflow.${o}`)]), {value: policy.overflow});
   const deadLetter = input({value: policy.dead_letter, pattern: "[^ +#]*"});
   const declared = check(t("policy.declared"), {checked: policy.declared});
+  const onMaxAge = select(MAX_AGE_ACTIONS.map((a) => [a, t(`on_max_age.${a}`)]), {value: policy.on_max_age});
+  const jobProperties = check(t("policy.job_properties"), {checked: policy.job_properties});
   const wanted = () => ({
+    on_max_age: onMaxAge.value,
+    job_properties: jobProperties.querySelector("input").checked,
     strategy: strategy.value,
     overflow: overflow.value,
     dead_letter: deadLetter.value,
@@ -87,14 +98,17 @@ function policyDialog(group, done) {
       group.subscription ? null : field(t("subscription"), subscription),
       field(t("strategy"), strategy, t("strategy.hint")),
       declared,
+      jobProperties,
       h("div", {class: "form"}, NUMBERS.map((name) => field(t(`policy.${name}`), numbers[name])),
-        field(t("policy.overflow"), overflow), field(t("policy.dead_letter"), deadLetter)),
+        field(t("policy.overflow"), overflow), field(t("policy.on_max_age"), onMaxAge),
+        field(t("policy.dead_letter"), deadLetter)),
       h("small", {}, t("policy.zero")),
     ],
     action: t("save"),
     submit: () => {
       const changed = Object.entries(wanted()).filter(([name, value]) => value !== policy[name]);
       const body = {...group.setting, declared: wanted().declared, ...Object.fromEntries(changed)};
+      delete body.paused;  // the node keeps it, and it may have changed since
       return attempt(() => api.change(pathOf(subscription.value), body), t("saved"))
         .then((well) => well && done(subscription.value));
     },
@@ -116,6 +130,13 @@ const NEW = {
     retry_max_s: 0,
     grace_s: 0,
     linger_s: 0,
+    prefetch: 0,
+    priority: 0,
+    max_inflight: 0,
+    rate_messages: 0,
+    rate_period_s: 1,
+    on_max_age: "drop",
+    job_properties: false,
   },
 };
 
@@ -123,14 +144,39 @@ const drain = (group, done) => confirm(
   t("drain"), t("drain.ask", {n: group.depth}), t("drain"),
   () => attempt(() => api.post(`${pathOf(group.subscription)}/drain`, {}), t("drain.done")).then(done));
 
+/** Sends a retry or a deletion, and reports how many messages it has reached. */
+const changeJobs = (request, outcome, done) => attempt(async () => {
+  const answer = await request();
+  say(answer.pending ? t("jobs.pending") : t(`jobs.${outcome}`, {n: answer[outcome]}), "good");
+}).then(done);
+
+function jobActions(subscription, message, done) {
+  const path = pathOf(subscription) + api.path`/messages/${message.msgid}`;
+  const retry = () => changeJobs(() => api.post(`${path}/retry`), "retried", done);
+  const remove = () => confirm(
+    t("jobs.delete"), t("letters.delete.ask", message), t("delete"),
+    () => changeJobs(() => api.remove(path), "deleted", done));
+  return [
+    message.retry_at && button(t("jobs.retry"), retry, {kind: "quiet"}),
+    button(t("delete"), remove, {kind: "quiet"}),
+  ];
+}
+
+function groupState(g) {
+  if (!g.durable) return undefined;
+  return g.paused ? badge(t("groups.paused"), "bad") : t("groups.running");
+}
+
 const groupFacts = (g) => facts([
+  [t("state"), groupState(g)],
   [t("strategy"), strategyName(g.strategy)],
   [t("groups.members"), members(g)],
   [
     t("queue.waiting"),
     g.durable ? t("traffic", {n: number(g.depth), bytes: bytes(g.bytes)}) : t("groups.transient")
   ],
-  [t("groups.oldest"), g.depth > 0 ? duration(g.oldest_age * 1000) : undefined],
+  [t("groups.retrying"), g.retrying > 0 ? number(g.retrying) : undefined],
+  [t("groups.oldest"), g.unfinished > 0 ? duration(g.oldest_age * 1000) : undefined],
   [t("inflight"), g.durable ? number(g.inflight) : undefined],
   [t("groups.delivered"), g.durable ? number(g.delivered) : undefined],
   [t("groups.redelivered"), g.durable ? number(g.redelivered) : undefined],
@@ -149,13 +195,15 @@ function groupPage(page, subscription) {
       {
         title: t("clientid"),
         kind: "long",
-        show: (m) => link(`clients/${encodeURIComponent(m.clientid)}`, m.clientid)
+        show: (m) =>
+          [link(`clients/${encodeURIComponent(m.clientid)}`, m.clientid), m.leaving && [" ", badge(t("groups.leaving"))]]
       },
       {title: t("node"), show: (m) => m.node ?? badge(t("disconnected"))},
       {
         title: t("inflight"),
         show: (m) => m.inflight === null ? "–" : meter(m.inflight / m.most, number(m.inflight))
       },
+      {title: t("groups.window"), kind: "number", show: (m) => m.window === null ? "–" : number(m.window)},
       {
         title: t("groups.delivered"),
         kind: "number",
@@ -174,19 +222,36 @@ function groupPage(page, subscription) {
     limit: 10,
     key: (m) => m.msgid,
     read: (index, limit) => api.get(`${pathOf(subscription)}/messages${api.query({page: index, limit})}`),
-    columns: [topicColumn, {title: t("published"), show: (m) => when(m.publish_at)}, sizeColumn],
+    columns: [
+      topicColumn,
+      {title: t("published"), show: (m) => when(m.publish_at)},
+      {title: t("jobs.retry_at"), show: (m) => m.retry_at ? when(m.retry_at) : "–"},
+      sizeColumn,
+      {title: "", kind: "actions", show: (m) => api.mayChange() && jobActions(subscription, m, refresh)},
+    ],
   });
+  const post = (verb) => api.post(`${pathOf(subscription)}/${verb}`);
+  const pause = button(t("groups.pause"), () => attempt(() => post("pause")).then(refresh));
+  const resume = button(t("groups.resume"), () => attempt(() => post("resume")).then(refresh));
+  const retryAll = button(t("jobs.retry.all"), () => changeJobs(() => post("retry"), "retried", refresh));
+  pause.hidden = resume.hidden = retryAll.hidden = true;
   const queuePanel = section(t("groups.queue"), queue.element);
   const refresh = async () => {
     group = await api.get(pathOf(subscription));
     const most = Math.max(1, ...(group.members ?? []).map((m) => m.inflight ?? 0));
     show(about, groupFacts(group));
     rows.update((group.members ?? []).map((m) => ({...m, most})));
+    pause.hidden = !group.durable || group.paused;
+    resume.hidden = !group.paused;
+    retryAll.hidden = !group.retrying;
     queuePanel.hidden = !group.durable;
     if (group.durable) await queue.refresh();
   };
   page.title(link("groups", t("menu.groups")), " / ", subscription);
   page.aside(api.mayChange() && [
+    pause,
+    resume,
+    retryAll,
     button(t("policy"), () => policyDialog(group, refresh)),
     button(t("drain"), () => drain(group, refresh)),
   ]);

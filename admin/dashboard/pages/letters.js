@@ -4,7 +4,7 @@ import {h} from "../lib/dom.js";
 import {bytes, number, when} from "../lib/format.js";
 import {sizeColumn, topicColumn} from "../lib/messages.js";
 import {t, textOr} from "../lib/text.js";
-import {attempt, button, code, confirm, link, pagedTable, section} from "../lib/ui.js";
+import {attempt, button, code, confirm, link, pagedTable, say, section} from "../lib/ui.js";
 
 const UNMATCHED = "$delayed";
 const PAGE_SIZE = 20;
@@ -32,7 +32,11 @@ function summaryPage(page) {
 function lettersPage(page, name) {
   const path = name === UNMATCHED ? "/mqtt/delayed/unmatched" : api.path`/shared_groups/${name}/dead_letters`;
   const run = (request, done) => attempt(request, done).then(rows.restart);
-  const replay = (selection) => run(() => api.post(`${path}/replay`, selection), t("letters.replayed"));
+  const replay = (selection) => run(async () => {
+    const {replayed: n, remaining, pending, group_full: full} = await api.post(`${path}/replay`, selection);
+    if (full) say(t("letters.replayed.full", {n, remaining}), "bad");
+    else say(pending ? t("letters.replayed") : t("letters.replayed.all", {n}), "good");
+  });
   const remove = (question, id) => confirm(
     t("letters.delete"), question, t("delete"),
     () => run(() => api.remove(path + api.query({id})), t("letters.deleted")));

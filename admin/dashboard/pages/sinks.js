@@ -9,15 +9,25 @@ import {
 
 // A node waits up to 8 s for the destination, which is as long as other requests may take in all.
 const TEST_TIMEOUT_MS = 20000;
-const STATE_KINDS = {running: "good", retrying: "bad", starting: "blue"};
+const STATE_KINDS = {running: "good", retrying: "bad", rejecting: "bad", starting: "blue"};
 
-// For each type: the settings that have their own input, and an example of the others.
+// The first choice is the default, which is not sent.
+const BODY_CHOICES = {escaping: ["", "json", "influxdb", "csv", "url", "none"]};
+const BODY_EXAMPLE = '{"device": "${clientid}", "celsius": "${payload.c}"}';
+
+// For each type: the settings that have their own input or list, and an example of the others.
 const TYPES = {
   http: {
     label: "HTTP",
     inputs: {
       url: {required: true, placeholder: "https://shop.example.com/orders/close"},
       hmac_secret: {type: "password", autocomplete: "new-password"},
+      bearer_token_file: {placeholder: "shop-token"},
+    },
+    choices: {
+      method: ["POST", "PUT", "PATCH", "DELETE", "GET"],
+      batch_format: ["", "array", "lines"],
+      ...BODY_CHOICES,
     },
     more: {headers: {Authorization: "Bearer TOKEN"}},
   },
@@ -26,6 +36,7 @@ const TYPES = {
     inputs: {
       connection: {required: true, placeholder: "host=db dbname=iot user=avocet"},
       password: {type: "password", autocomplete: "new-password"},
+      password_file: {placeholder: "db-password"},
       table: {placeholder: "avocet_messages"},
     },
     more: {timeout_s: 30},
@@ -36,7 +47,9 @@ const TYPES = {
       bootstrap_servers: {required: true, placeholder: "kafka1:9092,kafka2:9092"},
       topic: {required: true, placeholder: "mqtt.${topic.1}"},
       key: {placeholder: "${topic}"},
+      password_file: {placeholder: "kafka-password"},
     },
+    choices: BODY_CHOICES,
     more: {tls: true},
   },
 };
@@ -51,14 +64,42 @@ async function test(name, definition) {
   }, t("sinks.tested", {name}));
 }
 
-function parseMore(text) {
+function parseObject(text, complaint) {
   try {
     const value = JSON.parse(text.trim() || "{}");
     if (value?.constructor === Object) return value;
   } catch {
     // The parser's message would quote the text, which may contain a secret.
   }
-  throw new Error(t("sinks.more.invalid"));
+  throw new Error(t(complaint));
+}
+
+function choiceField(key, values) {
+  const options = values.map((value, index) => [index === 0 ? "" : value, value || t(`sinks.default.${key}`)]);
+  return field(t(`sinks.field.${key}`), select(options, {name: key, value: ""}));
+}
+
+// One comparison on each line.
+function whereOf(text) {
+  const where = text.split("\n").map((line) => line.trim()).filter(Boolean);
+  return where.length > 0 ? {where} : {};
+}
+
+function bodyOf(text, escaping) {
+  if (text.trim() === "") return {};
+  return {body: escaping ? text : parseObject(text, "sinks.body.invalid")};
+}
+
+// The input SETTING_file names the secret file of SETTING.
+function addInputs(settings, controls) {
+  for (const {name, value} of controls.filter((control) => control.value !== "")) {
+    if (name.endsWith("_file")) {
+      settings.secret_files = {...settings.secret_files, [name.replace(/_file$/, "")]: value};
+    } else {
+      settings[name] = value;
+    }
+  }
+  return settings;
 }
 
 // PUT replaces a sink, which this dialog must not do by accident.
@@ -72,33 +113,50 @@ function newDialog(refresh) {
   const name = input({name: "name", required: true, maxlength: 64, pattern: "[A-Za-z0-9_.\\-]+"});
   const filter = input({name: "filter", required: true, placeholder: "orders/+/close"});
   const ordered = check(t("sinks.ordered"));
-  const more = h("textarea", {rows: 3, spellcheck: "false"});
+  const area = (key, placeholder) => h("textarea", {name: key, rows: 2, spellcheck: "false", placeholder});
+  const where = area("where", "payload.c > 30");
+  const template = area("body", BODY_EXAMPLE);
+  const more = area("more", "");
+  const bodyField = h("div", {});
   const typeFields = h("div", {class: "form"});
   const type = select(Object.entries(TYPES).map(([value, {label}]) => [value, label]), {
     value: "http",
     onchange: () => showType(),
   });
+  const hasBody = () => TYPES[type.value].choices?.escaping !== undefined;
   const showType = () => {
-    show(typeFields, Object.entries(TYPES[type.value].inputs).map(
-      ([key, attributes]) => field(t(`sinks.field.${key}`), input({name: key, ...attributes}))));
+    const {inputs, choices = {}} = TYPES[type.value];
+    show(typeFields, [
+      ...Object.entries(inputs).map(
+        ([key, attributes]) => field(t(`sinks.field.${key}`), input({name: key, ...attributes}))),
+      ...Object.entries(choices).map(([key, values]) => choiceField(key, values)),
+    ]);
+    show(bodyField, hasBody() ? [field(t("sinks.body"), template, t("sinks.body.hint"))] : []);
     more.placeholder = JSON.stringify(TYPES[type.value].more);
   };
-  const definition = () => ({
-    ordered: ordered.querySelector("input").checked,
-    ...parseMore(more.value),
-    ...Object.fromEntries([...typeFields.querySelectorAll("input")]
-      .filter(({value}) => value !== "").map((control) => [control.name, control.value])),
-    type: type.value,
-    filter: filter.value,
-  });
+  const definition = () => {
+    const settings = {
+      ordered: ordered.querySelector("input").checked || undefined, // the default depends on the filter
+      ...addInputs(parseObject(more.value, "sinks.more.invalid"), [...typeFields.querySelectorAll("input, select")]),
+    };
+    return {
+      ...settings,
+      ...whereOf(where.value),
+      ...bodyOf(hasBody() ? template.value : "", settings.escaping),
+      type: type.value,
+      filter: filter.value,
+    };
+  };
   showType();
   dialog({
     title: t("sinks.new"),
     wide: true,
     body: [
       h("div", {class: "form"},
-        field(t("name"), name), field(t("type"), type), field(t("sinks.filter"), filter)),
+        field(t("name"), name), field(t("type"), type), field(t("sinks.filter"), filter, t("sinks.filter.hint"))),
       typeFields,
+      bodyField,
+      field(t("sinks.where"), where, t("sinks.where.hint")),
       ordered,
       field(t("sinks.more"), more, t("sinks.more.hint")),
       h("div", {}, button(
@@ -126,6 +184,9 @@ function actions(sink, refresh) {
   ];
 }
 
+const rateOf = ({status}) =>
+  [rate(status.rate), status.filtered > 0 && h("small", {}, t("sinks.filtered", {n: number(status.filtered)}))];
+
 const columns = [
   {
     title: t("name"),
@@ -145,7 +206,7 @@ const columns = [
     show: ({status}) =>
       [number(status.backlog), status.backlog > 0 && h("small", {}, duration(status.oldest_age_s * 1000))],
   },
-  {title: t("sinks.rate"), kind: "number", show: ({status}) => rate(status.rate)},
+  {title: t("sinks.rate"), kind: "number", show: rateOf},
   {
     title: t("menu.letters"),
     kind: "number",

@@ -28,6 +28,7 @@ export default {
           kind: "number",
           show: (c) => c.timespan === null ? "–" : duration(c.timespan)
         },
+        {title: t("slow.silent"), kind: "number", show: (c) => c.silent_ms ? duration(c.silent_ms) : "–"},
         {title: t("slow.topic"), kind: "long", show: (c) => c.topic === null ? "–" : code(c.topic)},
       ],
     });
