@@ -1,0 +1,70 @@
+"""A cluster of three at default settings, for tests of a group's backlog."""
+import struct
+import unittest
+import urllib.parse
+
+import system_modules  # noqa: F401
+import mqtt
+from consumers import Consumer, Crowd
+from harness import Cluster, wait_until
+
+
+def numbered(name, count, size=0):
+    """Payloads such as b"name 7", padded with spaces to `size` bytes."""
+    return [(b"%s %d" % (name, n)).ljust(size) for n in range(count)]
+
+
+class RejectingConsumer(Consumer):
+    """Answers jobs whose payload starts with "bad" with an error code."""
+
+    def __init__(self, crowd, port, subscription):
+        self.rejected = []
+        super().__init__(crowd, port, "", subscription, version=5)
+
+    def take(self, c, p):
+        if p.kind == mqtt.PUBLISH and p.payload.startswith(b"bad"):
+            self.rejected.append(p.payload.rstrip())
+            c.send(mqtt.packet(mqtt.PUBACK, 0, struct.pack(">HB", p.id, 0x80)))
+        else:
+            super().take(c, p)
+
+
+class BacklogCase(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = cls.enterClassContext(Cluster(3))
+        cls.nodes = cls.cluster.nodes
+
+    def setUp(self):
+        self.crowd = Crowd()
+        self.addCleanup(self.crowd.close)
+
+    def call(self, subscription, suffix="", method="GET", body=None, status=200):
+        path = "/api/v5/shared_groups/" + urllib.parse.quote(subscription, safe="") + suffix
+        got, answer = self.cluster.leader().api(path, method, body)
+        self.assertEqual(got, status, answer)
+        return answer
+
+    def set_policy(self, subscription, **policy):
+        self.call(subscription, "", "PUT", policy)
+
+    def depth(self, subscription):
+        return self.call(subscription, "/messages?limit=1&payload=none")["meta"]["count"]
+
+    def wait_depth(self, subscription, depth):
+        wait_until(lambda: self.depth(subscription) == depth, 30, "a depth of %d" % depth)
+
+    def listed(self, subscription):
+        """The waiting jobs, read in several pages."""
+        rows = []
+        while True:
+            page = self.call(subscription,
+                             "/messages?payload=none&limit=50&page=%d" % (len(rows) // 50 + 1))
+            rows += page["data"]
+            if not page["meta"]["hasnext"]:
+                return rows
+
+    def restart_all(self):
+        for node in self.nodes:
+            node.kill()
+        self.cluster.start()

@@ -1,0 +1,117 @@
+"""Steps beside other clients' full queues and retries."""
+import unittest
+
+from step_case import FINISHED, RETRY_LATER, StepCase, step, user_properties
+import mqtt
+import tier
+from api_case import send
+from control_case import PATIENCE_S
+from harness import wait_until
+
+
+@tier.deep_only
+class FullSessionTest(StepCase):
+    options = ("max_queued_messages 1",)
+
+    def subscribe(self, name, node=None, **options):
+        client = self.connect(node, **options)
+        client.subscribe(name, 1)
+        return client
+
+    def fill(self):
+        """A connected session takes a window of messages first."""
+        for _ in range(30):
+            send(self.node, "POST", self.prefix + "/publish/bulk",
+                 [{"topic": self.topic, "payload": "x", "qos": 1}] * 100)
+            if self.get("/clients/" + self.topic)["mqueue_dropped"] > 0:
+                return
+        self.fail("the session is not full")
+
+    def check_abandoned_session(self, subscription):
+        self.subscribe(self.topic, client_id=self.topic, clean=False, expiry=900).close()
+        writer = self.connect()
+        self.fill()
+        step(writer, f"$delayed/900;id={self.topic}/closed")
+        self.assertEqual(step(writer, self.topic, dedup_id="k").reason, RETRY_LATER)
+
+        reader = self.subscribe(subscription, self.nodes[-1])
+        for payload in ("first", "again"):
+            self.assertEqual(step(writer, self.topic, payload, dedup_id="k").reason, 0)
+        answer = step(writer, self.topic, "paid", dedup_id="p", delayed_cancel=self.topic)
+        self.assertEqual(answer.reason, RETRY_LATER, "no queue would keep the payment")
+        self.call(200, "POST", "/publish", {"topic": self.topic, "payload": "api", "dedup_id": "k"})
+        self.assertEqual([reader.message().payload for _ in range(2)], [b"first", b"api"])
+
+    def test_an_abandoned_session_blocks_no_keyed_message(self):
+        self.check_abandoned_session(self.topic)
+
+    def test_nor_one_for_a_transient_group(self):
+        self.check_abandoned_session(self.group)
+
+    def test_a_full_session_is_not_its_own_other_subscriber(self):
+        self.subscribe(self.topic, client_id=self.topic, clean=False, expiry=900)
+        writer = self.connect()
+        self.fill()
+        self.assertEqual(step(writer, self.topic, dedup_id="k").reason, RETRY_LATER)
+
+
+class ClusterFullSessionTest(FullSessionTest):
+    node_count = 3
+
+
+@tier.deep_only
+class RetryTest(StepCase):
+    options = ("max_queue_head_messages 4",
+               "shared_group $queue/failing declared=true job_properties=true on_reject=retry "
+               "retry_min_s=600")
+
+    def fail_jobs(self, member):
+        self.call(200, "POST", "/publish/bulk",
+                  [{"topic": "failing", "payload": "x", "qos": 1}] * 20)
+        jobs, other = [], self.connect()
+        for _ in range(20):
+            message = member.message(ack=False)
+            jobs.append(user_properties(message)["job-id"])
+            member.send(mqtt.packet(mqtt.PUBACK, 0, message.id.to_bytes(2, "big") + b"\x80"))
+        wait_until(lambda: step(other, "result", job_ack=jobs[0]).reason == RETRY_LATER,
+                   PATIENCE_S, "the jobs are on disk")
+
+    def test_another_group_s_retries_do_not_hold_up_a_repeated_step(self):
+        self.declare(job_properties=True)
+        member, failing = self.member(version=5), self.connect()
+        failing.subscribe("$queue/failing", 1)
+        self.fail_jobs(failing)
+        self.publish(1)
+        job = user_properties(member.message(ack=False))["job-id"]
+        self.assertEqual(step(member, "result", job_ack=job).reason, 0x10)
+        self.fail_jobs(failing)
+        self.assertEqual(step(member, "result", job_ack=job).reason, FINISHED)
+
+
+@tier.deep_only
+class FullStoreTest(StepCase):
+    options = ("storage_map_size 20000000",)
+
+    def test_duplicates_are_acknowledged_without_using_the_reserve(self):
+        client = self.connect(client_id="shop", clean=False, expiry=900)
+        message = {"topic": "t", "payload": "x", "dedup_id": "known"}
+        self.call(202, "POST", "/publish", message)
+        self.assertEqual(step(client, "t", dedup_id="known").reason, 0x10)
+        self.assertTrue(any(
+            step(client, f"kept/{i}", bytes(200000), retain=True).reason == RETRY_LATER
+            for i in range(1000)))
+        before = self.get("/cluster/state")["applied_index"]
+        for _ in range(100):
+            self.assertEqual(step(client, "t", bytes(200000), dedup_id="known").reason, 0)
+            self.assertTrue(self.call(200, "POST", "/publish", message).body["duplicate"])
+        self.assertLess(self.get("/cluster/state")["applied_index"], before + 50)
+        self.assertEqual(step(client, "t", dedup_id="new").reason, RETRY_LATER)
+
+        client.publish("$dedup/known/t", "x", 2, wait=False, id=7)
+        self.assertEqual(client.expect(mqtt.PUBREC).reason, 0)
+        client.ack(mqtt.PUBREL, 7)
+        self.assertEqual(client.expect(mqtt.PUBCOMP).reason, 0)
+
+
+if __name__ == "__main__":
+    unittest.main()
