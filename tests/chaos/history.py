@@ -29,6 +29,10 @@ answered; one without the second has an unknown result. MESSAGE is
     g READ KEY                     a read of it begins
     h READ MESSAGE|-               and ends
     j CONSUMER MESSAGE             a job is acknowledged with success
+    i MESSAGE                      a step's input or time-out is acknowledged
+    f MESSAGE REASON               a step is refused with 0x80 or 0x97
+    p MESSAGE paid|closed          what the answer to its payment says
+    l MESSAGE TOPIC JOB            it is in the last queue, under this job id
     q stop|go                      the slow readers do not read; they do again
     t MICROSECONDS                 how late the clients' own clock was
     ! SENTENCE                     the client itself saw what must not be

@@ -16,6 +16,7 @@ from judge_jobs import Jobs
 from judge_latency import Latency
 from judge_progress import Progress
 from judge_rest import Delayed, Minority, Passing, Registers, Rights, Sessions
+from judge_steps import Steps
 
 EXAMPLES = 5  # sentences kept of each invariant
 # Of what each workload is there for, a round must have seen so much: else its
@@ -23,7 +24,9 @@ EXAMPLES = 5  # sentences kept of each invariant
 LEAST = {
     "w1": 100, "w2": 100, "w3": 100, "w4": 20, "w4 void": 1, "w5": 20, "w6": 20,
     "w7": 3, "w7 void": 1, "w8 void": 1, "w9": 10, "w10": 1,
-    "w11": 6000, "w12": 100, "w12 dead letters": 1}
+    "w11": 6000, "w12": 100, "w12 dead letters": 1,
+    "w13": 100, "w13 late steps": 1, "w13 refusals": 1,
+    "w14 paid": 10, "w14 closed": 10}
 
 
 class Run:
@@ -111,7 +114,7 @@ def judge(directory):
     run = Run(directory)
     judges = [run.delivery] + [J(run) for J in (
         Sessions, Passing, Minority, Rights, Delayed, Registers, Failover,
-        Latency, Jobs, Clients)]
+        Latency, Jobs, Steps, Clients)]
     table = collections.defaultdict(list)
     for j in judges:
         for name in dir(j):

@@ -19,6 +19,7 @@ import workloads
 import workloads_backlog
 import workloads_jobs
 import workloads_late
+import workloads_steps
 from history import History, now
 
 WORKLOADS = {
@@ -34,6 +35,8 @@ WORKLOADS = {
     "W10": workloads.slow_readers,
     "W11": workloads_backlog.backlogs,
     "W12": workloads_jobs.jobs,
+    "W13": workloads_steps.pipeline,
+    "W14": workloads_steps.payments,
 }
 PATIENCE = 800  # looks, of 10 ms and more, at something that does not move
 

@@ -29,6 +29,9 @@ BUGS = {
     "give_twice": 2,
     "will_at_once": 2,
     "end_as_candidate": 2,
+    "key_stored_first": 2,
+    "finished_job_accepted": 2,
+    "fired_timeout_accepted": 2,
 }
 # Bugs that need a sequence of events too rare for a round.
 # name -> the unit test program and the test that finds it
@@ -37,9 +40,9 @@ UNIT_TESTS = {
         "broker_state_test_backlog",
         "backlog/a_late_refill_is_void_when_its_positions_are_in_use_again"),
 }
-SIMULATION_SEEDS = 20
-# Bugs that break a progress property of the simulator (tests/sim/README.md).
-# name -> the property and a scenario that violates it
+SIMULATION_SEEDS = 200
+# Bugs that break a property of the simulator (tests/sim/README.md).
+# name -> the property, and a progress scenario that violates it, or None for a jobs run
 SIMULATIONS = {
     "wait_for_small": ("P1", "idle,small-memory,replica"),
     "fan_out_at_once": ("P2", "broadcast,none,all"),
@@ -48,6 +51,9 @@ SIMULATIONS = {
     "no_overtaking": ("P5", "large,100mbit,all"),
     "blame_self": ("P6", "idle,small-memory,voter"),
     "never_return": ("P7", "idle,small-memory,voter"),
+    "leave_at_once": ("J2", None),
+    "bury_bystanders": ("J6", None),
+    "never_recall": ("J7", None),
 }
 
 
@@ -73,9 +79,10 @@ def run_unit_test(run, name):
 
 
 def simulate(run, scenario, seed, bug):
-    """The violations of one progress run, as in "P1 P4: what happened"."""
-    done = subprocess.run([built(run, "tests", "sim"), "--machine", "progress",
-                           "--scenario", scenario, "--first", str(seed)],
+    """The violations of one run, as in "P1 P4: what happened"."""
+    machine = ["progress", "--scenario", scenario] if scenario else ["jobs"]
+    done = subprocess.run([built(run, "tests", "sim"), "--machine", *machine,
+                           "--first", str(seed)],
                           env=dict(os.environ, PLANTED_BUG=bug),
                           capture_output=True, text=True)
     reported = done.stdout.partition("# ")[2].partition("\n")[0]

@@ -15,6 +15,7 @@ from history import now
 import mqtt
 from probes import Probes
 import workloads_jobs
+import workloads_steps
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 LOOK_S = 0.05
@@ -54,6 +55,11 @@ class Round:
                          "workloads": list(workloads), "setup": cluster.setup}
         self.descriptors = [n.descriptors() for n in cluster.nodes]
         self.faults = open(os.path.join(directory, "faults"), "w")
+        self.step_groups = workloads_steps.groups_of(workloads)
+        for group, policy in self.step_groups.items():
+            wait_for(lambda: workloads_steps.declare(cluster.leader(), group,
+                                                     policy),
+                     20, "run: %s is declared" % group)
         self.probes = Probes(cluster, directory)
         addresses = ["%s:%d" % (n.host, n.mqtt) for n in cluster.nodes]
         self.load = subprocess.Popen(
@@ -81,6 +87,10 @@ class Round:
             assert self.probes.stop(), "load: the probes' process failed"
             if "W12" in self.observed["workloads"]:
                 self.collect_dead_letters()
+            for group in self.step_groups:
+                wait_for(lambda: workloads_jobs.is_idle(self.cluster.leader(),
+                                                        group),
+                         60, "I16: %s finishes its jobs" % group)
             self.compare()
             self.leave()
             self.compare()
