@@ -124,9 +124,10 @@ class Broker:
 
 
 @contextlib.contextmanager
-def cluster(count, name="avocet"):
+def cluster(count, name="avocet", options=None):
     """`count` nodes on all cores."""
-    nodes = [Broker(name, core="", number=i + 1) for i in range(count)]
+    nodes = [Broker(name, core="", options=options, number=i + 1)
+             for i in range(count)]
     with contextlib.ExitStack() as stack:
         for n in nodes:
             n.members = nodes if count > 1 else ()

@@ -5,6 +5,7 @@
   set_slow       a destination that confirms fewer messages than are published
   received       the (id, number) of every message that has arrived, with duplicates
   clear          forgets them
+  select_topics  from now on, a message whose topic ends with "/no" fails for ever
   loaders        by name, functions that write a number of messages and return the seconds"""
 import json
 import pathlib
@@ -21,6 +22,7 @@ import kafka  # noqa: E402
 import postgres  # noqa: E402
 
 TOPICS = 1000
+UNKNOWN_TOPIC = 3  # an error code of Kafka
 BATCH_SIZE = 500  # the default of a sink
 SAMPLE_ID = "0123456789abcdef" * 2
 SAMPLE_TIME = "2026-01-01T00:00:00.000Z"
@@ -76,11 +78,15 @@ class Http:
         self.server.send_signal(signal.SIGUSR1 if slow else signal.SIGUSR2)
 
     def received(self):
+        lines = filter(None, self.log.read_bytes().splitlines())
         return [(envelope["id"], number_of(envelope["payload"]))
-                for envelope in map(json.loads, self.log.read_bytes().splitlines())]
+                for envelope in map(json.loads, lines)]
 
     def clear(self):
         self.log.write_bytes(b"")
+
+    def select_topics(self):
+        pass  # the service always does
 
     def write_body(self):
         body = pathlib.Path(self.dir.name, "body")
@@ -135,6 +141,12 @@ class Postgresql(postgres.Postgres):
     def clear(self):
         self.sql("TRUNCATE messages; CHECKPOINT", user="admin")
 
+    def select_topics(self):
+        self.sql("""
+            ALTER TABLE messages RENAME TO accepted;
+            CREATE TABLE messages (LIKE accepted) PARTITION BY LIST (right(topic, 2));
+            ALTER TABLE messages ATTACH PARTITION accepted FOR VALUES IN ('ok')""")
+
     def run_pgbench(self, count):
         script = pathlib.Path(self.dir, "batch.sql")
         insert = ("\\set id :id + 1\n"
@@ -167,19 +179,25 @@ class Kafka(kafka.MockKafka):
     def set_slow(self, slow):
         self.set_delay(2000 if slow else 0)
 
+    def select_topics(self):
+        self.topic += "-ok"
+        self.create_topic(self.topic, self.partitions)
+        self.set_topic_error(self.settings["topic"] + "-no", UNKNOWN_TOPIC)
+        self.settings["topic"] += "-${topic.3}"
+
     def received(self):
-        offsets = set(self.consume(self.settings["topic"], "-f", "%p:%o\\n").decode().split())
+        offsets = set(self.consume(self.topic, "-f", "%p:%o\\n").decode().split())
         starts = {offset.split(":")[0] + ":0" for offset in offsets}
         assert starts <= offsets, "the mock cluster has dropped old records"
-        lines = self.consume(self.settings["topic"], "-f", "%s,%h\\n").decode().splitlines()
+        lines = self.consume(self.topic, "-f", "%s,%h\\n").decode().splitlines()
         return [(line.split(",")[1].removeprefix("avocet-message-id="), number_of(line))
                 for line in lines]
 
     def clear(self):
         self.topics += 1
-        self.settings = {"type": "kafka", "bootstrap_servers": self.servers,
-                         "topic": f"bench-{self.topics}"}
-        self.create_topic(self.settings["topic"], self.partitions)
+        self.topic = f"bench-{self.topics}"
+        self.settings = {"type": "kafka", "bootstrap_servers": self.servers, "topic": self.topic}
+        self.create_topic(self.topic, self.partitions)
 
     def run_kcat(self, count):
         with tempfile.NamedTemporaryFile("w") as file:

@@ -3,6 +3,7 @@
 
   sink_http_server.py PORT FILE
 
+A message whose topic ends with "/no" gets status 500, and is not appended.
 SIGUSR1 makes it slow, and SIGUSR2 makes it fast again."""
 import asyncio
 import re
@@ -10,6 +11,7 @@ import signal
 import sys
 
 RESPONSE = b"HTTP/1.1 200 OK\r\nConnection: keep-alive\r\nContent-Length: 0\r\n\r\n"
+FAILURE = RESPONSE.replace(b"200 OK", b"500 Internal Server Error")
 LENGTH = re.compile(rb"content-length: (\d+)", re.I)
 SLOW_S = 0.05
 
@@ -34,6 +36,9 @@ class Connection(asyncio.BufferedProtocol):
         head, separator, body = self.data.partition(b"\r\n\r\n")
         if separator and len(body) >= int(LENGTH.search(head)[1]):
             self.data = b""
+            if b'/no"' in body:
+                self.transport.write(FAILURE)
+                return
             self.log.write(body + b"\n")
             if self.delay_s:
                 asyncio.get_running_loop().call_later(self.delay_s, self.transport.write, RESPONSE)

@@ -3,12 +3,16 @@
 
   sinks.py faults [TYPE...]      an outage, a slow destination, a restart and a killed node
   sinks.py throughput [TYPE...]  the time to empty a backlog, beside the destination's own loader
+  sinks.py batching http         the same with one message in each request, and with many
+  sinks.py failing [TYPE...]     the same on three nodes whose leader is killed, with 1 % of the
+                                 messages failing for ever and without
 
 The types are http, postgresql and kafka. AVOCETD names the daemon (default: preset release).
 The exit status is 1 if a message is missing."""
 import argparse
 import concurrent.futures
 import contextlib
+import random
 import socket
 import statistics
 import struct
@@ -35,14 +39,14 @@ def open_destination(kind, count, unique):
     return destinations.Http() if kind == "http" else destinations.Kafka(count)
 
 
-def encode_publish(number):
-    topic = destinations.topic_of(number).encode()
+def encode_publish(number, topic_of):
+    topic = topic_of(number).encode()
     body = (struct.pack(">H", len(topic)) + topic + struct.pack(">H", number % 65535 + 1)
             + destinations.payload_of(number).encode())
     return bytes([0x32, len(body) & 0x7F | 0x80, len(body) >> 7]) + body
 
 
-def publish(nodes, count, duration_s=0, burst=BURST):
+def publish(nodes, count, duration_s=0, burst=BURST, topic_of=destinations.topic_of):
     """Publishes until every message is acknowledged, and changes the node after a failure."""
     began = time.monotonic()
     done = 0
@@ -56,7 +60,7 @@ def publish(nodes, count, duration_s=0, burst=BURST):
             while connected and done < count:
                 time.sleep(max(0, began + duration_s * done / count - time.monotonic()))
                 numbers = range(done, min(count, done + burst))
-                connection.sendall(b"".join(map(encode_publish, numbers)))
+                connection.sendall(b"".join(encode_publish(n, topic_of) for n in numbers))
                 connected = replies.read(4 * len(numbers)) == b"".join(
                     struct.pack(">BBH", 0x40, 2, n % 65535 + 1) for n in numbers)
                 done += len(numbers) if connected else 0
@@ -81,11 +85,11 @@ def wait_until_empty(cluster):
     harness.wait_until(lambda: call(cluster, "GET")["backlog"] == 0, 600, "an empty backlog")
 
 
-def check(destination, count):
+def check(destination, count, failed=frozenset()):
     """Returns the copies with a repeated id, and those that the publisher has repeated."""
     received = destination.received()
     numbers = {number for _, number in received}
-    missing = len(set(range(count)) - numbers)
+    missing = len(set(range(count)) - failed - numbers)
     if missing:
         sys.exit(f"{missing} of {count} messages are missing")
     distinct = set(received)
@@ -152,9 +156,10 @@ def faults(kind, args):
               f"the same id {repeated}, repeated by the publisher {republished}", flush=True)
 
 
-def drain(cluster, destination, count):
+def drain(cluster, destination, count, **more):
     """Returns the seconds from resuming a sink until its backlog is empty."""
-    call(cluster, "PUT", body={"filter": "bench/#", "paused": True, **destination.settings})
+    call(cluster, "PUT", body={"filter": "bench/#", "paused": True,
+                               **destination.settings, **more})
     publish(cluster.nodes, count, burst=1000)
     assert call(cluster, "GET")["backlog"] == count
     began = time.monotonic()
@@ -184,16 +189,82 @@ def throughput(kind, args):
               flush=True)
 
 
+def batching(kind, args):
+    assert kind == "http", "only HTTP has batch_format"
+    variants = {"one message a request": {}, "batch_format lines": {"batch_format": "lines"}}
+    rates = {name: [] for name in variants}
+    with destinations.Http() as destination, Cluster(args.nodes) as cluster:
+        for name, settings in [*variants.items()] * args.rounds:
+            rates[name].append(args.messages / drain(cluster, destination, args.messages,
+                                                     **settings))
+            check(destination, args.messages)
+            destination.clear()
+    single = statistics.median(rates["one message a request"])
+    for name, rounds in rates.items():
+        print(f"  {name:<22} {statistics.median(rounds):>9,.0f}/s ({min(rounds):,.0f} to "
+              f"{max(rounds):,.0f})   ratio {statistics.median(rounds) / single:.2f}", flush=True)
+
+
+def drain_past_failures(kind, args, failed):
+    """Returns the seconds until the acceptable messages are delivered."""
+    def topic_of(number):
+        return destinations.topic_of(number) + ("/no" if number in failed else "/ok")
+
+    def backlog():
+        # A request that was forwarded to the killed leader would wait for seconds.
+        try:
+            status, answer = survivor.api(PATH, timeout=0.25)
+        except OSError:
+            return args.messages
+        return answer["status"]["backlog"] if status == 200 else args.messages
+
+    with open_destination(kind, args.messages, unique=False) as destination, Cluster(3) as cluster:
+        destination.select_topics()
+        call(cluster, "PUT", body={"filter": "bench/#", "paused": True, **destination.settings})
+        publish(cluster.nodes, args.messages, burst=1000, topic_of=topic_of)
+        assert call(cluster, "GET")["backlog"] == args.messages
+        leader, survivor = cluster.leader(), cluster.followers()[0]
+        began = time.monotonic()
+        call(cluster, "POST", "/resume")
+        if not args.no_kill:
+            harness.wait_until(lambda: backlog() < args.messages * 0.75, 600, "a quarter")
+            leader.kill()
+        harness.wait_until(lambda: backlog() == len(failed), 600, "all acceptable messages")
+        seconds = time.monotonic() - began
+        check(destination, args.messages, failed)
+        assert survivor.api(PATH, timeout=60)[1]["status"]["dead_letters"] == 0
+        return seconds
+
+
+def failing(kind, args):
+    print(f"{kind}: {args.messages:,} messages, three nodes"
+          f"{'' if args.no_kill else ', leader killed'}, "
+          f"median (range) of {args.rounds} alternating rounds")
+    scattered = set(random.Random(1).sample(range(args.messages), args.messages // 100))
+    cases = {"no failures": set(), "1 % failing": scattered}
+    rates = {name: [] for name in cases}
+    for _ in range(args.rounds):
+        for name, failed in cases.items():
+            seconds = drain_past_failures(kind, args, failed)
+            rates[name].append((args.messages - len(failed)) / seconds)
+    for name, rounds in rates.items():
+        ratio = statistics.median(rounds) / statistics.median(rates["no failures"])
+        print(f"  {name:<12} {statistics.median(rounds):>9,.0f}/s ({min(rounds):,.0f} to "
+              f"{max(rounds):,.0f})   missing 0   ratio {ratio:.2f}", flush=True)
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
-    benchmarks = {"faults": faults, "throughput": throughput}
+    benchmarks = {"faults": faults, "failing": failing, "throughput": throughput,
+                  "batching": batching}
     kinds = ["http", "postgresql", "kafka"]
     parser.add_argument("benchmark", choices=benchmarks)
     parser.add_argument("types", nargs="*", metavar="TYPE")
     parser.add_argument("--messages", type=int, default=100000, help="default: 100000")
     parser.add_argument("--outage", type=int, default=60, help="faults: seconds (default: 60)")
-    parser.add_argument("--rounds", type=int, default=3, help="throughput: default: 3")
+    parser.add_argument("--rounds", type=int, default=3, help="default: 3")
+    parser.add_argument("--no-kill", action="store_true", help="failing: keep the leader")
     parser.add_argument("--nodes", type=int, default=1, help="throughput: default: 1")
     args = parser.parse_args()
     if set(args.types) - set(kinds):

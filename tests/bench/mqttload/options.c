@@ -26,6 +26,7 @@ static void usage(void)
 "           -d SEC measured duration (10)  --warmup SEC (1)  -n N stop after N messages\n"
 "           --drain SEC   give up after SEC without any progress (5)\n"
 "           --retain-flag   publish with RETAIN\n"
+"           --dedup   give each message a dedup-id of 16 bytes\n"
 "share:     -G N groups (1)  --queue   use $queue/ in place of $share/<group>/\n"
 "delayed:   --delay LO[-HI] seconds (5)  --fill   only fill, do not wait for firing\n"
 "conn:      --conn-rate N/s (0: unlimited)  --hold SEC (5)  --persistent\n"
@@ -73,7 +74,7 @@ static void add_brokers(blist *l, const char *s)
 
 void parse_args(int argc, char **argv)
 {
-    enum { O_PUBB = 256, O_SUBB, O_FILTER, O_RND, O_FPP, O_CREDIT, O_WARM, O_DRAIN, O_RETF,
+    enum { O_PUBB = 256, O_SUBB, O_FILTER, O_RND, O_FPP, O_CREDIT, O_WARM, O_DRAIN, O_RETF, O_DEDUP,
            O_QUEUE, O_DELAY, O_FILL, O_CRATE, O_HOLD, O_PERS, O_SUBSC, O_CPAR, O_SRC,
            O_BEFORE, O_SHARED,
            O_BETW, O_KA, O_EXP, O_RMAX, O_USER, O_PASS, O_PREF, O_ID, O_TLS, O_CA,
@@ -84,6 +85,7 @@ void parse_args(int argc, char **argv)
         { "filter", 1, 0, O_FILTER }, { "random-topics", 0, 0, O_RND },
         { "fpp", 1, 0, O_FPP }, { "credit", 1, 0, O_CREDIT }, { "warmup", 1, 0, O_WARM },
         { "drain", 1, 0, O_DRAIN }, { "retain-flag", 0, 0, O_RETF },
+        { "dedup", 0, 0, O_DEDUP },
         { "queue", 0, 0, O_QUEUE }, { "delay", 1, 0, O_DELAY }, { "fill", 0, 0, O_FILL },
         { "conn-rate", 1, 0, O_CRATE }, { "hold", 1, 0, O_HOLD },
         { "persistent", 0, 0, O_PERS }, { "subscribe", 0, 0, O_SUBSC },
@@ -150,6 +152,7 @@ void parse_args(int argc, char **argv)
         case O_WARM: cf.warm = atof(o); break;
         case O_DRAIN: cf.drain = atof(o); break;
         case O_RETF: cf.retain = true; break;
+        case O_DEDUP: cf.dedup = true; break;
         case O_QUEUE: cf.queue = true; break;
         case O_DELAY:
             if (sscanf(o, "%u-%u", &cf.delay_lo, &cf.delay_hi) == 1) cf.delay_hi = cf.delay_lo;

@@ -25,6 +25,7 @@ struct options {
     int threads, ver;
     uint32_t P, S, T, K, N;
     int qos, sqos;             /* publish, subscribe */
+    bool dedup;
     bool retain, rnd, json, spin, quiet, clean, tls, insecure, fill, queue, norm_ts;
     bool shared;                       /* subscribers are members of groups */
     const char *before;

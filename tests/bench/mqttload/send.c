@@ -119,9 +119,22 @@ static inline uint64_t xrnd(thr *t)
     return t->rng = x;
 }
 
+#define KEY_SIZE          16u
+#define KEY_PROPERTY_SIZE (1u + 2 + 8 + 2 + KEY_SIZE)
+#define KEY_PREFIX_SIZE   (sizeof "$dedup/" + KEY_SIZE) /* with a second slash */
+
+static uint8_t *put_key(uint8_t *p, uint32_t flow, uint32_t seq)
+{
+    uint64_t key = (uint64_t)flow << 32 | seq;
+    for (unsigned i = 0; i < KEY_SIZE; i++, key >>= 4) {
+        *p++ = (uint8_t)"0123456789abcdef"[key & 15];
+    }
+    return p;
+}
+
 size_t max_pkt(void)
 {
-    return 5 + 2 + 64 + strlen(cf.prefix) + 32 + 2 + 1 + cf.size;
+    return 5 + 2 + 64 + (cf.dedup ? KEY_PROPERTY_SIZE : 0) + strlen(cf.prefix) + 32 + 2 + 1 + cf.size;
 }
 
 void pump(conn *c)
@@ -170,16 +183,26 @@ void pump(conn *c)
                 dl = (size_t)snprintf(dpre, sizeof dpre, "$delayed/%u/", delay);
                 ts = now + (uint64_t)delay * NSEC;     /* when it is due */
             }
-            uint32_t rem = (uint32_t)(2 + dl + tl + (cf.qos ? 2 : 0) +
+            size_t prefix = cf.dedup && cf.ver != 5 ? KEY_PREFIX_SIZE : 0;
+            size_t property = cf.dedup && cf.ver == 5 ? KEY_PROPERTY_SIZE : 0;
+            uint32_t rem = (uint32_t)(2 + prefix + dl + tl + (cf.qos ? 2 : 0) + property +
                                       (cf.ver == 5 ? 1 : 0) + cf.size);
             *p++ = (uint8_t)(0x30 | cf.qos << 1 | (cf.retain ? 1 : 0));
             p = put_var(p, rem);
-            p = put16(p, (uint32_t)(dl + tl));
+            p = put16(p, (uint32_t)(prefix + dl + tl));
+            if (prefix) {
+                p = put_key(mempcpy(p, "$dedup/", 7), flow, seq);
+                *p++ = '/';
+            }
             if (dl) { memcpy(p, dpre, dl); p += dl; }
             memcpy(p, tp, tl);
             p += tl;
             if (cf.qos) p = put16(p, pid);
-            if (cf.ver == 5) *p++ = 0;
+            if (cf.ver == 5) *p++ = (uint8_t)property;
+            if (property) {
+                *p++ = 0x26;
+                p = put_key(put16(put_str(p, "dedup-id", 8), KEY_SIZE), flow, seq);
+            }
             memcpy(p, &ts, 8);
             memcpy(p + 8, &flow, 4);
             memcpy(p + 12, &seq, 4);
