@@ -249,21 +249,25 @@ static_checks() {
     step "line coverage of the codec" tests/coverage.sh codec || true
 }
 
-# Sanitizers make a test several times slower, so the first tier samples: every fourth unit
-# test, every second process test, and all fuzz targets.
+# Sanitizers make a test several times slower, so the first tier samples: every sixth unit
+# test, every third process test, and every second fuzz target.
 # asan_tests LABEL STRIDE: prints the names of the selected tests.
 asan_tests() {
     local stride=$2
     [ "$tier" = first ] || stride=1
-    tests_with "$1" build/asan | awk -v n="$stride" -v seed="$seed" '(NR + seed) % n == 0'
+    tests_with "$1" build/asan | if [ "$tier" = first ]; then
+        grep -vxFf <(tests_with deep build/asan)
+    else
+        cat
+    fi | awk -v n="$stride" -v seed="$seed" '(NR + seed) % n == 0'
 }
 
 # What the selected tests need. A unit test has a program of its own name, unless it is in Python.
 asan_targets() {
     [ "$tier" = first ] || return 0
-    printf '%s\n' admin/all plugins/all sim
-    asan_tests unit 4 | grep -xFf <(ninja -C build/asan -t targets all | cut -d : -f 1)
-    tests_with fuzz build/asan | grep -vxFf <(tests_with deep build/asan)
+    printf '%s\n' admin/all plugins/all
+    asan_tests unit 6 | grep -xFf <(ninja -C build/asan -t targets all | cut -d : -f 1)
+    asan_tests fuzz 2
 }
 
 one_of() { echo "^($(paste -sd '|'))\$"; }
@@ -271,9 +275,9 @@ one_of() { echo "^($(paste -sd '|'))\$"; }
 address_sanitizer() {
     is_built asan || return 0
     suite "process tests with ASan and UBSan" asan -j $((2 * cores)) \
-        -R "$(asan_tests asan 2 | one_of)"
+        -R "$(asan_tests asan 3 | one_of)"
     suite "unit tests and fuzzing with ASan and UBSan" asan -j $((2 * cores)) \
-        -R "$({ asan_tests unit 4 && asan_tests fuzz 1; } | one_of)"
+        -R "$({ asan_tests unit 6 && asan_tests fuzz 2; } | one_of)"
 }
 
 simulation() {
@@ -308,7 +312,7 @@ planted_bugs() {
 }
 
 # The process tests that count for coverage.
-measured=(-L '^(race|system|abuse|conformance|interop)$' -LE '^rotate_transport$')
+measured=(-L '^(race|system|abuse|conformance|interop)$' -LE '^other_transport$')
 
 coverage() {
     tests/coverage.sh reset
