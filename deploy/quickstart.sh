@@ -300,8 +300,33 @@ demo_sink() {
     api DELETE /sinks/demo || die "cannot delete the sink"
 }
 
+# pay ORDER KEY: prints a warning if the payment is refused.
+pay() {
+    mosquitto_pub -V 5 -p "$(mqtt_port 3)" -q 1 -t "orders/$1/paid" -m paid \
+        -D publish user-property dedup-id "$2" -D publish user-property delayed-cancel "order-$1" 2>&1
+}
+
+# eventually COMMAND...: repeats the command until it succeeds, for about 20 seconds.
+eventually() {
+    local i
+    for ((i = 0; i < 200; i++)); do
+        "$@" && return
+        sleep 0.1
+    done
+    return 1
+}
+
+has_two_workers() {
+    (
+        eval "$(print_env)"
+        avocetctl --json groups show '$share/workers/jobs' 2>/dev/null | grep -qE '"online": ?2\b'
+    )
+}
+
+has_twenty_jobs() { [ "$(sort -u "$@" | wc -l)" -ge 20 ]; }
+
 demo() {
-    local n tmp sub_a sub_b got
+    local n tmp sub_a sub_b got job key
     for n in "${nodes[@]}"; do
         healthy "$n" || die "node $n is not ready; run '$0 start' first"
     done
@@ -310,34 +335,44 @@ demo() {
     trap "rm -rf '$tmp'" RETURN
 
     say ""
-    say "1. Delayed messages: an unpaid order is closed after 5 seconds, even if a node fails."
-    mosquitto_sub -p "$(mqtt_port 2)" -i shop -c -q 1 -t 'orders/+/close' -W 15 -C 1 -v >"$tmp/order" &
+    say "1. A payment races its time-out of 5 seconds: an order is paid or closed, never both."
+    key=$(secret)
+    # A new session, because an earlier one can hold other orders.
+    mosquitto_sub -V 5 -p "$(mqtt_port 2)" -i "shop-$key" -c -x 60 -q 1 -t 'orders/+/+' \
+        -W 15 -C 2 -v >"$tmp/order" &
     sub_a=$!
     sleep 1
     mosquitto_pub -p "$(mqtt_port 1)" -q 1 -t '$delayed/5;id=order-41/orders/41/close' -m 'not paid in time'
     mosquitto_pub -p "$(mqtt_port 1)" -q 1 -t '$delayed/5;id=order-42/orders/42/close' -m 'not paid in time'
     say "   Scheduled time-outs for orders 41 and 42 on node 1: \$delayed/5;id=order-41/orders/41/close"
-    mosquitto_pub -p "$(mqtt_port 3)" -q 1 -t '$delayed/0;id=order-41/orders/41/close' -n
-    say "   Order 41 is paid. An empty message with the same id, sent to node 3, cancels its time-out."
+    [ -z "$(pay 41 "$key")$(pay 41 "$key")" ] || die "the payment of order 41 was refused"
+    say "   Sent the payment of order 41 to node 3, twice, with dedup-id and delayed-cancel."
     kill_node 1 | sed 's/^/   /'
     wait "$sub_a" || die "the delayed message did not arrive"
-    grep -q '^orders/42/close' "$tmp/order" || die "the cancelled time-out of order 41 was delivered"
-    say "   Received on node 2: $(cat "$tmp/order")"
+    got=$(cut -d' ' -f1 "$tmp/order" | paste -sd' ')
+    [ "$got" = 'orders/41/paid orders/42/close' ] || die "expected one outcome for each order, but received: $got"
+    sed 's/^/   Received on node 2: /' "$tmp/order"
+    [[ $(pay 42 "$key") == *'Implementation specific'* ]] || die "the late payment of order 42 was not refused"
+    say "   The payment of order 42 came after its time-out, and was refused with 0x83."
     start_node 1
     wait_healthy 1
     say "   Restarted node 1."
 
     say ""
     say "2. Shared subscriptions: two consumers on different nodes share the jobs of one group."
-    mosquitto_sub -p "$(mqtt_port 2)" -q 1 -t '$share/workers/jobs' -W 6 >"$tmp/a" 2>/dev/null &
+    touch "$tmp/a" "$tmp/b"
+    mosquitto_sub -p "$(mqtt_port 2)" -q 1 -t '$share/workers/jobs' -W 60 >"$tmp/a" 2>/dev/null &
     sub_a=$!
-    mosquitto_sub -p "$(mqtt_port 3)" -q 1 -t '$share/workers/jobs' -W 6 >"$tmp/b" 2>/dev/null &
+    mosquitto_sub -p "$(mqtt_port 3)" -q 1 -t '$share/workers/jobs' -W 60 >"$tmp/b" 2>/dev/null &
     sub_b=$!
-    sleep 1
-    seq 1 20 | mosquitto_pub -p "$(mqtt_port 1)" -q 1 -t jobs -l
-    wait "$sub_a" || true
-    wait "$sub_b" || true
-    got=$(cat "$tmp/a" "$tmp/b" | sort -n | uniq | wc -l)
+    eventually has_two_workers || die "the consumers did not subscribe"
+    for job in $(seq 1 20); do
+        mosquitto_pub -p "$(mqtt_port 1)" -q 1 -t jobs -m "$job"
+    done
+    eventually has_twenty_jobs "$tmp/a" "$tmp/b" || true
+    kill "$sub_a" "$sub_b" 2>/dev/null || true
+    wait "$sub_a" "$sub_b" || true
+    got=$(sort -u "$tmp/a" "$tmp/b" | wc -l)
     say "   Published 20 jobs to node 1. Received $(wc -l <"$tmp/a") on node 2 and $(wc -l <"$tmp/b") on node 3, $got distinct."
     [ "$got" -eq 20 ] || die "jobs are missing"
 

@@ -1,5 +1,13 @@
 # A Dapr pub/sub component. The type is pubsub.mqtt in older Dapr
 # releases. docs/clients.md shows how to create the secret "mqtt".
+#
+# Declare each group that the application subscribes to. Otherwise it loses its
+# messages while no replica is connected:
+#
+#   avocetctl groups set '$share/billing/orders/new' prefetch=20 ack_timeout_s=60 max_deliveries=5
+#
+# prefetch limits the handlers that run at once in each replica. After a
+# reconnect, Dapr calls the handler twice for each message: see docs/clients.md.
 apiVersion: dapr.io/v1alpha1
 kind: Component
 metadata:
@@ -14,10 +22,10 @@ spec:
     # session.
     - name: consumerID
       value: "{podName}"
-    # A persistent session suits a StatefulSet, whose pod names are stable. For
-    # other workloads use "true" and declare the group.
+    # Keep this, also in a StatefulSet. A persistent session gets its messages
+    # before Dapr has subscribed again, and Dapr never acknowledges those.
     - name: cleanSession
-      value: "false"
+      value: "true"
     - name: qos
       value: "1"
     - name: retain

@@ -1,10 +1,13 @@
 #!/usr/bin/python3
 """Runs the examples in deploy/examples unchanged. Debian does not ship Paho for
-Java, so its example runs only when PAHO_JAVA names the jar. Dapr and Octopus are
-not run: their settings are applied to the library that both use, Paho for Go."""
+Java or HiveMQ's client, so their examples run only when PAHO_JAVA or HIVEMQ_JAVA
+holds the class path. Dapr and Octopus are not run: their settings are applied to
+the library that both use, Paho for Go."""
 import os
 import pathlib
 import queue
+import re
+import shlex
 import shutil
 import subprocess
 import tempfile
@@ -16,11 +19,14 @@ import yaml
 
 from interop import JARS, LIBRARIES, PROGRAMS, Certificates, Cluster, \
     Program, free_ports, mqtt, wait_until
+from ctl import ctl
+import tier
 
 HERE = pathlib.Path(__file__).resolve().parent
 EXAMPLES = HERE.parents[1] / "deploy/examples"
 JAVA = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
 GO = next(library for library in LIBRARIES if library.name == "client_paho_go")
+JOBS = "/api/v5/shared_groups/%24queue%2Fjobs"
 
 
 class Consumer:
@@ -91,39 +97,130 @@ class ConsumerTest(unittest.TestCase):
         second = self.start(command(heir))
         self.assertEqual(second.says(), "begin jobs 60")
 
-    def check_java(self, name, jars):
+    def fill(self, payloads, **policy):
+        self.assertEqual(self.node.api(JOBS, "PUT", policy)[0], 200)
+        sender = mqtt.Client(self.node.mqtt)
+        self.addCleanup(sender.close)
+        for payload in payloads:
+            sender.publish("jobs", payload, qos=1)
+
+    def check_extension_and_stop(
+            self, command, jobs="30000", running=1, prefetch=2, backlog=True,
+            rest=("done jobs 3", "begin jobs 0", "done jobs 0")):
+        """The first `running` jobs outlast ack_timeout_s, and SIGTERM arrives
+        during them. `rest` is the output after that. Three jobs must remain."""
+        policy = {"ack_timeout_s": 2, "max_deliveries": 1, "prefetch": prefetch}
+        self.fill(jobs if backlog else "", **policy)
+        consumer = self.start(command("leaver"))
+        if not backlog:
+            self.await_members("leaver")
+            self.fill(jobs, **policy)
+        for _ in range(running):
+            self.assertEqual(consumer.says(), "begin jobs 3")
+        wait_until(lambda: self.node.api(JOBS)[1]["unfinished"] == 3 + prefetch,
+                   2, "an early acknowledgement has arrived")
+        consumer.process.terminate()
+        self.assertIn(consumer.process.wait(20), (0, 143))  # 143: the JVM
+        consumer.reader.join()
+        self.assertEqual(list(consumer.lines.queue), list(rest))
+        wait_until(lambda: self.node.api(JOBS)[1]["member_count"] == 0, 10,
+                   "the member has left")
+        state = self.node.api(JOBS)[1]
+        self.assertEqual((state["depth"], state["unfinished"],
+                          state["dead_letters"]), (3, 3, 0))
+
+    def java(self, name, jars):
         subprocess.run(["javac", "-Xlint:all,-path", "-Werror", "-cp", jars,
                         "-d", self.dir, EXAMPLES / (name + ".java")],
                        check=True, timeout=120)
-        self.check(lambda client: ["java", *JAVA, "-cp",
-                                   "%s:%s" % (self.dir, jars), name,
-                                   "tcp://127.0.0.1:%d" % self.node.mqtt,
-                                   client])
+        return lambda client: ["java", *JAVA, "-cp", "%s:%s" % (self.dir, jars),
+                               name, "tcp://127.0.0.1:%d" % self.node.mqtt,
+                               client]
 
-    def test_java_with_fusesource(self):
-        self.check_java("FusesourceConsumer", JARS)
+    def optional_java(self, name, variable):
+        if not os.environ.get(variable):
+            self.skipTest(variable + " does not hold the library's class path")
+        return self.java(name, ":".join(
+            map(os.path.abspath, os.environ[variable].split(":"))))
 
-    @unittest.skipUnless(os.environ.get("PAHO_JAVA"),
-                         "PAHO_JAVA does not name the jar of Paho for Java")
-    def test_java_with_paho(self):
-        self.check_java("Consumer", os.path.abspath(os.environ["PAHO_JAVA"]))
-
-    def test_python(self):
-        self.check(lambda name: ["/usr/bin/python3", EXAMPLES / "consumer.py",
-                                 "127.0.0.1", self.node.mqtt, name])
-
-    def test_javascript(self):
-        self.check(lambda name: ["node", EXAMPLES / "consumer.js",
-                                 "mqtt://127.0.0.1:%d" % self.node.mqtt, name])
-
-    def test_c(self):
+    def c(self):
         program = self.dir / "consumer"
         subprocess.run(["gcc", "-std=c17", "-D_DEFAULT_SOURCE", "-Wall",
-                        "-Wextra", "-Werror", "-o", program,
+                        "-Wextra", "-Werror", "-pthread", "-o", program,
                         EXAMPLES / "consumer.c", "-lpaho-mqtt3c"], check=True,
                        timeout=60)
-        self.check(lambda name: [program, "tcp://127.0.0.1:%d" % self.node.mqtt,
-                                 name], heir="first")
+        return lambda name: [program, "tcp://127.0.0.1:%d" % self.node.mqtt,
+                             name]
+
+    def python(self, name):
+        return ["/usr/bin/python3", EXAMPLES / "consumer.py", "127.0.0.1",
+                self.node.mqtt, name]
+
+    def javascript(self, name):
+        return ["node", EXAMPLES / "consumer.js",
+                "mqtt://127.0.0.1:%d" % self.node.mqtt, name]
+
+    def test_java_with_fusesource(self):
+        self.check(self.java("FusesourceConsumer", JARS))
+
+    def test_java_extends_and_stops(self):
+        self.check_extension_and_stop(self.java("FusesourceConsumer", JARS))
+
+    def test_java_with_paho(self):
+        self.check(self.optional_java("Consumer", "PAHO_JAVA"))
+
+    def test_paho_extends_and_stops(self):
+        self.check_extension_and_stop(
+            self.optional_java("Consumer", "PAHO_JAVA"), jobs="33000", running=2,
+            rest=["done jobs 3"] * 2)
+
+    def test_paho_exits_when_a_job_fails(self):
+        """Otherwise the extensions for other jobs would keep it forever."""
+        command = self.optional_java("Consumer", "PAHO_JAVA")
+        self.fill(["60", "bad"], prefetch=2)
+        self.assertEqual(self.start(command("failing")).process.wait(20), 1)
+        self.assertEqual(self.node.api(JOBS)[1]["unfinished"], 2)
+
+    def test_java_with_hivemq(self):
+        self.check(self.optional_java("HivemqConsumer", "HIVEMQ_JAVA"))
+
+    def test_hivemq_extends_and_stops(self):
+        self.check_extension_and_stop(
+            self.optional_java("HivemqConsumer", "HIVEMQ_JAVA"))
+
+    def test_hivemq_outlives_a_job_that_is_never_acknowledged(self):
+        """The library's queue of acknowledgements survives a reconnect."""
+        command = self.optional_java("HivemqConsumer", "HIVEMQ_JAVA")
+        self.fill(["0"] * 10 + ["bad"] + ["0"] * 50, prefetch=2, ack_timeout_s=2,
+                  max_deliveries=3)
+        consumers = [self.start(command("worker-%d" % i)) for i in range(3)]
+        wait_until(lambda: self.node.api(JOBS)[1]["unfinished"] == 0, 60,
+                   "every job is finished")
+        lines = [line for c in consumers for line in list(c.lines.queue)]
+        self.assertEqual(lines.count("begin jobs bad"), 3)
+        self.assertGreaterEqual(lines.count("done jobs 0"), 60)
+        self.assertEqual(self.node.api(JOBS)[1]["dead_letters"], 1)
+
+    def test_python(self):
+        self.check(self.python)
+
+    def test_python_extends_and_stops(self):
+        self.check_extension_and_stop(self.python)
+
+    def test_javascript(self):
+        self.check(self.javascript)
+
+    def test_javascript_extends_and_stops(self):
+        self.check_extension_and_stop(self.javascript)
+
+    def test_c(self):
+        self.check(self.c(), heir="first")
+
+    @tier.deep_only
+    def test_c_extends_and_stops(self):
+        """The running job is acknowledged already, so the window holds the next.
+        A backlog can arrive before SUBACK, which would delay the UNSUBSCRIBE."""
+        self.check_extension_and_stop(self.c(), prefetch=1, backlog=False)
 
 
 class OthersTest(unittest.TestCase):
@@ -173,6 +270,9 @@ class OthersTest(unittest.TestCase):
         return program, int(how["qos"]), how["retain"] == "true"
 
     def test_dapr(self):
+        declare = re.search(r"#   avocetctl (.*)",
+                            (EXAMPLES / "dapr-pubsub.yaml").read_text())
+        ctl(self.node, *shlex.split(declare[1]))
         shop, qos, retain = self.dapr("shop-0")
         billing = [self.dapr("billing-%d" % i)[0] for i in range(2)]
         for program in billing:
@@ -183,10 +283,19 @@ class OthersTest(unittest.TestCase):
         got = [[p.message() for _ in range(2)] for p in billing]
         self.assertEqual(sorted(sum(got, [])),
                          [("orders/new", "1", "0", str(i)) for i in range(4)])
+        group = "/api/v5/shared_groups/%24share%2Fbilling%2Forders%2Fnew"
+        wait_until(lambda: self.node.api(group)[1]["unfinished"] == 0, 10,
+                   "all are acknowledged")
         for program in billing:
             program.kill()
+        wait_until(lambda: self.node.api(group)[1]["online"] == 0, 10,
+                   "no replica is connected")
         shop.publish("orders/new", "late", qos, retain)
         again = self.dapr("billing-1")[0]
+        # Dapr would ignore a message that arrives before it has subscribed.
+        state = self.node.api(group)[1]
+        self.assertEqual((state["depth"], state["inflight"]), (1, 0))
+        again.subscribe("$share/billing/orders/new", qos)
         self.assertEqual(again.message(), ("orders/new", "1", "0", "late"))
 
     def test_octopus(self):

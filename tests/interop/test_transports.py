@@ -109,8 +109,9 @@ del library, name
 class TableTest(unittest.TestCase):
     def test_the_manual_lists_the_schemes_that_are_run(self):
         with open(os.path.join(HERE, "../../docs/clients.md")) as f:
-            rows = [[cell.strip() for cell in line.strip("|\n").split("|")]
-                    for line in f if line.startswith("| ")]
+            section = f.read().split("\n## Tested libraries\n")[1].split("\n## ")[0]
+        rows = [[cell.strip() for cell in line.strip("|").split("|")]
+                for line in section.splitlines() if line.startswith("| ")]
         first = next(i for i, row in enumerate(rows) if row[0] == "Library")
 
         def cell(library, *transports):

@@ -14,6 +14,7 @@ import tempfile
 import textwrap
 import unittest
 
+import tier
 from harness import AVOCETD
 from ports import free_offset
 
@@ -38,9 +39,12 @@ def blocks(page, language):
 
 def run_page(page):
     """Returns the shell's exit status and its output."""
+    return run_commands("".join(f"echo '{SEPARATOR}'\n{code}"
+                                for code, _ in blocks(page, "sh")))
+
+
+def run_commands(commands):
     offset = free_offset(PORTS)
-    commands = "".join(f"echo '{SEPARATOR}'\n{code}"
-                       for code, _ in blocks(page, "sh"))
     commands = re.sub(
         r"(?:(?<=-p )|(?<=127\.0\.0\.1:)|(?<=listener ))\d+",
         lambda port: str(int(port[0]) + offset), commands)
@@ -93,6 +97,16 @@ class CommandTest(unittest.TestCase):
             with self.subTest(page.name):
                 self.assertEqual(status, 0, output)
                 self.check_output(page, output)
+
+    @tier.deep_only
+    def test_the_readme_and_the_demo_run_again_on_a_used_cluster(self):
+        (example, expected), = blocks(PAGES[0], "sh")
+        other_order = "mosquitto_pub -p 1883 -q 1 -t orders/1/paid -m stale\n"
+        status, output = run_commands(other_order.join(
+            [example, example, "deploy/quickstart.sh demo\n"]))
+        self.assertEqual(status, 0, output)
+        for line in expected.splitlines():
+            self.assertEqual(output.splitlines().count(line), 2, output)
 
     def check_output(self, page, output):
         printed = output.split(SEPARATOR + "\n")[1:]
