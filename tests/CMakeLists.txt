@@ -161,7 +161,7 @@ if(TARGET avocetd AND PYTHON3)
       ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>;TEST_PART=${part}/3")
   endforeach()
   rotate(faults system_faults_1 system_faults_2 system_faults_3)
-  foreach(folder system api jobs plugins/postgresql)
+  foreach(folder system api jobs streams operations plugins/postgresql)
     process_tests(${folder} names)
     list(REMOVE_ITEM names faults)
     foreach(name ${names})
@@ -387,7 +387,7 @@ endif()
 # with the vectors and its seeds by the same entry point.
 # Each links the daemon's libraries and the helpers in fuzz/. A target named
 # fuzz_PLUGIN or fuzz_PLUGIN_* also links the objects of that shared plugin.
-file(GLOB fuzz_sources CONFIGURE_DEPENDS fuzz/fuzz_*.c)
+file(GLOB_RECURSE fuzz_sources CONFIGURE_DEPENDS fuzz/fuzz_*.c)
 file(GLOB fuzz_helpers CONFIGURE_DEPENDS fuzz/*.c)
 list(FILTER fuzz_helpers EXCLUDE REGEX "/(fuzz_[^/]*|replay_main|scene)\\.c$")
 add_library(fuzz_support STATIC ${fuzz_helpers})

@@ -1,11 +1,11 @@
-/* The converter for Mosquitto's dynamic-security.json. */
-#include "tests/fuzz/import_access.h"
+/* The converter for EMQX's acl.conf. */
+#include "tests/fuzz/import/import_access.h"
 
 // NOLINTNEXTLINE(readability-identifier-naming): the name is libFuzzer's
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    check_converter(access_from_dynamic_security, bytes_of(data, size));
+    check_converter(access_from_emqx_acl, bytes_of(data, size));
     return 0;
 }

@@ -1,5 +1,5 @@
 /* The converter for the data export of EMQX 4. */
-#include "tests/fuzz/import_access.h"
+#include "tests/fuzz/import/import_access.h"
 
 // NOLINTNEXTLINE(readability-identifier-naming): the name is libFuzzer's
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
