@@ -20,7 +20,8 @@ class MonitoringTest(ApiCase):
 
     def test_every_metric_has_help(self):
         self.call(200, "PUT", "/shared_groups/$share%2Fg%2Fa%E2%80%AE%22b", {"declared": True})
-        for query, prefix in (("", "avocet_"), ("?names=emqx", "emqx_")):
+        for query, prefix in (("", "avocet_"), ("?names=prometheus", "avocet_"),
+                              ("?names=emqx", "emqx_")):
             text = self.get("/prometheus/stats" + query)
             described = dict(re.findall(r"^# HELP (\S+) (.* .*)$", text, re.M))
             self.assertEqual(list(described), re.findall(r"^# TYPE (\S+)", text, re.M))
@@ -58,7 +59,8 @@ class MonitoringTest(ApiCase):
 
     def test_the_shipped_alerts_and_panels_name_existing_group_metrics(self):
         self.call(200, "PUT", "/shared_groups/%24queue%2Fshipped", {"declared": True})
-        exported = set(re.findall(r"^# TYPE (\S+)", self.get("/prometheus/stats"), re.M))
+        exported = set(re.findall(r"^# TYPE (\S+)", self.get("/prometheus/stats?names=prometheus"),
+                                  re.M))
         for name in ("avocet-alerts.yml", "grafana.json"):
             used = set(re.findall(r"avocet_shared_group_\w+", (MONITORING / name).read_text()))
             self.assertIn("avocet_shared_group_paused", used)

@@ -141,10 +141,12 @@ class ServiceTest(unittest.TestCase):
         tls = ["listener %d 127.0.0.1" % free_ports(1)[0]]
         tls += Certificates(str(self.dir)).listener()
         tls.append("shared_group $share/workers/jobs declared=true")  # has metrics
+        tls += ["sink idle", "sink_opt_type http", "sink_opt_filter idle",
+                "sink_opt_url http://127.0.0.1:%d/" % free_ports(1)[0]]
         (self.dir / "conf.d/tls.conf").write_text("\n".join(tls) + "\n")
         self.start(password)
         self.assertEqual(self.hear(), "READY=1")
-        status, text = self.get("/api/v5/prometheus/stats", password)
+        status, text = self.get("/api/v5/prometheus/stats?names=prometheus", password)
         self.assertEqual(status, 200)
         kinds = dict(re.findall(r"^# TYPE (\S+) (\S+)$", text, re.M))
         for name in [n for n, kind in kinds.items() if kind == "histogram"]:

@@ -1,5 +1,5 @@
 /* GET /prometheus/stats: this node's counters and gauges, text format 0.0.4.
- * With names=emqx they are called as EMQX's are, for dashboards that exist. */
+ * The parameter `names` selects the naming scheme; see prometheus_names.h. */
 #include "admin/http/core/context.h"
 #include "admin/http/monitoring/alarms.h"
 #include "admin/http/monitoring/handlers.h"
@@ -7,6 +7,7 @@
 #include "admin/http/monitoring/metrics.h"
 #include "admin/http/monitoring/nodes.h"
 #include "admin/http/monitoring/prometheus_groups.h"
+#include "admin/http/monitoring/prometheus_names.h"
 #include "admin/http/monitoring/prometheus_sinks.h"
 #include "admin/http/monitoring/watch.h"
 #include "base/budget.h"
@@ -160,6 +161,38 @@ static void put_certificate(void *ctx, const struct expiry *e)
     buf_printf(out, "\"} %.2f\n", (double)left_s / EXPIRY_DAY_S);
 }
 
+static void put_process(struct buf *out, const struct http *h)
+{
+    put(out, "gauge", "vm_used_memory", nodes_memory_used(),
+        "Resident memory in bytes, including mapped files.");
+    put(out, "gauge", "vm_uptime_ms",
+        clock_boot_ms() - broker_started_ms(h->broker),
+        "Milliseconds since this node started.");
+    prometheus_describe(out, "gauge", "certificate_days_left",
+                        "Days until a certificate expires.");
+    expiry_each(put_certificate, out);
+}
+
+static void put_certificate_expiry(void *ctx, const struct expiry *e)
+{
+    struct buf *out = ctx;
+    buf_add_str(out, "avocet_certificate_expiry_timestamp_seconds{file=\"");
+    prometheus_label(out, bytes_str(e->name));
+    buf_printf(out, "\"} %lld\n", (long long)e->end_s);
+}
+
+static void put_process_in_base_units(struct buf *out, const struct http *h)
+{
+    put(out, "gauge", "resident_memory_bytes", nodes_memory_used(),
+        "Resident memory, including mapped files.");
+    put(out, "gauge", "uptime_seconds",
+        (clock_boot_ms() - broker_started_ms(h->broker)) / 1000,
+        "Time since this node started.");
+    prometheus_describe(out, "gauge", "certificate_expiry_timestamp_seconds",
+                        "Unix time at which a certificate expires.");
+    expiry_each(put_certificate_expiry, out);
+}
+
 /* How many of each kind are active. */
 static void put_alarms(struct buf *out, const struct http *h)
 {
@@ -172,36 +205,18 @@ static void put_alarms(struct buf *out, const struct http *h)
     }
 }
 
-/* A name stands at the beginning of its line, or after "# TYPE " or "# HELP ".
- */
-static void put_renamed(struct buf *out, struct bytes text)
+static enum prometheus_names names_of(struct request *q)
 {
-    static const char own[] = "avocet_";
-    static const char type[] = "# TYPE ";
-    struct reader r = reader_of(text);
-    while (reader_left(&r) > 0) {
-        const uint8_t *end = memchr(r.p, '\n', reader_left(&r));
-        struct bytes line = reader_bytes(&r, (size_t)(end - r.p) + 1);
-        size_t at = line.p[0] == '#' ? sizeof type - 1 : 0;
-        buf_add(out, line.p, at);
-        at += sizeof own - 1;
-        buf_add_str(out, "emqx_");
-        buf_add(out, line.p + at, line.len - at);
-    }
+    return prometheus_names_parse(query_get(&q->query, "names"));
 }
 
 static void reply(struct request *q)
 {
     static const char type[] = "text/plain; version=0.0.4; charset=utf-8";
-    const struct buf *out = q->state;
-    if (bytes_equal_str(query_get(&q->query, "names"), "emqx")) {
-        struct buf renamed = {0};
-        put_renamed(&renamed, buf_bytes(out));
-        request_text(q, 200, type, buf_bytes(&renamed));
-        buf_close(&renamed);
-    } else {
-        request_text(q, 200, type, buf_bytes(out));
-    }
+    struct buf text = {0};
+    prometheus_names_translate(&text, buf_bytes(q->state), names_of(q));
+    request_text(q, 200, type, buf_bytes(&text));
+    buf_close(&text);
 }
 
 static void add_sinks(struct request *q)
@@ -238,14 +253,11 @@ static void compose(struct request *q)
     put_gauges(out, h);
     put_cluster(out, h);
     put_budgets(out, h);
-    put(out, "gauge", "vm_used_memory", nodes_memory_used(),
-        "Resident memory in bytes, including mapped files.");
-    put(out, "gauge", "vm_uptime_ms",
-        clock_boot_ms() - broker_started_ms(h->broker),
-        "Milliseconds since this node started.");
-    prometheus_describe(out, "gauge", "certificate_days_left",
-                        "Days until a certificate expires.");
-    expiry_each(put_certificate, out);
+    if (names_of(q) == PROMETHEUS_NAMES_CONVENTIONAL) {
+        put_process_in_base_units(out, h);
+    } else {
+        put_process(out, h);
+    }
     put_alarms(out, h);
     prometheus_groups(q, add_sinks);
 }

@@ -1,5 +1,6 @@
 /* Shared groups that keep messages, for Prometheus. Labels cost its memory: the
- * oldest GROUPS_SHOWN groups have their own, the others one together. */
+ * sinks' groups and GROUPS_SHOWN more have their own, the others one together.
+ * Declared groups come first, and then the oldest. */
 #include "admin/http/monitoring/prometheus_groups.h"
 #include "admin/http/core/context.h"
 #include "admin/http/messages/group_row.h"
@@ -7,10 +8,13 @@
 #include "base/mem.h"
 #include "base/text.h"
 #include "broker/state/ground/groups/waiting.h"
+#include "broker/state/model/sinks.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 #define GROUPS_SHOWN 100u
+#define SAMPLES_MAX  (SINKS_MAX + GROUPS_SHOWN + 1) /* with "other" */
 
 struct sampled_group {
     struct bytes subscription;
@@ -76,11 +80,14 @@ static void add(struct sampled_group *sum, const struct group *g)
     }
 }
 
-static int by_age(const void *a, const void *b)
+static int by_precedence(const void *a, const void *b)
 {
-    uint64_t x = (*(const struct group *const *)a)->row.key;
-    uint64_t y = (*(const struct group *const *)b)->row.key;
-    return (x > y) - (x < y);
+    const struct group *x = *(const struct group *const *)a;
+    const struct group *y = *(const struct group *const *)b;
+    if (x->policy.declared != y->policy.declared) {
+        return x->policy.declared ? -1 : 1;
+    }
+    return (x->row.key > y->row.key) - (x->row.key < y->row.key);
 }
 
 static void sample_letters(struct buf *out, const struct lanes *lanes)
@@ -102,18 +109,21 @@ static void sample_letters(struct buf *out, const struct lanes *lanes)
 static void run(void *owner, struct job *j)
 {
     struct groups_job *job = (struct groups_job *)j;
-    const struct groups *groups = machine_groups(replica_machine(owner));
+    struct machine *m = replica_machine(owner);
+    const struct groups *groups = machine_groups(m);
     const struct group **all =
         mem_alloc((groups_count(groups) + 1) * sizeof *all);
     const struct group *g = NULL;
     size_t cursor = 0;
     size_t n = 0;
     while ((g = groups_next(groups, &cursor)) != NULL) {
-        if (g->durable) {
+        if (g->durable && sink_owns_group(m, g->name, g->filter)) {
+            group_row_put(&job->rows, g);
+        } else if (g->durable) {
             all[n++] = g;
         }
     }
-    qsort(all, n, sizeof *all, by_age);
+    qsort(all, n, sizeof *all, by_precedence);
     for (size_t i = 0; i < n; i++) {
         if (i < GROUPS_SHOWN) {
             group_row_put(&job->rows, all[i]);
@@ -122,7 +132,7 @@ static void run(void *owner, struct job *j)
         }
     }
     job->more = n > GROUPS_SHOWN;
-    sample_letters(&job->letters, machine_lanes(replica_machine(owner)));
+    sample_letters(&job->letters, machine_lanes(m));
     mem_free(all);
     job->now_ms = replica_now_ms(owner);
 }
@@ -227,13 +237,14 @@ static void age(struct sampled_group *s, uint64_t now_ms)
 static void done(struct request *q, struct job *j)
 {
     const struct groups_job *job = (struct groups_job *)j;
-    struct sampled_group v[GROUPS_SHOWN + 1];
+    struct sampled_group v[SAMPLES_MAX];
     struct buf names = {0};
     struct reader r = reader_of(buf_bytes(&job->rows));
     struct group_row row;
     size_t n = 0;
-    size_t ends[GROUPS_SHOWN + 1];
+    size_t ends[SAMPLES_MAX];
     for (; group_row_next(&r, &row); n++) {
+        assert(n + 1 < SAMPLES_MAX);
         v[n] = sample(&row);
         group_row_subscription(&names, &row);
         ends[n] = names.len;
