@@ -297,6 +297,15 @@ void fatal(const char *module, const char *fmt, ...)
     abort();
 }
 
+void fatal_exit(const char *module, const char *fmt, ...)
+{
+    va_list ap;
+    va_start(ap, fmt);
+    write_args(LOG_LEVEL_ERROR, module, fmt, ap);
+    va_end(ap);
+    quick_exit(EXIT_FAILURE);
+}
+
 const char *log_escape(char *out, size_t out_size, const void *text, size_t len)
 {
     assert(out_size > 0);

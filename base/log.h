@@ -78,6 +78,11 @@ void log_write(enum log_level level, const char *module, const char *fmt, ...)
 void fatal(const char *module, const char *fmt, ...)
     __attribute__((noreturn, format(printf, 2, 3)));
 
+/* Logs an error and stops the process with quick_exit(1). For a node that must
+ * not continue although nothing is broken, so that a core dump is of no use. */
+void fatal_exit(const char *module, const char *fmt, ...)
+    __attribute__((noreturn, format(printf, 2, 3)));
+
 /* Copies at most `out_size - 1` bytes of `text` into `out`, escaping quotes,
  * backslashes, and all that text_printable() rejects as \xNN; always
  * terminated; returns out. */

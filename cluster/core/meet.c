@@ -173,13 +173,14 @@ static void judge_self(struct core *c, uint64_t node, const struct greeting *g)
         return;
     }
     if (g->replaces != 0 && g->replaces == c->origin) {
-        fatal("cluster",
-              "node %llu was recovered as a new cluster without this node. If "
-              "that was intended, this node's data is obsolete: run avocetd "
-              "--rejoin here, start the node, and add it with avocetctl "
-              "cluster join. If it was a mistake, run avocetd --rejoin on that "
-              "node and start both",
-              (unsigned long long)node);
+        fatal_exit(
+            "cluster",
+            "node %llu was recovered as a new cluster without this node. If "
+            "that was intended, this node's data is obsolete: run avocetd "
+            "--rejoin here, start the node, and add it with avocetctl "
+            "cluster join. If it was a mistake, run avocetd --rejoin on that "
+            "node and start both",
+            (unsigned long long)node);
     }
     bool behind = g->match > consensus_durable(c->raft) && g->term >= c->term;
     if (g->yours <= own_incarnation(c) && !behind) {
@@ -189,14 +190,15 @@ static void judge_self(struct core *c, uint64_t node, const struct greeting *g)
         forget(c);
         return;
     }
-    fatal("cluster",
-          "this node's data is older than node %llu remembers (incarnation "
-          "%llu of %llu, log entry %llu of %llu): its data directory was "
-          "restored from an old copy; " REJOIN,
-          (unsigned long long)node, (unsigned long long)own_incarnation(c),
-          (unsigned long long)g->yours,
-          (unsigned long long)consensus_durable(c->raft),
-          (unsigned long long)g->match);
+    fatal_exit(
+        "cluster",
+        "this node's data is older than node %llu remembers (start count "
+        "%llu of %llu, log entry %llu of %llu): its data directory was "
+        "restored from an old copy; " REJOIN,
+        (unsigned long long)node, (unsigned long long)own_incarnation(c),
+        (unsigned long long)g->yours,
+        (unsigned long long)consensus_durable(c->raft),
+        (unsigned long long)g->match);
 }
 
 void core_meet_receive(struct core *c, uint64_t node, uint32_t origin,

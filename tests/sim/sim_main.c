@@ -279,6 +279,7 @@ int main(int argc, char **argv)
         return 2;
     }
     (void)signal(SIGABRT, on_abort);
+    (void)at_quick_exit(abort); /* fatal_exit() fails the run too */
     log_configure(w.opt.verbose ? LOG_MASK_DEFAULT : LOG_MASK(LOG_LEVEL_ERROR),
                   2, false, NULL);
     int status = 0;

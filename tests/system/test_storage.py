@@ -131,6 +131,7 @@ class PastTest(Storage):
         os.rename(node.dir + "/copy", data(node))
         node.start()
         self.stops(node, "was restored from an old copy")
+        self.assertEqual(node.process.returncode, 1)
         self.assertEqual(daemon(node, "--rejoin").returncode, 1)
         self.succeeds(daemon(node, "--rejoin", "--yes"))
         node.start()
@@ -213,6 +214,7 @@ class BackupTest(Storage):
             self.assertEqual(kept(survivor), set(range(20)))
             old.start()
             self.stops(old, "was recovered as a new cluster")
+            self.assertEqual(old.process.returncode, 1)
             self.succeeds(daemon(old, "--rejoin", "--yes"))
             old.start()
             said, shown = self.at_terminal(survivor, "cluster", "join", "1",

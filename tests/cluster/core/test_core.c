@@ -688,7 +688,7 @@ Test(core, a_start_that_met_nobody_takes_no_number)
     cluster_end();
 }
 
-Test(core, who_has_an_old_copy_of_its_disk_ends, .signal = SIGABRT)
+Test(core, who_has_an_old_copy_of_its_disk_ends, .exit_code = 1)
 {
     cluster_start();
     uint64_t id = follower_id();
