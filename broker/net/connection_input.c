@@ -150,7 +150,8 @@ static size_t feed(struct connection *c, const uint8_t *p, size_t len,
     assert(used <= len && size <= UINT32_MAX);
     if (c->set->tracer != NULL && used > 0) {
         const struct trace_end from = {c, c->session};
-        tracer_received(c->set->tracer, &from, bytes_of(p, used), c->blocked);
+        connection_trace_blocked(c);
+        tracer_received(c->set->tracer, &from, bytes_of(p, used));
     }
     *need = (uint32_t)size;
     if (used > 0) {
@@ -357,6 +358,7 @@ bool connection_probe(struct connection *c)
 /* It was readability that its writing waited for. */
 static void end_muteness(struct connection *c)
 {
+    connection_trace_blocked(c);
     c->mute = false;
     c->blocked = false;
     connection_flush(c);

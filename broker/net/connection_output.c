@@ -12,9 +12,18 @@
 /* Unwritten output per connection, on average, up to which that holds. */
 #define POSTPONED_BYTES ((size_t)4096)
 
+void connection_trace_blocked(struct connection *c)
+{
+    if (c->set->tracer != NULL && c->blocked) {
+        const struct trace_end to = {c, c->session};
+        tracer_blocked(c->set->tracer, &to, c->out.bytes);
+    }
+}
+
 void connection_on_writable(struct connection *c)
 {
     connections_wake(c->set);
+    connection_trace_blocked(c);
     c->blocked = false;
     if (c->state == CONNECTION_OPENING) {
         connection_step_opening(c);
@@ -106,8 +115,7 @@ void connection_write(struct connection *c)
         size_t offered = iov_size(iov, count);
         if (n > 0 && c->set->tracer != NULL) {
             const struct trace_end to = {c, c->session};
-            tracer_sent(c->set->tracer, &to, iov, (size_t)n,
-                        c->out.bytes - (size_t)n);
+            tracer_sent(c->set->tracer, &to, iov, (size_t)n);
         }
         if (n > 0) {
             written(c, (size_t)n);

@@ -170,6 +170,8 @@ void connection_flush(struct connection *c);
 /* Waits until the descriptor is writable. */
 void connection_block(struct connection *c);
 void connection_unblock(struct connection *c);
+/* Calls tracer_blocked() if the connection is blocked and there are traces. */
+void connection_trace_blocked(struct connection *c);
 void connection_forget_output(struct connection *c);
 /* DRAINING: goes on when all is written. */
 void connection_drained(struct connection *c);

@@ -382,6 +382,10 @@ struct session_info {
     uint64_t dropped_queue_full, dropped_expired, dropped_too_large;
 };
 void session_info(const struct session *s, struct session_info *out);
+/* The topic of an alias that the client, or else this node, has assigned. Empty
+ * if there is none. The view lasts until the session's next packet. */
+struct bytes session_alias_topic(const struct session *s, bool from_client,
+                                 uint16_t alias);
 /* Calls `fn` for each client that holds jobs and has been silent for at least
  * `min_ms`. It looks only at clients that have had a job in the last second. */
 void session_host_each_silent(const struct session_host *h, uint64_t min_ms,

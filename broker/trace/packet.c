@@ -1,6 +1,7 @@
 #include "broker/trace/trace.h"
 
 #include "base/log.h"
+#include "broker/mqtt/step.h"
 #include "broker/mqtt/topic.h"
 
 #include <string.h>
@@ -25,7 +26,69 @@ static void skip_properties(struct reader *r, const struct trace_packet *p)
     }
 }
 
+uint16_t trace_packet_id(const struct trace_packet *p)
+{
+    struct reader r = reader_of(p->body);
+    if (p->type == PACKET_PUBLISH) {
+        (void)take_text(&r);
+        return (p->flags >> 1 & 3u) > 0 ? reader_u16(&r) : 0;
+    }
+    bool has_id = p->type >= PACKET_PUBACK && p->type <= PACKET_UNSUBACK;
+    return has_id ? reader_u16(&r) : 0;
+}
+
 /* ---- which topics it is about */
+
+struct bytes trace_packet_topic(const struct trace_packet *p)
+{
+    struct reader r = reader_of(p->body);
+    return take_text(&r);
+}
+
+uint16_t trace_packet_alias(const struct trace_packet *p)
+{
+    struct reader r = reader_of(p->body);
+    struct properties properties;
+    (void)take_text(&r);
+    if ((p->flags >> 1 & 3u) > 0) {
+        (void)reader_u16(&r);
+    }
+    bool valid =
+        p->version == MQTT_5_0 && !r.failed &&
+        property_decode(&properties, &r, PACKET_PUBLISH, p->received) == 0;
+    return valid ? properties.topic_alias : 0;
+}
+
+static struct bytes resolved_topic(const struct trace_packet *p)
+{
+    return p->aliased.len > 0 ? p->aliased : trace_packet_topic(p);
+}
+
+static bool publishes_to(struct bytes topic, struct bytes filter)
+{
+    struct step step = {0};
+    struct topic_publish parsed;
+    if (topic_matches(filter, topic)) {
+        return true;
+    }
+    return topic_name_check(topic) == 0 &&
+           step_parse_topic(&step, &topic) == STEP_OK &&
+           (topic_matches(filter, topic) ||
+            (topic_publish_parse(&parsed, topic) == 0 &&
+             topic_matches(filter, parsed.topic)));
+}
+
+static bool subscribes_to(struct bytes subscription, struct bytes filter)
+{
+    struct topic_filter parsed;
+    if (bytes_equal(subscription, filter)) {
+        return true;
+    }
+    return topic_filter_parse(&parsed, subscription) == 0 &&
+           (bytes_equal(parsed.filter, filter) ||
+            (topic_name_check(parsed.filter) == 0 &&
+             topic_matches(filter, parsed.filter)));
+}
 
 static bool lists_filter(const struct trace_packet *p, struct bytes filter)
 {
@@ -33,7 +96,7 @@ static bool lists_filter(const struct trace_packet *p, struct bytes filter)
     (void)reader_u16(&r);
     skip_properties(&r, p);
     while (!r.failed && reader_left(&r) > 0) {
-        if (bytes_equal(take_text(&r), filter)) {
+        if (subscribes_to(take_text(&r), filter)) {
             return true;
         }
         if (p->type == PACKET_SUBSCRIBE) {
@@ -45,10 +108,9 @@ static bool lists_filter(const struct trace_packet *p, struct bytes filter)
 
 bool trace_packet_is_about(const struct trace_packet *p, struct bytes filter)
 {
-    struct reader r = reader_of(p->body);
     switch (p->type) {
     case PACKET_PUBLISH:
-        return topic_matches(filter, take_text(&r));
+        return publishes_to(resolved_topic(p), filter);
     case PACKET_SUBSCRIBE:
     case PACKET_UNSUBSCRIBE:
         return lists_filter(p, filter);
@@ -102,7 +164,8 @@ static void add_publish(struct buf *out, const struct trace_packet *p,
                         enum trace_payload form)
 {
     struct reader r = reader_of(p->body);
-    struct bytes topic = take_text(&r);
+    uint16_t alias = trace_packet_alias(p);
+    (void)take_text(&r);
     unsigned qos = p->flags >> 1 & 3u;
     buf_printf(out, " qos=%u retain=%u dup=%u", qos, p->flags & 1u,
                p->flags >> 3 & 1u);
@@ -110,7 +173,10 @@ static void add_publish(struct buf *out, const struct trace_packet *p,
         buf_printf(out, " id=%u", reader_u16(&r));
     }
     skip_properties(&r, p);
-    add_text(out, "topic", topic);
+    if (alias != 0) {
+        buf_printf(out, " alias=%u", alias);
+    }
+    add_text(out, "topic", resolved_topic(p));
     size_t cut = p->remaining - p->body.len;
     size_t left = r.failed ? 0 : reader_left(&r);
     add_payload(out, bytes_of(r.p, left), left + cut, form);
@@ -150,7 +216,7 @@ static void add_reasons(struct buf *out, const struct trace_packet *p)
 void trace_packet_text(const struct trace_packet *p, enum trace_payload payload,
                        struct buf *out)
 {
-    buf_printf(out, "%s %s", p->received ? "received" : "sent",
+    buf_printf(out, "%s %s", p->received ? "client->broker" : "broker->client",
                type_names[p->type & 15u]);
     switch (p->type) {
     case PACKET_CONNECT:

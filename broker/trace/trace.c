@@ -9,6 +9,7 @@
 struct trace *trace_create(enum trace_subject by, struct bytes subject,
                            enum trace_payload payload, const char *dir)
 {
+    static _Atomic uint32_t serials;
     char *path = mem_printf("%s/trace-XXXXXX", dir);
     int fd = mkostemp(path, O_APPEND | O_CLOEXEC);
     if (fd >= 0) {
@@ -21,6 +22,7 @@ struct trace *trace_create(enum trace_subject by, struct bytes subject,
     struct trace *t = mem_zalloc(1, sizeof *t);
     t->by = by;
     t->payload = payload;
+    t->serial = atomic_fetch_add_explicit(&serials, 1, memory_order_relaxed);
     t->fd = fd;
     atomic_init(&t->refs, 1);
     buf_add(&t->subject, subject.p, subject.len);
@@ -57,6 +59,12 @@ uint64_t trace_size(const struct trace *t)
 {
     off_t size = lseek(t->fd, 0, SEEK_END);
     return size < 0 ? 0 : (uint64_t)size;
+}
+
+bool trace_is_truncated(const struct trace *t)
+{
+    return atomic_load_explicit(&t->size, memory_order_relaxed) >
+           TRACE_BYTES_MAX;
 }
 
 void trace_read(const struct trace *t, uint64_t position, size_t max,

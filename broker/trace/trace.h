@@ -23,6 +23,7 @@ struct trace {
     enum trace_subject by;
     struct buf subject; /* client id, topic filter, or address */
     enum trace_payload payload;
+    uint32_t serial; /* distinguishes the traces of this process */
     int fd;
     _Atomic uint64_t size; /* of what was written, and of what was not */
     _Atomic unsigned refs;
@@ -37,6 +38,8 @@ void trace_unref(struct trace *t);
 void trace_write(struct trace *t, struct bytes lines);
 /* Bytes that can be read. */
 uint64_t trace_size(const struct trace *t);
+/* True if lines were discarded because of TRACE_BYTES_MAX. */
+bool trace_is_truncated(const struct trace *t);
 /* Appends at most `max` bytes of the file behind `position`. */
 void trace_read(const struct trace *t, uint64_t position, size_t max,
                 struct buf *out);
@@ -47,13 +50,20 @@ struct trace_packet {
     uint8_t version; /* enum mqtt_version */
     uint8_t type, flags;
     uint32_t remaining;
-    struct bytes body; /* its beginning at least */
+    struct bytes body;    /* its beginning at least */
+    struct bytes aliased; /* the topic of a PUBLISH that has only an alias */
 };
-/* PUBLISH to a topic that the filter matches, or SUBSCRIBE and UNSUBSCRIBE of
- * that filter. */
+/* 0 if the packet has no packet identifier. */
+uint16_t trace_packet_id(const struct trace_packet *p);
+/* Of a PUBLISH: the topic in the packet, and the topic alias or 0. */
+struct bytes trace_packet_topic(const struct trace_packet *p);
+uint16_t trace_packet_alias(const struct trace_packet *p);
+/* True for a PUBLISH whose topic matches the filter, with or without $dedup and
+ * $delayed. True for a SUBSCRIBE or UNSUBSCRIBE of that filter or of a topic
+ * that it matches, also in a shared group. */
 bool trace_packet_is_about(const struct trace_packet *p, struct bytes filter);
-/* "received PUBLISH qos=1 topic=\"a/b\" payload=(12 bytes)"; passwords and
- * wills are left out. */
+/* "client->broker PUBLISH qos=1 topic=\"a/b\" payload=(12 bytes)"; passwords
+ * and wills are left out. */
 void trace_packet_text(const struct trace_packet *p, enum trace_payload payload,
                        struct buf *out);
 
@@ -69,13 +79,17 @@ struct trace_end {
     const void *connection;
     const struct session *session; /* NULL: it is over */
 };
-/* Whole packets that its session has consumed. `unwritten`: what goes out to it
- * begins in the middle of a packet. */
+/* A write has blocked, so the `unwritten` bytes may begin within a packet. The
+ * tracer skips them if it has not seen the connection before. Call this before
+ * anything else is reported of a blocked connection. */
+void tracer_blocked(struct tracer *t, const struct trace_end *to,
+                    size_t unwritten);
+/* Whole packets that its session has consumed. */
 void tracer_received(struct tracer *t, const struct trace_end *from,
-                     struct bytes packets, bool unwritten);
-/* The first n bytes of iov were written; `left` wait behind them. */
+                     struct bytes packets);
+/* The first n bytes of iov were written. */
 void tracer_sent(struct tracer *t, const struct trace_end *to,
-                 const struct iovec *iov, size_t n, size_t left);
+                 const struct iovec *iov, size_t n);
 void tracer_forget(struct tracer *t, const void *connection);
 
 #endif

@@ -9,13 +9,18 @@
 
 /* What is kept of a packet that goes out in pieces. */
 #define BEGINNING_MAX 4096u
+/* Traced requests of one connection that await an acknowledgement. Beyond this,
+ * they are forgotten, and topic traces miss their acknowledgements. */
+#define PENDING_MAX 131072u
 
 /* What is known of one connection. */
 struct trace_stream {
     struct buf client_id;
     char address[64];
     uint8_t version;
-    bool whole;             /* what goes out next is the start of a packet */
+    struct u64map aliases;  /* struct buf *, by alias_key() */
+    struct u64map pending;  /* a set of request_key() */
+    size_t skip;            /* bytes of output that predate the trace */
     struct buf beginning;   /* of the packet that goes out */
     uint32_t left;          /* of that packet, behind its beginning */
     struct packet_header h; /* its header; size 0: not complete */
@@ -56,6 +61,15 @@ struct tracer *tracer_create(struct trace *const *traces, size_t count)
 static void stream_free(struct trace_stream *s)
 {
     if (s != NULL) {
+        size_t cursor = 0;
+        uint64_t key;
+        struct buf *topic;
+        while ((topic = u64map_next(&s->aliases, &cursor, &key)) != NULL) {
+            buf_close(topic);
+            mem_free(topic);
+        }
+        u64map_close(&s->aliases);
+        u64map_close(&s->pending);
         buf_close(&s->client_id);
         buf_close(&s->beginning);
         mem_free(s);
@@ -99,13 +113,13 @@ static void learn(struct trace_stream *s, const struct session *session)
 
 /* NULL when the session was over before anything was known. */
 static struct trace_stream *stream_of(struct tracer *t,
-                                      const struct trace_end *end, bool whole)
+                                      const struct trace_end *end, size_t skip)
 {
     uint64_t key = (uintptr_t)end->connection;
     struct trace_stream *s = u64map_get(&t->streams, key);
     if (s == NULL && end->session != NULL) {
         s = mem_zalloc(1, sizeof *s);
-        s->whole = whole;
+        s->skip = skip;
         (void)u64map_put(&t->streams, key, s);
     }
     if (s != NULL && end->session != NULL &&
@@ -115,9 +129,86 @@ static struct trace_stream *stream_of(struct tracer *t,
     return s;
 }
 
+void tracer_blocked(struct tracer *t, const struct trace_end *to,
+                    size_t unwritten)
+{
+    (void)stream_of(t, to, unwritten);
+}
+
+/* ---- packets that do not name their topic */
+
+static uint64_t alias_key(const struct trace_packet *p, uint16_t alias)
+{
+    return (uint64_t)alias << 1 | p->received;
+}
+
+/* The session may already have reassigned an alias for a later packet. So it is
+ * asked only for those that were assigned before the trace began. */
+static void resolve_alias(struct trace_stream *s, const struct session *session,
+                          struct trace_packet *p)
+{
+    uint16_t alias = trace_packet_alias(p);
+    if (alias == 0) {
+        return;
+    }
+    struct bytes topic = trace_packet_topic(p);
+    struct buf *known = u64map_get(&s->aliases, alias_key(p, alias));
+    if (topic.len > 0) {
+        if (known == NULL) {
+            known = mem_zalloc(1, sizeof *known);
+            (void)u64map_put(&s->aliases, alias_key(p, alias), known);
+        }
+        buf_clear(known);
+        buf_add(known, topic.p, topic.len);
+    } else if (known != NULL) {
+        p->aliased = buf_bytes(known);
+    } else if (session != NULL) {
+        p->aliased = session_alias_topic(session, p->received, alias);
+    }
+}
+
+static bool is_request(const struct trace_packet *p)
+{
+    return p->type == PACKET_PUBLISH || p->type == PACKET_SUBSCRIBE ||
+           p->type == PACKET_UNSUBSCRIBE;
+}
+
+/* The same for a request and all its acknowledgements. Client and broker choose
+ * their packet identifiers independently. */
+static uint64_t request_key(const struct trace *t, const struct trace_packet *p)
+{
+    bool from_requester = is_request(p) || p->type == PACKET_PUBREL;
+    bool client_requested = p->received == from_requester;
+    return (uint64_t)t->serial << 17 | (uint64_t)client_requested << 16 |
+           trace_packet_id(p);
+}
+
+/* True for a request about the trace's topics, and for its acknowledgements. */
+static bool follows_topic(const struct trace *t, struct trace_stream *s,
+                          const struct trace_packet *p)
+{
+    bool about = trace_packet_is_about(p, buf_bytes(&t->subject));
+    if (trace_packet_id(p) == 0) {
+        return about;
+    }
+    uint64_t key = request_key(t, p);
+    if (about) {
+        if (s->pending.count >= PENDING_MAX) {
+            u64map_close(&s->pending);
+            s->pending = (struct u64map){0};
+        }
+        (void)u64map_put(&s->pending, key, s);
+        return true;
+    }
+    if (p->type == PACKET_PUBREC || p->type == PACKET_PUBREL) {
+        return u64map_get(&s->pending, key) != NULL;
+    }
+    return u64map_remove(&s->pending, key) != NULL && !is_request(p);
+}
+
 /* ---- lines */
 
-static bool is_wanted(const struct trace *t, const struct trace_stream *s,
+static bool is_wanted(const struct trace *t, struct trace_stream *s,
                       const struct trace_packet *p)
 {
     switch (t->by) {
@@ -126,16 +217,19 @@ static bool is_wanted(const struct trace *t, const struct trace_stream *s,
     case TRACE_ADDRESS:
         return bytes_equal_str(buf_bytes(&t->subject), s->address);
     case TRACE_TOPIC:
-        return trace_packet_is_about(p, buf_bytes(&t->subject));
+        return follows_topic(t, s, p);
     }
     return false;
 }
 
-static void note(struct tracer *t, const struct trace_stream *s,
-                 struct trace_packet *p)
+static void note(struct tracer *t, struct trace_stream *s,
+                 const struct session *session, struct trace_packet *p)
 {
     char now[32];
     p->version = s->version;
+    if (p->type == PACKET_PUBLISH) {
+        resolve_alias(s, session, p);
+    }
     for (size_t i = 0; i < t->count; i++) {
         if (!is_wanted(t->traces[i], s, p)) {
             continue;
@@ -161,9 +255,9 @@ static void learn_connect(struct trace_stream *s, const struct trace_packet *p)
 }
 
 void tracer_received(struct tracer *t, const struct trace_end *from,
-                     struct bytes packets, bool unwritten)
+                     struct bytes packets)
 {
-    struct trace_stream *s = stream_of(t, from, !unwritten);
+    struct trace_stream *s = stream_of(t, from, 0);
     size_t at = 0;
     while (s != NULL && at < packets.len) {
         struct packet_header h;
@@ -181,7 +275,7 @@ void tracer_received(struct tracer *t, const struct trace_end *from,
         if (h.type == PACKET_CONNECT) {
             learn_connect(s, &p);
         }
-        note(t, s, &p);
+        note(t, s, from->session, &p);
         at += (size_t)size + h.remaining;
     }
 }
@@ -211,22 +305,27 @@ static size_t take_header(struct trace_stream *s, struct bytes b)
     return n;
 }
 
-static void end_packet(struct tracer *t, struct trace_stream *s)
+static void end_packet(struct tracer *t, struct trace_stream *s,
+                       const struct session *session)
 {
     struct trace_packet p = {.type = s->h.type,
                              .flags = s->h.flags,
                              .remaining = s->h.remaining,
                              .body = buf_bytes(&s->beginning)};
-    note(t, s, &p);
+    note(t, s, session, &p);
     buf_clear(&s->beginning);
     s->h = (struct packet_header){0};
 }
 
-static void sent(struct tracer *t, struct trace_stream *s, struct bytes b)
+static void sent(struct tracer *t, struct trace_stream *s,
+                 const struct session *session, struct bytes b)
 {
     while (b.len > 0) {
         size_t n = 0;
-        if (s->h.size == 0) {
+        if (s->skip > 0) {
+            n = least(b.len, s->skip);
+            s->skip -= n;
+        } else if (s->h.size == 0) {
             n = take_header(s, b);
         } else {
             n = least(b.len, s->left);
@@ -235,26 +334,22 @@ static void sent(struct tracer *t, struct trace_stream *s, struct bytes b)
             s->left -= (uint32_t)n;
         }
         if (s->h.size != 0 && s->left == 0) {
-            end_packet(t, s);
+            end_packet(t, s, session);
         }
         b = bytes_of(b.p + n, b.len - n);
     }
 }
 
 void tracer_sent(struct tracer *t, const struct trace_end *to,
-                 const struct iovec *iov, size_t n, size_t left)
+                 const struct iovec *iov, size_t n)
 {
-    struct trace_stream *s = stream_of(t, to, false);
+    struct trace_stream *s = stream_of(t, to, 0);
     if (s == NULL) {
-        return;
-    }
-    if (!s->whole) {
-        s->whole = left == 0;
         return;
     }
     for (; n > 0; iov++) {
         size_t len = least(n, iov->iov_len);
-        sent(t, s, bytes_of(iov->iov_base, len));
+        sent(t, s, to->session, bytes_of(iov->iov_base, len));
         n -= len;
     }
 }

@@ -447,16 +447,16 @@ class AdminTest(unittest.TestCase):
         suspect.message()
         suspect.ping()
         log = self.traced(
-            "one", '"suspect"@127.0.0.1 received CONNECT version=5',
-            'sent CONNACK session_present=0 reason=0x00',
-            'received SUBSCRIBE id=1 filter="large" qos=1',
-            'topic="seen/1" payload=(8 bytes)\n', "sent PUBACK",
-            'sent PUBLISH qos=1', 'topic="large" payload=(300000 bytes)\n',
-            "received PINGREQ", "sent PINGRESP")
+            "one", '"suspect"@127.0.0.1 client->broker CONNECT version=5',
+            'broker->client CONNACK session_present=0 reason=0x00',
+            'client->broker SUBSCRIBE id=1 filter="large" qos=1',
+            'topic="seen/1" payload=(8 bytes)\n', "broker->client PUBACK",
+            'broker->client PUBLISH qos=1', 'topic="large" payload=(300000 bytes)\n',
+            "client->broker PINGREQ", "broker->client PINGRESP")
         self.assertNotIn("secret", log)
         self.assertNotIn("not to be seen", log)
         self.assertNotIn("there-before", log)
-        about = self.traced("about", '"suspect"@127.0.0.1 received PUBLISH',
+        about = self.traced("about", '"suspect"@127.0.0.1 client->broker PUBLISH',
                             'payload=(8 bytes)"a secret"')
         self.assertNotIn("large", about)
         part = self.expect(200, b, "GET", "/trace/one/log?bytes=24&position=0")

@@ -355,7 +355,7 @@ class OperateTest(unittest.TestCase):
         self.assertIn("seen/1", control(a, "retained", "show", "seen/1"))
         control(a, "retained", "delete", "seen/#")
         control(a, "retained", "show", "seen/1", code=1)
-        wait_until(lambda: "sent PUBLISH" in control(
+        wait_until(lambda: "broker->client PUBLISH" in control(
             b, "traces", "show", "look"), 10, "the trace's text")
         there.close()
         for _ in range(3):

@@ -222,6 +222,7 @@ void api_trace_log(struct request *q)
     json_t *meta = json_object();
     json_object_set_new(meta, "bytes", json_uint(max));
     json_object_set_new(meta, "position", json_uint(position));
+    json_object_set_new(meta, "truncated", json_boolean(trace_is_truncated(t)));
     json_object_set_new(meta, "hint",
                         json_string(position < trace_size(t) ? "more" : "eof"));
     request_reply(q, 200,

@@ -97,6 +97,19 @@ struct alias_use alias_out_find(struct alias_out *t, struct bytes topic,
     return (struct alias_use){.alias = next_alias(t, topic.len)};
 }
 
+struct bytes alias_out_topic(const struct alias_out *t, uint16_t alias)
+{
+    if (t != NULL) {
+        LIST_FOREACH_LINK (link, &t->by_use) {
+            const struct given *g = container_of(link, struct given, link);
+            if (g->alias == alias) {
+                return bytes_of(g->topic, g->len);
+            }
+        }
+    }
+    return bytes_of(NULL, 0);
+}
+
 static void take_back(struct alias_out *t, struct given *g)
 {
     hashmap_remove(&t->topics, &g->node);

@@ -27,6 +27,8 @@ struct alias_out *alias_out_create(uint16_t max);
 /* How to send a topic now; `hash` is any good one of it. */
 struct alias_use alias_out_find(struct alias_out *t, struct bytes topic,
                                 uint32_t hash);
+/* Empty if the alias is unused or `t` is NULL. Linear in `max`. */
+struct bytes alias_out_topic(const struct alias_out *t, uint16_t alias);
 /* The topic was sent together with the alias that find() proposed just now. */
 void alias_out_set(struct alias_out *t, struct bytes topic, uint32_t hash,
                    uint16_t alias);

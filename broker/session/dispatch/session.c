@@ -4,6 +4,7 @@
 #include "base/list.h"
 #include "base/mem.h"
 #include "broker/route/prefetch.h"
+#include "broker/session/containers/alias.h"
 #include "broker/session/containers/alias_out.h"
 #include "broker/session/control/authenticate.h"
 #include "broker/session/control/connect.h"
@@ -470,6 +471,16 @@ static void add_job_info(const struct consumer *c, struct session_info *out)
     out->jobs_silent_ms = silent_ms(c);
     out->inflight += out->jobs_held;
     out->queued += c->transient_count;
+}
+
+struct bytes session_alias_topic(const struct session *s, bool from_client,
+                                 uint16_t alias)
+{
+    if (from_client) {
+        return alias_get(s->publisher != NULL ? s->publisher->aliases : NULL,
+                         alias);
+    }
+    return alias_out_topic(s->extra != NULL ? s->extra->aliases : NULL, alias);
 }
 
 void session_info(const struct session *s, struct session_info *out)
