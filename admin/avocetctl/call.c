@@ -2,6 +2,7 @@
 
 #include "admin/avocetctl/format.h"
 #include "admin/json/reply.h"
+#include "admin/json/text.h"
 #include "base/mem.h"
 
 #include <stdarg.h>
@@ -258,6 +259,36 @@ int control_list(const struct control *c, const char *what,
     int rc = control_get_rows(c, path, columns, count);
     mem_free(path);
     return rc;
+}
+
+const json_t *control_find_member(const json_t *cluster, const char *node)
+{
+    const json_t *members = json_object_get(cluster, "members");
+    const json_t *by_name = NULL;
+    const json_t *by_id = NULL;
+    uint64_t id = 0;
+    bool numeric = text_number(bytes_str(node), &id);
+    for (size_t i = 0; i < json_array_size(members); i++) {
+        const json_t *member = json_array_get(members, i);
+        bool named = bytes_equal_str(json_get_bytes(member, "node"), node);
+        if (named && by_name != NULL) {
+            (void)control_error("several nodes are named '%s'; use the ID "
+                                "that 'avocetctl cluster status' shows",
+                                node);
+            return NULL;
+        }
+        by_name = named ? member : by_name;
+        if (numeric &&
+            (uint64_t)json_integer_value(json_object_get(member, "id")) == id) {
+            by_id = member;
+        }
+    }
+    if (by_name == NULL && by_id == NULL) {
+        (void)control_error("node '%s' is not a member; 'avocetctl cluster "
+                            "status' lists the IDs and names",
+                            node);
+    }
+    return by_name != NULL ? by_name : by_id;
 }
 
 bool word_split(const char *text, struct word *out)

@@ -31,6 +31,7 @@ struct control {
     const char *password_file;
     /* How the imported password hashes were made. */
     const char *algorithm, *salt_position, *mac, *iterations;
+    bool paused; /* restore */
     bool yes, inspect, url_given, help, version;
     char **words; /* of the command, behind its name */
     int count;
@@ -74,6 +75,10 @@ int control_call_named(const struct control *c, const char *method,
                        const char *before, const char *after);
 /* "<before><word, encoded><after>"; the caller frees it. */
 char *control_path(const char *before, const char *word, const char *after);
+
+/* The member in a response of GET /cluster that has this name, or else this id.
+ * Prints an error and returns NULL if there is none, or more than one. */
+const json_t *control_find_member(const json_t *cluster, const char *node);
 
 /* A word NAME=VALUE, neither empty; false when it is none. */
 struct word {

@@ -16,6 +16,9 @@ int ctl_status(const struct control *c)
     if (c->json) {
         control_print_json(r.body);
     } else {
+        (void)json_object_set(r.body, "version",
+                              json_object_get(r.body, "rel_vsn"));
+        (void)json_object_del(r.body, "rel_vsn");
         table_print_object(stdout, r.body);
     }
     int rc = r.status == 200 ? DONE : FAILED;

@@ -117,10 +117,9 @@ static char *message_path(const struct control *c, int *rc)
 {
     struct api_reply r;
     char *path = NULL;
-    *rc = control_call(c, "GET", "/status?format=json", NULL, &r);
+    *rc = control_call(c, "GET", "/cluster", NULL, &r);
     if (*rc == DONE) {
-        const char *node =
-            json_string_value(json_object_get(r.body, "node_name"));
+        const char *node = json_string_value(json_object_get(r.body, "self"));
         char *before =
             control_path(MESSAGES "/", node != NULL ? node : "-", "/");
         path = control_path(before, c->words[0], "");

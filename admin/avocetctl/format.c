@@ -124,7 +124,7 @@ static void format_integer(struct buf *out, enum unit unit, json_int_t value)
         return;
     case SECONDS:
         if (n >= UINT32_MAX) { /* MQTT's "does not expire" */
-            buf_add_str(out, "infinity");
+            buf_add_str(out, "never");
         } else {
             buf_add_str(out, units_format_duration(n * 1000, text));
         }
@@ -171,12 +171,27 @@ static void format_members(struct buf *out, const json_t *object)
     }
 }
 
+/* What the API's "infinity" means in this field; NULL if it is plain text. */
+static const char *infinity_of(const char *name)
+{
+    if (strcmp(name, "deactivate_at") == 0) {
+        return "-";
+    }
+    if (strcmp(name, "max_connections") == 0 || ends_with(name, "_max")) {
+        return "unlimited";
+    }
+    return unit_of(name) == TIME ? "never" : NULL;
+}
+
 void format_field(struct buf *out, const char *name, const json_t *value)
 {
-    if (json_is_string(value)) {
-        format_string(
-            out, unit_of(name),
-            bytes_of(json_string_value(value), json_string_length(value)));
+    const char *text = json_string_value(value);
+    if (text != NULL && strcmp(text, "infinity") == 0 &&
+        infinity_of(name) != NULL) {
+        buf_add_str(out, infinity_of(name));
+    } else if (text != NULL) {
+        format_string(out, unit_of(name),
+                      bytes_of(text, json_string_length(value)));
     } else if (json_is_integer(value)) {
         format_integer(out, unit_of(name), json_integer_value(value));
     } else if (json_is_real(value)) {

@@ -5,6 +5,7 @@
 
 #include <stdint.h>
 #include <string.h>
+#include <unistd.h>
 
 #define GROUPS "/shared_groups"
 
@@ -116,6 +117,57 @@ int groups_resume(const struct control *c)
 int groups_drain(const struct control *c)
 {
     return control_call_named(c, "POST", GROUPS "/", "/drain");
+}
+
+static int count_waiting(const struct control *c, json_int_t *count)
+{
+    struct api_reply r;
+    char *path = control_path(GROUPS "/", c->words[0], "");
+    int rc = control_call(c, "GET", path, NULL, &r);
+    *count = json_integer_value(json_object_get(r.body, "depth"));
+    api_reply_close(&r);
+    mem_free(path);
+    return rc;
+}
+
+static int confirm_purge(const struct control *c, json_int_t count)
+{
+    char answer[8] = "";
+    (void)control_error("this deletes %" JSON_INTEGER_FORMAT " waiting "
+                        "message%s of %s, and any that arrive until you confirm",
+                        count, count == 1 ? "" : "s", c->words[0]);
+    if (isatty(STDIN_FILENO) != 1) {
+        return control_error("nothing was deleted; add --yes to confirm");
+    }
+    (void)fputs("Continue? Type yes: ", stderr);
+    bool confirmed = fgets(answer, sizeof answer, stdin) != NULL &&
+                     strcmp(answer, "yes\n") == 0;
+    return confirmed ? DONE : control_error("nothing was deleted");
+}
+
+int groups_purge(const struct control *c)
+{
+    json_int_t count = 0;
+    int rc = count_waiting(c, &count);
+    if (rc == DONE && count > 0 && !c->yes) {
+        rc = confirm_purge(c, count);
+        rc = rc == DONE ? count_waiting(c, &count) : rc;
+    }
+    if (rc == DONE && count > 0) {
+        struct api_reply r;
+        char *path = control_path(GROUPS "/", c->words[0], "/drain");
+        rc = control_call(c, "POST", path, NULL, &r);
+        api_reply_close(&r);
+        mem_free(path);
+    }
+    if (rc == DONE && c->json) {
+        json_t *result = json_pack("{s:I}", "purged", count);
+        control_print_json(result);
+        json_decref(result);
+    } else if (rc == DONE) {
+        printf("purged: %" JSON_INTEGER_FORMAT "\n", count);
+    }
+    return rc;
 }
 
 int groups_show(const struct control *c)

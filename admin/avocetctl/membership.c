@@ -160,18 +160,34 @@ static int await(const struct change *ch)
     }
 }
 
-/* Reads the node ID, if there is one, and --timeout. Returns DONE or USAGE. */
+/* A number is taken as an ID, because the node need not be a member. */
+static int parse_node(struct change *ch)
+{
+    const char *node = ch->control->words[0];
+    uint64_t id = 0;
+    if (text_number(bytes_str(node), &id)) {
+        ch->id = (json_int_t)id;
+        return id > 0 && id <= CERTS_NODES_MAX
+                   ? DONE
+                   : control_usage("invalid node ID '%s'; use a number from 1 "
+                                   "to %u",
+                                   node, CERTS_NODES_MAX);
+    }
+    struct api_reply r;
+    int rc = control_call(ch->control, "GET", "/cluster", NULL, &r);
+    if (rc == DONE) {
+        ch->id = integer(control_find_member(r.body, node), "id");
+        rc = ch->id != 0 ? DONE : FAILED;
+    }
+    api_reply_close(&r);
+    return rc;
+}
+
+/* Reads --timeout, and the node if there is one. Returns an exit code. */
 static int parse(struct change *ch)
 {
     const struct control *c = ch->control;
     char error[UNITS_ERROR_SIZE];
-    uint64_t id = 0;
-    if (c->count > 0 && (!text_number(bytes_str(c->words[0]), &id) || id == 0 ||
-                         id > CERTS_NODES_MAX)) {
-        return control_usage("invalid node ID '%s'; use a number from 1 to %u",
-                             c->words[0], CERTS_NODES_MAX);
-    }
-    ch->id = (json_int_t)id;
     if (c->timeout != NULL && c->once) {
         return control_usage("--timeout and --once exclude each other");
     }
@@ -180,7 +196,7 @@ static int parse(struct change *ch)
                              error) != 0) {
         return control_usage("invalid --timeout: %s", error);
     }
-    return DONE;
+    return c->count > 0 ? parse_node(ch) : DONE;
 }
 
 /* Consumes `body`. */

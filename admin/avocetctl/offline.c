@@ -50,9 +50,12 @@ static int exec_daemon(const struct control *c, const char *order)
     }
     char *path = find_daemon();
     if (path != NULL) {
-        const char *flag = c->yes ? "--yes" : NULL;
-        execl(path, path, "--config", config, order,
-              c->inspect ? "--inspect" : flag, (char *)NULL);
+        /* A confirmation is irrelevant to --inspect and --restore. */
+        const char *flag = c->inspect  ? "--inspect"
+                           : c->paused ? "--paused"
+                           : c->yes    ? "--yes"
+                                       : NULL;
+        execl(path, path, "--config", config, order, flag, (char *)NULL);
         fprintf(stderr, "avocetctl: cannot run %s: %s\n", path,
                 strerror(errno));
         mem_free(path);

@@ -1,6 +1,7 @@
 #include "admin/avocetctl/operate.h"
 
 #include "admin/avocetctl/values.h"
+#include "admin/json/text.h"
 #include "base/mem.h"
 
 #include <string.h>
@@ -180,6 +181,26 @@ static int follow(const struct control *c, const char *node)
     return UNREACHABLE;
 }
 
+/* The first word may be an ID, but the status lists nodes by name. */
+static int find_name(const struct control *c, char **name)
+{
+    uint64_t id = 0;
+    if (!text_number(bytes_str(c->words[0]), &id)) {
+        *name = mem_strdup(c->words[0]);
+        return DONE;
+    }
+    struct api_reply r;
+    int rc = control_call(c, "GET", "/cluster", NULL, &r);
+    if (rc == DONE) {
+        const char *found = json_string_value(
+            json_object_get(control_find_member(r.body, c->words[0]), "node"));
+        *name = found != NULL ? mem_strdup(found) : NULL;
+        rc = found != NULL ? DONE : FAILED;
+    }
+    api_reply_close(&r);
+    return rc;
+}
+
 int evacuation_start(const struct control *c)
 {
     json_t *words =
@@ -188,10 +209,16 @@ int evacuation_start(const struct control *c)
         json_decref(words);
         return USAGE;
     }
+    char *name = NULL;
+    int rc = find_name(c, &name);
+    if (rc != DONE) {
+        json_decref(words);
+        return rc;
+    }
     char *path =
         control_path("/load_rebalance/", c->words[0], "/evacuation/start");
     struct api_reply r;
-    int rc = control_call(c, "POST", path, words, &r);
+    rc = control_call(c, "POST", path, words, &r);
     if (rc == DONE && c->json) {
         control_print_json(r.body);
     } else if (rc == DONE && c->once) {
@@ -199,7 +226,9 @@ int evacuation_start(const struct control *c)
     }
     api_reply_close(&r);
     mem_free(path);
-    return rc == DONE && !c->once && !c->json ? follow(c, c->words[0]) : rc;
+    rc = rc == DONE && !c->once && !c->json ? follow(c, name) : rc;
+    mem_free(name);
+    return rc;
 }
 
 int evacuation_status(const struct control *c)

@@ -44,7 +44,7 @@ int ban_list(const struct control *c)
 {
     static const struct column columns[] = {
         {"KIND", "as"},     {"VALUE", "who"}, {"REASON", "reason"},
-        {"UNTIL", "until"}, {"BY", "by"},     {"CREATED", "at"}};
+        {"EXPIRES", "until"}, {"BY", "by"},     {"CREATED", "at"}};
     return control_list(c, "/banned", columns, COUNT(columns));
 }
 

@@ -1,6 +1,5 @@
 #include "admin/avocetctl/simple.h"
 
-#include "admin/avocetctl/format.h"
 #include "admin/avocetctl/values.h"
 #include "admin/json/text.h"
 #include "base/clock.h"
@@ -57,16 +56,6 @@ int keys_remove(const struct control *c)
     return control_call_named(c, "DELETE", "/api_key/", "");
 }
 
-int traces_stop(const struct control *c)
-{
-    return control_call_named(c, "PUT", "/trace/", "/stop");
-}
-
-int traces_remove(const struct control *c)
-{
-    return control_call_named(c, "DELETE", "/trace/", "");
-}
-
 /* ---- API keys */
 int keys_list(const struct control *c)
 {
@@ -94,74 +83,6 @@ int keys_add(const struct control *c)
         table_print_object(stdout, r.body);
     }
     api_reply_close(&r);
-    return rc;
-}
-
-/* ---- traces */
-int traces_list(const struct control *c)
-{
-    static const struct column columns[] = {
-        {"TRACE", "name"},  {"STATUS", "status"},      {"CLIENTID", "clientid"},
-        {"TOPIC", "topic"}, {"ADDRESS", "ip_address"}, {"START", "start_at"},
-        {"END", "end_at"}};
-    return control_get_rows(c, "/trace", columns, COUNT(columns));
-}
-
-int traces_start(const struct control *c)
-{
-    struct word what;
-    json_t *body = values_object(c->words + 1, 1, "clientid topic ip_address");
-    if (body == NULL || !word_split(c->words[1], &what)) {
-        json_decref(body);
-        return USAGE;
-    }
-    json_object_set_new(body, "name", json_string(c->words[0]));
-    json_object_set_new(body, "type",
-                        json_stringn((const char *)what.name.p, what.name.len));
-    return control_change(c, "POST", "/trace", body);
-}
-
-static void print_lines(struct bytes text)
-{
-    struct buf shown = {0};
-    while (text.len > 0) {
-        const uint8_t *end = memchr(text.p, '\n', text.len);
-        size_t len = end != NULL ? (size_t)(end - text.p) : text.len;
-        format_escaped(&shown, bytes_of(text.p, len));
-        buf_add_str(&shown, end != NULL ? "\n" : "");
-        len += end != NULL;
-        text = bytes_of(text.p + len, text.len - len);
-    }
-    if (shown.len > 0) {
-        (void)fwrite(shown.data, 1, shown.len, stdout);
-    }
-    buf_close(&shown);
-}
-
-/* All that there is, in parts. */
-int traces_show(const struct control *c)
-{
-    json_int_t position = 0;
-    bool more = true;
-    int rc = DONE;
-    while (rc == DONE && more) {
-        struct api_reply r;
-        char *after =
-            mem_printf("/log?bytes=65536&position=%lld", (long long)position);
-        char *path = control_path("/trace/", c->words[0], after);
-        rc = control_call(c, "GET", path, NULL, &r);
-        const json_t *meta = json_object_get(r.body, "meta");
-        const json_t *items = json_object_get(r.body, "items");
-        if (rc == DONE) {
-            print_lines(
-                bytes_of(json_string_value(items), json_string_length(items)));
-        }
-        more = json_string_length(items) > 0;
-        position = json_integer_value(json_object_get(meta, "position"));
-        api_reply_close(&r);
-        mem_free(path);
-        mem_free(after);
-    }
     return rc;
 }
 

@@ -14,11 +14,6 @@ int keys_list(const struct control *c);
 int keys_add(const struct control *c);
 int keys_remove(const struct control *c);
 
-int traces_list(const struct control *c);
-int traces_start(const struct control *c);
-int traces_stop(const struct control *c);
-int traces_show(const struct control *c);
-int traces_remove(const struct control *c);
 
 int call_any(const struct control *c);
 

@@ -12,7 +12,7 @@
 static const struct column alarm_columns[] = {{"ALARM", "name"},
                                               {"NODE", "node"},
                                               {"SINCE", "activate_at"},
-                                              {"UNTIL", "deactivate_at"},
+                                              {"ENDED", "deactivate_at"},
                                               {"MESSAGE", "message"}};
 
 int alarms_list(const struct control *c)

@@ -63,6 +63,7 @@ static void usage(FILE *out)
         "      --inspect       with --recover: only show the last log term and\n"
         "                      index, to choose the node to recover\n"
         "      --restore FILE  start a new cluster from a backup (-: stdin)\n"
+        "      --paused        with --restore: pause all sinks and bridges\n"
         "      --salvage DIR   copy what is intact in damaged data to DIR\n"
         "      --compact       return unused disk space to the file system\n"
         "      --yes           do not ask for confirmation\n"
@@ -86,6 +87,7 @@ static int parse_arguments(int argc, char **argv, struct arguments *out)
         {"recover", no_argument, NULL, 'r'},
         {"inspect", no_argument, NULL, 'i'},
         {"restore", required_argument, NULL, 'b'},
+        {"paused", no_argument, NULL, 'P'},
         {"salvage", required_argument, NULL, 's'},
         {"compact", no_argument, NULL, 'p'},
         {"yes", no_argument, NULL, 'y'},
@@ -114,6 +116,9 @@ static int parse_arguments(int argc, char **argv, struct arguments *out)
             out->offline.task = OFFLINE_RESTORE;
             out->offline.file = optarg;
             break;
+        case 'P':
+            out->offline.paused = true;
+            break;
         case 's':
             out->offline.task = OFFLINE_SALVAGE;
             out->offline.file = optarg;
@@ -141,6 +146,10 @@ static int parse_arguments(int argc, char **argv, struct arguments *out)
     }
     if (out->offline.task == OFFLINE_SALVAGE && out->offline.file[0] == '\0') {
         fputs("avocetd: --salvage requires a directory\n", stderr);
+        return 2;
+    }
+    if (out->offline.paused && out->offline.task != OFFLINE_RESTORE) {
+        fputs("avocetd: --paused requires --restore\n", stderr);
         return 2;
     }
     if (out->offline.inspect && out->offline.task != OFFLINE_RECOVER) {

@@ -1,5 +1,6 @@
 #include "admin/avocetd/offline.h"
 
+#include "admin/avocetd/outbound.h"
 #include "admin/avocetd/salvage.h"
 #include "admin/avocetd/user.h"
 #include "base/error.h"
@@ -157,13 +158,18 @@ static int restore(const struct config *cfg, const struct offline_order *order,
                        strerror(errno));
         return ERR_IO;
     }
+    struct outbound outbound = {.pause = order->paused};
+    opt.review = outbound_review;
+    opt.review_ctx = &outbound;
     int rc = offline_restore(&opt, next_piece, in, error);
     if (!piped) {
         (void)fclose(in); /* read only */
     }
     if (rc == 0) {
         puts("the backup was restored; start this node to begin a new cluster");
+        outbound_report(&outbound, cfg);
     }
+    outbound_close(&outbound);
     return rc;
 }
 

@@ -20,6 +20,7 @@ struct offline_order {
     enum offline_task task;
     const char *file; /* the backup ("-": standard input), or the directory */
     bool inspect;     /* OFFLINE_RECOVER only shows the end of the log */
+    bool paused;      /* OFFLINE_RESTORE pauses sinks and bridges */
     bool yes;         /* do not ask */
 };
 

@@ -236,6 +236,7 @@ const struct route http_routes[] = {
     CHANGE(HTTP_DELETE, "/sinks/{name}", ROUTE_MEMBERS, api_sinks_delete),
     CHANGE(HTTP_POST, "/sinks/{name}/pause", ROUTE_MEMBERS, api_sinks_pause),
     CHANGE(HTTP_POST, "/sinks/{name}/resume", ROUTE_MEMBERS, api_sinks_resume),
+    CHANGE(HTTP_POST, "/bridges/resume", ROUTE_LEADER, api_bridges_resume),
     CHANGE(HTTP_POST, "/sinks/{name}/test", ROUTE_FRESH, api_sinks_test),
 
     READ(PLUGINS, 0, api_plugins_call),

@@ -41,6 +41,7 @@ struct pair {
     SSL_CTX *tls;
     struct thread *thread;
     atomic_bool stopping;
+    atomic_bool paused; /* written by the cluster thread */
     /* the thread's own */
     struct peer peers[2]; /* by enum side */
     uint64_t retry_at_ms[2];
@@ -55,7 +56,7 @@ struct pair {
     struct buf properties[2]; /* of hellos */
     char *told_down; /* the reason last logged for this outage, or NULL */
     uint64_t local_down_ms; /* since when local attempts fail; 0: they do not */
-    bool told_local_down;
+    bool told_local_down, told_paused;
     uint64_t discard_log_at_ms, discards_unlogged;
 };
 
@@ -363,6 +364,18 @@ static bool is_ready(const struct peer *peer)
     return peer->state == PEER_UP && peer->subscribing == 0;
 }
 
+/* A paused bridge keeps its local side, so that messages wait in its session. */
+static bool may_connect_remote(struct pair *p)
+{
+    bool paused = atomic_load(&p->paused);
+    if (paused && !p->told_paused) {
+        p->told_paused = true;
+        say(p, AVOCET_LOG_WARNING, SIDE_REMOTE,
+            "paused since the restore; run 'avocetctl bridges resume'");
+    }
+    return !paused && p->peers[SIDE_LOCAL].state == PEER_UP;
+}
+
 /* Connects what is down and due; without the lead nothing is connected. The
  * local side comes first, so that it can receive the remote's first messages.
  */
@@ -379,8 +392,7 @@ static void look(struct pair *p)
             peer_forget(peer); /* who leads now gets it again */
             peer->expected_up = side == SIDE_REMOTE;
         } else if (peer->state == PEER_DOWN &&
-                   (side == SIDE_LOCAL ||
-                    p->peers[SIDE_LOCAL].state == PEER_UP) &&
+                   (side == SIDE_LOCAL || may_connect_remote(p)) &&
                    clock_mono_ms() >= p->retry_at_ms[side]) {
             start(p, (enum side)side);
         }
@@ -478,6 +490,9 @@ struct pair *pair_create(const struct avocet_host *host,
 
 bool pair_poll(struct pair *p, const struct bridge_node *node)
 {
+    /* First: the thread may connect as soon as the identity is resolved. */
+    atomic_store(&p->paused,
+                 node->setting(node->ctx, BRIDGE_PAUSED_SETTING).len > 0);
     return identity_poll(&p->identity, node);
 }
 

@@ -104,8 +104,7 @@ static void node_up(void *ctx, const struct cluster_entry *e, uint64_t node,
     struct replica *r = ctx;
     struct machine_at at = {e->index, e->stamp_ms, node, incarnation, e->level};
     machine_node_up(r->machine, &at, node, incarnation);
-    log_notice("cluster", "node %llu is up, incarnation %llu",
-               (unsigned long long)node, (unsigned long long)incarnation);
+    log_notice("cluster", "node %llu is up", (unsigned long long)node);
     replica_send_nodes(r);
 }
 
@@ -115,8 +114,7 @@ static void node_down(void *ctx, const struct cluster_entry *e, uint64_t node,
     struct replica *r = ctx;
     struct machine_at at = {e->index, e->stamp_ms, node, incarnation, e->level};
     machine_node_down(r->machine, &at, node, incarnation);
-    log_notice("cluster", "node %llu is down, incarnation %llu",
-               (unsigned long long)node, (unsigned long long)incarnation);
+    log_notice("cluster", "node %llu is down", (unsigned long long)node);
     replica_send_nodes(r);
 }
 
@@ -126,7 +124,7 @@ static void level(void *ctx, const struct cluster_entry *at, uint32_t n)
     const struct machine_at entry = {
         .index = at->index, .stamp_ms = at->stamp_ms, .level = n};
     machine_level_raised(r->machine, &entry);
-    log_notice("cluster", "machine level is %u", n);
+    log_notice("cluster", "cluster feature level is %u", n);
     r->settings_proposed = false; /* some policies need this level */
     replica_send_nodes(r);
 }
@@ -150,9 +148,8 @@ static void incarnation_closed(void *ctx, uint64_t incarnation)
     replica_proposals_drop(r);
     replica_subscribe_closed(r);
     log_warning("cluster",
-                "this node was declared down (incarnation %llu): clients with "
-                "replicated state are disconnected, to reconnect elsewhere",
-                (unsigned long long)incarnation);
+                "this node was declared down: clients with "
+                "replicated state are disconnected, to reconnect elsewhere");
     replica_send_incarnation(r, r->self, 0);
 }
 

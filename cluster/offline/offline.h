@@ -8,6 +8,8 @@
 
 #include "base/bytes.h"
 
+struct tables;
+
 struct offline_options {
     const char *data_dir;
     uint64_t id;         /* of this node */
@@ -16,6 +18,10 @@ struct offline_options {
     size_t map_bytes;    /* per LMDB environment */
     uint32_t state_format; /* of the state environment */
     uint32_t state_format_max; /* newer ones up to this are accepted too */
+    /* offline_restore() calls it, unless it is NULL, with the state that it is
+     * about to install. It may change rows. An error cancels the restore. */
+    int (*review)(void *ctx, struct tables *state);
+    void *review_ctx;
 };
 
 /* Deletes what the node has. When it starts it is a member without a past: it

@@ -69,7 +69,8 @@ static int found_cluster(const struct offline_options *opt,
     if (rc != 0) {
         return rc;
     }
-    rc = tables_meta(state, &meta);
+    rc = opt->review != NULL ? opt->review(opt->review_ctx, state) : 0;
+    rc = rc != 0 ? rc : tables_meta(state, &meta);
     struct reader r = reader_of(buf_bytes(&meta));
     struct position at = {0};
     rc = rc != 0 ? rc : position_decode(reader_blob(&r), &at);

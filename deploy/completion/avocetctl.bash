@@ -36,7 +36,7 @@ _avocetctl()
     local next=
     if [[ $cur == -* ]]; then
         case "${typed[*]} " in
-        " ") next="--page --limit --topic --client --username --name --from --to --qos --retain --base64 --dedup-id --delayed-cancel --once --timeout --create --delete --scram --nodes --config --yes --inspect --all --force --dry-run --algorithm --salt-position --mac --iterations" ;;
+        " ") next="--page --limit --topic --client --username --name --from --to --qos --retain --base64 --dedup-id --delayed-cancel --once --timeout --create --delete --scram --nodes --config --yes --inspect --paused --all --force --dry-run --algorithm --salt-position --mac --iterations" ;;
         "top "*) next="--once" ;;
         "alarms "*) next="--page --limit" ;;
         "audit "*) next="--page --limit" ;;
@@ -64,6 +64,7 @@ _avocetctl()
         "groups list "*) next="--page --limit" ;;
         "groups queue "*) next="--page --limit" ;;
         "groups retry "*) next="--all" ;;
+        "groups purge "*) next="--yes" ;;
         "dead-letters list "*) next="--page --limit" ;;
         "dead-letters replay "*) next="--all" ;;
         "dead-letters delete "*) next="--all" ;;
@@ -73,7 +74,7 @@ _avocetctl()
         "passwd "*) next="--create --delete --scram" ;;
         "certs "*) next="--name --nodes" ;;
         "backup "*) next="--force" ;;
-        "restore "*) next="--config --yes" ;;
+        "restore "*) next="--config --yes --paused" ;;
         "salvage "*) next="--config" ;;
         "compact "*) next="--config" ;;
         "import emqx-users "*) next="--force --dry-run --algorithm --salt-position --mac --iterations" ;;
@@ -85,7 +86,7 @@ _avocetctl()
         next+=" --url --cafile --proxy --user --password-file --json --help --version"
     else
         case "${typed[*]}" in
-        "") next="help status nodes top alarms metrics audit traces bench call cluster evacuation config listeners clients slow subscriptions topics ban publish retained delayed timeouts groups dead-letters sinks logins rules users keys passwd certs backup restore salvage compact import" ;;
+        "") next="help status nodes top alarms metrics audit traces bench call cluster evacuation config listeners clients slow subscriptions topics ban publish retained delayed timeouts groups dead-letters sinks bridges logins rules users keys passwd certs backup restore salvage compact import" ;;
         traces) next="list start show stop remove" ;;
         cluster) next="status join leave promote demote transfer recover" ;;
         evacuation) next="start status stop" ;;
@@ -98,9 +99,10 @@ _avocetctl()
         retained) next="list show delete" ;;
         delayed) next="list show cancel move" ;;
         timeouts) next="set show cancel" ;;
-        groups) next="list show queue set pause resume unset retry delete-message drain" ;;
+        groups) next="list show queue set pause resume unset retry delete-message purge drain" ;;
         dead-letters) next="list replay delete" ;;
         sinks) next="list show set test pause resume delete" ;;
+        bridges) next="resume" ;;
         logins) next="list add passwd remove" ;;
         rules) next="list set remove" ;;
         users) next="list add passwd remove" ;;

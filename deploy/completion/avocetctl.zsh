@@ -16,9 +16,10 @@ _avocetctl_argument() {
     retained) _values 'subcommand' list show delete ;;
     delayed) _values 'subcommand' list show cancel move ;;
     timeouts) _values 'subcommand' set show cancel ;;
-    groups) _values 'subcommand' list show queue set pause resume unset retry delete-message drain ;;
+    groups) _values 'subcommand' list show queue set pause resume unset retry delete-message purge drain ;;
     dead-letters) _values 'subcommand' list replay delete ;;
     sinks) _values 'subcommand' list show set test pause resume delete ;;
+    bridges) _values 'subcommand' resume ;;
     logins) _values 'subcommand' list add passwd remove ;;
     rules) _values 'subcommand' list set remove ;;
     users) _values 'subcommand' list add passwd remove ;;
@@ -63,6 +64,7 @@ _avocetctl() {
         --config'[Configuration file of the stopped node]:FILE:_files' \
         --yes'[Do not ask for confirmation]' \
         --inspect'[Only show the last log term and index]' \
+        --paused'[Pause the sinks of the backup and all bridges]' \
         --all'[Select every dead letter of the group]' \
         --force'[Overwrite what already exists]' \
         --dry-run'[Check the file and report what would be imported]' \
@@ -94,9 +96,10 @@ _avocetctl() {
             retained\:"list, show, delete"
             delayed\:"list, show, cancel, move"
             timeouts\:"set, show, cancel"
-            groups\:"list, show, queue, set, pause, resume, unset, retry, delete-message, drain"
+            groups\:"list, show, queue, set, pause, resume, unset, retry, delete-message, purge, drain"
             dead-letters\:"list, replay, delete"
             sinks\:"list, show, set, test, pause, resume, delete"
+            bridges\:"resume"
             logins\:"list, add, passwd, remove"
             rules\:"list, set, remove"
             users\:"list, add, passwd, remove"

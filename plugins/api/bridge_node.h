@@ -11,6 +11,9 @@
 #include "plugins/api/avocet_plugin.h"
 
 #define BRIDGE_POLL_SYMBOL "avocet_bridge_poll"
+/* While this setting exists, no bridge connects to its remote broker. Only a
+ * restore creates it, so it never has to stop a bridge that is running. */
+#define BRIDGE_PAUSED_SETTING "bridges_paused"
 
 /* Valid during one poll, as are the views that it returns. */
 struct bridge_node {

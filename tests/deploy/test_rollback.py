@@ -39,7 +39,7 @@ def start(node, program):
 def kill_at_new_level(node):
     """Follows the log closely, so that the node has no time for a checkpoint."""
     deadline = time.monotonic() + PATIENCE_S
-    while "machine level is %d" % NEW_LEVEL not in log_of(node):
+    while "feature level is %d" % NEW_LEVEL not in log_of(node):
         assert time.monotonic() < deadline, node.tail()
         time.sleep(0.001)
     node.kill()

@@ -159,7 +159,7 @@ const struct ctl_command commands_access[] = {
         .summary = "Create an API key",
         .details = "The secret is shown only once. ROLE is administrator (the "
                    "default), viewer or publisher.\n" HELP_TIME
-                   " The default, 'infinity', never expires.",
+                   " The default is 'never'.",
         .examples = "avocetctl keys add grafana role=viewer expired_at=+30d",
     },
     {

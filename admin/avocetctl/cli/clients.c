@@ -118,7 +118,7 @@ const struct ctl_command commands_clients[] = {
                    "already sent, including delayed messages and wills, are "
                    "still delivered. A permanently banned address is rejected "
                    "before the TLS handshake.\n" HELP_TIME
-                   " The default, 'infinity', bans permanently.",
+                   " The default, 'never', bans permanently.",
         .examples =
             "avocetctl ban add clientid=sensor-7 until=+1h\n"
             "avocetctl ban add peerhost_net=192.0.2.0/24 'reason=port scan'",

@@ -31,7 +31,7 @@ const struct ctl_command commands_cluster[] = {
     },
     {
         .name = "cluster leave",
-        .arguments = "ID",
+        .arguments = "NODE",
         .options = OPTION(ONCE) | OPTION(TIMEOUT),
         .run = membership_leave,
         .summary = "Remove a node from the cluster",
@@ -43,7 +43,7 @@ const struct ctl_command commands_cluster[] = {
     },
     {
         .name = "cluster promote",
-        .arguments = "ID",
+        .arguments = "NODE",
         .options = OPTION(ONCE) | OPTION(TIMEOUT),
         .run = membership_promote,
         .summary = "Make a replica a voter",
@@ -52,7 +52,7 @@ const struct ctl_command commands_cluster[] = {
     },
     {
         .name = "cluster demote",
-        .arguments = "ID",
+        .arguments = "NODE",
         .options = OPTION(ONCE) | OPTION(TIMEOUT),
         .run = membership_demote,
         .summary = "Make a voter a replica",
@@ -62,12 +62,12 @@ const struct ctl_command commands_cluster[] = {
     },
     {
         .name = "cluster transfer",
-        .arguments = "[ID]",
+        .arguments = "[NODE]",
         .options = OPTION(ONCE) | OPTION(TIMEOUT),
         .run = membership_transfer,
         .summary = "Transfer leadership to another node",
-        .details = "Without ID, the leader chooses its successor. Waits up to "
-                   "15 seconds for the new leader.",
+        .details = "Without NODE, the leader chooses its successor. Waits up "
+                   "to 15 seconds for the new leader.",
         .examples = "avocetctl cluster transfer\n"
                     "avocetctl cluster transfer 2",
     },
@@ -99,7 +99,8 @@ const struct ctl_command commands_cluster[] = {
                    "reason 'Use another server' and the redirect_to address. "
                    "Persistent sessions are already on the other nodes. "
                    "Clients on UNIX sockets stay connected.\n"
-                   "Waits until no clients remain.",
+                   "Waits until no clients remain. The node answers /status "
+                   "with 503 until the evacuation is stopped.",
         .examples = "avocetctl evacuation start avocet1@10.0.0.1 rate=200",
     },
     {
@@ -114,7 +115,7 @@ const struct ctl_command commands_cluster[] = {
         .run = evacuation_stop,
         .summary = "Let an evacuated node accept clients again",
         .details = "Restarting the node also ends its evacuation.",
-        .examples = "avocetctl evacuation stop avocet1@10.0.0.1",
+        .examples = "avocetctl evacuation stop 1",
     },
     {
         .name = "config get",

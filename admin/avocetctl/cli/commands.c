@@ -8,7 +8,7 @@ const struct ctl_section ctl_sections[] = {
     {"Cluster and configuration", commands_cluster},
     {"Clients", commands_clients},
     {"Messages", commands_messages},
-    {"Sinks", commands_sinks},
+    {"Sinks and bridges", commands_sinks},
     {"Authentication and authorization", commands_access},
     {"Data and migration", commands_data},
     {NULL, NULL},

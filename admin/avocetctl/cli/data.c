@@ -27,16 +27,21 @@ const struct ctl_command commands_data[] = {
     {
         .name = "restore",
         .arguments = "FILE",
-        .options = OPTION(CONFIG) | OPTION(YES),
+        .options = OPTION(CONFIG) | OPTION(YES) | OPTION(PAUSED),
         .raw = true,
         .run = offline_exec_restore,
         .summary = "Start a new cluster from a backup",
         .details = "Restores into the stopped node on this host, whose data "
                    "directory must be empty. If FILE is '-', the backup is "
                    "read from standard input.\n"
+                   "When the node starts, its sinks and bridges call the same "
+                   "destinations as the original's. Use --paused for a copy, "
+                   "and 'sinks resume' and 'bridges resume' to end the pause.\n"
                    "Runs 'avocetd --restore'. It needs write access to the "
                    "node's files, but no password, and does not accept --url.",
-        .examples = "sudo -u avocet avocetctl restore - <avocet.backup",
+        .examples = "sudo -u avocet avocetctl restore - <avocet.backup\n"
+                    "avocetctl restore --paused --config copy.conf "
+                    "avocet.backup",
     },
     {
         .name = "salvage",

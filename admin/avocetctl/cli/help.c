@@ -84,6 +84,10 @@ static void print_command(const struct ctl_command *c)
         putchar('\n');
         print_wrapped(c->details, 0, 0);
     }
+    if (c->arguments != NULL && strstr(c->arguments, "NODE") != NULL) {
+        puts(
+            "\nNODE is a node's ID or its name; 'avocetctl nodes' shows both.");
+    }
     if (c->options != 0) {
         print_options("Options", c->options);
     }

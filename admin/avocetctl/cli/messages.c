@@ -224,11 +224,21 @@ const struct ctl_command commands_messages[] = {
                     "00000000002A0000",
     },
     {
+        .name = "groups purge",
+        .arguments = "SUBSCRIPTION",
+        .options = OPTION(YES),
+        .run = groups_purge,
+        .summary = "Delete the waiting messages of a group",
+        .details = "Shows their number and asks for confirmation. Without a "
+                   "terminal, --yes is required. The messages are not "
+                   "delivered and do not become dead letters.",
+        .examples = "avocetctl groups purge '$share/workers/jobs'",
+    },
+    {
         .name = "groups drain",
         .arguments = "SUBSCRIPTION",
         .run = groups_drain,
-        .summary = "Purge a group's queue",
-        .details = "The queued messages are deleted without being delivered.",
+        .summary = "Older name of 'groups purge'; deletes without asking",
         .examples = "avocetctl groups drain '$share/workers/jobs'",
     },
     {

@@ -5,6 +5,7 @@
 #include "admin/avocetctl/cluster.h"
 #include "admin/avocetctl/simple.h"
 #include "admin/avocetctl/top.h"
+#include "admin/avocetctl/traces/traces.h"
 
 const struct ctl_command commands_monitoring[] = {
     {
@@ -71,15 +72,20 @@ const struct ctl_command commands_monitoring[] = {
         .run = traces_start,
         .summary = "Record the packets of matching clients",
         .details = "KIND is clientid, topic (a topic filter) or ip_address. "
-                   "The trace runs on every node for ten minutes.",
+                   "The trace runs on every node for ten minutes. The command "
+                   "returns when the nodes are recording.",
         .examples = "avocetctl traces start sensor clientid=sensor-7\n"
                     "avocetctl traces start orders 'topic=orders/#'",
     },
     {
         .name = "traces show",
-        .arguments = "NAME",
+        .arguments = "NAME [NODE]",
         .run = traces_show,
-        .summary = "Print what a trace has recorded on this node",
+        .summary = "Print the packets that a trace has recorded",
+        .details =
+            "Without NODE, the logs of all nodes are merged by time. "
+            "Each line has the time, the node, the client, the direction "
+            "(client->broker or broker->client) and the packet.",
         .examples = "avocetctl traces show sensor",
     },
     {

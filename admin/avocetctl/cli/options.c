@@ -84,6 +84,8 @@ const struct option_spec option_specs[OPTION_COUNT] = {
     [OPTION_YES] = {"yes", 0, NULL, AT(yes), "Do not ask for confirmation."},
     [OPTION_INSPECT] = {"inspect", 0, NULL, AT(inspect),
                         "Only show the last log term and index."},
+    [OPTION_PAUSED] = {"paused", 0, NULL, AT(paused),
+                       "Pause the sinks of the backup and all bridges."},
     [OPTION_ALL] = {"all", 0, NULL, AT(all),
                     "Select every dead letter of the group."},
     [OPTION_FORCE] = {"force", 0, NULL, AT(force),

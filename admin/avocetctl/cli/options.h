@@ -40,6 +40,7 @@ enum option_id {
     OPTION_CONFIG,
     OPTION_YES,
     OPTION_INSPECT,
+    OPTION_PAUSED,
     OPTION_ALL,
     OPTION_FORCE,
     OPTION_DRY_RUN,

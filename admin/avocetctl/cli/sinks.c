@@ -69,5 +69,11 @@ const struct ctl_command commands_sinks[] = {
         .summary = "Delete a sink; its backlog becomes dead letters",
         .examples = "avocetctl sinks delete orders",
     },
+    {
+        .name = "bridges resume",
+        .run = bridges_resume,
+        .summary = "Connect the bridges after 'restore --paused'",
+        .examples = "avocetctl bridges resume",
+    },
     {0},
 };

@@ -77,8 +77,9 @@ struct http {
     struct list turns;                /* turn_take() */
     unsigned calls;               /* pending jobs that finish in bounded time */
     size_t submits, submit_bytes; /* commands in flight */
-    bool stopping;                /* only finishes pending requests */
-    bool closing;                 /* the agent is being closed */
+    bool evacuated; /* from the start of an evacuation until it is stopped */
+    bool stopping;  /* only finishes pending requests */
+    bool closing;   /* the agent is being closed */
     uint64_t stop_at_ms;
 
     struct cluster_status status; /* as of the last refresh */

@@ -41,7 +41,10 @@ uint64_t node_by_name(struct http *h, struct bytes name)
             return id;
         }
     }
-    return 0;
+    uint64_t id = 0;
+    bool exists = text_number(name, &id) &&
+                  (id == http_self(h) || node_member(h, id) != NULL);
+    return exists ? id : 0;
 }
 
 const struct cluster_member *node_member(const struct http *h, uint64_t node)
@@ -149,9 +152,10 @@ uint64_t node_of_request(struct request *q)
     struct bytes name = request_parameter(q, 0);
     uint64_t node = node_by_name(q->http, name);
     if (node == 0 || node_member(q->http, node) == NULL) {
-        request_error(q, 404, "NOT_FOUND",
-                      "node \"%s\" not found; GET /nodes lists the names",
-                      BYTES_TEXT(name));
+        request_error(
+            q, 404, "NOT_FOUND",
+            "node \"%s\" not found; GET /nodes lists the names and ids",
+            BYTES_TEXT(name));
         return 0;
     }
     return node;

@@ -7,7 +7,7 @@
 
 /* "node<ID>" while the name is not known. */
 const char *node_name(struct http *h, uint64_t node, char *scratch);
-/* 0 when there is no such node. */
+/* Accepts the id of a member too. 0 when there is no such node. */
 uint64_t node_by_name(struct http *h, struct bytes name);
 json_t *node_name_json(struct http *h, uint64_t node);
 const struct cluster_member *node_member(const struct http *h, uint64_t node);

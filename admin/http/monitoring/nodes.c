@@ -32,6 +32,10 @@ static void status_told(struct request *q, struct job *j)
         serves = false;
         state = "stalled";
         summary = "not running: the log makes no progress";
+    } else if (serves && q->http->evacuated) {
+        serves = false;
+        state = "evacuated";
+        summary = "not running: this node is evacuated";
     }
     int status = serves ? 200 : 503;
     if (bytes_equal_str(query_get(&q->query, "format"), "json")) {

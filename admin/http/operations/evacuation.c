@@ -20,7 +20,6 @@
 
 struct evacuation {
     struct event *step;
-    bool runs;
     bool busy;  /* the workers are being asked */
     bool empty; /* the last step found nobody */
     unsigned rate;
@@ -55,7 +54,7 @@ static void evicted(struct request *q, struct job *j)
         return;
     }
     v->busy = false;
-    if (e->left > 0 && !v->empty && v->runs) {
+    if (e->left > 0 && !v->empty && j->http->evacuated) {
         log_notice("admin",
                    "evacuation complete: all clients are disconnected");
     }
@@ -96,7 +95,7 @@ void evacuation_destroy(struct evacuation *v)
 static json_t *status_json(const struct http *h)
 {
     const struct evacuation *v = h->evacuation;
-    if (!v->runs) {
+    if (!h->evacuated) {
         return json_pack("{s:s}", "status", "disabled");
     }
     return json_pack(
@@ -172,7 +171,7 @@ void api_evacuation_all(struct request *q)
 /* For load balancers. */
 void api_evacuation_check(struct request *q)
 {
-    if (q->http->evacuation->runs) {
+    if (q->http->evacuated) {
         request_error(q, 503, "NODE_EVACUATING",
                       "this node is being evacuated");
     } else {
@@ -206,7 +205,7 @@ static void start_here(struct request *q)
 {
     struct http *h = q->http;
     struct evacuation *v = h->evacuation;
-    if (v->runs) {
+    if (h->evacuated) {
         request_error(q, 400, "BAD_REQUEST",
                       "the node is already being evacuated");
         return;
@@ -220,7 +219,7 @@ static void start_here(struct request *q)
         return;
     }
     struct timeval step = {.tv_usec = 1000000 / STEPS_A_SECOND};
-    v->runs = true;
+    h->evacuated = true;
     v->empty = false;
     v->due = 0;
     v->initial = h->now.connections;
@@ -235,11 +234,11 @@ static void stop_here(struct request *q)
 {
     struct http *h = q->http;
     struct evacuation *v = h->evacuation;
-    if (!v->runs) {
+    if (!h->evacuated) {
         request_error(q, 400, "BAD_REQUEST", "the node is not being evacuated");
         return;
     }
-    v->runs = false;
+    h->evacuated = false;
     (void)event_del(v->step);
     listeners_accept(h);
     log_notice("admin", "evacuation stopped; accepting connections again");

@@ -233,12 +233,25 @@ void settings_store(struct machine *m, const struct command_setting *c)
 
 /* ---- rows */
 
+bool setting_row_read(struct bytes row, struct bytes *name, struct bytes *value)
+{
+    struct reader r = reader_of(row);
+    *name = reader_blob(&r);
+    *value = reader_blob(&r);
+    return reader_done(&r);
+}
+
+void setting_row_write(struct buf *out, struct bytes name, struct bytes value)
+{
+    buf_add_blob(out, name);
+    buf_add_blob(out, value);
+}
+
 static void setting_row_encode(void *ctx, const struct row *row,
                                struct buf *out)
 {
     const struct setting *s = container_of(row, const struct setting, row);
-    buf_add_blob(out, s->name);
-    buf_add_blob(out, s->value);
+    setting_row_write(out, s->name, s->value);
 }
 
 void settings_set_encoder(struct machine *m)
@@ -248,10 +261,10 @@ void settings_set_encoder(struct machine *m)
 
 int settings_load(struct machine *m, uint64_t id, struct bytes value)
 {
-    struct reader r = reader_of(value);
-    struct bytes name = reader_blob(&r);
-    struct bytes text = reader_blob(&r);
-    if (!reader_done(&r) || setting_find(m, name) != NULL) {
+    struct bytes name;
+    struct bytes text;
+    if (!setting_row_read(value, &name, &text) ||
+        setting_find(m, name) != NULL) {
         return ERR_CORRUPT;
     }
     struct setting *s = setting_new(m, name, text);

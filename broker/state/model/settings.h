@@ -13,4 +13,13 @@ void machine_settings_list(const struct machine *m, struct bytes prefix,
                                       struct bytes value),
                            void *ctx);
 
+/* The stored form of a setting, a row of ROW_SETTING. The views point into
+ * `row`. False if it is malformed. */
+bool setting_row_read(struct bytes row, struct bytes *name,
+                      struct bytes *value);
+void setting_row_write(struct buf *out, struct bytes name, struct bytes value);
+/* The machine assigns row keys from 1 on. This one is free for a setting that
+ * is added to a stored state. */
+#define SETTING_OFFLINE_KEY 0U
+
 #endif

@@ -61,12 +61,14 @@ Test(avocetctl_table, quantities_have_units)
     expect_object("{\"uptime\":5400000}", "uptime  1h30m\n");
     expect_object("{\"ack_timeout_s\":60}", "ack_timeout_s  1m\n");
     expect_object("{\"expiry_interval\":4294967295}",
-                  "expiry_interval  infinity\n");
+                  "expiry_interval  never\n");
     expect_object("{\"publish_at\":1893456000000}",
                   "publish_at  2030-01-01 00:00:00Z\n");
     expect_object("{\"until\":\"2030-01-01T00:00:00.000Z\"}",
                   "until  2030-01-01 00:00:00Z\n");
-    expect_object("{\"until\":\"infinity\"}", "until  infinity\n");
+    expect_object("{\"until\":\"infinity\"}", "until  never\n");
+    expect_object("{\"deactivate_at\":\"infinity\"}", "deactivate_at  -\n");
+    expect_object("{\"clientid\":\"infinity\"}", "clientid  infinity\n");
 }
 
 Test(avocetctl_table, payloads_are_text_unless_they_are_binary)
