@@ -23,6 +23,7 @@ systemctl() {
     case $1 in
     status) kill -0 "$pid" ;;
     start) deploy/quickstart.sh start %(node)d ;;
+    kill) deploy/quickstart.sh kill %(node)d ;;
     stop) if kill "$pid" 2>/dev/null; then
               while [ -e "/proc/$pid/exe" ]; do sleep 0.1; done
           fi ;;
