@@ -123,15 +123,23 @@ struct config_news {
     struct inbox_item item;
     struct buf options;
     struct api_limits limits;
+    struct alarm_options alarm_options;
     bool anonymous_metrics;
     json_t *file_keys; /* NULL: keep the current ones */
 };
+
+static struct alarm_options alarm_options_of(const struct config *cfg)
+{
+    return (struct alarm_options){.silence_s = cfg->consumer_silence_alarm_s,
+                                  .published = cfg->sys_interval_s != 0};
+}
 
 static void take_config(struct http *h, struct config_news *c)
 {
     buf_close(&h->options);
     h->options = c->options;
     h->limits = c->limits;
+    h->alarm_options = c->alarm_options;
     h->anonymous_metrics = c->anonymous_metrics;
     if (c->file_keys != NULL) {
         json_decref(h->file_keys);
@@ -330,6 +338,7 @@ int http_start(struct http **out, const struct http_options *opt, char *error)
     h->listeners = listeners_create();
     config_items(broker_config(opt->broker), &h->options);
     h->limits = api_limits_of(broker_config_now(opt->broker));
+    h->alarm_options = alarm_options_of(broker_config_now(opt->broker));
     list_init(&h->turns);
     h->audit = audit_create();
     h->on_answer = audit_note;
@@ -380,6 +389,7 @@ void http_set_config(struct http *h, const struct config *file)
     c->item.type = HTTP_CONFIG;
     config_items(file, &c->options);
     c->limits = api_limits_of(broker_config_now(h->broker));
+    c->alarm_options = alarm_options_of(broker_config_now(h->broker));
     c->anonymous_metrics = file->admin_prometheus_anonymous;
     char error[KEY_FILE_ERROR_SIZE];
     c->file_keys = key_file_load(file->admin_api_key_file, error);

@@ -11,7 +11,7 @@ from harness import wait_until
 
 class SilenceTest(ControlCase):
     node_count = 3
-    options = ("consumer_silence_alarm 2",)
+    options = ("sys_interval 0",)
 
     def silent_alarms(self):
         return {alarm["name"].partition("/")[2] for alarm in self.get("/alarms")["data"]
@@ -36,6 +36,9 @@ class SilenceTest(ControlCase):
         self.wait_for(unfinished=0, oldest_age=0)
 
     def test_only_silent_holders_are_listed_and_raise_the_alarm(self):
+        ctl(self.node, "config", "set", "consumer_silence_alarm=2", "sys_interval=10")
+        monitor = mqtt.Client(self.node.mqtt, keepalive=0, timeout=PATIENCE_S)
+        monitor.subscribe("$SYS/brokers/+/alarms/activate")
         holders = {}
         for name, declared, clean, node in (("clean", True, True, self.nodes[0]),
                                             ("persistent", True, False, self.nodes[1]),
@@ -61,6 +64,8 @@ class SilenceTest(ControlCase):
 
         silent = {"clean", "persistent", "transient"}
         wait_until(lambda: alarms_are(silent), PATIENCE_S, "three alarms")
+        wait_until(lambda: b"consumer_silent/" in monitor.message().payload, PATIENCE_S,
+                   "an alarm is published")
         rows = self.get("/slow_subscriptions")["data"]
         self.assertCountEqual([row["clientid"] for row in rows[:3]], silent)
         self.assertEqual([(row["clientid"], row["silent_ms"]) for row in rows[3:]],

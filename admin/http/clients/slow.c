@@ -258,8 +258,7 @@ static struct slow_job *slow_job_create(const struct http *h)
 {
     struct slow_job *w = mem_zalloc(1, sizeof *w);
     w->self = http_self(h);
-    uint64_t alarm_ms =
-        broker_config(h->broker)->consumer_silence_alarm_s * UINT64_C(1000);
+    uint64_t alarm_ms = h->alarm_options.silence_s * UINT64_C(1000);
     w->silent_ms = alarm_ms != 0 && alarm_ms < SILENT_MS ? alarm_ms : SILENT_MS;
     w->job.drop = slow_drop;
     return w;

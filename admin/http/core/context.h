@@ -44,6 +44,12 @@ struct own_account {
     bool syncing;
 };
 
+/* The options of alarms that can change while the node runs. */
+struct alarm_options {
+    uint32_t silence_s; /* consumer_silence_alarm; 0: no alarm */
+    bool published;     /* under $SYS, unless sys_interval is 0 */
+};
+
 struct http {
     struct broker *broker;
     struct replica *replica;
@@ -60,6 +66,7 @@ struct http {
     struct own_account own;
     json_t *file_keys;      /* key_file_load() */
     bool anonymous_metrics; /* admin_prometheus_anonymous */
+    struct alarm_options alarm_options;
     struct audit *audit;
     /* Called before each request is answered; records it in the audit log. */
     void (*on_answer)(struct request *q, int status);

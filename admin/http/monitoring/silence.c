@@ -81,7 +81,7 @@ static void report(const struct silence *s, struct alarms *alarms)
 
 void silence_check(struct silence *s, struct http *h, struct alarms *alarms)
 {
-    uint64_t limit_s = broker_config(h->broker)->consumer_silence_alarm_s;
+    uint64_t limit_s = h->alarm_options.silence_s;
     if (limit_s == 0) {
         buf_clear(&s->found);
         return;

@@ -43,7 +43,7 @@ static void tell_drop(struct job *j)
 static void publish(struct http *h, const struct alarm *a)
 {
     const struct config *cfg = broker_config(h->broker);
-    if (cfg->sys_interval_s == 0) {
+    if (!h->alarm_options.published) {
         return;
     }
     char *topic = mem_printf("$SYS/brokers/%s/alarms/%s", cfg->node_name,
