@@ -273,6 +273,8 @@ if(TARGET avocetd AND PYTHON3)
       ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>;AVOCET_BUILD=${CMAKE_BINARY_DIR}")
   endforeach()
 
+  deep_only(deploy_kubernetes)
+  set_tests_properties(deploy_chart PROPERTIES TIMEOUT 800)
   set_tests_properties(deploy_upgrade PROPERTIES PROCESSORS 3)
   foreach(name upgrade rollback owners_upgrade)
     add_test(NAME deploy_${name}_0.1.0

@@ -1,5 +1,5 @@
 # A three-node Avocet cluster, generated from ./chart by tests/deploy/chart.py;
-# docs/install.md lists the steps before "kubectl apply -f".
+# docs/kubernetes.md lists the steps before "kubectl apply -f".
 ---
 # Source: avocet/templates/disruption.yaml
 apiVersion: policy/v1
@@ -21,7 +21,6 @@ metadata:
   labels: {app: avocet}
 data:
   avocet.conf: |
-    listener 1883
     password_file /run/secrets/avocet/passwd
     persistence_location /var/lib/avocet
     admin_listener 0.0.0.0:18083
@@ -30,30 +29,110 @@ data:
     admin_keyfile /run/secrets/avocet/node${AVOCET_NODE}.key
     node_id ${AVOCET_NODE}
     node_name avocet@${HOSTNAME}
+    cluster_role ${AVOCET_ROLE}
     cluster_listener 0.0.0.0:7880
     cluster_advertise ${HOSTNAME}.avocet-nodes:7880
     cluster_certfile /run/secrets/avocet/node${AVOCET_NODE}.crt
     cluster_keyfile /run/secrets/avocet/node${AVOCET_NODE}.key
     cluster_cafile /run/secrets/avocet/ca.crt
+    listener 1883
     cluster_node 1 avocet-0.avocet-nodes:7880
     cluster_node 2 avocet-1.avocet-nodes:7880
     cluster_node 3 avocet-2.avocet-nodes:7880
+  # The numbers of voters and of pods.
+  size: "3 3\n"
+  # The pods whose broker is stopped, one on each line.
+  maintenance: ""
+  identity.sh: |
+    # shellcheck shell=sh
+    # Sets the variables that avocet.conf uses. The pod with ordinal 0 is node 1.
+    AVOCET_NODE=$((${HOSTNAME##*-} + 1))
+    read -r voters _ </etc/avocet/size
+    AVOCET_ROLE=voter
+    [ "$AVOCET_NODE" -le "$voters" ] || AVOCET_ROLE=replica
+    export AVOCET_NODE AVOCET_ROLE
+
+    in_maintenance() { grep -qxF "$HOSTNAME" /etc/avocet/maintenance; }
+  offline.sh: |
+    #!/bin/sh
+    # Runs a command with the variables that avocet.conf needs, in a pod that is in maintenance:
+    #   kubectl exec -it avocet-0 -- sh /etc/avocet/offline.sh avocetctl compact
+    set -u
+    # shellcheck source=identity.sh
+    . /etc/avocet/identity.sh
+
+    if ! in_maintenance; then
+        echo "$HOSTNAME is not in maintenance; add it to the chart's value 'maintenance'," \
+            "and allow a minute for the change to reach the pod" >&2
+        exit 1
+    fi
+    exec "$@"
+  secrets.sh: |
+    #!/bin/sh
+    # Copies the Secret for the broker, without the private keys of other nodes and of the CA.
+    # All pods of a StatefulSet mount the same Secret, so the broker's container must not mount it.
+    # With the argument "watch", it repeats the copy whenever the Secret changes.
+    set -eu
+
+    # A copy can fail while the kubelet replaces the files. The next one then succeeds.
+    if [ "${1-}" = watch ]; then
+        trap exit TERM
+        while sleep 2; do sh "$0" || true; done
+    fi
+
+    # shellcheck source=identity.sh
+    . /etc/avocet/identity.sh
+    source=/run/secrets/all
+    target=/run/secrets/avocet
+
+    checksum=$(cksum "$source"/*)
+    [ "$checksum" != "$(cat "$target/..data/..checksum" 2>/dev/null)" ] || exit 0
+
+    # Like the kubelet, it replaces all files at once, by moving the link ..data.
+    version=$(mktemp -d "$target/..version.XXXXXX")
+    echo "$checksum" >"$version/..checksum"
+    for file in "$source"/*; do
+        name=${file##*/}
+        case $name in
+        "node$AVOCET_NODE.key") ;;
+        node[0-9].key | node[0-9][0-9].key | ca.key) continue ;;
+        esac
+        cp "$file" "$version"
+        [ -L "$target/$name" ] || ln -s "..data/$name" "$target/$name"
+    done
+    ln -sfn "${version##*/}" "$target/..next"
+    mv -T "$target/..next" "$target/..data"
+
+    for file in "$target"/..version.*; do
+        [ "$file" = "$version" ] || rm -rf "$file"
+    done
+    find "$target" -maxdepth 1 -xtype l -delete
   start.sh: |
     #!/bin/sh
     # The entry point of a pod. avocetd replaces this shell, so $$ is its process id.
     set -u
+    # shellcheck source=identity.sh
+    . /etc/avocet/identity.sh
 
-    # The pod with ordinal 0 is node 1.
-    AVOCET_NODE=$((${HOSTNAME##*-} + 1))
-    export AVOCET_NODE
+    # The container restarts afterwards, so that the startup probe covers the broker's start.
+    if in_maintenance; then
+        echo "$HOSTNAME is in maintenance; the broker is stopped"
+        trap exit TERM
+        while in_maintenance; do sleep 2; done
+        exit 0
+    fi
 
     is_running() { kill -0 $$ 2>/dev/null; }
-    secret_checksum() { cat /run/secrets/avocet/* | cksum; }
+    secret_checksum() { cksum /run/secrets/avocet/* /run/secrets/tls/* 2>/dev/null; }
 
-    # Kubernetes updates the files of a mounted Secret, but does not tell the process.
-    reload_when_secret_changes() {
+    # Kubernetes updates the files of a mounted Secret or ConfigMap, but does not tell the process.
+    watch_files() {
         loaded=$1
         while sleep 2 && is_running; do
+            if in_maintenance; then
+                kill -TERM $$
+                return
+            fi
             current=$(secret_checksum)
             [ "$current" = "$loaded" ] || kill -HUP $$
             loaded=$current
@@ -61,20 +140,27 @@ data:
     }
 
     # An empty node joins by itself. A node that an earlier scale-down removed still has
-    # its volume, and stays out of the cluster until it is added.
+    # its volume, and stays out of the cluster until it is added. Its role may have changed.
     rejoin_if_removed() {
         control() { avocetctl --password-file /run/secrets/avocet/admin-password "$@"; }
+        set_role=promote
+        [ "$AVOCET_ROLE" = voter ] || set_role=demote
+        joined=false
         attempts=0
         while [ $attempts -lt 20 ] && sleep 2 && is_running; do
             control status >/dev/null 2>&1 || continue
             attempts=$((attempts + 1))
             members=$(control --json cluster status) || continue
-            echo "$members" | grep -qE "\"id\": ?$AVOCET_NODE\b" && return
+            if echo "$members" | grep -qE "\"id\": ?$AVOCET_NODE\b"; then
+                $joined && ! control cluster "$set_role" "$AVOCET_NODE" && continue
+                return
+            fi
             control cluster join "$AVOCET_NODE" "$HOSTNAME.$AVOCET_PEER_DOMAIN:7880"
+            joined=true
         done
     }
 
-    reload_when_secret_changes "$(secret_checksum)" &
+    watch_files "$(secret_checksum)" &
     if [ -d /var/lib/avocet/state ]; then
         rejoin_if_removed &
     fi
@@ -95,18 +181,19 @@ spec:
     - {name: http, port: 18083, targetPort: http}
 ---
 # Source: avocet/templates/services.yaml
-# For peers: one DNS name per pod. Pods must find each other before they are ready.
+# For peers and Prometheus: one DNS name per pod, also before it is ready.
 apiVersion: v1
 kind: Service
 metadata:
   name: avocet-nodes
-  labels: {app: avocet}
+  labels: {app: avocet, app.kubernetes.io/component: nodes}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
   selector: {app: avocet}
   ports:
     - {name: peers, port: 7880, targetPort: peers}
+    - {name: http, port: 18083, targetPort: http}
 
 ---
 # Source: avocet/templates/statefulset.yaml
@@ -124,28 +211,59 @@ spec:
     matchLabels: {app: avocet}
   template:
     metadata:
-      labels: {app: avocet}
-      # A changed configuration restarts the pods, one at a time.
+      labels: {"app":"avocet"}
       annotations:
-        checksum/config: e9ee51c0e38d2b5462586f360de7a3553b1cd09bdecc108322c7527e0173831d
+        # A changed configuration restarts the pods, one at a time.
+        checksum/config: f30efc30b18474244bba35d0a7caf549b71a051e08489d00b76b2ce6d48af9b6
+        kubectl.kubernetes.io/default-container: avocet
     spec:
       terminationGracePeriodSeconds: 120
+      automountServiceAccountToken: false
+      enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
         runAsUser: 1883
         runAsGroup: 1883
         fsGroup: 1883
+        fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {app: avocet}
       topologySpreadConstraints:
         - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
+          topologyKey: topology.kubernetes.io/zone
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: {app: avocet}
+      initContainers:
+        - name: copy-secret
+          command: [sh, /etc/avocet/secrets.sh]
+          image: "avocet:0.3.0"
+          imagePullPolicy: IfNotPresent
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          resources: {"limits":{"cpu":"200m","memory":"64Mi"},"requests":{"cpu":"10m","memory":"16Mi"}}
+          volumeMounts:
+            - {name: config, mountPath: /etc/avocet}
+            - {name: secret, mountPath: /run/secrets/all, readOnly: true}
+            - {name: own-secret, mountPath: /run/secrets/avocet}
       containers:
         - name: avocet
-          image: avocet:0.3.0
           command: [sh, /etc/avocet/start.sh]
+          image: "avocet:0.3.0"
+          imagePullPolicy: IfNotPresent
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
           env:
             - {name: AVOCET_URL, value: "https://avocet:18083"}
             - {name: AVOCET_CAFILE, value: /run/secrets/avocet/ca.crt}
@@ -154,17 +272,29 @@ spec:
             - {name: mqtt, containerPort: 1883}
             - {name: http, containerPort: 18083}
             - {name: peers, containerPort: 7880}
-          # A node without quorum is not ready. It stays live: a restart would not help.
+          # A node that has no quorum or is evacuated is not ready. It stays live: a restart
+          # would not bring a quorum, and would end the evacuation.
           readinessProbe:
             httpGet: {path: /status, port: http, scheme: HTTPS}
             periodSeconds: 5
+            timeoutSeconds: 3
           livenessProbe:
-            tcpSocket: {port: http}
+            exec:
+              command:
+                - bash
+                - -c
+                - ". /etc/avocet/identity.sh; in_maintenance || : </dev/tcp/127.0.0.1/18083"
+            timeoutSeconds: 5
             periodSeconds: 20
             failureThreshold: 6
           # A large store takes time to load.
           startupProbe:
-            tcpSocket: {port: http}
+            exec:
+              command:
+                - bash
+                - -c
+                - ". /etc/avocet/identity.sh; in_maintenance || : </dev/tcp/127.0.0.1/18083"
+            timeoutSeconds: 5
             periodSeconds: 5
             failureThreshold: 120
           lifecycle:
@@ -173,20 +303,31 @@ spec:
                 # Gives the Service time to stop routing to this pod. On SIGTERM
                 # the node transfers leadership and disconnects its clients.
                 command: [sleep, "5"]
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           resources: {"limits":{"memory":"4Gi"},"requests":{"cpu":"500m","memory":"1Gi"}}
           volumeMounts:
             - {name: data, mountPath: /var/lib/avocet}
             - {name: config, mountPath: /etc/avocet}
-            - {name: secret, mountPath: /run/secrets/avocet}
+            - {name: own-secret, mountPath: /run/secrets/avocet, readOnly: true}
+        - name: watch-secret
+          command: [sh, /etc/avocet/secrets.sh, watch]
+          image: "avocet:0.3.0"
+          imagePullPolicy: IfNotPresent
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          resources: {"limits":{"cpu":"200m","memory":"64Mi"},"requests":{"cpu":"10m","memory":"16Mi"}}
+          volumeMounts:
+            - {name: config, mountPath: /etc/avocet}
+            - {name: secret, mountPath: /run/secrets/all, readOnly: true}
+            - {name: own-secret, mountPath: /run/secrets/avocet}
       volumes:
         - name: config
           configMap: {name: avocet}
         - name: secret
-          secret: {secretName: avocet, defaultMode: 0440}
+          secret: {secretName: "avocet", defaultMode: 0440}
+        - name: own-secret
+          emptyDir: {medium: Memory, sizeLimit: 8Mi}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:

@@ -13,7 +13,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 CHART = ROOT / "deploy/kubernetes/chart"
 HEAD = """\
 # A three-node Avocet cluster, generated from ./chart by tests/deploy/chart.py;
-# docs/install.md lists the steps before "kubectl apply -f".
+# docs/kubernetes.md lists the steps before "kubectl apply -f".
 """
 
 

@@ -1,205 +1,271 @@
-"""The Helm chart. helm renders it; its containers' commands then run as processes on loopback,
-with their paths and addresses translated. No Kubernetes takes part."""
+"""The Helm chart: what helm renders, and its containers as processes (chart_release.py).
+test_kubernetes.py installs it on an API server."""
+import base64
 import contextlib
-import json
-import os
-import pathlib
+import http.client
 import re
 import shutil
-import signal
+import socket
+import ssl
 import subprocess
 import sys
-import tempfile
-import time
 import unittest
 
+import yaml
+
 import chart
+from chart_release import Release, wait_until
 
 sys.path.insert(0, str(chart.ROOT / "tests/system"))
 
-import harness  # noqa: E402
 import mqtt  # noqa: E402
+import tier  # noqa: E402
 from audit import Audit  # noqa: E402
 
-PROGRAMS = pathlib.Path(harness.AVOCETD).resolve().parent
-MAX_PODS = 5
 CONFIG = "allow_anonymous true\nworker_threads 1\n"
+ALL_PODS = ["avocet-0", "avocet-1", "avocet-2"]
+EVERYTHING = yaml.safe_load((chart.ROOT / "tests/deploy/chart_values.yaml").read_text())
+
+needs_helm = unittest.skipUnless(shutil.which("helm"), "helm is not installed")
 
 
-def wait_until(condition, what):
-    """For conditions that start a process, and so must not be polled quickly."""
-    harness.wait_until(lambda: condition() or time.sleep(0.2), 60, what)
+def port_names(service):
+    return sorted(port["name"] for port in service["spec"]["ports"])
 
 
-class Release:
-    """Does to processes what `helm upgrade --install` and the StatefulSet controller do to pods.
-    The client Service is pod 0."""
+@needs_helm
+class RenderTest(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.objects = chart.objects(chart.render("--namespace", "mqtt", **EVERYTHING))
+        cls.pod = cls.objects["StatefulSet", "avocet"]["spec"]["template"]["spec"]
+        cls.hook = cls.objects["Job", "avocet-resize"]["spec"]["template"]["spec"]
 
-    def __init__(self):
-        self.dir = pathlib.Path(tempfile.mkdtemp(prefix="avocet-chart-"))
-        self.secret = self.dir / "secret"
-        ports = harness.free_ports(3 * MAX_PODS)
-        self.mqtt, self.http, self.peer = ports[0::3], ports[1::3], ports[2::3]
-        self.pods = []
-        self.template = None
-        self.control("certs", self.secret, "--nodes", str(MAX_PODS), "--name", "127.0.0.1")
-        (self.secret / "admin-password").touch(0o600)
-        (self.secret / "admin-password").write_text(harness.PASSWORD + "\n")
-        (self.secret / "passwd").touch(0o600)
-
-    def close(self):
-        while self.pods:
-            self.stop(self.pods.pop())
-        shutil.rmtree(self.dir)
-
-    def control(self, *words, pod=0, stdin="", check=True):
-        env = dict(os.environ, AVOCET_ADMIN_PASSWORD=harness.PASSWORD,
-                   AVOCET_URL="https://127.0.0.1:%d" % self.http[pod],
-                   AVOCET_CAFILE=str(self.secret / "ca.crt"))
-        done = subprocess.run([PROGRAMS / "avocetctl", *words], env=env, input=stdin, text=True,
-                              capture_output=True, timeout=60)
-        assert done.returncode == 0 or not check, done
-        return done
-
-    def voters(self):
-        members = json.loads(self.control("--json", "cluster", "status").stdout)["members"]
-        return sorted(member["id"] for member in members if member["voter"])
-
-    def translate(self, text, pod):
-        text = re.sub(r"avocet-(\d+)\.avocet-nodes:7880",
-                      lambda found: "127.0.0.1:%d" % self.peer[int(found[1])], text)
-        for old, new in {
-            "${HOSTNAME}.avocet-nodes:7880": "127.0.0.1:%d" % self.peer[pod],
-            "$HOSTNAME.$AVOCET_PEER_DOMAIN:7880": "127.0.0.1:%d" % self.peer[pod],
-            "0.0.0.0:7880": "127.0.0.1:%d" % self.peer[pod],
-            "0.0.0.0:18083": "127.0.0.1:%d" % self.http[pod],
-            "//avocet:18083": "//127.0.0.1:%d" % self.http[0],
-            "listener 1883": "listener %d 127.0.0.1" % self.mqtt[pod],
-            "/run/secrets/avocet": self.secret,
-            "/etc/avocet": self.dir / ("config%d" % pod),
-            "/var/lib/avocet": self.dir / ("volume%d" % pod),
-        }.items():
-            text = text.replace(old, str(new))
-        return text
-
-    def run(self, template, pod, **options):
-        container, = template["spec"]["containers"]
-        env = {entry["name"]: self.translate(entry["value"], pod) for entry in container["env"]}
-        env.update(HOSTNAME="avocet-%d" % pod, PATH="%s:%s" % (PROGRAMS, os.environ["PATH"]))
-        return subprocess.Popen([self.translate(word, pod) for word in container["command"]],
-                                env=env, stdin=subprocess.DEVNULL, stderr=subprocess.STDOUT,
-                                process_group=0, **options)
-
-    def start(self, pod):
-        with open(self.dir / ("log%d" % pod), "ab") as log:
-            return self.run(self.template, pod, stdout=log)
-
-    def stop(self, process):
-        process.terminate()
-        try:
-            process.wait(60)
-        finally:
-            with contextlib.suppress(ProcessLookupError):
-                os.killpg(process.pid, signal.SIGKILL)  # the rest of the container
-
-    def wait_ready(self, pod):
-        try:
-            wait_until(lambda: self.control("status", pod=pod, check=False).returncode == 0,
-                       "pod %d is ready" % pod)
-        except AssertionError:
-            print((self.dir / ("log%d" % pod)).read_text()[-3000:])
-            raise
-
-    def run_hook(self, job):
-        hook = self.run(job["spec"]["template"], 0, stdout=subprocess.PIPE, text=True)
-        try:
-            output = hook.communicate(timeout=120)[0]
-        finally:
-            self.stop(hook)
-        if hook.returncode != 0:
-            raise RuntimeError(output)
-
-    def upgrade(self, **values):
-        objects = chart.objects(chart.render(**values))
-        if self.pods:
-            self.run_hook(objects["Job", "avocet-resize"])
-
-        spec = objects["StatefulSet", "avocet"]["spec"]
-        for pod in range(spec["replicas"]):
-            directory = self.dir / ("config%d" % pod)
-            directory.mkdir(exist_ok=True)
-            for name, text in objects["ConfigMap", "avocet"]["data"].items():
-                (directory / name).write_text(self.translate(text, pod))
-        while len(self.pods) > spec["replicas"]:
-            self.stop(self.pods.pop())
-        outdated = range(len(self.pods)) if spec["template"] != self.template else []
-        self.template = spec["template"]
-        self.pods += [self.start(pod) for pod in range(len(self.pods), spec["replicas"])]
-        for pod in range(len(self.pods)):
-            self.wait_ready(pod)
-        for pod in reversed(outdated):
-            self.stop(self.pods[pod])
-            self.pods[pod] = self.start(pod)
-            self.wait_ready(pod)
-
-
-@unittest.skipUnless(shutil.which("helm"), "helm is not installed")
-class ChartTest(unittest.TestCase):
-    def release(self):
-        return self.enterContext(contextlib.closing(Release()))
+    def succeeds(self, *command, **options):
+        done = subprocess.run(command, capture_output=True, text=True, timeout=60, **options)
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
 
     def test_helm_lint_and_shellcheck_find_nothing(self):
-        for command in (["helm", "lint", "--strict", "--quiet", chart.CHART],
-                        ["shellcheck", "-e", "SC3028", *chart.CHART.glob("files/*.sh")]):
-            done = subprocess.run(command, capture_output=True, text=True, timeout=60)
-            self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+        self.succeeds("helm", "lint", "--strict", "--quiet", chart.CHART)
+        self.succeeds("shellcheck", "-e", "SC3028", *chart.CHART.glob("files/*.sh"), "-x",
+                      cwd=chart.CHART / "files")
 
     def test_plain_manifests_match_the_chart(self):
         committed = (chart.ROOT / "deploy/kubernetes/avocet.yaml").read_text()
         self.assertEqual(chart.objects(committed), chart.objects(chart.plain_manifests()),
                          "run tests/deploy/chart.py")
 
-    def test_values(self):
-        text = chart.render(storageClass="fast")
-        claim, = chart.objects(text)["StatefulSet", "avocet"]["spec"]["volumeClaimTemplates"]
-        self.assertEqual(claim["spec"]["storageClassName"], "fast")
-        with self.assertRaisesRegex(RuntimeError, "nodes must be between 1 and 63"):
-            chart.render(nodes=0)
+    def test_the_chart_has_the_shipped_alerts(self):
+        self.assertEqual((chart.CHART / "files/alerts.yml").read_text(),
+                         (chart.ROOT / "deploy/monitoring/avocet-alerts.yml").read_text(),
+                         "copy deploy/monitoring/avocet-alerts.yml to the chart")
 
-    def test_scaling_under_load_loses_nothing(self):
-        release = self.release()
-        release.upgrade(nodes=1, config=CONFIG)
-        first_pod = release.pods[0]
-        audit = Audit(release.mqtt[:1], 2, 2, 2, rate=200)
+    def test_invalid_values_are_refused(self):
+        for message, values in {
+            "replicaCount": {"replicaCount": 3},
+            "enable": {"listeners": {"wss": {"enable": True}}},
+            "nodes": {"nodes": 0},
+            "at most 63, not 64": {"replicas": 61},
+            "uses 1883": {"listeners": {"ws": {"enabled": True, "port": 1883}}},
+            "mqtts is not enabled": {"service": {"type": "NodePort", "listeners": ["mqtts"]}},
+            "tlsSecret needs": {"tlsSecret": "public"},
+            "there is no pod avocet-3": {"maintenance": ["avocet-3"]},
+            "would block Prometheus": {"networkPolicy": {"enabled": True},
+                                       "serviceMonitor": {"enabled": True}},
+        }.items():
+            with self.subTest(message), self.assertRaisesRegex(RuntimeError, message):
+                chart.render(**values)
+
+    def test_scheduling_values_reach_the_pods_and_the_hook(self):
+        for spec in (self.pod, self.hook):
+            for key in ("imagePullSecrets", "nodeSelector", "tolerations"):
+                self.assertEqual(spec[key], EVERYTHING[key])
+            self.assertEqual(spec["affinity"]["nodeAffinity"], EVERYTHING["nodeAffinity"])
+        zones, = self.pod["topologySpreadConstraints"]
+        self.assertEqual(zones["whenUnsatisfiable"], "DoNotSchedule")
+        claim, = self.objects["StatefulSet", "avocet"]["spec"]["volumeClaimTemplates"]
+        self.assertEqual(claim["spec"]["storageClassName"], "fast")
+
+    def test_only_the_selected_listeners_are_external(self):
+        self.assertEqual(port_names(self.objects["Service", "avocet-external"]), ["mqtts", "wss"])
+        self.assertEqual(port_names(self.objects["Service", "avocet"]),
+                         ["http", "mqtt", "mqtts", "ws", "wss"])
+
+    def test_the_broker_and_the_hook_do_not_mount_all_keys(self):
+        mounts = self.pod["containers"][0]["volumeMounts"]
+        self.assertCountEqual([mount["name"] for mount in mounts],
+                              ["data", "config", "own-secret", "tls"])
+        self.assertCountEqual([item["key"] for item in self.hook["volumes"][1]["secret"]["items"]],
+                              ["admin-password", "api-keys", "ca.crt", "node5.crt"])
+
+    def test_the_alerts_cover_only_this_release(self):
+        spec = self.objects["PrometheusRule", "avocet"]["spec"]
+        for rule in spec["groups"][0]["rules"]:
+            selectors = re.findall(r"\b(?:avocet_\w+|up\b)(\{[^,}]*)?", rule["expr"])
+            self.assertEqual(set(selectors), {'{job="mqtt/avocet"'}, rule["expr"])
+            self.assertRegex(rule["annotations"]["runbook_url"],
+                             "^https://docs.example.org/avocet/troubleshooting.md#")
+        if shutil.which("promtool"):
+            self.succeeds("promtool", "check", "rules", "/dev/stdin", input=yaml.safe_dump(spec))
+
+
+@needs_helm
+class ProcessTest(unittest.TestCase):
+    def setUp(self):
+        self.release = self.enterContext(contextlib.closing(Release()))
+
+    @contextlib.contextmanager
+    def losing_nothing(self, ports):
+        audit = Audit(ports, 2, 2, 2, rate=200)
         audit.start()
         self.addCleanup(setattr, audit, "deadline", 0)
-        # The second 5 starts two removed nodes on their old volumes.
-        for nodes in (3, 5, 3, 5, 1):
-            release.upgrade(nodes=nodes, config=CONFIG)
-            wait_until(lambda: release.voters() == list(range(1, nodes + 1)), "%d voters" % nodes)
-        self.assertIs(release.pods[0], first_pod, "scaling restarts no pod")
+        yield
         account = audit.finish()
         self.assertGreater(account["acknowledged"], 100)
         for what in ("lost", "unfinished", "doubled_qos2", "out_of_order"):
             self.assertEqual(account[what], 0, what)
 
+    def tls(self, port, name, ca):
+        plain = socket.create_connection(("127.0.0.1", self.release.ports[port][0]), 60)
+        return self.enterContext(
+            ssl.create_default_context(cafile=ca).wrap_socket(plain, server_hostname=name))
+
+    def test_scaling_under_load_loses_nothing(self):
+        release = self.release
+        release.upgrade(nodes=1, config=CONFIG)
+        first_pod = release.pods[0]
+        # Nodes 4 and 5 return on their old volumes, and 5 has become a replica. The hook then
+        # promotes, removes and demotes members.
+        sizes = [(3, 0), (5, 0), (3, 0), (4, 1), (5, 0), (1, 1)]
+        if tier.DEEP:
+            sizes += [(1, 0), (3, 0)]  # the former replica returns as a voter
+        with self.losing_nothing(release.ports[1883][:1]):
+            for nodes, replicas in sizes:
+                release.upgrade(nodes=nodes, replicas=replicas, config=CONFIG)
+                release.wait_for_members(nodes, replicas)
+        self.assertIs(release.pods[0], first_pod, "scaling restarts no pod")
+
         with self.assertRaisesRegex(RuntimeError, "the Secret has no node7.crt"):
             release.upgrade(nodes=7, config=CONFIG)
 
     def test_changed_configuration_and_secret_take_effect(self):
-        release = self.release()
+        release = self.release
         release.upgrade(nodes=3, config=CONFIG)
 
         def accepted(**login):
             return [mqtt.Client(port, version=5, **login).connack.reason == 0
-                    for port in release.mqtt[:3]]
+                    for port in release.ports[1883][:3]]
         self.assertEqual(accepted(), [True] * 3)
         release.upgrade(nodes=3, config="worker_threads 1")
         self.assertEqual(accepted(), [False] * 3)
 
-        release.control("passwd", release.secret / "passwd", "alice", stdin="secret\n")
+        release.control("passwd", release.files / "passwd", "alice", stdin="secret\n")
+        release.apply_secret()
         wait_until(lambda: all(accepted(username="alice", password="secret")),
                    "all nodes accept the new user")
+        for pod in range(3):
+            keys = {path.name for path in release.volume("own-secret", pod).glob("*.key")}
+            self.assertEqual(keys, {f"node{pod + 1}.key"})
+
+    def test_listeners_certificates_and_the_scrape(self):
+        release = self.release
+        values = dict(nodes=1, config=CONFIG, listeners=EVERYTHING["listeners"],
+                      serviceMonitor={"enabled": True})
+        release.upgrade(**values)
+        ca = release.files / "ca.crt"
+        for name in ("avocet", "avocet.mqtt", "avocet.mqtt.svc", "avocet.mqtt.svc.cluster.local",
+                     "avocet-external.mqtt.svc", "avocet-0.avocet-nodes.mqtt.svc.cluster.local",
+                     "mqtt.example.org"):
+            self.tls(8883, name, ca)
+
+        def get(sock, path, headers):
+            connection = http.client.HTTPConnection("127.0.0.1")
+            connection.sock = sock
+            connection.request("GET", path, headers=headers)
+            return connection.getresponse()
+        upgrade = {"Connection": "Upgrade", "Upgrade": "websocket", "Sec-WebSocket-Version": "13",
+                   "Sec-WebSocket-Key": "A" * 22 + "==", "Sec-WebSocket-Protocol": "mqtt"}
+        plain = self.enterContext(socket.create_connection(("127.0.0.1", release.ports[8083][0])))
+        for sock in (plain, self.tls(8084, "avocet", ca)):
+            self.assertEqual(get(sock, "/mqtt", upgrade).status, 101)
+
+        scrape, = chart.objects(chart.render(**values))["ServiceMonitor", "avocet"]["spec"][
+            "endpoints"]
+        login = b":".join((release.dir / "secret" / scrape["basicAuth"][part]["key"]).read_bytes()
+                          for part in ("username", "password"))
+        response = get(self.tls(18083, scrape["tlsConfig"]["serverName"], ca),
+                       f"{scrape['path']}?names={scrape['params']['names'][0]}",
+                       {"Authorization": b"Basic " + base64.b64encode(login)})
+        self.assertIn(b"\navocet_messages_sent_total ", response.read())
+
+        public = release.dir / "public"
+        release.control("certs", public, "--name", "public.example.org")
+        for kind in ("crt", "key"):
+            shutil.copy(public / f"node.{kind}", release.dir / f"tls/tls.{kind}")
+        release.upgrade(tlsSecret="public", **values)
+        self.tls(8883, "public.example.org", public / "ca.crt")
+
+    @tier.deep_only
+    def test_a_cluster_is_founded_with_replicas(self):
+        self.release.upgrade(nodes=3, replicas=2, config=CONFIG)
+        self.release.wait_for_members(3, 2)
+
+    @tier.deep_only
+    def test_compact_in_maintenance_loses_nothing(self):
+        release = self.release
+        release.upgrade(config=CONFIG)
+        with self.assertRaisesRegex(RuntimeError, "avocet-1 is not in maintenance"):
+            release.offline(1, "avocetctl", "compact")
+        with self.losing_nothing(release.ports[1883][:3]):
+            release.upgrade(config=CONFIG, maintenance=["avocet-1"])
+            release.check_liveness(1)
+            release.offline(1, "avocetctl", "compact")
+            release.upgrade(config=CONFIG)
+        release.wait_for_members(3)
+
+    @tier.deep_only
+    def test_an_evacuated_pod_is_live_but_not_ready(self):
+        release = self.release
+        release.upgrade(config=CONFIG)
+        release.control("evacuation", "start", "avocet@avocet-0")
+        self.assertEqual(release.control("status", check=False).returncode, 1)
+        release.check_liveness(0)
+        release.delete_pod(release.pods[0])
+        with self.assertRaisesRegex(RuntimeError, "refused"):
+            release.check_liveness(0)
+
+    @tier.deep_only
+    def test_restore_and_recover(self):
+        release = self.release
+
+        def retain(payload):
+            mqtt.Client(release.ports[1883][0]).publish("state", payload, qos=1, retain=True)
+
+        def rejoin_others_and_expect(payload):
+            for pod in (1, 2):
+                release.offline(pod, "avocetd", "--config", "/etc/avocet/avocet.conf", "--rejoin",
+                                "--yes")
+            release.upgrade(config=CONFIG)
+            release.wait_for_members(3)
+            client = mqtt.Client(release.ports[1883][2])
+            client.subscribe("state")
+            self.assertEqual(client.message(60).payload, payload)
+
+        release.upgrade(config=CONFIG)
+        retain(b"saved")
+        release.control("backup", release.dir / "backup")
+        retain(b"mistake")
+        release.upgrade(config=CONFIG, maintenance=ALL_PODS)
+        release.offline(0, "sh", "-c", "cd /var/lib/avocet && mkdir old && mv log state old")
+        with open(release.dir / "backup", "rb") as backup:
+            release.offline(0, "avocetctl", "restore", "-", stdin=backup)
+        rejoin_others_and_expect(b"saved")
+
+        retain(b"newer")
+        release.upgrade(config=CONFIG, maintenance=ALL_PODS)
+        release.offline(0, "avocetctl", "cluster", "recover", "--inspect")
+        release.offline(0, "avocetctl", "cluster", "recover", "--yes")
+        rejoin_others_and_expect(b"newer")
 
 
 if __name__ == "__main__":

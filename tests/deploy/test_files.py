@@ -303,6 +303,7 @@ class OthersTest(Files):
                   for name in ("single.conf", "cluster.conf")]
         texts.append((DEPLOY / "first.conf").read_text())
         env = dict(os.environ, AVOCET_NODE="2", AVOCET_ALLOW_ANONYMOUS="true",
+                   AVOCET_ROLE="voter",
                    HOSTNAME="avocet-1")
         for text in texts:
             text = re.sub(r"/run/\S*/(\S*\.(crt|key))", r"%s/tls/\1" % scratch,

@@ -1,22 +1,88 @@
+# docs/kubernetes.md describes the installation. Unknown keys are refused.
+
 image: avocet:0.3.0
+imagePullPolicy: IfNotPresent
+# For a private registry, for example [{name: registry-login}].
+imagePullSecrets: []
 
-# Cluster size: 1, 3 or 5. Change it with "helm upgrade", not with "kubectl scale":
-# a hook removes members from the cluster before their pods are deleted.
+# Number of voters: 1, 3 or 5. Change it and "replicas" with "helm upgrade", not with
+# "kubectl scale": a hook removes members from the cluster before their pods are deleted.
 nodes: 3
+# Number of additional pods that hold all data and serve clients, but do not vote.
+replicas: 0
 
-# Name of a Secret with these keys: admin-password; passwd (the clients' password
-# file); and from "avocetctl certs": ca.crt, and nodeN.crt and nodeN.key per node.
-# Certificates must be valid for the name of the release (--name). Create enough for
-# the largest size you expect. Nodes reload the Secret when it changes.
+# Name of the Secret that make-secret.sh creates. Nodes reload it when it changes.
 secret: avocet
 
+# Size and storage class of each pod's volume. An empty class is the cluster's default.
+# Kubernetes does not allow an upgrade to change either.
 storage: 10Gi
-# Name of a storage class; empty: the cluster's default.
 storageClass: ""
 
+# Of the broker. Its memory_limit defaults to 75 % of the limit here.
 resources:
   requests: {cpu: 500m, memory: 1Gi}
   limits: {memory: 4Gi}
+# Of the containers that select a pod's files from the Secret, and of the upgrade hook.
+auxiliaryResources:
+  requests: {cpu: 10m, memory: 16Mi}
+  limits: {cpu: 200m, memory: 64Mi}
 
 # Additional lines for avocet.conf, for example limits. A change restarts the pods.
 config: ""
+
+# "port" is the port of the Services. "config" holds lines of avocet.conf for that listener,
+# for example "enable_proxy_protocol 2".
+listeners:
+  mqtt: {enabled: true, port: 1883, config: ""}
+  mqtts: {enabled: false, port: 8883, config: ""}
+  ws: {enabled: false, port: 8083, config: ""}
+  wss: {enabled: false, port: 8084, config: ""}
+# Name of a Secret with tls.crt and tls.key for mqtts and wss, for example from cert-manager.
+# If it is empty, these listeners use the node's certificate.
+tlsSecret: ""
+
+# The Service that has the release's name is always internal, because it includes the HTTP API.
+# NodePort or LoadBalancer adds the Service RELEASE-external, to which the other keys apply.
+service:
+  type: ClusterIP
+  # The listeners that it exposes. Empty: all that are enabled.
+  listeners: []
+  annotations: {}
+  # Local preserves the clients' addresses, which bans and per-address limits need.
+  externalTrafficPolicy: Local
+  loadBalancerSourceRanges: []
+
+# Spreading of the pods: "preferred", or "required" to leave a pod pending instead.
+spread:
+  hosts: preferred
+  zones: preferred
+nodeSelector: {}
+nodeAffinity: {}
+tolerations: []
+priorityClassName: ""
+podLabels: {}
+podAnnotations: {}
+
+# These two need the Prometheus Operator. "labels" must match the selectors of your Prometheus.
+serviceMonitor:
+  enabled: false
+  interval: 15s
+  labels: {}
+prometheusRule:
+  enabled: false
+  labels: {}
+  # URL of a directory with the manual, for the alerts' links. Empty: the package's directory.
+  manualUrl: ""
+
+# Restricts incoming connections. The lists hold NetworkPolicy peers, for example
+# [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}].
+networkPolicy:
+  enabled: false
+  # Who may reach the listeners. Empty: any address.
+  clientsFrom: []
+  # Who may reach the HTTP API and the metrics, besides the release's own pods.
+  adminFrom: []
+
+# Names of pods whose broker is stopped, for restore, recover, compact and salvage.
+maintenance: []

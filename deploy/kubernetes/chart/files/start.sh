@@ -1,18 +1,28 @@
 #!/bin/sh
 # The entry point of a pod. avocetd replaces this shell, so $$ is its process id.
 set -u
+# shellcheck source=identity.sh
+. /etc/avocet/identity.sh
 
-# The pod with ordinal 0 is node 1.
-AVOCET_NODE=$((${HOSTNAME##*-} + 1))
-export AVOCET_NODE
+# The container restarts afterwards, so that the startup probe covers the broker's start.
+if in_maintenance; then
+    echo "$HOSTNAME is in maintenance; the broker is stopped"
+    trap exit TERM
+    while in_maintenance; do sleep 2; done
+    exit 0
+fi
 
 is_running() { kill -0 $$ 2>/dev/null; }
-secret_checksum() { cat /run/secrets/avocet/* | cksum; }
+secret_checksum() { cksum /run/secrets/avocet/* /run/secrets/tls/* 2>/dev/null; }
 
-# Kubernetes updates the files of a mounted Secret, but does not tell the process.
-reload_when_secret_changes() {
+# Kubernetes updates the files of a mounted Secret or ConfigMap, but does not tell the process.
+watch_files() {
     loaded=$1
     while sleep 2 && is_running; do
+        if in_maintenance; then
+            kill -TERM $$
+            return
+        fi
         current=$(secret_checksum)
         [ "$current" = "$loaded" ] || kill -HUP $$
         loaded=$current
@@ -20,20 +30,27 @@ reload_when_secret_changes() {
 }
 
 # An empty node joins by itself. A node that an earlier scale-down removed still has
-# its volume, and stays out of the cluster until it is added.
+# its volume, and stays out of the cluster until it is added. Its role may have changed.
 rejoin_if_removed() {
     control() { avocetctl --password-file /run/secrets/avocet/admin-password "$@"; }
+    set_role=promote
+    [ "$AVOCET_ROLE" = voter ] || set_role=demote
+    joined=false
     attempts=0
     while [ $attempts -lt 20 ] && sleep 2 && is_running; do
         control status >/dev/null 2>&1 || continue
         attempts=$((attempts + 1))
         members=$(control --json cluster status) || continue
-        echo "$members" | grep -qE "\"id\": ?$AVOCET_NODE\b" && return
+        if echo "$members" | grep -qE "\"id\": ?$AVOCET_NODE\b"; then
+            $joined && ! control cluster "$set_role" "$AVOCET_NODE" && continue
+            return
+        fi
         control cluster join "$AVOCET_NODE" "$HOSTNAME.$AVOCET_PEER_DOMAIN:7880"
+        joined=true
     done
 }
 
-reload_when_secret_changes "$(secret_checksum)" &
+watch_files "$(secret_checksum)" &
 if [ -d /var/lib/avocet/state ]; then
     rejoin_if_removed &
 fi

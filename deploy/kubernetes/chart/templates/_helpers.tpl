@@ -1,19 +1,55 @@
+{{- define "avocet.pods" -}}
+{{ add .Values.nodes .Values.replicas }}
+{{- end }}
+
+{{/* The enabled listeners, as JSON. mqtt is last, so listener options in "config" apply to it. */}}
+{{- define "avocet.listeners" -}}
+{{- $containerPorts := dict "mqtt" 1883 "mqtts" 8883 "ws" 8083 "wss" 8084 }}
+{{- $enabled := list }}
+{{- range $name := list "mqtts" "ws" "wss" "mqtt" }}
+{{- $listener := get $.Values.listeners $name }}
+{{- if $listener.enabled }}
+{{- $more := dict "name" $name "containerPort" (get $containerPorts $name) }}
+{{- $enabled = append $enabled (merge $more $listener) }}
+{{- end }}
+{{- end }}
+{{- toJson $enabled }}
+{{- end }}
+
 {{/* avocet.conf without the member list: running nodes need no restart when that changes. */}}
 {{- define "avocet.settings" -}}
-listener 1883
+{{- $node := "/run/secrets/avocet/node${AVOCET_NODE}" }}
+{{- $server := empty .Values.tlsSecret | ternary $node "/run/secrets/tls/tls" -}}
 password_file /run/secrets/avocet/passwd
 persistence_location /var/lib/avocet
 admin_listener 0.0.0.0:18083
 admin_password_file /run/secrets/avocet/admin-password
-admin_certfile /run/secrets/avocet/node${AVOCET_NODE}.crt
-admin_keyfile /run/secrets/avocet/node${AVOCET_NODE}.key
+admin_certfile {{ $node }}.crt
+admin_keyfile {{ $node }}.key
+{{- if .Values.serviceMonitor.enabled }}
+admin_api_key_file /run/secrets/avocet/api-keys
+{{- end }}
 node_id ${AVOCET_NODE}
 node_name avocet@${HOSTNAME}
+cluster_role ${AVOCET_ROLE}
 cluster_listener 0.0.0.0:7880
 cluster_advertise ${HOSTNAME}.{{ .Release.Name }}-nodes:7880
-cluster_certfile /run/secrets/avocet/node${AVOCET_NODE}.crt
-cluster_keyfile /run/secrets/avocet/node${AVOCET_NODE}.key
+cluster_certfile {{ $node }}.crt
+cluster_keyfile {{ $node }}.key
 cluster_cafile /run/secrets/avocet/ca.crt
+{{- range include "avocet.listeners" . | fromJsonArray }}
+listener {{ .containerPort }}
+{{- if has .name (list "ws" "wss") }}
+protocol websockets
+{{- end }}
+{{- if has .name (list "mqtts" "wss") }}
+certfile {{ $server }}.crt
+keyfile {{ $server }}.key
+{{- end }}
+{{- with .config }}
+{{ trim . }}
+{{- end }}
+{{- end }}
 {{- with .Values.config }}
 {{ trim . }}
 {{- end }}
@@ -25,16 +61,54 @@ cluster_cafile /run/secrets/avocet/ca.crt
 - {name: AVOCET_CAFILE, value: /run/secrets/avocet/ca.crt}
 {{- end }}
 
-{{- define "avocet.podSecurity" -}}
-runAsNonRoot: true
-runAsUser: 1883
-runAsGroup: 1883
-fsGroup: 1883
-seccompProfile: {type: RuntimeDefault}
+{{/* Fields that the brokers' pods and the hook's pod share. */}}
+{{- define "avocet.pod" -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 1883
+  runAsGroup: 1883
+  fsGroup: 1883
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+{{- range $key := list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
+{{- with get $.Values $key }}
+{{ $key }}: {{ toJson . }}
+{{- end }}
+{{- end }}
 {{- end }}
 
-{{- define "avocet.containerSecurity" -}}
-allowPrivilegeEscalation: false
-readOnlyRootFilesystem: true
-capabilities: {drop: [ALL]}
+{{/* Fields that all containers share. */}}
+{{- define "avocet.container" -}}
+image: {{ quote .Values.image }}
+imagePullPolicy: {{ .Values.imagePullPolicy }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+{{- end }}
+
+{{- define "avocet.secretsContainer" -}}
+{{ include "avocet.container" . }}
+resources: {{ toJson .Values.auxiliaryResources }}
+volumeMounts:
+  - {name: config, mountPath: /etc/avocet}
+  - {name: secret, mountPath: /run/secrets/all, readOnly: true}
+  - {name: own-secret, mountPath: /run/secrets/avocet}
+{{- end }}
+
+{{/* Succeeds if the HTTP port is open, or the broker is stopped on purpose. */}}
+{{- define "avocet.aliveProbe" -}}
+exec:
+  command:
+    - bash
+    - -c
+    - ". /etc/avocet/identity.sh; in_maintenance || : </dev/tcp/127.0.0.1/18083"
+timeoutSeconds: 5
+{{- end }}
+
+{{/* The label "job" of the metrics. It tells releases apart in alerts and in Grafana. */}}
+{{- define "avocet.job" -}}
+{{ .Release.Namespace }}/{{ .Release.Name }}
 {{- end }}

@@ -1,6 +1,4 @@
-{{- if not (and (ge (int .Values.nodes) 1) (le (int .Values.nodes) 63)) }}
-{{- fail (printf "nodes must be between 1 and 63, not %v" .Values.nodes) }}
-{{- end -}}
+{{- $pods := include "avocet.pods" . | int -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -9,8 +7,14 @@ metadata:
 data:
   avocet.conf: |
     {{- include "avocet.settings" . | nindent 4 }}
-    {{- range $i := until (int .Values.nodes) }}
+    {{- range $i := until $pods }}
     cluster_node {{ add $i 1 }} {{ $.Release.Name }}-{{ $i }}.{{ $.Release.Name }}-nodes:7880
     {{- end }}
-  start.sh: |
-    {{- .Files.Get "files/start.sh" | trim | nindent 4 }}
+  # The numbers of voters and of pods.
+  size: "{{ .Values.nodes }} {{ $pods }}\n"
+  # The pods whose broker is stopped, one on each line.
+  maintenance: {{ join "\n" .Values.maintenance | quote }}
+  {{- range $script := list "identity.sh" "offline.sh" "secrets.sh" "start.sh" }}
+  {{ $script }}: |
+    {{- $.Files.Get (print "files/" $script) | trim | nindent 4 }}
+  {{- end }}

@@ -1,3 +1,8 @@
+{{- $pods := include "avocet.pods" . }}
+{{- $keys := list "admin-password" "ca.crt" (printf "node%s.crt" $pods) }}
+{{- if .Values.serviceMonitor.enabled }}
+{{- $keys = append $keys "api-keys" }}
+{{- end -}}
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -8,13 +13,17 @@ metadata:
 spec:
   backoffLimit: 0
   template:
+    metadata:
+      labels: {{ merge (dict "app" (print .Release.Name "-resize")) .Values.podLabels | toJson }}
     spec:
       restartPolicy: Never
-      securityContext:
-        {{- include "avocet.podSecurity" . | nindent 8 }}
+      {{- include "avocet.pod" . | nindent 6 }}
+      {{- with .Values.nodeAffinity }}
+      affinity: {nodeAffinity: {{ toJson . }}}
+      {{- end }}
       containers:
         - name: resize
-          image: {{ .Values.image }}
+          {{- include "avocet.container" . | nindent 10 }}
           command:
             - sh
             - -c
@@ -22,11 +31,23 @@ spec:
               {{- .Files.Get "files/resize.sh" | trim | nindent 14 }}
           env:
             {{- include "avocet.controlEnvironment" . | nindent 12 }}
-            - {name: AVOCET_NODES, value: "{{ .Values.nodes }}"}
-          securityContext:
-            {{- include "avocet.containerSecurity" . | nindent 12 }}
+            - {name: AVOCET_VOTERS, value: "{{ .Values.nodes }}"}
+            - {name: AVOCET_PODS, value: "{{ $pods }}"}
+            - {name: AVOCET_SECRET_KEYS, value: {{ join " " $keys | quote }}}
+          resources: {{ toJson .Values.auxiliaryResources }}
           volumeMounts:
+            - {name: config, mountPath: /etc/avocet}
             - {name: secret, mountPath: /run/secrets/avocet}
+      # Optional, so that the script can name what is missing.
       volumes:
+        - name: config
+          configMap: {name: {{ .Release.Name }}, optional: true}
         - name: secret
-          secret: {secretName: {{ .Values.secret }}, defaultMode: 0440}
+          secret:
+            secretName: {{ quote .Values.secret }}
+            defaultMode: 0440
+            optional: true
+            items:
+              {{- range $keys }}
+              - {key: {{ . }}, path: {{ . }}}
+              {{- end }}

@@ -5,49 +5,78 @@ metadata:
   labels: {app: {{ .Release.Name }}}
 spec:
   serviceName: {{ .Release.Name }}-nodes
-  replicas: {{ .Values.nodes }}
+  replicas: {{ include "avocet.pods" . }}
   # Pods start together to form a quorum. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {app: {{ .Release.Name }}}
   template:
     metadata:
-      labels: {app: {{ .Release.Name }}}
-      # A changed configuration restarts the pods, one at a time.
+      labels: {{ merge (dict "app" .Release.Name) .Values.podLabels | toJson }}
       annotations:
+        # A changed configuration restarts the pods, one at a time.
         checksum/config: {{ include "avocet.settings" . | sha256sum }}
+        kubectl.kubernetes.io/default-container: avocet
+        {{- with .Values.podAnnotations }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
     spec:
       terminationGracePeriodSeconds: 120
-      securityContext:
-        {{- include "avocet.podSecurity" . | nindent 8 }}
+      {{- include "avocet.pod" . | nindent 6 }}
+      affinity:
+        {{- with .Values.nodeAffinity }}
+        nodeAffinity: {{ toJson . }}
+        {{- end }}
+        podAntiAffinity:
+          {{- if eq .Values.spread.hosts "required" }}
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: {app: {{ .Release.Name }}}
+          {{- else }}
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {app: {{ .Release.Name }}}
+          {{- end }}
       topologySpreadConstraints:
         - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: {{ eq .Values.spread.zones "required" | ternary "DoNotSchedule" "ScheduleAnyway" }}
           labelSelector:
             matchLabels: {app: {{ .Release.Name }}}
+      initContainers:
+        - name: copy-secret
+          command: [sh, /etc/avocet/secrets.sh]
+          {{- include "avocet.secretsContainer" . | nindent 10 }}
       containers:
         - name: avocet
-          image: {{ .Values.image }}
           command: [sh, /etc/avocet/start.sh]
+          {{- include "avocet.container" . | nindent 10 }}
           env:
             {{- include "avocet.controlEnvironment" . | nindent 12 }}
             - {name: AVOCET_PEER_DOMAIN, value: {{ .Release.Name }}-nodes}
           ports:
-            - {name: mqtt, containerPort: 1883}
+            {{- range include "avocet.listeners" . | fromJsonArray }}
+            - {name: {{ .name }}, containerPort: {{ .containerPort }}}
+            {{- end }}
             - {name: http, containerPort: 18083}
             - {name: peers, containerPort: 7880}
-          # A node without quorum is not ready. It stays live: a restart would not help.
+          # A node that has no quorum or is evacuated is not ready. It stays live: a restart
+          # would not bring a quorum, and would end the evacuation.
           readinessProbe:
             httpGet: {path: /status, port: http, scheme: HTTPS}
             periodSeconds: 5
+            timeoutSeconds: 3
           livenessProbe:
-            tcpSocket: {port: http}
+            {{- include "avocet.aliveProbe" . | nindent 12 }}
             periodSeconds: 20
             failureThreshold: 6
           # A large store takes time to load.
           startupProbe:
-            tcpSocket: {port: http}
+            {{- include "avocet.aliveProbe" . | nindent 12 }}
             periodSeconds: 5
             failureThreshold: 120
           lifecycle:
@@ -56,18 +85,28 @@ spec:
                 # Gives the Service time to stop routing to this pod. On SIGTERM
                 # the node transfers leadership and disconnects its clients.
                 command: [sleep, "5"]
-          securityContext:
-            {{- include "avocet.containerSecurity" . | nindent 12 }}
           resources: {{ toJson .Values.resources }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/avocet}
             - {name: config, mountPath: /etc/avocet}
-            - {name: secret, mountPath: /run/secrets/avocet}
+            - {name: own-secret, mountPath: /run/secrets/avocet, readOnly: true}
+            {{- if .Values.tlsSecret }}
+            - {name: tls, mountPath: /run/secrets/tls, readOnly: true}
+            {{- end }}
+        - name: watch-secret
+          command: [sh, /etc/avocet/secrets.sh, watch]
+          {{- include "avocet.secretsContainer" . | nindent 10 }}
       volumes:
         - name: config
           configMap: {name: {{ .Release.Name }}}
         - name: secret
-          secret: {secretName: {{ .Values.secret }}, defaultMode: 0440}
+          secret: {secretName: {{ quote .Values.secret }}, defaultMode: 0440}
+        - name: own-secret
+          emptyDir: {medium: Memory, sizeLimit: 8Mi}
+        {{- with .Values.tlsSecret }}
+        - name: tls
+          secret: {secretName: {{ quote . }}, defaultMode: 0440}
+        {{- end }}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:

@@ -1,0 +1,62 @@
+{{- /* Checks that values.schema.json cannot express. Helm renders this file first. */}}
+{{- if not .Values.listeners }}
+{{- fail "the values lack this chart's defaults; use --reset-then-reuse-values instead of --reuse-values" }}
+{{- end }}
+
+{{- $pods := include "avocet.pods" . | int }}
+{{- if gt $pods 63 }}
+{{- fail (printf "nodes and replicas must add up to at most 63, not %d" $pods) }}
+{{- end }}
+
+{{- $enabled := list }}
+{{- $ports := list 18083 }}
+{{- range include "avocet.listeners" . | fromJsonArray }}
+{{- if has (int .port) $ports }}
+{{- fail (printf "listeners.%s.port: another listener or the HTTP API uses %v" .name .port) }}
+{{- end }}
+{{- $enabled = append $enabled .name }}
+{{- $ports = append $ports (int .port) }}
+{{- end }}
+{{- if not $enabled }}
+{{- fail "listeners: enable at least one" }}
+{{- end }}
+{{- range .Values.service.listeners }}
+{{- if not (has . $enabled) }}
+{{- fail (printf "service.listeners: %s is not enabled; set listeners.%s.enabled" . .) }}
+{{- end }}
+{{- end }}
+{{- if and .Values.tlsSecret (not (or (has "mqtts" $enabled) (has "wss" $enabled))) }}
+{{- fail "tlsSecret needs listeners.mqtts.enabled or listeners.wss.enabled" }}
+{{- end }}
+
+{{- with .Values.service }}
+{{- if and .loadBalancerSourceRanges (ne .type "LoadBalancer") }}
+{{- fail "service.loadBalancerSourceRanges needs service.type LoadBalancer" }}
+{{- end }}
+{{- if and (or .annotations .listeners) (eq .type "ClusterIP") }}
+{{- fail "service.annotations and service.listeners need service.type NodePort or LoadBalancer" }}
+{{- end }}
+{{- end }}
+
+{{- if hasKey .Values.podLabels "app" }}
+{{- fail "podLabels: the chart sets the label app itself" }}
+{{- end }}
+
+{{- $names := list }}
+{{- range until $pods }}
+{{- $names = append $names (printf "%s-%d" $.Release.Name .) }}
+{{- end }}
+{{- range .Values.maintenance }}
+{{- if not (has . $names) }}
+{{- fail (printf "maintenance: there is no pod %s; use %s" . (join ", " $names)) }}
+{{- end }}
+{{- end }}
+
+{{- if and .Values.prometheusRule.enabled (not .Values.serviceMonitor.enabled) }}
+{{- fail "prometheusRule.enabled needs serviceMonitor.enabled" }}
+{{- end }}
+{{- with .Values.networkPolicy }}
+{{- if and .enabled $.Values.serviceMonitor.enabled (not .adminFrom) }}
+{{- fail "the NetworkPolicy would block Prometheus; add it to networkPolicy.adminFrom" }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,110 @@
+"""Installs, upgrades and rolls back the Helm chart on a real API server, in a namespace with a
+ResourceQuota and the restricted Pod Security Standard. No pod runs: the test reports the hook's
+result in place of a kubelet. test_chart.py runs the containers' commands."""
+import concurrent.futures
+import subprocess
+import sys
+import unittest
+
+import chart
+from chart_release import PATH, wait_until
+from kubernetes_server import MISSING, ControlPlane
+
+sys.path.insert(0, str(chart.ROOT / "tests/system"))
+
+import tier  # noqa: E402
+
+PREVIOUS_RELEASE = "2c24de0fcd39654bc57d95bd38dbc1fd48f90bcb"  # 0.2.0
+NAMESPACE = {"apiVersion": "v1", "kind": "Namespace", "metadata": {
+    "name": "mqtt", "labels": {"pod-security.kubernetes.io/enforce": "restricted"}}}
+QUOTA = {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "quota"}, "spec": {
+    "hard": {"requests.cpu": "16", "requests.memory": "32Gi", "limits.memory": "64Gi"}}}
+
+
+def custom_resource(kind):
+    """Stands in for a definition of the Prometheus Operator, without its schema."""
+    group, plural = "monitoring.coreos.com", kind.lower() + "s"
+    schema = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
+    return {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
+            "metadata": {"name": f"{plural}.{group}"},
+            "spec": {"group": group, "scope": "Namespaced",
+                     "names": {"kind": kind, "plural": plural},
+                     "versions": [{"name": "v1", "served": True, "storage": True,
+                                   "schema": {"openAPIV3Schema": schema}}]}}
+
+
+@tier.deep_only
+@unittest.skipIf(MISSING, "not installed: " + ", ".join(MISSING))
+class KubernetesTest(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.server = server = cls.enterClassContext(ControlPlane())
+        server.apply(NAMESPACE, QUOTA, *map(custom_resource, ("ServiceMonitor", "PrometheusRule")))
+        server.run("kubectl", "wait", "--for=condition=Established", "--timeout=90s", "crd",
+                   "--all")
+        wait_until(lambda: server.get("quota", "quota")["status"].get("used"), "the quota applies")
+        secret = server.run("env", f"PATH={PATH}", chart.CHART.parent / "make-secret.sh", "files",
+                            "mqtt", "avocet", "5")
+        server.run("kubectl", "apply", "--server-side", "-f", "-", stdin=secret)
+
+    def pods(self, app):
+        return [pod["metadata"]["name"]
+                for pod in self.server.get("pods", f"--selector=app={app}")["items"]]
+
+    def expect_pods(self, release, count):
+        wanted = [f"{release}-{n}" for n in range(count)]
+        wait_until(lambda: self.pods(release) == wanted, f"{count} pods are admitted")
+
+    def helm_with_hook(self, verb, release, *words, phase="Succeeded"):
+        """Runs helm, and ends the hook's pod with `phase` once it has been admitted."""
+        app = f"{release}-resize"
+        earlier = set(self.pods(app))
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            helm = pool.submit(self.server.run, "helm", verb, release, *words, "--timeout=120s")
+            wait_until(lambda: helm.done() or set(self.pods(app)) - earlier, "the hook's pod")
+            if helm.done():
+                self.fail("the hook did not run: " + helm.result())
+            pod, = set(self.pods(app)) - earlier
+            self.server.run("kubectl", "patch", "pod", pod, "--subresource=status", "--type=merge",
+                            '--patch={"status": {"phase": "%s"}}' % phase)
+            helm.result()
+
+    def test_install_upgrade_and_roll_back(self):
+        server = self.server
+        server.run("helm", "install", "avocet", chart.CHART, "--set=storageClass=fast")
+        self.expect_pods("avocet", 3)
+
+        everything = f"--values={chart.ROOT}/tests/deploy/chart_values.yaml"
+        self.helm_with_hook("upgrade", "avocet", chart.CHART, everything)
+        self.expect_pods("avocet", 5)
+        server.get("service/avocet-external", "networkpolicy/avocet", "servicemonitor/avocet",
+                   "prometheusrule/avocet", "poddisruptionbudget/avocet")
+        # helm only warns of unknown fields.
+        server.run("kubectl", "apply", "--dry-run=server", "--validate=strict", "-f", "-",
+                   stdin=server.run("helm", "template", "other", chart.CHART, everything))
+
+        with self.assertRaisesRegex(RuntimeError, "pre-upgrade hooks failed"):
+            self.helm_with_hook("upgrade", "avocet", chart.CHART, everything, "--set=replicas=0",
+                                phase="Failed")
+        self.assertEqual(server.get("statefulset", "avocet")["spec"]["replicas"], 5)
+
+        self.helm_with_hook("rollback", "avocet", "1")
+        self.expect_pods("avocet", 3)
+        self.assertFalse(server.succeeds("kubectl", "get", "service/avocet-external"))
+
+    def test_upgrade_from_the_previous_chart(self):
+        server = self.server
+        subprocess.run(["git", "archive", f"--output={server.dir}/previous.tgz", "--prefix=avocet/",
+                        f"{PREVIOUS_RELEASE}:deploy/kubernetes/chart"], cwd=chart.ROOT, check=True)
+        server.run("helm", "install", "old", "previous.tgz", "--set=nodes=1")
+        self.expect_pods("old", 1)
+        with self.assertRaisesRegex(RuntimeError, "use --reset-then-reuse-values"):
+            server.run("helm", "upgrade", "old", chart.CHART, "--reuse-values")
+        self.helm_with_hook("upgrade", "old", chart.CHART, "--reset-then-reuse-values")
+        spec = server.get("statefulset", "old")["spec"]
+        self.assertEqual(spec["replicas"], 1)
+        self.assertEqual(len(spec["template"]["spec"]["initContainers"]), 1)
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
