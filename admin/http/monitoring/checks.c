@@ -166,7 +166,7 @@ static void check_disk(struct http *h, struct alarms *alarms)
     if (h->status.full) {
         alarms_see(alarms, ALARM_DISK_FULL, NULL,
                    "the disk of node %s is full, so messages that must be "
-                   "stored are refused; let consumers drain their backlogs, "
+                   "stored are refused; consume or purge backlogs, "
                    "free disk space, or raise storage_map_size",
                    refusing_node(h, scratch));
     }
@@ -213,7 +213,7 @@ static void check_memory(struct checks *c, struct http *h,
     if (h->status.refusal == CLUSTER_REFUSES_MEMORY) {
         alarms_see(alarms, ALARM_MEMORY_FULL, NULL,
                    "node %s is at its memory limit, so messages that must be "
-                   "stored are refused; consumers can still drain; raise "
+                   "stored are refused; consumers continue; raise "
                    "memory_limit on that node",
                    refusing_node(h, scratch));
     }
@@ -260,7 +260,7 @@ static void check_discards(struct alarms *alarms)
     if (found > 0) {
         alarms_see(alarms, ALARM_DROPS, NULL,
                    "messages were discarded: %.*s; check these consumers and "
-                   "their queue limits",
+                   "their backlog limits",
                    (int)list.len, (const char *)list.data);
     }
     buf_close(&list);
