@@ -9,12 +9,13 @@ import re
 import subprocess
 import unittest
 
+import system_modules  # noqa: F401
 import tier
 from manual import BLOCK, ROOT, Quickstart, blocks, check_output, script_of
 
 PAGES = [ROOT / "README.md", *sorted(ROOT.glob("docs/*.md"))]
 ALL_PAGES = [*PAGES, ROOT / "CONTRIBUTING.md", *ROOT.glob("tests/*/README.md")]
-# The tests in tests/operations run the commands of these pages.
+# Other tests in this folder run the commands of these pages, under a probe.
 RUNBOOKS = {"production.md", "troubleshooting.md"}
 PARALLEL_PAGES = 3
 

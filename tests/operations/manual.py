@@ -8,6 +8,7 @@ import subprocess
 import tempfile
 import textwrap
 
+import system_modules  # noqa: F401
 from harness import AVOCETD
 from ports import free_offset
 
