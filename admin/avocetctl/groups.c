@@ -1,10 +1,14 @@
 #include "admin/avocetctl/groups.h"
 
+#include "admin/avocetctl/values.h"
+#include "admin/json/text.h"
+#include "base/clock.h"
 #include "base/mem.h"
 #include "base/units.h"
 
 #include <stdint.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #define GROUPS "/shared_groups"
@@ -94,7 +98,8 @@ int groups_list(const struct control *c)
                                             {"QUEUED", "depth"},
                                             {"OLDEST", "oldest_age"},
                                             {"IN FLIGHT", "inflight"},
-                                            {"DEAD LETTERS", "dead_letters"},
+                                            {"DEAD LETTERS",
+                                             "dead_letters_stored"},
                                             {"PAUSED", "paused"}};
     return control_list(c, GROUPS, columns, COUNT(columns));
 }
@@ -231,27 +236,34 @@ int groups_queue(const struct control *c)
                    columns, COUNT(columns));
 }
 
-/* Sends the request and prints the response's field `outcome`, which is a
- * number of messages. Frees `path`. */
+/* Prints the response's field `outcome`, which is a number of messages. */
+static void print_change(const struct control *c, const json_t *response,
+                         const char *outcome)
+{
+    if (c->json) {
+        control_print_json(response);
+        return;
+    }
+    printf("%s: %" JSON_INTEGER_FORMAT "%s\n", outcome,
+           json_integer_value(json_object_get(response, outcome)),
+           json_is_true(json_object_get(response, "pending"))
+               ? " (continuing in the background)"
+               : "");
+    if (json_is_true(json_object_get(response, "group_full"))) {
+        printf("remaining: %" JSON_INTEGER_FORMAT " (the group is full; replay "
+               "again when it has room)\n",
+               json_integer_value(json_object_get(response, "remaining")));
+    }
+}
+
+/* Sends the request and prints its outcome. Frees `path`. */
 static int change_messages(const struct control *c, const char *method,
                            char *path, json_t *body, const char *outcome)
 {
     struct api_reply r;
     int rc = control_call(c, method, path, body, &r);
-    if (rc == DONE && c->json) {
-        control_print_json(r.body);
-    } else if (rc == DONE) {
-        printf("%s: %" JSON_INTEGER_FORMAT "%s\n", outcome,
-               json_integer_value(json_object_get(r.body, outcome)),
-               json_is_true(json_object_get(r.body, "pending"))
-                   ? " (continuing in the background)"
-                   : "");
-    }
-    if (rc == DONE && !c->json &&
-        json_is_true(json_object_get(r.body, "group_full"))) {
-        printf("remaining: %" JSON_INTEGER_FORMAT " (the group is full; replay "
-               "again when it has room)\n",
-               json_integer_value(json_object_get(r.body, "remaining")));
+    if (rc == DONE) {
+        print_change(c, r.body, outcome);
     }
     api_reply_close(&r);
     mem_free(path);
@@ -284,6 +296,8 @@ int groups_delete_job(const struct control *c)
 
 /* ---- dead letters */
 
+#define LETTERS_BATCH 100u /* ids in one request */
+
 /* The caller frees the result. */
 static char *letters_path(const char *subscription, const char *suffix)
 {
@@ -296,6 +310,56 @@ static char *letters_path(const char *subscription, const char *suffix)
     return path;
 }
 
+static bool has_filter(const struct control *c)
+{
+    return c->topic != NULL || c->reason != NULL || c->name_count > 0 ||
+           c->from != NULL || c->to != NULL;
+}
+
+static void add_parameter(struct buf *query, const char *name,
+                          const char *value)
+{
+    if (value != NULL) {
+        buf_printf(query, "&%s=", name);
+        text_encode(query, bytes_str(value));
+    }
+}
+
+static bool add_time(struct buf *query, const char *name, const char *option,
+                     const char *value)
+{
+    struct due_time time;
+    if (value == NULL) {
+        return true;
+    }
+    if (!values_due_time(&time, option, value, clock_wall_ms())) {
+        return false;
+    }
+    add_parameter(query, name, time.text);
+    return true;
+}
+
+/* The path that lists the letters which the options select, with the parameters
+ * in `paging`. The caller frees it. NULL after a usage error. */
+static char *search_path(const struct control *c, const char *paging)
+{
+    struct buf query = {0};
+    char *path = NULL;
+    buf_printf(&query, "?%s", paging);
+    add_parameter(&query, "topic", c->topic);
+    add_parameter(&query, "reason", c->reason);
+    add_parameter(&query, "delayed_id", c->names[0]);
+    if (c->name_count > 1) {
+        (void)control_usage("--name can be given only once");
+    } else if (add_time(&query, "gte_dead_at", "--from", c->from) &&
+               add_time(&query, "lte_dead_at", "--to", c->to)) {
+        buf_add_u8(&query, 0);
+        path = letters_path(c->words[0], (const char *)query.data);
+    }
+    buf_close(&query);
+    return path;
+}
+
 int dead_letters_list(const struct control *c)
 {
     static const struct column queues[] = {{"SUBSCRIPTION", "subscription"},
@@ -303,6 +367,7 @@ int dead_letters_list(const struct control *c)
                                            {"SIZE", "bytes"}};
     static const struct column letters[] = {{"ID", "id"},
                                             {"TOPIC", "topic"},
+                                            {"NAME", "delayed_id"},
                                             {"REASON", "reason"},
                                             {"DELIVERIES", "deliveries"},
                                             {"LAST CONSUMER", "last_consumer"},
@@ -310,17 +375,123 @@ int dead_letters_list(const struct control *c)
                                             {"ERROR", "error"},
                                             {"PAYLOAD", "payload"}};
     if (c->count == 0) {
-        return control_list(c, "/dead_letters", queues, COUNT(queues));
+        return has_filter(c)
+                   ? control_usage("specify the SUBSCRIPTION to search in")
+                   : control_list(c, "/dead_letters", queues, COUNT(queues));
     }
-    return list_at(c, letters_path(c->words[0], ""), letters, COUNT(letters));
+    char *paging =
+        mem_printf("page=%s&limit=%s", c->page != NULL ? c->page : "1",
+                   c->limit != NULL ? c->limit : "100");
+    char *path = search_path(c, paging);
+    int rc = path == NULL ? USAGE
+                          : control_get_rows(c, path, letters, COUNT(letters));
+    mem_free(paging);
+    mem_free(path);
+    return rc;
+}
+
+/* Appends the ids of the letters that the options select. All are collected
+ * before the first is replayed, because it may fail and match again. */
+static int find_letters(const struct control *c, json_t *ids)
+{
+    char *first = search_path(c, "payload=none&limit=10000");
+    char *path = first != NULL ? mem_strdup(first) : NULL;
+    int rc = first != NULL ? DONE : USAGE;
+    while (path != NULL) {
+        struct api_reply r;
+        rc = control_call(c, "GET", path, NULL, &r);
+        const json_t *rows = json_object_get(r.body, "data");
+        const char *cursor = json_string_value(
+            json_object_get(json_object_get(r.body, "meta"), "cursor"));
+        for (size_t i = 0; i < json_array_size(rows); i++) {
+            json_array_append(ids,
+                              json_object_get(json_array_get(rows, i), "id"));
+        }
+        mem_free(path);
+        path =
+            cursor != NULL ? mem_printf("%s&cursor=%s", first, cursor) : NULL;
+        api_reply_close(&r);
+    }
+    mem_free(first);
+    return rc;
+}
+
+struct letters_change {
+    const char *method, *outcome;
+    char *path;
+    json_t *total; /* a response that sums up the batches */
+};
+
+static json_int_t integer_of(const json_t *object, const char *name)
+{
+    return json_integer_value(json_object_get(object, name));
+}
+
+/* Takes the ids, and waits until the leader has dealt with them. A request
+ * without ids reports whether it has, and how many letters remain. */
+static int change_batch(const struct control *c, struct letters_change *change,
+                        json_t *ids)
+{
+    json_t *total = change->total;
+    json_int_t done = integer_of(total, change->outcome);
+    int rc = DONE;
+    for (bool first = true, pending = true; pending; first = false) {
+        struct api_reply r;
+        rc = control_call(c, change->method, change->path,
+                          json_pack("{s:o}", "ids", first ? ids : json_array()),
+                          &r);
+        pending = json_is_true(json_object_get(r.body, "pending"));
+        if (rc == DONE) {
+            json_int_t gone = integer_of(total, "remaining") -
+                              integer_of(r.body, "remaining");
+            done += first ? integer_of(r.body, change->outcome) : MAX(gone, 0);
+            (void)json_object_update(total, r.body);
+            json_object_set_new(total, change->outcome, json_integer(done));
+        }
+        api_reply_close(&r);
+    }
+    return rc;
+}
+
+static int change_matching(const struct control *c,
+                           struct letters_change *change)
+{
+    json_t *ids = json_array();
+    int rc = find_letters(c, ids);
+    size_t next = 0;
+    while (rc == DONE && next < json_array_size(ids) &&
+           !json_is_true(json_object_get(change->total, "group_full"))) {
+        json_t *batch = json_array();
+        while (next < json_array_size(ids) &&
+               json_array_size(batch) < LETTERS_BATCH) {
+            json_array_append(batch, json_array_get(ids, next++));
+        }
+        rc = change_batch(c, change, batch);
+    }
+    if (rc == DONE || next > LETTERS_BATCH) {
+        print_change(c, change->total, change->outcome);
+    }
+    json_decref(ids);
+    return rc;
 }
 
 /* `outcome` is the response's field with the number of messages. */
 static int change_letters(const struct control *c, const char *method,
                           const char *suffix, const char *outcome)
 {
-    if (c->all == (c->count > 1)) {
-        return control_usage("specify either message IDs or --all");
+    if (c->all + (c->count > 1) + has_filter(c) != 1) {
+        return control_usage("specify either message IDs, filters or --all");
+    }
+    if (has_filter(c)) {
+        struct letters_change change = {
+            .method = method,
+            .outcome = outcome,
+            .path = letters_path(c->words[0], suffix),
+            .total = json_pack("{s:i,s:b}", outcome, 0, "pending", false)};
+        int rc = change_matching(c, &change);
+        json_decref(change.total);
+        mem_free(change.path);
+        return rc;
     }
     json_t *body = c->all ? json_object() : json_pack("{s:[]}", "ids");
     for (int i = 1; i < c->count; i++) {

@@ -1,4 +1,5 @@
 /* The server: thread, listener, start and stop. */
+#include "admin/http/archive/archive.h"
 #include "admin/http/assets/openapi.h"
 #include "admin/http/auth/audit.h"
 #include "admin/http/auth/auth.h"
@@ -12,6 +13,7 @@
 #include "admin/http/http.h"
 #include "admin/http/intake.h"
 #include "admin/http/messages/publish.h"
+#include "admin/http/monitoring/group_history.h"
 #include "admin/http/monitoring/history.h"
 #include "admin/http/monitoring/metrics.h"
 #include "admin/http/monitoring/traces.h"
@@ -179,7 +181,9 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
     metrics_sample(h);
     history_tick(h);
     nodes_sample(h);
+    group_history_tick(h);
     watch_tick(h);
+    archive_tick(h->archive);
     traces_tick(h);
     listeners_tick(h);
     password_reset_tick(h);
@@ -297,6 +301,7 @@ static void close_base(struct http *h)
     event_base_free(h->base);
     http_tls_close(h->tls);
     history_destroy(h->history);
+    group_history_destroy(h->group_history);
     watch_destroy(h->watch);
     traces_destroy(h->traces);
     listeners_destroy(h->listeners);
@@ -333,6 +338,7 @@ int http_start(struct http **out, const struct http_options *opt, char *error)
     list_init(&h->requests);
     h->connections = connections_create();
     h->history = history_create();
+    h->group_history = group_history_create();
     h->watch = watch_create(h);
     h->traces = traces_create();
     h->listeners = listeners_create();
@@ -364,6 +370,7 @@ int http_start(struct http **out, const struct http_options *opt, char *error)
     }
     h->hasher = hasher_start();
     describe(h);
+    h->archive = archive_open(h);
     h->agent = agent_create(h);
     h->thread = thread_start("admin", run, h);
     *out = h;
@@ -413,6 +420,7 @@ void http_stop(struct http *h)
     item->type = HTTP_STOP;
     inbox_post(h->inbox, item);
     thread_join(h->thread);
+    archive_close(h->archive);
     hasher_stop(h->hasher);
     /* What waited for commands that nobody has confirmed. */
     LIST_FOREACH_SAFE (it, &h->requests) {

@@ -15,7 +15,7 @@ _avocetctl()
         mapfile -t COMPREPLY < <(compgen -W "0 1 2" -- "$cur")
         return
         ;;
-    -u | --url | --proxy | --user | --page | --limit | --topic | --client | --username | --name | --from | --to | --dedup-id | --delayed-cancel | --timeout | --nodes | --algorithm | --salt-position | --mac | --iterations)
+    -u | --url | --proxy | --user | --page | --limit | --topic | --client | --username | --name | --reason | --from | --to | --dedup-id | --delayed-cancel | --timeout | --nodes | --algorithm | --salt-position | --mac | --iterations)
         return
         ;;
     esac
@@ -24,7 +24,7 @@ _avocetctl()
     local i typed=()
     for ((i = 1; i < cword; i++)); do
         case ${words[i]} in
-        --cafile | --password-file | --config | --qos | -u | --url | --proxy | --user | --page | --limit | --topic | --client | --username | --name | --from | --to | --dedup-id | --delayed-cancel | --timeout | --nodes | --algorithm | --salt-position | --mac | --iterations)
+        --cafile | --password-file | --config | --qos | -u | --url | --proxy | --user | --page | --limit | --topic | --client | --username | --name | --reason | --from | --to | --dedup-id | --delayed-cancel | --timeout | --nodes | --algorithm | --salt-position | --mac | --iterations)
             ((i++))
             ;;
         -*) ;;
@@ -36,7 +36,7 @@ _avocetctl()
     local next=
     if [[ $cur == -* ]]; then
         case "${typed[*]} " in
-        " ") next="--page --limit --topic --client --username --name --from --to --qos --retain --base64 --dedup-id --delayed-cancel --once --timeout --create --delete --scram --nodes --config --yes --inspect --paused --all --force --dry-run --algorithm --salt-position --mac --iterations" ;;
+        " ") next="--page --limit --topic --client --username --name --reason --from --to --qos --retain --base64 --dedup-id --delayed-cancel --once --timeout --create --delete --scram --nodes --config --yes --inspect --paused --all --force --dry-run --algorithm --salt-position --mac --iterations" ;;
         "top "*) next="--once" ;;
         "alarms "*) next="--page --limit" ;;
         "audit "*) next="--page --limit" ;;
@@ -65,9 +65,9 @@ _avocetctl()
         "groups queue "*) next="--page --limit" ;;
         "groups retry "*) next="--all" ;;
         "groups purge "*) next="--yes" ;;
-        "dead-letters list "*) next="--page --limit" ;;
-        "dead-letters replay "*) next="--all" ;;
-        "dead-letters delete "*) next="--all" ;;
+        "dead-letters list "*) next="--page --limit --topic --name --reason --from --to" ;;
+        "dead-letters replay "*) next="--topic --name --reason --from --to --all" ;;
+        "dead-letters delete "*) next="--topic --name --reason --from --to --all" ;;
         "sinks list "*) next="--page --limit" ;;
         "logins list "*) next="--page --limit" ;;
         "rules list "*) next="--page --limit" ;;

@@ -47,9 +47,10 @@ _avocetctl() {
         --topic'[Only messages whose topic matches FILTER]:FILTER:' \
         --client'[Only messages from this client]:CLIENTID:' \
         --username'[Select the messages of this MQTT user]:NAME:' \
-        \*--name'[For delayed\: only messages with this name]:NAME:' \
-        --from'[Only messages due at or after TIME]:TIME:' \
-        --to'[Only messages due at or before TIME]:TIME:' \
+        \*--name'[For delayed and dead-letters\: only messages with this name]:NAME:' \
+        --reason'[Only dead letters with this reason, such as rejected or max_deliveries]:REASON:' \
+        --from'[Only messages that are due, or became dead letters, at or after TIME]:TIME:' \
+        --to'[Only messages that are due, or became dead letters, at or before TIME]:TIME:' \
         --qos'[QoS\: 0, 1 or 2]:N:' \
         --retain'[Publish a retained message]' \
         --base64'[Decode the payload from Base64 before publishing it]' \

@@ -11,6 +11,9 @@
 #define HELP_JOB_ID                                                            \
     "ID is a MSGID from 'groups queue', or the user property job-id."
 
+#define LETTER_FILTERS                                                         \
+    (OPTION(TOPIC) | OPTION(REASON) | OPTION(NAME) | OPTION(FROM) | OPTION(TO))
+
 const struct ctl_command commands_messages[] = {
     {
         .name = "publish",
@@ -244,7 +247,7 @@ const struct ctl_command commands_messages[] = {
     {
         .name = "dead-letters list",
         .arguments = "[SUBSCRIPTION]",
-        .options = OPTIONS_PAGING,
+        .options = OPTIONS_PAGING | LETTER_FILTERS,
         .run = dead_letters_list,
         .summary = "List messages that no consumer acknowledged",
         .details = "Without SUBSCRIPTION, lists the groups that have dead "
@@ -253,28 +256,31 @@ const struct ctl_command commands_messages[] = {
                    "above 16 KiB are not shown.",
         .examples = "avocetctl dead-letters list\n"
                     "avocetctl dead-letters list '$share/workers/jobs'\n"
-                    "avocetctl dead-letters list '$delayed'",
+                    "avocetctl dead-letters list '$delayed' --topic 'orders/#'",
     },
     {
         .name = "dead-letters replay",
         .arguments = "SUBSCRIPTION [ID]...",
-        .options = OPTION(ALL),
+        .options = OPTION(ALL) | LETTER_FILTERS,
         .run = dead_letters_replay,
         .summary = "Return dead letters to their group",
-        .details = "The group must have a consumer, or be declared with "
+        .details = "Select them by ID, with filters, or with --all.\n"
+                   "The group must have a consumer, or be declared with "
                    "'groups set'. Messages that do not fit into the group stay "
                    "dead letters. Messages under $delayed are published again.",
         .examples =
             "avocetctl dead-letters replay '$share/workers/jobs' --all\n"
+            "avocetctl dead-letters replay '$queue/mail' --reason rejected\n"
             "avocetctl dead-letters replay '$share/workers/jobs' "
             "0000000300000001",
     },
     {
         .name = "dead-letters delete",
         .arguments = "SUBSCRIPTION [ID]...",
-        .options = OPTION(ALL),
+        .options = OPTION(ALL) | LETTER_FILTERS,
         .run = dead_letters_delete,
         .summary = "Delete dead letters",
+        .details = "Select them by ID, with filters, or with --all.",
         .examples = "avocetctl dead-letters delete '$share/workers/jobs' "
                     "0000000300000001\n"
                     "avocetctl dead-letters delete '$delayed' --all",

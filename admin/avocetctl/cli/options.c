@@ -44,12 +44,18 @@ const struct option_spec option_specs[OPTION_COUNT] = {
     [OPTION_USERNAME] = {"username", 0, "NAME", AT(username),
                          "Select the messages of this MQTT user."},
     [OPTION_NAME] = {"name", 0, "NAME", AT(names),
-                     "For delayed: only messages with this name. For certs: a "
-                     "host name or IP address of the nodes; may be repeated."},
+                     "For delayed and dead-letters: only messages with this "
+                     "name. For certs: a host name or IP address of the nodes; "
+                     "may be repeated."},
+    [OPTION_REASON] = {"reason", 0, "REASON", AT(reason),
+                       "Only dead letters with this reason, such as rejected "
+                       "or max_deliveries."},
     [OPTION_FROM] = {"from", 0, "TIME", AT(from),
-                     "Only messages due at or after TIME."},
+                     "Only messages that are due, or became dead letters, at "
+                     "or after TIME."},
     [OPTION_TO] = {"to", 0, "TIME", AT(to),
-                   "Only messages due at or before TIME."},
+                   "Only messages that are due, or became dead letters, at or "
+                   "before TIME."},
     [OPTION_QOS] = {"qos", 0, "N", AT(qos),
                     "QoS: 0, 1 or 2. Default: 1 for a named delayed message "
                     "and with --dedup-id, otherwise 0."},

@@ -24,6 +24,7 @@ enum option_id {
     OPTION_CLIENT,
     OPTION_USERNAME,
     OPTION_NAME,
+    OPTION_REASON,
     OPTION_FROM,
     OPTION_TO,
     OPTION_QOS,

@@ -37,6 +37,14 @@ void audit_destroy(struct audit *a)
     mem_free(a);
 }
 
+/* Takes the row. */
+static void ring_add(struct ring *r, json_t *row)
+{
+    json_t **slot = &r->rows[r->count++ % KEPT];
+    json_decref(*slot);
+    *slot = row;
+}
+
 static json_t *row_json(const struct request *q, int status, struct bytes path)
 {
     json_t *o = json_object();
@@ -86,10 +94,48 @@ void audit_note(struct request *q, int status)
                   q->wrong_password ? "wrong password: " : "", method,
                   BYTES_TEXT(path), status, BYTES_TEXT(who), BYTES_TEXT(from));
     }
-    struct ring *ring = q->wrong_password ? &a->wrong_passwords : &a->changes;
-    json_t **place = &ring->rows[ring->count++ % KEPT];
-    json_decref(*place);
-    *place = row_json(q, status, path);
+    ring_add(q->wrong_password ? &a->wrong_passwords : &a->changes,
+             row_json(q, status, path));
+}
+
+/* ---- storing: for each entry, oldest first, its ring and its JSON text */
+
+uint64_t audit_revision(const struct audit *a)
+{
+    return a->changes.count + a->wrong_passwords.count;
+}
+
+static void ring_encode(const struct ring *r, bool failures, struct buf *out)
+{
+    for (size_t i = r->count < KEPT ? 0 : r->count - KEPT; i < r->count; i++) {
+        char *text = json_dumps(r->rows[i % KEPT], JSON_COMPACT);
+        buf_add_u8(out, failures);
+        buf_add_blob(out, bytes_str(text));
+        mem_free(text);
+    }
+}
+
+void audit_encode(const struct audit *a, struct buf *out)
+{
+    ring_encode(&a->changes, false, out);
+    ring_encode(&a->wrong_passwords, true, out);
+}
+
+bool audit_decode(struct audit *a, struct bytes data)
+{
+    struct reader in = reader_of(data);
+    while (reader_left(&in) > 0) {
+        bool failure = reader_u8(&in) != 0;
+        struct bytes text = reader_blob(&in);
+        json_t *row =
+            json_loadb((const char *)text.p, text.len, JSON_ALLOW_NUL, NULL);
+        if (!json_is_string(json_object_get(row, "created_at"))) {
+            json_decref(row);
+            return false;
+        }
+        ring_add(failure ? &a->wrong_passwords : &a->changes, row);
+    }
+    return true;
 }
 
 /* ---- GET /audit: of all nodes, the last one first */

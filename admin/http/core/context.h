@@ -103,6 +103,8 @@ struct http {
     size_t sample_count; /* since the start */
 
     struct history *history;
+    struct group_history *group_history;
+    struct archive *archive;
     struct watch *watch;
     struct traces *traces;
     struct listeners *listeners;

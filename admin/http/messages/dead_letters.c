@@ -3,6 +3,7 @@
 #include "admin/http/core/context.h"
 #include "admin/http/messages/group_name.h"
 #include "admin/http/messages/handlers.h"
+#include "admin/http/messages/letter_ids.h"
 #include "admin/http/messages/peek.h"
 #include "base/clock.h"
 #include "base/mem.h"
@@ -101,6 +102,17 @@ void api_dead_letters_summary(struct request *q)
 
 /* ---- replaying and deleting */
 
+/* The request's state. */
+struct selection {
+    struct bytes name;
+    struct buf ids; /* empty: all */
+};
+
+static void selection_close(void *state)
+{
+    buf_close(&((struct selection *)state)->ids);
+}
+
 struct progress {
     struct job job;
     struct bytes name;
@@ -162,7 +174,7 @@ static void await_progress(struct request *q, uint64_t scheduled,
                            uint64_t ticket)
 {
     struct progress *p = mem_zalloc(1, sizeof *p);
-    *p = (struct progress){.name = *(const struct bytes *)q->state,
+    *p = (struct progress){.name = ((const struct selection *)q->state)->name,
                            .ticket = ticket,
                            .changed = ticket == 0 ? scheduled : 0,
                            .until_ms = clock_boot_ms() + WAIT_MS};
@@ -173,7 +185,7 @@ static void await_progress(struct request *q, uint64_t scheduled,
 static void committed(struct request *q, struct job *j)
 {
     const struct submit *s = (const struct submit *)j;
-    const struct bytes *name = q->state;
+    const struct selection *selection = q->state;
     if (s->status != 0) {
         request_unconfirmed(q);
     } else if (s->ignored) {
@@ -182,7 +194,7 @@ static void committed(struct request *q, struct job *j)
         request_error(q, 409, "CONFLICT",
                       "group \"%s\" has no consumer and is not declared; start "
                       "a consumer, or declare the group, and retry",
-                      BYTES_TEXT(*name));
+                      BYTES_TEXT(selection->name));
     } else if (s->reason != REASON_SUCCESS) {
         request_error(q, 503, "SERVICE_UNAVAILABLE",
                       "too many replays or deletions are pending; retry later");
@@ -234,27 +246,34 @@ static bool collect_ids(struct request *q, struct buf *ids)
     return valid;
 }
 
+static void submit_change(struct request *q)
+{
+    const struct selection *s = q->state;
+    const struct command c = {.type = COMMAND_LETTERS,
+                              .letters = {.name = s->name,
+                                          .replay = q->method == HTTP_POST,
+                                          .all = s->ids.len == 0,
+                                          .ids = buf_bytes(&s->ids)}};
+    if (job_may_submit(q->http, 1, s->ids.len)) {
+        job_submit(q, &c, 0, committed);
+    } else {
+        request_unconfirmed(q);
+    }
+}
+
 /* POST replays, DELETE deletes. */
 void api_dead_letters_change(struct request *q)
 {
-    struct bytes *name = request_state(q, sizeof *name, NULL);
-    struct buf ids = {0};
-    if (find_name(q, name) && collect_ids(q, &ids) &&
-        request_has_level(q, LETTERS_LEVEL, "managing dead letters")) {
-        bool selective = json_object_get(q->body, "ids") != NULL ||
-                         query_has(&q->query, "id");
-        struct command c = {.type = COMMAND_LETTERS,
-                            .letters = {.name = *name,
-                                        .replay = q->method == HTTP_POST,
-                                        .all = !selective,
-                                        .ids = buf_bytes(&ids)}};
-        if (selective && ids.len == 0) {
-            await_progress(q, 0, 0);
-        } else if (job_may_submit(q->http, 1, ids.len)) {
-            job_submit(q, &c, 0, committed);
-        } else {
-            request_unconfirmed(q);
-        }
+    struct selection *s = request_state(q, sizeof *s, selection_close);
+    if (!find_name(q, &s->name) || !collect_ids(q, &s->ids) ||
+        !request_has_level(q, LETTERS_LEVEL, "managing dead letters")) {
+        return;
     }
-    buf_close(&ids);
+    if (s->ids.len > 0) {
+        letter_ids_require(q, s->name, buf_bytes(&s->ids), submit_change);
+    } else if (json_object_get(q->body, "ids") != NULL) {
+        await_progress(q, 0, 0);
+    } else {
+        submit_change(q);
+    }
 }

@@ -61,6 +61,16 @@ static int group_compare(const void *a, const void *b)
     return order != 0 ? order : text_compare(x->filter, y->filter);
 }
 
+static uint64_t stored_letters(struct replica *r, const struct group *g)
+{
+    struct buf name = {0};
+    groups_full(&name, g);
+    const struct lane *lane =
+        lanes_find(machine_lanes(replica_machine(r)), buf_bytes(&name));
+    buf_close(&name);
+    return lane == NULL ? 0 : lane->count;
+}
+
 static void list_run(void *owner, struct job *j)
 {
     struct groups_job *g = (struct groups_job *)j;
@@ -76,6 +86,7 @@ static void list_run(void *owner, struct job *j)
     for (uint64_t i = 0; i < g->page.limit; i++) {
         if (g->page.skip + i < g->total) {
             group_row_put(&g->rows, all[g->page.skip + i]);
+            buf_add_u64(&g->rows, stored_letters(owner, all[g->page.skip + i]));
         }
     }
     mem_free(all);
@@ -89,7 +100,10 @@ static void list_done(struct request *q, struct job *j)
     struct group_row row;
     json_t *rows = json_array();
     while (group_row_next(&r, &row)) {
-        json_array_append_new(rows, group_row_json(&row, g->now_ms));
+        json_t *o = group_row_json(&row, g->now_ms);
+        json_object_set_new(o, "dead_letters_stored",
+                            json_uint(reader_u64(&r)));
+        json_array_append_new(rows, o);
     }
     bool more = g->page.skip + g->page.limit < g->total;
     request_reply(q, 200, page_render(&g->page, rows, g->total, more));

@@ -1,7 +1,10 @@
 #include "admin/http/messages/peek.h"
 
 #include "admin/http/core/context.h"
+#include "admin/http/messages/letter_filter.h"
+#include "base/clock.h"
 #include "base/mem.h"
+#include "broker/mqtt/timer_tag.h"
 #include "broker/replica/backlog.h"
 #include "broker/state/ground/groups/groups.h"
 #include "broker/state/ground/groups/waiting.h"
@@ -12,6 +15,7 @@
 #define PAYLOAD_MAX         (1u << 20)
 #define RESPONSE_BYTES_MAX  (8u << 20) /* later rows come without payloads */
 #define BUSY_RETRY_MS       20u
+#define SEARCH_MS           2000u /* then it answers with a cursor */
 
 struct peek {
     struct job job;
@@ -22,6 +26,9 @@ struct peek {
     bool with_payload, plain;
     bool has_cursor;
     uint64_t cursor; /* the id of the first dead letter to list */
+    struct letter_filter filter;
+    bool filtered;
+    uint64_t search_until_ms; /* boot time */
 
     struct replica *replica;
     bool started, found;
@@ -71,6 +78,10 @@ static bool add_record(void *ctx, const struct lane_item *item)
 {
     struct peek *p = ctx;
     struct letter letter;
+    if (p->filtered && !(letter_decode(&letter, p->lane, item) &&
+                         letter_filter_matches(&p->filter, &letter))) {
+        return true;
+    }
     if (p->count == p->page.limit) {
         return false;
     }
@@ -86,6 +97,7 @@ static bool add_record(void *ctx, const struct lane_item *item)
         buf_add_u64(&p->rows, letter.dead_ms);
         buf_add_blob(&p->rows, letter.consumer);
         buf_add_blob(&p->rows, letter.error);
+        buf_add_blob(&p->rows, timer_tag_decode(letter.message.publisher).name);
     }
     return true;
 }
@@ -115,7 +127,7 @@ static void seek(struct peek *p, const struct lane *lane)
         p->position = (uint32_t)p->cursor;
     } else if (p->skip >= lane->count) {
         p->more = false;
-    } else if (lane->count == lane_span(lane)) { /* it has no holes */
+    } else if (!p->filtered && lane->count == lane_span(lane)) { /* no holes */
         p->position += (uint32_t)p->skip;
         p->skip = 0;
     }
@@ -232,19 +244,41 @@ static json_t *next_row(void *ctx)
             consumer.len == 0 ? json_null() : json_bytes(consumer));
         struct bytes error = reader_blob(in);
         set(o, "error", error.len == 0 ? json_null() : json_bytes(error));
+        struct bytes name = reader_blob(in);
+        set(o, "delayed_id", name.len == 0 ? json_null() : json_bytes(name));
     } else {
         set(o, "retry_at", json_time(reader_u64(in)));
     }
     return o;
 }
 
+/* The next id, and after a '-' the matches that are still to be skipped. */
+static json_t *cursor_json(const struct peek *p)
+{
+    uint64_t id = (uint64_t)p->lane << 32 | p->position;
+    return p->skip == 0 ? json_id(id)
+                        : json_sprintf("%016llx-%llx", (unsigned long long)id,
+                                       (unsigned long long)p->skip);
+}
+
+static bool parse_cursor(struct peek *p, struct bytes text)
+{
+    const uint8_t *dash = memchr(text.p, '-', text.len);
+    size_t len = dash == NULL ? text.len : (size_t)(dash - text.p);
+    p->skip = 0;
+    return text_hex(bytes_of(text.p, len), &p->cursor) &&
+           (dash == NULL ||
+            text_hex(bytes_of(dash + 1, text.len - len - 1), &p->skip));
+}
+
 static void reply(struct request *q, const struct peek *p)
 {
     struct rows rows = {.peek = p, .in = reader_of(buf_bytes(&p->rows))};
     bool hasnext = p->letters ? p->more : p->page.skip + p->count < p->total;
-    json_t *meta = page_meta(&p->page, p->total, hasnext);
+    json_t *meta = page_meta(
+        &p->page, p->filtered ? PAGE_COUNT_UNKNOWN : p->total, hasnext);
     if (p->letters && hasnext) {
-        set(meta, "cursor", json_id((uint64_t)p->lane << 32 | p->position));
+        set(meta, "cursor", cursor_json(p));
     }
     request_rows(q, meta, next_row, &rows);
 }
@@ -265,7 +299,8 @@ static void peek_done(struct request *q, struct job *j)
     } else if (p->status != 0) {
         job_pause(j, BUSY_RETRY_MS, peek_again); /* until the deadline */
     } else if ((p->more || (!p->letters && !p->main_done)) &&
-               p->count < p->page.limit) {
+               p->count < p->page.limit &&
+               !(p->filtered && clock_boot_ms() >= p->search_until_ms)) {
         peek_again(q, j);
     } else {
         reply(q, p);
@@ -287,10 +322,14 @@ static void peek(struct request *q, struct bytes name, bool letters)
                      .with_payload = !bytes_equal_str(form, "none"),
                      .plain = bytes_equal_str(form, "plain"),
                      .has_cursor = cursor.len > 0};
-    if (!request_page(q, &p.page)) {
+    if (!request_page(q, &p.page) ||
+        (letters && !letter_filter_parse(&p.filter, q))) {
         return;
     }
-    if (p.has_cursor && !text_hex(cursor, &p.cursor)) {
+    p.filtered = letters && !letter_filter_is_empty(&p.filter);
+    p.search_until_ms = clock_boot_ms() + SEARCH_MS;
+    p.skip = p.page.skip;
+    if (p.has_cursor && !parse_cursor(&p, cursor)) {
         request_bad_cursor(q, cursor);
         return;
     }
@@ -300,7 +339,6 @@ static void peek(struct request *q, struct bytes name, bool letters)
         return;
     }
     p.payload_max = p.payload_max < PAYLOAD_MAX ? p.payload_max : PAYLOAD_MAX;
-    p.skip = p.has_cursor ? 0 : p.page.skip;
     peek_again(q, mem_dup(&p, sizeof p));
 }
 

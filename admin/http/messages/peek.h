@@ -10,7 +10,9 @@
  * max_payload_bytes. `name` is a subscription such as $share/g/f and must
  * outlive the request. */
 void peek_backlog(struct request *q, struct bytes name);
-/* Also honors cursor. `name` may be LETTERS_UNMATCHED. */
+/* Also honors cursor and the filters of letter_filter.h. A search that runs out
+ * of time returns a short page with a cursor. `name` may be LETTERS_UNMATCHED.
+ */
 void peek_dead_letters(struct request *q, struct bytes name);
 
 #endif

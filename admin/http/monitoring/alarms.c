@@ -17,6 +17,7 @@ struct alarms {
     size_t now_count;
     struct list before; /* over; the latest last */
     size_t before_count;
+    uint64_t revision;
 };
 
 const char *alarm_kind_name(enum alarm_kind kind)
@@ -80,6 +81,7 @@ void alarms_forget(struct alarms *all)
         alarm_free(alarm_of(it));
     }
     all->before_count = 0;
+    all->revision++;
 }
 
 void alarms_destroy(struct alarms *all)
@@ -149,7 +151,17 @@ void alarms_see(struct alarms *all, enum alarm_kind kind, const char *subject,
 static void begin(struct alarms *all, struct alarm *a)
 {
     a->active = true;
+    all->revision++;
     all->told(all->ctx, a);
+}
+
+static void add_to_history(struct alarms *all, struct alarm *a)
+{
+    list_push_back(&all->before, &a->link);
+    if (++all->before_count > ALARMS_MAX_BEFORE) {
+        alarm_free(alarm_of(all->before.next));
+        all->before_count--;
+    }
 }
 
 static void end(struct alarms *all, struct alarm *a, uint64_t now_ms)
@@ -158,11 +170,8 @@ static void end(struct alarms *all, struct alarm *a, uint64_t now_ms)
     a->to_ms = now_ms;
     list_remove(&a->link);
     all->now_count--;
-    list_push_back(&all->before, &a->link);
-    if (++all->before_count > ALARMS_MAX_BEFORE) {
-        alarm_free(alarm_of(all->before.next));
-        all->before_count--;
-    }
+    all->revision++;
+    add_to_history(all, a);
     all->told(all->ctx, a);
 }
 
@@ -233,4 +242,53 @@ json_t *alarms_json(const struct alarms *all, bool active, uint64_t now_ms)
         }
     }
     return rows;
+}
+
+/* ---- storing */
+
+uint64_t alarms_revision(const struct alarms *all)
+{
+    return all->revision;
+}
+
+static void encode(struct buf *out, const struct alarm *a, uint64_t to_ms)
+{
+    buf_add_blob(out, bytes_str(a->name));
+    buf_add_blob(out, bytes_str(a->message));
+    buf_add_u64(out, a->from_ms);
+    buf_add_u64(out, to_ms);
+}
+
+void alarms_encode(const struct alarms *all, uint64_t now_ms, struct buf *out)
+{
+    LIST_FOREACH_LINK (it, &all->before) {
+        encode(out, alarm_of(it), alarm_of(it)->to_ms);
+    }
+    LIST_FOREACH_LINK (it, &all->now) {
+        if (alarm_of(it)->active) {
+            encode(out, alarm_of(it), now_ms);
+        }
+    }
+}
+
+bool alarms_decode(struct alarms *all, struct bytes data)
+{
+    struct reader in = reader_of(data);
+    while (reader_left(&in) > 0) {
+        struct bytes name = reader_blob(&in);
+        struct bytes message = reader_blob(&in);
+        uint64_t from_ms = reader_u64(&in);
+        uint64_t to_ms = reader_u64(&in);
+        if (in.failed || name.len == 0 || message.len == 0 || to_ms == 0) {
+            return false;
+        }
+        struct alarm *a = mem_zalloc(1, sizeof *a);
+        a->kind = ALARM_KINDS; /* the history needs only the name */
+        a->name = mem_strndup((const char *)name.p, name.len);
+        a->message = mem_strndup((const char *)message.p, message.len);
+        a->from_ms = from_ms;
+        a->to_ms = to_ms;
+        add_to_history(all, a);
+    }
+    return true;
 }

@@ -7,6 +7,7 @@
 #ifndef ADMIN_HTTP_ALARMS_H
 #define ADMIN_HTTP_ALARMS_H
 
+#include "base/bytes.h"
 #include "base/list.h"
 
 #include <jansson.h>
@@ -81,5 +82,13 @@ json_t *alarms_json(const struct alarms *all, bool active, uint64_t now_ms);
 json_t *alarm_json(const struct alarm *a, uint64_t now_ms);
 /* Forgets those that are over. */
 void alarms_forget(struct alarms *all);
+
+/* Rises when an alarm begins or ends, and when the history is cleared. */
+uint64_t alarms_revision(const struct alarms *all);
+/* Appends the history. Active alarms are stored as if they ended at `now_ms`,
+ * because a node that restarts raises them again. */
+void alarms_encode(const struct alarms *all, uint64_t now_ms, struct buf *out);
+/* Adds stored alarms to the history. False if the data is malformed. */
+bool alarms_decode(struct alarms *all, struct bytes data);
 
 #endif

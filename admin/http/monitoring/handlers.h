@@ -5,6 +5,12 @@
 
 struct request;
 
+/* backlogs.c */
+void api_backlogs_get(struct request *q);
+
+/* group_history.c */
+void api_group_history_get(struct request *q);
+
 /* history.c */
 void api_history_get(struct request *q);
 void api_history_internal(struct request *q);

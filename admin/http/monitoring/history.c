@@ -11,7 +11,7 @@
 
 #define LATEST_DEFAULT_S 3600u
 
-static const char *const names[MONITORED_COUNT] = {
+static const char *const node_names[MONITORED_COUNT] = {
     [MONITORED_RECEIVED] = "received",
     [MONITORED_SENT] = "sent",
     [MONITORED_DROPPED] = "dropped",
@@ -91,10 +91,14 @@ void history_destroy(struct history *y)
     mem_free(y);
 }
 
+struct monitor *history_monitor(struct history *y)
+{
+    return y->monitor;
+}
+
 /* ---- GET /monitor */
 
-/* ?latest=SECONDS; false when it was answered. */
-static bool take_latest(struct request *q, uint64_t *latest_s)
+bool history_parse_latest(struct request *q, uint64_t *latest_s)
 {
     struct bytes text = query_get(&q->query, "latest");
     *latest_s = LATEST_DEFAULT_S;
@@ -105,22 +109,21 @@ static bool take_latest(struct request *q, uint64_t *latest_s)
     return false;
 }
 
-static json_t *own_points(struct http *h, uint64_t latest_s)
+json_t *history_rows(const struct http *h, const struct monitor *m,
+                     uint64_t latest_s, const char *const *names,
+                     unsigned count)
 {
     struct monitor_point *points =
         mem_alloc(MONITOR_POINTS_MAX * sizeof *points);
     uint64_t width_s = 0;
-    size_t n =
-        monitor_read(h->history->monitor, replica_now_ms(h->replica) / 1000,
-                     latest_s, points, &width_s);
+    size_t n = monitor_read(m, replica_now_ms(h->replica) / 1000, latest_s,
+                            points, &width_s);
     json_t *rows = json_array();
     for (size_t i = 0; i < n; i++) {
         json_t *row = json_object();
-        for (unsigned k = 0; k < MONITORED_COUNT; k++) {
+        for (unsigned k = 0; k < count; k++) {
             json_object_set_new(row, names[k], json_uint(points[i].v[k]));
         }
-        json_object_set_new(row, "live_connections",
-                            json_uint(points[i].v[MONITORED_CONNECTIONS]));
         json_object_set_new(row, "time_stamp",
                             json_uint(points[i].unix_s * 1000));
         json_object_set_new(row, "interval", json_uint(width_s));
@@ -130,10 +133,22 @@ static json_t *own_points(struct http *h, uint64_t latest_s)
     return rows;
 }
 
+static json_t *own_points(struct http *h, uint64_t latest_s)
+{
+    json_t *rows = history_rows(h, h->history->monitor, latest_s, node_names,
+                                MONITORED_COUNT);
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        json_t *row = json_array_get(rows, i);
+        json_object_set(row, "live_connections",
+                        json_object_get(row, "connections"));
+    }
+    return rows;
+}
+
 void api_history_internal(struct request *q)
 {
     uint64_t latest_s;
-    if (take_latest(q, &latest_s)) {
+    if (history_parse_latest(q, &latest_s)) {
         request_reply(q, 200, own_points(q->http, latest_s));
     }
 }
@@ -172,7 +187,7 @@ static json_t *add_points(json_t *sum, const json_t *part)
 static void told(struct request *q, struct peers *p)
 {
     uint64_t latest_s;
-    if (!take_latest(q, &latest_s)) {
+    if (!history_parse_latest(q, &latest_s)) {
         return;
     }
     json_t *sum = own_points(q->http, latest_s);
@@ -187,7 +202,7 @@ static void told(struct request *q, struct peers *p)
 void api_history_get(struct request *q)
 {
     uint64_t latest_s;
-    if (take_latest(q, &latest_s)) {
+    if (history_parse_latest(q, &latest_s)) {
         char path[64];
         (void)snprintf(path, sizeof path, "/internal/history?latest=%llu",
                        (unsigned long long)latest_s);

@@ -4,9 +4,20 @@
 
 #include "admin/http/core/context.h"
 
+struct monitor;
+
 struct history *history_create(void);
 void history_destroy(struct history *y);
 /* Once a second, after metrics_sample(). */
 void history_tick(struct http *h);
+struct monitor *history_monitor(struct history *y);
+
+/* Reads the query parameter `latest`. Returns false after answering 400. */
+bool history_parse_latest(struct request *q, uint64_t *latest_s);
+/* The last `latest_s` seconds of any history as an array of rows. `names` has
+ * one field name for each of its `count` values. */
+json_t *history_rows(const struct http *h, const struct monitor *m,
+                     uint64_t latest_s, const char *const *names,
+                     unsigned count);
 
 #endif

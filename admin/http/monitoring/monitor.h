@@ -5,8 +5,7 @@
 #ifndef ADMIN_HTTP_MONITOR_H
 #define ADMIN_HTTP_MONITOR_H
 
-#include <stddef.h>
-#include <stdint.h>
+#include "base/bytes.h"
 
 #define MONITOR_FINE_S       10u
 #define MONITOR_FINE_COUNT   8640u
@@ -34,7 +33,16 @@ enum monitored {
 
 struct monitor;
 
+/* A history of other values, or with other ring sizes. */
+struct monitor_shape {
+    unsigned values;   /* in a sample; at most MONITORED_COUNT */
+    unsigned counters; /* the first values are added up; the rest are gauges */
+    uint32_t fine_count;
+    uint32_t coarse_s, coarse_count;
+};
+
 struct monitor *monitor_create(void);
+struct monitor *monitor_create_shaped(const struct monitor_shape *shape);
 void monitor_destroy(struct monitor *m); /* accepts NULL */
 /* A sample of the MONITOR_FINE_S that begin at this time. */
 void monitor_add(struct monitor *m, uint64_t unix_s,
@@ -48,5 +56,10 @@ struct monitor_point {
  * first, complete ones only; returns how many. */
 size_t monitor_read(const struct monitor *m, uint64_t now_s, uint64_t latest_s,
                     struct monitor_point *out, uint64_t *width_s);
+
+/* Appends all samples, in at most 5 bytes for each value and time. */
+void monitor_encode(const struct monitor *m, struct buf *out);
+/* Reads them into a history of the same shape. False if they are malformed. */
+bool monitor_decode(struct monitor *m, struct reader *in);
 
 #endif

@@ -78,7 +78,7 @@ void watch_tick(struct http *h)
     alarms_settle(w->alarms, clock_wall_ms());
 }
 
-const struct alarms *watch_alarms(const struct http *h)
+struct alarms *watch_alarms(const struct http *h)
 {
     return h->watch->alarms;
 }

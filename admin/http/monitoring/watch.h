@@ -9,6 +9,6 @@ struct watch *watch_create(struct http *h);
 void watch_destroy(struct watch *w);
 /* Once a second. */
 void watch_tick(struct http *h);
-const struct alarms *watch_alarms(const struct http *h);
+struct alarms *watch_alarms(const struct http *h);
 
 #endif

@@ -552,10 +552,10 @@ bool backlog_blocks_result(const struct machine *m, const struct group *g)
                                           : needs_reserved_lane(m, g);
 }
 
-enum backlog_outcome backlog_enqueue_group(struct machine *m, struct group *g,
-                                           struct body *body,
-                                           const struct group_origin *origin,
-                                           enum backlog_admission admission)
+static enum backlog_outcome enqueue_group(struct machine *m, struct group *g,
+                                          struct body *body,
+                                          const struct group_origin *origin,
+                                          enum backlog_admission admission)
 {
     struct queue_view q = view_group(m, g);
     const struct message *msg = body->message;
@@ -601,6 +601,16 @@ enum backlog_outcome backlog_enqueue_group(struct machine *m, struct group *g,
     }
     groups_settle(m->groups, g);
     return BACKLOG_QUEUED;
+}
+
+enum backlog_outcome backlog_enqueue_group(struct machine *m, struct group *g,
+                                           struct body *body,
+                                           const struct group_origin *origin,
+                                           enum backlog_admission admission)
+{
+    enum backlog_outcome outcome = enqueue_group(m, g, body, origin, admission);
+    g->counts.received += outcome == BACKLOG_QUEUED;
+    return outcome;
 }
 
 /* ---- loading */

@@ -70,6 +70,7 @@ struct letter_cause {
 
 /* Of this node's life: in no row, so that replicas may differ. */
 struct group_counts {
+    uint64_t received;    /* accepted into its backlog */
     uint64_t delivered;   /* assigned to a member */
     uint64_t redelivered; /* of those, not for the first time */
     uint64_t retried;     /* were delayed before another delivery */

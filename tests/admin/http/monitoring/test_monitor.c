@@ -86,3 +86,40 @@ Test(monitor, a_time_without_the_node_is_a_gap)
     cr_assert_eq(points[10].unix_s, BEGIN + 1000);
     cr_assert_eq(points[10].v[MONITORED_SENT], 5);
 }
+
+Test(monitor, full_rings_are_restored_within_their_size)
+{
+    static struct monitor_point before[MONITOR_POINTS_MAX];
+    uint64_t v[MONITORED_COUNT];
+    memset(v, 0xFF, sizeof v);
+    live(8 * DAY_S);
+    for (uint64_t at = 8 * DAY_S; at < 15 * DAY_S; at += MONITOR_FINE_S) {
+        v[MONITORED_TOPICS] = UINT32_MAX - at;
+        monitor_add(m, BEGIN + at, v);
+    }
+    struct buf stored = {0};
+    monitor_encode(m, &stored);
+    cr_assert_lt(stored.len, 1U << 20);
+    struct monitor *restored = monitor_create();
+    struct reader in = reader_of(buf_bytes(&stored));
+    cr_assert(monitor_decode(restored, &in) && reader_done(&in));
+    for (uint64_t span = DAY_S; span <= 7 * DAY_S; span += 6 * DAY_S) {
+        size_t n = read_latest(15 * DAY_S, span);
+        cr_assert_gt(n, 300);
+        cr_assert_eq(
+            monitor_read(restored, BEGIN + 15 * DAY_S, span, before, &width),
+            n);
+        cr_assert_arr_eq(before, points, n * sizeof *points);
+    }
+    in = reader_of(bytes_of(stored.data, stored.len - 1));
+    cr_assert_not(monitor_decode(restored, &in));
+    monitor_destroy(restored);
+    buf_close(&stored);
+}
+
+Test(monitor, samples_ahead_of_the_clock_are_left_out)
+{
+    live(DAY_S);
+    cr_assert_eq(read_latest(7200, 3600), 360);
+    cr_assert_eq(points[359].unix_s, BEGIN + 7200);
+}

@@ -1,0 +1,20 @@
+/* Keeps this node's charts, alarm history and audit log across restarts, in
+ * four files in DATA_DIR/monitoring that have at most 16 MiB together.
+ *
+ * Every minute, and at a stop, the files that have changed are replaced. A new
+ * alarm or audit entry is saved within 5 s. A thread of its own writes, so a
+ * slow disk does not delay the API. A file that cannot be read or written only
+ * causes a warning. Owner: the admin thread. */
+#ifndef ADMIN_HTTP_ARCHIVE_ARCHIVE_H
+#define ADMIN_HTTP_ARCHIVE_ARCHIVE_H
+
+#include "admin/http/core/context.h"
+
+/* Loads the files into `h`. Call it before the admin thread starts. */
+struct archive *archive_open(struct http *h);
+/* Once a second. */
+void archive_tick(struct archive *a);
+/* Saves everything and waits for that. Call it after the admin thread ends. */
+void archive_close(struct archive *a);
+
+#endif

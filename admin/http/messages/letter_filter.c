@@ -1,0 +1,42 @@
+#include "admin/http/messages/letter_filter.h"
+
+#include "broker/mqtt/timer_tag.h"
+#include "broker/mqtt/topic.h"
+
+bool letter_filter_parse(struct letter_filter *out, struct request *q)
+{
+    *out = (struct letter_filter){
+        .topic = query_get(&q->query, "topic"),
+        .reason = query_get(&q->query, "reason"),
+        .delayed_id = query_get(&q->query, "delayed_id"),
+        .from_ms = request_time(q, "gte_dead_at", 0),
+        .to_ms = request_time(q, "lte_dead_at", UINT64_MAX),
+    };
+    if (out->from_ms > out->to_ms) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "the time range ends before it begins; lte_dead_at must "
+                      "not be earlier than gte_dead_at");
+        return false;
+    }
+    return out->topic.len == 0 ||
+           request_wants_filter(q, out->topic, "BAD_REQUEST");
+}
+
+bool letter_filter_is_empty(const struct letter_filter *f)
+{
+    return f->topic.len == 0 && f->reason.len == 0 && f->delayed_id.len == 0 &&
+           f->from_ms == 0 && f->to_ms == UINT64_MAX;
+}
+
+bool letter_filter_matches(const struct letter_filter *f,
+                           const struct letter *letter)
+{
+    return letter->dead_ms >= f->from_ms && letter->dead_ms <= f->to_ms &&
+           (f->reason.len == 0 ||
+            bytes_equal_str(f->reason, letter_reason_name(letter->reason))) &&
+           (f->delayed_id.len == 0 ||
+            bytes_equal(f->delayed_id,
+                        timer_tag_decode(letter->message.publisher).name)) &&
+           (f->topic.len == 0 ||
+            topic_matches(f->topic, letter->message.topic));
+}

@@ -1,0 +1,23 @@
+/* A search among dead letters. A letter must meet all conditions. */
+#ifndef ADMIN_HTTP_MESSAGES_LETTER_FILTER_H
+#define ADMIN_HTTP_MESSAGES_LETTER_FILTER_H
+
+#include "admin/http/core/request.h"
+#include "broker/state/routing/letters.h"
+
+/* The strings point into the query. An empty one sets no condition. */
+struct letter_filter {
+    struct bytes topic; /* a topic filter */
+    struct bytes reason, delayed_id;
+    uint64_t from_ms, to_ms; /* when it became a dead letter, inclusive */
+};
+
+/* Reads topic, reason, delayed_id, gte_dead_at and lte_dead_at from a validated
+ * query. Returns false after answering 400. Owner: the admin thread. */
+bool letter_filter_parse(struct letter_filter *out, struct request *q);
+bool letter_filter_is_empty(const struct letter_filter *f);
+/* Any thread. */
+bool letter_filter_matches(const struct letter_filter *f,
+                           const struct letter *letter);
+
+#endif

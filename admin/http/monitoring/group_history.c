@@ -1,0 +1,254 @@
+#include "admin/http/monitoring/group_history.h"
+
+#include "admin/http/messages/group_name.h"
+#include "admin/http/monitoring/handlers.h"
+#include "admin/http/monitoring/history.h"
+#include "admin/http/monitoring/monitor.h"
+#include "base/mem.h"
+#include "broker/state/ground/groups/groups.h"
+
+#include <stdlib.h>
+
+enum { RECEIVED, FINISHED, DEAD_LETTERS, UNFINISHED, VALUES };
+
+static const char *const value_names[VALUES] = {[RECEIVED] = "received",
+                                                [FINISHED] = "finished",
+                                                [DEAD_LETTERS] = "dead_letters",
+                                                [UNFINISHED] = "unfinished"};
+
+static const struct monitor_shape shape = {.values = VALUES,
+                                           .counters = UNFINISHED,
+                                           .fine_count = 360,
+                                           .coarse_s = 600,
+                                           .coarse_count = 1008};
+
+/* A group's figures at one moment. */
+struct reading {
+    uint64_t id; /* a new group of the same name counts from 0 again */
+    uint64_t received, dead_letters, unfinished;
+};
+
+struct series {
+    struct buf name;
+    struct monitor *monitor;
+    uint64_t slot; /* of its last reading */
+    struct reading last;
+};
+
+struct group_history {
+    struct series v[GROUP_HISTORY_MAX];
+    size_t count;
+    uint64_t slot; /* cluster time of the last round, in MONITOR_FINE_S */
+    /* The same, or 0 if the node has not served all the time since. Rates must
+     * not include the log entries with which it has caught up. */
+    uint64_t serving_slot;
+    bool sampling;
+};
+
+struct group_history *group_history_create(void)
+{
+    return mem_zalloc(1, sizeof(struct group_history));
+}
+
+static void series_close(struct series *s)
+{
+    buf_close(&s->name);
+    monitor_destroy(s->monitor);
+}
+
+void group_history_destroy(struct group_history *all)
+{
+    for (size_t i = 0; i < all->count; i++) {
+        series_close(&all->v[i]);
+    }
+    mem_free(all);
+}
+
+static struct series *find(struct group_history *all, struct bytes name)
+{
+    for (size_t i = 0; i < all->count; i++) {
+        if (bytes_equal(buf_bytes(&all->v[i].name), name)) {
+            return &all->v[i];
+        }
+    }
+    return NULL;
+}
+
+/* At the limit, it replaces the series that was read longest ago. */
+static struct series *add(struct group_history *all, struct bytes name)
+{
+    struct series *s = all->v;
+    if (all->count < GROUP_HISTORY_MAX) {
+        s = &all->v[all->count++];
+    } else {
+        for (size_t i = 1; i < all->count; i++) {
+            s = all->v[i].slot < s->slot ? &all->v[i] : s;
+        }
+        series_close(s);
+    }
+    *s = (struct series){.monitor = monitor_create_shaped(&shape)};
+    buf_add(&s->name, name.p, name.len);
+    return s;
+}
+
+/* ---- sampling */
+
+struct round {
+    struct job job;
+    uint64_t slot;
+    size_t count;
+    struct buf names[GROUP_HISTORY_MAX];
+    struct reading readings[GROUP_HISTORY_MAX];
+};
+
+static void round_drop(struct job *j)
+{
+    struct round *r = (struct round *)j;
+    for (size_t i = 0; i < GROUP_HISTORY_MAX; i++) {
+        buf_close(&r->names[i]);
+    }
+}
+
+static int by_precedence(const void *a, const void *b)
+{
+    const struct group *x = *(const struct group *const *)a;
+    const struct group *y = *(const struct group *const *)b;
+    if (x->policy.declared != y->policy.declared) {
+        return x->policy.declared ? -1 : 1;
+    }
+    return (x->row.key > y->row.key) - (x->row.key < y->row.key);
+}
+
+static void round_run(void *owner, struct job *j)
+{
+    struct round *r = (struct round *)j;
+    const struct groups *groups = machine_groups(replica_machine(owner));
+    const struct group **durable =
+        mem_zalloc(groups_count(groups) + 1, sizeof(const struct group *));
+    const struct group *g = NULL;
+    size_t cursor = 0;
+    size_t count = 0;
+    while ((g = groups_next(groups, &cursor)) != NULL) {
+        if (g->durable) {
+            durable[count++] = g;
+        }
+    }
+    qsort(durable, count, sizeof(const struct group *), by_precedence);
+    for (size_t i = 0; i < count && r->count < GROUP_HISTORY_MAX; i++) {
+        struct buf *name = &r->names[r->count];
+        g = durable[i];
+        buf_clear(name);
+        groups_full(name, g);
+        if (name->len <= GROUP_HISTORY_NAME_MAX) {
+            r->readings[r->count++] =
+                (struct reading){.id = g->row.key,
+                                 .received = g->counts.received,
+                                 .dead_letters = g->counts.dead_letters,
+                                 .unfinished = group_unfinished(g)};
+        }
+    }
+    mem_free(durable);
+}
+
+static uint64_t excess(uint64_t a, uint64_t b)
+{
+    return a > b ? a - b : 0;
+}
+
+static void record(struct series *s, const struct reading *now, uint64_t slot,
+                   uint64_t previous_slot)
+{
+    uint64_t v[MONITORED_COUNT] = {[UNFINISHED] = now->unfinished};
+    if (s->slot == previous_slot && s->last.id == now->id) {
+        v[RECEIVED] = excess(now->received, s->last.received);
+        v[FINISHED] = excess(s->last.unfinished + v[RECEIVED], now->unfinished);
+        v[DEAD_LETTERS] = excess(now->dead_letters, s->last.dead_letters);
+    }
+    monitor_add(s->monitor, (slot - 1) * MONITOR_FINE_S, v);
+    s->last = *now;
+    s->slot = slot;
+}
+
+static void round_done(struct request *q, struct job *j)
+{
+    const struct round *r = (const struct round *)j;
+    struct group_history *all = j->http->group_history;
+    bool known[GROUP_HISTORY_MAX] = {0};
+    /* Known groups come first, so that a new one displaces none of them. */
+    for (size_t i = 0; i < r->count; i++) {
+        struct series *s = find(all, buf_bytes(&r->names[i]));
+        known[i] = s != NULL;
+        if (known[i]) {
+            record(s, &r->readings[i], r->slot, all->serving_slot);
+        }
+    }
+    for (size_t i = 0; i < r->count; i++) {
+        if (!known[i]) {
+            record(add(all, buf_bytes(&r->names[i])), &r->readings[i], r->slot,
+                   all->serving_slot);
+        }
+    }
+    all->serving_slot = r->slot;
+    all->sampling = false;
+}
+
+void group_history_tick(struct http *h)
+{
+    struct group_history *all = h->group_history;
+    uint64_t slot = replica_now_ms(h->replica) / 1000 / MONITOR_FINE_S;
+    if (!h->status.lease) {
+        all->serving_slot = 0;
+    } else if (slot != all->slot && !all->sampling) {
+        struct round *r = mem_zalloc(1, sizeof *r);
+        r->job.drop = round_drop;
+        r->slot = slot;
+        all->slot = slot;
+        all->sampling = true;
+        job_cluster(h, NULL, &r->job, round_run, round_done);
+    }
+}
+
+/* ---- storing */
+
+void group_history_encode(const struct group_history *all, struct buf *out)
+{
+    for (size_t i = 0; i < all->count; i++) {
+        buf_add_blob(out, buf_bytes(&all->v[i].name));
+        buf_add_uvarint(out, all->v[i].slot);
+        monitor_encode(all->v[i].monitor, out);
+    }
+}
+
+bool group_history_decode(struct group_history *all, struct bytes data)
+{
+    struct reader in = reader_of(data);
+    while (reader_left(&in) > 0) {
+        struct bytes name = reader_blob(&in);
+        if (in.failed || name.len > GROUP_HISTORY_NAME_MAX ||
+            all->count == GROUP_HISTORY_MAX) {
+            return false;
+        }
+        struct series *s = add(all, name);
+        s->slot = reader_uvarint(&in);
+        if (!monitor_decode(s->monitor, &in)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* ---- GET /shared_groups/{subscription}/monitor */
+
+void api_group_history_get(struct request *q)
+{
+    struct bytes name;
+    uint64_t latest_s = 0;
+    if (!group_name_parse(q, &name) || !history_parse_latest(q, &latest_s)) {
+        return;
+    }
+    const struct series *s = find(q->http->group_history, name);
+    request_reply(q, 200,
+                  s == NULL ? json_array()
+                            : history_rows(q->http, s->monitor, latest_s,
+                                           value_names, VALUES));
+}
