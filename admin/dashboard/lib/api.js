@@ -82,7 +82,7 @@ export const get = (where) => call("GET", where);
 export const getText = (where) => call("GET", where, undefined, String);
 export const post = (where, body, timeoutMs) => call("POST", where, body, undefined, timeoutMs);
 export const change = (where, body) => call("PUT", where, body);
-export const remove = (where) => call("DELETE", where);
+export const remove = (where, body) => call("DELETE", where, body);
 
 /** Downloads a binary response of any duration; fails if it breaks off. */
 export async function postForBlob(where) {

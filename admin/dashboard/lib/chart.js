@@ -26,7 +26,7 @@ export function timeMarks(from, to, most) {
 
 /**
  * Areas over time. Each of `series` {name, color, down} has one value in a
- * point; those with `down` hang from the middle, with a scale of their own.
+ * point; those with `down` hang from the middle, on the same scale.
  *
  * update(points, span): points {at (ms), values}; the line is broken where more
  * than `gap` ms lie between two.
@@ -66,9 +66,12 @@ export function timeChart({label, series, height = 180, format = compact}) {
     }
     if (before) area += `L${x(before.at).toFixed(1)},${zero}Z`;
     const top = y(scale);
+    const firstOfItsSide = series.findIndex((s) => s.down === series[i].down) === i;
     return [
-      svg("line", {class: "grid", x1: 0, x2: width, y1: top, y2: top}),
-      svg("text", {x: 0, y: series[i].down ? top - 5 : top - 4}, format(scale)),
+      ...firstOfItsSide ? [
+        svg("line", {class: "grid", x1: 0, x2: width, y1: top, y2: top}),
+        svg("text", {class: "scale", x: 0, y: series[i].down ? top - 5 : top - 4}, format(scale)),
+      ] : [],
       svg("path", {class: `area ${series[i].color}`, d: area}),
       svg("path", {class: `line ${series[i].color}`, d: line}),
     ];
@@ -78,12 +81,10 @@ export function timeChart({label, series, height = 180, format = compact}) {
     width = element.clientWidth;
     if (width === 0) return;
     picture.setAttribute("width", width);
-    const scaleOf = (down) => roundUp(Math.max(
-      1, ...drawn.points.flatMap((p) => p.values.filter((_, i) => Boolean(series[i].down) === down))));
-    const scales = {true: scaleOf(true), false: scaleOf(false)};
+    const scale = roundUp(Math.max(1, ...drawn.points.flatMap((p) => p.values)));
     const marks = timeMarks(drawn.from, drawn.to, Math.max(2, Math.floor(width / 90)));
     picture.replaceChildren(
-      ...series.flatMap((s, i) => areaOf(i, scales[Boolean(s.down)])),
+      ...series.flatMap((s, i) => areaOf(i, scale)),
       svg("line", {class: "axis", x1: 0, x2: width, y1: zero, y2: zero}),
       ...marks.at.filter((at) => x(at) > 20 && x(at) < width - 20)
         .map(

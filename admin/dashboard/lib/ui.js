@@ -155,7 +155,7 @@ function cellOf(column, row) {
  */
 function renew(before, cell) {
   if (before.isEqualNode(cell)) return;
-  const controls = (one) => [...one.querySelectorAll("a, button")];
+  const controls = (one) => [...one.querySelectorAll("a, button, input")];
   const held = controls(before).indexOf(document.activeElement);
   before.replaceWith(cell);
   controls(cell)[held]?.focus();
@@ -166,6 +166,7 @@ function renew(before, cell) {
  * is not touched, so that nobody clicks at a button that is just replaced.
  *
  * columns: {title, show(row) → text or element, kind: "number" | "actions" | …};
+ * `head` is an element to show instead of the title;
  * the row that show() gets is always up to date, also later.
  */
 export function table({label, columns, key, none = t("none")}) {
@@ -177,7 +178,7 @@ export function table({label, columns, key, none = t("none")}) {
         h("tr", {},
           columns.map(
             (c) => h(
-              "th", {scope: "col", class: c.kind}, c.title || h("span", {class: "hidden"}, t("actions")))))),
+              "th", {scope: "col", class: c.kind}, c.head || c.title || h("span", {class: "hidden"}, t("actions")))))),
       body),
     empty(none));
   let known = new Map();  // key → {row, tr}
@@ -209,9 +210,9 @@ export function table({label, columns, key, none = t("none")}) {
 
 /**
  * A table that is read page by page. `read(page, limit)` answers as the API's
- * lists do: {data, meta: {count, hasnext}}.
+ * lists do: {data, meta: {count, hasnext}}. `updated(rows)` runs when they are shown.
  */
-export function pagedTable({limit = 50, read, ...rest}) {
+export function pagedTable({limit = 50, read, updated, ...rest}) {
   const rows = table(rest);
   const where = h("span", {role: "status"});
   const back = button("", () => go(-1), {label: t("page.back"), icon: "back", kind: "quiet"});
@@ -226,6 +227,7 @@ export function pagedTable({limit = 50, read, ...rest}) {
     const {data, meta} = await read(page, limit);
     if (mine !== asked) return;  // a newer question is out
     rows.update(data);
+    updated?.(data);
     back.disabled = page === 1;
     next.disabled = !meta.hasnext;
     back.hidden = next.hidden = back.disabled && next.disabled;

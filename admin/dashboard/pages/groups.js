@@ -2,6 +2,7 @@ import * as api from "../lib/api.js";
 import {meter} from "../lib/chart.js";
 import {h, show} from "../lib/dom.js";
 import {bytes, duration, number, when} from "../lib/format.js";
+import {groupCharts} from "../lib/history.js";
 import {sizeColumn, topicColumn} from "../lib/messages.js";
 import {t, textOr} from "../lib/text.js";
 import {attempt, badge, button, check, code, confirm, dialog, facts, field, input, link, pagedTable, say, section, select, table} from "../lib/ui.js";
@@ -52,6 +53,12 @@ function listPage(page) {
         title: t("groups.oldest"),
         kind: "number",
         show: (g) => g.unfinished > 0 ? duration(g.oldest_age * 1000) : "–"
+      },
+      {
+        title: t("groups.dead"),
+        kind: "number",
+        show: (g) => g.dead_letters_stored > 0 ?
+          link(`letters/${encodeURIComponent(g.subscription)}`, number(g.dead_letters_stored)) : "–"
       },
     ],
   });
@@ -236,6 +243,7 @@ function groupPage(page, subscription) {
   const retryAll = button(t("jobs.retry.all"), () => changeJobs(() => post("retry"), "retried", refresh));
   pause.hidden = resume.hidden = retryAll.hidden = true;
   const queuePanel = section(t("groups.queue"), queue.element);
+  const charts = groupCharts(subscription);
   const refresh = async () => {
     group = await api.get(pathOf(subscription));
     const most = Math.max(1, ...(group.members ?? []).map((m) => m.inflight ?? 0));
@@ -244,7 +252,7 @@ function groupPage(page, subscription) {
     pause.hidden = !group.durable || group.paused;
     resume.hidden = !group.paused;
     retryAll.hidden = !group.retrying;
-    queuePanel.hidden = !group.durable;
+    queuePanel.hidden = charts.element.hidden = !group.durable;
     if (group.durable) await queue.refresh();
   };
   page.title(link("groups", t("menu.groups")), " / ", subscription);
@@ -255,8 +263,9 @@ function groupPage(page, subscription) {
     button(t("policy"), () => policyDialog(group, refresh)),
     button(t("drain"), () => drain(group, refresh)),
   ]);
-  page.root.append(section("", about), section(t("groups.members"), rows.element), queuePanel);
+  page.root.append(section("", about), charts.element, section(t("groups.members"), rows.element), queuePanel);
   page.every(2, refresh);
+  if (/^\$(queue|share\/[^/]+)\/./.test(subscription)) page.every(5, charts.refresh);  // not a policy scope
 }
 
 export default {

@@ -1,13 +1,17 @@
 // Dead letters of shared groups, and delayed messages that matched no subscriber.
 import * as api from "../lib/api.js";
-import {h} from "../lib/dom.js";
+import {h, setText} from "../lib/dom.js";
 import {bytes, number, when} from "../lib/format.js";
 import {sizeColumn, topicColumn} from "../lib/messages.js";
 import {t, textOr} from "../lib/text.js";
-import {attempt, button, code, confirm, link, pagedTable, say, section} from "../lib/ui.js";
+import {
+  attempt, button, code, confirm, field, input, link, pagedTable, say, section, select, settled,
+} from "../lib/ui.js";
 
 const UNMATCHED = "$delayed";
 const PAGE_SIZE = 20;
+const BATCH = 100;  // ids in one request
+const REASONS = ["max_deliveries", "rejected", "unconfirmed", "denied", "no_consumer", "no_subscriber", "max_age"];
 
 const linkTo = (name, text) => link(`letters/${encodeURIComponent(name)}`, text);
 
@@ -29,29 +33,145 @@ function summaryPage(page) {
   page.every(5, rows.refresh);
 }
 
+/** The search form. values() returns the API's query parameters. */
+function searchForm(changed) {
+  const oninput = settled(changed);
+  const topic = input({type: "search", placeholder: "orders/#", oninput});
+  const name = input({type: "search", oninput});
+  const reason = select([["", t("letters.any")], ...REASONS.map((r) => [r, t(`letter.${r}`)])], {oninput});
+  const [from, to] = [0, 1].map(() => input({type: "datetime-local", oninput}));
+  const time = (control, extraMs) => control.value && new Date(Date.parse(control.value) + extraMs).toISOString();
+  const values = () => ({
+    topic: topic.value,
+    delayed_id: name.value,
+    reason: reason.value,
+    gte_dead_at: time(from, 0),
+    lte_dead_at: time(to, 59999),  // the whole minute
+  });
+  const element = h("div", {class: "search", role: "search"},
+    field(t("sinks.filter"), topic), field(t("letters.name"), name), field(t("letters.reason"), reason),
+    field(t("letters.from"), from), field(t("letters.to"), to));
+  return {element, values, isUsed: () => Object.values(values()).some(Boolean)};
+}
+
+/** One page. A long search returns it in several parts. */
+async function readPage(path, query) {
+  let {data, meta} = await api.get(path + api.query(query));
+  while (meta.hasnext && data.length < query.limit) {
+    const rest = await api.get(path + api.query({...query, cursor: meta.cursor, limit: query.limit - data.length}));
+    data = data.concat(rest.data);
+    meta = rest.meta;
+  }
+  return {data, meta};
+}
+
+async function findIds(path, filters) {
+  const ids = [];
+  let cursor;
+  do {
+    const {data, meta} = await api.get(path + api.query({...filters, payload: "none", limit: 10000, cursor}));
+    ids.push(...data.map((letter) => letter.id));
+    cursor = meta.cursor;
+  } while (cursor);
+  return ids;
+}
+
+/** Replays or deletes in batches, and sums up the answers. A request without ids waits for the last one. */
+async function inBatches(ids, outcome, send) {
+  let total = {[outcome]: 0};
+  for (let i = 0; i < ids.length && !total.group_full; i += BATCH) {
+    const answer = await send(ids.slice(i, i + BATCH));
+    total = {...answer, [outcome]: total[outcome] + answer[outcome]};
+    while (total.pending) {
+      const later = await send([]);
+      total = {...later, [outcome]: total[outcome] + Math.max(0, total.remaining - later.remaining || 0)};
+    }
+  }
+  return total;
+}
+
+function reportReplay({replayed: n, remaining, pending, group_full: full}) {
+  if (full) say(t("letters.replayed.full", {n, remaining}), "bad");
+  else say(pending ? t("letters.replayed") : t("letters.replayed.all", {n}), "good");
+}
+
 function lettersPage(page, name) {
   const path = name === UNMATCHED ? "/mqtt/delayed/unmatched" : api.path`/shared_groups/${name}/dead_letters`;
-  const run = (request, done) => attempt(request, done).then(rows.restart);
-  const replay = (selection) => run(async () => {
-    const {replayed: n, remaining, pending, group_full: full} = await api.post(`${path}/replay`, selection);
-    if (full) say(t("letters.replayed.full", {n, remaining}), "bad");
-    else say(pending ? t("letters.replayed") : t("letters.replayed.all", {n}), "good");
+  const selected = new Set();  // ids on the page that is shown
+  let shown = [];
+  const form = searchForm(() => rows.restart());
+
+  // Without ids, these change all letters.
+  const run = (request) => attempt(request).then(rows.restart);
+  const replay = (ids) => run(async () => reportReplay(await (
+    ids ? inBatches(ids, "replayed", (some) => api.post(`${path}/replay`, {ids: some})) : api.post(`${path}/replay`, {}))));
+  const remove = (ids) => run(async () => {
+    const {deleted: n} =
+      await (ids ? inBatches(ids, "deleted", (some) => api.remove(path, {ids: some})) : api.remove(path));
+    say(t("jobs.deleted", {n}), "good");
   });
-  const remove = (question, id) => confirm(
-    t("letters.delete"), question, t("delete"),
-    () => run(() => api.remove(path + api.query({id})), t("letters.deleted")));
+  const askReplay = (ids) => confirm(
+    t("letters.replay"), ids ? t("letters.replay.ask", {n: ids.length}) : t("letters.replay.all.ask"),
+    t("letters.replay"), () => replay(ids));
+  const askRemove = (ids, question = ids ? t("letters.delete.some.ask", {n: ids.length}) : t("letters.delete.all.ask")) =>
+    confirm(t("letters.delete"), question, t("delete"), () => remove(ids));
+
+  /** The buttons act on the selected letters, else on the search's result, else on all. */
+  const scope = () => selected.size > 0 ? "selected" : form.isUsed() ? "matching" : "all";
+  const inScope = (ask) => () => attempt(async () => {
+    if (scope() === "all") return ask();
+    ask(scope() === "selected" ? [...selected] : await findIds(path, form.values()));
+  });
+  const replayMany = button(t("letters.replay.all"), inScope(askReplay));
+  const removeMany = button(t("letters.delete.all"), inScope(askRemove));
+
+  const checkbox = (label, ids) => h("input", {
+    type: "checkbox",
+    "aria-label": label,
+    onchange: ({target}) => {
+      for (const id of ids()) selected[target.checked ? "add" : "delete"](id);
+      showSelection();
+    },
+  });
+  const selectPage = checkbox(t("letters.select.page"), () => shown);
+  function showSelection() {
+    for (const box of rows.element.querySelectorAll("td input")) box.checked = selected.has(box.dataset.id);
+    selectPage.checked = shown.length > 0 && selected.size === shown.length;
+    selectPage.indeterminate = selected.size > 0 && !selectPage.checked;
+    setText(replayMany.firstChild, t(`letters.replay.${scope()}`, {n: selected.size}));
+    setText(removeMany.firstChild, t(`letters.delete.${scope()}`, {n: selected.size}));
+    replayMany.disabled = removeMany.disabled = shown.length === 0;
+  }
+  const selectColumn = {
+    title: t("letters.select"),
+    head: selectPage,
+    kind: "select",
+    show: (letter) => {
+      const box = checkbox(t("letters.select"), () => [letter.id]);
+      box.dataset.id = letter.id;
+      return box;
+    },
+  };
   const actions = (letter) => api.mayChange() && [
-    button(t("letters.replay"), () => replay({ids: [letter.id]}), {kind: "quiet"}),
-    button(t("delete"), () => remove(t("letters.delete.ask", letter), letter.id), {kind: "quiet"}),
+    button(t("letters.replay"), () => replay([letter.id]), {kind: "quiet"}),
+    button(t("delete"), () => askRemove([letter.id], t("letters.delete.ask", letter)), {kind: "quiet"}),
   ];
   const rows = pagedTable({
     label: t("menu.letters"),
     none: t("letters.none"),
     limit: PAGE_SIZE,
     key: (letter) => letter.id,
-    read: (index, limit) => api.get(path + api.query({page: index, limit})),
+    read: (index, limit) => readPage(path, {...form.values(), page: index, limit}),
+    updated: (letters) => {
+      shown = letters.map((letter) => letter.id);
+      for (const id of selected) if (!shown.includes(id)) selected.delete(id);
+      setText(rows.element.querySelector(".empty"), t(form.isUsed() ? "letters.nomatch" : "letters.none"));
+      showSelection();
+    },
     columns: [
+      ...api.mayChange() ? [selectColumn] : [],
       topicColumn,
+      {title: t("name"), kind: "long", show: (letter) => letter.delayed_id ?? "–"},
       {
         title: t("letters.reason"),
         show: (letter) =>
@@ -65,13 +185,10 @@ function lettersPage(page, name) {
     ],
   });
   page.title(link("letters", t("menu.letters")), " / ", name === UNMATCHED ? t("letters.unmatched") : name);
-  page.aside(api.mayChange() && [
-    button(t("letters.replay.all"), () => confirm(
-      t("letters.replay.all"), t("letters.replay.all.ask"), t("letters.replay"), () => replay({}))),
-    button(t("letters.delete.all"), () => remove(t("letters.delete.all.ask"))),
-  ]);
-  page.root.append(section("", rows.element));
-  page.every(5, rows.refresh);
+  page.aside(api.mayChange() && [replayMany, removeMany]);
+  page.root.append(section("", form.element), section("", rows.element));
+  // A search may read every letter, so it is not repeated.
+  page.every(5, async () => form.isUsed() || rows.refresh());
 }
 
 export default {

@@ -1,14 +1,15 @@
 import * as api from "../lib/api.js";
+import {attentionPanel} from "../lib/attention.js";
 import {refusalNotice} from "../lib/capacity.js";
 import {meter, sparkline, timeChart} from "../lib/chart.js";
 import {h, setText, show} from "../lib/dom.js";
 import {bytes, compact, number, rate} from "../lib/format.js";
+import {perSecond, pointsOf, spans, windowOf} from "../lib/history.js";
 import {t, textOr} from "../lib/text.js";
 import {badge, choice, dot, empty, link, section, table} from "../lib/ui.js";
 
 const LIVE_S = 180;
 const EVERY_S = 2;
-const SHORTEST_S = 300;  // of a chart, when there is no more history
 
 /**
  * What happened per second between two answers of GET /metrics, by node; null
@@ -33,11 +34,6 @@ function speeds(before, now) {
 }
 
 const sum = (speedOf, what) => [...speedOf.values()].reduce((n, s) => n + (s?.[what] ?? 0), 0);
-
-/** Samples of GET /monitor as points of charts. */
-const pointsOf = (samples, values) =>
-  samples.map((s) => ({at: s.time_stamp + s.interval * 1000, values: values(s)}));
-const perSecond = (name) => (s) => s[name] / s.interval;
 
 /* ---- the parts */
 
@@ -194,22 +190,27 @@ export default {
     const said = h("p", {class: "lead said", role: "status"});
     const refusal = refusalNotice();
     const live = [];  // points of the last minutes
+    const states = {nodes: "good", work: "good", sentence: ""};
+    const showWorst = (change) => {
+      const {nodes, work, sentence} = Object.assign(states, change);
+      said.dataset.state = ["bad", "rust", "good"].find((state) => state === nodes || state === work);
+      setText(said, work !== "good" && nodes === "good" ? `${t("summary.attention")} ${sentence}` : sentence);
+    };
+    const attention = attentionPanel(page, (work) => showWorst({work}));
     let before;
     let span = 0;  // s; 0: live
 
     page.aside(choice(
       t("span"),
-      [
-        [0, t("span.live")], [3600, t("span.hour", {n: 1})], [21600, t("span.hour", {n: 6})],
-        [86400, t("span.day", {n: 1})], [604800, t("span.day", {n: 7})]
-      ],
+      [[0, t("span.live")], ...spans()],
       0, (seconds) => {
         span = seconds;
         drawHistory().catch(() => {});
         drawLive();
       }));
     page.root.append(
-      refusal.element, said, flow.element, figures.element, h("div", {class: "columns"}, nodesList.element, drops.element),
+      refusal.element, said, attention, flow.element, figures.element,
+      h("div", {class: "columns"}, nodesList.element, drops.element),
       histories.element);
 
     function drawLive() {
@@ -220,16 +221,13 @@ export default {
     async function drawHistory() {
       const seconds = span || 3600;
       const samples = await api.get(`/monitor?latest=${seconds}`);
-      const to = Date.now();
-      const from =
-        Math.max(to - seconds * 1000, Math.min(samples[0]?.time_stamp ?? 0, to - SHORTEST_S * 1000));
-      const window = {from, to, gap: 2.5e3 * (samples[0]?.interval ?? 10)};
+      const window = windowOf(samples, seconds);
       histories.update(samples, window);
       if (span > 0)
         flow.chart.update(pointsOf(samples, (s) => [perSecond("received")(s), perSecond("sent")(s)]), window);
       if (live.length === 0) {
         live.push(...pointsOf(samples, (s) => [perSecond("received")(s), perSecond("sent")(s)])
-                    .filter((p) => p.at > to - LIVE_S * 1000));
+                    .filter((p) => p.at > window.to - LIVE_S * 1000));
       }
     }
 
@@ -252,8 +250,7 @@ export default {
       drops.update(counters);
       refusal.update(cluster);
       const [colour, sentence] = summary(nodes, cluster.members);
-      said.dataset.state = colour;
-      setText(said, sentence);
+      showWorst({nodes: colour, sentence});
       drawLive();
     }
 

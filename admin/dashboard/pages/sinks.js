@@ -203,8 +203,9 @@ const columns = [
   {
     title: t("sinks.backlog"),
     kind: "number",
-    show: ({status}) =>
-      [number(status.backlog), status.backlog > 0 && h("small", {}, duration(status.oldest_age_s * 1000))],
+    show: ({group, status}) =>
+      [link(`groups/${encodeURIComponent(group)}`, number(status.backlog)),
+       status.backlog > 0 && h("small", {}, duration(status.oldest_age_s * 1000))],
   },
   {title: t("sinks.rate"), kind: "number", show: rateOf},
   {
