@@ -32,6 +32,13 @@ int core_member_add(struct core *c, uint64_t id, const char *address)
     return core_member_add_as(c, id, address, replica);
 }
 
+static bool is_valid_member(uint64_t id, const char *address)
+{
+    return id >= 1 && id <= CLUSTER_NODES_MAX && address[0] != '\0' &&
+           strchr(address, ' ') == NULL &&
+           strlen(address) < CLUSTER_ADDRESS_SIZE;
+}
+
 int core_member_add_as(struct core *c, uint64_t id, const char *address,
                        bool replica)
 {
@@ -41,9 +48,7 @@ int core_member_add_as(struct core *c, uint64_t id, const char *address,
         return rc;
     }
     size_t at = server_find(&config, id);
-    if (id < 1 || id > CLUSTER_NODES_MAX || address[0] == '\0' ||
-        strchr(address, ' ') != NULL ||
-        strlen(address) >= sizeof(config.servers[0].address)) {
+    if (!is_valid_member(id, address)) {
         return ERR_INVALID;
     }
     /* The node was quicker than the operator who started it. */
@@ -63,6 +68,39 @@ int core_member_add_as(struct core *c, uint64_t id, const char *address,
     *s = (struct consensus_server){.id = id, .replica = replica};
     memcpy(s->address, address, strlen(address) + 1);
     return consensus_change(c->raft, &config);
+}
+
+int core_member_move(struct core *c, uint64_t id, const char *address)
+{
+    struct consensus_config config;
+    int rc = change_begin(c, &config);
+    if (rc != 0 || !is_valid_member(id, address)) {
+        return rc != 0 ? rc : ERR_INVALID;
+    }
+    size_t at = server_find(&config, id);
+    if (at == config.n) {
+        return ERR_NOTFOUND;
+    }
+    struct consensus_server *s = &config.servers[at];
+    /* The other nodes read a member's address when it becomes live. */
+    if (id == c->opt.id || roster_is_live(&c->roster, id) || s->leaving) {
+        return ERR_DENIED;
+    }
+    if (strcmp(s->address, address) == 0) {
+        return 0;
+    }
+    if (core_address_taken(&config, address)) {
+        return ERR_EXISTS;
+    }
+    memcpy(s->address, address, strlen(address) + 1);
+    rc = consensus_change(c->raft, &config);
+    if (rc == 0) {
+        /* The address that the node itself asks for must not undo this. */
+        c->dismissed |= CLUSTER_NODE_BIT(id) & c->linked;
+        log_notice("cluster", "moving node %llu to address=%s",
+                   (unsigned long long)id, LOG_TEXT(address, strlen(address)));
+    }
+    return rc;
 }
 
 /* Are these nodes enough to go on without `id`? */

@@ -144,6 +144,10 @@ int core_member_add(struct core *c, uint64_t id, const char *address);
  */
 int core_member_add_as(struct core *c, uint64_t id, const char *address,
                        bool replica);
+/* Changes the address of a member that is not live; its role stays. 0 also if
+ * it has that address. ERR_NOTFOUND: no member; ERR_DENIED: it is live or
+ * leaving; ERR_EXISTS: another member has the address. */
+int core_member_move(struct core *c, uint64_t id, const char *address);
 /* 0: it is begun. A live node stays a member, without a vote, until its lease
  * is over. The leader first hands leadership over, then asks its successor. */
 int core_member_remove(struct core *c, uint64_t id);

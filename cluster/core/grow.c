@@ -173,6 +173,29 @@ static void adopt_roles(struct core *c)
     }
 }
 
+bool core_grow_move(struct core *c, const struct consensus_server *member)
+{
+    uint64_t bit = CLUSTER_NODE_BIT(member->id);
+    const char *wanted = c->formation.peers[member->id].said.join_address;
+    if (wanted[0] == '\0' || strcmp(wanted, member->address) == 0 ||
+        (c->dismissed & bit) != 0) {
+        return true;
+    }
+    int rc = core_member_move(c, member->id, wanted);
+    if (rc == 0) {
+        c->volunteers |= bit;
+    } else if (rc == ERR_EXISTS || rc == ERR_INVALID) {
+        c->dismissed |= bit;
+        log_warning("cluster",
+                    "cannot move node %llu to address=%s: it is invalid, or "
+                    "another member has it; correct that node's cluster_node "
+                    "line",
+                    (unsigned long long)member->id,
+                    LOG_TEXT(wanted, strlen(wanted)));
+    }
+    return false;
+}
+
 void core_grow_admit(struct core *c)
 {
     adopt_roles(c);

@@ -85,8 +85,8 @@ struct core {
     uint64_t welcome; /* those whose greeting was accepted */
     uint64_t met;     /* and to whom Raft passes, bit per node */
     uint64_t blank;   /* those who came without log and state */
-    uint64_t dismissed; /* removed: not added again while the link lasts */
-    uint64_t volunteers; /* added here at their own request */
+    uint64_t dismissed; /* neither added nor moved again while the link lasts */
+    uint64_t volunteers; /* added or moved here at their own request */
     struct formation formation;
     uint64_t wait_log_at; /* when an empty node next says why it waits */
     uint32_t replaces;
@@ -165,6 +165,9 @@ void core_grow_found(struct core *c);
 void core_grow_tick(struct core *c);
 /* The leader's, now and then: adds empty nodes that ask for it. */
 void core_grow_admit(struct core *c);
+/* Gives an empty member the address that it asks for. Returns false while that
+ * is pending, because a snapshot would go to the old address. */
+bool core_grow_move(struct core *c, const struct consensus_server *member);
 void core_grow_log_conflict(const struct core *c, uint64_t node);
 void core_grow_status(const struct core *c, struct cluster_status *out);
 

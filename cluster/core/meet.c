@@ -240,7 +240,7 @@ void core_meet_receive(struct core *c, uint64_t node, uint32_t origin,
 /* ---- the leader takes in who came without a past */
 
 /* As a stand-by, with one change: what it confirmed or voted for before counts
- * no longer. True when it is one, and all know it. */
+ * no longer. True when it is one, at its present address, and all know it. */
 static bool is_standby(struct core *c, uint64_t node)
 {
     struct consensus_config config;
@@ -253,7 +253,8 @@ static bool is_standby(struct core *c, uint64_t node)
             return false;
         }
         if (!config.servers[i].voter && !config.servers[i].serving) {
-            return consensus_settled(c->raft);
+            return consensus_settled(c->raft) &&
+                   core_grow_move(c, &config.servers[i]);
         }
         config.servers[i].voter = false;
         config.servers[i].serving = false;

@@ -212,7 +212,7 @@ static void lose(struct sim *s)
     sim_totals.losses++;
 }
 
-/* Adds a node that is missing, removes one, or changes its role. */
+/* Adds a node that is missing, removes one, or changes its role or address. */
 static void member(struct sim *s)
 {
     struct sim_node *leader = sim_leader(s);
@@ -234,6 +234,9 @@ static void member(struct sim *s)
     }
     if (rc == ERR_EXISTS && s->replicas != 0) {
         rc = core_member_set_voter(leader->core, n->id, sim_below(s, 2) == 0);
+    }
+    if (rc == ERR_EXISTS) {
+        rc = core_member_move(leader->core, n->id, address);
     }
     sim_trace(s, "leader %d: change of member %d: %d", (int)leader->id,
               (int)n->id, rc);

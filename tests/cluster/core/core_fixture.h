@@ -182,6 +182,7 @@ static const struct cluster_events events = {
 
 static uint64_t replica_nodes;    /* bit per node with cluster_role replica */
 static uint64_t first_listed = 1; /* the lowest id in a member list */
+static int listed_port = 1;       /* in the list of the next node created */
 
 static struct core_options
 options_of(struct node *n, const struct cluster_member *members, size_t count)
@@ -227,7 +228,7 @@ static void node_create_on(uint64_t id, size_t count, struct core_start *start)
     for (size_t i = 0; i < count; i++) {
         members[i].id = first_listed + i;
         (void)snprintf(members[i].address, sizeof(members[i].address),
-                       "node%d:1", (int)members[i].id);
+                       "node%d:%d", (int)members[i].id, listed_port);
     }
     struct node *n = &nodes[id];
     *n = (struct node){.id = id, .publishes = true};

@@ -179,6 +179,55 @@ Test(grow, a_join_to_a_dead_address_blocks_no_other)
     cr_assert(member_of(9).joining);
 }
 
+static void kill_node(uint64_t id)
+{
+    for (uint64_t other = 1; other <= NODES; other++) {
+        if (other != id) {
+            link_set(id, other, false);
+        }
+    }
+}
+
+Test(grow, an_empty_node_replaces_a_member_at_a_new_address)
+{
+    start_with_replicas(0);
+    uint64_t id = follower_id();
+    uint64_t third = third_id();
+    kill_node(id);
+    core_destroy(nodes[id].core);
+    listed_port = 2;
+    node_create(id, NODES);
+    link_set(id, leader_id(), true);
+    link_set(id, third, true);
+    run(100);
+    cr_assert_eq(streamed, 0, "the old address gets no snapshot");
+    run(4500);
+    cr_assert_not_null(strstr(member_of(id).address, ":2"));
+    cr_assert_not_null(strstr(member_of(third).address, ":1"));
+    install_snapshots();
+    assert_all_serve();
+    cr_assert(member_of(id).voter);
+}
+
+Test(grow, only_a_member_that_is_down_moves_and_only_to_a_free_address)
+{
+    start_with_replicas(0);
+    uint64_t id = follower_id();
+    struct core *leader = nodes[leader_id()].core;
+    struct cluster_member third = member_of(third_id());
+    cr_assert_eq(core_member_move(leader, id, "new:1"), ERR_DENIED);
+    cr_assert_eq(core_member_move(leader, 9, "new:1"), ERR_NOTFOUND);
+    kill_node(id);
+    run(4500);
+    cr_assert_eq(core_member_move(leader, id, third.address), ERR_EXISTS);
+    cr_assert_eq(core_member_move(leader, id, "new 1"), ERR_INVALID);
+    cr_assert_eq(core_member_move(leader, id, "new:1"), 0);
+    run(100);
+    cr_assert_eq(core_member_move(leader, id, "new:1"), 0);
+    cr_assert_str_eq(member_of(id).address, "new:1");
+    cr_assert(member_of(id).voter);
+}
+
 Test(grow, the_leader_leaves_with_one_command)
 {
     start_with_replicas(0);
