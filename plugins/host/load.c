@@ -1,6 +1,8 @@
 #include "plugins/host/load.h"
 
+#include "base/dictionary.h"
 #include "base/error.h"
+#include "base/log.h"
 #include "plugins/api/shipped.h"
 
 #include <dlfcn.h>
@@ -59,19 +61,18 @@ int load_take(struct avocet_plugin *out, const struct avocet_plugin *theirs,
     return 0;
 }
 
-static int check_file(const char *path, char *error)
+static int check_file(const char *path, struct stat *st, char *error)
 {
-    struct stat st;
-    if (stat(path, &st) != 0) {
+    if (stat(path, st) != 0) {
         snprintf(error, ERROR_SIZE, "plugin %s cannot be read: %s", path,
                  strerror(errno));
         return ERR_IO;
     }
-    if (!S_ISREG(st.st_mode)) {
+    if (!S_ISREG(st->st_mode)) {
         snprintf(error, ERROR_SIZE, "plugin %s is not a regular file", path);
         return ERR_INVALID;
     }
-    if ((st.st_mode & S_IWOTH) != 0) {
+    if ((st->st_mode & S_IWOTH) != 0) {
         snprintf(error, ERROR_SIZE,
                  "plugin %s is world-writable; run chmod o-w on it", path);
         return ERR_DENIED;
@@ -111,12 +112,51 @@ static int take_library(struct load *out, const char *path, char *error)
     return load_take(&out->plugin, fn(AVOCET_PLUGIN_ABI), path, error);
 }
 
+struct file_version {
+    const char *path;
+    uint64_t fields[4];
+};
+
+/* By path: the version of the file from which a library was loaded. */
+static struct dictionary loaded_versions = DICTIONARY_EMPTY;
+
+static void warn_if_different(void *version, struct bytes loaded)
+{
+    const struct file_version *now = version;
+    if (!bytes_equal(loaded, bytes_of(now->fields, sizeof now->fields))) {
+        log_warning("config",
+                    "plugin %s has changed; restart the node to apply the "
+                    "change",
+                    now->path);
+    }
+}
+
+/* dlopen() returns a library that is already loaded, and ignores its file. */
+static void check_version(const char *path, const struct stat *st)
+{
+    struct file_version now = {
+        path,
+        {(uint64_t)st->st_ino, (uint64_t)st->st_size,
+         (uint64_t)st->st_mtim.tv_sec, (uint64_t)st->st_mtim.tv_nsec}};
+    void *library = dlopen(path, RTLD_NOW | RTLD_LOCAL | RTLD_NOLOAD);
+    if (library == NULL) {
+        dictionary_set(&loaded_versions, bytes_str(path),
+                       bytes_of(now.fields, sizeof now.fields));
+        return;
+    }
+    (void)dlclose(library); /* its first user still has it */
+    (void)dictionary_get(&loaded_versions, bytes_str(path), warn_if_different,
+                         &now);
+}
+
 static int open_library(struct load *out, const char *path, char *error)
 {
-    int rc = check_file(path, error);
+    struct stat st;
+    int rc = check_file(path, &st, error);
     if (rc != 0) {
         return rc;
     }
+    check_version(path, &st);
     out->library = dlopen(path, RTLD_NOW | RTLD_LOCAL);
     if (out->library == NULL) {
         const char *why = dlerror();
