@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "broker/auth/access.h"
+#include "broker/cluster_secrets.h"
 #include "broker/limits/admission.h"
 #include "broker/net/worker.h"
 #include "broker/sinks/file.h"
@@ -19,7 +20,6 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <sched.h>
 #include <stdlib.h>
@@ -27,7 +27,6 @@
 
 #define BROKER_STOP_GRACE_MS  2000u
 #define BROKER_MESH_BYTES_MAX (32u << 20)
-#define BROKER_SECRET_MAX     1024
 
 /* What nodes say to one another and write into the log. Whatever an older
  * program does not know is for a higher level: the cluster rises to it when
@@ -51,6 +50,7 @@ struct settings {
     struct tls_context *tls[CONFIG_LISTENERS_MAX]; /* NULL: no TLS */
     struct channel_context *peers; /* between nodes; NULL: no TLS */
     struct sink_file *sinks;       /* NULL: the file has none */
+    struct hello_secrets secrets;
 };
 
 struct broker {
@@ -87,6 +87,7 @@ static void settings_close(struct settings *s)
         access_stop(s->access);
     }
     access_unref(s->access);
+    explicit_bzero(&s->secrets, sizeof s->secrets);
     mem_free(s);
 }
 
@@ -101,6 +102,30 @@ static int open_peers(struct settings *s, char *error)
                                   .cafile = cfg->cluster_cafile,
                                   .self = cfg->node_id};
     return channel_context_open(&s->peers, &opt, error);
+}
+
+static bool has_only_secret(const struct config *cfg, const char *path)
+{
+    return cfg->cluster_secondary_secret_file == NULL &&
+           cfg->cluster_secret_file != NULL && path != NULL &&
+           strcmp(cfg->cluster_secret_file, path) == 0;
+}
+
+/* A node that has switched its user may be unable to read its secret again.
+ * That must not prevent every reload, but it must stop a rotation. */
+static int open_secrets(struct settings *s, const struct settings *before,
+                        char *error)
+{
+    const struct config *cfg = s->config;
+    int rc = cluster_secrets_read(&s->secrets, cfg, error);
+    if (rc != ERR_IO || before == NULL ||
+        !has_only_secret(cfg, before->config->cluster_secret_file) ||
+        !has_only_secret(before->config, cfg->cluster_secret_file)) {
+        return rc;
+    }
+    log_warning("config", "%s; the previous secret stays in use", error);
+    s->secrets = before->secrets;
+    return 0;
 }
 
 /* Files of TLS that is left over count while they last: a certificate may be
@@ -147,6 +172,7 @@ static int settings_open(struct settings **out, const struct config *cfg,
         }
     }
     rc = rc != 0 ? rc : open_peers(s, error);
+    rc = rc != 0 ? rc : open_secrets(s, before, error);
     rc = rc != 0 ? rc : sink_file_open(&s->sinks, cfg, error);
     if (rc != 0) {
         settings_close(s);
@@ -173,32 +199,6 @@ static void hello_end(void *hello)
 }
 
 /* ---- opening */
-static int read_secret(const char *path, char *out, char *error)
-{
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    ssize_t n = fd < 0 ? -1 : read(fd, out, BROKER_SECRET_MAX - 1);
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    if (n < 0) {
-        snprintf(error, 256, "cluster_secret_file %s cannot be read: %s", path,
-                 strerror(errno));
-        return ERR_IO;
-    }
-    while (n > 0 && (out[n - 1] == '\n' || out[n - 1] == '\r')) {
-        n--;
-    }
-    out[n] = '\0';
-    if (n < 16) {
-        snprintf(error, 256,
-                 "cluster_secret_file %s is shorter than 16 characters; use a "
-                 "long random string, the same on every node",
-                 path);
-        return ERR_INVALID;
-    }
-    return 0;
-}
-
 /* No other process touches anything in it. */
 static int take_directory(struct broker *b, const char *path, char *error)
 {
@@ -238,11 +238,7 @@ static void on_config(void *ctx, struct bytes option, struct bytes value)
 static int open_replica(struct broker *b, char *error)
 {
     const struct config *cfg = b->settings->config;
-    char secret[BROKER_SECRET_MAX] = {0};
     int rc = take_directory(b, cfg->data_dir, error);
-    if (rc == 0 && cfg->cluster_secret_file != NULL) {
-        rc = read_secret(cfg->cluster_secret_file, secret, error);
-    }
     if (rc != 0) {
         return rc;
     }
@@ -250,7 +246,7 @@ static int open_replica(struct broker *b, char *error)
     struct replica_options opt = {
         .cluster = {.id = cfg->node_id,
                     .name = cfg->cluster_name,
-                    .secret = secret[0] != '\0' ? secret : NULL,
+                    .secrets = b->settings->secrets,
                     .tls = b->settings->peers,
                     .listen = cfg->cluster_listener,
                     .advertise = cfg->cluster_advertise,
@@ -286,7 +282,7 @@ static int open_replica(struct broker *b, char *error)
         .on_config_ctx = b,
     };
     rc = replica_open(&b->replica, &opt, error);
-    explicit_bzero(secret, sizeof(secret));
+    explicit_bzero(&opt.cluster.secrets, sizeof opt.cluster.secrets);
     return rc;
 }
 
@@ -510,8 +506,10 @@ static void apply_replica(void *owner, struct exchange_call *call)
         container_of(call, struct settings_call, call)->settings;
     replica_set_access(owner, s->access);
     cluster_set_tls(replica_cluster(owner), s->peers);
-    sinks_set_file(container_of(call, struct settings_call, call)->sinks,
-                   s->sinks);
+    cluster_set_secrets(replica_cluster(owner), &s->secrets);
+    struct sinks *sinks = container_of(call, struct settings_call, call)->sinks;
+    sinks_set_file(sinks, s->sinks);
+    sinks_reopen(sinks);
 }
 
 static void settings_call(struct inbox *to, struct settings_call *c,
@@ -599,6 +597,16 @@ const struct config *broker_config_now(const struct broker *b)
     return &b->settings->shared;
 }
 
+static void log_new_secrets(const struct hello_secrets *before,
+                            const struct hello_secrets *now)
+{
+    if (strcmp(before->primary, now->primary) != 0 ||
+        strcmp(before->secondary, now->secondary) != 0) {
+        log_notice("config", "the cluster secrets have changed accepted=%d",
+                   now->secondary[0] != '\0' ? 2 : 1);
+    }
+}
+
 int broker_reload(struct broker *b, const struct config *cfg, char *error)
 {
     assert(b->running);
@@ -616,6 +624,7 @@ int broker_reload(struct broker *b, const struct config *cfg, char *error)
     set_memory_limit(cfg);
     share_settings(b, fresh);
     apply_to(b, fresh, b->worker_count + 1);
+    log_new_secrets(&b->settings->secrets, &fresh->secrets);
     settings_close(b->settings);
     b->settings = fresh;
     log_notice("broker", "configuration reloaded");

@@ -275,6 +275,11 @@ void cluster_set_tls(struct cluster *c, struct channel_context *tls)
     }
 }
 
+void cluster_set_secrets(struct cluster *c, const struct hello_secrets *secrets)
+{
+    hello_set_secrets(&c->self, secrets);
+}
+
 int cluster_propose(struct cluster *c, struct bytes payload, uint64_t cookie)
 {
     cluster_enter(c);
@@ -322,6 +327,12 @@ int cluster_member_add(struct cluster *c, uint64_t id, const char *address)
 {
     cluster_enter(c);
     return core_member_add(c->core, id, address);
+}
+
+int cluster_member_move(struct cluster *c, uint64_t id, const char *address)
+{
+    cluster_enter(c);
+    return core_member_move(c->core, id, address);
 }
 
 int cluster_member_add_as(struct cluster *c, uint64_t id, const char *address,

@@ -24,8 +24,8 @@ struct cluster_options {
     uint64_t id;        /* 1 for a cluster of one */
     const char *name;   /* cluster name: hello of other clusters is
                            refused */
-    const char *secret; /* shared secret for the hello (HMAC challenge);
-                           NULL: none, allowed on loopback and with tls */
+    /* For the hello. None are allowed on loopback and with tls. */
+    struct hello_secrets secrets;
     struct channel_context *tls; /* certificates for all connections between
                                     nodes; NULL: none */
     const char *data_dir;        /* holds log/ and state/ */
@@ -69,6 +69,9 @@ void cluster_close(struct cluster *c);
 
 /* Other certificates, for connections made from now on. Cluster thread. */
 void cluster_set_tls(struct cluster *c, struct channel_context *tls);
+/* Likewise for the shared secrets. */
+void cluster_set_secrets(struct cluster *c,
+                         const struct hello_secrets *secrets);
 
 /* ---- everything below: cluster thread only, same meaning as in core.h */
 int cluster_propose(struct cluster *c, struct bytes payload, uint64_t cookie);
@@ -82,6 +85,7 @@ void cluster_installed(struct cluster *c, struct tables *state);
 int cluster_member_add(struct cluster *c, uint64_t id, const char *address);
 int cluster_member_add_as(struct cluster *c, uint64_t id, const char *address,
                           bool replica);
+int cluster_member_move(struct cluster *c, uint64_t id, const char *address);
 int cluster_member_remove(struct cluster *c, uint64_t id);
 int cluster_member_set_voter(struct cluster *c, uint64_t id, bool voter);
 int cluster_transfer(struct cluster *c, uint64_t id);

@@ -44,9 +44,9 @@ struct cluster_round {
 };
 
 struct cluster {
-    /* immutable after cluster_open() */
+    /* immutable after cluster_open(), except for the secrets */
     struct hello_self self;
-    char *name, *secret, *data_dir, *staging;
+    char *name, *data_dir, *staging;
     bool alone;
     struct cluster_member listed[CLUSTER_NODES_MAX]; /* cluster_node lines */
     size_t listed_n;

@@ -136,10 +136,9 @@ static void warn_of_differences(const struct cluster_options *opt,
                    strcmp(known->address, CLUSTER_NO_ADDRESS) != 0) {
             log_warning("cluster",
                         "cluster_node %llu %s has no effect: the cluster looks "
-                        "for that node at %s. If it has moved, run on another "
-                        "node: avocetctl cluster leave %llu, then avocetctl "
-                        "cluster join %llu %s",
-                        id, m->address, known->address, id, id, m->address);
+                        "for that node at %s. Correct the line, or stop that "
+                        "node and run: avocetctl cluster join %llu %s",
+                        id, m->address, known->address, id, m->address);
         }
     }
     const struct cluster_member *self = find_member(status, opt->id);
@@ -219,7 +218,6 @@ int cluster_open(struct cluster **out, const struct cluster_options *opt,
     struct cluster *c = mem_zalloc(1, sizeof *c);
     const char *name = opt->name == NULL ? "" : opt->name;
     c->name = mem_strdup(name);
-    c->secret = opt->secret == NULL ? NULL : mem_strdup(opt->secret);
     c->data_dir = mem_strdup(opt->data_dir);
     c->state = opt->state;
     c->pressure.ballast = ballast_open(opt->data_dir);
@@ -235,7 +233,7 @@ int cluster_open(struct cluster **out, const struct cluster_options *opt,
     c->self =
         (struct hello_self){.id = opt->id,
                             .name_hash = hash_stable(0, name, strlen(name)),
-                            .secret = c->secret};
+                            .secrets = opt->secrets};
     c->alone = opt->listen == NULL;
     for (size_t i = 0; !c->alone && i < opt->bootstrap_n; i++) {
         c->listed[c->listed_n++] = opt->bootstrap[i];
@@ -287,7 +285,7 @@ void cluster_close(struct cluster *c)
     buf_close(&c->to_self);
     cluster_round_close(c);
     mem_free(c->name);
-    mem_free(c->secret);
+    explicit_bzero(&c->self.secrets, sizeof c->self.secrets);
     mem_free(c->data_dir);
     mem_free(c->staging);
     mem_free(c);

@@ -8,6 +8,7 @@
 #include "admin/http/http.h"
 #include "base/counter.h"
 #include "base/error.h"
+#include "base/hash.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "broker/broker.h"
@@ -270,8 +271,13 @@ static int open_tls(const struct config *cfg, struct ssl_ctx_st **out,
     return http_tls_open(out, cfg->admin_certfile, cfg->admin_keyfile, error);
 }
 
-static int start_admin(struct broker *b, const struct config *cfg,
-                       struct http **out)
+struct serving {
+    struct broker *broker;
+    struct http *http;      /* NULL: none */
+    uint64_t password_hash; /* keyed, of the configured password; 0: none */
+};
+
+static int start_admin(struct serving *s, const struct config *cfg)
 {
     if (cfg->admin_listener == NULL) {
         return 0;
@@ -281,12 +287,13 @@ static int start_admin(struct broker *b, const struct config *cfg,
     bool made = false;
     int rc = daemon_find_password(cfg, password, &made);
     if (rc == 0) {
-        struct http_options opt = {.broker = b,
+        s->password_hash = made ? 0 : hash_bytes(password, strlen(password));
+        struct http_options opt = {.broker = s->broker,
                                    .listen = cfg->admin_listener,
                                    .password = password,
                                    .one_time = made};
         rc = open_tls(cfg, &opt.tls, error);
-        rc = rc != 0 ? rc : http_start(out, &opt, error);
+        rc = rc != 0 ? rc : http_start(&s->http, &opt, error);
         if (rc != 0) {
             log_error("admin", "%s", error);
         }
@@ -296,11 +303,6 @@ static int start_admin(struct broker *b, const struct config *cfg,
 }
 
 /* ---- reload */
-struct serving {
-    struct broker *broker;
-    struct http *http; /* NULL: none */
-};
-
 static void warn_of_changes(const struct config *running,
                             const struct config *fresh)
 {
@@ -326,9 +328,37 @@ static void align(struct config *fresh, const struct config *running)
     config_align(fresh, &marked);
 }
 
+/* Leaves `out` empty if the password is to stay. A node that has switched its
+ * user may be unable to read the file again, which must not prevent reloads. */
+static int reread_password(const struct config *fresh,
+                           const struct config *running, char *out, char *error)
+{
+    const char *path = fresh->admin_password_file;
+    if (path == NULL || fresh->admin_listener == NULL) {
+        return 0;
+    }
+    int rc = daemon_read_password(path, out, error);
+    if (rc == ERR_IO && running->admin_password_file != NULL &&
+        strcmp(path, running->admin_password_file) == 0) {
+        log_warning("config", "%s; the previous password stays valid", error);
+        return 0;
+    }
+    return rc;
+}
+
+/* An unchanged password ends no login. */
+static void apply_password(struct serving *s, const char *password)
+{
+    uint64_t hash = hash_bytes(password, strlen(password));
+    if (password[0] != '\0' && hash != s->password_hash) {
+        s->password_hash = hash;
+        http_set_password(s->http, password);
+    }
+}
+
 /* Makes broker and interface take over *out, made from the file as it is now.
  */
-static int load_again(const struct serving *s, const char *path,
+static int load_again(struct serving *s, const char *path,
                       const struct config *running, struct config *out)
 {
     struct ssl_ctx_st *tls = NULL;
@@ -344,12 +374,17 @@ static int load_again(const struct serving *s, const char *path,
     }
     warn_of_changes(running, out);
     align(out, running);
-    rc = open_tls(out, &tls, error);
+    char password[DAEMON_PASSWORD_SIZE] = {0};
+    rc = reread_password(out, running, password, error);
+    rc = rc != 0 ? rc : open_tls(out, &tls, error);
     rc = rc != 0 ? rc : http_check_config(out, error);
     rc = rc != 0 ? rc : broker_reload(s->broker, out, error);
     if (rc != 0) {
         log_error("config", "%s", error);
+    } else {
+        apply_password(s, password);
     }
+    explicit_bzero(password, sizeof password);
     if (rc == 0 && s->http != NULL && tls != NULL) {
         http_set_tls(s->http, tls);
     } else {
@@ -384,8 +419,7 @@ static void follow(const struct serving *s, const struct config *file)
 
 /* All of it or nothing. The broker points into *last, the configuration of the
  * reload before. */
-static void reload(const struct serving *s, const char *path,
-                   struct config **last)
+static void reload(struct serving *s, const char *path, struct config **last)
 {
     struct config *fresh = mem_zalloc(1, sizeof(*fresh));
     const struct config *running =
@@ -424,7 +458,7 @@ static void reopen_log(void)
     }
 }
 
-static void wait_for_end(const struct serving *s, const char *path,
+static void wait_for_end(struct serving *s, const char *path,
                          const sigset_t *signals, struct watchdog *watchdog,
                          struct config **last)
 {
@@ -468,18 +502,18 @@ static int serve(const struct config *cfg, const char *path)
 
     char error[256] = {0};
     struct broker *b = NULL;
-    struct http *http = NULL;
     struct config *last = NULL;
     struct watchdog *watchdog = NULL;
     if (broker_open(&b, cfg, error) != 0) {
         log_error("avocetd", "%s", error);
         return 1;
     }
+    struct serving serving = {.broker = b};
     int rc = daemon_become_user(cfg->user, cfg->data_dir, cfg->log_file);
     if (rc == 0) {
         broker_on_shared(b, on_shared);
         broker_start(b);
-        rc = start_admin(b, cfg, &http);
+        rc = start_admin(&serving, cfg);
     }
     if (rc == 0) {
         rc = write_pid_file(cfg->pid_file);
@@ -488,13 +522,12 @@ static int serve(const struct config *cfg, const char *path)
         log_notice("avocetd", "version " AVOCET_VERSION " started");
         daemon_notify("READY=1");
         watchdog = watchdog_create(b);
-        struct serving serving = {b, http};
         certificates_read(cfg);
         wait_for_end(&serving, path, &signals, watchdog, &last);
         daemon_notify("STOPPING=1");
     }
-    if (http != NULL) {
-        http_stop(http);
+    if (serving.http != NULL) {
+        http_stop(serving.http);
     }
     broker_stop(b, true);
     broker_close(b);

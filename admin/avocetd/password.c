@@ -16,8 +16,7 @@
 
 #define MADE_LENGTH 20u
 
-/* The first line of a file. */
-static int read_password(const char *path, char *out)
+int daemon_read_password(const char *path, char *out, char *error)
 {
     uint8_t raw[4 * DAEMON_PASSWORD_SIZE];
     int fd = open(path, O_RDONLY | O_CLOEXEC);
@@ -39,8 +38,19 @@ static int read_password(const char *path, char *out)
     explicit_bzero(text.data, text.cap);
     buf_close(&text);
     if (out[0] == '\0') {
-        log_error("admin", "cannot read the administrator password from %s: %s",
-                  path, reason);
+        (void)snprintf(error, 256,
+                       "cannot read the administrator password from %s: %s",
+                       path, reason);
+        return n < 0 ? ERR_IO : ERR_INVALID;
+    }
+    return 0;
+}
+
+static int read_password(const char *path, char *out)
+{
+    char error[256];
+    if (daemon_read_password(path, out, error) != 0) {
+        log_error("admin", "%s", error);
         return ERR_IO;
     }
     return 0;

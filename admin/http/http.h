@@ -28,6 +28,9 @@ uint16_t http_port(const struct http *h);
 /* Another certificate, for connections that come from now on; taken. Only for a
  * server that has one. */
 void http_set_tls(struct http *h, struct ssl_ctx_st *tls);
+/* Another configured password for the user "admin", which ends that user's
+ * logins. The calling thread hashes it. */
+void http_set_password(struct http *h, const char *password);
 /* After broker_reload() or broker_take_shared(), on the same thread: limits in
  * force hold for what is published here, too. `file` is the node's own
  * configuration, which the API tells of. */

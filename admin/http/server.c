@@ -150,6 +150,17 @@ static void take_config(struct http *h, struct config_news *c)
     mem_free(c);
 }
 
+struct password_item {
+    struct inbox_item item;
+    struct buf password, record;
+};
+
+static void take_password(struct http *h, struct password_item *p)
+{
+    password_reset_begin(h, &p->password, &p->record);
+    mem_free(p);
+}
+
 static void on_item(void *ctx, struct inbox_item *item)
 {
     struct http *h = ctx;
@@ -162,6 +173,9 @@ static void on_item(void *ctx, struct inbox_item *item)
         return;
     case HTTP_CONFIG:
         take_config(h, container_of(item, struct config_news, item));
+        return;
+    case HTTP_PASSWORD:
+        take_password(h, container_of(item, struct password_item, item));
         return;
     case HTTP_STOP:
         mem_free(item);
@@ -329,6 +343,13 @@ static void describe(struct http *h)
     h->spec = openapi_source();
 }
 
+static void hash_password(struct buf *record, const char *password)
+{
+    if (record_add_argon2id(record, bytes_str(password)) != 0) {
+        fatal("admin", "argon2id is not available");
+    }
+}
+
 int http_start(struct http **out, const struct http_options *opt, char *error)
 {
     struct http *h = mem_zalloc(1, sizeof *h);
@@ -365,9 +386,7 @@ int http_start(struct http **out, const struct http_options *opt, char *error)
     if (!opt->one_time) {
         buf_add_str(&h->own.unsynced, opt->password);
     }
-    if (record_add_argon2id(&h->own.record, bytes_str(opt->password)) != 0) {
-        fatal("admin", "argon2id is not available");
-    }
+    hash_password(&h->own.record, opt->password);
     h->hasher = hasher_start();
     describe(h);
     h->archive = archive_open(h);
@@ -388,6 +407,15 @@ void http_set_tls(struct http *h, struct ssl_ctx_st *tls)
     t->item.type = HTTP_TLS;
     t->tls = tls;
     inbox_post(h->inbox, &t->item);
+}
+
+void http_set_password(struct http *h, const char *password)
+{
+    struct password_item *p = mem_zalloc(1, sizeof *p);
+    p->item.type = HTTP_PASSWORD;
+    buf_add_str(&p->password, password);
+    hash_password(&p->record, password);
+    inbox_post(h->inbox, &p->item);
 }
 
 void http_set_config(struct http *h, const struct config *file)

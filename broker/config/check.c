@@ -122,6 +122,11 @@ static void check_cluster(struct check *k)
 {
     const struct config *c = k->config;
     check_role(k);
+    if (c->cluster_secondary_secret_file != NULL &&
+        c->cluster_secret_file == NULL) {
+        fail(k, nowhere,
+             "cluster_secondary_secret_file requires cluster_secret_file");
+    }
     if (c->cluster_listener == NULL) {
         if (c->member_count > 0 || c->cluster_join) {
             fail(k, nowhere,

@@ -201,14 +201,14 @@ static bool groups_equal(const struct config *a, const struct config *b)
     return a->group_count == b->group_count;
 }
 
-/* ---- TLS that is no listener's: its files may change, but not whether it is
+/* ---- features whose files may change, but which cannot be switched on or off
  */
-struct own_tls {
+struct feature {
     const char *name;
     size_t texts[3]; /* in struct config; the first one switches it on */
     size_t count;
 };
-static const struct own_tls own_tls[] = {
+static const struct feature features[] = {
     {"TLS between nodes (cluster_certfile)",
      {offsetof(struct config, cluster_certfile),
       offsetof(struct config, cluster_keyfile),
@@ -218,15 +218,19 @@ static const struct own_tls own_tls[] = {
      {offsetof(struct config, admin_certfile),
       offsetof(struct config, admin_keyfile)},
      2},
+    {"the cluster secret (cluster_secret_file)",
+     {offsetof(struct config, cluster_secret_file),
+      offsetof(struct config, cluster_secondary_secret_file)},
+     2},
 };
-#define OWN_TLS (sizeof(own_tls) / sizeof(own_tls[0]))
+#define FEATURES (sizeof(features) / sizeof(features[0]))
 
 static char **text_at(const struct config *c, size_t at)
 {
     return (char **)((char *)(uintptr_t)c + at);
 }
 
-static bool is_switched(const struct own_tls *t, const struct config *a,
+static bool is_switched(const struct feature *t, const struct config *a,
                         const struct config *b)
 {
     return (*text_at(a, t->texts[0]) == NULL) !=
@@ -258,21 +262,27 @@ size_t config_compare(const struct config *running, const struct config *fresh,
                 "cluster; use 'avocetctl groups set'\n");
         k.count++;
     }
-    for (size_t i = 0; i < OWN_TLS; i++) {
-        if (is_switched(&own_tls[i], running, fresh)) {
+    for (size_t i = 0; i < FEATURES; i++) {
+        if (is_switched(&features[i], running, fresh)) {
             fprintf(warnings,
                     "%s was enabled or disabled; restart the node to apply the "
                     "change\n",
-                    own_tls[i].name);
+                    features[i].name);
             k.count++;
         }
+    }
+    if (running->admin_password_file != NULL &&
+        fresh->admin_password_file == NULL) {
+        fprintf(warnings, "admin_password_file was removed; its password stays "
+                          "valid on this node until it restarts\n");
+        k.count++;
     }
     compare_listeners(&k, running, fresh);
     return k.count;
 }
 
 /* ---- alignment */
-static void keep_own_tls(const struct own_tls *t, struct config *fresh,
+static void keep_feature(const struct feature *t, struct config *fresh,
                          const struct config *running)
 {
     for (size_t i = 0; i < t->count; i++) {
@@ -397,9 +407,9 @@ void config_align(struct config *fresh, const struct config *running)
             option_keep(&config_options[i], fresh, running);
         }
     }
-    for (size_t i = 0; i < OWN_TLS; i++) {
-        if (is_switched(&own_tls[i], running, fresh)) {
-            keep_own_tls(&own_tls[i], fresh, running);
+    for (size_t i = 0; i < FEATURES; i++) {
+        if (is_switched(&features[i], running, fresh)) {
+            keep_feature(&features[i], fresh, running);
         }
     }
     memcpy(fresh->members, running->members, sizeof(fresh->members));

@@ -39,7 +39,7 @@ struct config_file {
     char *shown; /* as it was written, variables not replaced */
     struct config_origin at;
     bool directory;
-    bool at_start; /* it is needed only then */
+    bool at_start; /* only then must it be readable */
     bool secret;   /* worth a warning when everybody can read it */
 };
 
@@ -107,7 +107,7 @@ struct config {
     char *cluster_name;
     char *cluster_listener; /* host:port */
     char *cluster_advertise;
-    char *cluster_secret_file;
+    char *cluster_secret_file, *cluster_secondary_secret_file;
     char *cluster_certfile, *cluster_keyfile; /* of this node; NULL: no TLS */
     char *cluster_cafile;
     struct cluster_member members[CLUSTER_NODES_MAX]; /* cluster_node ID ADDR */
@@ -128,8 +128,8 @@ struct config {
     char *pid_file;
     char *user; /* switch to after binding, when root */
 
-    /* Set after config_init() by who has a broker running: files that only its
-     * start needs are not looked at, it may have given up the right to. */
+    /* Set after config_init() by who has a broker running: it may have
+     * given up the right to read the files that are marked at_start. */
     bool reload;
 
     /* where it comes from */

@@ -124,6 +124,7 @@ enum config_kind {
 #define CONFIG_EXPLICIT                                                        \
     0x0800u /* needs a listener, port or bind_address line */
 #define CONFIG_PROTECTS 0x1000u /* a listener option that restricts access */
+#define CONFIG_AT_START 0x2000u /* only the start requires a readable file */
 
 struct config_option {
     const char *name; /* a star at its end stands for anything */

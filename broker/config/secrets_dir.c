@@ -37,9 +37,13 @@ const char *config_secrets_dir_exposes(const struct config *c)
         realpath(c->sink_secrets_dir, directory) == NULL) {
         return NULL;
     }
-    const char *const own[] = {c->cluster_secret_file, c->cluster_keyfile,
-                               c->admin_keyfile,       c->admin_password_file,
-                               c->admin_api_key_file,  c->data_dir};
+    const char *const own[] = {c->cluster_secret_file,
+                               c->cluster_secondary_secret_file,
+                               c->cluster_keyfile,
+                               c->admin_keyfile,
+                               c->admin_password_file,
+                               c->admin_api_key_file,
+                               c->data_dir};
     for (size_t i = 0; i < sizeof own / sizeof *own; i++) {
         if (lies_in(directory, own[i])) {
             return own[i];

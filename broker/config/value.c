@@ -165,5 +165,5 @@ void config_note_file(struct config_parser *p, const void *slot,
     f->at = p->at;
     f->directory = o->kind == CONFIG_DIR;
     f->secret = (o->flags & CONFIG_PRIVATE) != 0;
-    f->at_start = (o->flags & CONFIG_RESTART) != 0;
+    f->at_start = (o->flags & CONFIG_AT_START) != 0;
 }

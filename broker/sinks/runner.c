@@ -34,7 +34,7 @@ struct sink_runner {
     struct thread *thread;
 
     /* Written by the cluster thread. */
-    atomic_bool stopping;
+    atomic_bool stopping, reopening;
     _Atomic uint64_t first_entry, cluster_ms, interval_ns;
     _Atomic uint32_t max_inflight, hold_count, hold_bytes;
     atomic_bool may_move, has_key_lanes, has_backlog;
@@ -266,10 +266,11 @@ static void write_next(struct sink_runner *r)
     report_window(r);
 }
 
-/* Returns when the runner stops, or a secret file changes. */
+/* Returns when the runner stops, or is to read its files again. */
 static void serve(struct sink_runner *r)
 {
-    while (!atomic_load(&r->stopping) && !sink_secrets_changed(&r->secrets)) {
+    while (!atomic_load(&r->stopping) && !atomic_load(&r->reopening) &&
+           !sink_secrets_changed(&r->secrets)) {
         write_next(r);
         (void)inbox_wait(r->inbox, wait_ms(r));
     }
@@ -281,6 +282,7 @@ static void run(void *arg)
     struct sink_runner *r = arg;
     r->where = sink_screen_load(buf_bytes(&r->options));
     while (!atomic_load(&r->stopping)) {
+        atomic_store(&r->reopening, false);
         if (open_destination(r)) {
             serve(r);
         } else {
@@ -357,6 +359,12 @@ void sink_runner_feed(struct sink_runner *r, const struct sink_item *items,
         memcpy(feed->items, items, count * sizeof *items);
     }
     inbox_post(r->inbox, &feed->item);
+}
+
+void sink_runner_reopen(struct sink_runner *r)
+{
+    atomic_store(&r->reopening, true);
+    sink_runner_feed(r, NULL, 0);
 }
 
 void sink_runner_stop(struct sink_runner *r)

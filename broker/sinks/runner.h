@@ -61,6 +61,8 @@ void sink_runner_retain(struct sink_runner *r, uint64_t *entries, size_t count);
 /* Takes the references of the items. The caller bounds the total. */
 void sink_runner_feed(struct sink_runner *r, const struct sink_item *items,
                       size_t count);
+/* The runner reopens its destination after its current batch. */
+void sink_runner_reopen(struct sink_runner *r);
 /* The runner ends after its current batch. */
 void sink_runner_stop(struct sink_runner *r);
 /* After sink_runner_stop(): abandons that batch. Idempotent. */

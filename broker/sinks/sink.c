@@ -349,6 +349,13 @@ void sink_configure(struct sink *s, const struct sink_record *record)
     buf_add(&s->options, record->options.p, record->options.len);
 }
 
+void sink_reopen(struct sink *s)
+{
+    if (s->runner != NULL && !s->stopping) {
+        sink_runner_reopen(s->runner);
+    }
+}
+
 void sink_withdraw(struct sink *s, uint32_t grace_ms)
 {
     s->wanted = false;

@@ -23,6 +23,8 @@ void sink_configure(struct sink *s, const struct sink_record *record);
 /* Stops it until the next sink_configure(). Its current batch is interrupted
  * after `grace_ms`. */
 void sink_withdraw(struct sink *s, uint32_t grace_ms);
+/* Reopens the destination after the current batch. */
+void sink_reopen(struct sink *s);
 /* Once in each event-loop iteration. */
 void sink_step(struct sink *s);
 

@@ -92,6 +92,13 @@ void sinks_set_file(struct sinks *all, const struct sink_file *file)
     all->level_warning_ms = clock_mono_ms() + LEVEL_WARNING_MS;
 }
 
+void sinks_reopen(struct sinks *all)
+{
+    for (size_t i = 0; i < all->count; i++) {
+        sink_reopen(all->v[i]);
+    }
+}
+
 static void propose_file(struct sinks *all)
 {
     unsigned level = machine_level(replica_machine(all->replica));

@@ -47,6 +47,9 @@ struct sinks *sinks_create(struct replica *r);
 /* The sinks of the configuration file, or NULL. `file` must be valid until the
  * next call or sinks_stop(). Also before replica_start(). */
 void sinks_set_file(struct sinks *all, const struct sink_file *file);
+/* Each running sink reopens its destination between two batches, and so reads
+ * its certificates again. Cluster thread. */
+void sinks_reopen(struct sinks *all);
 /* Zeros if this node does not run the sink. */
 struct sink_status sinks_status(const struct sinks *all, struct bytes name);
 /* On another thread, before replica_stop(). Returns when all sink threads have

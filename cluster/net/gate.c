@@ -380,7 +380,7 @@ static int bind_listener(const struct gate_options *opt, char *error)
                        opt->listen);
         return rc;
     }
-    if (opt->tls == NULL && opt->self->secret == NULL &&
+    if (opt->tls == NULL && opt->self->secrets.primary[0] == '\0' &&
         !endpoint_is_loopback(&at.v[0])) {
         (void)snprintf(error, 256,
                        "the cluster listener '%s' is not on loopback: "

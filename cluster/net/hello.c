@@ -4,6 +4,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/rand.h"
+#include "base/sched/locked_copy.h"
 #include "cluster/common/types.h"
 #include "cluster/net/wire.h"
 
@@ -22,7 +23,6 @@
 
 struct cluster_hello {
     struct hello_self self;
-    char *secret; /* copy, NULL: none */
     uint8_t body[HELLO_BODY_LEN];
     uint8_t challenge[HELLO_NONCE_LEN];
     enum { DIAL_START, DIAL_SENT, DIAL_PROVED, DIAL_DONE } state;
@@ -31,7 +31,7 @@ struct cluster_hello {
 
 struct hello_guest {
     struct hello_self self;
-    char *secret;
+    const char *secret; /* the one that the dialer has proved, or NULL */
     uint64_t incarnation;
     uint64_t nodes; /* bits: whom its certificate names */
     uint8_t body[HELLO_BODY_LEN];
@@ -69,12 +69,15 @@ const char *hello_refusal_text(enum hello_refusal reason)
     return "unknown reason";
 }
 
-static void secret_free(char *secret)
+void hello_set_secrets(struct hello_self *self,
+                       const struct hello_secrets *secrets)
 {
-    if (secret != NULL) {
-        OPENSSL_cleanse(secret, strlen(secret));
-        mem_free(secret);
-    }
+    locked_copy(&self->secrets, secrets, sizeof *secrets);
+}
+
+static bool uses_secret(const struct hello_self *self)
+{
+    return self->secrets.primary[0] != '\0';
 }
 
 /* mac = HMAC-SHA-256(secret, label | hello | challenge | incarnation) */
@@ -107,8 +110,7 @@ struct cluster_hello *hello_dial(const struct hello_self *self,
                                  const struct hello_intro *intro)
 {
     struct cluster_hello *h = mem_zalloc(1, sizeof *h);
-    h->self = *self;
-    h->secret = self->secret == NULL ? NULL : mem_strdup(self->secret);
+    locked_copy(&h->self, self, sizeof *self);
     uint8_t nonce[HELLO_NONCE_LEN];
     rand_secret(nonce, sizeof nonce);
 
@@ -121,7 +123,7 @@ struct cluster_hello *hello_dial(const struct hello_self *self,
     buf_add_u64(&b, intro->incarnation);
     buf_add_u32(&b, intro->worker);
     buf_add_u8(&b, (uint8_t)intro->purpose);
-    buf_add_u8(&b, h->secret != NULL);
+    buf_add_u8(&b, uses_secret(&h->self));
     buf_add_u32(&b, 0); /* reserved */
     buf_add(&b, nonce, sizeof nonce);
     assert(b.len == HELLO_BODY_LEN);
@@ -140,20 +142,21 @@ void cluster_hello_end(struct cluster_hello *h)
     if (h == NULL) {
         return;
     }
-    secret_free(h->secret);
+    OPENSSL_cleanse(h, sizeof *h);
     mem_free(h);
 }
 
 static int dial_challenge(struct cluster_hello *h, struct bytes body,
                           struct buf *out)
 {
-    if (h->state != DIAL_SENT || h->secret == NULL ||
+    if (h->state != DIAL_SENT || !uses_secret(&h->self) ||
         body.len != HELLO_NONCE_LEN) {
         return ERR_DENIED;
     }
     memcpy(h->challenge, body.p, body.len);
     uint8_t mac[HELLO_MAC_LEN];
-    mac_of(mac, h->secret, LABEL_DIALER, h->body, h->challenge, 0);
+    mac_of(mac, h->self.secrets.primary, LABEL_DIALER, h->body, h->challenge,
+           0);
     wire_encode(out, WIRE_PROOF, bytes_of(mac, sizeof mac));
     h->state = DIAL_PROVED;
     return 0;
@@ -167,7 +170,7 @@ static int dial_accepted(struct cluster_hello *h, struct bytes body)
     if (r.failed) {
         return ERR_DENIED;
     }
-    if (h->secret == NULL) {
+    if (!uses_secret(&h->self)) {
         if (h->state != DIAL_SENT || given.len != 0) {
             return ERR_DENIED;
         }
@@ -176,8 +179,8 @@ static int dial_accepted(struct cluster_hello *h, struct bytes body)
             return ERR_DENIED; /* a stranger that asks for no proof */
         }
         uint8_t mac[HELLO_MAC_LEN];
-        mac_of(mac, h->secret, LABEL_ACCEPTOR, h->body, h->challenge,
-               incarnation);
+        mac_of(mac, h->self.secrets.primary, LABEL_ACCEPTOR, h->body,
+               h->challenge, incarnation);
         if (!mac_equal(mac, given)) {
             return ERR_DENIED;
         }
@@ -238,8 +241,7 @@ struct hello_guest *hello_guest_create(const struct hello_self *self,
 {
     struct hello_guest *g = mem_zalloc(1, sizeof *g);
     g->nodes = nodes;
-    g->self = *self;
-    g->secret = self->secret == NULL ? NULL : mem_strdup(self->secret);
+    locked_copy(&g->self, self, sizeof *self);
     g->incarnation = incarnation;
     return g;
 }
@@ -254,7 +256,7 @@ void hello_guest_destroy(struct hello_guest *g)
     if (g == NULL) {
         return;
     }
-    secret_free(g->secret);
+    OPENSSL_cleanse(g, sizeof *g);
     mem_free(g);
 }
 
@@ -331,13 +333,13 @@ static int guest_hello(struct hello_guest *g, struct bytes body,
     if (wrong != HELLO_OK) {
         return refuse(g, out, wrong);
     }
-    if (has_secret != (g->secret != NULL)) {
+    if (has_secret != uses_secret(&g->self)) {
         return refuse(g, out,
                       has_secret ? HELLO_SECRET_UNKNOWN : HELLO_SECRET_WANTED);
     }
     assert(body.len == HELLO_BODY_LEN);
     memcpy(g->body, body.p, body.len);
-    if (g->secret == NULL) {
+    if (!has_secret) {
         return accept_guest(g, out);
     }
     rand_secret(g->challenge, sizeof g->challenge);
@@ -350,12 +352,17 @@ static int guest_hello(struct hello_guest *g, struct bytes body,
 static int guest_proof(struct hello_guest *g, struct bytes body,
                        struct buf *out)
 {
-    uint8_t mac[HELLO_MAC_LEN];
-    mac_of(mac, g->secret, LABEL_DIALER, g->body, g->challenge, 0);
-    if (!mac_equal(mac, body)) {
-        return refuse(g, out, HELLO_BAD_PROOF);
+    const char *const accepted[] = {g->self.secrets.primary,
+                                    g->self.secrets.secondary};
+    for (size_t i = 0; i < 2 && accepted[i][0] != '\0'; i++) {
+        uint8_t mac[HELLO_MAC_LEN];
+        mac_of(mac, accepted[i], LABEL_DIALER, g->body, g->challenge, 0);
+        if (mac_equal(mac, body)) {
+            g->secret = accepted[i];
+            return accept_guest(g, out);
+        }
     }
-    return accept_guest(g, out);
+    return refuse(g, out, HELLO_BAD_PROOF);
 }
 
 int hello_guest_step(struct hello_guest *g, struct buf *in, struct buf *out,

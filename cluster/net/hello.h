@@ -9,7 +9,8 @@
  *                            <-       ACCEPT(incarnation, mac of acceptor)
  *
  * without one: HELLO -> ACCEPT. The dialer proves first, so that whoever only
- * reaches the port gets nothing to guess the secret from.
+ * reaches the port gets nothing to guess the secret from. It uses its primary
+ * secret. The acceptor answers with whichever of its two secrets matches.
  *
  * A HELLO names the oldest version of the wire that its sender speaks; this
  * program knows one. A later one that speaks several says so in the reserved
@@ -34,6 +35,8 @@
 #define HELLO_MAC_LEN    32u
 #define HELLO_BODY_LEN   84u /* of a HELLO frame */
 
+#define HELLO_SECRET_SIZE 1024U /* with the terminator */
+
 enum hello_purpose {
     HELLO_CONTROL = 1,
     HELLO_SNAPSHOT = 2,
@@ -57,12 +60,22 @@ enum hello_refusal {
 /* A sentence part, e.g. "it belongs to another cluster"; static. */
 const char *hello_refusal_text(enum hello_refusal reason);
 
-/* What a node says of itself; immutable while in use. */
+/* Strings; empty: none. There is no secondary secret without a primary one. */
+struct hello_secrets {
+    char primary[HELLO_SECRET_SIZE];
+    char secondary[HELLO_SECRET_SIZE]; /* only accepted, during a rotation */
+};
+
+/* What a node says of itself. In use, only hello_set_secrets() changes it. */
 struct hello_self {
     uint64_t id;
     uint64_t name_hash;
-    const char *secret; /* NULL: none */
+    struct hello_secrets secrets;
 };
+
+/* Applies to the hellos that begin from now on, on any thread. */
+void hello_set_secrets(struct hello_self *self,
+                       const struct hello_secrets *secrets);
 
 /* What a dialer says. */
 struct hello_intro {

@@ -416,7 +416,7 @@ static inline void node_start(struct node *n, const struct cluster_member *m,
     struct cluster_options opt = {
         .id = n->id,
         .name = "test",
-        .secret = "a secret of the test",
+        .secrets.primary = "a secret of the test",
         .data_dir = n->dir,
         .listen = listen ? n->address : NULL,
         .bootstrap = m,

@@ -53,7 +53,8 @@ static void dialer(const struct hello_self *self, struct bytes in, size_t cut)
         buf_add(&input, in.p + cut, in.len - cut);
         rc = cluster_hello_step(h, &input, &out);
     }
-    assert(rc <= 0 || self->secret == NULL); /* nobody guesses the proof */
+    /* nobody guesses the proof */
+    assert(rc <= 0 || self->secrets.primary[0] == 0);
     cluster_hello_end(h);
     buf_close(&input);
     buf_close(&out);
@@ -71,7 +72,7 @@ static void guest(const struct hello_self *self, struct bytes in, size_t cut)
         buf_add(&input, in.p + cut, in.len - cut);
         rc = hello_guest_step(g, &input, &out, &seen);
     }
-    assert(rc <= 0 || self->secret == NULL);
+    assert(rc <= 0 || self->secrets.primary[0] == 0);
     assert(rc != 1 || (seen.from >= 1 && seen.from <= CLUSTER_NODES_MAX));
     hello_guest_destroy(g);
     buf_close(&input);
@@ -84,7 +85,8 @@ static void hellos(struct reader *r)
     struct bytes in = reader_bytes(r, reader_left(r));
     size_t cut = in.len * share / 256;
     struct hello_self open = {.id = 2, .name_hash = 7};
-    struct hello_self closed = {.id = 2, .name_hash = 7, .secret = "secret"};
+    struct hello_self closed = {
+        .id = 2, .name_hash = 7, .secrets = {"secret", "secondary"}};
     frames(in);
     dialer(&open, in, cut);
     dialer(&closed, in, cut);

@@ -23,7 +23,8 @@ const struct ctl_command commands_cluster[] = {
             "For a node that was started with 'cluster_join true', or that has "
             "left and still has its data. An empty node with cluster_node "
             "lines joins by itself. ID is its node_id (1 to 63), and HOST:PORT "
-            "is its cluster listener.\n"
+            "is its cluster listener. If ID is a member that is down, its "
+            "address changes to HOST:PORT.\n"
             "Waits until the node serves clients: by default up to 1 hour, or "
             "30 seconds while it is unreachable. 'cluster leave ID' cancels a "
             "join.",

@@ -166,7 +166,11 @@ static void hashed(struct request *q, struct job *j)
     if (must_wait(q, name)) {
         return; /* others came to an end meanwhile */
     }
-    if (!c->right || c->account.role == ROLE_NONE) {
+    /* A reload may have replaced the node's own password meanwhile. */
+    bool outdated =
+        is_own(q->http, c) &&
+        !bytes_equal(buf_bytes(&c->hash), buf_bytes(&q->http->own.record));
+    if (!c->right || outdated || c->account.role == ROLE_NONE) {
         auth_note_wrong(auth, address, name, clock_boot_ms());
         counter_add(COUNTER_ADMIN_REFUSED, 1);
         q->wrong_password = true;

@@ -332,3 +332,12 @@ void auth_token_end(struct auth *a, struct bytes id)
         *t = (struct token){0};
     }
 }
+
+void auth_tokens_end_of_user(struct auth *a, const char *user)
+{
+    for (size_t i = 0; i < AUTH_TOKENS_MAX; i++) {
+        if (strcmp(a->tokens[i].login.user, user) == 0) {
+            a->tokens[i] = (struct token){0};
+        }
+    }
+}

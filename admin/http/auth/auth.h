@@ -68,6 +68,7 @@ void auth_token_id(struct bytes token, char *out);
 const struct auth_login *auth_token_use(struct auth *a, struct bytes id,
                                         uint64_t now_ms);
 void auth_token_end(struct auth *a, struct bytes id);
+void auth_tokens_end_of_user(struct auth *a, const char *user);
 
 /* SHA-256 into out[AUTH_HASH_SIZE]: for secrets of 256 random bits, which need
  * no slow hash. */

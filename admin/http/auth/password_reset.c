@@ -1,6 +1,7 @@
 #include "admin/http/auth/password_reset.h"
 
 #include "admin/http/auth/accounts.h"
+#include "admin/http/auth/auth.h"
 #include "admin/http/core/records.h"
 #include "admin/http/core/wipe.h"
 #include "base/clock.h"
@@ -18,17 +19,47 @@ struct comparison {
 void password_reset_close(struct http *h)
 {
     buf_wipe(&h->own.unsynced);
+    buf_wipe(&h->own.syncing);
+}
+
+void password_reset_begin(struct http *h, struct buf *password,
+                          struct buf *record)
+{
+    buf_wipe(&h->own.unsynced);
+    buf_wipe(&h->own.record);
+    h->own.unsynced = *password;
+    h->own.record = *record;
+    h->own.one_time = false;
+    *password = (struct buf){0};
+    *record = (struct buf){0};
+    auth_tokens_end_of_user(h->auth, ACCOUNT_ADMIN);
+    log_notice("admin", "the password of the user admin has changed");
+}
+
+static void finish(struct http *h)
+{
+    buf_wipe(&h->own.syncing);
+}
+
+/* The next tick starts again, with a newer password if there is one. */
+static void retry(struct http *h)
+{
+    if (h->own.unsynced.len == 0) {
+        h->own.unsynced = h->own.syncing;
+        h->own.syncing = (struct buf){0};
+    }
+    finish(h);
 }
 
 static void replaced(struct request *q, struct job *j)
 {
     if (((const struct submit *)j)->status != 0) {
-        j->http->own.syncing = false; /* the next tick retries */
+        retry(j->http);
         return;
     }
     log_warning("admin", "the configured password of the user admin replaced "
                          "the password stored in the cluster, on all nodes");
-    password_reset_close(j->http);
+    finish(j->http);
 }
 
 static void replace(struct http *h)
@@ -50,8 +81,8 @@ static void replace(struct http *h)
 static void compare(void *owner, struct job *j)
 {
     struct comparison *c = (struct comparison *)j;
-    if (record_verify(&c->stored, buf_bytes(&j->http->own.unsynced),
-                      &c->same) != 0) {
+    if (record_verify(&c->stored, buf_bytes(&j->http->own.syncing), &c->same) !=
+        0) {
         c->same = false;
     }
 }
@@ -59,7 +90,7 @@ static void compare(void *owner, struct job *j)
 static void compared(struct request *q, struct job *j)
 {
     if (((const struct comparison *)j)->same) {
-        password_reset_close(j->http);
+        finish(j->http);
     } else if (!j->http->stopping) {
         replace(j->http);
     }
@@ -71,7 +102,7 @@ static void loaded(struct request *q, struct job *j)
     json_t *record = record_only((const struct setting_rows *)j);
     struct record stored;
     if (record == NULL || h->stopping) {
-        password_reset_close(h);
+        finish(h);
     } else if (record_parse(&stored, json_get_bytes(record, "hash")) != NULL) {
         replace(h);
     } else {
@@ -86,9 +117,10 @@ void password_reset_tick(struct http *h)
 {
     /* A node gets its incarnation through the log, so by then it has applied
      * everything that was committed before it started. */
-    if (h->own.unsynced.len > 0 && !h->own.syncing && h->status.lease &&
+    if (h->own.unsynced.len > 0 && h->own.syncing.len == 0 && h->status.lease &&
         h->status.incarnation != 0) {
-        h->own.syncing = true;
+        h->own.syncing = h->own.unsynced;
+        h->own.unsynced = (struct buf){0};
         settings_read(h, NULL, bytes_str(SETTING_PREFIX),
                       bytes_str(ACCOUNT_ADMIN), loaded);
     }

@@ -275,7 +275,8 @@ void api_users_change_password(struct request *q)
     } else if (is_admin(what.name) && !q->http->own.one_time) {
         wrong =
             "the password of admin is set by admin_password_file or "
-            "AVOCET_ADMIN_PASSWORD on this node; change it there and restart";
+            "AVOCET_ADMIN_PASSWORD on this node; change the file and reload, "
+            "or the variable and restart";
     }
     if (wrong != NULL) {
         request_error(q, 400, "BAD_REQUEST", "%s", wrong);

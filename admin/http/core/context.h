@@ -36,12 +36,12 @@ struct gauges {
         local_subscriptions, topics, retained, delayed;
 };
 
-/* The account that the node was started with. */
+/* The account in the node's configuration. */
 struct own_account {
     struct buf record;   /* $argon2id$… */
     bool one_time;       /* generated; valid until a password is set */
     struct buf unsynced; /* the configured password; see password_reset.h */
-    bool syncing;
+    struct buf syncing;  /* the one that is being compared and stored */
 };
 
 /* The options of alarms that can change while the node runs. */

@@ -119,7 +119,7 @@ struct question {
     uint64_t node, request;
     struct buf body;
 };
-enum { HTTP_QUESTION = 1000, HTTP_TLS, HTTP_CONFIG, HTTP_STOP };
+enum { HTTP_QUESTION = 1000, HTTP_TLS, HTTP_CONFIG, HTTP_PASSWORD, HTTP_STOP };
 void question_free(struct question *question);
 /* Answers it; takes the body. */
 void job_answer_peer(struct http *h, uint64_t node, uint64_t request,

@@ -90,13 +90,23 @@ struct change_job {
     int rc;
 };
 
+/* Adds a node, or gives a member that is down a new address. */
+static int add_or_move(struct cluster *cluster, const struct change_job *c)
+{
+    int rc = cluster_member_add(cluster, c->id, c->address);
+    if (rc == ERR_EXISTS) {
+        rc = cluster_member_move(cluster, c->id, c->address);
+    }
+    return rc == ERR_NOTFOUND ? ERR_EXISTS : rc;
+}
+
 static void change_run(void *owner, struct job *j)
 {
     struct change_job *c = (struct change_job *)j;
     struct cluster *cluster = replica_cluster(owner);
     switch (c->what) {
     case CHANGE_ADD:
-        c->rc = cluster_member_add(cluster, c->id, c->address);
+        c->rc = add_or_move(cluster, c);
         return;
     case CHANGE_REMOVE:
         c->rc = cluster_member_remove(cluster, c->id);
@@ -116,6 +126,15 @@ static void change_done(struct request *q, struct job *j)
     if (c->rc == ERR_VERSION) {
         request_error(q, 409, "CONFLICT",
                       "replicas need feature level 2; upgrade all nodes first");
+    } else if (c->rc == ERR_DENIED && c->what == CHANGE_ADD) {
+        request_error(q, 409, "ALREADY_EXISTS",
+                      "a member with the id %llu already exists and is live or "
+                      "leaving; to change its address, stop it first",
+                      (unsigned long long)c->id);
+    } else if (c->rc == ERR_EXISTS) {
+        request_error(q, 409, "ALREADY_EXISTS",
+                      "a member with this address already exists; use its id, "
+                      "or remove it first");
     } else if (c->rc == ERR_NOTFOUND && c->what == CHANGE_TRANSFER) {
         request_error(q, 404, "NOT_FOUND",
                       "no such member, or it is not a voter");

@@ -75,14 +75,12 @@ Test(config_compare, each_option_of_the_start_is_warned_of)
         const char *name, *value;
     } options[] = {{"admin_host", "a b"},
                    {"admin_listener", "a:1"},
-                   {"admin_password_file", "{dir}/a"},
                    {"busy_poll", "5"},
                    {"cluster_advertise", "a:1"},
                    {"cluster_election_timeout", "501"},
                    {"cluster_heartbeat", "51"},
                    {"cluster_lease", "1501"},
                    {"cluster_name", "x"},
-                   {"cluster_secret_file", "{dir}/a"},
                    {"gather_interval", "5"},
                    {"global_max_clients", "5"},
                    {"max_delayed_messages", "5"},
@@ -106,6 +104,24 @@ Test(config_compare, each_option_of_the_start_is_warned_of)
         mem_free(text);
         mem_free(want);
     }
+}
+
+Test(config_compare, secrets_may_change_but_not_come_or_go)
+{
+    const char *one = "cluster_secret_file {dir}/a\n";
+    const char *switched = "the cluster secret (cluster_secret_file) was "
+                           "enabled or disabled; restart the node to apply the "
+                           "change\n";
+    expect_warnings(one,
+                    "cluster_secret_file {dir}/a\n"
+                    "cluster_secondary_secret_file {dir}/a\n",
+                    "");
+    expect_warnings("", one, switched);
+    expect_warnings(one, "", switched);
+    expect_warnings("", "admin_password_file {dir}/a\n", "");
+    expect_warnings("admin_password_file {dir}/a\n", "",
+                    "admin_password_file was removed; its password stays valid "
+                    "on this node until it restarts\n");
 }
 
 Test(config_compare, the_nodes_are_those_of_the_first_start)

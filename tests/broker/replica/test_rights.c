@@ -127,7 +127,7 @@ static void node_open(struct node *n, uint64_t id)
                     .name = "test",
                     .listen = n->address,
                     .advertise = n->address,
-                    .secret = "0123456789abcdef",
+                    .secrets.primary = "0123456789abcdef",
                     .bootstrap = members,
                     .bootstrap_n = NODES,
                     .election_ms = 300,

@@ -5,6 +5,7 @@
 #include "cluster/net/wire.h"
 
 #include <criterion/criterion.h>
+#include <string.h>
 
 #define EVERYBODY UINT64_MAX
 
@@ -12,7 +13,9 @@ TestSuite(hello);
 
 static struct hello_self node(uint64_t id, const char *secret)
 {
-    return (struct hello_self){.id = id, .name_hash = 77, .secret = secret};
+    struct hello_self self = {.id = id, .name_hash = 77};
+    strcpy(self.secrets.primary, secret != NULL ? secret : "");
+    return self;
 }
 
 static struct hello_intro intro_to(uint64_t from, uint64_t to)
@@ -117,6 +120,46 @@ Test(hello, another_secret_is_refused)
     struct hello_self a = node(1, "open sesame");
     struct hello_self b = node(2, "close sesame");
     cr_assert_eq(refusal_of(&a, &b, intro_to(1, 2)), HELLO_BAD_PROOF);
+}
+
+static bool connects(const struct hello_self *from, const struct hello_self *to)
+{
+    struct talk t;
+    talk_begin(&t, from, to, intro_to(from->id, to->id));
+    talk_run(&t);
+    cr_assert_eq(t.dialer_rc, t.guest_rc);
+    talk_end(&t);
+    return t.dialer_rc == 1;
+}
+
+Test(hello, nodes_connect_if_at_most_one_step_of_a_rotation_apart)
+{
+    static const struct hello_secrets steps[] = {
+        {"old", ""}, {"old", "new"}, {"new", "old"}, {"new", ""}};
+    struct hello_self a = node(1, NULL);
+    struct hello_self b = node(2, NULL);
+    for (int i = 0; i < 4; i++) {
+        for (int k = 0; k < 4; k++) {
+            hello_set_secrets(&a, &steps[i]);
+            hello_set_secrets(&b, &steps[k]);
+            cr_assert_eq(connects(&a, &b) && connects(&b, &a), abs(i - k) <= 1,
+                         "steps %d and %d", i, k);
+        }
+    }
+}
+
+Test(hello, a_hello_keeps_the_secrets_that_it_began_with)
+{
+    static const struct hello_secrets other = {"other", ""};
+    struct hello_self a = node(1, "old");
+    struct hello_self b = node(2, "old");
+    struct talk t;
+    talk_begin(&t, &a, &b, intro_to(1, 2));
+    hello_set_secrets(&b, &other);
+    talk_run(&t);
+    cr_assert_eq(t.dialer_rc, 1);
+    talk_end(&t);
+    cr_assert_not(connects(&a, &b));
 }
 
 Test(hello, a_secret_on_one_side_only_is_refused)
@@ -227,7 +270,7 @@ Test(hello, an_acceptor_that_asks_for_no_proof_is_not_trusted)
     buf_add_u64(&body, 1);
     wire_encode(&in, WIRE_ACCEPT, buf_bytes(&body));
     cr_assert_eq(cluster_hello_step(h, &in, &out), ERR_DENIED);
-    cr_assert_eq(impostor.secret, NULL);
+    cr_assert_str_empty(impostor.secrets.primary);
     cluster_hello_end(h);
     buf_close(&in);
     buf_close(&out);

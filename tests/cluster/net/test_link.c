@@ -108,9 +108,10 @@ static void end_open_gate(struct end *e)
 static void end_open_tls(struct end *e, uint64_t id, const char *secret,
                          struct channel_context *tls)
 {
-    *e = (struct end){.self = {.id = id, .name_hash = 1, .secret = secret},
+    *e = (struct end){.self = {.id = id, .name_hash = 1},
                       .member = {.id = id},
                       .tls = tls};
+    strcpy(e->self.secrets.primary, secret != NULL ? secret : "");
     (void)snprintf(e->member.address, sizeof e->member.address, "127.0.0.1:%u",
                    port_free());
     struct links_options opt = {.base = base,
@@ -389,7 +390,7 @@ Test(link, without_a_secret_only_loopback_is_listened_on)
     char error[256] = "";
     cr_assert_lt(gate_open(&gate, &opt, error), 0);
     cr_assert_not_null(strstr(error, "secret"));
-    self.secret = "secret";
+    strcpy(self.secrets.primary, "secret");
     cr_assert_eq(gate_open(&gate, &opt, error), 0, "%s", error);
     gate_close(gate);
     inbox_destroy(inbox);

@@ -22,8 +22,8 @@ static struct event_base *base;
 static struct inbox *inbox;
 static struct tables *state;
 static struct gate *gate;
-static struct hello_self sender = {.id = 1, .secret = "s"};
-static struct hello_self receiver = {.id = 2, .secret = "s"};
+static struct hello_self sender = {.id = 1, .secrets.primary = "s"};
+static struct hello_self receiver = {.id = 2, .secrets.primary = "s"};
 static _Atomic uint64_t incarnation;
 static char address[64];
 static bool swallow; /* accept the connection, but never read from it */
