@@ -226,6 +226,17 @@ class CredentialTest(unittest.TestCase):
             self.assertEqual(self.status(node, ("admin", "remembered")), 200)
             self.assertEqual(self.status(node, ("admin", "forgotten")), 401)
 
+        reset = pathlib.Path(second.dir, "reset")
+        reset.touch(0o600)
+        reset.write_text("without a restart\n")
+        with open(second.config, "a") as config:
+            config.write(f"admin_password_file {reset}\n")
+        second.process.send_signal(signal.SIGHUP)
+        wait_until(lambda: "replaced the password" in second.tail(), 60, "the reset by a reload")
+        for node in (second, third):
+            self.assertEqual(self.status(node, ("admin", "without a restart")), 200)
+            self.assertEqual(self.status(node, ("admin", "remembered")), 401)
+
 
 if __name__ == "__main__":
     unittest.main()
