@@ -428,7 +428,8 @@ static json_int_t integer_of(const json_t *object, const char *name)
 }
 
 /* Takes the ids, and waits until the leader has dealt with them. A request
- * without ids reports whether it has, and how many letters remain. */
+ * without ids reports whether it has, and how many letters remain. A letter may
+ * have expired since the search. */
 static int change_batch(const struct control *c, struct letters_change *change,
                         json_t *ids)
 {
@@ -438,7 +439,9 @@ static int change_batch(const struct control *c, struct letters_change *change,
     for (bool first = true, pending = true; pending; first = false) {
         struct api_reply r;
         rc = control_call(c, change->method, change->path,
-                          json_pack("{s:o}", "ids", first ? ids : json_array()),
+                          json_pack("{s:o,s:b}", "ids",
+                                    first ? ids : json_array(),
+                                    "ignore_missing", true),
                           &r);
         pending = json_is_true(json_object_get(r.body, "pending"));
         if (rc == DONE) {

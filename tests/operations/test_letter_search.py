@@ -1,10 +1,12 @@
 """Searching dead letters, changing the matches, and ids that do not exist."""
+import concurrent.futures
 import json
 import unittest
 import urllib.parse
 
 import system_modules  # noqa: F401
 import mqtt
+import tier
 from api_case import ApiCase
 from ctl import ctl
 from harness import wait_until
@@ -73,9 +75,22 @@ class LetterSearchTest(ApiCase):
         self.assertIn("no dead letter", self.ctl("dead-letters", "replay", self.group, ids[2],
                                                  code=1))
         self.assertEqual(self.search()[0], [0, 1, 3, 4])
-        self.ctl("dead-letters", "replay", self.group, ids[4], ids[0], ids[1], ids[3])
+        selection = {"ids": [ids[4], "00000fff00000000"], "ignore_missing": True}
+        self.call(200, "POST", self.letters + "/replay", selection)
+        self.ctl("dead-letters", "replay", self.group, ids[0], ids[1], ids[3])
         wait_until(lambda: self.get(self.path)["depth"] == 4, 60, "the replay")
         self.ctl("dead-letters", "replay", self.group, ids[0], code=1)
+
+    @tier.deep_only
+    def test_matches_that_disappear_do_not_stop_the_change(self):
+        """Letters expire, or make room for new ones, between the search and the change."""
+        self.bury(900)
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            runs = [pool.submit(self.ctl, "dead-letters", "delete", self.group, "--topic", topic)
+                    for topic in ("#", "+/+", "+/1")]
+        for run in runs:
+            run.result()
+        self.assertEqual(self.search()[0], [])
 
     def test_avocetctl_changes_the_matches(self):
         self.bury(330)

@@ -80,10 +80,11 @@ async function findIds(path, filters) {
 async function inBatches(ids, outcome, send) {
   let total = {[outcome]: 0};
   for (let i = 0; i < ids.length && !total.group_full; i += BATCH) {
-    const answer = await send(ids.slice(i, i + BATCH));
+    // One letter that has expired meanwhile must not stop the others.
+    const answer = await send({ids: ids.slice(i, i + BATCH), ignore_missing: ids.length > 1});
     total = {...answer, [outcome]: total[outcome] + answer[outcome]};
     while (total.pending) {
-      const later = await send([]);
+      const later = await send({ids: []});
       total = {...later, [outcome]: total[outcome] + Math.max(0, total.remaining - later.remaining || 0)};
     }
   }
@@ -104,10 +105,10 @@ function lettersPage(page, name) {
   // Without ids, these change all letters.
   const run = (request) => attempt(request).then(rows.restart);
   const replay = (ids) => run(async () => reportReplay(await (
-    ids ? inBatches(ids, "replayed", (some) => api.post(`${path}/replay`, {ids: some})) : api.post(`${path}/replay`, {}))));
+    ids ? inBatches(ids, "replayed", (body) => api.post(`${path}/replay`, body)) : api.post(`${path}/replay`, {}))));
   const remove = (ids) => run(async () => {
     const {deleted: n} =
-      await (ids ? inBatches(ids, "deleted", (some) => api.remove(path, {ids: some})) : api.remove(path));
+      await (ids ? inBatches(ids, "deleted", (body) => api.remove(path, body)) : api.remove(path));
     say(t("jobs.deleted", {n}), "good");
   });
   const askReplay = (ids) => confirm(

@@ -269,9 +269,10 @@ void api_dead_letters_change(struct request *q)
         !request_has_level(q, LETTERS_LEVEL, "managing dead letters")) {
         return;
     }
-    if (s->ids.len > 0) {
+    if (s->ids.len > 0 &&
+        !json_is_true(json_object_get(q->body, "ignore_missing"))) {
         letter_ids_require(q, s->name, buf_bytes(&s->ids), submit_change);
-    } else if (json_object_get(q->body, "ids") != NULL) {
+    } else if (s->ids.len == 0 && json_object_get(q->body, "ids") != NULL) {
         await_progress(q, 0, 0);
     } else {
         submit_change(q);
