@@ -108,6 +108,18 @@ class RenderTest(unittest.TestCase):
         if shutil.which("promtool"):
             self.succeeds("promtool", "check", "rules", "/dev/stdin", input=yaml.safe_dump(spec))
 
+    @unittest.skipUnless(shutil.which("promtool"), "promtool is not installed")
+    def test_a_release_without_running_pods_raises_an_alert(self):
+        rules = self.objects["PrometheusRule", "avocet"]["spec"]["groups"][0]["rules"]
+        expr, = (rule["expr"] for rule in rules if rule["alert"] == "AvocetNodeDown")
+        tests = [{"input_series": [{"series": f'up{{job="{job}"}}', "values": "1"}],
+                  "interval": "1m",
+                  "promql_expr_test": [{"expr": f"count({expr})", "exp_samples": firing}]}
+                 for job, firing in (("mqtt/avocet", []),
+                                     ("other", [{"labels": "{}", "value": 1}]))]
+        self.succeeds("promtool", "test", "rules", "/dev/stdin",
+                      input=yaml.safe_dump({"tests": tests}))
+
 
 @needs_helm
 class ProcessTest(unittest.TestCase):
