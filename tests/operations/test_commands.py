@@ -124,6 +124,8 @@ class CommandTest(unittest.TestCase):
         for node in "2", name_of(self.b):
             self.assertIn("bytes.received", ctl(self.a, "metrics", node).stdout)
             self.assertIn("on-2", ctl(self.a, "clients", "list", "node=" + node).stdout)
+            rows = json.loads(ctl(self.a, "call", "GET", "/stats?node=" + node).stdout)
+            self.assertEqual([row["node"] for row in rows], [name_of(self.b)])
         self.assertNotIn("on-2", ctl(self.a, "clients", "list", "node=3").stdout)
         self.assertIn("not found", ctl(self.a, "metrics", "9", code=1).stderr)
         self.assertIn("not a member", ctl(self.a, "cluster", "leave", "other@host", code=1).stderr)

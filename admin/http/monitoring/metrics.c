@@ -296,6 +296,20 @@ static bool wants_aggregate(const struct request *q)
     return bytes_equal_str(query_get(&q->query, "aggregate"), "true");
 }
 
+/* True without the parameter `node`, or if it has this node's name or id. */
+static bool is_selected(struct request *q, uint64_t node)
+{
+    char text[32];
+    if (query_allows(&q->query, "node",
+                     bytes_str(node_name(q->http, node, text)))) {
+        return true;
+    }
+    (void)snprintf(text, sizeof text, "%llu", (unsigned long long)node);
+    /* A name that is a number takes precedence over the id. */
+    return query_allows(&q->query, "node", bytes_str(text)) &&
+           node_by_name(q->http, bytes_str(text)) == node;
+}
+
 /* The answers of the others and our own, one array or one sum. Takes own. */
 static json_t *combine(struct request *q, json_t *own, bool aggregate,
                        bool counters)
@@ -306,10 +320,7 @@ static json_t *combine(struct request *q, json_t *own, bool aggregate,
     for (size_t i = 0; i <= p->count; i++) {
         uint64_t node = i == 0 ? http_self(h) : p->v[i - 1].node;
         json_t *part = i == 0 ? own : p->v[i - 1].body;
-        char scratch[32];
-        if ((i > 0 && !p->v[i - 1].ok) ||
-            !query_allows(&q->query, "node",
-                          bytes_str(node_name(h, node, scratch)))) {
+        if ((i > 0 && !p->v[i - 1].ok) || !is_selected(q, node)) {
             continue;
         }
         if (aggregate) {
