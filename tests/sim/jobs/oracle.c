@@ -95,7 +95,9 @@ static void check_one_holder(const struct jobs *j, const struct job_consumer *c,
         const struct job_consumer *other = &j->consumers[i];
         for (size_t k = 0; other != c && k < other->task_count; k++) {
             const struct task *t = &other->tasks[k];
-            if (!t->acknowledged && jobs_key_of(t->job) == jobs_key_of(job)) {
+            /* A step ends its job at the commit, before the consumer knows. */
+            bool holds = !t->acknowledged && j->jobs[t->job].results == 0;
+            if (holds && jobs_key_of(t->job) == jobs_key_of(job)) {
                 sim_fail("J4: jobs %u and %u of one key have two holders",
                          t->job, job);
             }
