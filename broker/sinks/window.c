@@ -359,6 +359,12 @@ static bool include(struct sink_window *w, struct room *room,
     return true;
 }
 
+/* Turns go downwards, so that they do not follow a failing message up. */
+static unsigned level_after(unsigned level)
+{
+    return (level + SINK_LEVELS - 1) % SINK_LEVELS;
+}
+
 /* The levels take turns, one message at a time. */
 static void collect_retries(struct sink_window *w, struct room room,
                             uint64_t now_ms)
@@ -368,7 +374,7 @@ static void collect_retries(struct sink_window *w, struct room room,
         last[i] = &w->retries[i];
     }
     for (unsigned i = w->next_level, passed = 0; passed++ < SINK_LEVELS;
-         i = (i + 1) % SINK_LEVELS) {
+         i = level_after(i)) {
         struct list *next = last[i]->next;
         if (next == &w->retries[i] || slot_of(next)->due_ms > now_ms) {
             continue;
@@ -609,9 +615,15 @@ static void finish_retries(struct sink_window *w, const struct tally *t,
         spent_ms = spent_ms * failed / (failed + t->finished);
     }
     postpone(&w->retry_gate, now_ms + share_ms(w, spent_ms));
-    /* Otherwise its first message is tried alone next. */
-    if (!t->unexplained || t->finished > 0 || w->count == 1) {
-        w->next_level = (w->next_level + 1) % SINK_LEVELS;
+    if (t->unexplained && t->finished == 0 && w->count > 1) {
+        return; /* its first message is tried alone next */
+    }
+    /* A level keeps its turn for a while if its retries succeed, so that they
+     * do not each wait for a slow failure. */
+    w->turn_spent_ms += max_u64(now_ms - w->begin_ms, 1);
+    if (t->finished < w->count || w->turn_spent_ms >= w->options.retry_max_ms) {
+        w->next_level = level_after(w->next_level);
+        w->turn_spent_ms = 0;
     }
 }
 

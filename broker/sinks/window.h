@@ -97,6 +97,7 @@ struct sink_window {
     struct sink_gate fresh_gate, retry_gate;
     uint8_t doublings[SINK_SOURCES]; /* a batch has at most 2^n messages */
     unsigned next_level;
+    uint64_t turn_spent_ms; /* on retries since a level last lost its turn */
     bool newest_first;
     uint64_t newest_until_ms;
     uint64_t stuck_ms; /* spent on fresh batches since one has made progress */

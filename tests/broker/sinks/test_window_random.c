@@ -429,3 +429,12 @@ Test(window_random, an_acceptable_message_is_delivered_in_bounded_time)
         run_seed(seed);
     }
 }
+
+/* In these runs, an outage's probes are retried beside a message that hangs. */
+Test(window_random, a_slow_failure_does_not_take_the_turns_of_other_retries)
+{
+    static const uint64_t seeds[] = {3873, 10696, 16073, 18965, 35350716};
+    for (size_t i = 0; i < sizeof seeds / sizeof *seeds; i++) {
+        run_seed(seeds[i]);
+    }
+}
