@@ -181,7 +181,7 @@ if(TARGET avocetd AND PYTHON3)
   add_executable(sink_driver sinks/driver.c)
   target_link_libraries(sink_driver PRIVATE base PkgConfig::JANSSON ${CMAKE_DL_LIBS})
   add_dependencies(sink_driver sink_http_plugin sink_postgresql_plugin
-    sink_kafka_plugin)
+    sink_kafka_plugin sink_otlp_plugin)
   process_tests(sinks names)
   foreach(name ${names})
     add_test(NAME sinks_${name}
@@ -433,4 +433,5 @@ if(FUZZ)
 endif()
 target_link_libraries(fuzz_session PRIVATE sim_objects)
 add_dependencies(fuzz_sink_definition sink_http_plugin) # which it loads
+target_link_libraries(fuzz_sink_otlp PRIVATE sink_otlp base)
 target_link_libraries(fuzz_sink_settings PRIVATE sink_http sink_postgresql sink_kafka base)

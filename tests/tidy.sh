@@ -45,6 +45,7 @@ includes plugins/sinks base
 for destination in common http postgresql kafka; do
     includes "plugins/sinks/$destination" "plugins/sinks(/common)?|plugins/(libpq|kit)|base"
 done
+includes plugins/sinks/otlp "plugins/sinks(/(common|http))?|base"
 includes plugins/database "plugins/passwd|plugins/kit|plugins/api|base"
 mqtt="broker/mqtt|base"
 includes broker/mqtt base

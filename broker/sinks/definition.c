@@ -16,7 +16,8 @@ static const char *const common_fields[] = {
 /* The fields of a request that are not stored among the options. */
 static const char *const outer_fields[] = {"filter", "paused", "name", "group",
                                            "status"};
-#define COUNT(array) (sizeof(array) / sizeof *(array))
+#define HISTORY_FILTER "$stream/avocet.history"
+#define COUNT(array)   (sizeof(array) / sizeof *(array))
 
 static int fail(char *error, const char *text)
 {
@@ -129,7 +130,7 @@ int sink_definition_load(struct sink_definition *out, struct bytes options,
     const char *type =
         json_string_value(json_object_get(out->settings, "type"));
     if (type == NULL) {
-        return fail(error, "type is required: http, postgresql or kafka");
+        return fail(error, "type is required: http, postgresql, kafka or otlp");
     }
     if (read_common(out, out->settings, error) != 0 ||
         check_where(json_object_get(out->settings, "where"), error) != 0) {
@@ -293,9 +294,22 @@ static char *dump_options(const json_t *body, const struct sink_record *stored,
     return text;
 }
 
+static bool reads_history(const char *filter)
+{
+    const size_t size = strlen(HISTORY_FILTER);
+    return strncmp(filter, HISTORY_FILTER, size) == 0 &&
+           strchr("/;", filter[size]) != NULL; /* or the terminator */
+}
+
 static int read_filter(const json_t *body, struct bytes *out, char *error)
 {
     const json_t *filter = json_object_get(body, "filter");
+    const char *type = json_string_value(json_object_get(body, "type"));
+    bool exports_history = bytes_equal_str(bytes_str(type), "otlp");
+    if (filter == NULL && exports_history) {
+        *out = bytes_str(HISTORY_FILTER);
+        return 0;
+    }
     if (!json_is_string(filter)) {
         return fail(error,
                     "filter is required: a topic filter such as orders/#");
@@ -307,6 +321,10 @@ static int read_filter(const json_t *body, struct bytes *out, char *error)
                        "bytes, and not under $SYS, $share, $queue or $delayed",
                        SINK_FILTER_MAX);
         return -1;
+    }
+    if (exports_history && !reads_history(json_string_value(filter))) {
+        return fail(error, "an otlp sink exports the history; omit filter, or "
+                           "use " HISTORY_FILTER);
     }
     return 0;
 }

@@ -46,7 +46,7 @@ const struct sink_destination *sink_destination_load(const char *type,
     if (!find_file(type, path, sizeof path)) {
         (void)snprintf(error, SINK_ERROR_SIZE,
                        "type \"%.32s\" is unknown or not installed; use http, "
-                       "postgresql or kafka",
+                       "postgresql, kafka or otlp",
                        LOG_TEXT(type, strlen(type)));
         return NULL;
     }

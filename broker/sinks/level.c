@@ -86,7 +86,10 @@ struct sink_requirement sink_requirement_of(const struct sink_record *record)
     json_t *options = json_loadb((const char *)record->options.p,
                                  record->options.len, 0, NULL);
     const struct known_type *type = find_type(options);
-    const char *name;
+    const char *name = json_string_value(json_object_get(options, "type"));
+    if (bytes_equal_str(bytes_str(name), "otlp")) {
+        need = (struct sink_requirement){3, "a sink of type otlp"};
+    }
     json_t *value;
     json_object_foreach(options, name, value)
     {

@@ -94,7 +94,7 @@ struct sink_result {
  * function changes it or keeps a reference to it. */
 struct sink_destination {
     uint32_t version;            /* SINK_INTERFACE_VERSION */
-    const char *type;            /* "http", "postgresql" or "kafka" */
+    const char *type;            /* as in the file's name */
     uint32_t default_batch_size; /* 1 to SINK_BATCH_MAX */
     /* The settings that decide who receives the secrets, or who can read them
      * in transit. A stored secret is reused only while these are unchanged.

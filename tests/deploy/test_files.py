@@ -93,6 +93,7 @@ class PackageTest(Files):
             "usr/lib/avocet/rewrite.so": 0o644,
             "usr/lib/avocet/sink_http.so": 0o644,
             "usr/lib/avocet/sink_kafka.so": 0o644,
+            "usr/lib/avocet/sink_otlp.so": 0o644,
             "usr/lib/avocet/sink_postgresql.so": 0o644,
             "usr/lib/avocet/webhook.so": 0o644,
             "usr/lib/systemd/system/avocet.service": 0o644,

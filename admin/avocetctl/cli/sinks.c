@@ -22,8 +22,9 @@ const struct ctl_command commands_sinks[] = {
         .run = sinks_set,
         .summary = "Create or change a sink",
         .details =
-            "A new sink needs type (http, postgresql or kafka), filter, and "
-            "the options of its destination; see sinks.md. Options that you "
+            "A new sink needs type (http, postgresql, kafka or otlp), filter, "
+            "and the options of its destination; see sinks.md. Options that "
+            "you "
             "do not name keep their values, and KEY= removes one. The filter "
             "cannot change.\n"
             "KEY=@FILE reads the value from a file, and KEY=@- from standard "

@@ -52,6 +52,15 @@ const TYPES = {
     choices: BODY_CHOICES,
     more: {tls: true},
   },
+  otlp: {
+    label: "OpenTelemetry",
+    filter: "$stream/avocet.history",
+    inputs: {
+      url: {required: true, placeholder: "http://collector:4318"},
+      bearer_token_file: {placeholder: "collector-token"},
+    },
+    more: {service_name: "avocet"},
+  },
 };
 
 const pathOf = (name) => api.path`/sinks/${name}`;
@@ -132,6 +141,7 @@ function newDialog(refresh) {
       ...Object.entries(choices).map(([key, values]) => choiceField(key, values)),
     ]);
     show(bodyField, hasBody() ? [field(t("sinks.body"), template, t("sinks.body.hint"))] : []);
+    filter.defaultValue = TYPES[type.value].filter ?? ""; // shown until the user types
     more.placeholder = JSON.stringify(TYPES[type.value].more);
   };
   const definition = () => {

@@ -1,5 +1,6 @@
 #include "plugins/sinks/http/request.h"
 
+#include "base/mem.h"
 #include "plugins/sinks/common/envelope.h"
 #include "plugins/sinks/common/result.h"
 #include "plugins/sinks/common/template.h"
@@ -120,6 +121,20 @@ static void add_target_headers(struct http_request *request,
     buf_close(&line);
 }
 
+/* Inserts `path` into a URL that has none, or only "/". */
+static void complete_url(struct buf *url, const char *path)
+{
+    char *text = mem_strndup((const char *)url->data, url->len);
+    const char *host = strstr(text, "//") + 2;
+    const char *end = host + strcspn(host, "/?");
+    const char *rest = end + (*end == '/');
+    if (*rest == '\0' || *rest == '?') {
+        url->len = (size_t)(end - text);
+        buf_printf(url, "%s%s", path, rest);
+    }
+    mem_free(text);
+}
+
 static int set_target(struct http_request *request,
                       const struct http_settings *settings,
                       struct sink_values *values, bool is_test, char *error)
@@ -134,6 +149,9 @@ static int set_target(struct http_request *request,
     if (!complete) {
         return sink_error(error, "a value for a placeholder in url is missing, "
                                  "empty, \".\" or \"..\"");
+    }
+    if (settings->encoding != NULL) {
+        complete_url(&request->url, settings->encoding->default_path);
     }
     if (request->url.len > HTTP_URL_MAX) {
         return sink_error(error, "the URL has %zu bytes; the limit is %u",
@@ -199,6 +217,9 @@ static int write_message(struct buf *out, const struct http_settings *settings,
                          struct sink_values *values, bool is_test, char *error)
 {
     const struct sink_message *message = values->message;
+    if (settings->encoding != NULL) {
+        return settings->encoding->write(out, message, error);
+    }
     if (settings->body.template != NULL) {
         return sink_body_write(out, &settings->body, values, is_test, error);
     }
@@ -210,6 +231,15 @@ static int write_message(struct buf *out, const struct http_settings *settings,
     return settings->batch_format == HTTP_BATCH_ARRAY
                ? write_raw_element(out, message->payload, error)
                : write_raw_line(out, message->payload, error);
+}
+
+/* The text after the last message of a batch_format. */
+static const char *end_of(const struct http_settings *settings)
+{
+    if (settings->encoding != NULL) {
+        return settings->encoding->end;
+    }
+    return settings->batch_format == HTTP_BATCH_ARRAY ? "]" : "";
 }
 
 enum http_addition http_request_add(struct http_request *request,
@@ -229,7 +259,7 @@ enum http_addition http_request_add(struct http_request *request,
         buf_add_u8(out, '\n');
     }
     if (request->count > 0 &&
-        out->len + (is_array ? 1 : 0) > settings->request_bytes_max) {
+        out->len + strlen(end_of(settings)) > settings->request_bytes_max) {
         out->len = start;
         return HTTP_FULL;
     }
@@ -274,8 +304,11 @@ int http_request_init(struct http_request *request,
     if (request->only != NULL) {
         return set_only_message(request, settings, values, is_test, error);
     }
-    buf_add_str(&request->content,
-                settings->batch_format == HTTP_BATCH_ARRAY ? "[" : "");
+    if (settings->encoding != NULL) {
+        settings->encoding->begin(&request->content, settings->json);
+    } else if (settings->batch_format == HTTP_BATCH_ARRAY) {
+        buf_add_u8(&request->content, '[');
+    }
     if (is_test) {
         request->count = 1;
         return 0;
@@ -290,8 +323,7 @@ void http_request_finish(struct http_request *request,
 {
     struct buf line = {0};
     if (settings->batch_format != HTTP_BATCH_NONE) {
-        buf_add_str(&request->content,
-                    settings->batch_format == HTTP_BATCH_ARRAY ? "]" : "");
+        buf_add_str(&request->content, end_of(settings));
         request->body = buf_bytes(&request->content);
     }
     /* Otherwise libcurl waits for "100 Continue" before a large body. */

@@ -214,8 +214,9 @@ void http_schedule_deliver(struct http_schedule *schedule,
 void http_schedule_reject(struct http_schedule *schedule,
                           const struct http_request *request, const char *cause)
 {
-    assert(request->count == 1);
-    reject(schedule, request->first, cause);
+    for (size_t i = request->first; i != NONE; i = schedule->slots[i].next) {
+        reject(schedule, i, cause);
+    }
 }
 
 void http_schedule_split(struct http_schedule *schedule,

@@ -31,7 +31,7 @@ bool http_schedule_next(struct http_schedule *schedule,
  * messages and their successors keep SINK_RETRY. */
 void http_schedule_deliver(struct http_schedule *schedule,
                            const struct http_request *request);
-/* The request has one message. */
+/* Rejects all messages of the request. */
 void http_schedule_reject(struct http_schedule *schedule,
                           const struct http_request *request,
                           const char *cause);

@@ -1,15 +1,16 @@
 #include "plugins/sinks/http/settings.h"
 
-#include "plugins/sinks/common/fields.h"
 #include "plugins/sinks/common/result.h"
 #include "plugins/sinks/common/template.h"
 
+#include <assert.h>
 #include <curl/curl.h>
 #include <stdio.h>
 #include <strings.h>
 
 #define CONCURRENCY_DEFAULT   8u
 #define HEADER_NAME_MAX       64u
+#define OWN_FIELDS_MAX        5u
 #define REQUEST_BYTES_DEFAULT 1000000u /* nginx accepts 1 MiB by default */
 
 /* Returns the authority (credentials, host and port) of an HTTP(S) URL, or an
@@ -211,23 +212,16 @@ static int read_batching(struct http_settings *out, char *error)
     return 0;
 }
 
-int http_settings_read(struct http_settings *out, const json_t *settings,
+/* Reads the fields that every protocol has, and the protocol's own. */
+static int read_fields(struct http_settings *out, const json_t *settings,
+                       const struct sink_field *own, size_t own_count,
                        char *error)
 {
-    *out = (struct http_settings){.method = "POST",
-                                  .concurrency = CONCURRENCY_DEFAULT};
     struct endpoint_options *endpoint = &out->endpoint;
-    const char *format = NULL;
-    const char *batch_format = NULL;
     json_t *oauth2 = NULL;
     unsigned timeout_s = SINK_TIMEOUT_DEFAULT_S;
-    const struct sink_field fields[] = {
+    const struct sink_field common[] = {
         {"url", .text = &out->url, .required = true, .secret = true},
-        {"format", .text = &format, .choices = "json, raw"},
-        {"method", .text = &out->method,
-         .choices = "POST, PUT, PATCH, DELETE, GET"},
-        SINK_BODY_FIELDS(&out->body),
-        {"batch_format", .text = &batch_format, .choices = "array, lines"},
         {"max_request_messages", .number = &out->request_messages_max, .min = 1,
          .max = SINK_BATCH_MAX},
         {"max_request_bytes", .number = &out->request_bytes_max, .min = 100,
@@ -246,8 +240,15 @@ int http_settings_read(struct http_settings *out, const json_t *settings,
         {"keyfile", .text = &endpoint->keyfile, .path = true},
         {"proxy", .text = &endpoint->proxy, .secret = true},
     };
-    if (sink_fields_read(fields, sizeof fields / sizeof fields[0], settings,
-                         error) != 0 ||
+    const size_t common_count = sizeof common / sizeof *common;
+    struct sink_field fields[sizeof common / sizeof *common + OWN_FIELDS_MAX];
+    assert(own_count <= OWN_FIELDS_MAX);
+    memcpy(fields, common, sizeof common);
+    memcpy(fields + common_count, own, own_count * sizeof *own);
+    *out = (struct http_settings){
+        .json = settings, .method = "POST", .concurrency = CONCURRENCY_DEFAULT};
+    if (sink_fields_read(fields, common_count + own_count, settings, error) !=
+            0 ||
         check_url("url", out->url, error) != 0 ||
         check_lists(out, error) != 0 ||
         oauth2_settings_read(&out->oauth2, oauth2, error) != 0 ||
@@ -266,12 +267,44 @@ int http_settings_read(struct http_settings *out, const json_t *settings,
         return sink_error(error, "cafile and certfile require an https:// url");
     }
     endpoint->timeout_ms = timeout_s * 1000;
+    return 0;
+}
+
+int http_settings_read(struct http_settings *out, const json_t *settings,
+                       char *error)
+{
+    const char *format = NULL;
+    const char *batch_format = NULL;
+    const struct sink_field own[] = {
+        {"format", .text = &format, .choices = "json, raw"},
+        {"method", .text = &out->method,
+         .choices = "POST, PUT, PATCH, DELETE, GET"},
+        SINK_BODY_FIELDS(&out->body),
+        {"batch_format", .text = &batch_format, .choices = "array, lines"},
+    };
+    if (read_fields(out, settings, own, sizeof own / sizeof *own, error) != 0) {
+        return -1;
+    }
     if (batch_format != NULL) {
         out->batch_format = strcmp(batch_format, "array") == 0
                                 ? HTTP_BATCH_ARRAY
                                 : HTTP_BATCH_LINES;
     }
     return read_body(out, format, error) != 0 ? -1 : read_batching(out, error);
+}
+
+int http_settings_read_encoded(struct http_settings *out,
+                               const json_t *settings,
+                               const struct http_encoding *encoding,
+                               const struct sink_field *own, char *error)
+{
+    if (read_fields(out, settings, own, 1, error) != 0) {
+        return -1;
+    }
+    out->encoding = encoding;
+    out->has_body = true;
+    out->batch_format = HTTP_BATCH_ARRAY;
+    return read_batching(out, error);
 }
 
 bool http_settings_rejects(const struct http_settings *settings, long status)

@@ -4,15 +4,31 @@
 
 #include "plugins/kit/endpoint.h"
 #include "plugins/sinks/common/body.h"
+#include "plugins/sinks/common/fields.h"
 #include "plugins/sinks/http/oauth2_protocol.h"
 
 #define HTTP_CONCURRENCY_MAX 64u
 
 enum http_batch_format { HTTP_BATCH_NONE, HTTP_BATCH_ARRAY, HTTP_BATCH_LINES };
 
+/* A protocol on top of HTTP, whose body has a JSON array of messages. */
+struct http_encoding {
+    /* Appends the text before the first element. */
+    void (*begin)(struct buf *out, const json_t *settings);
+    /* Appends one element. Returns 0, or -1 with an error. */
+    int (*write)(struct buf *out, const struct sink_message *message,
+                 char *error);
+    const char *end;
+    /* Does the start of a 2xx response say that messages were dropped? */
+    bool (*is_partial)(struct bytes response);
+    const char *default_path; /* for a URL without a path */
+};
+
 /* Borrows from the JSON object that it was read from. */
 struct http_settings {
-    const char *url; /* a template */
+    const json_t *json;
+    const struct http_encoding *encoding; /* NULL: the settings decide */
+    const char *url;                      /* a template */
     const char *method;
     bool has_body; /* the method has one */
     bool raw;
@@ -33,6 +49,13 @@ struct http_settings {
 /* Returns 0, or -1 with an error that names the field. */
 int http_settings_read(struct http_settings *out, const json_t *settings,
                        char *error);
+
+/* The same for a protocol that fixes the method and the body, so that their
+ * fields are unknown. `own` is one more field, which the protocol reads. */
+int http_settings_read_encoded(struct http_settings *out,
+                               const json_t *settings,
+                               const struct http_encoding *encoding,
+                               const struct sink_field *own, char *error);
 
 /* Does this response status reject a message for good? */
 bool http_settings_rejects(const struct http_settings *settings, long status);

@@ -31,6 +31,7 @@ Test(level, only_new_settings_need_level_3)
                  "a placeholder in headers");
     expect_level("{\"type\":\"postgresql\",\"parameters\":[\"${payload.a}\"]}",
                  3, "a placeholder in parameters");
+    expect_level("{\"type\":\"otlp\"}", 3, "a sink of type otlp");
     expect_level("{\"type\":\"kafka\",\"key\":\"${id}${published_ms}\"}", 3,
                  "a placeholder in key");
 }
