@@ -168,6 +168,7 @@
     X(CLUSTER_SNAPSHOTS_CANCELLED, "cluster.snapshots.cancelled")              \
     X(ADMIN_BAD_REQUESTS, "admin.refused.bad_request")                         \
     X(ADMIN_REFUSED_ORIGIN, "admin.refused.origin")                            \
+    X(DELIVERY_DROPPED_OVERTAKEN, "delivery.dropped.overtaken")                \
     X(DELIVERY_DROPPED_BACKLOG_FULL, "delivery.dropped.backlog_full")          \
     X(DROPPED_MEMORY_FULL, "messages.dropped.memory_full")                     \
     X(CLIENT_CLOSED_QUEUE_FULL, "client.closed.queue_full")                    \

@@ -80,6 +80,9 @@ struct share_policy {
     uint8_t on_max_age;     /* enum share_on_max_age */
 
     bool sink;     /* the group is a sink's; no text can set this */
+    /* The same for a stream's group, and for that of a plain subscription of a
+     * stream. */
+    bool stream, private_reader;
     uint8_t level; /* the machine level that the words so far have needed */
     struct bytes key;         /* name of a user property; views into the text */
     struct bytes dead_letter; /* a topic without spaces */

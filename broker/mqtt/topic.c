@@ -310,6 +310,11 @@ int topic_filter_parse(struct topic_filter *out, struct bytes full)
     return valid ? 0 : -REASON_TOPIC_FILTER_INVALID;
 }
 
+bool topic_filter_joins(const struct topic_filter *t)
+{
+    return t->group.len > 0 || first_level_is(t->filter, "$stream");
+}
+
 #define DELAY_DIGITS_MAX 10u
 
 static_assert((TOPIC_DELAY_ABSOLUTE_FROM - 1) * 1000 <= TOPIC_DELAY_MAX_MS,
@@ -354,6 +359,12 @@ bool topic_starts_with(struct bytes topic, const char *level)
 bool topic_is_event(struct bytes topic)
 {
     return first_level_is(topic, "$events");
+}
+
+bool topic_is_brokers(struct bytes topic)
+{
+    return topic.len > 0 && topic.p[0] == '$' &&
+           (topic_is_event(topic) || first_level_is(topic, "$stream"));
 }
 
 static bool is_reserved(struct bytes topic)

@@ -39,6 +39,9 @@ struct topic_filter {
 /* Returns 0 or minus REASON_TOPIC_FILTER_INVALID. Nested $share/$queue/
  * $delayed inside a shared filter is refused. */
 int topic_filter_parse(struct topic_filter *out, struct bytes full);
+/* Does it join a group, instead of matching topics itself? A plain subscription
+ * of a stream (stream_filter.h) joins a private one. */
+bool topic_filter_joins(const struct topic_filter *t);
 
 /* What a publish topic asks for. */
 enum topic_kind {
@@ -77,6 +80,8 @@ bool topic_starts_with(struct bytes topic, const char *level);
 /* $events or below it. It is reserved from feature level 3 on, so
  * topic_publish_parse() cannot report it as such. */
 bool topic_is_event(struct bytes topic);
+/* The same for $events and $stream. */
+bool topic_is_brokers(struct bytes topic);
 /* Levels of a name or filter; at least 1. */
 size_t topic_levels(struct bytes s);
 

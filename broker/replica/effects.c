@@ -500,6 +500,7 @@ static bool is_delivery(int counter)
 {
     return (counter > COUNTER_DELIVERY_DROPPED &&
             counter <= COUNTER_DELIVERY_DROPPED_NODE_LOST) ||
+           counter == COUNTER_DELIVERY_DROPPED_OVERTAKEN ||
            counter == COUNTER_DELIVERY_DROPPED_BACKLOG_FULL;
 }
 

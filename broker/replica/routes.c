@@ -284,7 +284,8 @@ static struct exchange_route *group_route(struct replica *r, unsigned worker,
     }
     e->group = g->row.key;
     e->durable = g->durable;
-    e->sink = g->policy.sink;
+    e->sink = g->policy.sink || g->policy.stream;
+    e->stream = g->policy.stream;
     e->strategy = g->policy.strategy;
     e->prefetch = (uint16_t)g->policy.prefetch;
     e->priority = (uint8_t)g->policy.priority;

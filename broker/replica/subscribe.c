@@ -15,7 +15,7 @@ static bool filter_shared(struct bytes full, struct topic_filter *parsed)
     int rc = topic_filter_parse(parsed, full);
     assert(rc == 0);
     (void)rc;
-    return parsed->group.len > 0;
+    return topic_filter_joins(parsed);
 }
 
 /* Some filters change what this node's publishers and others must know. */
@@ -59,6 +59,7 @@ static void collect_logged(struct subscribing *s, struct buf *list)
             .retain_as_published = f->retain_as_published,
             .retain_handling = f->retain_handling,
             .subscription_id = f->subscription_id,
+            .offset = f->offset,
         };
         command_filter_put(list, &cf);
     }

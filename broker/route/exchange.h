@@ -126,6 +126,7 @@ struct exchange_filter {
     bool turns;   /* the worker's first subscription of it, or its last went:
                      others must know */
     uint32_t subscription_id;
+    uint64_t offset; /* of a stream; see broker/mqtt/stream_filter.h */
     uint8_t reason; /* in: >= 0x80: refused by the worker already, skip */
 };
 struct exchange_subscribe {
@@ -278,7 +279,8 @@ struct exchange_route {
                          the group is durable now; one that is not is forgotten
                          with its last member, a durable one when told that it is
                          durable no more */
-    bool sink;        /* groups: a sink's */
+    bool sink;        /* groups: a sink's or a stream's */
+    bool stream;      /* groups: a stream's */
     uint8_t strategy; /* enum share_strategy */
     uint8_t priority; /* groups: the policy's */
     uint16_t prefetch; /* groups: the policy's */

@@ -3,6 +3,7 @@
 #include "base/hashmap.h"
 #include "base/mem.h"
 #include "broker/mqtt/share.h"
+#include "broker/mqtt/stream_filter.h"
 #include "broker/mqtt/topic.h"
 #include "broker/route/exchange.h"
 #include "broker/route/router_group.h"
@@ -24,6 +25,7 @@ struct router {
     size_t names; /* in the index that are no filters of messages */
     size_t transients;
     struct u64map groups; /* id -> struct group_place * */
+    struct u64map streams; /* the same, for the groups of streams */
     struct filter_matches found;
     struct router_match match;
     struct router_entry **entries; /* of match */
@@ -96,6 +98,7 @@ void router_destroy(struct router *r)
         mem_free(place);
     }
     u64map_close(&r->groups);
+    u64map_close(&r->streams);
     filter_matches_close(&r->found);
     mem_free(r->entries);
     mem_free(r);
@@ -189,7 +192,7 @@ static bool is_name(struct bytes full)
 {
     struct topic_filter parsed;
     return full.p[0] == '$' && topic_filter_parse(&parsed, full) == 0 &&
-           parsed.group.len > 0;
+           topic_filter_joins(&parsed);
 }
 
 static void place_push(struct router_subscriber *s, struct router_place place)
@@ -362,6 +365,7 @@ static void group_remove(struct router *r, struct group_place *place)
 {
     group_unlink(place->group);
     (void)u64map_remove(&r->groups, place->group->id); /* it is `place` */
+    (void)u64map_remove(&r->streams, place->group->id);
     router_group_free(place->group);
     mem_free(place);
 }
@@ -394,6 +398,11 @@ static void update_group(struct router *r, const struct exchange_route *route)
     e->durable_groups -= place->group->durable;
     router_group_settings(place->group, route);
     e->durable_groups += place->group->durable;
+    if (route->stream) {
+        (void)u64map_put(&r->streams, route->group, place);
+    } else {
+        (void)u64map_remove(&r->streams, route->group);
+    }
     if (is_new || place->group->sink != was_sink) {
         sort_group(e, place->group);
     }
@@ -480,6 +489,23 @@ const struct router_member *router_pick(const struct router *r,
                                         const struct router_choice *c)
 {
     return router_group_pick(g, r->self_node, c);
+}
+
+struct bytes router_stream_filter(const struct router *r, struct bytes name)
+{
+    size_t cursor = 0;
+    uint64_t id = 0;
+    const struct group_place *place = NULL;
+    while ((place = u64map_next(&r->streams, &cursor, &id)) != NULL) {
+        const size_t prefix = sizeof STREAM_GROUP_PREFIX - 1;
+        struct topic_filter t;
+        if (topic_filter_parse(&t, buf_bytes(&place->group->full)) == 0 &&
+            bytes_equal(bytes_of(t.group.p + prefix, t.group.len - prefix),
+                        name)) {
+            return t.filter;
+        }
+    }
+    return (struct bytes){0};
 }
 
 const struct router_group *router_group(const struct router *r, uint64_t id)

@@ -189,4 +189,8 @@ const struct router_member *router_member_arrived(const struct router *r,
                                                   const struct router_group *g,
                                                   uint64_t preferred);
 
+/* The topic filter of a stream, until the next update; empty if it is unknown.
+ */
+struct bytes router_stream_filter(const struct router *r, struct bytes name);
+
 #endif

@@ -26,6 +26,7 @@
  *   authenticate.c   authentication, AUTH
  *   owner.c          a CONNECT with the client id of another user's session
  *   subscribe.c      SUBSCRIBE, UNSUBSCRIBE
+ *   stream.c         subscriptions of streams
  *   apart.c          clients of a node without quorum
  *   system.c         $SYS messages and client events
  * flow/        messages in flight, and flow control
@@ -234,7 +235,8 @@ struct session_host {
     bool alone;                             /* cluster of one */
     uint64_t self_node, live;               /* from exchange_nodes */
     uint64_t incarnation; /* the last that opened, EXCHANGE_INCARNATION */
-    bool events_reserved; /* no client may publish under $events */
+    bool events_reserved; /* no client may publish under $events, $stream */
+    bool streams_enabled; /* the cluster has reached STREAM_LEVEL */
     enum session_memory memory;
     struct rand rand;
     uint64_t now_ms;       /* CLOCK_BOOTTIME at the start of the turn */

@@ -56,6 +56,12 @@ static bool bit(const struct cue *c, unsigned n)
     return (c->how >> n & 1) != 0;
 }
 
+/* Either end of a stream, or a time up to two seconds ago. */
+static uint64_t offset_of(const struct machine *m, const struct cue *c)
+{
+    return bit(c, 6) ? bit(c, 7) : (m->at.stamp_ms - c->how * 8U) * 1000;
+}
+
 static uint8_t qos_of(const struct cue *c)
 {
     return (uint8_t)((c->how & 3u) % 3);
@@ -413,6 +419,9 @@ static void command_fill(struct machine *m, struct cue *c, struct command *out)
         break;
     case COMMAND_STEP:
         out->publish = step_of(m, c);
+        break;
+    case COMMAND_SEEK:
+        out->seek = (struct command_seek){filter, offset_of(m, c)};
         break;
     }
 }

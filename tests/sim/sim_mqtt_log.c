@@ -605,6 +605,7 @@ static void do_command(struct mq_step *st, const struct command *c,
     case COMMAND_SINK:
     case COMMAND_SINK_HOLD:
     case COMMAND_FANOUT:
+    case COMMAND_SEEK:
     case COMMAND_STEP: /* only jobs runs have steps */
         break;
     }

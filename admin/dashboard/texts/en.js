@@ -203,6 +203,7 @@ export default {
   "drop.messages.dropped.storage_full": "Disk full",
   "drop.messages.dropped.memory_full": "Memory limit reached",
   "drop.messages.dropped.no_quorum": "No quorum",
+  "drop.delivery.dropped.overtaken": "Deleted from a stream before it was read",
   "drop.delivery.dropped.backlog_full": "Backlog limit reached",
   "drop.messages.dropped.receive_maximum": "Receive Maximum exceeded",
   "drop.messages.dropped.message_size": "Message size limit exceeded",

@@ -203,6 +203,7 @@ export default {
   "drop.messages.dropped.storage_full": "磁盘已满",
   "drop.messages.dropped.memory_full": "达到内存上限",
   "drop.messages.dropped.no_quorum": "未达到法定人数",
+  "drop.delivery.dropped.overtaken": "读取前已从流中删除",
   "drop.delivery.dropped.backlog_full": "达到积压上限",
   "drop.messages.dropped.receive_maximum": "超出接收最大值",
   "drop.messages.dropped.message_size": "消息过大，未接收",

@@ -61,7 +61,7 @@ static const char *parse_topic(struct topic_publish *t, struct bytes topic,
                "too long, or is not of the form $delayed/SECONDS/TOPIC";
     }
     if (t->kind == TOPIC_RESERVED ||
-        (limits->events_reserved && topic_is_event(t->topic))) {
+        (limits->events_reserved && topic_is_brokers(t->topic))) {
         return "this topic is reserved for the broker";
     }
     if (is_beyond(t->topic.len, limits->topic_length_max)) {

@@ -154,6 +154,8 @@ static const struct {
      "Messages not delivered because of the No Local option."},
     {"delivery.dropped.node_lost",
      "Messages discarded because the subscriber's node failed."},
+    {"delivery.dropped.overtaken",
+     "Messages that a stream's retention deleted before a reader had them."},
     {"delivery.dropped.qos0_msg",
      "QoS 0 messages discarded because the subscriber was too slow."},
     {"delivery.dropped.queue_full",

@@ -2,6 +2,7 @@
 
 #include "base/counter.h"
 #include "broker/mqtt/topic.h"
+#include "broker/session/control/stream.h"
 #include "broker/session/core/audit.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/core/rights.h"
@@ -45,10 +46,7 @@ static enum session_decision authorize(struct session *s,
     if (topic_filter_parse(&parsed, stored->full) != 0) {
         return SESSION_DENY;
     }
-    const struct session_request request = {.action = SESSION_ACTION_SUBSCRIBE,
-                                            .topic = parsed.filter,
-                                            .qos = stored->qos};
-    return rights_ask(s, &request, true);
+    return stream_authorize(s, &parsed, stored->qos);
 }
 
 /* The session stays in HOLD_OPEN, so connect_timeout bounds all of this. */

@@ -3,8 +3,10 @@
 #include "base/counter.h"
 #include "base/hash.h"
 #include "base/mem.h"
+#include "broker/mqtt/stream_filter.h"
 #include "broker/mqtt/topic.h"
 #include "broker/session/containers/pending.h"
+#include "broker/session/control/stream.h"
 #include "broker/session/control/system_internal.h"
 #include "broker/session/core/audit.h"
 #include "broker/session/core/hold.h"
@@ -116,14 +118,40 @@ static size_t text_max(const struct session *s, struct bytes filters,
     return filters.len + count * mount_of(s).len;
 }
 
+/* The same for a stream. `offset` counts unless the filter has its own. A
+ * stream's topics are not under the mount point, so that refuses it. */
+static struct exchange_filter *add_stream(const struct session *s,
+                                          struct exchange_subscribe *x,
+                                          struct topic_filter *parsed,
+                                          uint64_t offset)
+{
+    size_t at = x->text.len;
+    if (mount_of(s).len > 0 || !stream_normalize(&x->text, parsed, &offset)) {
+        /* UNSUBSCRIBE may name a subscription that is older than streams. */
+        struct exchange_filter *f = add_filter(x, parsed->full);
+        f->reason =
+            x->remove && mount_of(s).len == 0 ? 0 : REASON_TOPIC_FILTER_INVALID;
+        return f;
+    }
+    struct exchange_filter *f = &x->filters[x->count++];
+    f->full = bytes_of(x->text.data + at, x->text.len - at);
+    f->offset = offset;
+    int rc = topic_filter_parse(parsed, f->full);
+    assert(rc == 0);
+    return f;
+}
+
 /* Adds a client's filter as others see it, taken apart in *parsed; its reason
  * says whether it is any. */
 static struct exchange_filter *add_parsed(const struct session *s,
                                           struct exchange_subscribe *x,
-                                          struct bytes filter,
+                                          struct bytes filter, uint64_t offset,
                                           struct topic_filter *parsed)
 {
     int rc = topic_filter_parse(parsed, filter);
+    if (rc == 0 && stream_is_named_by(parsed->filter)) {
+        return add_stream(s, x, parsed, offset);
+    }
     if (rc != 0 || mount_of(s).len == 0) {
         struct exchange_filter *f = add_filter(x, filter);
         f->reason = (uint8_t)-rc;
@@ -232,7 +260,7 @@ static bool leaves_group(const struct exchange_subscribe *x)
         struct topic_filter parsed;
         if (x->filters[i].existed &&
             topic_filter_parse(&parsed, x->filters[i].full) == 0 &&
-            parsed.group.len > 0) {
+            topic_filter_joins(&parsed)) {
             return true;
         }
     }
@@ -305,9 +333,7 @@ static enum session_decision ask_filter(struct session *s,
             return SESSION_DENY;
         }
     }
-    struct session_request r = {
-        .action = SESSION_ACTION_SUBSCRIBE, .topic = f.filter, .qos = p->qos};
-    return rights_ask(s, &r, true);
+    return stream_authorize(s, &f, p->qos);
 }
 
 /* Asks for all filters of a packet, before anything is done for one: false
@@ -374,12 +400,24 @@ static void take_options(const struct session *s, struct exchange_filter *f,
     f->retain_handling = p->retain_handling;
 }
 
+/* What a packet's properties say about all of its filters. */
+struct packet_terms {
+    uint32_t subscription_id;
+    uint64_t offset;
+    bool has_bad_offset;
+};
+
 static void subscribe_one(struct session *s, struct exchange_subscribe *x,
-                          const struct packet_filter *p, uint32_t id,
-                          bool denied)
+                          const struct packet_filter *p,
+                          struct packet_terms terms, bool denied)
 {
     struct topic_filter parsed;
-    struct exchange_filter *f = add_parsed(s, x, p->filter, &parsed);
+    struct exchange_filter *f =
+        add_parsed(s, x, p->filter, terms.offset, &parsed);
+    if (f->reason == 0 && stream_is_named_by(parsed.filter)) {
+        f->reason = terms.has_bad_offset ? REASON_IMPLEMENTATION_SPECIFIC
+                                         : stream_refusal(s, &parsed);
+    }
     f->qos = p->qos < s->qos_max ? p->qos : s->qos_max;
     uint32_t number = f->reason == 0 ? find(s, f->full) : ROUTER_NONE;
     if (f->reason == 0) {
@@ -390,10 +428,10 @@ static void subscribe_one(struct session *s, struct exchange_subscribe *x,
         counter_add(COUNTER_PACKETS_SUBSCRIBE_ERROR, 1);
         return;
     }
-    bool shared = parsed.group.len > 0;
+    bool shared = topic_filter_joins(&parsed);
     s->bound |= shared;
     f->qos = f->reason;
-    f->subscription_id = id;
+    f->subscription_id = terms.subscription_id;
     take_options(s, f, p, shared);
     if (shared || !is_raised(s, number, f)) {
         set(s, number, f, is_settled(s, number));
@@ -413,9 +451,12 @@ static int subscribe_all(struct session *s, const struct packet_subscribe *p,
     struct reader r = reader_of(p->filters);
     struct packet_filter f;
     bool any = false;
+    struct packet_terms terms = {.subscription_id =
+                                     p->properties.subscription_id};
+    terms.has_bad_offset = !stream_offset_of(&terms.offset, p->properties.raw);
     while (packet_subscribe_next(&r, s->version, &f)) {
         bool denied = decided && s->extra->decisions.data[x->count] == 0;
-        subscribe_one(s, x, &f, p->properties.subscription_id, denied);
+        subscribe_one(s, x, &f, terms, denied);
         any |= x->filters[x->count - 1].reason < 0x80;
     }
     if (decided) {
@@ -470,7 +511,7 @@ static void unsubscribe_one(struct session *s, struct exchange_subscribe *x,
                             struct bytes full)
 {
     struct topic_filter parsed;
-    struct exchange_filter *f = add_parsed(s, x, full, &parsed);
+    struct exchange_filter *f = add_parsed(s, x, full, 0, &parsed);
     if (!x->silent && s->version == MQTT_5_0 && acks_id_busy(s, x->packet_id)) {
         f->reason = REASON_PACKET_ID_IN_USE;
     }
@@ -534,7 +575,7 @@ uint8_t session_subscribe(struct session *s, const struct packet_filter *f)
         exchange_create(s, text_max(s, f->filter, 1), 1);
     assert(s->state == SESSION_CONNECTED);
     x->silent = true;
-    subscribe_one(s, x, f, 0, false);
+    subscribe_one(s, x, f, (struct packet_terms){0}, false);
     return conclude_silently(s, x, x->filters[0].reason < 0x80);
 }
 

@@ -71,12 +71,16 @@ static const struct sentence sentences[] = {
     {PACKET_SUBACK, REASON_NOT_AUTHORIZED,
      "not authorized to subscribe to this topic filter"},
     {PACKET_SUBACK, REASON_TOPIC_FILTER_INVALID,
-     "the topic filter is malformed, too long, or has too many levels"},
+     "the topic filter is malformed, too long, has too many levels, or names "
+     "an unknown stream"},
+    {PACKET_SUBACK, REASON_IMPLEMENTATION_SPECIFIC,
+     "streams need cluster feature level 3, and a stream-offset of earliest, "
+     "latest or a UNIX time in microseconds"},
     {PACKET_SUBACK, REASON_PACKET_ID_IN_USE,
      "the packet identifier is in use by an in-flight message"},
     {PACKET_SUBACK, REASON_QUOTA_EXCEEDED,
-     "too many filters in the packet, too many subscriptions, or the node is "
-     "near its memory limit"},
+     "too many filters in the packet, too many subscriptions or stream "
+     "readers, or the node is near its memory limit"},
     {PACKET_UNSUBACK, REASON_TOPIC_FILTER_INVALID, "malformed topic filter"},
     {PACKET_UNSUBACK, REASON_PACKET_ID_IN_USE,
      "the packet identifier is in use by an in-flight message"},

@@ -2,6 +2,7 @@
 #include "base/counter.h"
 #include "base/list.h"
 #include "base/planted.h"
+#include "broker/mqtt/stream_filter.h"
 #include "broker/session/control/apart.h"
 #include "broker/session/control/authenticate.h"
 #include "broker/session/control/connack.h"
@@ -142,6 +143,7 @@ static void take_nodes(struct session_host *h, const struct exchange_nodes *n)
     h->self_node = n->self;
     h->live = n->live;
     h->events_reserved = n->level >= PRESENCE_LEVEL;
+    h->streams_enabled = n->level >= STREAM_LEVEL;
     router_set_node(h->router, n->self);
     if (h->mesh != NULL) {
         mesh_nodes(h->mesh, n);

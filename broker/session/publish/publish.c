@@ -162,7 +162,7 @@ static void remember(struct publishing *w, uint8_t bit, bool allowed)
     uint32_t generation = w->session->host->access_generation;
     struct bytes topic = w->packet.topic;
     if (w->topic.kind != TOPIC_PLAIN || mount_of(w->session).len > 0 ||
-        topic_is_event(topic)) {
+        topic_is_brokers(topic)) {
         return;
     }
     if (!w->same_topic) {
@@ -195,9 +195,12 @@ static int decide_topic(struct publishing *w)
     if (!may_be_published(w)) {
         return REASON_TOPIC_NAME_INVALID;
     }
-    if (w->session->host->events_reserved && topic_is_event(w->topic.topic)) {
+    if (w->session->host->events_reserved && topic_is_brokers(w->topic.topic)) {
         host_state(w->session->host)->refusal =
-            "$events is reserved for the broker's presence events";
+            topic_is_event(w->topic.topic)
+                ? "$events is reserved for the broker's presence events"
+                : "$stream is reserved; publish to a topic that the stream's "
+                  "filter matches";
         return REASON_TOPIC_NAME_INVALID;
     }
     enum session_decision d = ask(w);

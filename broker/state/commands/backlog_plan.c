@@ -6,12 +6,13 @@
 #include "base/mem.h"
 #include "broker/state/commands/backlog_refill.h"
 #include "broker/state/commands/backlog_side.h"
+#include "broker/state/commands/stream_copy.h"
 #include "broker/state/model/side_lanes.h"
+#include "broker/state/model/streams_private.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/route.h"
 
 /* Limits of one round. */
-#define ROUND_RECORDS 4096u
 #define ROUND_LANES   1024u
 #define ROUND_LOOKS   8192u
 #define SHELVE_QUEUES 1000u
@@ -55,8 +56,8 @@ static struct head_size sink_room(const struct machine *m,
                                             min_u64(size.bytes, max.bytes)});
 }
 
-static struct head_size group_room(const struct machine *m,
-                                   const struct group *g)
+struct head_size backlog_group_room(const struct machine *m,
+                                    const struct group *g)
 {
     struct head_size head = backlog_group_head(m, g);
     struct head_size size = backlog_group_refill_size(m, g);
@@ -75,7 +76,7 @@ static struct head_size head_room(const struct machine *m,
                                   const struct lane *lane)
 {
     if (lane->kind == LANE_GROUP) {
-        return group_room(m, groups_get(m->groups, lane->owner));
+        return backlog_group_room(m, groups_get(m->groups, lane->owner));
     }
     const struct session *s = session_by_id(m, lane->owner);
     if (lane->kind != LANE_SESSION || !session_served(m, s)) {
@@ -132,6 +133,19 @@ static bool plan_refill(const struct machine *m, struct lane *lane,
     return room.count > 0;
 }
 
+static uint64_t excess_bytes(const struct machine *m, const struct lane *lane)
+{
+    return lane->kind == LANE_STREAM ? stream_excess_bytes(m, lane)
+                                     : letters_excess_bytes(m, lane);
+}
+
+static uint64_t cutoff_ms(const struct machine *m, const struct lane *lane,
+                          uint64_t now_ms)
+{
+    return lane->kind == LANE_STREAM ? stream_cutoff_ms(m, lane, now_ms)
+                                     : letters_cutoff_ms(m, lane, now_ms);
+}
+
 /* False if the lane needs nothing now. */
 static bool plan_lane(const struct machine *m, struct lane *lane,
                       uint64_t now_ms, struct lane_range *range)
@@ -152,7 +166,13 @@ static bool plan_lane(const struct machine *m, struct lane *lane,
         plan_request(lane, range);
         return true;
     }
-    if (lane->kind == LANE_ORPHAN || letters_excess_bytes(m, lane) > 0) {
+    uint64_t excess = excess_bytes(m, lane);
+    if (lane->kind == LANE_STREAM && excess > 0) {
+        /* It recurs under steady traffic, so it leaves the rest of a round. */
+        uint64_t count = excess / (lane->bytes / lane->count + 1) + TRIM_PROBE;
+        range->span = (uint32_t)min_u64(range->span, count);
+    }
+    if (lane->kind == LANE_ORPHAN || excess > 0) {
         return true;
     }
     if (!lane->trimming) {
@@ -179,7 +199,7 @@ void backlog_set_busy(struct machine *m, bool busy)
     m->nodes_are_busy = busy;
 }
 
-struct lane_read *backlog_plan(struct machine *m, uint64_t now_ms)
+static struct lane_read *plan_lanes(struct machine *m, uint64_t now_ms)
 {
     struct lane_read *read = NULL;
     uint32_t records = 0;
@@ -213,6 +233,19 @@ struct lane_read *backlog_plan(struct machine *m, uint64_t now_ms)
                                                : read;
 }
 
+struct lane_read *backlog_plan(struct machine *m, uint64_t now_ms)
+{
+    struct lane_read *read = NULL;
+    if (stream_copy_takes_round(m)) {
+        stream_copy_plan(m, now_ms, true, &read);
+    }
+    if (read == NULL) {
+        read = plan_lanes(m, now_ms);
+        stream_copy_plan(m, now_ms, read != NULL, &read);
+    }
+    return read;
+}
+
 /* ---- building REFILL */
 
 struct shelf_use {
@@ -224,6 +257,7 @@ struct building {
     const struct machine *m;
     struct buf runs;
     struct buf wanted;
+    struct buf copies;
     struct u64map shelves; /* struct shelf_use by id */
     size_t bytes;          /* of the command so far */
 
@@ -341,8 +375,8 @@ static void begin_run(struct building *b, const struct machine *m,
         b->bytes_left = UINT64_MAX;
     } else if (b->run.action == REFILL_TRIM) {
         b->with_values = false;
-        b->bytes_left = letters_excess_bytes(m, lane);
-        b->cutoff_ms = letters_cutoff_ms(m, lane, now_ms);
+        b->bytes_left = excess_bytes(m, lane);
+        b->cutoff_ms = cutoff_ms(m, lane, now_ms);
     } else if (b->run.action == REFILL_REQUEST) {
         b->with_values = lane->requests[0].replay;
         b->bytes_left = UINT64_MAX;
@@ -397,8 +431,9 @@ static void encode_refill(const struct building *b, uint64_t epoch,
                               .refill = {.epoch = epoch,
                                          .shelves = buf_bytes(&shelves),
                                          .runs = buf_bytes(&b->runs),
-                                         .wanted = buf_bytes(&b->wanted)}};
-    if (b->runs.len > 0) {
+                                         .wanted = buf_bytes(&b->wanted),
+                                         .copies = buf_bytes(&b->copies)}};
+    if (b->runs.len > 0 || b->copies.len > 0) {
         command_encode(out, &c);
     }
     buf_close(&shelves);
@@ -415,7 +450,8 @@ int backlog_propose(struct machine *m, const struct lane_read *read,
     for (size_t i = 0; i < read->count && rc == 0; i++) {
         const struct lane_range *range = &read->ranges[i];
         struct lane *lane = lanes_get(m->lanes, range->lane);
-        if (lane->kind == LANE_ORPHAN && range->from != lane->front) {
+        if (range->purpose == REFILL_COPY ||
+            (lane->kind == LANE_ORPHAN && range->from != lane->front)) {
             continue;
         }
         begin_run(&b, m, lane, range, now_ms);
@@ -423,13 +459,16 @@ int backlog_propose(struct machine *m, const struct lane_read *read,
         complete_run(&b, b.run.span > 0 || range->span == 0);
         end_run(&b, lane, now_ms);
     }
+    rc = rc != 0 ? rc : stream_copy_propose(m, read, b.bytes, &b.copies);
     if (rc != 0) {
         buf_clear(&b.runs);
+        buf_clear(&b.copies);
     }
     encode_refill(&b, read->epoch, out);
     u64map_close(&b.shelves);
     buf_close(&b.runs);
     buf_close(&b.wanted);
+    buf_close(&b.copies);
     return rc;
 }
 

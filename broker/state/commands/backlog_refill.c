@@ -5,8 +5,10 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "broker/state/commands/handlers.h"
+#include "broker/state/commands/stream_copy.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/model/side_lanes.h"
+#include "broker/state/model/stream_readers.h"
 #include "broker/state/routing/letters_private.h"
 
 #include <assert.h>
@@ -282,7 +284,8 @@ static bool run_fits(const struct lane *lane, const struct refill_run *run)
         return false;
     }
     return run->from == lane->front && end <= lane_span(lane) &&
-           (lane->kind != LANE_NAMED || run->action == REFILL_TRIM);
+           ((lane->kind != LANE_NAMED && lane->kind != LANE_STREAM) ||
+            run->action == REFILL_TRIM);
 }
 
 /* What becomes of one record of a run. */
@@ -420,6 +423,8 @@ static void resume(struct machine *m, enum lane_kind kind, uint64_t owner)
         backlog_note_idle(m, s);
     } else if (kind == LANE_GROUP || kind == LANE_SIDE) {
         groups_settle(m->groups, groups_get(m->groups, owner));
+    } else if (kind == LANE_STREAM) {
+        stream_trimmed(m, groups_get(m->groups, owner));
     }
 }
 
@@ -483,6 +488,7 @@ void machine_do_refill(struct machine *m, const struct command_refill *c,
     result->ignored = !current || !read_shelves(&f, c->shelves);
     if (!result->ignored) {
         lanes_next_epoch(m->lanes);
+        stream_copy_apply(m, c->copies); /* before retention can void them */
         struct reader r = reader_of(c->runs);
         while (reader_left(&r) > 0 && apply_run(&f, &r)) {
         }

@@ -4,6 +4,8 @@
 
 #include "broker/state/model/backlog_private.h"
 
+/* Positions that the leader reads in one round. */
+#define ROUND_RECORDS 4096u
 /* One command stops after shelving this many bytes. */
 #define SHELVE_BYTES (4u << 20)
 
@@ -17,7 +19,8 @@ enum refill_action {
     REFILL_SEARCH, /* the run has only the job of the oldest request, if any */
     REFILL_OVERFLOW, /* drop_oldest drops them while the group is over a limit
                       */
-    REFILL_ACTIONS
+    REFILL_ACTIONS,
+    REFILL_COPY /* only the purpose of a range: see stream_copy.h */
 };
 /* struct command_refill.runs is a list of these, each followed by `count`
  * records: a receipt and, if the message is needed, the value. */
@@ -38,6 +41,9 @@ void refill_put_shelf(struct buf *out, const struct shelf_receipt *receipt,
 bool refill_is_sought(const struct lane *lane, const struct lane_record *record,
                       const struct lane_request *search);
 
+/* What the leader may add to the group's head now; all 0 if it is too full. */
+struct head_size backlog_group_room(const struct machine *m,
+                                    const struct group *g);
 /* The entry of this group that SHELVE would move next; NULL if none. */
 struct group_entry *backlog_group_shelvable(const struct machine *m,
                                             const struct group *g);

@@ -142,12 +142,30 @@ static bool is_crowded(const struct machine *m, const struct group *g)
     struct head_size size = backlog_group_lookahead_size(m, g);
     struct head_size blocked = {g->deferred.count, g->deferred_bytes};
     if (g->keys != NULL) {
-        if (g->lane == NULL || !backlog_group_is_starved(m, g)) {
+        bool has_more = g->lane != NULL || group_unread(g) > 0;
+        if (!has_more || !backlog_group_is_starved(m, g)) {
             return false;
         }
         blocked = (struct head_size){group_head_count(g), g->waiting_bytes};
     }
     return blocked.count > size.count / 2 || blocked.bytes > size.bytes / 2;
+}
+
+static bool take_turn(struct machine *m, const struct group *g, uint64_t now_ms)
+{
+    if (now_ms < g->side_scan_ms) {
+        return false;
+    }
+    m->crowded_group = m->crowded_group != 0 ? m->crowded_group : g->row.key;
+    return m->crowded_group != g->row.key;
+}
+
+void backlog_side_notice_reader(struct machine *m, const struct group *g,
+                                uint64_t now_ms)
+{
+    if (!g->policy.sink && is_crowded(m, g)) {
+        (void)take_turn(m, g, now_ms);
+    }
 }
 
 bool backlog_side_notice(struct machine *m, struct lane *lane, uint64_t now_ms)
@@ -157,11 +175,7 @@ bool backlog_side_notice(struct machine *m, struct lane *lane, uint64_t now_ms)
         return false;
     }
     lane_trim_at(lane, now_ms + RESCAN_MS); /* the look may come to nothing */
-    if (now_ms < g->side_scan_ms) {
-        return false;
-    }
-    m->crowded_group = m->crowded_group != 0 ? m->crowded_group : g->row.key;
-    return m->crowded_group != g->row.key;
+    return take_turn(m, g, now_ms);
 }
 
 bool backlog_side_propose(struct machine *m, uint64_t now_ms, struct buf *out)

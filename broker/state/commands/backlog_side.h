@@ -11,6 +11,9 @@
  * round whose head is taken up by blocked jobs. True if the lane must stay
  * awake, because its group has to wait for a later round. */
 bool backlog_side_notice(struct machine *m, struct lane *lane, uint64_t now_ms);
+/* The same for a reader that is behind its stream. */
+void backlog_side_notice_reader(struct machine *m, const struct group *g,
+                                uint64_t now_ms);
 /* Appends a SHELVE_BLOCKED for the group that was noted. False if there is
  * none, or none of its jobs can move. */
 bool backlog_side_propose(struct machine *m, uint64_t now_ms, struct buf *out);

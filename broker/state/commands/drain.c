@@ -2,6 +2,7 @@
 #include "base/counter.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/model/machine_internal.h"
+#include "broker/state/model/stream_readers.h"
 
 void machine_do_drain(struct machine *m, const struct command_drain *c,
                       struct machine_result *result)
@@ -10,6 +11,12 @@ void machine_do_drain(struct machine *m, const struct command_drain *c,
     if (g == NULL) {
         result->ignored = true;
         return;
+    }
+    if (g->stream.source != NULL) {
+        uint64_t count = group_waiting(g) + group_unread(g);
+        g->counts.dropped[GROUP_DROP_DRAINED] += count;
+        machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_DRAINED, count);
+        stream_reader_seek(m, g, STREAM_LATEST);
     }
     struct lane *lane = NULL;
     while ((lane = group_next_lane(g, NULL)) != NULL) {

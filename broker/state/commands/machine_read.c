@@ -133,7 +133,8 @@ static void list_shared(const struct session *s, subscription_fn *fn, void *ctx)
         groups_full(&full, gm->group);
         const struct machine_subscription out = {
             .session = s->row.key,
-            .full = buf_bytes(&full),
+            .full = gm->group->policy.private_reader ? gm->group->filter
+                                                     : buf_bytes(&full),
             .qos = gm->qos,
             .retain_as_published = gm->retain_as_published,
             .subscription_id = gm->subscription_id,

@@ -3,8 +3,10 @@
 #include "broker/mqtt/share_edit.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/commands/sinks.h"
+#include "broker/state/commands/streams.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/settings_private.h"
+#include "broker/state/model/stream_readers.h"
 
 #include <stdlib.h>
 
@@ -97,6 +99,15 @@ static void declare(struct machine *m, struct bytes scope, struct bytes text)
         struct group *g = groups_declare(m->groups, id, one.name, one.filter);
         filter_group_add(filter_make(m, one.filter), g);
     }
+    stream_reader_adopt(m, groups_find(m->groups, one.name, one.filter));
+}
+
+static bool exceeds_readers(const struct machine *m, struct bytes scope,
+                            struct bytes text)
+{
+    struct group_scope one;
+    return text.len > 0 && scope_split(scope, &one) &&
+           stream_readers_are_full(m, one.name, one.filter);
 }
 
 static bool policy_valid(const struct machine *m, struct bytes text)
@@ -126,13 +137,16 @@ static void store(struct machine *m, const struct command_setting *c,
 {
     struct bytes scope;
     if ((!settings_has(m, c->name) && c->value.len == 0) ||
-        !sink_setting_allowed(m, c) ||
-        (scope_of(c->name, &scope) && !policy_valid(m, c->value))) {
+        !sink_setting_allowed(m, c) || !stream_setting_allowed(m, c) ||
+        (scope_of(c->name, &scope) &&
+         (!policy_valid(m, c->value) || exceeds_readers(m, scope, c->value)))) {
         result->ignored = true;
         return;
     }
     uint64_t queue_max = m->limits.shared_queue_max;
+    struct group *deleted = stream_setting_begin(m, c);
     settings_store(m, c);
+    stream_setting_end(m, c, deleted);
     setting_review(m, c, queue_max);
     settings_tell(m, c->name, c->value);
 }

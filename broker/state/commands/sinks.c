@@ -3,6 +3,7 @@
 #include "broker/state/commands/handlers.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/sinks.h"
+#include "broker/state/model/stream_readers.h"
 
 /* ---- COMMAND_SETTING */
 
@@ -39,6 +40,7 @@ static void declare_group(struct machine *m, struct bytes group,
     struct group *g =
         groups_declare(m->groups, machine_new_id(m), group, filter);
     filter_group_add(filter_make(m, filter), g);
+    stream_reader_adopt(m, g);
     groups_review_policy(m->groups, g);
 }
 

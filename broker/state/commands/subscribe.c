@@ -4,9 +4,11 @@
 
 #include "base/mem.h"
 #include "broker/state/commands/handlers.h"
+#include "broker/state/commands/streams.h"
 #include "broker/state/ground/groups/jobs.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/sinks.h"
+#include "broker/state/model/streams_private.h"
 
 #define REPLAY_STEP 256u /* retained messages queued at once */
 /* Topics that may be looked at for the price of a message that is queued. */
@@ -198,8 +200,15 @@ static uint8_t subscribe_one(struct machine *m, struct session *s,
     if (topic_filter_parse(&t, c->full) != 0) {
         return REASON_TOPIC_FILTER_INVALID;
     }
-    if (sink_owns_group(m, t.group, t.filter)) {
+    if (sink_owns_group(m, t.group, t.filter) ||
+        stream_reserves_group(m, t.group)) {
         return REASON_NOT_AUTHORIZED;
+    }
+    if (stream_is_subscription(m, &t)) {
+        struct stream_reader_name name;
+        stream_name_reader(&t, s, &name);
+        uint8_t refusal = stream_prepare_join(m, s, &t, c->offset);
+        return refusal != 0 ? refusal : join(m, s, &t, c, client_id);
     }
     if (t.group.len > 0) {
         return join(m, s, &t, c, client_id);
@@ -274,11 +283,13 @@ static uint8_t unsubscribe_one(struct machine *m, struct session *s,
     if (topic_filter_parse(&t, full) != 0) {
         return REASON_TOPIC_FILTER_INVALID;
     }
-    if (t.group.len > 0) {
-        struct group_member *gm = membership(m, s, &t);
-        if (gm == NULL) {
-            return REASON_NO_SUBSCRIPTION_EXISTED;
-        }
+    struct stream_reader_name name;
+    if (stream_is_subscription(m, &t)) {
+        stream_name_reader(&t, s, &name);
+    }
+    /* A plain subscription under $stream may be older than streams. */
+    struct group_member *gm = t.group.len > 0 ? membership(m, s, &t) : NULL;
+    if (gm != NULL) {
         groups_unsubscribe(m->groups, gm);
         s->membership_count--;
         return REASON_SUCCESS;

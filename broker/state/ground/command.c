@@ -30,7 +30,8 @@ enum {
     FILTER_NO_LOCAL = 1u << 2,
     FILTER_RETAIN_AS_PUBLISHED = 1u << 3,
     FILTER_HANDLING_SHIFT = 4,
-    FILTER_MASK = 0x3f,
+    FILTER_OFFSET = 1u << 6,
+    FILTER_MASK = 0x7f,
 
     PUBLISH_QOS_MASK = 0x03,
     PUBLISH_RETAIN = 1u << 2,
@@ -296,9 +297,12 @@ void command_filter_put(struct buf *out, const struct command_filter *f)
     flags |= flag(f->no_local, FILTER_NO_LOCAL) |
              flag(f->retain_as_published, FILTER_RETAIN_AS_PUBLISHED) |
              (unsigned)f->retain_handling << FILTER_HANDLING_SHIFT;
-    buf_add_u8(out, (uint8_t)flags);
+    buf_add_u8(out, (uint8_t)(flags | flag(f->offset != 0, FILTER_OFFSET)));
     buf_add_blob(out, f->full);
     buf_add_uvarint(out, f->subscription_id);
+    if (f->offset != 0) {
+        buf_add_uvarint(out, f->offset);
+    }
 }
 
 bool command_filter_next(struct reader *r, struct command_filter *out)
@@ -311,9 +315,10 @@ bool command_filter_next(struct reader *r, struct command_filter *out)
     out->qos = take_qos(r, flags & FILTER_QOS_MASK);
     out->no_local = (flags & FILTER_NO_LOCAL) != 0;
     out->retain_as_published = (flags & FILTER_RETAIN_AS_PUBLISHED) != 0;
-    out->retain_handling = take_qos(r, flags >> FILTER_HANDLING_SHIFT);
+    out->retain_handling = take_qos(r, flags >> FILTER_HANDLING_SHIFT & 3u);
     out->full = reader_blob(r);
     out->subscription_id = take_u32(r);
+    out->offset = (flags & FILTER_OFFSET) != 0 ? reader_uvarint(r) : 0;
     return !r->failed;
 }
 
@@ -674,18 +679,6 @@ static void move_take(struct reader *r, struct command_move *c)
     c->due_ms = reader_uvarint(r);
 }
 
-static void drain_put(struct buf *out, const struct command_drain *c)
-{
-    buf_add_blob(out, c->group);
-    buf_add_uvarint(out, c->max);
-}
-
-static void drain_take(struct reader *r, struct command_drain *c)
-{
-    c->group = reader_blob(r);
-    c->max = take_u32(r);
-}
-
 static void pass_put(struct buf *out, const struct command_pass *c)
 {
     buf_add_blob(out, c->group);
@@ -749,7 +742,8 @@ static size_t body_guess(const struct command *c)
                m->publisher.len + 16;
     }
     if (c->type == COMMAND_REFILL) {
-        return c->refill.shelves.len + c->refill.runs.len;
+        return c->refill.shelves.len + c->refill.runs.len +
+               c->refill.copies.len;
     }
     return c->type == COMMAND_OPEN ? 0x80 : 0;
 }

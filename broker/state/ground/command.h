@@ -49,8 +49,9 @@ enum command_type {
     COMMAND_SHELVE_BLOCKED, /* leader: blocked jobs move to side lanes */
     COMMAND_SINK_HOLD,      /* leader: a sink's failing messages do */
     COMMAND_STEP, /* a PUBLISH with a deduplication key or with conditions */
+    COMMAND_SEEK, /* administrator: moves a reader of a stream */
 };
-#define COMMAND_LAST COMMAND_STEP
+#define COMMAND_LAST COMMAND_SEEK
 
 /* What the proposer was told when it asked whether messages whose publishers
  * are not there any more (delayed ones, wills) may go out. Apply never judges
@@ -134,6 +135,7 @@ struct command_filter {
     bool retain_as_published;
     uint8_t retain_handling;
     uint32_t subscription_id; /* 0: none */
+    uint64_t offset; /* of a stream; needs machine level 3 unless it is 0 */
 };
 struct command_subscribe {
     uint64_t session;
@@ -284,6 +286,13 @@ struct command_refill {
     struct bytes shelves;
     struct bytes runs;
     struct bytes wanted; /* see machine_note_wanted() */
+    struct bytes copies; /* see commands/stream_copy.h; needs machine level 3 */
+};
+/* It is ignored unless the group reads a stream. The group's waiting jobs are
+ * removed; those that members hold stay. */
+struct command_seek {
+    struct bytes group; /* named, as for DRAIN */
+    uint64_t offset;    /* see broker/mqtt/stream_filter.h */
 };
 struct command_shelve {
     struct bytes queues; /* list: a session id, or 0 and a group's name */
@@ -374,6 +383,7 @@ struct command {
         struct command_sink_hold sink_hold;
         struct command_revoke revoke;
         struct command_jobs jobs;
+        struct command_seek seek;
         struct command_shelve_blocked shelve_blocked;
         struct bytes import; /* see import_record.h */
     };

@@ -7,12 +7,41 @@ static bool read_flag(struct reader *r)
     return value == 1;
 }
 
+void command_drain_encode(struct buf *out, const struct command_drain *c)
+{
+    buf_add_blob(out, c->group);
+    buf_add_uvarint(out, c->max);
+}
+
+void command_drain_decode(struct reader *r, struct command_drain *c)
+{
+    c->group = reader_blob(r);
+    uint64_t max = reader_uvarint(r);
+    r->failed |= max > UINT32_MAX;
+    c->max = (uint32_t)max;
+}
+
+void command_seek_encode(struct buf *out, const struct command_seek *c)
+{
+    buf_add_blob(out, c->group);
+    buf_add_uvarint(out, c->offset);
+}
+
+void command_seek_decode(struct reader *r, struct command_seek *c)
+{
+    c->group = reader_blob(r);
+    c->offset = reader_uvarint(r);
+}
+
 void command_refill_encode(struct buf *out, const struct command_refill *f)
 {
     buf_add_uvarint(out, f->epoch);
     buf_add_blob(out, f->shelves);
     buf_add_blob(out, f->runs);
     buf_add_blob(out, f->wanted);
+    if (f->copies.len > 0) {
+        buf_add_blob(out, f->copies);
+    }
 }
 
 void command_refill_decode(struct reader *r, struct command_refill *f)
@@ -21,6 +50,10 @@ void command_refill_decode(struct reader *r, struct command_refill *f)
     f->shelves = reader_blob(r);
     f->runs = reader_blob(r);
     f->wanted = reader_blob(r);
+    if (!r->failed && reader_left(r) > 0) {
+        f->copies = reader_blob(r);
+        r->failed |= f->copies.len == 0;
+    }
 }
 
 void command_shelve_encode(struct buf *out, const struct command_shelve *c)

@@ -1,12 +1,16 @@
-/* Encodes and decodes the bodies of the commands that work on backlogs: REFILL,
- * SHELVE, LETTERS, SINK, SINK_HOLD, JOBS and SHELVE_BLOCKED. A malformed body
- * fails the reader.
+/* Encodes and decodes the bodies of the commands that work on backlogs: DRAIN,
+ * REFILL, SHELVE, LETTERS, SINK, SINK_HOLD, JOBS, SHELVE_BLOCKED and SEEK. A
+ * malformed body fails the reader.
  * Private to command.c. */
 #ifndef BROKER_STATE_GROUND_COMMAND_BACKLOG_H
 #define BROKER_STATE_GROUND_COMMAND_BACKLOG_H
 
 #include "broker/state/ground/command.h"
 
+void command_drain_encode(struct buf *out, const struct command_drain *c);
+void command_drain_decode(struct reader *r, struct command_drain *c);
+void command_seek_encode(struct buf *out, const struct command_seek *c);
+void command_seek_decode(struct reader *r, struct command_seek *c);
 void command_refill_encode(struct buf *out, const struct command_refill *f);
 void command_refill_decode(struct reader *r, struct command_refill *f);
 void command_shelve_encode(struct buf *out, const struct command_shelve *c);

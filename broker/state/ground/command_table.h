@@ -28,7 +28,8 @@
     X(KICK, kick, 1, kick_put, kick_take, machine_do_kick)                     \
     X(SETTING, setting, 1, setting_put, setting_take, machine_do_setting)      \
     X(MOVE, move, 1, move_put, move_take, machine_do_move)                     \
-    X(DRAIN, drain, 1, drain_put, drain_take, machine_do_drain)                \
+    X(DRAIN, drain, 1, command_drain_encode, command_drain_decode,             \
+      machine_do_drain)                                                        \
     X(PASS, pass, 1, pass_put, pass_take, machine_do_pass)                     \
     X(REFILL, refill, 2, command_refill_encode, command_refill_decode,         \
       machine_do_refill)                                                       \
@@ -47,6 +48,7 @@
       command_shelve_blocked_decode, machine_do_shelve_blocked)                \
     X(SINK_HOLD, sink_hold, 3, command_sink_hold_encode,                       \
       command_sink_hold_decode, machine_do_sink_hold)                          \
-    X(STEP, publish, 3, step_put, step_take, machine_do_step)
+    X(STEP, publish, 3, step_put, step_take, machine_do_step)                  \
+    X(SEEK, seek, 3, command_seek_encode, command_seek_decode, machine_do_seek)
 
 #endif

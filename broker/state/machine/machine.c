@@ -6,6 +6,7 @@
 #include "broker/state/machine/machine_load.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/settings_private.h"
+#include "broker/state/model/stream_readers.h"
 #include "broker/state/routing/group_queue.h"
 
 #include <assert.h>
@@ -204,6 +205,7 @@ static int apply(struct machine *m, const struct machine_at *at,
     enter(m, at);
     renew_budgets(m);
     m->receiver_budget = MACHINE_RECEIVERS_ENTRY;
+    m->stream_budget = STREAM_VISITS_PER_ENTRY;
     buf_clear(&m->reasons);
     struct reader r = reader_of(batch);
     struct command c;

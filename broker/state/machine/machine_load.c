@@ -7,6 +7,7 @@
 #include "broker/state/machine/machine.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/settings_private.h"
+#include "broker/state/model/stream_readers.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -258,6 +259,7 @@ int machine_load(struct machine *m, struct tables_view *v, char *error)
     bool has_lanes = lanes_enabled_ms(m->lanes) != 0;
     int status = has_lanes == (m->level >= 2) ? backlog_link(m) : ERR_CORRUPT;
     status = status != 0 ? status : lanes_load_tails(m->lanes, v);
+    status = status != 0 ? status : streams_link(m);
     if (status != 0) {
         (void)snprintf(error, ERROR_SIZE,
                        "state: a backlog cannot be loaded: %s",

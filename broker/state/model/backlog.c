@@ -6,6 +6,7 @@
 #include "base/error.h"
 #include "base/mem.h"
 #include "broker/state/model/side_lanes.h"
+#include "broker/state/model/streams_private.h"
 
 /* The sizes of one head, from an idle cluster to one under memory pressure. */
 static const struct head_size large_head = {UINT64_MAX, 16u << 20};
@@ -540,7 +541,8 @@ static bool needs_reserved_lane(const struct machine *m, const struct group *g)
 bool backlog_blocks_group(const struct machine *m, const struct group *g)
 {
     /* Its dead letters would pass the bounds of the queues that get them. */
-    if (machine_level(m) >= 3 && g->durable && g->policy.dead_letter.len > 0) {
+    bool has_letters = g->durable && g->policy.dead_letter.len > 0;
+    if (g->policy.stream || (machine_level(m) >= 3 && has_letters)) {
         return true;
     }
     return needs_reserved_lane(m, g);
@@ -611,6 +613,13 @@ static struct lane **slot_of(const struct machine *m, const struct lane *lane)
         struct group *g = groups_get(m->groups, lane->owner);
         return g != NULL ? &g->lane : NULL;
     }
+    if (lane->kind == LANE_STREAM) {
+        struct group *g = groups_get(m->groups, lane->owner);
+        bool fits = g != NULL && !g->stream.reads &&
+                    g->stream.at.next >= lane_span(lane) &&
+                    stream_owns_group(m, g->name, g->filter);
+        return fits ? &g->stream.lane : NULL;
+    }
     struct session *s = session_by_id(m, lane->owner);
     return s != NULL && s->durable != NULL && !s->ended
                ? &s->durable->queue.lane
@@ -622,7 +631,7 @@ int backlog_link(struct machine *m)
     size_t cursor = 0;
     struct lane *lane = NULL;
     while ((lane = lanes_next(m->lanes, &cursor)) != NULL) {
-        if (!lane_is_queue(lane)) {
+        if (!lane_is_queue(lane) && lane->kind != LANE_STREAM) {
             continue;
         }
         if (lane->kind == LANE_SIDE) {

@@ -149,6 +149,7 @@ struct machine {
     /* How many receivers this entry may still serve on credit. Steps pay
      * from it for the queues and side lanes that they look at. */
     uint64_t receiver_budget;
+    size_t stream_budget; /* see STREAM_VISITS_PER_ENTRY */
     uint64_t entries; /* queue entries of all sessions */
 
     /* Not replicated: where the leader looks for heads to shelve. */
@@ -156,6 +157,8 @@ struct machine {
     uint64_t group_scan_ms;
     uint64_t crowded_group; /* see commands/backlog_side.h; 0: none */
     bool nodes_are_busy;    /* see backlog_set_busy() */
+    uint64_t last_reader;   /* these two: see commands/stream_copy.c */
+    bool readers_are_starved;
     struct ticket tickets[TICKETS_MAX];
     /* See letters_review_space(). */
     uint64_t letters_scan_ms, letters_threshold, letters_cap;

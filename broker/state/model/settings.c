@@ -6,6 +6,7 @@
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/settings_private.h"
 #include "broker/state/model/sinks.h"
+#include "broker/state/model/streams_private.h"
 
 struct setting {
     struct row row;           /* key: id */
@@ -160,6 +161,7 @@ void settings_policy(const struct machine *m, struct bytes name,
     buf_close(&key);
     out->sink = sink_owns_group(m, name, filter);
     out->declared |= out->sink;
+    stream_adjust_policy(m, name, filter, out);
 }
 
 /* ---- changes */

@@ -3,6 +3,7 @@
 #include "base/counter.h"
 #include "base/hash.h"
 #include "base/mem.h"
+#include "broker/state/model/stream_readers.h"
 
 struct body *routing_body(struct routing *r)
 {
@@ -111,6 +112,24 @@ static void route_qos0_to_sink(struct routing *r, struct group *g,
                                         r->admission) == BACKLOG_QUEUED;
 }
 
+/* A full disk drops a QoS 0 message, whose publisher cannot be refused. */
+static void route_to_stream(struct routing *r, struct group *g,
+                            const struct group_origin *origin)
+{
+    struct machine *m = r->m;
+    if (stream_is_named_by(g->filter)) {
+        return; /* only the state machine writes to a built-in stream */
+    }
+    const struct message_parts parts = message_parts_of(r->msg);
+    bool fits = parts.qos > 0 || is_accepted(r) || !backlog_disk_is_full(m);
+    if (fits && stream_append(m, g, r->id, &parts, origin) != 0) {
+        r->matched = true;
+        return;
+    }
+    r->missed |= parts.qos > 0;
+    machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_BACKLOG_FULL, 1);
+}
+
 static void route_group(struct routing *r, struct group *g,
                         const struct group_origin *origin)
 {
@@ -149,7 +168,9 @@ void deliver_to_group(struct routing *r, struct group *g,
     if (g->durable) {
         allow_drop(r->m);
     }
-    if (g->policy.sink && r->msg->qos == 0) {
+    if (g->policy.stream) {
+        route_to_stream(r, g, origin);
+    } else if (g->policy.sink && r->msg->qos == 0) {
         route_qos0_to_sink(r, g, origin);
     } else {
         route_group(r, g, origin);

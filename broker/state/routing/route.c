@@ -218,7 +218,7 @@ static struct message *add_publisher(struct routing *r, const struct plan *plan)
     }
     for (size_t i = 0; i < plan->groups; i++) {
         const struct group *g = planned_group(r->m, plan, i);
-        if (g != NULL && g->policy.sink) {
+        if (g != NULL && (g->policy.sink || g->policy.stream)) {
             uint8_t publisher[MESSAGE_PUBLISHER_MAX];
             struct message_parts parts = message_parts_of(r->msg);
             parts.publisher = message_publisher_encode(

@@ -234,7 +234,7 @@ static void on_lane_loss(void *ctx, const struct lane *lane, uint64_t count)
         const struct session *owner = session_by_id(s->machine, lane->owner);
         salvage_add_loss(s, SALVAGE_SESSION,
                          session_text(owner, SESSION_CLIENT_ID), count);
-    } else if (lane_is_of_group(lane)) {
+    } else if (lane_is_of_group(lane) || lane->kind == LANE_STREAM) {
         add_group_loss(s, groups_get(s->machine->groups, lane->owner), count);
     } else {
         salvage_add_loss(s, SALVAGE_DEAD_LETTERS, buf_bytes(&lane->name),

@@ -7,6 +7,7 @@
 #include "broker/mqtt/reason.h"
 #include "broker/state/machine/checkpoint.h"
 #include "broker/state/model/backlog.h"
+#include "broker/state/model/stream_readers.h"
 #include "broker/state/salvage/internal.h"
 
 #include <assert.h>
@@ -274,6 +275,7 @@ static int finish(struct salvage *s, const struct machine_at *at,
     lane_repair_prepare(lanes);
     int rc = store(s, NULL);
     rc = rc != 0 ? rc : lane_repair_run(&s->lanes, lanes);
+    streams_repaired(s->machine);
     rc = rc != 0 ? rc : store(s, &position);
     salvage_merge_losses(s);
     s->inexact = false; /* the check below loses nothing */

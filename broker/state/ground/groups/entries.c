@@ -341,7 +341,9 @@ static void set_aside(struct groups *gs, struct group_entry *e)
 {
     rows_touch(gs->rows, &e->row);
     groups_entry_unwait(gs, e);
-    if (group_is_abandoned(e->group)) {
+    if (group_is_abandoned(e->group) && e->group->stream.reads) {
+        groups_entry_free(gs, e);
+    } else if (group_is_abandoned(e->group)) {
         groups_entry_bury(gs, e, LETTER_NO_CONSUMER, 0);
     } else if (is_wanted(e)) {
         groups_entry_defer(gs, e, GROUP_REFUSED_DEFER_MS);

@@ -31,6 +31,7 @@ static void group_free(struct group *g)
     ordered_close(&g->expiring);
     ordered_close(&g->deferred);
     ordered_close(&g->suspects);
+    ordered_close(&g->stream.readers);
     mem_free(g->rotors);
     mem_free((void *)(uintptr_t)g->policy.key.p); /* both texts */
     mem_free((void *)(uintptr_t)g->name.p);       /* both texts */
@@ -65,6 +66,7 @@ void groups_destroy(struct groups *gs)
     u64map_close(&gs->by_id);
     u64map_close(&gs->members);
     u64map_close(&gs->suspects);
+    ordered_close(&gs->readers);
     id_index_close(&gs->entries);
     wheel_destroy(gs->members_due);
     wheel_destroy(gs->groups_due);
@@ -265,6 +267,7 @@ void groups_group_review(struct groups *gs, struct group *g)
         return;
     }
     gs->events.changed(gs->events.ctx, g, NULL, false);
+    groups_stream_end(gs, g);
     hashmap_remove(&gs->by_name, &g->node);
     (void)u64map_remove(&gs->by_id, g->row.key);
     groups_group_disarm(gs, g);

@@ -18,6 +18,7 @@
 #include "base/wheel.h"
 #include "broker/mqtt/share.h"
 #include "broker/state/ground/groups/gate.h"
+#include "broker/state/ground/groups/stream.h"
 #include "broker/state/ground/store/bodies.h"
 #include "broker/state/ground/store/lanes.h"
 #include "broker/state/ground/store/ordered.h"
@@ -232,6 +233,8 @@ struct group {
     size_t parked;                                /* entries */
     struct ordered suspects; /* those of `waiting`, by id */
     uint64_t suspects_below; /* all of `waiting` below this id are suspects */
+
+    struct group_stream stream;
 };
 /* Messages in memory that no member has. */
 static inline uint64_t group_head_count(const struct group *g)
@@ -281,6 +284,12 @@ static inline uint64_t group_unfinished(const struct group *g)
 {
     return group_waiting(g) + group_inflight(g);
 }
+/* Messages of its stream that a reader has not taken yet. */
+static inline uint64_t group_unread(const struct group *g)
+{
+    const struct group *source = g->stream.source;
+    return source != NULL ? source->stream.at.next - g->stream.at.next : 0;
+}
 /* Does the strategy keep related jobs at one member? */
 static inline bool group_has_affinity(const struct group *g)
 {
@@ -293,10 +302,13 @@ static inline bool groups_is_served(const struct group *g)
     return g->online > 0 || g->policy.sink;
 }
 /* A transient group has entries only for messages that the log held: delayed
- * ones and wills. Without members they become dead letters. */
+ * ones and wills. Without members they become dead letters. A reader that
+ * nothing keeps just ends, because its stream has the messages. */
 static inline bool group_is_abandoned(const struct group *g)
 {
-    return !g->durable && g->member_count == 0;
+    return g->member_count == 0 &&
+           (!g->durable ||
+            (g->stream.reads && !g->policy.declared && g->left_ms == 0));
 }
 /* Messages wait and members are online, but none has been finished for
  * GROUP_STALL_MS, or for two acknowledgement time-outs if that is longer. */

@@ -45,6 +45,7 @@ struct groups {
     size_t held;            /* members that are */
     uint64_t revocation;    /* numbers them: struct group_key */
     struct u64map suspects; /* sessions that hold one: see suspects.c */
+    struct ordered readers; /* of streams, by id */
 };
 
 struct group_name {

@@ -31,6 +31,7 @@
 /* A row has the values of level 3 only while one of them is not 0. So the rows
  * of lower levels stay as they are when the level rises. */
 #define GROUP_TAG_REFUSALS 64u /* in the list of rotors */
+#define GROUP_TAG_POSITION 68u /* the same: group.stream.at */
 #define MEMBER_LEVEL_3     0x08u
 #define ENTRY_LEVEL_3      0x08u /* with its state */
 enum {
@@ -130,6 +131,10 @@ static void encode_group(void *ctx, const struct row *row, struct buf *out)
         buf_add_uvarint(out, g->lapses);
         buf_add_uvarint(out, g->lapse_ms);
     }
+    if (groups_position_is_set(&g->stream.at)) {
+        buf_add_u8(out, GROUP_TAG_POSITION);
+        groups_position_encode(out, &g->stream.at);
+    }
     if (g->gate.slot_ns != 0) {
         buf_add_u8(out, ROTOR_GATE_SLOT);
         buf_add_uvarint(out, g->gate.slot_ns);
@@ -223,6 +228,10 @@ static void rotors_take(struct reader *r, struct group *g)
             g->lapse_ms = reader_uvarint(r);
             continue;
         }
+        if (node == GROUP_TAG_POSITION) {
+            groups_position_decode(r, &g->stream.at);
+            continue;
+        }
         uint64_t member = reader_uvarint(r);
         if (node >= ROTOR_GATE_SLOT && node <= ROTOR_GATE_RELEASE) {
             uint64_t *const times[] = {&g->gate.slot_ns, &g->gate.wake_ms,
@@ -270,7 +279,9 @@ int groups_load_group(struct groups *gs, uint64_t id, struct bytes value)
     g->left_ms = gs->level >= 2 ? rotors.left_ms : 0;
     g->lapses = rotors.lapses;
     g->lapse_ms = rotors.lapse_ms;
-    return 0;
+    g->stream.at = rotors.stream.at;
+    bool reads = g->stream.at.serial != 0;
+    return reads && !groups_reader_begin(gs, g) ? ERR_CORRUPT : 0;
 }
 
 static bool member_valid(const struct group_member *m, uint8_t flags)

@@ -22,6 +22,7 @@ struct lane_range {
     uint64_t max_bytes;  /* the fetch stops once it has this much */
     uint32_t fetched;    /* leading positions that the fetch has covered */
     unsigned purpose;    /* the caller's */
+    uint64_t owner;      /* the caller's */
     size_t shelves_end;  /* its part of lane_read.shelves ends here */
 };
 

@@ -171,7 +171,8 @@ static struct lane *open_lane(struct lanes *ls, enum lane_kind kind,
 struct lane *lanes_open(struct lanes *ls, enum lane_kind kind, uint64_t owner,
                         struct lane **slot)
 {
-    assert((kind == LANE_SESSION || kind == LANE_GROUP) && *slot == NULL);
+    assert(kind == LANE_SESSION || kind == LANE_GROUP || kind == LANE_STREAM);
+    assert(*slot == NULL);
     struct lane *lane = open_lane(ls, kind, (struct bytes){0});
     lane->owner = owner;
     lane->slot = slot;

@@ -40,6 +40,7 @@ enum lane_kind {
     LANE_GROUP,   /* the backlog of a durable group */
     LANE_NAMED,   /* dead letters; it belongs to a name, not to an object */
     LANE_SIDE,    /* blocked jobs of a group; needs machine level 3 */
+    LANE_STREAM,  /* a stream, which its group owns; needs machine level 3 */
     LANE_KINDS
 };
 

@@ -240,6 +240,8 @@ Test(command, the_small_ones_round_trip)
          .shelve_blocked = {bytes_str("$queue/t"), UINT64_MAX}},
         {.type = COMMAND_SINK_HOLD,
          .sink_hold = {bytes_str("retries"), bytes_str("blockers")}},
+        {.type = COMMAND_SEEK, .seek = {bytes_str("$queue/t"), UINT64_MAX}},
+        {.type = COMMAND_REFILL, .refill.copies = bytes_str("copies")},
         {.type = COMMAND_EXPIRE, .expire = {.max = 7}},
         {.type = COMMAND_SETTLE,
          .settle = {.node = 63, .incarnation = 9, .max = 256}},

@@ -1,0 +1,70 @@
+#include "broker/session/control/stream.h"
+
+#include "broker/mqtt/reason.h"
+#include "broker/mqtt/stream_filter.h"
+#include "broker/session/core/rights.h"
+#include "broker/session/core/session_state.h"
+
+static enum session_decision ask(struct session *s, struct bytes filter,
+                                 uint8_t qos)
+{
+    const struct session_request request = {
+        .action = SESSION_ACTION_SUBSCRIBE, .topic = filter, .qos = qos};
+    return rights_ask(s, &request, true);
+}
+
+bool stream_normalize(struct buf *out, const struct topic_filter *t,
+                      uint64_t *offset)
+{
+    struct stream_filter f;
+    if (!stream_filter_parse(&f, t->filter)) {
+        return false;
+    }
+    size_t before = (size_t)(f.name.p + f.name.len - t->full.p);
+    size_t after = before + f.option.len;
+    buf_add(out, t->full.p, before);
+    buf_add(out, t->full.p + after, t->full.len - after);
+    *offset = f.option.len > 0 ? f.offset : *offset;
+    return true;
+}
+
+enum session_decision
+stream_authorize(struct session *s, const struct topic_filter *t, uint8_t qos)
+{
+    struct stream_filter f;
+    if (!s->host->streams_enabled || !stream_filter_parse(&f, t->filter)) {
+        return ask(s, t->filter, qos);
+    }
+    struct buf name = {0};
+    uint64_t offset = 0;
+    (void)stream_normalize(
+        &name, &(struct topic_filter){.full = t->filter, .filter = t->filter},
+        &offset);
+    enum session_decision decision = ask(s, buf_bytes(&name), qos);
+    buf_close(&name);
+    if (decision != SESSION_ALLOW || bytes_equal_str(f.name, STREAM_HISTORY)) {
+        return decision;
+    }
+    struct bytes topics = f.topics.len > 0
+                              ? f.topics
+                              : router_stream_filter(s->host->router, f.name);
+    /* A stream that this worker does not know may be created at any moment. */
+    return topics.len > 0 ? ask(s, topics, qos) : SESSION_DENY;
+}
+
+uint8_t stream_refusal(const struct session *s, const struct topic_filter *t)
+{
+    struct stream_filter f;
+    if (!s->host->streams_enabled) {
+        return REASON_IMPLEMENTATION_SPECIFIC;
+    }
+    if (!stream_filter_parse(&f, t->filter)) {
+        return REASON_TOPIC_FILTER_INVALID;
+    }
+    /* Without authorization only the state machine decides, which knows a new
+     * stream first. */
+    bool is_unknown = rights_decided(s, SESSION_ACTION_SUBSCRIBE) &&
+                      !bytes_equal_str(f.name, STREAM_HISTORY) &&
+                      router_stream_filter(s->host->router, f.name).len == 0;
+    return is_unknown ? REASON_TOPIC_FILTER_INVALID : 0;
+}

@@ -1,0 +1,315 @@
+#include "broker/state/commands/stream_copy.h"
+
+#include "base/error.h"
+#include "broker/state/commands/backlog_refill.h"
+#include "broker/state/commands/backlog_side.h"
+#include "broker/state/model/stream_readers.h"
+#include "broker/state/model/streams_private.h"
+
+#define CONTENDED_DIVISOR 4U
+
+/* One element of command_refill.copies. */
+struct copy {
+    struct bytes reader; /* named, as for DRAIN */
+    uint64_t serial;
+    /* The reader's position before and after. For a reader that is seeking,
+     * `to` is what the search has found, and there are no records. */
+    uint64_t from, to;
+    struct bytes records; /* a blob of lane_record_encode() each */
+};
+
+static void put_copy(struct buf *out, const struct group *g, uint64_t to,
+                     struct bytes records)
+{
+    struct buf name = {0};
+    groups_full(&name, g);
+    buf_add_blob(out, buf_bytes(&name));
+    buf_add_uvarint(out, g->stream.at.serial);
+    buf_add_uvarint(out, g->stream.at.next);
+    buf_add_uvarint(out, to);
+    buf_add_blob(out, records);
+    buf_close(&name);
+}
+
+static bool next_copy(struct reader *r, struct copy *out)
+{
+    out->reader = reader_blob(r);
+    out->serial = reader_uvarint(r);
+    out->from = reader_uvarint(r);
+    out->to = reader_uvarint(r);
+    out->records = reader_blob(r);
+    return !r->failed;
+}
+
+static uint64_t min_u64(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+/* ---- planning */
+
+/* The reader's search so far. */
+static struct stream_search search_of(const struct group *g,
+                                      const struct stream_info *s)
+{
+    const struct group_stream *r = &g->stream;
+    bool goes_on = r->search_serial == r->at.serial;
+    return (struct stream_search){.ts = r->at.ts,
+                                  .low = goes_on ? r->search_low : s->first,
+                                  .high = goes_on ? r->search_high : s->next};
+}
+
+static void plan_search(const struct group *g, const struct stream_info *s,
+                        struct lane_range *range)
+{
+    struct stream_search search = search_of(g, s);
+    if (!stream_search_next(&search, s, range)) {
+        /* Retention has ended the search. Only its result is left to propose.
+         */
+        *range = (struct lane_range){.lane = (uint32_t)s->lane->row.key,
+                                     .from = s->lane->front};
+    }
+}
+
+/* False if the reader needs nothing now. */
+static bool plan_reader(const struct machine *m, const struct group *g,
+                        struct head_size left, struct lane_range *range)
+{
+    struct stream_info s;
+    stream_describe(g->stream.source, &s);
+    if (g->stream.at.seeking) {
+        plan_search(g, &s, range);
+        return true;
+    }
+    struct head_size room = backlog_group_room(m, g);
+    if (room.count == 0 || !stream_reader_is_open(m, g)) {
+        return false;
+    }
+    if (g->stream.filter.topics.len > 0) {
+        room = left; /* few of the messages may match */
+    }
+    *range = (struct lane_range){
+        .lane = (uint32_t)s.lane->row.key,
+        .from = stream_position(&s, g->stream.at.next),
+        .span =
+            (uint32_t)min_u64(group_unread(g), min_u64(room.count, left.count)),
+        .max_bytes = min_u64(room.bytes, left.bytes)};
+    return true;
+}
+
+static void spend(struct head_size *left, const struct group *g,
+                  const struct lane_range *range)
+{
+    const struct lane *lane = g->stream.source->stream.lane;
+    uint64_t bytes = range->span * (lane->bytes / lane->count);
+    left->count -= min_u64(left->count, range->span);
+    left->bytes -= min_u64(left->bytes, min_u64(bytes, range->max_bytes));
+}
+
+bool stream_copy_takes_round(struct machine *m)
+{
+    bool starved = m->readers_are_starved;
+    m->readers_are_starved = false;
+    return starved;
+}
+
+/* The readers take turns: a round starts after the last one that was served. */
+void stream_copy_plan(struct machine *m, uint64_t now_ms, bool contended,
+                      struct lane_read **read)
+{
+    const struct ordered *readers = groups_readers(m->groups);
+    unsigned divisor = contended ? CONTENDED_DIVISOR : 1;
+    struct head_size left = {ROUND_RECORDS / divisor,
+                             LANE_READ_BYTES / divisor};
+    struct ordered_pos at = groups_reader_seek(readers, m->last_reader + 1);
+    for (size_t n = 0; n < readers->count && left.count > 0 && left.bytes > 0;
+         n++, at = ordered_next(readers, at)) {
+        at = ordered_at(readers, at) != NULL ? at : ordered_first();
+        struct group *g = ordered_at(readers, at);
+        struct lane_range range;
+        if (group_unread(g) == 0) {
+            continue;
+        }
+        backlog_side_notice_reader(m, g, now_ms);
+        if (!plan_reader(m, g, left, &range)) {
+            continue;
+        }
+        range.purpose = REFILL_COPY;
+        range.owner = g->row.key;
+        g->stream.planned_serial = g->stream.at.serial;
+        spend(&left, g, &range);
+        *read = *read != NULL ? *read : lane_read_begin(m->lanes);
+        lane_read_add(*read, &range);
+    }
+}
+
+/* ---- building the list */
+
+struct copying {
+    const struct group *reader;
+    struct head_size room; /* one message may exceed its bytes */
+    size_t used;           /* bytes of the command, without `records` */
+    struct buf records, value;
+    bool is_malformed;
+};
+
+static bool add_record(void *ctx, const struct lane_item *item)
+{
+    struct copying *c = ctx;
+    struct stream_message message;
+    c->is_malformed = !stream_message_decode(&message, &item->record);
+    if (c->is_malformed || stream_reader_omits(c->reader, &message)) {
+        return !c->is_malformed;
+    }
+    /* A large message travels alone, so that the entry fits into the log. */
+    size_t used = c->used + c->records.len;
+    if (c->room.count == 0 || c->room.bytes == 0 ||
+        (used > 0 && used + item->receipt.size > LANE_READ_BYTES)) {
+        return false;
+    }
+    struct bytes value = item->value;
+    if (item->record.shelf != 0) {
+        struct lane_record whole = item->record;
+        whole.shelf = 0;
+        buf_clear(&c->value);
+        lane_record_encode(&c->value, &whole);
+        value = buf_bytes(&c->value);
+    }
+    buf_add_blob(&c->records, value);
+    c->room.count--;
+    c->room.bytes -= min_u64(c->room.bytes, item->receipt.size);
+    return true;
+}
+
+/* These two set *moved if the reader has made progress. */
+static int propose_search(struct group *g, const struct lane_read *read,
+                          const struct lane_range *range, struct buf *copies,
+                          bool *moved)
+{
+    struct stream_info s;
+    struct lane_range next;
+    stream_describe(g->stream.source, &s);
+    struct stream_search search = search_of(g, &s);
+    uint64_t width = search.high - search.low;
+    int rc = stream_search_narrow(&search, &s, read, range);
+    bool has_ended = !stream_search_next(&search, &s, &next);
+    g->stream.search_serial = g->stream.at.serial;
+    g->stream.search_low = search.low;
+    g->stream.search_high = search.high;
+    if (has_ended) {
+        put_copy(copies, g, search.low, (struct bytes){0});
+    }
+    *moved = has_ended || search.high - search.low < width;
+    return rc;
+}
+
+static int propose_records(struct copying *c, const struct lane_read *read,
+                           const struct lane_range *range, struct buf *copies,
+                           bool *moved)
+{
+    uint32_t covered = 0;
+    buf_clear(&c->records);
+    int rc = lane_read_walk(read, range, add_record, c, &covered);
+    *moved = covered > 0;
+    if (*moved) {
+        put_copy(copies, c->reader, c->reader->stream.at.next + covered,
+                 buf_bytes(&c->records));
+    }
+    return c->is_malformed ? ERR_CORRUPT : rc;
+}
+
+/* NULL if the range is no reader's, or that has moved since it was planned. */
+static struct group *reader_of_range(const struct machine *m,
+                                     const struct lane_range *range)
+{
+    struct group *g = range->purpose == REFILL_COPY
+                          ? groups_get(m->groups, range->owner)
+                          : NULL;
+    return g != NULL && g->stream.source != NULL &&
+                   g->stream.planned_serial == g->stream.at.serial
+               ? g
+               : NULL;
+}
+
+int stream_copy_propose(struct machine *m, const struct lane_read *read,
+                        size_t used, struct buf *copies)
+{
+    struct copying c = {0};
+    bool all_moved = true;
+    bool any_moved = false;
+    int rc = 0;
+    for (size_t i = 0; i < read->count && rc == 0; i++) {
+        const struct lane_range *range = &read->ranges[i];
+        struct group *g = reader_of_range(m, range);
+        bool moved = false;
+        if (g == NULL) {
+            continue;
+        }
+        c.reader = g;
+        c.room = backlog_group_room(m, g);
+        c.used = used + copies->len;
+        rc = g->stream.at.seeking
+                 ? propose_search(g, read, range, copies, &moved)
+                 : propose_records(&c, read, range, copies, &moved);
+        /* The next round starts with the first reader that got nothing. */
+        all_moved &= moved;
+        any_moved |= moved;
+        m->last_reader = all_moved ? g->row.key : m->last_reader;
+    }
+    m->readers_are_starved = !all_moved && !any_moved && used > 0;
+    buf_close(&c.records);
+    buf_close(&c.value);
+    return rc;
+}
+
+/* ---- apply */
+
+static bool decode(struct stream_message *out, struct bytes value)
+{
+    struct lane_record record;
+    return lane_record_decode(&record, value) && record.shelf == 0 &&
+           stream_message_decode(out, &record) &&
+           topic_name_valid(out->message.topic);
+}
+
+static void end_search(struct group_position *at, uint64_t found)
+{
+    at->next = found > at->next ? found : at->next;
+    at->seeking = false;
+}
+
+static void apply_copy(struct machine *m, const struct copy *copy)
+{
+    struct group *g = groups_named(m->groups, copy->reader);
+    if (g == NULL || g->stream.source == NULL ||
+        g->stream.at.serial != copy->serial ||
+        copy->to > g->stream.source->stream.at.next) {
+        return;
+    }
+    struct group_position *at = &g->stream.at;
+    if (at->seeking) {
+        rows_touch(m->rows, &g->row);
+        end_search(at, copy->to);
+        return;
+    }
+    if (at->next != copy->from || copy->to < copy->from || g->lane != NULL) {
+        return;
+    }
+    rows_touch(m->rows, &g->row);
+    at->next = copy->to;
+    struct reader r = reader_of(copy->records);
+    struct stream_message message;
+    while (reader_left(&r) > 0 && decode(&message, reader_blob(&r))) {
+        stream_reader_add(m, g, &message);
+    }
+    groups_settle(m->groups, g);
+}
+
+void stream_copy_apply(struct machine *m, struct bytes copies)
+{
+    struct reader r = reader_of(copies);
+    struct copy copy;
+    while (reader_left(&r) > 0 && next_copy(&r, &copy)) {
+        apply_copy(m, &copy);
+    }
+}

@@ -1,0 +1,309 @@
+#include "broker/state/model/stream_readers.h"
+
+#include "base/counter.h"
+#include "base/error.h"
+#include "broker/mqtt/property.h"
+#include "broker/state/model/backlog_private.h"
+#include "broker/state/model/side_lanes.h"
+#include "broker/state/model/streams_private.h"
+
+#include <assert.h>
+
+/* ---- a reader's copy of a message */
+
+static void put_number(struct buf *out, const char *name, uint64_t value)
+{
+    uint8_t digits[sizeof "18446744073709551615"];
+    size_t at = sizeof digits;
+    do {
+        digits[--at] = (uint8_t)('0' + value % 10);
+        value /= 10;
+    } while (value != 0);
+    property_put_pair(out, bytes_str(name),
+                      bytes_of(digits + at, sizeof digits - at));
+}
+
+static bool is_stream_property(const struct property *p)
+{
+    return p->id == PROPERTY_USER &&
+           (bytes_equal_str(p->value, STREAM_PROPERTY_TS) ||
+            bytes_equal_str(p->value, STREAM_PROPERTY_SKIPPED));
+}
+
+/* Returns a reference. A group holds no message at QoS 0. */
+static struct body *make_copy(struct machine *m,
+                              const struct stream_message *message,
+                              uint64_t skipped)
+{
+    struct message_parts parts = message->message;
+    struct reader r = reader_of(parts.properties);
+    struct property p;
+    buf_clear(&m->note);
+    while (reader_left(&r) > 0 && property_next(&r, &p)) {
+        if (!is_stream_property(&p)) {
+            buf_add(&m->note, p.raw.p, p.raw.len);
+        }
+    }
+    put_number(&m->note, STREAM_PROPERTY_TS, message->ts);
+    if (skipped != 0) {
+        put_number(&m->note, STREAM_PROPERTY_SKIPPED, skipped);
+    }
+    parts.properties = buf_bytes(&m->note);
+    parts.qos = parts.qos > 0 ? parts.qos : 1;
+    struct message *copy = message_create(&parts);
+    struct body *body = body_add(m->bodies, machine_new_id(m), copy);
+    message_unref(copy);
+    return body;
+}
+
+static void add_job(struct machine *m, struct group *g, struct body *body,
+                    const struct group_origin *origin)
+{
+    struct lane *key_lane = side_lane_of_message(g, body->message, origin);
+    const struct lane_job job = {.origin = *origin, .id = machine_new_id(m)};
+    if (key_lane != NULL) {
+        side_lane_append(m, key_lane, body, &job);
+    } else {
+        groups_add(m->groups, g, job.id, body, origin);
+    }
+}
+
+static struct group_position *change_position(struct machine *m,
+                                              struct group *g)
+{
+    rows_touch(m->rows, &g->row);
+    return &g->stream.at;
+}
+
+void stream_reader_add(struct machine *m, struct group *g,
+                       const struct stream_message *message)
+{
+    struct body *body = make_copy(m, message, g->stream.at.unreported);
+    change_position(m, g)->unreported = 0;
+    add_job(m, g, body, &message->origin);
+    body_unref(m->bodies, body);
+}
+
+bool stream_reader_omits(const struct group *g,
+                         const struct stream_message *message)
+{
+    struct bytes topics = g->stream.filter.topics;
+    return message->ts < g->stream.at.ts ||
+           (topics.len > 0 && !topic_matches(topics, message->message.topic));
+}
+
+bool stream_reader_is_open(const struct machine *m, const struct group *g)
+{
+    /* Its own lane has older jobs, and a key's lane would grow on the disk. */
+    return g->lane == NULL && !group_is_abandoned(g) &&
+           !backlog_holds_group(m, g) &&
+           (g->sides == NULL || backlog_group_may_shelve(m, g));
+}
+
+/* ---- appending */
+
+static bool has_room(const struct machine *m, const struct group *g)
+{
+    struct head_size head = backlog_group_head(m, g);
+    struct head_size size = backlog_group_refill_size(m, g);
+    return head.count < size.count && head.bytes < size.bytes &&
+           stream_reader_is_open(m, g);
+}
+
+/* `*shared` is the copy that the readers have in common, once there is one. */
+static void offer(struct machine *m, struct group *g,
+                  const struct stream_message *message, struct body **shared)
+{
+    if (stream_reader_omits(g, message)) {
+        change_position(m, g)->next++;
+        return;
+    }
+    if (!has_room(m, g)) {
+        return;
+    }
+    change_position(m, g)->next++;
+    if (g->stream.at.unreported != 0) {
+        stream_reader_add(m, g, message);
+    } else {
+        *shared = *shared != NULL ? *shared : make_copy(m, message, 0);
+        add_job(m, g, *shared, &message->origin);
+    }
+    groups_settle(m->groups, g); /* it is not abandoned, so it stays */
+}
+
+static void offer_to_readers(struct machine *m, const struct group *stream,
+                             const struct stream_message *message)
+{
+    const struct ordered *readers = &stream->stream.readers;
+    struct body *shared = NULL;
+    struct group *g = NULL;
+    for (struct ordered_pos at = ordered_first();
+         m->stream_budget > 0 && (g = ordered_at(readers, at)) != NULL;
+         at = ordered_next(readers, at), m->stream_budget--) {
+        if (group_unread(g) == 1 && !g->stream.at.seeking) {
+            offer(m, g, message, &shared);
+        }
+    }
+    if (shared != NULL) {
+        body_unref(m->bodies, shared);
+    }
+}
+
+uint64_t stream_append(struct machine *m, struct group *stream, uint64_t id,
+                       const struct message_parts *message,
+                       const struct group_origin *origin)
+{
+    assert(stream->policy.stream);
+    struct lane **slot = &stream->stream.lane;
+    if (*slot != NULL && lane_span(*slot) == LANE_COUNT_MAX) {
+        return 0;
+    }
+    struct group_position *at = change_position(m, stream);
+    uint64_t now_us = m->at.stamp_ms * 1000;
+    at->ts = now_us > at->ts ? now_us : at->ts + 1;
+    at->next++;
+    const struct stream_message stored = {
+        .id = id, .ts = at->ts, .origin = *origin, .message = *message};
+    const struct lane_record record = stream_message_record(&stored, &m->note);
+    lane_append(*slot != NULL
+                    ? *slot
+                    : lanes_open(m->lanes, LANE_STREAM, stream->row.key, slot),
+                &record);
+    offer_to_readers(m, stream, &stored);
+    return stored.ts;
+}
+
+uint64_t stream_append_history(struct machine *m,
+                               const struct message_parts *message)
+{
+    if (machine_level(m) < STREAM_LEVEL || m->volatile_apply ||
+        backlog_disk_is_full(m)) {
+        return 0;
+    }
+    struct group *stream = stream_declare(m, bytes_str(STREAM_HISTORY));
+    return stream_append(m, stream, machine_new_id(m), message,
+                         &(struct group_origin){0});
+}
+
+/* ---- positions */
+
+/* The head's size bounds the work. */
+static void remove_waiting(struct machine *m, struct group *g)
+{
+    struct lane *lane = NULL;
+    struct group_entry *e = NULL;
+    while ((lane = group_next_lane(g, NULL)) != NULL) {
+        lane_orphan(lane);
+    }
+    while ((e = ordered_last(&g->waiting)) != NULL ||
+           (e = ordered_last(&g->deferred)) != NULL) {
+        groups_remove(m->groups, e);
+    }
+}
+
+static void place(struct machine *m, struct group *g, struct group *stream,
+                  uint64_t offset)
+{
+    struct stream_info s = {0};
+    groups_reader_connect(g, stream);
+    if (stream != NULL) {
+        stream_describe(stream, &s);
+    }
+    bool at_end = offset == STREAM_LATEST || offset > s.last_ts;
+    struct group_position *at = change_position(m, g);
+    at->next = at_end ? s.next : s.first;
+    at->ts = offset;
+    at->serial = machine_new_id(m);
+    at->unreported = 0;
+    at->seeking = offset > STREAM_EARLIEST && at->next < s.next;
+}
+
+void stream_reader_seek(struct machine *m, struct group *g, uint64_t offset)
+{
+    if (g->stream.reads) {
+        remove_waiting(m, g);
+    } else if (!groups_reader_begin(m->groups, g)) {
+        return;
+    }
+    place(m, g, stream_declare(m, g->stream.filter.name), offset);
+}
+
+void stream_reader_adopt(struct machine *m, struct group *g)
+{
+    struct stream_filter wanted;
+    bool has_position = g->stream.reads && !group_is_abandoned(g);
+    if (machine_level(m) >= STREAM_LEVEL && !has_position &&
+        !stream_reserves_group(m, g->name) &&
+        stream_filter_parse(&wanted, g->filter)) {
+        stream_reader_seek(m, g, wanted.offset);
+    }
+}
+
+void stream_trimmed(struct machine *m, struct group *stream)
+{
+    struct stream_info s;
+    struct group *g = NULL;
+    const struct ordered *readers = &stream->stream.readers;
+    stream_describe(stream, &s);
+    for (struct ordered_pos pos = ordered_first();
+         (g = ordered_at(readers, pos)) != NULL;
+         pos = ordered_next(readers, pos)) {
+        if (g->stream.at.next >= s.first) {
+            continue;
+        }
+        struct group_position *at = change_position(m, g);
+        /* A reader that is seeking starts at the oldest message anyway. */
+        bool has_started = !at->seeking && !group_is_abandoned(g);
+        uint64_t skipped = has_started ? s.first - at->next : 0;
+        at->next = s.first;
+        at->skipped += skipped;
+        at->unreported += skipped;
+        g->counts.dropped[GROUP_DROP_FULL] += skipped;
+        machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_OVERTAKEN,
+                              skipped);
+    }
+}
+
+void stream_link_readers(struct machine *m, struct group *stream)
+{
+    struct stream_info s;
+    const struct ordered *readers = groups_readers(m->groups);
+    stream_describe(stream, &s);
+    for (size_t i = 0; i < readers->count; i++) {
+        struct group *g = ordered_nth(readers, i);
+        if (g->stream.source == NULL &&
+            bytes_equal(g->stream.filter.name, s.name)) {
+            place(m, g, stream, STREAM_LATEST);
+        }
+    }
+}
+
+void streams_repaired(struct machine *m)
+{
+    const struct ordered *readers = groups_readers(m->groups);
+    for (size_t i = 0; i < readers->count; i++) {
+        const struct group *g = ordered_nth(readers, i);
+        if (g->stream.source != NULL) {
+            stream_trimmed(m, g->stream.source);
+        }
+    }
+}
+
+int streams_link(struct machine *m)
+{
+    const struct ordered *readers = groups_readers(m->groups);
+    for (size_t i = 0; i < readers->count; i++) {
+        struct group *g = ordered_nth(readers, i);
+        struct group *stream = stream_group(m, g->stream.filter.name);
+        if (stream == NULL) {
+            continue;
+        }
+        struct stream_info s;
+        stream_describe(stream, &s);
+        if (g->stream.at.next < s.first || g->stream.at.next > s.next) {
+            return ERR_CORRUPT;
+        }
+        groups_reader_connect(g, stream);
+    }
+    return 0;
+}
