@@ -36,6 +36,7 @@ static void usage(void)
 "           filling and the draining (for example to restart the broker)\n"
 "           --before CMD   run after the subscribers have left, before the filling\n"
 "           --shared   the subscribers are members of a shared group\n"
+"           --stream NAME   they read this stream, which must store the topics (-t 1)\n"
 "retain:    -n N retained messages (100000)\n"
 "protocol:  -V 3|5 (3.1.1 or 5.0)  --keepalive SEC (60)  --expiry SEC (3600)\n"
 "           --recv-max N  --user U --pass W  --prefix TOPIC  --id PREFIX\n"
@@ -76,7 +77,7 @@ void parse_args(int argc, char **argv)
 {
     enum { O_PUBB = 256, O_SUBB, O_FILTER, O_RND, O_FPP, O_CREDIT, O_WARM, O_DRAIN, O_RETF, O_DEDUP,
            O_QUEUE, O_DELAY, O_FILL, O_CRATE, O_HOLD, O_PERS, O_SUBSC, O_CPAR, O_SRC,
-           O_BEFORE, O_SHARED,
+           O_BEFORE, O_SHARED, O_STREAM,
            O_BETW, O_KA, O_EXP, O_RMAX, O_USER, O_PASS, O_PREF, O_ID, O_TLS, O_CA,
            O_INSEC, O_CERT, O_KEY, O_SNI, O_CPU, O_SPIN, O_STAMP, O_SND, O_RCV, O_PID,
            O_JSON, O_QUIET, O_LABEL };
@@ -91,6 +92,7 @@ void parse_args(int argc, char **argv)
         { "persistent", 0, 0, O_PERS }, { "subscribe", 0, 0, O_SUBSC },
         { "conn-par", 1, 0, O_CPAR }, { "src", 1, 0, O_SRC }, { "between", 1, 0, O_BETW },
         { "before", 1, 0, O_BEFORE }, { "shared", 0, 0, O_SHARED },
+        { "stream", 1, 0, O_STREAM },
         { "keepalive", 1, 0, O_KA }, { "expiry", 1, 0, O_EXP }, { "recv-max", 1, 0, O_RMAX },
         { "user", 1, 0, O_USER }, { "pass", 1, 0, O_PASS }, { "prefix", 1, 0, O_PREF },
         { "id", 1, 0, O_ID }, { "tls", 0, 0, O_TLS }, { "cafile", 1, 0, O_CA },
@@ -165,6 +167,7 @@ void parse_args(int argc, char **argv)
         case O_CPAR: cf.conn_par = (uint32_t)atol(o); break;
         case O_SRC: cf.src = (uint32_t)atol(o); break;
         case O_BEFORE: cf.before = o; break;
+        case O_STREAM: cf.stream = o; break;
         case O_SHARED: cf.shared = true; break;
         case O_BETW: cf.between = o; break;
         case O_KA: cf.keepalive = (uint16_t)atoi(o); break;

@@ -27,6 +27,7 @@ struct options {
     int qos, sqos;             /* publish, subscribe */
     bool dedup;
     bool retain, rnd, json, spin, quiet, clean, tls, insecure, fill, queue, norm_ts;
+    const char *stream;                /* that subscribers read; or NULL */
     bool shared;                       /* subscribers are members of groups */
     const char *before;
     enum filt filter;

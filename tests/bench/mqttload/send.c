@@ -64,6 +64,7 @@ static size_t make_filter(const conn *c, uint32_t k, char *b, size_t cap)
         if (cf.queue) snprintf(pre, sizeof pre, "$queue/");
         else snprintf(pre, sizeof pre, "$share/%sg%u/", cf.idp, c->idx % cf.groups);
     }
+    if (cf.stream) return (size_t)snprintf(b, cap, "%s$stream/%s", pre, cf.stream);
     if (cf.sc == SC_CONN)
         return (size_t)snprintf(b, cap, "%s/c/%u/%u", cf.prefix, c->idx, k);
     if (cf.filter == F_ALL) return (size_t)snprintf(b, cap, "%s%s/#", pre, cf.prefix);
