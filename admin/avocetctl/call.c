@@ -2,6 +2,7 @@
 
 #include "admin/avocetctl/format.h"
 #include "admin/json/reply.h"
+#include "base/log.h"
 #include "base/mem.h"
 
 #include <stdarg.h>
@@ -123,7 +124,11 @@ void control_print_rows(const struct control *c, const json_t *body,
         return;
     }
     table_print(stdout, rows != NULL ? rows : body, columns, count);
-    if (json_is_true(json_object_get(meta, "hasnext"))) {
+    const char *cursor = json_string_value(json_object_get(meta, "cursor"));
+    bool more = json_is_true(json_object_get(meta, "hasnext"));
+    if (more && cursor != NULL && json_object_get(meta, "page") == NULL) {
+        printf("(more rows: cursor=%s)\n", LOG_TEXT(cursor, strlen(cursor)));
+    } else if (more) {
         printf("(more rows: --page %lld)\n",
                (long long)json_integer_value(json_object_get(meta, "page")) +
                    1);

@@ -11,6 +11,7 @@
 #include "admin/http/operations/handlers.h"
 #include "admin/http/operations/import.h"
 #include "admin/http/sinks/handlers.h"
+#include "admin/http/streams/handlers.h"
 
 #define READ(pattern, flags, handler)                                          \
     {                                                                          \
@@ -237,6 +238,15 @@ const struct route http_routes[] = {
     CHANGE(HTTP_POST, "/sinks/{name}/pause", ROUTE_MEMBERS, api_sinks_pause),
     CHANGE(HTTP_POST, "/sinks/{name}/resume", ROUTE_MEMBERS, api_sinks_resume),
     CHANGE(HTTP_POST, "/sinks/{name}/test", ROUTE_FRESH, api_sinks_test),
+
+    READ("/streams", ROUTE_FRESH, api_streams_list),
+    CHANGE(HTTP_POST, "/streams", ROUTE_FRESH, api_streams_create),
+    READ("/stream/{name}", ROUTE_FRESH, api_streams_get),
+    CHANGE(HTTP_PUT, "/stream/{name}", ROUTE_FRESH, api_streams_update),
+    CHANGE(HTTP_DELETE, "/stream/{name}", ROUTE_FRESH, api_streams_delete),
+    READ("/stream/{name}/messages", ROUTE_FRESH, api_streams_messages),
+    CHANGE(HTTP_POST, "/shared_groups/{subscription}/seek", ROUTE_FRESH,
+           api_streams_seek),
 
     READ(PLUGINS, 0, api_plugins_call),
     CHANGE(HTTP_POST, PLUGINS, 0, api_plugins_call),

@@ -68,6 +68,7 @@ _avocetctl()
         "dead-letters replay "*) next="--all" ;;
         "dead-letters delete "*) next="--all" ;;
         "sinks list "*) next="--page --limit" ;;
+        "streams messages "*) next="--limit" ;;
         "logins list "*) next="--page --limit" ;;
         "rules list "*) next="--page --limit" ;;
         "passwd "*) next="--create --delete --scram" ;;
@@ -85,7 +86,7 @@ _avocetctl()
         next+=" --url --cafile --proxy --user --password-file --json --help --version"
     else
         case "${typed[*]}" in
-        "") next="help status nodes top alarms metrics audit traces bench call cluster evacuation config listeners clients slow subscriptions topics ban publish retained delayed timeouts groups dead-letters sinks logins rules users keys passwd certs backup restore salvage compact import" ;;
+        "") next="help status nodes top alarms metrics audit traces bench call cluster evacuation config listeners clients slow subscriptions topics ban publish retained delayed timeouts groups dead-letters sinks streams logins rules users keys passwd certs backup restore salvage compact import" ;;
         traces) next="list start show stop remove" ;;
         cluster) next="status join leave promote demote transfer recover" ;;
         evacuation) next="start status stop" ;;
@@ -101,6 +102,7 @@ _avocetctl()
         groups) next="list show queue set pause resume unset retry delete-message drain" ;;
         dead-letters) next="list replay delete" ;;
         sinks) next="list show set test pause resume delete" ;;
+        streams) next="list show create set messages seek delete" ;;
         logins) next="list add passwd remove" ;;
         rules) next="list set remove" ;;
         users) next="list add passwd remove" ;;

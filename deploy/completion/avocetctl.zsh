@@ -19,6 +19,7 @@ _avocetctl_argument() {
     groups) _values 'subcommand' list show queue set pause resume unset retry delete-message drain ;;
     dead-letters) _values 'subcommand' list replay delete ;;
     sinks) _values 'subcommand' list show set test pause resume delete ;;
+    streams) _values 'subcommand' list show create set messages seek delete ;;
     logins) _values 'subcommand' list add passwd remove ;;
     rules) _values 'subcommand' list set remove ;;
     users) _values 'subcommand' list add passwd remove ;;
@@ -97,6 +98,7 @@ _avocetctl() {
             groups\:"list, show, queue, set, pause, resume, unset, retry, delete-message, drain"
             dead-letters\:"list, replay, delete"
             sinks\:"list, show, set, test, pause, resume, delete"
+            streams\:"list, show, create, set, messages, seek, delete"
             logins\:"list, add, passwd, remove"
             rules\:"list, set, remove"
             users\:"list, add, passwd, remove"

@@ -495,6 +495,9 @@ class AdminTest(unittest.TestCase):
         self.expect(200, node, "PUT", "/sinks/key", {
             "type": "http", "filter": "unused", "url": "http://127.0.0.1/", "paused": True})
         self.addCleanup(self.expect, 204, node, "DELETE", "/sinks/key")
+        self.expect(200, node, "POST", "/streams", {
+            "name": "key", "topic_filter": "unused", "limits": {"max_shard_message_bytes": 4096}})
+        self.addCleanup(self.expect, 204, node, "DELETE", "/stream/key")
         self.ban(node, "clientid", "nobody")
         authenticator = "password_based:built_in_database"
         self.expect(201, node, "POST", "/authentication/%s/users"

@@ -25,7 +25,8 @@ GROUP = "groups/%24share%2Fworkers%2Fjobs%2F%23"
 PAGES = ["overview", "nodes", "metrics", "alarms", "slow", "clients",
          "clients/worker-1", "subscriptions", "topics", "retained", "banned",
          "logins", "groups", GROUP, "delayed", "letters", "letters/%24delayed",
-         "sinks", "try", "keys", "users", "audit", "trace", "settings"]
+         "sinks", "streams", "streams/avocet.history",
+         "try", "keys", "users", "audit", "trace", "settings"]
 pictures = None
 
 # Everything that can be used, as a set of descriptions.

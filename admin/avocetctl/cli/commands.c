@@ -9,6 +9,7 @@ const struct ctl_section ctl_sections[] = {
     {"Clients", commands_clients},
     {"Messages", commands_messages},
     {"Sinks", commands_sinks},
+    {"Streams", commands_streams},
     {"Authentication and authorization", commands_access},
     {"Data and migration", commands_data},
     {NULL, NULL},

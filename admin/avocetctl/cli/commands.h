@@ -31,6 +31,7 @@ extern const struct ctl_command commands_cluster[];
 extern const struct ctl_command commands_clients[];
 extern const struct ctl_command commands_messages[];
 extern const struct ctl_command commands_sinks[];
+extern const struct ctl_command commands_streams[];
 extern const struct ctl_command commands_access[];
 extern const struct ctl_command commands_data[];
 

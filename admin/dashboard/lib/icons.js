@@ -16,6 +16,7 @@ const PATHS = {
   groups: "M3 10h4M7 10c4 0 3-5 7-5h3M7 10c4 0 3 5 7 5h3M7 10h10",
   delayed: "M10 3a7 7 0 1 0 0 14 7 7 0 0 0 0-14ZM10 6v4l3 2",
   letters: "M3 5h14v10H3zM3 5.5l7 5.5 7-5.5",
+  streams: "M3 6h14M3 10h14M3 14h14M13 3v14",
   sinks: "M2 10h8M7 7l3 3-3 3M9 4h8v12H9",
   try: "M3 4h14v9h-7l-4 3.5V13H3z",
   users: "M10 3.5a3 3 0 1 0 0 6 3 3 0 0 0 0-6ZM4 16.5c0-3 2.5-5 6-5s6 2 6 5",

@@ -70,7 +70,9 @@ static void list_run(void *owner, struct job *j)
     const struct group *one = NULL;
     size_t cursor = 0;
     while ((one = groups_next(groups, &cursor)) != NULL) {
-        all[g->total++] = one;
+        if (!one->policy.stream) { /* /streams lists those */
+            all[g->total++] = one;
+        }
     }
     qsort(all, g->total, sizeof *all, group_compare);
     for (uint64_t i = 0; i < g->page.limit; i++) {

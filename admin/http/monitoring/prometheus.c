@@ -8,6 +8,7 @@
 #include "admin/http/monitoring/nodes.h"
 #include "admin/http/monitoring/prometheus_groups.h"
 #include "admin/http/monitoring/prometheus_sinks.h"
+#include "admin/http/monitoring/prometheus_streams.h"
 #include "admin/http/monitoring/watch.h"
 #include "base/budget.h"
 #include "base/clock.h"
@@ -204,9 +205,14 @@ static void reply(struct request *q)
     }
 }
 
+static void add_streams(struct request *q)
+{
+    prometheus_streams(q, reply);
+}
+
 static void add_sinks(struct request *q)
 {
-    prometheus_sinks(q, reply);
+    prometheus_sinks(q, add_streams);
 }
 
 static void text_close(void *text)

@@ -109,7 +109,7 @@ static void run(void *owner, struct job *j)
     size_t cursor = 0;
     size_t n = 0;
     while ((g = groups_next(groups, &cursor)) != NULL) {
-        if (g->durable) {
+        if (g->durable && !g->policy.stream) {
             all[n++] = g;
         }
     }

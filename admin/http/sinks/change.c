@@ -1,47 +1,11 @@
 /* Creates, changes, pauses, resumes and deletes sinks. Each change reads the
  * stored sink first, so the leader makes them one after the other. */
+#include "admin/http/core/routes_barrier.h"
 #include "admin/http/sinks/draft.h"
 #include "admin/http/sinks/handlers.h"
 #include "admin/http/sinks/leader.h"
-#include "base/mem.h"
 #include "broker/sinks/level.h"
 #include "broker/state/model/presence_sinks.h"
-
-#define POLL_MS 2u
-
-/* ---- after the commit: a message that is published after the response must
- * reach the sink, so the response waits until every node routes to it */
-
-struct barrier {
-    struct job job;
-    uint64_t ticket;
-    bool reached;
-};
-
-static void barrier_run(void *owner, struct job *j)
-{
-    struct barrier *b = (struct barrier *)j;
-    if (b->ticket == 0) {
-        b->ticket = replica_routes_barrier(owner);
-    }
-    b->reached = replica_routes_reached(owner, b->ticket);
-}
-
-static void barrier_done(struct request *q, struct job *j);
-
-static void check_barrier(struct request *q, struct job *j)
-{
-    job_cluster(q->http, q, j, barrier_run, barrier_done);
-}
-
-static void barrier_done(struct request *q, struct job *j)
-{
-    if (((struct barrier *)j)->reached) {
-        sinks_reply_one(q);
-    } else {
-        job_pause(j, POLL_MS, check_barrier); /* until the request's deadline */
-    }
-}
 
 static void committed(struct request *q, struct job *j)
 {
@@ -54,8 +18,7 @@ static void committed(struct request *q, struct job *j)
         request_error(q, 409, "CONFLICT",
                       "the sinks were changed at the same time; retry");
     } else if (q->method == HTTP_PUT) {
-        struct barrier *b = mem_zalloc(1, sizeof *b);
-        check_barrier(q, &b->job);
+        routes_barrier_wait(q, sinks_reply_one);
     } else {
         sinks_reply_one(q);
     }

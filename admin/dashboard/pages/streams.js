@@ -1,0 +1,172 @@
+// Streams: their size and retention, the lag of each reader, and their messages.
+import * as api from "../lib/api.js";
+import {h, show} from "../lib/dom.js";
+import {bytes, duration, number, when} from "../lib/format.js";
+import {sizeColumn, topicColumn} from "../lib/messages.js";
+import {t} from "../lib/text.js";
+import {
+  attempt, badge, button, code, confirm, dialog, facts, field, input, link, pagedTable, section, table,
+} from "../lib/ui.js";
+
+const PAGE_SIZE = 20;
+
+const pathOf = (name) => api.path`/stream/${name}`;
+const sizeOf = ({status, limits}) =>
+  t("streams.size", {used: bytes(status.bytes), limit: bytes(limits.max_shard_message_bytes)});
+const skippedOf = (n) => (n > 0 ? badge(number(n), "bad") : "0");
+
+// Creates a stream, or changes `stream`. A field that is left empty is not sent.
+function editDialog(stream, refresh) {
+  const name = input({name: "name", required: true, maxlength: 64, pattern: "[A-Za-z0-9_.\\-]+"});
+  const filter = input({name: "filter", required: true, placeholder: "orders/#"});
+  const retention = input({name: "retention", placeholder: stream ? duration(stream.data_retention_period) : "7d"});
+  const size = input({name: "size", placeholder: stream ? bytes(stream.limits.max_shard_message_bytes) : "1GiB"});
+  const submit = () => attempt(async () => {
+    const body = {
+      data_retention_period: retention.value || undefined,
+      limits: {max_shard_message_bytes: size.value || undefined},
+    };
+    if (stream) await api.change(pathOf(stream.name), body);
+    else await api.post("/streams", {name: name.value, topic_filter: filter.value, ...body});
+    refresh();
+  }, t("saved"));
+  dialog({
+    title: stream ? stream.name : t("streams.new"),
+    body: [
+      !stream && [field(t("name"), name), field(t("streams.filter"), filter)],
+      field(t("streams.retention"), retention, t("streams.retention.hint")),
+      field(t("streams.limit"), size, t("streams.limit.hint")),
+    ],
+    action: t(stream ? "streams.save" : "streams.create"),
+    submit,
+  });
+}
+
+function actions(stream, refresh) {
+  const remove = () => attempt(() => api.remove(pathOf(stream.name)), t("streams.deleted")).then(refresh);
+  const question = () => t("streams.delete.ask", {name: stream.name, n: number(stream.status.messages)});
+  return api.mayChange() && !stream.built_in && [
+    button(t("streams.edit"), () => editDialog(stream, refresh), {kind: "quiet"}),
+    button(t("delete"), () => confirm(t("streams.delete"), question(), t("delete"), remove), {kind: "quiet"}),
+  ];
+}
+
+function listPage(page) {
+  const rows = pagedTable({
+    label: t("menu.streams"),
+    none: t("streams.none"),
+    key: (stream) => stream.name,
+    read: (index, limit) => api.get(`/streams${api.query({page: index, limit})}`),
+    columns: [
+      {
+        title: t("name"),
+        kind: "long",
+        show: (stream) =>
+          [link(`streams/${encodeURIComponent(stream.name)}`, code(stream.name)), h("small", {}, stream.topic_filter)],
+      },
+      {title: t("streams.messages"), kind: "number", show: ({status}) => number(status.messages)},
+      {title: t("size"), kind: "number", show: sizeOf},
+      {title: t("streams.retention"), kind: "number", show: (stream) => duration(stream.data_retention_period)},
+      {title: t("streams.readers"), kind: "number", show: ({status}) => number(status.readers)},
+      {title: t("streams.lag.max"), kind: "number", show: ({status}) => number(status.max_lag)},
+      {title: t("streams.skipped"), kind: "number", show: ({status}) => skippedOf(status.skipped)},
+      {title: "", kind: "actions", show: (stream) => actions(stream, rows.restart)},
+    ],
+  });
+  page.aside(api.mayChange() &&
+    button(t("streams.new"), () => editDialog(undefined, rows.restart), {kind: "primary", icon: "plus"}));
+  page.root.append(h("p", {class: "lead"}, t("streams.about")), section("", rows.element));
+  page.every(2, rows.refresh);
+}
+
+function seekDialog(reader) {
+  const offset = input({name: "offset", required: true, placeholder: "earliest"});
+  dialog({
+    title: t("streams.seek"),
+    body: [
+      h("p", {}, code(reader.clientid ?? reader.subscription)),
+      field(t("streams.offset"), offset, t("streams.offset.hint")),
+    ],
+    action: t("streams.seek"),
+    submit: () => attempt(
+      () => api.post(api.path`/shared_groups/${reader.subscription}/seek`, {offset: offset.value}), t("streams.moved")),
+  });
+}
+
+const readersTable = () => table({
+  label: t("streams.readers"),
+  none: t("streams.readers.none"),
+  key: (reader) => reader.subscription,
+  columns: [
+    {
+      title: t("streams.reader"),
+      kind: "long",
+      show: (reader) => [
+        link(`groups/${encodeURIComponent(reader.subscription)}`, code(reader.clientid ?? reader.subscription)),
+        reader.paused && badge(t("streams.paused")),
+      ],
+    },
+    {title: t("streams.consumers"), kind: "number", show: (reader) => number(reader.consumers)},
+    {title: t("streams.lag"), kind: "number", show: (reader) => number(reader.lag)},
+    {title: t("streams.skipped"), kind: "number", show: (reader) => skippedOf(reader.skipped)},
+    {
+      title: "",
+      kind: "actions",
+      show: (reader) => api.mayChange() && button(t("streams.seek"), () => seekDialog(reader), {kind: "quiet"}),
+    },
+  ],
+});
+
+function messagesSection(name) {
+  const offset = input({name: "from", placeholder: "earliest", onchange: () => rows.restart()});
+  const cursors = new Map();  // by page number and offset; the first page has none
+  const rows = pagedTable({
+    label: t("streams.messages"),
+    none: t("streams.messages.none"),
+    limit: PAGE_SIZE,
+    key: (message) => message.ts,
+    async read(index, limit) {
+      const from = offset.value;
+      const query = api.query({offset: from, cursor: cursors.get(`${index} ${from}`), limit});
+      const {data, meta} = await api.get(`${pathOf(name)}/messages${query}`);
+      cursors.set(`${index + 1} ${from}`, meta.cursor);
+      return {data, meta: {hasnext: meta.hasnext}};
+    },
+    columns: [
+      topicColumn,
+      {title: t("published"), show: (message) => when(message.publish_at)},
+      {title: "ts", kind: "number", show: (message) => code(String(message.ts))},
+      sizeColumn,
+    ],
+  });
+  rows.restart();
+  return section(t("streams.messages"), field(t("streams.offset"), offset, t("streams.offset.hint")), rows.element);
+}
+
+function streamPage(page, name) {
+  const summary = h("div", {});
+  const readers = readersTable();
+  page.title(link("streams", t("menu.streams")), " / ", name);
+  page.root.append(section("", summary), section(t("streams.readers"), readers.element), messagesSection(name));
+  page.every(2, async () => {
+    const stream = await api.get(pathOf(name));
+    show(summary, facts([
+      [t("streams.filter"), code(stream.topic_filter)],
+      [t("streams.messages"), number(stream.status.messages)],
+      [t("size"), sizeOf(stream)],
+      [t("streams.retention"), duration(stream.data_retention_period)],
+      [t("streams.newest"), when(stream.status.last_at)],
+    ]));
+    readers.update(stream.readers);
+  });
+}
+
+export default {
+  group: "work",
+  place: 5,
+  icon: "streams",
+  open(page) {
+    if (page.args.length > 0) streamPage(page, page.args[0]);
+    else listPage(page);
+  },
+};

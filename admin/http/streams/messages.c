@@ -1,0 +1,201 @@
+/* GET /stream/{name}/messages. It needs no reader, and moves no position. */
+#include "admin/http/core/context.h"
+#include "admin/http/streams/handlers.h"
+#include "admin/http/streams/offset.h"
+#include "base/error.h"
+#include "base/mem.h"
+#include "broker/replica/stream_list.h"
+
+#define PAYLOAD_DEFAULT_MAX 16384u
+#define PAYLOAD_MAX         (1u << 20)
+#define RESPONSE_BYTES_MAX  (8u << 20) /* the page ends early beyond it */
+#define BUSY_RETRY_MS       20u
+
+struct listing {
+    struct job job;
+    struct bytes name;
+    struct page page;
+    uint64_t payload_max; /* bytes */
+    bool with_payload, plain;
+
+    uint64_t offset; /* where the next read begins, unless `has_next` */
+    bool has_next;
+    uint64_t next; /* the number of the next message */
+    bool more;
+    int status;       /* of the last read */
+    uint64_t total;   /* messages in the stream */
+    uint64_t skipped; /* deleted before they were listed */
+    uint64_t count;
+    struct buf rows;
+};
+
+static void listing_drop(struct job *j)
+{
+    buf_close(&((struct listing *)j)->rows);
+}
+
+static bool is_full(const struct listing *l)
+{
+    return l->count == l->page.limit || l->rows.len >= RESPONSE_BYTES_MAX;
+}
+
+/* ---- on the cluster thread */
+
+static void advance(struct listing *l, uint64_t number)
+{
+    l->skipped += l->has_next && number > l->next ? number - l->next : 0;
+    l->has_next = true;
+    l->next = number;
+}
+
+static bool add_message(void *ctx, uint64_t number,
+                        const struct stream_message *s)
+{
+    struct listing *l = ctx;
+    const struct message_parts *m = &s->message;
+    if (is_full(l)) {
+        return false;
+    }
+    bool shown = l->with_payload && m->payload.len <= l->payload_max;
+    buf_add_u64(&l->rows, s->ts);
+    buf_add_blob(&l->rows, m->topic);
+    buf_add_u8(&l->rows, m->qos);
+    buf_add_u64(&l->rows, m->published_ms);
+    buf_add_uvarint(&l->rows, m->payload.len);
+    buf_add_u8(&l->rows, shown);
+    buf_add_blob(&l->rows, shown ? m->payload : (struct bytes){0});
+    advance(l, number);
+    l->next++;
+    l->count++;
+    return true;
+}
+
+static void listed(void *ctx, int status, bool more, uint64_t next)
+{
+    struct listing *l = ctx;
+    l->status = status;
+    l->more = more;
+    if (status == 0) {
+        advance(l, next);
+    }
+    job_back(&l->job);
+}
+
+static void listing_run(void *owner, struct job *j)
+{
+    struct listing *l = (struct listing *)j;
+    struct stream_info stream = {0};
+    (void)stream_find(replica_machine(owner), l->name, &stream);
+    l->total = stream.messages;
+    if (!l->has_next && l->offset == STREAM_LATEST) {
+        advance(l, stream.next);
+    }
+    bool searches = !l->has_next && l->offset != STREAM_EARLIEST;
+    const struct stream_listing listing = {
+        .name = l->name,
+        .from_ts = searches ? l->offset : 0,
+        .from_number = l->has_next ? l->next : 0,
+        .max = (uint32_t)(l->page.limit - l->count),
+        .item = add_message,
+        .done = listed,
+        .ctx = l};
+    replica_list_stream(owner, &listing);
+}
+
+/* ---- the response */
+
+struct rows {
+    bool plain;
+    struct reader in;
+};
+
+static void set(json_t *o, const char *name, json_t *value)
+{
+    json_object_set_new(o, name, value);
+}
+
+static json_t *next_row(void *ctx)
+{
+    struct rows *r = ctx;
+    struct reader *in = &r->in;
+    if (reader_left(in) == 0) {
+        return NULL;
+    }
+    json_t *o = json_object();
+    set(o, "ts", json_uint(reader_u64(in)));
+    set(o, "topic", json_bytes(reader_blob(in)));
+    set(o, "qos", json_uint(reader_u8(in)));
+    set(o, "publish_at", json_time(reader_u64(in)));
+    set(o, "payload_size", json_uint(reader_uvarint(in)));
+    bool shown = reader_u8(in) != 0;
+    struct bytes payload = reader_blob(in);
+    if (shown) {
+        set(o, "payload",
+            r->plain ? json_bytes(payload) : json_base64(payload));
+    }
+    return o;
+}
+
+static void reply(struct request *q, const struct listing *l)
+{
+    struct rows rows = {l->plain, reader_of(buf_bytes(&l->rows))};
+    json_t *meta = page_meta(&l->page, l->total, l->more);
+    (void)json_object_del(meta, "page");
+    set(meta, "cursor", json_id(l->next));
+    set(meta, "skipped", json_uint(l->skipped));
+    request_rows(q, meta, next_row, &rows);
+}
+
+static void listing_done(struct request *q, struct job *j);
+
+static void read_more(struct request *q, struct job *j)
+{
+    job_cluster_on(q->http, q, j, listing_run, listing_done);
+}
+
+static void listing_done(struct request *q, struct job *j)
+{
+    const struct listing *l = (const struct listing *)j;
+    if (l->status == ERR_NOTFOUND) {
+        streams_reply_missing(q, l->name);
+    } else if (l->status != 0) {
+        job_pause(j, BUSY_RETRY_MS, read_more); /* until the deadline */
+    } else if (l->more && !is_full(l)) {
+        read_more(q, j);
+    } else {
+        reply(q, l);
+    }
+}
+
+/* ---- the request */
+
+void api_streams_messages(struct request *q)
+{
+    char error[UNITS_ERROR_SIZE];
+    struct bytes form = query_get(&q->query, "payload");
+    struct bytes size = query_get(&q->query, "max_payload_bytes");
+    struct bytes offset = query_get(&q->query, "offset");
+    struct bytes cursor = query_get(&q->query, "cursor");
+    struct listing l = {.job.drop = listing_drop,
+                        .name = request_parameter(q, 0),
+                        .payload_max = PAYLOAD_DEFAULT_MAX,
+                        .with_payload = !bytes_equal_str(form, "none"),
+                        .plain = bytes_equal_str(form, "plain"),
+                        .offset = STREAM_EARLIEST,
+                        .has_next = cursor.len > 0};
+    if (!request_page(q, &l.page) ||
+        (offset.len > 0 && !stream_offset_read(q, offset, &l.offset))) {
+        return;
+    }
+    if (l.has_next && !text_hex(cursor, &l.next)) {
+        request_bad_cursor(q, cursor);
+        return;
+    }
+    if (size.p != NULL && units_parse_size(size, &l.payload_max, error) != 0) {
+        request_error(q, 400, "BAD_REQUEST", "invalid max_payload_bytes: %s",
+                      error);
+        return;
+    }
+    l.payload_max = l.payload_max < PAYLOAD_MAX ? l.payload_max : PAYLOAD_MAX;
+    read_more(q, mem_dup(&l, sizeof l));
+}
