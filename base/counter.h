@@ -180,6 +180,8 @@
     X(FANOUTS_REFUSED, "fanout.refused")                                       \
     X(DEDUP_DUPLICATES, "dedup.duplicates")                                    \
     X(DEDUP_REFUSED, "dedup.refused")                                          \
+    X(HISTORY_RECORDED, "history.recorded")                                    \
+    X(HISTORY_DROPPED, "history.dropped")                                      \
     X(STEPS_CONDITION_FAILED, "steps.condition_failed")                        \
     X(STEPS_JOBS_COMPLETED, "steps.jobs_completed")                            \
     X(STEPS_MALFORMED, "steps.malformed")                                      \

@@ -96,6 +96,7 @@ struct config {
     uint64_t backlog_bytes_max; /* of one session or undeclared group */
     uint64_t queue_head_max;    /* messages of one queue in memory */
     uint64_t dedup_max;         /* deduplication keys */
+    bool no_delayed_history;
     uint64_t dedup_window_s;
     uint64_t memory_limit;      /* bytes, of this node; 0: automatic */
     uint32_t sys_interval_s; /* of $SYS; 0: off */

@@ -106,6 +106,8 @@ const struct config_option config_options[] = {
     {"crlfile", CONFIG_FILE, CONFIG_TLS, OF_LISTENER(tls.crlfile)},
     {"delayed_expiry", CONFIG_TAKE, 0, .max = 1,
      .take = config_take_delayed_expiry},
+    {"delayed_history", CONFIG_BOOL_NOT, CONFIG_CLUSTER | CONFIG_RESTART,
+     OF_CONFIG(no_delayed_history), .setting = "delayed_history"},
     {"dhparamfile", CONFIG_FILE, CONFIG_TLS, OF_LISTENER(tls.dhparamfile)},
     {"disable_client_cert_date_checks", CONFIG_BOOL,
      CONFIG_TLS | CONFIG_EXPLICIT, OF_LISTENER(tls.ignore_certificate_dates)},

@@ -138,6 +138,7 @@ static const struct word {
     {WORD(dead_letter_max_bytes, WORD_U64, 2)},
     {WORD(declared, WORD_BOOL, 1)},
     {WORD(grace_s, WORD_U32, 1)},
+    {WORD(history, WORD_BOOL, 3)},
     {WORD(job_properties, WORD_BOOL, 3)},
     {WORD(keep_dead_letters, WORD_BOOL, 2)},
     {WORD(key, WORD_TEXT, 1)},

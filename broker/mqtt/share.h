@@ -77,6 +77,7 @@ struct share_policy {
     uint32_t priority;      /* among one consumer's groups; the highest first */
     bool paused;            /* messages are stored, but none is assigned */
     bool job_properties;    /* add job-id, job-attempt and job-due */
+    bool history;           /* record how each attempt ends */
     uint8_t on_max_age;     /* enum share_on_max_age */
 
     bool sink;     /* the group is a sink's; no text can set this */

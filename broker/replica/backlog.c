@@ -295,11 +295,11 @@ void replica_list_lane(struct replica *r, const struct lane_listing *listing)
         return;
     }
     uint32_t left = lane_span(lane) - skip;
-    const struct lane_range range = {
-        .lane = listing->lane,
-        .from = lane->front + skip,
-        .span = left < REPLICA_LISTING_SPAN ? left : REPLICA_LISTING_SPAN,
-        .max_bytes = LANE_READ_BYTES};
+    uint32_t span = listing->span != 0 ? listing->span : REPLICA_LISTING_SPAN;
+    const struct lane_range range = {.lane = listing->lane,
+                                     .from = lane->front + skip,
+                                     .span = left < span ? left : span,
+                                     .max_bytes = LANE_READ_BYTES};
     struct lane_read *read = lane_read_begin(lanes);
     lane_read_add(read, &range);
     struct listing *l = mem_alloc(sizeof *l);

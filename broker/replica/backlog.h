@@ -14,6 +14,7 @@
 struct lane_listing {
     uint32_t lane; /* its number */
     uint32_t from; /* position; the lane's front if that is later */
+    uint32_t span; /* positions to read; 0: REPLICA_LISTING_SPAN */
     /* Called for each record in order, until it returns false. The item is
      * borrowed for the call. */
     lane_item_fn *item;

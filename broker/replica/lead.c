@@ -4,6 +4,7 @@
 #include "broker/replica/backlog.h"
 #include "broker/replica/internal.h"
 #include "broker/state/commands/revoke.h"
+#include "broker/state/model/history.h"
 
 #include <assert.h>
 
@@ -96,6 +97,8 @@ void replica_settings_init(struct replica *r, const struct replica_options *opt)
     keep_limit(r, "queue_head_max", opt->queue_head_max);
     keep_limit(r, "dedup_max", opt->dedup_max);
     keep_limit(r, "dedup_window", opt->dedup_window_s);
+    keep_setting(r, HISTORY_SETTING,
+                 mem_strdup(opt->no_delayed_history ? "false" : ""));
     for (size_t i = 0; i < opt->group_count; i++) {
         keep_setting(r, opt->groups[i].setting,
                      mem_strdup(opt->groups[i].value));

@@ -7,6 +7,7 @@
 #include "base/planted.h"
 #include "broker/replica/backlog.h"
 #include "broker/replica/bridges.h"
+#include "broker/replica/history.h"
 #include "broker/replica/internal.h"
 #include "broker/replica/node_name.h"
 #include "broker/state/model/backlog.h"
@@ -469,6 +470,7 @@ static bool before_sleep(void *ctx)
     replica_effects_flush(r);
     if (!r->installing) {
         replica_backlog_ask_measure(r);
+        replica_history_step(r);
         bool hold = cluster_streaming(r->cluster) &&
                     !replica_backlog_needs_checkpoint(r);
         more |=

@@ -39,7 +39,7 @@ static const char *const values[] = {
     "max_bytes=9 overflow=drop_newest strategy=least_inflight",
     "2",
     "declared=true on_reject=retry retry_min_s=2 rate_messages=2",
-    "declared=true max_age_s=2 on_max_age=dead_letter paused=true",
+    "declared=true max_age_s=2 on_max_age=dead_letter paused=true history=true",
     "max_inflight=1 on_reject=retry ordered=true strategy=hash_topic"};
 
 /* What a step is about. */

@@ -176,6 +176,8 @@ static const struct {
      "Messages whose copies for many receivers were stored in slices."},
     {"fanout.refused",
      "Messages and wills refused because fan-outs held too much memory."},
+    {"history.dropped", "Records of the history dropped at a full disk."},
+    {"history.recorded", "Records added to the history."},
     {"listener.paused",
      "Times a listener paused for lack of file descriptors or memory."},
     {"live_connections.count",

@@ -65,7 +65,7 @@ static bool ack_group(struct machine *m, const struct command_ack_range *r)
         return false;
     }
     if (r->kind == COMMAND_ACK_GROUP) {
-        machine_group_finish(m, r->first, true);
+        machine_group_finish(m, r->first, r->count, true);
     } else {
         machine_group_return(m, r->first, r->count, r->kind);
     }

@@ -7,6 +7,7 @@
 #include "broker/state/commands/handlers.h"
 #include "broker/state/commands/stream_copy.h"
 #include "broker/state/ground/groups/waiting.h"
+#include "broker/state/model/history.h"
 #include "broker/state/model/side_lanes.h"
 #include "broker/state/model/stream_readers.h"
 #include "broker/state/routing/letters_private.h"
@@ -221,11 +222,13 @@ static bool restore_to_group(struct machine *m, struct lane *lane,
     if (claim_search(m, lane, record, false)) {
         g->counts.dropped[GROUP_DROP_DRAINED]++;
         machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_DRAINED, 1);
+        history_note_drop(m, g, body, GROUP_DROP_DRAINED);
         return true;
     }
     if (action == REFILL_OVERFLOW) {
         g->counts.dropped[GROUP_DROP_FULL]++;
         machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_QUEUE_FULL, 1);
+        history_note_drop(m, g, body, GROUP_DROP_FULL);
         return true;
     }
     if (lane->kind == LANE_SIDE) {
@@ -408,6 +411,7 @@ static void count_trimmed(struct machine *m, const struct lane *lane,
         struct group *g = groups_get(m->groups, lane->owner);
         g->counts.dropped[GROUP_DROP_EXPIRED] += n;
         machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_EXPIRED, n);
+        history_note_summary(m, g, n, GROUP_DROP_EXPIRED);
     } else if (lane->kind == LANE_NAMED) {
         machine_discarded(m, buf_bytes(&lane->name),
                           COUNTER_SHARED_DEAD_LETTERS_DROPPED, n);

@@ -60,7 +60,7 @@ static void finish(struct machine *m, struct fanout *f)
 {
     bool matched = (f->flags & FANOUT_MATCHED) != 0;
     if (!matched && (f->flags & FANOUT_LETTER) != 0) {
-        letters_keep_unmatched(m, f->body->message);
+        letters_keep_unmatched(m, f->body->row.key, f->body->message);
     }
     if (m->opt.events->fanout_done != NULL) {
         m->opt.events->fanout_done(m->opt.ctx, f->row.key, matched,

@@ -5,10 +5,12 @@
 #include "base/counter.h"
 #include "base/planted.h"
 #include "broker/calendar/cron.h"
+#include "broker/mqtt/timer_tag.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/commands/machine_read.h"
 #include "broker/state/commands/reschedule.h"
 #include "broker/state/commands/revoke.h"
+#include "broker/state/model/history.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/rights.h"
 #include "broker/state/routing/route.h"
@@ -88,16 +90,72 @@ static struct delayed_view view_of(const struct machine *m,
     return v;
 }
 
-static void take_back(struct machine *m, uint64_t id,
+/* Only the command of a delayed message carries the client id. */
+static struct bytes client_of(const struct machine *m,
+                              const struct command_publish *p)
+{
+    if (p->client_id.len > 0 || (p->session & MACHINE_VOLATILE_BIT) != 0) {
+        return p->client_id;
+    }
+    const struct session *s = session_by_id(m, p->session);
+    return s != NULL ? session_text(s, SESSION_CLIENT_ID) : p->client_id;
+}
+
+void machine_cancel_delayed(struct machine *m, const struct delayed_view *v,
+                            const char *reason,
+                            const struct command_publish *by)
+{
+    struct history_record record = {.outcome = HISTORY_CANCELLED,
+                                    .reason = reason};
+    if (by != NULL) {
+        record.client_id = client_of(m, by);
+    }
+    history_note_timer(m, v, record);
+    machine_counted(m, COUNTER_MESSAGES_DELAYED_CANCELLED);
+    delayed_remove(m->delayed, v->id);
+}
+
+static void take_back(struct machine *m, const struct delayed_view *old,
+                      const struct command_publish *p,
                       struct machine_result *result)
 {
-    if (id == 0) {
+    if (old->id == 0) {
         result->reason = REASON_NO_MATCHING_SUBSCRIBERS;
         return;
     }
-    machine_counted(m, COUNTER_MESSAGES_DELAYED_CANCELLED);
-    delayed_remove(m->delayed, id);
-    result->id = id;
+    result->id = old->id;
+    machine_cancel_delayed(m, old, NULL, p);
+}
+
+/* `replaces` is the id of the message that had its name, or 0. */
+static void note_scheduled(struct machine *m, const struct delayed_view *v,
+                           uint64_t replaces)
+{
+    history_note_timer(
+        m, v,
+        (struct history_record){.outcome = replaces != 0 ? HISTORY_REPLACED
+                                                         : HISTORY_SCHEDULED,
+                                .replaces = replaces,
+                                .client_id = v->client_id});
+}
+
+static struct bytes note_fired(struct machine *m, const struct delayed_view *v,
+                               uint64_t message_id, uint8_t *tag)
+{
+    history_note_timer(m, v,
+                       (struct history_record){.outcome = HISTORY_FIRED,
+                                               .message_id = message_id});
+    return history_tag(m, tag, v);
+}
+
+struct bytes machine_fire_at_once(struct machine *m,
+                                  const struct command_publish *p, uint64_t id,
+                                  uint8_t *tag)
+{
+    struct delayed_view v = view_of(m, p);
+    v.id = id;
+    v.due_ms = due_of(m, p);
+    return note_fired(m, &v, id, tag);
 }
 
 static bool is_full(const struct machine *m)
@@ -115,7 +173,7 @@ bool machine_publish_later(struct machine *m, const struct command_publish *p,
         old.id = 0;
     }
     if (named && p->message.payload.len == 0) {
-        take_back(m, old.id, result);
+        take_back(m, &old, p, result);
         return true;
     }
     struct delayed_view v = view_of(m, p);
@@ -158,9 +216,12 @@ bool machine_publish_later(struct machine *m, const struct command_publish *p,
     if (old.id != 0) {
         delayed_remove(m->delayed, old.id);
     }
+    v.id = result->id;
+    v.due_ms = due_ms;
+    if (later || old.id != 0) {
+        note_scheduled(m, &v, old.id);
+    }
     if (later) {
-        v.id = result->id;
-        v.due_ms = due_ms;
         delayed_add(m->delayed, &v);
     }
     return later;
@@ -202,9 +263,12 @@ static void go_on(struct machine *m, const struct delayed_view *v, bool expired)
 }
 
 static void publish_due(struct machine *m, const struct delayed_view *v,
-                        const struct message_parts *parts, struct bytes *wanted)
+                        struct message_parts parts, struct bytes *wanted)
 {
-    struct message *msg = message_create(parts);
+    uint8_t tag[TIMER_TAG_MAX];
+    uint64_t id = machine_new_id(m);
+    parts.publisher = note_fired(m, v, id, tag);
+    struct message *msg = message_create(&parts);
     machine_counted(m, COUNTER_MESSAGES_DELAYED_FIRED);
     const struct route_context context = {
         .publisher = v->client_id,
@@ -214,9 +278,8 @@ static void publish_due(struct machine *m, const struct delayed_view *v,
         .due_ms = v->due_ms,
         .keep_unmatched = !machine_is_wanted(wanted, v->id) && msg->qos > 0 &&
                           !msg->retain && machine_level(m) >= 2};
-    if (!machine_route(m, msg, machine_new_id(m), context) &&
-        context.keep_unmatched) {
-        letters_keep_unmatched(m, msg);
+    if (!machine_route(m, msg, id, context) && context.keep_unmatched) {
+        letters_keep_unmatched(m, id, msg);
     }
     message_unref(msg);
 }
@@ -226,8 +289,7 @@ static void fire_one(struct machine *m, const struct delayed_view *v,
                      bool allowed, struct bytes *wanted)
 {
     if (revoke_covers(m, v)) {
-        machine_counted(m, COUNTER_MESSAGES_DELAYED_CANCELLED);
-        delayed_remove(m->delayed, v->id);
+        machine_cancel_delayed(m, v, "revoked", NULL);
         return;
     }
     struct message_parts parts = v->message;
@@ -236,8 +298,12 @@ static void fire_one(struct machine *m, const struct delayed_view *v,
     bool expired = parts.expires_ms != 0 &&
                    parts.expires_ms <= m->at.stamp_ms && v->expiry_from_publish;
     if (allowed && !expired) {
-        publish_due(m, v, &parts, wanted);
+        publish_due(m, v, parts, wanted);
     } else {
+        history_note_timer(
+            m, v,
+            (struct history_record){.outcome = HISTORY_DROPPED,
+                                    .reason = expired ? "expired" : "denied"});
         machine_dropped(m,
                         expired ? COUNTER_DELIVERY_DROPPED_EXPIRED
                                 : COUNTER_DELIVERY_DROPPED_DENIED,
@@ -272,12 +338,11 @@ void machine_do_fire(struct machine *m, const struct command_fire *f,
 /* ---- CANCEL, MOVE */
 
 /* Is there the message that a command names? */
-static bool is_there(struct machine *m, uint64_t id,
+static bool is_there(struct machine *m, uint64_t id, struct delayed_view *out,
                      struct machine_result *result)
 {
-    struct delayed_view v;
     result->id = id;
-    if (delayed_get(m->delayed, id, &v)) {
+    if (delayed_get(m->delayed, id, out)) {
         return true;
     }
     result->reason = REASON_PACKET_ID_NOT_FOUND;
@@ -288,16 +353,21 @@ static bool is_there(struct machine *m, uint64_t id,
 void machine_do_cancel(struct machine *m, const struct command_cancel *c,
                        struct machine_result *result)
 {
-    if (is_there(m, c->id, result)) {
-        machine_counted(m, COUNTER_MESSAGES_DELAYED_CANCELLED);
-        delayed_remove(m->delayed, c->id);
+    struct delayed_view v;
+    if (is_there(m, c->id, &v, result)) {
+        machine_cancel_delayed(m, &v, "operator", NULL);
     }
 }
 
 void machine_do_move(struct machine *m, const struct command_move *c,
                      struct machine_result *result)
 {
-    if (is_there(m, c->id, result)) {
+    struct delayed_view v;
+    if (is_there(m, c->id, &v, result)) {
+        v.due_ms = c->due_ms;
+        history_note_timer(m, &v,
+                           (struct history_record){.outcome = HISTORY_REPLACED,
+                                                   .reason = "operator"});
         delayed_move(m->delayed, c->id, c->due_ms);
     }
 }

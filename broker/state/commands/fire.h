@@ -16,5 +16,15 @@ static inline size_t machine_fire_cost(const struct delayed_view *v)
     return sizeof(struct message) + p->topic.len + p->properties.len +
            p->payload.len;
 }
+/* For a message that is due when it is published, and has this id: records that
+ * it fires, and returns its tag (broker/mqtt/timer_tag.h) in `tag`. */
+struct bytes machine_fire_at_once(struct machine *m,
+                                  const struct command_publish *p, uint64_t id,
+                                  uint8_t *tag);
+/* Removes a delayed message. The reason is for the history. It may be NULL, and
+ * so may the command that asks for this. */
+void machine_cancel_delayed(struct machine *m, const struct delayed_view *v,
+                            const char *reason,
+                            const struct command_publish *by);
 
 #endif

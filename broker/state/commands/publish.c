@@ -1,10 +1,12 @@
 /* PUBLISH, STEP, PASS and RELEASE. */
 #include "base/counter.h"
 #include "base/planted.h"
+#include "broker/mqtt/timer_tag.h"
 #include "broker/state/commands/fire.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/commands/machine_read.h"
 #include "broker/state/commands/step.h"
+#include "broker/state/model/history.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/routing/route.h"
 
@@ -20,6 +22,12 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
     parts.origin = p->session;
     parts.published_ms = m->at.stamp_ms;
     parts.expires_ms = machine_expires(m, p->expiry_s);
+    uint8_t tag[TIMER_TAG_MAX];
+    size_t mark = 0;
+    if (p->delayed) {
+        mark = history_mark(m);
+        parts.publisher = machine_fire_at_once(m, p, result->id, tag);
+    }
     struct message *msg = message_create(&parts);
     struct route_context context = {.publisher = p->client_id,
                                     .step = command_step_is_set(&p->step),
@@ -34,6 +42,9 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
     struct route_result r =
         machine_route_new(m, msg, result->id, context, whole);
     result->routed = r.routed;
+    if (p->delayed && !r.routed) {
+        history_rewind(m, mark);
+    }
     message_unref(msg);
     /* Whether only full queues matched depends on the node, so it must not
      * decide whether a packet id is stored. */

@@ -1,6 +1,7 @@
 #include "broker/state/commands/sinks.h"
 
 #include "broker/state/commands/handlers.h"
+#include "broker/state/model/history.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/sinks.h"
 #include "broker/state/model/stream_readers.h"
@@ -81,6 +82,17 @@ void sink_setting_changed(struct machine *m, const struct command_setting *c)
 
 enum ending { DELIVERED, REJECTED, FILTERED };
 
+static void note_ending(struct machine *m, const struct group_entry *e,
+                        enum ending ending)
+{
+    struct history_record record = {.outcome = HISTORY_ACKNOWLEDGED};
+    if (ending == FILTERED) {
+        record.outcome = HISTORY_DROPPED;
+        record.reason = "filtered";
+    }
+    history_note_job(m, e, 0, record);
+}
+
 /* Returns how many of the listed entries were still waiting. */
 static size_t finish_entries(struct machine *m, struct bytes list,
                              enum ending ending, struct bytes error)
@@ -92,6 +104,9 @@ static size_t finish_entries(struct machine *m, struct bytes list,
         struct group_entry *e = groups_entry(m->groups, reader_uvarint(&r));
         if (e == NULL || e->state != GROUP_ENTRY_WAITING) {
             continue;
+        }
+        if (ending != REJECTED) {
+            note_ending(m, e, ending);
         }
         if (ending == FILTERED) {
             groups_skip(m->groups, e);

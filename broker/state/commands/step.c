@@ -3,6 +3,7 @@
 #include "base/counter.h"
 #include "base/planted.h"
 #include "broker/mqtt/step.h"
+#include "broker/state/commands/fire.h"
 #include "broker/state/commands/machine_read.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/routing/route.h"
@@ -149,11 +150,12 @@ static bool wants_tombstone(const struct machine *m,
            dedup_count(m->dedup) < machine_dedup_max(m) / 2;
 }
 
-static void complete_job(struct machine *m, const struct command_step *step,
+static void complete_job(struct machine *m, const struct command_publish *p,
                          bool is_shared)
 {
+    const struct command_step *step = &p->step;
     uint64_t job = step->job;
-    machine_group_finish(m, job, true);
+    machine_group_finish(m, job, p->session, true);
     machine_counted(m, COUNTER_STEPS_JOBS_COMPLETED);
     if (wants_tombstone(m, step, is_shared) &&
         !dedup_contains(m->dedup, tombstone_of(job))) {
@@ -162,12 +164,12 @@ static void complete_job(struct machine *m, const struct command_step *step,
 }
 
 /* A delayed message of the same name has replaced it, or is identical to it. */
-static void cancel(struct machine *m, uint64_t id, uint64_t published_id)
+static void cancel(struct machine *m, const struct command_publish *p,
+                   uint64_t id, uint64_t published_id)
 {
     struct delayed_view v;
     if (id != published_id && delayed_get(m->delayed, id, &v)) {
-        machine_counted(m, COUNTER_MESSAGES_DELAYED_CANCELLED);
-        delayed_remove(m->delayed, id);
+        machine_cancel_delayed(m, &v, "step", p);
     }
 }
 
@@ -190,9 +192,9 @@ void step_end(struct machine *m, const struct command_publish *p,
         result->reason = REASON_SUCCESS;
     }
     if (p->step.job != 0) {
-        complete_job(m, &p->step, plan->job_is_shared);
+        complete_job(m, p, plan->job_is_shared);
     }
     if (plan->delayed != 0) {
-        cancel(m, plan->delayed, result->id);
+        cancel(m, p, plan->delayed, result->id);
     }
 }

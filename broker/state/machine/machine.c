@@ -5,6 +5,7 @@
 #include "broker/state/commands/handlers.h"
 #include "broker/state/machine/machine_load.h"
 #include "broker/state/model/backlog_private.h"
+#include "broker/state/model/history.h"
 #include "broker/state/model/settings_private.h"
 #include "broker/state/model/stream_readers.h"
 #include "broker/state/routing/group_queue.h"
@@ -34,6 +35,7 @@ struct machine *machine_create(const struct machine_options *opt)
     m->lanes = lanes_create(m->rows);
     m->fanouts = fanouts_create(m->rows, m->bodies);
     m->dedup = dedup_create(m->rows);
+    m->history = history_recorder_create();
     backlog_review_limits(m);
     list_init(&m->idle_queues);
     m->retained = retained_create(m->rows, m->bodies);
@@ -61,6 +63,7 @@ void machine_destroy(struct machine *m)
     lanes_destroy(m->lanes);
     fanouts_destroy(m->fanouts);
     dedup_destroy(m->dedup);
+    history_recorder_destroy(m->history);
     delayed_destroy(m->delayed);
     retained_destroy(m->retained);
     bodies_destroy(m->bodies);
@@ -184,8 +187,11 @@ static void apply_one(struct machine *m, const struct command *c,
         result->ignored = true;
         return;
     }
+    history_begin_command(m);
     dispatch(m, c, result);
-    machine_groups_finish(m);
+    do {
+        machine_groups_finish(m);
+    } while (history_flush(m));
     lanes_end_command(m->lanes);
     result->reasons = (uint8_t *)(uintptr_t)offset;
 }

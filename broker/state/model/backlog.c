@@ -5,6 +5,7 @@
 #include "base/counter.h"
 #include "base/error.h"
 #include "base/mem.h"
+#include "broker/state/model/history.h"
 #include "broker/state/model/side_lanes.h"
 #include "broker/state/model/streams_private.h"
 
@@ -573,6 +574,7 @@ enum backlog_outcome backlog_enqueue_group(struct machine *m, struct group *g,
     if (to == BACKLOG_DROP) {
         g->counts.dropped[GROUP_DROP_FULL]++;
         machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_BACKLOG_FULL, 1);
+        history_note_drop(m, g, body, GROUP_DROP_FULL);
         return BACKLOG_MISSED;
     }
     to = backlog_holds_group(m, g) ? BACKLOG_TO_LANE : to;
@@ -592,6 +594,7 @@ enum backlog_outcome backlog_enqueue_group(struct machine *m, struct group *g,
     if (!passes && groups_drops_newest(g, msg)) {
         g->counts.dropped[GROUP_DROP_FULL]++;
         machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_QUEUE_FULL, 1);
+        history_note_drop(m, g, body, GROUP_DROP_FULL);
         return rejects ? BACKLOG_REJECTED : BACKLOG_QUEUED;
     }
     if (key_lane != NULL) {

@@ -120,9 +120,11 @@ static void finished_add(struct machine *m, const struct machine_finished *f)
     m->finished[m->finished_count++] = *f;
 }
 
-void machine_group_finish(struct machine *m, uint64_t entry, bool late)
+void machine_group_finish(struct machine *m, uint64_t entry, uint64_t consumer,
+                          bool late)
 {
-    finished_add(m, &(struct machine_finished){.entry = entry, .late = late});
+    finished_add(m, &(struct machine_finished){
+                        .entry = entry, .consumer = consumer, .late = late});
 }
 
 void machine_group_return(struct machine *m, uint64_t entry, uint64_t session,

@@ -71,6 +71,7 @@ struct machine_limits {
     uint64_t backlog_bytes_max, queue_head_max;
     uint64_t queue_disk_scale; /* percent; also see backlog.h */
     uint64_t dedup_max;        /* 0: see machine_dedup_max() */
+    bool no_delayed_history;
 };
 
 /* What the command that is being applied says of rights. */
@@ -82,6 +83,7 @@ struct machine_rights {
 /* What the groups are to hear. */
 struct machine_finished {
     uint64_t entry;   /* finished; 0: none */
+    uint64_t consumer; /* see machine_group_finish() */
     uint64_t member;  /* held, and has acknowledged something; 0: none */
     uint64_t session; /* returns the entry instead, for this reason; 0: none */
     enum command_ack_kind why; /* a kind of groups, not COMMAND_ACK_GROUP */
@@ -120,6 +122,7 @@ struct machine {
     struct lanes *lanes;
     struct fanouts *fanouts;
     struct dedup *dedup;
+    struct history_recorder *history;
     struct sessions sessions;
     struct subs subs;
     struct ordered settings; /* by name */
@@ -217,8 +220,10 @@ static inline bool machine_is_self(const struct machine *m, uint64_t node)
 }
 
 /* ---- deferred to the end of the command: see routing/group_queue.h */
-/* Its group hears of it at the end of the command. */
-void machine_group_finish(struct machine *m, uint64_t entry, bool late);
+/* Its group hears of it at the end of the command. `consumer` is the session
+ * that has acknowledged it, or 0 if it has expired in a session's queue. */
+void machine_group_finish(struct machine *m, uint64_t entry, uint64_t consumer,
+                          bool late);
 /* As above: this session has the entry, and says something else of it. */
 void machine_group_return(struct machine *m, uint64_t entry, uint64_t session,
                           enum command_ack_kind why);

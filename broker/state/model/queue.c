@@ -198,10 +198,11 @@ static void entry_remove(struct machine *m, struct entry *e)
 
 /* As entry_remove; a group hears that its entry is done, wherever it is by
  * now. */
-static void entry_finish(struct machine *m, struct entry *e)
+static void entry_finish(struct machine *m, struct entry *e, uint64_t consumer)
 {
     if ((e->flags & ENTRY_GROUP) != 0) {
-        machine_group_finish(m, entry_group(e), (e->flags & ENTRY_TAKEN) != 0);
+        machine_group_finish(m, entry_group(e), consumer,
+                             (e->flags & ENTRY_TAKEN) != 0);
     }
     entry_remove(m, e);
 }
@@ -315,7 +316,7 @@ bool queue_finish(struct machine *m, struct session *s, uint64_t seq)
         return false;
     }
     prefetch_behind(q, seq);
-    entry_finish(m, e);
+    entry_finish(m, e, s->row.key);
     return true;
 }
 
@@ -327,7 +328,7 @@ void queue_refuse(struct machine *m, struct session *s, uint64_t seq,
         return;
     }
     if ((e->flags & ENTRY_GROUP) == 0) {
-        entry_finish(m, e);
+        entry_remove(m, e);
         return;
     }
     if (why == COMMAND_ACK_GROUP_REFUSED && !is_groups(e) &&
@@ -461,7 +462,7 @@ static struct entry *next_waiting(struct queue *q)
 static void drop_expired(struct machine *m, struct entry *e)
 {
     machine_session_dropped(m, e->session, COUNTER_DELIVERY_DROPPED_EXPIRED, 1);
-    entry_finish(m, e);
+    entry_finish(m, e, 0);
 }
 
 /* Packet ids follow from the numbers, so one that the client never acknowledges

@@ -3,6 +3,7 @@
 #include "base/error.h"
 #include "base/mem.h"
 #include "broker/state/model/backlog_private.h"
+#include "broker/state/model/history.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/settings_private.h"
 #include "broker/state/model/sinks.h"
@@ -123,6 +124,8 @@ static void limits_review(struct machine *m)
         .backlog_bytes_max = limit(m, "backlog_bytes_max"),
         .queue_head_max = limit(m, "queue_head_max"),
         .dedup_max = dedup_limit(m),
+        .no_delayed_history = bytes_equal_str(
+            machine_setting(m, bytes_str(HISTORY_SETTING)), "false"),
     };
     dedup_set_window(m->dedup, limit(m, "dedup_window"));
     backlog_review_limits(m);

@@ -7,7 +7,9 @@
 #include "base/counter.h"
 #include "base/mem.h"
 #include "broker/mqtt/property.h"
+#include "broker/mqtt/timer_tag.h"
 #include "broker/state/ground/groups/jobs.h"
+#include "broker/state/model/history.h"
 #include "broker/state/model/settings_private.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/reports.h"
@@ -164,6 +166,46 @@ static void on_dropped(void *ctx, const struct group_entry *e,
         [GROUP_DROP_DENIED] = COUNTER_SHARED_NO_MEMBER,
     };
     machine_group_dropped(ctx, e->group, counters[why], 1);
+    history_note_drop(ctx, e->group, e->body, why);
+}
+
+/* ---- the history */
+
+static void on_failed(void *ctx, const struct group_entry *e, uint64_t session,
+                      enum group_failure how)
+{
+    struct history_record record = {.outcome = HISTORY_RETURNED,
+                                    .attempt = e->deliveries,
+                                    .started_ms = e->assigned_ms};
+    if (how == GROUP_FAILURE_TIMED_OUT) {
+        record.outcome = HISTORY_TIMED_OUT;
+    } else if (how == GROUP_FAILURE_REJECTED) {
+        record.outcome = HISTORY_REJECTED;
+    } else {
+        record.reason =
+            how == GROUP_FAILURE_LOST ? "disconnected" : "withdrawn";
+    }
+    history_note_job(ctx, e, session, record);
+}
+
+static void note_finished(struct machine *m, const struct group_entry *e,
+                          uint64_t consumer)
+{
+    if (consumer == 0) {
+        history_note_drop(m, e->group, e->body, GROUP_DROP_EXPIRED);
+        return;
+    }
+    struct history_record record = {.outcome = HISTORY_ACKNOWLEDGED};
+    /* A worker reports a delivery at QoS 0 without naming the session. */
+    if (e->member != NULL && (e->member->session == consumer ||
+                              (e->handed == 0 && consumer == 1))) {
+        consumer = e->member->session;
+        record.attempt = e->deliveries;
+        record.started_ms = e->assigned_ms;
+    } else {
+        record.reason = "late";
+    }
+    history_note_job(m, e, consumer, record);
 }
 
 /* ---- dead letters */
@@ -235,7 +277,9 @@ static bool publish_letter(struct machine *m, const struct group_entry *e,
     }
     struct buf properties = {0};
     letter_properties(&properties, e, reason);
+    struct bytes tag = timer_tag_decode(message_publisher(msg)).encoded;
     const struct message_parts parts = {.topic = topic,
+                                        .publisher = tag,
                                         .properties = buf_bytes(&properties),
                                         .payload = message_payload(msg),
                                         .qos = msg->qos,
@@ -279,6 +323,11 @@ static bool on_bury(void *ctx, const struct group_entry *e,
         return false;
     }
     machine_counted(m, COUNTER_SHARED_DEAD_LETTERS);
+    history_note_job(
+        m, e, cause->session,
+        (struct history_record){.outcome = HISTORY_DEAD_LETTER,
+                                .reason = letter_reason_name(cause->reason),
+                                .error = cause->error});
     return true;
 }
 
@@ -312,6 +361,7 @@ struct groups_events machine_groups_events(struct machine *m)
         .notify = on_notify,
         .resume = on_resume,
         .is_reachable = is_reachable,
+        .failed = on_failed,
         .ctx = m,
     };
 }
@@ -375,6 +425,7 @@ static void finish_one(struct machine *m, const struct machine_finished *f)
     if (e != NULL && f->session != 0) {
         return_one(m, e, f);
     } else if (e != NULL) {
+        note_finished(m, e, f->consumer);
         /* From level 3 on, an earlier report may have moved it meanwhile. */
         if (f->late || machine_level(m) >= GROUP_JOBS_LEVEL) {
             take_from_session(m, e);

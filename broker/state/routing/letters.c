@@ -1,6 +1,7 @@
 #include "base/counter.h"
 #include "base/mem.h"
 #include "broker/state/model/backlog_private.h"
+#include "broker/state/model/history.h"
 #include "broker/state/model/settings_private.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/route.h"
@@ -82,8 +83,10 @@ void letters_keep(struct machine *m, struct bytes name,
                 &record);
 }
 
-void letters_keep_unmatched(struct machine *m, const struct message *msg)
+void letters_keep_unmatched(struct machine *m, uint64_t id,
+                            const struct message *msg)
 {
+    history_note_unmatched(m, id, msg, LETTERS_UNMATCHED);
     machine_discarded(m, bytes_str(LETTERS_UNMATCHED),
                       COUNTER_MESSAGES_DELAYED_UNMATCHED, 1);
     letters_keep(m, bytes_str(LETTERS_UNMATCHED),

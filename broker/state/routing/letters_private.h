@@ -9,7 +9,8 @@
 void letters_keep(struct machine *m, struct bytes name,
                   const struct letter *letter);
 /* Stores a delayed message that no subscriber got. */
-void letters_keep_unmatched(struct machine *m, const struct message *msg);
+void letters_keep_unmatched(struct machine *m, uint64_t id,
+                            const struct message *msg);
 /* False if the name is a group's that has no place for its letters. */
 bool letters_can_replay(const struct machine *m, struct bytes name);
 enum letter_fate {

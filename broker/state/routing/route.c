@@ -5,6 +5,7 @@
 #include "base/counter.h"
 #include "base/mem.h"
 #include "base/planted.h"
+#include "broker/mqtt/timer_tag.h"
 #include "broker/state/routing/deliver.h"
 #include "broker/state/routing/receivers.h"
 
@@ -219,10 +220,13 @@ static struct message *add_publisher(struct routing *r, const struct plan *plan)
     for (size_t i = 0; i < plan->groups; i++) {
         const struct group *g = planned_group(r->m, plan, i);
         if (g != NULL && (g->policy.sink || g->policy.stream)) {
-            uint8_t publisher[MESSAGE_PUBLISHER_MAX];
+            uint8_t publisher[TIMER_TAG_MAX + MESSAGE_PUBLISHER_MAX];
             struct message_parts parts = message_parts_of(r->msg);
-            parts.publisher = message_publisher_encode(
-                publisher, context->publisher, context->username);
+            struct bytes tag = timer_tag_decode(parts.publisher).encoded;
+            struct bytes names =
+                message_publisher_encode(bytes_put(publisher, tag),
+                                         context->publisher, context->username);
+            parts.publisher = bytes_of(publisher, tag.len + names.len);
             r->msg = message_create(&parts);
             return r->msg;
         }

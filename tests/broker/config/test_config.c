@@ -229,6 +229,7 @@ static const struct {
     {"allow_zero_length_clientid", "", &config.limits.empty_client_id, false},
     {"refuse_without_quorum", "", &config.limits.refuse_without_quorum, false},
     {"connection_messages", "", &config.limits.log_connections, false},
+    {"delayed_history", "", &config.no_delayed_history, true},
     {"enforce_receive_maximum", "", &config.limits.receive_max_lenient, true},
     {"log_timestamp", "", &config.log_timestamp, false},
     {"retain_available", "", &config.listeners[0].policy.retain_available,

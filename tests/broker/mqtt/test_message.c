@@ -1,5 +1,6 @@
 #include "base/error.h"
 #include "broker/mqtt/message.h"
+#include "broker/mqtt/timer_tag.h"
 #include "tests/broker/mqtt/any_packet.h"
 #include "tests/broker/mqtt/random_packet.h"
 
@@ -359,4 +360,20 @@ Test(message, a_publisher_name_that_is_too_long_is_left_out)
                  "", "shop");
     expect_names(message_publisher_encode(names, bytes_str("till"), too_long),
                  "till", "");
+}
+
+Test(message, a_timer_tag_precedes_the_names)
+{
+    uint8_t publisher[TIMER_TAG_MAX + MESSAGE_PUBLISHER_MAX];
+    size_t length = timer_tag_encode(publisher, bytes_str("order-42"), 7).len;
+    expect_names(bytes_of(publisher, length), "", "");
+    cr_assert_eq(timer_tag_decode(bytes_of(publisher, length - 1)).name.len, 0);
+    struct bytes names = message_publisher_encode(
+        publisher + length, bytes_str("till"), bytes_str("shop"));
+    const struct bytes both = bytes_of(publisher, length + names.len);
+    expect_names(both, "till", "shop");
+    const struct timer_tag tag = timer_tag_decode(both);
+    cr_assert(bytes_equal_str(tag.name, "order-42") && tag.id == 7);
+    cr_assert_eq(timer_tag_decode(names).encoded.len, 0);
+    cr_assert_eq(timer_tag_encode(publisher, bytes_str(""), 7).len, 0);
 }

@@ -340,8 +340,9 @@ static void do_setting(void)
         "strategy=hash_clientid declared=true max_age_s=20",
         "strategy=least_inflight max_deliveries=2 dead_letter=p/a",
         "max_deliveries=1 ack_timeout_s=1 dead_letter=s/a",
-        "on_reject=retry retry_min_s=4 rate_messages=1 max_inflight=5",
-        "max_age_s=9 on_max_age=dead_letter paused=true"};
+        ("on_reject=retry retry_min_s=4 rate_messages=1 max_inflight=5 "
+         "history=true"),
+        "max_age_s=9 on_max_age=dead_letter paused=true history=true"};
     size_t count = w->f->at.level >= 3 ? 9 : 7;
     const struct command cmd = {
         .type = COMMAND_SETTING,

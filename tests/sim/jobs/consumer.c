@@ -153,6 +153,7 @@ static bool acknowledge(struct jobs *j, struct job_consumer *c, struct task *t)
     if (is_bad(j, t, TROUBLE_ABANDONED)) {
         return false;
     }
+    j->jobs[t->job].acknowledged_by |= 1U << (size_t)(c - j->consumers);
     if (j->scenario.steps && !t->stepped) {
         if (t->step_id == 0) {
             write_step(c, t);

@@ -1,10 +1,11 @@
 /* Jobs runs: whole nodes serve one durable group to consumers that take time
- * over their jobs. See tests/sim/README.md for the invariants J1 to J9.
+ * over their jobs. See tests/sim/README.md for the invariants J1 to J10.
  *
  *   run.c       draws a scenario, publishes the jobs and causes the trouble
  *   node.c      a node as a struct sim_machine, and the reference machine
  *   consumer.c  MQTT 5.0 clients that acknowledge as real libraries do
  *   oracle.c    the invariants
+ *   history.c   the invariant of the history
  *
  * Times are in simulated microseconds. One thread. */
 #ifndef TESTS_SIM_JOBS_JOBS_H
@@ -54,6 +55,7 @@ struct jobs_scenario {
 /* A job's payload is its number, from 1. */
 struct job {
     uint64_t rank;         /* its position in the log; 0: not there */
+    uint64_t id;           /* of its message */
     uint64_t session;      /* the first that was sent it */
     uint64_t unsent_since; /* it could have gone to a consumer; 0: no */
     uint64_t seen_at;      /* last time that it was in the reference */
@@ -61,6 +63,7 @@ struct job {
     uint32_t holders;      /* live connections that owe its acknowledgement */
     uint32_t letters;
     uint32_t results;
+    uint32_t acknowledged_by; /* a bit for each consumer; steps count too */
     bool acknowledged;
     bool vanished; /* it left the group before any acknowledgement */
 };
@@ -137,6 +140,8 @@ void jobs_oracle_step(struct jobs *j);
 /* The reference's group; NULL before it is declared. */
 struct group *jobs_group(const struct jobs *j);
 void jobs_oracle_finish(struct jobs *j);
+/* After that. */
+void jobs_oracle_history(const struct jobs *j);
 
 /* ---- a run */
 

@@ -169,6 +169,7 @@ static void note_step(struct jobs *j, const struct command_publish *p,
         sim_totals.duplicates++;
     } else {
         job->rank = ++j->ranks;
+        job->id = result->id;
         sim_totals.jobs++;
     }
 }
@@ -179,7 +180,9 @@ void jobs_oracle_command(struct jobs *j, uint64_t node, const struct command *c,
     if (c->type == COMMAND_STEP) {
         note_step(j, &c->publish, result);
     } else if (c->type == COMMAND_PUBLISH) {
-        j->jobs[number_of(c->publish.message.payload)].rank = ++j->ranks;
+        struct job *job = &j->jobs[number_of(c->publish.message.payload)];
+        job->rank = ++j->ranks;
+        job->id = result->id;
         sim_totals.jobs++;
     } else if (c->type == COMMAND_CLOSED && machine_level(j->reference) < 3 &&
                (c->closed.excused || c->closed.sent_known)) {

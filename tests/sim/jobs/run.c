@@ -95,7 +95,8 @@ static bool set_policy(struct jobs *j, uint64_t node)
                s->strategy, s->ordered ? "true" : "false", s->ack_timeout_s,
                s->max_deliveries, s->grace_s);
     if (s->trouble != TROUBLE_UPGRADE) {
-        buf_printf(&text, " job_properties=true prefetch=%u paused=%s",
+        buf_printf(&text,
+                   " job_properties=true history=true prefetch=%u paused=%s",
                    s->prefetch, j->paused_at != 0 ? "true" : "false");
     }
     sim_trace(j->sim, "trouble %d, QoS %u, bad job %u, %.*s", (int)s->trouble,
@@ -307,6 +308,7 @@ void jobs_drive(struct sim *s)
     wait_for(j, all_ended, "the last job to end");
     if (!s->failed) {
         jobs_oracle_finish(j);
+        jobs_oracle_history(j);
     }
 }
 

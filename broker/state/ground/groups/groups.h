@@ -332,6 +332,14 @@ enum group_notice {
     GROUP_NOTICE_LEFT,
 };
 
+/* How a member's attempt at a job has ended without an acknowledgement. */
+enum group_failure {
+    GROUP_FAILURE_TIMED_OUT,
+    GROUP_FAILURE_REJECTED,
+    GROUP_FAILURE_LOST,      /* with its connection */
+    GROUP_FAILURE_WITHDRAWN, /* for any other reason */
+};
+
 /* What the groups want done; during groups_* calls. */
 struct groups_events {
     /* Give this entry to this online member (durable group); `again`: it may
@@ -387,6 +395,10 @@ struct groups_events {
     void (*resume)(void *ctx, const struct group_member *m, bool whole_session);
     /* Would `assign` hand an entry to this member's connection at once? */
     bool (*is_reachable)(void *ctx, const struct group_member *m);
+    /* The entry has just been taken from the member of this session, which may
+     * have received it. Its retry or its end follows. May be NULL. */
+    void (*failed)(void *ctx, const struct group_entry *e, uint64_t session,
+                   enum group_failure how);
     void *ctx;
 };
 

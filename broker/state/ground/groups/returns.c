@@ -143,6 +143,21 @@ void groups_entry_release(struct groups *gs, struct group_entry *e)
     }
 }
 
+static void report_failure(const struct groups *gs, const struct group_entry *e,
+                           uint64_t session, enum group_failure how)
+{
+    if (gs->events.failed != NULL) {
+        gs->events.failed(gs->events.ctx, e, session, how);
+    }
+}
+
+static enum group_failure failure_of(const struct group_member *m, bool late)
+{
+    return late           ? GROUP_FAILURE_TIMED_OUT
+           : m->node == 0 ? GROUP_FAILURE_LOST
+                          : GROUP_FAILURE_WITHDRAWN;
+}
+
 static void take_back(struct groups *gs, struct group_entry *e, bool gone,
                       bool left, enum group_cause cause)
 {
@@ -158,6 +173,9 @@ static void take_back(struct groups *gs, struct group_entry *e, bool gone,
         return;
     }
     groups_entry_ungive(e);
+    if (how != GROUP_RETURN_UNSEEN) {
+        report_failure(gs, e, m->session, failure_of(m, gone && !left));
+    }
     if (how == GROUP_RETURN_NOT) {
         entry_unconfirmed(gs, e, m, left, cause);
     } else {
@@ -254,6 +272,7 @@ void groups_nack(struct groups *gs, struct group_entry *e, uint64_t session)
     if (m == NULL) {
         return;
     }
+    report_failure(gs, e, session, GROUP_FAILURE_REJECTED);
     if (e->group->policy.on_reject == SHARE_ON_REJECT_RETRY) {
         entry_return(gs, e, session, GROUP_CAUSE_FAILED, NULL);
     } else {

@@ -1,0 +1,117 @@
+#include "broker/replica/history.h"
+
+#include "broker/replica/backlog.h"
+#include "broker/replica/internal.h"
+#include "broker/state/model/history.h"
+
+/* Records of one slice, which the cluster thread checks in about 0.5 ms. */
+#define SLICE_RECORDS 1024U
+#define RETRY_MS      100U
+
+/* ---- searching */
+
+static bool pass_record(void *ctx, const struct lane_item *item)
+{
+    struct history_search *search = ctx;
+    return search->record(search, history_ts(&item->record),
+                          item->record.message.payload);
+}
+
+static void set_position(struct history_search *search, uint32_t position)
+{
+    search->cursor = search->cursor >> 32U << 32U | position;
+}
+
+static void slice_searched(void *ctx, int status, bool more, uint32_t next)
+{
+    struct history_search *search = ctx;
+    if (more) {
+        set_position(search, next);
+    }
+    search->done(search, status, more);
+}
+
+void replica_search_history(struct replica *r, struct history_search *search)
+{
+    const struct lane *lane = history_lane(r->machine);
+    if (lane == NULL) {
+        search->done(search, 0, false);
+        return;
+    }
+    /* Retention may have overtaken the cursor, or emptied its lane. */
+    if (search->cursor >> 32U != lane->row.key ||
+        (uint32_t)search->cursor - lane->front >= LANE_COUNT_MAX) {
+        search->cursor = lane_key(lane, lane->front);
+    }
+    const struct history_range range = history_index_seek(
+        history_index_of(r->machine), (uint32_t)search->cursor, search->key,
+        search->from_ms);
+    set_position(search, range.from);
+    bool is_short = range.span > 0 && range.span < SLICE_RECORDS;
+    const struct lane_listing listing = {.lane = (uint32_t)lane->row.key,
+                                         .from = range.from,
+                                         .span = is_short ? range.span
+                                                          : SLICE_RECORDS,
+                                         .item = pass_record,
+                                         .done = slice_searched,
+                                         .ctx = search};
+    replica_list_lane(r, &listing);
+}
+
+/* ---- rebuilding the index */
+
+/* Returns the index, after covering the holes that salvaging may have left
+ * before this position. NULL if the lane that was read is gone. */
+static struct history_index *index_up_to(struct replica *r, uint32_t position)
+{
+    const struct lane *lane = history_lane(r->machine);
+    if (lane == NULL || lane->row.key != r->indexed_lane) {
+        return NULL;
+    }
+    struct history_index *index = history_index_of(r->machine);
+    while (position - index->next - 1 < SLICE_RECORDS) {
+        history_index_add(index, index->next, 0, (struct bytes){0});
+    }
+    return index;
+}
+
+static bool index_record(void *ctx, const struct lane_item *item)
+{
+    struct history_index *index = index_up_to(ctx, item->receipt.position);
+    if (index != NULL) {
+        history_index_add(index, item->receipt.position,
+                          history_ts(&item->record) / 1000,
+                          item->record.message.payload);
+    }
+    return index != NULL;
+}
+
+static void slice_indexed(void *ctx, int status, bool more, uint32_t next)
+{
+    struct replica *r = ctx;
+    if (status == 0) {
+        (void)index_up_to(r, next);
+    } else {
+        r->index_due_ms = replica_now_ms(r) + RETRY_MS;
+    }
+    r->indexed_lane = 0;
+}
+
+void replica_history_step(struct replica *r)
+{
+    const struct lane *lane = history_lane(r->machine);
+    if (lane == NULL || r->indexed_lane != 0) {
+        return;
+    }
+    uint32_t next = history_index_of(r->machine)->next;
+    if (next != lane->back && replica_now_ms(r) >= r->index_due_ms) {
+        r->indexed_lane = (uint32_t)lane->row.key;
+        const struct lane_listing listing = {.lane = r->indexed_lane,
+                                             .from = next,
+                                             .span = SLICE_RECORDS,
+                                             .item = index_record,
+                                             .done = slice_indexed,
+                                             .ctx = r};
+        replica_list_lane(r, &listing);
+    }
+}

@@ -1,0 +1,32 @@
+/* Searches the history (broker/state/model/history.h) on any node. The disk
+ * reader's thread reads it, one slice at a time. Owner: the cluster thread. */
+#ifndef BROKER_REPLICA_HISTORY_H
+#define BROKER_REPLICA_HISTORY_H
+
+#include "base/bytes.h"
+
+struct replica;
+
+struct history_search {
+    /* The index skips records without this key (history_field_key(); empty:
+     * any) or before this time, but `record` still gets some of them. */
+    struct bytes key;
+    uint64_t from_ms;
+    /* Where the next slice begins. 0: at the oldest record. */
+    uint64_t cursor;
+    /* Gets a borrowed record and its `ts`. Returns false to stop before it. */
+    bool (*record)(struct history_search *search, uint64_t ts,
+                   struct bytes json);
+    /* Called once for each slice, perhaps before replica_search_history()
+     * returns. Status: 0, or ERR_BUSY to try again later. With `more`, records
+     * follow at `cursor`. */
+    void (*done)(struct history_search *search, int status, bool more);
+};
+/* Reads one slice. The search must live until `done` is called. */
+void replica_search_history(struct replica *r, struct history_search *search);
+
+/* Private to broker/replica: call in each iteration of the event loop. After a
+ * load, it reads the history once to rebuild the index. */
+void replica_history_step(struct replica *r);
+
+#endif

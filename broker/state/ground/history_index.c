@@ -1,0 +1,122 @@
+#include "broker/state/ground/history_index.h"
+
+#include "base/hash.h"
+#include "base/mem.h"
+#include "broker/state/ground/history_record.h"
+
+/* 16 bits for each key, at three keys in a record. */
+#define FILTER_BITS (HISTORY_BLOCK_RECORDS * 48U)
+#define PROBES      6U
+
+struct history_block {
+    uint64_t last_ms;
+    uint8_t filter[FILTER_BITS / 8];
+};
+
+static void forget_blocks(struct history_index *index, size_t count)
+{
+    if (count == 0) {
+        return;
+    }
+    for (size_t i = 0; i < count; i++) {
+        mem_free(index->blocks[i]);
+    }
+    index->count -= count;
+    memmove((void *)index->blocks, (void *)(index->blocks + count),
+            index->count * sizeof(struct history_block *));
+    index->base += (uint32_t)count * HISTORY_BLOCK_RECORDS;
+}
+
+void history_index_follow(struct history_index *index, uint32_t lane,
+                          uint32_t front)
+{
+    uint32_t gone = front - index->base;
+    if (lane == index->lane && gone <= index->next - index->base) {
+        forget_blocks(index, gone / HISTORY_BLOCK_RECORDS);
+        return;
+    }
+    history_index_close(index);
+    *index = (struct history_index){.lane = lane, .base = front, .next = front};
+}
+
+/* Double hashing, scaled to the filter without a division. */
+static uint32_t bit_of(uint64_t hash, uint32_t probe)
+{
+    uint32_t mixed = (uint32_t)hash + probe * (uint32_t)(hash >> 32U);
+    return (uint32_t)((uint64_t)mixed * FILTER_BITS >> 32U);
+}
+
+static void add_key(struct history_block *block, struct bytes key)
+{
+    uint64_t hash = hash_bytes(key.p, key.len);
+    for (uint32_t probe = 0; probe < PROBES; probe++) {
+        uint32_t bit = bit_of(hash, probe);
+        block->filter[bit / 8] |= (uint8_t)(1U << bit % 8);
+    }
+}
+
+static bool may_have(const struct history_block *block, uint64_t hash)
+{
+    for (uint32_t probe = 0; probe < PROBES; probe++) {
+        uint32_t bit = bit_of(hash, probe);
+        if ((block->filter[bit / 8] & 1U << bit % 8) == 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+void history_index_add(struct history_index *index, uint32_t position,
+                       uint64_t time_ms, struct bytes record)
+{
+    if (position != index->next) {
+        return;
+    }
+    if ((index->next++ - index->base) / HISTORY_BLOCK_RECORDS == index->count) {
+        index->blocks = (struct history_block **)mem_grow(
+            (void *)index->blocks, &index->cap, index->count + 1,
+            sizeof(struct history_block *));
+        index->blocks[index->count++] =
+            mem_zalloc(1, sizeof(struct history_block));
+    }
+    struct history_block *block = index->blocks[index->count - 1];
+    block->last_ms = time_ms > block->last_ms ? time_ms : block->last_ms;
+    struct reader r = reader_of(record);
+    struct history_field field;
+    while (history_field_next(&r, &field)) {
+        struct bytes key = history_field_key(&field);
+        if (key.len == 0) {
+            break;
+        }
+        add_key(block, key);
+    }
+}
+
+struct history_range history_index_seek(const struct history_index *index,
+                                        uint32_t position, struct bytes key,
+                                        uint64_t from_ms)
+{
+    uint64_t hash = key.len > 0 ? hash_bytes(key.p, key.len) : 0;
+    uint32_t covered = index->next - index->base;
+    uint32_t offset = position - index->base;
+    while (offset < covered) {
+        uint32_t number = offset / HISTORY_BLOCK_RECORDS;
+        uint32_t end = (number + 1) * HISTORY_BLOCK_RECORDS;
+        end = end < covered ? end : covered;
+        const struct history_block *block = index->blocks[number];
+        if ((key.len == 0 || may_have(block, hash)) &&
+            block->last_ms >= from_ms) {
+            return (struct history_range){
+                index->base + offset, (key.len > 0 ? end : covered) - offset};
+        }
+        offset = end;
+    }
+    return (struct history_range){.from = index->base + offset};
+}
+
+void history_index_close(struct history_index *index)
+{
+    forget_blocks(index, index->count);
+    mem_free((void *)index->blocks);
+    *index = (struct history_index){0};
+}

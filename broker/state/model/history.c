@@ -1,0 +1,275 @@
+#include "broker/state/model/history.h"
+
+#include "base/counter.h"
+#include "base/mem.h"
+#include "broker/mqtt/timer_tag.h"
+#include "broker/state/model/machine_internal.h"
+#include "broker/state/model/stream_readers.h"
+
+#define PENDING_KEEP_BYTES (1U << 20)
+
+struct history_recorder {
+    bool recording;
+    struct buf pending; /* for each record: two lengths, topic and payload */
+    struct buf group;   /* scratch */
+    struct history_calendar calendar;
+    struct history_index index;
+};
+
+struct history_recorder *history_recorder_create(void)
+{
+    return mem_zalloc(1, sizeof(struct history_recorder));
+}
+
+void history_recorder_destroy(struct history_recorder *history)
+{
+    buf_close(&history->pending);
+    buf_close(&history->group);
+    history_index_close(&history->index);
+    mem_free(history);
+}
+
+/* ---- noting */
+
+static void note(struct machine *m, struct history_record *record)
+{
+    struct buf *out = &m->history->pending;
+    size_t lengths = out->len;
+    record->ended_ms = m->at.stamp_ms;
+    buf_add_u64(out, 0);
+    size_t topic = out->len;
+    history_record_topic(out, record);
+    size_t payload = out->len;
+    history_record_encode(out, record, &m->history->calendar);
+    buf_put_u32_at(out, lengths, (uint32_t)(payload - topic));
+    buf_put_u32_at(out, lengths + 4, (uint32_t)(out->len - payload));
+}
+
+/* An API caller's names are stored as CALLER/NAME. */
+static struct bytes name_of(const struct delayed_view *timer)
+{
+    size_t at = timer->name.len;
+    while (at > 0 && timer->name.p[at - 1] != '/') {
+        at--;
+    }
+    return at == 0 ? timer->name
+                   : bytes_of(timer->name.p + at, timer->name.len - at);
+}
+
+struct bytes history_tag(const struct machine *m, uint8_t *out,
+                         const struct delayed_view *timer)
+{
+    return machine_level(m) >= HISTORY_LEVEL
+               ? timer_tag_encode(out, name_of(timer), timer->id)
+               : (struct bytes){0};
+}
+
+void history_note_timer(struct machine *m, const struct delayed_view *timer,
+                        struct history_record record)
+{
+    if (timer->name.len == 0 || !m->history->recording ||
+        m->limits.no_delayed_history) {
+        return;
+    }
+    record.of_timer = true;
+    record.timer_id = timer->id;
+    record.name = name_of(timer);
+    record.topic = timer->message.topic;
+    record.properties = timer->message.properties;
+    record.owner = delayed_owner_of(timer).name;
+    record.published_ms = timer->message.published_ms;
+    record.due_ms = timer->due_ms;
+    note(m, &record);
+}
+
+/* Every record that a reader of the history gets would cause another. */
+static bool reads_history(const struct group *g)
+{
+    struct stream_filter stream;
+    return stream_filter_parse(&stream, g->filter) &&
+           bytes_equal_str(stream.name, STREAM_HISTORY);
+}
+
+/* Each replay of a stream would repeat the end of a timer's job. */
+static bool records_timers(const struct machine *m, const struct group *g)
+{
+    return !m->limits.no_delayed_history && !stream_is_named_by(g->filter);
+}
+
+static bool is_recorded(const struct machine *m, const struct group *g,
+                        const struct message *msg)
+{
+    if (g->policy.history) {
+        return m->history->recording && !reads_history(g);
+    }
+    return msg->has_publisher && m->history->recording &&
+           timer_tag_decode(message_publisher(msg)).name.len > 0 &&
+           records_timers(m, g);
+}
+
+static void note_in_group(struct machine *m, const struct group *g,
+                          struct history_record *record)
+{
+    buf_clear(&m->history->group);
+    groups_full(&m->history->group, g);
+    record->group = buf_bytes(&m->history->group);
+    note(m, record);
+}
+
+static void describe(struct history_record *record, uint64_t id,
+                     const struct message *msg)
+{
+    const struct timer_tag tag = timer_tag_decode(message_publisher(msg));
+    record->message_id = id;
+    record->timer_id = tag.id;
+    record->name = tag.name;
+    record->topic = message_topic(msg);
+    record->properties = message_properties(msg);
+    record->published_ms = msg->published_ms;
+}
+
+void history_note_job(struct machine *m, const struct group_entry *e,
+                      uint64_t session, struct history_record record)
+{
+    if (!is_recorded(m, e->group, e->body->message)) {
+        return;
+    }
+    const struct session *s = session == 0 ? NULL : session_by_id(m, session);
+    if (s != NULL) {
+        record.consumer = session_text(s, SESSION_CLIENT_ID);
+    }
+    describe(&record, e->body->row.key, e->body->message);
+    note_in_group(m, e->group, &record);
+}
+
+static struct history_record drop_record(enum group_drop why)
+{
+    return (struct history_record){.outcome = HISTORY_DROPPED,
+                                   .reason = group_drop_name(why)};
+}
+
+void history_note_drop(struct machine *m, const struct group *g,
+                       const struct body *body, enum group_drop why)
+{
+    if (is_recorded(m, g, body->message)) {
+        struct history_record record = drop_record(why);
+        describe(&record, body->row.key, body->message);
+        note_in_group(m, g, &record);
+    }
+}
+
+void history_note_unmatched(struct machine *m, uint64_t id,
+                            const struct message *msg, const char *queue)
+{
+    struct history_record record = {.outcome = HISTORY_DEAD_LETTER,
+                                    .reason = "no_subscriber",
+                                    .group = bytes_str(queue)};
+    describe(&record, id, msg);
+    if (record.name.len > 0 && m->history->recording &&
+        !m->limits.no_delayed_history) {
+        note(m, &record);
+    }
+}
+
+void history_note_summary(struct machine *m, const struct group *g,
+                          uint64_t count, enum group_drop why)
+{
+    /* Apply cannot read whether any of these jobs came from a timer. */
+    bool wanted = g->policy.history
+                      ? !reads_history(g)
+                      : records_timers(m, g) && history_lane(m) != NULL;
+    if (wanted && count > 0 && m->history->recording) {
+        struct history_record record = drop_record(why);
+        record.count = count;
+        note_in_group(m, g, &record);
+    }
+}
+
+size_t history_mark(const struct machine *m)
+{
+    return m->history->pending.len;
+}
+
+void history_rewind(struct machine *m, size_t mark)
+{
+    m->history->pending.len = mark;
+}
+
+/* ---- the stream */
+
+const struct lane *history_lane(const struct machine *m)
+{
+    struct stream_info stream;
+    return stream_find(m, bytes_str(STREAM_HISTORY), &stream) ? stream.lane
+                                                              : NULL;
+}
+
+uint64_t history_ts(const struct lane_record *record)
+{
+    struct stream_message message;
+    return stream_message_decode(&message, record) ? message.ts : 0;
+}
+
+static struct history_index *index_of(struct machine *m,
+                                      const struct lane *lane)
+{
+    history_index_follow(&m->history->index, (uint32_t)lane->row.key,
+                         lane->front);
+    return &m->history->index;
+}
+
+struct history_index *history_index_of(struct machine *m)
+{
+    return index_of(m, history_lane(m));
+}
+
+/* `*lane` is the history's, or NULL if it has not been looked up. */
+static void append(struct machine *m, const struct lane **lane,
+                   struct bytes topic, struct bytes record)
+{
+    const struct message_parts message = {.topic = topic,
+                                          .payload = record,
+                                          .qos = 1,
+                                          .published_ms = m->at.stamp_ms};
+    uint64_t ts = stream_append_history(m, &message);
+    if (ts == 0) {
+        machine_counted(m, COUNTER_HISTORY_DROPPED);
+        return;
+    }
+    *lane = *lane != NULL ? *lane : history_lane(m);
+    history_index_add(index_of(m, *lane), (*lane)->back - 1, ts / 1000, record);
+    machine_counted(m, COUNTER_HISTORY_RECORDED);
+}
+
+void history_begin_command(struct machine *m)
+{
+    m->history->recording =
+        machine_level(m) >= HISTORY_LEVEL && !m->volatile_apply;
+}
+
+bool history_flush(struct machine *m)
+{
+    struct history_recorder *history = m->history;
+    if (history->pending.len == 0) {
+        history->recording = false;
+        return false;
+    }
+    /* Serving a reader may end other jobs, and so note further records. */
+    struct buf records = history->pending;
+    history->pending = (struct buf){0};
+    const struct lane *lane = NULL;
+    struct reader r = reader_of(buf_bytes(&records));
+    while (reader_left(&r) > 0) {
+        uint32_t topic_length = reader_u32(&r);
+        uint32_t payload_length = reader_u32(&r);
+        struct bytes topic = reader_bytes(&r, topic_length);
+        append(m, &lane, topic, reader_bytes(&r, payload_length));
+    }
+    if (history->pending.cap == 0 && records.cap <= PENDING_KEEP_BYTES) {
+        history->pending = records;
+        buf_clear(&history->pending);
+    } else {
+        buf_close(&records);
+    }
+    return true;
+}

@@ -1,0 +1,68 @@
+/* Records what happens to named delayed messages (timers), to the jobs that
+ * they become, and to the jobs of groups with the policy `history`. A record
+ * follows from the command that is being applied, so it needs no commit and is
+ * the same on every node. It waits here until the end of that command, and is
+ * then appended to the built-in stream. All this needs machine level 3.
+ *
+ * Owner: the machine's thread. */
+#ifndef BROKER_STATE_MODEL_HISTORY_H
+#define BROKER_STATE_MODEL_HISTORY_H
+
+#include "broker/state/ground/delayed.h"
+#include "broker/state/ground/groups/groups.h"
+#include "broker/state/ground/history_index.h"
+#include "broker/state/ground/history_record.h"
+
+#define HISTORY_LEVEL 3U
+/* The value "false" stops the recording of timers and their jobs. */
+#define HISTORY_SETTING "delayed_history"
+
+struct history_recorder;
+struct machine;
+
+struct history_recorder *history_recorder_create(void);
+void history_recorder_destroy(struct history_recorder *history);
+
+/* Starts recording. */
+void history_begin_command(struct machine *m);
+/* Appends the command's records to the stream, whose readers are served then:
+ * finish the groups' deferred work, and call this again. If there is no record,
+ * it stops recording and returns false. */
+bool history_flush(struct machine *m);
+
+/* The caller fills in the outcome and what else it knows; these functions add
+ * the rest. They do nothing if the subject is not recorded. */
+void history_note_timer(struct machine *m, const struct delayed_view *timer,
+                        struct history_record record);
+/* `session` is the consumer's, or 0. */
+void history_note_job(struct machine *m, const struct group_entry *e,
+                      uint64_t session, struct history_record record);
+/* A job ends that is not in the group's head. */
+void history_note_drop(struct machine *m, const struct group *g,
+                       const struct body *body, enum group_drop why);
+/* A delayed message that no subscriber got has become a dead letter there. */
+void history_note_unmatched(struct machine *m, uint64_t id,
+                            const struct message *msg, const char *queue);
+/* So many jobs on disk end without being read. */
+void history_note_summary(struct machine *m, const struct group *g,
+                          uint64_t count, enum group_drop why);
+
+/* The second function discards what this command has noted since the first. */
+size_t history_mark(const struct machine *m);
+void history_rewind(struct machine *m, size_t mark);
+
+/* The tag (broker/mqtt/timer_tag.h) for the message that a timer becomes, in
+ * `out`. Empty if the timer has no name, or below level 3. */
+struct bytes history_tag(const struct machine *m, uint8_t *out,
+                         const struct delayed_view *timer);
+
+/* ---- searching */
+
+/* NULL while the history is empty. */
+const struct lane *history_lane(const struct machine *m);
+/* The index of that lane, which must exist. */
+struct history_index *history_index_of(struct machine *m);
+/* The `ts` of a record of that lane: UNIX time in microseconds. */
+uint64_t history_ts(const struct lane_record *record);
+
+#endif
