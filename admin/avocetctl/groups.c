@@ -255,6 +255,7 @@ int dead_letters_list(const struct control *c)
                                             {"DELIVERIES", "deliveries"},
                                             {"LAST CONSUMER", "last_consumer"},
                                             {"DEAD SINCE", "dead_at"},
+                                            {"NAME", "delayed_id"},
                                             {"ERROR", "error"},
                                             {"PAYLOAD", "payload"}};
     if (c->count == 0) {

@@ -204,6 +204,8 @@ const struct route http_routes[] = {
     CHANGE(HTTP_DELETE, "/mqtt/retainer/message/{topic}", ROUTE_FRESH,
            api_retained_delete),
 
+    READ("/history", ROUTE_FRESH, api_history_search),
+
     READ("/shared_groups", ROUTE_FRESH, api_groups_list),
     READ("/shared_groups/{subscription}", ROUTE_FRESH, api_groups_get),
     CHANGE(HTTP_PUT, "/shared_groups/{subscription}", ROUTE_FRESH,

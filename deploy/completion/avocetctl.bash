@@ -61,6 +61,7 @@ _avocetctl()
         "timeouts set "*) next="--username --qos --retain --base64" ;;
         "timeouts show "*) next="--username" ;;
         "timeouts cancel "*) next="--username" ;;
+        "history "*) next="--limit --topic --name --from --to --dedup-id" ;;
         "groups list "*) next="--page --limit" ;;
         "groups queue "*) next="--page --limit" ;;
         "groups retry "*) next="--all" ;;
@@ -86,7 +87,7 @@ _avocetctl()
         next+=" --url --cafile --proxy --user --password-file --json --help --version"
     else
         case "${typed[*]}" in
-        "") next="help status nodes top alarms metrics audit traces bench call cluster evacuation config listeners clients slow subscriptions topics ban publish retained delayed timeouts groups dead-letters sinks streams logins rules users keys passwd certs backup restore salvage compact import" ;;
+        "") next="help status nodes top alarms metrics audit traces bench call cluster evacuation config listeners clients slow subscriptions topics ban publish retained delayed timeouts history groups dead-letters sinks streams logins rules users keys passwd certs backup restore salvage compact import" ;;
         traces) next="list start show stop remove" ;;
         cluster) next="status join leave promote demote transfer recover" ;;
         evacuation) next="start status stop" ;;

@@ -47,9 +47,9 @@ _avocetctl() {
         --topic'[Only messages whose topic matches FILTER]:FILTER:' \
         --client'[Only messages from this client]:CLIENTID:' \
         --username'[Select the messages of this MQTT user]:NAME:' \
-        \*--name'[For delayed\: only messages with this name]:NAME:' \
-        --from'[Only messages due at or after TIME]:TIME:' \
-        --to'[Only messages due at or before TIME]:TIME:' \
+        \*--name'[Only delayed messages with this name]:NAME:' \
+        --from'[Only messages due, or records made, at or after TIME]:TIME:' \
+        --to'[Only messages due, or records made, at or before TIME]:TIME:' \
         --qos'[QoS\: 0, 1 or 2]:N:' \
         --retain'[Publish a retained message]' \
         --base64'[Decode the payload from Base64 before publishing it]' \
@@ -95,6 +95,7 @@ _avocetctl() {
             retained\:"list, show, delete"
             delayed\:"list, show, cancel, move"
             timeouts\:"set, show, cancel"
+            history\:"Show what happened to time-outs and jobs, oldest first"
             groups\:"list, show, queue, set, pause, resume, unset, retry, delete-message, drain"
             dead-letters\:"list, replay, delete"
             sinks\:"list, show, set, test, pause, resume, delete"

@@ -11,7 +11,7 @@ from api_case import ApiCase, send
 from ctl import ctl
 
 JOB_CONTROL = {"prefetch": 1024, "paused": True, "rate_messages": 600, "rate_period_s": 60,
-               "max_inflight": 7, "priority": 2, "job_properties": True,
+               "max_inflight": 7, "priority": 2, "job_properties": True, "history": True,
                "on_max_age": "dead_letter"}
 
 

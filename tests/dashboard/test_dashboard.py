@@ -25,6 +25,7 @@ GROUP = "groups/%24share%2Fworkers%2Fjobs%2F%23"
 PAGES = ["overview", "nodes", "metrics", "alarms", "slow", "clients",
          "clients/worker-1", "subscriptions", "topics", "retained", "banned",
          "logins", "groups", GROUP, "delayed", "letters", "letters/%24delayed",
+         "history", "history/order-42",
          "sinks", "streams", "streams/avocet.history",
          "try", "keys", "users", "audit", "trace", "settings"]
 pictures = None
@@ -409,6 +410,21 @@ class DashboardTest(unittest.TestCase):
         self.assertIsNone(consumer.message(timeout=0.5))
         self.click("button", "Resume")
         self.assertEqual(consumer.message().payload, b"third")
+
+    def test_a_dead_letter_links_to_the_timeline_of_its_time_out(self):
+        self.node.api("/api/v5/mqtt/delayed/names/%3Cb%3Eorder", "PUT",
+                      {"topic": "nobody/<i>", "payload": "x", "delay_s": "50ms"})
+        self.addCleanup(self.node.api, "/api/v5/mqtt/delayed/unmatched", "DELETE")
+        self.go("letters/%24delayed")
+        self.click("td a", "<b>order")
+        self.wait(".events li.bad", "No subscriber")
+        self.assertEqual(self.browser.texts(".events .badge"),
+                         ["Scheduled", "Fired", "Dead letter"])
+        self.keep("history/order", "en", "light", 1360)
+        self.browser.size(360, 900)
+        self.check_page("en")
+        self.wait("input[type=search]").send_keys("s", Keys.ENTER)
+        self.wait(".empty", "There are no records for <b>orders.")
 
     def test_a_sink_is_created_tested_paused_and_deleted(self):
         service = WebServer(lambda request: (503, b""))

@@ -3,6 +3,7 @@
 
 #include "admin/avocetctl/delayed.h"
 #include "admin/avocetctl/groups.h"
+#include "admin/avocetctl/history.h"
 #include "admin/avocetctl/publish.h"
 
 #define DELAYED_FILTERS                                                        \
@@ -135,6 +136,22 @@ const struct ctl_command commands_messages[] = {
         .examples = "avocetctl timeouts cancel order-17",
     },
     {
+        .name = "history",
+        .arguments = "[MSGID] [group=SUBSCRIPTION] [outcome=OUTCOME]",
+        .options = OPTION(LIMIT) | OPTION(TOPIC) | OPTION(NAME) | OPTION(FROM) |
+                   OPTION(TO) | OPTION(DEDUP_ID),
+        .run = ctl_history,
+        .summary = "Show what happened to time-outs and jobs, oldest first",
+        .details =
+            "Named delayed messages and their jobs are recorded by default, "
+            "and other jobs with the group policy history=true. The MSGID of a "
+            "delayed message also selects the jobs that it became.\n" HELP_TIME
+            " Here it may also lie in the past (-15m).",
+        .examples = "avocetctl history --name order-17\n"
+                    "avocetctl history 00000000002a0000\n"
+                    "avocetctl history outcome=dead_letter --from -1h",
+    },
+    {
         .name = "groups list",
         .arguments = "[FILTER=VALUE]...",
         .options = OPTIONS_PAGING,
@@ -169,8 +186,8 @@ const struct ctl_command commands_messages[] = {
             "The settings are those of shared_group in avocet.conf(5), such as "
             "strategy, ordered, max_messages, max_bytes, overflow, max_age_s, "
             "on_max_age, max_deliveries, dead_letter, ack_timeout_s, grace_s, "
-            "prefetch, priority, rate_messages, rate_period_s, max_inflight "
-            "and job_properties.",
+            "prefetch, priority, rate_messages, rate_period_s, max_inflight, "
+            "job_properties and history.",
         .examples = "avocetctl groups set '$share/workers/jobs' "
                     "strategy=least_inflight\n"
                     "avocetctl groups set '$queue/jobs' max_deliveries=5 "

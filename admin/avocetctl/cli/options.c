@@ -44,12 +44,12 @@ const struct option_spec option_specs[OPTION_COUNT] = {
     [OPTION_USERNAME] = {"username", 0, "NAME", AT(username),
                          "Select the messages of this MQTT user."},
     [OPTION_NAME] = {"name", 0, "NAME", AT(names),
-                     "For delayed: only messages with this name. For certs: a "
-                     "host name or IP address of the nodes; may be repeated."},
+                     "Only delayed messages with this name. For certs: a host "
+                     "name or IP address of the nodes; may be repeated."},
     [OPTION_FROM] = {"from", 0, "TIME", AT(from),
-                     "Only messages due at or after TIME."},
+                     "Only messages due, or records made, at or after TIME."},
     [OPTION_TO] = {"to", 0, "TIME", AT(to),
-                   "Only messages due at or before TIME."},
+                   "Only messages due, or records made, at or before TIME."},
     [OPTION_QOS] = {"qos", 0, "N", AT(qos),
                     "QoS: 0, 1 or 2. Default: 1 for a named delayed message "
                     "and with --dedup-id, otherwise 0."},
@@ -59,7 +59,8 @@ const struct option_spec option_specs[OPTION_COUNT] = {
                        "Decode the payload from Base64 before publishing it."},
     [OPTION_DEDUP_ID] = {"dedup-id", 0, "KEY", AT(dedup_id),
                          "Publish nothing if this key was used on the topic "
-                         "within duplicate_window."},
+                         "within duplicate_window. For history: only messages "
+                         "with this key."},
     [OPTION_DELAYED_CANCEL] =
         {"delayed-cancel", 0, "NAME", AT(delayed_cancel),
          "Cancel this time-out and publish, or exit with status 4 if it is no "

@@ -82,7 +82,9 @@ function policyDialog(group, done) {
   const declared = check(t("policy.declared"), {checked: policy.declared});
   const onMaxAge = select(MAX_AGE_ACTIONS.map((a) => [a, t(`on_max_age.${a}`)]), {value: policy.on_max_age});
   const jobProperties = check(t("policy.job_properties"), {checked: policy.job_properties});
+  const history = check(t("policy.history"), {checked: policy.history});
   const wanted = () => ({
+    history: history.querySelector("input").checked,
     on_max_age: onMaxAge.value,
     job_properties: jobProperties.querySelector("input").checked,
     strategy: strategy.value,
@@ -99,6 +101,7 @@ function policyDialog(group, done) {
       field(t("strategy"), strategy, t("strategy.hint")),
       declared,
       jobProperties,
+      history,
       h("div", {class: "form"}, NUMBERS.map((name) => field(t(`policy.${name}`), numbers[name])),
         field(t("policy.overflow"), overflow), field(t("policy.on_max_age"), onMaxAge),
         field(t("policy.dead_letter"), deadLetter)),
@@ -137,6 +140,7 @@ const NEW = {
     rate_period_s: 1,
     on_max_age: "drop",
     job_properties: false,
+    history: false,
   },
 };
 

@@ -59,6 +59,10 @@ function lettersPage(page, name) {
       },
       {title: t("letters.deliveries"), kind: "number", show: (letter) => number(letter.deliveries)},
       {title: t("letters.consumer"), show: (letter) => letter.last_consumer ?? "–"},
+      {
+        title: t("menu.history"),
+        show: ({delayed_id: id}) => id === null ? "–" : link(`history/${encodeURIComponent(id)}`, id),
+      },
       {title: t("since"), show: (letter) => when(letter.dead_at)},
       sizeColumn,
       {title: "", kind: "actions", show: actions},

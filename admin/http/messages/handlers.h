@@ -45,6 +45,9 @@ void api_groups_pause(struct request *q);
 void api_groups_resume(struct request *q);
 void api_groups_drain(struct request *q);
 
+/* history.c */
+void api_history_search(struct request *q);
+
 /* publish.c */
 void api_publish_post(struct request *q);
 void api_publish_bulk(struct request *q);

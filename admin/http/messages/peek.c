@@ -2,6 +2,7 @@
 
 #include "admin/http/core/context.h"
 #include "base/mem.h"
+#include "broker/mqtt/timer_tag.h"
 #include "broker/replica/backlog.h"
 #include "broker/state/ground/groups/groups.h"
 #include "broker/state/ground/groups/waiting.h"
@@ -86,6 +87,7 @@ static bool add_record(void *ctx, const struct lane_item *item)
         buf_add_u64(&p->rows, letter.dead_ms);
         buf_add_blob(&p->rows, letter.consumer);
         buf_add_blob(&p->rows, letter.error);
+        buf_add_blob(&p->rows, timer_tag_decode(letter.message.publisher).name);
     }
     return true;
 }
@@ -232,6 +234,8 @@ static json_t *next_row(void *ctx)
             consumer.len == 0 ? json_null() : json_bytes(consumer));
         struct bytes error = reader_blob(in);
         set(o, "error", error.len == 0 ? json_null() : json_bytes(error));
+        struct bytes name = reader_blob(in);
+        set(o, "delayed_id", name.len == 0 ? json_null() : json_bytes(name));
     } else {
         set(o, "retry_at", json_time(reader_u64(in)));
     }
