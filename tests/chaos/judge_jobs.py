@@ -1,5 +1,7 @@
 """I16: every job that a durable group accepted ends as acknowledged by a consumer or as a dead
-letter, and a group with a healthy member makes progress."""
+letter, and a group with a healthy member makes progress. I19: the history agrees with that."""
+import collections
+
 from workloads_jobs import is_poison
 
 # Faults and unreliable members turn some good jobs into dead letters, but not most of them.
@@ -10,9 +12,11 @@ class Jobs:
     def __init__(self, run):
         self.run = run
         self.done = set()
+        self.done_by = set()
 
     def on_j(self, when, words):
         self.done.add(words[1])
+        self.done_by.add((words[1], words[0]))
 
     def end(self):
         if "dead_letters" not in self.run.observed:
@@ -23,6 +27,30 @@ class Jobs:
         for producer in self.run.delivery.producers.values():
             if producer.workload == "w12":
                 self.check(producer, letters)
+        if "history" in self.run.observed:
+            self.check_history(letters, **self.run.observed["history"])
+
+    def agrees(self, letters, job, outcome, consumer):
+        if outcome == "acknowledged":  # a clean session's client id is NAME-CONNECTION
+            return consumer is not None and (job, consumer.partition("-")[0]) in self.done_by
+        return outcome == "dead_letter" and job in letters
+
+    def check_history(self, letters, ends, complete_from):
+        """A job that its publisher repeated is several messages, each with its own msgid."""
+        self.run.seen["w12 final records"] = len(ends)
+        counts = collections.Counter(msgid for _, msgid, _, _ in ends)
+        wrong = [str(end) for end in ends
+                 if counts[end[1]] > 1 or not self.agrees(letters, end[0], *end[2:])]
+        if wrong:
+            self.run.wrong("I19", "%d final records are repeated or contradict the consumers: %s"
+                           % (len(wrong), " ".join(wrong[:3])))
+        recorded = {job for job, _, _, _ in ends}
+        missing = [job for name, first in complete_from.items()
+                   for sequence, when in enumerate(self.run.delivery.producers[name].acked)
+                   if when > 0 and sequence > first
+                   and (job := "%s:%d" % (name, sequence)) not in recorded]
+        if missing or (self.done and not ends):
+            self.run.wrong("I19", "accepted jobs have no final record: %s" % " ".join(missing[:5]))
 
     def check(self, producer, letters):
         accepted = ["%s:%d" % (producer.name, sequence)

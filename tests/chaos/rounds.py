@@ -187,6 +187,8 @@ class Round:
             letters += workloads_jobs.dead_letters(leader, group)
             workloads_jobs.group_api(leader, group, "/dead_letters", "DELETE")
         self.observed["dead_letters"] = letters
+        self.observed["history"] = workloads_jobs.history(self.cluster.leader(),
+                                                          self.load.pid)
 
     def end_clients(self):
         self.load.stdin.write("\n")

@@ -2,11 +2,13 @@
 consumer or as a dead letter (judge_jobs.py)."""
 import asyncio
 import base64
+import os
 import urllib.parse
 
+from client import text
 from workloads import Producer, Restless
 
-POLICY = "ack_timeout_s=1 max_deliveries=3"
+POLICY = "ack_timeout_s=1 max_deliveries=3 history=true"
 # Name in the history -> subscription.
 GROUPS = {"w12g1": "$share/w12g1/w12/1", "w12g2": "$queue/w12/2"}
 CONFIGURATION = ["shared_group %s %s" % (group, POLICY) for group in GROUPS.values()]
@@ -90,6 +92,16 @@ class UnreliableCleanWorker(CleanSession, UnreliableWorker):
     pass
 
 
+class TracedProducer(Producer):
+    """A record has no payload, so `traceparent` names the job, and the round by its process."""
+
+    def produce(self):
+        message = self.next_message()
+        label = text(b"%d %s" % (os.getpid(), message.encode()))
+        self.publish(self.topic, message, self.qos,
+                     properties=b"\x26" + text(b"traceparent") + label)
+
+
 async def jobs(load, rate=50):
     """W12: a group of persistent and clean members at QoS 1, and one of clean members at QoS 2."""
     members = {1: (Worker, UnreliableWorker, CleanWorker),
@@ -97,7 +109,7 @@ async def jobs(load, rate=50):
     for qos, (group, subscription) in enumerate(GROUPS.items(), 1):
         await load.start([kind(load, "%s/%d" % (group, i), subscription, qos)
                           for i, kind in enumerate(members[qos])])
-        producer = Producer(load, "w12-p%d" % qos, "w12/%d" % qos, qos, rate)
+        producer = TracedProducer(load, "w12-p%d" % qos, "w12/%d" % qos, qos, rate)
         load.expect(producer.name, group, qos, "perhaps")
         await load.start([producer])
 
@@ -128,3 +140,26 @@ def dead_letters(node, subscription):
         if not page["meta"]["hasnext"]:
             return messages
         query = "&cursor=%s" % page["meta"]["cursor"]
+
+
+def history(node, process):
+    """The final records of the jobs that this load process published, as lists of job, msgid,
+    outcome and consumer; and the first job of each producer that retention cannot have touched."""
+    records, query = [], ""
+    while query is not None:
+        status, page = node.api("/api/v5/history?limit=10000" + query)
+        if status != 200:
+            raise OSError("GET /history: %d %s" % (status, page))
+        records += page["data"]
+        query = "&cursor=" + page["meta"]["cursor"] if page["meta"]["hasnext"] else None
+    ends, complete_from = [], {}
+    for record in records:
+        label, _, job = record.get("traceparent", "").partition(" ")
+        if label != str(process):
+            continue
+        if record["outcome"] in ("acknowledged", "dead_letter", "dropped"):
+            ends.append([job, record["msgid"], record["outcome"], record.get("consumer")])
+        if record["published_at"] > records[0]["ended_at"]:
+            producer, _, sequence = job.partition(":")
+            complete_from[producer] = min(int(sequence), complete_from.get(producer, 1 << 60))
+    return {"ends": ends, "complete_from": complete_from}
