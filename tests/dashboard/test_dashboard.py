@@ -492,6 +492,40 @@ class DashboardTest(unittest.TestCase):
         self.click("dialog button", "Delete")
         self.wait(".empty", "There are no sinks")
 
+    def test_a_stream_is_created_listed_rewound_and_deleted(self):
+        self.go("streams")
+        self.click(".top button", "New stream")
+        for name, text in (("name", "tape"), ("filter", "tape/#"), ("size", "1MiB")):
+            self.wait("dialog input[name=%s]" % name).send_keys(text)
+        self.click("dialog button", "Create")
+        self.click("td button", "Edit")
+        self.wait("dialog input[name=retention]").send_keys("3d")
+        self.click("dialog button", "Save")
+        self.wait("td[data-label=Retention]", "3 d")
+        self.node.api("/api/v5/publish/bulk", "POST",
+                      [{"topic": "tape/<b>%d" % n, "payload": "x", "qos": 1} for n in range(25)])
+        reader = mqtt.Client(self.node.mqtt, "tape-reader")
+        self.addCleanup(reader.close)
+        reader.subscribe("$stream/tape", qos=1)
+
+        self.click("td a", "tape")
+        self.wait("td", "tape/<b>19")
+        self.click(".pager button:last-child")
+        self.wait("td", "tape/<b>24")
+        self.click("td button", "Seek")
+        self.wait("dialog input[name=offset]").send_keys("earliest")
+        self.click("dialog button", "Seek")
+        self.wait("td[data-label=Lag]", "25")
+        self.assertEqual(reader.message().topic, "tape/<b>0")
+        self.keep("streams/tape", "en", "light", 1360)
+        self.click("td a", "tape-reader")
+        self.wait("td", "tape-reader")
+
+        self.go("streams")
+        self.click("td button", "Delete")
+        self.click("dialog button", "Delete")
+        self.wait(".toast.good", "The stream was deleted")
+
     def test_a_delayed_message_is_moved_and_taken_back(self):
         topic = "dashboard/reminder"
         office = mqtt.Client(self.node.mqtt, "assistant")
