@@ -42,11 +42,11 @@ class StreamApiTest(StreamCase):
     def test_bad_input_is_refused_with_its_cause(self):
         self.create()
         for cause, fields in [
-                ("invalid stream name", {"name": "a/b"}), ("invalid stream name", {"name": ""}),
-                ("invalid stream name", {"name": "n" * 65}), ("built-in", {"name": "avocet.x"}),
+                *(("invalid stream name", {"name": text}) for text in ("a/b", "", "..", "n" * 65)),
+                ("built-in", {"name": "avocet.x"}),
                 ("are required", {"name": None}), ("are required", {"topic_filter": None}),
                 *(("valid topic filter", {"topic_filter": text})
-                  for text in ("", "a/#/b", "$SYS/#", "$share/g/a", "$stream/a", "a" * 1025)),
+                  for text in ("", "a/#/b", "$SYS/#", "$share/g/a", "$stream/a", "\0", "a" * 1025)),
                 *(("data_retention_period", {"data_retention_period": value})
                   for value in (0, -1, 999, "3600", "soon", "11y")),
                 *(("max_shard_message_bytes", {"limits": {"max_shard_message_bytes": value}})
@@ -66,6 +66,7 @@ class StreamApiTest(StreamCase):
         seek = group_path("$share/g/" + self.filter) + "/seek"
         self.refused("offset is required", "POST", seek, {})
         self.refused("offset must be", "POST", seek, {"offset": ""})
+        self.refused("in the future", "POST", seek, {"offset": "+1h"})
         self.refused("not a reader", "POST", seek, {"offset": "earliest"}, status=404)
 
     def test_messages_are_listed_from_any_offset(self):
@@ -106,6 +107,12 @@ class StreamApiTest(StreamCase):
         self.assertIn(f"avocet_stream_bytes{{{label}}} {stream['status']['bytes']}", lines)
         self.assertIn(f'avocet_stream_reader_lag{{{label},subscription="{reader["subscription"]}",'
                       'clientid="a\\"b"} 30', lines)
+
+    def test_subscription_is_listed_once(self):
+        self.create()
+        self.reader(self.filter + ";offset=earliest", "listed")
+        self.assertEqual([row["topic"] for row in self.get("/clients/listed/subscriptions")],
+                         [self.filter])
 
     def test_avocetctl(self):
         def streams(*words, **options):

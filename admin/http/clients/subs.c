@@ -270,8 +270,8 @@ static void look_at_plain(void *ctx, const struct exchange_filter *f)
 {
     const struct plain *p = ctx;
     struct topic_filter t;
-    if (topic_filter_parse(&t, f->full) != 0 || t.group.len > 0) {
-        return; /* members of groups are in the machine */
+    if (topic_filter_parse(&t, f->full) != 0 || topic_filter_joins(&t)) {
+        return; /* members of groups and readers of streams are in the machine */
     }
     struct sub s = {
         .client_id = p->client_id,

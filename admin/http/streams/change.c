@@ -144,6 +144,13 @@ void api_streams_create(struct request *q)
                       "name and topic_filter are required");
         return;
     }
+    if (bytes_equal_str(name, ".") || bytes_equal_str(name, "..")) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "invalid stream name \"%s\": HTTP clients remove it from "
+                      "a path",
+                      BYTES_TEXT(name));
+        return;
+    }
     begin(q, name, &draft);
 }
 

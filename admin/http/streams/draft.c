@@ -66,6 +66,11 @@ bool stream_draft_read(struct request *q, struct stream_record *out)
     }
     *out = (struct stream_record){.filter =
                                       json_get_bytes(q->body, "topic_filter")};
+    if (out->filter.len > 0 &&
+        memchr(out->filter.p, '\0', out->filter.len) != NULL) {
+        stream_draft_refuse(q, (struct bytes){0}, STREAM_BAD_FILTER, 0);
+        return false;
+    }
     if (json_is_true(json_object_get(q->body, "is_lastvalue"))) {
         return refuse(q, "is_lastvalue",
                       "last-value streams are not supported; use retained "

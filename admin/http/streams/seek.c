@@ -5,6 +5,9 @@
 #include "admin/http/streams/offset.h"
 #include "broker/mqtt/stream_filter.h"
 
+/* Allows for the clock of the caller. */
+#define FUTURE_MAX_MS UNITS_MINUTE_MS
+
 static void committed(struct request *q, struct job *j)
 {
     const struct submit *s = (const struct submit *)j;
@@ -38,6 +41,12 @@ static bool read_offset(struct request *q, uint64_t *out)
     }
     bool valid = stream_offset_read(q, buf_bytes(&text), out);
     buf_close(&text);
+    if (valid && *out / 1000 > q->now_ms + FUTURE_MAX_MS) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "offset is in the future, so the reader would miss new "
+                      "messages; use latest to move it to the end");
+        return false;
+    }
     return valid;
 }
 
