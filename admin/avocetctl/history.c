@@ -136,7 +136,7 @@ static void add_details(json_t *record)
     add_detail(&details, record, "jobs: ", "count");
     add_detail(&details, record, "due ", "due_at");
     add_detail(&details, record, "by ", "clientid");
-    add_detail(&details, record, "user ", "owner");
+    add_detail(&details, record, "owner ", "owner");
     if (details.len > 0) {
         json_object_set_new(record, "details", json_bytes(buf_bytes(&details)));
     }

@@ -6,7 +6,7 @@
 #include <assert.h>
 #include <jansson.h>
 
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size); /* NOLINT */
 
 /* Returns the number of fields. */
 static size_t read_fields(struct bytes record, struct bytes *topic)
@@ -23,7 +23,7 @@ static size_t read_fields(struct bytes record, struct bytes *topic)
     return count;
 }
 
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) /* NOLINT */
 {
     static struct history_calendar calendar;
     const struct bytes input = bytes_of(data, size);

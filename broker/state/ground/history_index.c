@@ -5,7 +5,7 @@
 #include "broker/state/ground/history_record.h"
 
 /* 16 bits for each key, at three keys in a record. */
-#define FILTER_BITS (HISTORY_BLOCK_RECORDS * 48U)
+#define FILTER_BITS (HISTORY_BLOCK_RECORDS * UINT64_C(48))
 #define PROBES      6U
 
 struct history_block {

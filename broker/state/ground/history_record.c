@@ -62,6 +62,10 @@ static uint8_t *write_escaped(uint8_t *at, struct bytes text)
 {
     for (size_t i = 0; i < text.len; i++) {
         uint8_t c = text.p[i];
+        if (c >= ' ' && c < 0x80 && c != '"' && c != '\\') {
+            *at++ = c;
+            continue;
+        }
         size_t size = c < 0x80 ? 1 : utf8_character(text.p + i, text.len - i);
         if (size == 0 || c < ' ') {
             at = bytes_put(at, bytes_str("\\u"));
@@ -69,10 +73,8 @@ static uint8_t *write_escaped(uint8_t *at, struct bytes text)
         } else if (size > 1) {
             at = bytes_put(at, bytes_of(text.p + i, size));
             i += size - 1;
-        } else if (c == '"' || c == '\\') {
-            *at++ = '\\';
-            *at++ = c;
         } else {
+            *at++ = '\\';
             *at++ = c;
         }
     }
@@ -106,6 +108,15 @@ static void put_text(struct buf *out, struct bytes name, struct bytes text)
     if (text.len > 0) {
         uint8_t *at = open_string(out, name, text.len * ESCAPED_MAX);
         close_string(out, write_escaped(at, text));
+    }
+}
+
+/* For the broker's own words, which need no escaping. */
+static void put_word(struct buf *out, struct bytes name, const char *word)
+{
+    struct bytes text = bytes_str(word);
+    if (text.len > 0) {
+        close_string(out, bytes_put(open_string(out, name, text.len), text));
     }
 }
 
@@ -159,7 +170,7 @@ static struct bytes minute_text(struct history_calendar *calendar,
 static void put_time(struct buf *out, struct bytes name, uint64_t ms,
                      struct history_calendar *calendar)
 {
-    /* The last millisecond that RFC 3339 can express. */
+    /* As clock_rfc3339(), it stops at the end of the year 9999. */
     const uint64_t last_ms = UINT64_C(253402300799999);
     if (ms == 0) {
         return;
@@ -207,10 +218,9 @@ void history_record_encode(struct buf *out, const struct history_record *record,
     put_text(out, NAME("dedup_id"),
              user_property(record->properties, STEP_KEY_PROPERTY));
     put_text(out, NAME("topic"), record->topic);
-    put_text(out, NAME("kind"), bytes_str(kind_of(record)));
-    put_text(out, NAME("outcome"),
-             bytes_str(history_outcome_name(record->outcome)));
-    put_text(out, NAME("reason"), bytes_str(record->reason));
+    put_word(out, NAME("kind"), kind_of(record));
+    put_word(out, NAME("outcome"), history_outcome_name(record->outcome));
+    put_word(out, NAME("reason"), record->reason);
     put_text(out, NAME("group"), record->group);
     put_text(out, NAME("consumer"), record->consumer);
     put_number(out, NAME("attempt"), record->attempt);

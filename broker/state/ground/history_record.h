@@ -31,7 +31,7 @@ const char *history_outcome_name(enum history_outcome outcome);
 struct history_record {
     bool of_timer;
     enum history_outcome outcome;
-    const char *reason;
+    const char *reason; /* is not escaped; may be NULL */
     uint64_t message_id;
     uint64_t timer_id, replaces;
     struct bytes name; /* of the timer */
