@@ -2,10 +2,13 @@
 letter, and a group with a healthy member makes progress. I19: the history agrees with that."""
 import collections
 
+from judge_progress import FILLS_A_DISK
 from workloads_jobs import is_poison
 
 # Faults and unreliable members turn some good jobs into dead letters, but not most of them.
 LEAST_DONE_SHARE = 0.5
+# A full disk drops records until the cluster has noticed the free space again.
+DISK_RECOVERS_US = 5000000
 
 
 class Jobs:
@@ -45,9 +48,11 @@ class Jobs:
             self.run.wrong("I19", "%d final records are repeated or contradict the consumers: %s"
                            % (len(wrong), " ".join(wrong[:3])))
         recorded = {job for job, _, _, _ in ends}
+        full_until = max((fault["to"] + DISK_RECOVERS_US for fault in self.run.faults
+                          if fault["kind"] in FILLS_A_DISK or fault.get("refuses")), default=0)
         missing = [job for name, first in complete_from.items()
                    for sequence, when in enumerate(self.run.delivery.producers[name].acked)
-                   if when > 0 and sequence > first
+                   if when > full_until and sequence > first
                    and (job := "%s:%d" % (name, sequence)) not in recorded]
         if missing or (self.done and not ends):
             self.run.wrong("I19", "accepted jobs have no final record: %s" % " ".join(missing[:5]))

@@ -10,6 +10,7 @@ import tier
 from api_case import ApiCase, send
 from ctl import ctl
 from harness import wait_until
+from webserver import WebServer
 
 PATIENCE_S = 30
 TRACEPARENT = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
@@ -63,6 +64,10 @@ class HistoryCase(ApiCase):
             if not page["meta"]["hasnext"]:
                 return records
             query["cursor"] = page["meta"]["cursor"]
+
+    def metric(self, name):
+        lines = send(self.node, "GET", "/api/v5/prometheus/stats").body.splitlines()
+        return next(int(line.split()[-1]) for line in lines if line.split()[0] == name)
 
     def expect(self, outcomes, **query):
         query = query or {"delayed_id": self.name}
@@ -145,6 +150,18 @@ class HistoryTest(HistoryCase):
         self.set_timer("50ms")
         last = self.expect(["scheduled", "fired", "dead_letter"])[-1]
         self.assertEqual((last["group"], last["reason"]), ("$delayed", "no_subscriber"))
+
+    def test_a_sink_ends_its_job_under_the_id_that_it_sends(self):
+        service = WebServer(lambda request: (422, b""))
+        self.addCleanup(service.stop)
+        self.call(200, "PUT", "/sinks/shop",
+                  {"type": "http", "filter": self.topic, "url": service.url("/in")})
+        self.set_timer(0)
+        self.assertIn("422", self.expect(["fired", "dead_letter"])[-1]["error"])
+        service.answer = lambda request: (200, b"")
+        self.set_timer(0)
+        last = self.expect(["fired", "dead_letter", "fired", "acknowledged"])[-1]
+        self.assertEqual(last["msgid"], service.seen[-1].headers["Avocet-Message-Id"])
 
     def test_other_jobs_need_the_policy(self):
         self.declare()
@@ -247,8 +264,26 @@ class RetentionTest(HistoryCase):
         self.set_timer(3600)
         wait_until(lambda: self.search(delayed_id="oldest") == [], PATIENCE_S, "trimming")
         self.expect(["scheduled"])
-        metrics = send(self.node, "GET", "/api/v5/prometheus/stats").body.splitlines()
-        self.assertIn("avocet_history_recorded 8001", metrics)
+        self.assertEqual(self.metric("avocet_history_recorded"), 8001)
+
+
+@tier.deep_only
+class FullDiskTest(HistoryCase):
+    options = ("max_queue_disk 20MiB", "max_queue_head_messages 16")
+
+    def test_records_are_dropped_and_counted(self):
+        self.declare()
+        shop = self.connect("shop")
+
+        def is_refused():
+            shop.publish(self.topic, bytes(200000), 1, wait=False)
+            return shop.expect(mqtt.PUBACK).reason == 0x97
+        self.assertTrue(any(is_refused() for _ in range(200)))
+        self.set_timer(3600)
+        self.assertEqual(self.metric("avocet_history_dropped"), 1)
+        self.call(204, "POST", self.path + "/drain", {})
+        wait_until(lambda: self.set_timer(3600) and self.search(delayed_id=self.name), PATIENCE_S,
+                   "recording resumes")
 
 
 if __name__ == "__main__":
