@@ -6,6 +6,7 @@
 #include "broker/mqtt/packet.h"
 #include "broker/mqtt/schedule.h"
 #include "broker/mqtt/step.h"
+#include "broker/mqtt/stream_filter.h"
 
 #include <assert.h>
 
@@ -31,6 +32,13 @@ static void check_parsers(struct bytes line)
         assert(topic_filter_valid(f.filter));
         assert(f.group.len + f.filter.len <= line.len);
     }
+    struct stream_filter stream;
+    if (stream_filter_parse(&stream, line)) {
+        assert(stream_name_valid(stream.name));
+        assert(stream.topics.len == 0 || topic_filter_valid(stream.topics));
+        assert(stream.option.len > 0 || stream.offset == STREAM_LATEST);
+    }
+    (void)stream_offset_of(&stream.offset, line);
     struct topic_publish p;
     if (name && topic_publish_parse(&p, line) == 0) {
         assert(topic_name_valid(p.topic));

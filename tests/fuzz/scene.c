@@ -7,6 +7,7 @@
 #include "broker/state/model/backlog.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/sinks.h"
+#include "broker/state/model/streams.h"
 #include "tests/broker/state/import_sample.h"
 #include "tests/fuzz/damage.h"
 #include "tests/support/silent_events.h"
@@ -20,8 +21,9 @@
 
 static const char *const clients[] = {"a", "b", "c", "d"};
 static const char *const topics[] = {"t", "t/u", "q", "dead"};
-static const char *const filters[] = {"t/#", "$share/g/t", "$queue/q", "+",
-                                      "$share/g/#"};
+static const char *const filters[] = {
+    "t/#",        "$share/g/t", "$queue/q",          "+",
+    "$share/g/#", "$stream/s",  "$share/g/$stream/s"};
 static const char *const settings[] = {
     SHARE_SETTING,      SHARE_SETTING "/g", SHARE_SETTING "/g/t",
     "delayed_max",      "retained_max",     "retained_bytes_max",
@@ -102,12 +104,14 @@ static struct command_publish publish_of(const struct cue *c)
                     .payload = bytes_str(bit(c, 7) ? "" : "payload")}};
 }
 
-static struct command_subscribe subscribe_of(struct cue *c)
+static struct command_subscribe subscribe_of(const struct machine *m,
+                                             struct cue *c)
 {
     const struct command_filter f = {.full = PICK(filters, c->which),
                                      .qos = qos_of(c),
                                      .no_local = bit(c, 2),
-                                     .subscription_id = c->how >> 3};
+                                     .subscription_id = c->how >> 3,
+                                     .offset = offset_of(m, c)};
     command_filter_put(&c->list, &f);
     return (struct command_subscribe){.session = c->session.id,
                                       .conn = c->session.conn,
@@ -271,6 +275,21 @@ static struct command_publish step_of(struct machine *m, const struct cue *c)
     return p;
 }
 
+/* Moves a reader; or else changes, creates or deletes the stream. */
+static void stream_step(const struct machine *m, struct cue *c,
+                        struct command *out)
+{
+    const struct stream_record record = {bytes_str("t/#"),
+                                         STREAM_RETENTION_MIN_MS, 1024};
+    out->seek = (struct command_seek){PICK(filters, c->which), offset_of(m, c)};
+    if (bit(c, 0)) {
+        stream_propose_record(&c->list, bytes_str("s"),
+                              bit(c, 1) ? NULL : &record);
+        struct reader r = reader_of(buf_bytes(&c->list));
+        (void)command_next(&r, out);
+    }
+}
+
 static bool list_entry(void *list, const struct group_entry *e)
 {
     buf_add_uvarint(list, e->row.key);
@@ -326,7 +345,7 @@ static void command_fill(struct machine *m, struct cue *c, struct command *out)
         out->closed = closed_of(m, c);
         break;
     case COMMAND_SUBSCRIBE:
-        out->subscribe = subscribe_of(c);
+        out->subscribe = subscribe_of(m, c);
         break;
     case COMMAND_UNSUBSCRIBE:
         buf_add_blob(&c->list, filter);
@@ -421,7 +440,7 @@ static void command_fill(struct machine *m, struct cue *c, struct command *out)
         out->publish = step_of(m, c);
         break;
     case COMMAND_SEEK:
-        out->seek = (struct command_seek){filter, offset_of(m, c)};
+        stream_step(m, c, out);
         break;
     }
 }
@@ -583,6 +602,30 @@ static void add_side_lane(struct machine *m, struct machine_at *at)
     assert(g->sides != NULL && g->sides->request_count == 1);
 }
 
+/* A stream with two messages, a reader that is behind, and one that seeks. */
+static void add_stream(struct machine *m, struct machine_at *at)
+{
+    static const struct scene_step steps[] = {
+        {COMMAND_SEEK, 0, 0x01},
+        {COMMAND_PUBLISH, 0, 0x01},
+        {COMMAND_PUBLISH, 4, 0x00},
+        {COMMAND_SUBSCRIBE, 20, 0xc1}, /* a: $stream/s from the earliest */
+        {COMMAND_SUBSCRIBE, 26, 0x01}, /* c: the shared one, from a time */
+    };
+    struct buf batch = {0};
+    for (size_t i = 0; i < COUNT(steps); i++) {
+        buf_clear(&batch);
+        at->node = scene_command(m, steps[i], &batch);
+        at->index++;
+        int n = machine_apply(m, at, buf_bytes(&batch), NULL, 0);
+        assert(n == 1);
+    }
+    buf_close(&batch);
+    struct stream_info s;
+    bool found = stream_find(m, bytes_str("s"), &s);
+    assert(found && s.messages > 0 && s.readers == 2);
+}
+
 struct machine *scene_create(struct machine_at *at)
 {
     static const struct scene_step past[] = {
@@ -622,6 +665,7 @@ struct machine *scene_create(struct machine_at *at)
     add_fanout(m, at);
     add_jobs(m, at);
     add_side_lane(m, at);
+    add_stream(m, at);
     return m;
 }
 

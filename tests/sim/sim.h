@@ -63,6 +63,7 @@ extern const struct sim_machine sim_append;
 extern const struct sim_machine sim_mqtt;
 extern const struct sim_machine sim_progress;
 extern const struct sim_machine sim_jobs;
+extern const struct sim_machine sim_streams;
 
 enum { SIM_SCENARIO_SIZE = 64, SIM_PROPERTIES = 7 };
 /* Draws a scenario of sim_progress that has the words of `wish` (may be NULL)
@@ -113,6 +114,7 @@ struct sim_totals {
     /* Of sim_jobs. */
     uint64_t jobs, returns, time_outs, dead_letters;
     uint64_t steps, late_steps, duplicates;
+    uint64_t stream_deliveries, stream_skips; /* of sim_streams */
     uint64_t violations[SIM_PROPERTIES]; /* runs, by progress property */
 };
 extern struct sim_totals sim_totals;

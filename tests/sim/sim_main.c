@@ -1,5 +1,5 @@
 /* sim [--first N] [--seeds N] [--seconds S] [--nodes 3|5|7]
- *     [--machine append|mqtt|jobs] [--disks] [--damage] [--verbose]
+ *     [--machine append|mqtt|jobs|streams] [--disks] [--damage] [--verbose]
  * sim --machine progress [--scenario WORDS]     see tests/sim/README.md
  * sim --file FILE     runs what FILE lists, see tests/sim/seeds.txt
  * sim --minutes M     goes on with new seeds until then
@@ -11,8 +11,9 @@
  * What is not said is drawn from the seed: two of five run whole MQTT nodes,
  * every third five nodes, every 13th three voters and four replicas, every
  * fourth has disks that hang and fail, every
- * eighth torn and corrupt records as well. Every tenth is a progress run, and
- * every tenth a jobs run. A run that fails is printed as a line for the file.
+ * eighth torn and corrupt records as well. Every tenth is a progress run, every
+ * tenth a jobs run, and every 25th a streams run. A run that fails is printed
+ * as a line for the file.
  */
 #include "tests/sim/sim.h"
 
@@ -59,6 +60,7 @@ static const struct sim_machine *machine_named(const char *name)
     return strcmp(name, sim_append.name) == 0     ? &sim_append
            : strcmp(name, sim_mqtt.name) == 0     ? &sim_mqtt
            : strcmp(name, sim_jobs.name) == 0     ? &sim_jobs
+           : strcmp(name, sim_streams.name) == 0  ? &sim_streams
            : strcmp(name, sim_progress.name) == 0 ? &sim_progress
                                                   : NULL;
 }
@@ -116,6 +118,7 @@ static void run_seed(const struct wish *w, uint64_t seed)
         opt.machine = seed % 5 < 2     ? &sim_mqtt
                       : seed % 10 == 7 ? &sim_progress
                       : seed % 10 == 3 ? &sim_jobs
+                      : seed % 25 == 4 ? &sim_streams
                                        : &sim_append;
     }
     if (opt.nodes == 0) {
@@ -197,6 +200,8 @@ static void totals_print(void)
         {"steps", t->steps},
         {"late steps", t->late_steps},
         {"duplicates", t->duplicates},
+        {"read from streams", t->stream_deliveries},
+        {"overtaken", t->stream_skips},
     };
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
         printf("%s%" PRIu64 " %s", i == 0 ? "" : ", ", rows[i].count,

@@ -290,6 +290,7 @@ struct mq_packet {
     uint16_t id;
     uint32_t attempt; /* job-attempt; 0: none */
     uint64_t job_id;  /* 0: none */
+    uint64_t ts, skipped; /* of a stream's message; 0: none */
     uint64_t message; /* number */
 };
 bool mq_read(struct mq_conn *c, struct mq_packet *out);

@@ -55,6 +55,8 @@ static int decode(struct mq_packet *out, const struct packet_header *h,
         out->attempt =
             (uint32_t)property_in(p.publish.properties.raw, "job-attempt");
         out->job_id = property_in(p.publish.properties.raw, "job-id");
+        out->ts = property_in(p.publish.properties.raw, "ts");
+        out->skipped = property_in(p.publish.properties.raw, "stream-skipped");
         return rc;
     case PACKET_PUBACK:
     case PACKET_PUBREC:

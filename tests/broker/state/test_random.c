@@ -2,6 +2,8 @@
  * handed over obeys the rules of a session. */
 #include "tests/broker/state/random_world.h"
 
+#include "broker/state/model/streams.h"
+
 /* ---- commands */
 
 static void flush(void)
@@ -145,7 +147,19 @@ static void do_close_some(void)
 }
 
 static const char *const filters[] = {
-    "p/#", "p/a", "p/+", "p/b", "$share/g/s/#", "$share/h/s/a", "$queue/s/+"};
+    "p/#", "p/a", "p/+", "p/b", "$share/g/s/#", "$share/h/s/a", "$queue/s/+",
+    "$stream/r", "$share/g/$stream/r/s/a"};
+
+/* A stream's filters come last, and need level 3. */
+static struct bytes any_filter(void)
+{
+    return bytes_str(filters[below(w->f->at.level >= 3 ? 9 : 7)]);
+}
+
+static uint64_t any_offset(void)
+{
+    return below(2) == 0 ? below(2) : (w->f->at.stamp_ms - below(9000)) * 1000;
+}
 
 static void do_subscribe(void)
 {
@@ -154,16 +168,19 @@ static void do_subscribe(void)
         return;
     }
     struct buf list = {0};
-    const struct command_filter filter = {.full = bytes_str(filters[below(7)]),
+    const struct command_filter filter = {.full = any_filter(),
                                           .qos = (uint8_t)below(3),
                                           .no_local = below(4) == 0,
                                           .retain_as_published = below(2) == 0,
                                           .retain_handling = (uint8_t)below(3),
                                           .subscription_id =
-                                              (uint32_t)below(3)};
+                                              (uint32_t)below(3),
+                                          .offset = w->f->at.level >= 3
+                                                        ? any_offset()
+                                                        : 0};
     command_filter_put(&list, &filter);
     struct buf names = {0};
-    buf_add_blob(&names, bytes_str(filters[below(7)]));
+    buf_add_blob(&names, any_filter());
     const struct command sub = {.type = COMMAND_SUBSCRIBE,
                                 .subscribe = {.session = c->session,
                                               .conn = number_of(c),
@@ -380,6 +397,24 @@ static void do_group(void)
     put(1 + below(2), below(2) == 0 ? &jobs : &shelve);
 }
 
+/* Moves a reader; or else defines the stream, and seldom deletes it. */
+static void do_stream(void)
+{
+    const struct stream_record record = {bytes_str("s/#"), 1000 + below(30000),
+                                         1024 + below(2000)};
+    struct buf encoded = {0};
+    struct command c = {.type = COMMAND_SEEK,
+                        .seek = {bytes_str(filters[8]), any_offset()}};
+    if (below(2) == 0) {
+        stream_propose_record(&encoded, bytes_str("r"),
+                              below(10) == 0 ? NULL : &record);
+        struct reader r = reader_of(buf_bytes(&encoded));
+        cr_assert_eq(command_next(&r, &c), 1);
+    }
+    put(1 + below(2), &c);
+    buf_close(&encoded);
+}
+
 static void do_kick(void)
 {
     char name[8];
@@ -554,6 +589,9 @@ static void step(void)
     if (w->f->at.level >= 3 && below(4) == 0) {
         do_report();
     }
+    if (w->f->at.level >= 3 && below(30) == 0) {
+        do_stream();
+    }
     uint64_t what = below(100);
     if (what < 8) {
         do_open();
@@ -648,6 +686,7 @@ static void wind_down(void)
     for (size_t i = 0; i < 4; i++) {
         (void)fixture_setting(f, names[i], "");
     }
+    (void)fixture_setting(f, STREAM_SETTING "r", "");
     (void)fixture_refill(f);
     struct machine_counts counts;
     machine_counts(f->m[0], &counts);

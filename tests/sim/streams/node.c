@@ -1,0 +1,210 @@
+#include "tests/sim/streams/streams.h"
+
+#include "base/clock.h"
+#include "base/mem.h"
+
+#include <inttypes.h>
+
+#define HASH_EVERY 64U
+#define PROBE_MS   500U
+#define SMALL_MAX  (8U << 10) /* bytes: about 180 messages */
+
+static struct streams_run *run_of(const struct mq_node *n)
+{
+    void **shared = sim_node_shared(n->node);
+    if (*shared == NULL) {
+        struct streams_run *run = mem_zalloc(1, sizeof *run);
+        run->trims = sim_below(sim_current, 3) == 0;
+        *shared = run;
+    }
+    return *shared;
+}
+
+static bool find_stream(const struct mq_node *n, struct stream_info *out)
+{
+    return stream_find(replica_machine(n->replica), bytes_str(STREAMS_NAME),
+                       out);
+}
+
+/* ---- life */
+
+static void *node_load(struct sim_node *node, struct bytes saved)
+{
+    struct mq_node *n = mem_zalloc(1, sizeof *n);
+    default_node_open(n, node, saved);
+    return n;
+}
+
+static void *node_create(struct sim_node *node)
+{
+    return node_load(node, (struct bytes){0});
+}
+
+static void node_save(const void *m, struct buf *out)
+{
+    sim_state_cut(((const struct mq_node *)m)->node->checkpoint, out);
+}
+
+static void node_install(void *m, struct bytes saved)
+{
+    sim_state_install(((struct mq_node *)m)->node->checkpoint, saved);
+}
+
+static uint64_t node_hash(const void *m)
+{
+    return machine_hash(replica_machine(((const struct mq_node *)m)->replica));
+}
+
+static void node_destroy(void *m)
+{
+    const struct streams_run *run = run_of(m);
+    default_node_close(m, run->conns, run->conn_count);
+    mem_free(m);
+}
+
+static void run_worker(void *m, unsigned thread)
+{
+    mq_worker_turn(&((struct mq_node *)m)->workers[thread - 1]);
+}
+
+static void forget(void *run)
+{
+    if (run != NULL) {
+        readers_close(run);
+        mem_free(run);
+    }
+}
+
+/* ---- the log */
+
+static void note_message(struct streams_run *run, struct bytes payload,
+                         uint64_t stamp_ms)
+{
+    struct reader r = reader_of(payload);
+    uint64_t last_ts = run->next > 0 ? run->log[run->next - 1].ts : 0;
+    uint64_t ts = stamp_ms * 1000 > last_ts ? stamp_ms * 1000 : last_ts + 1;
+    run->log[run->next++] =
+        (struct logged_message){.payload = reader_u64(&r), .ts = ts};
+}
+
+/* A node publishes only when it has the stream, so that stores each message. */
+static void after_entry(void *m, const struct cluster_entry *e)
+{
+    struct streams_run *run = run_of(m);
+    struct stream_info stream;
+    if (e->index <= run->index || !find_stream(m, &stream)) {
+        return;
+    }
+    run->index = e->index;
+    run->first = stream.first;
+    struct reader r = reader_of(e->payload);
+    struct command c;
+    while (command_next(&r, &c) == 1) {
+        if (c.type == COMMAND_PUBLISH) {
+            note_message(run, c.publish.message.payload, e->stamp_ms);
+        }
+    }
+    if (stream.next != run->next || (stream.first > 0 && !run->trims)) {
+        sim_fail("S1: the stream differs from the log at %" PRIu64, e->index);
+    }
+}
+
+/* ---- load */
+
+static void define_stream(const struct streams_run *run, struct mq_node *n,
+                          struct rand *random)
+{
+    static const char *const heads[] = {"4", "32", "200"};
+    struct buf command = {0};
+    mq_submit(n, &(struct command){
+                     .type = COMMAND_SETTING,
+                     .setting = {bytes_str("queue_head_max"),
+                                 bytes_str(heads[rand_below(random, 3)])}});
+    stream_propose_record(
+        &command, bytes_str(STREAMS_NAME),
+        &(struct stream_record){bytes_str("t/#"), STREAM_RETENTION_DEFAULT_MS,
+                                run->trims ? SMALL_MAX : 1U << 20});
+    replica_submit(n->replica, buf_bytes(&command), NULL, NULL);
+    buf_close(&command);
+}
+
+static void publish_burst(struct streams_run *run, struct mq_node *n,
+                          struct rand *random)
+{
+    uint64_t count = 1 + rand_below(random, rand_below(random, 8) ? 2 : 50);
+    for (; count > 0 && run->published < STREAMS_MESSAGES_MAX - 1; count--) {
+        uint8_t payload[8];
+        uint32_t number = (uint32_t)++run->published;
+        (void)bytes_put_u32(bytes_put_u32(payload, 0), number);
+        const struct message_parts message = {
+            .topic = bytes_str(number % 2 == 1 ? "t/1" : "t/0"),
+            .payload = {payload, sizeof payload},
+            .qos = (uint8_t)rand_below(random, 3)};
+        mq_submit(n, &(struct command){.type = COMMAND_PUBLISH,
+                                       .publish = {.expiry_s = UINT32_MAX,
+                                                   .message = message}});
+    }
+}
+
+static void node_step(void *m, struct rand *random, bool calm)
+{
+    struct mq_node *n = m;
+    struct streams_run *run = run_of(n);
+    struct stream_info stream;
+    readers_step(run, n, random, calm);
+    if (n->node->incarnation == 0) {
+        return;
+    }
+    if (!find_stream(n, &stream)) {
+        if (rand_below(random, 20) == 0) {
+            define_stream(run, n, random);
+        }
+    } else if (!calm && rand_below(random, 20) == 0) {
+        publish_burst(run, n, random);
+    }
+    /* In quiet times a command now and then shows that the log goes on. */
+    if (calm && cluster_is_leader(replica_cluster(n->replica)) &&
+        clock_boot_ms() - n->probe_ms >= PROBE_MS) {
+        n->probe_ms = clock_boot_ms();
+        mq_submit(n, &(struct command){.type = COMMAND_KICK});
+    }
+}
+
+/* ---- the end */
+
+static void add_lag(void *sum, const struct stream_reader_info *reader)
+{
+    *(uint64_t *)sum += reader->lag;
+}
+
+static bool node_rests(const void *m)
+{
+    const struct mq_node *n = m;
+    uint64_t lag = 0;
+    stream_each_reader(replica_machine(n->replica), bytes_str(STREAMS_NAME),
+                       add_lag, &lag);
+    return lag == 0 && readers_rest(run_of(n));
+}
+
+static void verdict(const void *m)
+{
+    readers_verdict(run_of(m));
+}
+
+const struct sim_machine sim_streams = {
+    .name = "streams",
+    .entry_bytes_max = 2 * (size_t)LANE_READ_BYTES,
+    .create = node_create,
+    .load = node_load,
+    .destroy = node_destroy,
+    .applied = after_entry,
+    .install = node_install,
+    .hash = node_hash,
+    .hash_every = HASH_EVERY,
+    .save = node_save,
+    .run = run_worker,
+    .step = node_step,
+    .rests = node_rests,
+    .verdict = verdict,
+    .forget = forget,
+};
