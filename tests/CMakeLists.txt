@@ -389,11 +389,11 @@ endif()
 # fuzz_PLUGIN or fuzz_PLUGIN_* also links the objects of that shared plugin.
 file(GLOB_RECURSE fuzz_sources CONFIGURE_DEPENDS fuzz/fuzz_*.c)
 file(GLOB fuzz_helpers CONFIGURE_DEPENDS fuzz/*.c)
-list(FILTER fuzz_helpers EXCLUDE REGEX "/(fuzz_[^/]*|replay_main|scene)\\.c$")
+list(FILTER fuzz_helpers EXCLUDE REGEX "/(fuzz_[^/]*|replay_main|scene[^/]*)\\.c$")
 add_library(fuzz_support STATIC ${fuzz_helpers})
 target_link_libraries(fuzz_support PUBLIC test_support broker)
 # The scene replaces functions of storage/, so only its users may link it.
-add_library(fuzz_scene OBJECT fuzz/scene.c)
+add_library(fuzz_scene OBJECT fuzz/scene.c fuzz/scene_state.c)
 target_link_libraries(fuzz_scene PUBLIC broker)
 if(NOT FUZZ)
   target_sources(fuzz_support PRIVATE fuzz/replay_main.c)

@@ -1,6 +1,7 @@
 #include "broker/sinks/definition.h"
 
 #include "base/mem.h"
+#include "broker/mqtt/stream_filter.h"
 #include "broker/sinks/destination.h"
 #include "broker/sinks/secrets.h"
 #include "broker/state/model/presence_sinks.h"
@@ -321,6 +322,11 @@ static int read_filter(const json_t *body, struct bytes *out, char *error)
                        "bytes, and not under $SYS, $share, $queue or $delayed",
                        SINK_FILTER_MAX);
         return -1;
+    }
+    struct stream_filter stream;
+    if (stream_is_named_by(*out) && !stream_filter_parse(&stream, *out)) {
+        return fail(error, "filter must name a stream as "
+                           "$stream/NAME[;offset=OFFSET][/FILTER]");
     }
     if (exports_history && !reads_history(json_string_value(filter))) {
         return fail(error, "an otlp sink exports the history; omit filter, or "

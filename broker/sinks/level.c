@@ -1,5 +1,6 @@
 #include "broker/sinks/level.h"
 
+#include "broker/mqtt/stream_filter.h"
 #include "broker/sinks/definition.h"
 #include "broker/state/model/presence_sinks.h"
 #include "plugins/sinks/common/template.h"
@@ -83,6 +84,9 @@ struct sink_requirement sink_requirement_of(const struct sink_record *record)
                                          "a sink for presence events"};
     }
     struct sink_requirement need = {SINK_LEVEL, "a sink"};
+    if (stream_is_named_by(record->filter)) {
+        need = (struct sink_requirement){STREAM_LEVEL, "a sink for a stream"};
+    }
     json_t *options = json_loadb((const char *)record->options.p,
                                  record->options.len, 0, NULL);
     const struct known_type *type = find_type(options);

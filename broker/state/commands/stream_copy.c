@@ -278,11 +278,10 @@ static void end_search(struct group_position *at, uint64_t found)
     at->seeking = false;
 }
 
-static void apply_copy(struct machine *m, const struct copy *copy)
+static void add_messages(struct machine *m, struct group *g,
+                         const struct copy *copy)
 {
-    struct group *g = groups_named(m->groups, copy->reader);
-    if (g == NULL || g->stream.source == NULL ||
-        g->stream.at.serial != copy->serial ||
+    if (g->stream.at.serial != copy->serial ||
         copy->to > g->stream.source->stream.at.next) {
         return;
     }
@@ -302,14 +301,46 @@ static void apply_copy(struct machine *m, const struct copy *copy)
     while (reader_left(&r) > 0 && decode(&message, reader_blob(&r))) {
         stream_reader_add(m, g, &message);
     }
+    stream_reader_catch_up(m, g);
     groups_settle(m->groups, g);
 }
 
-void stream_copy_apply(struct machine *m, struct bytes copies)
+static void release_tail(struct machine *m, struct group *g,
+                         const struct copy *copy)
+{
+    struct lane *lane = g->stream.source->stream.lane;
+    if (lane != NULL) {
+        lane_unpin(lane);
+    }
+}
+
+static void keep_tail(struct machine *m, struct group *g,
+                      const struct copy *copy)
+{
+    if (stream_reader_needs_tail(m, g)) {
+        lane_pin(g->stream.source->stream.lane);
+    }
+}
+
+/* Visits the copies whose readers still have a stream. */
+static void each_copy(struct machine *m, struct bytes copies,
+                      void (*fn)(struct machine *m, struct group *g,
+                                 const struct copy *copy))
 {
     struct reader r = reader_of(copies);
     struct copy copy;
     while (reader_left(&r) > 0 && next_copy(&r, &copy)) {
-        apply_copy(m, &copy);
+        struct group *g = groups_named(m->groups, copy.reader);
+        if (g != NULL && g->stream.source != NULL) {
+            fn(m, g, &copy);
+        }
     }
+}
+
+/* All readers of a stream use its tail before a new one begins. */
+void stream_copy_apply(struct machine *m, struct bytes copies)
+{
+    each_copy(m, copies, add_messages);
+    each_copy(m, copies, release_tail);
+    each_copy(m, copies, keep_tail);
 }

@@ -374,7 +374,9 @@ void backlog_append(struct machine *m, struct lane *lane,
         lane_unpin(lane);
     }
     lane_append(lane, record);
-    machine_counted(m, COUNTER_BACKLOG_WRITTEN);
+    if (lane->kind != LANE_STREAM) {
+        machine_counted(m, COUNTER_BACKLOG_WRITTEN);
+    }
 }
 
 static struct lane_record record_of(const struct machine *m,
@@ -536,7 +538,7 @@ bool backlog_group_has_room(const struct machine *m, const struct group *g,
 static bool needs_reserved_lane(const struct machine *m, const struct group *g)
 {
     const struct queue_view q = view_group(m, g);
-    return g->durable && q.reserved && needs_lane(m, &q);
+    return g->durable && !g->policy.stream && q.reserved && needs_lane(m, &q);
 }
 
 bool backlog_blocks_group(const struct machine *m, const struct group *g)

@@ -165,10 +165,10 @@ uint64_t stream_append(struct machine *m, struct group *stream, uint64_t id,
     const struct stream_message stored = {
         .id = id, .ts = at->ts, .origin = *origin, .message = *message};
     const struct lane_record record = stream_message_record(&stored, &m->note);
-    lane_append(*slot != NULL
-                    ? *slot
-                    : lanes_open(m->lanes, LANE_STREAM, stream->row.key, slot),
-                &record);
+    if (*slot == NULL) {
+        (void)lanes_open(m->lanes, LANE_STREAM, stream->row.key, slot);
+    }
+    backlog_append(m, *slot, &record);
     offer_to_readers(m, stream, &stored);
     return stored.ts;
 }
@@ -183,6 +183,37 @@ uint64_t stream_append_history(struct machine *m,
     struct group *stream = stream_declare(m, bytes_str(STREAM_HISTORY));
     return stream_append(m, stream, machine_new_id(m), message,
                          &(struct group_origin){0});
+}
+
+/* ---- the switch to live delivery */
+
+void stream_reader_catch_up(struct machine *m, struct group *g)
+{
+    const struct lane *lane = g->stream.source->stream.lane;
+    if (lane == NULL || !lane->pinned ||
+        group_unread(g) > lane->back - lane->pin) {
+        return;
+    }
+    for (; group_unread(g) > 0 && m->stream_budget > 0 && has_room(m, g);
+         m->stream_budget--) {
+        uint32_t position = lane->back - (uint32_t)group_unread(g);
+        struct lane_record record;
+        struct stream_message message;
+        if (!lane_record_decode(&record, lane_pinned_value(lane, position)) ||
+            !stream_message_decode(&message, &record)) {
+            return;
+        }
+        change_position(m, g)->next++;
+        if (!stream_reader_omits(g, &message)) {
+            stream_reader_add(m, g, &message);
+        }
+    }
+}
+
+bool stream_reader_needs_tail(const struct machine *m, const struct group *g)
+{
+    return group_unread(g) > 0 && group_unread(g) < LANE_TAIL_COUNT_MAX &&
+           has_room(m, g);
 }
 
 /* ---- positions */

@@ -36,6 +36,12 @@ bool stream_reader_omits(const struct group *g,
 void stream_reader_add(struct machine *m, struct group *g,
                        const struct stream_message *message);
 
+/* Under steady traffic, copies alone would never reach the end of a stream. So
+ * its lane is pinned (lane_pin()) for a reader that is nearly there, and the
+ * next copy goes on with that tail. Assigns nothing. */
+bool stream_reader_needs_tail(const struct machine *m, const struct group *g);
+void stream_reader_catch_up(struct machine *m, struct group *g);
+
 /* Retention has shortened the stream: moves and reports overtaken readers. */
 void stream_trimmed(struct machine *m, struct group *stream);
 /* The same for all streams, after salvage has removed records. */

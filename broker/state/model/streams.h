@@ -22,10 +22,11 @@
 #include "broker/state/ground/store/lane_read.h"
 #include "broker/state/model/events.h"
 
-#define STREAM_SETTING         "stream/"
-#define STREAM_READER_PREFIX   "$reader."
-#define STREAM_RESERVED_PREFIX "avocet." /* of the names of built-in streams   \
-                                          */
+#define STREAM_SETTING       "stream/"
+#define STREAM_READER_PREFIX "$reader."
+#define STREAM_RESERVED_PREFIX                                                 \
+    "avocet." /* of the names of built-in streams                              \
+               */
 
 #define STREAMS_MAX                64U   /* without the built-in one */
 #define STREAM_READERS_MAX         1000U /* of all streams together */

@@ -4,6 +4,7 @@
 
 #include "base/rand.h"
 #include "broker/state/model/machine_internal.h"
+#include "broker/state/model/streams.h"
 #include "broker/state/salvage/salvage.h"
 #include "tests/storage/scratch.h"
 
@@ -12,6 +13,7 @@
 #define MESSAGES_MAX (2 * STEPS)
 #define DAMAGED_MAX  3u
 #define PAYLOAD_SIZE 400u
+#define READER       "$share/r/$stream/s"
 
 static struct fixture *f;
 static struct rand generator;
@@ -95,10 +97,21 @@ static void step(void)
     }
 }
 
+static void set_stream(const struct stream_record *record)
+{
+    struct buf batch = {0};
+    stream_propose_record(&batch, bytes_str("s"), record);
+    cr_assert_not(fixture_batch(f, 1, buf_bytes(&batch)).ignored);
+    buf_close(&batch);
+    (void)fixture_setting(f, "shared_group/r/$stream/s",
+                          record != NULL ? "declared=true" : "");
+}
+
 static void live(void)
 {
     f->at.level = 3;
     (void)fixture_setting(f, "queue_head_max", "4");
+    set_stream(&(struct stream_record){bytes_str("t"), 1000000, 1U << 20});
     for (unsigned i = 0; i < SESSIONS; i++) {
         w.sessions[i] = open_session(i);
         (void)SUBSCRIBE(f, .node = 1, .conn = i + 1, .session = w.sessions[i],
@@ -243,6 +256,36 @@ static uint64_t reported(const struct salvage_report *report,
     return count;
 }
 
+/* A reader gets what is left of the stream, in order. Then both are deleted. */
+static void check_stream(const struct salvage_report *report, bool has_gap)
+{
+    const struct group *g = groups_named(f->m[0]->groups, bytes_str(READER));
+    unsigned next = 0;
+    unsigned missing = w.published;
+    (void)fixture_setting(f, "queue_head_max", "");
+    (void)fixture_apply(
+        f, 1,
+        &(struct command){.type = COMMAND_SEEK,
+                          .seek = {bytes_str(READER), 2}});
+    /* With this, a group without members fills its whole head. */
+    (void)fixture_setting(f, "shared_group/r", "max_age_s=100000");
+    (void)fixture_refill(f);
+    for (size_t i = 0; i < g->waiting.count; i++, missing--) {
+        const struct group_entry *e = ordered_nth(&g->waiting, i);
+        struct bytes payload = message_payload(e->body->message);
+        char text[64];
+        effect_text(text, payload);
+        unsigned n = (unsigned)strtoul(text, NULL, 10);
+        cr_assert(n >= next && n < w.published &&
+                  bytes_equal_str(payload, w.payloads[n]));
+        next = n + 1;
+    }
+    cr_assert_leq(missing, reported(report, SALVAGE_GROUP, 0) +
+                               reported(report, SALVAGE_FANOUT, 0) + has_gap);
+    set_stream(NULL);
+    (void)fixture_refill(f);
+}
+
 static void check(const struct salvage_report *report, bool has_gap)
 {
     (void)CLOSE(f, .node = 1, .conn = 1, .session = w.sessions[0]);
@@ -261,6 +304,7 @@ static void check(const struct salvage_report *report, bool has_gap)
         cr_assert_leq(own, report->damaged_rows);
         cr_assert(!repeats || report->skipped_commands > 0 || has_gap);
     }
+    check_stream(report, has_gap);
     struct machine_counts counts;
     machine_counts(f->m[0], &counts);
     const struct backlog_status backlog = fixture_backlog(f);

@@ -153,6 +153,26 @@ Test(streams, a_reader_replays_from_the_disk_and_then_follows_without_copies)
     cr_assert_eq(last_reader().lag, 0);
 }
 
+Test(streams, a_reader_switches_to_live_delivery_under_steady_traffic)
+{
+    publish_jobs(0, 49, 1);
+    read_as(0, false, STREAM, STREAM_EARLIEST);
+    unsigned job = 50;
+    for (; last_reader().unread > 0; job++) {
+        struct buf batch = {0};
+        cr_assert_lt(job, 70);
+        while (react_once()) {
+        }
+        fixture_reload(f, 1);
+        cr_assert(fixture_round(f, 1, &batch));
+        publish_jobs(job, job, 1); /* while the copy is being committed */
+        (void)fixture_batch(f, 1, buf_bytes(&batch));
+        buf_close(&batch);
+    }
+    cr_assert_not(info().lane->pinned);
+    expect_received(0, job - 1);
+}
+
 Test(streams, every_time_is_an_offset)
 {
     uint64_t ts[40];

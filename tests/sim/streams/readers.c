@@ -229,8 +229,8 @@ static void read_packets(struct streams_run *run, struct sim_reader *r,
 static bool gives_up(const struct sim_reader *r)
 {
     const struct mq_conn *c = r->conn;
-    bool is_served = r->subscribed && c->node != NULL &&
-                     c->node->node->incarnation != 0;
+    bool is_served =
+        r->subscribed && c->node != NULL && c->node->node->incarnation != 0;
     return c->session == NULL ||
            (!is_served && sim_current->now > r->dialled_at + PATIENCE_US);
 }

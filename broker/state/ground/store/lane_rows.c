@@ -87,11 +87,11 @@ static void load_requests(struct lane *lane, struct reader *r)
 
 static bool is_consistent(const struct lane *lane)
 {
-    bool queue = lane_is_queue(lane);
+    bool may_pin = lane_may_pin(lane);
     uint32_t span = lane_span(lane);
     return lane->count > 0 && lane->count <= span && span <= LANE_COUNT_MAX &&
            (lane->kind != LANE_SESSION || lane->count == span) &&
-           (!lane->pinned || (queue && lane->pin - lane->front <= span &&
+           (!lane->pinned || (may_pin && lane->pin - lane->front <= span &&
                               lane->back - lane->pin <= LANE_TAIL_COUNT_MAX));
 }
 

@@ -495,7 +495,7 @@ bool lane_advance(struct lane *lane, uint32_t from, uint32_t span)
 
 void lane_pin(struct lane *lane)
 {
-    assert(lane_is_queue(lane));
+    assert(lane_may_pin(lane));
     if (!lane->pinned) {
         touch(lane);
         lane_buffer_flush(lane);

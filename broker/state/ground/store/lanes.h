@@ -253,6 +253,10 @@ static inline bool lane_is_queue(const struct lane *lane)
 {
     return lane->kind == LANE_SESSION || lane_is_of_group(lane);
 }
+static inline bool lane_may_pin(const struct lane *lane)
+{
+    return lane_is_queue(lane) || lane->kind == LANE_STREAM;
+}
 static inline uint32_t lane_span(const struct lane *lane)
 {
     return lane->back - lane->front;
