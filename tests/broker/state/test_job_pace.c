@@ -268,7 +268,7 @@ Test(job_pace, a_recalled_member_that_was_handed_no_job_is_told_of_its_end)
     cr_assert_eq(a->notices[GROUP_NOTICE_LEFT], 1);
 }
 
-Test(job_pace, numbers_follow_the_order_of_the_claims)
+Test(job_pace, a_claim_covers_earlier_offers_and_numbers_them_in_order)
 {
     set_policy("");
     struct member *a = join(0, 2, false);
@@ -281,12 +281,12 @@ Test(job_pace, numbers_follow_the_order_of_the_claims)
     (void)fixture_ack(f, a->node, COMMAND_ACK_GROUP_CLAIM, 0, second->row.key,
                       a->session);
     collect();
-    EXPECT_JOBS(a, "2");
-    cr_assert_eq(a->held[0].number, 1);
+    EXPECT_JOBS(a, "1 2");
+    cr_assert(a->held[0].number == 1 && a->held[1].number == 2);
     a->claims_wait = false;
     report(a, return_of(a, 1));
-    EXPECT_JOBS(a, "2 1");
-    cr_assert(a->held[1].number == 2 && a->held[1].attempt == 1);
+    EXPECT_JOBS(a, "1 2");
+    cr_assert(a->held[1].number > 2 && a->held[1].attempt == 1);
 }
 
 Test(job_pace, a_returned_job_does_not_overtake_a_rejected_one)

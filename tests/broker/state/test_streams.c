@@ -369,6 +369,25 @@ Test(streams, a_copy_is_void_after_a_seek)
     buf_close(&batch);
 }
 
+Test(streams, a_late_claim_at_qos_2_does_not_overtake_earlier_messages)
+{
+    struct consumer *c = &consumers[0];
+    connect_as(0, true);
+    (void)SUBSCRIBE(f, .node = c->node, .conn = c->conn, .session = c->session,
+                    .filter = STREAM, .qos = 2);
+    c->node_hangs = true;
+    publish_jobs(0, 1, 2);
+    settle();
+    c->node_hangs = false;
+    const struct group_member *member = container_of(
+        last_reader().group->members.next, struct group_member, link);
+    const struct group_entry *second =
+        container_of(member->entries.prev, struct group_entry, link);
+    (void)fixture_ack(f, c->node, COMMAND_ACK_GROUP_CLAIM, 0, second->row.key,
+                      c->session);
+    expect_received(0, 1);
+}
+
 Test(streams, positions_may_wrap)
 {
     publish_jobs(0, 0, 1);

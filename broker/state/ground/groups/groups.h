@@ -515,7 +515,7 @@ void groups_nack(struct groups *gs, struct group_entry *e, uint64_t session);
 /* Its connection ends without having sent it: another member gets it. */
 void groups_unsent(struct groups *gs, struct group_entry *e, uint64_t session);
 /* Its node is about to send an entry that was offered: `assign` is called
- * again, with `offered` cleared. */
+ * again, with `offered` cleared. From level 3 on, earlier offers go first. */
 void groups_claim(struct groups *gs, struct group_entry *e, uint64_t session);
 /* This waiting entry does not match the `where` of its sink. */
 void groups_skip(struct groups *gs, struct group_entry *e);

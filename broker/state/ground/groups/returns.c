@@ -331,15 +331,34 @@ void groups_skip(struct groups *gs, struct group_entry *e)
     groups_group_review(gs, g);
 }
 
+/* The first of the offers that directly precede this one, or itself. */
+static struct group_entry *first_offer(struct group_entry *e)
+{
+    const struct list *entries = &e->member->entries;
+    while (e->link.prev != entries &&
+           container_of(e->link.prev, struct group_entry, link)->offered) {
+        e = container_of(e->link.prev, struct group_entry, link);
+    }
+    return e;
+}
+
+/* A claim may be left over from the member's previous connection, and arrive
+ * before the claims of earlier offers. It must not overtake those. */
 void groups_claim(struct groups *gs, struct group_entry *e, uint64_t session)
 {
     struct group_member *m = e->member;
     if (!e->offered || m->session != session) {
         return;
     }
-    rows_touch(gs->rows, &e->row);
-    e->offered = false;
-    m->offers--;
-    groups_number(gs, e, m);
-    gs->events.assign(gs->events.ctx, e, m, groups_seen_by(e, session));
+    for (bool is_last = false; !is_last;) {
+        struct group_entry *next =
+            gs->level >= GROUP_JOBS_LEVEL ? first_offer(e) : e;
+        is_last = next == e;
+        rows_touch(gs->rows, &next->row);
+        next->offered = false;
+        m->offers--;
+        groups_number(gs, next, m);
+        gs->events.assign(gs->events.ctx, next, m,
+                          groups_seen_by(next, session));
+    }
 }
