@@ -69,7 +69,7 @@ bool stream_is_named_by(struct bytes filter)
 }
 
 /* Consumes the text before the first of these two characters, or all of it. */
-static struct bytes take_until(struct reader *r, char first, char second)
+static struct bytes take_until(struct reader *r, uint8_t first, uint8_t second)
 {
     size_t len = 0;
     while (len < reader_left(r) && r->p[len] != first && r->p[len] != second) {

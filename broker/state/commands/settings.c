@@ -7,6 +7,7 @@
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/settings_private.h"
 #include "broker/state/model/stream_readers.h"
+#include "broker/state/model/streams_private.h"
 
 #include <stdlib.h>
 
@@ -102,12 +103,17 @@ static void declare(struct machine *m, struct bytes scope, struct bytes text)
     stream_reader_adopt(m, groups_find(m->groups, one.name, one.filter));
 }
 
-static bool exceeds_readers(const struct machine *m, struct bytes scope,
-                            struct bytes text)
+/* The groups of streams and of private readers take no policy. */
+static bool streams_refuse(const struct machine *m, struct bytes scope,
+                           struct bytes text)
 {
     struct group_scope one;
-    return text.len > 0 && scope_split(scope, &one) &&
-           stream_readers_are_full(m, one.name, one.filter);
+    if (text.len == 0 || scope.len == 0) {
+        return false;
+    }
+    return stream_reserves_group(m, bytes_of(scope.p + 1, scope.len - 1)) ||
+           (scope_split(scope, &one) &&
+            stream_readers_are_full(m, one.name, one.filter));
 }
 
 static bool policy_valid(const struct machine *m, struct bytes text)
@@ -139,7 +145,7 @@ static void store(struct machine *m, const struct command_setting *c,
     if ((!settings_has(m, c->name) && c->value.len == 0) ||
         !sink_setting_allowed(m, c) || !stream_setting_allowed(m, c) ||
         (scope_of(c->name, &scope) &&
-         (!policy_valid(m, c->value) || exceeds_readers(m, scope, c->value)))) {
+         (!policy_valid(m, c->value) || streams_refuse(m, scope, c->value)))) {
         result->ignored = true;
         return;
     }

@@ -7,6 +7,9 @@
 #include "broker/state/model/streams_private.h"
 
 #define CONTENDED_DIVISOR 4U
+/* Queues that take at least this many records in a millisecond may be limited
+ * by the CPU, so the readers yield to them. */
+#define FAST_RECORDS_PER_MS 40U
 
 /* One element of command_refill.copies. */
 struct copy {
@@ -113,6 +116,31 @@ bool stream_copy_takes_round(struct machine *m)
     return starved;
 }
 
+/* A queue needs a round only when its head is half empty. So that readers do
+ * not fill all rounds in between, each refill of a queue earns them a credit,
+ * which limits them until a fast queue would be back. Returns that limit. */
+static uint64_t pace(struct machine *m, uint64_t now_ms,
+                     const struct lane_read *read)
+{
+    uint64_t refilled = 0;
+    for (size_t i = 0; read != NULL && i < read->count; i++) {
+        unsigned purpose = read->ranges[i].purpose;
+        if (purpose == REFILL_HEAD || purpose == REFILL_CATCH_UP) {
+            refilled += read->ranges[i].span;
+        }
+    }
+    uint64_t until_ms = now_ms + refilled / FAST_RECORDS_PER_MS;
+    if (now_ms >= m->copy_paced_until_ms) {
+        m->copy_credit = 0;
+    }
+    if (until_ms > m->copy_paced_until_ms) {
+        m->copy_paced_until_ms = until_ms;
+    }
+    m->copy_credit =
+        min_u64(m->copy_credit + refilled / CONTENDED_DIVISOR, ROUND_RECORDS);
+    return now_ms < m->copy_paced_until_ms ? m->copy_credit : UINT64_MAX;
+}
+
 /* The readers take turns: a round starts after the last one that was served. */
 void stream_copy_plan(struct machine *m, uint64_t now_ms, bool contended,
                       struct lane_read **read)
@@ -121,6 +149,7 @@ void stream_copy_plan(struct machine *m, uint64_t now_ms, bool contended,
     unsigned divisor = contended ? CONTENDED_DIVISOR : 1;
     struct head_size left = {ROUND_RECORDS / divisor,
                              LANE_READ_BYTES / divisor};
+    left.count = min_u64(left.count, pace(m, now_ms, *read));
     struct ordered_pos at = groups_reader_seek(readers, m->last_reader + 1);
     for (size_t n = 0; n < readers->count && left.count > 0 && left.bytes > 0;
          n++, at = ordered_next(readers, at)) {
@@ -138,6 +167,7 @@ void stream_copy_plan(struct machine *m, uint64_t now_ms, bool contended,
         range.owner = g->row.key;
         g->stream.planned_serial = g->stream.at.serial;
         spend(&left, g, &range);
+        m->copy_credit -= min_u64(m->copy_credit, range.span);
         *read = *read != NULL ? *read : lane_read_begin(m->lanes);
         lane_read_add(*read, &range);
     }

@@ -12,7 +12,8 @@
  * readers' alone. Call it once for each round. */
 bool stream_copy_takes_round(struct machine *m);
 /* Adds ranges with the purpose REFILL_COPY to *read, which may be NULL. In a
- * `contended` round they are a quarter as large. */
+ * `contended` round they are a quarter as large. Beside a queue that drains
+ * fast, readers get a quarter as many records as that does. */
 void stream_copy_plan(struct machine *m, uint64_t now_ms, bool contended,
                       struct lane_read **read);
 /* Appends to the list command_refill.copies for these ranges. `used` bytes of

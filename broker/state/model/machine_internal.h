@@ -160,7 +160,8 @@ struct machine {
     uint64_t group_scan_ms;
     uint64_t crowded_group; /* see commands/backlog_side.h; 0: none */
     bool nodes_are_busy;    /* see backlog_set_busy() */
-    uint64_t last_reader;   /* these two: see commands/stream_copy.c */
+    /* These four: see commands/stream_copy.c. */
+    uint64_t last_reader, copy_credit, copy_paced_until_ms;
     bool readers_are_starved;
     struct ticket tickets[TICKETS_MAX];
     /* See letters_review_space(). */

@@ -472,16 +472,20 @@ Test(streams, a_full_disk_refuses_publishers_until_retention_frees_it)
     expect_received(100, 100);
 }
 
-Test(streams, a_replay_takes_a_quarter_of_a_round_that_a_queue_needs)
+Test(streams, a_replay_yields_to_a_queue_while_that_drains_fast)
 {
     set_policy("declared=true");
     publish_jobs(0, 3999, 1);
     (void)fixture_setting(f, "queue_head_max", "");
     join(1, 1, true);
     read_as(0, true, STREAM, STREAM_EARLIEST);
-    cr_assert(fixture_refill_once(f));
+    uint64_t share = the_group()->lane->count / 4;
+    (void)fixture_refill(f);
     cr_assert_null(the_group()->lane);
-    cr_assert_eq(last_reader().unread, 4000 - 1024);
+    cr_assert_eq(last_reader().unread, 4000 - share);
+    f->at.stamp_ms += 100;
+    cr_assert(fixture_refill_once(f));
+    cr_assert_eq(last_reader().unread, 0);
 }
 
 Test(streams, definitions_are_checked)
@@ -529,6 +533,8 @@ Test(streams, readers_are_limited_and_their_groups_are_reserved)
                  REASON_NOT_AUTHORIZED);
     cr_assert_eq(subscribe(0, "$share/$reader.1/" STREAM, 0),
                  REASON_NOT_AUTHORIZED);
+    cr_assert(
+        fixture_setting(f, "shared_group/$stream.s", "paused=true").ignored);
     for (unsigned i = 0; i <= STREAM_READERS_MAX; i++) {
         char text[32];
         (void)snprintf(text, sizeof text, STREAM "/%u", i);

@@ -1,6 +1,8 @@
 /* The workloads. Each one is a row of progress_workloads, at the end. */
 #include "tests/sim/progress/progress.h"
 
+#include "broker/state/model/streams.h"
+
 #define FLEET_TOPIC "fleet/command"
 #define DAY_S       86400u
 
@@ -194,6 +196,49 @@ static struct work measure_group(const struct progress *p,
     return (struct work){p->work.consumer->received, p->work.messages};
 }
 
+/* ---- readers that start at the beginning of a stream */
+
+#define REPLAY_READERS 4U
+
+static void prepare_replay(struct progress *p)
+{
+    const struct stream_record record = {
+        bytes_str("events"), STREAM_RETENTION_DEFAULT_MS, 64U << 20};
+    struct sim_node *leader = sim_leader(p->sim);
+    struct buf command = {0};
+    stream_propose_record(&command, bytes_str("s"), &record);
+    sim_turn_begin(leader);
+    replica_submit(progress_replica(leader), buf_bytes(&command), NULL, NULL);
+    sim_turn_end(leader);
+    buf_close(&command);
+    add_publisher(p, "events", 400);
+    p->work.messages = between(p, 2000, 3000);
+}
+
+static void step_replay(struct progress *p)
+{
+    const struct client_spec spec = {.name = "reader",
+                                     .expiry_s = DAY_S,
+                                     .filter = "$stream/s;offset=earliest"};
+    if (p->work.sessions == 0 && p->work.publisher->accepted > 0) {
+        p->work.first_session = clients_add(p, &spec, p->home, REPLAY_READERS);
+        p->work.sessions = REPLAY_READERS;
+    }
+}
+
+static struct work measure_replay(const struct progress *p,
+                                  const struct machine *m)
+{
+    const struct workload_state *w = &p->work;
+    struct work work = {w->publisher->accepted, w->messages};
+    for (size_t i = 0; i < w->sessions; i++) {
+        const struct client *reader = p->clients[w->first_session + i];
+        work.done += min(reader->received, w->messages);
+        work.total += w->messages;
+    }
+    return work;
+}
+
 const struct workload progress_workloads[] = {
     {.name = "idle", .measure = measure_nothing},
     {.name = "broadcast",
@@ -229,5 +274,10 @@ const struct workload progress_workloads[] = {
      .prepare = prepare_group,
      .step = step_steadily,
      .measure = measure_group},
+    {.name = "replay",
+     .prepare = prepare_replay,
+     .start = publish_all,
+     .step = step_replay,
+     .measure = measure_replay},
     {0},
 };
