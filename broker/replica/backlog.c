@@ -2,6 +2,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "broker/replica/history.h"
 #include "broker/replica/internal.h"
 #include "broker/replica/reader.h"
 #include "broker/state/commands/backlog_plan.h"
@@ -61,7 +62,7 @@ void replica_backlog_measure(struct replica *r)
                              backlog_scale_of(r->machine, footprint));
 }
 
-void replica_backlog_ask_measure(struct replica *r)
+static void ask_measure(struct replica *r)
 {
     struct backlog_status status;
     backlog_status(r->machine, &status);
@@ -74,6 +75,12 @@ void replica_backlog_ask_measure(struct replica *r)
         r->measured_disk_bytes = now;
         checkpoint_ask(r->checkpoint);
     }
+}
+
+void replica_backlog_step(struct replica *r)
+{
+    ask_measure(r);
+    replica_history_step(r);
 }
 
 bool replica_backlog_needs_checkpoint(struct replica *r)

@@ -34,9 +34,9 @@ void replica_backlog_start(struct replica *r);
 void replica_backlog_stop(struct replica *r);
 /* Reports the lanes' pages in the last checkpoint to the cluster. */
 void replica_backlog_measure(struct replica *r);
-/* Asks for a checkpoint if the lanes have changed much since it last did. Call
- * it once in a turn. */
-void replica_backlog_ask_measure(struct replica *r);
+/* Call in each iteration of the event loop. Asks for a checkpoint if the lanes'
+ * pages should be measured again, and continues the history's index. */
+void replica_backlog_step(struct replica *r);
 /* The leader's duty, once in a turn. */
 void replica_backlog_lead(struct replica *r, uint64_t now_ms);
 /* Rows that wait for a checkpoint are so many that it must not be put off. */

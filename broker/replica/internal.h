@@ -107,7 +107,7 @@ struct replica {
     uint64_t refill_due_ms; /* cluster time of the next round, if it is paced */
     uint64_t bounds_due_ms; /* cluster time of the next look at the bounds */
     struct cluster_stores reviewed_stores; /* as of the last look */
-    uint64_t measured_disk_bytes; /* see replica_backlog_ask_measure() */
+    uint64_t measured_disk_bytes; /* see replica_backlog_step() */
 
     struct replica_routes routes;
     struct replica_subscriptions subscriptions;

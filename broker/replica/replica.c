@@ -7,7 +7,6 @@
 #include "base/planted.h"
 #include "broker/replica/backlog.h"
 #include "broker/replica/bridges.h"
-#include "broker/replica/history.h"
 #include "broker/replica/internal.h"
 #include "broker/replica/node_name.h"
 #include "broker/state/model/backlog.h"
@@ -469,8 +468,7 @@ static bool before_sleep(void *ctx)
     answer_applied(r);
     replica_effects_flush(r);
     if (!r->installing) {
-        replica_backlog_ask_measure(r);
-        replica_history_step(r);
+        replica_backlog_step(r);
         bool hold = cluster_streaming(r->cluster) &&
                     !replica_backlog_needs_checkpoint(r);
         more |=
