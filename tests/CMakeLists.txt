@@ -181,7 +181,7 @@ if(TARGET avocetd AND PYTHON3)
   add_executable(sink_driver sinks/driver.c)
   target_link_libraries(sink_driver PRIVATE base PkgConfig::JANSSON ${CMAKE_DL_LIBS})
   add_dependencies(sink_driver sink_http_plugin sink_postgresql_plugin
-    sink_kafka_plugin)
+    sink_kafka_plugin sink_otlp_plugin)
   process_tests(sinks names)
   foreach(name ${names})
     add_test(NAME sinks_${name}
@@ -393,11 +393,11 @@ endif()
 # fuzz_PLUGIN or fuzz_PLUGIN_* also links the objects of that shared plugin.
 file(GLOB_RECURSE fuzz_sources CONFIGURE_DEPENDS fuzz/fuzz_*.c)
 file(GLOB fuzz_helpers CONFIGURE_DEPENDS fuzz/*.c)
-list(FILTER fuzz_helpers EXCLUDE REGEX "/(fuzz_[^/]*|replay_main|scene)\\.c$")
+list(FILTER fuzz_helpers EXCLUDE REGEX "/(fuzz_[^/]*|replay_main|scene[^/]*)\\.c$")
 add_library(fuzz_support STATIC ${fuzz_helpers})
 target_link_libraries(fuzz_support PUBLIC test_support broker)
 # The scene replaces functions of storage/, so only its users may link it.
-add_library(fuzz_scene OBJECT fuzz/scene.c)
+add_library(fuzz_scene OBJECT fuzz/scene.c fuzz/scene_state.c)
 target_link_libraries(fuzz_scene PUBLIC broker)
 if(NOT FUZZ)
   target_sources(fuzz_support PRIVATE fuzz/replay_main.c)
@@ -437,4 +437,5 @@ if(FUZZ)
 endif()
 target_link_libraries(fuzz_session PRIVATE sim_objects)
 add_dependencies(fuzz_sink_definition sink_http_plugin) # which it loads
+target_link_libraries(fuzz_sink_otlp PRIVATE sink_otlp base)
 target_link_libraries(fuzz_sink_settings PRIVATE sink_http sink_postgresql sink_kafka base)

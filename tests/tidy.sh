@@ -45,6 +45,7 @@ includes plugins/sinks base
 for destination in common http postgresql kafka; do
     includes "plugins/sinks/$destination" "plugins/sinks(/common)?|plugins/(libpq|kit)|base"
 done
+includes plugins/sinks/otlp "plugins/sinks(/(common|http))?|base"
 includes plugins/database "plugins/passwd|plugins/kit|plugins/api|base"
 mqtt="broker/mqtt|base"
 includes broker/mqtt base
@@ -84,8 +85,9 @@ includes admin/json base
 includes admin/import "admin/json|$below"
 includes admin/avocetctl "admin/json|$below"
 includes admin/avocetctl/import "admin/(avocetctl|import|json)|$below"
+includes admin/avocetctl/streams "admin/(avocetctl|json)|$below"
 includes admin/avocetctl/traces "admin/(avocetctl|json)|$below"
-includes admin/avocetctl/cli "admin/avocetctl(/traces|/import)?|admin/json|$below"
+includes admin/avocetctl/cli "admin/avocetctl(/import|/streams|/traces)?|admin/json|$below"
 core="admin/http/core|admin/json|$below"
 includes admin/http/core "$core"
 includes admin/http/auth "$core"
@@ -94,7 +96,8 @@ includes admin/http/access "admin/http/auth|$core"
 includes admin/http/assets "admin/http/auth|$core"
 includes admin/http/clients "admin/http/messages|$core"
 includes admin/http/sinks "$core"
-includes admin/http/monitoring "admin/http/(messages|sinks)|$core"
+includes admin/http/streams "admin/http/messages|$core"
+includes admin/http/monitoring "admin/http/(messages|sinks|streams)|$core"
 includes admin/http/archive "admin/http/(auth|monitoring)|$core"
 includes admin/http/operations "admin/http/(assets|monitoring)|$core"
 includes admin/http/v4 "admin/http/access|$core"

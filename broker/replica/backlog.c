@@ -2,6 +2,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "broker/replica/history.h"
 #include "broker/replica/internal.h"
 #include "broker/replica/reader.h"
 #include "broker/state/commands/backlog_plan.h"
@@ -61,7 +62,7 @@ void replica_backlog_measure(struct replica *r)
                              backlog_scale_of(r->machine, footprint));
 }
 
-void replica_backlog_ask_measure(struct replica *r)
+static void ask_measure(struct replica *r)
 {
     struct backlog_status status;
     backlog_status(r->machine, &status);
@@ -74,6 +75,12 @@ void replica_backlog_ask_measure(struct replica *r)
         r->measured_disk_bytes = now;
         checkpoint_ask(r->checkpoint);
     }
+}
+
+void replica_backlog_step(struct replica *r)
+{
+    ask_measure(r);
+    replica_history_step(r);
 }
 
 bool replica_backlog_needs_checkpoint(struct replica *r)
@@ -295,11 +302,11 @@ void replica_list_lane(struct replica *r, const struct lane_listing *listing)
         return;
     }
     uint32_t left = lane_span(lane) - skip;
-    const struct lane_range range = {
-        .lane = listing->lane,
-        .from = lane->front + skip,
-        .span = left < REPLICA_LISTING_SPAN ? left : REPLICA_LISTING_SPAN,
-        .max_bytes = LANE_READ_BYTES};
+    uint32_t span = listing->span != 0 ? listing->span : REPLICA_LISTING_SPAN;
+    const struct lane_range range = {.lane = listing->lane,
+                                     .from = lane->front + skip,
+                                     .span = left < span ? left : span,
+                                     .max_bytes = LANE_READ_BYTES};
     struct lane_read *read = lane_read_begin(lanes);
     lane_read_add(read, &range);
     struct listing *l = mem_alloc(sizeof *l);

@@ -14,6 +14,7 @@
 struct lane_listing {
     uint32_t lane; /* its number */
     uint32_t from; /* position; the lane's front if that is later */
+    uint32_t span; /* positions to read; 0: REPLICA_LISTING_SPAN */
     /* Called for each record in order, until it returns false. The item is
      * borrowed for the call. */
     lane_item_fn *item;
@@ -33,9 +34,9 @@ void replica_backlog_start(struct replica *r);
 void replica_backlog_stop(struct replica *r);
 /* Reports the lanes' pages in the last checkpoint to the cluster. */
 void replica_backlog_measure(struct replica *r);
-/* Asks for a checkpoint if the lanes have changed much since it last did. Call
- * it once in a turn. */
-void replica_backlog_ask_measure(struct replica *r);
+/* Call in each iteration of the event loop. Asks for a checkpoint if the lanes'
+ * pages should be measured again, and continues the history's index. */
+void replica_backlog_step(struct replica *r);
 /* The leader's duty, once in a turn. */
 void replica_backlog_lead(struct replica *r, uint64_t now_ms);
 /* Rows that wait for a checkpoint are so many that it must not be put off. */

@@ -465,7 +465,7 @@ static bool before_sleep(void *ctx)
     answer_applied(r);
     replica_effects_flush(r);
     if (!r->installing) {
-        replica_backlog_ask_measure(r);
+        replica_backlog_step(r);
         bool hold = cluster_streaming(r->cluster) &&
                     !replica_backlog_needs_checkpoint(r);
         more |=

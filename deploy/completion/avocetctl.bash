@@ -61,6 +61,7 @@ _avocetctl()
         "timeouts set "*) next="--username --qos --retain --base64" ;;
         "timeouts show "*) next="--username" ;;
         "timeouts cancel "*) next="--username" ;;
+        "history "*) next="--limit --topic --name --from --to --dedup-id" ;;
         "groups list "*) next="--page --limit" ;;
         "groups queue "*) next="--page --limit" ;;
         "groups retry "*) next="--all" ;;
@@ -69,6 +70,7 @@ _avocetctl()
         "dead-letters replay "*) next="--topic --name --reason --from --to --all" ;;
         "dead-letters delete "*) next="--topic --name --reason --from --to --all" ;;
         "sinks list "*) next="--page --limit" ;;
+        "streams messages "*) next="--limit" ;;
         "logins list "*) next="--page --limit" ;;
         "rules list "*) next="--page --limit" ;;
         "passwd "*) next="--create --delete --scram" ;;
@@ -86,7 +88,7 @@ _avocetctl()
         next+=" --url --cafile --proxy --user --password-file --json --help --version"
     else
         case "${typed[*]}" in
-        "") next="help status nodes top alarms metrics audit traces bench call cluster evacuation config listeners clients slow subscriptions topics ban publish retained delayed timeouts groups dead-letters sinks bridges logins rules users keys passwd certs backup restore salvage compact import" ;;
+        "") next="help status nodes top alarms metrics audit traces bench call cluster evacuation config listeners clients slow subscriptions topics ban publish retained delayed timeouts history groups dead-letters sinks bridges streams logins rules users keys passwd certs backup restore salvage compact import" ;;
         traces) next="list start show stop remove" ;;
         cluster) next="status join leave promote demote transfer recover" ;;
         evacuation) next="start status stop" ;;
@@ -103,6 +105,7 @@ _avocetctl()
         dead-letters) next="list replay delete" ;;
         sinks) next="list show set test pause resume delete" ;;
         bridges) next="resume" ;;
+        streams) next="list show create set messages seek delete" ;;
         logins) next="list add passwd remove" ;;
         rules) next="list set remove" ;;
         users) next="list add passwd remove" ;;

@@ -20,6 +20,7 @@ _avocetctl_argument() {
     dead-letters) _values 'subcommand' list replay delete ;;
     sinks) _values 'subcommand' list show set test pause resume delete ;;
     bridges) _values 'subcommand' resume ;;
+    streams) _values 'subcommand' list show create set messages seek delete ;;
     logins) _values 'subcommand' list add passwd remove ;;
     rules) _values 'subcommand' list set remove ;;
     users) _values 'subcommand' list add passwd remove ;;
@@ -47,10 +48,10 @@ _avocetctl() {
         --topic'[Only messages whose topic matches FILTER]:FILTER:' \
         --client'[Only messages from this client]:CLIENTID:' \
         --username'[Select the messages of this MQTT user]:NAME:' \
-        \*--name'[For delayed and dead-letters\: only messages with this name]:NAME:' \
+        \*--name'[For delayed, dead-letters and history\: only this name]:NAME:' \
         --reason'[Only dead letters with this reason, such as rejected or max_deliveries]:REASON:' \
-        --from'[Only messages that are due, or became dead letters, at or after TIME]:TIME:' \
-        --to'[Only messages that are due, or became dead letters, at or before TIME]:TIME:' \
+        --from'[Only delayed messages due, or dead letters and records made, at or after TIME]:TIME:' \
+        --to'[Only delayed messages due, or dead letters and records made, at or before TIME]:TIME:' \
         --qos'[QoS\: 0, 1 or 2]:N:' \
         --retain'[Publish a retained message]' \
         --base64'[Decode the payload from Base64 before publishing it]' \
@@ -97,10 +98,12 @@ _avocetctl() {
             retained\:"list, show, delete"
             delayed\:"list, show, cancel, move"
             timeouts\:"set, show, cancel"
+            history\:"Show what happened to time-outs and jobs, oldest first"
             groups\:"list, show, queue, set, pause, resume, unset, retry, delete-message, purge, drain"
             dead-letters\:"list, replay, delete"
             sinks\:"list, show, set, test, pause, resume, delete"
             bridges\:"resume"
+            streams\:"list, show, create, set, messages, seek, delete"
             logins\:"list, add, passwd, remove"
             rules\:"list, set, remove"
             users\:"list, add, passwd, remove"

@@ -25,7 +25,9 @@ GROUP = "groups/%24share%2Fworkers%2Fjobs%2F%23"
 PAGES = ["overview", "nodes", "metrics", "alarms", "slow", "clients",
          "clients/worker-1", "subscriptions", "topics", "retained", "banned",
          "logins", "groups", GROUP, "delayed", "letters", "letters/%24delayed",
-         "sinks", "try", "keys", "users", "audit", "trace", "settings"]
+         "history", "history/order-42",
+         "sinks", "streams", "streams/avocet.history",
+         "try", "keys", "users", "audit", "trace", "settings"]
 pictures = None
 
 # Everything that can be used, as a set of descriptions.
@@ -409,6 +411,21 @@ class DashboardTest(unittest.TestCase):
         self.click("button", "Resume")
         self.assertEqual(consumer.message().payload, b"third")
 
+    def test_a_dead_letter_links_to_the_timeline_of_its_time_out(self):
+        self.node.api("/api/v5/mqtt/delayed/names/%3Cb%3Eorder", "PUT",
+                      {"topic": "nobody/<i>", "payload": "x", "delay_s": "50ms"})
+        self.addCleanup(self.node.api, "/api/v5/mqtt/delayed/unmatched", "DELETE")
+        self.go("letters/%24delayed")
+        self.click("td a", "<b>order")
+        self.wait(".events li.bad", "No subscriber")
+        self.assertEqual(self.browser.texts(".events .badge"),
+                         ["Scheduled", "Fired", "Dead letter"])
+        self.keep("history/order", "en", "light", 1360)
+        self.browser.size(360, 900)
+        self.check_page("en")
+        self.wait("input[type=search]").send_keys("s", Keys.ENTER)
+        self.wait(".empty", "There are no records for <b>orders.")
+
     def test_a_sink_is_created_tested_paused_and_deleted(self):
         service = WebServer(lambda request: (503, b""))
         self.addCleanup(service.stop)
@@ -474,6 +491,40 @@ class DashboardTest(unittest.TestCase):
         self.click("td button", "Delete")
         self.click("dialog button", "Delete")
         self.wait(".empty", "There are no sinks")
+
+    def test_a_stream_is_created_listed_rewound_and_deleted(self):
+        self.go("streams")
+        self.click(".top button", "New stream")
+        for name, text in (("name", "tape"), ("filter", "tape/#"), ("size", "1MiB")):
+            self.wait("dialog input[name=%s]" % name).send_keys(text)
+        self.click("dialog button", "Create")
+        self.click("td button", "Edit")
+        self.wait("dialog input[name=retention]").send_keys("3d")
+        self.click("dialog button", "Save")
+        self.wait("td[data-label=Retention]", "3 d")
+        self.node.api("/api/v5/publish/bulk", "POST",
+                      [{"topic": "tape/<b>%d" % n, "payload": "x", "qos": 1} for n in range(25)])
+        reader = mqtt.Client(self.node.mqtt, "tape-reader")
+        self.addCleanup(reader.close)
+        reader.subscribe("$stream/tape", qos=1)
+
+        self.click("td a", "tape")
+        self.wait("td", "tape/<b>19")
+        self.click(".pager button:last-child")
+        self.wait("td", "tape/<b>24")
+        self.click("td button", "Seek")
+        self.wait("dialog input[name=offset]").send_keys("earliest")
+        self.click("dialog button", "Seek")
+        self.wait("td[data-label=Lag]", "25")
+        self.assertEqual(reader.message().topic, "tape/<b>0")
+        self.keep("streams/tape", "en", "light", 1360)
+        self.click("td a", "tape-reader")
+        self.wait("td", "tape-reader")
+
+        self.go("streams")
+        self.click("td button", "Delete")
+        self.click("dialog button", "Delete")
+        self.wait(".toast.good", "The stream was deleted")
 
     def test_a_delayed_message_is_moved_and_taken_back(self):
         topic = "dashboard/reminder"

@@ -119,7 +119,7 @@ static void run(void *owner, struct job *j)
     while ((g = groups_next(groups, &cursor)) != NULL) {
         if (g->durable && sink_owns_group(m, g->name, g->filter)) {
             group_row_put(&job->rows, g);
-        } else if (g->durable) {
+        } else if (g->durable && !g->policy.stream) {
             all[n++] = g;
         }
     }

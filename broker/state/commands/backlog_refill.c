@@ -5,8 +5,11 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "broker/state/commands/handlers.h"
+#include "broker/state/commands/stream_copy.h"
 #include "broker/state/ground/groups/waiting.h"
+#include "broker/state/model/history.h"
 #include "broker/state/model/side_lanes.h"
+#include "broker/state/model/stream_readers.h"
 #include "broker/state/routing/letters_private.h"
 
 #include <assert.h>
@@ -219,11 +222,13 @@ static bool restore_to_group(struct machine *m, struct lane *lane,
     if (claim_search(m, lane, record, false)) {
         g->counts.dropped[GROUP_DROP_DRAINED]++;
         machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_DRAINED, 1);
+        history_note_drop(m, g, body, GROUP_DROP_DRAINED);
         return true;
     }
     if (action == REFILL_OVERFLOW) {
         g->counts.dropped[GROUP_DROP_FULL]++;
         machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_QUEUE_FULL, 1);
+        history_note_drop(m, g, body, GROUP_DROP_FULL);
         return true;
     }
     if (lane->kind == LANE_SIDE) {
@@ -282,7 +287,8 @@ static bool run_fits(const struct lane *lane, const struct refill_run *run)
         return false;
     }
     return run->from == lane->front && end <= lane_span(lane) &&
-           (lane->kind != LANE_NAMED || run->action == REFILL_TRIM);
+           ((lane->kind != LANE_NAMED && lane->kind != LANE_STREAM) ||
+            run->action == REFILL_TRIM);
 }
 
 /* What becomes of one record of a run. */
@@ -405,6 +411,7 @@ static void count_trimmed(struct machine *m, const struct lane *lane,
         struct group *g = groups_get(m->groups, lane->owner);
         g->counts.dropped[GROUP_DROP_EXPIRED] += n;
         machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_EXPIRED, n);
+        history_note_summary(m, g, n, GROUP_DROP_EXPIRED);
     } else if (lane->kind == LANE_NAMED) {
         machine_discarded(m, buf_bytes(&lane->name),
                           COUNTER_SHARED_DEAD_LETTERS_DROPPED, n);
@@ -420,6 +427,8 @@ static void resume(struct machine *m, enum lane_kind kind, uint64_t owner)
         backlog_note_idle(m, s);
     } else if (kind == LANE_GROUP || kind == LANE_SIDE) {
         groups_settle(m->groups, groups_get(m->groups, owner));
+    } else if (kind == LANE_STREAM) {
+        stream_trimmed(m, groups_get(m->groups, owner));
     }
 }
 
@@ -483,6 +492,7 @@ void machine_do_refill(struct machine *m, const struct command_refill *c,
     result->ignored = !current || !read_shelves(&f, c->shelves);
     if (!result->ignored) {
         lanes_next_epoch(m->lanes);
+        stream_copy_apply(m, c->copies); /* before retention can void them */
         struct reader r = reader_of(c->runs);
         while (reader_left(&r) > 0 && apply_run(&f, &r)) {
         }

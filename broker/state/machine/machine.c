@@ -5,7 +5,9 @@
 #include "broker/state/commands/handlers.h"
 #include "broker/state/machine/machine_load.h"
 #include "broker/state/model/backlog_private.h"
+#include "broker/state/model/history.h"
 #include "broker/state/model/settings_private.h"
+#include "broker/state/model/stream_readers.h"
 #include "broker/state/routing/group_queue.h"
 
 #include <assert.h>
@@ -33,6 +35,7 @@ struct machine *machine_create(const struct machine_options *opt)
     m->lanes = lanes_create(m->rows);
     m->fanouts = fanouts_create(m->rows, m->bodies);
     m->dedup = dedup_create(m->rows);
+    m->history = history_recorder_create();
     backlog_review_limits(m);
     list_init(&m->idle_queues);
     m->retained = retained_create(m->rows, m->bodies);
@@ -60,6 +63,7 @@ void machine_destroy(struct machine *m)
     lanes_destroy(m->lanes);
     fanouts_destroy(m->fanouts);
     dedup_destroy(m->dedup);
+    history_recorder_destroy(m->history);
     delayed_destroy(m->delayed);
     retained_destroy(m->retained);
     bodies_destroy(m->bodies);
@@ -183,8 +187,11 @@ static void apply_one(struct machine *m, const struct command *c,
         result->ignored = true;
         return;
     }
+    history_begin_command(m);
     dispatch(m, c, result);
-    machine_groups_finish(m);
+    do {
+        machine_groups_finish(m);
+    } while (history_flush(m));
     lanes_end_command(m->lanes);
     result->reasons = (uint8_t *)(uintptr_t)offset;
 }
@@ -204,6 +211,7 @@ static int apply(struct machine *m, const struct machine_at *at,
     enter(m, at);
     renew_budgets(m);
     m->receiver_budget = MACHINE_RECEIVERS_ENTRY;
+    m->stream_budget = STREAM_VISITS_PER_ENTRY;
     buf_clear(&m->reasons);
     struct reader r = reader_of(batch);
     struct command c;

@@ -5,7 +5,9 @@
 #include "base/counter.h"
 #include "base/error.h"
 #include "base/mem.h"
+#include "broker/state/model/history.h"
 #include "broker/state/model/side_lanes.h"
+#include "broker/state/model/streams_private.h"
 
 /* The sizes of one head, from an idle cluster to one under memory pressure. */
 static const struct head_size large_head = {UINT64_MAX, 16u << 20};
@@ -372,7 +374,9 @@ void backlog_append(struct machine *m, struct lane *lane,
         lane_unpin(lane);
     }
     lane_append(lane, record);
-    machine_counted(m, COUNTER_BACKLOG_WRITTEN);
+    if (lane->kind != LANE_STREAM) {
+        machine_counted(m, COUNTER_BACKLOG_WRITTEN);
+    }
 }
 
 static struct lane_record record_of(const struct machine *m,
@@ -534,13 +538,14 @@ bool backlog_group_has_room(const struct machine *m, const struct group *g,
 static bool needs_reserved_lane(const struct machine *m, const struct group *g)
 {
     const struct queue_view q = view_group(m, g);
-    return g->durable && q.reserved && needs_lane(m, &q);
+    return g->durable && !g->policy.stream && q.reserved && needs_lane(m, &q);
 }
 
 bool backlog_blocks_group(const struct machine *m, const struct group *g)
 {
     /* Its dead letters would pass the bounds of the queues that get them. */
-    if (machine_level(m) >= 3 && g->durable && g->policy.dead_letter.len > 0) {
+    bool has_letters = g->durable && g->policy.dead_letter.len > 0;
+    if (g->policy.stream || (machine_level(m) >= 3 && has_letters)) {
         return true;
     }
     return needs_reserved_lane(m, g);
@@ -571,6 +576,7 @@ static enum backlog_outcome enqueue_group(struct machine *m, struct group *g,
     if (to == BACKLOG_DROP) {
         g->counts.dropped[GROUP_DROP_FULL]++;
         machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_BACKLOG_FULL, 1);
+        history_note_drop(m, g, body, GROUP_DROP_FULL);
         return BACKLOG_MISSED;
     }
     to = backlog_holds_group(m, g) ? BACKLOG_TO_LANE : to;
@@ -590,6 +596,7 @@ static enum backlog_outcome enqueue_group(struct machine *m, struct group *g,
     if (!passes && groups_drops_newest(g, msg)) {
         g->counts.dropped[GROUP_DROP_FULL]++;
         machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_QUEUE_FULL, 1);
+        history_note_drop(m, g, body, GROUP_DROP_FULL);
         return rejects ? BACKLOG_REJECTED : BACKLOG_QUEUED;
     }
     if (key_lane != NULL) {
@@ -621,6 +628,13 @@ static struct lane **slot_of(const struct machine *m, const struct lane *lane)
         struct group *g = groups_get(m->groups, lane->owner);
         return g != NULL ? &g->lane : NULL;
     }
+    if (lane->kind == LANE_STREAM) {
+        struct group *g = groups_get(m->groups, lane->owner);
+        bool fits = g != NULL && !g->stream.reads &&
+                    g->stream.at.next >= lane_span(lane) &&
+                    stream_owns_group(m, g->name, g->filter);
+        return fits ? &g->stream.lane : NULL;
+    }
     struct session *s = session_by_id(m, lane->owner);
     return s != NULL && s->durable != NULL && !s->ended
                ? &s->durable->queue.lane
@@ -632,7 +646,7 @@ int backlog_link(struct machine *m)
     size_t cursor = 0;
     struct lane *lane = NULL;
     while ((lane = lanes_next(m->lanes, &cursor)) != NULL) {
-        if (!lane_is_queue(lane)) {
+        if (!lane_is_queue(lane) && lane->kind != LANE_STREAM) {
             continue;
         }
         if (lane->kind == LANE_SIDE) {

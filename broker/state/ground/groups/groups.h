@@ -18,6 +18,7 @@
 #include "base/wheel.h"
 #include "broker/mqtt/share.h"
 #include "broker/state/ground/groups/gate.h"
+#include "broker/state/ground/groups/stream.h"
 #include "broker/state/ground/store/bodies.h"
 #include "broker/state/ground/store/lanes.h"
 #include "broker/state/ground/store/ordered.h"
@@ -233,6 +234,8 @@ struct group {
     size_t parked;                                /* entries */
     struct ordered suspects; /* those of `waiting`, by id */
     uint64_t suspects_below; /* all of `waiting` below this id are suspects */
+
+    struct group_stream stream;
 };
 /* Messages in memory that no member has. */
 static inline uint64_t group_head_count(const struct group *g)
@@ -282,6 +285,12 @@ static inline uint64_t group_unfinished(const struct group *g)
 {
     return group_waiting(g) + group_inflight(g);
 }
+/* Messages of its stream that a reader has not taken yet. */
+static inline uint64_t group_unread(const struct group *g)
+{
+    const struct group *source = g->stream.source;
+    return source != NULL ? source->stream.at.next - g->stream.at.next : 0;
+}
 /* Does the strategy keep related jobs at one member? */
 static inline bool group_has_affinity(const struct group *g)
 {
@@ -294,10 +303,13 @@ static inline bool groups_is_served(const struct group *g)
     return g->online > 0 || g->policy.sink;
 }
 /* A transient group has entries only for messages that the log held: delayed
- * ones and wills. Without members they become dead letters. */
+ * ones and wills. Without members they become dead letters. A reader that
+ * nothing keeps just ends, because its stream has the messages. */
 static inline bool group_is_abandoned(const struct group *g)
 {
-    return !g->durable && g->member_count == 0;
+    return g->member_count == 0 &&
+           (!g->durable ||
+            (g->stream.reads && !g->policy.declared && g->left_ms == 0));
 }
 /* Messages wait and members are online, but none has been finished for
  * GROUP_STALL_MS, or for two acknowledgement time-outs if that is longer. */
@@ -319,6 +331,14 @@ enum group_notice {
     GROUP_NOTICE_RECALL,
     GROUP_NOTICE_POLICY,
     GROUP_NOTICE_LEFT,
+};
+
+/* How a member's attempt at a job has ended without an acknowledgement. */
+enum group_failure {
+    GROUP_FAILURE_TIMED_OUT,
+    GROUP_FAILURE_REJECTED,
+    GROUP_FAILURE_LOST,      /* with its connection */
+    GROUP_FAILURE_WITHDRAWN, /* for any other reason */
 };
 
 /* What the groups want done; during groups_* calls. */
@@ -376,6 +396,10 @@ struct groups_events {
     void (*resume)(void *ctx, const struct group_member *m, bool whole_session);
     /* Would `assign` hand an entry to this member's connection at once? */
     bool (*is_reachable)(void *ctx, const struct group_member *m);
+    /* The entry has just been taken from the member of this session, which may
+     * have received it. Its retry or its end follows. May be NULL. */
+    void (*failed)(void *ctx, const struct group_entry *e, uint64_t session,
+                   enum group_failure how);
     void *ctx;
 };
 
@@ -492,7 +516,7 @@ void groups_nack(struct groups *gs, struct group_entry *e, uint64_t session);
 /* Its connection ends without having sent it: another member gets it. */
 void groups_unsent(struct groups *gs, struct group_entry *e, uint64_t session);
 /* Its node is about to send an entry that was offered: `assign` is called
- * again, with `offered` cleared. */
+ * again, with `offered` cleared. From level 3 on, earlier offers go first. */
 void groups_claim(struct groups *gs, struct group_entry *e, uint64_t session);
 /* This waiting entry does not match the `where` of its sink. */
 void groups_skip(struct groups *gs, struct group_entry *e);

@@ -143,6 +143,21 @@ void groups_entry_release(struct groups *gs, struct group_entry *e)
     }
 }
 
+static void report_failure(const struct groups *gs, const struct group_entry *e,
+                           uint64_t session, enum group_failure how)
+{
+    if (gs->events.failed != NULL) {
+        gs->events.failed(gs->events.ctx, e, session, how);
+    }
+}
+
+static enum group_failure failure_of(const struct group_member *m, bool late)
+{
+    return late           ? GROUP_FAILURE_TIMED_OUT
+           : m->node == 0 ? GROUP_FAILURE_LOST
+                          : GROUP_FAILURE_WITHDRAWN;
+}
+
 static void take_back(struct groups *gs, struct group_entry *e, bool gone,
                       bool left, enum group_cause cause)
 {
@@ -158,6 +173,9 @@ static void take_back(struct groups *gs, struct group_entry *e, bool gone,
         return;
     }
     groups_entry_ungive(e);
+    if (how != GROUP_RETURN_UNSEEN) {
+        report_failure(gs, e, m->session, failure_of(m, gone && !left));
+    }
     if (how == GROUP_RETURN_NOT) {
         entry_unconfirmed(gs, e, m, left, cause);
     } else {
@@ -254,6 +272,7 @@ void groups_nack(struct groups *gs, struct group_entry *e, uint64_t session)
     if (m == NULL) {
         return;
     }
+    report_failure(gs, e, session, GROUP_FAILURE_REJECTED);
     if (e->group->policy.on_reject == SHARE_ON_REJECT_RETRY) {
         entry_return(gs, e, session, GROUP_CAUSE_FAILED, NULL);
     } else {
@@ -312,15 +331,34 @@ void groups_skip(struct groups *gs, struct group_entry *e)
     groups_group_review(gs, g);
 }
 
+/* The first of the offers that directly precede this one, or itself. */
+static struct group_entry *first_offer(struct group_entry *e)
+{
+    const struct list *entries = &e->member->entries;
+    while (e->link.prev != entries &&
+           container_of(e->link.prev, struct group_entry, link)->offered) {
+        e = container_of(e->link.prev, struct group_entry, link);
+    }
+    return e;
+}
+
+/* A claim may be left over from the member's previous connection, and arrive
+ * before the claims of earlier offers. It must not overtake those. */
 void groups_claim(struct groups *gs, struct group_entry *e, uint64_t session)
 {
     struct group_member *m = e->member;
     if (!e->offered || m->session != session) {
         return;
     }
-    rows_touch(gs->rows, &e->row);
-    e->offered = false;
-    m->offers--;
-    groups_number(gs, e, m);
-    gs->events.assign(gs->events.ctx, e, m, groups_seen_by(e, session));
+    for (bool is_last = false; !is_last;) {
+        struct group_entry *next =
+            gs->level >= GROUP_JOBS_LEVEL ? first_offer(e) : e;
+        is_last = next == e;
+        rows_touch(gs->rows, &next->row);
+        next->offered = false;
+        m->offers--;
+        groups_number(gs, next, m);
+        gs->events.assign(gs->events.ctx, next, m,
+                          groups_seen_by(next, session));
+    }
 }

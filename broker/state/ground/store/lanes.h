@@ -40,6 +40,7 @@ enum lane_kind {
     LANE_GROUP,   /* the backlog of a durable group */
     LANE_NAMED,   /* dead letters; it belongs to a name, not to an object */
     LANE_SIDE,    /* blocked jobs of a group; needs machine level 3 */
+    LANE_STREAM,  /* a stream, which its group owns; needs machine level 3 */
     LANE_KINDS
 };
 
@@ -251,6 +252,10 @@ static inline bool lane_is_of_group(const struct lane *lane)
 static inline bool lane_is_queue(const struct lane *lane)
 {
     return lane->kind == LANE_SESSION || lane_is_of_group(lane);
+}
+static inline bool lane_may_pin(const struct lane *lane)
+{
+    return lane_is_queue(lane) || lane->kind == LANE_STREAM;
 }
 static inline uint32_t lane_span(const struct lane *lane)
 {
