@@ -11,7 +11,8 @@ void config_take_cluster_node(struct config_parser *p, char **words, size_t n)
         config_complain(p, "cluster_node requires ID HOST:PORT");
         return;
     }
-    if (!config_parse_number(p, words[0], 1, CLUSTER_NODES_MAX, &id)) {
+    if (!config_parse_number(p, words[0], 1, CLUSTER_NODES_MAX, &id) ||
+        !config_address_fits(p, words[1])) {
         return;
     }
     if (!config_address_ok(words[1])) {

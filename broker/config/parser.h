@@ -187,6 +187,8 @@ bool config_parse_quantity(struct config_parser *p,
 /* The line's value as a duration in which a lone "m" means months. */
 bool config_parse_expiry(struct config_parser *p, uint32_t *out_s);
 bool config_address_ok(const char *text);
+/* Reports an error and returns false if the address has more than 63 bytes. */
+bool config_address_fits(struct config_parser *p, const char *text);
 void config_set_text(char **out, const char *text);
 /* Remembers that `path`, which `o` puts into `slot`, has to be readable. */
 void config_note_file(struct config_parser *p, const void *slot,

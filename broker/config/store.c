@@ -106,6 +106,9 @@ static void store_number(struct config_parser *p, const struct config_option *o,
 
 static void store_address(struct config_parser *p, char **slot)
 {
+    if (!config_address_fits(p, p->value)) {
+        return;
+    }
     if (config_address_ok(p->value)) {
         config_set_text(slot, p->value);
     } else {

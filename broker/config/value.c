@@ -129,9 +129,21 @@ bool config_address_ok(const char *text)
 {
     const char *colon = strrchr(text, ':');
     unsigned long port = colon == NULL ? 0 : strtoul(colon + 1, NULL, 10);
-    return colon != NULL && colon != text && strlen(text) < 64 &&
+    return colon != NULL && colon != text &&
            strspn(colon + 1, "0123456789") == strlen(colon + 1) && port >= 1 &&
            port <= 65535;
+}
+
+bool config_address_fits(struct config_parser *p, const char *text)
+{
+    size_t len = strlen(text);
+    if (len >= CLUSTER_ADDRESS_SIZE) {
+        config_complain(p,
+                        "%s: the address has %zu bytes, but the limit is %u; "
+                        "use a shorter host name",
+                        p->option, len, CLUSTER_ADDRESS_SIZE - 1);
+    }
+    return len < CLUSTER_ADDRESS_SIZE;
 }
 
 void config_set_text(char **out, const char *text)

@@ -363,6 +363,24 @@ Test(config, cluster_node_wants_an_id_and_an_address)
                  "cluster_node must be an integer from 1 to 63, not '64'");
 }
 
+Test(config, an_address_that_is_too_long_names_the_limit)
+{
+    static const char *const lines[] = {"admin_listener", "cluster_advertise",
+                                        "cluster_listener", "cluster_node 1"};
+    for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++) {
+        char *text = mem_printf("%s %062d:1\n", lines[i], 0);
+        char *want = mem_printf("%.*s: the address has 64 bytes, but the limit "
+                                "is 63; use a shorter host name",
+                                (int)strcspn(lines[i], " "), lines[i]);
+        expect_error(text, 1, want);
+        mem_free(text);
+        mem_free(want);
+    }
+    char *longest = mem_printf("admin_listener %061d:1\n", 0);
+    expect_fine(longest);
+    mem_free(longest);
+}
+
 Test(config, addresses_are_host_and_port)
 {
     static const char *const names[] = {"admin_listener", "cluster_advertise",
@@ -376,8 +394,7 @@ Test(config, addresses_are_host_and_port)
         "host:17x",
         "host:-1",
         "host: ",
-        "17880",
-        "0123456789012345678901234567890123456789012345678901234567890123:1"};
+        "17880"};
     for (size_t i = 0; i < 3; i++) {
         for (size_t j = 0; j < sizeof(bad) / sizeof(bad[0]); j++) {
             char *text = mem_printf("%s %s\n", names[i], bad[j]);
