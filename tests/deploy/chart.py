@@ -17,8 +17,8 @@ HEAD = """\
 """
 
 
-def render(*options, **values):
-    run = subprocess.run(["helm", "template", "avocet", CHART, "--values", "-", *options],
+def render(*options, release="avocet", **values):
+    run = subprocess.run(["helm", "template", release, CHART, "--values", "-", *options],
                          input=yaml.safe_dump(values), capture_output=True, text=True, timeout=60)
     if run.returncode != 0:
         raise RuntimeError(run.stderr)

@@ -76,6 +76,14 @@ class RenderTest(unittest.TestCase):
             with self.subTest(message), self.assertRaisesRegex(RuntimeError, message):
                 chart.render(**values)
 
+    def test_the_release_name_must_fit_into_the_nodes_addresses(self):
+        config = chart.objects(chart.render(release="a" * 24))["ConfigMap", "a" * 24]
+        addresses = re.findall(r"cluster_node \d+ (\S+)", config["data"]["avocet.conf"])
+        self.assertEqual([len(address) for address in addresses], [62, 62, 62])
+        for release in ("a" * 25, "mqtt.prod", "1mqtt"):
+            with self.subTest(release), self.assertRaisesRegex(RuntimeError, "release name"):
+                chart.render(release=release)
+
     def test_scheduling_values_reach_the_pods_and_the_hook(self):
         for spec in (self.pod, self.hook):
             for key in ("imagePullSecrets", "nodeSelector", "tolerations"):

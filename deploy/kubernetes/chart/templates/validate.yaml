@@ -3,6 +3,11 @@
 {{- fail "the values lack this chart's defaults; use --reset-then-reuse-values instead of --reuse-values" }}
 {{- end }}
 
+{{- /* The name begins those of Services. A node's address holds it twice, in at most 63 bytes. */}}
+{{- if not (regexMatch "^[a-z][-a-z0-9]{0,23}$" .Release.Name) }}
+{{- fail (printf "the release name %s must start with a letter, and have at most 24 characters and no dots" .Release.Name) }}
+{{- end }}
+
 {{- $pods := include "avocet.pods" . | int }}
 {{- if gt $pods 63 }}
 {{- fail (printf "nodes and replicas must add up to at most 63, not %d" $pods) }}
