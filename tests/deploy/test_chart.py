@@ -9,6 +9,7 @@ import socket
 import ssl
 import subprocess
 import sys
+import tempfile
 import unittest
 
 import yaml
@@ -65,6 +66,7 @@ class RenderTest(unittest.TestCase):
             "replicaCount": {"replicaCount": 3},
             "enable": {"listeners": {"wss": {"enable": True}}},
             "nodes": {"nodes": 0},
+            "needs a condition": {"enabled": False},
             "at most 63, not 64": {"replicas": 61},
             "uses 1883": {"listeners": {"ws": {"enabled": True, "port": 1883}}},
             "mqtts is not enabled": {"service": {"type": "NodePort", "listeners": ["mqtts"]}},
@@ -83,6 +85,18 @@ class RenderTest(unittest.TestCase):
         for release in ("a" * 25, "mqtt.prod", "1mqtt"):
             with self.subTest(release), self.assertRaisesRegex(RuntimeError, "release name"):
                 chart.render(release=release)
+
+    def test_a_parent_chart_can_enable_it_with_a_condition(self):
+        parent = self.enterContext(tempfile.TemporaryDirectory())
+        shutil.copytree(chart.CHART, parent + "/charts/avocet")
+        with open(parent + "/Chart.yaml", "w") as file:
+            yaml.safe_dump({"apiVersion": "v2", "name": "shop", "version": "1.0.0",
+                            "dependencies": [{"name": "avocet", "version": "*",
+                                              "condition": "avocet.enabled"}]}, file)
+        for enabled in (True, False):
+            manifests = subprocess.check_output(
+                ["helm", "template", "shop", parent, f"--set=avocet.enabled={enabled}"], timeout=60)
+            self.assertEqual(("StatefulSet", "shop") in chart.objects(manifests), enabled)
 
     def test_scheduling_values_reach_the_pods_and_the_hook(self):
         for spec in (self.pod, self.hook):

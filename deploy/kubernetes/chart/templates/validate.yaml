@@ -8,6 +8,10 @@
 {{- fail (printf "the release name %s must start with a letter, and have at most 24 characters and no dots" .Release.Name) }}
 {{- end }}
 
+{{- if and (hasKey .Values "enabled") (not .Values.enabled) }}
+{{- fail "enabled: false needs a condition in the dependency of a parent chart" }}
+{{- end }}
+
 {{- $pods := include "avocet.pods" . | int }}
 {{- if gt $pods 63 }}
 {{- fail (printf "nodes and replicas must add up to at most 63, not %d" $pods) }}
