@@ -530,6 +530,7 @@ static int serve(const struct config *cfg, const char *path)
         http_stop(serving.http);
     }
     broker_stop(b, true);
+    http_destroy(serving.http);
     broker_close(b);
     watchdog_destroy(watchdog);
     drop(last);

@@ -35,7 +35,10 @@ void http_set_password(struct http *h, const char *password);
  * force hold for what is published here, too. `file` is the node's own
  * configuration, which the API tells of. */
 void http_set_config(struct http *h, const struct config *file);
-/* Answers what runs, ends the thread, frees. Before broker_stop(). */
+/* Answers what runs, and ends the thread. Before broker_stop(). */
 void http_stop(struct http *h);
+/* Waits until the monitoring history is stored, and frees. Call it after
+ * broker_stop(), so that clients do not wait for the disk. Accepts NULL. */
+void http_destroy(struct http *h);
 
 #endif

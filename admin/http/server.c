@@ -330,7 +330,6 @@ static void close_base(struct http *h)
     json_decref(h->file_keys);
     buf_close(&h->description);
     json_decref(h->spec);
-    mem_free(h);
 }
 
 static void describe(struct http *h)
@@ -379,6 +378,7 @@ int http_start(struct http **out, const struct http_options *opt, char *error)
                                   : bind_listener(h, opt->listen, error);
     if (rc != 0) {
         close_base(h);
+        mem_free(h);
         return rc;
     }
     h->auth = auth_create();
@@ -448,11 +448,19 @@ void http_stop(struct http *h)
     item->type = HTTP_STOP;
     inbox_post(h->inbox, item);
     thread_join(h->thread);
-    archive_close(h->archive);
+    archive_stop(h->archive);
     hasher_stop(h->hasher);
     /* What waited for commands that nobody has confirmed. */
     LIST_FOREACH_SAFE (it, &h->requests) {
         request_destroy(container_of(it, struct request, link));
     }
     close_base(h);
+}
+
+void http_destroy(struct http *h)
+{
+    if (h != NULL) {
+        archive_close(h->archive);
+        mem_free(h);
+    }
 }

@@ -254,6 +254,16 @@ class SlowNodesTest(unittest.TestCase):
             self.assertEqual(status(node)[0], 200)
             self.assertEqual(membership(node), before)
 
+    @deep_only
+    def test_a_stop_disconnects_the_clients_while_the_disk_hangs(self):
+        with faulty_cluster() as c:
+            node = c.followers()[0]
+            client = mqtt.Client(node.mqtt, "idle", version=5, timeout=30)
+            set_disk(node, HANG)
+            node.api("/api/v5/alarms", "DELETE")  # the audit log must be saved
+            node.process.terminate()
+            self.assertEqual(client.expect(mqtt.DISCONNECT).reason, 0x8B)
+
     def check_small_node(self, replicas):
         if is_sanitized():
             self.skipTest("the sanitizer uses most of the memory")

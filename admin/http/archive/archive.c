@@ -96,6 +96,7 @@ struct file {
     char *path;
     uint64_t saved_ms; /* boot time */
     uint64_t revision;
+    struct buf last; /* filled by archive_stop(), and then the writer's */
     /* While it is set, the members below belong to the writer. */
     atomic_bool writing;
     struct buf contents;
@@ -157,6 +158,10 @@ static void run_writer(void *arg)
     struct archive *a = arg;
     while (!a->stopped) {
         (void)inbox_wait(a->inbox, -1);
+    }
+    for (struct file *f = a->files; f < a->files + PARTS; f++) {
+        f->contents = f->last;
+        write_file(a, f);
     }
 }
 
@@ -220,14 +225,19 @@ struct archive *archive_open(struct http *h)
     return a;
 }
 
+void archive_stop(struct archive *a)
+{
+    for (struct file *f = a->files; f < a->files + PARTS; f++) {
+        f->part->save(a->http, &f->last);
+    }
+    inbox_post(a->inbox, &a->stop);
+}
+
 void archive_close(struct archive *a)
 {
-    inbox_post(a->inbox, &a->stop);
     thread_join(a->writer);
     inbox_destroy(a->inbox);
     for (struct file *f = a->files; f < a->files + PARTS; f++) {
-        f->part->save(a->http, &f->contents);
-        write_file(a, f);
         mem_free(f->path);
     }
     mem_free(a->directory);

@@ -14,7 +14,10 @@
 struct archive *archive_open(struct http *h);
 /* Once a second. */
 void archive_tick(struct archive *a);
-/* Saves everything and waits for that. Call it after the admin thread ends. */
+/* Begins to save everything, and does not use `h` afterwards. Call it after the
+ * admin thread ends. */
+void archive_stop(struct archive *a);
+/* After archive_stop(): waits for the disk, and frees. */
 void archive_close(struct archive *a);
 
 #endif

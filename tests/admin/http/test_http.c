@@ -57,6 +57,7 @@ static void tear_down(void)
 {
     http_stop(http);
     broker_stop(broker, true);
+    http_destroy(http);
     broker_close(broker);
     config_close(&config);
     (void)nftw(directory, remove_one, 16, FTW_DEPTH | FTW_PHYS);
