@@ -110,7 +110,7 @@ class TroubleTest(unittest.TestCase):
 
     def test_the_time_out_is_found_and_letters_are_deleted_in_bulk(self):
         self.click(".attention a[href^='#/letters']", "$queue/orders/#")
-        self.wait("td", "orders/42/close")
+        self.wait("td[data-label=Name]", "order-42")
         self.wait(".pager", "of 4")
         self.click("th input")
         self.click("td input")

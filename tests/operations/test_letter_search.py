@@ -65,6 +65,18 @@ class LetterSearchTest(ApiCase):
         self.refused("ends before", "GET", self.letters + "?gte_dead_at=%2B1h&lte_dead_at=now")
         self.refused("topic", "DELETE", self.letters + "?topic=a")
 
+    def test_a_time_out_is_found_by_its_name(self):
+        client = mqtt.Client(self.node.mqtt, "shop", version=5, timeout=60)
+        self.addCleanup(client.close)
+        for order in range(3):
+            client.publish(f"$delayed/1;id=order-{order}/unheard", str(order), 1)
+        self.letters = "/mqtt/delayed/unmatched"
+        wait_until(lambda: len(self.search()[0]) == 3, 60, "the letters")
+        self.assertEqual(self.search(delayed_id="order-1")[0], [1])
+        self.assertEqual(self.ctl("dead-letters", "delete", "$delayed", "--name", "order-1"),
+                         "deleted: 1\n")
+        self.assertRegex(self.ctl("dead-letters", "list", "$delayed"), "(?s)order-0.*order-2")
+
     def test_an_unknown_id_fails_and_changes_nothing(self):
         ids = [row["id"] for row in self.bury(5)]
         self.call(200, "DELETE", self.letters, {"ids": [ids[2]]})

@@ -129,7 +129,7 @@ static void round_run(void *owner, struct job *j)
     size_t cursor = 0;
     size_t count = 0;
     while ((g = groups_next(groups, &cursor)) != NULL) {
-        if (g->durable) {
+        if (g->durable && !g->policy.stream) {
             durable[count++] = g;
         }
     }

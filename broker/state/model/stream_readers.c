@@ -80,6 +80,7 @@ void stream_reader_add(struct machine *m, struct group *g,
 {
     struct body *body = make_copy(m, message, g->stream.at.unreported);
     change_position(m, g)->unreported = 0;
+    g->counts.received++;
     add_job(m, g, body, &message->origin);
     body_unref(m->bodies, body);
 }
