@@ -6,6 +6,8 @@
 #include <assert.h>
 
 #define CAPACITY_MIN 8U
+/* A probe often passes so many slots, and then reaches the next cache line. */
+#define PROBE_SLOTS 8U
 
 struct position_slot {
     uint32_t tag; /* its low bits are the home slot; 0: free */
@@ -83,8 +85,10 @@ void position_index_prefetch(const struct position_index *index,
         const struct position_shard *shard =
             &index->shards[shard_of(hashes[i])];
         if (shard->count > 0) {
-            uint32_t home = tag_of(hashes[i]) & (shard->capacity - 1);
-            __builtin_prefetch(&shard->slots[home], 1);
+            uint32_t mask = shard->capacity - 1;
+            uint32_t tag = tag_of(hashes[i]);
+            __builtin_prefetch(&shard->slots[tag & mask], 1);
+            __builtin_prefetch(&shard->slots[(tag + PROBE_SLOTS) & mask], 1);
         }
     }
 }
