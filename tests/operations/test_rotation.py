@@ -165,6 +165,18 @@ class ReplacementTest(PackageCase):
         self.wait_serving()
         self.assert_votes_at_the_new_address(other=2)
 
+    @tier.deep_only
+    def test_join_with_a_wrong_id_says_how_to_undo_the_move(self):
+        self.shell("deploy/quickstart.sh kill 3\n"
+                   "until avocetctl alarms | grep 'node_down.*unreachable'; do sleep 0.5; done")
+        said = self.shell("avocetctl cluster join 3 127.0.0.1:17884 --timeout 1 || test $? = 1")
+        self.assertNotIn("cluster leave", said)
+        self.assertRegex(said, r"moves from (\S+) to .*'avocetctl cluster join 3 \1'")
+        self.shell("avocetctl cluster join 3 127.0.0.1:17883 --once\n"
+                   "deploy/quickstart.sh start 3")
+        self.wait_serving()
+        self.shell("avocetctl cluster status | grep 127.0.0.1:17883")
+
     def join_as_the_alarm_suggests(self, edit):
         refused = self.shell("if avocetctl cluster join 3 127.0.0.1:17884; then exit 1; fi")
         self.assertIn("to change its address, stop it first", refused)
