@@ -155,7 +155,9 @@ data:
                 $joined && ! control cluster "$set_role" "$AVOCET_NODE" && continue
                 return
             fi
-            control cluster join "$AVOCET_NODE" "$HOSTNAME.$AVOCET_PEER_DOMAIN:7880"
+            # Without a pause in between: a later round could undo the next upgrade's change.
+            control cluster join "$AVOCET_NODE" "$HOSTNAME.$AVOCET_PEER_DOMAIN:7880" &&
+                control cluster "$set_role" "$AVOCET_NODE" && return
             joined=true
         done
     }
