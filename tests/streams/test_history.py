@@ -1,6 +1,7 @@
 """The history of timers and jobs: GET /history, avocetctl history, and its stream."""
 import json
 import struct
+import time
 import unittest
 import urllib.parse
 
@@ -210,6 +211,29 @@ class HistoryTest(HistoryCase):
                             ("from=2030-01-02&to=2030-01-01", "later than")):
             self.refused(text, "GET", "/history?" + query)
         self.assertIn("No records", ctl(self.node, "history", "--name", "unknown").stdout)
+
+
+@tier.deep_only
+class ExpiryTest(HistoryCase):
+    def test_a_job_that_expires_on_its_consumers_node_is_dropped(self):
+        for clean in (True, False):
+            self.topic = f"expiry/{clean}"
+            self.group = "$queue/" + self.topic
+            self.path = "/shared_groups/" + urllib.parse.quote(self.group, safe="")
+            self.declare(history=True, prefetch=1)
+            worker = self.member(self.topic, clean=clean, expiry=0 if clean else 60)
+            shop = self.connect("shop")
+            for _ in range(100):  # the group reserves jobs only for a fast consumer
+                shop.publish(self.topic, "quick", 1)
+                worker.message()
+            shop.publish(self.topic, "slow", 1)
+            slow = worker.message(ack=False)
+            shop.publish(self.topic, "late", 1, properties=b"\x02" + struct.pack(">I", 1))
+            time.sleep(2)  # the expiry interval, rounded up
+            worker.send(mqtt.packet(mqtt.PUBACK, 0, struct.pack(">H", slow.id)))
+            wait_until(lambda: len(self.search(group=self.group)) == 102, PATIENCE_S, "records")
+            dropped = self.search(group=self.group, outcome="dropped")
+            self.assertEqual(column(dropped, "reason"), ["expired"])
 
 
 @tier.deep_only

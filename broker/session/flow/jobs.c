@@ -105,6 +105,11 @@ static void drop_expired(struct held_job *job)
     session_extra(s)->dropped_expired++;
     counter_add(COUNTER_DELIVERY_DROPPED, 1);
     counter_add(COUNTER_DELIVERY_DROPPED_EXPIRED, 1);
+    if (job->id != 0) {
+        /* It ends without a consumer, which the history records as expiry. The
+         * acknowledgement below still frees the session's copy. */
+        returns_group(s->host, job->list->group, job->id, 0, COMMAND_ACK_GROUP);
+    }
     if (job->seq != 0) {
         returns_add(s, job->seq, COMMAND_ACK_DONE);
     } else if (job->id != 0) {
