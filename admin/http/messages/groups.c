@@ -346,12 +346,28 @@ static void changed(struct request *q, struct job *j)
     const struct submit *s = (struct submit *)j;
     if (s->status != 0) {
         request_unconfirmed(q);
+    } else if (q->method != HTTP_DELETE && s->ignored) {
+        request_error(q, 409, "CONFLICT",
+                      "no policy is possible for \"%s\": it is the group of a "
+                      "stream or of a private reader, or the cluster has the "
+                      "maximum number of stream readers",
+                      PARAMETER_TEXT(q, 0));
     } else if (q->method != HTTP_DELETE) {
         api_groups_get(q);
     } else if (s->ignored) {
         group_not_found(q);
     } else {
         request_no_content(q);
+    }
+}
+
+/* Resuming a group that has no policy changes nothing, and that is no error. */
+static void resumed(struct request *q, struct job *j)
+{
+    if (((struct submit *)j)->status != 0) {
+        request_unconfirmed(q);
+    } else {
+        api_groups_get(q);
     }
 }
 
@@ -369,7 +385,8 @@ static void change(struct request *q, struct bytes value)
         struct command c = {
             .type = COMMAND_SETTING,
             .setting = {.name = buf_bytes(&name), .value = value}};
-        job_submit(q, &c, 0, changed);
+        bool resumes = bytes_equal_str(value, SHARE_EDIT_RESUME);
+        job_submit(q, &c, 0, resumes ? resumed : changed);
     }
     buf_close(&name);
 }
