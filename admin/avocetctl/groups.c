@@ -367,7 +367,6 @@ int dead_letters_list(const struct control *c)
                                            {"SIZE", "bytes"}};
     static const struct column letters[] = {{"ID", "id"},
                                             {"TOPIC", "topic"},
-                                            {"NAME", "delayed_id"},
                                             {"REASON", "reason"},
                                             {"DELIVERIES", "deliveries"},
                                             {"LAST CONSUMER", "last_consumer"},

@@ -109,6 +109,7 @@ class LetterSearchTest(ApiCase):
         found = json.loads(self.ctl("dead-letters", "list", self.group, "--topic", "+/2", "--json",
                                     "--reason", "rejected", "--to", "+1h", "--limit", "500"))
         self.assertEqual(len(found["data"]), 110)
+        self.assertEqual(self.ctl("dead-letters", "list", self.group).count(" NAME "), 1)
         self.assertEqual(self.ctl("dead-letters", "replay", self.group, "--topic", "+/0"),
                          "replayed: 110\n")
         self.assertEqual(self.ctl("dead-letters", "delete", self.group, "--topic", "+/1"),
