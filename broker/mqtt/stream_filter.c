@@ -3,8 +3,10 @@
 #include "broker/mqtt/property.h"
 #include "broker/mqtt/topic.h"
 
-#define OPTION_OFFSET     ";offset="
-#define OFFSET_DIGITS_MAX 19U
+#define OPTION_OFFSET ";offset="
+
+/* The digits of a UNIX time from 2001 to 2286, in each unit. */
+enum { DIGITS_S = 10, DIGITS_MS = 13, DIGITS_US = 16 };
 
 static bool is_digit(uint8_t c)
 {
@@ -30,7 +32,7 @@ bool stream_offset_parse(uint64_t *out, struct bytes text)
         *out = earliest ? STREAM_EARLIEST : STREAM_LATEST;
         return true;
     }
-    if (text.len == 0 || text.len > OFFSET_DIGITS_MAX) {
+    if (text.len == 0 || text.len > DIGITS_US) {
         return false;
     }
     uint64_t time_us = 0;
@@ -39,6 +41,9 @@ bool stream_offset_parse(uint64_t *out, struct bytes text)
             return false;
         }
         time_us = time_us * 10 + (uint64_t)(text.p[i] - '0');
+    }
+    if (text.len == DIGITS_S || text.len == DIGITS_MS) {
+        time_us *= text.len == DIGITS_S ? 1000000 : 1000;
     }
     *out = time_us > STREAM_EARLIEST ? time_us : STREAM_EARLIEST;
     return true;

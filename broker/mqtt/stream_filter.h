@@ -38,7 +38,8 @@ struct stream_filter {
 
 /* 1 to STREAM_NAME_MAX letters, digits, '_', '.' or '-'. */
 bool stream_name_valid(struct bytes name);
-/* Accepts "earliest", "latest", or 1 to 19 digits. */
+/* Accepts "earliest", "latest", or a UNIX time of at most 16 digits: seconds if
+ * it has 10, milliseconds if it has 13, otherwise microseconds. */
 bool stream_offset_parse(uint64_t *out, struct bytes text);
 /* Reads STREAM_PROPERTY_OFFSET from a valid property list; STREAM_LATEST if it
  * is absent. False if it is malformed or repeated. */

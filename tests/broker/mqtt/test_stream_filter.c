@@ -18,6 +18,8 @@ Test(stream_filter, has_a_name_an_offset_and_topics)
         {"$stream/a;offset=latest/t;x", "a", "t;x", STREAM_LATEST},
         {"$stream/a;offset=0/#", "a", "#", STREAM_EARLIEST},
         {"$stream/a;offset=1767225600000000", "a", "", 1767225600000000},
+        {"$stream/a;offset=1767225600123", "a", "", 1767225600123000},
+        {"$stream/a;offset=1767225600", "a", "", 1767225600000000},
     };
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         struct stream_filter f;
@@ -46,6 +48,7 @@ Test(stream_filter, refuses_anything_else)
         "$stream/a;Offset=1",
         "$stream/a;offset=-1",
         "$stream/a;offset=1;offset=2",
+        "$stream/a;offset=1767225600000000000", /* nanoseconds */
         "$stream/a;offset=18446744073709551616"};
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
         struct stream_filter f;
