@@ -68,6 +68,8 @@ class StreamApiTest(StreamCase):
         self.refused("offset must be", "POST", seek, {"offset": ""})
         self.refused("in the future", "POST", seek, {"offset": "+1h"})
         self.refused("not a reader", "POST", seek, {"offset": "earliest"}, status=404)
+        self.refused("then seek", "PUT", group_path(f"$share/g/{self.filter};offset=earliest"),
+                     {"declared": True})
 
     def test_messages_are_listed_from_any_offset(self):
         self.create()

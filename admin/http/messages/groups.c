@@ -9,8 +9,10 @@
 
 #include "base/mem.h"
 #include "broker/mqtt/share_edit.h"
+#include "broker/mqtt/stream_filter.h"
 #include "broker/mqtt/topic.h"
 #include "broker/net/worker.h"
+#include "broker/state/model/sinks.h"
 
 #include <stdlib.h>
 
@@ -416,9 +418,32 @@ static void replace(struct request *q, struct bytes words)
     buf_close(&edit);
 }
 
+/* SUBSCRIBE removes a stream's offset from the name, so no client could join a
+ * group that has one. Only a sink's group keeps it. Answers 400 if false. */
+static bool is_joinable(struct request *q)
+{
+    struct topic_filter t;
+    struct stream_filter stream;
+    if (q->http->status.level < STREAM_LEVEL ||
+        topic_filter_parse(&t, request_parameter(q, 0)) != 0 ||
+        !stream_filter_parse(&stream, t.filter) || stream.option.len == 0) {
+        return true;
+    }
+    const size_t prefix = sizeof SINK_GROUP_PREFIX - 1;
+    if (t.group.len > prefix &&
+        memcmp(t.group.p, SINK_GROUP_PREFIX, prefix) == 0) {
+        return true;
+    }
+    request_error(q, 400, "BAD_REQUEST",
+                  "an offset is not part of a group's name; declare the group "
+                  "without \"%s\", then seek it to that offset",
+                  BYTES_TEXT(stream.option));
+    return false;
+}
+
 void api_groups_configure(struct request *q)
 {
-    if (!request_wants_object(q)) {
+    if (!request_wants_object(q) || !is_joinable(q)) {
         return;
     }
     group_policy_strip_defaults(q->body, q->http->status.level);
