@@ -137,6 +137,24 @@ class ReaderTest(StreamCase):
         self.assertEqual(client.expect(mqtt.DISCONNECT).reason, 0x98)
 
 
+@tier.deep_only
+class SlowReaderTest(StreamCase):
+    options = ("max_output_bytes 1048576",)
+
+    def test_replay_at_qos_0_waits_for_the_client(self):
+        self.create("64MiB")
+        publisher = self.connect()
+        for n in range(1000):
+            publisher.publish(f"{self.name}/t", str(n) + " " * 20000, qos=1)
+        slow = [self.connect(), self.connect("slow", version=4, clean=False)]
+        for client in slow:
+            client.subscribe(self.filter + ";offset=earliest", qos=0)
+        self.expect(self.reader(self.filter, offset="earliest"), range(1000))
+        for client in slow:
+            self.expect(client, range(1000))
+        self.wait_status(max_lag=0)
+
+
 class AuthorizationTest(StreamCase):
     """The user database authorizes the subscriptions, and the ACL file the deliveries."""
 

@@ -291,7 +291,7 @@ static __attribute__((noinline)) void give_qos0_behind(struct session *s,
         return;
     }
     if (s->in_order) {
-        window_queue_qos0(s, p, d);
+        window_queue_qos0(s, p, d, NULL);
     } else {
         delivery_write(s, p, d);
     }

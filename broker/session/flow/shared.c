@@ -7,6 +7,8 @@
 #include "broker/mqtt/message.h"
 #include "broker/mqtt/share.h"
 #include "broker/mqtt/share_key.h"
+#include "broker/mqtt/stream_filter.h"
+#include "broker/mqtt/topic.h"
 #include "broker/session/containers/inflight.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/core/publication.h"
@@ -147,6 +149,19 @@ enum given {
     TOO_LARGE, /* for its Maximum Packet Size */
 };
 
+/* A replay is as fast as the log, so a reader of a stream must hold it back
+ * even at QoS 0. Its entries are finished only once they are in the outbox. */
+static bool holds_back_stream(const struct session *s, uint64_t group)
+{
+    if (s->out->bytes <= OUTBOX_WRITE_AT && !s->in_order) {
+        return false;
+    }
+    const struct router_group *g = router_group(s->host->router, group);
+    struct topic_filter t;
+    return g != NULL && topic_filter_parse(&t, buf_bytes(&g->full)) == 0 &&
+           stream_is_named_by(t.filter);
+}
+
 INLINED enum given give(struct session *s, struct publication *p,
                         const struct membership *m)
 {
@@ -166,6 +181,10 @@ INLINED enum given give(struct session *s, struct publication *p,
     } else if (d.qos > 0) {
         window_give(s, p, &d,
                     shared_create(publication_message(p), m->group, m->entry));
+    } else if (m->entry != 0 && holds_back_stream(s, m->group)) {
+        window_queue_qos0(
+            s, p, &d,
+            shared_create(publication_message(p), m->group, m->entry));
     } else {
         delivery_qos0(s, p, &d);
         if (m->entry != 0) {

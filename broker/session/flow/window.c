@@ -423,10 +423,10 @@ static void wait_transient(struct session *s, struct publication *p,
 }
 
 void window_queue_qos0(struct session *s, struct publication *p,
-                       const struct delivery *d)
+                       const struct delivery *d, struct inflight_shared *shared)
 {
-    assert(d->qos == 0 && s->in_order);
-    push_live(s, publication_message(p), d, NULL);
+    assert(d->qos == 0 && (s->in_order || s->out->bytes > OUTBOX_WRITE_AT));
+    push_live(s, publication_message(p), d, shared);
 }
 
 void window_give(struct session *s, struct publication *p, struct delivery *d,
@@ -532,6 +532,9 @@ static void send_item(struct session *s, const struct window_item *item)
     }
     if (item->qos == 0) {
         (void)delivery_write(s, &p, &d);
+        if (item->entry != 0) {
+            returns_add_group(s->host, item->group, item->entry);
+        }
         return;
     }
     struct inflight_shared *shared =

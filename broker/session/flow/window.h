@@ -80,8 +80,10 @@ void window_discharge(struct session *s, struct message *m, size_t overhead);
 /* See replay.h: a retained message, and a live one of QoS 0 behind those. */
 void window_replay(struct session *s, struct message *m, uint8_t qos,
                    uint32_t subscription_id);
+/* `shared` (taken) is an entry of a stream's reader, or NULL. */
 void window_queue_qos0(struct session *s, struct publication *p,
-                       const struct delivery *d);
+                       const struct delivery *d,
+                       struct inflight_shared *shared);
 /* A delivery in flight stops counting against the window. */
 INLINED void window_leave(struct session *s, const struct inflight_entry *e)
 {
