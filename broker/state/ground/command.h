@@ -200,7 +200,7 @@ enum command_ack_kind {
     COMMAND_ACK_RECEIVED, /* PUBREC */
     COMMAND_ACK_GROUP,    /* a transient member of a durable group is done;
                              `session` is the group, `first` the entry, `count`
-                             the session whose client said so, or 1 */
+                             the session that said so, 1, or 0 for expiry */
     /* The client had no right to it: what a group gave goes to another one. */
     COMMAND_ACK_REFUSED,       /* as COMMAND_ACK_DONE */
     COMMAND_ACK_GROUP_REFUSED, /* as COMMAND_ACK_GROUP */
