@@ -118,7 +118,7 @@ class HistoryTest(HistoryCase):
                          records[2:])
 
     def test_each_way_to_cancel_is_told_apart(self):
-        name = 'a "quoted" \\ näme'
+        name = 'a "quoted" \\ näme\\'
         self.set_timer(3600, name)
         self.call(204, "DELETE", "/mqtt/delayed/names/" + urllib.parse.quote(name))
         msgid = self.set_timer(3600, name)["msgid"]

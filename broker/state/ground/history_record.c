@@ -249,15 +249,36 @@ void history_record_topic(struct buf *out, const struct history_record *record)
 
 /* ---- decoding */
 
+/* Does an odd number of backslashes precede this byte of the text? */
+static bool is_escaped(const uint8_t *text, size_t at)
+{
+    size_t first = at;
+    while (first > 0 && text[first - 1] == '\\') {
+        first--;
+    }
+    return (at - first) % 2 == 1;
+}
+
+/* The offset of the closing quote, or `size` if there is none. */
+static size_t string_length(const uint8_t *text, size_t size)
+{
+    for (size_t at = 0; at < size; at++) {
+        const uint8_t *quote = memchr(text + at, '"', size - at);
+        if (quote == NULL) {
+            break;
+        }
+        at = (size_t)(quote - text);
+        if (!is_escaped(text, at)) {
+            return at;
+        }
+    }
+    return size;
+}
+
 /* Reads up to the closing quote, and past it. */
 static struct bytes read_string(struct reader *r)
 {
-    size_t left = reader_left(r);
-    size_t length = 0;
-    while (length < left && r->p[length] != '"') {
-        length += r->p[length] == '\\' ? 2 : 1;
-    }
-    struct bytes text = reader_bytes(r, length);
+    struct bytes text = reader_bytes(r, string_length(r->p, reader_left(r)));
     (void)reader_u8(r);
     return text;
 }

@@ -223,21 +223,21 @@ struct history_index *history_index_of(struct machine *m)
     return index_of(m, history_lane(m));
 }
 
-/* `*lane` is the history's, or NULL if it has not been looked up. */
-static void append(struct machine *m, const struct lane **lane,
-                   struct bytes topic, struct bytes record)
+/* `*stream` is the history's group, or NULL if it has not been looked up. */
+static void append(struct machine *m, struct group **stream, struct bytes topic,
+                   struct bytes record)
 {
     const struct message_parts message = {.topic = topic,
                                           .payload = record,
                                           .qos = 1,
                                           .published_ms = m->at.stamp_ms};
-    uint64_t ts = stream_append_history(m, &message);
+    uint64_t ts = stream_append_history(m, stream, &message);
     if (ts == 0) {
         machine_counted(m, COUNTER_HISTORY_DROPPED);
         return;
     }
-    *lane = *lane != NULL ? *lane : history_lane(m);
-    history_index_add(index_of(m, *lane), (*lane)->back - 1, ts / 1000, record);
+    const struct lane *lane = (*stream)->stream.lane;
+    history_index_add(index_of(m, lane), lane->back - 1, ts / 1000, record);
     machine_counted(m, COUNTER_HISTORY_RECORDED);
 }
 
@@ -257,13 +257,13 @@ bool history_flush(struct machine *m)
     /* Serving a reader may end other jobs, and so note further records. */
     struct buf records = history->pending;
     history->pending = (struct buf){0};
-    const struct lane *lane = NULL;
+    struct group *stream = NULL;
     struct reader r = reader_of(buf_bytes(&records));
     while (reader_left(&r) > 0) {
         uint32_t topic_length = reader_u32(&r);
         uint32_t payload_length = reader_u32(&r);
         struct bytes topic = reader_bytes(&r, topic_length);
-        append(m, &lane, topic, reader_bytes(&r, payload_length));
+        append(m, &stream, topic, reader_bytes(&r, payload_length));
     }
     if (history->pending.cap == 0 && records.cap <= PENDING_KEEP_BYTES) {
         history->pending = records;

@@ -174,15 +174,17 @@ uint64_t stream_append(struct machine *m, struct group *stream, uint64_t id,
     return stored.ts;
 }
 
-uint64_t stream_append_history(struct machine *m,
+uint64_t stream_append_history(struct machine *m, struct group **stream,
                                const struct message_parts *message)
 {
     if (machine_level(m) < STREAM_LEVEL || m->volatile_apply ||
         backlog_disk_is_full(m)) {
         return 0;
     }
-    struct group *stream = stream_declare(m, bytes_str(STREAM_HISTORY));
-    return stream_append(m, stream, machine_new_id(m), message,
+    if (*stream == NULL) {
+        *stream = stream_declare(m, bytes_str(STREAM_HISTORY));
+    }
+    return stream_append(m, *stream, machine_new_id(m), message,
                          &(struct group_origin){0});
 }
 
