@@ -5,7 +5,7 @@ import sys
 import tempfile
 import unittest
 
-from stream_case import PATIENCE_S, StreamCase, number_in, user_property
+from stream_case import PATIENCE_S, StreamCase, group_path, number_in, user_property
 import mqtt
 import tier
 from api_case import RULES
@@ -186,6 +186,12 @@ class AuthorizationTest(StreamCase):
         self.publish([4])
         for reader in readers:
             self.expect(reader, [0, 2, 4])
+
+        group = "$share/g/" + self.filter
+        self.expect(self.reader(group, offset="earliest"), [0, 2, 4])
+        self.wait_status(max_lag=0)
+        row = self.get(group_path(group))
+        self.assertEqual((row["dropped"]["denied"], row["dead_letters_stored"]), (2, 0))
 
 
 @tier.deep_only

@@ -29,6 +29,13 @@ static void bury(struct groups *gs, struct group_entry *e,
 void groups_entry_bury(struct groups *gs, struct group_entry *e,
                        enum letter_reason reason, uint64_t session)
 {
+    /* The stream still has the message. Otherwise a client that may read none
+     * of it could displace the dead letters of other groups with copies. */
+    if (reason == LETTER_DENIED && e->group->stream.reads &&
+        !e->group->policy.declared) {
+        groups_entry_drop(gs, e, GROUP_DROP_DENIED);
+        return;
+    }
     bury(gs, e, &(struct letter_cause){.reason = reason, .session = session});
 }
 
