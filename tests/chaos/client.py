@@ -269,11 +269,14 @@ class Client:
             return None
         id = self.take_id()
         self.answers[id] = answer = asyncio.get_running_loop().create_future()
-        wire.out.append(packet(kind, 2, struct.pack(">H", id) + b"\0" + body))
+        wire.out.append(self.request(kind, id, body))
         wire.flush()
         await asyncio.wait((answer, wire.over),
                            return_when=asyncio.FIRST_COMPLETED)
         return answer.result() if answer.done() else None
+
+    def request(self, kind, id, body):
+        return packet(kind, 2, struct.pack(">H", id) + b"\0" + body)
 
     async def subscribe(self, *filters, qos=2):
         return await self.ask(SUBSCRIBE, b"".join(

@@ -33,6 +33,8 @@ answered; one without the second has an unknown result. MESSAGE is
     f MESSAGE REASON               a step is refused with 0x80 or 0x97
     p MESSAGE paid|closed          what the answer to its payment says
     l MESSAGE TOPIC JOB            it is in the last queue, under this job id
+    n READER OFFSET TOPIC|-        a stream gets a new reader, perhaps with a filter
+    m READER MESSAGE TS|-          received from the stream; `reader/member` in groups
     q stop|go                      the slow readers do not read; they do again
     t MICROSECONDS                 how late the clients' own clock was
     ! SENTENCE                     the client itself saw what must not be

@@ -17,6 +17,7 @@ from judge_latency import Latency
 from judge_progress import Progress
 from judge_rest import Delayed, Minority, Passing, Registers, Rights, Sessions
 from judge_steps import Steps
+from judge_streams import Streams
 
 EXAMPLES = 5  # sentences kept of each invariant
 # Of what each workload is there for, a round must have seen so much: else its
@@ -26,7 +27,7 @@ LEAST = {
     "w7": 3, "w7 void": 1, "w8 void": 1, "w9": 10, "w10": 1,
     "w11": 6000, "w12": 100, "w12 dead letters": 1,
     "w13": 100, "w13 late steps": 1, "w13 refusals": 1,
-    "w14 paid": 10, "w14 closed": 10}
+    "w14 paid": 10, "w14 closed": 10, "w15": 100, "w15 readers": 5}
 
 
 class Run:
@@ -114,7 +115,7 @@ def judge(directory):
     run = Run(directory)
     judges = [run.delivery] + [J(run) for J in (
         Sessions, Passing, Minority, Rights, Delayed, Registers, Failover,
-        Latency, Jobs, Steps, Clients)]
+        Latency, Jobs, Steps, Streams, Clients)]
     table = collections.defaultdict(list)
     for j in judges:
         for name in dir(j):

@@ -20,6 +20,7 @@ import workloads_backlog
 import workloads_jobs
 import workloads_late
 import workloads_steps
+import workloads_streams
 from history import History, now
 
 WORKLOADS = {
@@ -37,6 +38,7 @@ WORKLOADS = {
     "W12": workloads_jobs.jobs,
     "W13": workloads_steps.pipeline,
     "W14": workloads_steps.payments,
+    "W15": workloads_streams.readers,
 }
 PATIENCE = 800  # looks, of 10 ms and more, at something that does not move
 

@@ -32,6 +32,7 @@ BUGS = {
     "key_stored_first": 2,
     "finished_job_accepted": 2,
     "fired_timeout_accepted": 2,
+    "skip_stream_tail": 2,
 }
 # Bugs that need a sequence of events too rare for a round.
 # name -> the unit test program and the test that finds it

@@ -22,6 +22,8 @@ COUNTS = (
     ("orders_closed", "orders closed"),
     ("doubled_steps", "inputs and orders with two results"),
     ("dead_letters", "dead letters"),
+    ("stream_readers", "readers of a stream"),
+    ("stream_deliveries", "deliveries to them"),
     ("void", "cancelled or expired, and gone"),
     ("routed", "acknowledged after a SUBACK, and arrived"),
     ("reads", "retained messages read"),

@@ -16,6 +16,7 @@ import mqtt
 from probes import Probes
 import workloads_jobs
 import workloads_steps
+import workloads_streams
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 LOOK_S = 0.05
@@ -60,6 +61,9 @@ class Round:
             wait_for(lambda: workloads_steps.declare(cluster.leader(), group,
                                                      policy),
                      20, "run: %s is declared" % group)
+        if "W15" in workloads:
+            wait_for(lambda: workloads_streams.create(cluster.leader()), 20,
+                     "run: the stream is created")
         self.probes = Probes(cluster, directory)
         addresses = ["%s:%d" % (n.host, n.mqtt) for n in cluster.nodes]
         self.load = subprocess.Popen(
@@ -91,6 +95,8 @@ class Round:
                 wait_for(lambda: workloads_jobs.is_idle(self.cluster.leader(),
                                                         group),
                          60, "I16: %s finishes its jobs" % group)
+            if "W15" in self.observed["workloads"]:
+                self.collect_stream()
             self.compare()
             self.leave()
             self.compare()
@@ -189,6 +195,12 @@ class Round:
         self.observed["dead_letters"] = letters
         self.observed["history"] = workloads_jobs.history(self.cluster.leader(),
                                                           self.load.pid)
+
+    def collect_stream(self):
+        """I20: the readers reach the end of the stream. Its content is noted."""
+        wait_for(lambda: workloads_streams.is_read(self.cluster.leader()), 60,
+                 "I20: the readers reach the end of the stream")
+        self.observed["stream"] = workloads_streams.stored(self.cluster.leader())
 
     def end_clients(self):
         self.load.stdin.write("\n")

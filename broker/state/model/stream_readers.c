@@ -2,6 +2,7 @@
 
 #include "base/counter.h"
 #include "base/error.h"
+#include "base/planted.h"
 #include "broker/mqtt/property.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/side_lanes.h"
@@ -207,7 +208,7 @@ void stream_reader_catch_up(struct machine *m, struct group *g)
             return;
         }
         change_position(m, g)->next++;
-        if (!stream_reader_omits(g, &message)) {
+        if (!stream_reader_omits(g, &message) && !PLANTED(skip_stream_tail)) {
             stream_reader_add(m, g, &message);
         }
     }
