@@ -132,6 +132,8 @@
     X(CLIENT_REFUSED_PROXY, "client.refused.proxy")                            \
     X(CLIENT_REFUSED_TLS, "client.refused.tls")                                \
     X(CLIENT_REFUSED_WEBSOCKET, "client.refused.websocket")                    \
+    X(CLIENT_TLS_HANDSHAKES, "client.tls.handshakes")                          \
+    X(CLIENT_TLS_RESUMED, "client.tls.resumed")                                \
     X(CLIENT_THROTTLED_BYTES, "client.throttled.bytes_rate")                   \
     X(PACKETS_AUTH_SENT, "packets.auth.sent")                                  \
     X(DROPPED_MESSAGE_SIZE, "messages.dropped.message_size")                   \

@@ -8,6 +8,7 @@
 #include "base/hash.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/tls/ticket_keys.h"
 #include "broker/auth/access.h"
 #include "broker/cluster_secrets.h"
 #include "broker/limits/admission.h"
@@ -16,6 +17,7 @@
 #include "broker/sinks/secret_file.h"
 #include "broker/sinks/sinks.h"
 #include "broker/sys.h"
+#include "broker/ticket_store.h"
 #include "storage/dir.h"
 
 #include <assert.h>
@@ -60,6 +62,8 @@ struct broker {
     struct replica *replica;
     int data_lock; /* dir_lock() of data_dir, or -1 */
     struct sys *sys;
+    struct ticket_keys *ticket_keys;   /* NULL: no listener has TLS */
+    struct ticket_store *ticket_store; /* likewise; NULL unless running */
     struct sinks *sinks;
     unsigned worker_count;
     struct worker *workers[EXCHANGE_WORKERS_MAX];
@@ -182,6 +186,59 @@ static int settings_open(struct settings **out, const struct config *cfg,
     return 0;
 }
 
+/* ---- TLS session tickets */
+static bool has_tls_listener(const struct config *cfg)
+{
+    for (size_t i = 0; i < cfg->listener_count; i++) {
+        if (cfg->listeners[i].tls.enabled) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Before any worker has the new contexts of `s`. */
+static void use_tickets(struct broker *b, const struct settings *s,
+                        const struct settings *before)
+{
+    if (b->ticket_keys == NULL) {
+        return;
+    }
+    const struct config *cfg = s->config;
+    struct tls_tickets tickets = {.keys = b->ticket_keys,
+                                  .lifetime_s = cfg->tls_ticket_lifetime_s};
+    ticket_keys_set_lifetime(tickets.keys, tickets.lifetime_s,
+                             clock_wall_ms() / 1000);
+    for (size_t i = 0; i < cfg->listener_count; i++) {
+        if (s->tls[i] == NULL) {
+            continue;
+        }
+        if (before == NULL || s->tls[i] != before->tls[i]) {
+            tls_context_use_tickets(s->tls[i], &cfg->listeners[i].tls,
+                                    &tickets);
+        }
+        tickets.position++;
+    }
+}
+
+/* Returns the keys if other nodes may have them. An eavesdropper with the keys
+ * could decrypt TLS 1.2 sessions. Links with neither TLS nor a secret are on
+ * loopback. */
+static struct ticket_keys *shared_ticket_keys(const struct broker *b)
+{
+    const struct config *cfg = b->settings->config;
+    if (b->ticket_keys == NULL || cfg->cluster_listener == NULL) {
+        return NULL;
+    }
+    if (b->settings->peers == NULL && cfg->cluster_secret_file != NULL) {
+        log_notice("tls", "session tickets are valid on this node only, "
+                          "because the links between nodes are not encrypted; "
+                          "set cluster_certfile to share them");
+        return NULL;
+    }
+    return b->ticket_keys;
+}
+
 /* ---- the mesh dials with the cluster's hello */
 static void *hello_begin(void *ctx, uint64_t to_node, uint32_t worker)
 {
@@ -279,6 +336,7 @@ static int open_replica(struct broker *b, char *error)
         .group_count = cfg->group_count,
         .access = b->settings->access,
         .admission = b->admission,
+        .ticket_keys = shared_ticket_keys(b),
         .on_config = on_config,
         .on_config_ctx = b,
     };
@@ -405,8 +463,10 @@ int broker_open(struct broker **out, const struct config *cfg, char *error)
     b->started_ms = clock_boot_ms();
     b->shared = (struct dictionary)DICTIONARY_EMPTY;
     b->admission = admission_create();
+    b->ticket_keys = has_tls_listener(cfg) ? ticket_keys_create() : NULL;
     int rc = settings_open(&b->settings, cfg, NULL, error);
     if (rc == 0) {
+        use_tickets(b, b->settings, NULL);
         rc = open_replica(b, error);
     }
     if (rc == 0) {
@@ -426,6 +486,12 @@ int broker_open(struct broker **out, const struct config *cfg, char *error)
 
 void broker_start(struct broker *b)
 {
+    if (b->ticket_keys != NULL) {
+        b->ticket_store =
+            ticket_store_start(b->config->data_dir, b->ticket_keys);
+    } else {
+        ticket_store_erase(b->config->data_dir);
+    }
     replica_start(b->replica);
     for (unsigned w = 0; w < b->worker_count; w++) {
         worker_start(b->workers[w]);
@@ -455,6 +521,8 @@ void broker_stop(struct broker *b, bool graceful)
     }
     sinks_stop(b->sinks, graceful);
     replica_stop(b->replica, graceful);
+    ticket_store_stop(b->ticket_store);
+    b->ticket_store = NULL;
     /* No late answer finds an inbox that is gone. */
     access_stop(b->settings->access);
 }
@@ -473,6 +541,7 @@ void broker_close(struct broker *b)
     admission_destroy(b->admission);
     replica_destroy(b->replica);
     sinks_destroy(b->sinks);
+    ticket_keys_destroy(b->ticket_keys);
     if (b->data_lock >= 0) {
         (void)close(b->data_lock); /* nothing was written to it */
     }
@@ -623,6 +692,7 @@ int broker_reload(struct broker *b, const struct config *cfg, char *error)
         return rc;
     }
     set_memory_limit(cfg);
+    use_tickets(b, fresh, b->settings);
     share_settings(b, fresh);
     apply_to(b, fresh, b->worker_count + 1);
     log_new_secrets(&b->settings->secrets, &fresh->secrets);

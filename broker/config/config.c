@@ -90,6 +90,7 @@ void config_init(struct config *c)
         .log_timestamp = true,
         .map_bytes = (size_t)256 << 30,
         .sys_interval_s = 10,
+        .tls_ticket_lifetime_s = 24 * 3600,
         .consumer_silence_alarm_s = 300,
         .gather_interval_us = 500,
         .node_id = 1,

@@ -100,6 +100,7 @@ struct config {
     uint64_t dedup_window_s;
     uint64_t memory_limit;      /* bytes, of this node; 0: automatic */
     uint32_t sys_interval_s; /* of $SYS; 0: off */
+    uint32_t tls_ticket_lifetime_s; /* 0: no session tickets */
     uint32_t consumer_silence_alarm_s; /* 0: no alarm */
 
     /* cluster; cluster_listener empty: a cluster of one */

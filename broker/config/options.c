@@ -1,6 +1,7 @@
 /* The table of all options, in the order of their names. */
 #include "broker/config/parser.h"
 
+#include "base/tls/ticket_keys.h"
 #include "broker/mqtt/packet.h"
 #include "broker/route/exchange.h"
 
@@ -326,6 +327,8 @@ const struct config_option config_options[] = {
      .take = config_take_tls_keyform},
     {"tls_sni", CONFIG_TAKE, CONFIG_TLS | CONFIG_EXPLICIT, .max = 3,
      .take = config_take_tls_sni},
+    {"tls_ticket_lifetime", CONFIG_U32, CONFIG_SECONDS,
+     OF_CONFIG(tls_ticket_lifetime_s), .max = TICKET_LIFETIME_MAX_S},
     {"tls_version", CONFIG_TAKE, CONFIG_TLS, .max = 1,
      .take = config_take_tls_version},
     {"topic", CONFIG_REST, 0, .take = config_take_bridge},

@@ -64,6 +64,7 @@ struct replica {
     struct inbox *inbox;
     struct event *timer;             /* the leader's next duty */
     struct replica_bridges *bridges; /* NULL: no bridge is configured */
+    struct ticket_sync *ticket_sync;
     struct thread *thread;
     char *data_dir;
     char *staging;

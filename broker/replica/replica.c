@@ -9,6 +9,8 @@
 #include "broker/replica/bridges.h"
 #include "broker/replica/internal.h"
 #include "broker/replica/node_name.h"
+#include "broker/replica/requests.h"
+#include "broker/replica/ticket_sync.h"
 #include "broker/state/model/backlog.h"
 #include "storage/snapshot.h"
 
@@ -231,42 +233,6 @@ static void mesh_accept_peer(void *ctx, const struct channel *channel,
     x->worker = worker;
     buf_add(&x->rest, rest.p, rest.len);
     replica_post(r, worker % r->workers, &x->item);
-}
-
-/* ---- questions between nodes */
-struct asking {
-    replica_answer_fn *done;
-    void *ctx;
-};
-
-static void request(void *ctx, uint64_t node, uint64_t request_id,
-                    struct bytes body)
-{
-    struct replica *r = ctx;
-    if (r->on_request != NULL) {
-        r->on_request(r->on_request_ctx, r, node, request_id, body);
-    }
-}
-
-static void answer(void *ctx, uint64_t cookie, bool ok, struct bytes body)
-{
-    struct asking *a = (struct asking *)(uintptr_t)cookie;
-    a->done(a->ctx, ok, body);
-    mem_free(a);
-}
-
-void replica_on_request(struct replica *r, replica_request_fn *fn, void *ctx)
-{
-    r->on_request = fn;
-    r->on_request_ctx = ctx;
-}
-
-void replica_request(struct replica *r, uint64_t node, struct bytes body,
-                     unsigned timeout_ms, replica_answer_fn *done, void *ctx)
-{
-    struct asking *a = mem_zalloc(1, sizeof(*a));
-    *a = (struct asking){.done = done, .ctx = ctx};
-    cluster_request(r->cluster, node, body, (uint64_t)(uintptr_t)a, timeout_ms);
 }
 
 static void removed(void *ctx)
@@ -519,8 +485,8 @@ static const struct cluster_events event_table = {
     .checkpoint_wanted = checkpoint_wanted,
     .install = install,
     .mesh_accept = mesh_accept_peer,
-    .request = request,
-    .answer = answer,
+    .request = replica_handle_request,
+    .answer = replica_handle_answer,
     .removed = removed,
 };
 
@@ -634,6 +600,7 @@ int replica_open(struct replica **out, const struct replica_options *opt,
     r->inbox = inbox_create(base, receive, r);
     r->timer = event_new(base, -1, 0, on_timer, r);
     r->bridges = replica_bridges_create(r);
+    r->ticket_sync = ticket_sync_create(r->cluster, r->self, opt->ticket_keys);
     struct checkpoint_events ce = checkpoint_event_table;
     ce.ctx = r;
     r->checkpoint = checkpoint_start(base, r->machine, r->tables, &ce);
@@ -729,6 +696,7 @@ void replica_destroy(struct replica *r)
     if (r->cluster != NULL) {
         event_free(r->timer);
         replica_bridges_destroy(r->bridges);
+        ticket_sync_destroy(r->ticket_sync);
         inbox_destroy(r->inbox); /* what was in it is proposed … */
         replica_proposals_drop(r);
         cluster_close(r->cluster);

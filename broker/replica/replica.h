@@ -13,6 +13,7 @@
 struct access;
 struct admission;
 struct replica;
+struct ticket_keys;
 
 struct config_group; /* config.h */
 
@@ -35,6 +36,8 @@ struct replica_options {
     struct access *access;
     /* Is told of addresses that are banned; NULL: nobody is. */
     struct admission *admission;
+    /* TLS ticket keys to share with the other nodes; NULL: none. */
+    struct ticket_keys *ticket_keys;
     /* Hears, on the cluster thread, of options that the cluster sets
      * (CONFIG_SETTING); an empty value: not any more, an empty option: none is
      * set. May be NULL. */

@@ -2,6 +2,7 @@
  * a record is incomplete; writes records as full as the output allows. */
 #include "broker/transport/tls_private.h"
 
+#include "base/counter.h"
 #include "base/log.h"
 #include "base/mem.h"
 
@@ -54,6 +55,11 @@ static enum stream_opened accepted(struct tls_stream *t,
                                    struct stream_peer *peer)
 {
     t->open = true;
+    counter_add(COUNTER_CLIENT_TLS_HANDSHAKES, 1);
+    /* OpenSSL also calls a TLS 1.3 handshake with a pre-shared key "reused". */
+    if (tls_context_resumes(t->context) && SSL_session_reused(t->ssl)) {
+        counter_add(COUNTER_CLIENT_TLS_RESUMED, 1);
+    }
     bool identified = tls_peer_identify(t->context, t->ssl, peer);
     /* Nothing asks it any more: what it holds (keys, rights of before a reload)
      * need not last as long as the connection. */

@@ -142,7 +142,7 @@ static int on_name(SSL *ssl, int *alert, void *arg)
 static void set_resumption(SSL_CTX *ctx, const struct tls_context *c)
 {
     (void)SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
-    if (c->certificate || c->hint != NULL) {
+    if (!tls_context_resumes(c)) {
         (void)SSL_CTX_set_options(ctx, SSL_OP_NO_TICKET);
         (void)SSL_CTX_set_num_tickets(ctx, 0);
     } else {

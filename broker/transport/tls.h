@@ -1,6 +1,6 @@
 /* TLS of a listener: settings, the OpenSSL context made from them, and the
- * stream over a socket. 1.2 and 1.3; no compression, no renegotiation; session
- * tickets are bound to the context and to the identity that they were given to.
+ * stream over a socket. 1.2 and 1.3; no compression, no renegotiation; no
+ * session resumption where a certificate or a pre-shared key identifies clients.
  * Owner: a context is immutable and reference counted (any thread); a stream is
  * its worker's. */
 #ifndef BROKER_NET_TLS_H
@@ -55,12 +55,25 @@ struct tls_psk {
 };
 
 struct tls_context;
+struct ticket_keys;
+
+struct tls_tickets {
+    struct ticket_keys *keys; /* must outlive the context's handshakes */
+    uint32_t lifetime_s;      /* 0: no tickets */
+    unsigned position;        /* of the listener among those with TLS */
+};
 
 /* Reads the files. 0 or an ERR_* with a sentence in error (256 bytes). `psk` is
  * copied, may be NULL. */
 int tls_context_open(struct tls_context **out,
                      const struct tls_settings *settings, unsigned listener,
                      const struct tls_psk *psk, char *error);
+/* Call it before the context is shared. Its tickets are then valid in every
+ * context with the same keys, position and cipher lists. Without this call,
+ * they are valid in this context only. */
+void tls_context_use_tickets(struct tls_context *c,
+                             const struct tls_settings *settings,
+                             const struct tls_tickets *tickets);
 struct tls_context *tls_context_ref(struct tls_context *c); /* accepts NULL */
 void tls_context_unref(struct tls_context *c);              /* accepts NULL */
 

@@ -6,6 +6,7 @@
 #include "broker/transport/stream.h"
 #include "broker/transport/tls.h"
 
+#include <openssl/sha.h>
 #include <openssl/ssl.h>
 #include <stdatomic.h>
 
@@ -24,7 +25,15 @@ struct tls_context {
     unsigned listener;
     char *hint;         /* not NULL: pre-shared keys */
     struct tls_psk psk; /* then: where they are */
+    struct ticket_keys *ticket_keys; /* see tls_context_use_tickets() */
+    uint8_t ticket_scope[SHA256_DIGEST_LENGTH];
 };
+
+/* A resumed session would skip the check of the client's certificate or key. */
+static inline bool tls_context_resumes(const struct tls_context *c)
+{
+    return !c->certificate && c->hint == NULL;
+}
 
 /* Puts settings, with this certificate, into `ctx`. 0 or an ERR_* with a
  * sentence. */

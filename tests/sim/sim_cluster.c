@@ -231,3 +231,9 @@ void cluster_request(struct cluster *c, uint64_t node, struct bytes body,
 {
     sim_fail("a node asks another one");
 }
+
+void cluster_answer(struct cluster *c, uint64_t node, uint64_t request_id,
+                    struct bytes body)
+{
+    sim_fail("a node answers a request that no node sent");
+}

@@ -219,6 +219,8 @@ static const struct number {
     QUANTITY("storage_map_size", map_bytes, 16u << 20, UINT64_C(1) << 44,
              "bytes"),
     QUANTITY("sys_interval", sys_interval_s, 0, 65535, "seconds"),
+    QUANTITY("tls_ticket_lifetime", tls_ticket_lifetime_s, 0, 604800,
+             "seconds"),
     NUMBER("max_login_failures_per_address", limits.guesses.address_max, 0,
            60000),
     NUMBER("max_login_failures_per_user", limits.guesses.user_max, 0, 60000),
