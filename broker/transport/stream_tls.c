@@ -61,6 +61,7 @@ static enum stream_opened accepted(struct tls_stream *t,
         counter_add(COUNTER_CLIENT_TLS_RESUMED, 1);
     }
     bool identified = tls_peer_identify(t->context, t->ssl, peer);
+    tls_trim(t->ssl);
     /* Nothing asks it any more: what it holds (keys, rights of before a reload)
      * need not last as long as the connection. */
     tls_context_unref(t->context);

@@ -45,4 +45,8 @@ int tls_files_load(SSL_CTX *ctx, const struct tls_settings *s,
 bool tls_peer_identify(const struct tls_context *c, SSL *ssl,
                        struct stream_peer *peer);
 
+/* Frees the key exchange and the client's certificates. Call it once the client
+ * is identified; they must not be read afterwards. */
+void tls_trim(SSL *ssl);
+
 #endif
