@@ -142,6 +142,12 @@ void session_info(const struct session *s, struct session_info *out)
                                  .version = MQTT_5_0};
 }
 
+struct bytes session_alias_topic(const struct session *s, bool from_client,
+                                 uint16_t alias)
+{
+    return (struct bytes){0};
+}
+
 void session_idle_expired(struct session *s)
 {
     s->expired = true;
