@@ -87,6 +87,7 @@ static char *lines_before(const char *name)
     char *text = mem_printf(
         "allow_anonymous true\npsk_file {dir}/before/file\n"
         "plugin_load %s {dir}/before/file\n"
+        "cluster_secret_file {dir}/before/file\n"
         "cluster_certfile {dir}/before/file\n"
         "cluster_keyfile {dir}/before/file\n"
         "cluster_cafile {dir}/before/file\n"
