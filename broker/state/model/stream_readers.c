@@ -62,6 +62,7 @@ static void add_job(struct machine *m, struct group *g, struct body *body,
 {
     struct lane *key_lane = side_lane_of_message(g, body->message, origin);
     const struct lane_job job = {.origin = *origin, .id = machine_new_id(m)};
+    g->counts.received++;
     if (key_lane != NULL) {
         side_lane_append(m, key_lane, body, &job);
     } else {
@@ -81,7 +82,6 @@ void stream_reader_add(struct machine *m, struct group *g,
 {
     struct body *body = make_copy(m, message, g->stream.at.unreported);
     change_position(m, g)->unreported = 0;
-    g->counts.received++;
     add_job(m, g, body, &message->origin);
     body_unref(m->bodies, body);
 }
