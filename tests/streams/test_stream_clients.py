@@ -131,6 +131,10 @@ class ReaderTest(StreamCase):
         self.assertEqual(client.subscribe(["$stream/none", self.filter + ";offset=x"]), [0x8F] * 2)
         self.assertEqual(
             client.subscribe(self.filter, properties=user_property("stream-offset", "x")), [0x83])
+        self.assertEqual(client.subscribe(self.filter + ";offset=9999999999"), [0x83])
+        self.assertEqual(
+            client.subscribe(self.filter, properties=user_property("stream-offset", "9" * 16)),
+            [0x83])
         self.assertEqual(self.connect(version=4).subscribe("$stream/none"), [0x80])
         client = self.reader(self.filter)
         self.call(204, "DELETE", self.path)

@@ -2,8 +2,12 @@
 
 #include "broker/mqtt/reason.h"
 #include "broker/mqtt/stream_filter.h"
+#include "broker/session/core/host_state.h"
 #include "broker/session/core/rights.h"
 #include "broker/session/core/session_state.h"
+
+/* Allows for the clock of the client. */
+#define FUTURE_MAX_MS 60000U
 
 static enum session_decision ask(struct session *s, struct bytes filter,
                                  uint8_t qos)
@@ -52,7 +56,8 @@ stream_authorize(struct session *s, const struct topic_filter *t, uint8_t qos)
     return topics.len > 0 ? ask(s, topics, qos) : SESSION_DENY;
 }
 
-uint8_t stream_refusal(const struct session *s, const struct topic_filter *t)
+uint8_t stream_refusal(const struct session *s, const struct topic_filter *t,
+                       uint64_t offset)
 {
     struct stream_filter f;
     if (!s->host->streams_enabled) {
@@ -60,6 +65,10 @@ uint8_t stream_refusal(const struct session *s, const struct topic_filter *t)
     }
     if (!stream_filter_parse(&f, t->filter)) {
         return REASON_TOPIC_FILTER_INVALID;
+    }
+    /* The reader would omit every message until then, with a lag of 0. */
+    if (offset / 1000 > host_cluster_ms(s->host) + FUTURE_MAX_MS) {
+        return REASON_IMPLEMENTATION_SPECIFIC;
     }
     /* Without authorization only the state machine decides, which knows a new
      * stream first. */

@@ -15,7 +15,8 @@ stream_authorize(struct session *s, const struct topic_filter *t, uint8_t qos);
  * subscription is malformed. */
 bool stream_normalize(struct buf *out, const struct topic_filter *t,
                       uint64_t *offset);
-/* The reason code that refuses a subscription of a stream, or 0. */
-uint8_t stream_refusal(const struct session *s, const struct topic_filter *t);
+/* The reason code that refuses to subscribe to a stream at `offset`, or 0. */
+uint8_t stream_refusal(const struct session *s, const struct topic_filter *t,
+                       uint64_t offset);
 
 #endif

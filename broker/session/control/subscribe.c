@@ -415,8 +415,9 @@ static void subscribe_one(struct session *s, struct exchange_subscribe *x,
     struct exchange_filter *f =
         add_parsed(s, x, p->filter, terms.offset, &parsed);
     if (f->reason == 0 && stream_is_named_by(parsed.filter)) {
-        f->reason = terms.has_bad_offset ? REASON_IMPLEMENTATION_SPECIFIC
-                                         : stream_refusal(s, &parsed);
+        f->reason = terms.has_bad_offset
+                        ? REASON_IMPLEMENTATION_SPECIFIC
+                        : stream_refusal(s, &parsed, f->offset);
     }
     f->qos = p->qos < s->qos_max ? p->qos : s->qos_max;
     uint32_t number = f->reason == 0 ? find(s, f->full) : ROUTER_NONE;
