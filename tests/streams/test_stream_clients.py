@@ -159,6 +159,38 @@ class SlowReaderTest(StreamCase):
         self.wait_status(max_lag=0)
 
 
+@tier.deep_only
+class DeadLetterLoopTest(StreamCase):
+    def reject(self, client):
+        message = client.message(ack=False)
+        client.send(mqtt.packet(mqtt.PUBACK, 0, message.id.to_bytes(2, "big") + b"\x80"))
+        return message.topic
+
+    def test_stream_stores_a_dead_letter_of_its_reader_once(self):
+        self.create()
+        group, letters = "$share/g/" + self.filter, self.name + "/dead"
+        self.call(200, "PUT", group_path(group), {"declared": True, "dead_letter": letters})
+        member = self.reader(group)
+        self.publish([0])
+        self.assertEqual([self.reject(member), self.reject(member)], [self.name + "/t", letters])
+        wait_until(lambda: self.get(group_path(group))["dead_letters_stored"] == 2, PATIENCE_S,
+                   "both dead letters")
+        self.wait_status(messages=2, max_lag=0)
+
+    def test_dead_letter_of_a_record_is_not_recorded(self):
+        audit, queue = "$share/audit/$stream/avocet.history", "$share/q/work/#"
+        self.call(200, "PUT", group_path(queue), {"declared": True, "history": True})
+        self.call(200, "PUT", group_path(audit), {"declared": True, "dead_letter": "work/dead"})
+        auditor, worker, publisher = self.reader(audit), self.reader(queue), self.connect()
+        publisher.publish("work/first", qos=1)
+        self.assertEqual(worker.message().topic, "work/first")
+        self.reject(auditor)
+        self.assertEqual(worker.message().topic, "work/dead")
+        publisher.publish("work/second", qos=1)
+        self.assertEqual(worker.message().topic, "work/second")
+        self.assertEqual(json.loads(auditor.message().payload)["topic"], "work/second")
+
+
 class AuthorizationTest(StreamCase):
     """The user database authorizes the subscriptions, and the ACL file the deliveries."""
 

@@ -2,7 +2,9 @@
 
 #include "base/counter.h"
 #include "base/mem.h"
+#include "broker/mqtt/property.h"
 #include "broker/mqtt/timer_tag.h"
+#include "broker/mqtt/topic.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/stream_readers.h"
 
@@ -82,12 +84,33 @@ void history_note_timer(struct machine *m, const struct delayed_view *timer,
     note(m, &record);
 }
 
+static bool names_history(struct bytes filter)
+{
+    struct stream_filter stream;
+    return stream_filter_parse(&stream, filter) &&
+           bytes_equal_str(stream.name, STREAM_HISTORY);
+}
+
 /* Every record that a reader of the history gets would cause another. */
 static bool reads_history(const struct group *g)
 {
-    struct stream_filter stream;
-    return stream_filter_parse(&stream, g->filter) &&
-           bytes_equal_str(stream.name, STREAM_HISTORY);
+    return names_history(g->filter);
+}
+
+/* So would a record that such a reader has published as a dead letter. A client
+ * cannot hide its message by setting the property, because it has an origin. */
+static bool is_dead_record(const struct message *msg)
+{
+    struct reader r = reader_of(message_properties(msg));
+    struct property p;
+    struct topic_filter group;
+    while (msg->origin == 0 && reader_left(&r) > 0 && property_next(&r, &p)) {
+        if (p.id == PROPERTY_USER && bytes_equal_str(p.value, LETTER_GROUP)) {
+            return topic_filter_parse(&group, p.pair) == 0 &&
+                   names_history(group.filter);
+        }
+    }
+    return false;
 }
 
 /* Each replay of a stream would repeat the end of a timer's job. */
@@ -100,7 +123,8 @@ static bool is_recorded(const struct machine *m, const struct group *g,
                         const struct message *msg)
 {
     if (g->policy.history) {
-        return m->history->recording && !reads_history(g);
+        return m->history->recording && !reads_history(g) &&
+               !is_dead_record(msg);
     }
     return msg->has_publisher && m->history->recording &&
            timer_tag_decode(message_publisher(msg)).name.len > 0 &&

@@ -16,6 +16,8 @@
 #define HISTORY_LEVEL 3U
 /* The value "false" stops the recording of timers and their jobs. */
 #define HISTORY_SETTING "delayed_history"
+/* The user property that names the group which published a dead letter. */
+#define LETTER_GROUP "dead-letter-group"
 
 struct history_recorder;
 struct machine;

@@ -210,7 +210,6 @@ static void note_finished(struct machine *m, const struct group_entry *e,
 
 /* ---- dead letters */
 
-#define LETTER_GROUP      "dead-letter-group"
 #define LETTER_TOPIC      "dead-letter-topic"
 #define LETTER_DELIVERIES "dead-letter-deliveries"
 #define LETTER_REASON     "dead-letter-reason"
