@@ -158,6 +158,28 @@ class SlowReaderTest(StreamCase):
             self.expect(client, range(1000))
         self.wait_status(max_lag=0)
 
+    def test_blocked_member_at_qos_0_loses_its_share_to_the_others(self):
+        self.create("64MiB")
+        group = "$share/g/" + self.filter
+        self.call(200, "PUT", group_path(group), {"declared": True, "ack_timeout_s": 1})
+        blocked = self.connect()
+        blocked.subscribe(group, qos=0)
+        publisher = self.connect()
+        for n in range(1000):
+            publisher.publish(f"{self.name}/t", str(n) + " " * 20000, qos=1)
+        received = set()
+
+        def read(client):
+            while (message := client.message(0.05)) is not None:
+                received.add(int(message.payload))
+            return self.get(self.path)["status"]["max_lag"] == 0
+
+        other = self.reader(group)
+        wait_until(lambda: read(other), PATIENCE_S, "the group has finished")
+        wait_until(lambda: read(blocked) and read(other) and len(received) == 1000, PATIENCE_S,
+                   "every message has arrived")
+        self.assertEqual(self.get(group_path(group))["dead_letters_stored"], 0)
+
 
 @tier.deep_only
 class DeadLetterLoopTest(StreamCase):
