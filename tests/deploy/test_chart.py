@@ -78,6 +78,13 @@ class RenderTest(unittest.TestCase):
             with self.subTest(message), self.assertRaisesRegex(RuntimeError, message):
                 chart.render(**values)
 
+    def test_the_number_of_nodes_may_be_quoted(self):
+        self.assertEqual(chart.objects(chart.render(nodes="5")),
+                         chart.objects(chart.render(nodes=5)))
+        for nodes in ("0", "five"):
+            with self.subTest(nodes), self.assertRaisesRegex(RuntimeError, "nodes"):
+                chart.render(nodes=nodes)
+
     def test_the_release_name_must_fit_into_the_nodes_addresses(self):
         config = chart.objects(chart.render(release="a" * 24))["ConfigMap", "a" * 24]
         addresses = re.findall(r"cluster_node \d+ (\S+)", config["data"]["avocet.conf"])
