@@ -21,7 +21,12 @@ int ctl_status(const struct control *c)
         (void)json_object_del(r.body, "rel_vsn");
         table_print_object(stdout, r.body);
     }
-    int rc = r.status == 200 ? DONE : FAILED;
+    /* This is the container's health check. A restart would end an evacuation
+     * by closing all connections at once. */
+    const char *state =
+        json_string_value(json_object_get(r.body, "broker_status"));
+    bool evacuated = state != NULL && strcmp(state, "evacuated") == 0;
+    int rc = r.status == 200 || evacuated ? DONE : FAILED;
     api_reply_close(&r);
     return rc;
 }

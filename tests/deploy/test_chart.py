@@ -269,7 +269,7 @@ class ProcessTest(unittest.TestCase):
         release = self.release
         release.upgrade(config=CONFIG)
         release.control("evacuation", "start", "avocet@avocet-0")
-        self.assertEqual(release.control("status", check=False).returncode, 1)
+        self.assertRegex(release.control("status").stdout, "app_status +not_running")
         release.check_liveness(0)
         release.delete_pod(release.pods[0])
         with self.assertRaisesRegex(RuntimeError, "refused"):

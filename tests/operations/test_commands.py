@@ -139,7 +139,7 @@ class CommandTest(unittest.TestCase):
         self.assertIn("no clients remain", ctl(self.a, "evacuation", "start", "3").stdout)
         try:
             self.assertEqual(self.c.api("/status")[0], 503)
-            self.assertRegex(ctl(self.c, "status", code=1).stdout, "broker_status +evacuated")
+            self.assertRegex(ctl(self.c, "status").stdout, "broker_status +evacuated")
             self.assertIn("later", ctl(self.c, "delayed", "show", msgid).stdout)
         finally:
             ctl(self.a, "evacuation", "stop", "3")

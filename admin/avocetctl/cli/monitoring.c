@@ -13,7 +13,8 @@ const struct ctl_command commands_monitoring[] = {
         .run = ctl_status,
         .summary = "Check whether the node is serving clients",
         .details = "Exits with 0 if it is, 1 if it is not, and 3 if it is "
-                   "unreachable. No password is needed.",
+                   "unreachable. An evacuated node that is otherwise healthy "
+                   "gives 0. No password is needed.",
         .examples = "avocetctl status\n"
                     "until avocetctl status; do sleep 1; done",
     },
