@@ -77,13 +77,13 @@ class LetterSearchTest(ApiCase):
                          "deleted: 1\n")
         self.assertRegex(self.ctl("dead-letters", "list", "$delayed"), "(?s)order-0.*order-2")
 
-    def test_an_unknown_id_fails_and_changes_nothing(self):
+    def test_an_unknown_id_fails_a_replay_and_changes_nothing(self):
         ids = [row["id"] for row in self.bury(5)]
         self.call(200, "DELETE", self.letters, {"ids": [ids[2]]})
         for unknown in (ids[2], f"{int(ids[4], 16) + 1:016x}", "00000fff00000000"):
             selection = {"ids": [ids[3], unknown, ids[0]]}
             self.refused(unknown, "POST", self.letters + "/replay", selection, status=404)
-            self.refused(unknown, "DELETE", self.letters, selection, status=404)
+            self.call(200, "DELETE", self.letters, {"ids": [unknown]})
         self.assertIn("no dead letter", self.ctl("dead-letters", "replay", self.group, ids[2],
                                                  code=1))
         self.assertEqual(self.search()[0], [0, 1, 3, 4])

@@ -261,7 +261,7 @@ static void submit_change(struct request *q)
     }
 }
 
-/* POST replays, DELETE deletes. */
+/* POST replays. DELETE deletes, and is idempotent: it skips unknown ids. */
 void api_dead_letters_change(struct request *q)
 {
     struct selection *s = request_state(q, sizeof *s, selection_close);
@@ -269,7 +269,7 @@ void api_dead_letters_change(struct request *q)
         !request_has_level(q, LETTERS_LEVEL, "managing dead letters")) {
         return;
     }
-    if (s->ids.len > 0 &&
+    if (s->ids.len > 0 && q->method == HTTP_POST &&
         !json_is_true(json_object_get(q->body, "ignore_missing"))) {
         letter_ids_require(q, s->name, buf_bytes(&s->ids), submit_change);
     } else if (s->ids.len == 0 && json_object_get(q->body, "ids") != NULL) {
