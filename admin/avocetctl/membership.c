@@ -25,7 +25,6 @@ struct change {
     bool (*shows)(const struct change *ch, const json_t *cluster);
     void (*report)(const struct change *ch, const json_t *cluster, bool done);
     bool joins;
-    bool was_member; /* a join then only changes the address */
 };
 
 static json_int_t integer(const json_t *object, const char *name)
@@ -242,10 +241,6 @@ static void report_join(const struct change *ch, const json_t *cluster,
         membership_warn(cluster);
     } else if (member == NULL) {
         (void)control_error("the join of node %lld was cancelled", id);
-    } else if (ch->was_member) {
-        (void)control_error("node %lld does not serve clients at %s yet; "
-                            "follow it with 'avocetctl cluster status'",
-                            id, ch->control->words[1]);
     } else if (!flag(member, "linked")) {
         (void)control_error("node %lld is unreachable at %s; it joins when it "
                             "answers, or cancel with 'avocetctl cluster leave "
@@ -259,26 +254,6 @@ static void report_join(const struct change *ch, const json_t *cluster,
     }
 }
 
-/* A mistyped ID moves a member that is down, so the way back is shown. */
-static int start_join(struct change *ch, const json_t *cluster)
-{
-    const char *address = ch->control->words[1];
-    const json_t *member = find_member(cluster, ch->id);
-    const char *before = json_string_value(json_object_get(member, "address"));
-    int rc = control_change(
-        ch->control, "POST", "/cluster/members",
-        json_pack("{s:I,s:s}", "id", ch->id, "address", address));
-    ch->was_member = integer(member, "incarnation") != 0;
-    if (rc == DONE && before != NULL && strcmp(before, address) != 0) {
-        (void)control_error("node %lld is already a member, and moves from %s "
-                            "to %s; undo this with 'avocetctl cluster join "
-                            "%lld %s'",
-                            (long long)ch->id, before, address,
-                            (long long)ch->id, before);
-    }
-    return rc;
-}
-
 int membership_join(const struct control *c)
 {
     struct change ch = {.control = c,
@@ -287,14 +262,46 @@ int membership_join(const struct control *c)
                         .report = report_join,
                         .joins = true};
     int rc = parse(&ch);
-    if (rc != DONE) {
-        return rc;
+    return rc != DONE ? rc
+                      : perform(&ch, "POST", "/cluster/members",
+                                json_pack("{s:I,s:s}", "id", ch.id, "address",
+                                          c->words[1]));
+}
+
+/* ---- move */
+
+static bool shows_moved(const struct change *ch, const json_t *cluster)
+{
+    const char *address = json_string_value(
+        json_object_get(find_member(cluster, ch->id), "address"));
+    return address != NULL && strcmp(address, ch->control->words[1]) == 0;
+}
+
+static void report_move(const struct change *ch, const json_t *cluster,
+                        bool done)
+{
+    if (done) {
+        printf("node %lld now has the address %s\n", (long long)ch->id,
+               ch->control->words[1]);
+    } else {
+        (void)control_error("the new address of node %lld is not confirmed; "
+                            "check it with 'avocetctl cluster status'",
+                            (long long)ch->id);
     }
-    struct api_reply r;
-    rc = control_call(c, "GET", "/cluster", NULL, &r);
-    rc = rc != DONE ? rc : start_join(&ch, r.body);
-    api_reply_close(&r);
-    return rc != DONE || c->once ? rc : await(&ch);
+}
+
+int membership_move(const struct control *c)
+{
+    struct change ch = {.control = c,
+                        .timeout_ms = CHANGE_MS,
+                        .shows = shows_moved,
+                        .report = report_move};
+    int rc = parse(&ch);
+    return rc != DONE
+               ? rc
+               : perform(&ch, "POST", "/cluster/members",
+                         json_pack("{s:I,s:s,s:b}", "id", ch.id, "address",
+                                   c->words[1], "move", true));
 }
 
 /* ---- leave */

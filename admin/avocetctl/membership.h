@@ -7,6 +7,7 @@
 #include "admin/avocetctl/call.h"
 
 int membership_join(const struct control *c);
+int membership_move(const struct control *c);
 int membership_leave(const struct control *c);
 int membership_promote(const struct control *c);
 int membership_demote(const struct control *c);

@@ -41,6 +41,7 @@ _avocetctl()
         "alarms "*) next="--page --limit" ;;
         "audit "*) next="--page --limit" ;;
         "cluster join "*) next="--once --timeout" ;;
+        "cluster move "*) next="--once --timeout" ;;
         "cluster leave "*) next="--once --timeout" ;;
         "cluster promote "*) next="--once --timeout" ;;
         "cluster demote "*) next="--once --timeout" ;;
@@ -90,7 +91,7 @@ _avocetctl()
         case "${typed[*]}" in
         "") next="help status nodes top alarms metrics audit traces bench call cluster evacuation config listeners clients slow subscriptions topics ban publish retained delayed timeouts history groups dead-letters sinks bridges streams logins rules users keys passwd certs backup restore salvage compact import" ;;
         traces) next="list start show stop remove" ;;
-        cluster) next="status join leave promote demote transfer recover" ;;
+        cluster) next="status join move leave promote demote transfer recover" ;;
         evacuation) next="start status stop" ;;
         config) next="get set reset" ;;
         listeners) next="list add remove stop start" ;;

@@ -5,7 +5,7 @@ _avocetctl_argument() {
     local typed="${words[1,CURRENT-1]}"
     case $typed in
     traces) _values 'subcommand' list start show stop remove ;;
-    cluster) _values 'subcommand' status join leave promote demote transfer recover ;;
+    cluster) _values 'subcommand' status join move leave promote demote transfer recover ;;
     evacuation) _values 'subcommand' start status stop ;;
     config) _values 'subcommand' get set reset ;;
     listeners) _values 'subcommand' list add remove stop start ;;
@@ -85,7 +85,7 @@ _avocetctl() {
             traces\:"list, start, show, stop, remove"
             bench\:"Measure throughput and latency with one client pair"
             call\:"Send any request to the HTTP API"
-            cluster\:"status, join, leave, promote, demote, transfer, recover"
+            cluster\:"status, join, move, leave, promote, demote, transfer, recover"
             evacuation\:"start, status, stop"
             config\:"get, set, reset"
             listeners\:"list, add, remove, stop, start"

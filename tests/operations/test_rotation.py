@@ -157,28 +157,25 @@ class ReplacementTest(PackageCase):
         self.assert_votes_at_the_new_address(other=2)
 
     @tier.deep_only
-    def test_join_moves_a_stopped_node_that_keeps_its_data(self):
+    def test_move_a_stopped_node_that_keeps_its_data(self):
         self.shell("systemctl stop avocet\n"
                    "sed -i s/127.0.0.1:17883/127.0.0.1:17884/ /etc/avocet/conf.d/cluster.conf", 3)
-        self.shell("until avocetctl cluster join 3 127.0.0.1:17884 --once; do sleep 0.5; done\n"
+        self.shell("until avocetctl cluster move 3 127.0.0.1:17884; do sleep 0.5; done\n"
                    "deploy/quickstart.sh start 3")
         self.wait_serving()
         self.assert_votes_at_the_new_address(other=2)
 
     @tier.deep_only
-    def test_join_with_a_wrong_id_says_how_to_undo_the_move(self):
+    def test_join_refuses_the_id_of_a_member_that_is_down(self):
         self.shell("deploy/quickstart.sh kill 3\n"
                    "until avocetctl alarms | grep 'node_down.*unreachable'; do sleep 0.5; done")
-        said = self.shell("avocetctl cluster join 3 127.0.0.1:17884 --timeout 1 || test $? = 1")
-        self.assertNotIn("cluster leave", said)
-        self.assertRegex(said, r"moves from (\S+) to .*'avocetctl cluster join 3 \1'")
-        self.shell("avocetctl cluster join 3 127.0.0.1:17883 --once\n"
-                   "deploy/quickstart.sh start 3")
-        self.wait_serving()
-        self.shell("avocetctl cluster status | grep 127.0.0.1:17883")
+        said = self.shell("if avocetctl cluster join 3 127.0.0.1:17884 --once; then exit 1; fi")
+        self.assertRegex(said, "already exists.*cluster move")
+        self.shell("if avocetctl cluster move 4 127.0.0.1:17884; then exit 1; fi\n"
+                   "avocetctl cluster status | grep 127.0.0.1:17883")
 
-    def join_as_the_alarm_suggests(self, edit):
-        refused = self.shell("if avocetctl cluster join 3 127.0.0.1:17884; then exit 1; fi")
+    def move_as_the_alarm_suggests(self, edit):
+        refused = self.shell("if avocetctl cluster move 3 127.0.0.1:17884; then exit 1; fi")
         self.assertIn("to change its address, stop it first", refused)
         self.shell(f"""
             deploy/quickstart.sh kill 3
@@ -186,17 +183,18 @@ class ReplacementTest(PackageCase):
             sed -i '/^cluster_listener/s/127.0.0.1:17883/127.0.0.1:17884/; {edit}' \\
                 /etc/avocet/conf.d/cluster.conf
             systemctl start avocet
-            until avocetctl alarms | grep 'cluster join 3 ADDRESS'; do sleep 0.5; done""", 3)
-        self.shell("avocetctl cluster join 3 127.0.0.1:17884")
+            until avocetctl alarms | grep 'cluster move 3 ADDRESS'; do sleep 0.5; done""", 3)
+        self.shell("until avocetctl cluster move 3 127.0.0.1:17884; do sleep 0.5; done")
+        self.wait_serving()
         self.assert_votes_at_the_new_address(other=2)
 
     @tier.deep_only
-    def test_join_moves_a_node_that_lists_its_old_address(self):
-        self.join_as_the_alarm_suggests("")
+    def test_move_a_node_that_lists_its_old_address(self):
+        self.move_as_the_alarm_suggests("")
 
     @tier.deep_only
-    def test_join_moves_a_node_that_has_no_member_list(self):
-        self.join_as_the_alarm_suggests("s/^cluster_node 3.*/cluster_join true/; /^cluster_node/d")
+    def test_move_a_node_that_has_no_member_list(self):
+        self.move_as_the_alarm_suggests("s/^cluster_node 3.*/cluster_join true/; /^cluster_node/d")
 
 
 if __name__ == "__main__":

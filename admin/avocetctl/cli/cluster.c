@@ -23,12 +23,22 @@ const struct ctl_command commands_cluster[] = {
             "For a node that was started with 'cluster_join true', or that has "
             "left and still has its data. An empty node with cluster_node "
             "lines joins by itself. ID is its node_id (1 to 63), and HOST:PORT "
-            "is its cluster listener. If ID is a member that is down, its "
-            "address changes to HOST:PORT.\n"
+            "is its cluster listener.\n"
             "Waits until the node serves clients: by default up to 1 hour, or "
             "30 seconds while it is unreachable. 'cluster leave ID' cancels a "
             "join.",
         .examples = "avocetctl cluster join 4 10.0.0.4:7880",
+    },
+    {
+        .name = "cluster move",
+        .arguments = "NODE HOST:PORT",
+        .options = OPTION(ONCE) | OPTION(TIMEOUT),
+        .run = membership_move,
+        .summary = "Change the address of a member that is down",
+        .details = "HOST:PORT is the node's new cluster listener. The member "
+                   "keeps its role. Waits up to 15 seconds until the cluster "
+                   "has stored the address.",
+        .examples = "avocetctl cluster move 3 10.0.0.9:7880",
     },
     {
         .name = "cluster leave",

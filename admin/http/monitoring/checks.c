@@ -88,7 +88,9 @@ static void check_cluster(struct http *h, struct alarms *alarms)
         alarms_see(alarms, ALARM_NO_QUORUM, NULL,
                    "this node has no data and is waiting to join a cluster; if "
                    "it does not join, run on a member: avocetctl cluster join "
-                   "%llu ADDRESS",
+                   "%llu ADDRESS, or, if it replaces a dead node: avocetctl "
+                   "cluster move %llu ADDRESS",
+                   (unsigned long long)http_self(h),
                    (unsigned long long)http_self(h));
     } else if (!s->lease && !node_health_is_dropped(s, s->id)) {
         alarms_see(alarms, ALARM_NO_QUORUM, NULL,

@@ -83,22 +83,18 @@ void api_cluster_get(struct request *q)
 /* ---- changes: on the leader */
 struct change_job {
     struct job job;
-    enum { CHANGE_ADD, CHANGE_REMOVE, CHANGE_TRANSFER, CHANGE_ROLE } what;
+    enum {
+        CHANGE_ADD,
+        CHANGE_MOVE,
+        CHANGE_REMOVE,
+        CHANGE_TRANSFER,
+        CHANGE_ROLE
+    } what;
     bool voter; /* CHANGE_ROLE */
     uint64_t id;
     char address[64];
     int rc;
 };
-
-/* Adds a node, or gives a member that is down a new address. */
-static int add_or_move(struct cluster *cluster, const struct change_job *c)
-{
-    int rc = cluster_member_add(cluster, c->id, c->address);
-    if (rc == ERR_EXISTS) {
-        rc = cluster_member_move(cluster, c->id, c->address);
-    }
-    return rc == ERR_NOTFOUND ? ERR_EXISTS : rc;
-}
 
 static void change_run(void *owner, struct job *j)
 {
@@ -106,7 +102,10 @@ static void change_run(void *owner, struct job *j)
     struct cluster *cluster = replica_cluster(owner);
     switch (c->what) {
     case CHANGE_ADD:
-        c->rc = add_or_move(cluster, c);
+        c->rc = cluster_member_add(cluster, c->id, c->address);
+        return;
+    case CHANGE_MOVE:
+        c->rc = cluster_member_move(cluster, c->id, c->address);
         return;
     case CHANGE_REMOVE:
         c->rc = cluster_member_remove(cluster, c->id);
@@ -126,15 +125,18 @@ static void change_done(struct request *q, struct job *j)
     if (c->rc == ERR_VERSION) {
         request_error(q, 409, "CONFLICT",
                       "replicas need feature level 2; upgrade all nodes first");
-    } else if (c->rc == ERR_DENIED && c->what == CHANGE_ADD) {
-        request_error(q, 409, "ALREADY_EXISTS",
-                      "a member with the id %llu already exists and is live or "
-                      "leaving; to change its address, stop it first",
+    } else if (c->rc == ERR_DENIED && c->what == CHANGE_MOVE) {
+        request_error(q, 409, "CONFLICT",
+                      "node %llu is live or leaving; to change its address, "
+                      "stop it first",
                       (unsigned long long)c->id);
+    } else if (c->rc == ERR_EXISTS && c->what == CHANGE_MOVE) {
+        request_error(q, 409, "ALREADY_EXISTS",
+                      "another member has this address");
     } else if (c->rc == ERR_EXISTS) {
         request_error(q, 409, "ALREADY_EXISTS",
-                      "a member with this address already exists; use its id, "
-                      "or remove it first");
+                      "a member with this id or address already exists; to "
+                      "change a member's address, use avocetctl cluster move");
     } else if (c->rc == ERR_NOTFOUND && c->what == CHANGE_TRANSFER) {
         request_error(q, 404, "NOT_FOUND",
                       "no such member, or it is not a voter");
@@ -192,6 +194,9 @@ void api_cluster_join(struct request *q)
         return;
     }
     memcpy(c.address, address.p, address.len);
+    if (json_is_true(json_object_get(q->body, "move"))) {
+        c.what = CHANGE_MOVE;
+    }
     change(q, &c);
 }
 
