@@ -96,6 +96,8 @@ class ReaderTest(StreamCase):
         self.create()
         self.publish(range(50))
         service = self.enterContext(Service())
+        self.refused("in the future", "PUT", "/sinks/replay", {
+            "type": "http", "filter": self.filter + ";offset=9999999999", "url": service.url})
         sink = self.call(200, "PUT", "/sinks/replay", {
             "type": "http", "filter": self.filter, "url": service.url, "ordered": True,
             "paused": True}).body

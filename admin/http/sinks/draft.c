@@ -1,5 +1,7 @@
 #include "admin/http/sinks/draft.h"
 
+#include "admin/http/core/stream_offset.h"
+#include "broker/mqtt/stream_filter.h"
 #include "broker/sinks/definition.h"
 
 static bool check_name(struct request *q)
@@ -38,5 +40,7 @@ bool sink_draft_read(struct request *q, const struct sink_sample *stored,
         return false;
     }
     (void)sink_record_decode(out, buf_bytes(value));
-    return true;
+    struct stream_filter stream;
+    return !stream_filter_parse(&stream, out->filter) ||
+           stream_offset_check_start(q, stream.offset);
 }

@@ -1,7 +1,7 @@
 /* GET /stream/{name}/messages. It needs no reader, and moves no position. */
 #include "admin/http/core/context.h"
+#include "admin/http/core/stream_offset.h"
 #include "admin/http/streams/handlers.h"
-#include "admin/http/streams/offset.h"
 #include "base/error.h"
 #include "base/mem.h"
 #include "broker/replica/stream_list.h"

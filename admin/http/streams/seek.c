@@ -1,12 +1,9 @@
 /* POST /shared_groups/{subscription}/seek: moves the position of a reader. */
 #include "admin/http/core/context.h"
+#include "admin/http/core/stream_offset.h"
 #include "admin/http/messages/group_name.h"
 #include "admin/http/streams/handlers.h"
-#include "admin/http/streams/offset.h"
 #include "broker/mqtt/stream_filter.h"
-
-/* Allows for the clock of the caller. */
-#define FUTURE_MAX_MS UNITS_MINUTE_MS
 
 static void committed(struct request *q, struct job *j)
 {
@@ -41,13 +38,7 @@ static bool read_offset(struct request *q, uint64_t *out)
     }
     bool valid = stream_offset_read(q, buf_bytes(&text), out);
     buf_close(&text);
-    if (valid && *out / 1000 > q->now_ms + FUTURE_MAX_MS) {
-        request_error(q, 400, "BAD_REQUEST",
-                      "offset is in the future, so the reader would miss new "
-                      "messages; use latest to move it to the end");
-        return false;
-    }
-    return valid;
+    return valid && stream_offset_check_start(q, *out);
 }
 
 void api_streams_seek(struct request *q)

@@ -1,9 +1,11 @@
-#include "admin/http/streams/offset.h"
+#include "admin/http/core/stream_offset.h"
 
 #include "broker/mqtt/stream_filter.h"
 
 /* A shorter number is a UNIX time in seconds or milliseconds. */
 #define TS_DIGITS_MIN 15u
+/* Allows for the clock of the caller. */
+#define FUTURE_MAX_MS UNITS_MINUTE_MS
 
 bool stream_offset_read(struct request *q, struct bytes text, uint64_t *out)
 {
@@ -23,4 +25,15 @@ bool stream_offset_read(struct request *q, struct bytes text, uint64_t *out)
     }
     *out = unix_ms > 0 ? unix_ms * 1000 : STREAM_EARLIEST;
     return true;
+}
+
+bool stream_offset_check_start(struct request *q, uint64_t offset)
+{
+    if (offset / 1000 <= q->now_ms + FUTURE_MAX_MS) {
+        return true;
+    }
+    request_error(q, 400, "BAD_REQUEST",
+                  "offset is in the future, so the reader would miss new "
+                  "messages; use latest to move it to the end");
+    return false;
 }

@@ -1,6 +1,6 @@
 /* A position in a stream, as people write it. Owner: the admin thread. */
-#ifndef ADMIN_HTTP_STREAMS_OFFSET_H
-#define ADMIN_HTTP_STREAMS_OFFSET_H
+#ifndef ADMIN_HTTP_CORE_STREAM_OFFSET_H
+#define ADMIN_HTTP_CORE_STREAM_OFFSET_H
 
 #include "admin/http/core/request.h"
 
@@ -8,5 +8,8 @@
  * The result is an offset of broker/mqtt/stream_filter.h. Returns false after
  * answering 400. */
 bool stream_offset_read(struct request *q, struct bytes text, uint64_t *out);
+/* Returns false after answering 400 if `offset` is more than a minute in the
+ * future, where no reader may start. */
+bool stream_offset_check_start(struct request *q, uint64_t offset);
 
 #endif
