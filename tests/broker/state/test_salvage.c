@@ -263,10 +263,9 @@ static void check_stream(const struct salvage_report *report, bool has_gap)
     unsigned next = 0;
     unsigned missing = w.published;
     (void)fixture_setting(f, "queue_head_max", "");
-    (void)fixture_apply(
-        f, 1,
-        &(struct command){.type = COMMAND_SEEK,
-                          .seek = {bytes_str(READER), 2}});
+    (void)fixture_apply(f, 1,
+                        &(struct command){.type = COMMAND_SEEK,
+                                          .seek = {bytes_str(READER), 2}});
     /* With this, a group without members fills its whole head. */
     (void)fixture_setting(f, "shared_group/r", "max_age_s=100000");
     (void)fixture_refill(f);
