@@ -33,9 +33,9 @@ class Jobs:
         if "history" in self.run.observed:
             self.check_history(letters, **self.run.observed["history"])
 
-    def agrees(self, letters, job, outcome, consumer):
+    def agrees(self, letters, job, outcome, consumers):
         if outcome == "acknowledged":  # a clean session's client id is NAME-CONNECTION
-            return consumer is not None and (job, consumer.partition("-")[0]) in self.done_by
+            return any((job, name.partition("-")[0]) in self.done_by for name in consumers)
         return outcome == "dead_letter" and job in letters
 
     def check_history(self, letters, ends, complete_from):

@@ -144,7 +144,8 @@ def dead_letters(node, subscription):
 
 def history(node, process):
     """The final records of the jobs that this load process published, as lists of job, msgid,
-    outcome and consumer; and the first job of each producer that retention cannot have touched."""
+    outcome and the consumers that may have ended it; and the first job of each producer that
+    retention cannot have touched."""
     records, query = [], ""
     while query is not None:
         status, page = node.api("/api/v5/history?limit=10000" + query)
@@ -152,13 +153,19 @@ def history(node, process):
             raise OSError("GET /history: %d %s" % (status, page))
         records += page["data"]
         query = "&cursor=" + page["meta"]["cursor"] if page["meta"]["hasnext"] else None
-    ends, complete_from = [], {}
+    ends, complete_from, holders = [], {}, {}
     for record in records:
         label, _, job = record.get("traceparent", "").partition(" ")
         if label != str(process):
             continue
-        if record["outcome"] in ("acknowledged", "dead_letter", "dropped"):
-            ends.append([job, record["msgid"], record["outcome"], record.get("consumer")])
+        consumers = [record["consumer"]] if "consumer" in record else []
+        earlier = holders.setdefault(record["msgid"], [])
+        if record["outcome"] not in ("acknowledged", "dead_letter", "dropped"):
+            earlier.extend(consumers)
+        else:
+            if not consumers and record.get("reason") == "late":  # its session has ended
+                consumers = earlier
+            ends.append([job, record["msgid"], record["outcome"], consumers])
         if record["published_at"] > records[0]["ended_at"]:
             producer, _, sequence = job.partition(":")
             complete_from[producer] = min(int(sequence), complete_from.get(producer, 1 << 60))
