@@ -137,7 +137,7 @@ static void warn_of_differences(const struct cluster_options *opt,
             log_warning("cluster",
                         "cluster_node %llu %s has no effect: the cluster looks "
                         "for that node at %s. Correct the line, or stop that "
-                        "node and run: avocetctl cluster join %llu %s",
+                        "node and run: avocetctl cluster move %llu %s",
                         id, m->address, known->address, id, m->address);
         }
     }
