@@ -133,6 +133,10 @@ class RightsTest(unittest.TestCase):
                 break
             if m.topic == topic:
                 seen.append(m.payload)
+        # The marker has another topic and QoS, so it may arrive first.
+        while may and not seen and (m := w.message(10)) is not None:
+            if m.topic == topic:
+                seen.append(m.payload)
         self.assertEqual(seen, [b"x"] if may else [])
         if retain:
             late = self.client("watcher", 2)
