@@ -1,13 +1,16 @@
 #!/usr/bin/env python3
-"""Cost of a durable message on three nodes at default settings, beside the previous release.
+"""Cost of a durable message at default settings, beside the previous release.
 
-    tests/bench/commit_cost.py                   500/s, 2,000/s and full speed
+    tests/bench/commit_cost.py                   three nodes: 500/s, 2,000/s and full speed
+    tests/bench/commit_cost.py --nodes 1 20000   one node at 20,000/s
     tests/bench/commit_cost.py --sync-ms 5 500   with each fsync slowed by 5 ms
 
 Device figures cover the whole block device under TMPDIR, so they need a quiet machine.
 """
 import argparse
+import contextlib
 import os
+import pathlib
 import statistics
 import struct
 import subprocess
@@ -16,10 +19,8 @@ import tempfile
 
 import brokers
 
-NODES = 3
 LOAD = ["pub-sub", "--persistent", "-P", "16", "-S", "16", "-q", "1", "-s", "128"]
 FULL_SPEED = ["-w", "256", "--credit", "4096"]
-WARMUP_S = 0.5
 FAULTY_DISK = brokers.ROOT + "/build/dev/tests/libfaulty_disk.so"
 
 
@@ -34,16 +35,30 @@ def device_counters():
     return int(fields[4]), 512 * int(fields[6])
 
 
-def measure(name, rate, seconds):
-    with brokers.cluster(NODES, name) as nodes:
+def thread_cpu_us(node, name):
+    """CPU time of the node's threads with this name, including the kernel's share."""
+    total_ns = 0
+    for task in pathlib.Path("/proc/%d/task" % node.process.pid).iterdir():
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # it has just ended
+            if (task / "comm").read_text().strip() == name:
+                total_ns += int((task / "schedstat").read_text().split()[0])
+    return total_ns / 1000
+
+
+def measure(name, count, rate, seconds):
+    with brokers.cluster(count, name) as nodes:
         os.sync()
         writes, written = device_counters()
+        began_us = [thread_cpu_us(node, "cluster") for node in nodes]
         result = brokers.load(LOAD + (["-r", str(rate)] if rate else FULL_SPEED), nodes,
                               core="", seconds=seconds)
         writes_after, written_after = device_counters()
-    per_node = NODES * result["delivered_per_s"] * (seconds + WARMUP_S)
+        cluster_us = [thread_cpu_us(node, "cluster") - us for node, us in zip(nodes, began_us)]
+    per_node = count * result["delivered"]
     return {"messages/s": result["delivered_per_s"],
             "CPU µs per message, all nodes": result["cpu_us_per_delivered"],
+            "µs per message, all cluster threads": sum(cluster_us) / result["delivered"],
+            "µs per message, busiest cluster thread": max(cluster_us) / result["delivered"],
             "KB written per message and node": (written_after - written) / 1000 / per_node,
             "writes per message and node": (writes_after - writes) / per_node,
             "median latency, ms": result["latency_us"]["p50"] / 1000,
@@ -54,7 +69,7 @@ def compare(rate, args):
     results = {"released": [], "avocet": []}
     for _ in range(args.rounds):
         for name, rounds in results.items():
-            rounds.append(measure(name, rate, args.seconds))
+            rounds.append(measure(name, args.nodes, rate, args.seconds))
     print("\n| %s | Previous release | This version | Ratio |\n|---|---|---|---|"
           % ("%d/s" % rate if rate else "full speed"))
     for figure in results["avocet"][0]:
@@ -69,6 +84,7 @@ def main():
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("rates", type=int, nargs="*", default=[500, 2000, 0],
                         help="messages/s; 0 is full speed")
+    parser.add_argument("--nodes", type=int, default=3)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=int, default=12, help="a checkpoint is due every 10")
     parser.add_argument("--sync-ms", type=int, default=0, help="added to every sync")
