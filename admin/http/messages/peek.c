@@ -2,6 +2,7 @@
 
 #include "admin/http/core/context.h"
 #include "admin/http/messages/letter_filter.h"
+#include "admin/http/messages/listed_message.h"
 #include "base/clock.h"
 #include "base/mem.h"
 #include "broker/mqtt/timer_tag.h"
@@ -11,19 +12,15 @@
 #include "broker/state/model/side_lanes.h"
 #include "broker/state/routing/letters.h"
 
-#define PAYLOAD_DEFAULT_MAX 16384u
-#define PAYLOAD_MAX         (1u << 20)
-#define RESPONSE_BYTES_MAX  (8u << 20) /* later rows come without payloads */
-#define BUSY_RETRY_MS       20u
-#define SEARCH_MS           2000u /* then it answers with a cursor */
+#define BUSY_RETRY_MS 20u
+#define SEARCH_MS     2000u /* then it answers with a cursor */
 
 struct peek {
     struct job job;
     struct bytes name;
-    bool letters;
     struct page page;
-    uint64_t payload_max; /* bytes */
-    bool with_payload, plain;
+    struct payload_form payload;
+    bool letters;
     bool has_cursor;
     uint64_t cursor; /* the id of the first dead letter to list */
     struct letter_filter filter;
@@ -51,15 +48,8 @@ static void peek_drop(struct job *j)
 static void add_message(struct peek *p, uint64_t id,
                         const struct message_parts *m)
 {
-    bool shown = p->with_payload && m->payload.len <= p->payload_max &&
-                 p->rows.len < RESPONSE_BYTES_MAX;
     buf_add_u64(&p->rows, id);
-    buf_add_blob(&p->rows, m->topic);
-    buf_add_u8(&p->rows, m->qos);
-    buf_add_u64(&p->rows, m->published_ms);
-    buf_add_uvarint(&p->rows, m->payload.len);
-    buf_add_u8(&p->rows, shown);
-    buf_add_blob(&p->rows, shown ? m->payload : (struct bytes){0});
+    listed_message_put(&p->rows, m, &p->payload);
     p->count++;
 }
 
@@ -225,16 +215,7 @@ static json_t *next_row(void *ctx)
     }
     json_t *o = json_object();
     set(o, r->peek->letters ? "id" : "msgid", json_id(reader_u64(in)));
-    set(o, "topic", json_bytes(reader_blob(in)));
-    set(o, "qos", json_uint(reader_u8(in)));
-    set(o, "publish_at", json_time(reader_u64(in)));
-    set(o, "payload_size", json_uint(reader_uvarint(in)));
-    bool shown = reader_u8(in) != 0;
-    struct bytes payload = reader_blob(in);
-    if (shown) {
-        set(o, "payload",
-            r->peek->plain ? json_bytes(payload) : json_base64(payload));
-    }
+    listed_message_read(o, in, &r->peek->payload);
     if (r->peek->letters) {
         set(o, "reason", json_string(letter_reason_name(reader_u8(in))));
         set(o, "deliveries", json_uint(reader_u32(in)));
@@ -311,16 +292,10 @@ static void peek_done(struct request *q, struct job *j)
 
 static void peek(struct request *q, struct bytes name, bool letters)
 {
-    char error[UNITS_ERROR_SIZE];
-    struct bytes form = query_get(&q->query, "payload");
-    struct bytes size = query_get(&q->query, "max_payload_bytes");
     struct bytes cursor = query_get(&q->query, "cursor");
     struct peek p = {.job.drop = peek_drop,
                      .name = name,
                      .letters = letters,
-                     .payload_max = PAYLOAD_DEFAULT_MAX,
-                     .with_payload = !bytes_equal_str(form, "none"),
-                     .plain = bytes_equal_str(form, "plain"),
                      .has_cursor = cursor.len > 0};
     if (!request_page(q, &p.page) ||
         (letters && !letter_filter_parse(&p.filter, q))) {
@@ -333,12 +308,9 @@ static void peek(struct request *q, struct bytes name, bool letters)
         request_bad_cursor(q, cursor);
         return;
     }
-    if (size.p != NULL && units_parse_size(size, &p.payload_max, error) != 0) {
-        request_error(q, 400, "BAD_REQUEST", "invalid max_payload_bytes: %s",
-                      error);
+    if (!payload_form_parse(&p.payload, q)) {
         return;
     }
-    p.payload_max = p.payload_max < PAYLOAD_MAX ? p.payload_max : PAYLOAD_MAX;
     peek_again(q, mem_dup(&p, sizeof p));
 }
 

@@ -1,5 +1,6 @@
 /* Creates, changes, pauses, resumes and deletes sinks. Each change reads the
  * stored sink first, so the leader makes them one after the other. */
+#include "admin/http/core/definition.h"
 #include "admin/http/core/routes_barrier.h"
 #include "admin/http/sinks/draft.h"
 #include "admin/http/sinks/handlers.h"
@@ -9,15 +10,10 @@
 
 static void committed(struct request *q, struct job *j)
 {
-    const struct submit *s = (const struct submit *)j;
-    if (s->status != 0) {
-        request_unconfirmed(q);
-    } else if (q->method == HTTP_DELETE) {
-        request_no_content(q);
-    } else if (s->ignored) {
-        request_error(q, 409, "CONFLICT",
-                      "the sinks were changed at the same time; retry");
-    } else if (q->method == HTTP_PUT) {
+    if (!definition_is_stored(q, j, "sinks")) {
+        return;
+    }
+    if (q->method == HTTP_PUT) {
         routes_barrier_wait(q, sinks_reply_one);
     } else {
         sinks_reply_one(q);
@@ -28,15 +24,8 @@ static void committed(struct request *q, struct job *j)
 static void store(struct request *q, const struct sink_record *record)
 {
     struct buf encoded = {0};
-    struct command command;
     sink_propose_record(&encoded, request_parameter(q, 0), record);
-    struct reader r = reader_of(buf_bytes(&encoded));
-    if (command_next(&r, &command) == 1 &&
-        job_may_submit(q->http, 1, encoded.len)) {
-        job_submit(q, &command, 0, committed);
-    } else {
-        request_unconfirmed(q);
-    }
+    definition_submit(q, buf_bytes(&encoded), committed);
     buf_close(&encoded);
 }
 

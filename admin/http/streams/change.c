@@ -1,5 +1,6 @@
 /* Creates, changes and deletes streams. Each change reads the stored stream
  * first, so the leader makes them one after the other. */
+#include "admin/http/core/definition.h"
 #include "admin/http/core/dispatch.h"
 #include "admin/http/core/routes_barrier.h"
 #include "admin/http/streams/draft.h"
@@ -73,15 +74,7 @@ static void reply_stream(struct request *q)
 
 static void committed(struct request *q, struct job *j)
 {
-    const struct submit *s = (const struct submit *)j;
-    if (s->status != 0) {
-        request_unconfirmed(q);
-    } else if (q->method == HTTP_DELETE) {
-        request_no_content(q);
-    } else if (s->ignored) {
-        request_error(q, 409, "CONFLICT",
-                      "the streams were changed at the same time; retry");
-    } else {
+    if (definition_is_stored(q, j, "streams")) {
         routes_barrier_wait(q, reply_stream);
     }
 }
@@ -90,8 +83,6 @@ static void plan_done(struct request *q, struct job *j)
 {
     const struct plan *p = (const struct plan *)j;
     struct bytes name = buf_bytes(&p->change->name);
-    struct reader r = reader_of(buf_bytes(&p->command));
-    struct command command;
     if (q->method == HTTP_POST && p->exists) {
         request_error(q, 400, "ALREADY_EXISTS", "stream \"%s\" already exists",
                       BYTES_TEXT(name));
@@ -99,11 +90,8 @@ static void plan_done(struct request *q, struct job *j)
         streams_reply_missing(q, name);
     } else if (p->refusal != STREAM_ACCEPTED) {
         stream_draft_refuse(q, name, p->refusal, p->available_bytes);
-    } else if (command_next(&r, &command) == 1 &&
-               job_may_submit(q->http, 1, p->command.len)) {
-        job_submit(q, &command, 0, committed);
     } else {
-        request_unconfirmed(q);
+        definition_submit(q, buf_bytes(&p->command), committed);
     }
 }
 

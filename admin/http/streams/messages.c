@@ -1,22 +1,19 @@
 /* GET /stream/{name}/messages. It needs no reader, and moves no position. */
 #include "admin/http/core/context.h"
 #include "admin/http/core/stream_offset.h"
+#include "admin/http/messages/listed_message.h"
 #include "admin/http/streams/handlers.h"
 #include "base/error.h"
 #include "base/mem.h"
 #include "broker/replica/stream_list.h"
 
-#define PAYLOAD_DEFAULT_MAX 16384u
-#define PAYLOAD_MAX         (1u << 20)
-#define RESPONSE_BYTES_MAX  (8u << 20) /* the page ends early beyond it */
-#define BUSY_RETRY_MS       20u
+#define BUSY_RETRY_MS 20u
 
 struct listing {
     struct job job;
     struct bytes name;
     struct page page;
-    uint64_t payload_max; /* bytes */
-    bool with_payload, plain;
+    struct payload_form payload;
 
     uint64_t offset; /* where the next read begins, unless `has_next` */
     bool has_next;
@@ -34,9 +31,11 @@ static void listing_drop(struct job *j)
     buf_close(&((struct listing *)j)->rows);
 }
 
+/* The page ends early, so that no row has to omit its payload. */
 static bool is_full(const struct listing *l)
 {
-    return l->count == l->page.limit || l->rows.len >= RESPONSE_BYTES_MAX;
+    return l->count == l->page.limit ||
+           l->rows.len + sizeof(uint64_t) >= LISTED_BYTES_MAX;
 }
 
 /* ---- on the cluster thread */
@@ -52,18 +51,11 @@ static bool add_message(void *ctx, uint64_t number,
                         const struct stream_message *s)
 {
     struct listing *l = ctx;
-    const struct message_parts *m = &s->message;
     if (is_full(l)) {
         return false;
     }
-    bool shown = l->with_payload && m->payload.len <= l->payload_max;
     buf_add_u64(&l->rows, s->ts);
-    buf_add_blob(&l->rows, m->topic);
-    buf_add_u8(&l->rows, m->qos);
-    buf_add_u64(&l->rows, m->published_ms);
-    buf_add_uvarint(&l->rows, m->payload.len);
-    buf_add_u8(&l->rows, shown);
-    buf_add_blob(&l->rows, shown ? m->payload : (struct bytes){0});
+    listed_message_put(&l->rows, &s->message, &l->payload);
     advance(l, number);
     l->next++;
     l->count++;
@@ -105,14 +97,9 @@ static void listing_run(void *owner, struct job *j)
 /* ---- the response */
 
 struct rows {
-    bool plain;
+    const struct payload_form *payload;
     struct reader in;
 };
-
-static void set(json_t *o, const char *name, json_t *value)
-{
-    json_object_set_new(o, name, value);
-}
 
 static json_t *next_row(void *ctx)
 {
@@ -122,27 +109,18 @@ static json_t *next_row(void *ctx)
         return NULL;
     }
     json_t *o = json_object();
-    set(o, "ts", json_uint(reader_u64(in)));
-    set(o, "topic", json_bytes(reader_blob(in)));
-    set(o, "qos", json_uint(reader_u8(in)));
-    set(o, "publish_at", json_time(reader_u64(in)));
-    set(o, "payload_size", json_uint(reader_uvarint(in)));
-    bool shown = reader_u8(in) != 0;
-    struct bytes payload = reader_blob(in);
-    if (shown) {
-        set(o, "payload",
-            r->plain ? json_bytes(payload) : json_base64(payload));
-    }
+    json_object_set_new(o, "ts", json_uint(reader_u64(in)));
+    listed_message_read(o, in, r->payload);
     return o;
 }
 
 static void reply(struct request *q, const struct listing *l)
 {
-    struct rows rows = {l->plain, reader_of(buf_bytes(&l->rows))};
+    struct rows rows = {&l->payload, reader_of(buf_bytes(&l->rows))};
     json_t *meta = page_meta(&l->page, l->total, l->more);
     (void)json_object_del(meta, "page");
-    set(meta, "cursor", json_id(l->next));
-    set(meta, "skipped", json_uint(l->skipped));
+    json_object_set_new(meta, "cursor", json_id(l->next));
+    json_object_set_new(meta, "skipped", json_uint(l->skipped));
     request_rows(q, meta, next_row, &rows);
 }
 
@@ -171,16 +149,10 @@ static void listing_done(struct request *q, struct job *j)
 
 void api_streams_messages(struct request *q)
 {
-    char error[UNITS_ERROR_SIZE];
-    struct bytes form = query_get(&q->query, "payload");
-    struct bytes size = query_get(&q->query, "max_payload_bytes");
     struct bytes offset = query_get(&q->query, "offset");
     struct bytes cursor = query_get(&q->query, "cursor");
     struct listing l = {.job.drop = listing_drop,
                         .name = request_parameter(q, 0),
-                        .payload_max = PAYLOAD_DEFAULT_MAX,
-                        .with_payload = !bytes_equal_str(form, "none"),
-                        .plain = bytes_equal_str(form, "plain"),
                         .offset = STREAM_EARLIEST,
                         .has_next = cursor.len > 0};
     if (!request_page(q, &l.page) ||
@@ -191,11 +163,8 @@ void api_streams_messages(struct request *q)
         request_bad_cursor(q, cursor);
         return;
     }
-    if (size.p != NULL && units_parse_size(size, &l.payload_max, error) != 0) {
-        request_error(q, 400, "BAD_REQUEST", "invalid max_payload_bytes: %s",
-                      error);
+    if (!payload_form_parse(&l.payload, q)) {
         return;
     }
-    l.payload_max = l.payload_max < PAYLOAD_MAX ? l.payload_max : PAYLOAD_MAX;
     read_more(q, mem_dup(&l, sizeof l));
 }

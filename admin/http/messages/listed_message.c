@@ -1,0 +1,54 @@
+#include "admin/http/messages/listed_message.h"
+
+#include "admin/http/core/context.h"
+
+#define PAYLOAD_DEFAULT_MAX 16384U
+#define PAYLOAD_MAX         (1U << 20)
+
+bool payload_form_parse(struct payload_form *out, struct request *q)
+{
+    char error[UNITS_ERROR_SIZE];
+    struct bytes form = query_get(&q->query, "payload");
+    struct bytes size = query_get(&q->query, "max_payload_bytes");
+    uint64_t max = PAYLOAD_DEFAULT_MAX;
+    if (size.p != NULL && units_parse_size(size, &max, error) != 0) {
+        request_error(q, 400, "BAD_REQUEST", "invalid max_payload_bytes: %s",
+                      error);
+        return false;
+    }
+    *out = (struct payload_form){.shown = !bytes_equal_str(form, "none"),
+                                 .plain = bytes_equal_str(form, "plain"),
+                                 .max_bytes =
+                                     max < PAYLOAD_MAX ? max : PAYLOAD_MAX};
+    return true;
+}
+
+void listed_message_put(struct buf *rows, const struct message_parts *m,
+                        const struct payload_form *form)
+{
+    bool shown = form->shown && m->payload.len <= form->max_bytes &&
+                 rows->len < LISTED_BYTES_MAX;
+    buf_add_blob(rows, m->topic);
+    buf_add_u8(rows, m->qos);
+    buf_add_u64(rows, m->published_ms);
+    buf_add_uvarint(rows, m->payload.len);
+    buf_add_u8(rows, shown);
+    buf_add_blob(rows, shown ? m->payload : (struct bytes){0});
+}
+
+void listed_message_read(json_t *object, struct reader *rows,
+                         const struct payload_form *form)
+{
+    json_object_set_new(object, "topic", json_bytes(reader_blob(rows)));
+    json_object_set_new(object, "qos", json_uint(reader_u8(rows)));
+    json_object_set_new(object, "publish_at", json_time(reader_u64(rows)));
+    json_object_set_new(object, "payload_size",
+                        json_uint(reader_uvarint(rows)));
+    bool shown = reader_u8(rows) != 0;
+    struct bytes payload = reader_blob(rows);
+    if (shown) {
+        json_object_set_new(object, "payload",
+                            form->plain ? json_bytes(payload)
+                                        : json_base64(payload));
+    }
+}
