@@ -51,6 +51,20 @@ Test(clock, rfc3339_writes_milliseconds_in_utc)
                      "2024-02-28T23:59:59.999Z");
 }
 
+Test(clock, rfc3339_does_not_depend_on_earlier_calls)
+{
+    char out[32];
+    char expected[32];
+    for (time_t i = 0; i < 5000; i++) {
+        time_t seconds = 1769860800 + (i % 7 == 0 ? -i * 9973 : i * 61);
+        struct tm tm;
+        (void)strftime(expected, sizeof expected, "%Y-%m-%dT%H:%M:%S.050Z",
+                       gmtime_r(&seconds, &tm));
+        cr_assert_str_eq(clock_rfc3339((uint64_t)seconds * 1000 + 50, out),
+                         expected);
+    }
+}
+
 Test(clock, rfc3339_stops_at_the_year_9999)
 {
     char out[32];
