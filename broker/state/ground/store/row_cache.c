@@ -4,6 +4,15 @@
 
 #include <assert.h>
 
+/* Keys mostly come and go in order. With one index entry for a run of keys, the
+ * index is small, and only the first row of a run misses the CPU's cache. */
+#define RUN_KEYS 16U
+
+struct run {
+    struct cached_row *rows[RUN_KEYS];
+    unsigned count; /* of those that are not NULL; at least 1 */
+};
+
 /* Neighbouring lanes and positions share a shard. So a run of rows stays within
  * the CPU's cache, and the shards do not all grow at the same moment. */
 static size_t index_of(enum row_table table, uint64_t key)
@@ -34,9 +43,12 @@ void row_cache_close(struct row_cache *c)
     for (size_t i = 0; i < sizeof c->by_key / sizeof *c->by_key; i++) {
         size_t cursor = 0;
         uint64_t key = 0;
-        void *row = NULL;
-        while ((row = u64map_next(&c->by_key[i], &cursor, &key)) != NULL) {
-            mem_free(row);
+        struct run *run = NULL;
+        while ((run = u64map_next(&c->by_key[i], &cursor, &key)) != NULL) {
+            for (size_t n = 0; n < RUN_KEYS; n++) {
+                mem_free(run->rows[n]);
+            }
+            mem_free(run);
         }
         u64map_close(&c->by_key[i]);
     }
@@ -45,7 +57,38 @@ void row_cache_close(struct row_cache *c)
 struct cached_row *row_cache_get(const struct row_cache *c,
                                  enum row_table table, uint64_t key)
 {
-    return u64map_get(&c->by_key[index_of(table, key)], key);
+    const struct run *run =
+        u64map_get(&c->by_key[index_of(table, key)], key / RUN_KEYS);
+    return run != NULL ? run->rows[key % RUN_KEYS] : NULL;
+}
+
+static void index_add(struct row_cache *c, enum row_table table, uint64_t key,
+                      struct cached_row *r)
+{
+    struct u64map *map = &c->by_key[index_of(table, key)];
+    struct run *run = u64map_get(map, key / RUN_KEYS);
+    if (run == NULL) {
+        run = mem_zalloc(1, sizeof *run);
+        (void)u64map_put(map, key / RUN_KEYS, run);
+        c->bytes += sizeof *run;
+    }
+    assert(run->rows[key % RUN_KEYS] == NULL);
+    run->rows[key % RUN_KEYS] = r;
+    run->count++;
+}
+
+static void index_remove(struct row_cache *c, enum row_table table,
+                         uint64_t key)
+{
+    struct u64map *map = &c->by_key[index_of(table, key)];
+    struct run *run = u64map_get(map, key / RUN_KEYS);
+    run->rows[key % RUN_KEYS] = NULL;
+    if (--run->count == 0) {
+        (void)u64map_remove(map, key / RUN_KEYS);
+        u64map_shrink(map); /* growing lanes move on through all shards */
+        c->bytes -= sizeof *run;
+        mem_free(run);
+    }
 }
 
 /* The caller initializes `row`. */
@@ -59,18 +102,14 @@ static struct cached_row *insert(struct row_cache *c, enum row_table table,
     r->hole = false;
     (void)bytes_put(r->value, value);
     list_push_back(&c->by_generation, &r->link);
-    void *before = u64map_put(&c->by_key[index_of(table, key)], key, r);
-    assert(before == NULL);
+    index_add(c, table, key, r);
     c->bytes += sizeof *r + r->length;
     return r;
 }
 
 static void evict(struct row_cache *c, struct cached_row *r)
 {
-    struct u64map *map =
-        &c->by_key[index_of((enum row_table)r->row.table, r->row.key)];
-    (void)u64map_remove(map, r->row.key);
-    u64map_shrink(map); /* growing lanes move on through all shards */
+    index_remove(c, (enum row_table)r->row.table, r->row.key);
     list_remove(&r->link);
     c->bytes -= sizeof *r + r->length;
     mem_free(r);

@@ -23,6 +23,7 @@ struct cached_row {
 
 struct row_cache {
     struct rows *rows;
+    /* An entry has the rows of several consecutive keys. */
     struct u64map by_key[ROW_CACHE_TABLES * ROW_CACHE_SHARDS];
     struct list by_generation;
     uint64_t bytes;   /* memory */
