@@ -13,8 +13,10 @@
 static bool pass_record(void *ctx, const struct lane_item *item)
 {
     struct history_search *search = ctx;
-    return search->record(search, history_ts(&item->record),
-                          item->record.message.payload);
+    struct history_record record;
+    uint64_t ts = 0;
+    return !history_read(&item->record, &ts, &record) ||
+           search->record(search, ts, &record);
 }
 
 static void set_position(struct history_search *search, uint32_t position)
@@ -70,7 +72,7 @@ static struct history_index *index_up_to(struct replica *r, uint32_t position)
     }
     struct history_index *index = history_index_of(r->machine);
     while (position - index->next - 1 < SLICE_RECORDS) {
-        history_index_add(index, index->next, 0, (struct bytes){0});
+        history_index_add(index, index->next, 0, &(struct history_record){0});
     }
     return index;
 }
@@ -78,10 +80,10 @@ static struct history_index *index_up_to(struct replica *r, uint32_t position)
 static bool index_record(void *ctx, const struct lane_item *item)
 {
     struct history_index *index = index_up_to(ctx, item->receipt.position);
-    if (index != NULL) {
-        history_index_add(index, item->receipt.position,
-                          history_ts(&item->record) / 1000,
-                          item->record.message.payload);
+    struct history_record record;
+    uint64_t ts = 0;
+    if (index != NULL && history_read(&item->record, &ts, &record)) {
+        history_index_add(index, item->receipt.position, ts / 1000, &record);
     }
     return index != NULL;
 }

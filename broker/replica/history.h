@@ -3,20 +3,20 @@
 #ifndef BROKER_REPLICA_HISTORY_H
 #define BROKER_REPLICA_HISTORY_H
 
-#include "base/bytes.h"
+#include "broker/state/ground/history_record.h"
 
 struct replica;
 
 struct history_search {
-    /* The index skips records without this key (history_field_key(); empty:
-     * any) or before this time, but `record` still gets some of them. */
-    struct bytes key;
+    /* The index skips records without this key (history_index.h; 0: any) or
+     * before this time, but `record` still gets some of them. */
+    uint64_t key;
     uint64_t from_ms;
     /* Where the next slice begins. 0: at the oldest record. */
     uint64_t cursor;
     /* Gets a borrowed record and its `ts`. Returns false to stop before it. */
     bool (*record)(struct history_search *search, uint64_t ts,
-                   struct bytes json);
+                   const struct history_record *record);
     /* Called once for each slice, perhaps before replica_search_history()
      * returns. Status: 0, or ERR_BUSY to try again later. With `more`, records
      * follow at `cursor`. */

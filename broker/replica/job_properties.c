@@ -1,9 +1,7 @@
 #include "broker/replica/job_properties.h"
 
+#include "broker/mqtt/decimal.h"
 #include "broker/mqtt/property.h"
-
-#include <inttypes.h>
-#include <stdio.h>
 
 #define JOB_ID      "job-id"
 #define JOB_ATTEMPT "job-attempt"
@@ -18,9 +16,8 @@ static bool is_job_property(const struct property *p)
 
 static void put_number(struct buf *out, const char *name, uint64_t value)
 {
-    char text[sizeof "18446744073709551615"];
-    (void)snprintf(text, sizeof text, "%" PRIu64, value);
-    property_put_pair(out, bytes_str(name), bytes_str(text));
+    struct decimal decimal;
+    property_put_pair(out, bytes_str(name), decimal_format(&decimal, value));
 }
 
 struct message *job_properties_add(const struct message *message, uint64_t id,

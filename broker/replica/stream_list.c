@@ -18,6 +18,7 @@ struct listing {
     uint64_t read_from; /* the number at which the pending read starts */
     uint32_t read_position;
     unsigned reads;
+    struct buf json;  /* scratch */
     bool has_stopped; /* `item` has returned false */
 };
 
@@ -25,6 +26,7 @@ static void finish(struct listing *l, int status, bool more, uint64_t next)
 {
     l->replica->listings--;
     l->what.done(l->what.ctx, status, more, next);
+    buf_close(&l->json);
     mem_free(l);
 }
 
@@ -64,6 +66,8 @@ static bool visit(void *ctx, const struct lane_item *item)
     uint32_t offset = item->receipt.position - l->read_position;
     if (stream_message_decode(&message, &item->record) &&
         message.ts >= l->what.from_ts) {
+        buf_clear(&l->json);
+        stream_message_render(&message, &l->json);
         l->has_stopped =
             !l->what.item(l->what.ctx, l->read_from + offset, &message);
     }

@@ -1,54 +1,69 @@
-/* The history's records: the field reader accepts any input, and any strings
- * make a record that is valid JSON and that reads back as it was escaped. */
+/* The history's records. The decoder accepts any input. Whatever it returns,
+ * and any strings, make a record that reads back and renders as valid JSON. */
 #include "broker/mqtt/timer_tag.h"
-#include "broker/state/ground/history_record.h"
+#include "broker/mqtt/topic.h"
+#include "broker/state/ground/history_json.h"
 
 #include <assert.h>
 #include <jansson.h>
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size); /* NOLINT */
 
-/* Returns the number of fields. */
-static size_t read_fields(struct bytes record, struct bytes *topic)
+/* Appends the JSON of the record as it reads back. */
+static void store_and_render(struct buf *json,
+                             const struct history_record *record)
 {
-    struct reader r = reader_of(record);
-    struct history_field field;
-    size_t count = 0;
-    for (; history_field_next(&r, &field); count++) {
-        assert(history_field_key(&field).len <= field.value.len);
-        if (bytes_equal_str(field.name, "topic")) {
-            *topic = field.value;
-        }
+    struct buf encoded = {0};
+    struct history_record decoded;
+    history_record_encode(&encoded, record);
+    bool valid = history_record_decode(&decoded, buf_bytes(&encoded));
+    assert(valid);
+    history_json_render(json, &decoded);
+    json_t *parsed = json_loadb((const char *)json->data, json->len,
+                                JSON_ALLOW_NUL | JSON_REJECT_DUPLICATES |
+                                    JSON_DECODE_INT_AS_REAL,
+                                NULL);
+    assert(json_is_string(json_object_get(parsed, "outcome")));
+    assert((json_object_get(parsed, "group") != NULL) ==
+           (record->group.len > 0));
+    json_decref(parsed);
+    buf_close(&encoded);
+}
+
+static void check_decoder(struct bytes input)
+{
+    struct history_record record;
+    assert(topic_name_valid(history_record_topic(input)));
+    if (!history_record_decode(&record, input)) {
+        return;
     }
-    return count;
+    struct buf direct = {0};
+    struct buf stored = {0};
+    history_json_render(&direct, &record);
+    store_and_render(&stored, &record);
+    assert(bytes_equal(buf_bytes(&direct), buf_bytes(&stored)));
+    buf_close(&direct);
+    buf_close(&stored);
+}
+
+static void check_strings(struct bytes input)
+{
+    const struct timer_tag tag = timer_tag_decode(input);
+    assert(tag.encoded.len <= TIMER_TAG_MAX && tag.encoded.len <= input.len);
+    struct history_record record = {.name = tag.name,
+                                    .topic = input,
+                                    .error = input,
+                                    .count = input.len,
+                                    .ended_ms = tag.id};
+    struct buf json = {0};
+    history_record_set_properties(&record, input);
+    store_and_render(&json, &record);
+    buf_close(&json);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) /* NOLINT */
 {
-    static struct history_calendar calendar;
-    const struct bytes input = bytes_of(data, size);
-    struct bytes topic = {0};
-    (void)read_fields(input, &topic);
-
-    const struct timer_tag tag = timer_tag_decode(input);
-    assert(tag.encoded.len <= TIMER_TAG_MAX && tag.encoded.len <= size);
-    const struct history_record record = {.name = tag.name,
-                                          .topic = input,
-                                          .error = input,
-                                          .count = size,
-                                          .ended_ms = tag.id};
-    struct buf json = {0};
-    struct buf escaped = {0};
-    history_record_encode(&json, &record, &calendar);
-    history_escape(&escaped, input);
-    json_t *parsed =
-        json_loadb((const char *)json.data, json.len, JSON_ALLOW_NUL, NULL);
-    topic = (struct bytes){0};
-    size_t fields = read_fields(buf_bytes(&json), &topic);
-    assert(parsed != NULL && json_object_size(parsed) == fields);
-    assert(bytes_equal(topic, buf_bytes(&escaped)));
-    json_decref(parsed);
-    buf_close(&json);
-    buf_close(&escaped);
+    check_decoder(bytes_of(data, size));
+    check_strings(bytes_of(data, size));
     return 0;
 }

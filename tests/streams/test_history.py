@@ -1,4 +1,5 @@
 """The history of timers and jobs: GET /history, avocetctl history, and its stream."""
+import base64
 import json
 import struct
 import time
@@ -204,6 +205,30 @@ class HistoryTest(HistoryCase):
         self.assertEqual(messages[0].topic, "$stream/avocet.history/timer/scheduled")
         self.assertEqual(self.search(group=self.group), [])
 
+    def test_a_replay_and_the_listing_show_the_same_json(self):
+        for delay_s in (3600, 7200):
+            self.set_timer(delay_s)
+        record = self.expect(["scheduled", "replaced"])[1]
+        ts = record.pop("ts")
+        reader = self.connect("reader")
+        reader.subscribe("$stream/avocet.history/$stream/avocet.history/timer/replaced", 1,
+                         properties=pairs(stream_offset=str(ts - 1)))
+        message = reader.message()
+        self.assertEqual(json.loads(message.payload), record)
+        row = self.get(f"/stream/avocet.history/messages?offset={ts}&limit=1")["data"][0]
+        self.assertEqual((row["topic"], base64.b64decode(row["payload"]), row["payload_size"]),
+                         (message.topic, message.payload, len(message.payload)))
+
+    def test_a_message_that_looks_like_a_stored_record_stays_as_it_is(self):
+        stored = b"\x89\x00\x00\x01\x01"  # a timer fired at 1 ms
+        self.call(200, "POST", "/streams", {"name": "plain", "topic_filter": "h",
+                                            "limits": {"max_shard_message_bytes": "1MiB"}})
+        client = self.connect("plain")
+        client.publish("h", stored, 1)
+        client.subscribe("$stream/plain", 1, properties=pairs(stream_offset="earliest"))
+        message = client.message()
+        self.assertEqual((message.topic, message.payload), ("h", stored))
+
     def test_bad_queries_name_their_cause(self):
         for query, text in (("msgid=42", "16 or 32"), ("delayed_id=", "delayed_id"),
                             ("topic=a/%23/b", "filter"), ("outcome=lost", "outcome"),
@@ -284,11 +309,11 @@ class RetentionTest(HistoryCase):
     def test_the_oldest_records_make_room(self):
         self.set_timer(3600, "oldest")
         self.declare(history=True, max_messages=1, overflow="drop_oldest")
-        self.publish(8000)
+        self.publish(20000)
         self.set_timer(3600)
         wait_until(lambda: self.search(delayed_id="oldest") == [], PATIENCE_S, "trimming")
         self.expect(["scheduled"])
-        self.assertEqual(self.metric("avocet_history_recorded"), 8001)
+        self.assertEqual(self.metric("avocet_history_recorded"), 20001)
 
 
 @tier.deep_only

@@ -5,9 +5,8 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "broker/mqtt/topic.h"
+#include "broker/state/ground/history_json.h"
 #include "broker/state/model/history.h"
-
-#include <ctype.h>
 
 /* A search that has not ended by then answers with a cursor. */
 #define SEARCH_MS          1000U
@@ -23,12 +22,14 @@ static const char *const parameters[COUNT] = {"msgid", "delayed_id", "dedup_id",
 struct query_job {
     struct job job;
     struct history_search search;
-    struct buf wanted[COUNT]; /* as a record would hold it; empty: any */
+    struct buf wanted[COUNT]; /* empty: any */
+    uint64_t id;              /* of wanted[MSGID] */
     uint64_t to_ms;
     uint64_t limit;
     uint64_t until_ms; /* boot time */
 
     struct buf rows;
+    struct buf json; /* scratch */
     uint64_t count;
     int status;
     bool more;
@@ -43,44 +44,40 @@ static void query_drop(struct job *j)
         buf_close(&s->wanted[i]);
     }
     buf_close(&s->rows);
+    buf_close(&s->json);
 }
 
 /* ---- on the cluster thread */
 
-static bool satisfies(enum condition condition, struct bytes wanted,
-                      const struct history_field *field)
+/* A record does not have a field that is 0 or empty. */
+static bool satisfies(const struct query_job *s, enum condition condition,
+                      const struct history_record *r)
 {
-    bool is_named = bytes_equal_str(field->name, parameters[condition]);
-    if (condition == MSGID) {
-        return (is_named || bytes_equal_str(field->name, "timer_id") ||
-                bytes_equal_str(field->name, "replaces")) &&
-               bytes_equal(history_field_key(field), wanted);
-    }
-    return is_named && (condition == TOPIC ? topic_matches(wanted, field->value)
-                                           : bytes_equal(field->value, wanted));
-}
-
-static bool has_field(struct bytes json, enum condition condition,
-                      struct bytes wanted)
-{
-    struct reader r = reader_of(json);
-    struct history_field field;
-    while (history_field_next(&r, &field)) {
-        if (satisfies(condition, wanted, &field)) {
-            return true;
-        }
-        if (condition <= DEDUP_ID && history_field_key(&field).len == 0) {
-            break;
-        }
+    struct bytes wanted = buf_bytes(&s->wanted[condition]);
+    switch (condition) {
+    case MSGID:
+        return s->id != 0 && (r->message_id == s->id || r->timer_id == s->id ||
+                              r->replaces == s->id);
+    case DELAYED_ID:
+        return bytes_equal(r->name, wanted);
+    case DEDUP_ID:
+        return bytes_equal(r->dedup_id, wanted);
+    case TOPIC:
+        return topic_matches(wanted, r->topic);
+    case GROUP:
+        return bytes_equal(r->group, wanted);
+    case OUTCOME:
+        return bytes_equal_str(wanted, history_outcome_name(r->outcome));
+    case COUNT:
+        break;
     }
     return false;
 }
 
-static bool matches(const struct query_job *s, struct bytes json)
+static bool matches(const struct query_job *s, const struct history_record *r)
 {
     for (enum condition c = MSGID; c < COUNT; c++) {
-        if (s->wanted[c].len > 0 &&
-            !has_field(json, c, buf_bytes(&s->wanted[c]))) {
+        if (s->wanted[c].len > 0 && !satisfies(s, c, r)) {
             return false;
         }
     }
@@ -88,17 +85,19 @@ static bool matches(const struct query_job *s, struct bytes json)
 }
 
 static bool add_record(struct history_search *search, uint64_t ts,
-                       struct bytes json)
+                       const struct history_record *record)
 {
     struct query_job *s = container_of(search, struct query_job, search);
     s->is_past = ts / 1000 > s->to_ms;
-    if (s->is_past || ts / 1000 < search->from_ms || !matches(s, json)) {
+    if (s->is_past || ts / 1000 < search->from_ms || !matches(s, record)) {
         return !s->is_past;
     }
     s->is_full = s->count == s->limit || s->rows.len >= RESPONSE_BYTES_MAX;
     if (!s->is_full) {
+        buf_clear(&s->json);
+        history_json_render(&s->json, record);
         buf_add_u64(&s->rows, ts);
-        buf_add_blob(&s->rows, json);
+        buf_add_blob(&s->rows, buf_bytes(&s->json));
         s->count++;
     }
     return !s->is_full;
@@ -121,17 +120,15 @@ static void query_run(void *owner, struct job *j)
 
 static json_t *next_row(void *in)
 {
-    while (reader_left(in) > 0) {
-        uint64_t ts = reader_u64(in);
-        struct bytes json = reader_blob(in);
-        json_t *row =
-            json_loadb((const char *)json.p, json.len, JSON_ALLOW_NUL, NULL);
-        if (row != NULL) { /* salvaging may have left a placeholder */
-            json_object_set_new(row, "ts", json_uint(ts));
-            return row;
-        }
+    if (reader_left(in) == 0) {
+        return NULL;
     }
-    return NULL;
+    uint64_t ts = reader_u64(in);
+    struct bytes json = reader_blob(in);
+    json_t *row =
+        json_loadb((const char *)json.p, json.len, JSON_ALLOW_NUL, NULL);
+    json_object_set_new(row, "ts", json_uint(ts));
+    return row;
 }
 
 static void reply(struct request *q, const struct query_job *s)
@@ -167,15 +164,12 @@ static void query_done(struct request *q, struct job *j)
 /* ---- the request; these functions return false after answering 400 */
 
 /* A sink's message id ends with the msgid that the API shows elsewhere. */
-static bool parse_msgid(struct request *q, struct bytes text, struct buf *out)
+static bool parse_msgid(struct request *q, struct bytes text, uint64_t *id)
 {
     bool valid = text.len == HISTORY_ID_DIGITS ||
                  text.len == (size_t)2 * HISTORY_ID_DIGITS;
-    for (size_t i = 0; valid && i < text.len; i++) {
-        valid = isxdigit(text.p[i]) != 0;
-        if (text.len - i <= HISTORY_ID_DIGITS) {
-            buf_add_u8(out, (uint8_t)tolower(text.p[i]));
-        }
+    for (size_t at = 0; valid && at < text.len; at += HISTORY_ID_DIGITS) {
+        valid = text_hex(bytes_of(text.p + at, HISTORY_ID_DIGITS), id);
     }
     if (!valid) {
         request_error(q, 400, "BAD_REQUEST",
@@ -187,7 +181,7 @@ static bool parse_msgid(struct request *q, struct bytes text, struct buf *out)
 }
 
 static bool parse_condition(struct request *q, enum condition condition,
-                            struct buf *out)
+                            struct query_job *s)
 {
     struct bytes text = query_get(&q->query, parameters[condition]);
     if (text.p == NULL) {
@@ -198,10 +192,10 @@ static bool parse_condition(struct request *q, enum condition condition,
                       parameters[condition], HISTORY_TEXT_MAX);
         return false;
     }
+    buf_add(&s->wanted[condition], text.p, text.len);
     if (condition == MSGID) {
-        return parse_msgid(q, text, out);
+        return parse_msgid(q, text, &s->id);
     }
-    history_escape(out, text);
     return condition != TOPIC || request_wants_filter(q, text, "BAD_REQUEST");
 }
 
@@ -224,11 +218,13 @@ static bool parse_query(struct request *q, struct query_job *s)
         return false;
     }
     for (enum condition c = MSGID; c < COUNT; c++) {
-        if (!parse_condition(q, c, &s->wanted[c])) {
+        if (!parse_condition(q, c, s)) {
             return false;
         }
-        if (c <= DEDUP_ID && s->search.key.len == 0) {
-            s->search.key = buf_bytes(&s->wanted[c]);
+        if (c <= DEDUP_ID && s->search.key == 0 && s->wanted[c].len > 0) {
+            s->search.key = c == MSGID
+                                ? history_id_key(s->id)
+                                : history_text_key(buf_bytes(&s->wanted[c]));
         }
     }
     return true;

@@ -106,7 +106,7 @@ void machine_cancel_delayed(struct machine *m, const struct delayed_view *v,
                             const struct command_publish *by)
 {
     struct history_record record = {.outcome = HISTORY_CANCELLED,
-                                    .reason = reason};
+                                    .reason = bytes_str(reason)};
     if (by != NULL) {
         record.client_id = client_of(m, by);
     }
@@ -300,10 +300,10 @@ static void fire_one(struct machine *m, const struct delayed_view *v,
     if (allowed && !expired) {
         publish_due(m, v, parts, wanted);
     } else {
-        history_note_timer(
-            m, v,
-            (struct history_record){.outcome = HISTORY_DROPPED,
-                                    .reason = expired ? "expired" : "denied"});
+        struct bytes reason = bytes_str(expired ? "expired" : "denied");
+        history_note_timer(m, v,
+                           (struct history_record){.outcome = HISTORY_DROPPED,
+                                                   .reason = reason});
         machine_dropped(m,
                         expired ? COUNTER_DELIVERY_DROPPED_EXPIRED
                                 : COUNTER_DELIVERY_DROPPED_DENIED,
@@ -365,9 +365,10 @@ void machine_do_move(struct machine *m, const struct command_move *c,
     struct delayed_view v;
     if (is_there(m, c->id, &v, result)) {
         v.due_ms = c->due_ms;
-        history_note_timer(m, &v,
-                           (struct history_record){.outcome = HISTORY_REPLACED,
-                                                   .reason = "operator"});
+        history_note_timer(
+            m, &v,
+            (struct history_record){.outcome = HISTORY_REPLACED,
+                                    .reason = bytes_str("operator")});
         delayed_move(m->delayed, c->id, c->due_ms);
     }
 }

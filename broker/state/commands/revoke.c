@@ -97,9 +97,10 @@ static void cancel_slice(struct machine *m, struct delayed_owner owner,
                          delayed_get(m->delayed, next_covered(m, owner, t), &v);
          n++) {
         bytes += machine_fire_cost(&v);
-        history_note_timer(m, &v,
-                           (struct history_record){.outcome = HISTORY_CANCELLED,
-                                                   .reason = "revoked"});
+        history_note_timer(
+            m, &v,
+            (struct history_record){.outcome = HISTORY_CANCELLED,
+                                    .reason = bytes_str("revoked")});
         machine_counted(m, COUNTER_MESSAGES_DELAYED_CANCELLED);
         delayed_remove(m->delayed, v.id);
     }

@@ -88,7 +88,7 @@ static void note_ending(struct machine *m, const struct group_entry *e,
     struct history_record record = {.outcome = HISTORY_ACKNOWLEDGED};
     if (ending == FILTERED) {
         record.outcome = HISTORY_DROPPED;
-        record.reason = "filtered";
+        record.reason = bytes_str("filtered");
     }
     history_note_job(m, e, 0, record);
 }

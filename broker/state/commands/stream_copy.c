@@ -179,7 +179,8 @@ struct copying {
     const struct group *reader;
     struct head_size room; /* one message may exceed its bytes */
     size_t used;           /* bytes of the command, without `records` */
-    struct buf records, value;
+    struct buf records;
+    struct buf json, note, value; /* scratch */
     bool is_malformed;
 };
 
@@ -191,23 +192,27 @@ static bool add_record(void *ctx, const struct lane_item *item)
     if (c->is_malformed || stream_reader_omits(c->reader, &message)) {
         return !c->is_malformed;
     }
+    /* The limits count the message that the reader gets. */
+    buf_clear(&c->json);
+    stream_message_render(&message, &c->json);
+    size_t size = message_parts_size(&message.message);
     /* A large message travels alone, so that the entry fits into the log. */
     size_t used = c->used + c->records.len;
     if (c->room.count == 0 || c->room.bytes == 0 ||
-        (used > 0 && used + item->receipt.size > LANE_READ_BYTES)) {
+        (used > 0 && used + size > LANE_READ_BYTES)) {
         return false;
     }
     struct bytes value = item->value;
-    if (item->record.shelf != 0) {
-        struct lane_record whole = item->record;
-        whole.shelf = 0;
+    if (item->record.shelf != 0 || c->json.len > 0) {
+        const struct lane_record whole =
+            stream_message_record(&message, &c->note);
         buf_clear(&c->value);
         lane_record_encode(&c->value, &whole);
         value = buf_bytes(&c->value);
     }
     buf_add_blob(&c->records, value);
     c->room.count--;
-    c->room.bytes -= min_u64(c->room.bytes, item->receipt.size);
+    c->room.bytes -= min_u64(c->room.bytes, size);
     return true;
 }
 
@@ -288,6 +293,8 @@ int stream_copy_propose(struct machine *m, const struct lane_read *read,
     }
     m->readers_are_starved = !all_moved && !any_moved && used > 0;
     buf_close(&c.records);
+    buf_close(&c.json);
+    buf_close(&c.note);
     buf_close(&c.value);
     return rc;
 }

@@ -2,7 +2,6 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
-#include "broker/state/ground/history_record.h"
 
 /* 16 bits for each key, at three keys in a record. */
 #define FILTER_BITS (HISTORY_BLOCK_RECORDS * UINT64_C(48))
@@ -39,26 +38,49 @@ void history_index_follow(struct history_index *index, uint32_t lane,
     *index = (struct history_index){.lane = lane, .base = front, .next = front};
 }
 
-/* Double hashing, scaled to the filter without a division. */
-static uint32_t bit_of(uint64_t hash, uint32_t probe)
+uint64_t history_id_key(uint64_t id)
 {
-    uint32_t mixed = (uint32_t)hash + probe * (uint32_t)(hash >> 32U);
+    return hash_bytes(&id, sizeof id);
+}
+
+uint64_t history_text_key(struct bytes text)
+{
+    return hash_bytes(text.p, text.len);
+}
+
+/* Double hashing, scaled to the filter without a division. */
+static uint32_t bit_of(uint64_t key, uint32_t probe)
+{
+    uint32_t mixed = (uint32_t)key + probe * (uint32_t)(key >> 32U);
     return (uint32_t)((uint64_t)mixed * FILTER_BITS >> 32U);
 }
 
-static void add_key(struct history_block *block, struct bytes key)
+static void add_key(struct history_block *block, uint64_t key)
 {
-    uint64_t hash = hash_bytes(key.p, key.len);
     for (uint32_t probe = 0; probe < PROBES; probe++) {
-        uint32_t bit = bit_of(hash, probe);
+        uint32_t bit = bit_of(key, probe);
         block->filter[bit / 8] |= (uint8_t)(1U << bit % 8);
     }
 }
 
-static bool may_have(const struct history_block *block, uint64_t hash)
+static void add_id(struct history_block *block, uint64_t id)
+{
+    if (id != 0) {
+        add_key(block, history_id_key(id));
+    }
+}
+
+static void add_text(struct history_block *block, struct bytes text)
+{
+    if (text.len > 0) {
+        add_key(block, history_text_key(text));
+    }
+}
+
+static bool may_have(const struct history_block *block, uint64_t key)
 {
     for (uint32_t probe = 0; probe < PROBES; probe++) {
-        uint32_t bit = bit_of(hash, probe);
+        uint32_t bit = bit_of(key, probe);
         if ((block->filter[bit / 8] & 1U << bit % 8) == 0) {
             return false;
         }
@@ -67,7 +89,7 @@ static bool may_have(const struct history_block *block, uint64_t hash)
 }
 
 void history_index_add(struct history_index *index, uint32_t position,
-                       uint64_t time_ms, struct bytes record)
+                       uint64_t time_ms, const struct history_record *record)
 {
     if (position != index->next) {
         return;
@@ -81,22 +103,17 @@ void history_index_add(struct history_index *index, uint32_t position,
     }
     struct history_block *block = index->blocks[index->count - 1];
     block->last_ms = time_ms > block->last_ms ? time_ms : block->last_ms;
-    struct reader r = reader_of(record);
-    struct history_field field;
-    while (history_field_next(&r, &field)) {
-        struct bytes key = history_field_key(&field);
-        if (key.len == 0) {
-            break;
-        }
-        add_key(block, key);
-    }
+    add_id(block, record->message_id);
+    add_id(block, record->timer_id);
+    add_id(block, record->replaces);
+    add_text(block, record->name);
+    add_text(block, record->dedup_id);
 }
 
 struct history_range history_index_seek(const struct history_index *index,
-                                        uint32_t position, struct bytes key,
+                                        uint32_t position, uint64_t key,
                                         uint64_t from_ms)
 {
-    uint64_t hash = key.len > 0 ? hash_bytes(key.p, key.len) : 0;
     uint32_t covered = index->next - index->base;
     uint32_t offset = position - index->base;
     while (offset < covered) {
@@ -104,10 +121,9 @@ struct history_range history_index_seek(const struct history_index *index,
         uint32_t end = (number + 1) * HISTORY_BLOCK_RECORDS;
         end = end < covered ? end : covered;
         const struct history_block *block = index->blocks[number];
-        if ((key.len == 0 || may_have(block, hash)) &&
-            block->last_ms >= from_ms) {
-            return (struct history_range){
-                index->base + offset, (key.len > 0 ? end : covered) - offset};
+        if ((key == 0 || may_have(block, key)) && block->last_ms >= from_ms) {
+            return (struct history_range){index->base + offset,
+                                          (key != 0 ? end : covered) - offset};
         }
         offset = end;
     }

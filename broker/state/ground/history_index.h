@@ -1,7 +1,7 @@
 /* Tells a search which parts of the history's lane it can skip. Each block of
- * HISTORY_BLOCK_RECORDS positions has a Bloom filter of its records' keys
- * (history_field_key()), and the time of its last record. That takes 6 bytes
- * for each record, and a search reads about one block in a thousand in vain.
+ * HISTORY_BLOCK_RECORDS positions has a Bloom filter of its records' ids, names
+ * and dedup-ids, and the time of its last record. That takes 6 bytes for each
+ * record, and a search reads about one block in a thousand in vain.
  *
  * The index is neither stored nor replicated. It covers the lane from its front
  * up to `next`; after a load, the owner reads the lane to catch up.
@@ -9,7 +9,7 @@
 #ifndef BROKER_STATE_GROUND_HISTORY_INDEX_H
 #define BROKER_STATE_GROUND_HISTORY_INDEX_H
 
-#include "base/bytes.h"
+#include "broker/state/ground/history_record.h"
 
 #define HISTORY_BLOCK_RECORDS 256U
 
@@ -30,17 +30,22 @@ void history_index_follow(struct history_index *index, uint32_t lane,
                           uint32_t front);
 /* Does nothing unless `position` is index->next. */
 void history_index_add(struct history_index *index, uint32_t position,
-                       uint64_t time_ms, struct bytes record);
+                       uint64_t time_ms, const struct history_record *record);
+
+/* The key of a message_id, timer_id or replaces, and of a name or dedup_id. It
+ * is a hash, which differs between processes. */
+uint64_t history_id_key(uint64_t id);
+uint64_t history_text_key(struct bytes text);
 
 struct history_range {
     uint32_t from;
     uint32_t span; /* 0: the rest of the lane, which is not covered */
 };
 /* The first positions, at or after `position`, that may hold a record with this
- * key (empty: any) and a time of at least from_ms. `position` is within the
+ * key (0: any) and a time of at least from_ms. `position` is within the
  * lane or at its end. Costs a cache miss for each block that it skips. */
 struct history_range history_index_seek(const struct history_index *index,
-                                        uint32_t position, struct bytes key,
+                                        uint32_t position, uint64_t key,
                                         uint64_t from_ms);
 void history_index_close(struct history_index *index);
 

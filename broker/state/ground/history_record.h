@@ -1,14 +1,18 @@
-/* One record of the history: a flat JSON object, as docs/history.md describes
- * it. Equal input gives equal bytes on every node. Pure. */
+/* One record of the history, and the compact form in which it is stored.
+ * history_json.h renders it for readers. Equal input gives equal bytes on every
+ * node. Pure.
+ *
+ *   1 byte    the outcome, plus 0x80 for a timer
+ *   3 bytes   a bit for each field that is not 0 or empty
+ *   then      those fields: a number as a uvarint, and a string as a blob */
 #ifndef BROKER_STATE_GROUND_HISTORY_RECORD_H
 #define BROKER_STATE_GROUND_HISTORY_RECORD_H
 
 #include "base/bytes.h"
 
-/* Longer strings are cut, at the start of a character. */
-#define HISTORY_TEXT_MAX 1024U /* bytes */
-/* The hexadecimal digits of an id. A msgid has a time of as many before it. */
-#define HISTORY_ID_DIGITS 16U
+/* Encoding cuts longer strings, at the start of a character. */
+#define HISTORY_TEXT_MAX        1024U /* bytes */
+#define HISTORY_TRACEPARENT_MAX 256U
 
 enum history_outcome {
     /* Of a job. One of the first three is its last record. */
@@ -31,12 +35,12 @@ const char *history_outcome_name(enum history_outcome outcome);
 struct history_record {
     bool of_timer;
     enum history_outcome outcome;
-    const char *reason; /* is not escaped; may be NULL */
+    struct bytes reason;
     uint64_t message_id;
     uint64_t timer_id, replaces;
     struct bytes name; /* of the timer */
     struct bytes topic;
-    struct bytes properties; /* the message's: for dedup-id and traceparent */
+    struct bytes dedup_id, traceparent;
     struct bytes group, consumer, error;
     struct bytes owner, client_id;
     uint64_t attempt;
@@ -44,33 +48,17 @@ struct history_record {
     uint64_t published_ms, due_ms, started_ms, ended_ms;
 };
 
-/* Remembers formatted minutes, because formatting a date costs more than the
- * rest of a record. Zero-initialised is valid. */
-#define HISTORY_CALENDAR_SLOTS 64U
-struct history_calendar {
-    struct history_minute {
-        uint64_t minute;
-        uint8_t length; /* of `text`; 0: the slot is empty */
-        char text[32];  /* ends with the colon before the seconds */
-    } slots[HISTORY_CALENDAR_SLOTS];
-};
+/* Sets dedup_id and traceparent to views into a message's property list. */
+void history_record_set_properties(struct history_record *record,
+                                   struct bytes properties);
 
-void history_record_encode(struct buf *out, const struct history_record *record,
-                           struct history_calendar *calendar);
-/* Appends the topic of its message: $stream/avocet.history/KIND/OUTCOME. */
-void history_record_topic(struct buf *out, const struct history_record *record);
-/* Appends a string as a record holds it: cut, escaped, and without quotes. */
-void history_escape(struct buf *out, struct bytes text);
-
-/* Views into a record. A string's value is still escaped. */
-struct history_field {
-    struct bytes name, value;
-};
-/* Reads the next field of an encoded record. False at its end, or if it is
- * malformed. Accepts any input. */
-bool history_field_next(struct reader *record, struct history_field *out);
-/* What a search by name or id compares with this field: a name, a dedup-id or
- * the digits of an id. Empty for other fields, which all follow these. */
-struct bytes history_field_key(const struct history_field *field);
+void history_record_encode(struct buf *out,
+                           const struct history_record *record);
+/* The strings are views into `encoded`. False if that is malformed. Accepts any
+ * input. */
+bool history_record_decode(struct history_record *out, struct bytes encoded);
+/* The topic that readers see: $stream/avocet.history/KIND/OUTCOME. It is a
+ * constant, and a valid topic for any input. */
+struct bytes history_record_topic(struct bytes encoded);
 
 #endif

@@ -8,13 +8,14 @@
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/stream_readers.h"
 
+#include <assert.h>
+
 #define PENDING_KEEP_BYTES (1U << 20)
 
 struct history_recorder {
     bool recording;
-    struct buf pending; /* for each record: two lengths, topic and payload */
+    struct buf pending; /* for each record: a u32 length, and its encoding */
     struct buf group;   /* scratch */
-    struct history_calendar calendar;
     struct history_index index;
 };
 
@@ -36,15 +37,11 @@ void history_recorder_destroy(struct history_recorder *history)
 static void note(struct machine *m, struct history_record *record)
 {
     struct buf *out = &m->history->pending;
-    size_t lengths = out->len;
+    size_t start = out->len;
     record->ended_ms = m->at.stamp_ms;
-    buf_add_u64(out, 0);
-    size_t topic = out->len;
-    history_record_topic(out, record);
-    size_t payload = out->len;
-    history_record_encode(out, record, &m->history->calendar);
-    buf_put_u32_at(out, lengths, (uint32_t)(payload - topic));
-    buf_put_u32_at(out, lengths + 4, (uint32_t)(out->len - payload));
+    buf_add_u32(out, 0);
+    history_record_encode(out, record);
+    buf_put_u32_at(out, start, (uint32_t)(out->len - start - sizeof(uint32_t)));
 }
 
 /* An API caller's names are stored as CALLER/NAME. */
@@ -77,7 +74,7 @@ void history_note_timer(struct machine *m, const struct delayed_view *timer,
     record.timer_id = timer->id;
     record.name = name_of(timer);
     record.topic = timer->message.topic;
-    record.properties = timer->message.properties;
+    history_record_set_properties(&record, timer->message.properties);
     record.owner = delayed_owner_of(timer).name;
     record.published_ms = timer->message.published_ms;
     record.due_ms = timer->due_ms;
@@ -148,7 +145,7 @@ static void describe(struct history_record *record, uint64_t id,
     record->timer_id = tag.id;
     record->name = tag.name;
     record->topic = message_topic(msg);
-    record->properties = message_properties(msg);
+    history_record_set_properties(record, message_properties(msg));
     record->published_ms = msg->published_ms;
 }
 
@@ -169,7 +166,7 @@ void history_note_job(struct machine *m, const struct group_entry *e,
 static struct history_record drop_record(enum group_drop why)
 {
     return (struct history_record){.outcome = HISTORY_DROPPED,
-                                   .reason = group_drop_name(why)};
+                                   .reason = bytes_str(group_drop_name(why))};
 }
 
 void history_note_drop(struct machine *m, const struct group *g,
@@ -186,7 +183,7 @@ void history_note_unmatched(struct machine *m, uint64_t id,
                             const struct message *msg, const char *queue)
 {
     struct history_record record = {.outcome = HISTORY_DEAD_LETTER,
-                                    .reason = "no_subscriber",
+                                    .reason = bytes_str("no_subscriber"),
                                     .group = bytes_str(queue)};
     describe(&record, id, msg);
     if (record.name.len > 0 && m->history->recording &&
@@ -228,10 +225,15 @@ const struct lane *history_lane(const struct machine *m)
                                                               : NULL;
 }
 
-uint64_t history_ts(const struct lane_record *record)
+bool history_read(const struct lane_record *stored, uint64_t *ts,
+                  struct history_record *out)
 {
     struct stream_message message;
-    return stream_message_decode(&message, record) ? message.ts : 0;
+    bool valid = stream_message_decode(&message, stored) &&
+                 message.is_history &&
+                 history_record_decode(out, message.message.payload);
+    *ts = message.ts;
+    return valid;
 }
 
 static struct history_index *index_of(struct machine *m,
@@ -248,20 +250,19 @@ struct history_index *history_index_of(struct machine *m)
 }
 
 /* `*stream` is the history's group, or NULL if it has not been looked up. */
-static void append(struct machine *m, struct group **stream, struct bytes topic,
-                   struct bytes record)
+static void append(struct machine *m, struct group **stream,
+                   struct bytes encoded)
 {
-    const struct message_parts message = {.topic = topic,
-                                          .payload = record,
-                                          .qos = 1,
-                                          .published_ms = m->at.stamp_ms};
-    uint64_t ts = stream_append_history(m, stream, &message);
+    uint64_t ts = stream_append_history(m, stream, encoded);
     if (ts == 0) {
         machine_counted(m, COUNTER_HISTORY_DROPPED);
         return;
     }
     const struct lane *lane = (*stream)->stream.lane;
-    history_index_add(index_of(m, lane), lane->back - 1, ts / 1000, record);
+    struct history_record record;
+    bool valid = history_record_decode(&record, encoded);
+    assert(valid);
+    history_index_add(index_of(m, lane), lane->back - 1, ts / 1000, &record);
     machine_counted(m, COUNTER_HISTORY_RECORDED);
 }
 
@@ -284,10 +285,7 @@ bool history_flush(struct machine *m)
     struct group *stream = NULL;
     struct reader r = reader_of(buf_bytes(&records));
     while (reader_left(&r) > 0) {
-        uint32_t topic_length = reader_u32(&r);
-        uint32_t payload_length = reader_u32(&r);
-        struct bytes topic = reader_bytes(&r, topic_length);
-        append(m, &stream, topic, reader_bytes(&r, payload_length));
+        append(m, &stream, reader_bytes(&r, reader_u32(&r)));
     }
     if (history->pending.cap == 0 && records.cap <= PENDING_KEEP_BYTES) {
         history->pending = records;

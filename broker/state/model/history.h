@@ -64,7 +64,9 @@ struct bytes history_tag(const struct machine *m, uint8_t *out,
 const struct lane *history_lane(const struct machine *m);
 /* The index of that lane, which must exist. */
 struct history_index *history_index_of(struct machine *m);
-/* The `ts` of a record of that lane: UNIX time in microseconds. */
-uint64_t history_ts(const struct lane_record *record);
+/* Decodes a record of that lane into views. Its `ts` is a UNIX time in
+ * microseconds. False if it is malformed. */
+bool history_read(const struct lane_record *stored, uint64_t *ts,
+                  struct history_record *out);
 
 #endif

@@ -3,7 +3,9 @@
 #include "base/counter.h"
 #include "base/error.h"
 #include "base/planted.h"
+#include "broker/mqtt/decimal.h"
 #include "broker/mqtt/property.h"
+#include "broker/state/ground/history_record.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/side_lanes.h"
 #include "broker/state/model/streams_private.h"
@@ -11,18 +13,6 @@
 #include <assert.h>
 
 /* ---- a reader's copy of a message */
-
-static void put_number(struct buf *out, const char *name, uint64_t value)
-{
-    uint8_t digits[sizeof "18446744073709551615"];
-    size_t at = sizeof digits;
-    do {
-        digits[--at] = (uint8_t)('0' + value % 10);
-        value /= 10;
-    } while (value != 0);
-    property_put_pair(out, bytes_str(name),
-                      bytes_of(digits + at, sizeof digits - at));
-}
 
 static bool is_stream_property(const struct property *p)
 {
@@ -36,20 +26,26 @@ static struct body *make_copy(struct machine *m,
                               const struct stream_message *message,
                               uint64_t skipped)
 {
-    struct message_parts parts = message->message;
-    struct reader r = reader_of(parts.properties);
+    struct reader r = reader_of(message->message.properties);
     struct property p;
+    struct decimal decimal;
     buf_clear(&m->note);
     while (reader_left(&r) > 0 && property_next(&r, &p)) {
         if (!is_stream_property(&p)) {
             buf_add(&m->note, p.raw.p, p.raw.len);
         }
     }
-    put_number(&m->note, STREAM_PROPERTY_TS, message->ts);
+    property_put_pair(&m->note, bytes_str(STREAM_PROPERTY_TS),
+                      decimal_format(&decimal, message->ts));
     if (skipped != 0) {
-        put_number(&m->note, STREAM_PROPERTY_SKIPPED, skipped);
+        property_put_pair(&m->note, bytes_str(STREAM_PROPERTY_SKIPPED),
+                          decimal_format(&decimal, skipped));
     }
-    parts.properties = buf_bytes(&m->note);
+    size_t properties_length = m->note.len;
+    struct stream_message rendered = *message;
+    stream_message_render(&rendered, &m->note);
+    struct message_parts parts = rendered.message;
+    parts.properties = bytes_of(m->note.data, properties_length);
     parts.qos = parts.qos > 0 ? parts.qos : 1;
     struct message *copy = message_create(&parts);
     struct body *body = body_add(m->bodies, machine_new_id(m), copy);
@@ -151,9 +147,9 @@ static void offer_to_readers(struct machine *m, const struct group *stream,
     }
 }
 
-uint64_t stream_append(struct machine *m, struct group *stream, uint64_t id,
-                       const struct message_parts *message,
-                       const struct group_origin *origin)
+/* Sets message->ts. */
+static uint64_t append(struct machine *m, struct group *stream,
+                       struct stream_message *message)
 {
     assert(stream->policy.stream);
     struct lane **slot = &stream->stream.lane;
@@ -164,19 +160,27 @@ uint64_t stream_append(struct machine *m, struct group *stream, uint64_t id,
     uint64_t now_us = m->at.stamp_ms * 1000;
     at->ts = now_us > at->ts ? now_us : at->ts + 1;
     at->next++;
-    const struct stream_message stored = {
-        .id = id, .ts = at->ts, .origin = *origin, .message = *message};
-    const struct lane_record record = stream_message_record(&stored, &m->note);
+    message->ts = at->ts;
+    const struct lane_record record = stream_message_record(message, &m->note);
     if (*slot == NULL) {
         (void)lanes_open(m->lanes, LANE_STREAM, stream->row.key, slot);
     }
     backlog_append(m, *slot, &record);
-    offer_to_readers(m, stream, &stored);
-    return stored.ts;
+    offer_to_readers(m, stream, message);
+    return message->ts;
+}
+
+uint64_t stream_append(struct machine *m, struct group *stream, uint64_t id,
+                       const struct message_parts *message,
+                       const struct group_origin *origin)
+{
+    struct stream_message stored = {
+        .id = id, .origin = *origin, .message = *message};
+    return append(m, stream, &stored);
 }
 
 uint64_t stream_append_history(struct machine *m, struct group **stream,
-                               const struct message_parts *message)
+                               struct bytes record)
 {
     if (machine_level(m) < STREAM_LEVEL || m->volatile_apply ||
         backlog_disk_is_full(m)) {
@@ -185,8 +189,14 @@ uint64_t stream_append_history(struct machine *m, struct group **stream,
     if (*stream == NULL) {
         *stream = stream_declare(m, bytes_str(STREAM_HISTORY));
     }
-    return stream_append(m, *stream, machine_new_id(m), message,
-                         &(struct group_origin){0});
+    struct stream_message stored = {
+        .id = machine_new_id(m),
+        .is_history = true,
+        .message = {.topic = history_record_topic(record),
+                    .payload = record,
+                    .qos = 1,
+                    .published_ms = m->at.stamp_ms}};
+    return append(m, *stream, &stored);
 }
 
 /* ---- the switch to live delivery */

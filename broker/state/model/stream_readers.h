@@ -14,13 +14,13 @@
 uint64_t stream_append(struct machine *m, struct group *stream, uint64_t id,
                        const struct message_parts *message,
                        const struct group_origin *origin);
-/* The same for STREAM_HISTORY. It also returns 0 below STREAM_LEVEL, outside
- * the log, and on a full disk; the caller counts that. It assigns jobs, so call
- * it from the loop of machine_groups_finish(), not from a groups_events call.
- * `*stream` caches the stream's group within one command; it is NULL at first.
- */
+/* Appends an encoded history_record to STREAM_HISTORY. It also returns 0 below
+ * STREAM_LEVEL, outside the log, and on a full disk; the caller counts that. It
+ * assigns jobs, so call it from the loop of machine_groups_finish(), not from a
+ * groups_events call. `*stream` caches the stream's group within one command;
+ * it is NULL at first. */
 uint64_t stream_append_history(struct machine *m, struct group **stream,
-                               const struct message_parts *message);
+                               struct bytes record);
 
 /* Makes a durable group a reader, at this offset. If it is one already, its
  * waiting jobs are removed. Its stream need not exist. Assigns nothing. */

@@ -1,6 +1,7 @@
 #include "broker/state/model/streams_private.h"
 
 #include "base/error.h"
+#include "broker/state/ground/history_json.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/settings.h"
 #include "broker/state/model/sinks.h"
@@ -17,6 +18,8 @@
 #define MESSAGES_MAX (LANE_COUNT_MAX / 2)
 /* Positions that one step of a search reads. Only salvage leaves holes. */
 #define PROBE_SPAN 16U
+/* A stored message needs a topic. The history's follows from its payload. */
+#define HISTORY_STORED_TOPIC "h"
 
 static uint64_t min_u64(uint64_t a, uint64_t b)
 {
@@ -415,21 +418,26 @@ uint64_t stream_cutoff_ms(const struct machine *m, const struct lane *lane,
                : 0;
 }
 
-/* ---- records */
+/* ---- records: the note has `ts`, and the origin except in the history */
 
 struct lane_record stream_message_record(const struct stream_message *message,
                                          struct buf *note)
 {
+    uint64_t time_ms = message->ts / 1000;
+    struct lane_record record = {.id = message->id,
+                                 .time_ms = time_ms != 0 ? time_ms : 1,
+                                 .message = message->message};
     buf_clear(note);
     buf_add_uvarint(note, message->ts);
-    buf_add_u8(note, (uint8_t)message->origin.node);
-    buf_add_u32(note, message->origin.publisher);
-    buf_add_uvarint(note, message->origin.due_ms);
-    uint64_t time_ms = message->ts / 1000;
-    return (struct lane_record){.id = message->id,
-                                .time_ms = time_ms != 0 ? time_ms : 1,
-                                .note = buf_bytes(note),
-                                .message = message->message};
+    if (message->is_history) {
+        record.message.topic = bytes_str(HISTORY_STORED_TOPIC);
+    } else {
+        buf_add_u8(note, (uint8_t)message->origin.node);
+        buf_add_u32(note, message->origin.publisher);
+        buf_add_uvarint(note, message->origin.due_ms);
+    }
+    record.note = buf_bytes(note);
+    return record;
 }
 
 bool stream_message_decode(struct stream_message *out,
@@ -439,10 +447,28 @@ bool stream_message_decode(struct stream_message *out,
     *out =
         (struct stream_message){.id = record->id, .message = record->message};
     out->ts = reader_uvarint(&r);
+    out->is_history = reader_done(&r);
+    if (out->is_history) {
+        out->message.topic = history_record_topic(record->message.payload);
+        return true;
+    }
     out->origin.node = reader_u8(&r);
     out->origin.publisher = reader_u32(&r);
     out->origin.due_ms = reader_uvarint(&r);
     return reader_done(&r);
+}
+
+void stream_message_render(struct stream_message *message, struct buf *json)
+{
+    struct history_record record;
+    struct bytes *payload = &message->message.payload;
+    /* A placeholder of salvage stays as it is, so that pruning finds it. */
+    if (message->is_history && history_record_decode(&record, *payload)) {
+        size_t start = json->len;
+        history_json_render(json, &record);
+        *payload = bytes_of(json->data + start, json->len - start);
+    }
+    message->is_history = false;
 }
 
 /* ---- searching */

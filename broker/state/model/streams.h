@@ -117,11 +117,17 @@ struct stream_message {
     uint64_t id; /* of the message */
     uint64_t ts; /* UNIX microseconds; rises strictly within a stream */
     struct group_origin origin;
+    /* The payload is an encoded history_record, which readers must not see.
+     * Only stream_append_history() stores this mark, outside the message. */
+    bool is_history;
     struct message_parts message;
 };
 /* False if the record is malformed. */
 bool stream_message_decode(struct stream_message *out,
                            const struct lane_record *record);
+/* Makes it the message that readers get. The history's JSON is appended to
+ * `json`, and the payload is then a view of that. */
+void stream_message_render(struct stream_message *message, struct buf *json);
 
 /* A binary search for the first message with at least this `ts`. It has ended
  * when `low` equals `high`; no such message has a number below `low`. */

@@ -182,8 +182,8 @@ static void on_failed(void *ctx, const struct group_entry *e, uint64_t session,
     } else if (how == GROUP_FAILURE_REJECTED) {
         record.outcome = HISTORY_REJECTED;
     } else {
-        record.reason =
-            how == GROUP_FAILURE_LOST ? "disconnected" : "withdrawn";
+        record.reason = bytes_str(how == GROUP_FAILURE_LOST ? "disconnected"
+                                                            : "withdrawn");
     }
     history_note_job(ctx, e, session, record);
 }
@@ -203,7 +203,7 @@ static void note_finished(struct machine *m, const struct group_entry *e,
         record.attempt = e->deliveries;
         record.started_ms = e->assigned_ms;
     } else {
-        record.reason = "late";
+        record.reason = bytes_str("late");
     }
     history_note_job(m, e, consumer, record);
 }
@@ -325,7 +325,8 @@ static bool on_bury(void *ctx, const struct group_entry *e,
     history_note_job(
         m, e, cause->session,
         (struct history_record){.outcome = HISTORY_DEAD_LETTER,
-                                .reason = letter_reason_name(cause->reason),
+                                .reason = bytes_str(
+                                    letter_reason_name(cause->reason)),
                                 .error = cause->error});
     return true;
 }

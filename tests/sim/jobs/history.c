@@ -1,78 +1,66 @@
 /* Invariant J10: the history agrees with what the consumers did. */
 #include "tests/sim/jobs/jobs.h"
 
+#include "broker/state/ground/history_json.h"
 #include "broker/state/ground/store/lane_read.h"
 #include "broker/state/model/backlog.h"
 #include "broker/state/model/history.h"
-
-#include <inttypes.h>
-#include <stdio.h>
-
-struct record {
-    uint32_t job;
-    struct bytes outcome;
-    uint32_t consumer; /* a bit as in struct job; 0: none */
-};
 
 struct tally {
     const struct jobs *jobs;
     uint32_t ends[JOBS_MAX + 1], failures[JOBS_MAX + 1];
 };
 
-static uint32_t job_of(const struct jobs *j, struct bytes digits)
+/* 0 if there is none. */
+static uint32_t job_of(const struct jobs *j, uint64_t id)
 {
-    char text[HISTORY_ID_DIGITS + 1];
-    for (uint32_t number = 1; number <= j->published; number++) {
-        (void)snprintf(text, sizeof text, "%016" PRIx64, j->jobs[number].id);
-        if (bytes_equal_str(digits, text)) {
+    for (uint32_t number = 1; id != 0 && number <= j->published; number++) {
+        if (j->jobs[number].id == id) {
             return number;
         }
     }
     return 0;
 }
 
-static struct record decode(const struct jobs *j, struct bytes json)
+/* The bit of worker-N, as in struct job; 0: none. */
+static uint32_t bit_of(struct bytes consumer)
 {
-    struct record record = {0};
-    struct reader r = reader_of(json);
-    struct history_field field;
-    while (history_field_next(&r, &field)) {
-        struct bytes value = field.value;
-        if (bytes_equal_str(field.name, "msgid")) {
-            record.job = job_of(j, history_field_key(&field));
-        } else if (bytes_equal_str(field.name, "outcome")) {
-            record.outcome = value;
-        } else if (bytes_equal_str(field.name, "consumer")) { /* worker-N */
-            record.consumer = 1U << (unsigned)(value.p[value.len - 1] - '0');
-        }
-    }
-    return record;
+    return consumer.len == 0
+               ? 0
+               : 1U << (unsigned)(consumer.p[consumer.len - 1] - '0');
 }
 
 static bool check_record(void *ctx, const struct lane_item *item)
 {
     struct tally *tally = ctx;
-    struct bytes json = item->record.message.payload;
-    const struct record record = decode(tally->jobs, json);
-    const struct job *job = &tally->jobs->jobs[record.job];
-    bool agrees = record.job != 0 && tally->ends[record.job] == 0;
-    if (bytes_equal_str(record.outcome, "acknowledged")) {
-        agrees &=
-            job->letters == 0 && (job->acknowledged_by & record.consumer) != 0;
-        tally->ends[record.job]++;
-    } else if (bytes_equal_str(record.outcome, "dead_letter")) {
+    struct history_record record;
+    uint64_t ts = 0;
+    if (!history_read(&item->record, &ts, &record)) {
+        sim_fail("J10: a record is malformed");
+        return false;
+    }
+    uint32_t number = job_of(tally->jobs, record.message_id);
+    uint32_t consumer = bit_of(record.consumer);
+    const struct job *job = &tally->jobs->jobs[number];
+    bool agrees = number != 0 && tally->ends[number] == 0;
+    if (record.outcome == HISTORY_ACKNOWLEDGED) {
+        agrees &= job->letters == 0 && (job->acknowledged_by & consumer) != 0;
+        tally->ends[number]++;
+    } else if (record.outcome == HISTORY_DEAD_LETTER) {
         agrees &= job->letters == 1;
-        tally->ends[record.job]++;
+        tally->ends[number]++;
     } else {
         /* A failed node cannot report what it has not sent. */
-        agrees &= record.consumer != 0 &&
-                  !bytes_equal_str(record.outcome, "dropped") &&
-                  (++tally->failures[record.job] <= job->written ||
+        agrees &= consumer != 0 && record.outcome != HISTORY_DROPPED &&
+                  (++tally->failures[number] <= job->written ||
                    tally->jobs->scenario.trouble >= TROUBLE_NODES);
     }
     if (!agrees) {
-        sim_fail("J10: job %u has the wrong record %.*s", record.job,
-                 (int)json.len, (const char *)json.p);
+        struct buf json = {0};
+        history_json_render(&json, &record);
+        sim_fail("J10: job %u has the wrong record %.*s", number, (int)json.len,
+                 (const char *)json.data);
+        buf_close(&json);
     }
     return agrees;
 }
