@@ -89,6 +89,18 @@ if(COVERAGE)
     -fprofile-update=atomic "SHELL:-mllvm -runtime-counter-relocation")
   target_link_options(flags INTERFACE ${profile})
 endif()
+# gcc clears and copies structures of a few hundred bytes with "rep" instructions, which take
+# longer to start than the C library takes for the whole job.
+if(CMAKE_C_COMPILER_ID STREQUAL "GNU" AND CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
+  target_compile_options(flags INTERFACE $<$<CONFIG:Release>:-mstringop-strategy=libcall>)
+endif()
+# The path of a message crosses many small functions in different files. With the tests, the
+# extra time for each of their links would be too long.
+if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT TESTS
+   AND NOT DEFINED CMAKE_INTERPROCEDURAL_OPTIMIZATION)
+  include(CheckIPOSupported)
+  check_ipo_supported(RESULT CMAKE_INTERPROCEDURAL_OPTIMIZATION)
+endif()
 # Assertions stay in every build.
 string(REPLACE "-DNDEBUG" "" CMAKE_C_FLAGS_RELEASE "${CMAKE_C_FLAGS_RELEASE}")
 string(REPLACE "-DNDEBUG" "" CMAKE_C_FLAGS_RELWITHDEBINFO

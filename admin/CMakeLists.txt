@@ -19,6 +19,8 @@ target_link_libraries(admin_client PUBLIC admin_json plugins state cluster stora
 add_library(admin_http STATIC ${http_sources})
 target_link_libraries(admin_http PUBLIC admin_json broker PkgConfig::EVENT_SSL
   ${ARGON2_LIBRARY})
+# Link-time optimisation loses the symbols that http/assets/embed.h defines in assembly.
+set_target_properties(admin_http PROPERTIES INTERPROCEDURAL_OPTIMIZATION OFF)
 include(dashboard/embed.cmake)
 embed_dashboard()
 # Files that are part of the program.
@@ -33,7 +35,9 @@ set_source_files_properties(http/operations/config_text.c PROPERTIES
 add_executable(avocetd ${daemon_sources})
 target_link_libraries(avocetd PRIVATE admin_http broker)
 if(NOT SANITIZE)
-  target_link_libraries(avocetd PRIVATE ${JEMALLOC_LIBRARY})
+  # Before link-time optimisation, the linker sees no call of malloc() and would drop the library.
+  target_link_libraries(avocetd PRIVATE
+    -Wl,--push-state,--no-as-needed ${JEMALLOC_LIBRARY} -Wl,--pop-state)
 endif()
 install(TARGETS avocetd RUNTIME DESTINATION ${CMAKE_INSTALL_SBINDIR})
 

@@ -221,6 +221,7 @@ removal() {
     check "what is left" "" "$(find "$root/etc/avocet" "$root/var/lib/avocet" "$root"/{etc,var/lib}/systemd -name '*avocet*' ! -name 'avocet.service.d' 2>/dev/null)"
 }
 
+dpkg-deb -f "$package" Depends | grep -q libjemalloc || die "the linker has dropped jemalloc"
 prepare
 fetch
 boot
