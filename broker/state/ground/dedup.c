@@ -118,25 +118,15 @@ bool dedup_contains(const struct dedup *d, struct pair digest)
     return dedup_is_current(d, digest, 0);
 }
 
-/* Also returns the hashes. */
-static void prefetch(const struct dedup *d, const struct pair *digests,
-                     size_t count, uint64_t *hashes)
-{
-    if (count == 0) {
-        return;
-    }
-    for (size_t i = 0; i < count; i++) {
-        hashes[i] = hash_of(digests[i]);
-    }
-    position_index_prefetch(&d->index, hashes, count);
-}
-
 void dedup_prefetch(const struct dedup *d, const struct pair *digests,
                     size_t count)
 {
     assert(count <= DEDUP_PREFETCH_MAX);
     uint64_t hashes[DEDUP_PREFETCH_MAX];
-    prefetch(d, digests, count, hashes);
+    for (size_t i = 0; i < count; i++) {
+        hashes[i] = hash_of(digests[i]);
+    }
+    position_index_prefetch(&d->index, hashes, count);
 }
 
 /* ---- adding */
@@ -209,15 +199,10 @@ uint64_t dedup_next_expiry(const struct dedup *d)
 static void remove_first_page(struct dedup *d)
 {
     struct page *page = page_at(d, d->first);
-    const uint32_t count = page->count;
-    uint64_t hashes[DEDUP_PAGE_KEYS];
-    prefetch(d, page->digests, count, hashes);
-    for (uint32_t i = 0; i < count; i++) {
-        position_index_remove(&d->index, hashes[i], d->first << SLOT_BITS | i);
-    }
-    d->count -= count;
+    d->count -= page->count;
     d->first++;
     d->pages--;
+    position_index_expire(&d->index, d->first << SLOT_BITS, page->count);
     rows_remove(d->rows, &page->row);
     mem_free(page);
 }
