@@ -16,6 +16,7 @@ struct filter_index {
     struct filter_trie trie; /* of the others */
     struct filter_arena arena;
     size_t value_size; /* rounded up to 8 */
+    uint64_t version;  /* of the set of filters; not 0 */
 };
 
 static_assert(sizeof(struct filter_node) == 8, "values are aligned to 8");
@@ -74,6 +75,7 @@ struct filter_index *filter_index_create(size_t value_size)
     hash_init();
     struct filter_index *idx = mem_zalloc(1, sizeof *idx);
     idx->value_size = (value_size + 7) / 8 * 8;
+    idx->version = 1;
     filter_slots_open(&idx->slots);
     return idx;
 }
@@ -153,6 +155,7 @@ struct filter_node *filter_index_add(struct filter_index *idx,
     if (node != NULL) {
         return node;
     }
+    idx->version++;
     node = node_create(idx, filter);
     node->shape = shape_take(&idx->shapes, &path);
     if (node->shape == SHAPE_NONE) {
@@ -168,6 +171,7 @@ void filter_index_remove(struct filter_index *idx, struct filter_node *node)
     struct filter_path path;
     bool valid = filter_path_of_filter(&path, filter_node_filter(idx, node));
     assert(valid);
+    idx->version++;
     if (node->shape == SHAPE_NONE) {
         filter_trie_remove(&idx->trie, &path);
     } else {
@@ -245,6 +249,7 @@ void filter_index_match(const struct filter_index *idx, struct bytes topic,
                         struct filter_matches *out)
 {
     out->count = 0;
+    out->version = 0;
     struct filter_path path;
     if (filter_index_count(idx) == 0 || topic.len == 0 ||
         !filter_path_of_topic(&path, topic)) {
@@ -252,6 +257,21 @@ void filter_index_match(const struct filter_index *idx, struct bytes topic,
     }
     table_match(idx, &path, out);
     filter_trie_match(&idx->trie, &path, out);
+}
+
+void filter_index_rematch(const struct filter_index *idx, struct bytes topic,
+                          struct filter_matches *out)
+{
+    if (out->version == idx->version &&
+        bytes_equal(topic, bytes_of(out->topic, out->topic_len))) {
+        return;
+    }
+    filter_index_match(idx, topic, out);
+    if (topic.len <= sizeof out->topic) {
+        bytes_put(out->topic, topic);
+        out->topic_len = topic.len;
+        out->version = idx->version;
+    }
 }
 
 void filter_index_prefetch(const struct filter_index *idx,

@@ -53,11 +53,17 @@ struct filter_node *filter_index_add(struct filter_index *idx,
 /* O(1) amortised. */
 void filter_index_remove(struct filter_index *idx, struct filter_node *node);
 
+#define FILTER_REMATCH_TOPIC_MAX 128U /* bytes */
+
 /* Reusable result array; zero-initialised is valid. */
 struct filter_matches {
     struct filter_node **nodes;
     size_t count;
     size_t cap;
+    /* What filter_index_rematch() found them for; version 0: nothing. */
+    uint64_t version;
+    size_t topic_len;
+    uint8_t topic[FILTER_REMATCH_TOPIC_MAX];
 };
 void filter_matches_close(struct filter_matches *m);
 
@@ -65,6 +71,12 @@ void filter_matches_close(struct filter_matches *m);
  * (cleared first). '$' topics: see topic_matches(). */
 void filter_index_match(const struct filter_index *idx, struct bytes topic,
                         struct filter_matches *out);
+
+/* The same, but `out` stays as it is if the last call had the same topic and no
+ * filter has come or gone since. `out` must belong to this index alone, and the
+ * caller must not have changed it. */
+void filter_index_rematch(const struct filter_index *idx, struct bytes topic,
+                          struct filter_matches *out);
 
 /* Starts to load what filter_index_match() will read for these topics into the
  * CPU cache. They may be any bytes, 1 to UINT16_MAX each. */

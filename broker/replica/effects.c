@@ -32,7 +32,7 @@ static void link_item(struct replica_chain *c, struct inbox_item *item)
 /* Is its message in memory whether or not it waits for the worker? */
 static bool is_kept(const struct exchange_delivery *d)
 {
-    return d->kind != EXCHANGE_PUBLISH &&
+    return d->kind != EXCHANGE_PUBLISH && !d->publishes &&
            (d->kind != EXCHANGE_MEMBER || d->seq != 0);
 }
 
@@ -450,6 +450,22 @@ static void on_group_notice(void *ctx, const struct group_member *m,
     d->job = groups_job_terms(m);
 }
 
+/* Most durable messages have just been delivered to that worker. */
+static void add_publish(struct replica *r, unsigned worker, struct message *msg)
+{
+    const struct exchange_deliveries *open = r->out[worker].deliveries;
+    struct exchange_delivery *d =
+        open != NULL ? &open->v[open->count - 1] : NULL;
+    if (d != NULL && d->kind == EXCHANGE_DELIVER && d->message == msg &&
+        !d->publishes) {
+        d->publishes = true;
+        return;
+    }
+    d = replica_delivery(r, worker);
+    d->kind = EXCHANGE_PUBLISH;
+    d->message = message_ref(msg);
+}
+
 static bool on_publish(void *ctx, struct message *msg, uint64_t index)
 {
     struct replica *r = ctx;
@@ -459,13 +475,9 @@ static bool on_publish(void *ctx, struct message *msg, uint64_t index)
     while (workers != 0) {
         unsigned w = (unsigned)__builtin_ctzll(workers);
         workers &= workers - 1;
-        if (is_shed(r, w, msg, 0)) {
-            continue;
+        if (!is_shed(r, w, msg, 0)) {
+            add_publish(r, w, msg);
         }
-        struct exchange_delivery *d = replica_delivery(r, w);
-        d->kind = EXCHANGE_PUBLISH;
-        d->index = index;
-        d->message = message_ref(msg);
     }
     return found;
 }

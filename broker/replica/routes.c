@@ -74,7 +74,7 @@ void replica_route_changed(struct replica *r, struct bytes filter,
 
 uint64_t replica_workers_for(struct replica *r, struct bytes topic)
 {
-    filter_index_match(r->routes.index, topic, &r->routes.matches);
+    filter_index_rematch(r->routes.index, topic, &r->routes.matches);
     uint64_t workers = 0;
     for (size_t i = 0; i < r->routes.matches.count; i++) {
         const struct replica_route *route =

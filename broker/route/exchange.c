@@ -56,7 +56,9 @@ static void deliveries_free(struct exchange_deliveries *d)
     }
     for (size_t i = 0; i < d->count; i++) {
         message_unref(d->v[i].message);
-        mem_free(d->v[i].subscription_ids);
+        if (d->v[i].subscription_ids != NULL) {
+            mem_free(d->v[i].subscription_ids);
+        }
     }
     mem_free(d->v);
     mem_free(d);
@@ -172,7 +174,9 @@ void exchange_free(struct inbox_item *item)
 
 struct exchange_delivery *exchange_deliveries_add(struct exchange_deliveries *d)
 {
-    d->v = mem_grow(d->v, &d->cap, d->count + 1, sizeof *d->v);
+    if (d->count == d->cap) {
+        d->v = mem_grow(d->v, &d->cap, d->count + 1, sizeof *d->v);
+    }
     struct exchange_delivery *added = &d->v[d->count++];
     *added = (struct exchange_delivery){0};
     return added;

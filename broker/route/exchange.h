@@ -233,13 +233,13 @@ struct exchange_delivery {
     bool dup, retain;
     bool begun;                 /* DELIVER: see struct machine_delivery */
     bool retain_as_published;   /* MEMBER */
+    bool publishes;             /* it also stands for a PUBLISH behind it */
     uint32_t subscription_id;   /* single one; more in subscription_ids */
     uint32_t *subscription_ids; /* owned, NULL when <= 1 */
     uint32_t subscription_id_count;
     uint64_t conn, session;  /* session 0: whichever the connection has */
     uint64_t seq;            /* DELIVER, PUBREL: sequence; MEMBER: entry */
     uint64_t group;          /* MEMBER, and with a `job`: group id */
-    uint64_t index;          /* PUBLISH: log index */
     struct message *message; /* owned reference */
     struct share_job job;    /* DELIVER, MEMBER, EXCHANGE_JOB_* */
 };

@@ -432,9 +432,8 @@ void router_update(struct router *r, const struct exchange_routes *changes)
 
 /* ---- matching */
 
-const struct router_match *router_match(struct router *r, struct bytes topic)
+static inline const struct router_match *summarize_found(struct router *r)
 {
-    filter_index_match(r->index, topic, &r->found);
     size_t count = r->found.count;
     struct router_match m = {.count = count};
     if (count > r->entries_cap) {
@@ -461,6 +460,18 @@ const struct router_match *router_match(struct router *r, struct bytes topic)
     m.entries = r->entries;
     r->match = m;
     return &r->match;
+}
+
+const struct router_match *router_match(struct router *r, struct bytes topic)
+{
+    filter_index_match(r->index, topic, &r->found);
+    return summarize_found(r);
+}
+
+const struct router_match *router_rematch(struct router *r, struct bytes topic)
+{
+    filter_index_rematch(r->index, topic, &r->found);
+    return summarize_found(r);
 }
 
 void router_prefetch(const struct router *r, const struct bytes *topics,

@@ -143,6 +143,8 @@ struct router_match {
     const struct router_entry *only; /* that has; NULL where several have */
 };
 const struct router_match *router_match(struct router *r, struct bytes topic);
+/* The same, for topics that often repeat; see filter_index_rematch(). */
+const struct router_match *router_rematch(struct router *r, struct bytes topic);
 /* See filter_index_prefetch(). */
 void router_prefetch(const struct router *r, const struct bytes *topics,
                      size_t count);

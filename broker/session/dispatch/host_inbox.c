@@ -128,6 +128,9 @@ static void take_deliveries(struct session_host *h,
     }
     for (size_t i = 0; i < d->count - lost; i++) {
         take_delivery(h, &d->v[i]);
+        if (d->v[i].publishes) {
+            host_give_all(h, d->v[i].message, true);
+        }
     }
     exchange_free(&d->item);
 }

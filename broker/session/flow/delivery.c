@@ -559,7 +559,8 @@ void host_give_all(struct session_host *h, struct message *m, bool logged)
         return;
     }
     const struct router_match *match =
-        router_match(h->router, message_topic(m));
+        logged ? router_rematch(h->router, message_topic(m))
+               : router_match(h->router, message_topic(m));
     struct publication p;
     publication_of(&p, h, m);
     p.logged = logged;

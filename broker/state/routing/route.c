@@ -143,7 +143,7 @@ static struct plan plan_of(const struct routing *r,
 {
     struct machine *m = r->m;
     struct bytes topic = message_topic(r->msg);
-    filter_index_match(m->subs.index, topic, &m->matches);
+    filter_index_rematch(m->subs.index, topic, &m->matches);
     struct plan plan = {.context = context,
                         .groups = groups_collect(m),
                         .publisher = r->msg->origin};

@@ -449,3 +449,37 @@ Test(filter_index, prefetching_accepts_any_topic_and_changes_no_match)
     cr_assert_eq(count_matches(idx, "x/y"), 0);
     filter_index_destroy(idx);
 }
+
+static size_t count_again(const struct filter_index *idx, const char *topic,
+                          struct filter_matches *m)
+{
+    filter_index_rematch(idx, bytes_str(topic), m);
+    return m->count;
+}
+
+Test(filter_index, a_repeated_match_sees_every_change)
+{
+    struct filter_index *idx = filter_index_create(8);
+    struct filter_matches m = {0};
+    cr_assert_eq(count_again(idx, "a/b", &m), 0);
+    struct filter_node *wide = add(idx, "a/#");
+    cr_assert_eq(count_again(idx, "a/b", &m), 1);
+    struct filter_node *exact = add(idx, "a/b");
+    cr_assert_eq(count_again(idx, "a/b", &m), 2);
+    cr_assert_eq(count_again(idx, "a/b", &m), 2);
+    cr_assert_eq(count_again(idx, "a/c", &m), 1);
+    filter_index_match(idx, bytes_str("b"), &m);
+    cr_assert_eq(count_again(idx, "a/c", &m), 1);
+
+    char longer[FILTER_REMATCH_TOPIC_MAX + 2] = {0};
+    memset(longer, 'x', sizeof longer - 1);
+    cr_assert_eq(count_again(idx, longer, &m), 0);
+    cr_assert_eq(count_again(idx, "a/c", &m), 1);
+
+    cr_assert_eq(count_again(idx, "a/b", &m), 2);
+    filter_index_remove(idx, wide);
+    cr_assert_eq(count_again(idx, "a/b", &m), 1);
+    cr_assert_eq(m.nodes[0], exact);
+    filter_matches_close(&m);
+    filter_index_destroy(idx);
+}

@@ -95,7 +95,7 @@ static void give_publish(const char *topic, const char *payload, uint8_t qos,
                                                .qos = qos,
                                                .retain = retain});
     give_delivery(&(struct exchange_delivery){
-        .kind = EXCHANGE_PUBLISH, .message = m, .index = 5});
+        .kind = EXCHANGE_PUBLISH, .message = m});
 }
 
 Test(delivery, retain_is_passed_on_only_as_published)

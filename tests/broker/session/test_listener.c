@@ -283,7 +283,7 @@ Test(listener, a_bridge_does_not_get_its_own_messages_and_sees_retain)
     struct message *m = message_create(&(struct message_parts){
         .topic = bytes_str("r"), .payload = bytes_str("y"), .retain = true});
     give_delivery(&(struct exchange_delivery){
-        .kind = EXCHANGE_PUBLISH, .message = m, .index = 5});
+        .kind = EXCHANGE_PUBLISH, .message = m});
     cr_assert(expect_publish(b, "r", "y", 0).retain);
     cr_assert_not(expect_publish(c, "r", "y", 0).retain);
 }

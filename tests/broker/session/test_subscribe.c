@@ -32,7 +32,7 @@ Test(subscribe, one_of_qos_0_serves_until_that_in_its_place_does)
     uint8_t granted = 1;
     expect_reasons(c, PACKET_SUBACK, 3, &granted, 1);
     give_delivery(&(struct exchange_delivery){
-        .kind = EXCHANGE_PUBLISH, .message = m, .index = 5});
+        .kind = EXCHANGE_PUBLISH, .message = m});
     expect_nothing(c);
 }
 
