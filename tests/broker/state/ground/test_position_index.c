@@ -69,7 +69,7 @@ Test(position_index, memory_follows_the_live_entries)
     struct sequence s = {.stride = 1, .hash_mask = UINT64_MAX};
     for (unsigned round = 0; round < 5; round++) {
         slide(&s, 100000, 100000);
-        cr_assert_leq(bytes_of_index(&s), 22 * 100000);
+        cr_assert_leq(bytes_of_index(&s), UINT64_C(22) * 100000);
     }
     slide(&s, 1, 1000);
     cr_assert_leq(bytes_of_index(&s), 200000);
