@@ -213,7 +213,8 @@ static void arm_timer(struct cluster *c)
     if (c->stop) {
         wait = earlier(wait, c->stop_ms <= now ? 0 : c->stop_ms - now);
     }
-    wait = earlier(wait, c->round.due_us != 0 ? 1 : 60000); /* fits time_t */
+    wait = earlier(wait, cluster_round_wait_ms(c));
+    wait = earlier(wait, 60000); /* fits time_t */
     struct timeval tv = {.tv_sec = (time_t)(wait / 1000),
                          .tv_usec = (suseconds_t)(wait % 1000 * 1000)};
     if (event_add(c->timer, &tv) != 0) {
@@ -300,6 +301,17 @@ void cluster_published(struct cluster *c, uint64_t index)
 {
     cluster_enter(c);
     core_published(c->core, index);
+}
+
+void cluster_concerns(struct cluster *c, uint64_t nodes)
+{
+    core_concerns(c->core, nodes);
+}
+
+void cluster_want_prompt(struct cluster *c)
+{
+    cluster_enter(c);
+    core_want_prompt(c->core);
 }
 
 void cluster_unreachable(struct cluster *c, uint64_t node)

@@ -77,6 +77,8 @@ void cluster_set_secrets(struct cluster *c,
 int cluster_propose(struct cluster *c, struct bytes payload, uint64_t cookie);
 void cluster_barrier(struct cluster *c, uint64_t index, uint64_t cookie);
 void cluster_published(struct cluster *c, uint64_t index);
+void cluster_concerns(struct cluster *c, uint64_t nodes);
+void cluster_want_prompt(struct cluster *c);
 void cluster_unreachable(struct cluster *c, uint64_t node);
 void cluster_position(struct cluster *c, struct buf *out);
 void cluster_checkpointed(struct cluster *c, struct bytes position);

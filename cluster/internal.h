@@ -38,9 +38,14 @@ struct cluster_pressure {
 struct cluster_round {
     bool paced; /* entries may wait for more */
     struct round_pacer pacer;
-    uint64_t due_us; /* monotonic; 0: nothing waits */
-    uint64_t peers;  /* that `appends` has frames for */
-    struct buf appends[CLUSTER_NODES_MAX + 1];
+    uint64_t due_us;  /* monotonic, of the writes that wait; 0: none do */
+    uint64_t late_us; /* see round_pacer_late_us() */
+    struct cluster_unwritten {
+        uint64_t last; /* index; 0: there are no entries */
+        uint64_t bytes;
+        bool urgent; /* more than an append, such as a vote */
+    } unwritten;
+    uint64_t written_us; /* when a follower last began to write entries */
 };
 
 struct cluster {
@@ -116,16 +121,14 @@ void cluster_measure_store(struct cluster *c);
 void cluster_store_step(struct cluster *c, uint64_t now_ms);
 
 /* ---- rounds.c */
-/* As core_world.write and core_world.send_append. */
+/* As core_world.write. */
 void cluster_round_write(struct cluster *c, const struct core_write *w);
-bool cluster_round_append(struct cluster *c, uint64_t node, struct bytes frame);
-/* Drops the appends held for `node`: they were sent, or its link went down. */
-void cluster_round_forget(struct cluster *c, uint64_t node);
 /* Passes on what was held back, unless it is to wait until round.due_us. */
 void cluster_round_step(struct cluster *c);
 /* Sleeps until round.due_us and returns true, if nothing else is expected. */
 bool cluster_round_sleep(struct cluster *c);
-void cluster_round_close(struct cluster *c);
+/* In how many ms cluster_round_step() is due; UINT64_MAX: nothing waits. */
+uint64_t cluster_round_wait_ms(const struct cluster *c);
 
 /* ---- world.c */
 struct core_world cluster_world(struct cluster *c);

@@ -157,6 +157,7 @@ static int open_core(struct cluster *c, const struct cluster_options *opt,
     struct core_options core = options_core(opt, &self);
     core.name_hash = c->self.name_hash;
     core.world = cluster_world(c);
+    core.rounds = true;
     rand_secret(&core.seed, sizeof core.seed);
     struct core_start core_start = {
         .term = start->term,
@@ -283,7 +284,6 @@ void cluster_close(struct cluster *c)
     event_base_free(c->base);
     buf_close(&c->install_meta);
     buf_close(&c->to_self);
-    cluster_round_close(c);
     mem_free(c->name);
     explicit_bzero(&c->self.secrets, sizeof c->self.secrets);
     mem_free(c->data_dir);

@@ -1,79 +1,100 @@
 /* Holds a turn's log writes and appends back, so that they go out together. On
- * the leader they may wait for more; see log/round_pacer.h. */
+ * the leader they may wait for more; see log/round_pacer.h. On a follower,
+ * entries that are already committed may wait, because no client does. */
 #include "base/clock.h"
 #include "cluster/internal.h"
 
-#include <assert.h>
 #include <time.h>
+
+/* A follower writes committed entries at most this often. It is less than the
+ * interval at which a thrifty leader sends them, so those need no timer. */
+#define WRITE_SPACING_US ((CORE_LAG_MS - 2) * UINT64_C(1000))
 
 void cluster_round_write(struct cluster *c, const struct core_write *w)
 {
+    struct cluster_round *r = &c->round;
     size_t bytes = 0;
     for (size_t i = 0; i < w->n; i++) {
         bytes += w->records[i].payload.len;
     }
     if (w->n > 0) {
-        round_pacer_add(&c->round.pacer, w->records[w->n - 1].index, w->n,
-                        bytes);
+        r->unwritten.last = w->records[w->n - 1].index;
+        r->unwritten.bytes += bytes;
+        round_pacer_add(&r->pacer, r->unwritten.last, w->n, bytes);
     }
+    r->unwritten.urgent |=
+        w->n == 0 || w->vote_set || w->wipe || w->truncate_from != 0;
     log_writer_write(c->writer, w);
 }
 
-static void send_held(struct cluster *c, uint64_t node)
+static void pace_leader(struct cluster *c)
 {
-    struct buf *held = &c->round.appends[node];
-    struct reader r = reader_of(buf_bytes(held));
-    while (reader_left(&r) > 0) {
-        links_send(c->links, node, WIRE_CORE, reader_blob(&r));
+    struct cluster_round *r = &c->round;
+    uint64_t applied = core_applied(c->core);
+    bool was_thrifty = r->pacer.thrifty;
+    r->due_us = round_pacer_step(&r->pacer, applied, clock_mono_us());
+    r->late_us = round_pacer_late_us(&r->pacer, applied);
+    if (r->due_us == 0 || was_thrifty != r->pacer.thrifty) {
+        core_replicate(c->core, r->pacer.thrifty);
     }
-    assert(!r.failed);
-    cluster_round_forget(c, node);
 }
 
-bool cluster_round_append(struct cluster *c, uint64_t node, struct bytes frame)
+/* Returns the time until which the unwritten entries wait, or 0. */
+static uint64_t pace_follower(struct cluster *c)
 {
-    struct buf *held = &c->round.appends[node];
-    if (!c->round.paced ||
-        held->len + frame.len > (size_t)2 * ROUND_BYTES_MAX) {
-        send_held(c, node);
-        links_send(c->links, node, WIRE_CORE, frame);
-        return false;
+    struct cluster_round *r = &c->round;
+    if (!r->paced || r->unwritten.last == 0) {
+        return 0;
     }
-    buf_add_blob(held, frame);
-    c->round.peers |= CLUSTER_NODE_BIT(node);
-    return true;
-}
-
-void cluster_round_forget(struct cluster *c, uint64_t node)
-{
-    buf_clear(&c->round.appends[node]);
-    c->round.peers &= ~CLUSTER_NODE_BIT(node);
+    uint64_t now_us = clock_mono_us();
+    uint64_t due_us = r->written_us + WRITE_SPACING_US;
+    if (now_us < due_us && !r->unwritten.urgent &&
+        r->unwritten.bytes <= CORE_LAG_BYTES &&
+        r->unwritten.last <= core_commit(c->core)) {
+        return due_us;
+    }
+    r->written_us = now_us;
+    return 0;
 }
 
 void cluster_round_step(struct cluster *c)
 {
     struct cluster_round *r = &c->round;
-    if (r->paced && !c->sole && core_role(c->core) == CLUSTER_LEADER) {
-        r->due_us =
-            round_pacer_step(&r->pacer, core_applied(c->core), clock_mono_us());
+    bool leads = core_role(c->core) == CLUSTER_LEADER;
+    if (leads && r->paced && !c->sole) {
+        pace_leader(c);
     } else {
         r->pacer = (struct round_pacer){0};
-        r->due_us = 0;
+        r->late_us = 0;
+        r->due_us = leads ? 0 : pace_follower(c);
+        core_replicate(c->core, false);
     }
-    if (r->due_us != 0) {
-        return;
+    if (r->due_us == 0) {
+        r->unwritten = (struct cluster_unwritten){0};
+        log_writer_flush(c->writer);
     }
-    for (uint64_t node = 1; r->peers != 0; node++) {
-        send_held(c, node);
+}
+
+uint64_t cluster_round_wait_ms(const struct cluster *c)
+{
+    const struct cluster_round *r = &c->round;
+    uint64_t due_us = r->due_us != 0 ? r->due_us : UINT64_MAX;
+    if (r->late_us != 0 && r->late_us < due_us) {
+        due_us = r->late_us;
     }
-    log_writer_flush(c->writer);
+    if (due_us == UINT64_MAX) {
+        return UINT64_MAX;
+    }
+    uint64_t now_us = clock_mono_us();
+    return due_us <= now_us ? 0 : (due_us - now_us + 999) / 1000;
 }
 
 /* Sleeping deaf saves a wake-up for each command that arrives meanwhile. */
 bool cluster_round_sleep(struct cluster *c)
 {
     const struct cluster_round *r = &c->round;
-    if (r->due_us == 0 || !round_pacer_idle(&r->pacer, core_applied(c->core)) ||
+    if (r->due_us == 0 || core_role(c->core) != CLUSTER_LEADER ||
+        !round_pacer_idle(&r->pacer, core_applied(c->core)) ||
         core_owes_commit(c->core)) {
         return false;
     }
@@ -83,11 +104,4 @@ bool cluster_round_sleep(struct cluster *c)
         (void)nanosleep(&pause, NULL);
     }
     return true;
-}
-
-void cluster_round_close(struct cluster *c)
-{
-    for (size_t node = 0; node <= CLUSTER_NODES_MAX; node++) {
-        buf_close(&c->round.appends[node]);
-    }
 }

@@ -14,11 +14,6 @@ static void world_write(void *ctx, const struct core_write *w)
     cluster_round_write(ctx, w);
 }
 
-static bool world_send_append(void *ctx, uint64_t node, struct bytes frame)
-{
-    return cluster_round_append(ctx, node, frame);
-}
-
 static void world_send(void *ctx, uint64_t node, struct bytes frame)
 {
     struct cluster *c = ctx;
@@ -69,7 +64,6 @@ struct core_world cluster_world(struct cluster *c)
         .write = world_write,
         .send = world_send,
         .send_ordered = world_send_ordered,
-        .send_append = world_send_append,
         .waiting = world_waiting,
         .stream_snapshot = world_stream_snapshot,
         .read_log = world_read_log,
@@ -164,7 +158,6 @@ static void on_link_down(void *ctx, uint64_t node)
     struct cluster *c = ctx;
     cluster_enter(c);
     requests_lost(c->requests, node);
-    cluster_round_forget(c, node);
     core_link(c->core, node, false);
 }
 

@@ -80,6 +80,7 @@ static void apply(void *ctx, const struct cluster_entry *e)
               "is older than the cluster's, or its log is damaged",
               (unsigned long long)e->index, error_text(n));
     }
+    cluster_concerns(r->cluster, machine_concerned(r->machine));
     r->log_bytes += e->payload.len;
     counter_add(COUNTER_CLUSTER_APPLIED, (uint64_t)n);
     if (p != NULL) {
@@ -294,6 +295,7 @@ static void take_applied(struct replica *r, struct exchange_applied *x)
         mem_grow(r->applied_wait, &r->applied_wait_cap,
                  r->applied_wait_count + 1, sizeof(struct exchange_applied *));
     r->applied_wait[r->applied_wait_count++] = x;
+    cluster_want_prompt(r->cluster);
 }
 
 static void answer_applied(struct replica *r)

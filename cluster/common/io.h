@@ -35,9 +35,6 @@ struct core_world {
     /* As send, for frames of any size (LINK_ORDERED). Frames of send overtake
      * those in the link's backlog. NULL: use send. */
     void (*send_ordered)(void *ctx, uint64_t node, struct bytes frame);
-    /* Leader: as send_ordered, but the frame may wait for a few milliseconds
-     * while others overtake it. Returns whether it may. NULL: send_ordered. */
-    bool (*send_append)(void *ctx, uint64_t node, struct bytes frame);
     /* The backlog of the link to this peer, in bytes (link_queue_backlog()).
      * With 0, a frame of send overtakes none of send_ordered. */
     uint64_t (*waiting)(void *ctx, uint64_t node);

@@ -16,8 +16,9 @@ static void apply_command(struct core *c, const struct entry *e,
     if (at->mine) {
         at->cookie = proposer_applied(&c->proposer, e->number);
     }
-    c->push |= c->roster.live;
+    core_concerns(c, UINT64_MAX);
     c->events->apply(c->ctx, at);
+    core_replicate_applied(c, e->node);
 }
 
 /* The leader takes commands of the new incarnation from number 1 on. */

@@ -181,6 +181,7 @@ static int raft_create(struct core *c, const struct core_start *start,
         .heartbeat_ms = c->opt.heartbeat_ms,
         .cache_bytes_max = c->opt.cache_bytes_max,
         .frame_prefix = bytes_of(c->raft_prefix, CORE_HEAD_BYTES),
+        .defers = c->opt.rounds,
         .world = &c->opt.world};
     struct consensus_start from = {.now_ms = start->boot_ms,
                                    .term = start->term,
@@ -311,23 +312,6 @@ static void submit(struct core *c)
     }
 }
 
-static void push_commits(struct core *c)
-{
-    uint64_t later = 0;
-    for (uint64_t id = 1; c->push != 0 && id <= CLUSTER_NODES_MAX; id++) {
-        if ((c->push & CLUSTER_NODE_BIT(id)) == 0 || id == c->opt.id) {
-            continue;
-        }
-        consensus_push_commit(c->raft, id);
-        /* It has not acknowledged all of it: told the rest when it has. */
-        if (core_is_leader(c) &&
-            consensus_match(c->raft, id) < consensus_commit(c->raft)) {
-            later |= CLUSTER_NODE_BIT(id);
-        }
-    }
-    c->push = later;
-}
-
 uint64_t core_bytes_since_checkpoint(const struct core *c)
 {
     return consensus_bytes_after(c->raft, c->checkpoint_index) -
@@ -375,7 +359,7 @@ bool core_apply(struct core *c, unsigned max)
     core_follow_settle(c);
     core_follow_barriers(c);
     submit(c);
-    push_commits(c);
+    core_replicate_step(c);
     checkpoint_ask(c);
     role_sync(c);
     return can_apply(c);
@@ -389,7 +373,9 @@ static bool alone(const struct core *c)
 uint64_t core_next_timeout(const struct core *c)
 {
     uint64_t next = consensus_next_timeout(c->raft);
+    uint64_t lag_due = core_replicate_next(c);
     next = c->next_tick < next ? c->next_tick : next;
+    next = lag_due < next ? lag_due : next;
     if (!core_is_leader(c) && c->lease.next_ask < next) {
         next = c->lease.next_ask;
     }
@@ -484,6 +470,9 @@ void core_receive(struct core *c, uint64_t node, struct bytes frame)
         break;
     case CORE_FRAME_PROBE:
         monitor_receive_probe(c, node, &in);
+        break;
+    case CORE_FRAME_PROMPT:
+        core_replicate_receive_prompt(c, node);
         break;
     default:
         break; /* of a later version */
@@ -700,11 +689,6 @@ enum cluster_role core_role(const struct core *c)
 uint64_t core_applied(const struct core *c)
 {
     return c->applied;
-}
-
-bool core_owes_commit(const struct core *c)
-{
-    return c->push != 0;
 }
 
 uint64_t core_pending(const struct core *c)

@@ -15,6 +15,10 @@
 #include "cluster/core/resources.h"
 #include "cluster/core/store_report.h"
 
+/* The most that a follower lags because of thrifty rounds (core_replicate()). */
+#define CORE_LAG_MS    10u
+#define CORE_LAG_BYTES (32u << 10)
+
 struct core;
 
 struct core_options {
@@ -38,6 +42,7 @@ struct core_options {
     const struct cluster_member *bootstrap;
     size_t bootstrap_n;
     bool replica; /* an empty node asks to join without a vote */
+    bool rounds;  /* a leader's new entries wait for core_replicate() */
     /* Of this node, for the others; "": none. Put into the configuration where
      * that has none, because the node was a cluster of one. */
     char address[sizeof((struct cluster_member *)0)->address];
@@ -74,6 +79,19 @@ bool core_apply(struct core *c, unsigned max);
 /* When core_timeout() wants to be called, in boot_ms; at least now + 1. */
 uint64_t core_next_timeout(const struct core *c);
 void core_timeout(struct core *c);
+
+/* ---- rounds of replication (options.rounds) */
+/* Sends the entries that wait. Call it at the end of a turn, unless they are to
+ * wait for more. If `thrifty`, only a majority gets them now, and only the nodes
+ * that wait for them learn of the commit at once. Should the commit be late,
+ * call it again without `thrifty`. */
+void core_replicate(struct core *c, bool thrifty);
+/* From events.apply: apart from its proposer, only these nodes (bit per id)
+ * wait for this entry. Without this call, all do. */
+void core_concerns(struct core *c, uint64_t nodes);
+/* This node waits for an entry that may not concern it. Asks the leader to send
+ * it every entry and commit at once, for the next half second at least. */
+void core_want_prompt(struct core *c);
 
 /* ---- the world answers */
 void core_written(struct core *c, uint64_t op);
@@ -169,6 +187,7 @@ const struct cluster_stores *core_stores(const struct core *c);
 void core_status(const struct core *c, struct cluster_status *out);
 enum cluster_role core_role(const struct core *c);
 uint64_t core_applied(const struct core *c);
+uint64_t core_commit(const struct core *c);
 /* Leader: a live node has yet to acknowledge a committed entry, and to be told
  * that it is committed. */
 bool core_owes_commit(const struct core *c);

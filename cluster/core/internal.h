@@ -1,7 +1,8 @@
 /* What the files of core share: core.c (a turn), apply.c (committed
  * entries), lead.c (the leader's duties), follow.c (what a node
  * asks of the leader and of its peers), meet.c (whom Raft may pass to),
- * change.c (members come and go), monitor.c (slow, small or hung nodes). */
+ * change.c (members come and go), monitor.c (slow, small or hung nodes),
+ * replicate.c (when followers get entries). */
 #ifndef CLUSTER_CORE_INTERNAL_H
 #define CLUSTER_CORE_INTERNAL_H
 
@@ -31,6 +32,19 @@ enum core_frame {
     CORE_FRAME_REACHED = 6,
     CORE_FRAME_MEET = 7, /* first on each link: meet.c */
     CORE_FRAME_PROBE = 8, /* measures a round trip: monitor.c */
+    CORE_FRAME_PROMPT = 9, /* empty; see core_want_prompt() */
+};
+
+struct replication {
+    bool thrifty;       /* the latest round */
+    uint64_t concerned; /* core_concerns(), for the entry being applied */
+    uint64_t untold;    /* nodes that may learn of the commit later */
+    uint64_t rank;      /* the highest one given */
+    struct follower {
+        uint64_t rank; /* the higher, the more recently it waited */
+        uint64_t prompt_until;
+    } followers[CLUSTER_NODES_MAX + 1];
+    uint64_t asked_term, asked_at; /* this node's last core_want_prompt() */
 };
 
 struct core {
@@ -118,6 +132,7 @@ struct core {
     uint64_t barrier_index; /* somebody waits for entries up to here */
     uint64_t push;          /* nodes to tell the commit index at once: whoever
                                waits for a command or owns its receivers */
+    struct replication replication;
     uint64_t transfer_to, transfer_deadline;
     uint64_t removing;       /* a voter, when the others have confirmed … */
     uint64_t removing_index; /* … this entry; 0: none */
@@ -173,6 +188,17 @@ void core_grow_status(const struct core *c, struct cluster_status *out);
 
 /* ---- apply.c */
 void core_apply_one(struct core *c);
+
+/* ---- replicate.c */
+/* These nodes wait for an entry, so they should be part of the majority. */
+void core_replicate_prefer(struct core *c, uint64_t nodes);
+/* After events.apply. */
+void core_replicate_applied(struct core *c, uint64_t proposer);
+/* Sends the commit notices and entries that are due. */
+void core_replicate_step(struct core *c);
+/* When the next ones are due, in boot_ms; UINT64_MAX: none wait. */
+uint64_t core_replicate_next(const struct core *c);
+void core_replicate_receive_prompt(struct core *c, uint64_t node);
 
 /* ---- lead.c */
 void core_lead_begin(struct core *c);

@@ -557,6 +557,7 @@ void core_lead_receive_submit(struct core *c, uint64_t node, struct reader *in)
     }
     if (n > 0 && !in->failed) {
         submit_batch(c, node, incarnation, first, commands, n);
+        core_replicate_prefer(c, CLUSTER_NODE_BIT(node));
     }
     mem_free(commands);
     struct intake_node *from = &c->intake.nodes[node];

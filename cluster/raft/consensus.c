@@ -59,7 +59,6 @@ void consensus_send_cached(struct consensus *c, uint64_t node,
                            struct consensus_message *m, uint64_t n)
 {
     uint64_t end = m->index + n;
-    bool delayed = false;
     do {
         if (n > 0 && link_busy(c, node)) {
             return;
@@ -84,14 +83,12 @@ void consensus_send_cached(struct consensus *c, uint64_t node,
             consensus_record_encode(frame, &r);
             m->index_term = e->term;
         }
-        delayed = frames_send_append(&c->outbox, node, buf_bytes(frame));
+        frames_send_ordered(&c->outbox, node, buf_bytes(frame));
         m->index += m->count;
         consensus_pipeline_sent(c, node, from - 1, m->index, m->index_term);
     } while (m->index < end);
-    if (!delayed) {
-        /* It can commit no further than the entries it has. */
-        c->told[node] = m->other < end ? m->other : end;
-    }
+    /* It can commit no further than the entries it has. */
+    c->told[node] = m->other < end ? m->other : end;
 }
 
 /* Two whose timers end together grant each other the pre-vote (Raft 9.6), split
@@ -151,7 +148,7 @@ static void message_send(struct consensus *c, const struct raft_message *in)
         m.term = raft_current_term(&c->raft);
     }
     if (in->type == RAFT_APPEND_ENTRIES) {
-        consensus_pipeline_append(c, node, &m, in->append_entries.n_entries);
+        consensus_defer_append(c, node, &m, in->append_entries.n_entries);
         return;
     }
     struct buf *frame = consensus_frame_begin(c);
@@ -255,6 +252,9 @@ int consensus_step(struct consensus *c, struct raft_event *e, unsigned *flags)
             c->replays[id].active = false;
         }
     }
+    if (raft_state(&c->raft) != RAFT_LEADER) {
+        c->deferring = 0;
+    }
     c->stepping = false;
     return rv;
 }
@@ -301,6 +301,22 @@ static struct raft_server *own_server(struct consensus *c)
     return NULL;
 }
 
+/* A candidate with a shorter log cannot get this node's vote. If the leader is
+ * silent here too, this node stands at the least timeout instead of its random
+ * one, so that a lagging follower does not delay the election. */
+static void hurry_election(struct consensus *c,
+                           const struct raft_request_vote *v)
+{
+    uint64_t term = consensus_last_term(c);
+    bool behind =
+        v->last_log_term < term ||
+        (v->last_log_term == term && v->last_log_index < consensus_last(c));
+    if (behind && c->raft.state == RAFT_FOLLOWER &&
+        c->now - c->leader_heard >= c->opt.election_ms / 2) {
+        c->raft.follower_state.randomized_election_timeout = c->opt.election_ms;
+    }
+}
+
 /* Votes are granted whatever the own configuration says (Raft 4.2.2): a
  * promotion may be in the candidate's log only, which then cannot win without
  * this very vote. The core refuses as a stand-by, so it is a voter while it
@@ -319,6 +335,7 @@ static void vote_step(struct consensus *c, struct raft_message *msg)
         msg->request_vote.disrupt_leader = true;
     }
     message_step(c, msg);
+    hurry_election(c, &msg->request_vote);
     if (standby) {
         self->role = RAFT_STANDBY;
     }
@@ -542,6 +559,7 @@ void consensus_link(struct consensus *c, uint64_t node, bool up)
     c->confirmed.term = 0;
     c->replays[node].active = false;
     c->pipelines[node] = (struct pipeline){0};
+    c->deferring &= ~CLUSTER_NODE_BIT(node);
 }
 
 void consensus_throttle(struct consensus *c, bool throttled)
@@ -710,6 +728,9 @@ void consensus_config_applied(struct consensus *c, uint64_t index)
 void consensus_push_commit(struct consensus *c, uint64_t node)
 {
     uint64_t commit = raft_commit_index(&c->raft);
+    if (c->deferred[node].index < commit) {
+        consensus_release(c, CLUSTER_NODE_BIT(node));
+    }
     uint64_t match = consensus_match(c, node);
     uint64_t reach = match < commit ? match : commit;
     /* Only what is news: the answer to a push must not cause the next one. */
@@ -730,4 +751,9 @@ void consensus_push_commit(struct consensus *c, uint64_t node)
     consensus_message_encode(frame, &m);
     frame_send(c, node, frame);
     c->told[node] = reach;
+}
+
+bool consensus_has_told_commit(const struct consensus *c, uint64_t node)
+{
+    return c->told[node] >= raft_commit_index(&c->raft);
 }

@@ -41,6 +41,7 @@ struct consensus_options {
     unsigned election_ms, heartbeat_ms;
     size_t cache_bytes_max;    /* scale of the log in memory */
     struct bytes frame_prefix; /* put before each frame; kept by the caller */
+    bool defers;               /* appends wait for consensus_release() */
     const struct core_world *world;
 };
 
@@ -96,12 +97,24 @@ const struct log_entry *consensus_entry(const struct consensus *c,
                                         uint64_t index);
 /* The user reached a committed entry of type CHANGE. */
 void consensus_config_applied(struct consensus *c, uint64_t index);
-/* Sends `node` the commit index now, unless an append told it already. */
+/* Sends `node` the commit index now, unless an append told it already. This
+ * releases its deferred entries if one of them is committed. */
 void consensus_push_commit(struct consensus *c, uint64_t node);
+bool consensus_has_told_commit(const struct consensus *c, uint64_t node);
 /* A checkpoint at this index is durable, of so many bytes. */
 void consensus_checkpointed(struct consensus *c, uint64_t index, uint64_t term,
                             struct bytes config, uint64_t config_index,
                             uint64_t state_bytes);
+
+/* ---- deferred appends (options.defers); sets of nodes have a bit per id */
+/* The nodes for which entries wait. */
+uint64_t consensus_deferring(const struct consensus *c);
+/* Their size for one such node; UINT64_MAX if they have left the cache. */
+uint64_t consensus_deferred_bytes(const struct consensus *c, uint64_t node);
+/* Sends these nodes the entries that wait for them. */
+void consensus_release(struct consensus *c, uint64_t nodes);
+/* When an append or heartbeat was last released to this node, in ms. */
+uint64_t consensus_released_at(const struct consensus *c, uint64_t node);
 
 /* ---- snapshots */
 /* Offers a staged snapshot; true: the log is forgotten in memory, nothing may

@@ -135,15 +135,6 @@ void frames_send_ordered(struct frames *o, uint64_t node, struct bytes frame)
     send_or_hold(o, node, true, frame);
 }
 
-bool frames_send_append(struct frames *o, uint64_t node, struct bytes frame)
-{
-    if (o->vote_op <= o->written && o->world->send_append != NULL) {
-        return o->world->send_append(o->world->ctx, node, frame);
-    }
-    frames_send_ordered(o, node, frame);
-    return false;
-}
-
 void frames_written(struct frames *o, uint64_t op)
 {
     if (op > o->written) {

@@ -51,8 +51,6 @@ void frames_send(struct frames *o, uint64_t node, struct bytes frame);
 
 /* The same through core_world.send_ordered. */
 void frames_send_ordered(struct frames *o, uint64_t node, struct bytes frame);
-/* The same through core_world.send_append; true if others may overtake it. */
-bool frames_send_append(struct frames *o, uint64_t node, struct bytes frame);
 
 /* Marks everything up to op as durable and sends what waited for it. */
 void frames_written(struct frames *o, uint64_t op);

@@ -52,6 +52,13 @@ struct pipeline {
     uint64_t heartbeat_at; /* when the next priority heartbeat is due */
 };
 
+/* Entries (index, end] that libraft believes to be sent: see defer.c. */
+struct deferred {
+    uint8_t version;
+    uint64_t index, index_term, end;
+    uint64_t released_at;
+};
+
 /* How fast a stand-by catches up: the log ended at `end` then. */
 struct round {
     uint64_t end, since;
@@ -81,6 +88,8 @@ struct consensus {
     struct round rounds[CLUSTER_NODES_MAX + 1];
     struct replay replays[CLUSTER_NODES_MAX + 1];
     struct pipeline pipelines[CLUSTER_NODES_MAX + 1];
+    struct deferred deferred[CLUSTER_NODES_MAX + 1];
+    uint64_t deferring; /* bit per node whose deferred range is in use */
     struct checkpoint checkpoint;
     uint64_t log_budget;  /* consensus_set_log_budget() */
     bool throttled;       /* consensus_throttle() */
@@ -115,6 +124,10 @@ struct buf *consensus_frame_begin(struct consensus *c);
 /* Sends the entries (m->index, m->index + n], which are in the cache. */
 void consensus_send_cached(struct consensus *c, uint64_t node,
                            struct consensus_message *m, uint64_t n);
+
+/* defer.c: takes an append of n entries that libraft asks for. */
+void consensus_defer_append(struct consensus *c, uint64_t node,
+                            struct consensus_message *m, uint64_t n);
 
 /* pipeline.c: sends an append of n entries that libraft asks for, without the
  * entries that are already on their way. */

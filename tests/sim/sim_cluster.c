@@ -116,6 +116,16 @@ void cluster_published(struct cluster *c, uint64_t index)
     core_published(c->node->core, index);
 }
 
+void cluster_concerns(struct cluster *c, uint64_t nodes)
+{
+    core_concerns(c->node->core, nodes);
+}
+
+void cluster_want_prompt(struct cluster *c)
+{
+    core_want_prompt(c->node->core);
+}
+
 void cluster_unreachable(struct cluster *c, uint64_t node)
 {
     core_unreachable(c->node->core, node);

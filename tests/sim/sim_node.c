@@ -447,6 +447,7 @@ static struct core_options core_options_of(struct sim_node *n)
                                  .bootstrap = s->bootstrap,
                                  .bootstrap_n = listed,
                                  .replica = (s->replicas >> n->id & 1) != 0,
+                                 .rounds = true,
                                  .events = &sim_events,
                                  .events_ctx = n,
                                  .world = {.write = world_write,

@@ -150,6 +150,17 @@ static void publish_applied(struct sim_node *n)
     }
 }
 
+/* Stands for the round pacer, and is less careful: it holds entries back without
+ * a timer, and stays thrifty when a commit is late. The core's own deadline must
+ * then keep things moving. */
+void sim_replicate(struct sim_node *n)
+{
+    uint64_t ms = sim_boot_ms(n);
+    if (ms % 8 != 0) {
+        core_replicate(n->core, ms % 1000 < 700);
+    }
+}
+
 void sim_turn_end(struct sim_node *n)
 {
     if (n->hardware != NULL) {
@@ -158,6 +169,7 @@ void sim_turn_end(struct sim_node *n)
     }
     for (int i = 0; i < 1000 && core_apply(n->core, TURN_APPLY); i++) {
     }
+    sim_replicate(n);
     publish_applied(n);
     n->lease_until = core_lease_until(n->core);
     sim_check_lease(n);

@@ -184,6 +184,8 @@ uint64_t sim_boot_ms(const struct sim_node *n);
 uint64_t sim_wall_ms(const struct sim_node *n);
 void sim_turn_begin(struct sim_node *n);
 void sim_turn_end(struct sim_node *n);
+/* Starts a round of replication, in most turns. */
+void sim_replicate(struct sim_node *n);
 void sim_arm_timer(struct sim_node *n);
 /* Is the event still meant for this life of the node or link? */
 bool sim_event_is_current(const struct sim_node *n, const struct sim_event *e);

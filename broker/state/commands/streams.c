@@ -37,7 +37,7 @@ static void end_subscriptions(struct machine *m, struct group *g)
             container_of(g->members.next, struct group_member, link);
         struct session *s = session_by_id(m, member->session);
         if (!member->leaving && session_online(m, s) &&
-            machine_is_self(m, s->node)) {
+            machine_concern(m, s->node)) {
             m->opt.events->close_connection(m->opt.ctx, s->node, s->conn,
                                             s->row.key,
                                             REASON_ADMINISTRATIVE_ACTION);

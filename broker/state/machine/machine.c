@@ -187,6 +187,10 @@ static void apply_one(struct machine *m, const struct command *c,
         result->ignored = true;
         return;
     }
+    if (c->type != COMMAND_PUBLISH && c->type != COMMAND_ACK &&
+        c->type != COMMAND_STEP) {
+        m->concerned = UINT64_MAX;
+    }
     history_begin_command(m);
     dispatch(m, c, result);
     do {
@@ -210,6 +214,7 @@ static int apply(struct machine *m, const struct machine_at *at,
 {
     enter(m, at);
     renew_budgets(m);
+    m->concerned = 0;
     m->receiver_budget = MACHINE_RECEIVERS_ENTRY;
     m->stream_budget = STREAM_VISITS_PER_ENTRY;
     buf_clear(&m->reasons);
@@ -240,6 +245,11 @@ int machine_apply(struct machine *m, const struct machine_at *at,
                   size_t max)
 {
     return apply(m, at, batch, results, max);
+}
+
+uint64_t machine_concerned(const struct machine *m)
+{
+    return m->concerned;
 }
 
 int machine_apply_volatile(struct machine *m, const struct machine_at *at,

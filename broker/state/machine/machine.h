@@ -43,6 +43,9 @@ uint64_t machine_hash(struct machine *m);
 int machine_apply(struct machine *m, const struct machine_at *at,
                   struct bytes batch, struct machine_result *results,
                   size_t max);
+/* The nodes (bit per id) whose clients the last batch had effects for, apart
+ * from its results. All bits are set if it may concern any node. */
+uint64_t machine_concerned(const struct machine *m);
 /* For a cluster of one: applies a batch that is not in the log (OPEN, CLOSED
  * of transient clients without a will, INTEREST). What it creates is volatile:
  * not stored, gone after a restart; its ids have bit 63 set. A command for

@@ -152,6 +152,7 @@ struct machine {
     /* How many receivers this entry may still serve on credit. Steps pay
      * from it for the queues and side lanes that they look at. */
     uint64_t receiver_budget;
+    uint64_t concerned; /* see machine_concerned() */
     size_t stream_budget; /* see STREAM_VISITS_PER_ENTRY */
     uint64_t entries; /* queue entries of all sessions */
 
@@ -218,6 +219,12 @@ static inline uint64_t machine_identity(struct bytes client_id)
 static inline bool machine_is_self(const struct machine *m, uint64_t node)
 {
     return node == m->opt.self;
+}
+/* Notes an effect for a client of `node`. True if this node is to emit it. */
+static inline bool machine_concern(struct machine *m, uint64_t node)
+{
+    m->concerned |= UINT64_C(1) << node;
+    return machine_is_self(m, node);
 }
 
 /* ---- deferred to the end of the command: see routing/group_queue.h */

@@ -363,7 +363,7 @@ static void deliver(struct machine *m, const struct session *s,
     if (job != NULL) {
         groups_unpark(m->groups, job);
     }
-    if (!machine_is_self(m, s->node)) {
+    if (!machine_concern(m, s->node)) {
         return;
     }
     struct machine_delivery d = {
@@ -385,7 +385,7 @@ static void deliver(struct machine *m, const struct session *s,
 
 static void pubrel(struct machine *m, const struct session *s, uint64_t seq)
 {
-    if (machine_is_self(m, s->node)) {
+    if (machine_concern(m, s->node)) {
         m->opt.events->pubrel(m->opt.ctx, s->node, s->conn, s->row.key, seq);
     }
 }
@@ -472,7 +472,7 @@ static void free_packet_ids(struct machine *m, const struct session *s)
     const struct queue *q = &s->durable->queue;
     if (q->taken > 0 && q->waiting > 0 &&
         next_number(q) - q->first >= QUEUE_SPAN && machine_level(m) >= 2 &&
-        machine_is_self(m, s->node) && session_served(m, s)) {
+        session_served(m, s) && machine_concern(m, s->node)) {
         m->opt.events->close_connection(m->opt.ctx, s->node, s->conn,
                                         s->row.key, REASON_QUOTA_EXCEEDED);
     }

@@ -157,7 +157,7 @@ static void route_group(struct routing *r, struct group *g,
         return;
     }
     r->matched = true;
-    if (machine_is_self(m, gm->node)) {
+    if (machine_concern(m, gm->node)) {
         m->opt.events->group_deliver(m->opt.ctx, gm, 0, r->msg, false);
     }
 }

@@ -24,7 +24,7 @@ static void on_assign(void *ctx, struct group_entry *e, struct group_member *gm,
     uint8_t qos = e->handed;
     again = again && qos == 1;
     if (e->offered) {
-        if (machine_is_self(m, gm->node) &&
+        if (machine_concern(m, gm->node) &&
             m->opt.events->group_offer != NULL) {
             m->opt.events->group_offer(m->opt.ctx, gm, e->row.key);
         }
@@ -46,7 +46,7 @@ static void on_assign(void *ctx, struct group_entry *e, struct group_member *gm,
             gm->assigned_qos2 -= e->handed == 2;
             e->handed = 0;
             e->deliveries--;
-        } else if (machine_is_self(m, gm->node)) {
+        } else if (machine_concern(m, gm->node)) {
             m->opt.events->group_deliver(m->opt.ctx, gm, e->row.key,
                                          e->body->message, again);
         }
@@ -88,7 +88,7 @@ static void on_notify(void *ctx, const struct group_member *gm,
 {
     struct machine *m = ctx;
     const struct session *s = session_by_id(m, gm->session);
-    if (machine_is_self(m, gm->node) && s != NULL && session_online(m, s) &&
+    if (machine_concern(m, gm->node) && s != NULL && session_online(m, s) &&
         m->opt.events->group_notice != NULL) {
         m->opt.events->group_notice(m->opt.ctx, gm, notice);
     }
@@ -126,7 +126,7 @@ static void on_revoke(void *ctx, const struct group_entry *e)
     const struct group_member *gm = e->member;
     bool queued = gm->durable && e->handed > 0;
     uint64_t id = queued ? queue_handed_seq(m, e->row.key) : e->row.key;
-    if (id != 0 && e->handed > 0 && machine_is_self(m, gm->node) &&
+    if (id != 0 && e->handed > 0 && machine_concern(m, gm->node) &&
         m->opt.events->group_revoke != NULL) {
         m->opt.events->group_revoke(m->opt.ctx, gm, id);
     }

@@ -107,15 +107,15 @@ static struct group_origin origin_of(const struct routing *r,
                                  .publisher = (uint32_t)machine_identity(id)};
 }
 
-static bool anyone_interested(const struct machine *m)
+/* The live nodes that have a transient subscriber for the message. */
+static uint64_t interested_nodes(const struct machine *m)
 {
+    uint64_t nodes = 0;
     for (size_t i = 0; i < m->matches.count; i++) {
         const struct filter *f = filter_node_value(m->matches.nodes[i]);
-        if ((f->nodes & m->live) != 0) {
-            return true;
-        }
+        nodes |= f->nodes;
     }
-    return false;
+    return nodes & m->live;
 }
 
 /* ---- at once, or as a fan-out */
@@ -241,7 +241,9 @@ static struct route_result route(struct routing *r, const struct plan *plan)
     struct fanout rest = {.publisher = plan->publisher,
                           .promised = r->promised};
     route_retained(r);
-    r->matched = anyone_interested(m);
+    uint64_t interested = interested_nodes(m);
+    m->concerned |= r->msg->retain ? UINT64_MAX : interested;
+    r->matched = interested != 0;
     if (r->msg->qos > 0 && !plan->deferred) {
         route_sessions(r);
     }
@@ -332,7 +334,7 @@ bool machine_route_is_subscribed(struct machine *m, struct bytes topic)
             return true;
         }
     }
-    return anyone_interested(m) ||
+    return interested_nodes(m) != 0 ||
            (m->opt.is_wanted != NULL && m->opt.is_wanted(m->opt.ctx, topic));
 }
 

@@ -43,6 +43,10 @@ static uint64_t cuts[NODES + 1]; /* bit per node that cannot be reached */
 static uint64_t held[NODES + 1]; /* bit per node for which frames wait */
 static uint64_t delay_ms[NODES + 1]; /* of each frame from or to the node */
 
+static uint32_t offered_level = 2;
+static bool thrifty_rounds;
+static uint64_t concerned_nodes = UINT64_MAX; /* by each command */
+
 static void world_write(void *ctx, const struct core_write *w)
 {
     ((struct node *)ctx)->op = w->op;
@@ -84,6 +88,7 @@ static void world_stream(void *ctx, uint64_t to, uint64_t at_least)
 static void on_apply(void *ctx, const struct cluster_entry *e)
 {
     struct node *n = ctx;
+    core_concerns(n->core, concerned_nodes);
     n->applied++;
     n->entry_level = e->level;
     n->mine += e->mine;
@@ -198,7 +203,8 @@ options_of(struct node *n, const struct cluster_member *members, size_t count)
                                  .proposal_count_max = 5,
                                  .entry_bytes_max = 500,
                                  .cache_bytes_max = 1 << 20,
-                                 .level = 2,
+                                 .level = offered_level,
+                                 .rounds = thrifty_rounds,
                                  .bootstrap = members,
                                  .bootstrap_n = count,
                                  .replica = (replica_nodes >> n->id & 1) != 0,
@@ -253,6 +259,7 @@ static void turn_end(struct node *n)
         core_published(n->core, core_applied(n->core));
     }
     (void)core_apply(n->core, 100);
+    core_replicate(n->core, thrifty_rounds);
 }
 
 static void node_step(struct node *n)

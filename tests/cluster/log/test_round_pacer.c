@@ -82,3 +82,52 @@ Test(round_pacer, a_small_entry_after_a_large_round_does_not_wait)
     round_pacer_add(&p, 21, 1, 100);
     cr_assert_eq(round_pacer_step(&p, 0, 10100), 0);
 }
+
+/* Starts a round with one small entry, after the earlier ones were applied. */
+static bool starts_thrifty(struct round_pacer *p, uint64_t now_us)
+{
+    uint64_t applied = p->started;
+    round_pacer_add(p, applied + 1, 1, 100);
+    cr_assert_eq(round_pacer_step(p, applied, now_us), 0);
+    return p->thrifty;
+}
+
+Test(round_pacer, only_steady_fast_and_small_rounds_are_thrifty)
+{
+    struct round_pacer p = {0};
+    cr_assert(starts_thrifty(&p, ROUND_STEADY_US - 1));
+    p = (struct round_pacer){0};
+    cr_assert_not(starts_thrifty(&p, ROUND_STEADY_US));
+    p = (struct round_pacer){.round_us = ROUND_FAST_US};
+    cr_assert_not(starts_thrifty(&p, 5000));
+    p = (struct round_pacer){.bytes = ROUND_BYTES_MAX};
+    cr_assert_not(starts_thrifty(&p, 5000));
+}
+
+Test(round_pacer, a_late_round_stops_being_thrifty)
+{
+    struct round_pacer p = {0};
+    cr_assert(starts_thrifty(&p, 5000));
+    uint64_t late_us = round_pacer_late_us(&p, 0);
+    cr_assert_eq(late_us, 5000 + ROUND_LATE_US);
+    cr_assert_eq(round_pacer_late_us(&p, 1), 0);
+    (void)round_pacer_step(&p, 0, late_us - 1);
+    cr_assert(p.thrifty);
+    (void)round_pacer_step(&p, 0, late_us);
+    cr_assert_not(p.thrifty);
+    cr_assert_eq(round_pacer_late_us(&p, 0), 0);
+}
+
+Test(round_pacer, a_majority_that_is_always_late_is_rarely_tried)
+{
+    struct round_pacer p = {0};
+    unsigned tried = 0;
+    for (uint64_t now_us = 5000; now_us < 5000000; now_us += 5000) {
+        bool thrifty = starts_thrifty(&p, now_us);
+        uint64_t end_us = now_us + (thrifty ? ROUND_LATE_US : 300);
+        (void)round_pacer_step(&p, p.started - 1, end_us);
+        (void)round_pacer_step(&p, p.started, end_us);
+        tried += thrifty;
+    }
+    cr_assert(tried > 1 && tried < 20, "%u of 1000", tried);
+}

@@ -39,6 +39,7 @@ void hardware_charge(struct sim_node *n, uint64_t ns)
 static void finish_turn(struct sim_node *n)
 {
     struct hardware_process *p = &n->hardware->process;
+    sim_replicate(n);
     n->lease_until = core_lease_until(n->core);
     sim_check_lease(n);
     hardware_links_flush(n);
