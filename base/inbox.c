@@ -26,6 +26,7 @@ struct inbox {
     void *ctx;
     struct event *event; /* NULL without a base */
     int fd;
+    bool edge;     /* the event is edge-triggered */
     bool awake;    /* between inbox_awake() and inbox_sleep() */
     bool paced;    /* the owner says when it is awake: it drains by itself */
     bool draining; /* fn is running */
@@ -75,7 +76,9 @@ static void mark_awake(struct inbox *in)
 static void on_wakeup(evutil_socket_t fd, short what, void *ctx)
 {
     struct inbox *in = ctx;
-    clear_wakeups(in);
+    if (!in->edge) {
+        clear_wakeups(in);
+    }
     if (!in->paced) {
         (void)inbox_drain(in);
     }
@@ -96,7 +99,11 @@ struct inbox *inbox_create(struct event_base *base, inbox_fn *fn, void *ctx)
     if (base == NULL) {
         return in;
     }
-    in->event = event_new(base, in->fd, EV_READ | EV_PERSIST, on_wakeup, in);
+    /* Edge-triggered: each write wakes the base once, so the eventfd is never
+     * read. Its 64-bit number does not fill up. */
+    in->edge = (event_base_get_features(base) & EV_FEATURE_ET) != 0;
+    in->event =
+        event_new(base, in->fd, EV_READ | EV_ET | EV_PERSIST, on_wakeup, in);
     if (in->event == NULL || event_add(in->event, NULL) != 0) {
         fatal("inbox", "cannot add an event to the event base");
     }
