@@ -133,7 +133,12 @@ static void tls_step(conn *c)
 #ifndef NO_TLS
     ERR_clear_error();
     int r = SSL_connect(c->ssl);
-    if (r == 1) { set_armed(c, false); send_connect(c); return; }
+    if (r == 1) {
+        if (SSL_session_reused(c->ssl)) ctr_add(&c->th->resumed, 1);
+        set_armed(c, false);
+        send_connect(c);
+        return;
+    }
     int e = SSL_get_error(c->ssl, r);
     if (e == SSL_ERROR_WANT_READ) set_armed(c, false);
     else if (e == SSL_ERROR_WANT_WRITE) set_armed(c, true);
@@ -159,7 +164,7 @@ void conn_event(conn *c, uint32_t ev)
 #ifndef NO_TLS
         if (cf.tls) {
             c->st = ST_TLS;
-            c->ssl = SSL_new(sslctx);
+            c->ssl = tls_create(sslctx);
             SSL_set_fd(c->ssl, c->fd);
             if (cf.sni) SSL_set_tlsext_host_name(c->ssl, cf.sni);
             tls_step(c);

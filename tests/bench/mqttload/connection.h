@@ -5,6 +5,7 @@
 #include "tests/bench/mqttload/check.h"
 #include "tests/bench/mqttload/hist.h"
 #include "tests/bench/mqttload/options.h"
+#include "tests/bench/mqttload/tls.h"
 
 #include <pthread.h>
 #include <signal.h>
@@ -72,7 +73,7 @@ typedef struct thr {
     /* counters */
     ctr pub, acked, refused, nomatch, recv, uniq, dup, ooo, bad, bytes_rx, bytes_tx;
     ctr ready_sub, ready_pub, ready_idle, connfail, disc, subrefused, proto, early;
-    ctr last_rx, last_ack, cpu_ns, dupflag, retrans, pings, pongs, sessp;
+    ctr last_rx, last_ack, cpu_ns, dupflag, retrans, pings, pongs, sessp, resumed;
     hist *h_lat, *h_ack, *h_conn, *h_lag, *h_late, *h_early;
 } thr;
 

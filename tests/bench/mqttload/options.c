@@ -41,6 +41,8 @@ static void usage(void)
 "protocol:  -V 3|5 (3.1.1 or 5.0)  --keepalive SEC (60)  --expiry SEC (3600)\n"
 "           --recv-max N  --user U --pass W  --prefix TOPIC  --id PREFIX\n"
 "TLS:       --tls [--cafile F] [--insecure] [--cert F --key F] [--sni NAME]\n"
+"           --group LIST   key exchange groups, such as X25519:P-256  --tls12   not TLS 1.3\n"
+"           --resume   get one session ticket first, and offer it on every connection\n"
 "generator: -T N threads (1)  --cpu LIST   pin threads  --spin   busy-poll\n"
 "           --stamp-send   latency from the actual, not the scheduled, send time\n"
 "           --sndbuf N --rcvbuf N\n"
@@ -80,7 +82,7 @@ void parse_args(int argc, char **argv)
            O_BEFORE, O_SHARED, O_STREAM,
            O_BETW, O_KA, O_EXP, O_RMAX, O_USER, O_PASS, O_PREF, O_ID, O_TLS, O_CA,
            O_INSEC, O_CERT, O_KEY, O_SNI, O_CPU, O_SPIN, O_STAMP, O_SND, O_RCV, O_PID,
-           O_JSON, O_QUIET, O_LABEL };
+           O_GROUP, O_TLS12, O_RESUME, O_JSON, O_QUIET, O_LABEL };
     static const struct option lo[] = {
         { "pub-brokers", 1, 0, O_PUBB }, { "sub-brokers", 1, 0, O_SUBB },
         { "filter", 1, 0, O_FILTER }, { "random-topics", 0, 0, O_RND },
@@ -100,6 +102,7 @@ void parse_args(int argc, char **argv)
         { "sni", 1, 0, O_SNI }, { "cpu", 1, 0, O_CPU }, { "spin", 0, 0, O_SPIN },
         { "stamp-send", 0, 0, O_STAMP }, { "sndbuf", 1, 0, O_SND }, { "rcvbuf", 1, 0, O_RCV },
         { "pid", 1, 0, O_PID }, { "json", 0, 0, O_JSON }, { "quiet", 0, 0, O_QUIET },
+        { "group", 1, 0, O_GROUP }, { "tls12", 0, 0, O_TLS12 }, { "resume", 0, 0, O_RESUME },
         { "label", 1, 0, O_LABEL }, { 0 } };
     static char pref[64], idp[64];
     unsigned run = (unsigned)(now_ns() ^ (uint64_t)getpid() * 40503u) & 0xffff;
@@ -183,6 +186,9 @@ void parse_args(int argc, char **argv)
         case O_CERT: cf.cert = o; break;
         case O_KEY: cf.key = o; break;
         case O_SNI: cf.sni = o; break;
+        case O_GROUP: cf.group = o; break;
+        case O_TLS12: cf.tls12 = true; break;
+        case O_RESUME: cf.resume = true; break;
         case O_CPU: case O_PID: {
             char *d = strdup(o), *sv = NULL;
             for (char *w = strtok_r(d, ",", &sv); w; w = strtok_r(NULL, ",", &sv)) {
@@ -207,6 +213,7 @@ void parse_args(int argc, char **argv)
     if (!cf.pubb.n) cf.pubb = cf.any;
     if (!cf.subb.n) cf.subb = cf.any;
     if (cf.threads < 1 || cf.threads > MAXTHREADS) die("-T: 1..%d", MAXTHREADS);
+    if ((cf.group || cf.tls12 || cf.resume) && !cf.tls) die("--group, --tls12 and --resume need --tls");
     if (cf.size < HDR_LEN) die("-s: at least %u bytes", HDR_LEN);
     if (cf.qos < 0 || cf.qos > 2 || cf.sqos > 2) die("QoS is 0, 1 or 2");
     if (cf.sc == SC_CONN) {

@@ -40,6 +40,8 @@ struct options {
     uint32_t delay_lo, delay_hi;
     const char *prefix, *idp, *user, *pass, *cafile, *cert, *key, *between, *label;
     const char *sni;
+    const char *group;                 /* of the key exchange; or NULL */
+    bool tls12, resume;
     int sndbuf, rcvbuf;
     int cpus[MAXTHREADS], ncpu;
     pid_t pids[MAXPIDS];

@@ -19,7 +19,7 @@ void em_f(const char *k, double v)
 {
     em_key(k);
     if (v != v || v > 1e300 || v < -1e300) v = 0;
-    printf("%.*f%s", v >= 1000 || v <= -1000 ? 0 : 3, v, cf.json ? "" : "\n");
+    printf("%.*f%s", v >= 1000 || v <= -1000 ? 0 : v > 0 && v < 1 ? 5 : 3, v, cf.json ? "" : "\n");
 }
 void em_s(const char *k, const char *v)
 {

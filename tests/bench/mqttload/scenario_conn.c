@@ -25,6 +25,9 @@ static void report_conn(const struct run *run)
 {
     hist *hc = MERGED(h_conn);
     em_i("connections", SUM(ready_idle));
+    if (cf.tls) {
+        em_i("tls_resumed", SUM(resumed));
+    }
     em_f("connect_s", run->t_conn);
     em_f("connects_per_s", (double)SUM(ready_idle) / run->t_conn);
     em_hist("connect_us", hc);

@@ -124,6 +124,7 @@ void setup(void)
             die("cannot read %s", cf.cert);
         if (cf.key && SSL_CTX_use_PrivateKey_file(sslctx, cf.key, SSL_FILETYPE_PEM) != 1)
             die("cannot read %s", cf.key);
+        tls_setup(sslctx);
     }
 #else
     if (cf.tls) die("built without TLS");
