@@ -170,8 +170,7 @@ test)
         influxdb clickhouse-server
     ;;
 all)
-    install_missing "${build_packages[@]}" "${test_packages[@]}" \
-        gnuplot-nox apache2-utils
+    install_missing "${build_packages[@]}" "${test_packages[@]}" apache2-utils
     install_stopped mosquitto haproxy prometheus postgresql pgbouncer \
         influxdb clickhouse-server
     ;;

@@ -37,6 +37,10 @@ DURABLE_LOADS = {"sessions": loads.DURABLE + loads.FAST,
 
 
 class Node(brokers.Node):
+    @property
+    def program(self):
+        return self.cluster.program
+
     def command(self):
         limit = self.cluster.memory_bytes
         return (["prlimit", "--data=%d" % limit] if limit else []) + super().command()
@@ -63,8 +67,8 @@ class Cluster(harness.Cluster):
     """Samples the anonymous memory of its nodes while it runs."""
     node = Node
 
-    def __init__(self, count, args, memory_bytes=0):
-        self.memory_bytes = memory_bytes
+    def __init__(self, count, args, memory_bytes=0, program=brokers.AVOCETD):
+        self.memory_bytes, self.program = memory_bytes, program
         self.peak_bytes = 0
         self.stopped = threading.Event()
         super().__init__(count, workers=args.workers, options=args.option)
@@ -162,11 +166,13 @@ def report(name, value):
 def report_rates(result):
     report("fill, drain", "{fill_per_s:,.0f}/s, {replay_per_s:,.0f}/s".format(**result))
     report("delivered, lost, repeated", "{delivered:,}, {lost}, {duplicates}".format(**result))
+    return result
 
 
 def report_disk(node, messages):
     used = node.disk_bytes()
     report("disk of one node", "%.0f MiB, %.0f bytes a message" % (used / MIB, used / messages))
+    return used / messages
 
 
 @contextlib.contextmanager
@@ -179,10 +185,13 @@ def report_cpu(stage, node, messages):
 
 
 def report_restarts(node):
+    """Returns the seconds of the one after SIGKILL."""
     node.kill()
-    report("restart after SIGKILL", "%.2f s" % node.restart())
+    restart_s = node.restart()
+    report("restart after SIGKILL", "%.2f s" % restart_s)
     node.terminate(600)
     report("restart after SIGTERM", "%.2f s" % node.restart())
+    return restart_s
 
 
 def capped(messages, args):
@@ -210,11 +219,12 @@ def group(messages, args):
         with Backlog(messages, 128, IN_GROUP, cluster.nodes) as backlog:
             with report_cpu("fill", cluster.nodes[0], messages):
                 backlog.fill()
-            report_disk(cluster.nodes[0], messages)
-            report_restarts(cluster.nodes[0])
+            disk_bytes = report_disk(cluster.nodes[0], messages)
+            restart_s = report_restarts(cluster.nodes[0])
             with report_cpu("drain", cluster.nodes[0], messages):
-                report_rates(backlog.drain())
+                result = report_rates(backlog.drain())
         cluster.report_memory()
+    return dict(result, peak_bytes=cluster.peak_bytes, disk_bytes=disk_bytes, restart_s=restart_s)
 
 
 def sessions(count, args):
@@ -239,16 +249,17 @@ def sessions(count, args):
                 part.wait_paused()
         fill_s = time.monotonic() - began
         cluster.report_memory()
-        report_disk(cluster.nodes[0], messages)
-        report_restarts(cluster.nodes[0])
+        disk_bytes = report_disk(cluster.nodes[0], messages)
+        restart_s = report_restarts(cluster.nodes[0])
 
         with report_cpu("drain", cluster.nodes[0], messages):
             results = [part.drain() for part in parts]
         total = {key: sum(result[key] for result in results)
                  for key in ("delivered", "lost", "duplicates", "replay_s")}
-        report_rates(dict(total, fill_per_s=messages / fill_s,
-                          replay_per_s=messages / total["replay_s"]))
+        result = report_rates(dict(total, fill_per_s=messages / fill_s,
+                                   replay_per_s=messages / total["replay_s"]))
         cluster.report_memory()
+    return dict(result, peak_bytes=cluster.peak_bytes, disk_bytes=disk_bytes, restart_s=restart_s)
 
 
 def add_node(cluster, node):
@@ -268,43 +279,43 @@ def add_node(cluster, node):
     return time.monotonic() - began
 
 
-def join(backlog_bytes, args):
+def join(backlog_bytes, args, program=brokers.AVOCETD, drain=True):
     print(f"an empty node joins three with {backlog_bytes:,} bytes in messages of 1 KiB, "
           f"under {args.rate:,} durable messages/s")
     messages = backlog_bytes // 1024
-    with Cluster(3, args) as cluster:
+    with Cluster(3, args, program=program) as cluster:
         founders, new = list(cluster.nodes), cluster.add_blank()
         cluster.declare_group()
         with Backlog(messages, 1024, IN_GROUP, founders) as backlog:
             backlog.fill()
-            report_disk(founders[0], messages)
+            disk_bytes = report_disk(founders[0], messages)
             with Load(loads.DURABLE + loads.PAIRS + ["-r", str(args.rate), "-d", "4000"],
                       founders) as traffic:
                 time.sleep(3)
-                report("join", "%.1f s" % add_node(cluster, new))
+                join_s = add_node(cluster, new)
+                report("join", "%.1f s" % join_s)
                 traffic.send_signal(signal.SIGUSR1)
                 result = traffic.result()
             report("traffic meanwhile: rate, p99, lost", "%.0f/s, %.0f ms, %d" % (
                 result["delivered_per_s"], result["latency_us"]["p99"] / 1000, result["lost"]))
+            found = {"disk_bytes": disk_bytes, "join_s": join_s,
+                     "join_p99_ms": result["latency_us"]["p99"] / 1000}
+            if not drain:
+                return found
 
             # The leader reads the backlog, so the drain checks the new node's copy.
             cluster.leader().api("/api/v5/cluster/transfer", "POST", {"id": new.number})
             harness.wait_until(new.is_leader, 60, "the new node is the leader")
-            report_rates(backlog.drain())
+            result = report_rates(backlog.drain())
         cluster.report_memory()
+    return dict(result, peak_bytes=cluster.peak_bytes, **found)
 
 
-def released_program():
-    return os.environ.get("RELEASED") or subprocess.run(
-        [brokers.ROOT + "/tests/deploy/released.sh", "0.2.0", "Release"], check=True,
-        stdout=subprocess.PIPE, text=True).stdout.strip() or sys.exit(1)
-
-
-def compare_with_release(load, count, seconds, rounds):
+def compare_with_release(load, count, seconds, args):
     results = {"released": [], "avocet": []}
-    for _ in range(rounds):
+    for _ in range(args.rounds):
         for name, runs in results.items():
-            with brokers.cluster(count, name) as nodes:
+            with brokers.cluster(count, name, workers=args.workers) as nodes:
                 runs.append(brokers.load(load, nodes, core="", seconds=seconds))
     for key, unit in (loads.RATE, loads.CPU):
         before, now = ([result[key] for result in runs] for runs in results.values())
@@ -314,23 +325,26 @@ def compare_with_release(load, count, seconds, rounds):
 
 
 def throughput(seconds, args):
-    brokers.PROGRAMS["released"] = [released_program(), "--config"]
+    brokers.released_program()
     for subscribers in args.subscribers or DURABLE_LOADS:
         for count in args.nodes or (1, 3):
             print(f"durable QoS 1, 128 bytes, 16 publishers to 16 subscribers ({subscribers}), "
                   f"{count} node(s): median (range) of {args.rounds} alternating rounds of "
                   f"{seconds} s")
-            compare_with_release(DURABLE_LOADS[subscribers], count, seconds, args.rounds)
+            compare_with_release(DURABLE_LOADS[subscribers], count, seconds, args)
+
+
+def fanout_load(receivers):
+    return loads.DURABLE + ["-t", "4", "-P", "4", "-S", str(4 * receivers), "-w", "64",
+                            "--credit", "1000"]
 
 
 def fanout(receivers, args):
-    brokers.PROGRAMS["released"] = [released_program(), "--config"]
-    load = loads.DURABLE + ["-t", "4", "-P", "4", "-S", str(4 * receivers), "-w", "64",
-                            "--credit", "1000"]
+    brokers.released_program()
     for count in args.nodes or (1, 3):
         print(f"durable QoS 1, 128 bytes, 4 publishers to {receivers} session(s) each, "
               f"{count} node(s): median (range) of {args.rounds} alternating rounds of 3 s")
-        compare_with_release(load, count, 3, args.rounds)
+        compare_with_release(fanout_load(receivers), count, 3, args)
 
 
 BENCHMARKS = {

@@ -30,17 +30,7 @@ def publish(port, sent):
     client.disconnect()
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__,
-                                     formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--sessions", type=int, default=10000)
-    parser.add_argument("--messages", type=int, default=1000)
-    parser.add_argument("--memory", type=int, default=512, help="MiB for each node")
-    parser.add_argument("--check-every", type=int, default=1, metavar="N",
-                        help="resume only every Nth session")
-    parser.add_argument("--workers", type=int, default=1)
-    parser.add_argument("--option", action="append", default=[])
-    args = parser.parse_args()
+def measure(args):
     sent = [b"%016d" % n for n in range(args.messages)]
     with Cluster(3, args, args.memory * MIB) as cluster:
         fleet.subscribe_and_leave(cluster.nodes[0].mqtt, range(args.sessions), "prices")
@@ -51,15 +41,31 @@ def main():
             publish(cluster.followers()[0].mqtt, sent)
             seconds = time.monotonic() - began
         waits = sorted(1000 * wait for bystander in bystanders for wait in bystander.waits)
-        report("stored copies a second", "%.0f" % (args.sessions * args.messages / seconds))
-        report("bystander's wait: median, p99, longest", "%.0f, %.0f, %.0f ms"
-               % (waits[len(waits) // 2], waits[len(waits) * 99 // 100], waits[-1]))
-        report("elections", "%d" % (max(terms(cluster)) - max(before)))
+        found = {"copies_per_s": args.sessions * args.messages / seconds,
+                 "waits_ms": (waits[len(waits) // 2], waits[len(waits) * 99 // 100], waits[-1]),
+                 "elections": max(terms(cluster)) - max(before), "peak_bytes": cluster.peak_bytes}
+        report("stored copies a second", "%.0f" % found["copies_per_s"])
+        report("bystander's wait: median, p99, longest", "%.0f, %.0f, %.0f ms" % found["waits_ms"])
+        report("elections", found["elections"])
         cluster.report_memory()
         checked = range(0, args.sessions, args.check_every)
         if any(got != sent for got in fleet.collect(cluster.nodes[1].mqtt, checked, len(sent))):
             sys.exit("a session got other messages")
         report("sessions that got every message, in order", "%d of %d" % ((len(checked),) * 2))
+    return found
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__,
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--sessions", type=int, default=10000)
+    parser.add_argument("--messages", type=int, default=1000)
+    parser.add_argument("--memory", type=int, default=512, help="MiB for each node")
+    parser.add_argument("--check-every", type=int, default=1, metavar="N",
+                        help="resume only every Nth session")
+    parser.add_argument("--workers", type=int, default=1)
+    parser.add_argument("--option", action="append", default=[])
+    measure(parser.parse_args())
 
 
 if __name__ == "__main__":

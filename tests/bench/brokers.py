@@ -3,6 +3,7 @@ AVOCETD and MQTTLOAD name the programs; default: the presets `release` and
 `dev`, which has symbols and is what instructions are counted of."""
 import contextlib
 import json
+import math
 import os
 import shutil
 import signal
@@ -31,6 +32,21 @@ BROKER_CORE, LOAD_CORE = "0", "1"
 class Node(harness.Node):
     """For a harness.Cluster, whose nodes have default limits and the HTTP API."""
     program = AVOCETD
+    name = "avocet"
+
+    @property
+    def port(self):
+        return self.mqtt
+
+
+def released_program(path=None):
+    """avocetd of the previous release: `path`, RELEASED, or a build from the
+    Git history. Brokers with the name "released" then run it."""
+    path = path or os.environ.get("RELEASED") or subprocess.run(
+        [ROOT + "/tests/deploy/released.sh", "0.2.0", "Release"], check=True,
+        stdout=subprocess.PIPE, text=True).stdout.strip() or sys.exit(1)
+    PROGRAMS["released"] = [path, "--config"]
+    return path
 
 
 def make_certificate(directory):
@@ -47,14 +63,15 @@ def make_certificate(directory):
 
 class Broker:
     """`with Broker("avocet") as b:` - b.port. Its listener speaks TLS if `tls`;
-    all its threads run on `core` ("": on all). `members`: its cluster."""
+    all its threads run on `core` ("": on all). `members`: its cluster.
+    `workers` 0 is Avocet's default. `env` is added to its environment."""
     members = ()
 
     def __init__(self, name, core=BROKER_CORE, tls=False, options=None,
-                 workers=1, number=1):
+                 workers=1, number=1, env=None):
         self.name, self.core, self.tls = name, core, tls
         self.options, self.workers = options, workers
-        self.number = number
+        self.number, self.env = number, env or {}
         self.dir = tempfile.mkdtemp(prefix="avocet-bench-")
         self.port, self.peer = free_ports(2)
 
@@ -87,7 +104,8 @@ class Broker:
     def start(self):
         with open(self.dir + "/log", "ab") as log:
             self.process = subprocess.Popen(self.command(), stdout=log,
-                                            stderr=log)
+                                            stderr=log,
+                                            env={**os.environ, **self.env})
 
     def serves(self):
         if self.process.poll() is not None:
@@ -124,10 +142,10 @@ class Broker:
 
 
 @contextlib.contextmanager
-def cluster(count, name="avocet", options=None):
+def cluster(count, name="avocet", options=None, workers=0, env=None):
     """`count` nodes on all cores."""
-    nodes = [Broker(name, core="", options=options, number=i + 1)
-             for i in range(count)]
+    nodes = [Broker(name, core="", options=options, workers=workers,
+                    number=i + 1, env=env) for i in range(count)]
     with contextlib.ExitStack() as stack:
         for n in nodes:
             n.members = nodes if count > 1 else ()
@@ -143,7 +161,8 @@ def addresses(nodes):
 
 
 def load(arguments, nodes, core=LOAD_CORE, seconds=2):
-    """What mqttload found; says on stderr which promises were broken."""
+    """What mqttload found. A broken promise ends the measurement of Avocet,
+    and is reported on stderr for any other broker."""
     pin = ["taskset", "-c", core] if core else []
     out = subprocess.run(
         pin + [MQTTLOAD, arguments[0], "--warmup", "0.5"] + arguments[1:] +
@@ -154,9 +173,23 @@ def load(arguments, nodes, core=LOAD_CORE, seconds=2):
         sys.exit(out.stderr)
     result = json.loads(out.stdout)
     if out.returncode == 2:
-        print("%s: violations: %s" % (nodes[0].name, result["violations"]),
-              file=sys.stderr)
+        found = "%s: violations: %s" % (nodes[0].name, result["violations"])
+        if nodes[0].name == "avocet":
+            sys.exit(found)
+        print(found, file=sys.stderr)
     return result
+
+
+def lasting(seconds, per_s, measure):
+    """The result of a measurement that took at least so long. `measure` takes
+    an amount of work, and returns its seconds and its result. `per_s` is an
+    estimate of the work in a second."""
+    while True:
+        amount = math.ceil(1.25 * seconds * per_s)
+        took_s, result = measure(amount)
+        if took_s >= seconds:
+            return result
+        per_s = amount / max(took_s, seconds / 4)
 
 
 def text(value):

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Cost of a durable message at default settings, beside the previous release.
+"""Cost of a durable message with one worker a node, beside the previous release.
 
     tests/bench/commit_cost.py                   three nodes: 500/s, 2,000/s and full speed
     tests/bench/commit_cost.py --nodes 1 20000   one node at 20,000/s
@@ -12,16 +12,14 @@ import contextlib
 import os
 import pathlib
 import statistics
-import struct
-import subprocess
 import sys
 import tempfile
 
 import brokers
+import zones
 
 LOAD = ["pub-sub", "--persistent", "-P", "16", "-S", "16", "-q", "1", "-s", "128"]
 FULL_SPEED = ["-w", "256", "--credit", "4096"]
-FAULTY_DISK = brokers.ROOT + "/build/dev/tests/libfaulty_disk.so"
 
 
 def device_counters():
@@ -45,8 +43,8 @@ def thread_cpu_us(node, name):
     return total_ns / 1000
 
 
-def measure(name, count, rate, seconds):
-    with brokers.cluster(count, name) as nodes:
+def measure(name, count, rate, seconds, workers=1, env=None):
+    with brokers.cluster(count, name, workers=workers, env=env) as nodes:
         os.sync()
         writes, written = device_counters()
         began_us = [thread_cpu_us(node, "cluster") for node in nodes]
@@ -65,11 +63,11 @@ def measure(name, count, rate, seconds):
             "p99 latency, ms": result["latency_us"]["p99"] / 1000}
 
 
-def compare(rate, args):
+def compare(rate, args, env):
     results = {"released": [], "avocet": []}
     for _ in range(args.rounds):
         for name, rounds in results.items():
-            rounds.append(measure(name, args.nodes, rate, args.seconds))
+            rounds.append(measure(name, args.nodes, rate, args.seconds, args.workers, env))
     print("\n| %s | Previous release | This version | Ratio |\n|---|---|---|---|"
           % ("%d/s" % rate if rate else "full speed"))
     for figure in results["avocet"][0]:
@@ -85,23 +83,16 @@ def main():
     parser.add_argument("rates", type=int, nargs="*", default=[500, 2000, 0],
                         help="messages/s; 0 is full speed")
     parser.add_argument("--nodes", type=int, default=3)
+    parser.add_argument("--workers", type=int, default=1, help="0 is one for each core")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=int, default=12, help="a checkpoint is due every 10")
     parser.add_argument("--sync-ms", type=int, default=0, help="added to every sync")
     parser.add_argument("--released", help="avocetd of the previous release; default: build it")
     args = parser.parse_args()
-    released = args.released or subprocess.run(
-        [brokers.ROOT + "/tests/deploy/released.sh", "0.2.0", "Release"], check=True,
-        stdout=subprocess.PIPE, text=True).stdout.strip()
-    brokers.PROGRAMS["released"] = [released or sys.exit(1), "--config"]
-    with tempfile.NamedTemporaryFile(prefix="avocet-bench-") as disk:
-        disk.write(struct.pack("=ii", 0, args.sync_ms))
-        disk.flush()
-        for name in ("released", "avocet") if args.sync_ms else ():
-            brokers.PROGRAMS[name][:0] = ["env", "LD_PRELOAD=" + FAULTY_DISK,
-                                          "FAULTY_DISK=" + disk.name]
+    brokers.released_program(args.released)
+    with zones.slow_disk(args.sync_ms) if args.sync_ms else contextlib.nullcontext() as disk:
         for rate in args.rates:
-            compare(rate, args)
+            compare(rate, args, disk and disk.env)
 
 
 if __name__ == "__main__":

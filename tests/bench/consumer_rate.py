@@ -1,34 +1,33 @@
 #!/usr/bin/python3
-"""One consumer's rate with distant nodes, slow syncs and a distant client, beside release 0.2.0.
+"""One consumer's rate with distant nodes, slow syncs and a distant client.
 
 Each cell starts three nodes at default settings and stores a backlog of 128-byte messages. A
-consumer on a follower then acknowledges them as they arrive. A relay delays the traffic between
-the nodes, and a preloaded library lengthens each sync. A distant client is modelled by holding
-each of its answers for one round trip. AVOCETD names the program (default: preset release)."""
+consumer on a follower then acknowledges them as they arrive. zones.py delays the traffic between
+the nodes and lengthens each sync, which needs root. A distant client is modelled by holding each
+of its answers for one round trip. AVOCETD names the program (default: preset release)."""
 import argparse
 import collections
-import os
 import select
-import struct
-import subprocess
 import sys
-import tempfile
 import time
 
 import brokers
 import harness
 import mqtt
-from consumers import publish_all
+import zones
 
-FAULTY_DISK = brokers.ROOT + "/build/dev/tests/libfaulty_disk.so"
-TOPIC, GROUP = "jobs", "$share/workers/jobs"
+PREFIX = "jobs"
+TOPIC = PREFIX + "/0"  # as mqttload names it
+GROUP = "$share/workers/" + TOPIC
+WINDOW_MAX = 1024
+WARMUP_S, WARMUP_ROUND_TRIPS = 0.5, 20  # in which the window grows
 
 Consumer = collections.namedtuple("Consumer", "title filter qos clean")
 CONSUMERS = [
-    Consumer("Member, QoS 1", GROUP, 1, True),
-    Consumer("Session, QoS 1", TOPIC, 1, False),
+    Consumer("Group member, QoS 1", GROUP, 1, True),
+    Consumer("Persistent session, QoS 1", TOPIC, 1, False),
     Consumer("Persistent member, QoS 2", GROUP, 2, False),
-    Consumer("Session, QoS 2", TOPIC, 2, False),
+    Consumer("Persistent session, QoS 2", TOPIC, 2, False),
 ]
 # Round trips and the time added to each sync, in ms.
 Distance = collections.namedtuple("Distance", "title nodes_ms sync_ms client_ms")
@@ -62,14 +61,14 @@ def answer(data, qos):
     return out, completed, data[at:]
 
 
-def consume(client, qos, round_trip_s, args):
-    """Messages per second after the warm-up. That ends early if a quarter of the backlog is
-    gone, and the measurement ends with the backlog."""
+def consume(client, qos, round_trip_s, backlog, warmup_s, seconds):
+    """The duration of the measurement after the warm-up, and its messages per second. The warm-up
+    ends early if half of the backlog is gone, and the measurement ends with the backlog."""
     held = collections.deque()  # (when it is sent, answers, deliveries that they complete)
     data, done = client.buffer, 0
     start = time.monotonic()
     warm = None  # (time, done)
-    while done < args.backlog:
+    while done < backlog:
         out, completed, data = answer(data, qos)
         now = time.monotonic()
         if out:
@@ -78,66 +77,67 @@ def consume(client, qos, round_trip_s, args):
             _, out, completed = held.popleft()
             client.send(out)
             done += completed
-        if warm is None and (now >= start + args.warmup or done >= args.backlog / 4):
+        if warm is None and (now >= start + warmup_s or done >= backlog / 2):
             warm = (now, done)
-        if warm is not None and now >= warm[0] + args.seconds:
+        if warm is not None and now >= warm[0] + seconds:
             break
         wait_s = min(0.1, held[0][0] - now) if held else 0.1
-        if done < args.backlog and select.select([client.sock], [], [], wait_s)[0]:
+        if done < backlog and select.select([client.sock], [], [], wait_s)[0]:
             data += client.sock.recv(1 << 20) or sys.exit("the broker closed the connection")
-    return (done - warm[1]) / (time.monotonic() - warm[0])
+    took_s = time.monotonic() - warm[0]
+    return took_s, (done - warm[1]) / took_s
 
 
-def set_sync_ms(disk, sync_ms):
-    """In place, because the nodes have the file mapped."""
-    os.pwrite(disk.fileno(), struct.pack("=iii", 0, sync_ms, 0), 0)
+class Cluster(harness.Cluster):
+    node = brokers.Node
 
 
-def measure(program, consumer, distance, args):
+def measure(program, consumer, distance, seconds):
+    """Messages per second."""
+    round_trip_s = (distance.client_ms + 2 * distance.nodes_ms + distance.sync_ms) / 1000
+    warmup_s = WARMUP_S + WARMUP_ROUND_TRIPS * round_trip_s
     options = ["shared_group %s declared=true" % GROUP] if consumer.filter == GROUP else []
-    cluster = harness.Cluster(3, options=options, relayed=True)
-    with tempfile.NamedTemporaryFile(prefix="avocet-bench-") as disk:
-        set_sync_ms(disk, 0)
-        for node in cluster.nodes:
-            node.program = program
-            node.env = {"LD_PRELOAD": FAULTY_DISK, "FAULTY_DISK": disk.name}
-        with cluster:
-            port = cluster.followers()[0].mqtt
-            client = mqtt.Client(port, "consumer", clean=consumer.clean, keepalive=0)
-            client.subscribe(consumer.filter, consumer.qos)
-            client.disconnect()
-            publish_all(cluster.leader().mqtt, "", TOPIC, [bytes(128)] * args.backlog,
-                        consumer.qos, window=400)
-            set_sync_ms(disk, distance.sync_ms)
+
+    def with_backlog(backlog):
+        with zones.zones() as world:
+            cluster = Cluster(3, workers=0, options=options)
             for node in cluster.nodes:
-                cluster.network.delay(node.number, distance.nodes_ms / 2000)
-            client = mqtt.Client(port, "consumer", clean=consumer.clean, keepalive=0)
-            if consumer.clean:
-                client.subscribe(consumer.filter, consumer.qos, wait=False)
-            return consume(client, consumer.qos, distance.client_ms / 1000, args)
+                node.program, node.env = program, world.env
+            with cluster:
+                port = cluster.followers()[0].mqtt
+                client = mqtt.Client(port, "consumer", clean=consumer.clean, keepalive=0)
+                client.subscribe(consumer.filter, consumer.qos)
+                client.disconnect()
+                brokers.load(["pub-sub", "--prefix", PREFIX, "-n", str(backlog), "-s", "128",
+                              "-q", str(consumer.qos), "-Q", "0", "-w", "1000"],
+                             [cluster.leader()], core="")
+                world.separate(cluster.nodes, distance.nodes_ms, distance.sync_ms)
+                client = mqtt.Client(port, "consumer", clean=consumer.clean, keepalive=0)
+                if consumer.clean:
+                    client.subscribe(consumer.filter, consumer.qos, wait=False)
+                return consume(client, consumer.qos, distance.client_ms / 1000, backlog, warmup_s,
+                               seconds)
+
+    per_s = WINDOW_MAX / consumer.qos / round_trip_s
+    return brokers.lasting(seconds, per_s * (warmup_s + seconds) / seconds, with_backlog)
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--backlog", type=int, default=200000, help="(default: %(default)s)")
-    parser.add_argument("--warmup", type=float, default=4, help="seconds (default: %(default)s)")
     parser.add_argument("--seconds", type=float, default=5, help="(default: %(default)s)")
     parser.add_argument("--rows", default="", help="only those whose title contains this text")
     parser.add_argument("--columns", default="", help="the same for columns")
-    parser.add_argument("--released", help="avocetd of release 0.2.0; default: build it")
+    parser.add_argument("--base", help="another avocetd, whose rate comes first in each cell")
     args = parser.parse_args()
-    released = args.released or subprocess.run(
-        [brokers.ROOT + "/tests/deploy/released.sh", "0.2.0", "Release"], check=True,
-        stdout=subprocess.PIPE, text=True).stdout.strip()
+    programs = [args.base, brokers.AVOCETD] if args.base else [brokers.AVOCETD]
     distances = [distance for distance in DISTANCES if args.columns in distance.title]
-    print("| Messages/s, 0.2.0 → this version | %s |\n|---%s|"
+    print("| Messages/s | %s |\n|---%s|"
           % (" | ".join(distance.title for distance in distances), "|---" * len(distances)))
     for consumer in CONSUMERS:
         if args.rows in consumer.title:
-            cells = [" → ".join("{:,.0f}".format(measure(program, consumer, distance, args))
-                                for program in (released, brokers.AVOCETD))
-                     for distance in distances]
+            cells = [" → ".join("{:,.0f}".format(measure(program, consumer, distance, args.seconds))
+                                for program in programs) for distance in distances]
             print("| %s | %s |" % (consumer.title, " | ".join(cells)), flush=True)
 
 

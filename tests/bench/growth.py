@@ -1,38 +1,10 @@
-"""How cost and memory grow with the work: a drawing of each, growth-*.svg."""
-import subprocess
+"""How cost and memory grow with the work."""
 import time
 
 import brokers
 import loads
 
 HEAD = ["what grows", "what it costs"]
-
-
-def short(n):
-    """1000000: 1M."""
-    return "%d" % n if n < 1000 else \
-        "%dk" % (n // 1000) if n < 1000000 else "%dM" % (n // 1000000)
-
-
-def draw(name, title, unit, points):
-    data = "".join("%d %g\n" % point for point in points)
-    tics = ", ".join("'%s' %d" % (short(n), n) for n, _ in points)
-    subprocess.run(["gnuplot"], text=True, check=True, input="""
-set terminal svg size 400,260 font 'sans-serif,11' background '#ffffff'
-set output '%s/../../docs/images/growth-%s.svg'
-set logscale x
-set xtics (%s)
-set xlabel '%s'
-set ylabel '%s'
-set yrange [0:*]
-set grid linecolor '#dddddd'
-set autoscale xfix
-set border 3
-set tics nomirror
-unset key
-plot '-' with linespoints pointtype 7 pointsize 0.6 linecolor '#0a6c74'
-%se
-""" % (brokers.HERE, name, tics, title, unit, data))
 
 
 def restart(broker):
@@ -58,8 +30,6 @@ def rows(a):
                 points.append((n, r[key]))
                 if name == "delayed" and n == steps[-1][0]:
                     took, rss = restart(b)
-        if a.save:
-            draw(name, title, unit, points)
         yield [title, "%s: %s" % (unit, ", ".join(
             "%s at %s" % (brokers.text(y), format(n, ",")) for n, y in points))]
         if name == "delayed":

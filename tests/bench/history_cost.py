@@ -21,8 +21,8 @@ SAMPLES = 50
 
 
 @contextlib.contextmanager
-def started(count, program, options):
-    cluster = harness.Cluster(count, options=options)
+def started(count, program, options, workers=1):
+    cluster = harness.Cluster(count, workers, options=options)
     for node in cluster.nodes:
         node.program, node.name, node.port = program, "avocet", node.mqtt
     with cluster:
@@ -43,8 +43,8 @@ def get(node, path):
     return body
 
 
-def measure(count, program, options, seconds):
-    with started(count, program, options) as nodes:
+def measure(count, program, options, seconds, workers=1):
+    with started(count, program, options, workers) as nodes:
         result = run_load(nodes, seconds)
         if options and not get(nodes[0], "/history?limit=1")["data"]:
             raise SystemExit("nothing was recorded")

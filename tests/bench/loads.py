@@ -8,7 +8,7 @@ RATE = ("delivered_per_s", "msg/s")
 P50 = ("p50", "µs p50")
 P99 = ("p99", "µs p99")
 CONNECT = ("cpu_us_per_connect", "µs/connect")
-TLS = ["--tls", "--insecure"]
+TLS = ["--tls", "--insecure", "--group", "X25519"]
 
 
 def acl(broker):
@@ -27,7 +27,7 @@ def busy_poll(broker):
 
 
 def no_gathering(broker):
-    return ["gather_interval 0"] if broker.name == "avocet" else []
+    return ["gather_interval 0"] if broker.name in ("avocet", "released") else []
 
 
 # `options`: returns the configuration lines that differ from the defaults.
@@ -47,7 +47,7 @@ DEVICES = [
     Load("5,000 to a group of 8, QoS 1",
          ["share", *TELEMETRY, "-q", "1", "-S", "8"], [CPU, P50]),
     Load("one to 5,000, QoS 1", ["pub-sub", *COMMANDS], [CPU, P50]),
-    Load("5,000 to one, QoS 1, TLS 1.3",
+    Load("5,000 to one, QoS 1, TLS 1.3 with X25519",
          ["pub-sub", *TELEMETRY, "-q", "1", *TLS], [CPU, P50]),
     Load("16 to 5,000 persistent sessions, QoS 1",
          ["pub-sub", *COMMANDS, "-P", "16", "--persistent"], [CPU, P50]),
@@ -189,7 +189,14 @@ DURABLES = [
     Durable("stop and wait, publisher at node 3", ALONE, 3, 3),
 ]
 
-# File, what grows, the figure's unit and name, (how much, load).
+
+def paced(rate):
+    return DURABLE + PAIRS + ["-r", str(rate)]
+
+
+FILL_DELAYED = ["delayed", "--fill", "-S", "0", "-q", "1", "--delay", "86400",
+                "-s", "100", "-w", "1000"]
+# Name, what grows, the figure's unit and name, (how much, load).
 GROWTH = [
     ("subscriptions", "subscriptions in the node", "µs per delivered message",
      "cpu_us_per_delivered",
@@ -207,7 +214,6 @@ GROWTH = [
      [(n, ["retain", "-n", str(n)]) for n in (10000, 100000, 1000000)]),
     ("delayed", "delayed messages of 100 B", "resident bytes each",
      "rss_per_stored",
-     [(n, ["delayed", "--fill", "-S", "0", "-q", "1", "--delay", "86400",
-           "-s", "100", "-w", "1000", "-n", str(n)])
+     [(n, FILL_DELAYED + ["-n", str(n)])
       for n in (100000, 1000000, 10000000)]),
 ]

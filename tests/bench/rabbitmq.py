@@ -1,32 +1,26 @@
-"""Three Avocet nodes beside three RabbitMQ nodes with quorum queues.
+"""RabbitMQ nodes with quorum queues, for the comparison in figures.py.
 
-RabbitMQ is optional. RABBITMQ_SERVER names its start script; the default is rabbitmq-server
-in PATH. Every listener, including epmd and the Erlang distribution, is bound to loopback.
+RABBITMQ_SERVER names RabbitMQ's start script; the default is rabbitmq-server in PATH. Every
+listener, including epmd and the Erlang distribution, is bound to loopback.
 """
 import contextlib
 import os
+import pathlib
+import re
 import secrets
 import shutil
 import signal
 import socket
-import statistics
 import subprocess
 import sys
 import tempfile
 import types
 
 import brokers
-import loads
-import mosquitto
 
-HEAD = ["durable QoS 1, 128 B, three nodes", "RabbitMQ", "Avocet", "times better"]
-NODES = 3
 START_TIMEOUT_S = 180
-LOADS = [
-    loads.Load("full speed", loads.FAST, [loads.RATE, loads.CPU]),
-    loads.Load("2,000 msg/s", loads.PAIRS + ["-r", "2000"], [loads.CPU, loads.P50]),
-    loads.Load("500 msg/s", loads.PAIRS + ["-r", "500"], [loads.CPU, loads.P50]),
-]
+# For mqttload. A fixed client id prefix and topic reuse the queues, so idle ones do not pile up.
+SAME_QUEUES = ["--id", "bench", "--prefix", "bench", "--warmup", "1"]
 CONFIG = """\
 listeners.tcp = none
 distribution.listener.interface = 127.0.0.1
@@ -36,6 +30,20 @@ mqtt.durable_queue_type = quorum
 mqtt.prefetch = 1000
 cluster_formation.peer_discovery_backend = classic_config
 """
+
+
+def find_server():
+    return shutil.which(os.environ.get("RABBITMQ_SERVER", "rabbitmq-server")) or sys.exit(
+        "rabbitmq-server is not in PATH, and RABBITMQ_SERVER does not name it; see README.md")
+
+
+def version():
+    """From the name of the folder of the server's module."""
+    prefix = pathlib.Path(find_server()).resolve().parents[1]
+    for pattern in ("plugins", "lib/*/plugins"):  # as installed by conda-forge, and by Debian
+        for module in prefix.glob(pattern + "/rabbit-[0-9]*"):
+            return re.match(r"rabbit-(\d+(\.\d+)*)", module.name)[1]
+    sys.exit("cannot find RabbitMQ's modules below %s" % prefix)
 
 
 def node_name(number):
@@ -92,11 +100,13 @@ def node(server, number, environment):
         brokers.wait_until(serves, START_TIMEOUT_S, "RabbitMQ node %d serves" % number)
         with open(home + "/pid") as file:
             emulator = types.SimpleNamespace(pid=int(file.read()))
-        yield types.SimpleNamespace(name="rabbitmq", port=port, process=emulator)
+        yield types.SimpleNamespace(name="rabbitmq", port=port, peer=distribution, process=emulator)
 
 
 @contextlib.contextmanager
-def cluster(server):
+def cluster(count, env):
+    """`env` is added to the environment of the nodes."""
+    server = find_server()
     with contextlib.ExitStack() as stack:
         home = stack.enter_context(tempfile.TemporaryDirectory(prefix="avocet-bench-"))
         write(home + "/.erlang.cookie", secrets.token_hex(16))
@@ -108,34 +118,5 @@ def cluster(server):
         # Otherwise the first node would start an epmd that outlives it.
         stack.enter_context(process_group(["epmd"], environment, home + "/epmd"))
         brokers.wait_until(lambda: accepts(epmd_port), START_TIMEOUT_S, "epmd serves")
-        yield [stack.enter_context(node(server, number, environment))
-               for number in range(1, NODES + 1)]
-
-
-def measure(nodes, chosen, options):
-    """Returns {title: [result of each round]}."""
-    # A fixed client id prefix and topic reuse the queues, so that idle ones do not pile up.
-    same = ["--id", "bench", "--prefix", "bench", "--warmup", "1"]
-    return {load.title: [brokers.load(loads.DURABLE + load.arguments + same, nodes, core="",
-                                      seconds=options.seconds) for _ in range(options.rounds)]
-            for load in chosen}
-
-
-def rows(options):
-    server = shutil.which(os.environ.get("RABBITMQ_SERVER", "rabbitmq-server"))
-    if server is None:
-        print("skipped: rabbitmq-server is not in PATH, and RABBITMQ_SERVER does not name it")
-        return
-    chosen = [load for load in LOADS if options.only in load.title]
-    if not chosen:
-        return
-    with cluster(server) as nodes:
-        theirs = measure(nodes, chosen, options)
-    with brokers.cluster(NODES) as nodes:
-        ours = measure(nodes, chosen, options)
-    for load in chosen:
-        for key, unit in load.figures:
-            values = [[mosquitto.figure(result, key) for result in results[load.title]]
-                      for results in (theirs, ours)]
-            yield ["%s, %s" % (load.title, unit), *map(brokers.spread, values),
-                   mosquitto.times_better(unit, *map(statistics.median, values))]
+        yield [stack.enter_context(node(server, number, {**environment, **env}))
+               for number in range(1, count + 1)]

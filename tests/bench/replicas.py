@@ -16,12 +16,6 @@ import loads
 
 
 class Node(brokers.Node):
-    name = "avocet"
-
-    @property
-    def port(self):
-        return self.mqtt
-
     def cpu_us(self):
         with open("/proc/%d/stat" % self.process.pid) as stat:
             fields = stat.read().rpartition(")")[2].split()

@@ -43,8 +43,9 @@ def replay(messages, args):
         report("anonymous memory, peak of the fill", "%.0f MiB" % (cluster.peak_bytes / MIB))
         cluster.peak_bytes = cluster.anonymous_bytes()
         with report_cpu("replay", node, messages):
-            report_rates(reader.drain())
+            result = report_rates(reader.drain())
         report("anonymous memory, peak of the replay", "%.0f MiB" % (cluster.peak_bytes / MIB))
+    return result
 
 
 def drain_rate(messages, args, with_replay):

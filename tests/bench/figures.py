@@ -1,0 +1,313 @@
+"""The tables of docs/performance.md, measured with the other programs of this folder.
+
+Each function takes the options of `run`, and yields a table's head and then its rows. Avocet runs
+at default settings, which include one worker for each core that a node may use."""
+import contextlib
+import json
+import os
+import pathlib
+import platform
+import re
+import statistics
+import subprocess
+import tempfile
+import time
+import types
+
+import backlog
+import broadcast
+import brokers
+import consumer_rate
+import durable
+import history_cost
+import loads
+import mosquitto
+import rabbitmq
+import sinks
+import steps
+import streams
+import zones
+
+DEFAULTS = types.SimpleNamespace(workers=0, option=[])
+# A durable load runs once, for so many rounds' time. At 3 s that includes a checkpoint.
+LONG_ROUNDS = 4
+FULL_SPEED = 0
+LEADER_FAILURES = 10
+HANDSHAKES_AT_ONCE = 16
+HANDSHAKES_PER_S_MAX = 4000  # so that a round needs at most 15,000 descriptors
+
+
+def rounded(value, digits=2):
+    value = float("%.*g" % (digits, value))
+    return "{:,.0f}".format(value) if value >= 10 else "%g" % value
+
+
+def duration(us):
+    us = float("%.2g" % us)
+    unit, factor = ("s", 1e6) if us >= 1e6 else ("ms", 1e3) if us >= 1e3 else ("µs", 1)
+    return "%s %s" % (rounded(us / factor), unit)
+
+
+def size(count):
+    unit, factor = ("MB", 1e6) if count >= 1e6 else ("kB", 1e3) if count >= 1e3 else ("B", 1)
+    return "%s %s" % (rounded(count / factor), unit)
+
+
+def scaled(count, options):
+    return max(1, round(count * options.scale))
+
+
+def output_of(*command, **keywords):
+    return subprocess.run(command, stdout=subprocess.PIPE, text=True, **keywords).stdout
+
+
+def machine(options):
+    yield ["Machine", "Sync of 16 KiB", "Software", "Date"]
+    cpu = re.search(r"model name\s*: (.*)", pathlib.Path("/proc/cpuinfo").read_text())[1]
+    versions = ["Linux " + re.match(r"\d+\.\d+", platform.release())[0],
+                " ".join(output_of("openssl", "version").split()[:2]),
+                "RabbitMQ " + rabbitmq.version(),
+                "Mosquitto " + re.search(r"version (\S+)", output_of("mosquitto", "-h"))[1]]
+    yield ["%d cores (%s)" % (os.cpu_count(), cpu),
+           duration(1000 * durable.disk(options.seconds)[1]), ", ".join(versions),
+           time.strftime("%Y-%m-%d")]
+
+
+def durable_loads(start, rates, distant, options):
+    """Returns {rate: result} from one cluster. It leaves out a rate above the cluster's highest,
+    if that is known by then."""
+    results = {}
+    with contextlib.ExitStack() as stack:
+        world = stack.enter_context(zones.zones()) if distant else None
+        nodes = stack.enter_context(start(env=world.env if distant else {}))
+        if distant:
+            world.separate(nodes)
+        for rate in rates:
+            if FULL_SPEED in results and rate > results[FULL_SPEED]["delivered_per_s"]:
+                continue
+            os.sync()
+            load = loads.paced(rate) if rate else loads.DURABLE + loads.FAST
+            results[rate] = brokers.load(load + rabbitmq.SAME_QUEUES, nodes, core="",
+                                         seconds=LONG_ROUNDS * options.seconds)
+            least_us = 1000 * (zones.ROUND_TRIP_MS + zones.SYNC_MS) * distant
+            assert results[rate]["latency_us"]["p50"] > least_us, "the delays have no effect"
+    return results
+
+
+def durable_cells(result, rate):
+    if result is None:
+        return ["-"] * 4
+    # At full speed, latency only shows how many messages the generator keeps in flight.
+    latency = [duration(result["latency_us"][key]) if rate else "-" for key in ("p50", "p99")]
+    return [rounded(result["delivered_per_s"]), *latency, duration(result["cpu_us_per_delivered"])]
+
+
+def durable_table(clusters, distant, options):
+    yield ["Cluster and load", "Messages/s", "Median", "p99", "CPU",
+           "RabbitMQ: messages/s", "Median", "p99", "CPU"]
+    for title, count in clusters.items():
+        ours = durable_loads(lambda env: brokers.cluster(count, env=env),
+                             (500, 2000, 20000, FULL_SPEED), distant, options)
+        theirs = durable_loads(lambda env: rabbitmq.cluster(count, env),
+                               (500, 2000, FULL_SPEED, 20000), distant, options)
+        for rate in ours:
+            yield ["%s, %s" % (title, "{:,}/s".format(rate) if rate else "full speed"),
+                   *durable_cells(ours[rate], rate), *durable_cells(theirs.get(rate), rate)]
+
+
+def on_loopback(options):
+    return durable_table({"One node": 1, "Three nodes": 3}, False, options)
+
+
+def across_zones(options):
+    return durable_table({"Three zones": 3}, True, options)
+
+
+def devices(options):
+    yield ["Traffic", "CPU", "Median latency", "Mosquitto: CPU", "Median latency"]
+    for load in loads.DEVICES:
+        if load.options is None:
+            found = mosquitto.measure(load, ["avocet", "mosquitto"], options)
+            yield [load.title, *(duration(statistics.median(found[unit][broker]))
+                                 for broker in (0, 1) for _, unit in (loads.CPU, loads.P50))]
+
+
+def consumer(options):
+    yield ["Messages/s", *(distance.title for distance in consumer_rate.DISTANCES)]
+    for kind in consumer_rate.CONSUMERS[0], consumer_rate.CONSUMERS[-1]:
+        yield [kind.title, *(rounded(consumer_rate.measure(brokers.AVOCETD, kind, distance,
+                                                           options.seconds))
+                             for distance in consumer_rate.DISTANCES)]
+
+
+def broadcasts(options):
+    yield ["Messages × sessions", "Stored copies/s", "Bystander's wait: median", "p99", "Longest",
+           "Elections", "Memory"]
+    args = types.SimpleNamespace(sessions=scaled(10000, options), messages=300, memory=512,
+                                 check_every=200, **vars(DEFAULTS))
+    found = broadcast.measure(args)
+    yield ["{:,} × {:,}".format(args.messages, args.sessions), rounded(found["copies_per_s"]),
+           *(duration(1000 * ms) for ms in found["waits_ms"]), str(found["elections"]),
+           size(found["peak_bytes"])]
+
+
+def backlogs(options):
+    def row(title, found, event):
+        return [title, rounded(found["fill_per_s"]), rounded(found["replay_per_s"]),
+                size(found["peak_bytes"]), size(found["disk_bytes"]), event]
+
+    def restart(found):
+        return "restart: " + duration(1e6 * found["restart_s"])
+
+    yield ["Backlog", "Filled/s", "Consumed/s", "Memory", "Disk per message", "Restart or join"]
+    for messages in scaled(2000000, options), scaled(6000000, options):
+        found = backlog.group(messages, DEFAULTS)
+        yield row(f"One group, {messages:,} × 128 B", found, restart(found))
+    count = scaled(20000, options)
+    found = backlog.sessions(count, DEFAULTS)
+    yield row(f"{count:,} sessions, each {backlog.MESSAGES_PER_SESSION} × 128 B", found,
+              restart(found))
+    messages = scaled(500000, options)
+    found = backlog.join(1024 * messages, types.SimpleNamespace(rate=20000, **vars(DEFAULTS)))
+    yield row(f"One group, {messages:,} × 1 KiB, three nodes", found, "join: %s, p99 %s"
+              % (duration(1e6 * found["join_s"]), duration(1000 * found["join_p99_ms"])))
+
+
+def failover(options):
+    count = scaled(LEADER_FAILURES, options)
+    yield [f"Wait in {count} leader failures", "Median", "Longest"]
+    with tempfile.TemporaryDirectory(prefix="avocet-bench-") as directory:
+        subprocess.run([brokers.ROOT + "/tests/chaos/run", "--profile", "failover", "--heads", "0",
+                        "--workloads", "W1,W2,W3", "--count", str(count),
+                        "--dir", directory + "/run"],
+                       env=dict(os.environ, AVOCETD=os.path.abspath(brokers.AVOCETD)), check=True)
+        found, = json.loads(pathlib.Path(directory, "run/summary.json").read_text())["rounds"]
+    for key, title in (("stay", "Publish acknowledged, client of another node"),
+                       ("move", "Publish acknowledged, client of the killed node"),
+                       ("resume", "Session resumed on another node")):
+        waits_ms = found["waits_ms"][key]
+        yield [title, *(rounded(pick(waits_ms), 3) + " ms" for pick in (statistics.median, max))]
+
+
+def package_bytes():
+    """The Debian package of the build that has the daemon, and its installed size."""
+    build = pathlib.Path(brokers.AVOCETD).resolve().parents[1]
+    with tempfile.TemporaryDirectory(prefix="avocet-bench-") as directory:
+        output_of("cpack", "--config", build / "CPackConfig.cmake", "-G", "DEB", "-B", directory,
+                  check=True)
+        package, = pathlib.Path(directory).glob("avocet_*.deb")
+        installed_kib = int(output_of("dpkg-deb", "-f", package, "Installed-Size", check=True))
+        return package.stat().st_size, 1024 * installed_kib
+
+
+def on_new_node(arguments):
+    with brokers.Broker("avocet") as node:
+        return brokers.load(arguments, [node])
+
+
+def footprint(options):
+    yield ["Item", "Size"]
+    yield ["Debian package; installed", "%s; %s" % tuple(map(size, package_bytes()))]
+    with backlog.Cluster(1, DEFAULTS) as cluster:
+        time.sleep(options.seconds)
+        yield ["Idle node: resident; anonymous memory", "%s; %s"
+               % (size(1024 * cluster.nodes[0].rss_kb()), size(cluster.anonymous_bytes()))]
+    idle = ["conn", "--hold", str(options.seconds), "-N"]
+    count = scaled(15000, options)
+    for title, more in (("Connection without TLS", []),
+                        ("The same with a persistent session and a subscription",
+                         ["--persistent", "--subscribe"])):
+        yield [f"{title}, each of {count:,}",
+               size(on_new_node([*idle, str(count), *more])["rss_per_conn"])]
+    count = scaled(1000000, options)
+    for title, load in (("Retained message of 16 B", ["retain"]),
+                        ("Delayed message of 100 B", loads.FILL_DELAYED)):
+        yield [f"{title}, each of {count:,}",
+               size(on_new_node([*load, "-n", str(count)])["rss_per_stored"])]
+
+
+def handshakes(arguments, per_s, options):
+    """Opens connections for one round. `per_s` is an estimate."""
+    def measure(count):
+        load = ["conn", "--conn-par", str(HANDSHAKES_AT_ONCE), "--conn-rate",
+                str(HANDSHAKES_PER_S_MAX), "--hold", "0.2", *arguments, "-N"]
+        with brokers.Broker("avocet", tls=True) as node:
+            # Memory that is needed only once is then not counted for the connections.
+            brokers.load([*load, str(HANDSHAKES_AT_ONCE)], [node])
+            result = brokers.load([*load, str(count)], [node])
+        expected = count if "--resume" in arguments else 0
+        assert result["tls_resumed"] == expected, "%d handshakes of %d were resumed" % (
+            result["tls_resumed"], count)
+        return result["connect_s"], result
+    return brokers.lasting(options.seconds, per_s, measure)
+
+
+def tls(options):
+    yield ["Version and key exchange group", "CPU, full handshake", "CPU, resumed",
+           "Memory of an idle connection"]
+    for version, group, full_per_s, resumed_per_s in (
+            ("1.3", "X25519", 1500, 2000), ("1.3", "P-256", 1500, 2000),
+            ("1.3", "P-384", 300, 300), ("1.2", "X25519", 1500, HANDSHAKES_PER_S_MAX)):
+        # In TLS 1.2, the list must also have the curve of the certificate.
+        arguments = loads.TLS + (["--tls12", "--group", group + ":P-256"] if version == "1.2" else
+                                 ["--group", group])
+        full = handshakes(arguments, full_per_s, options)
+        resumed = handshakes(arguments + ["--resume"], resumed_per_s, options)
+        yield [f"TLS {version}, {group}", duration(full["cpu_us_per_connect"]),
+               duration(resumed["cpu_us_per_connect"]), size(full["rss_per_conn"])]
+
+
+def with_and_without(title, measure, options):
+    """`measure(is_on)` returns the rate first."""
+    rounds = [(measure(False)[0], measure(True)[0]) for _ in range(options.rounds)]
+    without, with_it = map(statistics.median, zip(*rounds))
+    return [title, "%.0f %% of the rate without" % (100 * with_it / without)]
+
+
+def sink_rate(kind, per_s, options):
+    def measure(count):
+        with (sinks.open_destination(kind, count, unique=True) as destination,
+              sinks.Cluster(1, workers=0) as cluster):
+            seconds = sinks.drain(cluster, destination, count)
+            sinks.check(destination, count)
+        return seconds, count / seconds
+    return brokers.lasting(options.seconds, per_s, measure)
+
+
+def features(options):
+    yield ["Feature", "Result"]
+    seconds = 2 * options.seconds  # so that keys expire, too
+    yield with_and_without(
+        "A [deduplication key](exactly-once.md) on every message, three nodes",
+        lambda is_on: steps.measure(3, "avocet", ["--dedup"] * is_on, seconds), options)
+    yield with_and_without(
+        "A [history](history.md) record for every job, three nodes",
+        lambda is_on: history_cost.measure(3, brokers.AVOCETD, history_cost.RECORDED * is_on,
+                                           seconds, workers=0), options)
+
+    def replay(count):
+        result = streams.replay(count, DEFAULTS)
+        return min(result["fill_s"], result["replay_s"]), result
+    found = brokers.lasting(options.seconds, 500000, replay)
+    yield ["[Stream](streams.md) with one reader", "stores %s/s, replays %s/s"
+           % (rounded(found["fill_per_s"]), rounded(found["replay_per_s"]))]
+    for kind, title, per_s in (("http", "HTTP, one message in each request", 25000),
+                               ("postgresql", "PostgreSQL", 35000),
+                               ("kafka", "Kafka (librdkafka's mock cluster)", 200000)):
+        yield ["[Sink](sinks.md) to " + title, rounded(sink_rate(kind, per_s, options)) + "/s"]
+
+
+# Name: the heading above the table, and the function that measures it.
+TABLES = {
+    "machine": ("Performance", machine),
+    "durable": ("Durable messages", on_loopback),
+    "zones": ("Across three zones", across_zones),
+    "devices": ("Device traffic", devices),
+    "consumer": ("One consumer at a distance", consumer),
+    "broadcast": ("Broadcast", broadcasts),
+    "backlogs": ("Backlogs", backlogs),
+    "failover": ("Failover", failover),
+    "footprint": ("Footprint", footprint),
+    "tls": ("TLS", tls),
+    "features": ("Keys, history, streams and sinks", features),
+}

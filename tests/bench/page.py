@@ -1,0 +1,63 @@
+"""Reads and writes the tables of docs/performance.md, and the README's figures that repeat them.
+
+A table is found by the heading above it, and is a list of rows. The first row is its head."""
+import pathlib
+import re
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+PAGE = ROOT / "docs/performance.md"
+README = ROOT / "README.md"
+MISSING = "not measured"
+
+
+def locate(path, text, heading):
+    """Group 1 of the match is the first table between this heading and the next."""
+    found = re.search(r"^#+ %s\n(?:(?![#|]).*\n)*((?:\|.*\n)+)" % re.escape(heading), text, re.M)
+    if found is None:
+        raise LookupError('%s has no table below a heading "%s"' % (path, heading))
+    return found
+
+
+def read(path, heading):
+    head, _, *rows = locate(path, path.read_text(), heading)[1].splitlines()
+    return [[cell.strip() for cell in row.split("|")[1:-1]] for row in (head, *rows)]
+
+
+def line(cells):
+    return "| %s |" % " | ".join(cells)
+
+
+def write(path, heading, table):
+    text = path.read_text()
+    found = locate(path, text, heading)
+    lines = [line(table[0]), "|" + "---|" * len(table[0]), *map(line, table[1:])]
+    path.write_text(text[:found.start(1)] + "\n".join(lines) + "\n" + text[found.end(1):])
+
+
+def cell(heading, title, column):
+    """Of the page: from the first row that starts with `title`, and the first such column."""
+    head, *rows = read(PAGE, heading)
+    return next((row[head.index(column)] for row in rows if row[0].startswith(title)), MISSING)
+
+
+def headlines():
+    """The README's table."""
+    top = ("Durable messages", "Three nodes, full speed")
+    paced = ("Durable messages", "Three nodes, 20,000/s")
+    devices = ("Device traffic", "5,000 to one, QoS 1")
+    return [
+        ["Measurement", "Result"],
+        ["Durable QoS 1 messages of 128 bytes, three nodes",
+         "%s per second (RabbitMQ with quorum queues: %s)"
+         % (cell(*top, "Messages/s"), cell(*top, "RabbitMQ: messages/s"))],
+        ["Their latency at 20,000 per second",
+         "%s median, %s p99" % (cell(*paced, "Median"), cell(*paced, "p99"))],
+        ["Longest wait of a publisher whose node, the leader, is killed",
+         cell("Failover", "Publish acknowledged, client of the killed node", "Longest")],
+        ["CPU time per message with 5,000 devices, QoS 1",
+         "%s (Mosquitto: %s)" % (cell(*devices, "CPU"), cell(*devices, "Mosquitto: CPU"))]]
+
+
+def save(heading, table):
+    write(PAGE, heading, table)
+    write(README, "Figures", headlines())
