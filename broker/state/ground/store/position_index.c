@@ -9,7 +9,7 @@
 
 #define SLOTS 7U
 /* Entries in a bucket, on average and in 256ths. */
-#define LOAD_ONE     256U
+#define LOAD_ONE     UINT64_C(256)
 #define LOAD_RESIZED (3 * LOAD_ONE)
 #define LOAD_MAX     (5 * LOAD_ONE)
 
@@ -99,7 +99,7 @@ static void resize(struct position_index *index, unsigned number)
     }
     uint64_t expected = expected_entries(index);
     entries = entries > expected ? entries : expected;
-    unsigned load =
+    uint64_t load =
         LOAD_RESIZED + number * LOAD_ONE / 4 / POSITION_INDEX_SHARDS;
     shard->size = (uint32_t)(entries / load + 1);
     shard->buckets = mem_zalloc(shard->size, sizeof *shard->buckets);
