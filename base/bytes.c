@@ -53,17 +53,22 @@ struct bytes reader_blob(struct reader *r)
     return reader_bytes(r, (size_t)len);
 }
 
-uint8_t *buf_reserve(struct buf *b, size_t more)
+/* Out of line, so that the callers of buf_reserve() can inline the rest. */
+static __attribute__((noinline)) void buf_grow(struct buf *b, size_t more)
 {
     size_t need = 0;
     if (__builtin_add_overflow(b->len, more, &need)) {
         fatal("bytes", "size overflow, len=%zu more=%zu", b->len, more);
     }
-    if (b->data == NULL || need > b->cap) {
-        /* A few bytes after a large value must not double the buffer. */
-        need += more >= BUF_LARGE && need < SIZE_MAX / 2 ? BUF_SLACK : 0;
-        b->data =
-            mem_grow(b->data, &b->cap, need < BUF_MIN ? BUF_MIN : need, 1);
+    /* A few bytes after a large value must not double the buffer. */
+    need += more >= BUF_LARGE && need < SIZE_MAX / 2 ? BUF_SLACK : 0;
+    b->data = mem_grow(b->data, &b->cap, need < BUF_MIN ? BUF_MIN : need, 1);
+}
+
+uint8_t *buf_reserve(struct buf *b, size_t more)
+{
+    if (b->data == NULL || b->len > b->cap || more > b->cap - b->len) {
+        buf_grow(b, more);
     }
     return b->data + b->len;
 }
