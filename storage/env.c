@@ -9,6 +9,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <sys/auxv.h>
 #include <sys/resource.h>
@@ -78,6 +79,31 @@ int env_commit(MDB_txn *txn)
     errno = 0;
     int rc = mdb_txn_commit(txn);
     return rc == EIO && errno == 0 ? ERR_NOSPACE : env_error(rc);
+}
+
+/* A system without this call leaves the pages to the next sync. A write error
+ * must be returned, because that sync would not report it again. */
+static int write_back(struct env *e)
+{
+    int fd = -1;
+    int rc = mdb_env_get_fd(e->mdb, &fd);
+    assert(rc == 0); /* fails for NULL arguments only */
+    rc = sync_file_range(fd, 0, 0,
+                         SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE);
+    return rc == 0 || errno == ENOSYS || errno == EPERM ? 0 : dir_error(errno);
+}
+
+int env_commit_unsynced(struct env *e, MDB_txn *txn)
+{
+    unsigned flags = 0;
+    (void)mdb_env_get_flags(e->mdb, &flags);
+    if ((flags & MDB_NOSYNC) != 0) {
+        return env_commit(txn);
+    }
+    (void)mdb_env_set_flags(e->mdb, MDB_NOSYNC, 1);
+    int rc = env_commit(txn);
+    (void)mdb_env_set_flags(e->mdb, MDB_NOSYNC, 0);
+    return rc != 0 ? rc : write_back(e);
 }
 
 int env_grow(struct env *e)

@@ -21,6 +21,11 @@ int env_copy_compact(struct env *e, int fd);
 int env_begin(struct env *e, unsigned flags, MDB_txn **out);
 int env_db(MDB_txn *txn, const char *name, unsigned flags, MDB_dbi *out);
 int env_commit(MDB_txn *txn);
+/* Commits without a sync and starts to write the pages to the disk. First waits
+ * for the pages of the previous call, so that no large write builds up. A power
+ * cut before the next env_commit() can damage the whole environment. No other
+ * thread may use the environment. */
+int env_commit_unsynced(struct env *e, MDB_txn *txn);
 
 /* Stamps a newer format version, which older programs then refuse. */
 int env_put_version(MDB_txn *txn, uint32_t version);

@@ -167,7 +167,11 @@ int snapshot_reader_next(struct snapshot_reader *r, struct buf *out, size_t max)
 
 /* ---- writing */
 
-#define BATCH_BYTES (8u << 20) /* per transaction, about */
+/* A sync of the log waits behind whatever the disk is writing, so each
+ * transaction is small. An occasional sync bounds what the disk's own cache
+ * holds. */
+#define BATCH_BYTES (1u << 20) /* per transaction, about */
+#define SYNC_BYTES  (8u << 20)
 #define PIECE_BYTES (1u << 20) /* of a chunk, between two looks */
 #define UVARINT_MAX 10u
 
@@ -192,7 +196,8 @@ struct snapshot_writer {
     unsigned table_count; /* of the stream's format */
     enum stage stage;
     struct buf in;
-    size_t parsed; /* of `in` */
+    size_t parsed;   /* of `in` */
+    size_t unsynced; /* bytes of the stream since the last sync */
     struct staged_row *rows;
     size_t n;
     size_t cap;
@@ -255,6 +260,17 @@ void snapshot_writer_close(struct snapshot_writer *w)
     mem_free(w);
 }
 
+static int commit_batch(struct snapshot_writer *w,
+                        const struct table_write *writes)
+{
+    w->unsynced += w->parsed;
+    if (w->unsynced < SYNC_BYTES) {
+        return tables_stage_rows(w->tables, writes, w->n);
+    }
+    w->unsynced = 0;
+    return tables_commit_rows(w->tables, writes, w->n);
+}
+
 /* Writes the checked rows; with the meta record if it is the last time. */
 static int flush(struct snapshot_writer *w, bool last)
 {
@@ -268,7 +284,7 @@ static int flush(struct snapshot_writer *w, bool last)
     int rc = 0;
     if (w->tables != NULL) {
         rc = last ? tables_commit(w->tables, writes, w->n, buf_bytes(&w->meta))
-                  : tables_commit_rows(w->tables, writes, w->n);
+                  : commit_batch(w, writes);
     }
     mem_free(writes);
     buf_consume(&w->in, w->parsed);

@@ -34,7 +34,7 @@ int snapshot_writer_open(struct snapshot_writer **out,
 /* One that keeps nothing: it only tells whether the stream is whole. */
 struct snapshot_writer *snapshot_checker_open(void);
 /* Feeds bytes as they come. ERR_CORRUPT, ERR_VERSION (from another program),
- * ERR_NOSPACE or ERR_IO; an error is final. Writes about 8 MiB at a time. */
+ * ERR_NOSPACE or ERR_IO; an error is final. Writes about 1 MiB at a time. */
 int snapshot_writer_feed(struct snapshot_writer *w, struct bytes chunk);
 /* 0 when the end was seen and the hash matched: the staging environment is
  * durable, marked as complete, and closed. ERR_INCOMPLETE when the end is

@@ -390,7 +390,7 @@ static int apply(const struct tables *t, MDB_txn *txn, struct table_ends *ends,
 }
 
 static int commit(struct tables *t, const struct table_write *writes, size_t n,
-                  const struct bytes *meta)
+                  const struct bytes *meta, bool sync)
 {
     MDB_txn *txn = NULL;
     struct table_ends ends = t->ends;
@@ -406,7 +406,7 @@ static int commit(struct tables *t, const struct table_write *writes, size_t n,
         mdb_txn_abort(txn);
         return rc;
     }
-    rc = env_commit(txn);
+    rc = sync ? env_commit(txn) : env_commit_unsynced(t->env, txn);
     if (rc == 0) {
         t->ends = ends;
     }
@@ -415,9 +415,9 @@ static int commit(struct tables *t, const struct table_write *writes, size_t n,
 
 /* The address space is the limit that the user set. */
 static int commit_within(struct tables *t, const struct table_write *writes,
-                         size_t n, const struct bytes *meta)
+                         size_t n, const struct bytes *meta, bool sync)
 {
-    int rc = commit(t, writes, n, meta);
+    int rc = commit(t, writes, n, meta, sync);
     return rc == ERR_FULL ? ERR_NOSPACE : rc;
 }
 
@@ -425,13 +425,19 @@ int tables_commit(struct tables *t, const struct table_write *writes, size_t n,
                   struct bytes meta)
 {
     assert(meta.len <= TABLE_VALUE_MAX);
-    return commit_within(t, writes, n, &meta);
+    return commit_within(t, writes, n, &meta, true);
 }
 
 int tables_commit_rows(struct tables *t, const struct table_write *writes,
                        size_t n)
 {
-    return commit_within(t, writes, n, NULL);
+    return commit_within(t, writes, n, NULL, true);
+}
+
+int tables_stage_rows(struct tables *t, const struct table_write *writes,
+                      size_t n)
+{
+    return commit_within(t, writes, n, NULL, false);
 }
 
 int tables_meta(struct tables *t, struct buf *out)

@@ -62,6 +62,13 @@ int tables_commit(struct tables *t, const struct table_write *writes, size_t n,
 int tables_commit_rows(struct tables *t, const struct table_write *writes,
                        size_t n);
 
+/* Like tables_commit_rows(), but the rows are only on their way to the disk.
+ * The next of the commits above makes them durable, and a power cut before that
+ * can damage the whole environment. Use it only for an environment that no
+ * other thread uses, and that is discarded after an error or a crash. */
+int tables_stage_rows(struct tables *t, const struct table_write *writes,
+                      size_t n);
+
 /* ERR_NOTFOUND in a fresh environment. Appends to `out`. */
 int tables_meta(struct tables *t, struct buf *out);
 
