@@ -73,18 +73,24 @@ uint8_t *buf_reserve(struct buf *b, size_t more)
     return b->data + b->len;
 }
 
+/* The usual case costs no call. */
+static inline uint8_t *reserve(struct buf *b, size_t more)
+{
+    return more < b->cap - b->len ? b->data + b->len : buf_reserve(b, more);
+}
+
 void buf_add(struct buf *b, const void *p, size_t len)
 {
     if (len == 0) {
         return;
     }
-    memcpy(buf_reserve(b, len), p, len);
+    memcpy(reserve(b, len), p, len);
     b->len += len;
 }
 
 void buf_add_u8(struct buf *b, uint8_t v)
 {
-    *buf_reserve(b, 1) = v;
+    *reserve(b, 1) = v;
     b->len++;
 }
 
@@ -102,19 +108,19 @@ static void put_u32(uint8_t *out, uint32_t v)
 
 void buf_add_u16(struct buf *b, uint16_t v)
 {
-    put_u16(buf_reserve(b, 2), v);
+    put_u16(reserve(b, 2), v);
     b->len += 2;
 }
 
 void buf_add_u32(struct buf *b, uint32_t v)
 {
-    put_u32(buf_reserve(b, 4), v);
+    put_u32(reserve(b, 4), v);
     b->len += 4;
 }
 
 void buf_add_u64(struct buf *b, uint64_t v)
 {
-    uint8_t *out = buf_reserve(b, 8);
+    uint8_t *out = reserve(b, 8);
     put_u32(out, (uint32_t)(v >> 32));
     put_u32(out + 4, (uint32_t)v);
     b->len += 8;
@@ -122,7 +128,7 @@ void buf_add_u64(struct buf *b, uint64_t v)
 
 void buf_add_uvarint(struct buf *b, uint64_t v)
 {
-    uint8_t *out = buf_reserve(b, 10);
+    uint8_t *out = reserve(b, 10);
     size_t n = 0;
     while (v >= 0x80u) {
         out[n++] = (uint8_t)(v | 0x80u);
