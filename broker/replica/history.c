@@ -72,7 +72,7 @@ static struct history_index *index_up_to(struct replica *r, uint32_t position)
     }
     struct history_index *index = history_index_of(r->machine);
     while (position - index->next - 1 < SLICE_RECORDS) {
-        history_index_add(index, index->next, 0, &(struct history_record){0});
+        history_index_add(index, index->next, 0, &(struct history_keys){0});
     }
     return index;
 }
@@ -83,7 +83,9 @@ static bool index_record(void *ctx, const struct lane_item *item)
     struct history_record record;
     uint64_t ts = 0;
     if (index != NULL && history_read(&item->record, &ts, &record)) {
-        history_index_add(index, item->receipt.position, ts / 1000, &record);
+        struct history_keys keys;
+        history_keys_of(&keys, &record);
+        history_index_add(index, item->receipt.position, ts / 1000, &keys);
     }
     return index != NULL;
 }

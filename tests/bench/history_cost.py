@@ -102,7 +102,7 @@ def main():
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=int, default=12, help="a checkpoint is due every 10")
     parser.add_argument("--base", help="another avocetd")
-    parser.add_argument("--lookups", action="store_true", help="1 GiB is three million jobs")
+    parser.add_argument("--lookups", action="store_true", help="1 GiB is eight million jobs")
     args = parser.parse_args()
     if args.lookups:
         lookups(args.seconds)

@@ -48,6 +48,31 @@ uint64_t history_text_key(struct bytes text)
     return hash_bytes(text.p, text.len);
 }
 
+static void add_id(struct history_keys *out, uint64_t id)
+{
+    if (id != 0) {
+        out->keys[out->count++] = history_id_key(id);
+    }
+}
+
+static void add_text(struct history_keys *out, struct bytes text)
+{
+    if (text.len > 0) {
+        out->keys[out->count++] = history_text_key(history_text_cut(text));
+    }
+}
+
+void history_keys_of(struct history_keys *out,
+                     const struct history_record *record)
+{
+    out->count = 0;
+    add_id(out, record->message_id);
+    add_id(out, record->timer_id);
+    add_id(out, record->replaces);
+    add_text(out, record->name);
+    add_text(out, record->dedup_id);
+}
+
 /* Double hashing, scaled to the filter without a division. */
 static uint32_t bit_of(uint64_t key, uint32_t probe)
 {
@@ -63,20 +88,6 @@ static void add_key(struct history_block *block, uint64_t key)
     }
 }
 
-static void add_id(struct history_block *block, uint64_t id)
-{
-    if (id != 0) {
-        add_key(block, history_id_key(id));
-    }
-}
-
-static void add_text(struct history_block *block, struct bytes text)
-{
-    if (text.len > 0) {
-        add_key(block, history_text_key(text));
-    }
-}
-
 static bool may_have(const struct history_block *block, uint64_t key)
 {
     for (uint32_t probe = 0; probe < PROBES; probe++) {
@@ -89,7 +100,7 @@ static bool may_have(const struct history_block *block, uint64_t key)
 }
 
 void history_index_add(struct history_index *index, uint32_t position,
-                       uint64_t time_ms, const struct history_record *record)
+                       uint64_t time_ms, const struct history_keys *keys)
 {
     if (position != index->next) {
         return;
@@ -103,11 +114,9 @@ void history_index_add(struct history_index *index, uint32_t position,
     }
     struct history_block *block = index->blocks[index->count - 1];
     block->last_ms = time_ms > block->last_ms ? time_ms : block->last_ms;
-    add_id(block, record->message_id);
-    add_id(block, record->timer_id);
-    add_id(block, record->replaces);
-    add_text(block, record->name);
-    add_text(block, record->dedup_id);
+    for (size_t i = 0; i < keys->count; i++) {
+        add_key(block, keys->keys[i]);
+    }
 }
 
 struct history_range history_index_seek(const struct history_index *index,

@@ -28,14 +28,24 @@ struct history_index {
  * forgets what precedes `front`, or everything if this is another lane. */
 void history_index_follow(struct history_index *index, uint32_t lane,
                           uint32_t front);
-/* Does nothing unless `position` is index->next. */
-void history_index_add(struct history_index *index, uint32_t position,
-                       uint64_t time_ms, const struct history_record *record);
 
 /* The key of a message_id, timer_id or replaces, and of a name or dedup_id. It
  * is a hash, which differs between processes. */
 uint64_t history_id_key(uint64_t id);
 uint64_t history_text_key(struct bytes text);
+
+#define HISTORY_KEYS_MAX 5U
+struct history_keys {
+    uint64_t keys[HISTORY_KEYS_MAX];
+    size_t count;
+};
+/* The keys that the record has once it is stored. */
+void history_keys_of(struct history_keys *out,
+                     const struct history_record *record);
+
+/* Does nothing unless `position` is index->next. */
+void history_index_add(struct history_index *index, uint32_t position,
+                       uint64_t time_ms, const struct history_keys *keys);
 
 struct history_range {
     uint32_t from;

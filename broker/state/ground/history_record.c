@@ -91,6 +91,11 @@ static struct bytes cut(struct bytes text, size_t max)
     return bytes_of(text.p, max);
 }
 
+struct bytes history_text_cut(struct bytes text)
+{
+    return cut(text, HISTORY_TEXT_MAX);
+}
+
 static struct bytes user_property(struct bytes properties, const char *name)
 {
     struct reader r = reader_of(properties);
@@ -117,8 +122,7 @@ static bool encode_field(struct buf *out, const struct history_record *record,
 {
     const void *member = (const uint8_t *)record + field->offset;
     if (field->type == FIELD_TEXT) {
-        struct bytes text =
-            cut(*(const struct bytes *)member, HISTORY_TEXT_MAX);
+        struct bytes text = history_text_cut(*(const struct bytes *)member);
         if (text.len > 0) {
             buf_add_blob(out, text);
         }
@@ -140,6 +144,7 @@ void history_record_encode(struct buf *out, const struct history_record *record)
     uint32_t kind = record->outcome | (record->of_timer ? OF_TIMER : 0);
     uint32_t header = kind << KIND_SHIFT;
     buf_add_u32(out, 0);
+#pragma GCC unroll 24 /* so that the table is resolved at compile time */
     for (size_t i = 0; i < FIELDS; i++) {
         header |= (uint32_t)encode_field(out, record, &fields[i]) << i;
     }

@@ -52,6 +52,8 @@ struct history_record {
 void history_record_set_properties(struct history_record *record,
                                    struct bytes properties);
 
+/* What encoding keeps of a string. */
+struct bytes history_text_cut(struct bytes text);
 void history_record_encode(struct buf *out,
                            const struct history_record *record);
 /* The strings are views into `encoded`. False if that is malformed. Accepts any

@@ -8,13 +8,16 @@
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/stream_readers.h"
 
-#include <assert.h>
-
 #define PENDING_KEEP_BYTES (1U << 20)
+
+struct pending_header {
+    size_t length; /* of the encoded record, which follows */
+    struct history_keys keys;
+};
 
 struct history_recorder {
     bool recording;
-    struct buf pending; /* for each record: a u32 length, and its encoding */
+    struct buf pending; /* for each record: a header, and its encoding */
     struct buf group;   /* scratch */
     struct history_index index;
 };
@@ -37,11 +40,14 @@ void history_recorder_destroy(struct history_recorder *history)
 static void note(struct machine *m, struct history_record *record)
 {
     struct buf *out = &m->history->pending;
+    struct pending_header header = {0};
     size_t start = out->len;
     record->ended_ms = m->at.stamp_ms;
-    buf_add_u32(out, 0);
+    buf_add(out, &header, sizeof header);
     history_record_encode(out, record);
-    buf_put_u32_at(out, start, (uint32_t)(out->len - start - sizeof(uint32_t)));
+    header.length = out->len - start - sizeof header;
+    history_keys_of(&header.keys, record);
+    memcpy(out->data + start, &header, sizeof header);
 }
 
 /* An API caller's names are stored as CALLER/NAME. */
@@ -251,7 +257,7 @@ struct history_index *history_index_of(struct machine *m)
 
 /* `*stream` is the history's group, or NULL if it has not been looked up. */
 static void append(struct machine *m, struct group **stream,
-                   struct bytes encoded)
+                   struct bytes encoded, const struct history_keys *keys)
 {
     uint64_t ts = stream_append_history(m, stream, encoded);
     if (ts == 0) {
@@ -259,10 +265,7 @@ static void append(struct machine *m, struct group **stream,
         return;
     }
     const struct lane *lane = (*stream)->stream.lane;
-    struct history_record record;
-    bool valid = history_record_decode(&record, encoded);
-    assert(valid);
-    history_index_add(index_of(m, lane), lane->back - 1, ts / 1000, &record);
+    history_index_add(index_of(m, lane), lane->back - 1, ts / 1000, keys);
     machine_counted(m, COUNTER_HISTORY_RECORDED);
 }
 
@@ -283,9 +286,12 @@ bool history_flush(struct machine *m)
     struct buf records = history->pending;
     history->pending = (struct buf){0};
     struct group *stream = NULL;
-    struct reader r = reader_of(buf_bytes(&records));
-    while (reader_left(&r) > 0) {
-        append(m, &stream, reader_bytes(&r, reader_u32(&r)));
+    struct pending_header header;
+    for (size_t at = 0; at < records.len; at += header.length) {
+        memcpy(&header, records.data + at, sizeof header);
+        at += sizeof header;
+        append(m, &stream, bytes_of(records.data + at, header.length),
+               &header.keys);
     }
     if (history->pending.cap == 0 && records.cap <= PENDING_KEEP_BYTES) {
         history->pending = records;

@@ -181,7 +181,9 @@ static void fill_index(void)
     for (uint32_t n = 0; n < RECORDS; n++) {
         const struct history_record record = {
             .name = name_of(n), .message_id = n + 1, .timer_id = ~(uint64_t)n};
-        history_index_add(&blocks, FIRST + n, n, &record);
+        struct history_keys keys;
+        history_keys_of(&keys, &record);
+        history_index_add(&blocks, FIRST + n, n, &keys);
     }
 }
 
@@ -215,6 +217,17 @@ Test(history, the_index_finds_every_record_and_skips_most_blocks)
                  FIRST + 2 * HISTORY_BLOCK_RECORDS);
 }
 
+Test(history, a_long_key_is_found_by_the_part_that_is_stored)
+{
+    static const uint8_t key[HISTORY_TEXT_MAX + 1];
+    const struct history_record record = {.dedup_id =
+                                              bytes_of(key, sizeof key)};
+    struct history_keys keys;
+    history_keys_of(&keys, &record);
+    cr_assert_eq(keys.count, 1);
+    cr_assert_eq(keys.keys[0], history_text_key(round_trip(&record).dedup_id));
+}
+
 Test(history, the_index_follows_its_lane)
 {
     fill_index();
@@ -222,7 +235,7 @@ Test(history, the_index_follows_its_lane)
     cr_assert_eq(blocks.count, 101);
     (void)search(100 * HISTORY_BLOCK_RECORDS + 1, RECORDS - 1);
 
-    history_index_add(&blocks, blocks.next + 1, 0, &(struct history_record){0});
+    history_index_add(&blocks, blocks.next + 1, 0, &(struct history_keys){0});
     cr_assert_eq(blocks.next, FIRST + RECORDS, "it would have a gap");
     history_index_follow(&blocks, 1, FIRST + RECORDS + 5);
     cr_assert(blocks.count == 0 && blocks.next == FIRST + RECORDS + 5);
