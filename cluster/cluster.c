@@ -16,9 +16,6 @@
 /* Commands wait so long although others could commit them: their disks are full
  * too. */
 #define STANDSTILL_MS 1000u
-/* Below this feature level a node can still be downgraded to a version that
- * cannot read the log's journal. */
-#define JOURNAL_LEVEL 2u
 
 void cluster_enter(struct cluster *c)
 {
@@ -66,10 +63,7 @@ static void look_at_members(struct cluster *c, uint64_t now_ms)
     struct cluster_status status;
     core_status(c->core, &status);
     c->sole = status.member_count == 1;
-    if (!c->journaled && status.level >= JOURNAL_LEVEL) {
-        c->journaled = true;
-        log_writer_add_journal(c->writer);
-    }
+    log_writer_level(c->writer, status.level);
     add_listed(c, &status);
     links_members(c->links, status.members, status.member_count);
 }

@@ -78,7 +78,6 @@ struct cluster {
     uint64_t timeout_ms;          /* when core_timeout() is due, boot ms */
     uint64_t members_ms;          /* of the last look at the membership */
     bool sole;                    /* the only member, as of then */
-    bool journaled;               /* the log was asked to use a journal */
     uint64_t applied, applied_ms; /* when that index was last seen to rise */
 
     bool led, leased; /* at the end of the last turn */

@@ -21,7 +21,9 @@
 #define BLOCK_BYTES   ((size_t)4096)
 #define FRAME_HEADER  ((size_t)12)
 #define RECORD_HEADER ((size_t)13)
-#define RECORDS_MAX   ((size_t)16384)
+/* The file is formatted and checked in pieces of this size. */
+#define PIECE_BYTES ((size_t)64 << 10)
+#define RECORDS_MAX ((size_t)16384)
 
 struct journal {
     int fd;
@@ -29,6 +31,7 @@ struct journal {
     bool repairs, repaired; /* salvage: flipped bits in what is read */
     bool sealed;            /* no appends in this generation */
     uint64_t generation;
+    size_t frame_max;
     size_t offset;      /* of the next frame in the file */
     uint8_t *io_memory; /* holds `io` */
     uint8_t *io;        /* JOURNAL_FRAME_MAX bytes, aligned for direct I/O */
@@ -157,14 +160,22 @@ static int sync_file(const struct journal *j)
     return fdatasync(j->fd) == 0 ? 0 : dir_error(errno);
 }
 
-static struct journal *journal_new(int fd, uint64_t generation, bool sync)
+static char *path_of(const struct journal_file *file)
 {
+    return mem_printf("%s/%s", file->directory, file->name);
+}
+
+static struct journal *journal_new(int fd, const struct journal_file *file,
+                                   uint64_t generation, bool sync)
+{
+    assert(file->frame_max <= JOURNAL_FRAME_MAX);
     struct journal *j = mem_alloc(sizeof *j);
     *j = (struct journal){
         .fd = fd,
         .sync = sync,
         .sealed = true,
         .generation = generation,
+        .frame_max = file->frame_max,
         .io_memory = mem_alloc(JOURNAL_FRAME_MAX + BLOCK_BYTES),
         .frames = mem_alloc(JOURNAL_BYTES),
         .records = mem_alloc(RECORDS_MAX * sizeof(struct entry_record)),
@@ -189,24 +200,24 @@ void journal_close(struct journal *j)
 static int format(struct journal *j, const char *directory)
 {
     int rc = 0;
-    for (size_t at = 0; rc == 0 && at < JOURNAL_BYTES;
-         at += JOURNAL_FRAME_MAX) {
-        encode_sectors(j, bytes_of(j->frames, 0), at, JOURNAL_FRAME_MAX);
-        rc = write_blocks(j, at, JOURNAL_FRAME_MAX);
+    for (size_t at = 0; rc == 0 && at < JOURNAL_BYTES; at += PIECE_BYTES) {
+        encode_sectors(j, bytes_of(j->frames, 0), at, PIECE_BYTES);
+        rc = write_blocks(j, at, PIECE_BYTES);
     }
     rc = rc != 0 ? rc : sync_file(j);
     return rc != 0 || !j->sync ? rc : dir_sync(directory);
 }
 
-int journal_create(struct journal **out, const char *directory, bool sync)
+int journal_create(struct journal **out, const struct journal_file *file,
+                   bool sync)
 {
-    char *path = mem_printf("%s/" JOURNAL_FILE, directory);
+    char *path = path_of(file);
     int fd = open(path, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     int rc = fd < 0 ? dir_error(errno) : 0;
     struct journal *j = NULL;
     if (rc == 0) {
-        j = journal_new(fd, 0, sync);
-        rc = format(j, directory);
+        j = journal_new(fd, file, 0, sync);
+        rc = format(j, file->directory);
     }
     if (rc == 0) {
         set_direct(fd, true);
@@ -220,9 +231,9 @@ int journal_create(struct journal **out, const char *directory, bool sync)
     return rc;
 }
 
-bool journal_exists(const char *directory)
+bool journal_exists(const struct journal_file *file)
 {
-    char *path = mem_printf("%s/" JOURNAL_FILE, directory);
+    char *path = path_of(file);
     bool exists = access(path, F_OK) == 0;
     mem_free(path);
     return exists;
@@ -256,7 +267,7 @@ static int accept_frame(struct journal *j, size_t len)
 
 static bool fits(const struct journal *j, size_t size)
 {
-    return size <= JOURNAL_FRAME_MAX && size <= JOURNAL_BYTES - j->offset;
+    return size <= j->frame_max && size <= JOURNAL_BYTES - j->offset;
 }
 
 /* ERR_NOTFOUND: no whole frame follows. */
@@ -270,7 +281,7 @@ static int load_frame(struct journal *j)
     }
     struct reader r = reader_of(bytes_of(frame, SECTOR_DATA));
     size_t len = reader_u32(&r);
-    if (len < FRAME_HEADER || len > JOURNAL_FRAME_MAX ||
+    if (len < FRAME_HEADER || len > j->frame_max ||
         !fits(j, size_on_disk(len))) {
         return ERR_CORRUPT;
     }
@@ -281,16 +292,15 @@ static int load_frame(struct journal *j)
 
 /* Whether `sector` looks like the start of a frame that lies `distance` bytes
  * after the frame whose first entry is `index`. */
-static bool resembles_frame(const uint8_t *sector, size_t distance,
-                            uint64_t index)
+static bool resembles_frame(const struct journal *j, const uint8_t *sector,
+                            size_t distance, uint64_t index)
 {
     struct reader r = reader_of(bytes_of(sector, SECTOR_DATA));
     uint64_t len = reader_u32(&r);
     uint64_t first = reader_u64(&r);
     (void)reader_bytes(&r, RECORD_HEADER - sizeof(uint32_t));
     uint64_t payload_len = reader_u32(&r);
-    return distance > 0 && distance % BLOCK_BYTES == 0 &&
-           len <= JOURNAL_FRAME_MAX &&
+    return distance > 0 && distance % BLOCK_BYTES == 0 && len <= j->frame_max &&
            len >= FRAME_HEADER + RECORD_HEADER + payload_len && first > index &&
            first - index <= distance / RECORD_HEADER;
 }
@@ -300,13 +310,13 @@ static bool resembles_frame(const uint8_t *sector, size_t distance,
  * first sector, its size is not known. */
 static int check_last_frame(struct journal *j, uint64_t index)
 {
-    size_t size = JOURNAL_FRAME_MAX;
+    size_t size = j->frame_max;
     bool size_known = false;
     ssize_t n = 0;
     for (size_t at = 0; j->offset + at < JOURNAL_BYTES; at += SECTOR_BYTES) {
-        size_t in_buffer = at % JOURNAL_FRAME_MAX;
+        size_t in_buffer = at % PIECE_BYTES;
         if (in_buffer == 0) {
-            n = pread(j->fd, j->io, JOURNAL_FRAME_MAX, (off_t)(j->offset + at));
+            n = pread(j->fd, j->io, PIECE_BYTES, (off_t)(j->offset + at));
         }
         if (n < (ssize_t)(in_buffer + SECTOR_BYTES)) {
             return n < 0 ? dir_error(errno) : 0;
@@ -324,25 +334,25 @@ static int check_last_frame(struct journal *j, uint64_t index)
             size_known = true;
         }
         if (generation > j->generation || at >= size ||
-            (!size_known && resembles_frame(sector, at, index))) {
+            (!size_known && resembles_frame(j, sector, at, index))) {
             return ERR_CORRUPT;
         }
     }
     return 0;
 }
 
-int journal_open(struct journal **out, const char *directory,
+int journal_open(struct journal **out, const struct journal_file *file,
                  uint64_t generation, uint64_t first_index, bool sync)
 {
     *out = NULL;
-    char *path = mem_printf("%s/" JOURNAL_FILE, directory);
+    char *path = path_of(file);
     int fd = open(path, O_RDWR | O_CLOEXEC);
     int rc = fd >= 0 ? 0 : errno == ENOENT ? ERR_CORRUPT : dir_error(errno);
     mem_free(path);
     if (rc != 0) {
         return rc;
     }
-    struct journal *j = journal_new(fd, generation, sync);
+    struct journal *j = journal_new(fd, file, generation, sync);
     while (rc == 0 && j->offset < JOURNAL_BYTES) {
         rc = load_frame(j);
     }
@@ -371,7 +381,7 @@ static void find_frame(struct journal *j, size_t hole, uint64_t index)
         j->offset += BLOCK_BYTES;
     } while (j->offset < JOURNAL_BYTES &&
              (read_blocks(j, BLOCK_BYTES) != 0 ||
-              !resembles_frame(j->io, j->offset - hole, index)));
+              !resembles_frame(j, j->io, j->offset - hole, index)));
 }
 
 static int salvage_frames(struct journal *j, struct log_salvage *s)
@@ -404,32 +414,51 @@ static int salvage_frames(struct journal *j, struct log_salvage *s)
     return rc;
 }
 
-int journal_salvage(const char *directory, uint64_t generation,
-                    struct log_salvage *s)
+/* *out is NULL if the file is missing. */
+static int open_damaged(struct journal **out, const struct journal_file *file,
+                        uint64_t generation)
 {
-    char *path = mem_printf("%s/" JOURNAL_FILE, directory);
+    char *path = path_of(file);
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     int rc = fd >= 0 || errno == ENOENT ? 0 : dir_error(errno);
     mem_free(path);
-    if (fd < 0) {
+    *out = NULL;
+    if (fd >= 0) {
+        *out = journal_new(fd, file, generation, false);
+        (*out)->repairs = true;
+    }
+    return rc;
+}
+
+uint64_t journal_generation(const struct journal_file *file)
+{
+    struct journal *j = NULL;
+    uint64_t generation = 0;
+    bool known = open_damaged(&j, file, 0) == 0 && j != NULL &&
+                 read_blocks(j, BLOCK_BYTES) == 0 &&
+                 sector_generation(j->io, 0, &generation);
+    journal_close(j);
+    return known ? generation : 0;
+}
+
+int journal_salvage(const struct journal_file *file, uint64_t generation,
+                    struct log_salvage *s)
+{
+    struct journal *j = NULL;
+    int rc = open_damaged(&j, file, generation);
+    if (j == NULL) {
         s->end_lost = true;
         return rc;
     }
-    struct journal *j = journal_new(fd, generation, false);
-    j->repairs = true;
-    if (generation != 0 || (read_blocks(j, BLOCK_BYTES) == 0 &&
-                            sector_generation(j->io, 0, &j->generation))) {
-        rc = salvage_frames(j, s);
-    }
-    /* Later entries may have gone to LMDB. */
-    s->end_lost |= generation == 0;
+    rc = salvage_frames(j, s);
     journal_close(j);
     return rc;
 }
 
-void journal_restart(struct journal *j, uint64_t generation)
+void journal_restart(struct journal *j, uint64_t generation, size_t frame_max)
 {
-    assert(generation > j->generation);
+    assert(generation > j->generation && frame_max <= JOURNAL_FRAME_MAX);
+    j->frame_max = frame_max;
     j->n = 0;
     j->generation = generation;
     j->sealed = false;
@@ -442,15 +471,31 @@ void journal_seal(struct journal *j)
     j->sealed = true;
 }
 
-int journal_append(struct journal *j, const struct entry_record *records,
-                   size_t n)
+bool journal_sealed(const struct journal *j)
 {
-    assert(n > 0);
+    return j->sealed;
+}
+
+static size_t frame_length(const struct entry_record *records, size_t n)
+{
     size_t len = FRAME_HEADER;
     for (size_t i = 0; i < n; i++) {
         assert(records[i].index == records[0].index + i);
         len += RECORD_HEADER + records[i].payload.len;
     }
+    return len;
+}
+
+size_t journal_frame_bytes(const struct entry_record *records, size_t n)
+{
+    return size_on_disk(frame_length(records, n));
+}
+
+int journal_append(struct journal *j, const struct entry_record *records,
+                   size_t n)
+{
+    assert(n > 0);
+    size_t len = frame_length(records, n);
     size_t size = size_on_disk(len);
     if (j->sealed || !fits(j, size) || n > RECORDS_MAX - j->n ||
         (j->n == 0 && j->scanning)) {
@@ -469,7 +514,7 @@ int journal_append(struct journal *j, const struct entry_record *records,
     for (size_t at = BLOCK_BYTES; at < size; at += BLOCK_BYTES) {
         /* Whichever earlier frames are lost with this one's first block. */
         uint64_t index = records[0].index;
-        if (resembles_frame(j->io + at, 2 * (size_t)JOURNAL_BYTES,
+        if (resembles_frame(j, j->io + at, 2 * (size_t)JOURNAL_BYTES,
                             index > RECORDS_MAX ? index - RECORDS_MAX : 0)) {
             return ERR_FULL;
         }
@@ -492,7 +537,7 @@ const struct entry_record *journal_records(const struct journal *j, size_t *n)
     return j->records;
 }
 
-int journal_scan(struct journal *j, uint64_t from, uint64_t to,
+int journal_scan(struct journal *j, uint64_t *from, uint64_t to,
                  int (*fn)(void *ctx, const struct entry_record *rec),
                  void *ctx)
 {
@@ -501,9 +546,9 @@ int journal_scan(struct journal *j, uint64_t from, uint64_t to,
     assert(!other);
     size_t n = j->n;
     uint64_t first = n > 0 ? j->records[0].index : 0;
-    for (uint64_t index = from; rc == 0 && index <= to; index++) {
-        bool held = index >= first && index - first < n;
-        rc = held ? fn(ctx, &j->records[index - first]) : ERR_NOTFOUND;
+    while (rc == 0 && *from <= to) {
+        bool held = *from >= first && *from - first < n;
+        rc = held ? fn(ctx, &j->records[(*from)++ - first]) : ERR_NOTFOUND;
     }
     j->scanning = false;
     return rc;

@@ -3,7 +3,7 @@
 #include "base/error.h"
 #include "base/mem.h"
 #include "storage/env_lmdb.h"
-#include "storage/journal.h"
+#include "storage/journal_set.h"
 #include "storage/log_format.h"
 #include "storage/read_ahead.h"
 
@@ -12,6 +12,25 @@
 #include <stdatomic.h>
 #include <string.h>
 
+/* One LMDB transaction. The log takes its bounds after the commit. */
+struct change {
+    MDB_txn *txn;
+    uint64_t first;
+    uint64_t next;       /* in LMDB */
+    uint64_t generation; /* of the journal afterwards; 0: it stays */
+    struct journal_span moved[JOURNAL_SET_MAX];
+    uint32_t version; /* the new format; 0: it stays */
+    uint64_t used;    /* bytes of entries afterwards */
+};
+
+struct move {
+    bool running;
+    bool failed; /* the last one, and no commit has succeeded since */
+    struct change change;
+    uint64_t trim_to;
+    int rc;
+};
+
 struct entry_log {
     struct env *env;
     MDB_dbi entries;
@@ -19,9 +38,9 @@ struct entry_log {
     MDB_dbi meta;
     uint64_t first; /* == next when empty */
     uint64_t next;
-    uint64_t journal_first;          /* the entries before it are in LMDB */
-    struct journal *_Atomic journal; /* NULL: none */
-    uint64_t generation;             /* of the journal */
+    uint64_t journal_first; /* the entries before it are in LMDB */
+    struct journal_set journals;
+    struct move move;
     bool sync;
     _Atomic uint64_t file_bytes, used_bytes;
     /* Growing moves the map, which a scan reads: the later one gives way. */
@@ -38,7 +57,7 @@ static uint64_t entries_bytes(const struct entry_log *l, MDB_txn *txn)
 
 static void set_usage(struct entry_log *l, uint64_t used)
 {
-    uint64_t journal = l->journal != NULL ? JOURNAL_BYTES : 0;
+    uint64_t journal = (uint64_t)l->journals.count * JOURNAL_BYTES;
     atomic_store(&l->file_bytes, env_used_bytes(l->env) + journal);
     atomic_store(&l->used_bytes, used + journal);
 }
@@ -89,13 +108,6 @@ static int read_bounds(struct entry_log *l, MDB_txn *txn)
     return rc != 0 ? rc : l->next == 0 ? ERR_CORRUPT : 0;
 }
 
-static const struct entry_record *journaled(const struct entry_log *l,
-                                            size_t *n)
-{
-    *n = 0;
-    return l->journal != NULL ? journal_records(l->journal, n) : NULL;
-}
-
 /* LMDB takes a missing or empty file for a new one. A new log has no journal,
  * because it gets one only after its first writes. */
 static int check_without_journal(const struct entry_log *l, MDB_txn *txn)
@@ -103,24 +115,22 @@ static int check_without_journal(const struct entry_log *l, MDB_txn *txn)
     MDB_stat raft = {0};
     int rc = env_error(mdb_stat(txn, l->raft, &raft));
     bool blank = raft.ms_entries == 0 && l->next == 1;
-    return rc == 0 && blank && journal_exists(env_path(l->env)) ? ERR_CORRUPT
-                                                                : rc;
+    bool lost = blank && journal_set_exists(env_path(l->env));
+    return rc == 0 && lost ? ERR_CORRUPT : rc;
 }
 
 /* Only reads it, so that a node starts on a full disk. */
 static int open_journal(struct entry_log *l, MDB_txn *txn)
 {
-    struct journal *j = NULL;
+    uint64_t generation = 0;
     l->journal_first = l->next;
-    int rc = read_number(txn, l->raft, RAFT_JOURNAL, &l->generation);
+    int rc = read_number(txn, l->raft, RAFT_JOURNAL, &generation);
     if (rc != 0) {
         return rc == ERR_NOTFOUND ? check_without_journal(l, txn) : rc;
     }
-    rc = journal_open(&j, env_path(l->env), l->generation, l->next, l->sync);
-    l->journal = j;
-    size_t n = 0;
-    (void)journaled(l, &n);
-    l->next += n;
+    rc = journal_set_open(&l->journals, env_path(l->env), journal_count(l->env),
+                          generation, l->next, l->sync);
+    l->next += journal_set_length(&l->journals);
     return rc;
 }
 
@@ -148,7 +158,7 @@ static int open_dbs(struct entry_log *l)
 struct env_options entry_log_env_options(const struct env_options *opt)
 {
     struct env_options out = *opt;
-    out.version_max = ENTRY_LOG_JOURNAL_VERSION;
+    out.version_max = ENTRY_LOG_PAIR_VERSION;
     return out;
 }
 
@@ -179,7 +189,7 @@ void entry_log_close(struct entry_log *l)
     if (l == NULL) {
         return;
     }
-    journal_close(l->journal);
+    journal_set_close(&l->journals);
     env_close(l->env);
     mem_free(l);
 }
@@ -277,9 +287,8 @@ int entry_log_scan(struct entry_log *l, uint64_t from, uint64_t to,
         rc = read_range(cursor, &from, to, fn, ctx);
         reading_end(cursor);
     }
-    struct journal *j = l->journal;
-    if (rc == ERR_NOTFOUND && j != NULL) {
-        rc = journal_scan(j, from, to, fn, ctx);
+    if (rc == ERR_NOTFOUND) {
+        rc = journal_set_scan(&l->journals, from, to, fn, ctx);
     }
     atomic_store(&l->map_in_use, false);
     return rc;
@@ -289,11 +298,13 @@ int entry_log_rewind(struct entry_log *l, uint64_t last, uint64_t bytes,
                      uint64_t *first)
 {
     assert(last >= l->first && last < l->next);
-    size_t n = 0;
-    const struct entry_record *records = journaled(l, &n);
+    const struct journal_span older = journal_set_span(&l->journals, 0);
+    const struct journal_span newer = journal_set_span(&l->journals, 1);
     for (*first = last; *first > l->journal_first; --*first) {
-        size_t size =
-            ENTRY_HEADER + records[*first - 1 - l->journal_first].payload.len;
+        size_t i = *first - 1 - l->journal_first;
+        const struct entry_record *rec =
+            i < older.n ? &older.records[i] : &newer.records[i - older.n];
+        size_t size = ENTRY_HEADER + rec->payload.len;
         if (size > bytes) {
             return 0;
         }
@@ -340,14 +351,7 @@ int entry_log_vote(struct entry_log *l, uint64_t *term, uint64_t *voted_for)
     return rc == ERR_NOTFOUND ? 0 : rc;
 }
 
-/* ---- writing: the bounds are kept beside until the commit succeeded */
-
-struct change {
-    MDB_txn *txn;
-    uint64_t first;
-    uint64_t next; /* in LMDB */
-    bool flushes;  /* the journal's entries move to LMDB */
-};
+/* ---- writing */
 
 static int put_vote(const struct entry_log *l, MDB_txn *txn, uint64_t term,
                     uint64_t voted_for)
@@ -451,29 +455,41 @@ static int trim(const struct entry_log *l, struct change *c, uint64_t to)
     return rc;
 }
 
-/* Moves the journal's entries to LMDB, except those that `b` deletes anyway. */
+/* Copies entries of the journal, except those that `b` deletes anyway. */
+static int copy_span(const struct entry_log *l, struct change *c,
+                     const struct entry_log_batch *b, struct journal_span span)
+{
+    if (span.n == 0 || b->wipe) {
+        return 0;
+    }
+    int rc = 0;
+    if (b->trim_to >= c->next && b->truncate_from == 0) {
+        uint64_t last = b->trim_to - c->next;
+        size_t trimmed = last < span.n ? last + 1 : span.n;
+        rc = wipe(l, c, c->next + trimmed);
+        span.records += trimmed;
+        span.n -= trimmed;
+    }
+    return rc != 0 ? rc : append_all(l, c, span.records, span.n);
+}
+
 static int flush_journal(const struct entry_log *l, struct change *c,
                          const struct entry_log_batch *b)
 {
-    size_t n = 0;
-    const struct entry_record *records = journaled(l, &n);
-    int rc = put_number(l, c->txn, RAFT_JOURNAL, l->generation + 1);
-    if (rc != 0 || n == 0 || b->wipe) {
-        return rc;
+    int rc = put_number(l, c->txn, RAFT_JOURNAL, c->generation);
+    if (rc == 0 && c->version != 0) {
+        rc = env_put_version(c->txn, c->version);
     }
-    if (b->trim_to >= c->next && b->truncate_from == 0) {
-        size_t trimmed = b->trim_to < l->next ? b->trim_to + 1 - c->next : n;
-        rc = wipe(l, c, c->next + trimmed);
-        records += trimmed;
-        n -= trimmed;
+    for (unsigned age = 0; rc == 0 && age < JOURNAL_SET_MAX; age++) {
+        rc = copy_span(l, c, b, c->moved[age]);
     }
-    return rc != 0 ? rc : append_all(l, c, records, n);
+    return rc;
 }
 
 static int apply(const struct entry_log *l, struct change *c,
                  const struct entry_log_batch *b)
 {
-    int rc = c->flushes ? flush_journal(l, c, b) : 0;
+    int rc = c->generation != 0 ? flush_journal(l, c, b) : 0;
     if (rc == 0 && b->vote_set) {
         rc = put_vote(l, c->txn, b->term, b->voted_for);
     }
@@ -512,72 +528,106 @@ static bool trims_journal(const struct entry_log *l,
     return b->trim_to >= l->journal_first && l->journal_first < l->next;
 }
 
-static int commit(struct entry_log *l, const struct entry_log_batch *b)
+/* Uses nothing of `l` that an append changes. */
+static int transact(const struct entry_log *l, struct change *c,
+                    const struct entry_log_batch *b)
 {
+    int rc = env_begin(l->env, 0, &c->txn);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = apply(l, c, b);
+    if (rc != 0) {
+        mdb_txn_abort(c->txn);
+        return rc;
+    }
+    c->used = entries_bytes(l, c->txn);
+    return env_commit(c->txn);
+}
+
+static void take_bounds(struct entry_log *l, const struct change *c)
+{
+    set_usage(l, c->used);
+    l->first = c->first;
+    l->journal_first = c->next;
+    l->next = c->next + journal_set_length(&l->journals);
+    l->move.failed = false;
+}
+
+/* `files` is the number of journal files afterwards. */
+static int commit(struct entry_log *l, const struct entry_log_batch *b,
+                  unsigned files)
+{
+    assert(!l->move.running);
     struct change c = {.first = l->first, .next = l->journal_first};
-    c.flushes =
-        l->journal != NULL && (b->n > 0 || cuts(l, b) || trims_journal(l, b));
-    if (c.flushes) {
+    if (files > l->journals.count) {
+        c.version =
+            files == 2 ? ENTRY_LOG_PAIR_VERSION : ENTRY_LOG_JOURNAL_VERSION;
+    }
+    bool flushes = files > 0 && (c.version != 0 || b->n > 0 || cuts(l, b) ||
+                                 trims_journal(l, b));
+    if (flushes) {
         /* A commit that reports an error may still have reached the disk. */
-        journal_seal(l->journal);
+        journal_set_seal(&l->journals);
+        c.generation = journal_set_next_generation(&l->journals, files);
+        c.moved[0] = journal_set_span(&l->journals, 0);
+        c.moved[1] = journal_set_span(&l->journals, 1);
     }
     env_write_ahead(l->env);
-    int rc = env_begin(l->env, 0, &c.txn);
+    int rc = transact(l, &c, b);
     if (rc != 0) {
         return rc;
     }
-    rc = apply(l, &c, b);
-    if (rc != 0) {
-        mdb_txn_abort(c.txn);
-        return rc;
+    if (flushes) {
+        journal_set_restart(&l->journals, files);
     }
-    uint64_t used = entries_bytes(l, c.txn);
-    rc = env_commit(c.txn);
-    if (rc != 0) {
-        return rc;
-    }
-    if (c.flushes) {
-        journal_restart(l->journal, ++l->generation);
-    }
-    size_t n = 0;
-    (void)journaled(l, &n);
-    set_usage(l, used);
-    l->first = c.first;
-    l->journal_first = c.next;
-    l->next = c.next + n;
+    take_bounds(l, &c);
     return 0;
 }
 
 /* Deleting takes room as well, since LMDB writes pages anew. */
 static int commit_to_lmdb(struct entry_log *l, const struct entry_log_batch *b)
 {
-    int rc = commit(l, b);
+    int rc = commit(l, b, l->journals.count);
     while (rc == ERR_FULL && b->n == 0) {
         if (atomic_exchange(&l->map_in_use, true)) {
             break;
         }
         rc = env_grow(l->env);
         atomic_store(&l->map_in_use, false);
-        rc = rc != 0 ? rc : commit(l, b);
+        rc = rc != 0 ? rc : commit(l, b, l->journals.count);
     }
     return rc == ERR_FULL ? ERR_NOSPACE : rc;
+}
+
+int entry_log_append(struct entry_log *l, const struct entry_log_batch *b)
+{
+    if (!only_appends(l, b)) {
+        return ERR_FULL;
+    }
+    if (b->n == 0) {
+        return 0;
+    }
+    /* Writing a large append twice costs more than an LMDB commit, but less
+     * than waiting for a move. */
+    bool large = journal_frame_bytes(b->records, b->n) > JOURNAL_SMALL_FRAME;
+    if (l->journals.count == 0 || (large && !l->move.running)) {
+        return ERR_FULL;
+    }
+    assert(b->records[0].index == l->next);
+    int rc = journal_set_append(&l->journals, b->records, b->n);
+    l->next += rc == 0 ? b->n : 0;
+    return rc == ERR_NOSPACE ? ERR_FULL : rc;
 }
 
 int entry_log_commit(struct entry_log *l, const struct entry_log_batch *b)
 {
     assert(!b->wipe || b->wipe_next > 0);
-    if (only_appends(l, b) && b->n == 0) {
-        return 0;
+    int rc = entry_log_append(l, b);
+    if (rc != ERR_FULL) {
+        return rc;
     }
-    if (only_appends(l, b) && l->journal != NULL) {
-        assert(b->records[0].index == l->next);
-        int rc = journal_append(l->journal, b->records, b->n);
-        l->next += rc == 0 ? b->n : 0;
-        if (rc != ERR_FULL && rc != ERR_NOSPACE) {
-            return rc;
-        }
-    }
-    int rc = commit_to_lmdb(l, b);
+    rc = commit_to_lmdb(l, b);
     if (rc == ERR_NOSPACE && b->n == 0 && trims_journal(l, b) &&
         l->first < l->journal_first) {
         /* Frees the pages that the next attempt needs for the journal. */
@@ -588,35 +638,70 @@ int entry_log_commit(struct entry_log *l, const struct entry_log_batch *b)
     return rc;
 }
 
-int entry_log_add_journal(struct entry_log *l)
+int entry_log_upgrade(struct entry_log *l, uint32_t version)
 {
-    if (l->journal != NULL) {
+    assert(version == ENTRY_LOG_JOURNAL_VERSION ||
+           version == ENTRY_LOG_PAIR_VERSION);
+    unsigned files = version == ENTRY_LOG_PAIR_VERSION ? 2 : 1;
+    if (l->journals.count >= files) {
         return 0;
     }
-    struct journal *j = NULL;
-    MDB_txn *txn = NULL;
-    int rc = journal_create(&j, env_path(l->env), l->sync);
-    rc = rc != 0 ? rc : env_begin(l->env, 0, &txn);
-    if (rc != 0) {
-        journal_close(j);
-        return rc;
+    const struct entry_log_batch nothing = {0};
+    int rc = journal_set_create(&l->journals, env_path(l->env), files, l->sync);
+    rc = rc != 0 ? rc : commit(l, &nothing, files);
+    return rc == ERR_FULL ? ERR_NOSPACE : rc;
+}
+
+/* ---- moves */
+
+bool entry_log_can_move(const struct entry_log *l)
+{
+    return l->journals.count == 2 && !journal_set_sealed(&l->journals) &&
+           !l->move.failed;
+}
+
+bool entry_log_move_begin(struct entry_log *l, uint64_t trim_to)
+{
+    assert(!l->move.running);
+    if (!entry_log_can_move(l)) {
+        return false;
     }
-    uint64_t used = entries_bytes(l, txn);
-    rc = env_put_version(txn, ENTRY_LOG_JOURNAL_VERSION);
-    rc = rc != 0 ? rc : put_number(l, txn, RAFT_JOURNAL, 1);
-    if (rc == 0) {
-        rc = env_commit(txn);
-    } else {
-        mdb_txn_abort(txn);
+    if (trim_to >= l->journal_first) {
+        journal_set_rotate(&l->journals);
     }
-    if (rc != 0) {
-        journal_close(j);
-        return rc == ERR_FULL ? ERR_NOSPACE : rc;
+    struct change c = {.first = l->first, .next = l->journal_first};
+    if (l->journals.rotated) {
+        c.generation = l->journals.generation + 1;
+        c.moved[0] = journal_set_span(&l->journals, 0);
+    } else if (trim_to < c.first || c.first == c.next) {
+        return false;
     }
-    l->generation = 1;
-    journal_restart(j, l->generation);
-    l->journal = j;
-    set_usage(l, used);
+    l->move = (struct move){.running = true, .change = c, .trim_to = trim_to};
+    return true;
+}
+
+/* No append waits for it, so env_write_ahead() would only add to the writes. */
+void entry_log_move_run(struct entry_log *l)
+{
+    const struct entry_log_batch b = {.trim_to = l->move.trim_to};
+    l->move.rc = transact(l, &l->move.change, &b);
+}
+
+/* A failed move may have reached the disk. The newer file follows LMDB in
+ * either case, so it need not be sealed. */
+int entry_log_move_end(struct entry_log *l)
+{
+    struct move *m = &l->move;
+    assert(m->running);
+    m->running = false;
+    if (m->rc != 0) {
+        m->failed = true;
+        return m->rc == ERR_FULL ? ERR_NOSPACE : m->rc;
+    }
+    if (m->change.generation != 0) {
+        journal_set_release(&l->journals);
+    }
+    take_bounds(l, &m->change);
     return 0;
 }
 
@@ -640,6 +725,7 @@ int entry_log_meta_get(struct entry_log *l, const char *name, struct buf *out)
 
 static int put_meta(struct entry_log *l, const char *name, struct bytes v)
 {
+    assert(!l->move.running);
     MDB_txn *txn = NULL;
     int rc = env_begin(l->env, 0, &txn);
     if (rc != 0) {

@@ -1,7 +1,7 @@
 /* The raft log on disk: entries by index, and {term, vote}. Each call is
  * atomic and durable unless said otherwise (group commit is the caller's: it
  * passes everything that gathered). The newest entries may be in a journal
- * (journal.h), and all else is in LMDB.
+ * (journal_set.h), and all else is in LMDB.
  * Owner: the log thread (start-up reads: before that thread runs). */
 #ifndef STORAGE_LOG_H
 #define STORAGE_LOG_H
@@ -25,12 +25,14 @@ int entry_log_open(struct entry_log **out, const struct env_options *opt,
 void entry_log_close(struct entry_log *l);
 struct env *entry_log_env(struct entry_log *l);
 
-/* The format version of a log that has a journal. */
+/* The format versions of a log with one journal file, and with two. */
 #define ENTRY_LOG_JOURNAL_VERSION 2u
-/* From now on, small appends go to a journal, also after reopening. Programs
- * without one can no longer open the log. Does nothing if it has one. After
- * ERR_NOSPACE the log works as before; ERR_IO, ERR_CORRUPT. */
-int entry_log_add_journal(struct entry_log *l);
+#define ENTRY_LOG_PAIR_VERSION    3u
+/* Raises the format to one of these, atomically: from now on, small appends go
+ * to a journal, also after reopening. Older programs can no longer open the
+ * log. Does nothing if it has that format or a later one. After ERR_NOSPACE the
+ * log works as before; ERR_IO, ERR_CORRUPT. */
+int entry_log_upgrade(struct entry_log *l, uint32_t version);
 
 /* Size of the data file, and bytes of it that hold entries, as of the last
  * commit. Any thread. */
@@ -86,6 +88,26 @@ struct entry_log_batch {
     struct bytes meta_value;
 };
 int entry_log_commit(struct entry_log *l, const struct entry_log_batch *b);
+
+/* As entry_log_commit(), but without LMDB, and so also during a move. ERR_FULL:
+ * the batch needs entry_log_commit(), or the end of the move. ERR_IO. */
+int entry_log_append(struct entry_log *l, const struct entry_log_batch *b);
+
+/* A move writes a full journal file to LMDB, and deletes old entries, in one
+ * transaction on another thread. From its beginning to its end, the owner may
+ * only append, and ask for the bounds and entry_log_can_move().
+ *
+ * Moves need format 3. After opening, and after a write has failed, the work is
+ * left to entry_log_commit() until that has succeeded. */
+bool entry_log_can_move(const struct entry_log *l);
+/* False: there is nothing to do, or it cannot move. The move deletes entries up
+ * to `trim_to` (0: none), except those in the file that takes the appends. */
+bool entry_log_move_begin(struct entry_log *l, uint64_t trim_to);
+/* Any thread. */
+void entry_log_move_run(struct entry_log *l);
+/* Returns the move's result: 0, ERR_NOSPACE (nothing was changed), ERR_IO or
+ * ERR_CORRUPT. */
+int entry_log_move_end(struct entry_log *l);
 
 /* Term and vote as stored; 0, 0 when never set. ERR_CORRUPT, ERR_IO. */
 int entry_log_vote(struct entry_log *l, uint64_t *term, uint64_t *voted_for);

@@ -13,12 +13,18 @@
 /* Database "entries": index -> term u64, crc u32, type u8, payload.
  * Database "raft": "vote" -> term u64, voted_for u64; "next" -> u64, the index
  * that follows when there is no entry; "journal" -> u64, the generation of the
- * journal whose entries follow those here.
+ * journal whose entries follow those here (journal_set.h).
  * Database "meta": the caller's small values. */
 #define ENTRY_HEADER 13u
 #define RAFT_VOTE    "vote"
 #define RAFT_NEXT    "next"
 #define RAFT_JOURNAL "journal"
+
+/* The number of journal files of a log that has the value RAFT_JOURNAL. */
+static inline unsigned journal_count(const struct env *env)
+{
+    return env_stamp(env) >= ENTRY_LOG_PAIR_VERSION ? 2 : 1;
+}
 
 static inline uint32_t entry_crc(const struct entry_record *rec)
 {

@@ -2,7 +2,7 @@
 #include "storage/log.h"
 
 #include "storage/dir.h"
-#include "storage/journal.h"
+#include "storage/journal_set.h"
 #include "storage/log_format.h"
 #include "storage/repair.h"
 
@@ -75,7 +75,7 @@ static int read_log(struct env *env, MDB_txn *txn, uint64_t checkpoint,
     if (env_db(txn, "entries", MDB_INTEGERKEY, &entries) != 0 ||
         env_db(txn, "raft", 0, &raft) != 0 ||
         mdb_cursor_open(txn, entries, &cursor) != 0) {
-        return journal_salvage(env_path(env), 0, s);
+        return journal_set_salvage(env_path(env), 0, 0, s);
     }
     s->next = next_index(cursor, raft);
     int rc = read_entries(cursor, checkpoint, s);
@@ -85,7 +85,8 @@ static int read_log(struct env *env, MDB_txn *txn, uint64_t checkpoint,
     if (rc != 0 || found == ERR_NOTFOUND) {
         return rc;
     }
-    return journal_salvage(env_path(env), found == 0 ? generation : 0, s);
+    return journal_set_salvage(env_path(env), journal_count(env),
+                               found == 0 ? generation : 0, s);
 }
 
 int entry_log_salvage(const struct env_options *opt, uint64_t checkpoint,
@@ -102,7 +103,7 @@ int entry_log_salvage(const struct env_options *opt, uint64_t checkpoint,
         mdb_txn_abort(txn);
     } else if (rc == ERR_CORRUPT || rc == ERR_IO) {
         error[0] = '\0';
-        rc = journal_salvage(opt->path, 0, s);
+        rc = journal_set_salvage(opt->path, 0, 0, s);
     }
     env_close(env);
     return rc;

@@ -8,6 +8,7 @@
 #include "base/thread.h"
 #include "cluster/common/message.h"
 #include "cluster/log/batch.h"
+#include "cluster/log/mover.h"
 
 #include <assert.h>
 #include <stdatomic.h>
@@ -15,16 +16,21 @@
 #define RETRY_MIN_MS   50u
 #define RETRY_MAX_MS   2000u
 #define SLOW_COMMIT_MS 1000u
-/* Entries deleted by one transaction, behind a checkpoint: those that come
- * meanwhile wait for it, well below a millisecond. */
+/* Entries deleted by one transaction, behind a checkpoint. A write that needs
+ * LMDB waits for it, and so does a full journal file. */
 #define TRIM_SLICE 500u
+/* Below these feature levels, a node can still be downgraded to a version that
+ * cannot read a log with one journal file, or with two. */
+#define JOURNAL_LEVEL 2u
+#define PAIR_LEVEL    3u
 
-enum job_type { JOB_WRITE, JOB_INCARNATION, JOB_JOURNAL, JOB_STOP };
+enum job_type { JOB_WRITE, JOB_INCARNATION, JOB_UPGRADE, JOB_MOVED, JOB_STOP };
 
 struct job {
     struct inbox_item item;
     struct core_write write;
     uint64_t incarnation;
+    uint32_t version; /* of JOB_UPGRADE */
 };
 
 struct log_writer {
@@ -34,7 +40,11 @@ struct log_writer {
     struct thread *thread;
     _Atomic bool full;
     struct inbox_item *unposted_first, *unposted_last;
+    uint32_t version; /* the format that was asked for */
     /* below: the log thread's */
+    struct log_mover *mover;
+    struct inbox_item moved; /* JOB_MOVED; with the mover while `moving` */
+    bool moving;
     struct inbox_item *first; /* waiting jobs, oldest first */
     struct inbox_item **last; /* where the next one is linked */
     struct log_batch batch;
@@ -58,9 +68,9 @@ static _Noreturn void fail(struct log_writer *w, int rc)
           env_path(entry_log_env(w->log)), error_text(rc));
 }
 
-static void add_journal(struct log_writer *w)
+static void upgrade(struct log_writer *w, uint32_t version)
 {
-    int rc = entry_log_add_journal(w->log);
+    int rc = entry_log_upgrade(w->log, version);
     if (rc == ERR_NOSPACE) {
         log_warning("cluster", "no space for the log's journal: commits are "
                                "slower until the next start");
@@ -69,11 +79,32 @@ static void add_journal(struct log_writer *w)
     }
 }
 
+/* Without space, commit() does the same work, and reports and waits. */
+static void end_move(struct log_writer *w)
+{
+    int rc = entry_log_move_end(w->log);
+    if (rc != 0 && rc != ERR_NOSPACE) {
+        fail(w, rc);
+    }
+    w->moving = false;
+}
+
+static void await_move(struct log_writer *w)
+{
+    while (w->moving) {
+        (void)inbox_wait(w->in, -1); /* jobs just queue up */
+    }
+}
+
 static void on_job(void *ctx, struct inbox_item *item)
 {
     struct log_writer *w = ctx;
-    if (item->type == JOB_JOURNAL) {
-        add_journal(w);
+    if (item->type == JOB_MOVED) {
+        end_move(w);
+        return;
+    }
+    if (item->type == JOB_UPGRADE) {
+        upgrade(w, job_of(item)->version);
         mem_free(item);
         return;
     }
@@ -110,12 +141,51 @@ static void report(struct log_writer *w, uint64_t op, uint64_t incarnation)
     inbox_post(w->done, &d->item);
 }
 
+/* Where the next slice of what is to be deleted ends; 0: there is none. */
+static uint64_t next_trim(const struct log_writer *w)
+{
+    uint64_t first = 0;
+    uint64_t last = 0;
+    entry_log_bounds(w->log, &first, &last);
+    if (w->trim_to < first || last < first) {
+        return 0;
+    }
+    uint64_t to = first + TRIM_SLICE - 1;
+    return to < w->trim_to ? to : w->trim_to;
+}
+
+static void begin_move(struct log_writer *w)
+{
+    if (!w->moving && entry_log_move_begin(w->log, next_trim(w))) {
+        w->moving = true;
+        log_mover_run(w->mover, &w->moved);
+    }
+}
+
+/* A batch that needs LMDB waits for the mover. */
+static int commit_batch(struct log_writer *w)
+{
+    struct entry_log_batch *c = &w->batch.commit;
+    if (w->moving) {
+        int rc = entry_log_append(w->log, c);
+        if (rc != ERR_FULL) {
+            return rc;
+        }
+        await_move(w);
+    }
+    if (!c->wipe) {
+        c->trim_to = entry_log_can_move(w->log) ? 0 : next_trim(w);
+    }
+    return entry_log_commit(w->log, c);
+}
+
 /* One attempt to make durable what `batch` holds, or this incarnation. */
 static int commit_once(struct log_writer *w, uint64_t incarnation)
 {
     if (incarnation == 0) {
-        return entry_log_commit(w->log, &w->batch.commit);
+        return commit_batch(w);
     }
+    await_move(w);
     struct buf v = {0};
     buf_add_u64(&v, incarnation);
     int rc = entry_log_meta_put(w->log, LOG_INCARNATION, buf_bytes(&v));
@@ -197,20 +267,7 @@ static uint64_t gather(struct log_writer *w)
     }
 }
 
-/* Where the next slice of what is to be deleted ends; 0: there is none. */
-static uint64_t next_trim(const struct log_writer *w)
-{
-    uint64_t first = 0;
-    uint64_t last = 0;
-    entry_log_bounds(w->log, &first, &last);
-    if (w->trim_to < first || last < first) {
-        return 0;
-    }
-    uint64_t to = first + TRIM_SLICE - 1;
-    return to < w->trim_to ? to : w->trim_to;
-}
-
-static void slice_trim(struct log_writer *w)
+static void note_trim(struct log_writer *w)
 {
     struct entry_log_batch *c = &w->batch.commit;
     if (c->wipe) {
@@ -220,7 +277,7 @@ static void slice_trim(struct log_writer *w)
     if (c->trim_to > w->trim_to) {
         w->trim_to = c->trim_to;
     }
-    c->trim_to = next_trim(w);
+    c->trim_to = 0;
 }
 
 /* The first job with all that go together with it; or, when there is none, what
@@ -234,7 +291,7 @@ static bool commit_first(struct log_writer *w)
         drop_first(w);
     } else {
         op = gather(w);
-        slice_trim(w);
+        note_trim(w);
     }
     if (!commit(w, incarnation)) {
         return false;
@@ -248,17 +305,27 @@ static bool commit_first(struct log_writer *w)
     return true;
 }
 
+/* There are entries to delete, and the mover cannot do it. */
+static bool must_trim(const struct log_writer *w)
+{
+    return !entry_log_can_move(w->log) && next_trim(w) != 0;
+}
+
 static void run(void *arg)
 {
     struct log_writer *w = arg;
     while (!w->stop || w->first != NULL) {
-        bool busy = w->stop || w->first != NULL || next_trim(w) != 0;
+        begin_move(w);
+        bool busy = w->stop || w->first != NULL || must_trim(w);
         (void)inbox_wait(w->in, busy ? 0 : -1);
-        busy = w->first != NULL || (!w->stop && next_trim(w) != 0);
+        busy = w->first != NULL || (!w->stop && must_trim(w));
         if (busy && !commit_first(w)) {
             break;
         }
     }
+    await_move(w);
+    begin_move(w); /* a slice of the trim after the last checkpoint */
+    await_move(w);
     while (w->first != NULL) {
         drop_first(w);
     }
@@ -271,6 +338,8 @@ struct log_writer *log_writer_start(struct entry_log *log, struct inbox *done)
     w->done = done;
     w->last = &w->first;
     w->in = inbox_create(NULL, on_job, w);
+    w->mover = log_mover_start(log, w->in);
+    w->moved.type = JOB_MOVED;
     w->thread = thread_start("log", run, w);
     return w;
 }
@@ -284,6 +353,7 @@ static void post(struct log_writer *w, enum job_type type,
         job->write = *write;
     }
     job->incarnation = incarnation;
+    job->version = w->version;
     if (w->unposted_first == NULL) {
         w->unposted_first = &job->item;
     } else {
@@ -320,9 +390,15 @@ void log_writer_incarnation(struct log_writer *w, uint64_t incarnation)
     post(w, JOB_INCARNATION, NULL, incarnation);
 }
 
-void log_writer_add_journal(struct log_writer *w)
+void log_writer_level(struct log_writer *w, unsigned level)
 {
-    post(w, JOB_JOURNAL, NULL, 0);
+    uint32_t version = level >= PAIR_LEVEL      ? ENTRY_LOG_PAIR_VERSION
+                       : level >= JOURNAL_LEVEL ? ENTRY_LOG_JOURNAL_VERSION
+                                                : 0;
+    if (version > w->version) {
+        w->version = version;
+        post(w, JOB_UPGRADE, NULL, 0);
+    }
 }
 
 void log_writer_stop(struct log_writer *w)
@@ -332,6 +408,7 @@ void log_writer_stop(struct log_writer *w)
     }
     post(w, JOB_STOP, NULL, 0);
     thread_join(w->thread);
+    log_mover_stop(w->mover);
     inbox_destroy(w->in);
     log_batch_close(&w->batch);
     mem_free(w);

@@ -1,6 +1,7 @@
 /* The log thread: makes the core's writes durable. What arrives while one
  * transaction is synced becomes the next (group commit); completions are
- * posted in order.
+ * posted in order. In log format 3, appends do not wait for trims or for the
+ * move of the journal into LMDB (mover.h).
  *
  * A full disk is waited out: nothing is reported until it is durable.
  * Any other failure of a commit stops the process, for what the disk holds is
@@ -36,8 +37,10 @@ void log_writer_flush(struct log_writer *w);
 /* A commit waits for space. Any thread. */
 bool log_writer_full(const struct log_writer *w);
 void log_writer_incarnation(struct log_writer *w, uint64_t incarnation);
-/* See entry_log_add_journal(). On a full disk the log goes on without one. */
-void log_writer_add_journal(struct log_writer *w);
+/* Raises the log's format to the newest that the cluster's feature level
+ * allows; cheap if the level is not new. On a full disk the log keeps its
+ * format until the next start. */
+void log_writer_level(struct log_writer *w, unsigned level);
 /* Everything given is durable (unless the disk is full) when it returns. */
 void log_writer_stop(struct log_writer *w);
 

@@ -191,7 +191,7 @@ class Disk:
 
     def damage(self, r):
         paths = [os.path.join(self.point, name) for name in
-                 ("log/data.mdb", "log/journal", "state/data.mdb")]
+                 ("log/data.mdb", "log/journal", "log/journal2", "state/data.mdb")]
         path = r.choice([p for p in paths if os.path.exists(p)])
         size = os.path.getsize(path)
         if r.random() < 0.2:

@@ -1,134 +1,11 @@
-#include "base/error.h"
-#include "base/rand.h"
-#include "storage/journal.h"
-#include "tests/storage/scratch.h"
-
-#define SECTOR      ((size_t)512)
-#define BLOCK       ((size_t)4096)
-#define PAYLOAD_MAX ((size_t)40000)
-#define BATCH_MAX   ((size_t)4)
-#define INDEX_MAX   ((size_t)20000)
-
-static struct entry_log *raft_log;
-static struct env_options opt;
-static char path[128];
-
-/* What the log should hold: each payload follows from these and its index. */
-static struct {
-    uint64_t first, next;
-    uint64_t term[INDEX_MAX];
-    size_t len[INDEX_MAX];
-} model;
-static uint8_t noise[PAYLOAD_MAX + 256];
-
-static int try_reopen(void)
-{
-    entry_log_close(raft_log);
-    return entry_log_open(&raft_log, &opt, error_line);
-}
-
-static void reopen(void)
-{
-    cr_assert_eq(try_reopen(), 0, "%s", error_line);
-}
+#include "tests/storage/log_model.h"
 
 static void set_up(void)
 {
-    struct rand r;
-    rand_seed(&r, 1);
-    for (size_t i = 0; i < sizeof noise; i++) {
-        noise[i] = (uint8_t)rand_below(&r, 256);
-    }
-    scratch_make();
-    opt = scratch_options("log", "log");
-    (void)snprintf(path, sizeof path, "%s", opt.path);
-    opt.path = path;
-    opt.version = 1;
-    model.first = 1;
-    model.next = 1;
-    reopen();
-    cr_assert_eq(entry_log_add_journal(raft_log), 0);
+    open_model(ENTRY_LOG_PAIR_VERSION);
 }
 
-static void tear_down(void)
-{
-    entry_log_close(raft_log);
-    scratch_remove();
-}
-
-TestSuite(journal, .init = set_up, .fini = tear_down);
-
-static struct entry_record record_of(uint64_t index, uint64_t term, size_t len)
-{
-    return (struct entry_record){
-        .index = index,
-        .term = term,
-        .type = (uint8_t)index,
-        .payload = bytes_of(noise + (index + term) % 256, len)};
-}
-
-/* Commits `b` with `n` entries of `len` bytes, and updates the model. */
-static int commit(struct entry_log_batch b, size_t n, uint64_t term, size_t len)
-{
-    struct entry_record records[BATCH_MAX];
-    uint64_t next = b.wipe ? b.wipe_next : model.next;
-    next = b.truncate_from != 0 ? b.truncate_from : next;
-    uint64_t first = b.wipe || next < model.first ? next : model.first;
-    cr_assert(n <= BATCH_MAX && next + n < INDEX_MAX);
-    for (size_t i = 0; i < n; i++) {
-        records[i] = record_of(next + i, term, len);
-    }
-    b.records = records;
-    b.n = n;
-    int rc = entry_log_commit(raft_log, &b);
-    if (rc != 0) {
-        return rc;
-    }
-    for (size_t i = 0; i < n; i++, next++) {
-        model.term[next] = term;
-        model.len[next] = len;
-    }
-    first = b.trim_to >= first ? b.trim_to + 1 : first;
-    model.first = first < next ? first : next;
-    model.next = next;
-    return 0;
-}
-
-static void append(size_t len)
-{
-    cr_assert_eq(commit((struct entry_log_batch){0}, 1, 1, len), 0);
-}
-
-static int check_record(void *ctx, const struct entry_record *rec)
-{
-    uint64_t *index = ctx;
-    struct entry_record want =
-        record_of(*index, model.term[*index], model.len[*index]);
-    bool same = rec->index == want.index && rec->term == want.term &&
-                rec->type == want.type &&
-                bytes_equal(rec->payload, want.payload);
-    ++*index;
-    return same ? 0 : ERR_INVALID;
-}
-
-static void check_log(void)
-{
-    uint64_t first = 0;
-    uint64_t last = 0;
-    entry_log_bounds(raft_log, &first, &last);
-    cr_assert(first == model.first && last + 1 == model.next);
-    cr_assert_eq(entry_log_read(raft_log, first, last, check_record, &first),
-                 0);
-    cr_assert_eq(first, model.next);
-}
-
-static void transfer(bool writes, uint8_t *data, size_t len, size_t offset)
-{
-    int fd = open(scratch_path("log/" JOURNAL_FILE), O_RDWR);
-    ssize_t n = writes ? pwrite(fd, data, len, (off_t)offset)
-                       : pread(fd, data, len, (off_t)offset);
-    cr_assert(n == (ssize_t)len && close(fd) == 0);
-}
+TestSuite(journal, .init = set_up, .fini = close_model);
 
 static size_t transactions(void)
 {
@@ -245,7 +122,7 @@ Test(journal, a_lost_write_before_the_last_frame_is_damage)
 
 Test(journal, any_subset_of_the_last_frame_is_a_torn_append)
 {
-    static uint8_t old[JOURNAL_FRAME_MAX];
+    static uint8_t old[JOURNAL_SMALL_FRAME];
     struct rand r;
     rand_seed(&r, 3);
     for (unsigned round = 0; round < 100; round++) {
@@ -340,9 +217,9 @@ Test(journal, a_short_or_missing_journal_is_damage)
 {
     append(100);
     append(100);
-    cr_assert_eq(truncate(scratch_path("log/" JOURNAL_FILE), BLOCK), 0);
+    cr_assert_eq(truncate(scratch_path(FIRST_FILE), BLOCK), 0);
     cr_assert_eq(try_reopen(), ERR_CORRUPT);
-    cr_assert_eq(unlink(scratch_path("log/" JOURNAL_FILE)), 0);
+    cr_assert_eq(unlink(scratch_path(FIRST_FILE)), 0);
     cr_assert_eq(try_reopen(), ERR_CORRUPT);
 }
 
@@ -405,31 +282,4 @@ Test(journal, a_full_store_keeps_its_entries_and_can_be_trimmed)
     append(3000);
     reopen();
     check_log();
-}
-
-Test(journal, random_batches_and_restarts_agree_with_a_model)
-{
-    struct rand r;
-    rand_seed(&r, 7);
-    for (uint64_t term = 1; term < 3000; term++) {
-        struct entry_log_batch b = {.term = term};
-        uint64_t held = model.next - model.first;
-        uint64_t recent = held < 12 ? held : 12;
-        b.vote_set = rand_below(&r, 30) == 0;
-        if (rand_below(&r, 200) == 0) {
-            b.wipe = true;
-            b.wipe_next = model.next + rand_below(&r, 3);
-        } else if (recent > 0 && rand_below(&r, 25) == 0) {
-            b.truncate_from = model.next - 1 - rand_below(&r, recent);
-        }
-        if (rand_below(&r, 15) == 0) {
-            b.trim_to = model.first + rand_below(&r, held + 3) - 1;
-        }
-        size_t len = rand_below(&r, rand_below(&r, 8) ? 1100 : PAYLOAD_MAX);
-        cr_assert_eq(commit(b, rand_below(&r, BATCH_MAX + 1), term, len), 0);
-        if (rand_below(&r, 20) == 0) {
-            reopen();
-        }
-        check_log();
-    }
 }

@@ -393,7 +393,8 @@ Test(entry_log, a_damaged_vote_is_found)
     uint64_t vote = 0;
     struct entry_log_batch b = {.vote_set = true, .term = 7, .voted_for = 3};
     cr_assert_eq(entry_log_commit(lg, &b), 0);
-    cr_assert_eq(entry_log_add_journal(lg), 0); /* else opening finds it */
+    /* else opening finds it */
+    cr_assert_eq(entry_log_upgrade(lg, ENTRY_LOG_PAIR_VERSION), 0);
     entry_log_close(lg);
     struct poke p = poke_begin(opt.path, "raft", 0);
     cr_assert(poke_flip(&p, "vote", 4, 60));
@@ -408,7 +409,8 @@ Test(entry_log, what_has_a_damaged_name_does_not_pass_for_never_written)
     uint64_t vote = 0;
     struct entry_log_batch b = {.vote_set = true, .term = 7, .voted_for = 3};
     cr_assert_eq(entry_log_commit(lg, &b), 0);
-    cr_assert_eq(entry_log_add_journal(lg), 0); /* else opening finds it */
+    /* else opening finds it */
+    cr_assert_eq(entry_log_upgrade(lg, ENTRY_LOG_PAIR_VERSION), 0);
     entry_log_close(lg);
     poke_file(opt.path, "vote", poke_misspell);
     open_log();

@@ -52,7 +52,8 @@ class SalvageCase(unittest.TestCase):
 
     def salvage(self, node):
         """Starts the node on the salvaged data, and returns the report."""
-        files = [path(node, name) for name in (STATE, LOG, JOURNAL) if path(node, name).exists()]
+        files = [path(node, name) for name in (STATE, LOG, JOURNAL, JOURNAL + "2")
+                 if path(node, name).exists()]
         original = [file.read_bytes() for file in files]
         target = pathlib.Path(node.dir, "salvaged")
         report = offline(node, "salvage", target)

@@ -2,10 +2,13 @@
 
 #include "base/counter.h"
 #include "base/mem.h"
+#include "base/thread.h"
 #include "cluster/common/message.h"
+#include "storage/env_lmdb.h"
 #include "tests/storage/scratch.h"
 
 #include <criterion/criterion.h>
+#include <semaphore.h>
 
 static struct entry_log *raft_log;
 static struct inbox *done;
@@ -218,4 +221,156 @@ Test(log_writer, what_the_disk_has_no_room_for_is_never_reported)
     uint64_t last = 0;
     entry_log_bounds(raft_log, &first, &last);
     cr_assert_eq(last, 1);
+}
+
+static uint64_t next_op = 1;
+
+/* Numbers the write, adds an entry of `len` bytes, and starts it. */
+static void submit(struct log_writer *w, struct core_write write,
+                   uint64_t index, size_t len)
+{
+    static const uint8_t payload[30000];
+    static struct core_record rec;
+    rec = record(index);
+    rec.payload = bytes_of(payload, len);
+    write.op = next_op++;
+    write.records = &rec;
+    write.n = 1;
+    log_writer_write(w, &write);
+    log_writer_flush(w);
+}
+
+static void append_range(struct log_writer *w, uint64_t from, uint64_t to,
+                         uint64_t trim_to)
+{
+    for (uint64_t index = from; index <= to; index++) {
+        submit(w, (struct core_write){.trim_to = trim_to}, index, 30000);
+        await_op(w, next_op - 1);
+    }
+}
+
+static sem_t lmdb_held, lmdb_wanted;
+
+/* Like a disk that hangs in a transaction. */
+static void hold_lmdb(void *arg)
+{
+    MDB_txn *txn = NULL;
+    if (env_begin(entry_log_env(raft_log), 0, &txn) != 0 ||
+        sem_post(&lmdb_held) != 0 || sem_wait(&lmdb_wanted) != 0) {
+        abort();
+    }
+    mdb_txn_abort(txn);
+}
+
+/* A journal file takes 64 of these entries. */
+Test(log_writer, appends_do_not_wait_for_a_move_but_a_vote_and_a_cut_do)
+{
+    struct log_writer *w = log_writer_start(raft_log, done);
+    log_writer_level(w, 3);
+    append_range(w, 1, 10, 0);
+    cr_assert(sem_init(&lmdb_held, 0, 0) == 0 &&
+              sem_init(&lmdb_wanted, 0, 0) == 0);
+    struct thread *holder = thread_start("holder", hold_lmdb, NULL);
+    cr_assert_eq(sem_wait(&lmdb_held), 0);
+    append_range(w, 11, 80, 0);
+    append_range(w, 81, 120, 5);
+
+    submit(w,
+           (struct core_write){
+               .vote_set = true, .term = 3, .truncate_from = 60},
+           60, 7);
+    cr_assert_not(inbox_wait(done, 20));
+    cr_assert_eq(sem_post(&lmdb_wanted), 0);
+    thread_join(holder);
+    await_op(w, next_op - 1);
+    log_writer_stop(w);
+
+    entry_log_close(raft_log);
+    open_log();
+    uint64_t first = 0;
+    uint64_t last = 0;
+    entry_log_bounds(raft_log, &first, &last);
+    cr_assert(first == 6 && last == 60);
+    uint64_t term = 0;
+    uint64_t voted_for = 0;
+    cr_assert_eq(entry_log_vote(raft_log, &term, &voted_for), 0);
+    cr_assert_eq(term, 3);
+}
+
+static int ignore_record(void *ctx, const struct entry_record *rec)
+{
+    return 0;
+}
+
+static bool has_entry(uint64_t index)
+{
+    return entry_log_scan(raft_log, index, index, ignore_record, NULL) == 0;
+}
+
+Test(log_writer, the_mover_trims_an_idle_log_in_slices)
+{
+    enum { WRITES = 5000 };
+    static struct core_record records[WRITES];
+    for (uint64_t i = 0; i < WRITES; i++) {
+        records[i] = record(i + 1);
+    }
+    struct log_writer *w = log_writer_start(raft_log, done);
+    log_writer_level(w, 3);
+    struct core_write write = {
+        .op = next_op++, .records = records, .n = WRITES};
+    log_writer_write(w, &write);
+    await_op(w, write.op);
+    append_range(w, WRITES + 1, WRITES + 2, 0);
+    append_range(w, WRITES + 3, WRITES + 3, WRITES + 1);
+    for (int i = 0; i < 60000 && has_entry(WRITES + 1); i++) {
+        (void)inbox_wait(done, 1);
+    }
+    log_writer_stop(w);
+    uint64_t first = 0;
+    uint64_t last = 0;
+    entry_log_bounds(raft_log, &first, &last);
+    cr_assert(first == WRITES + 2 && last == WRITES + 3);
+}
+
+Test(log_writer, a_move_without_space_is_made_up_for_by_a_trim)
+{
+    entry_log_close(raft_log);
+    struct env_options opt = scratch_options("small", "log");
+    opt.map_bytes = (size_t)1 << 20;
+    cr_assert_eq(entry_log_open(&raft_log, &opt, error_line), 0, "%s",
+                 error_line);
+    struct log_writer *w = log_writer_start(raft_log, done);
+    log_writer_level(w, 3);
+    append_range(w, 1, 128, 0);
+    submit(w, (struct core_write){0}, 129, 30000);
+    for (int i = 0; i < 60000 && !log_writer_full(w); i++) {
+        cr_assert_not(inbox_wait(done, 1));
+    }
+    cr_assert(log_writer_full(w));
+    struct core_write trim = {.op = next_op++, .trim_to = 125};
+    log_writer_write(w, &trim);
+    await_op(w, trim.op);
+    cr_assert_not(log_writer_full(w));
+    log_writer_stop(w);
+    uint64_t first = 0;
+    uint64_t last = 0;
+    entry_log_bounds(raft_log, &first, &last);
+    cr_assert(first == 126 && last == 129);
+}
+
+Test(log_writer, the_format_follows_the_feature_level)
+{
+    for (unsigned level = 1; level <= 3; level++) {
+        entry_log_close(raft_log);
+        struct env_options opt = scratch_options("levels", "log");
+        opt.version = 1;
+        cr_assert_eq(entry_log_open(&raft_log, &opt, error_line), 0);
+        struct log_writer *w = log_writer_start(raft_log, done);
+        log_writer_level(w, level);
+        append_range(w, level, level, 0);
+        log_writer_stop(w);
+        entry_log_close(raft_log);
+        cr_assert_eq(entry_log_open(&raft_log, &opt, error_line), 0);
+        cr_assert_eq(env_stamp(entry_log_env(raft_log)), level);
+    }
 }
