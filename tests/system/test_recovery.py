@@ -218,6 +218,20 @@ class JournalTest(unittest.TestCase):
             node.wait_serving()
             self.assertEqual(drain(node, "meter", "t"), sent[:-1])
 
+    def test_a_kill_loses_nothing_when_both_files_have_been_reused(self):
+        with Cluster(1) as cluster:
+            node = cluster.nodes[0]
+            wait_until(lambda: node.api("/api/v5/cluster")[1]["level"] >= 3, 20, "level 3")
+            subscribe(node, "meter", "t")
+            sent = [text.ljust(50_000) for text in numbered(b"m", 200)]  # 39 fit into a file
+            publish(node, "t", sent)
+            node.kill()
+            second = pathlib.Path(node.dir, "data", "log", "journal2").read_bytes()
+            self.assertIn(b"-payload", second)
+            node.start()
+            node.wait_serving()
+            self.assertTrue(drain(node, "meter", "t") == sent)
+
 
 if __name__ == "__main__":
     unittest.main()
