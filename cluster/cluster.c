@@ -231,7 +231,8 @@ void cluster_run(struct cluster *c, bool (*before_sleep)(void *ctx),
         if (c->round.due_us == 0) {
             log_writer_flush(c->writer);
         }
-        busy = busy || cluster_round_sleep(c) || !inbox_sleep(c->inbox);
+        busy = busy || cluster_round_sleep(c) || !inbox_sleep(c->inbox) ||
+               (cluster_round_awaits_log(c) && !inbox_sleep(c->log_inbox));
         /* before_sleep may have begun a turn: what the sleep ends with belongs
          * to another, with a time of its own. */
         c->in_turn = false;
@@ -240,6 +241,8 @@ void cluster_run(struct cluster *c, bool (*before_sleep)(void *ctx),
         if (rc < 0) {
             fatal("cluster", "the event loop failed");
         }
+        inbox_awake(c->log_inbox);
+        (void)inbox_drain(c->log_inbox);
         inbox_awake(c->inbox);
         (void)inbox_drain(c->inbox);
         if (after_sleep != NULL) {

@@ -62,6 +62,7 @@ struct cluster {
     struct event_base *base;
     struct event *timer;
     struct inbox *inbox; /* enum cluster_message */
+    struct inbox *log_inbox; /* CLUSTER_LOG_DONE, which need not always wake */
     struct tables *state; /* closed while a snapshot is installed */
     struct entry_log *log;
     struct log_writer *writer;
@@ -126,6 +127,8 @@ void cluster_round_write(struct cluster *c, const struct core_write *w);
 void cluster_round_step(struct cluster *c);
 /* Sleeps until round.due_us and returns true, if nothing else is expected. */
 bool cluster_round_sleep(struct cluster *c);
+/* Whether a finished log write should wake the loop. */
+bool cluster_round_awaits_log(const struct cluster *c);
 /* In how many ms cluster_round_step() is due; UINT64_MAX: nothing waits. */
 uint64_t cluster_round_wait_ms(const struct cluster *c);
 

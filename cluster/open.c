@@ -38,6 +38,7 @@ static void open_base(struct cluster *c)
         fatal("cluster", "cannot create a timer");
     }
     c->inbox = inbox_create(c->base, cluster_on_message, c);
+    c->log_inbox = inbox_create(c->base, cluster_on_message, c);
 }
 
 static int open_log(struct cluster *c, const struct cluster_options *opt,
@@ -66,7 +67,7 @@ static int open_log(struct cluster *c, const struct cluster_options *opt,
                                   core_position_index(opt->position), error);
     if (rc == 0) {
         atomic_store(&c->incarnation, start->incarnation);
-        c->writer = log_writer_start(c->log, c->inbox);
+        c->writer = log_writer_start(c->log, c->log_inbox);
     }
     return rc;
 }
@@ -271,6 +272,7 @@ void cluster_close(struct cluster *c)
     }
     log_reader_stop(c->reader);
     log_writer_stop(c->writer);
+    inbox_destroy(c->log_inbox);
     inbox_destroy(c->inbox); /* hands over what those posted last */
     snapshots_destroy(c->snapshots);
     links_destroy(c->links);

@@ -160,6 +160,16 @@ bool core_owes_commit(const struct core *c)
     return c->push != 0;
 }
 
+bool core_has_answer(const struct core *c)
+{
+    CLUSTER_FOREACH_NODE (id, peers(c)) {
+        if (consensus_match(c->raft, id) > consensus_commit(c->raft)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 uint64_t core_commit(const struct core *c)
 {
     return consensus_commit(c->raft);
