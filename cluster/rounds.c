@@ -85,11 +85,11 @@ bool cluster_round_awaits_log(const struct cluster *c)
 uint64_t cluster_round_wait_ms(const struct cluster *c)
 {
     const struct cluster_round *r = &c->round;
-    uint64_t due_us = r->due_us != 0 ? r->due_us : UINT64_MAX;
-    if (r->late_us != 0 && r->late_us < due_us) {
-        due_us = r->late_us;
+    if (r->due_us != 0 && core_role(c->core) == CLUSTER_LEADER) {
+        return 1; /* rounding up would lengthen the spacing by too much */
     }
-    if (due_us == UINT64_MAX) {
+    uint64_t due_us = r->due_us != 0 ? r->due_us : r->late_us;
+    if (due_us == 0) {
         return UINT64_MAX;
     }
     uint64_t now_us = clock_mono_us();
