@@ -115,8 +115,11 @@ def measure(program, consumer, distance, seconds):
                 client = mqtt.Client(port, "consumer", clean=consumer.clean, keepalive=0)
                 if consumer.clean:
                     client.subscribe(consumer.filter, consumer.qos, wait=False)
-                return consume(client, consumer.qos, distance.client_ms / 1000, backlog, warmup_s,
-                               seconds)
+                found = consume(client, consumer.qos, distance.client_ms / 1000, backlog, warmup_s,
+                                seconds)
+                for node in cluster.nodes:
+                    node.kill()  # an orderly stop would take 5 s
+                return found
 
     per_s = WINDOW_MAX / consumer.qos / round_trip_s
     return brokers.lasting(seconds, per_s * (warmup_s + seconds) / seconds, with_backlog)
