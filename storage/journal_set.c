@@ -114,6 +114,24 @@ static int salvage_without_lmdb(const char *directory, struct log_salvage *s)
     return rc;
 }
 
+/* A file with a later generation than LMDB expects shows that LMDB has lost a
+ * transaction. If that was a move, the older file continues the newer one. */
+static int salvage_reused(const char *directory, unsigned count,
+                          uint64_t generation, struct log_salvage *s)
+{
+    int rc = 0;
+    for (unsigned age = 0; rc == 0 && age < count; age++) {
+        const struct journal_file file =
+            file_of(directory, slot_of(generation + age, count), count);
+        uint64_t found = journal_generation(&file);
+        if (count == 2 && found == generation + 2) {
+            rc = journal_salvage(&file, found, s);
+        }
+        s->end_lost |= found > generation + age;
+    }
+    return rc;
+}
+
 int journal_set_salvage(const char *directory, unsigned count,
                         uint64_t generation, struct log_salvage *s)
 {
@@ -126,7 +144,7 @@ int journal_set_salvage(const char *directory, unsigned count,
             file_of(directory, slot_of(generation + age, count), count);
         rc = journal_salvage(&file, generation + age, s);
     }
-    return rc;
+    return rc != 0 ? rc : salvage_reused(directory, count, generation, s);
 }
 
 void journal_set_close(struct journal_set *set)

@@ -328,6 +328,22 @@ Test(journal_set, salvage_without_lmdb_revives_no_truncated_entry)
     cr_assert(salvage_from(3));
 }
 
+/* The lost move had entries 1 and 2, which the checkpoint covers. So no gap
+ * shows that LMDB is outdated. */
+Test(journal_set, salvage_after_a_lost_move_reads_the_reused_file)
+{
+    static uint8_t lmdb_headers[2 * BLOCK];
+    transfer_file("log/" ENV_DATA_FILE, false, lmdb_headers, 2 * BLOCK, 0);
+    rotate_after(2);
+    finish_move();
+    rotate_after(2);
+    cr_assert_eq(try_append(6000), 0);
+    entry_log_close(raft_log);
+    raft_log = NULL;
+    transfer_file("log/" ENV_DATA_FILE, true, lmdb_headers, 2 * BLOCK, 0);
+    cr_assert(salvage_from(3));
+}
+
 /* ---- all formats */
 
 /* Whether a program that knows formats up to `version` opens the log. */
