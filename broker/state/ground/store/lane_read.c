@@ -8,6 +8,37 @@
 
 #define SCAN_DONE 1
 
+/* Fetched keys are mostly consecutive, so one index entry serves a run of them.
+ * It points to a table in `values`, which has the offset of each row as a u32,
+ * or 0. All offsets are stored plus 1. */
+#define RUN_KEYS  16U
+#define RUN_BYTES (RUN_KEYS * sizeof(uint32_t))
+
+static size_t find_run(const struct lane_read *read, enum row_table table,
+                       uint64_t key)
+{
+    return (uintptr_t)u64map_get(&read->offsets[table - ROW_RECORD],
+                                 key / RUN_KEYS);
+}
+
+static size_t slot_in_run(size_t run, uint64_t key)
+{
+    return run - 1 + key % RUN_KEYS * sizeof(uint32_t);
+}
+
+/* 0 if the row was not fetched. */
+static uint32_t find_offset(const struct lane_read *read, enum row_table table,
+                            uint64_t key)
+{
+    size_t run = find_run(read, table, key);
+    uint32_t offset = 0;
+    if (run != 0) {
+        memcpy(&offset, read->values.data + slot_in_run(run, key),
+               sizeof offset);
+    }
+    return offset;
+}
+
 struct lane_read *lane_read_begin(struct lanes *ls)
 {
     struct lane_read *read = mem_zalloc(1, sizeof *read);
@@ -84,15 +115,24 @@ struct fetching {
 static void keep(struct lane_read *read, enum row_table table, uint64_t key,
                  struct bytes value)
 {
-    uintptr_t offset = read->values.len + 1;
+    static const uint8_t empty_run[RUN_BYTES];
+    uintptr_t run = find_run(read, table, key);
+    if (run == 0) {
+        run = read->values.len + 1;
+        buf_add(&read->values, empty_run, sizeof empty_run);
+        (void)u64map_put(&read->offsets[table - ROW_RECORD], key / RUN_KEYS,
+                         (void *)run);
+    }
+    assert(read->values.len < UINT32_MAX);
+    uint32_t offset = (uint32_t)read->values.len + 1;
+    memcpy(read->values.data + slot_in_run(run, key), &offset, sizeof offset);
     buf_add_blob(&read->values, value);
-    (void)u64map_put(&read->offsets[table - ROW_RECORD], key, (void *)offset);
 }
 
 static int fetch_row(const struct fetching *f, enum row_table table,
                      uint64_t shelf)
 {
-    if (u64map_get(&f->read->offsets[table - ROW_RECORD], shelf) != NULL) {
+    if (find_offset(f->read, table, shelf) != 0) {
         return 0;
     }
     struct bytes value;
@@ -171,8 +211,7 @@ static enum presence find(const struct lane_read *read, enum row_table table,
         *out = cached_row_value(row);
         return row->hole ? ROW_DELETED : ROW_PRESENT;
     }
-    uintptr_t offset =
-        (uintptr_t)u64map_get(&read->offsets[table - ROW_RECORD], key);
+    uint32_t offset = find_offset(read, table, key);
     if (offset == 0) {
         return ROW_ABSENT;
     }

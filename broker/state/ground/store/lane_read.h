@@ -37,7 +37,7 @@ struct lane_read {
     size_t shelf_count, shelf_cap;
     int status; /* of the fetch: 0, ERR_CORRUPT or ERR_IO */
     struct buf values;
-    struct u64map offsets[ROW_CACHE_TABLES]; /* into `values`, plus 1 */
+    struct u64map offsets[ROW_CACHE_TABLES]; /* of runs in `values` */
 };
 
 /* One record that a walk has found. The views live until the next change of
