@@ -287,7 +287,9 @@ def join(backlog_bytes, args, program=brokers.AVOCETD, drain=True):
         founders, new = list(cluster.nodes), cluster.add_blank()
         cluster.declare_group()
         with Backlog(messages, 1024, IN_GROUP, founders) as backlog:
+            began = time.monotonic()
             backlog.fill()
+            fill_per_s = messages / (time.monotonic() - began)
             disk_bytes = report_disk(founders[0], messages)
             with Load(loads.DURABLE + loads.PAIRS + ["-r", str(args.rate), "-d", "4000"],
                       founders) as traffic:
@@ -298,17 +300,17 @@ def join(backlog_bytes, args, program=brokers.AVOCETD, drain=True):
                 result = traffic.result()
             report("traffic meanwhile: rate, p99, lost", "%.0f/s, %.0f ms, %d" % (
                 result["delivered_per_s"], result["latency_us"]["p99"] / 1000, result["lost"]))
-            found = {"disk_bytes": disk_bytes, "join_s": join_s,
+            found = {"disk_bytes": disk_bytes, "fill_per_s": fill_per_s, "join_s": join_s,
                      "join_p99_ms": result["latency_us"]["p99"] / 1000}
             if not drain:
-                return found
+                return dict(found, peak_bytes=cluster.peak_bytes)
 
             # The leader reads the backlog, so the drain checks the new node's copy.
             cluster.leader().api("/api/v5/cluster/transfer", "POST", {"id": new.number})
             harness.wait_until(new.is_leader, 60, "the new node is the leader")
             result = report_rates(backlog.drain())
         cluster.report_memory()
-    return dict(result, peak_bytes=cluster.peak_bytes, **found)
+    return {**result, **found, "peak_bytes": cluster.peak_bytes}
 
 
 def compare_with_release(load, count, seconds, args):

@@ -44,8 +44,8 @@ OTHER_LOADS = [
 class Comparison:
     """`measure` takes one of NAMES, and returns {figure: value}."""
 
-    def __init__(self, title, measure):
-        self.title, self.measure = title, measure
+    def __init__(self, title, measure, planned):
+        self.title, self.measure, self.planned = title, measure, planned
         self.pairs = collections.defaultdict(list)  # figure: [(released, this build)]
         self.rounds, self.round_s, self.has_failed = 0, 0, False
 
@@ -85,7 +85,7 @@ def commits(count, rate, figures, args):
         found = commit_cost.measure(name, count, rate, args.seconds)
         return {figure: found[figure] for figure in figures}
     return Comparison("durable, %d node(s), %s" % (count, f"{rate:,}/s" if rate else "full speed"),
-                      measure)
+                      measure, args.rounds)
 
 
 def join(args):
@@ -95,7 +95,8 @@ def join(args):
             found = backlog.join(args.join_bytes, options, brokers.PROGRAMS[name][0], drain=False)
         os.sync()
         return {P99: found["join_p99_ms"], "duration, s": found["join_s"]}
-    return Comparison("join with %d MB, under 20,000/s" % (args.join_bytes / 1e6), measure)
+    return Comparison("join with %d MB, under load" % (args.join_bytes / 1e6), measure,
+                      args.join_rounds)
 
 
 def on_cluster(title, arguments, count, args):
@@ -103,7 +104,7 @@ def on_cluster(title, arguments, count, args):
         with brokers.cluster(count, name, workers=1) as nodes:
             result = brokers.load(arguments, nodes, core="", seconds=args.other_seconds)
         return {unit: result[key] for key, unit in (loads.RATE, loads.CPU)}
-    return Comparison(title, measure)
+    return Comparison(title, measure, args.rounds)
 
 
 def on_one_core(load, args):
@@ -111,7 +112,7 @@ def on_one_core(load, args):
         once = types.SimpleNamespace(rounds=1, seconds=args.other_seconds)
         return {unit: values[0][0]
                 for unit, values in mosquitto.measure(load, [name], once).items()}
-    return Comparison(load.title, measure)
+    return Comparison(load.title, measure, args.rounds)
 
 
 def comparisons(args):
@@ -137,8 +138,10 @@ def parse_arguments():
                         help="of a round on the durable path (default: %(default)s)")
     parser.add_argument("--other-seconds", type=float, default=1,
                         help="of a round of the other loads (default: %(default)s)")
-    parser.add_argument("--join-bytes", type=backlog.size, default="200M",
-                        help="the backlog that the new node copies (default: %(default)s)")
+    parser.add_argument("--join-bytes", type=backlog.size, default="1.5G",
+                        help="the backlog that the new node copies; with much less, the join ends "
+                        "before a checkpoint is due (default: %(default)s)")
+    parser.add_argument("--join-rounds", type=int, default=1, help="default: %(default)s")
     return parser.parse_args()
 
 
@@ -156,17 +159,17 @@ def main():
 
     print("| Load | Figure | Previous release | This build | Rounds | Ratio |\n" + "|---" * 6 + "|")
     for c in chosen:
-        while c.rounds < args.rounds and can_run(c):
+        while c.rounds < c.planned and can_run(c):
             c.add_round()
         c.show()
     while again := [c for c in chosen if c.is_suspect() and c.rounds < ROUNDS_MAX and can_run(c)]:
         min(again, key=lambda c: c.rounds * c.round_s).add_round()
-    if repeated := [c for c in chosen if c.rounds > args.rounds]:
+    if repeated := [c for c in chosen if c.rounds > c.planned]:
         print("\nWith more rounds:")
         for c in repeated:
             c.show()
     worse = ["%s: %s" % (c.title, f) for c in chosen for f in c.pairs if c.is_worse(f)]
-    incomplete = [c.title for c in chosen if c.has_failed or c.rounds < args.rounds]
+    incomplete = [c.title for c in chosen if c.has_failed or c.rounds < c.planned]
     print("\n%.0f s. More than 5 %% worse: %s. Failed or incomplete: %s." % (
         time.monotonic() - began, "; ".join(worse) or "none", "; ".join(incomplete) or "none"))
     sys.exit(bool(worse or incomplete))

@@ -153,7 +153,8 @@ def broadcasts(options):
 
 def backlogs(options):
     def row(title, found, event):
-        return [title, rounded(found["fill_per_s"]), rounded(found["replay_per_s"]),
+        consumed = rounded(found["replay_per_s"]) if "replay_per_s" in found else "-"
+        return [title, rounded(found["fill_per_s"]), consumed,
                 size(found["peak_bytes"]), size(found["disk_bytes"]), event]
 
     def restart(found):
@@ -167,8 +168,9 @@ def backlogs(options):
     found = backlog.sessions(count, DEFAULTS)
     yield row(f"{count:,} sessions, each {backlog.MESSAGES_PER_SESSION} × 128 B", found,
               restart(found))
-    messages = scaled(500000, options)
-    found = backlog.join(1024 * messages, types.SimpleNamespace(rate=20000, **vars(DEFAULTS)))
+    messages = scaled(1500000, options)  # so that the join lasts beyond a checkpoint
+    found = backlog.join(1024 * messages, types.SimpleNamespace(rate=20000, **vars(DEFAULTS)),
+                         drain=False)
     yield row(f"One group, {messages:,} × 1 KiB, three nodes", found, "join: %s, p99 %s"
               % (duration(1e6 * found["join_s"]), duration(1000 * found["join_p99_ms"])))
 
