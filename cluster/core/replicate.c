@@ -69,11 +69,15 @@ static bool may_be_thrifty(const struct core *c)
  */
 static void demote_silent(struct core *c)
 {
+    uint64_t silent = 0;
     CLUSTER_FOREACH_NODE (id, choose_majority(c)) {
         if (consensus_match(c->raft, id) <= consensus_commit(c->raft) &&
             consensus_commit(c->raft) < consensus_last(c->raft)) {
-            c->replication.followers[id].rank = 0;
+            silent |= CLUSTER_NODE_BIT(id);
         }
+    }
+    if (silent != 0) {
+        core_replicate_prefer(c, peers(c) & ~silent);
     }
 }
 

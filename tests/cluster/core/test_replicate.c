@@ -105,3 +105,16 @@ Test(replicate, a_follower_that_lags_does_not_delay_the_election)
     run(ELECTION + 50);
     cr_assert_eq(core_role(nodes[near].core), CLUSTER_LEADER);
 }
+
+Test(replicate, a_follower_that_was_late_leaves_the_majority)
+{
+    nodes[near].full = true;
+    cr_assert_eq(propose(leader, 2), 0);
+    run(2);
+    cr_assert_eq(nodes[leader].applied, 1);
+    core_replicate(nodes[leader].core, false);
+    run(2);
+    cr_assert_eq(propose(leader, 3), 0);
+    run(3);
+    cr_assert_eq(nodes[leader].applied, 3);
+}
