@@ -323,6 +323,9 @@ void core_follow_receive_reached(struct core *c, uint64_t node,
         return;
     }
     barrier_answer(&c->barrier, node, seq, applied);
+    if (applied > c->applied) {
+        core_want_prompt(c); /* the barrier waits for those entries too */
+    }
 }
 
 static void round_done(struct core *c, struct barrier_round *r, bool ok)

@@ -19,8 +19,12 @@ struct applied_job {
 
 static void applied_run(void *owner, struct job *j)
 {
-    ((struct applied_job *)j)->applied =
-        cluster_applied(replica_cluster(owner));
+    struct applied_job *a = (struct applied_job *)j;
+    struct cluster *cluster = replica_cluster(owner);
+    a->applied = cluster_applied(cluster);
+    if (a->applied < a->wanted) {
+        cluster_want_prompt(cluster);
+    }
 }
 
 static void polled(struct request *q, struct job *j);

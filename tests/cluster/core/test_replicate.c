@@ -118,3 +118,17 @@ Test(replicate, a_follower_that_was_late_leaves_the_majority)
     run(3);
     cr_assert_eq(nodes[leader].applied, 3);
 }
+
+/* A barrier also waits for what the leader has committed since its index. */
+Test(replicate, a_barrier_does_not_wait_for_the_next_bulk_append)
+{
+    uint64_t index = core_applied(nodes[far].core);
+    core_barrier(nodes[near].core, index, 1);
+    cr_assert_eq(propose(near, 2), 0);
+    run(3);
+    cr_assert_eq(nodes[leader].applied, 2);
+    cr_assert_eq(nodes[far].applied, 1);
+    core_barrier(nodes[far].core, index, 1);
+    run(4);
+    cr_assert_eq(nodes[far].barriers, 1);
+}
