@@ -218,11 +218,27 @@ static void propose_up(struct core *c, uint64_t node, uint64_t incarnation)
     }
 }
 
+/* Proposals are held meanwhile, so it starts as soon as the log has arrived. */
+static void try_transfer(struct core *c)
+{
+    if (c->transfer_to == 0) {
+        return;
+    }
+    int rc = ERR_BUSY;
+    if (!consensus_transferring(c->raft)) {
+        rc = consensus_transfer(c->raft, c->transfer_to);
+    }
+    if ((rc != 0 && rc != ERR_BUSY) || c->now >= c->transfer_deadline) {
+        c->transfer_to = 0;
+    }
+}
+
 void core_lead_settle(struct core *c)
 {
     if (!core_is_leader(c)) {
         return;
     }
+    try_transfer(c);
     if (!c->ready && c->applied >= c->ready_index && time_found(c)) {
         become_ready(c);
     }
@@ -284,20 +300,6 @@ static void tick_time(struct core *c)
         lessor_walls(&c->lessor, consensus_voters(c->raft), c->opt.id,
                      own_wall_offset(c), c->now, &walls)) {
         time_slew(&c->time, &walls, c->now);
-    }
-}
-
-static void tick_transfer(struct core *c)
-{
-    if (c->transfer_to == 0) {
-        return;
-    }
-    int rc = ERR_BUSY;
-    if (!consensus_transferring(c->raft)) {
-        rc = consensus_transfer(c->raft, c->transfer_to);
-    }
-    if ((rc != 0 && rc != ERR_BUSY) || c->now >= c->transfer_deadline) {
-        c->transfer_to = 0;
     }
 }
 
@@ -374,7 +376,6 @@ void core_lead_tick(struct core *c)
     core_lead_summarize(c);
     monitor_lead_tick(c);
     tick_disk(c);
-    tick_transfer(c);
     core_lead_settle(c);
     if (c->ready) {
         core_change_tick(c);

@@ -132,3 +132,12 @@ Test(replicate, a_barrier_does_not_wait_for_the_next_bulk_append)
     run(4);
     cr_assert_eq(nodes[far].barriers, 1);
 }
+
+Test(replicate, a_transfer_starts_when_a_lagging_follower_has_caught_up)
+{
+    cr_assert_eq(propose(near, 2), 0);
+    run(4);
+    cr_assert_eq(core_transfer(nodes[leader].core, far), 0);
+    run(CORE_LAG_MS);
+    cr_assert_eq(core_role(nodes[far].core), CLUSTER_LEADER);
+}
