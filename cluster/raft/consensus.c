@@ -317,6 +317,21 @@ static void hurry_election(struct consensus *c,
     }
 }
 
+/* Several followers can be hurried at once. One with a longer log refuses this
+ * node's pre-vote, so break_tie() does not make it yield. Among five voters,
+ * both could win the pre-vote and then split the vote. */
+static void yield_to_longer_log(struct consensus *c,
+                                const struct raft_request_vote *v)
+{
+    uint64_t term = consensus_last_term(c);
+    bool ahead =
+        v->last_log_term > term ||
+        (v->last_log_term == term && v->last_log_index > consensus_last(c));
+    if (ahead && v->pre_vote && c->raft.state == RAFT_CANDIDATE) {
+        c->yields_until = c->now + c->opt.heartbeat_ms;
+    }
+}
+
 /* Votes are granted whatever the own configuration says (Raft 4.2.2): a
  * promotion may be in the candidate's log only, which then cannot win without
  * this very vote. The core refuses as a stand-by, so it is a voter while it
@@ -336,6 +351,7 @@ static void vote_step(struct consensus *c, struct raft_message *msg)
     }
     message_step(c, msg);
     hurry_election(c, &msg->request_vote);
+    yield_to_longer_log(c, &msg->request_vote);
     if (standby) {
         self->role = RAFT_STANDBY;
     }

@@ -473,6 +473,22 @@ Test(consensus, nobody_yields_to_a_log_that_cannot_win)
     all_destroy();
 }
 
+/* Nodes 4 and 5 grant both pre-votes, and could split the vote. */
+Test(consensus, a_candidate_yields_to_one_with_a_longer_log)
+{
+    all_create(5);
+    cr_assert(elect(1, 5000));
+    pump(200);
+    link_set(1, 2, false);
+    link_set(1, 4, false);
+    link_set(1, 5, false);
+    cr_assert(submit(1, "more"));
+    pump(20);
+    stand_together();
+    cr_assert_eq(consensus_role(peers[3].raft), CLUSTER_LEADER);
+    all_destroy();
+}
+
 Test(consensus, the_announcement_of_a_commit_is_not_answered)
 {
     all_create(3);
