@@ -75,11 +75,11 @@ void cluster_round_step(struct cluster *c)
     }
 }
 
-/* The leader's write alone commits nothing. Until a follower has answered, that
- * answer or the timer of the thrifty round will wake the loop. */
+/* While the leader's write cannot commit anything, a follower's answer or the
+ * timer of the thrifty round will wake the loop. */
 bool cluster_round_awaits_log(const struct cluster *c)
 {
-    return c->round.late_us == 0 || core_has_answer(c->core);
+    return c->round.late_us == 0 || core_write_may_commit(c->core);
 }
 
 uint64_t cluster_round_wait_ms(const struct cluster *c)

@@ -191,8 +191,9 @@ uint64_t core_commit(const struct core *c);
 /* Leader: a live node has yet to acknowledge a committed entry, and to be told
  * that it is committed. */
 bool core_owes_commit(const struct core *c);
-/* Leader: a follower has acknowledged an entry that is not committed yet. */
-bool core_has_answer(const struct core *c);
+/* Leader: its own write could complete a majority, because it is the only voter
+ * or a follower has acknowledged an entry that is not committed yet. */
+bool core_write_may_commit(const struct core *c);
 /* Own proposals that are not applied. */
 uint64_t core_pending(const struct core *c);
 /* Until when (boot_ms) this node may acknowledge; 0: not. */

@@ -164,14 +164,14 @@ bool core_owes_commit(const struct core *c)
     return c->push != 0;
 }
 
-bool core_has_answer(const struct core *c)
+bool core_write_may_commit(const struct core *c)
 {
     CLUSTER_FOREACH_NODE (id, peers(c)) {
         if (consensus_match(c->raft, id) > consensus_commit(c->raft)) {
             return true;
         }
     }
-    return false;
+    return consensus_voters(c->raft) == CLUSTER_NODE_BIT(c->opt.id);
 }
 
 uint64_t core_commit(const struct core *c)

@@ -141,3 +141,16 @@ Test(replicate, a_transfer_starts_when_a_lagging_follower_has_caught_up)
     run(CORE_LAG_MS);
     cr_assert_eq(core_role(nodes[far].core), CLUSTER_LEADER);
 }
+
+Test(replicate, the_write_of_a_sole_voter_commits_without_an_answer)
+{
+    struct core *core = nodes[leader].core;
+    cr_assert_not(core_write_may_commit(core));
+    cr_assert_eq(core_member_set_voter(core, near, false), 0);
+    run(200);
+    cr_assert_eq(core_member_set_voter(core, far, false), 0);
+    run(200);
+    cr_assert_eq(consensus_voters(core->raft), CLUSTER_NODE_BIT(leader));
+    cr_assert_eq(propose(leader, 2), 0);
+    cr_assert(core_write_may_commit(core));
+}
