@@ -458,11 +458,17 @@ bool stream_message_decode(struct stream_message *out,
     return reader_done(&r);
 }
 
+bool stream_is_history_record(const struct lane_record *record)
+{
+    struct stream_message message;
+    return bytes_equal_str(record->message.topic, HISTORY_STORED_TOPIC) &&
+           stream_message_decode(&message, record) && message.is_history;
+}
+
 void stream_message_render(struct stream_message *message, struct buf *json)
 {
     struct history_record record;
     struct bytes *payload = &message->message.payload;
-    /* A placeholder of salvage stays as it is, so that pruning finds it. */
     if (message->is_history && history_record_decode(&record, *payload)) {
         size_t start = json->len;
         history_json_render(json, &record);

@@ -125,6 +125,8 @@ struct stream_message {
 /* False if the record is malformed. */
 bool stream_message_decode(struct stream_message *out,
                            const struct lane_record *record);
+/* For a record of an unknown lane: does it have the form of the history's? */
+bool stream_is_history_record(const struct lane_record *record);
 /* Makes it the message that readers get. The history's JSON is appended to
  * `json`, and the payload is then a view of that. */
 void stream_message_render(struct stream_message *message, struct buf *json);

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "broker/state/ground/delayed.h"
 #include "broker/state/ground/store/lane_buffer.h"
+#include "broker/state/model/streams.h"
 #include "broker/state/salvage/internal.h"
 
 #include <stdio.h>
@@ -107,6 +108,16 @@ static void plan_blank(struct copying *c, const struct table_row *row,
     (void)u64map_put(map, row->key, blank);
 }
 
+/* Its readers get a topic and a size that follow from the payload, so a marker
+ * there would not keep the replay exact. */
+static bool is_history_record(const struct table_row *row)
+{
+    struct lane_record record;
+    return row->table == ROW_RECORD &&
+           lane_record_decode(&record, row->value) &&
+           stream_is_history_record(&record);
+}
+
 static int give_up_message(struct copying *c, const struct table_row *row,
                            bool repaired)
 {
@@ -114,7 +125,8 @@ static int give_up_message(struct copying *c, const struct table_row *row,
         return 0; /* the replay never reads it; its records count the loss */
     }
     struct message_parts message = message_of(row);
-    if (repaired && message.payload.len >= SALVAGE_MARKER_BYTES) {
+    if (repaired && message.payload.len >= SALVAGE_MARKER_BYTES &&
+        !is_history_record(row)) {
         return write_marked(c, row, message.payload);
     }
     struct bytes hint = message.topic;

@@ -3,6 +3,7 @@
 #include "tests/broker/state/backlog_fixture.h"
 
 #include "base/rand.h"
+#include "broker/state/model/history.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/streams.h"
 #include "broker/state/salvage/salvage.h"
@@ -135,12 +136,17 @@ static void live(void)
 
 /* ---- damage */
 
-/* Flips one or two bits in a random row of the table, if it has any. */
-static void damage_row(enum row_table table)
+static struct poke poke_table(enum row_table table)
 {
     char name[8];
     (void)snprintf(name, sizeof name, "t%02u", (unsigned)table);
-    struct poke p = poke_begin(f->dirs[1], name, MDB_INTEGERKEY);
+    return poke_begin(f->dirs[1], name, MDB_INTEGERKEY);
+}
+
+/* Flips one or two bits in a random row of the table, if it has any. */
+static void damage_row(enum row_table table)
+{
+    struct poke p = poke_table(table);
     MDB_stat stat;
     MDB_cursor *cursor = NULL;
     cr_assert(mdb_stat(p.txn, p.db, &stat) == 0 &&
@@ -162,14 +168,19 @@ static void damage_row(enum row_table table)
     poke_end(&p);
 }
 
-static struct tables *damaged_tables(void)
+static void damage_randomly(void)
 {
     static const enum row_table tables[] = {ROW_BODY, ROW_BODY, ROW_RECORD,
                                             ROW_SHELF, ROW_SHELF_REFS};
-    tables_close(f->tables[1]);
     for (unsigned n = below(DAMAGED_MAX + 1); n > 0; n--) {
         damage_row(tables[below(sizeof tables / sizeof *tables)]);
     }
+}
+
+static struct tables *damaged_tables(void (*damage)(void))
+{
+    tables_close(f->tables[1]);
+    damage();
     struct env_options options = scratch_options("unused", "state");
     options.path = f->dirs[1];
     options.version = TABLE_FORMAT_WIDE;
@@ -179,10 +190,10 @@ static struct tables *damaged_tables(void)
 }
 
 /* Replaces the fixture's state. `gap` is the log entry that is lost. */
-static struct salvage *run_salvage(size_t gap)
+static struct salvage *run_salvage(void (*damage)(void), size_t gap)
 {
     struct salvage *s = salvage_create();
-    struct tables *from = damaged_tables();
+    struct tables *from = damaged_tables(damage);
     char directory[sizeof f->dirs[1]] = "/tmp/salvage-XXXXXX";
     f->tables[1] = fixture_tables(directory);
     cr_assert_eq(salvage_load(s, from, f->tables[1], error_line), 0, "%s",
@@ -323,7 +334,7 @@ Test(salvage, only_the_reported_messages_are_lost)
         f = fixture_open();
         live();
         size_t gap = below((size_t)4 * STEPS);
-        struct salvage *s = run_salvage(gap);
+        struct salvage *s = run_salvage(damage_randomly, gap);
         check(salvage_report(s), gap < STEPS);
         losses += salvage_report(s)->loss_count;
         salvage_destroy(s);
@@ -331,4 +342,90 @@ Test(salvage, only_the_reported_messages_are_lost)
     }
     scratch_remove();
     cr_assert_gt(losses, last, "the damage has hit something");
+}
+
+/* ---- the history, whose readers get a topic that follows from the payload */
+
+#define HISTORY       "$stream/avocet.history"
+#define TIMERS_READER "a/" HISTORY "/" HISTORY "/timer/#"
+#define ALL_READER    "b/" HISTORY
+
+static void record_timer(const char *name)
+{
+    const struct command c = {.type = COMMAND_PUBLISH,
+                              .publish = {.delayed = true,
+                                          .delayed_id = bytes_str(name),
+                                          .delay = 1000000,
+                                          .expiry_s = NEVER,
+                                          .username = bytes_str("ann"),
+                                          .client_id = bytes_str("c"),
+                                          .message = {.topic = bytes_str("t"),
+                                                      .payload = bytes_str("x"),
+                                                      .qos = 1}}};
+    cr_assert_eq(fixture_apply(f, 1, &c).reason, 0);
+}
+
+static void replay_history(const char *setting, const char *reader)
+{
+    const struct command c = {.type = COMMAND_SEEK,
+                              .seek = {bytes_str(reader), STREAM_EARLIEST}};
+    (void)fixture_setting(f, setting, "declared=true max_age_s=100000");
+    cr_assert_not(fixture_apply(f, 1, &c).ignored);
+}
+
+/* Another record arrives while the readers' copies are being committed. */
+static void copy_late(const char *timer)
+{
+    struct buf batch = {0};
+    cr_assert(fixture_round(f, 1, &batch));
+    record_timer(timer);
+    fixture_forget(f);
+    (void)fixture_batch(f, 1, buf_bytes(&batch));
+    buf_close(&w.log[0].batch);
+    w.log[0] = (struct logged){f->at, batch};
+    w.log_count = 1;
+}
+
+static void damage_last_record(void)
+{
+    const struct lane *lane = history_lane(f->m[0]);
+    uint64_t key = lane_key(lane, lane->back - 1);
+    struct poke p = poke_table(ROW_RECORD);
+    cr_assert(poke_flip(&p, &key, sizeof key, 0));
+    poke_end(&p);
+}
+
+/* 0 if the reader has fewer jobs. */
+static uint64_t job_id(size_t number)
+{
+    const struct group *g =
+        groups_named(f->m[0]->groups, bytes_str("$share/" ALL_READER));
+    const struct group_entry *e =
+        number < g->waiting.count ? ordered_nth(&g->waiting, number) : NULL;
+    return e != NULL ? e->row.key : 0;
+}
+
+/* Later acknowledgements would otherwise remove the wrong jobs. */
+Test(salvage, a_damaged_history_record_gives_no_job_another_id)
+{
+    scratch_make();
+    w = (struct world){0};
+    f = fixture_open();
+    f->at.level = 3;
+    record_timer("first");
+    replay_history("shared_group/" TIMERS_READER, "$share/" TIMERS_READER);
+    replay_history("shared_group/" ALL_READER, "$share/" ALL_READER);
+    copy_late("second");
+    cr_assert(history_lane(f->m[0])->pinned);
+    copy_late("third");
+    uint64_t second = job_id(1);
+    cr_assert_neq(job_id(2), 0, "it has taken the third from the tail");
+
+    struct salvage *s = run_salvage(damage_last_record, SIZE_MAX);
+    cr_assert(job_id(1) == second || job_id(1) == 0);
+    (void)fixture_refill(f);
+    cr_assert(job_id(1) != 0 && job_id(2) == 0);
+    salvage_destroy(s);
+    fixture_close(f);
+    scratch_remove();
 }
