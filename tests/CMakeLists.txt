@@ -220,10 +220,13 @@ if(TARGET avocetd AND PYTHON3)
   foreach(profile short ci episodes)
     add_test(NAME chaos_${profile} COMMAND ${PYTHON3}
       ${CMAKE_CURRENT_SOURCE_DIR}/chaos/run --profile ${profile})
-    set_tests_properties(chaos_${profile} PROPERTIES TIMEOUT 900 LABELS chaos
-      RUN_SERIAL TRUE ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
   endforeach()
-  deep_only(chaos_ci chaos_episodes)
+  # Only rounds this fast are thrifty (cluster/core/replicate.c).
+  add_test(NAME chaos_one_zone COMMAND ${PYTHON3}
+    ${CMAKE_CURRENT_SOURCE_DIR}/chaos/run --profile short --round-trip-ms 0 --sync-ms 0)
+  set_tests_properties(chaos_short chaos_ci chaos_episodes chaos_one_zone PROPERTIES
+    TIMEOUT 900 LABELS chaos RUN_SERIAL TRUE ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
+  deep_only(chaos_ci chaos_episodes chaos_one_zone)
 
   # One test for each PLANTED(name) in the product: the campaign must find it.
   if(PLANTED_BUGS)
