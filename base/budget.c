@@ -15,6 +15,10 @@
 
 #define ARENA_GROWTH_MAX ((size_t)16 << 20)
 #define STATS_IDLE_MS    5000u
+/* Of the limit: the resident memory from which free pages are returned at once,
+ * and the least amount that is worth it. */
+#define PURGE_PERCENT     95u
+#define PURGE_MIN_PERCENT 1u
 
 /* The fields of /proc/self/statm. */
 enum { SIZE, RESIDENT, SHARED, TEXT, LIB, DATA, FIELDS };
@@ -114,6 +118,18 @@ static uint64_t usage_of(const uint64_t *statm, uint64_t dirty,
     return resident > address ? resident : address;
 }
 
+/* The allocator keeps free pages for a second. The budget does not count them,
+ * but the kernel does, so they must not take the process beyond the limit. */
+static void purge_near_limit(const uint64_t *statm, uint64_t dirty)
+{
+    uint64_t most = atomic_load(&limit);
+    uint64_t resident = minus(statm[RESIDENT], statm[SHARED]);
+    if (resident >= percent(most, PURGE_PERCENT) &&
+        dirty > percent(most, PURGE_MIN_PERCENT)) {
+        (void)mallctl("arena.4096.purge", NULL, NULL, NULL, 0);
+    }
+}
+
 static uint64_t measure(void)
 {
     char text[160] = {0};
@@ -133,7 +149,9 @@ static uint64_t measure(void)
     }
     /* Arena 4096 is MALLCTL_ARENAS_ALL. */
     uint64_t dirty = allocator_stat("stats.arenas.4096.pdirty") * page_size();
-    return usage_of(statm, dirty, allocator_stat("stats.retained"));
+    uint64_t retained = allocator_stat("stats.retained");
+    purge_near_limit(statm, dirty);
+    return usage_of(statm, dirty, retained);
 }
 
 static void sample_locked(void)
