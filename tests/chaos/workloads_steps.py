@@ -137,8 +137,7 @@ class Member(Worker):
 
     def take(self, wire, when, first, body):
         if wire is not self.latest:
-            super().take(wire, when, first, body)
-            return
+            return  # an `o` line is judged by its message's `s` line, and steps have none
         topic, packet_id, properties, message = parse_delivery(body)
         self.on_job(wire, when, packet_id, topic, properties["job-id"], message)
 
