@@ -7,11 +7,15 @@ import concurrent.futures
 import os
 import re
 import subprocess
+import sys
 import unittest
 
 import system_modules  # noqa: F401
 import tier
 from manual import BLOCK, ROOT, Quickstart, blocks, check_output, script_of
+
+sys.path.append(str(ROOT / "tests/bench"))
+import page as performance  # noqa: E402
 
 PAGES = [ROOT / "README.md", *sorted(ROOT.glob("docs/*.md"))]
 ALL_PAGES = [*PAGES, ROOT / "CONTRIBUTING.md", *ROOT.glob("tests/*/README.md")]
@@ -97,6 +101,34 @@ class StructureTest(unittest.TestCase):
         self.assertLessEqual(len(readme.splitlines()), 100)
         for page in PAGES[1:]:
             self.assertIn(f"(docs/{page.name})", readme)
+
+
+class FiguresTest(unittest.TestCase):
+    """`tests/bench/run --save` writes the tables of the performance page and of the README."""
+
+    def test_every_table_is_measured(self):
+        self.assertEqual(re.findall(r"(.*)\n[|-]+\n(?!\|)", performance.PAGE.read_text()), [])
+
+    def test_the_readme_repeats_the_page(self):
+        self.assertEqual(performance.read(performance.README, "Figures"), performance.headlines())
+        self.assertNotIn(performance.MISSING, performance.README.read_text())
+
+    def test_the_checklist_allows_about_the_measured_memory(self):
+        def sizes(text):
+            return [float(number) * (1000 if kilo else 1)
+                    for number, kilo in re.findall(r"([\d.]+) (k?)B", text)]
+
+        allowed = {row[0]: sizes(row[1])
+                   for row in performance.read(ROOT / "docs/production.md", "Memory")}
+        with_tls, without_tls = allowed["Connections, with one node down"]
+        for allowance, *place in (
+                (with_tls, "TLS", "TLS 1.3, X25519", "Memory of an idle connection"),
+                (without_tls, "Footprint", "Connection without TLS", "Size"),
+                (*allowed["Retained messages"], "Footprint", "Retained message", "Size"),
+                (*allowed["Delayed messages"], "Footprint", "Delayed message", "Size")):
+            with self.subTest(place[1]):
+                measured, = sizes(performance.cell(*place))
+                self.assertTrue(0.8 <= allowance / measured <= 2.5, (allowance, measured))
 
 
 if __name__ == "__main__":
