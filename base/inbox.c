@@ -21,7 +21,10 @@
  * between two words. */
 struct inbox {
     _Atomic(struct inbox_item *) head;
-    char pad[64 - sizeof(void *)]; /* producers write head, owner the rest */
+    /* Producers that may still call wake(). The owner can take their item, and
+     * begin to destroy the inbox, before they do. */
+    _Atomic size_t waking;
+    char pad[64 - 2 * sizeof(void *)]; /* the owner writes what follows */
     inbox_fn *fn;
     void *ctx;
     struct event *event; /* NULL without a base */
@@ -127,12 +130,20 @@ void inbox_post_chain(struct inbox *in, struct inbox_item *first,
 
     struct inbox_item *old =
         atomic_load_explicit(&in->head, memory_order_relaxed);
+    bool counted = false;
     do {
+        if (old == &asleep_mark && !counted) {
+            atomic_fetch_add_explicit(&in->waking, 1, memory_order_relaxed);
+            counted = true;
+        }
         first->next = old == &asleep_mark ? NULL : old;
     } while (!atomic_compare_exchange_weak_explicit(
         &in->head, &old, last, memory_order_release, memory_order_relaxed));
     if (old == &asleep_mark) {
         wake(in);
+    }
+    if (counted) {
+        atomic_fetch_sub_explicit(&in->waking, 1, memory_order_release);
     }
 }
 
@@ -263,6 +274,9 @@ void inbox_destroy(struct inbox *in)
         return;
     }
     while (inbox_drain(in)) {
+    }
+    while (atomic_load_explicit(&in->waking, memory_order_acquire) > 0) {
+        (void)poll(NULL, 0, 1);
     }
     if (in->event != NULL) {
         event_free(in->event);
