@@ -7,6 +7,8 @@
 int error_line_va(char *error, const char *format, va_list arguments)
 {
     char text[ERROR_LINE_SIZE];
+    /* clang-tidy 14 can miss the va_start() in error_line(). */
+    /* NOLINTNEXTLINE(clang-analyzer-valist.Uninitialized) */
     (void)vsnprintf(text, sizeof text, format, arguments);
 
     size_t used = 0;
