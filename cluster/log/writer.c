@@ -141,7 +141,7 @@ static void report(struct log_writer *w, uint64_t op, uint64_t incarnation)
     inbox_post(w->done, &d->item);
 }
 
-/* Where the next slice of what is to be deleted ends; 0: there is none. */
+/* Returns the last index of the next slice to delete, or 0. */
 static uint64_t next_trim(const struct log_writer *w)
 {
     uint64_t first = 0;

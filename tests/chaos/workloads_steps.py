@@ -137,7 +137,7 @@ class Member(Worker):
 
     def take(self, wire, when, first, body):
         if wire is not self.latest:
-            return  # an `o` line is judged by its message's `s` line, and steps have none
+            return  # the takeover check needs a send time, which steps do not record
         topic, packet_id, properties, message = parse_delivery(body)
         self.on_job(wire, when, packet_id, topic, properties["job-id"], message)
 
