@@ -343,6 +343,7 @@ class Resources(Base):
             c = mqtt.Client(self.port, "away%d" % i, clean=False)
             c.subscribe("away", 1)
             c.disconnect()
+            self.node.wait_offline("away%d" % i, 10)
         p = self.client("awaypub", timeout=60)
         for _ in range(1000):
             p.publish("away", "x" * 1000, 1, wait=False)
