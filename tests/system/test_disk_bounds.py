@@ -214,10 +214,12 @@ class BackupTest(unittest.TestCase):
         with cluster_on_disks(1, 64) as c:
             node, file = c.nodes[0], os.path.join(c.dir, "backup")
             self.assertEqual(publish_each(publisher(node), ["a", "b"], LARGE, True), 0)
+            # A node that sees its disk filling up writes a checkpoint while one still fits.
+            node.pause()
             with open(data(node, "other"), "wb", buffering=0) as f, contextlib.suppress(OSError):
                 for _ in range(64):
                     f.write(bytes(MIB))
-            # The first backup starts the checkpoint that fails.
+            node.resume()
             self.assertIn("disk space", ctl(node, "backup", file, code=1).stderr)
             self.assertIn("no space", node.tail())
             self.assertIn("disk is full", ctl(node, "backup", file, code=1).stderr)
