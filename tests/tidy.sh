@@ -30,7 +30,7 @@ includes cluster/raft "$common"
 includes cluster/net "base/sched|$common"
 includes cluster/core "cluster/raft|$common"
 includes cluster/log "cluster/core|storage|$common"
-includes cluster/snapshot "cluster/(core|net)|storage|base/sched|$common"
+includes cluster/snapshot "cluster/(core|net)|storage|$common"
 includes cluster "cluster/[a-z]+|storage|$common"
 includes cluster/offline "cluster(/(core|log|net|raft))?|storage|$common"
 includes plugins/api base

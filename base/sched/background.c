@@ -166,13 +166,6 @@ void background_end_job(struct background *b)
     b->window_start = now;
 }
 
-/* On Linux each thread has its own nice value. A sandbox may refuse the change,
- * which only costs latency. */
-void background_lower_priority(void)
-{
-    (void)!nice(BACKGROUND_BULK_NICE);
-}
-
 void background_close(struct background *b)
 {
     thread_assert_owner(b->owner);

@@ -22,9 +22,6 @@
 #define BACKGROUND_WINDOW_NS UINT64_C(20000000)
 /* Bounds the delay that one very long job causes for the next. */
 #define BACKGROUND_PAUSE_MAX_NS UINT64_C(500000000)
-/* A higher value gives lower latency, but a join must outrun the growth of the
- * log even on a saturated node. */
-#define BACKGROUND_BULK_NICE 5
 
 /* Times of one thread, since its start or within one window. */
 struct background_times {
@@ -53,11 +50,6 @@ void background_end_job(struct background *b);
 
 /* Must be called before the thread ends. */
 void background_close(struct background *b);
-
-/* For a thread that does one long transfer and then ends, instead of the calls
- * above. Raises its nice value by BACKGROUND_BULK_NICE, so that it gets a third
- * of the CPU time of each thread that competes with it. It never pauses. */
-void background_lower_priority(void);
 
 /* How long a thread pauses after a window with these times. Pure. */
 uint64_t background_pause_ns(const struct background_times *window);

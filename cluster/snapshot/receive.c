@@ -2,7 +2,6 @@
 
 #include "base/error.h"
 #include "base/mem.h"
-#include "base/sched/background.h"
 #include "base/thread.h"
 #include "cluster/common/message.h"
 #include "cluster/snapshot/stream.h"
@@ -81,7 +80,6 @@ static int receive(struct snapshot_receive *r)
 static void run_receive(void *arg)
 {
     struct snapshot_receive *r = arg;
-    background_lower_priority();
     int rc = receive(r);
     r->ok = rc == 0;
     r->no_space = rc == ERR_NOSPACE;

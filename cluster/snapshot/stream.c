@@ -3,7 +3,6 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "base/sched/background.h"
 #include "base/thread.h"
 #include "cluster/common/types.h"
 #include "cluster/common/message.h"
@@ -171,9 +170,6 @@ static void run_stream(void *arg)
 {
     struct snapshot_stream *s = arg;
     bool peer = s->node != 0;
-    if (peer) {
-        background_lower_priority();
-    }
     int rc = peer ? begin(s) : 0;
     rc = rc != 0 ? rc : send_state(s);
     rc = rc != 0 || !peer ? rc : await_result(s);

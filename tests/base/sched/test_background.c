@@ -77,20 +77,3 @@ Test(background, it_keeps_its_weight_and_changes_no_other_thread)
                  before.policy == SCHED_OTHER ? SCHED_BATCH : before.policy);
     cr_assert_eq(own_scheduling().policy, before.policy);
 }
-
-static void run_at_lower_priority(void *arg)
-{
-    background_lower_priority();
-    *(struct scheduling *)arg = own_scheduling();
-}
-
-Test(background, a_transfer_lowers_only_its_own_priority)
-{
-    enum { NICE_MAX = 19 };
-    struct scheduling before = own_scheduling();
-    struct scheduling thread = {0};
-    thread_join(thread_start("transfer", run_at_lower_priority, &thread));
-    int raised = before.nice + BACKGROUND_BULK_NICE;
-    cr_assert_eq(thread.nice, raised < NICE_MAX ? raised : NICE_MAX);
-    cr_assert_eq(own_scheduling().nice, before.nice);
-}
