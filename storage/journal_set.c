@@ -38,11 +38,23 @@ static struct journal *current(const struct journal_set *set)
 
 /* ---- the files */
 
+/* Whether `generation` is in the other generation's file. That file would pass
+ * for an empty one, because its contents are older than expected. */
+static bool swapped(const char *directory, unsigned count, uint64_t generation)
+{
+    const struct journal_file other =
+        file_of(directory, slot_of(generation + 1, count), count);
+    return count == 2 && journal_generation(&other) == generation;
+}
+
 int journal_set_open(struct journal_set *set, const char *directory,
                      unsigned count, uint64_t generation, uint64_t first_index,
                      bool sync)
 {
     assert(set->count == 0 && count > 0 && count <= JOURNAL_SET_MAX);
+    if (swapped(directory, count, generation)) {
+        return ERR_CORRUPT;
+    }
     for (unsigned age = 0; age < count; age++) {
         unsigned slot = slot_of(generation + age, count);
         const struct journal_file file = file_of(directory, slot, count);
@@ -138,10 +150,11 @@ int journal_set_salvage(const char *directory, unsigned count,
     if (generation == 0) {
         return salvage_without_lmdb(directory, s);
     }
+    unsigned shift = swapped(directory, count, generation);
     int rc = 0;
     for (unsigned age = 0; rc == 0 && age < count; age++) {
         const struct journal_file file =
-            file_of(directory, slot_of(generation + age, count), count);
+            file_of(directory, slot_of(generation + age + shift, count), count);
         rc = journal_salvage(&file, generation + age, s);
     }
     return rc != 0 ? rc : salvage_reused(directory, count, generation, s);

@@ -3,7 +3,10 @@
  * crash after that step leaves them. */
 #include "tests/storage/log_model.h"
 
+#include <fcntl.h>
+#include <limits.h>
 #include <signal.h>
+#include <stdio.h>
 #include <sys/resource.h>
 
 static void set_up(void)
@@ -311,6 +314,27 @@ Test(journal_set, salvage_reads_both_files_in_order)
     cr_assert_not(salvage_from(2));
     lose_lmdb();
     cr_assert(salvage_from(3));
+}
+
+static void swap_files(void)
+{
+    char first[PATH_MAX];
+    (void)snprintf(first, sizeof first, "%s", scratch_path(FIRST_FILE));
+    cr_assert_eq(renameat2(AT_FDCWD, first, AT_FDCWD, scratch_path(SECOND_FILE),
+                           RENAME_EXCHANGE),
+                 0);
+}
+
+Test(journal_set, swapped_files_are_damage_that_salvage_repairs)
+{
+    rotate_after(2);
+    finish_move();
+    append(100);
+    entry_log_close(raft_log);
+    raft_log = NULL;
+    swap_files();
+    cr_assert_eq(try_reopen(), ERR_CORRUPT);
+    cr_assert_not(salvage_from(2));
 }
 
 Test(journal_set, salvage_without_lmdb_revives_no_truncated_entry)
