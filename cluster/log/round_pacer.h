@@ -50,8 +50,8 @@ void round_pacer_add(struct round_pacer *p, uint64_t last, size_t entries,
  * wait any longer, and the caller starts their round. `applied` is an index. */
 uint64_t round_pacer_step(struct round_pacer *p, uint64_t applied,
                           uint64_t now_us);
-/* When a thrifty round in progress will be late; 0: there is none. Call
- * round_pacer_step() then, which clears `thrifty`. */
+/* When a thrifty round in progress will be late, or 0 without such a round.
+ * Call round_pacer_step() then, which clears `thrifty`. */
 uint64_t round_pacer_late_us(const struct round_pacer *p, uint64_t applied);
 /* Every round that was started has ended. */
 bool round_pacer_idle(const struct round_pacer *p, uint64_t applied);

@@ -13,7 +13,7 @@
 #define PROPOSED_MAX 256U /* commands at a time */
 
 struct tombstone {
-    uint64_t id;          /* older messages have lower ids; 0: there is none */
+    uint64_t id;          /* older messages have lower ids; 0: not found */
     uint64_t until_ms;    /* cluster time at which the grace period ends */
     struct bytes setting; /* of the account */
 };

@@ -79,9 +79,9 @@ prometheusRule:
 # [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}].
 networkPolicy:
   enabled: false
-  # Who may reach the listeners. Empty: any address.
+  # Sources allowed to connect to the listeners. Empty: any address.
   clientsFrom: []
-  # Who may reach the HTTP API and the metrics, besides the release's own pods.
+  # Sources allowed to use the HTTP API and the metrics, besides the release's own pods.
   adminFrom: []
 
 # Names of pods whose broker is stopped, for restore, recover, compact and salvage.

@@ -11,7 +11,7 @@ struct tally {
     uint32_t ends[JOBS_MAX + 1], failures[JOBS_MAX + 1];
 };
 
-/* 0 if there is none. */
+/* Returns 0 for an unknown id. */
 static uint32_t job_of(const struct jobs *j, uint64_t id)
 {
     for (uint32_t number = 1; id != 0 && number <= j->published; number++) {
