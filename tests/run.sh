@@ -334,10 +334,10 @@ if wanted asan; then in_background asan build asan; fi
 if wanted upgrade; then
     in_background upgrade step "build: release 0.1.0" tests/deploy/released.sh 0.1.0
 fi
-if wanted static; then in_background static static_checks; fi
 for preset in tsan planted; do
     if wanted $preset; then in_background $preset build $preset; fi
 done
+if wanted static; then in_background static static_checks; fi
 if wanted sim; then in_background sim simulation; fi
 
 # The stages process, unit and abuse do not repeat the tests that have run with coverage.
@@ -363,7 +363,6 @@ if wanted upgrade; then
     finish upgrade
     suite "upgrade from older releases" dev -L '^upgrade$'
 fi
-if wanted static; then finish static; fi
 if wanted tsan; then
     finish tsan
     if is_built tsan; then thread_sanitizer; fi
@@ -372,6 +371,7 @@ if wanted planted; then
     finish planted
     if is_built planted; then planted_bugs; fi
 fi
+if wanted static; then finish static; fi
 if wanted sim; then finish sim; fi
 
 say "slowest tests (all of them: ${out#"$PWD"/}/durations)"
