@@ -368,6 +368,9 @@ static void plain_receive(struct consensus *c, uint64_t node,
     if (msg.type == RAFT_REQUEST_VOTE) {
         vote_step(c, &msg);
     } else {
+        if (m->type == CONSENSUS_APPEND_RESULT) {
+            consensus_pipeline_answered(c, node);
+        }
         if (m->type == CONSENSUS_APPEND_RESULT && m->other != 0) {
             consensus_replay_rejected(c, node, m->other);
             consensus_pipeline_rejected(c, node);

@@ -50,6 +50,7 @@ struct pipeline {
     bool paused; /* the peer rejected an append while the link had a backlog */
     uint64_t from, to, to_term;
     uint64_t heartbeat_at; /* when the next priority heartbeat is due */
+    uint64_t overdue_at;   /* when its answer is late; 0: none is awaited */
 };
 
 /* Entries (index, end] that libraft believes to be sent: see defer.c. */
@@ -136,6 +137,8 @@ void consensus_pipeline_append(struct consensus *c, uint64_t node,
 /* The entries (from, to] were given to the peer's link. */
 void consensus_pipeline_sent(struct consensus *c, uint64_t node, uint64_t from,
                              uint64_t to, uint64_t to_term);
+/* The peer has answered an append, with or without success. */
+void consensus_pipeline_answered(struct consensus *c, uint64_t node);
 /* The peer rejected an append. */
 void consensus_pipeline_rejected(struct consensus *c, uint64_t node);
 

@@ -1,4 +1,4 @@
-/* Keeps a leader in contact with a peer whose link is busy with large entries.
+/* Keeps a leader in contact with a peer whose link or disk is busy.
  *
  * libraft assumes that an append arrives at once. If a peer is silent for one
  * heartbeat interval, libraft probes it by repeating all unacknowledged entries
@@ -7,10 +7,23 @@
  *
  * libraft's heartbeat follows the entries in flight, and the peer would reject
  * it if it overtook them. While the link has a backlog, a priority heartbeat
- * that follows the peer's match index replaces it. */
+ * that follows the peer's match index replaces it.
+ *
+ * Under steady load libraft sends no heartbeat, and a peer answers an append
+ * only after its log write. A long write on a majority would make the leader
+ * step down, so a peer that owes an answer gets priority heartbeats too. */
 #include "cluster/raft/internal.h"
 
 #include <assert.h>
+
+/* Heartbeat intervals without an answer to entries, until the peer is asked. */
+#define OVERDUE_HEARTBEATS 2u
+
+static bool is_overdue(const struct consensus *c, uint64_t node)
+{
+    uint64_t at = c->pipelines[node].overdue_at;
+    return at != 0 && c->now >= at;
+}
 
 static bool has_backlog(const struct consensus *c, uint64_t node)
 {
@@ -82,6 +95,8 @@ void consensus_pipeline_append(struct consensus *c, uint64_t node,
         if (n == 0) {
             return;
         }
+    } else if (n > 0 && is_overdue(c, node)) {
+        send_priority_heartbeat(c, node);
     }
     if (!consensus_replay(c, node, m, n)) {
         consensus_send_cached(c, node, m, n);
@@ -103,6 +118,15 @@ void consensus_pipeline_sent(struct consensus *c, uint64_t node, uint64_t from,
     }
     p->to = to;
     p->to_term = to_term;
+    if (p->overdue_at == 0) {
+        p->overdue_at =
+            c->now + (uint64_t)OVERDUE_HEARTBEATS * c->opt.heartbeat_ms;
+    }
+}
+
+void consensus_pipeline_answered(struct consensus *c, uint64_t node)
+{
+    c->pipelines[node].overdue_at = 0;
 }
 
 /* With a backlog, the rejection may be about an append from before the entries

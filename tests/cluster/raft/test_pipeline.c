@@ -111,6 +111,22 @@ Test(pipeline, a_long_transfer_causes_no_election_and_no_second_copy)
     assert_replicated(3, 1);
 }
 
+Test(pipeline, long_log_writes_under_steady_load_cause_no_election)
+{
+    peers[2].disk = false;
+    peers[3].disk = false;
+    for (int ms = 0; ms < 4 * ELECTION; ms += 10) {
+        cr_assert(submit(1, "steady"));
+        run(10);
+    }
+    cr_assert_lt(consensus_commit(peers[1].raft), 10);
+    peers[2].disk = true;
+    peers[3].disk = true;
+    run(300);
+    assert_replicated(2, 0);
+    assert_replicated(3, 0);
+}
+
 Test(pipeline, a_peer_that_was_briefly_silent_gets_no_second_copy)
 {
     submit_large(2);
