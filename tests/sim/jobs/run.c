@@ -11,7 +11,7 @@
 
 #define TICK_US       (10 * JOBS_MS)
 #define STEP_US       (100 * JOBS_MS)
-#define PHASE_MAX_US  (600 * JOBS_SECOND)
+#define PHASE_MAX_US  (300 * JOBS_SECOND)
 #define RECOVERY_US   (8 * JOBS_SECOND)
 #define ONE_OF(j, of) ((of)[sim_below((j)->sim, sizeof(of) / sizeof *(of))])
 
@@ -227,12 +227,20 @@ static void step(struct jobs *j)
     }
 }
 
+/* The time counts from the last job that ended: a single batching consumer
+ * with a prefetch of 1 needs 2 s for each job. */
 static void wait_for(struct jobs *j, bool (*done)(struct jobs *),
                      const char *what)
 {
     struct sim *s = j->sim;
     uint64_t deadline = s->now + PHASE_MAX_US;
+    uint64_t fewest = UINT64_MAX;
     while (!s->failed && !done(j)) {
+        const struct group *g = jobs_group(j);
+        if (g != NULL && group_unfinished(g) < fewest) {
+            fewest = group_unfinished(g);
+            deadline = s->now + PHASE_MAX_US;
+        }
         if (s->now >= deadline) {
             sim_fail("timed out waiting for %s", what);
         }
