@@ -113,10 +113,17 @@ class BacklogTest(unittest.TestCase):
                     packet_id = consumer.message(60, ack=False).id
                     consumer.send(mqtt.packet(
                         mqtt.PUBACK, 0, packet_id.to_bytes(2, "big") + b"\x80"))
-            # The head takes 16 MiB, and the rest needs the disk.
-            self.assertEqual(publish_each(p, ["good"] * 240, LARGE), 0)
-            wait_until(lambda: 8 * MIB < gauge(node, "backlog_disk_bytes") <
-                       11 * MIB, 30, "60 % of the bound are in use")
+
+            def await_deletion():
+                wait_until(lambda: 8 * MIB < gauge(node, "backlog_disk_bytes") <
+                           11 * MIB, 30, "60 % of the bound are in use")
+
+            # The head takes 16 MiB, and the rest needs the disk. Deletion runs
+            # in the background, and four windows would fill this small bound.
+            for _ in range(240 // WINDOW):
+                await_deletion()
+                self.assertEqual(publish_each(p, ["good"] * WINDOW, LARGE), 0)
+            await_deletion()
             self.assertGreater(metric(node, "shared.dead_letters.dropped"), 400)
 
 
