@@ -6,7 +6,7 @@ from backlog_case import BacklogCase, numbered
 import mqtt
 import tier
 from consumers import Consumer, publish_all
-from harness import wait_until
+from harness import is_sanitized, wait_until
 
 RATE = 100
 BURST = 11  # 100 ms of unused rate, and one
@@ -87,8 +87,9 @@ class GateTest(BacklogCase):
         before = refilled(), [node.rss_kb("RssAnon") for node in self.nodes]
         time.sleep(5 if tier.DEEP else 0.5)
         self.assertEqual(refilled(), before[0], "no backlog is loaded for the idle members")
-        for node, rss_kb in zip(self.nodes, before[1]):
-            self.assertLess(node.rss_kb("RssAnon"), rss_kb + 16000)
+        if not is_sanitized():  # most of that memory is the sanitizer's
+            for node, rss_kb in zip(self.nodes, before[1]):
+                self.assertLess(node.rss_kb("RssAnon"), rss_kb + 16000)
         self.assertEqual(self.crowd.messages(), [])
 
         self.call(group, "/resume", "POST")

@@ -47,11 +47,12 @@ class SideLaneTest(BacklogCase):
 
         rows = self.listed(group)  # those on disk come last
         path = "/messages/" + rows[-2]["msgid"]
-        self.assertEqual(self.call(group, path, "DELETE")["deleted"], 1)
-        self.call(group, path, "DELETE", status=404)
+        self.search(group, path, "DELETE", deleted=1)
+        self.wait_depth(group, 167)
+        self.search(group, path, "DELETE", status=404)
         self.crowd.join_group(port, "", group)
         path = "/messages/%s/retry" % rows[-4]["msgid"]
-        self.assertEqual(self.call(group, path, "POST")["retried"], 1)
+        self.search(group, path, "POST", retried=1)
         self.crowd.wait(101)
         self.assertEqual(self.call(group, "/retry", "POST")["retried"], 166)
         self.assertEqual(set(self.crowd.wait(267).values()), {1})
