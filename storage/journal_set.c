@@ -38,13 +38,16 @@ static struct journal *current(const struct journal_set *set)
 
 /* ---- the files */
 
-/* Whether `generation` is in the other generation's file. That file would pass
- * for an empty one, because its contents are older than expected. */
+/* Whether `generation` is only in the other generation's file. It would be read
+ * as empty there, because it is older than expected. */
 static bool swapped(const char *directory, unsigned count, uint64_t generation)
 {
+    const struct journal_file own =
+        file_of(directory, slot_of(generation, count), count);
     const struct journal_file other =
         file_of(directory, slot_of(generation + 1, count), count);
-    return count == 2 && journal_generation(&other) == generation;
+    return count == 2 && journal_generation(&other) == generation &&
+           journal_generation(&own) != generation;
 }
 
 int journal_set_open(struct journal_set *set, const char *directory,
@@ -128,13 +131,13 @@ static int salvage_without_lmdb(const char *directory, struct log_salvage *s)
 
 /* A file with a later generation than LMDB expects shows that LMDB has lost a
  * transaction. If that was a move, the older file continues the newer one. */
-static int salvage_reused(const char *directory, unsigned count,
+static int salvage_reused(const char *directory, unsigned count, unsigned shift,
                           uint64_t generation, struct log_salvage *s)
 {
     int rc = 0;
     for (unsigned age = 0; rc == 0 && age < count; age++) {
         const struct journal_file file =
-            file_of(directory, slot_of(generation + age, count), count);
+            file_of(directory, slot_of(generation + age + shift, count), count);
         uint64_t found = journal_generation(&file);
         if (count == 2 && found == generation + 2) {
             rc = journal_salvage(&file, found, s);
@@ -157,7 +160,10 @@ int journal_set_salvage(const char *directory, unsigned count,
             file_of(directory, slot_of(generation + age + shift, count), count);
         rc = journal_salvage(&file, generation + age, s);
     }
-    return rc != 0 ? rc : salvage_reused(directory, count, generation, s);
+    if (rc != 0) {
+        return rc;
+    }
+    return salvage_reused(directory, count, shift, generation, s);
 }
 
 void journal_set_close(struct journal_set *set)

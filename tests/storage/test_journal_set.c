@@ -337,6 +337,30 @@ Test(journal_set, swapped_files_are_damage_that_salvage_repairs)
     cr_assert_not(salvage_from(2));
 }
 
+Test(journal_set, swapped_files_that_both_have_entries_lose_nothing)
+{
+    rotate_after(2);
+    cr_assert_eq(try_append(100), 0);
+    entry_log_close(raft_log);
+    raft_log = NULL;
+    swap_files();
+    cr_assert_eq(try_reopen(), ERR_CORRUPT);
+    cr_assert_not(salvage_from(1));
+}
+
+Test(journal_set, an_old_copy_in_the_unused_file_is_ignored)
+{
+    static uint8_t copy[4 * BLOCK];
+    append(100);
+    transfer_file(FIRST_FILE, false, copy, sizeof copy, 0);
+    append(100);
+    entry_log_close(raft_log);
+    raft_log = NULL;
+    transfer_file(SECOND_FILE, true, copy, sizeof copy, 0);
+    cr_assert_eq(try_reopen(), 0);
+    check_log();
+}
+
 Test(journal_set, salvage_without_lmdb_revives_no_truncated_entry)
 {
     rotate_after(2);
