@@ -50,7 +50,7 @@ struct pipeline {
     bool paused; /* the peer rejected an append while the link had a backlog */
     uint64_t from, to, to_term;
     uint64_t heartbeat_at; /* when the next priority heartbeat is due */
-    uint64_t overdue_at;   /* when its answer is late; 0: none is awaited */
+    uint64_t overdue_at;   /* 0: no entries were sent since the last result */
 };
 
 /* Entries (index, end] that libraft believes to be sent: see defer.c. */

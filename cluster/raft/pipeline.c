@@ -11,12 +11,12 @@
  *
  * Under steady load libraft sends no heartbeat, and a peer answers an append
  * only after its log write. A long write on a majority would make the leader
- * step down, so a peer that owes an answer gets priority heartbeats too. */
+ * step down, so a peer whose result is overdue gets priority heartbeats too. */
 #include "cluster/raft/internal.h"
 
 #include <assert.h>
 
-/* Heartbeat intervals without an answer to entries, until the peer is asked. */
+/* Heartbeat intervals after which the result of an append is overdue. */
 #define OVERDUE_HEARTBEATS 2u
 
 static bool is_overdue(const struct consensus *c, uint64_t node)
