@@ -54,6 +54,15 @@ pid_of() {
     echo "$pid"
 }
 
+# A process keeps its ports and its lock until its last thread has ended, which
+# can be well after pid_of() stops finding it.
+has_threads() { grep -qsE '^State:[[:space:]]+[^ZX[:space:]]' "/proc/$1"/task/*/status; }
+
+kill_and_wait() {
+    kill -9 "$1"
+    while has_threads "$1"; do sleep 0.05; done
+}
+
 port_open() { (exec 3<>"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
 
 healthy() { curl -fsS -o /dev/null --max-time 2 "http://127.0.0.1:$(http_port "$1")/status" 2>/dev/null; }
@@ -219,8 +228,7 @@ start_one() {
 kill_node() {
     local pid
     pid=$(pid_of "$1") || die "node $1 is not running"
-    kill -9 "$pid"
-    while pid_of "$1" >/dev/null; do sleep 0.05; done
+    kill_and_wait "$pid"
     rm -f "$home/node$1/pid"
     say "Killed node $1 (pid $pid) with SIGKILL."
 }
@@ -232,12 +240,12 @@ stop_all() {
         pid=$(pid_of "$n") || continue
         kill "$pid"
         for ((i = 0; i < 150; i++)); do
-            pid_of "$n" >/dev/null || break
+            has_threads "$pid" || break
             sleep 0.1
         done
         if pid_of "$n" >/dev/null; then
             say "Node $n did not stop within 15 seconds; sending SIGKILL."
-            kill -9 "$pid"
+            kill_and_wait "$pid"
         fi
         say "Node $n stopped."
     done

@@ -25,7 +25,7 @@ systemctl() {
     start) deploy/quickstart.sh start %(node)d ;;
     kill) deploy/quickstart.sh kill %(node)d ;;
     stop) if kill "$pid" 2>/dev/null; then
-              while [ -e "/proc/$pid/exe" ]; do sleep 0.1; done
+              while grep -qsP '^State:\t[^ZX]' "/proc/$pid"/task/*/status; do sleep 0.1; done
           fi ;;
     restart) systemctl stop; systemctl start ;;
     reload) avocetd --config %(home)s/avocet.conf --test-config; kill -HUP "$pid" ;;
