@@ -3,6 +3,7 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
+#include "broker/state/model/events.h"
 #include "tests/sim/hardware/hardware.h"
 
 #include <assert.h>
@@ -443,7 +444,8 @@ static struct core_options core_options_of(struct sim_node *n)
                                  .entry_bytes_max =
                                      machine_of(n)->entry_bytes_max,
                                  .cache_bytes_max = s->cache_bytes,
-                                 .level = n->level_max != 0 ? n->level_max : 3,
+                                 .level = n->level_max != 0 ? n->level_max
+                                                            : MACHINE_LEVEL_MAX,
                                  .bootstrap = s->bootstrap,
                                  .bootstrap_n = listed,
                                  .replica = (s->replicas >> n->id & 1) != 0,

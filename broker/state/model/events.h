@@ -186,7 +186,7 @@ void machine_result_resolve(struct machine_result *r, bool matched,
                             bool missed);
 
 /* The highest feature level that this program offers. */
-#define MACHINE_LEVEL_MAX 3u
+#define MACHINE_LEVEL_MAX 4u
 /* The feature level of the state: at least 1, and never falling. A proposer
  * checks it before it sends what a lower level does not know. */
 uint32_t machine_level(const struct machine *m);

@@ -254,7 +254,7 @@ static bool all_serve(struct jobs *j)
     uint64_t all = CLUSTER_NODE_BIT(s->opt.nodes + 1) - 2;
     uint32_t level = s->nodes[s->opt.nodes].level_max;
     return sim_check_converged(s) && core_live(sim_leader(s)->core) == all &&
-           (level != 0 || machine_level(j->reference) == 3);
+           (level != 0 || machine_level(j->reference) == MACHINE_LEVEL_MAX);
 }
 
 /* A proposal can be lost with its node, so this repeats it. */
