@@ -154,7 +154,8 @@ static void empty_state(struct state *s)
     while (delayed_first(s->delayed, UINT64_MAX, &v)) {
         delayed_remove(s->delayed, v.id);
     }
-    assert(delayed_count(s->delayed) == 0);
+    assert(delayed_count(s->delayed) ==
+           delayed_holds_count(delayed_holds(s->delayed)));
     for (uint64_t id = 0; id < 256; id++) {
         struct group_member *m = groups_member(s->groups, id);
         if (m != NULL) {

@@ -39,9 +39,11 @@ struct delayed {
     uint64_t near_bytes;
     /* Of all there are: */
     struct pairs by_id;   /* id, due */
-    struct pairs by_due;  /* due, id */
+    struct pairs by_due;  /* due, id; without the held ones */
+    struct pairs held;    /* due, id */
     struct pairs by_name; /* hash of user and name, id; the named ones */
     struct delayed_owners owners;
+    struct delayed_holds holds;
     uint64_t peak;
     /* Of those that are being loaded, to be added all at once. */
     struct loading {
@@ -54,12 +56,14 @@ struct delayed {
 /* ---- the value: due time and what is left in fixed places, as they change */
 
 #define LEFT_AT           8u
+#define FLAGS_AT          12u
 #define FLAG_FROM_PUBLISH 0x01u
 #define FLAG_CRON         0x02u /* a schedule follows the message */
 #define FLAG_ANONYMOUS    0x04u
 #define FLAG_EXTERNAL     0x08u
-#define FLAG_TIMES        0x10u /* `times` comes last */
-#define FLAGS_KNOWN       0x1fu
+#define FLAG_TIMES        0x10u /* `times` follows that */
+#define FLAG_HELD         0x40u /* the rest of the value is the hold */
+#define FLAGS_KNOWN       0x5fu
 
 static void value_encode(struct buf *out, const struct delayed_view *v)
 {
@@ -111,6 +115,10 @@ static int value_decode(struct bytes value, uint64_t id,
     }
     if ((flags & FLAG_TIMES) != 0) {
         out->times = reader_u32(&r);
+    }
+    if ((flags & FLAG_HELD) != 0) {
+        out->hold = reader_bytes(&r, reader_left(&r));
+        r.failed |= !delayed_hold_decode(&(struct delayed_hold){0}, out->hold);
     }
     valid = valid && reader_done(&r) && every_s <= UINT32_MAX &&
             (flags & ~FLAGS_KNOWN) == 0;
@@ -187,6 +195,8 @@ void delayed_destroy(struct delayed *d)
     mem_free(d->loading_name.pairs);
     pairs_close(&d->by_id);
     pairs_close(&d->by_due);
+    pairs_close(&d->held);
+    delayed_holds_close(&d->holds);
     pairs_close(&d->by_name);
     delayed_owners_close(&d->owners);
     wheel_destroy(d->wheel);
@@ -327,11 +337,27 @@ static bool approach(struct delayed *d, uint64_t until_ms)
     return false;
 }
 
+static struct pair pair_after(const struct pairs *s, struct pair after)
+{
+    struct pairs_pos pos = pairs_seek(s, after);
+    const struct pair *p = pairs_at(s, pos);
+    if (p != NULL && !pair_before(after, *p)) {
+        p = pairs_at(s, pairs_next(s, pos));
+    }
+    return p != NULL ? *p : PAIR_LAST;
+}
+
+struct pair delayed_upcoming(const struct delayed *d, struct pair after)
+{
+    return pair_after(&d->by_due, after);
+}
+
 bool delayed_first(struct delayed *d, uint64_t until_ms,
                    struct delayed_view *out)
 {
     const struct wheel_item *timer = wheel_first(d->wheel, until_ms);
-    if (timer == NULL && delayed_next(d) <= until_ms) {
+    if (timer == NULL &&
+        delayed_upcoming(d, (struct pair){0}).high <= until_ms) {
         (void)approach(d, until_ms);
         timer = wheel_first(d->wheel, until_ms);
     }
@@ -400,15 +426,64 @@ void delayed_add(struct delayed *d, const struct delayed_view *v)
     item_place(d, item);
 }
 
+/* Takes it out of the indexes that go by its due time, and ends its hold.
+ * Returns a view of it. */
+static struct delayed_view item_unplace(struct delayed *d, struct item *item)
+{
+    struct delayed_view v;
+    int rc = value_decode(bytes_of(item->value, item->len), item->row.key, &v);
+    assert(rc == 0);
+    item_far(d, item);
+    struct delayed_hold hold;
+    bool held = v.hold.len > 0 && delayed_hold_decode(&hold, v.hold);
+    bool there = pairs_remove(held ? &d->held : &d->by_due,
+                              (struct pair){v.due_ms, v.id});
+    assert(there);
+    if (held) {
+        delayed_holds_remove(&d->holds, v.id, &hold);
+        rows_touch(d->rows, &item->row);
+        item->value[FLAGS_AT] &= (uint8_t)~FLAG_HELD;
+        item->len -= (uint32_t)v.hold.len;
+        d->bytes -= v.hold.len;
+    }
+    return v;
+}
+
+/* Returns the item that replaces this one, which must not be near. */
+static struct item *item_rewrite(struct delayed *d, struct item *old,
+                                 struct bytes value)
+{
+    struct item *item = item_new(value);
+    rows_touch(d->rows, &old->row);
+    item->row = old->row; /* and it takes that row's place in the dirty list */
+    list_push_back(&old->row.link, &item->row.link);
+    list_remove(&old->row.link);
+    rows_resize(d->rows, &item->row, item->len);
+    d->bytes = d->bytes - old->len + item->len;
+    item_free(d, old);
+    (void)u64map_put(&d->items, item->row.key, item);
+    return item;
+}
+
+void delayed_hold(struct delayed *d, uint64_t id,
+                  const struct delayed_hold *hold)
+{
+    struct item *item = item_of(d, id);
+    pairs_add(&d->held, (struct pair){item_unplace(d, item).due_ms, id});
+    delayed_holds_add(&d->holds, id, hold);
+    struct buf value = {0};
+    buf_add(&value, item->value, item->len);
+    value.data[FLAGS_AT] |= FLAG_HELD;
+    delayed_hold_encode(&value, hold);
+    item_changed(d, item_rewrite(d, item, buf_bytes(&value)));
+    buf_close(&value);
+}
+
 void delayed_remove(struct delayed *d, uint64_t id)
 {
     struct item *item = item_of(d, id);
-    struct delayed_view v;
-    int rc = value_decode(bytes_of(item->value, item->len), id, &v);
-    assert(rc == 0);
-    item_far(d, item);
+    const struct delayed_view v = item_unplace(d, item);
     bool there = pairs_remove(&d->by_id, (struct pair){id, v.due_ms}) &&
-                 pairs_remove(&d->by_due, (struct pair){v.due_ms, id}) &&
                  (v.name.len == 0 || pairs_remove(&d->by_name, name_pair(&v)));
     assert(there);
     delayed_owners_remove(&d->owners, delayed_owner_of(&v), id,
@@ -421,10 +496,8 @@ void delayed_remove(struct delayed *d, uint64_t id)
 static void item_move(struct delayed *d, struct item *item, uint64_t due_ms)
 {
     uint64_t id = item->row.key;
-    uint64_t old = due_of(item);
-    item_far(d, item);
-    bool there = pairs_remove(&d->by_id, (struct pair){id, old}) &&
-                 pairs_remove(&d->by_due, (struct pair){old, id});
+    uint64_t old = item_unplace(d, item).due_ms;
+    bool there = pairs_remove(&d->by_id, (struct pair){id, old});
     assert(there);
     struct buf due = {.data = item->value, .cap = LEFT_AT};
     buf_add_u64(&due, due_ms);
@@ -464,16 +537,25 @@ uint64_t delayed_bytes(const struct delayed *d)
     return d->bytes;
 }
 
+/* The first (due, id) after `after`, held or not. */
+static struct pair timeline_next(const struct delayed *d, struct pair after)
+{
+    struct pair held = pair_after(&d->held, after);
+    struct pair upcoming = delayed_upcoming(d, after);
+    return pair_before(held, upcoming) ? held : upcoming;
+}
+
 uint64_t delayed_next(const struct delayed *d)
 {
-    const struct pair *first = pairs_first(&d->by_due);
-    return first == NULL ? UINT64_MAX : first->high;
+    return timeline_next(d, (struct pair){0}).high;
 }
 
 uint64_t delayed_last(const struct delayed *d)
 {
     const struct pair *last = pairs_last(&d->by_due);
-    return last == NULL ? 0 : last->high;
+    const struct pair *held = pairs_last(&d->held);
+    uint64_t due_ms = last == NULL ? 0 : last->high;
+    return held != NULL && held->high > due_ms ? held->high : due_ms;
 }
 
 bool delayed_get(const struct delayed *d, uint64_t id, struct delayed_view *out)
@@ -524,6 +606,11 @@ const struct delayed_owners *delayed_owners(const struct delayed *d)
     return &d->owners;
 }
 
+const struct delayed_holds *delayed_holds(const struct delayed *d)
+{
+    return &d->holds;
+}
+
 uint64_t delayed_reset_peak(struct delayed *d)
 {
     uint64_t peak = delayed_count(d) > d->peak ? delayed_count(d) : d->peak;
@@ -547,15 +634,11 @@ void delayed_list(const struct delayed *d, uint64_t after, delayed_visit_fn *fn,
 void delayed_timeline(const struct delayed *d, struct pair after,
                       uint64_t until_ms, delayed_visit_fn *fn, void *ctx)
 {
-    struct pairs_pos pos = pairs_seek(&d->by_due, after);
-    const struct pair *p = pairs_at(&d->by_due, pos);
-    if (p != NULL && !pair_before(after, *p)) {
-        pos = pairs_next(&d->by_due, pos);
-    }
+    struct pair p = timeline_next(d, after);
     struct delayed_view v;
-    while ((p = pairs_at(&d->by_due, pos)) != NULL && p->high <= until_ms &&
-           view_of(d, p->low, &v) && fn(ctx, &v)) {
-        pos = pairs_next(&d->by_due, pos);
+    while (pair_before(p, PAIR_LAST) && p.high <= until_ms &&
+           view_of(d, p.low, &v) && fn(ctx, &v)) {
+        p = timeline_next(d, p);
     }
 }
 
@@ -563,9 +646,10 @@ void delayed_density(const struct delayed *d, uint64_t from_ms,
                      uint64_t width_ms, uint64_t *counts, size_t n)
 {
     for (size_t i = 0; i < n; i++) {
-        uint64_t begin = from_ms + i * width_ms;
-        counts[i] = pairs_between(&d->by_due, (struct pair){.high = begin},
-                                  (struct pair){.high = begin + width_ms});
+        const struct pair begin = {.high = from_ms + i * width_ms};
+        const struct pair end = {.high = begin.high + width_ms};
+        counts[i] = pairs_between(&d->by_due, begin, end) +
+                    pairs_between(&d->held, begin, end);
     }
 }
 
@@ -595,8 +679,17 @@ int delayed_load(struct delayed *d, uint64_t id, struct bytes value)
     if (value_decode(value, id, &v) != 0 || !id_rises(d, id)) {
         return ERR_CORRUPT;
     }
+    struct delayed_hold hold;
+    if (v.hold.len == 0) {
+        loading_add(&d->loading_due, (struct pair){v.due_ms, id});
+    } else if (delayed_hold_decode(&hold, v.hold) &&
+               delayed_holds_message(&d->holds, hold.turn) == 0) {
+        pairs_add(&d->held, (struct pair){v.due_ms, id});
+        delayed_holds_add(&d->holds, id, &hold);
+    } else {
+        return ERR_CORRUPT;
+    }
     pairs_add(&d->by_id, (struct pair){id, v.due_ms});
-    loading_add(&d->loading_due, (struct pair){v.due_ms, id});
     if (v.name.len > 0) {
         loading_add(&d->loading_name, name_pair(&v));
     }

@@ -14,6 +14,7 @@
 #define BROKER_STATE_GROUND_DELAYED_H
 
 #include "broker/mqtt/message.h"
+#include "broker/state/ground/delayed_holds.h"
 #include "broker/state/ground/delayed_owners.h"
 #include "broker/state/ground/store/pairs.h"
 #include "broker/state/ground/store/rows.h"
@@ -39,6 +40,7 @@ struct delayed_view {
     struct bytes listener; /* name of the publisher's; empty: not known */
     bool for_anonymous;    /* see delayed_owner_of(); needs machine level 3 */
     bool external_login;   /* see struct command_open */
+    struct bytes hold;     /* encoded; empty unless delayed_hold() was called */
     struct message_parts message; /* topic is the real one; published_ms is the
                                      cluster time of acceptance */
 };
@@ -78,6 +80,7 @@ bool delayed_find_owned(const struct delayed *d, struct delayed_owner owner,
                         struct bytes name, struct delayed_view *out);
 /* How many messages each owner has, and which of them repeat. */
 const struct delayed_owners *delayed_owners(const struct delayed *d);
+const struct delayed_holds *delayed_holds(const struct delayed *d);
 /* The highest count since the last call. Not replicated. */
 uint64_t delayed_reset_peak(struct delayed *d);
 /* By id, after `after` (0: from the start). Each costs a microsecond or more:
@@ -118,6 +121,12 @@ void delayed_remove(struct delayed *d, uint64_t id);
 void delayed_move(struct delayed *d, uint64_t id, uint64_t due_ms);
 /* It has fired, and does so again. */
 void delayed_repeat(struct delayed *d, uint64_t id, uint64_t due_ms);
+/* Holds a due message back, until it is removed, moved or repeated. The next
+ * two functions skip it meanwhile. Needs machine level 4. */
+void delayed_hold(struct delayed *d, uint64_t id,
+                  const struct delayed_hold *hold);
+/* The first (due, id) after `after`; PAIR_LAST if there is none. */
+struct pair delayed_upcoming(const struct delayed *d, struct pair after);
 /* The first with due <= until; false when there is none. */
 bool delayed_first(struct delayed *d, uint64_t until_ms,
                    struct delayed_view *out);
