@@ -54,6 +54,63 @@ static uint64_t parse_number(struct bytes s, uint64_t max)
     return n <= max ? n : 0;
 }
 
+/* Milliseconds; 0 for an unknown unit. */
+static uint64_t unit_ms(struct bytes name)
+{
+    static const struct {
+        const char *name;
+        uint32_t ms;
+    } units[] = {{"ms", 1},      {"s", 1000},     {"m", 60000},
+                 {"h", 3600000}, {"d", 86400000}, {"w", 604800000}};
+    for (size_t i = 0; i < sizeof units / sizeof *units; i++) {
+        if (bytes_equal_str(name, units[i].name)) {
+            return units[i].ms;
+        }
+    }
+    return 0;
+}
+
+static struct bytes read_range(struct reader *r, uint8_t first, uint8_t last)
+{
+    size_t len = 0;
+    while (len < reader_left(r) && r->p[len] >= first && r->p[len] <= last) {
+        len++;
+    }
+    return reader_bytes(r, len);
+}
+
+bool schedule_parse_duration(struct bytes text, uint64_t *out_ms)
+{
+    struct reader r = reader_of(text);
+    uint64_t previous = UINT64_MAX;
+    *out_ms = 0;
+    while (reader_left(&r) > 0) {
+        struct bytes digits = read_range(&r, '0', '9');
+        uint64_t unit =
+            digits.len == text.len ? 1000 : unit_ms(read_range(&r, 'a', 'z'));
+        if (digits.len == 0 || digits.len > DIGITS_MAX || unit == 0 ||
+            unit >= previous) {
+            return false;
+        }
+        /* Ten digits of every unit add up to less than 2^63. */
+        *out_ms += parse_number(digits, UINT64_MAX) * unit;
+        previous = unit;
+    }
+    return text.len > 0;
+}
+
+static bool take_every(struct topic_publish *out, struct bytes value)
+{
+    uint64_t ms = 0;
+    if (!schedule_parse_duration(value, &ms) || ms == 0 || ms % 1000 != 0 ||
+        ms > TOPIC_DELAY_MAX_MS) {
+        return false;
+    }
+    bool agrees = out->every_s == 0 || out->every_s == ms / 1000;
+    out->every_s = (uint32_t)(ms / 1000);
+    return agrees;
+}
+
 static bool take_id(struct topic_publish *out, struct bytes id)
 {
     bool agrees = out->id.len == 0 || bytes_equal(out->id, id);
@@ -92,7 +149,7 @@ static bool take_word(struct topic_publish *out, enum word word,
     case WORD_ID:
         return take_id(out, value);
     case WORD_EVERY:
-        return take_u32(&out->every_s, value, TOPIC_DELAY_MAX_MS / 1000);
+        return take_every(out, value);
     case WORD_TIMES:
         return take_u32(&out->times, value, UINT32_MAX);
     case WORD_UNTIL:

@@ -315,35 +315,23 @@ bool topic_filter_joins(const struct topic_filter *t)
     return t->group.len > 0 || first_level_is(t->filter, "$stream");
 }
 
-#define DELAY_DIGITS_MAX 10u
-
 static_assert((TOPIC_DELAY_ABSOLUTE_FROM - 1) * 1000 <= TOPIC_DELAY_MAX_MS,
               "the largest number of seconds is within the limit");
 static_assert(9999999999u <= TOPIC_DELAY_MAX_MS,
               "the largest number of milliseconds is within the limit");
 
-/* "<digits>" or "<digits>ms", and behind a ';' the schedule's words. */
+/* A duration or a UNIX time, and after a ';' the schedule's parameters. */
 static bool parse_delay(struct bytes s, struct topic_publish *out)
 {
-    size_t digits = 0;
-    uint64_t n = 0;
-    while (digits < s.len && s.p[digits] >= '0' && s.p[digits] <= '9') {
-        if (digits == DELAY_DIGITS_MAX) {
-            return false;
-        }
-        n = n * 10 + (uint64_t)(s.p[digits] - '0');
-        digits++;
-    }
-    if (digits == 0) {
+    const uint8_t *end = s.len > 0 ? memchr(s.p, ';', s.len) : NULL;
+    size_t len = end != NULL ? (size_t)(end - s.p) : s.len;
+    if (!schedule_parse_duration(bytes_of(s.p, len), &out->delay)) {
         return false;
     }
-    struct bytes rest = skip(s, digits);
-    bool ms = rest.len >= 2 && memcmp(rest.p, "ms", 2) == 0;
-    rest = skip(rest, ms ? 2 : 0);
-    out->delay = ms ? n : n * 1000;
-    out->absolute = !ms && n >= TOPIC_DELAY_ABSOLUTE_FROM;
-    return rest.len == 0 ||
-           (rest.p[0] == ';' && schedule_take_words(out, skip(rest, 1)));
+    bool has_unit = s.p[len - 1] > '9';
+    out->absolute = !has_unit && out->delay >= TOPIC_DELAY_ABSOLUTE_FROM * 1000;
+    return (out->absolute || out->delay <= TOPIC_DELAY_MAX_MS) &&
+           (end == NULL || schedule_take_words(out, skip(s, len + 1)));
 }
 
 bool topic_is_system(struct bytes topic)

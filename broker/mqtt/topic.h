@@ -64,7 +64,7 @@ struct topic_publish {
     struct bytes cron,
         timezone; /* instead of every_s; as broker/calendar/cron.h has them */
 };
-/* N is 1 to 10 digits: seconds, or milliseconds with the suffix "ms". Without
+/* N is a duration, as schedule_parse_duration() reads it. Without a
  * unit N >= 42949670 is a UNIX time in seconds (EMQX's rule). No relative delay
  * can exceed TOPIC_DELAY_MAX_MS, ten years. */
 #define TOPIC_DELAY_MAX_MS        (10ull * 366 * 24 * 3600 * 1000)

@@ -339,7 +339,7 @@ class Topics(Base):
     def test_delayed_forms(self):
         c = self.client("delays", version=5)
         for form in ("", "0x1", "-1", "1.5", " 1", "1 ", "99999999999",
-                     "18446744073709551616", "1s", "ms", "1msms", "1e3",
+                     "18446744073709551616", "1s1h", "ms", "1msms", "1e3",
                      "\u0661"):
             topic = "$delayed/%s/t" % form
             self.assertEqual(c.publish(topic, "x", 1).reason, 0x90, topic)

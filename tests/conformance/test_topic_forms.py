@@ -300,7 +300,7 @@ class DelayedTest(Watched):
         # no number
         "$delayed/x/t", "$delayed/t", "$delayed//t", "$delayed/ /t",
         "$delayed/five/t", "$delayed/0x10/t", "$delayed/1e3/t",
-        "$delayed/1.5/t", "$delayed/1,5/t", "$delayed/1s/t", "$delayed/1m/t",
+        "$delayed/1.5/t", "$delayed/1,5/t", "$delayed/1x/t", "$delayed/1M/t",
         "$delayed/1MS/t", "$delayed/ms/t", "$delayed/1 ms/t",
         "$delayed/1msx/t", "$delayed/ 1/t", "$delayed/1 /t",
         "$delayed/\u0661/t", "$delayed/\uff11/t",

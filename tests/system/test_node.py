@@ -153,7 +153,7 @@ class NodeTest(unittest.TestCase):
 
     def test_bad_delayed_topics_are_refused(self):
         for topic in ("$delayed/x/t", "$delayed/-1/t", "$delayed/5",
-                      "$delayed/5/", "$delayed/1s/t",
+                      "$delayed/5/", "$delayed/1x/t",
                       "$delayed/99999999999/t", "$delayed/5/$share/g/t",
                       "$delayed/5/$delayed/5/t"):
             p = self.client("bad", version=5)

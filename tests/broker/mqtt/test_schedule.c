@@ -95,7 +95,7 @@ Test(schedule, malformed_words_are_refused)
         "every=0",
         "every=-1",
         "every=+1",
-        "every=1s",
+        "every=1500ms",
         "every=1.5",
         "every= 1",
         "every=316224001",

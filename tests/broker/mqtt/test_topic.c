@@ -315,6 +315,11 @@ Test(topic, delays_are_seconds_milliseconds_or_a_time)
     check_delay("$delayed/0/t", 0, false, "t");
     check_delay("$delayed/0ms/t", 0, false, "t");
     check_delay("$delayed/1500ms/t", 1500, false, "t");
+    check_delay("$delayed/15m/t", 900000, false, "t");
+    check_delay("$delayed/1w2d3h4m5s6ms/t", 788645006, false, "t");
+    check_delay("$delayed/42949670s/t", 42949670000, false, "t");
+    check_delay("$delayed/3660d/t", TOPIC_DELAY_MAX_MS, false, "t");
+    check_delay("$delayed/1h;every=1d/t", 3600000, false, "t");
     check_delay("$delayed/007/t", 7000, false, "t");
     check_delay("$delayed/42949669/t", 42949669000, false, "t");
     check_delay("$delayed/42949670/t", 42949670000, true, "t");
@@ -339,8 +344,12 @@ Test(topic, malformed_delays_are_refused)
         "$delayed/+5/t",
         "$delayed/ 5/t",
         "$delayed/5 /t",
-        "$delayed/5s/t",
-        "$delayed/5m/t",
+        "$delayed/5s1m/t",
+        "$delayed/5m1m/t",
+        "$delayed/5m30/t",
+        "$delayed/5M/t",
+        "$delayed/3661d/t",
+        "$delayed/9999999999w9999999999d/t",
         "$delayed/5msx/t",
         "$delayed/ms/t",
         "$delayed/5MS/t",
