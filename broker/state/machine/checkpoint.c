@@ -95,7 +95,10 @@ static void job_free(struct job *job)
 
 uint32_t checkpoint_format(const struct machine *m)
 {
-    return machine_level(m) >= 3 ? CHECKPOINT_FORMAT_MAX : CHECKPOINT_FORMAT;
+    if (machine_level(m) >= 4) {
+        return CHECKPOINT_FORMAT_MAX;
+    }
+    return machine_level(m) == 3 ? TABLE_FORMAT_WIDE : CHECKPOINT_FORMAT;
 }
 
 void checkpoint_meta_encode(struct buf *out, struct bytes position,

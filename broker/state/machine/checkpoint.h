@@ -70,9 +70,10 @@ void checkpoint_load_staged(struct checkpoint *c, const char *staging,
 
 /* meta record = blob(position) + machine format version u32. The state has
  * the first format until the cluster reaches feature level 3, so that a node
- * can be rolled back until then. */
+ * can be rolled back until then. From there on each level has a format of its
+ * own, by which an older version refuses a backup before it restores it. */
 #define CHECKPOINT_FORMAT     3u
-#define CHECKPOINT_FORMAT_MAX TABLE_FORMAT_WIDE
+#define CHECKPOINT_FORMAT_MAX 5u
 /* The format that the machine's state needs. */
 uint32_t checkpoint_format(const struct machine *m);
 void checkpoint_meta_encode(struct buf *out, struct bytes position,

@@ -226,7 +226,7 @@ Test(checkpoint, the_format_rises_with_level_3_and_not_before)
     at = (struct machine_at){.index = ++n->index, .stamp_ms = 3, .level = 3};
     machine_level_raised(n->machine, &at);
     checkpoint_now(n);
-    cr_assert_eq(stored_format(n, 3), CHECKPOINT_FORMAT_MAX);
+    cr_assert_eq(stored_format(n, 3), TABLE_FORMAT_WIDE);
     cr_assert_eq(expect_whole(n), n->index);
     node_close(n);
 }
