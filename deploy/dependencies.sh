@@ -20,6 +20,7 @@ package_packages=(dpkg-dev file)
 test_packages=("${package_packages[@]}" ninja-build lld libcriterion-dev libjwt-dev git
     iproute2 e2fsprogs mount
     procps python3-yaml python3-jsonschema shellcheck systemd man-db valgrind
+    python3-psycopg python3-requests
     python3-paho-mqtt libpaho-mqtt-dev node-mqtt nodejs libmqtt-client-java
     default-jdk-headless golang-go golang-github-eclipse-paho.mqtt.golang-dev
     chromium chromium-driver python3-selenium clang libclang-rt-dev llvm

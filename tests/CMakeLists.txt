@@ -161,7 +161,7 @@ if(TARGET avocetd AND PYTHON3)
       ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>;TEST_PART=${part}/3")
   endforeach()
   rotate(faults system_faults_1 system_faults_2 system_faults_3)
-  foreach(folder system api jobs streams operations plugins/postgresql)
+  foreach(folder system api jobs streams operations shop plugins/postgresql)
     process_tests(${folder} names)
     list(REMOVE_ITEM names faults)
     foreach(name ${names})
@@ -281,13 +281,19 @@ if(TARGET avocetd AND PYTHON3)
   deep_only(deploy_kubernetes)
   set_tests_properties(deploy_chart PROPERTIES TIMEOUT 800)
   set_tests_properties(deploy_upgrade PROPERTIES PROCESSORS 3)
-  foreach(name upgrade rollback owners_upgrade)
-    add_test(NAME deploy_${name}_0.1.0
-      COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/deploy/test_${name}.py -v)
-    set_tests_properties(deploy_${name}_0.1.0 PROPERTIES TIMEOUT 400 LABELS upgrade
-      ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>;UPGRADE_FROM=0.1.0")
-    deep_only(deploy_${name}_0.1.0)
-  endforeach()
+  # These start from 0.2.0, which the first tier does not build.
+  deep_only(deploy_owners_upgrade deploy_steps_upgrade deploy_streams_upgrade)
+  function(upgrade_from release)
+    foreach(name ${ARGN})
+      add_test(NAME deploy_${name}_${release}
+        COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/deploy/test_${name}.py -v)
+      set_tests_properties(deploy_${name}_${release} PROPERTIES TIMEOUT 400 LABELS upgrade
+        ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>;UPGRADE_FROM=${release}")
+      deep_only(deploy_${name}_${release})
+    endforeach()
+  endfunction()
+  upgrade_from(0.1.0 upgrade rollback owners_upgrade)
+  upgrade_from(0.2.0 upgrade rollback)
 
   # Real clients, and Debian's Mosquitto beside it.
   process_tests(interop names)

@@ -326,7 +326,10 @@ say "packages"
 deploy/dependencies.sh test
 
 if wanted static unit process abuse chaos sim upgrade; then build dev || true; fi
-if wanted process; then step "build: release 0.2.0" tests/deploy/released.sh 0.2.0 || true; fi
+if wanted process; then step "build: release 0.3.0" tests/deploy/released.sh 0.3.0 || true; fi
+if [ "$tier" = deep ] && wanted process upgrade; then
+    step "build: release 0.2.0" tests/deploy/released.sh 0.2.0 || true
+fi
 if wanted coverage; then build coverage || true; fi
 
 # In the order in which the results are needed.

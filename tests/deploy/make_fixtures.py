@@ -24,6 +24,7 @@ def main():
     cluster = harness.Cluster(1, options=stored_state.OPTIONS)
     node = cluster.nodes[0]
     node.program = daemon
+    stored_state.set_clock(node, stored_state.FIXTURE_TIME)
     with cluster:
         stored_state.run_steps(stored_state.FIRST_STEPS, node, level)
         # A clean stop writes a checkpoint. The last steps stay in the Raft log only.

@@ -10,9 +10,11 @@ import hmac
 import json
 import os
 import pathlib
+import struct
 import subprocess
 import sys
 import tempfile
+import time
 import unittest
 import urllib.parse
 import zoneinfo
@@ -25,8 +27,9 @@ import mqtt  # noqa: E402
 from webserver import WebServer  # noqa: E402
 
 Release = collections.namedtuple("Release", "commit level")
-RELEASES = {"0.1.0": Release("24891ca", 1), "0.2.0": Release("2c24de0", 2)}
-PREVIOUS_RELEASE = "0.2.0"
+RELEASES = {"0.1.0": Release("24891ca", 1), "0.2.0": Release("2c24de0", 2),
+            "0.3.0": Release("8807237", 3)}
+PREVIOUS_RELEASE = "0.3.0"
 UPGRADE_FROM = os.environ.get("UPGRADE_FROM", PREVIOUS_RELEASE)
 OLD_LEVEL, NEW_LEVEL = RELEASES[UPGRADE_FROM].level, 4
 OPTIONS = ["user_database true"]
@@ -46,12 +49,35 @@ LETTER_GROUP = "$share/mailers/mail"
 CRON, CRON_ZONE = "30 6 * * MON", "Asia/Kathmandu"
 SINK_MESSAGES = 100
 SINK_SECRET = "sample-signing-secret"
+STREAM = "$stream/events;offset=earliest"
+STREAM_READ = 10  # by the stored reader
+RETRY_GROUP, KEY_GROUP = "$queue/retries", "$queue/keys/#"
+BLOCKED = 300  # jobs in each of those groups
+# The history and deduplication keys expire. So from level 3 on, a fixture is written at this UNIX
+# time, and is read an hour later.
+FIXTURE_TIME = 1798416000
 
 
 def released_daemon(release=PREVIOUS_RELEASE):
     """The path of that release's avocetd, or "" if the git history lacks it."""
     return subprocess.run([ROOT / "tests/deploy/released.sh", release], check=True, text=True,
                           stdout=subprocess.PIPE).stdout.strip()
+
+
+def release_below(feature_level):
+    """The avocetd and the level of the newest release, up to UPGRADE_FROM, without that level."""
+    old_level = min(OLD_LEVEL, feature_level - 1)
+    name, = (name for name, release in RELEASES.items() if release.level == old_level)
+    return released_daemon(name), old_level
+
+
+def set_clock(node, unix_time):
+    """From its next start on, the node's wall clock runs as if it were this time now."""
+    offset = pathlib.Path(node.dir, "clock")
+    offset.write_bytes(struct.pack("q", int((unix_time - time.time()) * 1000)))
+    library = pathlib.Path(harness.AVOCETD).resolve().parents[1] / "tests/libwrong_clock.so"
+    assert library.exists(), library
+    node.env.update(LD_PRELOAD=str(library), WRONG_CLOCK=str(offset))
 
 
 def control(node, *words, stdin=""):
@@ -97,6 +123,11 @@ def publish_all(node, topic, messages, qos=1, **options):
     for payload in messages:
         assert publisher.publish(topic, payload, qos, **options).reason in (0, 0x10)
     publisher.disconnect()
+
+
+def reject_next(client):
+    rejection = client.message(ack=False).id.to_bytes(2, "big") + b"\x80"
+    client.send(mqtt.packet(mqtt.PUBACK, 0, rejection))
 
 
 def populate_access(node):
@@ -182,8 +213,7 @@ def populate_dead_letters(node):
     mailer.subscribe(LETTER_GROUP, 1)
     publish_all(node, "mail", payloads(b"mail", 3), properties=PROPERTIES)
     for _ in range(3):
-        rejection = mailer.message(ack=False).id.to_bytes(2, "big") + b"\x80"
-        mailer.send(mqtt.packet(mqtt.PUBACK, 0, rejection))
+        reject_next(mailer)
     harness.wait_until(
         lambda: call(node, "GET", group_path(LETTER_GROUP))["dead_letters_stored"] == 3, 20,
         "the dead letters are stored")
@@ -204,12 +234,67 @@ def populate_sink(node):
     publish_all(node, "exports/a", payloads(b"export", SINK_MESSAGES))
 
 
+def populate_stream(node):
+    control(node, "streams", "create", "events", "events/#")
+    control(node, "rules", "set", "all", "allow all #", "allow subscribe $stream/#")
+    events = payloads(b"event")
+    publish_all(node, "events/a", events[:STREAM_READ])
+    reader = persistent(node, "event-reader")
+    reader.subscribe(STREAM, 1)
+    assert [reader.message().payload for _ in range(STREAM_READ)] == events[:STREAM_READ]
+    reader.disconnect()
+    node.wait_offline("event-reader", 20)
+    publish_all(node, "events/a", events[STREAM_READ:])
+
+
+def pay(node, order):
+    return call(node, "POST", "publish", {"topic": "shop/paid", "payload": order, "qos": 1,
+                                          "dedup_id": "pay-" + order, "delayed_cancel": order})
+
+
+def populate_orders(node):
+    """Time-outs with a history, and a payment with a deduplication key."""
+    control(node, "config", "set", "duplicate_window=86400")
+    control(node, "groups", "set", "$queue/shop/paid", "declared=true")
+    for order in ("checkpointed", "logged", "open"):
+        call(node, "PUT", "mqtt/delayed/names/" + order,
+             {"topic": "shop/close", "payload": order, "delay_s": 86400})
+    pay(node, "checkpointed")
+
+
+def pay_another_order(node):
+    pay(node, "logged")
+
+
+def populate_blocked(node, group, topic, rejected):
+    """Publishes jobs, of which the first ones fail, until the group has a side lane."""
+    worker = mqtt.Client(node.mqtt, "failing", version=5)
+    worker.subscribe(group, 1)
+    shelved = cluster_counter(node, "backlog.shelved")
+    publish_all(node, topic, payloads(b"blocked", BLOCKED))
+    for _ in range(rejected):
+        reject_next(worker)
+    harness.wait_until(lambda: call(node, "GET", group_path(group))["retrying"] == rejected and
+                       cluster_counter(node, "backlog.shelved") > shelved, 20, "a side lane")
+    worker.disconnect()
+
+
+def populate_side_lanes(node):
+    retry = ["on_reject=retry", "retry_min_s=86400", "retry_max_s=86400"]
+    control(node, "groups", "set", RETRY_GROUP, *retry)
+    populate_blocked(node, RETRY_GROUP, "retries", BLOCKED)
+    control(node, "groups", "set", KEY_GROUP, "strategy=hash_topic", "ordered=true", "prefetch=1",
+            *retry)
+    populate_blocked(node, KEY_GROUP, "keys/hot", 1)
+
+
 # By the feature level that they need. The fixtures hold the last steps in the Raft log only.
 FIRST_STEPS = {
     1: [populate_access, populate_sessions, populate_retained_and_delayed, populate_groups],
     2: [populate_backlog_on_disk, populate_dead_letters, populate_cron, populate_sink],
+    3: [populate_stream, populate_orders, populate_side_lanes],
 }
-LAST_STEPS = {1: [populate_in_flight], 2: [extend_backlog_on_disk]}
+LAST_STEPS = {1: [populate_in_flight], 2: [extend_backlog_on_disk], 3: [pay_another_order]}
 
 
 def run_steps(steps_by_level, node, feature_level):
@@ -238,6 +323,10 @@ class Checks(unittest.TestCase):
             self.assert_dead_letters(node)
             self.assert_cron(node)
             self.assert_sink(node)
+        if feature_level >= 3:
+            self.assert_stream(node)
+            self.assert_orders(node)
+            self.assert_side_lanes(node)
 
     def get(self, node, path, **options):
         status, body = node.api("/api/v5/" + path, **options)
@@ -423,3 +512,39 @@ class Checks(unittest.TestCase):
                          for name in ("Timestamp", "Message-Id", "Topic")).encode() + body
         self.assertEqual(headers["Avocet-Signature"], "sha256=" + hmac.new(
             SINK_SECRET.encode(), signed, hashlib.sha256).hexdigest())
+
+    def assert_stream(self, node):
+        events = payloads(b"event")
+        reader = self.resume(node, "event-reader")
+        self.assert_receives(reader, events[STREAM_READ:])
+        reader.disconnect()
+        reader = mqtt.Client(node.mqtt, "new-reader", version=5)
+        reader.subscribe(STREAM, 1)
+        self.assert_receives(reader, events)
+        reader.disconnect()
+
+    def assert_orders(self, node):
+        orders = ("checkpointed", "logged", "open")
+        self.assertEqual([pay(node, order).get("duplicate", False) for order in orders],
+                         [True, True, False])
+        books = mqtt.Client(node.mqtt, "books", version=5)
+        books.subscribe("$queue/shop/paid", 1)
+        self.assert_receives(books, [order.encode() for order in orders])
+        books.disconnect()
+        for order in orders:
+            rows = self.get(node, "history?delayed_id=" + order)["data"]
+            self.assertEqual([row["outcome"] for row in rows], ["scheduled", "cancelled"])
+
+    def assert_side_lanes(self, node):
+        blocked = payloads(b"blocked", BLOCKED)
+        worker = mqtt.Client(node.mqtt, "repaired", version=5)
+        worker.subscribe([RETRY_GROUP, KEY_GROUP], 1)
+        publish_all(node, "keys/hot", [b"last"])
+        publish_all(node, "keys/healthy", [b"healthy"])
+        self.assert_receives(worker, [b"healthy"])
+        call(node, "POST", group_path(KEY_GROUP) + "/retry")
+        self.assert_receives(worker, blocked + [b"last"])
+        self.assertEqual(call(node, "POST", group_path(RETRY_GROUP) + "/retry")["retried"], BLOCKED)
+        self.assertCountEqual([worker.message().payload for _ in blocked], blocked)
+        self.assert_receives(worker, [])
+        worker.disconnect()

@@ -1,5 +1,6 @@
 """Data directories and backups that earlier releases wrote (make_fixtures.py) open completely."""
 import lzma
+import os
 import pathlib
 import subprocess
 import tarfile
@@ -17,6 +18,8 @@ class FixturesTest(stored_state.Checks):
             with self.subTest(name):
                 cluster = harness.Cluster(1, options=stored_state.OPTIONS)
                 node = cluster.nodes[0]
+                if level >= 3:
+                    stored_state.set_clock(node, stored_state.FIXTURE_TIME + 3600)
                 install(FIXTURES / (commit + suffix), node)
                 with cluster:
                     # The state also survives being written again by this version.
@@ -34,7 +37,8 @@ class FixturesTest(stored_state.Checks):
         def restore(file, node):
             backup = pathlib.Path(node.dir, "backup")
             backup.write_bytes(lzma.decompress(file.read_bytes()))
-            subprocess.run(node.command() + ["--restore", backup], check=True, timeout=60)
+            subprocess.run(node.command() + ["--restore", backup], check=True, timeout=60,
+                           env=os.environ | node.env)
         self.for_each("-backup.xz", restore)
 
 

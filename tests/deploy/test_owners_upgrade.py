@@ -2,9 +2,9 @@
 import unittest
 
 import stored_state
-from stored_state import NEW_LEVEL, OLD_LEVEL, UPGRADE_FROM, call, harness, level, mqtt
+from stored_state import NEW_LEVEL, call, harness, level, mqtt
 
-OLD = stored_state.released_daemon(UPGRADE_FROM)
+OLD, OLD_LEVEL = stored_state.release_below(3)
 NOT_AUTHORIZED = 0x87
 NO_MATCH = 0x10
 

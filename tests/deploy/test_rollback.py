@@ -19,6 +19,8 @@ CAUSE, BACKUP_CAUSE = {
               "another version made it"),
     "0.2.0": ("written by a newer version|level %d, but this version supports only 2" % NEW_LEVEL,
               "written by an incompatible version"),
+    "0.3.0": ("written by a newer version|level %d, but this version supports only 3" % NEW_LEVEL,
+              "written by an incompatible version"),
 }[stored_state.UPGRADE_FROM]
 HARMFUL_ADVICE = r"(?i)rejoin|eras|delet|remov|damaged|corrupt|restore a"
 LATER = stored_state.payloads(b"later")

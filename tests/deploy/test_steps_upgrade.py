@@ -3,11 +3,11 @@ import socket
 import unittest
 
 import stored_state
-from stored_state import NEW_LEVEL, OLD_LEVEL, UPGRADE_FROM, harness, level, mqtt
+from stored_state import NEW_LEVEL, harness, level, mqtt
 
 import tier
 
-OLD = stored_state.released_daemon(UPGRADE_FROM)
+OLD, OLD_LEVEL = stored_state.release_below(3)
 KEY = b"\x26" + mqtt.text("dedup-id") + mqtt.text("k")
 NO_MATCH, RETRY_LATER = 0x10, 0x97
 

@@ -2,11 +2,11 @@
 import unittest
 
 import stored_state
-from stored_state import NEW_LEVEL, OLD_LEVEL, UPGRADE_FROM, call, harness, level
+from stored_state import NEW_LEVEL, call, harness, level
 
 import tier
 
-OLD = stored_state.released_daemon(UPGRADE_FROM)
+OLD, OLD_LEVEL = stored_state.release_below(3)
 STREAM = {"name": "orders", "topic_filter": "orders/#"}
 REPLAY = "$stream/orders;offset=earliest"
 QUEUE = "$share/closers/close"

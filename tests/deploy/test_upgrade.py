@@ -1,5 +1,5 @@
 """Rolling upgrades from a release, which released.sh builds from the git history.
-UPGRADE_FROM names the release: 0.2.0 (the default) or 0.1.0."""
+UPGRADE_FROM names the release: 0.3.0 (the default), 0.2.0 or 0.1.0."""
 import json
 import os
 import shutil
@@ -141,7 +141,7 @@ class UpgradeTest(stored_state.Checks):
             stored_state.publish_all(node, "live", exported[-stored_state.QUEUED:])
             time.sleep(0.5)
         self.assertEqual(level(first), OLD_LEVEL)
-        if OLD_LEVEL >= 2:  # the leader decides; an old one refuses them as unknown
+        if OLD_LEVEL == 2:  # the leader decides; an old one refuses them as unknown
             self.assert_new_sink_settings_are_refused(first)
         self.make_leader(third)
         if OLD_LEVEL < 2:
@@ -151,7 +151,8 @@ class UpgradeTest(stored_state.Checks):
             self.assertIn("needs cluster feature level 2", refusal["message"])
             # An old node could not decode a cron schedule.
             self.assertEqual(schedule_cron(first), (QUOTA_EXCEEDED, False))
-        self.assert_job_control_is_refused(first)
+        if OLD_LEVEL < 3:
+            self.assert_job_control_is_refused(first)
 
         self.install(NEW, third)
         for node in self.cluster.nodes:
