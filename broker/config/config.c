@@ -91,6 +91,7 @@ void config_init(struct config *c)
         .map_bytes = (size_t)256 << 30,
         .sys_interval_s = 10,
         .tls_ticket_lifetime_s = 24 * 3600,
+        .admin_max_connections = 8192,
         .consumer_silence_alarm_s = 300,
         .gather_interval_us = 500,
         .node_id = 1,

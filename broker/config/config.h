@@ -98,9 +98,9 @@ struct config {
     uint64_t dedup_max;         /* deduplication keys */
     bool no_delayed_history;
     uint64_t dedup_window_s;
-    uint64_t memory_limit;      /* bytes, of this node; 0: automatic */
-    uint32_t sys_interval_s; /* of $SYS; 0: off */
-    uint32_t tls_ticket_lifetime_s; /* 0: no session tickets */
+    uint64_t memory_limit;             /* bytes, of this node; 0: automatic */
+    uint32_t sys_interval_s;           /* of $SYS; 0: off */
+    uint32_t tls_ticket_lifetime_s;    /* 0: no session tickets */
     uint32_t consumer_silence_alarm_s; /* 0: no alarm */
 
     /* cluster; cluster_listener empty: a cluster of one */
@@ -115,7 +115,7 @@ struct config {
     struct cluster_member members[CLUSTER_NODES_MAX]; /* cluster_node ID ADDR */
     size_t member_count;
     char *cluster_role; /* "voter" or "replica"; NULL: voter */
-    bool cluster_join; /* blank node: wait to be added */
+    bool cluster_join;  /* blank node: wait to be added */
     unsigned election_ms, heartbeat_ms, lease_ms;
 
     /* administration */
@@ -126,6 +126,7 @@ struct config {
                                   AVOCET_ADMIN_PASSWORD; else generated */
     char *admin_api_key_file;  /* NULL: none */
     bool admin_prometheus_anonymous;
+    uint32_t admin_max_connections;
     char *sink_secrets_dir; /* NULL: sinks cannot name secret files */
     char *pid_file;
     char *user; /* switch to after binding, when root */

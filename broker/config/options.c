@@ -27,6 +27,8 @@ const struct config_option config_options[] = {
     {"admin_keyfile", CONFIG_FILE, CONFIG_PRIVATE, OF_CONFIG(admin_keyfile)},
     {"admin_listener", CONFIG_ADDRESS, CONFIG_RESTART,
      OF_CONFIG(admin_listener)},
+    {"admin_max_connections", CONFIG_U32, 0, OF_CONFIG(admin_max_connections),
+     .min = 1, .max = 1000000},
     {"admin_password_file", CONFIG_FILE, CONFIG_AT_START | CONFIG_PRIVATE,
      OF_CONFIG(admin_password_file)},
     {"admin_prometheus_anonymous", CONFIG_BOOL, 0,
