@@ -143,12 +143,16 @@ uint16_t shape_find(const struct shape_set *s, const struct filter_path *path)
     return SHAPE_NONE;
 }
 
-static uint64_t shape_seed(const struct filter_path *path)
+/* The set's address gives each index its own order of slots. Otherwise, copying
+ * one index into another would fill a single run of the growing table, in
+ * quadratic time. */
+static uint64_t shape_seed(const struct shape_set *s,
+                           const struct filter_path *path)
 {
     uint64_t words[SHAPE_MASK_WORDS + 1];
     memcpy(words, path->mask, sizeof path->mask);
     words[SHAPE_MASK_WORDS] = (uint64_t)path->levels << 1 | path->multi;
-    return hash_bytes(words, sizeof words);
+    return hash_bytes(words, sizeof words) + hash_u64((uintptr_t)s);
 }
 
 static bool mask_is_wide(const struct filter_path *path)
@@ -179,7 +183,7 @@ uint16_t shape_take(struct shape_set *s, const struct filter_path *path)
     uint32_t place = (uint32_t)__builtin_ctz(~(uint32_t)list->used);
     list->used |= (uint16_t)(1u << place);
     list->shapes[place] = (struct filter_shape){
-        .seed = shape_seed(path),
+        .seed = shape_seed(s, path),
         .count = 1,
         .levels = (uint16_t)path->levels,
         .multi = path->multi,

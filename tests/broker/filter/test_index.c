@@ -483,3 +483,45 @@ Test(filter_index, a_repeated_match_sees_every_change)
     filter_matches_close(&m);
     filter_index_destroy(idx);
 }
+
+struct copy {
+    const struct filter_index *from;
+    struct filter_index *to;
+    uint64_t count, previous, in_order;
+};
+
+static int copy_numbered(void *ctx, struct filter_node *node)
+{
+    struct copy *c = ctx;
+    uint64_t *number = filter_node_value(
+        filter_index_add(c->to, filter_node_filter(c->from, node)));
+    *number = ++c->count;
+    return 0;
+}
+
+static int count_in_order(void *ctx, struct filter_node *node)
+{
+    struct copy *c = ctx;
+    const uint64_t *number = filter_node_value(node);
+    c->in_order += *number == c->previous + 1;
+    c->previous = *number;
+    return 0;
+}
+
+/* With the same order, the copy takes quadratic time. */
+Test(filter_index, a_copy_has_another_order_of_slots)
+{
+    struct filter_index *idx = filter_index_create(8);
+    for (int i = 0; i < 2000; i++) {
+        char filter[32];
+        (void)snprintf(filter, sizeof filter, "devices/%d/#", i);
+        (void)add(idx, filter);
+    }
+    struct copy c = {.from = idx, .to = filter_index_create(8)};
+    (void)filter_index_foreach(idx, copy_numbered, &c);
+    (void)filter_index_foreach(c.to, count_in_order, &c);
+    cr_assert_eq(c.count, 2000);
+    cr_assert_lt(c.in_order, 100);
+    filter_index_destroy(c.to);
+    filter_index_destroy(idx);
+}
