@@ -10,10 +10,7 @@
 #include "admin/http/v4/v4.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "cluster/net/endpoint.h"
 
-#include <event2/buffer.h>
-#include <event2/bufferevent.h>
 #include <event2/event.h>
 #include <event2/http.h>
 #include <string.h>
@@ -40,12 +37,14 @@ static void arm_deadline(struct http *h)
 
 /* Answers a request that timed out; a publish gets its usual response format.
  * Its commands may stay pending for as long as there is no quorum, so it no
- * longer counts against HTTP_REQUESTS_MAX. */
+ * longer counts as awaiting a response. */
 static void answer_one_late(struct request *q)
 {
     int http = 503;
     q->late = true;
     q->http->late_count++;
+    list_remove(&q->link);
+    list_push_back(&q->http->late, &q->link);
     if (q->route != NULL && (q->route->flags & ROUTE_LARGE) != 0) {
         json_t *answer = api_message_answer(ERR_UNKNOWN, 0, 0, &http);
         api_step_mark_undecided(answer, q->body);
@@ -134,7 +133,8 @@ static void request_begin(struct request *q)
 static bool is_busy(const struct http *h)
 {
     return h->stopping || h->late_count >= HTTP_LATE_MAX ||
-           h->request_count - h->late_count >= HTTP_REQUESTS_MAX;
+           h->request_count - h->late_count >=
+               connections_capacity(h->connections) + HTTP_PEER_REQUESTS_MAX;
 }
 
 /* ---- from a client */
@@ -162,17 +162,6 @@ static enum http_method method_of(enum evhttp_cmd_type type)
     }
 }
 
-/* Did the request arrive on a loopback address? */
-static bool is_loopback(struct evhttp_request *client)
-{
-    struct endpoint to = {.len = sizeof to.addr};
-    struct bufferevent *b = evhttp_connection_get_bufferevent(
-        evhttp_request_get_connection(client));
-    return getsockname(bufferevent_getfd(b), (struct sockaddr *)&to.addr,
-                       &to.len) == 0 &&
-           endpoint_is_loopback(&to);
-}
-
 /* Checks the Host and Origin headers. Returns false after answering 403. */
 static bool is_welcome(struct http *h, struct evhttp_request *client)
 {
@@ -180,7 +169,8 @@ static bool is_welcome(struct http *h, struct evhttp_request *client)
     struct evkeyvalq *in = evhttp_request_get_input_headers(client);
     struct origin o = {.host = evhttp_find_header(in, "Host"),
                        .origin = evhttp_find_header(in, "Origin"),
-                       .loopback = is_loopback(client),
+                       .loopback =
+                           connections_is_loopback(h->connections, client),
                        .names = broker_config(h->broker)->admin_host,
                        .own = own};
     (void)gethostname(own, sizeof own - 1);
@@ -192,23 +182,24 @@ static bool is_welcome(struct http *h, struct evhttp_request *client)
     return wrong == NULL;
 }
 
+/* Returns true after answering a request that is refused or is for a file. */
+static bool answer_at_once(struct http *h, struct evhttp_request *client)
+{
+    if (!connections_begin_request(h->connections, client) || is_busy(h)) {
+        evhttp_send_error(client, 503, "Service Unavailable");
+        return true;
+    }
+    return !is_welcome(h, client) || dashboard_answer(client) ||
+           openapi_answer(client, buf_bytes(&h->description));
+}
+
 void intake_on_request(struct evhttp_request *client, void *arg)
 {
     struct http *h = arg;
-    connections_hold(
-        h->connections,
-        evhttp_connection_get_bufferevent(
-            evhttp_request_get_connection(client)),
-        evbuffer_get_length(evhttp_request_get_input_buffer(client)));
-    if (is_busy(h)) {
-        evhttp_send_error(client, 503, "Service Unavailable");
-        return;
-    }
-    if (!is_welcome(h, client)) {
-        return;
-    }
-    if (dashboard_answer(client) ||
-        openapi_answer(client, buf_bytes(&h->description))) {
+    struct evhttp_connection *connection =
+        evhttp_request_get_connection(client);
+    if (answer_at_once(h, client)) {
+        connections_end_request(h->connections, connection);
         return;
     }
     struct request *q = request_create(h);

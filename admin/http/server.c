@@ -45,7 +45,6 @@
 #include <unistd.h>
 
 #define HEADERS_MAX   16384
-#define IDLE_S        30
 #define STOP_GRACE_MS 1500u
 #define STOP_FLUSH_MS 100
 #define STOP_STEP_MS  20
@@ -102,7 +101,7 @@ static void begin_stop(struct http *h)
     struct timeval step = {.tv_usec = STOP_STEP_MS * 1000};
     h->stopping = true;
     h->stop_at_ms = clock_boot_ms() + STOP_GRACE_MS;
-    (void)evconnlistener_disable(h->listener);
+    connections_stop(h->connections);
     (void)event_del(h->tick);
     (void)event_add(h->stop, &step);
 }
@@ -127,6 +126,7 @@ struct config_news {
     struct api_limits limits;
     struct alarm_options alarm_options;
     bool anonymous_metrics;
+    uint32_t max_connections;
     json_t *file_keys; /* NULL: keep the current ones */
 };
 
@@ -143,6 +143,7 @@ static void take_config(struct http *h, struct config_news *c)
     h->limits = c->limits;
     h->alarm_options = c->alarm_options;
     h->anonymous_metrics = c->anonymous_metrics;
+    connections_set_limit(h->connections, c->max_connections);
     if (c->file_keys != NULL) {
         json_decref(h->file_keys);
         h->file_keys = c->file_keys;
@@ -191,7 +192,6 @@ static void on_tick(evutil_socket_t fd, short what, void *arg)
 {
     struct http *h = arg;
     connections_sweep(h->connections);
-    (void)evconnlistener_enable(h->listener); /* unless it is already */
     metrics_sample(h);
     history_tick(h);
     nodes_sample(h);
@@ -249,8 +249,8 @@ static int bind_listener(struct http *h, const char *listen, char *error)
     }
     h->listener = evconnlistener_new_bind(
         h->base, NULL, NULL,
-        LEV_OPT_CLOSE_ON_FREE | LEV_OPT_CLOSE_ON_EXEC | LEV_OPT_REUSEABLE, 128,
-        found->ai_addr, (int)found->ai_addrlen);
+        LEV_OPT_CLOSE_ON_FREE | LEV_OPT_CLOSE_ON_EXEC | LEV_OPT_REUSEABLE,
+        SOMAXCONN, found->ai_addr, (int)found->ai_addrlen);
     freeaddrinfo(found);
     if (h->listener == NULL ||
         evhttp_bind_listener(h->evhttp, h->listener) == NULL) {
@@ -289,7 +289,7 @@ static void open_base(struct http *h)
     }
     evhttp_set_max_headers_size(h->evhttp, HEADERS_MAX);
     evhttp_set_max_body_size(h->evhttp, LARGE_BODY_MAX);
-    evhttp_set_timeout(h->evhttp, IDLE_S);
+    evhttp_set_timeout(h->evhttp, CONNECTION_IDLE_S);
     evhttp_set_allowed_methods(h->evhttp, EVHTTP_REQ_GET | EVHTTP_REQ_HEAD |
                                               EVHTTP_REQ_POST | EVHTTP_REQ_PUT |
                                               EVHTTP_REQ_DELETE);
@@ -307,6 +307,7 @@ static void close_base(struct http *h)
     inbox_destroy(h->inbox);
     evacuation_destroy(h->evacuation);
     export_stop(h);
+    connections_stop(h->connections);
     evhttp_free(h->evhttp); /* the listener too */
     connections_destroy(h->connections);
     event_free(h->tick);
@@ -356,7 +357,7 @@ int http_start(struct http **out, const struct http_options *opt, char *error)
     h->replica = broker_replica(opt->broker);
     h->tls = opt->tls;
     list_init(&h->requests);
-    h->connections = connections_create();
+    list_init(&h->late);
     h->history = history_create();
     h->group_history = group_history_create();
     h->watch = watch_create(h);
@@ -366,6 +367,7 @@ int http_start(struct http **out, const struct http_options *opt, char *error)
     h->limits = api_limits_of(broker_config_now(opt->broker));
     h->alarm_options = alarm_options_of(broker_config_now(opt->broker));
     list_init(&h->turns);
+    list_init(&h->checks);
     h->audit = audit_create();
     h->on_answer = audit_note;
     h->routes = http_routes;
@@ -381,6 +383,8 @@ int http_start(struct http **out, const struct http_options *opt, char *error)
         mem_free(h);
         return rc;
     }
+    h->connections = connections_create(h->listener);
+    connections_set_limit(h->connections, cfg->admin_max_connections);
     h->auth = auth_create();
     h->own.one_time = opt->one_time;
     if (!opt->one_time) {
@@ -426,6 +430,7 @@ void http_set_config(struct http *h, const struct config *file)
     c->limits = api_limits_of(broker_config_now(h->broker));
     c->alarm_options = alarm_options_of(broker_config_now(h->broker));
     c->anonymous_metrics = file->admin_prometheus_anonymous;
+    c->max_connections = file->admin_max_connections;
     char error[KEY_FILE_ERROR_SIZE];
     c->file_keys = key_file_load(file->admin_api_key_file, error);
     if (c->file_keys == NULL) {
@@ -451,6 +456,7 @@ void http_stop(struct http *h)
     archive_stop(h->archive);
     hasher_stop(h->hasher);
     /* What waited for commands that nobody has confirmed. */
+    list_splice_back(&h->requests, &h->late);
     LIST_FOREACH_SAFE (it, &h->requests) {
         request_destroy(container_of(it, struct request, link));
     }

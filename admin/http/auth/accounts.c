@@ -13,6 +13,8 @@
 #include "base/mem.h"
 #include "plugins/passwd/record.h"
 
+#define SAME_CHECK_POLL_MS 20u
+
 /* ---- what the cluster knows of a name, and what was asked */
 struct check {
     struct job job;
@@ -22,6 +24,7 @@ struct check {
     struct buf hash;                /* $argon2id$… to compare with */
     struct account account;
     bool right;
+    struct list link; /* in http->checks while it is being hashed */
 };
 
 static void wipe(struct buf *b)
@@ -35,6 +38,7 @@ static void wipe(struct buf *b)
 static void check_drop(struct job *j)
 {
     struct check *c = (struct check *)j;
+    list_remove(&c->link);
     buf_close(&c->name);
     wipe(&c->secret);
     buf_close(&c->user);
@@ -108,6 +112,7 @@ static struct check *check_create(struct bytes name)
 {
     struct check *c = mem_zalloc(1, sizeof *c);
     c->job.drop = check_drop;
+    list_init(&c->link);
     buf_add(&c->name, name.p, name.len);
     return c;
 }
@@ -205,6 +210,21 @@ static bool may_hash(struct request *q)
     return false;
 }
 
+/* A connection pool sends the same password many times at once. One request
+ * hashes it, and the others then find it among the known passwords. */
+static bool is_being_hashed(const struct http *h, const struct check *c)
+{
+    LIST_FOREACH_LINK (it, &h->checks) {
+        const struct check *other = container_of(it, struct check, link);
+        if (bytes_equal(buf_bytes(&other->name), buf_bytes(&c->name)) &&
+            bytes_equal_secret(buf_bytes(&other->secret),
+                               buf_bytes(&c->secret))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void catch_up(struct request *q)
 {
     fresh_wait(q, q->again);
@@ -232,6 +252,10 @@ static void found(struct request *q, struct job *j)
 {
     struct check *c = (struct check *)j;
     struct http *h = q->http;
+    if (is_being_hashed(h, c)) {
+        job_pause(j, SAME_CHECK_POLL_MS, found);
+        return;
+    }
     /* A secret of 256 random bits cannot be guessed: who has it never waits.
      * A secret from the file was chosen by a person, so it is rate-limited. */
     if (takes_key(q, c, parse(&c->key)) || must_wait(q, buf_bytes(&c->name)) ||
@@ -247,6 +271,7 @@ static void found(struct request *q, struct job *j)
         q->again = c->what.again;
         nodes_refresh(q, catch_up);
     } else if (may_hash(q)) {
+        list_push_back(&h->checks, &c->link);
         job_hasher(h, q, j, hash_run, hashed);
     }
 }

@@ -33,11 +33,7 @@ static void refuse(struct request *q, const char *code, const char *message)
 /* It is known who asks. */
 static void enter(struct request *q, const struct account *a)
 {
-    struct evhttp_connection *c = evhttp_request_get_connection(q->client);
-    if (c != NULL) {
-        connections_know(q->http->connections,
-                         evhttp_connection_get_bufferevent(c));
-    }
+    connections_authenticate(q->http->connections, q->client);
     buf_clear(&q->who);
     buf_add(&q->who, a->name.p, a->name.len);
     q->role = a->role;

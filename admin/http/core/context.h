@@ -14,9 +14,9 @@
 
 struct evhttp;
 
-#define HTTP_REQUESTS_MAX    256u  /* awaiting a response */
-#define HTTP_LATE_MAX        8192u /* timed out, with commands pending */
-#define HTTP_CONNECTIONS_MAX 256u
+/* Requests awaiting a response, besides one for each possible connection. */
+#define HTTP_PEER_REQUESTS_MAX 256u
+#define HTTP_LATE_MAX          32768u /* timed out, with commands pending */
 /* Rows scanned per event-loop iteration of the cluster thread or a worker. */
 #define HTTP_SLICE          1000u
 #define HTTP_NODE_NAME_SIZE 128u
@@ -62,7 +62,8 @@ struct http {
     struct agent *agent;
     struct auth *auth;
     struct hasher *hasher;
-    unsigned hashing; /* passwords queued for the hasher */
+    unsigned hashing;   /* passwords queued for the hasher */
+    struct list checks; /* the logins among them */
     struct own_account own;
     json_t *file_keys;      /* key_file_load() */
     bool anonymous_metrics; /* admin_prometheus_anonymous */
@@ -80,6 +81,7 @@ struct http {
 
     struct connections *connections;
     struct list requests;             /* by deadline */
+    struct list late;                 /* timed out, with jobs pending */
     size_t request_count, late_count; /* all; those that timed out */
     struct list turns;                /* turn_take() */
     unsigned calls;               /* pending jobs that finish in bounded time */

@@ -10,7 +10,7 @@
 #include <event2/event.h>
 
 /* Commands that wait for a quorum at most. */
-#define SUBMITS_MAX      4096u
+#define SUBMITS_MAX      16384u
 #define SUBMIT_BYTES_MAX (32u << 20)
 
 /* Lives on the cluster thread. */

@@ -272,13 +272,12 @@ static void send_http(struct request *q, int status, const char *type,
     if (status == 401 && !asked_with_bearer(q)) {
         add_header(q, "WWW-Authenticate", "Basic realm=\"avocet\"");
     }
-    connections_hold(q->http->connections,
-                     evhttp_connection_get_bufferevent(
-                         evhttp_request_get_connection(q->client)),
-                     0);
+    struct evhttp_connection *connection =
+        evhttp_request_get_connection(q->client);
     counter_add(COUNTER_ADMIN_BAD_REQUESTS, status == 400 ? 1 : 0);
     evhttp_send_reply(q->client, status, status_text(status),
                       q->head ? NULL : body);
+    connections_end_request(q->http->connections, connection);
 }
 
 static int add_text(const char *p, size_t len, void *body)

@@ -49,12 +49,12 @@ static struct bufferevent *open_stream(struct event_base *base,
     if (tls == NULL) {
         return bufferevent_socket_new(base, -1, BEV_OPT_CLOSE_ON_FREE);
     }
+    /* connections_add() runs the handshake before the stream is used. */
     SSL *ssl = SSL_new(tls);
-    return ssl == NULL
-               ? NULL
-               : bufferevent_openssl_socket_new(base, -1, ssl,
-                                                BUFFEREVENT_SSL_ACCEPTING,
-                                                BEV_OPT_CLOSE_ON_FREE);
+    return ssl == NULL ? NULL
+                       : bufferevent_openssl_socket_new(base, -1, ssl,
+                                                        BUFFEREVENT_SSL_OPEN,
+                                                        BEV_OPT_CLOSE_ON_FREE);
 }
 
 /* evhttp gives the socket, and takes the bufferevent. Left to itself, evhttp

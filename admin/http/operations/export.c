@@ -3,6 +3,7 @@
  * of the other, no faster than the client takes it. */
 #include "admin/http/operations/export.h"
 
+#include "admin/http/core/connections.h"
 #include "admin/http/operations/handlers.h"
 #include "base/clock.h"
 #include "base/error.h"
@@ -59,7 +60,7 @@ static void export_abort(struct export *x)
     const struct sockaddr none = {.sa_family = AF_UNSPEC};
     struct evhttp_connection *connection =
         evhttp_request_get_connection(x->client);
-    evhttp_connection_set_closecb(connection, NULL, NULL);
+    connections_on_close(x->http->connections, connection, NULL, NULL);
     (void)connect(
         bufferevent_getfd(evhttp_connection_get_bufferevent(connection)), &none,
         sizeof none);
@@ -74,7 +75,7 @@ void export_stop(struct http *h)
     }
 }
 
-static void on_client_gone(struct evhttp_connection *connection, void *arg)
+static void on_client_gone(void *arg)
 {
     struct export *x = arg;
     struct evhttp_request *client = x->client;
@@ -112,8 +113,8 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
         export_abort(x);
     } else {
         struct evhttp_request *client = x->client;
-        evhttp_connection_set_closecb(evhttp_request_get_connection(client),
-                                      NULL, NULL);
+        connections_on_close(x->http->connections,
+                             evhttp_request_get_connection(client), NULL, NULL);
         export_free(x);
         evhttp_send_reply_end(client);
     }
@@ -130,8 +131,9 @@ static void begin(struct request *q, int fd)
     x->readable =
         event_new(q->http->base, fd, EV_READ | EV_PERSIST, on_readable, x);
     q->http->exporting = x;
-    evhttp_connection_set_closecb(evhttp_request_get_connection(x->client),
-                                  on_client_gone, x);
+    connections_on_close(x->http->connections,
+                         evhttp_request_get_connection(x->client),
+                         on_client_gone, x);
     (void)event_add(x->readable, NULL);
 }
 

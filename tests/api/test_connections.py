@@ -1,0 +1,136 @@
+"""The connection pools of web backends, over HTTP and HTTPS."""
+import base64
+import http.client
+import json
+import os
+import resource
+import socket
+import ssl
+import subprocess
+import tempfile
+import unittest
+
+import system_modules  # noqa: F401
+import tier
+from harness import Cluster, PASSWORD, wait_until
+
+HEADERS = {"Authorization": "Basic " + base64.b64encode(b"admin:" + PASSWORD.encode()).decode(),
+           "Content-Type": "application/json"}
+TIMEOUT = json.dumps({"topic": "orders/timeout", "payload": "x", "qos": 1, "delay_s": 3600})
+
+
+def setUpModule():
+    most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+
+
+class PlainTest(unittest.TestCase):
+    options = ()
+    pool_size = 5000 if tier.DEEP else 600
+
+    def new_connection(self):
+        return http.client.HTTPConnection("127.0.0.1", self.node.http, timeout=30)
+
+    def connect(self):
+        connection = self.new_connection()
+        self.addCleanup(connection.close)
+        return connection
+
+    def start(self, *options):
+        cluster = Cluster(1, options=[*self.options, *options])
+        self.node = cluster.nodes[0]
+        self.node.serving = self.is_serving
+        self.enterContext(cluster)
+
+    def is_serving(self):
+        try:
+            return self.get("/status")[0] == 200
+        except OSError:
+            return False
+
+    def get(self, path):
+        connection = self.connect()
+        connection.request("GET", path, headers={**HEADERS, "Connection": "close"})
+        reply = connection.getresponse()
+        return reply.status, reply.read()
+
+    def put_on_all(self, pool, prefix):
+        """Returns how many of the connections are kept alive."""
+        for i, connection in enumerate(pool):
+            connection.request("PUT", f"/api/v5/mqtt/delayed/names/{prefix}{i}", TIMEOUT, HEADERS)
+        for connection in pool:
+            reply = connection.getresponse()
+            self.assertEqual(reply.status, 200, reply.read())
+        return sum(connection.sock is not None for connection in pool)
+
+    def pending(self):
+        return json.loads(self.get("/api/v5/mqtt/delayed")[1])["count"]
+
+    def test_every_request_of_a_large_pool_is_answered(self):
+        self.start()
+        pool = [self.connect() for _ in range(self.pool_size)]
+        for prefix in "ab":
+            self.assertEqual(self.put_on_all(pool, prefix), len(pool))
+        self.assertEqual(self.pending(), 2 * len(pool))
+
+    def test_beyond_the_limit_a_connection_is_closed_after_its_response(self):
+        self.start("admin_max_connections 10")
+        pool = [self.connect() for _ in range(30)]
+        self.assertEqual(self.put_on_all(pool[:10], "a"), 10)
+        self.assertNotIn("admin_max_connections", self.node.tail())
+        self.assertEqual(self.put_on_all(pool, "b"), 10)
+        self.assertEqual(self.pending(), 40)
+        self.assertIn("raise admin_max_connections", self.node.tail())
+        pool[0].close()
+        wait_until(lambda: self.put_on_all(pool[-1:], "c") == 1, 10, "the place is reused")
+
+    def test_silent_connections_displace_neither_kept_nor_new_ones(self):
+        self.start("admin_max_connections 10")
+        kept = [self.connect()]
+        self.put_on_all(kept, "a")
+        for _ in range(1100):
+            self.enterContext(socket.create_connection(("127.0.0.1", self.node.http), 10))
+        self.assertEqual(self.put_on_all(kept, "b"), 1)
+        self.assertLess(len(os.listdir(f"/proc/{self.node.process.pid}/fd")), 1100)
+        self.assertEqual(self.pending(), 2)
+        self.assertEqual(self.node.terminate(), 0)
+
+
+class TlsTest(PlainTest):
+    pool_size = 5000 if tier.DEEP else 300
+
+    @classmethod
+    def setUpClass(cls):
+        folder = cls.enterClassContext(tempfile.TemporaryDirectory())
+        subprocess.run(
+            ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256",
+             "-noenc", "-subj", "/CN=api", "-addext", "subjectAltName=IP:127.0.0.1",
+             "-keyout", "key", "-out", "crt"], cwd=folder, check=True, capture_output=True)
+        cls.options = [f"admin_certfile {folder}/crt", f"admin_keyfile {folder}/key"]
+        cls.context = ssl.create_default_context(cafile=f"{folder}/crt")
+
+    def new_connection(self):
+        return http.client.HTTPSConnection("127.0.0.1", self.node.http, timeout=30,
+                                           context=self.context)
+
+    def test_a_small_response_is_one_record(self):
+        self.start()
+        connection = self.connect()
+        connection.request("GET", "/api/v5/mqtt/delayed", headers=HEADERS)
+        self.assertRegex(connection.sock.recv(16384), rb"(?s)^HTTP/1.1 200.*\r\n\r\n\{.*\}$")
+
+    def test_failed_and_unfinished_handshakes_end_cleanly(self):
+        self.start()
+        for data in (b"\x16\x03\x01", b"GET /status HTTP/1.1\r\n\r\n"):
+            client = self.enterContext(socket.create_connection(("127.0.0.1", self.node.http), 10))
+            client.sendall(data)
+        try:
+            self.assertNotIn(b"HTTP", client.recv(100))
+        except ConnectionResetError:
+            pass
+        self.assertEqual(self.pending(), 0)
+        self.assertEqual(self.node.terminate(), 0)
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
