@@ -465,6 +465,11 @@ const _Atomic uint64_t *cluster_lease(const struct cluster *c)
     return &c->lease;
 }
 
+bool cluster_clocks(const struct cluster *c, struct cluster_clocks *out)
+{
+    return core_clocks(c->core, out);
+}
+
 const _Atomic int64_t *cluster_time_offset(const struct cluster *c)
 {
     return &c->time_offset;

@@ -132,6 +132,8 @@ void cluster_request(struct cluster *c, uint64_t node, struct bytes body,
                      uint64_t cookie, unsigned timeout_ms);
 void cluster_answer(struct cluster *c, uint64_t node, uint64_t request_id,
                     struct bytes body);
+/* False unless this node leads and has read a majority's clocks. */
+bool cluster_clocks(const struct cluster *c, struct cluster_clocks *out);
 
 /* ---- any thread */
 /* boot_ms until which this node may acknowledge; 0: not. UINT64_MAX on the only

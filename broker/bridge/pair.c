@@ -371,7 +371,8 @@ static bool may_connect_remote(struct pair *p)
     if (paused && !p->told_paused) {
         p->told_paused = true;
         say(p, AVOCET_LOG_WARNING, SIDE_REMOTE,
-            "paused since the restore; run 'avocetctl bridges resume'");
+            "paused since the restore; run 'avocetctl bridges resume', or "
+            "'avocetctl cluster unfreeze' if the cluster is frozen");
     }
     return !paused && p->peers[SIDE_LOCAL].state == PEER_UP;
 }

@@ -41,6 +41,9 @@ static const struct {
     [STEP_NEEDS_LEVEL] = {REASON_QUOTA_EXCEEDED,
                           "dedup-id, job-ack and delayed-cancel require "
                           "feature level 3; upgrade all nodes"},
+    [STEP_FROZEN] = {REASON_QUOTA_EXCEEDED,
+                     "the cluster is frozen after a restore; retry after "
+                     "'avocetctl cluster unfreeze'"},
     [STEP_KEYS_FULL] = {REASON_QUOTA_EXCEEDED,
                         "dedup-id: max_dedup_keys is reached; retry later"},
     [STEP_JOB_ON_DISK] = {REASON_QUOTA_EXCEEDED,

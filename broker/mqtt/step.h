@@ -38,6 +38,7 @@ enum step_refusal {
     STEP_NEEDS_LEVEL,
     STEP_KEYS_FULL,
     STEP_JOB_ON_DISK,
+    STEP_FROZEN, /* also for a message that is not a step */
     /* A condition does not hold. */
     STEP_JOB_FINISHED,
     STEP_JOB_NOT_DELIVERED,

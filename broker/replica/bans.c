@@ -13,7 +13,7 @@ static bool is_banned(const struct replica *r, struct bytes client_id,
 {
     struct ban_client c = {
         .client_id = client_id, .username = username, .address = peer};
-    return bans_hold(r->bans, r->machine, &c, replica_now_ms(r));
+    return bans_hold(r->bans, r->machine, &c, replica_date_ms(r));
 }
 
 bool replica_bans_open(const struct replica *r, struct bytes command)

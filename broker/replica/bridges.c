@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "broker/mqtt/topic.h"
 #include "broker/replica/internal.h"
+#include "broker/state/model/clock.h"
 #include "plugins/api/bridge_node.h"
 
 #include <event2/event.h>
@@ -24,7 +25,11 @@ struct replica_bridges {
 
 static struct bytes setting(void *ctx, const char *name)
 {
-    return machine_setting(replica_machine(ctx), bytes_str(name));
+    const struct machine *m = replica_machine(ctx);
+    if (machine_clock(m)->frozen && strcmp(name, BRIDGE_PAUSED_SETTING) == 0) {
+        name = FROZEN_SETTING;
+    }
+    return machine_setting(m, bytes_str(name));
 }
 
 static bool has_session(void *ctx, const char *client_id)

@@ -581,6 +581,7 @@ static void on_setting(void *ctx, struct bytes name, struct bytes value)
     replica_bans_changed(ctx, name, value);
     replica_database_changed(ctx, name, value);
     replica_config_changed(ctx, name, value);
+    replica_clock_changed(name, value);
 }
 
 const struct machine_events replica_machine_events = {

@@ -12,7 +12,7 @@
 struct guest {
     struct hashmap_node node; /* by client id */
     uint64_t conn;
-    uint64_t since_ms; /* cluster time */
+    uint64_t since_ms; /* a date */
     size_t len, username_len;
     uint8_t client_id[]; /* and the user name after it */
 };
@@ -90,7 +90,7 @@ static void add(struct replica *r, uint64_t conn,
     struct guest *g =
         mem_zalloc(1, sizeof(*g) + client_id.len + open->username.len);
     g->conn = conn;
-    g->since_ms = replica_now_ms(r);
+    g->since_ms = replica_date_ms(r);
     g->len = client_id.len;
     g->username_len = open->username.len;
     bytes_put(bytes_put(g->client_id, client_id), open->username);

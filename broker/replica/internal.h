@@ -24,6 +24,7 @@
 #include "broker/auth/access.h"
 #include "broker/auth/ban.h"
 #include "broker/mqtt/topic.h"
+#include "broker/replica/clock.h"
 #include "broker/replica/fanouts.h"
 #include "broker/replica/propose.h"
 #include "broker/replica/replica.h"
@@ -92,6 +93,7 @@ struct replica {
 
     /* leader's duties */
     unsigned fires_in_flight, expires_in_flight, works_in_flight;
+    struct replica_clock clock;
     unsigned revokes_in_flight;
     uint64_t revokes_due_ms; /* cluster time of the next look at them */
 

@@ -276,6 +276,8 @@ void replica_lead(struct replica *r)
     struct machine_judge room;
     struct machine_judge *judge = judge_of(r, &room, REPLICA_QUESTIONS);
     struct buf out = {0};
+    replica_clock_propose(r, now, &out);
+    duty(r, &out, &r->clock.in_flight);
     fire(r, now, judge, &out);
     expire(r, now, judge, &out);
     propose_settings(r);

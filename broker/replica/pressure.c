@@ -3,6 +3,7 @@
 #include "base/counter.h"
 #include "broker/mqtt/step.h"
 #include "broker/replica/internal.h"
+#include "broker/state/model/clock.h"
 
 static bool clears_retained(const struct replica *r,
                             const struct command_publish *publish)
@@ -30,6 +31,17 @@ bool replica_answers_duplicate(const struct replica *r,
     return true;
 }
 
+/* The operator has yet to reconcile the state, so it only takes cancellations.
+ */
+static bool is_frozen_out(const struct replica *r,
+                          const struct command_publish *p)
+{
+    bool cancels = p->delayed_id.len > 0 && p->message.payload.len == 0 &&
+                   !command_step_is_set(&p->step);
+    return machine_clock(r->machine)->frozen && !cancels &&
+           !machine_is_repeat(r->machine, p);
+}
+
 bool replica_refuses_publish(const struct replica *r,
                              const struct command_publish *publish)
 {
@@ -38,7 +50,7 @@ bool replica_refuses_publish(const struct replica *r,
         counter_add(COUNTER_MESSAGES_DROPPED, 1);
         return true; /* an older node could not decode it */
     }
-    if (replica_lacks_level_for_step(r, publish)) {
+    if (replica_lacks_level_for_step(r, publish) || is_frozen_out(r, publish)) {
         counter_add(COUNTER_MESSAGES_DROPPED, 1);
         return true;
     }

@@ -6,6 +6,7 @@
 #include "broker/replica/internal.h"
 #include "broker/replica/pressure.h"
 #include "broker/state/commands/revoke.h"
+#include "broker/state/model/clock.h"
 
 #include <assert.h>
 
@@ -63,6 +64,9 @@ void replica_propose_part(struct replica *r, enum replica_part_kind kind,
 static uint8_t step_refusal_of(const struct replica *r,
                                const struct command_publish *p)
 {
+    if (machine_clock(r->machine)->frozen) {
+        return STEP_FROZEN;
+    }
     return replica_lacks_level_for_step(r, p) ? STEP_NEEDS_LEVEL : STEP_OK;
 }
 
@@ -192,6 +196,7 @@ void replica_take_batch(struct replica *r, struct exchange_batch *b)
     }
     uint32_t level = machine_level(r->machine);
     if (cluster_refusal(r->cluster) != CLUSTER_ACCEPTS ||
+        machine_clock(r->machine)->frozen ||
         (level < STEP_LEVEL && exceeds_level(b, level))) {
         take_batch_when_full(r, b);
         return;

@@ -476,6 +476,7 @@ static void thread_main(void *arg)
 static const struct cluster_events event_table = {
     .apply = apply,
     .can_apply = can_apply,
+    .calendar = replica_clock_calendar,
     .node_up = node_up,
     .node_down = node_down,
     .level = level,

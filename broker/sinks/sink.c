@@ -254,7 +254,7 @@ static void note_error(struct sink *s, const struct sink_report *report)
         return;
     }
     (void)snprintf(s->status.error, sizeof s->status.error, "%s", error);
-    s->status.error_ms = replica_now_ms(s->replica);
+    s->status.error_ms = replica_date_ms(s->replica);
     if (clock_mono_ms() >= s->next_log_ms) {
         s->next_log_ms = clock_mono_ms() + LOG_INTERVAL_MS;
         s->failure_logged |= retries;

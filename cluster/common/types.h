@@ -4,6 +4,7 @@
 
 #include "base/bytes.h"
 #include "base/tls/channel.h"
+#include "cluster/common/clocks.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -60,6 +61,8 @@ struct cluster_events {
      * checkpoint has yet; a later turn asks again. `omitted`: the others go on
      * without this node, so it may wait for as long as it needs. May be NULL. */
     bool (*can_apply)(void *ctx, bool omitted);
+    /* The applied state's calendar at this cluster time. May be NULL. */
+    struct cluster_calendar (*calendar)(void *ctx, uint64_t now_ms);
 
     /* Live set, by log position (index, stamp): a node's incarnation went live
      * or was closed. A node that comes up again without having been declared

@@ -711,19 +711,6 @@ uint64_t core_lease_until(const struct core *c)
     return until > c->now ? until : 0;
 }
 
-int64_t core_time_offset(const struct core *c)
-{
-    if (c->time.known) {
-        return time_offset(&c->time);
-    }
-    return (int64_t)(c->wall - c->now);
-}
-
-int64_t core_clock_ahead(const struct core *c)
-{
-    return (int64_t)(c->wall - c->now) - core_time_offset(c);
-}
-
 uint64_t core_live(const struct core *c)
 {
     return c->roster.live;

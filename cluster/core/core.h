@@ -202,6 +202,8 @@ uint64_t core_lease_until(const struct core *c);
 int64_t core_time_offset(const struct core *c);
 /* By how much this node's wall clock is ahead of cluster time, in ms. */
 int64_t core_clock_ahead(const struct core *c);
+/* See cluster_clocks(). */
+bool core_clocks(const struct core *c, struct cluster_clocks *out);
 /* Nodes of the live set as applied here, bit per id. */
 uint64_t core_live(const struct core *c);
 

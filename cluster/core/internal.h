@@ -186,6 +186,11 @@ bool core_grow_move(struct core *c, const struct consensus_server *member);
 void core_grow_log_conflict(const struct core *c, uint64_t node);
 void core_grow_status(const struct core *c, struct cluster_status *out);
 
+/* ---- clocks.c */
+/* False while a new leader does not know the cluster time. */
+bool core_clocks_find_time(struct core *c);
+void core_clocks_tick(struct core *c, bool may_append);
+
 /* ---- apply.c */
 void core_apply_one(struct core *c);
 

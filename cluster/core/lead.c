@@ -7,9 +7,6 @@
 
 enum {
     SUBMIT_BYTES = 1 << 20, /* own proposals per Raft event */
-    CLOCKS_WAIT = 5000,     /* ms for those that are not there yet */
-    CLOCKS_READ = 500,      /* ms until others' clocks are known well */
-    CLOCKS_REREAD = 1500,   /* ms for busy nodes to send a prompt reading */
 };
 
 static bool taking(const struct core *c)
@@ -68,65 +65,6 @@ void core_lead_begin(struct core *c)
 }
 
 /* ---- becoming ready */
-
-static int64_t own_wall_offset(const struct core *c)
-{
-    return (int64_t)(c->wall - c->now);
-}
-
-/* Of two clocks that disagree nobody can say which is wrong: the others are
- * waited for, but not for ever. */
-static bool clocks_suffice(const struct core *c, uint64_t voters,
-                           const struct time_samples *walls)
-{
-    bool all = walls->n == (size_t)__builtin_popcountll(voters);
-    return !time_apart(walls) ||
-           c->now - c->lead_since >= (all ? CLOCKS_READ : CLOCKS_WAIT);
-}
-
-/* A reading that arrives late looks like a clock that is behind. Cluster time
- * would start behind as well, and jump forward after the next full restart, so
- * that delayed messages fire early. Later readings are therefore awaited. */
-static bool awaits_readings(struct core *c, struct time_samples *walls)
-{
-    if (c->readings_since == 0) {
-        c->readings_since = c->now;
-    }
-    return time_seems_behind(walls) &&
-           c->now - c->readings_since < CLOCKS_REREAD;
-}
-
-/* A leader that never heard of cluster time (it just started) takes it from a
- * majority, which has it unless all were stopped. */
-static bool time_found(struct core *c)
-{
-    if (c->time.known) {
-        return true;
-    }
-    uint64_t voters = consensus_voters(c->raft);
-    struct time_samples walls;
-    if (!lessor_walls(&c->lessor, voters, c->opt.id, own_wall_offset(c), c->now,
-                      &walls)) {
-        return false;
-    }
-    bool found = false;
-    int64_t best = 0;
-    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
-        const struct lessee *n = &c->lessor.nodes[id];
-        if (n->asked != 0 && n->time_known &&
-            (!found || n->time_offset > best)) {
-            found = true;
-            best = n->time_offset;
-        }
-    }
-    if (found) {
-        time_adopt(&c->time, best);
-    } else if (!awaits_readings(c, &walls) &&
-               clocks_suffice(c, voters, &walls)) {
-        time_restart(&c->time, &walls, c->now);
-    }
-    return c->time.known;
-}
 
 static void become_ready(struct core *c)
 {
@@ -239,7 +177,7 @@ void core_lead_settle(struct core *c)
         return;
     }
     try_transfer(c);
-    if (!c->ready && c->applied >= c->ready_index && time_found(c)) {
+    if (!c->ready && c->applied >= c->ready_index && core_clocks_find_time(c)) {
         become_ready(c);
     }
     if (c->wanted != 0) {
@@ -290,16 +228,6 @@ static void tick_live(struct core *c)
             (lessor_expired(&c->lessor, id, c->now) || is_gone(c, id))) {
             propose_down(c, id);
         }
-    }
-}
-
-static void tick_time(struct core *c)
-{
-    struct time_samples walls;
-    if (c->time.known &&
-        lessor_walls(&c->lessor, consensus_voters(c->raft), c->opt.id,
-                     own_wall_offset(c), c->now, &walls)) {
-        time_slew(&c->time, &walls, c->now);
     }
 }
 
@@ -379,7 +307,7 @@ void core_lead_tick(struct core *c)
     core_lead_settle(c);
     if (c->ready) {
         core_change_tick(c);
-        tick_time(c);
+        core_clocks_tick(c, taking(c));
         tick_live(c);
         (void)raise_level(c);
         core_meet_tick(c);

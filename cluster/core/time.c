@@ -1,5 +1,7 @@
 #include "cluster/core/time.h"
 
+#include "base/calendar.h"
+
 #include <assert.h>
 #include <stdlib.h>
 
@@ -51,14 +53,24 @@ static int compare_offsets(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-static int64_t lower_median_us(struct time_samples *s)
+static void sort_samples(struct time_samples *s)
 {
     assert(s->n > 0);
     qsort(s->wall_offset_ms, s->n, sizeof(s->wall_offset_ms[0]),
           compare_offsets);
-    int64_t median = s->wall_offset_ms[(s->n - 1) / 2];
-    bool own = s->own_ms >= median && s->own_ms - median <= TIME_LINK_MS;
-    return (own ? s->own_ms : median) * 1000;
+}
+
+static int64_t reading_ms(const struct time_samples *s, size_t rank)
+{
+    int64_t reading = s->wall_offset_ms[rank];
+    bool own = s->own_ms >= reading && s->own_ms - reading <= TIME_LINK_MS;
+    return own ? s->own_ms : reading;
+}
+
+static int64_t lower_median_us(struct time_samples *s)
+{
+    sort_samples(s);
+    return reading_ms(s, (s->n - 1) / 2) * 1000;
 }
 
 bool time_apart(const struct time_samples *s)
@@ -79,15 +91,32 @@ bool time_seems_behind(struct time_samples *s)
     return lower_median_us(s) < s->own_ms * 1000;
 }
 
-void time_restart(struct cluster_time *t, struct time_samples *s, uint64_t boot)
+void time_restart(struct cluster_time *t, struct time_samples *s, uint64_t boot,
+                  int64_t setback)
 {
-    int64_t last_us = ((int64_t)t->last - (int64_t)boot) * 1000;
-    t->offset_us = lower_median_us(s);
-    if (t->offset_us < last_us) {
-        t->offset_us = last_us;
+    int64_t last = (int64_t)t->last - (int64_t)boot;
+    int64_t outage = lower_median_us(s) / 1000 - last;
+    outage -= outage >= setback ? setback : 0;
+    if (outage > CALENDAR_JUMP_MAX_MS && t->last != 0) {
+        t->outage_at = t->last;
+        outage = 1; /* new stamps are after it */
     }
+    t->offset_us = (last + (outage > 0 ? outage : 0)) * 1000;
     t->known = true;
     t->slewed = boot;
+}
+
+int64_t time_distance(const struct cluster_time *t, struct time_samples *s,
+                      size_t majority)
+{
+    assert(majority > 0 && majority <= s->n);
+    sort_samples(s);
+    int64_t ahead = reading_ms(s, s->n - majority) - time_offset(t);
+    int64_t behind = reading_ms(s, majority - 1) - time_offset(t);
+    if (ahead > 0) {
+        return ahead;
+    }
+    return behind < 0 ? behind : 0;
 }
 
 void time_slew(struct cluster_time *t, struct time_samples *s, uint64_t boot)
@@ -103,6 +132,10 @@ void time_slew(struct cluster_time *t, struct time_samples *s, uint64_t boot)
     t->slewed = boot;
     int64_t most = (int64_t)(elapsed * SLEW_PPM / 1000);
     int64_t off = lower_median_us(s) - t->offset_us;
+    if (off > CALENDAR_JUMP_MAX_MS * 1000) {
+        return; /* the jump awaits confirmation */
+    }
+    t->outage_at = 0;
     if (off > most) {
         off = most;
     }

@@ -1,6 +1,8 @@
 /* Cluster time: an offset to the leader's CLOCK_BOOTTIME. Stamps never go back;
  * while a majority is up nothing steps: a new leader goes on from what it heard
  * of the old one, and a clock that is off is approached with 100 ppm.
+ * Clocks that are set move the calendar instead (base/calendar.h), so samples
+ * come here without its skew.
  * Owner: the cluster thread. Milliseconds, unless the name says otherwise. */
 #ifndef CLUSTER_TIME_H
 #define CLUSTER_TIME_H
@@ -13,6 +15,7 @@ struct cluster_time {
     bool known;        /* offset is that of a running cluster */
     uint64_t term;     /* whose leader said so */
     uint64_t slewed;   /* boot time of the last slew */
+    uint64_t outage_at; /* see cluster_clocks.outage_at_ms */
 };
 
 /* Clocks that differ by more are not kept by the same time service. */
@@ -40,9 +43,15 @@ void time_heard(struct cluster_time *t, uint64_t term, uint64_t now,
  * them knew, as an offset to the own boot time. */
 void time_adopt(struct cluster_time *t, int64_t offset_ms);
 /* Nobody knows (all were stopped): the lower median of the wall clocks of a
- * majority, but not before the last stamp. */
-void time_restart(struct cluster_time *t, struct time_samples *s,
-                  uint64_t boot);
+ * majority, but not before the last stamp. An outage of at least `setback` may
+ * include the correction of the clocks, and counts that much less. One beyond
+ * CALENDAR_JUMP_MAX_MS does not count. */
+void time_restart(struct cluster_time *t, struct time_samples *s, uint64_t boot,
+                  int64_t setback);
+/* The largest distance that `majority` of the clocks have from cluster time in
+ * one direction; positive if they are ahead. */
+int64_t time_distance(const struct cluster_time *t, struct time_samples *s,
+                      size_t majority);
 /* Do some of them differ by more than TIME_APART_MS? */
 bool time_apart(const struct time_samples *s);
 /* Is their lower median more than TIME_LINK_MS behind the own clock? */

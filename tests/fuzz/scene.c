@@ -434,6 +434,12 @@ static void command_fill(struct machine *m, struct cue *c, struct command *out)
     case COMMAND_STEP:
         out->publish = step_of(m, c);
         break;
+    case COMMAND_CLOCK:
+        out->clock = (struct command_clock){
+            .action = (enum clock_action)(c->which % CLOCK_ACTIONS),
+            .skew_ms = ((int64_t)c->how - 128) * 86400000,
+            .outage_at_ms = bit(c, 0) ? c->session.disconnected_ms : 0};
+        break;
     case COMMAND_SEEK:
         stream_step(m, c, out);
         break;

@@ -370,6 +370,7 @@ struct mq_step {
     struct mq_shared *shared;
     struct mq_log *log;
     uint64_t index, stamp, node, incarnation;
+    uint64_t date; /* the stamp on the calendar */
     size_t routed; /* of log->routed, that many are explained */
     /* Of the command, as far as wills go; NULL: it publishes none. */
     const struct command_rights *rights;

@@ -7,6 +7,7 @@
 #include "base/error.h"
 #include "base/mem.h"
 #include "broker/mqtt/reason.h"
+#include "broker/state/model/clock.h"
 #include "tests/support/silent_events.h"
 
 enum {
@@ -138,9 +139,9 @@ static void given(struct mq_step *st, struct mq_place *p,
     p->owner = *owner;
     p->named = c->named;
     p->attached = ++st->log->attached;
-    p->attached_ms = st->stamp;
+    p->attached_ms = st->date;
     mq_presence_expect(st->shared, (struct mq_event){.client = c->client,
-                                                     .connected_ms = st->stamp,
+                                                     .connected_ms = st->date,
                                                      .connected = true});
     p->pending = (struct mq_owner){0};
     p->will = owner->will;
@@ -606,6 +607,7 @@ static void do_command(struct mq_step *st, const struct command *c,
     case COMMAND_SINK_HOLD:
     case COMMAND_FANOUT:
     case COMMAND_SEEK:
+    case COMMAND_CLOCK:
     case COMMAND_STEP: /* only jobs runs have steps */
         break;
     }
@@ -659,6 +661,8 @@ void mq_log_apply(struct mq_shared *s, const struct cluster_entry *e)
     log->denied = 0;
     struct machine_at at = {e->index, e->stamp_ms, e->node, e->incarnation,
                             e->level};
+    uint64_t date =
+        calendar_date(machine_clock(log->machine)->calendar, e->stamp_ms);
     int n = machine_apply(log->machine, &at, e->payload, results, RESULTS_MAX);
     if (n < 0 || n > RESULTS_MAX) {
         sim_fail("entry %llu cannot be applied: %s", (ull)e->index,
@@ -669,12 +673,15 @@ void mq_log_apply(struct mq_shared *s, const struct cluster_entry *e)
                          .log = log,
                          .index = e->index,
                          .stamp = e->stamp_ms,
+                         .date = date,
                          .node = e->node,
                          .incarnation = e->incarnation};
     struct reader r = reader_of(e->payload);
     struct command c;
     for (int i = 0; i < n && command_next(&r, &c) == 1; i++) {
         do_command(&st, &c, &results[i]);
+        st.date =
+            c.type == COMMAND_CLOCK ? machine_date(log->machine) : st.date;
     }
     if (st.routed != log->routed_n) {
         sim_fail("message %llu is published at %llu without a reason",

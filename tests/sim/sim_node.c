@@ -394,7 +394,16 @@ static bool can_apply(void *ctx, bool omitted)
            n->events->can_apply(n->events_ctx, omitted);
 }
 
+static struct cluster_calendar calendar(void *ctx, uint64_t now_ms)
+{
+    const struct sim_node *n = ctx;
+    return n->events->calendar != NULL
+               ? n->events->calendar(n->events_ctx, now_ms)
+               : (struct cluster_calendar){0};
+}
+
 const struct cluster_events sim_events = {
+    .calendar = calendar,
     .can_apply = can_apply,
     .apply = on_apply,
     .node_up = on_node_up,

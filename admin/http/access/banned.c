@@ -102,7 +102,7 @@ static bool list_one(void *ctx, struct bytes name, struct bytes value)
 static void list_run(void *owner, struct job *j)
 {
     struct banned_job *b = (struct banned_job *)j;
-    b->now_ms = replica_now_ms(owner);
+    b->now_ms = replica_date_ms(owner);
     machine_settings_list(replica_machine(owner), bytes_str(BAN_SETTING),
                           list_one, b);
 }
@@ -171,7 +171,7 @@ static void count_run(void *owner, struct job *j)
     struct banned_job *b = (struct banned_job *)j;
     struct buf name = {0};
     struct ban one;
-    b->now_ms = replica_now_ms(owner);
+    b->now_ms = replica_date_ms(owner);
     if (!b->all) {
         ban_add_name(&name, b->as, b->who);
         (void)ban_read(buf_bytes(&name), (struct bytes){0}, &one);

@@ -3,6 +3,7 @@
  * for transient clients pass by their worker and cannot be listed. */
 #include "admin/http/clients/handlers.h"
 #include "admin/http/core/context.h"
+#include "admin/http/core/dates.h"
 #include "admin/http/messages/message_row.h"
 
 #include "base/log.h"
@@ -140,8 +141,10 @@ static json_t *rows_json(const struct queue_job *w)
     while (message_row_next(&r, &row)) {
         json_t *o = message_row_json(&row);
         /* EMQX tells times as numbers here. */
-        json_object_set_new(o, "publish_at", json_uint(row.published_ms));
-        json_object_set_new(o, "inserted_at", json_uint(row.published_ms));
+        json_object_set_new(o, "publish_at",
+                            json_uint(date_of_event(row.published_ms)));
+        json_object_set_new(o, "inserted_at",
+                            json_uint(date_of_event(row.published_ms)));
         if (reader_u8(&r) != 0) {
             json_object_set_new(o, "payload", payload_json(w, row.payload));
         }

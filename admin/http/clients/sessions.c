@@ -1,6 +1,7 @@
 #include "admin/http/clients/sessions.h"
 
 #include "admin/http/core/context.h"
+#include "admin/http/core/dates.h"
 #include "admin/http/core/node_names.h"
 
 void client_put(struct buf *out, const struct machine_session *s)
@@ -112,7 +113,8 @@ bool client_filter_fits(const struct client_filter *f,
     }
     return texts_fit(f, s) &&
            within(s->connected_ms, f->connected_from_ms, f->connected_to_ms) &&
-           within(s->created_ms, f->created_from_ms, f->created_to_ms);
+           within(date_of_event(s->created_ms), f->created_from_ms,
+                  f->created_to_ms);
 }
 
 /* ---- as JSON */
@@ -173,9 +175,9 @@ json_t *client_json(struct http *h, const struct machine_session *s,
     set(o, "connected", json_boolean(s->online));
     set(o, "connected_at", json_time(s->connected_ms));
     if (!s->online) {
-        set(o, "disconnected_at", json_time(s->disconnected_ms));
+        set(o, "disconnected_at", json_event(s->disconnected_ms));
     }
-    set(o, "created_at", json_time(s->created_ms));
+    set(o, "created_at", json_event(s->created_ms));
     set(o, "ip_address", json_bytes(s->peer));
     set(o, "port", json_uint(s->port));
     set(o, "listener", json_bytes(listener_names_of(s->listener).own));

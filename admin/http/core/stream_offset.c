@@ -1,5 +1,6 @@
 #include "admin/http/core/stream_offset.h"
 
+#include "base/calendar.h"
 #include "broker/mqtt/stream_filter.h"
 
 /* A shorter number is a UNIX time in seconds or milliseconds. */
@@ -29,7 +30,8 @@ bool stream_offset_read(struct request *q, struct bytes text, uint64_t *out)
 
 bool stream_offset_check_start(struct request *q, uint64_t offset)
 {
-    if (offset / 1000 <= q->now_ms + FUTURE_MAX_MS) {
+    if (offset / 1000 <= q->now_ms + FUTURE_MAX_MS ||
+        offset / 1000 <= calendar_current().peak_ms + FUTURE_MAX_MS) {
         return true;
     }
     request_error(q, 400, "BAD_REQUEST",

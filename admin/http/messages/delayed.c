@@ -2,6 +2,7 @@
  * row is the one that answers. */
 #include "admin/http/messages/delayed.h"
 
+#include "admin/http/core/dates.h"
 #include "admin/http/core/node_names.h"
 #include "admin/http/messages/handlers.h"
 #include "admin/http/messages/message_row.h"
@@ -80,7 +81,7 @@ static json_t *row_json(struct http *h, const struct delayed_row *row,
     set(o, "node", node_name_json(h, http_self(h)));
     set(o, "delayed_interval", json_uint((interval + 500) / 1000));
     set(o, "delayed_remaining", json_uint((remaining + 999) / 1000));
-    set(o, "expected_at", json_time(m->due_ms));
+    set(o, "expected_at", json_deadline(m->due_ms));
     set(o, "delayed_id",
         row->name.len == 0 ? json_null() : json_bytes(row->name));
     set(o, "delayed_every", number_or_null(row->every_s));
@@ -301,7 +302,7 @@ static void config_done(struct request *q, struct job *j)
     set(o, "max_delayed_messages", json_uint(c->max));
     set(o, "delayed_expiry", json_string(publish ? "publish" : "fire"));
     set(o, "count", json_uint(c->count));
-    set(o, "next_expected_at", json_time(c->next_ms));
+    set(o, "next_expected_at", json_deadline(c->next_ms));
     request_reply(q, 200, o);
 }
 

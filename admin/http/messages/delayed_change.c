@@ -79,6 +79,8 @@ void api_delayed_move(struct request *q)
     if (!take_due(q, &c.move.due_ms)) {
         return;
     }
+    c.move.on_calendar = q->http->status.level >= CLOCK_LEVEL &&
+                         json_object_get(q->body, "expected_at") != NULL;
     if (!job_may_submit(q->http, 1, 0)) {
         request_unconfirmed(q);
     } else {

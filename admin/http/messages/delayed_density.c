@@ -2,6 +2,7 @@
  * are. */
 #include "admin/http/messages/delayed.h"
 
+#include "admin/http/core/dates.h"
 #include "admin/http/messages/handlers.h"
 #include "base/mem.h"
 
@@ -21,11 +22,12 @@ static void density_run(void *owner, struct job *j)
 {
     struct density_job *d = (struct density_job *)j;
     const struct delayed *all = machine_delayed(replica_machine(owner));
-    d->now_ms = replica_now_ms(owner);
+    d->now_ms = replica_date_ms(owner);
     d->total = delayed_count(all);
     d->next_ms = d->total == 0 ? 0 : delayed_next(all);
     d->last_ms = d->total == 0 ? 0 : delayed_last(all);
-    delayed_density(all, d->from_ms, d->width_ms, d->counts, d->count);
+    delayed_density(all, deadline_of_date(d->from_ms), d->width_ms, d->counts,
+                    d->count);
 }
 
 static void density_done(struct request *q, struct job *j)
@@ -41,8 +43,8 @@ static void density_done(struct request *q, struct job *j)
     json_object_set_new(o, "counts", counts);
     json_object_set_new(o, "total", json_uint(d->total));
     json_object_set_new(o, "now", json_uint(d->now_ms));
-    json_object_set_new(o, "next_expected_at", json_time(d->next_ms));
-    json_object_set_new(o, "last_expected_at", json_time(d->last_ms));
+    json_object_set_new(o, "next_expected_at", json_deadline(d->next_ms));
+    json_object_set_new(o, "last_expected_at", json_deadline(d->last_ms));
     request_reply(q, 200, o);
 }
 

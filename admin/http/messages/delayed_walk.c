@@ -1,6 +1,7 @@
 /* Which delayed messages a request means. */
 #include "admin/http/messages/delayed.h"
 
+#include "admin/http/core/dates.h"
 #include "admin/http/core/node_names.h"
 #include "base/clock.h"
 #include "base/log.h"
@@ -74,8 +75,8 @@ bool delayed_filter_parse(struct request *q, struct delayed_filter *out)
         .client_id = query_get(&q->query, "clientid"),
         .username = query_get(&q->query, "username"),
         .name = query_get(&q->query, "delayed_id"),
-        .from_ms = request_time(q, "due_from", 0),
-        .to_ms = request_time(q, "due_to", UINT64_MAX),
+        .from_ms = deadline_of_date(request_time(q, "due_from", 0)),
+        .to_ms = deadline_of_date(request_time(q, "due_to", UINT64_MAX)),
     };
     struct bytes cursor = query_get(&q->query, "cursor");
     if (out->topic.p != NULL &&

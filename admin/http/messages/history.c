@@ -2,6 +2,7 @@
 #include "broker/replica/history.h"
 #include "admin/http/core/context.h"
 #include "admin/http/messages/handlers.h"
+#include "base/calendar.h"
 #include "base/clock.h"
 #include "base/mem.h"
 #include "broker/mqtt/topic.h"
@@ -88,8 +89,11 @@ static bool add_record(struct history_search *search, uint64_t ts,
                        const struct history_record *record)
 {
     struct query_job *s = container_of(search, struct query_job, search);
-    s->is_past = ts / 1000 > s->to_ms;
-    if (s->is_past || ts / 1000 < search->from_ms || !matches(s, record)) {
+    /* Dates rise again only beyond the calendar's last step back. */
+    uint64_t date_ms = calendar_shift(record->ended_ms, record->skew_ms);
+    s->is_past = date_ms > s->to_ms && date_ms > calendar_current().peak_ms;
+    if (date_ms > s->to_ms || date_ms < search->from_ms ||
+        !matches(s, record)) {
         return !s->is_past;
     }
     s->is_full = s->count == s->limit || s->rows.len >= RESPONSE_BYTES_MAX;

@@ -1,5 +1,6 @@
 #include "admin/http/messages/letter_filter.h"
 
+#include "admin/http/core/dates.h"
 #include "broker/mqtt/timer_tag.h"
 #include "broker/mqtt/topic.h"
 
@@ -9,8 +10,8 @@ bool letter_filter_parse(struct letter_filter *out, struct request *q)
         .topic = query_get(&q->query, "topic"),
         .reason = query_get(&q->query, "reason"),
         .delayed_id = query_get(&q->query, "delayed_id"),
-        .from_ms = request_time(q, "gte_dead_at", 0),
-        .to_ms = request_time(q, "lte_dead_at", UINT64_MAX),
+        .from_ms = event_of_date(request_time(q, "gte_dead_at", 0)),
+        .to_ms = event_of_date(request_time(q, "lte_dead_at", UINT64_MAX)),
     };
     if (out->from_ms > out->to_ms) {
         request_error(q, 400, "BAD_REQUEST",

@@ -1,6 +1,7 @@
 #include "admin/http/messages/listed_message.h"
 
 #include "admin/http/core/context.h"
+#include "admin/http/core/dates.h"
 
 #define PAYLOAD_DEFAULT_MAX 16384U
 #define PAYLOAD_MAX         (1U << 20)
@@ -41,7 +42,7 @@ void listed_message_read(json_t *object, struct reader *rows,
 {
     json_object_set_new(object, "topic", json_bytes(reader_blob(rows)));
     json_object_set_new(object, "qos", json_uint(reader_u8(rows)));
-    json_object_set_new(object, "publish_at", json_time(reader_u64(rows)));
+    json_object_set_new(object, "publish_at", json_event(reader_u64(rows)));
     json_object_set_new(object, "payload_size",
                         json_uint(reader_uvarint(rows)));
     bool shown = reader_u8(rows) != 0;

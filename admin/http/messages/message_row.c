@@ -1,6 +1,7 @@
 #include "admin/http/messages/message_row.h"
 
 #include "admin/http/core/context.h"
+#include "admin/http/core/dates.h"
 
 void message_row_put(struct buf *out, const struct message_row *row)
 {
@@ -36,7 +37,7 @@ json_t *message_row_json(const struct message_row *row)
     json_object_set_new(o, "msgid", json_id(row->id));
     json_object_set_new(o, "topic", json_bytes(row->topic));
     json_object_set_new(o, "qos", json_uint(row->qos));
-    json_object_set_new(o, "publish_at", json_time(row->published_ms));
+    json_object_set_new(o, "publish_at", json_event(row->published_ms));
     json_object_set_new(o, "from_clientid", json_bytes(row->client_id));
     json_object_set_new(o, "from_username", json_bytes(row->username));
     return o;

@@ -1,6 +1,7 @@
 #include "admin/http/messages/peek.h"
 
 #include "admin/http/core/context.h"
+#include "admin/http/core/dates.h"
 #include "admin/http/messages/letter_filter.h"
 #include "admin/http/messages/listed_message.h"
 #include "base/clock.h"
@@ -219,7 +220,7 @@ static json_t *next_row(void *ctx)
     if (r->peek->letters) {
         set(o, "reason", json_string(letter_reason_name(reader_u8(in))));
         set(o, "deliveries", json_uint(reader_u32(in)));
-        set(o, "dead_at", json_time(reader_u64(in)));
+        set(o, "dead_at", json_event(reader_u64(in)));
         struct bytes consumer = reader_blob(in);
         set(o, "last_consumer",
             consumer.len == 0 ? json_null() : json_bytes(consumer));
@@ -228,7 +229,7 @@ static json_t *next_row(void *ctx)
         struct bytes name = reader_blob(in);
         set(o, "delayed_id", name.len == 0 ? json_null() : json_bytes(name));
     } else {
-        set(o, "retry_at", json_time(reader_u64(in)));
+        set(o, "retry_at", json_deadline(reader_u64(in)));
     }
     return o;
 }

@@ -129,7 +129,7 @@ static void check_cluster(struct http *h, struct alarms *alarms)
 static void check_clock(const struct http *h, struct alarms *alarms)
 {
     int64_t ahead_ms =
-        (int64_t)clock_wall_ms() - (int64_t)replica_now_ms(h->replica);
+        (int64_t)clock_wall_ms() - (int64_t)replica_date_ms(h->replica);
     if (h->status.lease && llabs(ahead_ms) > CLOCK_SKEW_MAX_MS) {
         alarms_see(alarms, ALARM_CLOCK, NULL,
                    "this host's clock is %lld s %s the cluster's; check its "

@@ -1,6 +1,7 @@
 /* GET /monitor: what monitor.h keeps, of one node or added up. */
 #include "admin/http/monitoring/history.h"
 
+#include "admin/http/core/dates.h"
 #include "admin/http/core/peers.h"
 #include "admin/http/monitoring/handlers.h"
 #include "admin/http/monitoring/metrics.h"
@@ -125,7 +126,7 @@ json_t *history_rows(const struct http *h, const struct monitor *m,
             json_object_set_new(row, names[k], json_uint(points[i].v[k]));
         }
         json_object_set_new(row, "time_stamp",
-                            json_uint(points[i].unix_s * 1000));
+                            json_uint(date_of_event(points[i].unix_s * 1000)));
         json_object_set_new(row, "interval", json_uint(width_s));
         json_array_append_new(rows, row);
     }

@@ -67,7 +67,9 @@ uint8_t stream_refusal(const struct session *s, const struct topic_filter *t,
         return REASON_TOPIC_FILTER_INVALID;
     }
     /* The reader would omit every message until then, with a lag of 0. */
-    if (offset / 1000 > host_cluster_ms(s->host) + FUTURE_MAX_MS) {
+    uint64_t peak_ms =
+        calendar_peak(calendar_current(), host_cluster_ms(s->host));
+    if (offset / 1000 > peak_ms + FUTURE_MAX_MS) {
         return REASON_IMPLEMENTATION_SPECIFIC;
     }
     /* Without authorization only the state machine decides, which knows a new

@@ -226,7 +226,7 @@ static struct system_state *begin_event(struct session_host *h,
     buf_add_u8(&st->text, '{');
     put_text_field(&st->text, "clientid", id);
     put_text_field(&st->text, "username", username);
-    put_number_field(&st->text, "ts", host_cluster_ms(h));
+    put_number_field(&st->text, "ts", host_date_ms(h));
     return st;
 }
 
@@ -274,7 +274,7 @@ void system_connected(struct session *s)
     put_number_field(&st->text, "keepalive", s->keep_alive);
     put_number_field(&st->text, "expiry_interval", s->expiry_s);
     put_number_field(&st->text, "connack", 0);
-    put_number_field(&st->text, "connected_at", host_cluster_ms(s->host));
+    put_number_field(&st->text, "connected_at", host_date_ms(s->host));
     end(s->host, st);
 }
 
@@ -308,7 +308,7 @@ void system_disconnected(struct session *s)
     put_peer(&st->text, bytes_str(s->address), s->port, s->version);
     put_text_field(&st->text, "reason", bytes_str(reason_name(s)));
     put_number_field(&st->text, "reason_code", s->reason);
-    put_number_field(&st->text, "disconnected_at", host_cluster_ms(s->host));
+    put_number_field(&st->text, "disconnected_at", host_date_ms(s->host));
     end(s->host, st);
 }
 
@@ -361,7 +361,7 @@ void system_lost(struct session_host *h, const struct exchange_lost *x)
              x->port, x->version);
     put_text_field(&st->text, "reason", bytes_str("node_down"));
     put_number_field(&st->text, "reason_code", REASON_SERVER_UNAVAILABLE);
-    put_number_field(&st->text, "disconnected_at", host_cluster_ms(h));
+    put_number_field(&st->text, "disconnected_at", host_date_ms(h));
     end(h, st);
 }
 

@@ -3,6 +3,7 @@
 #ifndef BROKER_SESSION_CORE_HOST_STATE_H
 #define BROKER_SESSION_CORE_HOST_STATE_H
 
+#include "base/calendar.h"
 #include "base/list.h"
 #include "broker/mqtt/message.h"
 #include "broker/session/containers/rate.h"
@@ -112,6 +113,11 @@ static inline uint64_t host_cluster_ms(const struct session_host *h)
 {
     int64_t offset = atomic_load_explicit(h->time_offset, memory_order_relaxed);
     return h->now_ms + (uint64_t)offset;
+}
+
+static inline uint64_t host_date_ms(const struct session_host *h)
+{
+    return calendar_date(calendar_current(), host_cluster_ms(h));
 }
 
 bool host_has_lease(const struct session_host *h);

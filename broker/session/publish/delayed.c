@@ -67,11 +67,10 @@ bool delayed_parse(struct session *s, struct topic_publish *t,
                       "with another one or with the topic";
     } else if (t->cron.len > 0) {
         st->refusal = delayed_compile_cron(&st->cron, t->cron, t->timezone,
-                                           host_cluster_ms(s->host));
+                                           host_date_ms(s->host));
     }
     if (st->refusal == NULL) {
-        st->refusal =
-            schedule_check_time(t, p->payload, host_cluster_ms(s->host));
+        st->refusal = schedule_check_time(t, p->payload, host_date_ms(s->host));
     }
     if (st->refusal != NULL) { /* MQTT 3.x cannot tell the client */
         audit_refused(s, AUDIT_SCHEDULE_REFUSED, p->topic,

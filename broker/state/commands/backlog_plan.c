@@ -142,8 +142,15 @@ static uint64_t excess_bytes(const struct machine *m, const struct lane *lane)
 static uint64_t cutoff_ms(const struct machine *m, const struct lane *lane,
                           uint64_t now_ms)
 {
-    return lane->kind == LANE_STREAM ? stream_cutoff_ms(m, lane, now_ms)
-                                     : letters_cutoff_ms(m, lane, now_ms);
+    if (m->clock.frozen) {
+        return 0;
+    }
+    uint64_t ms = lane->kind == LANE_STREAM
+                      ? stream_cutoff_ms(m, lane, now_ms)
+                      : letters_cutoff_ms(m, lane, now_ms);
+    /* A confirmed outage adds to the age of the records before it. */
+    const struct calendar calendar = m->clock.calendar;
+    return calendar_event_time(calendar, calendar_date(calendar, ms));
 }
 
 /* False if the lane needs nothing now. */

@@ -6,6 +6,7 @@
 #include "base/planted.h"
 #include "broker/calendar/cron.h"
 #include "broker/mqtt/timer_tag.h"
+#include "broker/state/commands/clock.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/commands/machine_read.h"
 #include "broker/state/commands/reschedule.h"
@@ -22,13 +23,30 @@
 #define SLEW_INVERSE 10000u
 #define FAST_MAX_MS  400u
 
+static uint64_t date_of(const struct machine *m, uint64_t cluster_ms)
+{
+    return calendar_date(m->clock.calendar, cluster_ms);
+}
+
+static uint64_t time_of(const struct machine *m, uint64_t date_ms)
+{
+    return calendar_cluster_time(m->clock.calendar, date_ms);
+}
+
+/* cron_next() in cluster time. */
+static uint64_t next_cron(const struct machine *m, struct bytes cron,
+                          uint64_t after_ms)
+{
+    return time_of(m, cron_next(cron, date_of(m, after_ms)));
+}
+
 /* ---- PUBLISH */
 
 static uint64_t due_of(const struct machine *m, const struct command_publish *p)
 {
     uint64_t delay = p->delay < DELAY_MAX_MS ? p->delay : DELAY_MAX_MS;
     if (p->delay_absolute || delay == 0) {
-        return p->delay_absolute ? delay : m->at.stamp_ms;
+        return p->delay_absolute ? time_of(m, delay) : m->at.stamp_ms;
     }
     /* Never early by the publisher's own clock: the stamp is the time of
      * acceptance rounded down, and cluster time may run fast while it follows
@@ -81,6 +99,7 @@ static struct delayed_view view_of(const struct machine *m,
     v.expiry_s = p->expiry_s;
     v.expiry_from_publish = p->expiry_from_publish;
     v.external_login = p->external_login && machine_level(m) >= 3;
+    v.on_calendar = p->delay_absolute && machine_level(m) >= CLOCK_LEVEL;
     v.left = p->times;
     v.times = machine_level(m) >= 3 ? p->times : 0;
     v.until_ms = p->until_ms;
@@ -172,6 +191,7 @@ bool machine_publish_later(struct machine *m, const struct command_publish *p,
     if (named && !machine_find_delayed(m, p, &old)) {
         old.id = 0;
     }
+    old.due_ms = calendar_shift(old.due_ms, -clock_pending_step(m, &old));
     if (named && p->message.payload.len == 0) {
         take_back(m, &old, p, result);
         return true;
@@ -183,8 +203,8 @@ bool machine_publish_later(struct machine *m, const struct command_publish *p,
     }
     uint64_t due_ms = due_of(m, p);
     if (p->cron.len > 0) { /* its first time from then on */
-        due_ms = cron_next(p->cron, due_ms > m->at.stamp_ms ? due_ms - 1
-                                                            : m->at.stamp_ms);
+        due_ms = next_cron(
+            m, p->cron, due_ms > m->at.stamp_ms ? due_ms - 1 : m->at.stamp_ms);
     }
     /* One that repeats has its first time with the others. */
     bool later = due_ms > m->at.stamp_ms || p->every_s != 0;
@@ -194,7 +214,8 @@ bool machine_publish_later(struct machine *m, const struct command_publish *p,
     /* Routing could still refuse a step, after the old message was removed. */
     later |= old.id != 0 && command_step_is_set(&p->step);
     if (old.id != 0 && machine_level(m) >= 3 && !revoke_covers(m, &old) &&
-        reschedule_continues(&old, p, due_ms, m->at.stamp_ms)) {
+        reschedule_continues(&old, p, m->clock.calendar, due_ms,
+                             m->at.stamp_ms)) {
         if (reschedule_is_identical(&old, &v)) {
             result->id = old.id;
             return true;
@@ -203,7 +224,7 @@ bool machine_publish_later(struct machine *m, const struct command_publish *p,
         due_ms = old.due_ms;
         later = true;
     }
-    if ((p->until_ms != 0 && due_ms > p->until_ms) ||
+    if ((p->until_ms != 0 && date_of(m, due_ms) > p->until_ms) ||
         (p->cron.len > 0 && due_ms == 0)) {
         result->reason = REASON_IMPLEMENTATION_SPECIFIC;
         return true;
@@ -245,7 +266,7 @@ static uint64_t next_time(const struct machine *m, const struct delayed_view *v)
 {
     uint64_t every_ms = (uint64_t)v->every_s * 1000;
     if (every_ms == 0) {
-        return v->cron.len > 0 ? cron_next(v->cron, m->at.stamp_ms) : 0;
+        return v->cron.len > 0 ? next_cron(m, v->cron, m->at.stamp_ms) : 0;
     }
     uint64_t passed = (m->at.stamp_ms - v->due_ms) / every_ms;
     return v->due_ms + (passed + 1) * every_ms;
@@ -255,7 +276,7 @@ static uint64_t next_time(const struct machine *m, const struct delayed_view *v)
 static void go_on(struct machine *m, const struct delayed_view *v, bool expired)
 {
     uint64_t next = v->left == 1 || expired ? 0 : next_time(m, v);
-    if (next == 0 || (v->until_ms != 0 && next > v->until_ms)) {
+    if (next == 0 || (v->until_ms != 0 && date_of(m, next) > v->until_ms)) {
         delayed_remove(m->delayed, v->id);
     } else {
         delayed_repeat(m->delayed, v->id, next);
@@ -275,7 +296,7 @@ static void publish_due(struct machine *m, const struct delayed_view *v,
         .adds_publisher = true,
         .username = v->username,
         .delayed = true,
-        .due_ms = v->due_ms,
+        .due_ms = date_of(m, v->due_ms),
         .keep_unmatched = !machine_is_wanted(wanted, v->id) && msg->qos > 0 &&
                           !msg->retain && machine_level(m) >= 2};
     if (!machine_route(m, msg, id, context) && context.keep_unmatched) {
@@ -315,6 +336,9 @@ static void fire_one(struct machine *m, const struct delayed_view *v,
 void machine_do_fire(struct machine *m, const struct command_fire *f,
                      struct machine_result *result)
 {
+    if (machine_clock_holds_timers(&m->clock)) {
+        return;
+    }
     uint64_t until =
         f->until_ms < m->at.stamp_ms ? f->until_ms : m->at.stamp_ms;
     uint32_t max = f->max < MACHINE_FIRE_MAX ? f->max : MACHINE_FIRE_MAX;
@@ -364,11 +388,14 @@ void machine_do_move(struct machine *m, const struct command_move *c,
 {
     struct delayed_view v;
     if (is_there(m, c->id, &v, result)) {
-        v.due_ms = c->due_ms;
+        v.on_calendar = c->on_calendar && machine_level(m) >= CLOCK_LEVEL;
+        v.due_ms = v.on_calendar ? time_of(m, c->due_ms) : c->due_ms;
         history_note_timer(
             m, &v,
             (struct history_record){.outcome = HISTORY_REPLACED,
                                     .reason = bytes_str("operator")});
-        delayed_move(m->delayed, c->id, c->due_ms);
+        delayed_move(m->delayed, c->id,
+                     calendar_shift(v.due_ms, clock_pending_step(m, &v)));
+        delayed_set_on_calendar(m->delayed, c->id, v.on_calendar);
     }
 }

@@ -55,6 +55,8 @@ enum import_status import_preview(struct machine *m,
 static struct body *add_body(struct machine *m, struct message_parts parts)
 {
     parts.published_ms = m->at.stamp_ms;
+    parts.expires_ms =
+        calendar_cluster_time(m->clock.calendar, parts.expires_ms);
     struct message *message = message_create(&parts);
     struct body *body = body_add(m->bodies, machine_new_id(m), message);
     message_unref(message);
@@ -105,10 +107,11 @@ static enum import_status apply_session(struct machine *m,
                                .queue_bytes_max = from->queue_bytes_max,
                                .version = forever ? MQTT_3_1_1 : MQTT_5_0});
     s->disconnected_ms = m->at.stamp_ms;
-    s->durable->end_ms = forever ? MACHINE_NEVER
-                         : from->expires_ms != 0
-                             ? from->expires_ms
-                             : machine_expires(m, from->expiry_s);
+    s->durable->end_ms =
+        forever ? MACHINE_NEVER
+        : from->expires_ms != 0
+            ? calendar_cluster_time(m->clock.calendar, from->expires_ms)
+            : machine_expires(m, from->expiry_s);
     session_schedule(m, s);
     return IMPORT_DONE;
 }

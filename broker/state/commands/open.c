@@ -150,7 +150,8 @@ static bool is_fresh(const struct machine *m, const struct session *s,
                      const struct command_open *o)
 {
     return o->clean_start || s->durable == NULL || s->expiry_s == 0 ||
-           (s->durable->end_ms != 0 && s->durable->end_ms <= m->at.stamp_ms);
+           (s->durable->end_ms != 0 && s->durable->end_ms <= m->at.stamp_ms &&
+            !m->clock.frozen);
 }
 
 /* Must it be published? EXPIRE, which does that when its delay is over, may be
@@ -263,7 +264,8 @@ static bool is_in_use(const struct machine *m, const struct session *s,
         return true;
     }
     return s->durable != NULL && s->expiry_s != 0 &&
-           (s->durable->end_ms == 0 || s->durable->end_ms > now_ms);
+           (s->durable->end_ms == 0 || s->durable->end_ms > now_ms ||
+            m->clock.frozen);
 }
 
 bool machine_has_other_user(const struct machine *m,

@@ -8,6 +8,9 @@
 
 uint64_t machine_next_fire(struct machine *m)
 {
+    if (machine_clock_holds_timers(&m->clock)) {
+        return MACHINE_NEVER;
+    }
     /* Late is better than lost. */
     return backlog_disk_is_full(m) ||
                    backlog_fanouts_are_full(m, FANOUT_OF_DELAYED)
@@ -17,6 +20,9 @@ uint64_t machine_next_fire(struct machine *m)
 
 uint64_t machine_next_expire(struct machine *m)
 {
+    if (m->clock.frozen) {
+        return MACHINE_NEVER;
+    }
     uint64_t sessions = wheel_next(m->timers);
     uint64_t retained = retained_next_expiry(m->retained);
     uint64_t groups = groups_next_due(m->groups);

@@ -35,7 +35,7 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
     context.needs_no_queue =
         p->step.subscribed && !command_step_has_condition(&p->step);
     if (p->delayed) { /* it is due already */
-        context.due_ms = p->delay_absolute ? p->delay : m->at.stamp_ms;
+        context.due_ms = p->delay_absolute ? p->delay : machine_date(m);
         context.adds_publisher = true;
         context.username = p->username;
     }

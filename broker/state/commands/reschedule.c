@@ -10,6 +10,16 @@ static bool continues_cron(uint64_t due_ms, const struct command_publish *p,
            cron_next(p->cron, due_ms - 1) == due_ms;
 }
 
+/* After a step back, the dates up to the calendar's peak have fired already. */
+static uint64_t first_cron_date(const struct command_publish *p,
+                                struct calendar calendar, uint64_t first_ms)
+{
+    uint64_t date_ms = calendar_date(calendar, first_ms);
+    bool repeats = date_ms <= calendar.peak_ms &&
+                   calendar.peak_ms - date_ms <= CALENDAR_JUMP_MAX_MS;
+    return repeats ? cron_next(p->cron, calendar.peak_ms) : date_ms;
+}
+
 static bool continues_interval(uint64_t due_ms, uint64_t every_ms,
                                uint64_t first_ms, uint64_t now_ms)
 {
@@ -18,12 +28,14 @@ static bool continues_interval(uint64_t due_ms, uint64_t every_ms,
 }
 
 bool reschedule_continues(const struct delayed_view *stored,
-                          const struct command_publish *p, uint64_t first_ms,
+                          const struct command_publish *p,
+                          struct calendar calendar, uint64_t first_ms,
                           uint64_t now_ms)
 {
     if (p->cron.len > 0) {
         return stored->cron.len > 0 &&
-               continues_cron(stored->due_ms, p, first_ms);
+               continues_cron(calendar_date(calendar, stored->due_ms), p,
+                              first_cron_date(p, calendar, first_ms));
     }
     if (!p->delay_absolute || stored->every_s != p->every_s) {
         return false;

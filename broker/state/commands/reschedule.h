@@ -4,6 +4,7 @@
 #ifndef BROKER_STATE_COMMANDS_RESCHEDULE_H
 #define BROKER_STATE_COMMANDS_RESCHEDULE_H
 
+#include "base/calendar.h"
 #include "broker/state/ground/command.h"
 #include "broker/state/ground/delayed.h"
 
@@ -12,7 +13,8 @@
  * for a delay from now, which restarts a time-out. `first_ms` is the due time
  * that the new message would have by itself. */
 bool reschedule_continues(const struct delayed_view *stored,
-                          const struct command_publish *p, uint64_t first_ms,
+                          const struct command_publish *p,
+                          struct calendar calendar, uint64_t first_ms,
                           uint64_t now_ms);
 /* Do both have the same message and repetition? The new one then keeps the
  * number of remaining firings. */

@@ -132,7 +132,8 @@ static void setting_review(struct machine *m, const struct command_setting *c,
     if (scope_of(c->name, &scope)) {
         declare(m, scope, c->value);
         policies_review(m, scope);
-    } else if (m->limits.shared_queue_max != queue_max) {
+    } else if (m->limits.shared_queue_max != queue_max ||
+               (bytes_equal_str(c->name, FROZEN_SETTING) && !m->clock.frozen)) {
         policies_review(m, scope); /* of all groups */
     }
     sink_setting_changed(m, c);

@@ -667,18 +667,6 @@ static void revoke_take(struct reader *r, struct command_revoke *c)
     c->setting = reader_blob(r);
 }
 
-static void move_put(struct buf *out, const struct command_move *c)
-{
-    buf_add_uvarint(out, c->id);
-    buf_add_uvarint(out, c->due_ms);
-}
-
-static void move_take(struct reader *r, struct command_move *c)
-{
-    c->id = reader_uvarint(r);
-    c->due_ms = reader_uvarint(r);
-}
-
 static void pass_put(struct buf *out, const struct command_pass *c)
 {
     buf_add_blob(out, c->group);

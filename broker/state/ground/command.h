@@ -10,6 +10,7 @@
 
 #include "base/bytes.h"
 #include "broker/mqtt/message.h"
+#include "broker/state/ground/command_clock.h"
 #include "broker/state/ground/command_report.h"
 #include "broker/state/ground/command_step.h"
 #include "broker/state/ground/command_table.h"
@@ -50,8 +51,10 @@ enum command_type {
     COMMAND_SINK_HOLD,      /* leader: a sink's failing messages do */
     COMMAND_STEP, /* a PUBLISH with a deduplication key or with conditions */
     COMMAND_SEEK, /* administrator: moves a reader of a stream */
+    /* From machine level 4 on. */
+    COMMAND_CLOCK, /* the calendar steps, or a freeze ends */
 };
-#define COMMAND_LAST COMMAND_SEEK
+#define COMMAND_LAST COMMAND_CLOCK
 
 /* What the proposer was told when it asked whether messages whose publishers
  * are not there any more (delayed ones, wills) may go out. Apply never judges
@@ -247,10 +250,6 @@ struct command_fire {
 struct command_cancel {
     uint64_t id;
 };
-struct command_move {
-    uint64_t id;
-    uint64_t due_ms; /* cluster time; in the past: at the next FIRE */
-};
 /* See commands/revoke.h. */
 struct command_revoke {
     bool api; /* with `owner`: a struct delayed_owner */
@@ -384,6 +383,7 @@ struct command {
         struct command_revoke revoke;
         struct command_jobs jobs;
         struct command_seek seek;
+        struct command_clock clock;
         struct command_shelve_blocked shelve_blocked;
         struct bytes import; /* see import_record.h */
     };

@@ -27,7 +27,10 @@
     X(REPLAY, replay_max, 1, slice_put, slice_take, machine_do_replay)         \
     X(KICK, kick, 1, kick_put, kick_take, machine_do_kick)                     \
     X(SETTING, setting, 1, setting_put, setting_take, machine_do_setting)      \
-    X(MOVE, move, 1, move_put, move_take, machine_do_move)                     \
+    X(MOVE, move, 1, command_move_encode, command_move_decode,                 \
+      machine_do_move)                                                         \
+    X(CLOCK, clock, 4, command_clock_encode, command_clock_decode,             \
+      machine_do_clock)                                                        \
     X(DRAIN, drain, 1, command_drain_encode, command_drain_decode,             \
       machine_do_drain)                                                        \
     X(PASS, pass, 1, pass_put, pass_take, machine_do_pass)                     \

@@ -63,7 +63,8 @@ struct delayed {
 #define FLAG_EXTERNAL     0x08u
 #define FLAG_TIMES        0x10u /* `times` follows that */
 #define FLAG_HELD         0x40u /* the rest of the value is the hold */
-#define FLAGS_KNOWN       0x5fu
+#define FLAG_CALENDAR     0x80u
+#define FLAGS_KNOWN       0xdfu
 
 static void value_encode(struct buf *out, const struct delayed_view *v)
 {
@@ -73,6 +74,7 @@ static void value_encode(struct buf *out, const struct delayed_view *v)
                               (v->cron.len > 0 ? FLAG_CRON : 0) |
                               (v->for_anonymous ? FLAG_ANONYMOUS : 0) |
                               (v->external_login ? FLAG_EXTERNAL : 0) |
+                              (v->on_calendar ? FLAG_CALENDAR : 0) |
                               (v->times != 0 ? FLAG_TIMES : 0)));
     buf_add_u32(out, v->expiry_s);
     buf_add_uvarint(out, v->every_s);
@@ -101,6 +103,7 @@ static int value_decode(struct bytes value, uint64_t id,
     out->expiry_from_publish = (flags & FLAG_FROM_PUBLISH) != 0;
     out->for_anonymous = (flags & FLAG_ANONYMOUS) != 0;
     out->external_login = (flags & FLAG_EXTERNAL) != 0;
+    out->on_calendar = (flags & FLAG_CALENDAR) != 0;
     out->expiry_s = reader_u32(&r);
     uint64_t every_s = reader_uvarint(&r);
     out->every_s = (uint32_t)every_s;
@@ -511,6 +514,15 @@ void delayed_move(struct delayed *d, uint64_t id, uint64_t due_ms)
     struct item *item = item_of(d, id);
     rows_touch(d->rows, &item->row);
     item_move(d, item, due_ms);
+}
+
+void delayed_set_on_calendar(struct delayed *d, uint64_t id, bool on_calendar)
+{
+    struct item *item = item_of(d, id);
+    rows_touch(d->rows, &item->row);
+    item->value[FLAGS_AT] &= (uint8_t)~FLAG_CALENDAR;
+    item->value[FLAGS_AT] |= on_calendar ? FLAG_CALENDAR : 0;
+    item_changed(d, item);
 }
 
 void delayed_repeat(struct delayed *d, uint64_t id, uint64_t due_ms)

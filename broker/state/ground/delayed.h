@@ -27,13 +27,14 @@ struct delayed_view {
     uint64_t id;
     uint64_t due_ms;          /* cluster time */
     uint32_t expiry_s;        /* message expiry; 0xFFFFFFFF: none */
+    bool on_calendar;         /* given as a date; needs machine level 4 */
     bool expiry_from_publish; /* else from firing */
     uint32_t every_s;         /* 0: fires once, unless: */
     struct bytes
         cron; /* repeats by this schedule instead (broker/calendar/cron.h) */
     uint32_t left;            /* how often it still fires; 0: no end */
     uint32_t times;           /* `left` at first; 0 below machine level 3 */
-    uint64_t until_ms;        /* cluster time, not after it; 0: no end */
+    uint64_t until_ms;        /* a date, not after it; 0: no end */
     struct bytes name;        /* among its user's; empty: none */
     struct bytes client_id;   /* of the publisher, empty for the API */
     struct bytes username;
@@ -119,6 +120,7 @@ void delayed_add(struct delayed *d, const struct delayed_view *v);
 /* These name one that is there. */
 void delayed_remove(struct delayed *d, uint64_t id);
 void delayed_move(struct delayed *d, uint64_t id, uint64_t due_ms);
+void delayed_set_on_calendar(struct delayed *d, uint64_t id, bool on_calendar);
 /* It has fired, and does so again. */
 void delayed_repeat(struct delayed *d, uint64_t id, uint64_t due_ms);
 /* Holds a due message back, until it is removed, moved or repeated. The next

@@ -1,5 +1,6 @@
 #include "broker/state/ground/history_json.h"
 
+#include "base/calendar.h"
 #include "base/clock.h"
 #include "base/utf8.h"
 #include "broker/mqtt/decimal.h"
@@ -102,11 +103,12 @@ static void put_count(struct buf *out, struct bytes name, uint64_t count)
     }
 }
 
-static void put_time(struct buf *out, struct bytes name, uint64_t ms)
+static void put_time(struct buf *out, struct bytes name, uint64_t ms,
+                     int64_t skew_ms)
 {
     char text[32];
     if (ms != 0) {
-        put_word(out, name, clock_rfc3339(ms, text));
+        put_word(out, name, clock_rfc3339(calendar_shift(ms, skew_ms), text));
     }
 }
 
@@ -130,10 +132,10 @@ void history_json_render(struct buf *out, const struct history_record *record)
     put_text(out, NAME("owner"), record->owner);
     put_text(out, NAME("clientid"), record->client_id);
     put_text(out, NAME("traceparent"), record->traceparent);
-    put_time(out, NAME("published_at"), record->published_ms);
-    put_time(out, NAME("due_at"), record->due_ms);
-    put_time(out, NAME("started_at"), record->started_ms);
-    put_time(out, NAME("ended_at"), record->ended_ms);
+    put_time(out, NAME("published_at"), record->published_ms, record->skew_ms);
+    put_time(out, NAME("due_at"), record->due_ms, record->skew_ms);
+    put_time(out, NAME("started_at"), record->started_ms, record->skew_ms);
+    put_time(out, NAME("ended_at"), record->ended_ms, record->skew_ms);
     buf_add_u8(out, '}');
     out->data[start] = '{'; /* in place of the first comma */
 }

@@ -73,7 +73,7 @@ static const struct field {
     FIELD(FIELD_TEXT, traceparent),  FIELD(FIELD_TEXT, reason),
     FIELD(FIELD_TEXT, owner),        FIELD(FIELD_TEXT, client_id),
     FIELD(FIELD_NUMBER, replaces),   FIELD(FIELD_NUMBER, count),
-    FIELD(FIELD_TEXT, error),
+    FIELD(FIELD_TEXT, error),        FIELD(FIELD_NUMBER, skew_ms),
 };
 #define FIELDS (sizeof fields / sizeof *fields)
 _Static_assert(FIELDS <= KIND_SHIFT, "each field has a bit in the header");

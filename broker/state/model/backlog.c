@@ -395,7 +395,9 @@ bool backlog_count_limit_applies(const struct machine *m,
 {
     uint64_t enabled_ms = lanes_enabled_ms(m->lanes);
     return s->queue_max != 0 &&
-           (s->queue_max != OLD_QUEUE_MAX || s->connected_ms >= enabled_ms);
+           (s->queue_max != OLD_QUEUE_MAX ||
+            s->connected_ms >=
+                calendar_event_date(m->clock.calendar, enabled_ms));
 }
 
 enum backlog_route backlog_route_session(const struct machine *m,

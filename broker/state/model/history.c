@@ -43,6 +43,7 @@ static void note(struct machine *m, struct history_record *record)
     struct pending_header header = {0};
     size_t start = out->len;
     record->ended_ms = m->at.stamp_ms;
+    record->skew_ms = m->clock.calendar.skew_ms;
     buf_add(out, &header, sizeof header);
     history_record_encode(out, record);
     header.length = out->len - start - sizeof header;

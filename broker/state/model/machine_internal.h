@@ -27,6 +27,7 @@
 #include "broker/state/ground/fanouts.h"
 #include "broker/state/ground/retained.h"
 #include "broker/state/ground/store/lanes.h"
+#include "broker/state/model/clock.h"
 #include "broker/state/model/events.h"
 #include "broker/state/model/presence_sinks.h"
 #include "broker/state/model/queue.h"
@@ -127,6 +128,7 @@ struct machine {
     struct subs subs;
     struct ordered settings; /* by name */
     struct machine_limits limits;
+    struct machine_clock clock; /* parsed from the settings, like the limits */
 
     /* Durable sessions, see enum session_wheel: by time and id in timers, by
      * id in the others, so that the order follows from the rows alone. */

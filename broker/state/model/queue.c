@@ -446,6 +446,7 @@ static bool is_expired(const struct machine *m, const struct entry *e)
 {
     uint64_t expires = e->body->message->expires_ms;
     return expires != 0 && expires <= m->at.stamp_ms &&
+           !machine_clock_holds_session(&m->clock, e->session->row.key) &&
            !PLANTED(deliver_expired);
 }
 
@@ -533,6 +534,9 @@ void queue_return(struct machine *m, struct session *s, uint64_t unsent_from)
 void queue_resume(struct machine *m, struct session *s, bool same_user)
 {
     struct queue *q = &s->durable->queue;
+    if (machine_clock_holds_session(&m->clock, s->row.key)) {
+        return;
+    }
     for (uint64_t seq = q->first; seq <= q->handed; seq++) {
         struct entry *e = entry_at(q, seq);
         if (e == NULL) {

@@ -89,7 +89,8 @@ bool session_online(const struct machine *m, const struct session *s)
 
 bool session_served(const struct machine *m, const struct session *s)
 {
-    return s->pending == NULL && session_online(m, s);
+    return s->pending == NULL && session_online(m, s) &&
+           !machine_clock_holds_session(&m->clock, s->row.key);
 }
 
 bool session_owned_by(const struct machine *m, const struct session *s,
@@ -217,7 +218,7 @@ void session_attach(struct machine *m, struct session *s,
     s->node = (uint8_t)owner->node;
     s->incarnation = owner->incarnation;
     s->conn = owner->conn;
-    s->connected_ms = m->at.stamp_ms;
+    s->connected_ms = machine_date(m); /* it names the connection in events */
     s->disconnected_ms = 0;
     if (!session_volatile(s)) {
         rows_touch(m->rows, &m->row);

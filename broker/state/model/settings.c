@@ -127,6 +127,10 @@ static void limits_review(struct machine *m)
         .no_delayed_history = bytes_equal_str(
             machine_setting(m, bytes_str(HISTORY_SETTING)), "false"),
     };
+    m->clock =
+        machine_clock_decode(machine_setting(m, bytes_str(CLOCK_SETTING)));
+    m->clock.frozen = settings_has(m, bytes_str(FROZEN_SETTING));
+    m->clock.thaw_next = limit(m, FROZEN_SETTING);
     dedup_set_window(m->dedup, limit(m, "dedup_window"));
     backlog_review_limits(m);
 }
@@ -165,6 +169,7 @@ void settings_policy(const struct machine *m, struct bytes name,
     out->sink = sink_owns_group(m, name, filter);
     out->declared |= out->sink;
     stream_adjust_policy(m, name, filter, out);
+    out->paused |= m->clock.frozen;
 }
 
 /* ---- changes */

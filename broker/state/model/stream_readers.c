@@ -157,11 +157,14 @@ static uint64_t append(struct machine *m, struct group *stream,
         return 0;
     }
     struct group_position *at = change_position(m, stream);
-    uint64_t now_us = m->at.stamp_ms * 1000;
+    uint64_t now_us = machine_date(m) * 1000;
     at->ts = now_us > at->ts ? now_us : at->ts + 1;
     at->next++;
     message->ts = at->ts;
-    const struct lane_record record = stream_message_record(message, &m->note);
+    struct lane_record record = stream_message_record(message, &m->note);
+    if (machine_level(m) >= CLOCK_LEVEL && m->at.stamp_ms != 0) {
+        record.time_ms = m->at.stamp_ms; /* retention counts elapsed time */
+    }
     if (*slot == NULL) {
         (void)lanes_open(m->lanes, LANE_STREAM, stream->row.key, slot);
     }

@@ -94,7 +94,7 @@ static void put_common(struct buf *out, const struct machine *m,
                ",\"proto_name\":\"%s\",\"proto_ver\":%u,\"timestamp\":%" PRIu64
                ",\"connected_at\":%" PRIu64,
                s->version == MQTT_3_1 ? "MQIsdp" : "MQTT", s->version,
-               m->at.stamp_ms, s->connected_ms);
+               machine_date(m), s->connected_ms);
 }
 
 /* Does the connection that waits for the session ask for a clean start? */
@@ -238,7 +238,7 @@ void presence_disconnected(struct machine *m, const struct session *s,
     struct buf payload = {0};
     put_common(&payload, m, s, "client.disconnected");
     buf_printf(&payload, ",\"disconnected_at\":%" PRIu64 ",\"reason\":\"%s\"",
-               m->at.stamp_ms, reason_word(s, closed));
+               machine_date(m), reason_word(s, closed));
     if (closed != NULL && !closed->lost) {
         buf_printf(&payload, ",\"reason_code\":%u", closed->reason);
     }

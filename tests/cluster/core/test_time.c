@@ -12,11 +12,11 @@ Test(time, restarts_from_the_lower_median_of_wall_clocks)
     struct cluster_time t;
     time_init(&t, 0);
     struct time_samples s = samples(9000, 1000, 2000);
-    time_restart(&t, &s, 10);
+    time_restart(&t, &s, 10, 0);
     cr_assert_eq(time_stamp(&t, 10), 2010);
     struct time_samples two = {.wall_offset_ms = {9000, 1000}, .n = 2};
     time_init(&t, 0);
-    time_restart(&t, &two, 10);
+    time_restart(&t, &two, 10, 0);
     cr_assert_eq(time_stamp(&t, 10), 1010);
 }
 
@@ -25,7 +25,7 @@ Test(time, a_restart_never_goes_behind_the_last_stamp)
     struct cluster_time t;
     time_init(&t, 50000);
     struct time_samples s = samples(1000, 1000, 1000);
-    time_restart(&t, &s, 10);
+    time_restart(&t, &s, 10, 0);
     cr_assert_eq(time_stamp(&t, 10), 50000);
     cr_assert_eq(time_stamp(&t, 25), 50015, "it goes on from there");
 }
@@ -36,11 +36,11 @@ Test(time, the_own_clock_is_taken_where_it_agrees)
     time_init(&t, 0);
     struct time_samples s = samples(1000, 970, 965);
     s.own_ms = 1000;
-    time_restart(&t, &s, 10);
+    time_restart(&t, &s, 10, 0);
     cr_assert_eq(time_offset(&t), 1000);
     s = samples(9000, 970, 965);
     s.own_ms = 9000;
-    time_restart(&t, &s, 10);
+    time_restart(&t, &s, 10, 0);
     cr_assert_eq(time_offset(&t), 970);
 }
 
@@ -111,7 +111,7 @@ Test(time, slews_with_100_ppm_at_most)
     struct cluster_time t;
     time_init(&t, 0);
     struct time_samples s = samples(1000, 1000, 1000);
-    time_restart(&t, &s, 0);
+    time_restart(&t, &s, 0, 0);
     for (uint64_t now = 100; now <= 100000; now += 100) {
         struct time_samples ahead = samples(5000, 5000, 5000);
         time_slew(&t, &ahead, now);
@@ -129,7 +129,7 @@ Test(time, a_pause_is_not_caught_up_in_one_step)
     struct cluster_time t;
     time_init(&t, 0);
     struct time_samples s = samples(0, 0, 0);
-    time_restart(&t, &s, 0);
+    time_restart(&t, &s, 0, 0);
     struct time_samples ahead = samples(100000, 100000, 100000);
     time_slew(&t, &ahead, 3600000);
     cr_assert_leq(t.offset_us, 100);

@@ -2,6 +2,7 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "broker/state/model/clock.h"
 
 #include <inttypes.h>
 
@@ -92,16 +93,25 @@ static void after_entry(void *m, const struct cluster_entry *e)
 {
     struct streams_run *run = run_of(m);
     struct stream_info stream;
-    if (e->index <= run->index || !find_stream(m, &stream)) {
+    if (e->index <= run->index) {
         return;
     }
     run->index = e->index;
+    const struct machine *machine =
+        replica_machine(((struct mq_node *)m)->replica);
+    int64_t skew_ms = machine_clock(machine)->calendar.skew_ms;
+    if (!find_stream(m, &stream)) {
+        run->skew_ms = skew_ms;
+        return;
+    }
     run->first = stream.first;
     struct reader r = reader_of(e->payload);
     struct command c;
     while (command_next(&r, &c) == 1) {
+        run->skew_ms = c.type == COMMAND_CLOCK ? skew_ms : run->skew_ms;
+        uint64_t date_ms = calendar_shift(e->stamp_ms, run->skew_ms);
         if (c.type == COMMAND_PUBLISH) {
-            note_message(run, c.publish.message.payload, e->stamp_ms);
+            note_message(run, c.publish.message.payload, date_ms);
         }
     }
     if (stream.next != run->next || (stream.first > 0 && !run->trims)) {

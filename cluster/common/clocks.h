@@ -1,0 +1,20 @@
+/* The cluster keeps cluster time and reads the voters' clocks. The state
+ * machine keeps the calendar (base/calendar.h). This is what they exchange. */
+#ifndef CLUSTER_COMMON_CLOCKS_H
+#define CLUSTER_COMMON_CLOCKS_H
+
+#include <stdint.h>
+
+struct cluster_calendar {
+    int64_t skew_ms;    /* calendar - cluster time */
+    int64_t setback_ms; /* how far the clocks were recently set back */
+};
+
+struct cluster_clocks {
+    /* The step that a majority of all voters' clocks demand of the calendar. */
+    int64_t step_ms;
+    /* Cluster time of an outage that seemed too long to count; 0: none. */
+    uint64_t outage_at_ms;
+};
+
+#endif
