@@ -217,16 +217,16 @@ if(TARGET avocetd AND PYTHON3)
   add_test(NAME chaos_checker COMMAND ${PYTHON3}
     ${CMAKE_CURRENT_SOURCE_DIR}/chaos/test_judge_progress.py)
   set_tests_properties(chaos_checker PROPERTIES TIMEOUT 60 LABELS unit)
-  foreach(profile short ci episodes)
+  foreach(profile short ci episodes repeats)
     add_test(NAME chaos_${profile} COMMAND ${PYTHON3}
       ${CMAKE_CURRENT_SOURCE_DIR}/chaos/run --profile ${profile})
   endforeach()
   # Only rounds this fast are thrifty (cluster/core/replicate.c).
   add_test(NAME chaos_one_zone COMMAND ${PYTHON3}
     ${CMAKE_CURRENT_SOURCE_DIR}/chaos/run --profile short --round-trip-ms 0 --sync-ms 0)
-  set_tests_properties(chaos_short chaos_ci chaos_episodes chaos_one_zone PROPERTIES
+  set_tests_properties(chaos_short chaos_ci chaos_episodes chaos_repeats chaos_one_zone PROPERTIES
     TIMEOUT 900 LABELS chaos RUN_SERIAL TRUE ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>")
-  deep_only(chaos_ci chaos_episodes chaos_one_zone)
+  deep_only(chaos_ci chaos_episodes chaos_repeats chaos_one_zone)
 
   # One test for each PLANTED(name) in the product: the campaign must find it.
   if(PLANTED_BUGS)
