@@ -25,6 +25,7 @@ static size_t size_of(const struct config_option *o)
     case CONFIG_BOOL_NOT:
     case CONFIG_EITHER:
         return sizeof(bool);
+    case CONFIG_SWITCH:
     case CONFIG_U8:
         return sizeof(uint8_t);
     case CONFIG_U16:

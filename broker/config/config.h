@@ -97,6 +97,7 @@ struct config {
     uint64_t queue_head_max;    /* messages of one queue in memory */
     uint64_t dedup_max;         /* deduplication keys */
     bool no_delayed_history;
+    uint8_t durable_queues; /* enum config_switch */
     uint64_t dedup_window_s;
     uint64_t memory_limit;             /* bytes, of this node; 0: automatic */
     uint32_t sys_interval_s;           /* of $SYS; 0: off */

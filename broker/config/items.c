@@ -4,6 +4,7 @@
 
 #include "base/error.h"
 #include "base/mem.h"
+#include "broker/config/switch.h"
 
 #include <assert.h>
 #include <inttypes.h>
@@ -60,6 +61,9 @@ static void put_value(struct buf *out, const struct config_option *o,
     }
     case CONFIG_EITHER:
         buf_add_str(out, o->words[*(const bool *)slot]);
+        break;
+    case CONFIG_SWITCH:
+        buf_add_str(out, config_switch_name(*(const uint8_t *)slot));
         break;
     case CONFIG_U8:
         buf_printf(out, "%u", *(const uint8_t *)slot);

@@ -120,6 +120,8 @@ const struct config_option config_options[] = {
      CONFIG_CLUSTER | CONFIG_RESTART | CONFIG_SECONDS,
      OF_CONFIG(dedup_window_s), .max = UINT64_C(30) * 24 * 3600,
      .setting = "dedup_window"},
+    {"durable_queues", CONFIG_SWITCH, CONFIG_CLUSTER | CONFIG_RESTART,
+     OF_CONFIG(durable_queues), .setting = "durable_queues"},
     {"enable_control_api", CONFIG_WARNED, 0, .min = false,
      .why = "true has no effect: use the HTTP API (admin_listener) instead of "
             "$CONTROL"},

@@ -88,6 +88,7 @@ enum config_kind {
     CONFIG_BOOL,
     CONFIG_BOOL_NOT, /* stored the other way round */
     CONFIG_EITHER,   /* a bool, written as one of the two `words` */
+    CONFIG_SWITCH,   /* enum config_switch, in a byte */
     CONFIG_U8,
     CONFIG_U16,
     CONFIG_U32,

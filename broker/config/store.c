@@ -1,6 +1,8 @@
 /* One line's value: checked by its option's kind, and stored. */
 #include "broker/config/parser.h"
 
+#include "broker/config/switch.h"
+
 #include <ctype.h>
 #include <string.h>
 
@@ -16,6 +18,7 @@ void *config_option_slot(const struct config_option *o, void *base)
     case CONFIG_BOOL:
     case CONFIG_BOOL_NOT:
     case CONFIG_EITHER:
+    case CONFIG_SWITCH:
     case CONFIG_U8:
     case CONFIG_U16:
     case CONFIG_U32:
@@ -156,6 +159,18 @@ static void store_either(struct config_parser *p, const struct config_option *o,
     }
 }
 
+static void store_switch(struct config_parser *p, uint8_t *slot)
+{
+    for (unsigned value = 0; value < CONFIG_SWITCH_VALUES; value++) {
+        if (strcmp(p->value, config_switch_name(value)) == 0) {
+            *slot = (uint8_t)value;
+            return;
+        }
+    }
+    config_complain(p, "%s must be true, false or auto, not '%s'", p->option,
+                    config_show(p, p->value));
+}
+
 static void store_levels(struct config_parser *p)
 {
     char *save = NULL;
@@ -178,6 +193,9 @@ static void store(struct config_parser *p, const struct config_option *o,
         break;
     case CONFIG_EITHER:
         store_either(p, o, slot);
+        break;
+    case CONFIG_SWITCH:
+        store_switch(p, slot);
         break;
     case CONFIG_U8:
     case CONFIG_U16:

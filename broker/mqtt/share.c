@@ -127,6 +127,7 @@ static const struct word {
     const char *name;
     enum word_type type;
     uint8_t level;
+    uint8_t keyword; /* enum share_keyword, or 0 */
     size_t offset;
     const char *const *names; /* WORD_NAME */
     size_t name_count;
@@ -142,10 +143,10 @@ static const struct word {
     {WORD(job_properties, WORD_BOOL, 3)},
     {WORD(keep_dead_letters, WORD_BOOL, 2)},
     {WORD(key, WORD_TEXT, 1)},
-    {WORD(linger_s, WORD_U32, 2)},
+    {WORD(linger_s, WORD_U32, 2), .keyword = SHARE_LINGER},
     {WORD(max_age_s, WORD_U32, 1)},
     {WORD(max_bytes, WORD_U64, 1)},
-    {WORD(max_deliveries, WORD_U32, 1)},
+    {WORD(max_deliveries, WORD_U32, 1), .keyword = SHARE_MAX_DELIVERIES},
     {WORD(max_inflight, WORD_U32, 3)},
     {WORD(max_messages, WORD_U64, 1)},
     {WORD(on_max_age, WORD_NAME, 3), NAMES(max_age_actions)},
@@ -159,7 +160,7 @@ static const struct word {
     {WORD(rate_period_s, WORD_U32, 3), RANGE(1, SHARE_RATE_PERIOD_MAX_S)},
     {WORD(redeliver_qos2, WORD_BOOL, 2)},
     {WORD(retry_max_s, WORD_U32, 2)},
-    {WORD(retry_min_s, WORD_U32, 2)},
+    {WORD(retry_min_s, WORD_U32, 2), .keyword = SHARE_RETRY_MIN},
     {WORD(strategy, WORD_NAME, 1), NAMES(strategies)},
 };
 #define KNOWN_WORDS (sizeof known_words / sizeof *known_words)
@@ -184,6 +185,7 @@ static bool take_value(struct share_policy *p, const struct word *w,
 {
     void *member = (char *)p + w->offset;
     p->level = w->level > p->level ? w->level : p->level;
+    p->named |= w->keyword;
     if (w->type == WORD_NAME) {
         return take_name(value, w->names, w->name_count, member);
     }

@@ -45,6 +45,13 @@ enum share_on_max_age {
     SHARE_ON_MAX_AGE_DEAD_LETTER,
 };
 
+/* Keywords whose built-in default applies only if no policy names them. */
+enum share_keyword {
+    SHARE_LINGER = 1U << 0,
+    SHARE_MAX_DELIVERIES = 1U << 1,
+    SHARE_RETRY_MIN = 1U << 2,
+};
+
 /* Text: words `name=value` with one space between them, in any order; the names
  * are those of the members. Numbers: decimal; 0: no limit, or never. */
 struct share_policy {
@@ -84,6 +91,11 @@ struct share_policy {
     /* The same for a stream's group, and for that of a plain subscription of a
      * stream. */
     bool stream, private_reader;
+    uint8_t named; /* enum share_keyword: a policy sets these */
+    /* These three: see share_defaults.h. */
+    bool has_defaults; /* durable_queues applies to the group */
+    bool queue;        /* the same, and it is a $queue */
+    uint8_t defaults;  /* enum share_keyword: these have their default */
     uint8_t level; /* the machine level that the words so far have needed */
     struct bytes key;         /* name of a user property; views into the text */
     struct bytes dead_letter; /* a topic without spaces */

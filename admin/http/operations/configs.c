@@ -7,6 +7,7 @@
 #include "admin/http/operations/handlers.h"
 #include "base/mem.h"
 #include "broker/config/config.h"
+#include "broker/mqtt/share_defaults.h"
 
 /* ---- showing: the nodes' file, and above it what the cluster says */
 struct configs_job {
@@ -157,6 +158,13 @@ static bool put_value(struct buf *out, const json_t *value)
     return out->len > 0;
 }
 
+/* Groups would not notice durable_queues when the level rises later. */
+static bool has_level(struct request *q, struct bytes name)
+{
+    return !bytes_equal_str(name, SHARE_DEFAULTS_SETTING) ||
+           request_has_level(q, SHARE_DEFAULTS_LEVEL, SHARE_DEFAULTS_SETTING);
+}
+
 /* False when it was answered. */
 static bool check(struct request *q, struct config *scratch, const char *name,
                   struct bytes value)
@@ -166,7 +174,7 @@ static bool check(struct request *q, struct config *scratch, const char *name,
     if (rc != 0) {
         request_error(q, 400, "BAD_REQUEST", "%s", error);
     }
-    return rc == 0;
+    return rc == 0 && has_level(q, bytes_str(name));
 }
 
 /* All or none. */
@@ -226,7 +234,7 @@ void api_configs_reset(struct request *q)
                       "option \"%s\" is not a cluster-wide option; change it "
                       "in the configuration file",
                       PARAMETER_TEXT(q, 0));
-    } else {
+    } else if (has_level(q, item.name)) {
         setting_set(q, item.setting,
                     item.none.len > 0 ? item.value : (struct bytes){0},
                     changed);

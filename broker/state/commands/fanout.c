@@ -81,6 +81,7 @@ void machine_do_fanout(struct machine *m, const uint32_t *command,
                             .id = f->row.key,
                             .body = body_ref(f->body),
                             .promised = f->promised,
+                            .awaited = (f->flags & FANOUT_AWAITED) != 0,
                             .admission = (f->flags & FANOUT_ACCEPTED) != 0
                                              ? BACKLOG_ACCEPTED
                                              : BACKLOG_ADMITTED};

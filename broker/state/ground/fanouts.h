@@ -32,7 +32,8 @@ enum fanout_flag {
     FANOUT_MISSED = 1u << 3,   /* a queue was at its bound */
     FANOUT_DELAYED = 1u << 4,  /* a delayed message; it is accepted too */
     FANOUT_RESULT = 1u << 5,   /* its step has completed a job */
-    FANOUT_FLAGS = (1u << 6) - 1
+    FANOUT_AWAITED = 1u << 6,  /* see struct routing; from level 4 on */
+    FANOUT_FLAGS = (1u << 7) - 1
 };
 
 /* Each source has its own share of memory, and waits only for its own fan-outs.

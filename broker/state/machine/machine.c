@@ -5,6 +5,7 @@
 #include "broker/state/commands/handlers.h"
 #include "broker/state/machine/machine_load.h"
 #include "broker/state/model/backlog_private.h"
+#include "broker/state/model/founding.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/settings_private.h"
 #include "broker/state/model/stream_readers.h"
@@ -108,9 +109,13 @@ static void enter(struct machine *m, const struct machine_at *at)
 
 void machine_level_raised(struct machine *m, const struct machine_at *at)
 {
+    bool founds = founding_is_pending(m);
     /* Version 0.2.0 enters level 2 with the next entry. Replicas must agree. */
     if (at->level >= 3) {
         enter(m, at);
+    }
+    if (founds) {
+        founding_record(m);
     }
 }
 

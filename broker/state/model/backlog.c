@@ -5,6 +5,7 @@
 #include "base/counter.h"
 #include "base/error.h"
 #include "base/mem.h"
+#include "broker/state/ground/groups/incidents.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/side_lanes.h"
 #include "broker/state/model/streams_private.h"
@@ -319,6 +320,19 @@ static struct queue_view view_session(const struct machine *m,
                                .bounded = s->queue_bytes_max == 0};
 }
 
+/* At a bound, its publishers are refused. Offline members do not count, so that
+ * an abandoned session cannot block a topic. */
+static bool is_served_queue(const struct group *g)
+{
+    return g->policy.queue && g->durable && g->online > 0 &&
+           g->policy.overflow == SHARE_REJECT;
+}
+
+static bool may_fill_disk(const struct group *g)
+{
+    return g->policy.declared || is_served_queue(g);
+}
+
 /* It assumes that a message has a hot key, if the group has one. */
 static struct queue_view view_group(const struct machine *m,
                                     const struct group *g)
@@ -334,7 +348,7 @@ static struct queue_view view_group(const struct machine *m,
                                .stored = stored,
                                .has_lane = has_lane,
                                .served = is_consumed(g),
-                               .reserved = p->declared,
+                               .reserved = may_fill_disk(g),
                                .bounded = !p->declared && p->max_bytes == 0};
 }
 
@@ -511,7 +525,7 @@ struct lane_record backlog_group_record(struct machine *m,
 
 bool backlog_group_may_shelve(const struct machine *m, const struct group *g)
 {
-    return !disk_is_at(m, g->policy.declared ? 100 : DISK_SHARE_LONG);
+    return !disk_is_at(m, may_fill_disk(g) ? 100 : DISK_SHARE_LONG);
 }
 
 enum backlog_fit backlog_group_fit(const struct machine *m,
@@ -535,6 +549,20 @@ bool backlog_group_has_room(const struct machine *m, const struct group *g,
     const struct queue_view q = view_group(m, g);
     return route(m, &q, message_size(msg), false) != BACKLOG_DROP &&
            !groups_drops_newest(g, msg);
+}
+
+bool backlog_group_refuses(const struct machine *m, const struct group *g,
+                           const struct message *msg)
+{
+    if (!is_served_queue(g) || g->policy.declared) {
+        return false;
+    }
+    const struct queue_view q = view_group(m, g);
+    if (route(m, &q, message_size(msg), false) != BACKLOG_DROP) {
+        return false;
+    }
+    groups_incident_note(g, GROUP_INCIDENT_REFUSED);
+    return true;
 }
 
 static bool needs_reserved_lane(const struct machine *m, const struct group *g)
@@ -574,15 +602,18 @@ static enum backlog_outcome enqueue_group(struct machine *m, struct group *g,
     bool promised = admission == BACKLOG_PROMISED;
     bool accepted = promised || (admission == BACKLOG_ACCEPTED &&
                                  (groups_is_served(g) || q.reserved));
+    accepted |= admission == BACKLOG_ADMITTED && is_served_queue(g);
     enum backlog_route to = route(m, &q, message_size(msg), accepted);
-    if (to == BACKLOG_DROP) {
+    bool rejects = g->policy.overflow == SHARE_REJECT;
+    if (to == BACKLOG_DROP || (group_is_vacant(g) && rejects && !accepted &&
+                               groups_drops_newest(g, msg))) {
+        groups_incident_note(g, GROUP_INCIDENT_MISSED);
         g->counts.dropped[GROUP_DROP_FULL]++;
         machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_BACKLOG_FULL, 1);
         history_note_drop(m, g, body, GROUP_DROP_FULL);
         return BACKLOG_MISSED;
     }
     to = backlog_holds_group(m, g) ? BACKLOG_TO_LANE : to;
-    bool rejects = g->policy.overflow == SHARE_REJECT;
     bool passes =
         promised || (rejects && (accepted || admission == BACKLOG_ADMITTED));
     if (passes && to == BACKLOG_TO_HEAD) {

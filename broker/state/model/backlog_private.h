@@ -58,6 +58,10 @@ enum backlog_fit backlog_group_fit(const struct machine *m,
 /* Would the group keep a new message? It may drop an older one for it. */
 bool backlog_group_has_room(const struct machine *m, const struct group *g,
                             const struct message *msg);
+/* Is the group a $queue that has a consumer and is at max_backlog_bytes? The
+ * caller must then refuse the publisher. */
+bool backlog_group_refuses(const struct machine *m, const struct group *g,
+                           const struct message *msg);
 /* Appends a record for a message that has not been in a head. */
 void backlog_append(struct machine *m, struct lane *lane,
                     const struct lane_record *record);

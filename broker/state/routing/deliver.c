@@ -3,6 +3,7 @@
 #include "base/counter.h"
 #include "base/hash.h"
 #include "base/mem.h"
+#include "broker/mqtt/share_defaults.h"
 #include "broker/state/model/stream_readers.h"
 
 struct body *routing_body(struct routing *r)
@@ -130,15 +131,46 @@ static void route_to_stream(struct routing *r, struct group *g,
     machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_BACKLOG_FULL, 1);
 }
 
+bool deliver_is_durable(const struct routing *r, const struct group *g)
+{
+    return g->durable ||
+           (r->awaited && share_is_default(&g->policy, SHARE_LINGER) &&
+            !group_is_abandoned(g));
+}
+
+static bool has_live_member(const struct machine *m, const struct group *g)
+{
+    LIST_FOREACH_LINK (it, &g->members) {
+        const struct group_member *gm =
+            container_of(it, const struct group_member, link);
+        if ((m->live >> gm->node & 1) != 0 && !gm->leaving && !gm->held) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A time-out at QoS 0 is stored only if it cannot be sent now. */
+static bool qos0_must_wait(const struct routing *r, const struct group *g)
+{
+    return r->awaited && machine_level(r->m) >= 4 && deliver_is_durable(r, g) &&
+           (is_accepted(r) || !backlog_disk_is_full(r->m)) &&
+           (g->waiting.count > 0 || g->lane != NULL ||
+            groups_gate_is_paused(g) || !has_live_member(r->m, g));
+}
+
 static void route_group(struct routing *r, struct group *g,
                         const struct group_origin *origin)
 {
     struct machine *m = r->m;
     /* No publisher could repeat a message that was accepted earlier, so it
      * waits for its acknowledgement in a transient group as well. */
-    bool queues =
-        g->durable || (is_accepted(r) && g->member_count > g->leaving);
-    if (queues && r->msg->qos > 0) {
+    bool queues = deliver_is_durable(r, g) ||
+                  (is_accepted(r) && g->member_count > g->leaving);
+    if (!queues && group_is_vacant(g)) {
+        return; /* for ordinary messages, the group has ended */
+    }
+    if (r->msg->qos > 0 ? queues : qos0_must_wait(r, g)) {
         enum backlog_admission admission =
             g->row.key == r->promised ? BACKLOG_PROMISED : r->admission;
         enum backlog_outcome outcome =
@@ -165,7 +197,7 @@ static void route_group(struct routing *r, struct group *g,
 void deliver_to_group(struct routing *r, struct group *g,
                       const struct group_origin *origin)
 {
-    if (g->durable) {
+    if (deliver_is_durable(r, g)) {
         allow_drop(r->m);
     }
     if (g->policy.stream) {
@@ -203,7 +235,7 @@ enum deliver_outlook deliver_session_outlook(struct routing *r, size_t count)
 enum deliver_outlook deliver_group_outlook(const struct routing *r,
                                            const struct group *g)
 {
-    if (g == NULL || !g->durable) {
+    if (g == NULL || !deliver_is_durable(r, g)) {
         return DELIVER_NOT_QUEUED;
     }
     return backlog_group_has_room(r->m, g, r->msg) ? DELIVER_QUEUED

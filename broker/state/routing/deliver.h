@@ -15,6 +15,7 @@ struct routing {
     struct body *upgraded; /* a QoS 0 message at QoS 1, for sinks; likewise */
     bool matched;          /* a receiver that all replicas know has it */
     bool missed;           /* a queue was at its bound */
+    bool awaited;          /* a time-out, or the result of a conditional step */
     uint8_t reason;
     /* The session or group that gets the message even if it is full by now,
      * because it had room when the message was accepted; 0: none. */
@@ -32,6 +33,8 @@ void deliver_to_session(struct routing *r, size_t count);
 void deliver_to_group(struct routing *r, struct group *g,
                       const struct group_origin *origin);
 
+/* Does the group store the message, at QoS 1 or 2, even without a consumer? */
+bool deliver_is_durable(const struct routing *r, const struct group *g);
 /* Would deliver_to_session() put a message of QoS 1 or 2 into the queue? */
 bool deliver_queues(const struct routing *r, size_t count);
 /* What such a delivery would do with a new message of QoS 1 or 2. */

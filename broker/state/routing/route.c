@@ -138,10 +138,11 @@ static struct group *planned_group(const struct machine *m,
 }
 
 /* Only replicated state counts: transient groups differ on a replay. */
-static struct plan plan_of(const struct routing *r,
-                           struct route_context context)
+static struct plan plan_of(struct routing *r, struct route_context context)
 {
     struct machine *m = r->m;
+    r->awaited = machine_level(m) >= 4 &&
+                 (context.delayed || context.due_ms != 0 || context.conditional);
     struct bytes topic = message_topic(r->msg);
     filter_index_rematch(m->subs.index, topic, &m->matches);
     struct plan plan = {.context = context,
@@ -159,7 +160,7 @@ static struct plan plan_of(const struct routing *r,
     plan.receivers = receivers_count(m);
     for (size_t i = 0; i < plan.groups; i++) {
         const struct group *g = planned_group(m, &plan, i);
-        plan.receivers += g != NULL && g->durable;
+        plan.receivers += g != NULL && deliver_is_durable(r, g);
     }
     bool affordable =
         plan.receivers <= MACHINE_RECEIVERS_FREE ||
@@ -199,7 +200,7 @@ static uint32_t route_groups(struct routing *r, const struct plan *plan,
     uint32_t deferred = 0;
     for (size_t i = 0; i < plan->groups; i++) {
         struct group *g = planned_group(m, plan, i);
-        if (g != NULL && g->durable && plan->deferred) {
+        if (g != NULL && plan->deferred && deliver_is_durable(r, g)) {
             m->group_ids[deferred++] = g->row.key;
         } else if (g != NULL) {
             deliver_to_group(r, g, origin);
@@ -266,6 +267,7 @@ static struct route_result route(struct routing *r, const struct plan *plan)
         rest.flags =
             (r->admission == BACKLOG_ACCEPTED ? FANOUT_ACCEPTED : 0u) |
             (plan->context.delayed ? FANOUT_DELAYED : 0u) |
+            (r->awaited ? FANOUT_AWAITED : 0u) |
             (plan->context.completes_job ? FANOUT_RESULT : 0u) |
             (plan->context.keep_unmatched && !r->matched ? FANOUT_LETTER : 0u);
         result.fanout_bytes =
@@ -427,6 +429,7 @@ static bool meets_limit(struct routing *r, const struct plan *plan, bool whole)
         bool ready = !whole && g != NULL && g->ready.count > 0 &&
                      group_waiting(g) == 0 && groups_gate_admits(m->groups, g);
         met = g != NULL && ((!ready && groups_reject(g, msg)) ||
+                            (queued && backlog_group_refuses(m, g, msg)) ||
                             (g->durable && backlog_holds_group(m, g)));
     }
     if (met) {

@@ -18,6 +18,7 @@ struct route_context {
     /* With `step`: a connected subscriber may get the message instead. */
     bool needs_no_queue;
     bool completes_job; /* with `step` */
+    bool conditional;   /* with `step`: it has job-ack or delayed-cancel */
     /* A will or a delayed message gets its publisher's names only now, if it
      * reaches a sink. */
     bool adds_publisher;

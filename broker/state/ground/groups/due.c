@@ -236,13 +236,6 @@ static uint64_t retry_due(const struct group *g)
     return e == NULL ? GROUP_NEVER : e->assigned_ms;
 }
 
-static uint64_t linger_due(const struct group *g)
-{
-    return g->left_ms == 0 || g->policy.declared
-               ? GROUP_NEVER
-               : after_s(g->left_ms, g->policy.linger_s);
-}
-
 static uint64_t lapse_due(const struct group *g)
 {
     return g->lapse_ms == 0 ? GROUP_NEVER : g->lapse_ms;
@@ -260,7 +253,7 @@ static uint64_t group_deadline(const struct group *g)
     (void)ends_next(g, &due);
     due = g->gate.wake_ms != 0 ? earliest(due, g->gate.wake_ms) : due;
     due = earliest(due, lapse_due(g));
-    return earliest(due, earliest(retry_due(g), linger_due(g)));
+    return earliest(due, earliest(retry_due(g), groups_linger_due(g)));
 }
 
 void groups_group_arm(struct groups *gs, struct group *g)
@@ -273,22 +266,13 @@ void groups_group_disarm(struct groups *gs, struct group *g)
     disarm(gs->groups_due, &g->timer, &g->timed);
 }
 
-/* It takes no more messages, and those that it has become dead letters. */
-static void end_linger(struct groups *gs, struct group *g)
-{
-    rows_touch(gs->rows, &g->row);
-    g->left_ms = 0;
-    g->durable = false;
-    gs->events.changed(gs->events.ctx, g, NULL, true);
-}
-
 /* Returns how many messages were retried or dropped. */
 static size_t group_due(struct groups *gs, struct group *g, size_t max)
 {
     size_t n = g->gate.release_ms != 0 ? groups_retry_slice(gs, g, max) : 0;
     groups_gate_wake(gs, g);
-    if (linger_due(g) <= gs->now_ms) {
-        end_linger(gs, g);
+    if (groups_linger_due(g) <= gs->now_ms) {
+        groups_linger_end(gs, g);
     }
     if (lapse_due(g) <= gs->now_ms) {
         groups_refusals_lapse(gs, g);

@@ -399,6 +399,7 @@ static bool is_over(const struct group *g)
 bool groups_reject(struct group *g, const struct message *msg)
 {
     bool rejects = g->durable && g->policy.overflow == SHARE_REJECT &&
+                   !group_is_vacant(g) &&
                    exceeds(&g->policy, group_waiting(g) + 1,
                            group_waiting_bytes(g) + message_size(msg));
     g->counts.dropped[GROUP_DROP_FULL] += rejects;
@@ -461,7 +462,7 @@ static int keep_limits(struct groups *gs, struct group *g, uint64_t entry_id)
 void groups_add(struct groups *gs, struct group *g, uint64_t entry_id,
                 struct body *body, const struct group_origin *origin)
 {
-    assert(body->message->qos > 0);
+    assert(body->message->qos > 0 || gs->level >= 4);
     rows_persist(gs->rows, &g->row);
     struct group_entry *e = groups_entry_new(gs, g, entry_id, body);
     e->publisher = origin->publisher;

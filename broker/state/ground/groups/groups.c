@@ -67,6 +67,8 @@ void groups_destroy(struct groups *gs)
     u64map_close(&gs->members);
     u64map_close(&gs->suspects);
     ordered_close(&gs->readers);
+    ordered_close(&gs->vacant);
+    groups_incidents_close(gs);
     id_index_close(&gs->entries);
     wheel_destroy(gs->members_due);
     wheel_destroy(gs->groups_due);
@@ -262,8 +264,11 @@ struct group *groups_group_new(struct groups *gs, uint64_t id,
 void groups_group_review(struct groups *gs, struct group *g)
 {
     if (g->busy || g->member_count > 0 || g->entry_count > 0 ||
-        g->lane != NULL || g->sides != NULL || g->left_ms != 0 ||
-        g->policy.declared) {
+        g->lane != NULL || g->sides != NULL || g->policy.declared) {
+        return;
+    }
+    if (g->left_ms != 0) {
+        groups_linger_drained(gs, g);
         return;
     }
     gs->events.changed(gs->events.ctx, g, NULL, false);
@@ -314,6 +319,7 @@ void groups_take_policy(struct groups *gs, struct group *g)
         rows_persist(gs->rows, &g->row);
         durable_set(gs, g);
     }
+    groups_linger_review(gs, g);
     groups_group_arm(gs, g);
     LIST_FOREACH_LINK (it, &g->members) {
         struct group_member *m = container_of(it, struct group_member, link);
@@ -337,7 +343,7 @@ void groups_undeclare(struct groups *gs, struct group *g)
     if (!g->policy.declared && g->member_count == 0) {
         rows_touch(gs->rows, &g->row);
         g->durable = false;
-        g->left_ms = 0;
+        groups_linger_cancel(gs, g);
     }
     groups_review_policy(gs, g);
 }
@@ -546,10 +552,7 @@ struct group_member *groups_join(struct groups *gs, uint64_t group_id,
     if (m->durable || g->policy.linger_s != 0) {
         durable_set(gs, g);
     }
-    if (g->left_ms != 0) {
-        rows_touch(gs->rows, &g->row);
-        g->left_ms = 0;
-    }
+    groups_linger_cancel(gs, g);
     gs->events.changed(gs->events.ctx, g, m, true);
     groups_serve(gs, g);
     return m;
@@ -598,11 +601,7 @@ void groups_leave(struct groups *gs, struct group_member *m)
     g->online -= m->online;
     gs->held--;
     g->held--;
-    if (g->member_count == 0 && g->durable && g->policy.linger_s != 0) {
-        rows_touch(gs->rows, &g->row);
-        g->left_ms = gs->now_ms;
-        groups_group_arm(gs, g);
-    }
+    groups_linger_leave(gs, m);
     groups_serve(gs, g);
     gs->events.changed(gs->events.ctx, g, m, false);
     rows_remove(gs->rows, &m->row);

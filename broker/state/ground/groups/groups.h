@@ -146,6 +146,7 @@ struct group_member {
     bool is_free;           /* it has room, and is below its window */
     bool recallable;        /* it has stalled, and may have reservations */
     uint32_t assigned_qos2; /* of `assigned` */
+    uint32_t assigned_qos0; /* of `assigned`, by the QoS of the message */
     uint32_t parked;        /* of `assigned` */
 };
 /* How many jobs the member's client is sent at once. */
@@ -235,6 +236,10 @@ struct group {
     struct ordered suspects; /* those of `waiting`, by id */
     uint64_t suspects_below; /* all of `waiting` below this id are suspects */
 
+    /* From level 4 on: see linger.c. */
+    uint64_t vacant_ms; /* its key among the vacant groups; 0: it is none */
+    bool keeps_backlog; /* after the default linger, until that is consumed */
+
     struct group_stream stream;
 };
 /* Messages in memory that no member has. */
@@ -303,13 +308,18 @@ static inline bool groups_is_served(const struct group *g)
     return g->online > 0 || g->policy.sink;
 }
 /* A transient group has entries only for messages that the log held: delayed
- * ones and wills. Without members they become dead letters. A reader that
- * nothing keeps just ends, because its stream has the messages. */
+ * ones, results of steps and wills. Without members they become dead letters,
+ * unless it lingers. A reader that nothing keeps just ends, because its stream
+ * has the messages. */
 static inline bool group_is_abandoned(const struct group *g)
 {
-    return g->member_count == 0 &&
-           (!g->durable ||
-            (g->stream.reads && !g->policy.declared && g->left_ms == 0));
+    return g->member_count == 0 && g->left_ms == 0 &&
+           (!g->durable || (g->stream.reads && !g->policy.declared));
+}
+/* It has no member, and lingers by default. It never refuses a publisher. */
+static inline bool group_is_vacant(const struct group *g)
+{
+    return g->vacant_ms != 0;
 }
 /* Messages wait and members are online, but none has been finished for
  * GROUP_STALL_MS, or for two acknowledgement time-outs if that is longer. */

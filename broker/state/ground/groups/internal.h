@@ -14,8 +14,11 @@
 #define BROKER_STATE_GROUND_GROUPS_INTERNAL_H
 
 #include "base/hashmap.h"
+#include "broker/mqtt/share_defaults.h"
 #include "broker/state/ground/groups/groups.h"
+#include "broker/state/ground/groups/incidents.h"
 #include "broker/state/ground/groups/jobs_internal.h"
+#include "broker/state/ground/groups/linger.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/ground/store/id_index.h"
 
@@ -46,6 +49,9 @@ struct groups {
     uint64_t revocation;    /* numbers them: struct group_key */
     struct u64map suspects; /* sessions that hold one: see suspects.c */
     struct ordered readers; /* of streams, by id */
+    struct ordered vacant;  /* these two: see linger.c */
+    size_t vacant_bytes;
+    struct group_incident incidents[GROUP_INCIDENT_KINDS][GROUP_INCIDENTS_MAX];
 };
 
 struct group_name {
@@ -111,6 +117,19 @@ bool groups_refused_by(const struct group_entry *e, uint64_t session);
 void groups_serve(struct groups *gs, struct group *g);
 
 /* ---- returns.c */
+/* A $share group has these two defaults only while it is transient. */
+static inline uint32_t groups_max_deliveries(const struct group *g)
+{
+    return !g->durable && share_is_default(&g->policy, SHARE_MAX_DELIVERIES)
+               ? SHARE_DEFAULT_DELIVERIES
+               : g->policy.max_deliveries;
+}
+static inline uint32_t groups_retry_min_s(const struct group *g)
+{
+    return !g->durable && share_is_default(&g->policy, SHARE_RETRY_MIN)
+               ? SHARE_DEFAULT_RETRY_MIN_S
+               : g->policy.retry_min_s;
+}
 /* What a member has not acknowledged goes back; `gone`: what cannot, ends. */
 void groups_entry_take_back(struct groups *gs, struct group_entry *e,
                             bool gone);

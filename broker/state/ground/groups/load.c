@@ -32,6 +32,7 @@
  * of lower levels stay as they are when the level rises. */
 #define GROUP_TAG_REFUSALS 64u /* in the list of rotors */
 #define GROUP_TAG_POSITION 68u /* the same: group.stream.at */
+#define GROUP_TAG_KEEPS    72u /* the same: group.keeps_backlog; level 4 */
 #define MEMBER_LEVEL_3     0x08u
 #define ENTRY_LEVEL_3      0x08u /* with its state */
 enum {
@@ -135,6 +136,9 @@ static void encode_group(void *ctx, const struct row *row, struct buf *out)
         buf_add_u8(out, GROUP_TAG_POSITION);
         groups_position_encode(out, &g->stream.at);
     }
+    if (g->keeps_backlog) {
+        buf_add_u8(out, GROUP_TAG_KEEPS);
+    }
     if (g->gate.slot_ns != 0) {
         buf_add_u8(out, ROTOR_GATE_SLOT);
         buf_add_uvarint(out, g->gate.slot_ns);
@@ -228,6 +232,10 @@ static void rotors_take(struct reader *r, struct group *g)
             g->lapse_ms = reader_uvarint(r);
             continue;
         }
+        if (node == GROUP_TAG_KEEPS) {
+            g->keeps_backlog = true;
+            continue;
+        }
         if (node == GROUP_TAG_POSITION) {
             groups_position_decode(r, &g->stream.at);
             continue;
@@ -277,6 +285,7 @@ int groups_load_group(struct groups *gs, uint64_t id, struct bytes value)
     g->rotors = rotors.rotors;
     g->gate = rotors.gate;
     g->left_ms = gs->level >= 2 ? rotors.left_ms : 0;
+    g->keeps_backlog = rotors.keeps_backlog;
     g->lapses = rotors.lapses;
     g->lapse_ms = rotors.lapse_ms;
     g->stream.at = rotors.stream.at;
@@ -398,7 +407,7 @@ static bool entry_decode(const struct groups *gs, struct bytes value,
            (out->group->durable || gs->level >= 2) &&
            (!out->offered || out->state == GROUP_ENTRY_ASSIGNED) &&
            out->body != NULL && out->qos == out->body->message->qos &&
-           out->qos > 0 && out->handed <= out->qos &&
+           (out->qos > 0 || gs->level >= 4) && out->handed <= out->qos &&
            out->state <= GROUP_ENTRY_STUCK && out->node < GROUP_NODES &&
            out->deliveries <= UINT16_MAX &&
            (out->state == GROUP_ENTRY_WAITING) == (out->member == 0);

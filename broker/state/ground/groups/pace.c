@@ -109,8 +109,10 @@ bool groups_member_window_is_open(const struct group_member *m)
     if (!is_paced(m)) {
         return m->assigned < group_member_window(m);
     }
+    /* The worker raises no allowance for time-outs at QoS 0. */
+    uint32_t jobs = m->assigned - lower(m->assigned_qos0, GROUP_MEMBER_WINDOW);
     /* The answer to a recall would return a new job too. */
-    return m->receive_max > 0 && !m->recalled && m->assigned < allowance(m) &&
+    return m->receive_max > 0 && !m->recalled && jobs < allowance(m) &&
            !is_at_qos2_limit(m);
 }
 
@@ -149,6 +151,7 @@ static void count_parked(const struct group_entry *e, bool parked)
 void groups_pace_give(struct group_entry *e)
 {
     e->member->assigned_qos2 += e->handed == 2;
+    e->member->assigned_qos0 += e->qos == 0;
     if (e->parked) {
         count_parked(e, true);
     }
@@ -160,6 +163,7 @@ void groups_pace_ungive(struct group_entry *e)
     struct group_member *m = e->member;
     const struct groups_events *events = &e->group->groups->events;
     m->assigned_qos2 -= e->handed == 2;
+    m->assigned_qos0 -= e->qos == 0;
     if (e->parked) {
         count_parked(e, false);
     }
@@ -207,6 +211,9 @@ struct share_job groups_job_of(const struct group_entry *e)
         return (struct share_job){0};
     }
     struct share_job job = groups_job_terms(e->member);
+    const struct share_policy *p = &e->group->policy;
+    job.fragile = p->has_defaults && e->handed == 2 && !e->member->durable &&
+                  !p->redeliver_qos2;
     job.id = e->row.key;
     job.number = e->number;
     job.resent = e->number <= e->member->resent_upto;

@@ -36,6 +36,11 @@ void groups_entry_bury(struct groups *gs, struct group_entry *e,
         groups_entry_drop(gs, e, GROUP_DROP_DENIED);
         return;
     }
+    if (reason == LETTER_NO_CONSUMER) {
+        groups_incident_note(e->group, GROUP_INCIDENT_ENDED);
+    } else if (reason == LETTER_UNCONFIRMED) {
+        groups_incident_note(e->group, GROUP_INCIDENT_UNCONFIRMED);
+    }
     bury(gs, e, &(struct letter_cause){.reason = reason, .session = session});
 }
 
@@ -51,11 +56,12 @@ void groups_entry_defer(struct groups *gs, struct group_entry *e,
 static uint64_t backoff_ms(const struct group_entry *e)
 {
     const struct share_policy *p = &e->group->policy;
+    uint64_t min = groups_retry_min_s(e->group);
     uint64_t max = p->retry_max_s != 0 ? p->retry_max_s : SHARE_RETRY_MAX_S;
     unsigned doublings = e->deliveries > 1 ? e->deliveries - 1u : 0;
-    uint64_t s = (uint64_t)p->retry_min_s << (doublings < 31 ? doublings : 31);
+    uint64_t s = min << (doublings < 31 ? doublings : 31);
     s = s < max ? s : max;
-    return (s > p->retry_min_s ? s : p->retry_min_s) * 1000;
+    return (s > min ? s : min) * 1000;
 }
 
 static void uncount_delivery(struct group_entry *e)
@@ -72,22 +78,21 @@ static void entry_return(struct groups *gs, struct group_entry *e,
                          uint64_t session, enum group_cause cause,
                          const struct group_member *m)
 {
-    const struct share_policy *p = &e->group->policy;
+    uint32_t max_deliveries = groups_max_deliveries(e->group);
     if (cause != GROUP_CAUSE_UNSENT) {
         groups_seen_add(e, session);
     }
     if (cause == GROUP_CAUSE_UNSENT ||
-        (cause == GROUP_CAUSE_EXCUSED && p->max_deliveries != 1)) {
+        (cause == GROUP_CAUSE_EXCUSED && max_deliveries != 1)) {
         uncount_delivery(e);
         groups_entry_wait(gs, e);
         return;
     }
     bool may_bury = cause != GROUP_CAUSE_LOST ||
                     groups_count_loss(e, (enum group_end)m->end);
-    if (may_bury && p->max_deliveries != 0 &&
-        e->deliveries >= p->max_deliveries) {
+    if (may_bury && max_deliveries != 0 && e->deliveries >= max_deliveries) {
         groups_entry_bury(gs, e, LETTER_MAX_DELIVERIES, session);
-    } else if (p->retry_min_s != 0) {
+    } else if (groups_retry_min_s(e->group) != 0) {
         e->group->counts.retried++;
         groups_entry_defer(gs, e, backoff_ms(e));
     } else {

@@ -18,7 +18,7 @@ static bool is_sent(const struct group_entry *e)
 
 static bool is_near_last_attempt(const struct group_entry *e)
 {
-    uint32_t max = e->group->policy.max_deliveries;
+    uint32_t max = groups_max_deliveries(e->group);
     return max > 1 && e->deliveries + 1U >= max;
 }
 
@@ -77,7 +77,7 @@ bool groups_member_may_be_crashing(const struct group_member *m)
 
 bool groups_count_loss(struct group_entry *e, enum group_end end)
 {
-    uint32_t max = e->group->policy.max_deliveries;
+    uint32_t max = groups_max_deliveries(e->group);
     if (max <= 1 || PLANTED(bury_bystanders)) {
         return true;
     }

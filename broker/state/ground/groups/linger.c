@@ -1,0 +1,139 @@
+#include "broker/state/ground/groups/linger.h"
+
+#include "broker/state/ground/groups/internal.h"
+
+#include <assert.h>
+
+/* So many of the oldest vacant groups are searched for an empty one. */
+#define EVICTION_LOOKS 64U
+
+static bool lingers_by_default(const struct group *g)
+{
+    return share_is_default(&g->policy, SHARE_LINGER);
+}
+
+/* ---- the vacant groups, by age and id */
+
+static bool left_before(const void *element, const void *key)
+{
+    const struct group *a = element;
+    const struct group *b = key;
+    return a->vacant_ms != b->vacant_ms ? a->vacant_ms < b->vacant_ms
+                                        : a->row.key < b->row.key;
+}
+
+static void review_vacancy(struct groups *gs, struct group *g)
+{
+    size_t bytes = g->name.len + g->filter.len;
+    if (group_is_vacant(g)) {
+        struct ordered_pos pos = ordered_seek(&gs->vacant, left_before, g);
+        assert(ordered_at(&gs->vacant, pos) == g);
+        ordered_remove(&gs->vacant, pos);
+        gs->vacant_bytes -= bytes;
+    }
+    g->vacant_ms = lingers_by_default(g) ? g->left_ms : 0;
+    if (group_is_vacant(g)) {
+        ordered_insert(&gs->vacant, ordered_seek(&gs->vacant, left_before, g),
+                       g);
+        gs->vacant_bytes += bytes;
+    }
+}
+
+static void set_left(struct groups *gs, struct group *g, uint64_t left_ms)
+{
+    if (g->left_ms != left_ms) {
+        rows_touch(gs->rows, &g->row);
+        g->left_ms = left_ms;
+        review_vacancy(gs, g);
+    }
+}
+
+static struct group *least_needed(const struct groups *gs)
+{
+    struct ordered_pos pos = ordered_first();
+    for (size_t i = 0; i < EVICTION_LOOKS && i < gs->vacant.count; i++) {
+        struct group *g = ordered_at(&gs->vacant, pos);
+        if (group_unfinished(g) == 0) {
+            return g;
+        }
+        pos = ordered_next(&gs->vacant, pos);
+    }
+    return ordered_at(&gs->vacant, ordered_first());
+}
+
+static void make_room(struct groups *gs)
+{
+    while (gs->vacant.count >= GROUP_VACANT_MAX ||
+           gs->vacant_bytes >= GROUP_VACANT_NAME_BYTES) {
+        struct group *g = least_needed(gs);
+        groups_incident_note(g, GROUP_INCIDENT_EVICTED);
+        groups_linger_end(gs, g);
+        groups_serve(gs, g);
+        groups_group_review(gs, g);
+    }
+}
+
+/* ---- one group */
+
+void groups_linger_leave(struct groups *gs, const struct group_member *m)
+{
+    struct group *g = m->group;
+    bool by_default =
+        lingers_by_default(g) && !g->policy.declared && !g->row.volatile_row;
+    /* Without the default, such a group would keep its backlog for ever. */
+    if (by_default && (m->durable || (g->durable && !g->policy.queue))) {
+        rows_touch(gs->rows, &g->row);
+        g->keeps_backlog = true;
+    }
+    bool by_policy =
+        !lingers_by_default(g) && g->durable && g->policy.linger_s != 0;
+    if (g->member_count > 0 || (!by_default && !by_policy)) {
+        return;
+    }
+    if (by_default) {
+        make_room(gs);
+    }
+    set_left(gs, g, gs->now_ms);
+    groups_group_arm(gs, g);
+}
+
+void groups_linger_cancel(struct groups *gs, struct group *g)
+{
+    set_left(gs, g, 0);
+}
+
+void groups_linger_review(struct groups *gs, struct group *g)
+{
+    if (lingers_by_default(g) && g->policy.declared) {
+        set_left(gs, g, 0);
+    }
+    review_vacancy(gs, g);
+}
+
+/* For ordinary messages, a $share group ends here as the standard demands. */
+void groups_linger_drained(struct groups *gs, struct group *g)
+{
+    if (group_is_vacant(g) && g->durable && !g->policy.queue) {
+        rows_touch(gs->rows, &g->row);
+        g->durable = false;
+        g->keeps_backlog = false;
+        gs->events.changed(gs->events.ctx, g, NULL, true);
+    }
+}
+
+uint64_t groups_linger_due(const struct group *g)
+{
+    uint64_t linger_s =
+        lingers_by_default(g) ? SHARE_DEFAULT_LINGER_S : g->policy.linger_s;
+    return g->left_ms == 0 || g->policy.declared ? GROUP_NEVER
+                                                 : g->left_ms + linger_s * 1000;
+}
+
+void groups_linger_end(struct groups *gs, struct group *g)
+{
+    assert(g->left_ms != 0 && g->member_count == 0);
+    bool by_policy = !lingers_by_default(g) && g->policy.linger_s != 0;
+    set_left(gs, g, 0);
+    g->durable = g->durable && g->keeps_backlog && !by_policy;
+    gs->events.changed(gs->events.ctx, g, NULL, true);
+}
