@@ -123,8 +123,6 @@ prepare() {
             echo "persistence_location $home/node$n/data"
             echo "pid_file $home/node$n/pid"
             echo "worker_threads 1"
-            echo "# Shared groups keep their messages while clean-session consumers restart."
-            echo 'shared_group $share linger_s=60'
             echo "node_id $n"
             echo "node_name avocet$n@127.0.0.1"
             echo "cluster_name quickstart"

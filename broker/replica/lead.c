@@ -1,6 +1,8 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "broker/config/config.h"
+#include "broker/config/switch.h"
+#include "broker/mqtt/share_defaults.h"
 #include "broker/replica/backlog.h"
 #include "broker/replica/internal.h"
 #include "broker/state/commands/revoke.h"
@@ -99,6 +101,10 @@ void replica_settings_init(struct replica *r, const struct replica_options *opt)
     keep_limit(r, "dedup_window", opt->dedup_window_s);
     keep_setting(r, HISTORY_SETTING,
                  mem_strdup(opt->no_delayed_history ? "false" : ""));
+    if (opt->durable_queues != CONFIG_SWITCH_AUTO) {
+        keep_setting(r, SHARE_DEFAULTS_SETTING,
+                     mem_strdup(config_switch_name(opt->durable_queues)));
+    }
     for (size_t i = 0; i < opt->group_count; i++) {
         keep_setting(r, opt->groups[i].setting,
                      mem_strdup(opt->groups[i].value));
@@ -141,7 +147,12 @@ static void propose_setting(struct replica *r, const struct replica_setting *s)
     if (bytes_equal_str(have, s->value) || bytes_equal_str(have, value)) {
         return;
     }
-    if (have.len > 0) {
+    if (bytes_equal_str(name, SHARE_DEFAULTS_SETTING) &&
+        machine_level(r->machine) < SHARE_DEFAULTS_LEVEL) {
+        return; /* it is proposed when the level rises */
+    }
+    if (have.len > 0 &&
+        !bytes_equal_str(have, config_switch_name(CONFIG_SWITCH_AUTO))) {
         log_warning("config",
                     "%s is '%.*s' in the cluster and '%s' in this node's file: "
                     "the cluster's value applies",

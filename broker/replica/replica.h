@@ -30,6 +30,7 @@ struct replica_options {
     uint64_t queue_memory_max, queue_disk_max, backlog_bytes_max;
     uint64_t queue_head_max, dedup_max, dedup_window_s;
     bool no_delayed_history;
+    uint8_t durable_queues; /* enum config_switch */
     const struct config_group *groups; /* policies, likewise */
     size_t group_count;
     /* Who may publish late; a reference is taken. NULL: everybody. */

@@ -32,6 +32,7 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
     struct route_context context = {.publisher = p->client_id,
                                     .step = command_step_is_set(&p->step),
                                     .completes_job = p->step.job != 0};
+    context.conditional = command_step_has_condition(&p->step);
     context.needs_no_queue =
         p->step.subscribed && !command_step_has_condition(&p->step);
     if (p->delayed) { /* it is due already */

@@ -1,5 +1,6 @@
 /* SETTING: stores a value, and updates the groups that it concerns. */
 #include "base/mem.h"
+#include "broker/mqtt/share_defaults.h"
 #include "broker/mqtt/share_edit.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/commands/sinks.h"
@@ -133,6 +134,8 @@ static void setting_review(struct machine *m, const struct command_setting *c,
         declare(m, scope, c->value);
         policies_review(m, scope);
     } else if (m->limits.shared_queue_max != queue_max ||
+               (machine_level(m) >= SHARE_DEFAULTS_LEVEL &&
+                bytes_equal_str(c->name, SHARE_DEFAULTS_SETTING)) ||
                (bytes_equal_str(c->name, FROZEN_SETTING) && !m->clock.frozen)) {
         policies_review(m, scope); /* of all groups */
     }

@@ -2,7 +2,9 @@
  * looks at. Kept in order of name. */
 #include "base/error.h"
 #include "base/mem.h"
+#include "broker/mqtt/share_defaults.h"
 #include "broker/state/model/backlog_private.h"
+#include "broker/state/model/founding.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/settings_private.h"
@@ -168,6 +170,11 @@ void settings_policy(const struct machine *m, struct bytes name,
     buf_close(&key);
     out->sink = sink_owns_group(m, name, filter);
     out->declared |= out->sink;
+    /* Sinks have their own retries, and a stream keeps its readers' messages. */
+    if (founding_switch(m, SHARE_DEFAULTS_SETTING, SHARE_DEFAULTS_LEVEL) &&
+        !sink_reserves_group(m, name) && !stream_is_named_by(filter)) {
+        share_defaults_apply(out, name);
+    }
     stream_adjust_policy(m, name, filter, out);
     out->paused |= m->clock.frozen;
 }
