@@ -38,11 +38,24 @@ static void read_properties(struct sink_batch_buffer *b,
     }
 }
 
+static void reserve(struct sink_batch_buffer *b, size_t count)
+{
+    if (count > b->cap) {
+        b->messages =
+            mem_grow(b->messages, &b->cap, count, sizeof *b->messages);
+        b->publishers =
+            mem_realloc(b->publishers, b->cap * sizeof *b->publishers);
+        b->attempts = mem_realloc(b->attempts, b->cap * sizeof *b->attempts);
+        b->ids = mem_realloc(b->ids, b->cap * sizeof *b->ids);
+    }
+}
+
 struct sink_batch sink_batch_build(struct sink_batch_buffer *b,
                                    const struct sink_item *items, size_t count,
                                    bool ordered)
 {
     assert(count > 0 && count <= SINK_BATCH_MAX);
+    reserve(b, count);
     b->property_count = 0;
     for (size_t i = 0; i < count; i++) {
         const struct message *m = items[i].message;
@@ -54,6 +67,8 @@ struct sink_batch sink_batch_build(struct sink_batch_buffer *b,
                                                .qos = m->qos,
                                                .retain = m->retain,
                                                .published_ms = m->published_ms};
+        b->attempts[i] =
+            (struct sink_attempt){b->ids[i], items[i].failures + 1};
         read_properties(b, &b->messages[i], message_properties(m));
         message_publisher_decode(message_publisher(m),
                                  &b->publishers[i].client_id,
@@ -64,10 +79,15 @@ struct sink_batch sink_batch_build(struct sink_batch_buffer *b,
         b->messages[i].user_properties = b->properties + first;
         first += b->messages[i].user_property_count;
     }
-    return (struct sink_batch){b->messages, count, ordered, b->publishers};
+    return (struct sink_batch){b->messages, count, ordered, b->publishers,
+                               b->attempts};
 }
 
 void sink_batch_buffer_close(struct sink_batch_buffer *b)
 {
+    mem_free(b->messages);
+    mem_free(b->publishers);
+    mem_free(b->attempts);
+    mem_free(b->ids);
     mem_free(b->properties);
 }

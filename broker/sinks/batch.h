@@ -11,9 +11,11 @@
 
 /* Memory that is reused from batch to batch. Zero-initialized is valid. */
 struct sink_batch_buffer {
-    struct sink_message messages[SINK_BATCH_MAX];
-    struct sink_publisher publishers[SINK_BATCH_MAX];
-    char ids[SINK_BATCH_MAX][SINK_ID_SIZE];
+    struct sink_message *messages;
+    struct sink_publisher *publishers;
+    struct sink_attempt *attempts;
+    char (*ids)[SINK_ID_SIZE];
+    size_t cap; /* of those arrays */
     struct sink_property *properties;
     size_t property_count, property_cap;
 };

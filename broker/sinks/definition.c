@@ -12,8 +12,9 @@
 
 /* The fields of a record's options that no destination gets. */
 static const char *const common_fields[] = {
-    "type",         "ordered", "batch_size",   "retry_min_ms",
-    "retry_max_ms", "where",   "max_attempts", SINK_SECRETS_FIELD};
+    "type",         "ordered",           "batch_size",
+    "retry_min_ms", "retry_max_ms",      "where",
+    "max_attempts", "batch_interval_ms", SINK_SECRETS_FIELD};
 /* The fields of a request that are not stored among the options. */
 static const char *const outer_fields[] = {"filter", "paused", "name", "group",
                                            "status"};
@@ -88,6 +89,8 @@ static int read_common(struct sink_definition *d, const json_t *options,
                      &d->retry_min_ms, error) != 0 ||
         read_integer(options, "retry_max_ms", SINK_RETRY_AFTER_MAX_MS,
                      &d->retry_max_ms, error) != 0 ||
+        read_integer(options, "batch_interval_ms", SINK_INTERVAL_MAX_MS,
+                     &d->batch_interval_ms, error) != 0 ||
         read_max_attempts(options, &d->max_attempts, error) != 0) {
         return -1;
     }
@@ -391,6 +394,10 @@ json_t *sink_definition_show(const struct sink_record *record)
     if (d.max_attempts != 0) {
         (void)json_object_set_new(shown, "max_attempts",
                                   json_integer(d.max_attempts));
+    }
+    if (d.batch_interval_ms != 0) {
+        (void)json_object_set_new(shown, "batch_interval_ms",
+                                  json_integer(d.batch_interval_ms));
     }
     if (valid) {
         (void)json_object_update_new(shown, sink_secrets_redact(&d));

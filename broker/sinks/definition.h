@@ -14,6 +14,7 @@
 #define SINK_RETRY_MIN_DEFAULT 100u        /* ms */
 #define SINK_RETRY_MAX_DEFAULT 30000u      /* ms */
 #define SINK_ATTEMPTS_MAX      10000U
+#define SINK_INTERVAL_MAX_MS   60000U
 
 /* The `options` of a record, parsed and validated. */
 struct sink_definition {
@@ -23,6 +24,7 @@ struct sink_definition {
     bool ordered;
     uint32_t batch_size, retry_min_ms, retry_max_ms;
     uint32_t max_attempts; /* 0: no limit */
+    uint32_t batch_interval_ms; /* 0: a batch never waits to fill */
 };
 
 /* Is this a field of the options that no destination gets? */

@@ -99,6 +99,17 @@ int sink_connection_open(struct sink_connection *c,
     return 0;
 }
 
+void sink_connection_wake(struct sink_connection *c)
+{
+    int expected = OPEN;
+    if (atomic_compare_exchange_strong(&c->state, &expected, INTERRUPTING)) {
+        if (c->destination->pool != NULL) {
+            c->destination->pool->wake(c->instance);
+        }
+        atomic_store(&c->state, OPEN);
+    }
+}
+
 void sink_connection_interrupt(struct sink_connection *c)
 {
     if (!atomic_exchange(&c->interrupted, true)) {

@@ -25,6 +25,9 @@ struct sink_connection {
 int sink_connection_open(struct sink_connection *c,
                          const struct sink_destination *destination,
                          const char *name, const json_t *settings, char *error);
+/* Ends the wait of a destination's pool. Only the thread that interrupts may
+ * call it, and not after that. */
+void sink_connection_wake(struct sink_connection *c);
 /* Any thread, at any time. Running and later calls of the instance return
  * promptly, also if it is opened later. */
 void sink_connection_interrupt(struct sink_connection *c);

@@ -77,7 +77,8 @@ static const char *novelty_of(const struct known_type *type, const char *name,
     return known ? NULL : "the sink setting";
 }
 
-struct sink_requirement sink_requirement_of(const struct sink_record *record)
+static struct sink_requirement up_to_level_3(const struct sink_record *record,
+                                             json_t *options)
 {
     if (presence_filter_matches(record->filter)) {
         return (struct sink_requirement){PRESENCE_LEVEL,
@@ -87,8 +88,6 @@ struct sink_requirement sink_requirement_of(const struct sink_record *record)
     if (stream_is_named_by(record->filter)) {
         need = (struct sink_requirement){STREAM_LEVEL, "a sink for a stream"};
     }
-    json_t *options = json_loadb((const char *)record->options.p,
-                                 record->options.len, 0, NULL);
     const struct known_type *type = find_type(options);
     const char *name = json_string_value(json_object_get(options, "type"));
     if (bytes_equal_str(bytes_str(name), "otlp")) {
@@ -104,6 +103,28 @@ struct sink_requirement sink_requirement_of(const struct sink_record *record)
                            novelty, name);
             break;
         }
+    }
+    return need;
+}
+
+/* Returns what version 0.3.0 cannot read, or NULL. */
+static const char *feature_of_level_4(json_t *options)
+{
+    if (json_object_get(options, "batch_interval_ms") != NULL) {
+        return "the sink setting batch_interval_ms";
+    }
+    return NULL;
+}
+
+struct sink_requirement sink_requirement_of(const struct sink_record *record)
+{
+    json_t *options = json_loadb((const char *)record->options.p,
+                                 record->options.len, 0, NULL);
+    struct sink_requirement need = up_to_level_3(record, options);
+    const char *feature = feature_of_level_4(options);
+    if (feature != NULL) {
+        need.level = 4;
+        (void)snprintf(need.feature, sizeof need.feature, "%s", feature);
     }
     json_decref(options);
     return need;

@@ -10,9 +10,13 @@
 #include "broker/sinks/secrets.h"
 #include "plugins/sinks/common/result.h"
 
+#include <assert.h>
+
 #define REOPEN_MS   1000 /* after the destination could not be opened */
 #define PRUNE_MS    1000 /* the longest wait while the window has messages */
 #define BLOCKERS_MS 50   /* between two looks for keys that should go to disk */
+#define REPORT_MS       10 /* results share a report for so long while others run */
+#define REPORT_MESSAGES 500U /* or until they are so many */
 #define NS_PER_S    UINT64_C(1000000000)
 
 /* An item of the runner's inbox. One without messages only wakes the thread. */
@@ -22,6 +26,16 @@ struct feed {
     size_t retained_count;
     size_t count;
     struct sink_item items[];
+};
+
+/* One batch and its result. The arrays are allocated on first use. */
+struct write {
+    struct list link; /* in the runner's `idle`, unless it is in flight */
+    struct sink_flight flight;
+    struct sink_batch_buffer buffer;
+    struct sink_batch batch;
+    struct sink_result result;
+    size_t cap; /* of the result's arrays */
 };
 
 struct sink_runner {
@@ -47,9 +61,12 @@ struct sink_runner {
     size_t reported_held;
     uint64_t blockers_ms; /* of the next look */
     bool had_blockers;
-    struct sink_batch_buffer buffer;
-    enum sink_outcome outcomes[SINK_BATCH_MAX];
-    char reject_errors[SINK_BATCH_MAX][SINK_ERROR_SIZE];
+    struct sink_batch_buffer buffer; /* for `where` */
+    struct write writes[SINK_CONCURRENCY_MAX];
+    struct list idle;
+    struct sink_report *results; /* not yet sent; may be NULL */
+    size_t result_count;         /* of its messages */
+    uint64_t results_due_ms;
 };
 
 /* ---- reports */
@@ -125,6 +142,19 @@ static void on_feed(void *ctx, struct inbox_item *item)
     mem_free(feed);
 }
 
+/* Each batch is one request, unless it is too large or has several targets. */
+static void fit_to_pool(struct sink_window_options *o,
+                        struct sink_pool_limits limits)
+{
+    assert(limits.batches > 0 && limits.batches <= SINK_CONCURRENCY_MAX);
+    /* With single messages, batch_size limits those in flight. */
+    o->concurrency = limits.messages == 1 && o->batch_size < limits.batches
+                         ? o->batch_size
+                         : limits.batches;
+    o->batch_size =
+        o->batch_size < limits.messages ? o->batch_size : limits.messages;
+}
+
 static bool open_destination(struct sink_runner *r)
 {
     struct sink_report *report = report_create(r);
@@ -140,7 +170,13 @@ static bool open_destination(struct sink_runner *r)
                                      .batch_size = d.batch_size,
                                      .retry_min_ms = d.retry_min_ms,
                                      .retry_max_ms = d.retry_max_ms,
-                                     .max_attempts = d.max_attempts};
+                                     .max_attempts = d.max_attempts,
+                                     .concurrency = 1,
+                                     .interval_ms = d.batch_interval_ms};
+    if (opened && d.destination->pool != NULL) {
+        fit_to_pool(&r->window.options,
+                    d.destination->pool->limits(r->connection.instance));
+    }
     sink_definition_close(&d);
     if (opened) {
         error[0] = '\0';
@@ -177,37 +213,99 @@ static void report_exhausted(const struct sink_runner *r,
     sink_report_reject(report, entry, error);
 }
 
-static void write_batch(struct sink_runner *r, const struct sink_item *items,
-                        size_t count)
+static void send_results(struct sink_runner *r)
 {
-    const struct sink_batch batch =
-        sink_batch_build(&r->buffer, items, count, r->window.options.ordered);
-    struct sink_result result = {.outcomes = r->outcomes,
-                                 .reject_errors = r->reject_errors};
-    r->connection.destination->deliver(r->connection.instance, &batch, &result);
-    if (atomic_load(&r->stopping)) {
-        r->window.options.max_attempts = 0; /* it may have been interrupted */
-    }
-    sink_window_finish(&r->window, &result, clock_mono_ms());
+    report_send(r, r->results);
+    r->results = NULL;
+    r->result_count = 0;
+}
 
-    struct sink_report *report = report_create(r);
-    for (size_t i = 0; i < count; i++) {
-        enum sink_outcome outcome = r->outcomes[i];
+static void keep_first_error(char *kept, const char *error)
+{
+    if (kept[0] == '\0') {
+        memcpy(kept, error, SINK_ERROR_SIZE);
+    }
+}
+
+static void add_results(struct sink_runner *r, const struct write *w)
+{
+    const struct sink_result *result = &w->result;
+    if (r->results == NULL) {
+        r->results = report_create(r);
+        r->results_due_ms = clock_mono_ms() + REPORT_MS;
+    }
+    struct sink_report *report = r->results;
+    for (size_t i = 0; i < w->flight.count; i++) {
+        enum sink_outcome outcome = result->outcomes[i];
+        uint64_t entry = w->flight.items[i].entry;
         if (outcome == SINK_DELIVERED) {
-            buf_add_uvarint(&report->delivered, items[i].entry);
+            buf_add_uvarint(&report->delivered, entry);
         } else if (outcome == SINK_REJECTED) {
-            sink_report_reject(report, items[i].entry, r->reject_errors[i]);
-        } else if (r->window.exhausted[i]) {
-            report_exhausted(r, report, items[i].entry,
-                             outcome == SINK_FAILED ? r->reject_errors[i]
-                                                    : result.retry_error);
+            sink_report_reject(report, entry, result->reject_errors[i]);
+        } else if (w->flight.exhausted[i]) {
+            report_exhausted(r, report, entry,
+                             outcome == SINK_FAILED ? result->reject_errors[i]
+                                                    : result->retry_error);
         } else {
             report->retry_count++;
         }
     }
-    memcpy(report->retry_error, result.retry_error, SINK_ERROR_SIZE);
-    memcpy(report->reject_error, result.reject_error, SINK_ERROR_SIZE);
-    report_send(r, report);
+    r->result_count += w->flight.count;
+    keep_first_error(report->retry_error, result->retry_error);
+    keep_first_error(report->reject_error, result->reject_error);
+}
+
+static void write_finish(struct sink_runner *r, struct write *w)
+{
+    if (r->result_count + w->flight.count > SINK_BATCH_MAX) {
+        send_results(r);
+    }
+    if (atomic_load(&r->stopping)) {
+        r->window.options.max_attempts = 0; /* it may have been interrupted */
+    }
+    sink_window_finish(&r->window, &w->flight, &w->result, clock_mono_ms());
+    add_results(r, w);
+    list_push_front(&r->idle, &w->link);
+}
+
+/* Returns NULL if no batch is due. */
+static struct write *write_begin(struct sink_runner *r)
+{
+    if (list_empty(&r->idle)) {
+        return NULL;
+    }
+    struct write *w = container_of(r->idle.next, struct write, link);
+    struct sink_result *result = &w->result;
+    size_t count = sink_window_begin(&r->window, &w->flight, clock_mono_ms());
+    if (count == 0) {
+        return NULL;
+    }
+    list_remove(&w->link);
+    w->batch = sink_batch_build(&w->buffer, w->flight.items, count,
+                                r->window.options.ordered);
+    if (count > w->cap) {
+        result->outcomes = mem_grow(result->outcomes, &w->cap, count,
+                                    sizeof *result->outcomes);
+        result->reject_errors =
+            mem_realloc(result->reject_errors, w->cap * SINK_ERROR_SIZE);
+        result->throttle_ms = mem_realloc(result->throttle_ms,
+                                          w->cap * sizeof *result->throttle_ms);
+    }
+    sink_result_init(result, &w->batch);
+    memset(result->throttle_ms, 0, count * sizeof *result->throttle_ms);
+    for (size_t i = 0; i < count; i++) {
+        result->reject_errors[i][0] = '\0';
+    }
+    return w;
+}
+
+static void write_close(struct write *w)
+{
+    sink_flight_close(&w->flight);
+    sink_batch_buffer_close(&w->buffer);
+    mem_free(w->result.outcomes);
+    mem_free(w->result.reject_errors);
+    mem_free(w->result.throttle_ms);
 }
 
 static int wait_ms(const struct sink_runner *r)
@@ -215,7 +313,10 @@ static int wait_ms(const struct sink_runner *r)
     uint64_t due_ms = sink_window_due(&r->window);
     uint64_t now_ms = clock_mono_ms();
     uint64_t max_ms = r->had_blockers ? BLOCKERS_MS : PRUNE_MS;
-    if (due_ms == UINT64_MAX) {
+    if (r->results != NULL && r->results_due_ms < due_ms) {
+        due_ms = r->results_due_ms;
+    }
+    if (due_ms == UINT64_MAX && r->window.flights == 0) {
         return r->secrets.count > 0 ? (int)SECRET_POLL_MS : -1;
     }
     if (due_ms <= now_ms) {
@@ -238,9 +339,16 @@ static void follow_group(struct sink_runner *r)
         .bytes = atomic_load(&r->hold_bytes)};
 }
 
-/* Reports what has changed without a batch. */
+/* Reports the results, and what has changed without a batch. */
 static void report_window(struct sink_runner *r)
 {
+    if (r->results != NULL) {
+        if (r->window.flights > 0 && r->result_count < REPORT_MESSAGES &&
+            clock_mono_ms() < r->results_due_ms) {
+            return;
+        }
+        send_results(r);
+    }
     struct buf blockers = {0};
     if (r->window.held > 0 && clock_mono_ms() >= r->blockers_ms) {
         sink_window_blockers(&r->window, clock_mono_ms(), &blockers);
@@ -257,13 +365,28 @@ static void report_window(struct sink_runner *r)
 
 static void write_next(struct sink_runner *r)
 {
-    const struct sink_item *items = NULL;
+    const struct sink_connection *c = &r->connection;
+    struct write *w = NULL;
     follow_group(r);
-    size_t count = sink_window_begin(&r->window, clock_mono_ms(), &items);
-    if (count > 0) {
-        write_batch(r, items, count);
+    while ((w = write_begin(r)) != NULL) {
+        if (c->destination->pool == NULL) {
+            c->destination->deliver(c->instance, &w->batch, &w->result);
+            write_finish(r, w);
+            return;
+        }
+        c->destination->pool->start(c->instance, &w->batch, &w->result);
     }
-    report_window(r);
+}
+
+static void await_pool(struct sink_runner *r, int timeout_ms)
+{
+    const struct sink_connection *c = &r->connection;
+    struct sink_result *ended[SINK_CONCURRENCY_MAX];
+    size_t count = c->destination->pool->wait(c->instance, timeout_ms, ended);
+    for (size_t i = 0; i < count; i++) {
+        write_finish(r, container_of(ended[i], struct write, result));
+    }
+    (void)inbox_drain(r->inbox);
 }
 
 /* Returns when the runner stops, or is to read its files again. */
@@ -272,7 +395,15 @@ static void serve(struct sink_runner *r)
     while (!atomic_load(&r->stopping) && !atomic_load(&r->reopening) &&
            !sink_secrets_changed(&r->secrets)) {
         write_next(r);
-        (void)inbox_wait(r->inbox, wait_ms(r));
+        report_window(r);
+        if (r->window.flights > 0) {
+            await_pool(r, wait_ms(r));
+        } else {
+            (void)inbox_wait(r->inbox, wait_ms(r));
+        }
+    }
+    for (report_window(r); r->window.flights > 0; report_window(r)) {
+        await_pool(r, REPORT_MS);
     }
     sink_connection_close(&r->connection);
 }
@@ -306,6 +437,10 @@ struct sink_runner *sink_runner_start(const struct sink_runner_options *opt)
     r->on_report = opt->on_report;
     r->ctx = opt->ctx;
     sink_window_init(&r->window);
+    list_init(&r->idle);
+    for (size_t i = 0; i < SINK_CONCURRENCY_MAX; i++) {
+        list_push_back(&r->idle, &r->writes[i].link);
+    }
     r->inbox = inbox_create(NULL, on_feed, r);
     r->thread = thread_start("sink", run, r);
     return r;
@@ -359,6 +494,7 @@ void sink_runner_feed(struct sink_runner *r, const struct sink_item *items,
         memcpy(feed->items, items, count * sizeof *items);
     }
     inbox_post(r->inbox, &feed->item);
+    sink_connection_wake(&r->connection);
 }
 
 void sink_runner_reopen(struct sink_runner *r)
@@ -385,6 +521,9 @@ void sink_runner_destroy(struct sink_runner *r)
     sink_where_destroy(r->where);
     sink_window_close(&r->window);
     sink_batch_buffer_close(&r->buffer);
+    for (size_t i = 0; i < SINK_CONCURRENCY_MAX; i++) {
+        write_close(&r->writes[i]);
+    }
     buf_close(&r->options);
     mem_free(r->name);
     mem_free(r);

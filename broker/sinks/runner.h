@@ -10,7 +10,7 @@
 
 struct sink_runner;
 
-/* Sent after opening, after each batch, and at the end. */
+/* Sent after opening, after one or more batches, and at the end. */
 struct sink_report {
     struct exchange_call call; /* first; `arg` is the runner's `ctx` */
     struct buf delivered;      /* entry ids, as uvarints */
@@ -61,11 +61,11 @@ void sink_runner_retain(struct sink_runner *r, uint64_t *entries, size_t count);
 /* Takes the references of the items. The caller bounds the total. */
 void sink_runner_feed(struct sink_runner *r, const struct sink_item *items,
                       size_t count);
-/* The runner reopens its destination after its current batch. */
+/* The runner reopens its destination after its current batches. */
 void sink_runner_reopen(struct sink_runner *r);
-/* The runner ends after its current batch. */
+/* The runner ends after its current batches. */
 void sink_runner_stop(struct sink_runner *r);
-/* After sink_runner_stop(): abandons that batch. Idempotent. */
+/* After sink_runner_stop(): abandons those batches. Idempotent. */
 void sink_runner_interrupt(struct sink_runner *r);
 /* After the report with `ended`. */
 void sink_runner_destroy(struct sink_runner *r);

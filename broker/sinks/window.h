@@ -16,8 +16,13 @@
  * - If the destination names no message as the cause of a failure, the window
  *   pauses and starts again with one message, from either end in turn. That
  *   probes an outage, and finds a bad message without the destination's help.
+ * - A topic that the destination throttles waits as a whole, and is probed with
+ *   one message. If many topics in a row are throttled, that is an outage.
  *
- * The policy of the sink's group may limit the rate and the size of a batch.
+ * Several batches can be in flight. Retries take at most half of them, and an
+ * ordered key is in one at a time.
+ *
+ * The policy of the sink's group may limit the rate and the messages in flight.
  * Retries count towards the rate.
  *
  * Pure: times are arguments, in milliseconds. Owner: the sink's thread. */
@@ -42,18 +47,25 @@
 #define SINK_LEVELS 24U
 /* Topics whose failures it remembers. A collision makes it forget one. */
 #define SINK_SUSPECTS 4096U
+/* Throttled topics. A further one counts as an outage. */
+#define SINK_THROTTLES_MAX 16384U
+/* Beside a batch in flight, one that is not full gathers messages so long. */
+#define SINK_GATHER_MS 100U
 
 struct sink_item {
     uint64_t entry;          /* id of the group's entry */
     uint64_t id;             /* of the message */
     struct message *message; /* a reference */
     uint16_t attempt;        /* from a retry lane: see sink_retry; else 0 */
+    uint32_t failures;       /* so far; the window sets it */
 };
 
 struct sink_window_options {
     bool ordered;
     uint32_t batch_size, retry_min_ms, retry_max_ms;
     uint32_t max_attempts; /* 0: no limit; else at least 2 */
+    uint32_t concurrency;  /* batches in flight; at least 1 */
+    uint32_t interval_ms;  /* between fresh batches that are not full */
 };
 
 /* A retry that has left the window for the disk. */
@@ -70,16 +82,34 @@ struct sink_gate {
     uint32_t delay_ms; /* the last pause of an outage; 0: no outage */
 };
 
+/* A batch in flight. Zero-initialized is valid, and it can be used again. */
+struct sink_flight {
+    /* The messages are valid until sink_window_finish(), and the rest until the
+     * next sink_window_begin(). */
+    struct sink_item *items;
+    bool *exhausted; /* once finished: the message has reached max_attempts */
+    size_t count;
+
+    /* Private. */
+    struct sink_slot **slots;
+    size_t cap;
+    enum sink_source source;
+    uint64_t begin_ms;
+    uint64_t serial;  /* of the attempt at its first message */
+    bool is_probe;    /* it began during an outage */
+    bool is_doubtful; /* it has retries, or a topic that keeps failing */
+};
+
 struct sink_window {
-    /* The owner sets these, not during a batch. `ordered` must not change after
-     * the first batch. */
+    /* The owner sets these. `ordered` must not change after the first message.
+     */
     struct sink_window_options options;
     struct sink_hold_limit hold_limit;
     bool has_backlog; /* further messages wait to be added */
 
     /* The owner reads these. Sizes are those of message_size(). */
     size_t held, held_bytes; /* retries, and the messages that follow one */
-    bool exhausted[SINK_BATCH_MAX]; /* of the last batch: at max_attempts */
+    uint32_t flights;        /* batches in flight */
     /* The owner reads and resets these. */
     size_t released, released_bytes; /* messages that have left */
     struct sink_spill *spills;       /* those of them that go to disk */
@@ -91,34 +121,42 @@ struct sink_window {
     struct list fresh;
     struct list retries[SINK_LEVELS]; /* each in order of due time */
     struct u64map blocked;            /* struct blocked_key, if ordered */
+    struct u64map newest;             /* each key's last slot, if ordered */
+    struct u64map throttles;          /* struct sink_throttle */
+    uint64_t throttles_due_ms;        /* no throttle ends before this time */
+    uint32_t doubtful;                /* flights */
+    uint32_t throttled_in_row;        /* new topics since the last delivery */
+    size_t count, bytes;              /* of all messages */
+    size_t sent;                      /* messages in flight */
+    size_t sent_fresh, sent_fresh_bytes;
     struct sink_suspect {
         uint32_t key, failures;
     } suspects[SINK_SUSPECTS];
     struct sink_gate fresh_gate, retry_gate;
+    uint64_t pause_end_ms;   /* that the destination has asked for */
+    uint64_t retry_turn_ms;  /* until then, retries have had their share */
+    uint64_t fresh_begin_ms; /* of the last fresh batch */
     uint8_t doublings[SINK_SOURCES]; /* a batch has at most 2^n messages */
     unsigned next_level;
     uint64_t turn_spent_ms; /* on retries since a level last lost its turn */
+    bool retry_succeeded;   /* the last batch of retries has */
     bool newest_first;
     uint64_t newest_until_ms;
     uint64_t stuck_ms; /* spent on fresh batches since one has made progress */
-    uint64_t successes;
+    /* Attempts are numbered in the order in which they begin. */
+    uint64_t serial, delivered_serial, health_serial;
     bool healthy; /* no first attempt has failed since the last batch with a
                      delivery */
     uint64_t cluster_ms, next_expiry_ms; /* cluster time */
     struct sink_rate rate;
     uint32_t max_inflight; /* 0: no limit */
-    /* The current batch, or the last one if `count` is 0. */
-    enum sink_source source;
-    uint64_t begin_ms;
-    size_t count;
-    struct sink_slot *slots[SINK_BATCH_MAX];
-    struct sink_item items[SINK_BATCH_MAX];
+    enum sink_source source; /* of the last batch */
 };
 
 /* The window must not move afterwards. */
 void sink_window_init(struct sink_window *w);
 
-/* ---- not during a batch */
+/* ---- the group. A message in flight is released when its batch finishes. */
 
 /* Sets the limits; 0 means none. */
 void sink_window_limit(struct sink_window *w, uint64_t interval_ns,
@@ -136,19 +174,21 @@ void sink_window_retain(struct sink_window *w, const uint64_t *entries,
  * followers stay until sink_window_retain(). Linear in the blocked keys. */
 void sink_window_blockers(const struct sink_window *w, uint64_t now_ms,
                           struct buf *out);
-/* When to call sink_window_begin(); UINT64_MAX if the window is empty. */
+/* When to call sink_window_begin(); UINT64_MAX if that needs a new message or
+ * the end of a batch. */
 uint64_t sink_window_due(const struct sink_window *w);
 
 /* ---- a batch */
 
-/* Begins a batch and returns its size; 0 if none is due. The items' messages
- * are valid until sink_window_finish(), and their ids until the next batch. */
-size_t sink_window_begin(struct sink_window *w, uint64_t now_ms,
-                         const struct sink_item **items);
+/* Begins a batch and returns its size; 0 if none is due. */
+size_t sink_window_begin(struct sink_window *w, struct sink_flight *f,
+                         uint64_t now_ms);
 /* Releases the batch's delivered, rejected and exhausted messages. */
-void sink_window_finish(struct sink_window *w, const struct sink_result *result,
-                        uint64_t now_ms);
+void sink_window_finish(struct sink_window *w, struct sink_flight *f,
+                        const struct sink_result *result, uint64_t now_ms);
+void sink_flight_close(struct sink_flight *f);
 
+/* No batch may be in flight. */
 void sink_window_close(struct sink_window *w);
 
 #endif

@@ -15,13 +15,15 @@
 
 #include <jansson.h>
 
-#define SINK_INTERFACE_VERSION  2u
+#define SINK_INTERFACE_VERSION  3u
 #define SINK_DESTINATION_SYMBOL "avocet_sink_destination"
 
 #define SINK_BATCH_MAX          4000u /* messages */
 #define SINK_ID_MAX             64u   /* bytes, without the terminator */
 #define SINK_ERROR_SIZE         320u
 #define SINK_RETRY_AFTER_MAX_MS 3600000u
+#define SINK_CONCURRENCY_MAX    64u      /* batches */
+#define SINK_THROTTLE_UNTIMED   1u       /* the broker chooses the pause */
 #define SINK_REDACTED           "******" /* replaces a secret */
 
 struct sink_property {
@@ -50,6 +52,12 @@ struct sink_publisher {
     struct bytes client_id, username;
 };
 
+/* What has happened to a message before this attempt. */
+struct sink_attempt {
+    const char *original_id; /* differs from `id` for a replayed dead letter */
+    uint32_t number;         /* the first is 1 */
+};
+
 /* New fields go to the end, so that older destinations can read it. */
 struct sink_batch {
     const struct sink_message *messages;
@@ -60,6 +68,7 @@ struct sink_batch {
      * of the topic. */
     bool ordered;
     const struct sink_publisher *publishers; /* one for each message, or NULL */
+    const struct sink_attempt *attempts;     /* likewise */
 };
 
 enum sink_outcome {
@@ -87,6 +96,32 @@ struct sink_result {
      * SINK_REJECTED. Empty if no message has that outcome. */
     char retry_error[SINK_ERROR_SIZE];
     char reject_error[SINK_ERROR_SIZE];
+    /* One for each message, or NULL. The caller zeroes the array. For a message
+     * with SINK_RETRY, the destination can ask for a pause of only its topic:
+     * SINK_THROTTLE_UNTIMED, or up to SINK_RETRY_AFTER_MAX_MS. */
+    uint32_t *throttle_ms;
+};
+
+struct sink_pool_limits {
+    uint32_t batches;  /* at a time; 1 to SINK_CONCURRENCY_MAX */
+    uint32_t messages; /* that one request can carry; 1 to SINK_BATCH_MAX */
+};
+
+/* A destination that writes several batches at a time. The broker then does not
+ * call deliver(), and keeps an ordered topic in one batch at a time. Owner: the
+ * sink's thread, except for wake(). */
+struct sink_pool {
+    struct sink_pool_limits (*limits)(void *instance);
+    /* Like deliver(), but returns at once. Its arguments stay valid until
+     * wait() has returned the result. */
+    void (*start)(void *instance, const struct sink_batch *batch,
+                  struct sink_result *result);
+    /* Makes progress, and waits for at most `timeout_ms`, apart from a login.
+     * Writes the results of the batches that have ended to `ended`, and returns
+     * their number. It may return 0 early. */
+    size_t (*wait)(void *instance, int timeout_ms, struct sink_result **ended);
+    /* Any thread. The running or the next wait() returns promptly. */
+    void (*wake)(void *instance);
 };
 
 /* `settings` is a JSON object with the destination's own fields only: the
@@ -132,6 +167,8 @@ struct sink_destination {
      * libpq and librdkafka still finish a host name lookup. */
     void (*interrupt)(void *instance);
     void (*close)(void *instance);
+
+    const struct sink_pool *pool; /* NULL: one batch at a time */
 };
 
 __attribute__((visibility(

@@ -86,7 +86,8 @@ class OtlpTest(DestinationCase):
                 (200, b'{"partialSuccess":{"rejectedSpans":"1","errorMessage":"E7"}}', "XX", "E7"),
                 (200, b'{"partialSuccess": {"rejectedSpans": 2}}', "XX", "rejectedSpans"),
                 (400, b"{}", "XX", "400"), (429, b"{}", "RR", "429"), (503, b"{}", "RR", "503"),
-                (502, b"", "FF", "502")]:
+                (502, b"{}", "RR", "502"), (504, b"{}", "RR", "504"),
+                (500, b"", "FF", "500")]:
             service.answer = lambda request: (status, {}, body)
             self.expect(sink.deliver([record(1), record(2)]), outcomes, error)
 

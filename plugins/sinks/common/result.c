@@ -83,17 +83,21 @@ struct bytes sink_message_order_key(const struct sink_message *message,
     return is_event && client_id.len > 0 ? client_id : message->topic;
 }
 
+struct bytes sink_batch_order_key(const struct sink_batch *batch, size_t index)
+{
+    struct bytes client_id = batch->publishers != NULL
+                                 ? batch->publishers[index].client_id
+                                 : (struct bytes){0};
+    return sink_message_order_key(&batch->messages[index], client_id);
+}
+
 void sink_batch_link_topics(const struct sink_batch *batch, size_t *next)
 {
     struct position sorted[SINK_BATCH_MAX];
     assert(batch->count <= SINK_BATCH_MAX);
     for (size_t i = 0; i < batch->count; i++) {
         assert(batch->messages[i].topic.len > 0);
-        struct bytes client_id = batch->publishers != NULL
-                                     ? batch->publishers[i].client_id
-                                     : (struct bytes){0};
-        sorted[i] = (struct position){
-            sink_message_order_key(&batch->messages[i], client_id), i};
+        sorted[i] = (struct position){sink_batch_order_key(batch, i), i};
         next[i] = 0;
     }
     qsort(sorted, batch->count, sizeof sorted[0], compare_positions);

@@ -29,6 +29,7 @@ void sink_result_explain_retry(struct sink_result *result, const char *cause);
  * presence event. `client_id` is the publisher's. */
 struct bytes sink_message_order_key(const struct sink_message *message,
                                     struct bytes client_id);
+struct bytes sink_batch_order_key(const struct sink_batch *batch, size_t index);
 /* Sets next[i] to the index of the next message with the order key of message
  * i, or to 0 for the last one. */
 void sink_batch_link_topics(const struct sink_batch *batch, size_t *next);

@@ -176,6 +176,9 @@ void sink_values_init(struct sink_values *values,
     if (batch->publishers != NULL) {
         values->publisher = batch->publishers[index];
     }
+    if (batch->attempts != NULL) {
+        values->attempt = batch->attempts[index];
+    }
 }
 
 struct sink_value sink_values_get(struct sink_values *values,

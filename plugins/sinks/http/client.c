@@ -13,9 +13,20 @@
 #include <curl/curl.h>
 #include <stdatomic.h>
 
+/* The state of one batch. */
+struct delivery {
+    struct sink_result *result; /* NULL: it is not in use */
+    struct http_schedule *schedule;
+    unsigned active;   /* transfers */
+    unsigned failures; /* since the last success */
+    uint64_t start_ms;
+    uint64_t progress_ms; /* the start, or the last delivery or rejection */
+    bool unavailable;     /* start no further request */
+};
+
 struct transfer {
     CURL *curl;
-    bool active;
+    struct delivery *delivery; /* NULL: it is not active */
     struct http_request request;
     struct http_response response;
     char detail[CURL_ERROR_SIZE];
@@ -24,35 +35,30 @@ struct transfer {
 struct http_sink {
     json_t *json;
     struct http_settings settings;
-    struct http_schedule *schedule;
     struct oauth2 *oauth2; /* NULL: not used */
     CURLM *multi;
     struct sockets sockets;
     atomic_bool interrupted;
+    unsigned active; /* transfers */
+    /* The service may fail for every message, and splitting would then send
+     * each one hundreds of times. So a request has one, until one is delivered.
+     */
+    bool probes;
     struct transfer transfers[HTTP_CONCURRENCY_MAX];
-};
-
-/* The state of one batch. */
-struct delivery {
-    struct sink_result *result;
-    unsigned active;
-    unsigned failures; /* since the last success */
-    uint64_t start_ms;
-    uint64_t progress_ms; /* the start, or the last delivery or rejection */
-    bool unavailable;     /* start no further request */
+    struct delivery deliveries[HTTP_CONCURRENCY_MAX];
 };
 
 void http_client_close(void *instance)
 {
     struct http_sink *sink = instance;
     for (size_t i = 0; i < HTTP_CONCURRENCY_MAX; i++) {
-        assert(!sink->transfers[i].active);
+        assert(sink->deliveries[i].result == NULL);
+        http_schedule_destroy(sink->deliveries[i].schedule);
         curl_easy_cleanup(sink->transfers[i].curl);
     }
     (void)curl_multi_cleanup(sink->multi);
     sockets_close(&sink->sockets);
     oauth2_destroy(sink->oauth2);
-    http_schedule_destroy(sink->schedule);
     json_decref(sink->json);
     mem_free(sink);
 }
@@ -74,6 +80,7 @@ static bool create_handles(struct http_sink *sink)
         if (curl == NULL) {
             return false;
         }
+        sink->deliveries[i].schedule = http_schedule_create(&sink->settings);
         endpoint_apply(&sink->settings.endpoint, curl);
         sockets_watch(&sink->sockets, curl);
         curl_easy_setopt(curl, CURLOPT_CUSTOMREQUEST, sink->settings.method);
@@ -106,7 +113,6 @@ void *http_client_open(const json_t *settings, http_settings_fn *read,
         sink_field_check_file("certfile", endpoint->certfile, error) == 0 &&
         sink_field_check_file("keyfile", endpoint->keyfile, error) == 0) {
         if (create_handles(sink)) {
-            sink->schedule = http_schedule_create(&sink->settings);
             return sink;
         }
         (void)sink_error(error, "libcurl could not be initialized");
@@ -145,16 +151,16 @@ static void start_transfer(struct http_sink *sink, struct delivery *delivery,
         fail_batch(delivery, curl_multi_strerror(code));
         return;
     }
-    transfer->active = true;
+    transfer->delivery = delivery;
+    sink->active++;
     delivery->active++;
 }
 
 /* A token is renewed only while no request is in flight. So none waits for the
  * token server, and a 401 always concerns the current token. */
-static bool awaits_token(const struct http_sink *sink,
-                         const struct delivery *delivery)
+static bool awaits_token(const struct http_sink *sink)
 {
-    return sink->oauth2 != NULL && delivery->active > 0 &&
+    return sink->oauth2 != NULL && sink->active > 0 &&
            oauth2_is_due(sink->oauth2);
 }
 
@@ -163,7 +169,7 @@ static bool authorize(struct http_sink *sink, struct delivery *delivery,
                       struct http_request *request)
 {
     char error[SINK_ERROR_SIZE];
-    if (sink->oauth2 != NULL && delivery->active == 0 &&
+    if (sink->oauth2 != NULL && sink->active == 0 &&
         oauth2_renew(sink->oauth2, error) != 0) {
         http_request_close(request);
         fail_batch(delivery, error);
@@ -177,17 +183,19 @@ static bool authorize(struct http_sink *sink, struct delivery *delivery,
     return true;
 }
 
-static void start_transfers(struct http_sink *sink, struct delivery *delivery)
+/* Starts requests of the batch until it has `limit` in flight. */
+static void start_requests(struct http_sink *sink, struct delivery *delivery,
+                           unsigned limit)
 {
-    for (size_t i = 0; i < sink->settings.concurrency && !delivery->unavailable;
-         i++) {
-        struct transfer *transfer = &sink->transfers[i];
-        if (transfer->active) {
-            continue;
+    struct transfer *transfer = sink->transfers;
+    while (delivery->result != NULL && !delivery->unavailable &&
+           delivery->active < limit &&
+           sink->active < sink->settings.concurrency && !awaits_token(sink)) {
+        while (transfer->delivery != NULL) {
+            transfer++;
         }
-        if (awaits_token(sink, delivery) ||
-            !http_schedule_next(sink->schedule, &transfer->request,
-                                clock_wall_ms() / 1000) ||
+        if (!http_schedule_next(delivery->schedule, &transfer->request,
+                                sink->probes, clock_wall_ms() / 1000) ||
             !authorize(sink, delivery, &transfer->request)) {
             return;
         }
@@ -195,36 +203,64 @@ static void start_transfers(struct http_sink *sink, struct delivery *delivery)
     }
 }
 
-static void end_transfer(struct http_sink *sink, struct delivery *delivery,
-                         struct transfer *transfer)
+/* Every batch gets one transfer before any gets a second. */
+static void start_transfers(struct http_sink *sink)
+{
+    unsigned count = sink->settings.concurrency;
+    for (size_t i = 0; i < count; i++) {
+        start_requests(sink, &sink->deliveries[i], 1);
+    }
+    for (size_t i = 0; i < count; i++) {
+        start_requests(sink, &sink->deliveries[i], count);
+    }
+}
+
+static void end_transfer(struct http_sink *sink, struct transfer *transfer)
 {
     (void)curl_multi_remove_handle(sink->multi, transfer->curl);
     http_request_close(&transfer->request);
-    transfer->active = false;
-    delivery->active--;
+    transfer->delivery->active--;
+    transfer->delivery = NULL;
+    sink->active--;
 }
 
-/* Does the service ask for a pause? The message is then not the cause. */
-static bool record_overload(struct sink_result *result, CURL *curl, long status)
+/* 0 without Retry-After, or for a date in the past. */
+static uint32_t retry_after_ms(CURL *curl)
 {
-    /* Negative for a date in the past. */
     curl_off_t pause_s = 0;
     (void)curl_easy_getinfo(curl, CURLINFO_RETRY_AFTER, &pause_s);
-    if (pause_s > 0) {
-        uint32_t pause_ms = pause_s < SINK_RETRY_AFTER_MAX_MS / 1000
-                                ? (uint32_t)pause_s * 1000
-                                : SINK_RETRY_AFTER_MAX_MS;
-        if (pause_ms > result->retry_after_ms) {
-            result->retry_after_ms = pause_ms;
-        }
+    if (pause_s >= SINK_RETRY_AFTER_MAX_MS / 1000) {
+        return SINK_RETRY_AFTER_MAX_MS;
     }
-    return pause_s > 0 || status == 429 || status == 503;
+    return pause_s > 0 ? (uint32_t)pause_s * 1000 : 0;
+}
+
+/* Does the service ask for a pause? The message is then not the cause. A status
+ * below 500 concerns the request, so only the request's topic pauses. */
+static bool record_overload(const struct http_sink *sink,
+                            const struct transfer *transfer, long status)
+{
+    const struct http_encoding *encoding = sink->settings.encoding;
+    struct sink_result *result = transfer->delivery->result;
+    uint32_t pause_ms = retry_after_ms(transfer->curl);
+    if (pause_ms == 0 && status != 429 && status != 503) {
+        return (status == 502 || status == 504) && encoding != NULL &&
+               encoding->gateway_errors_are_outages;
+    }
+    if (status < 500 && encoding == NULL && result->throttle_ms != NULL &&
+        http_schedule_has_one_topic(transfer->delivery->schedule,
+                                    &transfer->request)) {
+        result->throttle_ms[transfer->request.first] =
+            pause_ms != 0 ? pause_ms : SINK_THROTTLE_UNTIMED;
+    } else if (pause_ms > result->retry_after_ms) {
+        result->retry_after_ms = pause_ms;
+    }
+    return true;
 }
 
 /* The batch continues, because the service may fail for this message only. */
-static void fail_message(const struct http_sink *sink,
-                         struct delivery *delivery, size_t index,
-                         const char *cause)
+static void fail_message(struct http_sink *sink, struct delivery *delivery,
+                         size_t index, const char *cause)
 {
     sink_result_fail(delivery->result, index, cause);
     if (++delivery->failures >= SINK_FAILURES_MAX ||
@@ -232,9 +268,7 @@ static void fail_message(const struct http_sink *sink,
             sink->settings.endpoint.timeout_ms / 2) {
         delivery->unavailable = true;
     }
-    if (delivery->failures >= SINK_FAILURES_MAX) {
-        http_schedule_probe(sink->schedule);
-    }
+    sink->probes |= delivery->failures >= SINK_FAILURES_MAX;
 }
 
 /* Has the service received the request? It may then have hung or crashed on it.
@@ -270,22 +304,24 @@ static void record_success(const struct http_sink *sink,
         char cause[SINK_ERROR_SIZE];
         http_response_describe(response, status, &transfer->request,
                                &sink->settings, cause);
-        http_schedule_reject(sink->schedule, &transfer->request, cause);
+        http_schedule_reject(transfer->delivery->schedule, &transfer->request,
+                             cause);
     } else {
-        http_schedule_deliver(sink->schedule, &transfer->request);
+        http_schedule_deliver(transfer->delivery->schedule, &transfer->request);
     }
 }
 
-static void record_response(const struct http_sink *sink,
-                            struct delivery *delivery,
+static void record_response(struct http_sink *sink,
                             const struct transfer *transfer, CURLcode code)
 {
     char cause[SINK_ERROR_SIZE];
     const struct http_request *request = &transfer->request;
+    struct delivery *delivery = transfer->delivery;
     long status = 0;
     (void)curl_easy_getinfo(transfer->curl, CURLINFO_RESPONSE_CODE, &status);
     if (code == CURLE_OK && status / 100 == 2) {
         record_success(sink, transfer, status);
+        sink->probes = false;
         delivery->failures = 0;
         delivery->progress_ms = clock_mono_ms();
         return;
@@ -303,16 +339,16 @@ static void record_response(const struct http_sink *sink,
                              : curl_easy_strerror(code));
     }
     if (!rejects &&
-        (record_overload(delivery->result, transfer->curl, status) ||
+        (record_overload(sink, transfer, status) ||
          (status == 401 && sink->oauth2 != NULL &&
           oauth2_discard(sink->oauth2)) ||
          (code != CURLE_OK && !was_sent(transfer->curl)) ||
          (request->count > 1 && is_too_slow_to_split(sink, delivery, code)))) {
         fail_batch(delivery, cause);
     } else if (request->count > 1) {
-        http_schedule_split(sink->schedule, request);
+        http_schedule_split(delivery->schedule, request);
     } else if (rejects) {
-        http_schedule_reject(sink->schedule, request, cause);
+        http_schedule_reject(delivery->schedule, request, cause);
         delivery->progress_ms = clock_mono_ms();
     } else {
         fail_message(sink, delivery, request->first, cause);
@@ -320,10 +356,10 @@ static void record_response(const struct http_sink *sink,
 }
 
 /* Makes progress on the active transfers. Waits if none has ended. */
-static CURLMcode advance(struct http_sink *sink, struct delivery *delivery)
+static CURLMcode advance(struct http_sink *sink, int timeout_ms)
 {
     int count;
-    unsigned active = delivery->active;
+    unsigned active = sink->active;
     CURLMcode code = curl_multi_perform(sink->multi, &count);
     for (CURLMsg *done;
          (done = curl_multi_info_read(sink->multi, &count)) != NULL;) {
@@ -334,42 +370,111 @@ static CURLMcode advance(struct http_sink *sink, struct delivery *delivery)
             sockets_drop_silent(&sink->sockets, done->easy_handle,
                                 sink->settings.endpoint.timeout_ms);
         }
-        record_response(sink, delivery, (void *)transfer, done->data.result);
-        end_transfer(sink, delivery, (void *)transfer);
+        record_response(sink, (void *)transfer, done->data.result);
+        end_transfer(sink, (void *)transfer);
     }
-    if (code != CURLM_OK || delivery->active < active) {
+    if (code != CURLM_OK || sink->active < active) {
         return code;
     }
-    return curl_multi_poll(sink->multi, NULL, 0, 1000, NULL);
+    return curl_multi_poll(sink->multi, NULL, 0, timeout_ms, NULL);
 }
+
+static void abandon_batches(struct http_sink *sink, const char *cause)
+{
+    for (size_t i = 0; i < sink->settings.concurrency; i++) {
+        if (sink->transfers[i].delivery != NULL) {
+            end_transfer(sink, &sink->transfers[i]);
+        }
+        if (sink->deliveries[i].result != NULL) {
+            fail_batch(&sink->deliveries[i], cause);
+        }
+    }
+}
+
+static size_t collect_ended(struct http_sink *sink, struct sink_result **ended)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < sink->settings.concurrency; i++) {
+        struct delivery *delivery = &sink->deliveries[i];
+        if (delivery->result != NULL && delivery->active == 0 &&
+            (delivery->unavailable ||
+             !http_schedule_has_next(delivery->schedule))) {
+            ended[count++] = delivery->result;
+            delivery->result = NULL;
+        }
+    }
+    return count;
+}
+
+static void begin_batch(struct http_sink *sink, const struct sink_batch *batch,
+                        struct sink_result *result, bool is_test)
+{
+    uint64_t now_ms = clock_mono_ms();
+    struct delivery *delivery = sink->deliveries;
+    while (delivery->result != NULL) {
+        delivery++;
+        assert(delivery < sink->deliveries + sink->settings.concurrency);
+    }
+    *delivery = (struct delivery){.result = result,
+                                  .schedule = delivery->schedule,
+                                  .start_ms = now_ms,
+                                  .progress_ms = now_ms};
+    sink_result_init(result, batch);
+    http_schedule_begin(delivery->schedule, batch, result, is_test);
+}
+
+/* ---- the pool */
+
+static struct sink_pool_limits pool_limits(void *instance)
+{
+    const struct http_sink *sink = instance;
+    return (struct sink_pool_limits){.batches = sink->settings.concurrency,
+                                     .messages =
+                                         sink->settings.request_messages_max};
+}
+
+static void pool_start(void *instance, const struct sink_batch *batch,
+                       struct sink_result *result)
+{
+    begin_batch(instance, batch, result, false);
+}
+
+static size_t pool_wait(void *instance, int timeout_ms,
+                        struct sink_result **ended)
+{
+    struct http_sink *sink = instance;
+    if (atomic_load(&sink->interrupted)) {
+        abandon_batches(sink, SINK_INTERRUPTED);
+    }
+    start_transfers(sink);
+    size_t count = collect_ended(sink, ended);
+    CURLMcode code = advance(sink, count > 0 ? 0 : timeout_ms);
+    if (code != CURLM_OK) {
+        abandon_batches(sink, curl_multi_strerror(code));
+    }
+    return count + collect_ended(sink, ended + count);
+}
+
+static void pool_wake(void *instance)
+{
+    const struct http_sink *sink = instance;
+    (void)curl_multi_wakeup(sink->multi);
+}
+
+const struct sink_pool http_client_pool = {.limits = pool_limits,
+                                           .start = pool_start,
+                                           .wait = pool_wait,
+                                           .wake = pool_wake};
+
+/* ---- one batch at a time */
 
 static void post_batch(struct http_sink *sink, const struct sink_batch *batch,
                        struct sink_result *result, bool is_test)
 {
-    uint64_t now_ms = clock_mono_ms();
-    struct delivery delivery = {
-        .result = result, .start_ms = now_ms, .progress_ms = now_ms};
-    sink_result_init(result, batch);
-    http_schedule_begin(sink->schedule, batch, result, is_test);
-    for (;;) {
-        start_transfers(sink, &delivery);
-        if (delivery.active == 0) {
-            return;
-        }
-        if (atomic_load(&sink->interrupted)) {
-            fail_batch(&delivery, SINK_INTERRUPTED);
-            break;
-        }
-        CURLMcode code = advance(sink, &delivery);
-        if (code != CURLM_OK) {
-            fail_batch(&delivery, curl_multi_strerror(code));
-            break;
-        }
-    }
-    for (size_t i = 0; i < sink->settings.concurrency; i++) {
-        if (sink->transfers[i].active) {
-            end_transfer(sink, &delivery, &sink->transfers[i]);
-        }
+    struct sink_result *ended[HTTP_CONCURRENCY_MAX];
+    begin_batch(sink, batch, result, is_test);
+    while (pool_wait(sink, (int)sink->settings.endpoint.timeout_ms, ended) ==
+           0) {
     }
 }
 

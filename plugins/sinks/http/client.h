@@ -11,6 +11,7 @@ typedef int http_settings_fn(struct http_settings *out, const json_t *settings,
                              char *error);
 
 extern const char *const http_address_fields[];
+extern const struct sink_pool http_client_pool;
 
 /* `read` gets a copy of the settings, which lives as long as the instance. */
 void *http_client_open(const json_t *settings, http_settings_fn *read,

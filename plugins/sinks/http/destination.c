@@ -24,4 +24,5 @@ const struct sink_destination avocet_sink_destination = {
     .test = http_client_test,
     .interrupt = http_client_interrupt,
     .close = http_client_close,
+    .pool = &http_client_pool,
 };

@@ -115,6 +115,10 @@ static void add_target_headers(struct http_request *request,
         add_header(request, &line, "Avocet-Message-Id", "${id}", values);
         add_header(request, &line, "Avocet-Topic", "${topic}", values);
     }
+    if (request->only != NULL && values->attempt.number != 0) {
+        buf_printf(&line, "Avocet-Attempt: %" PRIu32, values->attempt.number);
+        add_line(request, &line);
+    }
     if (is_test) {
         add_header(request, &line, "Avocet-Test", "true", values);
     }

@@ -26,10 +26,10 @@ struct http_schedule {
     const struct sink_batch *batch;
     struct sink_result *result;
     bool is_test;
-    bool probes;          /* see http_schedule_probe() */
     size_t first_waiting; /* no message before this one waits */
     unsigned halves;      /* the last number that a half has got */
-    struct slot slots[SINK_BATCH_MAX];
+    struct slot *slots;
+    size_t slot_cap;
 };
 
 struct http_schedule *http_schedule_create(const struct http_settings *settings)
@@ -41,7 +41,10 @@ struct http_schedule *http_schedule_create(const struct http_settings *settings)
 
 void http_schedule_destroy(struct http_schedule *schedule)
 {
-    mem_free(schedule);
+    if (schedule != NULL) {
+        mem_free(schedule->slots);
+        mem_free(schedule);
+    }
 }
 
 /* Its predecessor may be unfinished, so its successor now waits for that. */
@@ -88,6 +91,8 @@ void http_schedule_begin(struct http_schedule *schedule,
     schedule->is_test = is_test;
     schedule->first_waiting = 0;
     schedule->halves = 0;
+    schedule->slots = mem_grow(schedule->slots, &schedule->slot_cap,
+                               batch->count, sizeof *schedule->slots);
     for (size_t i = 0; i < batch->count; i++) {
         schedule->slots[i] = (struct slot){.predecessor = NONE};
     }
@@ -177,8 +182,8 @@ static void fill_request(struct http_schedule *schedule,
     }
 }
 
-bool http_schedule_next(struct http_schedule *schedule,
-                        struct http_request *request, uint64_t now_s)
+/* Returns the first message that can start a request, or NONE. */
+static size_t find_ready(struct http_schedule *schedule)
 {
     size_t count = schedule->batch->count;
     while (schedule->first_waiting < count &&
@@ -186,9 +191,25 @@ bool http_schedule_next(struct http_schedule *schedule,
         schedule->first_waiting++;
     }
     for (size_t i = schedule->first_waiting; i < count; i++) {
-        if (is_ready(schedule, i, NONE) &&
-            start_request(schedule, request, i)) {
-            if (!schedule->probes) {
+        if (is_ready(schedule, i, NONE)) {
+            return i;
+        }
+    }
+    return NONE;
+}
+
+bool http_schedule_has_next(struct http_schedule *schedule)
+{
+    return find_ready(schedule) != NONE;
+}
+
+bool http_schedule_next(struct http_schedule *schedule,
+                        struct http_request *request, bool alone,
+                        uint64_t now_s)
+{
+    for (size_t i = find_ready(schedule); i != NONE; i = find_ready(schedule)) {
+        if (start_request(schedule, request, i)) {
+            if (!alone) {
                 fill_request(schedule, request);
             }
             http_request_finish(request, schedule->settings, now_s);
@@ -198,12 +219,23 @@ bool http_schedule_next(struct http_schedule *schedule,
     return false;
 }
 
+bool http_schedule_has_one_topic(const struct http_schedule *schedule,
+                                 const struct http_request *request)
+{
+    struct bytes key = sink_batch_order_key(schedule->batch, request->first);
+    for (size_t i = request->first; i != NONE; i = schedule->slots[i].next) {
+        if (!bytes_equal(key, sink_batch_order_key(schedule->batch, i))) {
+            return false;
+        }
+    }
+    return true;
+}
+
 /* ---- its result */
 
 void http_schedule_deliver(struct http_schedule *schedule,
                            const struct http_request *request)
 {
-    schedule->probes = false;
     for (size_t i = request->first; i != NONE; i = schedule->slots[i].next) {
         assert(schedule->slots[i].state == SENT);
         schedule->slots[i].state = FINISHED;
@@ -233,9 +265,4 @@ void http_schedule_split(struct http_schedule *schedule,
     if (request->first < schedule->first_waiting) {
         schedule->first_waiting = request->first;
     }
-}
-
-void http_schedule_probe(struct http_schedule *schedule)
-{
-    schedule->probes = true;
 }

@@ -22,10 +22,16 @@ void http_schedule_begin(struct http_schedule *schedule,
                          const struct sink_batch *batch,
                          struct sink_result *result, bool is_test);
 
-/* Fills an empty request, and rejects the messages that none can carry. Returns
- * false if no message can be sent until another request ends. */
+/* Can a message be sent before another request ends? */
+bool http_schedule_has_next(struct http_schedule *schedule);
+/* Fills an empty request, with one message if `alone`, and rejects the messages
+ * that none can carry. Returns false if no message is left that can be sent. */
 bool http_schedule_next(struct http_schedule *schedule,
-                        struct http_request *request, uint64_t now_s);
+                        struct http_request *request, bool alone,
+                        uint64_t now_s);
+/* Have all messages of the request the same sink_message_order_key()? */
+bool http_schedule_has_one_topic(const struct http_schedule *schedule,
+                                 const struct http_request *request);
 
 /* Call at most one of the next three when a request ends. Without a call, its
  * messages and their successors keep SINK_RETRY. */
@@ -38,11 +44,6 @@ void http_schedule_reject(struct http_schedule *schedule,
 /* The request has several messages, which are sent again in two halves. */
 void http_schedule_split(struct http_schedule *schedule,
                          const struct http_request *request);
-
-/* The service may fail for every message, and splitting would then send each
- * one hundreds of times. From now on, also in later batches, a request has one
- * message, until one is delivered. */
-void http_schedule_probe(struct http_schedule *schedule);
 
 void http_schedule_destroy(struct http_schedule *schedule); /* accepts NULL */
 

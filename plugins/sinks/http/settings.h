@@ -7,7 +7,7 @@
 #include "plugins/sinks/common/fields.h"
 #include "plugins/sinks/http/oauth2_protocol.h"
 
-#define HTTP_CONCURRENCY_MAX 64u
+#define HTTP_CONCURRENCY_MAX SINK_CONCURRENCY_MAX
 
 enum http_batch_format { HTTP_BATCH_NONE, HTTP_BATCH_ARRAY, HTTP_BATCH_LINES };
 
@@ -22,6 +22,7 @@ struct http_encoding {
     /* Does the start of a 2xx response say that messages were dropped? */
     bool (*is_partial)(struct bytes response);
     const char *default_path; /* for a URL without a path */
+    bool gateway_errors_are_outages; /* 502 and 504, like 503 */
 };
 
 /* Borrows from the JSON object that it was read from. */

@@ -17,7 +17,8 @@ static int read_settings(struct http_settings *out, const json_t *settings,
         .write = otlp_span_write,
         .end = OTLP_REQUEST_END,
         .is_partial = otlp_response_has_rejections,
-        .default_path = "/v1/traces"};
+        .default_path = "/v1/traces",
+        .gateway_errors_are_outages = true};
     const char *name = NULL;
     const struct sink_field own = {"service_name", .text = &name};
     return http_settings_read_encoded(out, settings, &encoding, &own, error);
@@ -46,4 +47,5 @@ const struct sink_destination avocet_sink_destination = {
     .test = http_client_test,
     .interrupt = http_client_interrupt,
     .close = http_client_close,
+    .pool = &http_client_pool,
 };

@@ -68,6 +68,15 @@ Test(legacy, a_destination_of_interface_1_is_adapted_once)
     cr_expect_null(sink_destination_adapt(&other));
 }
 
+Test(legacy, a_destination_of_interface_2_has_no_pool)
+{
+    static const struct sink_pool beyond_its_end = {0};
+    static const struct sink_destination old = {
+        .version = 2, .close = close_instance, .pool = &beyond_its_end};
+    cr_expect_eq(sink_destination_adapt(&old)->close, close_instance);
+    cr_expect_null(sink_destination_adapt(&old)->pool);
+}
+
 /* An old destination steps through the array of messages by its own size. */
 Test(legacy, a_message_keeps_its_layout)
 {

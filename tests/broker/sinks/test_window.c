@@ -5,18 +5,22 @@
 #include <criterion/criterion.h>
 
 static struct sink_window w;
+static struct sink_flight flight;
 static uint64_t last_entry;
 
 static void setup(void)
 {
     sink_window_init(&w);
-    w.options = (struct sink_window_options){
-        .batch_size = 3, .retry_min_ms = 100, .retry_max_ms = 350};
+    w.options = (struct sink_window_options){.batch_size = 3,
+                                             .concurrency = 1,
+                                             .retry_min_ms = 100,
+                                             .retry_max_ms = 350};
 }
 
 static void teardown(void)
 {
     sink_window_close(&w);
+    sink_flight_close(&flight);
 }
 
 TestSuite(window, .init = setup, .fini = teardown);
@@ -44,10 +48,9 @@ static void expect_slow(uint64_t now_ms, const char *entries,
     static const char letters[] = "rdxf";
     enum sink_outcome results[8];
     char found[8] = "";
-    const struct sink_item *items = NULL;
-    size_t count = sink_window_begin(&w, now_ms, &items);
+    size_t count = sink_window_begin(&w, &flight, now_ms);
     for (size_t i = 0; i < count; i++) {
-        found[i] = (char)('0' + items[i].entry);
+        found[i] = (char)('0' + flight.items[i].entry);
     }
     cr_assert_str_eq(found, entries, "at %u: %s, not %s", (unsigned)now_ms,
                      found, entries);
@@ -56,7 +59,8 @@ static void expect_slow(uint64_t now_ms, const char *entries,
             (enum sink_outcome)(strchr(letters, outcomes[i]) - letters);
     }
     if (count > 0) {
-        sink_window_finish(&w, &(struct sink_result){.outcomes = results},
+        sink_window_finish(&w, &flight,
+                           &(struct sink_result){.outcomes = results},
                            now_ms + spent_ms);
     }
 }
@@ -107,13 +111,13 @@ Test(window, an_outage_is_probed_with_single_messages_from_both_ends)
 Test(window, a_long_outage_is_noticed_to_end_within_a_second)
 {
     enum sink_outcome outcomes[] = {SINK_RETRY, SINK_RETRY, SINK_RETRY};
-    const struct sink_item *items = NULL;
     size_t batches = 0;
     w.options.retry_max_ms = 30000;
     for (uint64_t now_ms = 0; now_ms < 100000; now_ms += 10) {
         add("a");
-        if (sink_window_begin(&w, now_ms, &items) > 0) {
-            sink_window_finish(&w, &(struct sink_result){.outcomes = outcomes},
+        if (sink_window_begin(&w, &flight, now_ms) > 0) {
+            sink_window_finish(&w, &flight,
+                               &(struct sink_result){.outcomes = outcomes},
                                now_ms);
             batches++;
         }
@@ -211,9 +215,9 @@ Test(window, max_attempts_counts_only_while_others_succeed)
     expect(9000, "12", "fd");
     expect(10000, "1", "f");
     expect(11000, "1", "r");
-    cr_assert_not(w.exhausted[0], "the destination is unavailable");
+    cr_assert_not(flight.exhausted[0], "the destination is unavailable");
     expect(12000, "1", "f");
-    cr_assert(w.exhausted[0]);
+    cr_assert(flight.exhausted[0]);
     cr_assert_eq(sink_window_due(&w), UINT64_MAX);
 }
 
@@ -226,9 +230,9 @@ Test(window, max_attempts_spares_a_message_that_failed_with_another)
     expect(0, "2", "f");
     expect(0, "4", "f");
     expect(100, "124", "rrd");
-    cr_assert_not(w.exhausted[0], "message 2 may be the cause");
+    cr_assert_not(flight.exhausted[0], "message 2 may be the cause");
     expect(100, "2", "f");
-    cr_assert(w.exhausted[0]);
+    cr_assert(flight.exhausted[0]);
     expect(300, "1", "d");
     cr_assert_eq(sink_window_due(&w), UINT64_MAX);
 }
@@ -240,7 +244,7 @@ Test(window, max_attempts_counts_the_only_message_that_is_left)
     expect(0, "123", "rdf");
     expect(0, "4", "d");
     expect(100, "13", "rd");
-    cr_assert(w.exhausted[0]);
+    cr_assert(flight.exhausted[0]);
 }
 
 /* Topic "g" is accepted. Any other gets HTTP 429, which ends the batch, and
@@ -250,11 +254,11 @@ static void expect_progress_despite_overload(bool ordered)
     enum { GOOD = 10, RUN = 20, BACKLOG = GOOD * (RUN + 1) };
     const uint64_t limit_ms = UINT64_C(3) * SINK_PROBE_MS * GOOD * RUN;
     enum sink_outcome outcomes[500];
-    const struct sink_item *items = NULL;
     size_t delivered = 0;
     uint64_t now_ms = 0;
     w.options = (struct sink_window_options){.ordered = ordered,
                                              .batch_size = 500,
+                                             .concurrency = 1,
                                              .retry_min_ms = 100,
                                              .retry_max_ms = 30000};
     for (; delivered < GOOD; now_ms += 100) {
@@ -267,16 +271,17 @@ static void expect_progress_despite_overload(bool ordered)
                 add("g");
             }
         } while (last_entry < BACKLOG);
-        size_t count = sink_window_begin(&w, now_ms, &items);
+        size_t count = sink_window_begin(&w, &flight, now_ms);
         bool stops = false;
         for (size_t i = 0; i < count; i++) {
-            stops |=
-                items[i].entry % (RUN + 1) != 0 || items[i].entry > BACKLOG;
+            stops |= flight.items[i].entry % (RUN + 1) != 0 ||
+                     flight.items[i].entry > BACKLOG;
             outcomes[i] = stops ? SINK_RETRY : SINK_DELIVERED;
             delivered += !stops;
         }
         if (count > 0) {
-            sink_window_finish(&w, &(struct sink_result){.outcomes = outcomes},
+            sink_window_finish(&w, &flight,
+                               &(struct sink_result){.outcomes = outcomes},
                                now_ms);
         }
     }
@@ -325,12 +330,11 @@ Test(window, deleting_a_blocker_frees_its_topic)
 Test(window, retry_after_pauses_everything)
 {
     enum sink_outcome outcomes[] = {SINK_RETRY};
-    const struct sink_item *items = NULL;
     add("a");
-    cr_assert_eq(sink_window_begin(&w, 0, &items), 1);
+    cr_assert_eq(sink_window_begin(&w, &flight, 0), 1);
     sink_window_finish(
-        &w, &(struct sink_result){.outcomes = outcomes, .retry_after_ms = 5000},
-        0);
+        &w, &flight,
+        &(struct sink_result){.outcomes = outcomes, .retry_after_ms = 5000}, 0);
     add("b");
     cr_assert_eq(sink_window_due(&w), 5000);
 }
@@ -388,9 +392,9 @@ Test(window, a_high_rate_is_reached_in_batches_and_not_exceeded)
     }
     size_t batches = 0;
     for (uint64_t now_ms = 5000; now_ms <= 6000; now_ms++) {
-        const struct sink_item *items = NULL;
-        if (sink_window_begin(&w, now_ms, &items) > 0) {
-            sink_window_finish(&w, &(struct sink_result){.outcomes = outcomes},
+        if (sink_window_begin(&w, &flight, now_ms) > 0) {
+            sink_window_finish(&w, &flight,
+                               &(struct sink_result){.outcomes = outcomes},
                                now_ms);
             batches++;
         }

@@ -52,6 +52,7 @@ static struct world {
     uint64_t seed, now_ms, last_entry;
     struct rand random;
     struct sink_window window;
+    struct sink_flight flight;
     struct job jobs[MESSAGES_MAX + LATE];
     size_t count, failing;
     size_t known; /* failing jobs that have failed once */
@@ -284,7 +285,7 @@ static void write_batch(const struct sink_item *items, size_t count)
         result.retry_after_ms = below(TIMEOUT_MS);
     }
     world.now_ms += deliver(items, count, outcomes);
-    sink_window_finish(&world.window, &result, world.now_ms);
+    sink_window_finish(&world.window, &world.flight, &result, world.now_ms);
     for (size_t i = 0; i < count; i++) {
         struct job *job = &world.jobs[items[i].id];
         if (job->kind >= FLAKY && !job->has_failed &&
@@ -292,7 +293,7 @@ static void write_batch(const struct sink_item *items, size_t count)
             job->has_failed = true;
             world.known++;
         }
-        if (world.window.exhausted[i]) {
+        if (world.flight.exhausted[i]) {
             CHECK(job->kind >= FLAKY);
             accept_job(job);
         }
@@ -301,7 +302,6 @@ static void write_batch(const struct sink_item *items, size_t count)
 
 static void step(void)
 {
-    const struct sink_item *items = NULL;
     feed();
     world.window.has_backlog = count_at(QUEUE, false) > 0;
     uint64_t due_ms = sink_window_due(&world.window);
@@ -313,9 +313,10 @@ static void step(void)
         world.now_ms =
             due_ms < world.now_ms + POLL_MS ? due_ms : world.now_ms + POLL_MS;
     }
-    size_t count = sink_window_begin(&world.window, world.now_ms, &items);
+    size_t count =
+        sink_window_begin(&world.window, &world.flight, world.now_ms);
     if (count > 0) {
-        write_batch(items, count);
+        write_batch(world.flight.items, count);
     }
     move_to_disk();
 }
@@ -344,6 +345,7 @@ static void choose_options(void)
     sink_window_init(&world.window);
     world.window.options = (struct sink_window_options){
         .ordered = below(2) == 0,
+        .concurrency = 1,
         .batch_size = sizes[below(4)],
         .retry_min_ms = 1 + below(100),
         .retry_max_ms = maxima_ms[below(3)],
@@ -417,6 +419,7 @@ static void run_seed(uint64_t seed)
                   published_ms + (2 + 2 * (world.known - known)) * attempt_ms);
         }
     }
+    sink_flight_close(&world.flight);
     sink_window_close(&world.window);
     CHECK(world.window.released == world.last_entry && world.window.held == 0);
 }

@@ -1,0 +1,306 @@
+/* The window with several batches in flight, against a simulated service.
+ * AVOCET_TEST_SEED selects other seeds. */
+#include "base/rand.h"
+#include "broker/sinks/window.h"
+
+#include <criterion/criterion.h>
+#include <stdlib.h>
+
+#define SLOTS        8U
+#define BATCH_MAX    5U
+#define MESSAGES_MAX 8000U
+#define TOPICS       64U
+#define SEEDS        200U
+
+struct response {
+    enum sink_outcome outcome;
+    uint32_t spent_ms, throttle_ms;
+};
+
+struct request {
+    struct sink_flight flight;
+    struct response response;
+    uint64_t end_ms; /* 0: the slot is free */
+};
+
+static struct world {
+    struct sink_window window;
+    struct request requests[SLOTS];
+    struct response (*respond)(const struct sink_item *first);
+    struct rand random;
+    uint64_t seed, now_ms, busy_ms;
+    size_t count, delivered, request_count;
+    unsigned topics[MESSAGES_MAX];
+    bool done[MESSAGES_MAX];
+    size_t attempts[TOPICS];
+    uint64_t last_delivered[TOPICS]; /* entry */
+    uint64_t pause_end_ms[TOPICS];
+} world;
+
+#define CHECK(condition)                                                       \
+    do {                                                                       \
+        if (!(condition)) {                                                    \
+            cr_assert_fail("seed %llu: %s", (unsigned long long)world.seed,    \
+                           #condition);                                        \
+        }                                                                      \
+    } while (0)
+
+static void setup(void)
+{
+    memset(&world, 0, sizeof world);
+    sink_window_init(&world.window);
+    world.window.options = (struct sink_window_options){.batch_size = 1,
+                                                        .concurrency = SLOTS,
+                                                        .retry_min_ms = 100,
+                                                        .retry_max_ms = 30000};
+}
+
+static void add(unsigned topic, uint64_t expires_ms)
+{
+    const struct message_parts parts = {.topic = bytes_of(&topic, sizeof topic),
+                                        .expires_ms = expires_ms};
+    world.topics[world.count] = topic;
+    sink_window_add(&world.window,
+                    &(struct sink_item){.entry = world.count + 1,
+                                        .id = world.count,
+                                        .message = message_create(&parts)});
+    world.count++;
+}
+
+static void finish(struct request *r)
+{
+    enum sink_outcome outcomes[BATCH_MAX];
+    uint32_t throttle_ms[BATCH_MAX] = {r->response.throttle_ms};
+    bool succeeds = r->response.outcome == SINK_DELIVERED;
+    for (size_t i = 0; i < r->flight.count; i++) {
+        const struct sink_item *item = &r->flight.items[i];
+        unsigned topic = world.topics[item->id];
+        outcomes[i] = succeeds || i == 0 ? r->response.outcome : SINK_RETRY;
+        if (throttle_ms[i] != 0) {
+            world.pause_end_ms[topic] = world.now_ms + throttle_ms[i];
+        }
+        if (succeeds) {
+            CHECK(!world.done[item->id]);
+            CHECK(!world.window.options.ordered ||
+                  world.last_delivered[topic] < item->entry);
+            world.last_delivered[topic] = item->entry;
+            world.done[item->id] = true;
+            world.delivered += item->message->expires_ms == 0;
+        }
+    }
+    sink_window_finish(
+        &world.window, &r->flight,
+        &(struct sink_result){.outcomes = outcomes, .throttle_ms = throttle_ms},
+        world.now_ms);
+    r->end_ms = 0;
+}
+
+static void teardown(void)
+{
+    for (struct request *r = world.requests; r < world.requests + SLOTS; r++) {
+        if (r->end_ms != 0) {
+            finish(r);
+        }
+        sink_flight_close(&r->flight);
+    }
+    sink_window_close(&world.window);
+    CHECK(world.window.released == world.count && world.window.held == 0);
+}
+
+TestSuite(pool, .init = setup, .fini = teardown);
+
+static void begin(struct request *r)
+{
+    if (sink_window_begin(&world.window, &r->flight, world.now_ms) == 0) {
+        return;
+    }
+    for (size_t i = 0; i < r->flight.count; i++) {
+        unsigned topic = world.topics[r->flight.items[i].id];
+        CHECK(world.now_ms >= world.pause_end_ms[topic]);
+        world.attempts[topic]++;
+    }
+    r->response = world.respond(r->flight.items);
+    r->end_ms = world.now_ms + r->response.spent_ms;
+    world.request_count++;
+}
+
+static uint64_t earlier(uint64_t a_ms, uint64_t b_ms)
+{
+    return a_ms < b_ms ? a_ms : b_ms;
+}
+
+static void run_for(uint64_t duration_ms)
+{
+    const uint64_t end_ms = world.now_ms + duration_ms;
+    for (unsigned rounds = 0; world.now_ms < end_ms; rounds++) {
+        uint64_t next_ms = end_ms;
+        CHECK(rounds < 1000000);
+        sink_window_prune(&world.window, 0, world.now_ms);
+        for (struct request *r = world.requests; r < world.requests + SLOTS;
+             r++) {
+            if (r->end_ms != 0 && r->end_ms <= world.now_ms) {
+                finish(r);
+            }
+            if (r->end_ms == 0) {
+                begin(r);
+            }
+            next_ms = r->end_ms != 0 ? earlier(next_ms, r->end_ms) : next_ms;
+        }
+        next_ms = earlier(next_ms, sink_window_due(&world.window));
+        if (next_ms > world.now_ms) {
+            world.busy_ms += world.window.flights * (next_ms - world.now_ms);
+            world.now_ms = next_ms;
+        }
+    }
+}
+
+static void add_backlog(size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        add(i % TOPICS, 0);
+    }
+}
+
+static struct response sometimes_slow(const struct sink_item *item)
+{
+    return (struct response){SINK_DELIVERED, item->id % 100 == 99 ? 5000 : 10,
+                             0};
+}
+
+Test(pool, slow_requests_leave_no_slot_idle)
+{
+    for (int ordered = 0; ordered < 2; ordered++) {
+        teardown();
+        setup();
+        world.window.options.ordered = ordered;
+        world.respond = sometimes_slow;
+        add_backlog(MESSAGES_MAX);
+        run_for(30000);
+        cr_assert_eq(world.busy_ms, UINT64_C(30000) * SLOTS);
+    }
+}
+
+static struct response throttle_topic_0(const struct sink_item *item)
+{
+    return world.topics[item->id] == 0 && world.now_ms < 60000
+               ? (struct response){SINK_RETRY, 10, 60000}
+               : (struct response){SINK_DELIVERED, 10, 0};
+}
+
+Test(pool, a_throttled_topic_waits_alone)
+{
+    world.respond = throttle_topic_0;
+    add_backlog((size_t)TOPICS * 10);
+    run_for(1000);
+    cr_assert_eq(world.delivered, world.count - 10);
+    cr_assert_eq(world.attempts[0], 1);
+    run_for(59100);
+    cr_assert_eq(world.delivered, world.count);
+}
+
+static struct response throttle_all(const struct sink_item *item)
+{
+    return (struct response){SINK_RETRY, 10, SINK_THROTTLE_UNTIMED};
+}
+
+static struct response unavailable(const struct sink_item *item)
+{
+    return (struct response){SINK_RETRY, 10, 0};
+}
+
+Test(pool, an_outage_gets_few_requests)
+{
+    for (int throttles = 0; throttles < 2; throttles++) {
+        teardown();
+        setup();
+        world.respond = throttles ? throttle_all : unavailable;
+        add_backlog(1000);
+        run_for(20000);
+        cr_assert_leq(world.request_count, 80);
+    }
+}
+
+static struct response hang_topic_0(const struct sink_item *item)
+{
+    return world.topics[item->id] == 0
+               ? (struct response){SINK_FAILED, 10000, 0}
+               : (struct response){SINK_DELIVERED, 10, 0};
+}
+
+Test(pool, a_topic_that_keeps_hanging_leaves_slots_to_the_others)
+{
+    world.respond = hang_topic_0;
+    for (size_t i = 1; i < 1000; i++) {
+        add(0, 0);
+        run_for(80);
+        add(1, 0);
+        run_for(20);
+        CHECK(world.now_ms < 21000 || world.delivered == i);
+    }
+}
+
+Test(pool, an_interval_gathers_messages_but_delays_no_full_batch)
+{
+    world.window.options.batch_size = BATCH_MAX;
+    world.window.options.interval_ms = 1000;
+    world.respond = sometimes_slow;
+    run_for(5000);
+    for (int i = 0; i < 4; i++) {
+        add(0, 0);
+        run_for(200);
+        cr_assert_eq(world.delivered, 1);
+    }
+    run_for(220);
+    cr_assert(world.delivered == 4 && world.request_count == 2);
+    add_backlog(BATCH_MAX);
+    run_for(20);
+    cr_assert_eq(world.delivered, world.count);
+}
+
+static unsigned below(uint64_t bound)
+{
+    return (unsigned)rand_below(&world.random, bound);
+}
+
+static struct response at_random(const struct sink_item *item)
+{
+    uint32_t spent_ms = 1 + below(below(20) == 0 ? 3000 : 20);
+    switch (below(12)) {
+    case 0:
+        return (struct response){SINK_FAILED, spent_ms, 0};
+    case 1:
+        return (struct response){SINK_RETRY, spent_ms, 0};
+    case 2:
+        return (struct response){SINK_RETRY, spent_ms, 1 + below(2) * 2000};
+    default:
+        return (struct response){SINK_DELIVERED, spent_ms, 0};
+    }
+}
+
+Test(pool, every_message_is_delivered_once_and_in_order)
+{
+    const char *text = getenv("AVOCET_TEST_SEED");
+    uint64_t first = text != NULL ? strtoull(text, NULL, 10) : 0;
+    for (uint64_t seed = first; seed < first + SEEDS; seed++) {
+        teardown();
+        setup();
+        world.seed = seed;
+        rand_seed(&world.random, seed);
+        world.respond = at_random;
+        world.window.options.ordered = below(2) == 0;
+        world.window.options.batch_size = 1 + below(BATCH_MAX);
+        world.window.options.concurrency = 1 + below(SLOTS);
+        sink_window_limit(&world.window, 0, below(2) * below(10), 0);
+        unsigned topics = 1U << below(7);
+        size_t lasting = 0;
+        for (int i = 0; i < 200; i++) {
+            bool expires = below(5) == 0;
+            lasting += !expires;
+            add(below(topics), expires ? world.now_ms + 1 + below(500) : 0);
+            run_for(below(4) == 0 ? below(100) : 0);
+        }
+        run_for(3600000);
+        CHECK(world.delivered == lasting);
+        CHECK(sink_window_due(&world.window) == UINT64_MAX);
+    }
+}

@@ -1,0 +1,85 @@
+"""An HTTP sink as a pool of workers: slow requests, throttled topics and gathered batches."""
+import json
+import threading
+import time
+import unittest
+
+from driver import PATIENCE_S  # which also makes tests/system importable
+import tier
+from harness import wait_until
+from http_service import Service
+from test_sinks import SinkCase, numbers
+
+
+class PoolTest(SinkCase):
+    options = ["max_queue_head_messages 64"]
+
+    def serve(self, answer, **fields):
+        service = self.enterContext(Service(lambda request: answer(json.loads(request.body))))
+        self.create(url=service.url, **fields)
+        return service
+
+    def expect_free_slots_to_be_used(self, **fields):
+        released = threading.Event()
+        self.addCleanup(released.set)
+
+        def answer(body):
+            if '"slow"' in json.dumps(body):
+                released.wait()
+            return 200
+        service = self.serve(answer, timeout_s=300, **fields)
+        self.publish(["slow"], "a")
+        wait_until(lambda: service.requests, PATIENCE_S, "the slow request")
+        self.publish(numbers(0, 100), "b")
+        self.wait_for(delivered=100, backlog=1, state="running")
+        released.set()
+        self.wait_for(delivered=101, backlog=0, retries=0)
+
+    def test_a_slow_request_delays_no_other(self):
+        self.expect_free_slots_to_be_used()
+
+    def test_a_slow_ordered_batch_delays_no_other_topic(self):
+        self.expect_free_slots_to_be_used(ordered=True, batch_format="array")
+
+    def expect_one_topic_to_wait(self, **fields):
+        service = self.serve(lambda body: (429, {"Retry-After": "3600"})
+                             if body["topic"].endswith("/noisy") else 200, **fields)
+        self.publish(numbers(0, 200), "noisy")
+        self.publish(numbers(0, 50), "quiet")
+        self.wait_for(delivered=50, backlog=200, state="retrying")
+        self.assertLessEqual(len(service.requests), 50 + 8)
+
+    def test_429_pauses_only_its_topic(self):
+        self.expect_one_topic_to_wait()
+
+    def test_429_pauses_only_its_ordered_topic(self):
+        self.expect_one_topic_to_wait(ordered=True)
+
+    def test_a_throttled_topic_returns_from_disk(self):
+        service = self.serve(lambda body: 429 if body["topic"].endswith("/noisy") else 200)
+        self.publish(numbers(0, 200), "noisy")
+        self.publish(["x"], "quiet")
+        self.wait_for(delivered=1)
+        service.answer = lambda request: 200
+        self.wait_for(delivered=201, backlog=0, state="running")
+
+    def test_a_header_counts_the_attempts(self):
+        statuses = [500, 503, 429, 200]
+        service = self.serve(lambda body: statuses.pop(0), retry_min_ms=1)
+        self.publish(["x"])
+        self.wait_for(delivered=1)
+        self.assertEqual([r.headers["Avocet-Attempt"] for r in service.requests], list("1234"))
+
+    @tier.deep_only
+    def test_an_interval_gathers_a_trickle(self):
+        service = self.serve(lambda body: 200, batch_format="array", batch_interval_ms=1000)
+        start = time.monotonic()
+        for number in numbers(0, 40):
+            self.publish([number])
+            time.sleep(0.02)
+        self.wait_for(delivered=40)
+        self.assertLessEqual(len(service.requests), time.monotonic() - start + 1)
+
+
+if __name__ == "__main__":
+    unittest.main()
