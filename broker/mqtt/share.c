@@ -138,6 +138,7 @@ static const struct word {
     {WORD(dead_letter_max_age_s, WORD_U32, 2)},
     {WORD(dead_letter_max_bytes, WORD_U64, 2)},
     {WORD(declared, WORD_BOOL, 1)},
+    {WORD(fair, WORD_BOOL, 4)},
     {WORD(grace_s, WORD_U32, 1)},
     {WORD(history, WORD_BOOL, 3)},
     {WORD(job_properties, WORD_BOOL, 3)},
@@ -148,6 +149,7 @@ static const struct word {
     {WORD(max_bytes, WORD_U64, 1)},
     {WORD(max_deliveries, WORD_U32, 1), .keyword = SHARE_MAX_DELIVERIES},
     {WORD(max_inflight, WORD_U32, 3)},
+    {WORD(max_inflight_per_key, WORD_U32, 4)},
     {WORD(max_messages, WORD_U64, 1)},
     {WORD(on_max_age, WORD_NAME, 3), NAMES(max_age_actions)},
     {WORD(on_reject, WORD_NAME, 2), NAMES(reject_actions)},
@@ -248,6 +250,12 @@ static int refuse_value(char *error, struct bytes word, const struct word *w)
     return rc;
 }
 
+static bool hashes(const struct share_policy *p)
+{
+    return p->strategy == SHARE_HASH_TOPIC ||
+           p->strategy == SHARE_HASH_CLIENTID;
+}
+
 int share_policy_apply(struct share_policy *p, struct bytes text, char *error)
 {
     struct share_policy changed = *p;
@@ -264,11 +272,12 @@ int share_policy_apply(struct share_policy *p, struct bytes text, char *error)
             return refuse_value(error, word, w);
         }
     }
-    bool hashes = changed.strategy == SHARE_HASH_TOPIC ||
-                  changed.strategy == SHARE_HASH_CLIENTID;
-    if (changed.ordered && !hashes) {
-        return refuse(error, bytes_str("ordered=true"),
-                      "it requires strategy=hash_topic or hash_clientid");
+    if (changed.ordered && !hashes(&changed)) {
+        if (p->ordered && hashes(p)) {
+            return refuse(error, bytes_str("ordered=true"),
+                          "it belongs to the hash strategy that is replaced");
+        }
+        changed.level = 4;
     }
     *p = changed;
     return 0;
@@ -308,7 +317,7 @@ int share_setting_name(struct buf *out, struct bytes subscription)
 
 /* ---- values */
 
-#define WORDS_MAX 32u
+#define WORDS_MAX 40u
 _Static_assert(WORDS_MAX > KNOWN_WORDS, "every keyword fits");
 
 static bool is_blank(uint8_t c)

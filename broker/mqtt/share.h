@@ -9,7 +9,7 @@
 #include <stdint.h>
 
 /* In snapshots and between threads by number. A member that is offline or whose
- * window is full is passed over, but for STICKY and for ordered keys, which
+ * window is full is passed over, but for STICKY and the hash strategies, which
  * wait for theirs. */
 enum share_strategy {
     SHARE_ROUND_ROBIN,    /* the next one after the last one served */
@@ -58,7 +58,7 @@ struct share_policy {
     bool declared; /* there without members: it keeps messages (durable) */
     uint8_t strategy;
     uint8_t overflow; /* reject, drop_oldest, drop_newest */
-    bool ordered;     /* with a hash strategy, in a durable group: messages of
+    bool ordered;     /* in a durable group: messages of
                          one key are never in two members' hands at once */
     uint32_t max_deliveries;  /* then to `dead_letter`, or dropped */
     uint32_t grace_s;         /* an offline member keeps what it has so long */
@@ -86,6 +86,9 @@ struct share_policy {
     bool job_properties;    /* add job-id, job-attempt and job-due */
     bool history;           /* record how each attempt ends */
     uint8_t on_max_age;     /* enum share_on_max_age */
+    /* These need machine level 4, as does `ordered` without a hash strategy. */
+    bool fair;                     /* keys take turns */
+    uint32_t max_inflight_per_key; /* unacknowledged messages of one key */
 
     bool sink;     /* the group is a sink's; no text can set this */
     /* The same for a stream's group, and for that of a plain subscription of a

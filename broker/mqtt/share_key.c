@@ -10,8 +10,8 @@ uint64_t share_identity(struct bytes client_id)
     return hash_stable(IDENTITY_SEED, client_id.p, client_id.len);
 }
 
-uint64_t share_key_of_message(struct bytes name, struct bytes topic,
-                              struct bytes properties)
+struct bytes share_key_text(struct bytes name, struct bytes topic,
+                            struct bytes properties)
 {
     struct reader r = reader_of(properties);
     struct property p;
@@ -22,5 +22,16 @@ uint64_t share_key_of_message(struct bytes name, struct bytes topic,
             break;
         }
     }
-    return share_key(hash_stable(KEY_SEED, text.p, text.len));
+    return text;
+}
+
+uint64_t share_key_hash(struct bytes text)
+{
+    return hash_stable(KEY_SEED, text.p, text.len);
+}
+
+uint64_t share_key_of_message(struct bytes name, struct bytes topic,
+                              struct bytes properties)
+{
+    return share_key(share_key_hash(share_key_text(name, topic, properties)));
 }

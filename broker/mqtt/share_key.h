@@ -11,8 +11,7 @@
 /* A client's, of a member and of a publisher. */
 uint64_t share_identity(struct bytes client_id);
 
-/* Keys are that many at most, so that a member of an ordered group comes and
- * goes in a bounded time, whatever waits. */
+/* A member is chosen for one of so many buckets of keys. */
 #define SHARE_KEYS 65536u
 
 static inline uint64_t share_key(uint64_t hash)
@@ -30,6 +29,11 @@ static inline uint64_t share_key_of_publisher(uint32_t identity)
  * empty, by its topic. `properties` is a message's list. */
 uint64_t share_key_of_message(struct bytes name, struct bytes topic,
                               struct bytes properties);
+
+/* The text of that key, and its exact hash, which share_key() folds. */
+struct bytes share_key_text(struct bytes name, struct bytes topic,
+                            struct bytes properties);
+uint64_t share_key_hash(struct bytes text);
 
 /* Rendezvous hashing: the member with the lowest rank gets the key. Who leaves
  * leaves its keys to all others, and who joins takes some of each. */

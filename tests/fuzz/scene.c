@@ -1,6 +1,7 @@
 #include "broker/state/commands/backlog_plan.h"
 #include "tests/fuzz/scene.h"
 
+#include "broker/state/commands/set_aside.h"
 #include "broker/state/commands/sink_hold.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/model/backlog.h"
@@ -328,6 +329,19 @@ static struct command_sink_hold sink_hold_of(struct machine *m, struct cue *c)
     return (struct command_sink_hold){.retries = buf_bytes(&c->list)};
 }
 
+static struct bytes set_aside_of(struct machine *m, struct cue *c)
+{
+    const struct group *g =
+        bit(c, 0) ? sink_group(m, bytes_str("s"))
+                  : groups_named(machine_groups(m), PICK(filters, c->which));
+    const struct group_entry *e = g != NULL ? groups_oldest(g) : NULL;
+    const struct aside_item item = {e != NULL ? e->row.key : c->which,
+                                    (enum aside_lane)(c->how % ASIDE_LANES),
+                                    c->how * 10U, c->how};
+    aside_item_encode(&c->list, &item);
+    return buf_bytes(&c->list);
+}
+
 static void command_fill(struct machine *m, struct cue *c, struct command *out)
 {
     const struct machine_session *s = &c->session;
@@ -430,6 +444,9 @@ static void command_fill(struct machine *m, struct cue *c, struct command *out)
         break;
     case COMMAND_SHELVE_BLOCKED:
         out->shelve_blocked = shelve_blocked_of(m, c);
+        break;
+    case COMMAND_SET_ASIDE:
+        out->set_aside = set_aside_of(m, c);
         break;
     case COMMAND_STEP:
         out->publish = step_of(m, c);

@@ -150,7 +150,7 @@ static void add_side_lane(struct machine *m, struct machine_at *at)
         {.type = COMMAND_JOBS,
          .jobs = {name, COMMAND_JOBS_DELETE, last->row.key}}};
     apply_all(m, at, move, COUNT(move));
-    assert(g->sides != NULL && g->sides->request_count == 1);
+    assert(g->sides != NULL && group_next_lane(g, NULL)->request_count == 1);
 }
 
 /* A stream with two messages, a reader that is behind, and one that seeks. */

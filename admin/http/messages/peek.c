@@ -148,11 +148,11 @@ static void start(struct peek *p, struct machine *m)
 static void seek_next_lane(struct peek *p, struct machine *m)
 {
     const struct group *group = groups_named(machine_groups(m), p->name);
-    const struct lane *lane = NULL;
-    while (group != NULL && !p->more && !p->main_done &&
-           (lane = group_next_lane(group, lane)) != NULL) {
-        if (lane != group->lane && lane->row.key <= p->sides_done) {
-            continue;
+    while (group != NULL && !p->more && !p->main_done) {
+        const struct lane *lane = lane_sides_after(group->sides, p->sides_done);
+        lane = lane != NULL ? lane : group->lane;
+        if (lane == NULL) {
+            break;
         }
         p->sides_done = (uint32_t)lane->row.key;
         p->main_done = lane == group->lane;

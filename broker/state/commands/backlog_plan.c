@@ -64,6 +64,8 @@ struct head_size backlog_group_room(const struct machine *m,
     if (g->policy.sink && g->sink_held > 0) {
         return sink_room(m, g, head, size);
     }
+    head.count -= g->supplied;
+    head.bytes -= g->supplied_bytes;
     if (machine_level(m) >= 3 && backlog_group_is_starved(m, g) &&
         head.count < size.count && head.bytes < size.bytes) {
         return (struct head_size){size.count - head.count,
@@ -212,7 +214,9 @@ static struct lane_read *plan_lanes(struct machine *m, uint64_t now_ms)
     uint32_t records = 0;
     size_t looks = 0;
     letters_review_space(m, now_ms);
-    LIST_FOREACH_SAFE (it, lanes_awake(m->lanes, now_ms)) {
+    /* A look may wake further lanes, which join the end of the list. */
+    struct list *awake = lanes_awake(m->lanes, now_ms);
+    for (struct list *it = awake->next; it != awake; it = it->next) {
         struct lane *lane = container_of(it, struct lane, work);
         struct lane_range range;
         if (records == ROUND_RECORDS || ++looks > ROUND_LOOKS ||
@@ -226,6 +230,7 @@ static struct lane_read *plan_lanes(struct machine *m, uint64_t now_ms)
             lane_is_of_group(lane) && backlog_side_notice(m, lane, now_ms);
         if (!plan_lane(m, lane, now_ms, &range)) {
             if (!stays_awake && !waits_to_move(m, lane)) {
+                it = it->prev;
                 list_remove(&lane->work);
             }
             continue;
@@ -310,7 +315,7 @@ static bool is_not_due(struct building *b, const struct lane_item *item)
     struct lane *lane = b->lane;
     struct lane_job job;
     if (b->run.action != REFILL_HEAD || lane->kind != LANE_SIDE ||
-        lane->side->has_key ||
+        (lane->side->has_key && machine_level(b->m) < GROUP_KEYS_LEVEL) ||
         !lane_job_decode(&job, lane, item->record.note)) {
         return false;
     }

@@ -202,9 +202,10 @@ static bool claim_search(struct machine *m, const struct lane *lane,
 static void note_departure(struct lane *lane, const struct lane_job *job,
                            const struct lane_record *record)
 {
-    struct lane_side *side = lane_side_change(lane);
-    side->after_id = job->id > side->after_id ? job->id : side->after_id;
-    side->oldest_ms = record->message.published_ms;
+    lane_side_change(lane)->oldest_ms = record->message.published_ms;
+    if (job->id > lane->side->after_id) {
+        lane_side_set_after(lane, job->id);
+    }
 }
 
 static bool restore_to_group(struct machine *m, struct lane *lane,
@@ -218,6 +219,9 @@ static bool restore_to_group(struct machine *m, struct lane *lane,
     }
     if (lane->kind == LANE_SIDE && action != REFILL_SEARCH) {
         note_departure(lane, &job, record);
+    }
+    if (job.due_ms != 0 && lane->side->backoffs > 0) {
+        lane_side_change(lane)->backoffs--;
     }
     if (claim_search(m, lane, record, false)) {
         g->counts.dropped[GROUP_DROP_DRAINED]++;
@@ -308,6 +312,15 @@ static bool overflows(const struct machine *m, const struct lane *lane)
            excess.count + excess.bytes > 0;
 }
 
+/* Older jobs of its key may have joined the lane since a retry was requested.
+ */
+static bool would_overtake(const struct lane *lane,
+                           const struct refill_run *run)
+{
+    return lane->requests[0].replay && lane->kind == LANE_SIDE &&
+           lane->side->has_key && run->from != lane->front;
+}
+
 /* Handles the message of a record. */
 static enum verdict consume(struct refilling *f, struct lane *lane,
                             const struct refill_run *run, struct bytes value)
@@ -330,7 +343,8 @@ static enum verdict consume(struct refilling *f, struct lane *lane,
     }
     if ((run->action == REFILL_OVERFLOW && !overflows(f->m, lane)) ||
         (run->action == REFILL_SEARCH &&
-         !refill_is_sought(lane, &record, &lane->requests[0]))) {
+         (!refill_is_sought(lane, &record, &lane->requests[0]) ||
+          would_overtake(lane, run)))) {
         return RECORD_ENDS_RUN;
     }
     return restore(f->m, lane, &record, run->action) ? RECORD_LEAVES
@@ -466,7 +480,7 @@ static bool apply_run(struct refilling *f, struct reader *r)
     }
     bool refills = run.action == REFILL_HEAD || run.action == REFILL_CATCH_UP;
     if (refills && run.count > 0 && lane->kind == LANE_SIDE) {
-        lane_side_change(lane)->after_id = 0; /* it follows from this run */
+        lane_side_set_after(lane, 0); /* it follows from this run */
     }
     const struct run_outcome out = remove_records(f, lane, &run, r);
     bool whole = !out.malformed;

@@ -1,30 +1,30 @@
 #include "broker/state/commands/backlog_side.h"
 
 #include "broker/state/commands/backlog_refill.h"
-#include "broker/state/commands/handlers.h"
+#include "broker/state/commands/set_aside.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/model/side_lanes.h"
 
-/* A retry that is due this soon stays in the head. */
-#define SHELVE_MARGIN_MS (UINT64_C(2) * SIDE_LOOKAHEAD_MS)
-/* A key is hot if it has this part of the head's jobs or bytes. */
-#define HOT_KEY_DIVISOR (UINT64_C(2) * SIDE_KEY_LANES_MAX)
 /* The time after a look that found nothing to shelve. */
 #define RESCAN_MS 250u
 /* The first read of a retry lane is this short, because few jobs may be due. */
 #define PROBE_RECORDS 16u
 #define PROBE_BYTES   (64u << 10)
+/* A key lane returns this many jobs more for each one in its `streak`. So a key
+ * that fails again has read little. */
+#define STREAK_FACTOR 3U
+/* A key lane that waits is looked at this often, in case no event wakes it. */
+#define SWEEP_MS 60000U
+/* About what a read counts for a record beside its message. */
+#define RECORD_OVERHEAD 128U
 
 static uint64_t min_u64(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
 }
 
-/* What one of that many side lanes has in the head at a time. Together they
- * take half of what REFILL fills a head to. A sink's lanes start small, because
- * its messages stay in the head while further lanes open. */
-static struct head_size share_of(const struct machine *m, const struct group *g,
-                                 unsigned lanes)
+struct head_size backlog_side_share(const struct machine *m,
+                                    const struct group *g, unsigned lanes)
 {
     struct head_size size = backlog_group_base_size(m, g);
     if (g->policy.sink && lanes < SIDE_RETRY_LANES_MAX) {
@@ -35,121 +35,7 @@ static struct head_size share_of(const struct machine *m, const struct group *g,
                               (size.bytes + parts - 1) / parts};
 }
 
-/* ---- choosing the jobs */
-
-/* The first job in a back-off that has a lane to go to, or NULL. */
-static struct group_entry *next_retry(const struct group *g, uint64_t now_ms,
-                                      struct lane **lane)
-{
-    struct ordered_pos pos =
-        groups_deferred_after(g, now_ms + SHELVE_MARGIN_MS);
-    struct group_entry *e = NULL;
-    for (size_t passed = 0; passed < SIDE_RETRY_LANES_MAX &&
-                            (e = ordered_at(&g->deferred, pos)) != NULL;
-         passed++, pos = ordered_next(&g->deferred, pos)) {
-        if (groups_is_in_backoff(e) &&
-            side_lane_for_retry(g, e->assigned_ms, lane)) {
-            return e;
-        }
-    }
-    return NULL;
-}
-
-/* The newest waiting job of a key, if it may move to the key's lane. */
-static struct group_entry *next_of_key(const struct machine *m,
-                                       const struct group *g,
-                                       const struct key_load *load)
-{
-    const struct lane *lane = side_lane_of_key(g, load->key);
-    unsigned lanes = side_lane_count(g, true) + (lane == NULL);
-    struct group_entry *e = load->last;
-    if (load->count < 2 || lanes > SIDE_KEY_LANES_MAX ||
-        (lane != NULL && lane_span(lane) == LANE_COUNT_MAX) ||
-        (e->deferred && !groups_is_in_backoff(e))) {
-        return NULL;
-    }
-    /* A newer job may be in flight, and would pass it on coming back. */
-    if (load->inflight > 0 && (e->deliveries > 0 || e->seen != NULL)) {
-        return NULL;
-    }
-    struct head_size keep = share_of(m, g, lanes);
-    uint64_t bytes = load->bytes - message_size(e->body->message);
-    return load->count > keep.count || bytes >= keep.bytes ? e : NULL;
-}
-
-/* The hot key with the most waiting bytes. False if there is none. */
-static bool find_hot_key(const struct machine *m, const struct group *g,
-                         uint64_t *key)
-{
-    uint64_t most = 0;
-    size_t cursor = 0;
-    struct key_load load;
-    while (groups_key_load_next(g, &cursor, &load)) {
-        bool hot = load.count * HOT_KEY_DIVISOR >= group_head_count(g) ||
-                   load.bytes * HOT_KEY_DIVISOR >= g->waiting_bytes;
-        if (hot && load.bytes > most && next_of_key(m, g, &load) != NULL) {
-            most = load.bytes;
-            *key = load.key;
-        }
-    }
-    return most > 0;
-}
-
-/* ---- SHELVE_BLOCKED */
-
-static struct group_entry *next_blocked(const struct machine *m,
-                                        const struct group *g, uint64_t key,
-                                        struct lane **lane)
-{
-    if (g->keys == NULL) {
-        return next_retry(g, m->at.stamp_ms, lane);
-    }
-    const struct key_load load = groups_key_load(g, key);
-    return next_of_key(m, g, &load);
-}
-
-void machine_do_shelve_blocked(struct machine *m,
-                               const struct command_shelve_blocked *c,
-                               struct machine_result *result)
-{
-    struct group *g = groups_named(m->groups, c->group);
-    if (g == NULL || g->policy.sink) {
-        result->ignored = true;
-        return;
-    }
-    lanes_next_epoch(m->lanes);
-    const struct lanes_totals *totals = lanes_totals(m->lanes);
-    uint64_t disk_max = totals->disk_bytes + SHELVE_BYTES;
-    struct lane *lane = NULL;
-    struct group_entry *e = NULL;
-    while (result->id < MACHINE_SLICE_MAX && totals->disk_bytes < disk_max &&
-           (e = next_blocked(m, g, c->key, &lane)) != NULL) {
-        if (g->keys == NULL) {
-            side_lane_shelve_retry(m, e, lane);
-        } else {
-            side_lane_shelve_key(m, e, c->key);
-        }
-        result->id++;
-    }
-    group_wake_lanes(g);
-}
-
-/* ---- proposing it */
-
-/* Do blocked jobs take more than half of the head? */
-static bool is_crowded(const struct machine *m, const struct group *g)
-{
-    struct head_size size = backlog_group_lookahead_size(m, g);
-    struct head_size blocked = {g->deferred.count, g->deferred_bytes};
-    if (g->keys != NULL) {
-        bool has_more = g->lane != NULL || group_unread(g) > 0;
-        if (!has_more || !backlog_group_is_starved(m, g)) {
-            return false;
-        }
-        blocked = (struct head_size){group_head_count(g), g->waiting_bytes};
-    }
-    return blocked.count > size.count / 2 || blocked.bytes > size.bytes / 2;
-}
+/* ---- finding a group whose jobs should move */
 
 static bool take_turn(struct machine *m, const struct group *g, uint64_t now_ms)
 {
@@ -163,7 +49,7 @@ static bool take_turn(struct machine *m, const struct group *g, uint64_t now_ms)
 void backlog_side_notice_reader(struct machine *m, const struct group *g,
                                 uint64_t now_ms)
 {
-    if (!g->policy.sink && is_crowded(m, g)) {
+    if (!g->policy.sink && backlog_group_is_crowded(m, g)) {
         (void)take_turn(m, g, now_ms);
     }
 }
@@ -171,7 +57,13 @@ void backlog_side_notice_reader(struct machine *m, const struct group *g,
 bool backlog_side_notice(struct machine *m, struct lane *lane, uint64_t now_ms)
 {
     struct group *g = groups_get(m->groups, lane->owner);
-    if (machine_level(m) < 3 || !is_crowded(m, g)) {
+    /* Key lanes can be many, so the first of each queue speaks for them. */
+    const struct lane_side *side = lane->side;
+    if (side != NULL && side->has_key && machine_level(m) >= GROUP_KEYS_LEVEL &&
+        (side->queue == NULL || lane_queue_next(side->queue, NULL) != lane)) {
+        return false;
+    }
+    if (machine_level(m) < 3 || !backlog_group_is_crowded(m, g)) {
         return false;
     }
     lane_trim_at(lane, now_ms + RESCAN_MS); /* the look may come to nothing */
@@ -182,47 +74,61 @@ bool backlog_side_propose(struct machine *m, uint64_t now_ms, struct buf *out)
 {
     struct group *g = groups_get(m->groups, m->crowded_group);
     m->crowded_group = 0;
-    if (g == NULL || !is_crowded(m, g)) {
+    if (g == NULL || !backlog_group_is_crowded(m, g)) {
         return false;
     }
-    struct command c = {.type = COMMAND_SHELVE_BLOCKED};
-    struct lane *lane = NULL;
     bool found = backlog_group_may_shelve(m, g) &&
-                 (g->keys != NULL ? find_hot_key(m, g, &c.shelve_blocked.key)
-                                  : next_retry(g, now_ms, &lane) != NULL);
+                 (machine_level(m) >= GROUP_KEYS_LEVEL
+                      ? set_aside_propose(m, g, now_ms, out)
+                      : shelve_blocked_propose(m, g, now_ms, out));
     if (!found) {
         g->side_scan_ms = now_ms + RESCAN_MS;
-        return false;
     }
-    struct buf name = {0};
-    groups_full(&name, g);
-    c.shelve_blocked.group = buf_bytes(&name);
-    command_encode(out, &c);
-    buf_close(&name);
-    return true;
+    return found;
 }
 
 /* ---- planning REFILL */
 
-/* The last job that this lane has left in the head waits for a member. */
-static bool has_jobs_in_head(const struct machine *m, const struct lane *lane,
-                             uint64_t now_ms)
+/* The last job that this lane has left in the head, if the lane waits for it.
+ */
+static struct group_entry *job_ahead(const struct machine *m,
+                                     const struct lane *lane, uint64_t now_ms)
 {
-    const struct group_entry *e = groups_entry(m->groups, lane->side->after_id);
-    if (e == NULL || e->member != NULL || groups_is_unwanted(e)) {
-        return false;
+    struct group_entry *e = groups_entry(m->groups, lane->side->after_id);
+    if (e == NULL || e->member != NULL) {
+        return NULL;
+    }
+    if (e->key != NULL && machine_level(m) >= GROUP_KEYS_LEVEL) {
+        /* A retry lane must not wait for one blocked key. */
+        bool passes =
+            !lane->side->has_key && backlog_group_is_starved(m, e->group);
+        return passes ? NULL : e;
     }
     /* A new back-off holds up only the jobs of its own key. */
-    return !e->deferred || e->assigned_ms <= now_ms + SIDE_LOOKAHEAD_MS ||
-           (lane->side->has_key && e->group->keys != NULL);
+    bool waits = !e->deferred || e->assigned_ms <= now_ms + SIDE_LOOKAHEAD_MS ||
+                 (lane->side->has_key && e->key != NULL);
+    return waits && !groups_is_unwanted(e) ? e : NULL;
 }
 
+/* One round drops from the oldest lane, and from the next ones if that has too
+ * few jobs. */
 static bool plan_overflow(const struct group *g, const struct lane *lane,
                           struct lane_range *range)
 {
-    struct group_excess excess = group_excess(g);
-    if (g->policy.overflow != SHARE_DROP_OLDEST ||
-        excess.count + excess.bytes == 0 || group_oldest_side(g) != lane) {
+    struct lane_sides *sides = g->sides;
+    uint64_t round = lanes_round(lane->lanes);
+    struct group_excess excess = {0};
+    if (g->policy.overflow != SHARE_DROP_OLDEST) {
+        return false;
+    }
+    if (group_oldest_side(g) == lane) {
+        excess = group_excess(g);
+    } else if (sides->overflow.round == round &&
+               sides->overflow.next_lane == lane->row.key) {
+        excess =
+            (struct group_excess){sides->overflow.count, sides->overflow.bytes};
+    }
+    if (excess.count + excess.bytes == 0) {
         return false;
     }
     range->purpose = REFILL_OVERFLOW;
@@ -231,25 +137,125 @@ static bool plan_overflow(const struct group *g, const struct lane *lane,
     } else {
         range->max_bytes = min_u64(range->max_bytes, excess.bytes);
     }
+    struct lane *next = lane_sides_by_age(sides, lane);
+    const struct group_entry *e = groups_oldest(g);
+    if (next != NULL && (e == NULL || e->row.key > next->side->after_id)) {
+        sides->overflow.round = round;
+        sides->overflow.next_lane = next->row.key;
+        sides->overflow.count =
+            excess.count - min_u64(excess.count, lane->count);
+        sides->overflow.bytes =
+            excess.bytes - min_u64(excess.bytes, lane->bytes);
+        lane_wake(next);
+    }
     return true;
+}
+
+/* How many jobs the lane may add to what its queue has in the head. All queues
+ * together get half a head, but each gets at least one job. */
+static uint64_t jobs_to_return(const struct machine *m, const struct group *g,
+                               const struct lane *lane)
+{
+    const struct lane_queue *q = lane->side->queue;
+    struct head_size size = backlog_group_base_size(m, g);
+    uint64_t parts = q == &g->refills || g->online == 0 ? 2 : 2 * g->online;
+    uint64_t job_bytes = lane->bytes / lane->count + 1;
+    uint64_t jobs = q->jobs + q->planned_jobs;
+    uint64_t bytes = q->bytes + q->planned_bytes;
+    size.count /= parts;
+    size.bytes /= parts;
+    if (jobs >= size.count || bytes >= size.bytes) {
+        return jobs == 0;
+    }
+    uint64_t room =
+        min_u64(size.count - jobs - 1, (size.bytes - bytes) / job_bytes);
+    uint64_t share =
+        min_u64(size.count, size.bytes / job_bytes) / (q->keys + q->length + 1);
+    return 1 +
+           min_u64(min_u64(room, share), lane->side->streak * STREAK_FACTOR);
+}
+
+/* The lanes of a queue take turns. Each that is read wakes the next. */
+static bool plan_turn(const struct machine *m, const struct group *g,
+                      struct lane *lane, struct lane_range *range)
+{
+    struct lane_queue *q = lane->side->queue;
+    if (q->round != lanes_round(m->lanes)) {
+        q->round = lanes_round(m->lanes);
+        q->planned_jobs = 0;
+        q->planned_bytes = 0;
+        q->last_planned = NULL;
+    }
+    uint64_t jobs = lane_queue_next(q, q->last_planned) == lane
+                        ? jobs_to_return(m, g, lane)
+                        : 0;
+    if (jobs == 0) {
+        return false;
+    }
+    bool fits = lane->count < jobs && lane->side->backoffs == 0;
+    jobs = min_u64(jobs, lane->count);
+    range->span = (uint32_t)min_u64(range->span, jobs);
+    range->max_bytes = jobs * (lane->bytes / lane->count + RECORD_OVERHEAD);
+    range->purpose = fits ? REFILL_CATCH_UP : REFILL_HEAD;
+    q->planned_jobs += jobs;
+    q->planned_bytes += jobs * (lane->bytes / lane->count);
+    q->last_planned = lane;
+    struct lane *next = lane_queue_next(q, lane);
+    if (next != NULL) {
+        lane_wake(next);
+    }
+    return true;
+}
+
+/* A key lane waits for one cause at a time, and the end of that cause wakes it:
+ * a job in the head, a back-off, its key's limit, or its turn in a queue. */
+static bool plan_key_lane(const struct machine *m, struct group *g,
+                          struct lane *lane, uint64_t now_ms,
+                          struct lane_range *range)
+{
+    struct group_entry *ahead = job_ahead(m, lane, now_ms);
+    struct lane_queue *queue = NULL;
+    lane_trim_at(lane, now_ms + SWEEP_MS);
+    if (ahead != NULL) {
+        ahead->awaited = true;
+    } else if (!side_lane_is_due(lane, lane->side->front_due_ms, now_ms)) {
+        lane_trim_at(lane, lane->side->front_due_ms);
+    } else {
+        queue = groups_refill_queue(g, lane);
+    }
+    lane_queue_set(lane, queue);
+    if (queue == NULL) {
+        return false;
+    }
+    if (!backlog_group_is_overfull(m, g)) {
+        return plan_turn(m, g, lane, range);
+    }
+    if (lane_queue_next(queue, NULL) == lane) {
+        lane_trim_at(lane, now_ms + SIDE_LOOKAHEAD_MS);
+    }
+    return false;
 }
 
 bool backlog_side_plan(const struct machine *m, struct lane *lane,
                        uint64_t now_ms, struct lane_range *range)
 {
-    const struct group *g = groups_get(m->groups, lane->owner);
+    struct group *g = groups_get(m->groups, lane->owner);
     const struct lane_side *side = lane->side;
     if (plan_overflow(g, lane, range)) {
         return true;
+    }
+    if (side->has_key && machine_level(m) >= GROUP_KEYS_LEVEL) {
+        return plan_key_lane(m, g, lane, now_ms, range);
     }
     if (!side->has_key && !side_lane_is_due(lane, side->front_due_ms, now_ms)) {
         lane_trim_at(lane, side->front_due_ms);
         return false;
     }
-    if (has_jobs_in_head(m, lane, now_ms) || backlog_group_is_overfull(m, g)) {
+    if (job_ahead(m, lane, now_ms) != NULL || backlog_group_is_overfull(m, g)) {
         return false;
     }
-    struct head_size room = share_of(m, g, side_lane_count(g, side->has_key));
+    struct head_size room =
+        backlog_side_share(m, g, side_lane_count(g, side->has_key));
     if (!side->has_key && !side->draining) {
         room.count = min_u64(room.count, PROBE_RECORDS);
         room.bytes = min_u64(room.bytes, PROBE_BYTES);

@@ -7,11 +7,16 @@
 
 #include <assert.h>
 
-/* Retrying a job from the middle of another lane would break its key's order,
- * or it has no back-off to end. */
 static bool may_hold(const struct lane *lane, bool retry)
 {
-    return !retry || (lane->kind == LANE_SIDE && !lane->side->has_key);
+    return !retry || (lane->kind == LANE_SIDE &&
+                      (!lane->side->has_key || lane->side->backoffs > 0));
+}
+
+/* Retrying a job from the middle of a key lane would break its key's order. */
+static uint32_t span_to_search(const struct lane *lane, bool retry)
+{
+    return retry && lane->side->has_key ? 1 : lane_span(lane);
 }
 
 static void request_search(struct machine *m, const struct group *g,
@@ -36,7 +41,8 @@ static void request_search(struct machine *m, const struct group *g,
             result->reason = REASON_SUCCESS;
         }
         const struct lane_request request = {.from = lane->front,
-                                             .span = lane_span(lane),
+                                             .span =
+                                                 span_to_search(lane, retry),
                                              .replay = retry,
                                              .id = c->id,
                                              .ticket = result->ticket};

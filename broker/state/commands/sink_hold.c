@@ -169,7 +169,11 @@ static void hold_followers(struct machine *m, struct bytes list,
         if (!spend(effort, e)) {
             break;
         }
-        side_lane_hold_key(m, e, f->key, f->previous);
+        side_lane_shelve_key(
+            m, e,
+            &(struct key_move){.key = f->key,
+                               .previous = f->previous,
+                               .exact = machine_level(m) >= GROUP_KEYS_LEVEL});
     }
     group_wake_lanes(g);
     search_destroy(s);

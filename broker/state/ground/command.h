@@ -52,9 +52,11 @@ enum command_type {
     COMMAND_STEP, /* a PUBLISH with a deduplication key or with conditions */
     COMMAND_SEEK, /* administrator: moves a reader of a stream */
     /* From machine level 4 on. */
-    COMMAND_CLOCK, /* the calendar steps, or a freeze ends */
+    COMMAND_CLOCK,     /* the calendar steps, or a freeze ends */
+    COMMAND_SET_ASIDE, /* leader: blocked jobs move to side lanes, from level 4
+                        */
 };
-#define COMMAND_LAST COMMAND_CLOCK
+#define COMMAND_LAST COMMAND_SET_ASIDE
 
 /* What the proposer was told when it asked whether messages whose publishers
  * are not there any more (delayed ones, wills) may go out. Apply never judges
@@ -386,6 +388,7 @@ struct command {
         struct command_clock clock;
         struct command_shelve_blocked shelve_blocked;
         struct bytes import; /* see import_record.h */
+        struct bytes set_aside; /* see commands/set_aside.h */
     };
 };
 

@@ -146,3 +146,13 @@ void command_shelve_blocked_decode(struct reader *r,
     s->group = reader_blob(r);
     s->key = reader_u64(r);
 }
+
+void command_set_aside_encode(struct buf *out, const struct bytes *items)
+{
+    buf_add_blob(out, *items);
+}
+
+void command_set_aside_decode(struct reader *r, struct bytes *items)
+{
+    *items = reader_blob(r);
+}

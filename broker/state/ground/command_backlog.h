@@ -1,7 +1,6 @@
 /* Encodes and decodes the bodies of the commands that work on backlogs: DRAIN,
- * REFILL, SHELVE, LETTERS, SINK, SINK_HOLD, JOBS, SHELVE_BLOCKED and SEEK. A
- * malformed body fails the reader.
- * Private to command.c. */
+ * REFILL, SHELVE, LETTERS, SINK, SINK_HOLD, JOBS, SHELVE_BLOCKED, SET_ASIDE and
+ * SEEK. A malformed body fails the reader. Private to command.c. */
 #ifndef BROKER_STATE_GROUND_COMMAND_BACKLOG_H
 #define BROKER_STATE_GROUND_COMMAND_BACKLOG_H
 
@@ -28,5 +27,7 @@ void command_shelve_blocked_encode(struct buf *out,
                                    const struct command_shelve_blocked *s);
 void command_shelve_blocked_decode(struct reader *r,
                                    struct command_shelve_blocked *s);
+void command_set_aside_encode(struct buf *out, const struct bytes *items);
+void command_set_aside_decode(struct reader *r, struct bytes *items);
 
 #endif

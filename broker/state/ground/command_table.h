@@ -51,6 +51,8 @@
       command_shelve_blocked_decode, machine_do_shelve_blocked)                \
     X(SINK_HOLD, sink_hold, 3, command_sink_hold_encode,                       \
       command_sink_hold_decode, machine_do_sink_hold)                          \
+    X(SET_ASIDE, set_aside, 4, command_set_aside_encode,                       \
+      command_set_aside_decode, machine_do_set_aside)                          \
     X(STEP, publish, 3, step_put, step_take, machine_do_step)                  \
     X(SEEK, seek, 3, command_seek_encode, command_seek_decode, machine_do_seek)
 

@@ -6,6 +6,7 @@
 #include "base/error.h"
 #include "base/mem.h"
 #include "broker/state/ground/groups/incidents.h"
+#include "broker/state/ground/groups/waiting.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/side_lanes.h"
 #include "broker/state/model/streams_private.h"
@@ -52,7 +53,14 @@ static uint64_t memory_max(const struct machine *m)
 
 static uint64_t memory_used(const struct machine *m)
 {
-    return bodies_queued_bytes(m->bodies);
+    uint64_t lanes =
+        machine_level(m) >= GROUP_KEYS_LEVEL ? lanes_side_count(m->lanes) : 0;
+    return bodies_queued_bytes(m->bodies) + lanes * LANE_SIDE_BYTES;
+}
+
+uint64_t backlog_key_lanes_max(const struct machine *m)
+{
+    return memory_max(m) / 4 / LANE_SIDE_BYTES;
 }
 
 static bool memory_is_ample(const struct machine *m)
@@ -147,10 +155,19 @@ bool backlog_group_is_starved(const struct machine *m, const struct group *g)
     if (group_head_count(g) == 0 || groups_gate_is_closed(g)) {
         return false;
     }
+    if (g->ready.count > 0 && groups_keys_are_blocked(g)) {
+        return true;
+    }
     /* The second case covers sticky groups, and members that wait for probes.
      */
     return (g->ready.count > 0 && g->policy.strategy != SHARE_STICKY) ||
            (machine_level(m) >= 3 && g->online > 0 && g->waiting.count == 0);
+}
+
+/* A fair group sorts its whole backlog by key, to find the keys that wait. */
+static bool is_fair(const struct group *g)
+{
+    return g->policy.fair && g->keys != NULL;
 }
 
 /* A group always keeps a head, because max_age_s and drop_oldest work on it. */
@@ -162,7 +179,7 @@ struct head_size backlog_group_base_size(const struct machine *m,
         return capped(m, large_head);
     }
     if (is_consumed(g) || group_is_abandoned(g) || g->policy.max_age_s != 0 ||
-        g->policy.overflow == SHARE_DROP_OLDEST) {
+        g->policy.overflow == SHARE_DROP_OLDEST || is_fair(g)) {
         return backlog_refill_size(m);
     }
     return capped(m, minimal_head);
@@ -178,15 +195,46 @@ struct head_size backlog_group_lookahead_size(const struct machine *m,
 struct head_size backlog_group_refill_size(const struct machine *m,
                                            const struct group *g)
 {
-    return backlog_group_is_starved(m, g) ? backlog_group_lookahead_size(m, g)
-                                          : backlog_group_base_size(m, g);
+    return backlog_group_is_starved(m, g) || (is_fair(g) && memory_is_ample(m))
+               ? backlog_group_lookahead_size(m, g)
+               : backlog_group_base_size(m, g);
+}
+
+bool backlog_group_has_more(const struct group *g)
+{
+    return g->lane != NULL || g->sides != NULL || group_unread(g) > 0;
+}
+
+struct head_size backlog_group_own_head(const struct group *g)
+{
+    return (struct head_size){group_head_count(g) - g->supplied,
+                              g->waiting_bytes - g->supplied_bytes};
+}
+
+static bool exceeds_half(struct head_size head, struct head_size size)
+{
+    return head.count > size.count / 2 || head.bytes > size.bytes / 2;
+}
+
+bool backlog_group_is_crowded(const struct machine *m, const struct group *g)
+{
+    const struct head_size retries = {g->deferred.count, g->deferred_bytes};
+    if (!g->policy.ordered &&
+        exceeds_half(retries, backlog_group_lookahead_size(m, g))) {
+        return true;
+    }
+    return g->keys != NULL &&
+           (is_fair(g) ||
+            (backlog_group_has_more(g) && backlog_group_is_starved(m, g))) &&
+           exceeds_half(backlog_group_own_head(g),
+                        backlog_group_refill_size(m, g));
 }
 
 bool backlog_group_is_overfull(const struct machine *m, const struct group *g)
 {
     struct head_size size = capped(m, large_head);
-    return group_head_count(g) / 2 >= size.count ||
-           g->waiting_bytes / 2 >= size.bytes;
+    struct head_size head = backlog_group_own_head(g);
+    return head.count / 2 >= size.count || head.bytes / 2 >= size.bytes;
 }
 
 struct head_size backlog_session_head(const struct machine *m,
@@ -281,6 +329,8 @@ void backlog_status(const struct machine *m, struct backlog_status *out)
                                    .disk_max = m->limits.queue_disk_max,
                                    .disk_messages = totals->queued,
                                    .lanes = totals->lanes,
+                                   .key_lanes = lanes_side_count(m->lanes),
+                                   .key_lanes_max = backlog_key_lanes_max(m),
                                    .fanouts = fanouts_count(m->fanouts),
                                    .dedup_keys = dedup_count(m->dedup),
                                    .dedup_max = machine_dedup_max(m)};
@@ -338,12 +388,10 @@ static struct queue_view view_group(const struct machine *m,
                                     const struct group *g)
 {
     const struct share_policy *p = &g->policy;
-    struct head_size stored = {0};
-    bool has_lane = false;
-    for (const struct lane *l = NULL; (l = group_next_lane(g, l)) != NULL;) {
-        add_stored(&stored, l);
-        has_lane |= l == g->lane || l->side->has_key;
-    }
+    const struct lane_sums sides = lane_sides_sums(g->sides);
+    struct head_size stored = {sides.span, sides.bytes};
+    add_stored(&stored, g->lane);
+    bool has_lane = g->lane != NULL || side_lane_count(g, true) > 0;
     return (struct queue_view){.head = backlog_group_head(m, g),
                                .stored = stored,
                                .has_lane = has_lane,
@@ -650,6 +698,11 @@ enum backlog_outcome backlog_enqueue_group(struct machine *m, struct group *g,
 {
     enum backlog_outcome outcome = enqueue_group(m, g, body, origin, admission);
     g->counts.received += outcome == BACKLOG_QUEUED;
+    /* A hint for the leader, so that the jobs need not pass the main lane. */
+    if (is_fair(g) && g->lane == NULL && m->crowded_group == 0 &&
+        m->at.stamp_ms >= g->side_scan_ms && backlog_group_is_crowded(m, g)) {
+        m->crowded_group = g->row.key;
+    }
     return outcome;
 }
 
@@ -684,10 +737,10 @@ int backlog_link(struct machine *m)
         }
         if (lane->kind == LANE_SIDE) {
             struct group *g = groups_get(m->groups, lane->owner);
-            if (g == NULL || machine_level(m) < 3) {
+            if (g == NULL || machine_level(m) < 3 ||
+                !lane_side_link(lane, &g->sides)) {
                 return ERR_CORRUPT;
             }
-            lane_side_link(lane, &g->sides);
             continue;
         }
         lane->slot = slot_of(m, lane);

@@ -45,10 +45,13 @@ struct backlog_status {
     uint64_t disk_bytes, disk_max;     /* lane pages; disk_max 0: no limit */
     uint64_t disk_messages;            /* without dead letters */
     uint64_t lanes;
+    uint64_t key_lanes, key_lanes_max; /* see backlog_key_lanes_max() */
     uint64_t fanouts; /* messages that some receivers still lack */
     uint64_t dedup_keys, dedup_max;
 };
 void backlog_status(const struct machine *m, struct backlog_status *out);
+/* From so many side lanes on, further keys share the lanes of their buckets. */
+uint64_t backlog_key_lanes_max(const struct machine *m);
 /* True while the lanes are at queue_disk_max. */
 bool backlog_disk_is_full(const struct machine *m);
 /* The bytes of pages that such an estimate of lanes.h stands for. */

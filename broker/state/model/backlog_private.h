@@ -102,6 +102,15 @@ struct head_size backlog_group_base_size(const struct machine *m,
                                          const struct group *g);
 struct head_size backlog_group_lookahead_size(const struct machine *m,
                                               const struct group *g);
+/* Are there jobs beyond its head? */
+bool backlog_group_has_more(const struct group *g);
+/* The next three are for the leader, and apply must not depend on them. The
+ * head without the jobs of groups_note_refilled(), which have their own bound.
+ */
+struct head_size backlog_group_own_head(const struct group *g);
+/* Do blocked jobs take more than half of the head? In a fair group, every job
+ * is blocked until its key's turn. */
+bool backlog_group_is_crowded(const struct machine *m, const struct group *g);
 /* Its head has twice the largest size, so even its side lanes must wait. */
 bool backlog_group_is_overfull(const struct machine *m, const struct group *g);
 /* Is there disk space to which this group may move blocked jobs? */

@@ -1,6 +1,7 @@
 #include "broker/state/model/side_lanes.h"
 
 #include "base/counter.h"
+#include "base/mem.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/sinks.h"
@@ -49,11 +50,9 @@ static struct lane_record record_of(struct machine *m, const struct body *body,
 
 struct lane *side_lane_of_key(const struct group *g, uint64_t key)
 {
-    struct lane *lane = g->sides;
-    while (lane != NULL && (!lane->side->has_key || lane->side->key != key)) {
-        lane = lane->side->next;
-    }
-    return lane;
+    struct lane *lane = lane_sides_find(g->sides, key);
+    return lane != NULL ? lane
+                        : lane_sides_find(g->sides, groups_bucket(g, key));
 }
 
 struct lane *side_lane_of_message(const struct group *g,
@@ -71,11 +70,11 @@ struct lane *side_lane_of_message(const struct group *g,
 
 unsigned side_lane_count(const struct group *g, bool has_key)
 {
-    unsigned count = 0;
-    for (const struct lane *l = g->sides; l != NULL; l = l->side->next) {
-        count += l->side->has_key == has_key;
+    if (g->sides == NULL) {
+        return 0;
     }
-    return count;
+    return (unsigned)(has_key ? g->sides->by_key.count
+                              : g->sides->retries.count);
 }
 
 bool side_lane_is_due(const struct lane *lane, uint64_t due_ms, uint64_t now_ms)
@@ -87,10 +86,11 @@ bool side_lane_for_retry(const struct group *g, uint64_t due_ms,
                          struct lane **out)
 {
     *out = NULL;
-    for (struct lane *l = g->sides; l != NULL; l = l->side->next) {
+    struct lane *l = NULL;
+    for (size_t i = 0; (l = lane_sides_retry(g->sides, i)) != NULL; i++) {
         const struct lane_side *side = l->side;
-        if (!side->has_key && side->last_due_ms <= due_ms &&
-            side->released_ms < due_ms && lane_span(l) < LANE_COUNT_MAX &&
+        if (side->last_due_ms <= due_ms && side->released_ms < due_ms &&
+            lane_span(l) < LANE_COUNT_MAX &&
             (*out == NULL || side->last_due_ms > (*out)->side->last_due_ms)) {
             *out = l;
         }
@@ -147,18 +147,33 @@ static void shelve(struct machine *m, struct group_entry *e, struct lane *lane,
 static struct lane *open_retry_lane(struct machine *m, struct group *g,
                                     uint64_t due_ms)
 {
-    struct lane *lane = lanes_open_side(m->lanes, g->row.key, &g->sides);
+    struct lane *lane = lanes_open_side(m->lanes, g->row.key, &g->sides, NULL);
     lane->side->front_due_ms = due_ms;
     return lane;
 }
 
-static struct lane *key_lane(struct machine *m, struct group *g, uint64_t key)
+/* Ends at a whole UTF-8 character. NULL for an empty text. */
+static char *label_of(struct bytes text)
 {
-    struct lane *lane = side_lane_of_key(g, key);
-    if (lane == NULL) {
-        lane = lanes_open_side(m->lanes, g->row.key, &g->sides);
-        lane->side->has_key = true;
-        lane->side->key = key;
+    size_t len = text.len < LANE_LABEL_MAX ? text.len : LANE_LABEL_MAX;
+    while (len > 0 && len < text.len && (text.p[len] & 0xC0U) == 0x80U) {
+        len--;
+    }
+    return len > 0 ? mem_strndup((const char *)text.p, len) : NULL;
+}
+
+static struct lane *open_key_lane(struct machine *m,
+                                  const struct group_entry *e,
+                                  const struct key_move *move)
+{
+    struct group *g = e->group;
+    const struct message *msg = e->body->message;
+    uint64_t key = move->exact ? move->key : groups_bucket(g, move->key);
+    struct lane *lane = lanes_open_side(m->lanes, g->row.key, &g->sides, &key);
+    lane->side->is_exact = move->exact;
+    if (move->exact) {
+        lane->side->label = label_of(g->policy.sink ? message_topic(msg)
+                                                    : groups_key_text(g, msg));
     }
     return lane;
 }
@@ -174,21 +189,30 @@ void side_lane_shelve_retry(struct machine *m, struct group_entry *e,
 }
 
 void side_lane_shelve_key(struct machine *m, struct group_entry *e,
-                          uint64_t key)
+                          const struct key_move *move)
 {
-    struct group *g = e->group;
-    struct lane *lane = key_lane(m, g, key);
-    shelve(m, e, lane, e->deferred ? e->assigned_ms : 0);
-    const struct group_entry *last = groups_key_load(g, key).last;
-    assert(last != NULL);
-    lane_side_change(lane)->after_id = last->row.key;
+    struct lane *lane = side_lane_of_key(e->group, move->key);
+    lane = lane != NULL ? lane : open_key_lane(m, e, move);
+    lane_side_set_after(lane,
+                        move->previous != 0 ? move->previous : e->row.key);
+    struct lane_side *side = lane->side;
+    if (move->due_ms != 0 && machine_level(m) >= GROUP_KEYS_LEVEL) {
+        side->backoffs++;
+        if (side->released_ms >= move->due_ms) {
+            side->released_ms = move->due_ms - 1; /* it has failed again */
+        }
+    }
+    side->front_due_ms = move->due_ms;
+    side->streak = 0;
+    shelve(m, e, lane, move->due_ms);
 }
 
 static struct lane *earliest_retry_lane(const struct group *g)
 {
     struct lane *best = NULL;
-    for (struct lane *l = g->sides; l != NULL; l = l->side->next) {
-        if (!l->side->has_key && lane_span(l) < LANE_COUNT_MAX &&
+    struct lane *l = NULL;
+    for (size_t i = 0; (l = lane_sides_retry(g->sides, i)) != NULL; i++) {
+        if (lane_span(l) < LANE_COUNT_MAX &&
             (best == NULL || l->side->last_due_ms < best->side->last_due_ms)) {
             best = l;
         }
@@ -209,14 +233,6 @@ void side_lane_hold_retry(struct machine *m, struct group_entry *e,
     shelve(m, e, lane, due_ms);
 }
 
-void side_lane_hold_key(struct machine *m, struct group_entry *e, uint64_t key,
-                        uint64_t previous)
-{
-    struct lane *lane = key_lane(m, e->group, key);
-    shelve(m, e, lane, 0);
-    lane_side_change(lane)->after_id = previous;
-}
-
 /* ---- out of a lane */
 
 void side_lane_restore(struct machine *m, struct lane *lane, struct body *body,
@@ -227,7 +243,7 @@ void side_lane_restore(struct machine *m, struct lane *lane, struct body *body,
         job->id <= m->last_id && groups_entry(m->groups, job->id) == NULL;
     uint64_t id = id_is_free && !g->policy.sink ? job->id : machine_new_id(m);
     if (g->policy.sink) {
-        lane_side_change(lane)->after_id = id;
+        lane_side_set_after(lane, id);
     }
     struct group_entry *e =
         job->history.len > 0
@@ -240,15 +256,20 @@ void side_lane_restore(struct machine *m, struct lane *lane, struct body *body,
                 side_lane_is_due(lane, e->assigned_ms, m->at.stamp_ms))) {
         groups_retry(m->groups, e);
     }
+    if (lane->side->has_key && machine_level(m) >= GROUP_KEYS_LEVEL) {
+        lane->side->streak++;
+        lane_queue_set(lane, NULL);
+        groups_note_refilled(groups_entry(m->groups, id));
+    }
 }
 
 uint64_t side_lanes_release(struct group *g)
 {
-    uint64_t count = 0;
-    for (struct lane *l = g->sides; l != NULL; l = l->side->next) {
-        struct lane_side *side = lane_side_change(l);
-        side->released_ms = side->last_due_ms;
-        count += side->has_key ? 0 : l->count;
+    for (struct lane *l = NULL; (l = group_next_lane(g, l)) != g->lane;) {
+        if (l->side->released_ms != l->side->last_due_ms) {
+            lane_side_change(l)->released_ms = l->side->last_due_ms;
+            lane_wake(l);
+        }
     }
-    return count;
+    return lane_sides_sums(g->sides).backoffs;
 }

@@ -1,16 +1,18 @@
 /* Side lanes: jobs that cannot be assigned now move from a group's head to
  * further lanes on disk, so that the jobs after them get into memory.
  *
- *   main lane -- REFILL --> head -- SHELVE --> retry lanes -- REFILL --> head
- *       '--- jobs of a hot key ------------->  key lanes   -- REFILL --> head
+ *   main lane -- REFILL --> head -- SET_ASIDE --> retry lanes -- REFILL -->
+ * head
+ *       '--- jobs of a key that has a lane ----> key lanes   -- REFILL --> head
  *
  * A retry lane holds jobs of an unordered group that are in a back-off, in
  * order of their due times. A job joins the lane whose last due time is closest
  * before its own, which takes at most one lane for each length of back-off.
  *
- * A key lane holds the newest jobs of one key of an ordered group. The key's
- * older jobs are in the head, and any that are newer still are in the main
- * lane. All later jobs of the key go to its lane until that is empty.
+ * A key lane holds jobs of one key, or of one bucket of keys. The key's older
+ * jobs are in memory, and any that are newer still are in the main lane. All
+ * later jobs of the key go to its lane until that is empty. A key's own lane
+ * takes precedence, so none opens while its bucket has one.
  *
  * A job keeps its id and its history. A sink's message gets a new id when it
  * returns, because the leader reads a sink's head in order of id. Side lanes
@@ -20,10 +22,10 @@
 
 #include "broker/state/model/events.h"
 
-/* Of one group. Beyond these, blocked jobs stay in the head. */
+/* Of one group. One policy has at most so many lengths of back-off. */
 #define SIDE_RETRY_LANES_MAX 32u
-#define SIDE_KEY_LANES_MAX   16u
-/* The key lanes of a sink. Each of its messages walks the list of lanes. */
+/* Below level 4: the key lanes of one group, and of one sink. */
+#define SIDE_KEY_LANES_MAX  16u
 #define SIDE_SINK_LANES_MAX 256u
 /* A retry returns to the head this long before it is due. */
 #define SIDE_LOOKAHEAD_MS 100u
@@ -41,7 +43,7 @@ bool lane_job_decode(struct lane_job *out, const struct lane *lane,
 
 /* ---- private to broker/state */
 
-/* These two return NULL unless the key has a lane. */
+/* These two return NULL unless the key or its bucket has a lane. */
 struct lane *side_lane_of_key(const struct group *g, uint64_t key);
 struct lane *side_lane_of_message(const struct group *g,
                                   const struct message *msg,
@@ -62,24 +64,25 @@ bool side_lane_for_retry(const struct group *g, uint64_t due_ms,
 /* Moves an entry in a back-off to the end of that lane. */
 void side_lane_shelve_retry(struct machine *m, struct group_entry *e,
                             struct lane *lane);
-/* Moves the newest waiting entry of a key to the front of the key's lane. An
- * older one must stay in the head. */
+struct key_move {
+    uint64_t key;
+    uint64_t previous; /* the key's waiting entry before this one; 0: none */
+    uint64_t due_ms;   /* the end of its back-off; 0: none */
+    bool exact;        /* a new lane is the key's own, not its bucket's */
+};
+/* Moves the newest waiting entry of a key to the front of the key's lane. */
 void side_lane_shelve_key(struct machine *m, struct group_entry *e,
-                          uint64_t key);
+                          const struct key_move *move);
 /* Moves a sink's entry to a retry lane. Without a lane that fits, it goes to
  * the one in which it is least late. */
 void side_lane_hold_retry(struct machine *m, struct group_entry *e,
                           uint64_t due_ms);
-/* Moves the newest entry of a sink's key to the front of the key's lane.
- * `previous` is the id of the key's entry before it. */
-void side_lane_hold_key(struct machine *m, struct group_entry *e, uint64_t key,
-                        uint64_t previous);
 /* Adds a job of this side lane to the head, and assigns nothing. `early` ends
  * its back-off. A job whose id or history is unusable starts anew. */
 void side_lane_restore(struct machine *m, struct lane *lane, struct body *body,
                        const struct lane_job *job, bool early);
-/* Ends the back-off of all jobs in the group's side lanes. Returns the number
- * of jobs in its retry lanes. */
+/* Ends the back-off of all jobs in the group's side lanes. Returns their
+ * number. */
 uint64_t side_lanes_release(struct group *g);
 
 #endif

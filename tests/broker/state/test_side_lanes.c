@@ -265,7 +265,7 @@ Test(side_lanes, salvage_keeps_them_and_closes_their_holes)
         f->m[i] = fixture_machine(f, i);
         fixture_load(f->m[i], copy);
     }
-    cr_assert_eq(the_group()->sides->count, lane_span(the_group()->sides));
+    cr_assert_eq(the_group()->sides->sums.count, the_group()->sides->sums.span);
     broken = false;
     unsigned before = consumers[0].received;
     pass_seconds(60);

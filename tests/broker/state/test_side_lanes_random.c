@@ -8,7 +8,7 @@
 #include <inttypes.h>
 
 #define STEPS 700u
-#define KEYS  5u
+#define KEYS  60u
 
 static const struct scenario {
     const char *policy;
@@ -26,13 +26,21 @@ static const struct scenario {
     {"retry_min_s=2 strategy=hash_topic ordered=true max_messages=40 "
      "overflow=drop_oldest",
      true, true},
+    /* These need level 4. */
+    {"retry_min_s=2 ordered=true", true, false},
+    {"retry_min_s=1 ordered=true fair=true max_inflight_per_key=1", true,
+     false},
+    {"retry_min_s=2 strategy=hash_topic ordered=true fair=true", true, false},
+    {"retry_min_s=1 strategy=hash_topic", false, false},
+    {"retry_min_s=1 fair=true max_inflight_per_key=2", false, false},
 };
+#define LEVEL_3_SCENARIOS 9U
 
 static struct run {
     uint64_t seed;
     struct rand random;
     const struct scenario *scenario;
-    unsigned published;
+    unsigned published, key_count;
     unsigned keys[JOBS_MAX], next_of_key[KEYS];
     bool may_vanish[JOBS_MAX];
     bool healed;
@@ -57,7 +65,7 @@ static enum answer answer_randomly(unsigned job)
         return ANSWER_ACK;
     }
     if (run.scenario->ordered) {
-        return run.keys[job] < 2 ? ANSWER_NONE : ANSWER_ACK;
+        return run.keys[job] % 5 < 2 ? ANSWER_NONE : ANSWER_ACK;
     }
     return below(10) < 7   ? ANSWER_REJECT
            : below(4) == 0 ? ANSWER_NONE
@@ -105,7 +113,7 @@ static void publish_some(void)
         unsigned job = run.published++;
         uint32_t expiry_s = below(20) == 0 ? 1 + below(5) : 0;
         char topic[8];
-        run.keys[job] = below(2) == 0 ? 0 : below(KEYS);
+        run.keys[job] = below(2) == 0 ? 0 : below(run.key_count);
         run.may_vanish[job] = expiry_s != 0 || run.scenario->drops;
         (void)snprintf(topic, sizeof topic, "t/%u", run.keys[job]);
         (void)publish_sized(job, topic, below(3) == 0 ? 400 : 4, expiry_s);
@@ -254,6 +262,11 @@ Test(side_lanes_random, every_job_is_in_exactly_one_place)
         run = (struct run){.seed = seed, .scenario = &scenarios[seed % count]};
         rand_seed(&run.random, seed);
         side_world_open();
+        run.key_count = below(2) == 0 ? 5 : KEYS;
+        bool starts_old =
+            seed % count < LEVEL_3_SCENARIOS && seed / count % 2 == 0;
+        unsigned upgrade_step = below(STEPS * UINT64_C(2));
+        f->at.level = starts_old ? 3 : 4;
         set_limit("queue_head_max", heads[below(4)]);
         apply_policy("");
         for (size_t i = 0; i < CONSUMERS; i++) {
@@ -261,6 +274,7 @@ Test(side_lanes_random, every_job_is_in_exactly_one_place)
             join(i, 1, false);
         }
         for (unsigned n = 0; n < STEPS; n++) {
+            f->at.level = n == upgrade_step ? 4 : f->at.level;
             step();
         }
         wind_down();

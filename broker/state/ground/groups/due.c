@@ -114,6 +114,14 @@ static void time_out(struct groups *gs, struct group_entry *e, bool late,
                         excused ? GROUP_CAUSE_EXCUSED : GROUP_CAUSE_FAILED);
 }
 
+/* A job that was sent earlier has its own clock, which may have been extended.
+ */
+static bool outlasts(const struct group_entry *of, const struct group_entry *e)
+{
+    return group_has_exact_keys(e->group) && of->number != 0 &&
+           of->number < e->number;
+}
+
 void groups_time_out(struct groups *gs, struct group_entry *e, bool excused)
 {
     struct group_member *m = e->member;
@@ -126,7 +134,8 @@ void groups_time_out(struct groups *gs, struct group_entry *e, bool excused)
     if (keyed) {
         LIST_FOREACH_SAFE (it, &m->entries) {
             struct group_entry *of = container_of(it, struct group_entry, link);
-            if (of != e && of->key != NULL && groups_key_revoked(gs, of)) {
+            if (of != e && of->key != NULL && groups_key_revoked(gs, of) &&
+                !outlasts(of, e)) {
                 time_out(gs, of, false, true);
             }
         }

@@ -63,6 +63,11 @@ bool groups_refused_by(const struct group_entry *e, uint64_t session)
            remembers(e->refused, session);
 }
 
+bool groups_ever_refused_by(const struct group_entry *e, uint64_t session)
+{
+    return remembers(e->refused, session);
+}
+
 /* ---- life */
 
 struct group_entry *groups_entry_new(struct groups *gs, struct group *g,
@@ -152,7 +157,6 @@ void groups_entry_wait(struct groups *gs, struct group_entry *e)
     }
     if (g->keys != NULL) {
         groups_key_wait(e);
-        groups_key_settle(e);
     }
     if (expires || e->deferred || g->policy.max_age_s != 0) {
         groups_group_arm(gs, g);
@@ -182,6 +186,9 @@ void groups_entry_unwait(struct groups *gs, struct group_entry *e)
     }
     if (e->key != NULL) {
         groups_key_unwait(e);
+    }
+    if (e->refilled || e->awaited) {
+        groups_lanes_unwait(e);
     }
     if (g->policy.max_age_s != 0) {
         groups_group_arm(gs, g); /* the next one may be older */
@@ -215,6 +222,9 @@ void groups_entry_ungive(struct group_entry *e)
     }
     groups_pace_ungive(e);
     e->member->assigned--;
+    if (e->member->load_is_listed) {
+        groups_load_review(e->member);
+    }
     e->member->assigned_bytes -= message_size(e->body->message);
     e->group->assigned_bytes -= message_size(e->body->message);
     e->member->offers -= e->offered;
@@ -242,6 +252,7 @@ static void entry_assign(struct groups *gs, struct group_entry *e,
     groups_number(gs, e, m);
     groups_entry_give(e, m);
     if (e->key != NULL) {
+        groups_key_served(gs, e);
         groups_key_give(e);
         groups_key_settle(e);
     }
@@ -264,7 +275,7 @@ static void entry_assign(struct groups *gs, struct group_entry *e,
 
 /* Is there somebody who has not refused it, or will be? A declared group keeps
  * messages for who comes. */
-static bool is_wanted(const struct group_entry *e)
+bool groups_is_wanted(const struct group_entry *e)
 {
     if (e->group->policy.declared || e->refused->count == GROUP_REFUSED_MAX) {
         return e->group->policy.declared;
@@ -300,7 +311,7 @@ static struct group_entry *next_in(const struct group *g,
             (passed == GROUP_PASSED_MAX && g->groups->level < 2)) {
             return NULL;
         }
-        if (!is_wanted(e) || passed++ == GROUP_PASSED_MAX) {
+        if (!groups_is_wanted(e) || passed++ == GROUP_PASSED_MAX) {
             return e;
         }
     }
@@ -345,7 +356,7 @@ static void set_aside(struct groups *gs, struct group_entry *e)
         groups_entry_free(gs, e);
     } else if (group_is_abandoned(e->group)) {
         groups_entry_bury(gs, e, LETTER_NO_CONSUMER, 0);
-    } else if (is_wanted(e)) {
+    } else if (groups_is_wanted(e)) {
         groups_entry_defer(gs, e, GROUP_REFUSED_DEFER_MS);
     } else {
         groups_entry_bury(gs, e, LETTER_DENIED, 0);

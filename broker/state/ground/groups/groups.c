@@ -27,6 +27,8 @@ static void group_free(struct group *g)
         groups_keys_close(g);
     }
     ordered_close(&g->ready);
+    ordered_close(&g->by_load);
+    u64map_close(&g->homes);
     ordered_close(&g->waiting);
     ordered_close(&g->expiring);
     ordered_close(&g->deferred);
@@ -84,18 +86,22 @@ void groups_set_level(struct groups *gs, uint32_t level)
 {
     bool reaches_2 = gs->level < 2 && level >= 2;
     bool reaches_3 = gs->level < 3 && level >= 3;
+    bool reaches_4 = gs->level < 4 && level >= 4;
     gs->level = level;
-    if (!reaches_2 && !reaches_3) {
+    if (!reaches_2 && !reaches_3 && !reaches_4) {
         return;
     }
     size_t cursor = 0;
     struct group *g = NULL;
     while ((g = groups_next(gs, &cursor)) != NULL) {
         g->window_bytes = window_bytes(gs);
-        if (reaches_3 && g->waiting.count > 0) {
+        if ((reaches_3 || reaches_4) && g->waiting.count > 0) {
             /* The stored refusals no longer count: EXPIRE serves it at once. */
             rows_touch(gs->rows, &g->row);
             g->lapse_ms = 1;
+        }
+        if (reaches_4 && g->keys != NULL) {
+            groups_keys_close(g); /* they become exact */
         }
         groups_take_policy(gs, g); /* windows and deadlines have changed */
     }
@@ -255,6 +261,7 @@ struct group *groups_group_new(struct groups *gs, uint64_t id,
     g->policy = share_policy_default();
     g->window_bytes = window_bytes(gs);
     list_init(&g->members);
+    lane_queue_init(&g->refills);
     hashmap_add(&gs->by_name, &g->node, name_hash(key));
     void *before = u64map_put(&gs->by_id, id, g);
     assert(before == NULL);
@@ -287,7 +294,18 @@ static bool keys_differ(const struct share_policy *a,
                         const struct share_policy *b)
 {
     return a->ordered != b->ordered || a->strategy != b->strategy ||
-           !bytes_equal(a->key, b->key);
+           !bytes_equal(a->key, b->key) || a->fair != b->fair ||
+           a->max_inflight_per_key != b->max_inflight_per_key;
+}
+
+static bool needs_keys(const struct group *g)
+{
+    const struct share_policy *p = &g->policy;
+    if (!group_has_exact_keys(g)) {
+        return p->ordered;
+    }
+    return !p->sink && (p->ordered || p->fair || p->max_inflight_per_key != 0 ||
+                        group_hashes(g));
 }
 
 static void durable_set(struct groups *gs, struct group *g)
@@ -295,6 +313,9 @@ static void durable_set(struct groups *gs, struct group *g)
     if (!g->durable) {
         rows_touch(gs->rows, &g->row);
         g->durable = true;
+        LIST_FOREACH_LINK (it, &g->members) {
+            groups_load_review(container_of(it, struct group_member, link));
+        }
     }
 }
 
@@ -312,9 +333,13 @@ void groups_take_policy(struct groups *gs, struct group *g)
     texts_copy(&p.key, &p.dead_letter);
     g->policy = p;
     mem_free(old);
-    if (p.ordered && g->keys == NULL) {
+    u64map_close(&g->homes);
+    if (needs_keys(g) && g->keys == NULL) {
         groups_keys_open(g);
+    } else if (!needs_keys(g) && g->keys != NULL) {
+        groups_keys_close(g);
     }
+    lane_sides_wake_all(g->sides);
     if (p.declared || (p.linger_s != 0 && g->member_count > 0)) {
         rows_persist(gs->rows, &g->row);
         durable_set(gs, g);
@@ -404,6 +429,7 @@ void groups_member_review(struct group_member *m)
 {
     member_set_room(m,
                     groups_member_serves(m) && groups_member_window_is_open(m));
+    groups_load_review(m);
     groups_pace_review(m);
 }
 
@@ -412,6 +438,7 @@ void groups_member_serves_changed(struct group_member *m)
     m->group->online -= m->online;
     m->online = m->node != 0;
     m->group->online += m->online;
+    u64map_close(&m->group->homes);
     groups_member_review(m);
     if (m->group->keys != NULL) {
         groups_keys_member(m->group, m);
@@ -492,6 +519,8 @@ void groups_member_link(struct groups *gs, struct group *g,
     m->group = g;
     list_init(&m->session_link);
     list_init(&m->entries);
+    list_init(&m->home_keys);
+    lane_queue_init(&m->refills);
     /* Ids rise, but for those of volatile members: the place is near. */
     struct list *prev = g->members.prev;
     while (prev != &g->members &&
@@ -590,7 +619,8 @@ void groups_leave(struct groups *gs, struct group_member *m)
     groups_pace_reset(m);
     groups_member_review(m);
     take_back(gs, m, true);
-    assert(m->keys.count == 0);
+    assert(m->keys.count == 0 && m->refills.keys == 0);
+    lane_queue_flush(&m->refills);
     ordered_close(&m->keys);
     groups_member_disarm(gs, m);
     list_remove(&m->link);

@@ -30,6 +30,9 @@
  * ones have this many bytes. */
 #define GROUP_MEMBER_WINDOW_BYTES (16u << 20)
 
+/* From this level on, keys are exact, and any number of them can be blocked. */
+#define GROUP_KEYS_LEVEL 4U
+
 /* group_entry.losses of a job that is suspected of crashing its consumer. */
 #define GROUP_SUSPECT 2U
 
@@ -148,6 +151,13 @@ struct group_member {
     uint32_t assigned_qos2; /* of `assigned` */
     uint32_t assigned_qos0; /* of `assigned`, by the QoS of the message */
     uint32_t parked;        /* of `assigned` */
+    bool load_is_listed;    /* in group.by_load, under `listed_load` */
+    uint32_t listed_load;
+    uint64_t runnable_rank; /* these two: see key.h */
+    struct list home_keys;
+
+    uint64_t last_key;         /* of `keys` that had its turn in a fair group */
+    struct lane_queue refills; /* see groups_refill_queue() */
 };
 /* How many jobs the member's client is sent at once. */
 uint32_t group_member_window(const struct group_member *m);
@@ -161,11 +171,11 @@ enum group_entry_state {
 struct group_entry {
     struct row row;   /* key: entry id, rises with the log */
     struct list link; /* the member's entries; while waiting its key's, if the
-                         group is ordered */
+                         group has keys */
     struct group *group;
     struct body *body;
     struct group_member *member; /* NULL while waiting */
-    struct group_key *key;       /* of an ordered group; not once it is stuck */
+    struct group_key *key;       /* see key.h; not once it is stuck */
     struct group_seen *seen;     /* who may have had it; NULL: nobody */
     struct group_seen *refused;  /* who has no right to it; NULL: nobody */
     uint64_t assigned_ms;        /* to `member`; if deferred, until when */
@@ -185,6 +195,9 @@ struct group_entry {
      * only while the entry is neither waiting nor assigned. */
     uint8_t losses : 2;
     bool parked : 1; /* assigned, but not handed to the connection */
+    /* Not replicated, and only while it waits. */
+    bool refilled : 1; /* see groups_note_refilled() */
+    bool awaited : 1;  /* it is the after_id of a key lane that waits for it */
 };
 
 struct group {
@@ -203,7 +216,7 @@ struct group {
     uint64_t left_ms;  /* while it lingers: when its last member left; else 0 */
     uint64_t moved_ms; /* when it made progress last; of this node's life */
     struct lane *lane;       /* messages after the waiting ones; NULL: none */
-    struct lane *sides;      /* its first side lane; NULL: none */
+    struct lane_sides *sides; /* NULL: it has no side lane */
     uint64_t side_scan_ms;   /* the leader next looks for blocked jobs */
     /* Entries of the head that a sink cannot write now, and their bytes. Only
      * the leader knows them, so apply must not read these. */
@@ -213,7 +226,7 @@ struct group {
     struct ordered ready;    /* members with room, by id */
     struct ordered waiting;  /* entries by id */
     struct ordered expiring; /* those of them that expire, by time and id */
-    struct group_keys *keys; /* NULL: not ordered */
+    struct group_keys *keys; /* NULL: its policy needs none */
     uint64_t waiting_bytes;  /* of `waiting` and `deferred` */
     uint64_t deferred_bytes;
     uint64_t assigned_bytes; /* of all members */
@@ -235,6 +248,12 @@ struct group {
     size_t parked;                                /* entries */
     struct ordered suspects; /* those of `waiting`, by id */
     uint64_t suspects_below; /* all of `waiting` below this id are suspects */
+    struct ordered by_load;  /* `ready` for least_inflight: see pick.c */
+    struct u64map homes;     /* a cache of groups_home() */
+
+    uint64_t last_key; /* of the pool that had its turn in a fair group */
+    struct lane_queue refills;         /* see groups_refill_queue() */
+    uint64_t supplied, supplied_bytes; /* of all its queues; not replicated */
 
     /* From level 4 on: see linger.c. */
     uint64_t vacant_ms; /* its key among the vacant groups; 0: it is none */
@@ -254,32 +273,32 @@ static inline struct lane *group_next_lane(const struct group *g,
     if (lane != NULL && lane == g->lane) {
         return NULL;
     }
-    struct lane *side = lane == NULL ? g->sides : lane->side->next;
+    struct lane *side =
+        lane_sides_after(g->sides, lane != NULL ? lane->row.key : 0);
     return side != NULL ? side : g->lane;
 }
-/* Its lanes may have something for the leader to do. */
+void group_wake_sides(const struct group *g);
+/* Its lanes may have something for the leader to do. From level 4 on, this
+ * leaves out the key lanes, which have their own causes to wake. */
 static inline void group_wake_lanes(const struct group *g)
 {
-    for (struct lane *l = NULL; (l = group_next_lane(g, l)) != NULL;) {
-        lane_wake(l);
+    if (g->sides != NULL) {
+        group_wake_sides(g);
+    }
+    if (g->lane != NULL) {
+        lane_wake(g->lane);
     }
 }
 /* Messages that no member has, also those on disk, and their message_size(). */
 static inline uint64_t group_waiting(const struct group *g)
 {
-    uint64_t count = group_head_count(g);
-    for (const struct lane *l = NULL; (l = group_next_lane(g, l)) != NULL;) {
-        count += l->count;
-    }
-    return count;
+    return group_head_count(g) + lane_sides_sums(g->sides).count +
+           (g->lane != NULL ? g->lane->count : 0);
 }
 static inline uint64_t group_waiting_bytes(const struct group *g)
 {
-    uint64_t bytes = g->waiting_bytes;
-    for (const struct lane *l = NULL; (l = group_next_lane(g, l)) != NULL;) {
-        bytes += l->bytes;
-    }
-    return bytes;
+    return g->waiting_bytes + lane_sides_sums(g->sides).bytes +
+           (g->lane != NULL ? g->lane->bytes : 0);
 }
 static inline uint64_t group_inflight(const struct group *g)
 {
@@ -296,12 +315,15 @@ static inline uint64_t group_unread(const struct group *g)
     const struct group *source = g->stream.source;
     return source != NULL ? source->stream.at.next - g->stream.at.next : 0;
 }
+static inline bool group_hashes(const struct group *g)
+{
+    return g->policy.strategy == SHARE_HASH_CLIENTID ||
+           g->policy.strategy == SHARE_HASH_TOPIC;
+}
 /* Does the strategy keep related jobs at one member? */
 static inline bool group_has_affinity(const struct group *g)
 {
-    return g->policy.strategy == SHARE_HASH_CLIENTID ||
-           g->policy.strategy == SHARE_HASH_TOPIC ||
-           g->policy.strategy == SHARE_STICKY;
+    return group_hashes(g) || g->policy.strategy == SHARE_STICKY;
 }
 static inline bool groups_is_served(const struct group *g)
 {
@@ -514,8 +536,8 @@ void groups_remove(struct groups *gs, struct group_entry *e);
  * unknown (in this group). */
 int groups_done(struct groups *gs, struct group *g, uint64_t entry_id);
 /* The member of this session has the entry, and no right to it: another one
- * gets it, or it waits for one. An ordered group drops it: the member may have
- * got later ones of its key by now. */
+ * gets it, or it waits for one. Below level 4, an ordered group makes it a dead
+ * letter. */
 void groups_refuse(struct groups *gs, struct group_entry *e, uint64_t session);
 /* As groups_refuse(), for a QoS 2 delivery that has begun [MQTT-4.8.2-5]: it
  * becomes a dead letter, unless the policy has redeliver_qos2. */

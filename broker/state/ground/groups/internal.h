@@ -3,7 +3,7 @@
  *   groups.c          groups and their policies, members coming and going
  *   entries.c  the queue: waiting, assigned, taken back, done
  *   pick.c     the strategies: which member gets a message
- *   keys.c     messages of one key to one member at a time
+ *   key.h      order, limits and fairness of keys
  *   due.c      what time brings: timeouts, grace, ages
  *   load.c     rows: their values, loading, walking
  *
@@ -53,6 +53,11 @@ struct groups {
     size_t vacant_bytes;
     struct group_incident incidents[GROUP_INCIDENT_KINDS][GROUP_INCIDENTS_MAX];
 };
+
+static inline bool group_has_exact_keys(const struct group *g)
+{
+    return g->groups->level >= GROUP_KEYS_LEVEL;
+}
 
 struct group_name {
     struct bytes name;
@@ -107,12 +112,14 @@ void groups_entry_unwait(struct groups *gs, struct group_entry *e);
 void groups_entry_give(struct group_entry *e, struct group_member *m);
 /* Takes it from its member; whether that has room now is the caller's. */
 void groups_entry_ungive(struct group_entry *e);
-/* The waiting entry that would be dropped first; NULL if there is none. */
-struct group_entry *groups_oldest(const struct group *g);
 bool groups_seen_by(const struct group_entry *e, uint64_t session);
 void groups_seen_add(struct group_entry *e, uint64_t session);
 void groups_refused_add(struct group_entry *e, uint64_t session);
 bool groups_refused_by(const struct group_entry *e, uint64_t session);
+/* The same, even if the refusal has lapsed. */
+bool groups_ever_refused_by(const struct group_entry *e, uint64_t session);
+/* Should an entry that was refused wait for another member? */
+bool groups_is_wanted(const struct group_entry *e);
 /* Gives what waits, oldest first, to whoever has room. */
 void groups_serve(struct groups *gs, struct group *g);
 
@@ -161,23 +168,30 @@ struct group_entry *groups_next_probe(const struct groups *gs,
                                       struct group_member **to);
 
 /* ---- pick.c */
-/* What the hash strategies go by. */
+/* See groups_message_key(). */
 uint64_t groups_key_of(const struct group *g, const struct message *msg,
                        uint32_t publisher);
-/* Who gets this waiting entry now; NULL: it waits. Not for ordered groups. */
+/* Who gets this waiting entry now; NULL: it waits. Its key may restrict that.
+ */
 struct group_member *groups_choose(const struct group *g,
                                    const struct group_entry *e);
 /* Is `a` before `b` in the choice for this key? */
 bool groups_prefers(uint64_t key, const struct group_member *a,
                     const struct group_member *b);
+/* Call when the member's room or load, or its group's strategy, has changed. */
+void groups_load_review(struct group_member *m);
+/* Would the strategy now choose a member that holds nothing, for that reason?
+ */
+bool groups_prefers_idle(const struct group *g);
 /* It was served. */
 void groups_served(struct groups *gs, struct group *g,
                    const struct group_member *m, uint64_t node);
 
-/* ---- keys.c, see there */
+/* ---- keys.c and key_next.c: see key.h */
 void groups_keys_open(struct group *g);
 void groups_keys_close(struct group *g);
 void groups_key_wait(struct group_entry *e);
+void groups_key_refilled(struct group_entry *e);
 void groups_key_unwait(struct group_entry *e);
 void groups_key_give(struct group_entry *e);
 void groups_key_ungive(struct group_entry *e);
@@ -188,9 +202,10 @@ void groups_keys_member(struct group *g, struct group_member *m);
 /* It has room now, or none. */
 void groups_keys_room(struct group_member *m);
 /* The entry that is to be assigned next, and to whom. */
-struct group_entry *groups_keys_next(const struct group *g,
-                                     struct group_member **to);
-/* Is it the first of its key, with nothing of that key in flight? */
+struct group_entry *groups_keys_next(struct group *g, struct group_member **to);
+/* It was assigned, so its key has had its turn. */
+void groups_key_served(struct groups *gs, const struct group_entry *e);
+/* Does its key let any member take it now? */
 bool groups_key_is_free(const struct group_entry *e);
 /* Messages of this entry's key that its member has are to be taken back. */
 void groups_key_revoke(struct groups *gs, struct group_entry *e);

@@ -20,8 +20,8 @@
 #include "broker/state/ground/groups/groups.h"
 
 #define GROUP_JOBS_LEVEL 3U
-/* A hash strategy or `sticky` lets a member hold at least this many jobs, or
- * its Receive Maximum if that is lower. */
+/* `sticky`, and below level 4 a hash strategy, lets a member hold at least this
+ * many jobs, or its Receive Maximum if that is lower. */
 #define GROUP_AFFINITY_JOBS 20U
 /* A member holds at most this many jobs that its node's failure would turn into
  * dead letters, unless `prefetch` is set. */
@@ -57,8 +57,8 @@ uint64_t groups_return_unsent(struct groups *gs, struct group_member *m,
 /* Begins the member's next epoch. False if `epoch` is not its present one. */
 bool groups_end_epoch(struct groups *gs, struct group_member *m,
                       uint32_t epoch);
-/* Takes back an assigned entry, and the member's other ones of the same key.
- * The member is held. */
+/* Takes back an assigned entry, and in an ordered group the member's later ones
+ * of the same key. The member is held. */
 void groups_time_out(struct groups *gs, struct group_entry *e, bool excused);
 /* The member's access rules have changed: its refusals lapse. */
 void groups_rights_changed(struct groups *gs, struct group_member *m);

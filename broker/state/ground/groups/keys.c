@@ -1,87 +1,17 @@
-/* Ordered groups: messages of one key are in one member's hands at a time.
- *
- *   key ── waiting entries, by id          member ── keys that are its own and
- *    │                                      ▲        have something waiting,
- *    └── owner ─────────────────────────────┘        by the first one's id
- *
- * A key with something in flight belongs to the member that has it; one without
- * belongs to the member that the hash prefers among those that serve. So a
- * member without room holds up its own keys only, and one that comes takes over
- * no key that has something in flight. A QoS 2 delivery that has begun with a
- * member that is gone stays there [MQTT-4.8.2-4], and its key goes on without
- * it.
- *
- * Each change of a key begins with lift(), which takes it out of its owner's
- * set, and ends with groups_key_settle(). */
+/* See key.h. Each change of a key begins with lift(), which takes it out of its
+ * set, and ends with settle(). */
+#include "broker/state/ground/groups/key.h"
+
 #include "base/mem.h"
-#include "broker/state/ground/groups/internal.h"
 
 #include <assert.h>
-
-struct group_key {
-    uint64_t hash;
-    struct group *group;
-    struct list waiting;        /* struct group_entry.link, by id */
-    struct group_member *owner; /* NULL: nobody serves; or, after a change of
-                                   the policy, several have messages of it */
-    uint64_t at;                /* the entry by which it stands in the owner's
-                                   set; 0: it does not */
-    uint64_t revocation;        /* the last one */
-    size_t inflight;
-    uint64_t waiting_count, waiting_bytes;
-    /* The waiting entry that came back last, or NULL. A member returns
-     * thousands in order of id, so the next one's place is sought from here. */
-    struct group_entry *returned;
-};
-
-struct group_keys {
-    struct u64map by_hash;
-    struct ordered runnable; /* members with room and keys, by id */
-};
 
 static struct group_entry *entry_of(struct list *link)
 {
     return container_of(link, struct group_entry, link);
 }
 
-/* ---- members that can go on */
-
-static bool member_before(const void *element, const void *key)
-{
-    const struct group_member *m = element;
-    return m->row.key < *(const uint64_t *)key;
-}
-
-void groups_keys_room(struct group_member *m)
-{
-    bool runnable = m->has_room && m->keys.count > 0;
-    if (runnable == m->runnable) {
-        return;
-    }
-    struct ordered *all = &m->group->keys->runnable;
-    struct ordered_pos pos = ordered_seek(all, member_before, &m->row.key);
-    if (runnable) {
-        ordered_insert(all, pos, m);
-    } else {
-        ordered_remove(all, pos);
-    }
-    m->runnable = runnable;
-}
-
-/* ---- whose a key is */
-
-static struct group_member *preferred(const struct group_key *k)
-{
-    struct group_member *best = NULL;
-    LIST_FOREACH_LINK (it, &k->group->members) {
-        struct group_member *m = container_of(it, struct group_member, link);
-        if (groups_member_serves(m) &&
-            (best == NULL || groups_prefers(k->hash, m, best))) {
-            best = m;
-        }
-    }
-    return best;
-}
+/* ---- who may take a key */
 
 static bool has_of(const struct group_member *m, const struct group_key *k)
 {
@@ -110,50 +40,108 @@ static struct group_member *only_holder(const struct group_key *k)
     return found;
 }
 
-static bool key_before(const void *element, const void *at)
+static void set_home(struct group_key *k, struct group_member *home)
 {
-    const struct group_key *k = element;
-    return k->at < *(const uint64_t *)at;
+    list_remove(&k->home_link);
+    k->home = home;
+    if (home != NULL) {
+        list_push_back(&home->home_keys, &k->home_link);
+    }
+}
+
+static bool is_at_limit(const struct group_key *k)
+{
+    uint32_t max = k->group->policy.max_inflight_per_key;
+    return max != 0 && k->inflight >= max;
+}
+
+static bool is_held(const struct group_key *k)
+{
+    return k->group->policy.ordered && k->inflight > 0;
+}
+
+/* A holder that may not go on finishes its jobs, and the key then moves. */
+static bool holder_goes_on(const struct group_key *k)
+{
+    if (k->holder == NULL || !group_has_exact_keys(k->group)) {
+        return k->holder != NULL;
+    }
+    if (key_first(k)->refused != NULL) {
+        return !groups_ever_refused_by(key_first(k), k->holder->session);
+    }
+    return !group_hashes(k->group) || k->holder == k->home;
+}
+
+/* Sets `owner`. False if no member may take its first job. A lapsed refusal
+ * counts here too, because a lapse visits no key. */
+static bool find_owner(struct group_key *k)
+{
+    if (is_held(k)) {
+        k->owner = k->holder;
+        return holder_goes_on(k);
+    }
+    bool refused =
+        key_first(k)->refused != NULL && group_has_exact_keys(k->group);
+    k->owner = refused ? NULL : k->home;
+    return k->owner != NULL || refused || !group_hashes(k->group);
+}
+
+static struct lane_queue *queue_of(struct group *g, struct group_member *m)
+{
+    return m != NULL ? &m->refills : &g->refills;
 }
 
 static void lift(struct group_key *k)
 {
-    if (k->at == 0) {
+    if (k->supplies != NULL) {
+        k->supplies->keys--;
+        groups_supply_remove(k->group, k->supplies, k->refilled_count,
+                             k->refilled_bytes);
+        k->supplies = NULL;
+    }
+    if (k->set == NULL) {
         return;
     }
-    struct ordered *own = &k->owner->keys;
-    struct ordered_pos pos = ordered_seek(own, key_before, &k->at);
-    assert(ordered_at(own, pos) == k);
-    ordered_remove(own, pos);
-    k->at = 0;
-    groups_keys_room(k->owner);
+    struct ordered_pos pos = key_seek(k->set, k->rank);
+    assert(ordered_at(k->set, pos) == k);
+    ordered_remove(k->set, pos);
+    k->set = NULL;
+    if (k->owner != NULL) {
+        groups_keys_room(k->owner);
+    }
 }
 
 static void settle(struct group_key *k)
 {
-    if (list_empty(&k->waiting)) {
-        if (k->inflight == 0) {
-            (void)u64map_remove(&k->group->keys->by_hash, k->hash);
-            u64map_shrink(&k->group->keys->by_hash);
-            mem_free(k);
-        }
+    struct group *g = k->group;
+    lift(k);
+    if (k->waiting_count == 0 && k->inflight == 0) {
+        (void)u64map_remove(&g->keys->by_hash, k->hash);
+        u64map_shrink(&g->keys->by_hash);
+        list_remove(&k->home_link);
+        mem_free(k);
         return;
     }
-    bool deferred = entry_of(k->waiting.next)->deferred; /* the key waits too */
-    if (k->inflight == 0) {
-        k->owner = deferred ? NULL : preferred(k);
-    }
-    if (k->owner == NULL || deferred) {
+    if (k->waiting_count == 0 || key_first(k)->deferred || is_at_limit(k)) {
         return;
     }
-    struct ordered *own = &k->owner->keys;
-    uint64_t at = entry_of(k->waiting.next)->row.key;
-    struct ordered_pos pos = ordered_seek(own, key_before, &at);
-    k->at = at;
-    ordered_insert(own, pos, k);
-    groups_keys_room(k->owner);
+    if (find_owner(k)) {
+        k->set = k->owner != NULL ? &k->owner->keys : &g->keys->pool;
+        k->rank = g->policy.fair ? k->hash : key_first(k)->row.key;
+        ordered_insert(k->set, key_seek(k->set, k->rank), k);
+    }
+    if (k->owner != NULL) {
+        groups_keys_room(k->owner);
+    }
+    if (k->refilled_count > 0 && key_first(k)->refused == NULL) {
+        k->supplies = queue_of(g, k->owner);
+        k->supplies->keys++;
+        groups_supply_add(g, k->supplies, k->refilled_count, k->refilled_bytes);
+    }
 }
 
+/* A QoS 2 delivery that has begun with a member that is gone stays there
+ * [MQTT-4.8.2-4], and its key goes on without it. */
 void groups_key_settle(struct group_entry *e)
 {
     struct group_key *k = e->key;
@@ -174,6 +162,8 @@ static struct group_key *key_make(struct group *g, const struct group_entry *e)
         k->hash = hash;
         k->group = g;
         list_init(&k->waiting);
+        list_init(&k->home_link);
+        set_home(k, groups_home(g, groups_bucket(g, hash)));
         (void)u64map_put(&g->keys->by_hash, hash, k);
     }
     return k;
@@ -181,6 +171,13 @@ static struct group_key *key_make(struct group *g, const struct group_entry *e)
 
 void groups_key_wait(struct group_entry *e)
 {
+    if (e->deferred && !e->group->policy.ordered) {
+        if (e->key != NULL) {
+            settle(e->key);
+        }
+        e->key = NULL;
+        return;
+    }
     if (e->key == NULL) {
         e->key = key_make(e->group, e);
     }
@@ -199,6 +196,15 @@ void groups_key_wait(struct group_entry *e)
     list_insert_between(next->prev, next, &e->link);
     k->waiting_count++;
     k->waiting_bytes += message_size(e->body->message);
+    settle(k);
+}
+
+void groups_key_refilled(struct group_entry *e)
+{
+    lift(e->key);
+    e->key->refilled_count++;
+    e->key->refilled_bytes += message_size(e->body->message);
+    settle(e->key);
 }
 
 void groups_key_unwait(struct group_entry *e)
@@ -210,6 +216,10 @@ void groups_key_unwait(struct group_entry *e)
     }
     e->key->waiting_count--;
     e->key->waiting_bytes -= message_size(e->body->message);
+    if (e->refilled) {
+        e->key->refilled_count--;
+        e->key->refilled_bytes -= message_size(e->body->message);
+    }
 }
 
 void groups_key_give(struct group_entry *e)
@@ -217,25 +227,44 @@ void groups_key_give(struct group_entry *e)
     struct group_key *k = e->key;
     lift(k);
     if (k->inflight++ == 0) {
-        k->owner = e->member;
-    } else if (k->owner != e->member) {
-        k->owner = NULL;
+        k->holder = e->member;
+    } else if (k->holder != e->member) {
+        k->holder = NULL;
     }
 }
 
 void groups_key_ungive(struct group_entry *e)
 {
     struct group_key *k = e->key;
+    struct lane *lane = lane_sides_find(k->group->sides, k->hash);
     lift(k);
     assert(k->inflight > 0);
-    if (--k->inflight > 0 && k->owner == NULL) {
-        k->owner = only_holder(k);
+    if (lane != NULL && (k->inflight == 1 || is_at_limit(k))) {
+        lane_wake(lane); /* see groups_refill_queue() */
+    }
+    k->inflight--;
+    if (is_held(k) && k->holder == NULL) {
+        k->holder = only_holder(k);
     }
 }
 
 bool groups_key_is_free(const struct group_entry *e)
 {
-    return e->key->inflight == 0 && e->key->waiting.next == &e->link;
+    const struct group_key *k = e->key;
+    return e->group->policy.ordered ? k->inflight == 0 && key_first(k) == e
+                                    : !is_at_limit(k);
+}
+
+struct group_entry *groups_key_previous(const struct group_entry *e)
+{
+    return key_first(e->key) != e ? entry_of(e->link.prev) : NULL;
+}
+
+bool groups_key_may_move(const struct group_entry *e)
+{
+    /* A newer job may be in flight, and would pass it on coming back. */
+    bool came_back = e->deliveries > 0 || e->seen != NULL || e->refused != NULL;
+    return !groups_is_in_doubt(e) && !(came_back && is_held(e->key));
 }
 
 void groups_key_revoke(struct groups *gs, struct group_entry *e)
@@ -245,38 +274,25 @@ void groups_key_revoke(struct groups *gs, struct group_entry *e)
 
 bool groups_key_revoked(const struct groups *gs, const struct group_entry *e)
 {
-    return e->key->revocation == gs->revocation;
+    return e->group->policy.ordered && e->key->revocation == gs->revocation;
 }
 
-/* A key waits while its first entry is a suspect that the member cannot have.
- */
-static struct group_entry *next_for(const struct group_member *m)
-{
-    struct ordered_pos pos = ordered_first();
-    struct group_key *k = NULL;
-    for (size_t passed = 0;
-         passed < GROUP_PASSED_MAX && (k = ordered_at(&m->keys, pos)) != NULL;
-         passed++, pos = ordered_next(&m->keys, pos)) {
-        if (!groups_suspect_bars(entry_of(k->waiting.next), m)) {
-            return entry_of(k->waiting.next);
-        }
-    }
-    return NULL;
-}
+/* ---- what the leader and operators see */
 
-struct group_entry *groups_keys_next(const struct group *g,
-                                     struct group_member **to)
+struct lane_queue *groups_refill_queue(struct group *g, const struct lane *lane)
 {
-    const struct ordered *runnable = &g->keys->runnable;
-    for (struct ordered_pos pos = ordered_first();
-         (*to = ordered_at(runnable, pos)) != NULL;
-         pos = ordered_next(runnable, pos)) {
-        struct group_entry *e = next_for(*to);
-        if (e != NULL) {
-            return e;
-        }
+    const struct lane_side *side = lane->side;
+    if (g->keys == NULL) {
+        return &g->refills;
     }
-    return NULL;
+    const struct group_key *k = u64map_get(&g->keys->by_hash, side->key);
+    if (k == NULL) {
+        return queue_of(g, groups_home(g, side->is_exact
+                                              ? groups_bucket(g, side->key)
+                                              : side->key));
+    }
+    return is_at_limit(k) ? NULL
+                          : queue_of(g, is_held(k) ? k->holder : k->home);
 }
 
 static struct key_load load_of(const struct group_key *k)
@@ -286,7 +302,16 @@ static struct key_load load_of(const struct group_key *k)
         .count = k->waiting_count,
         .bytes = k->waiting_bytes,
         .inflight = k->inflight,
+        .supplied = k->supplies != NULL ? k->refilled_count : 0,
+        .is_at_limit = is_at_limit(k),
+        .member = is_held(k) ? k->holder : k->home,
+        .first = k->waiting_count > 0 ? key_first(k) : NULL,
         .last = k->waiting_count > 0 ? entry_of(k->waiting.prev) : NULL};
+}
+
+size_t groups_key_count(const struct group *g)
+{
+    return g->keys->by_hash.count;
 }
 
 struct key_load groups_key_load(const struct group *g, uint64_t key)
@@ -308,16 +333,15 @@ bool groups_key_load_next(const struct group *g, size_t *cursor,
 
 /* ---- members */
 
-/* Keys with nothing in flight that it is preferred for. */
-static void take_over(struct group *g, const struct group_member *m)
+static void take_over(struct group *g, struct group_member *m)
 {
     size_t cursor = 0;
     uint64_t hash = 0;
     struct group_key *k = NULL;
     while ((k = u64map_next(&g->keys->by_hash, &cursor, &hash)) != NULL) {
-        if (k->inflight == 0 &&
-            (k->owner == NULL || groups_prefers(hash, m, k->owner))) {
-            lift(k);
+        if (k->home == NULL ||
+            groups_prefers(groups_bucket(g, hash), m, k->home)) {
+            set_home(k, m);
             settle(k);
         }
     }
@@ -325,23 +349,30 @@ static void take_over(struct group *g, const struct group_member *m)
 
 static void give_up(struct group_member *m)
 {
-    for (size_t i = 0; i < m->keys.count;) {
-        struct group_key *k = ordered_nth(&m->keys, i);
-        if (k->inflight > 0) {
-            i++;
-            continue;
-        }
-        lift(k);
+    LIST_FOREACH_SAFE (it, &m->home_keys) {
+        struct group_key *k = container_of(it, struct group_key, home_link);
+        set_home(k, groups_home(m->group, groups_bucket(m->group, k->hash)));
         settle(k);
     }
 }
 
 void groups_keys_member(struct group *g, struct group_member *m)
 {
-    if (groups_member_serves(m)) {
-        take_over(g, m);
-    } else {
+    if (!group_hashes(g)) {
+        return;
+    }
+    if (!groups_member_serves(m)) {
         give_up(m);
+        lane_queue_flush(&m->refills);
+        return;
+    }
+    take_over(g, m);
+    if (g->sides != NULL) {
+        lane_queue_flush(&g->refills);
+        LIST_FOREACH_LINK (it, &g->members) {
+            lane_queue_flush(
+                &container_of(it, struct group_member, link)->refills);
+        }
     }
 }
 
@@ -374,23 +405,29 @@ static void each_waiting(struct group *g, void (*fn)(struct group_entry *e))
 static void forget_key(struct group_entry *e)
 {
     e->key = NULL;
+    e->refilled = false;
     list_init(&e->link);
+}
+
+static void forget_supply(struct group *g, struct lane_queue *queue)
+{
+    g->supplied -= queue->jobs;
+    g->supplied_bytes -= queue->bytes;
+    queue->keys = 0;
+    queue->jobs = 0;
+    queue->bytes = 0;
 }
 
 void groups_keys_open(struct group *g)
 {
     assert(g->keys == NULL);
+    each_waiting(g, forget_key);
+    forget_supply(g, &g->refills);
     g->keys = mem_zalloc(1, sizeof *g->keys);
     LIST_FOREACH_LINK (it, &g->members) {
         open_assigned(g, container_of(it, struct group_member, link));
     }
     each_waiting(g, groups_key_wait);
-    size_t cursor = 0;
-    uint64_t hash = 0;
-    struct group_key *k = NULL;
-    while ((k = u64map_next(&g->keys->by_hash, &cursor, &hash)) != NULL) {
-        settle(k); /* each has an entry: none ends here */
-    }
 }
 
 void groups_keys_close(struct group *g)
@@ -404,6 +441,8 @@ void groups_keys_close(struct group *g)
         ordered_close(&m->keys);
         m->keys = (struct ordered){0};
         m->runnable = false;
+        list_init(&m->home_keys);
+        forget_supply(g, &m->refills);
     }
     size_t cursor = 0;
     uint64_t hash = 0;
@@ -412,6 +451,8 @@ void groups_keys_close(struct group *g)
         mem_free(k);
     }
     u64map_close(&g->keys->by_hash);
+    forget_supply(g, &g->refills);
+    ordered_close(&g->keys->pool);
     ordered_close(&g->keys->runnable);
     mem_free(g->keys);
     g->keys = NULL;

@@ -33,6 +33,7 @@
 #define GROUP_TAG_REFUSALS 64u /* in the list of rotors */
 #define GROUP_TAG_POSITION 68u /* the same: group.stream.at */
 #define GROUP_TAG_KEEPS    72u /* the same: group.keeps_backlog; level 4 */
+#define GROUP_TAG_LAST_KEY 80u /* the same, from level 4 on */
 #define MEMBER_LEVEL_3     0x08u
 #define ENTRY_LEVEL_3      0x08u /* with its state */
 enum {
@@ -41,7 +42,8 @@ enum {
     JOBS_HAS_RESERVED = 0x08,
     JOBS_RECALLED = 0x10,
     JOBS_LEAVING = 0x20,
-    JOBS_MASK = 0x3f,
+    JOBS_HAS_LAST_KEY = 0x40, /* from level 4 on */
+    JOBS_MASK = 0x7f,
 
     JOB_LOSSES_MASK = 0x03,
     JOB_PARKED = 0x04,
@@ -53,7 +55,8 @@ static unsigned member_job_flags(const struct group_member *m)
     return m->end | (m->pace.stalled ? JOBS_STALLED : 0u) |
            (m->has_reserved ? JOBS_HAS_RESERVED : 0u) |
            (m->recalled ? JOBS_RECALLED : 0u) |
-           (m->leaving ? JOBS_LEAVING : 0u);
+           (m->leaving ? JOBS_LEAVING : 0u) |
+           (m->last_key != 0 ? JOBS_HAS_LAST_KEY : 0u);
 }
 
 static bool member_has_level_3(const struct group_member *m)
@@ -75,6 +78,9 @@ static void member_put_level_3(const struct group_member *m, struct buf *out)
     buf_add_uvarint(out, m->unsubscribed_ms);
     buf_add_uvarint(out, m->returns);
     buf_add_uvarint(out, m->refusal_generation);
+    if (m->last_key != 0) {
+        buf_add_u64(out, m->last_key);
+    }
 }
 
 static uint32_t read_u32(struct reader *r)
@@ -102,6 +108,7 @@ static void member_take_level_3(struct reader *r, struct group_member *m)
     m->unsubscribed_ms = reader_uvarint(r);
     m->returns = read_u32(r);
     m->refusal_generation = read_u32(r);
+    m->last_key = (flags & JOBS_HAS_LAST_KEY) != 0 ? reader_u64(r) : 0;
     r->failed |= (flags & ~(unsigned)JOBS_MASK) != 0;
 }
 
@@ -138,6 +145,10 @@ static void encode_group(void *ctx, const struct row *row, struct buf *out)
     }
     if (g->keeps_backlog) {
         buf_add_u8(out, GROUP_TAG_KEEPS);
+    }
+    if (g->last_key != 0) {
+        buf_add_u8(out, GROUP_TAG_LAST_KEY);
+        buf_add_u64(out, g->last_key);
     }
     if (g->gate.slot_ns != 0) {
         buf_add_u8(out, ROTOR_GATE_SLOT);
@@ -236,6 +247,10 @@ static void rotors_take(struct reader *r, struct group *g)
             g->keeps_backlog = true;
             continue;
         }
+        if (node == GROUP_TAG_LAST_KEY) {
+            g->last_key = reader_u64(r);
+            continue;
+        }
         if (node == GROUP_TAG_POSITION) {
             groups_position_decode(r, &g->stream.at);
             continue;
@@ -284,6 +299,7 @@ int groups_load_group(struct groups *gs, uint64_t id, struct bytes value)
     g->rotor = rotor;
     g->rotors = rotors.rotors;
     g->gate = rotors.gate;
+    g->last_key = rotors.last_key;
     g->left_ms = gs->level >= 2 ? rotors.left_ms : 0;
     g->keeps_backlog = rotors.keeps_backlog;
     g->lapses = rotors.lapses;

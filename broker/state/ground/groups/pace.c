@@ -31,15 +31,18 @@ static bool is_gated(const struct share_policy *p)
 }
 
 /* Do jobs wait for their member, however long it takes? */
-static bool is_pinned(const struct share_policy *p)
+static bool is_pinned(const struct group *g)
 {
-    return p->ordered || p->strategy == SHARE_STICKY;
+    return g->policy.strategy == SHARE_STICKY ||
+           (group_hashes(g) && g->keys != NULL);
 }
 
 /* How many jobs a member may hold although others are free. */
 static uint32_t affinity_jobs(const struct group_member *m)
 {
-    return group_has_affinity(m->group)
+    const struct group *g = m->group;
+    return group_has_affinity(g) &&
+                   !(group_hashes(g) && group_has_exact_keys(g))
                ? lower(GROUP_AFFINITY_JOBS, m->receive_max)
                : 0;
 }
@@ -87,7 +90,7 @@ static uint32_t allowance(const struct group_member *m)
     if (p->max_deliveries == 1 && p->prefetch == 0) {
         jobs = lower(jobs, GROUP_FRAGILE_JOBS);
     }
-    if (m->pace.stalled && !is_pinned(p)) {
+    if (m->pace.stalled && !is_pinned(m->group)) {
         jobs = lower(jobs, affinity_jobs(m));
     }
     return jobs;
@@ -134,7 +137,7 @@ void groups_pace_review(struct group_member *m)
                     m->assigned < group_member_window(m));
     set_counted(&m->recallable, &g->recallable_count,
                 m->pace.stalled && m->has_reserved && !m->recalled &&
-                    !is_pinned(&g->policy) && m->assigned > affinity_jobs(m));
+                    !is_pinned(g) && m->assigned > affinity_jobs(m));
     if (m->parked > 0 && m->parked == m->assigned) {
         groups_member_arm(g->groups, m); /* see entry_deadline() */
     }
@@ -384,6 +387,7 @@ struct group_entry *groups_rebalance(struct groups *gs, struct group *g,
         recall_one_stalled(gs, g);
     }
     bool may_move = g->parked > 0 && !group_has_affinity(g) &&
-                    !groups_gate_delays(g) && gs->events.is_reachable != NULL;
+                    !g->policy.ordered && !groups_gate_delays(g) &&
+                    gs->events.is_reachable != NULL;
     return may_move ? move_parked(gs, g, to) : NULL;
 }

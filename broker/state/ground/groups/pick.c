@@ -18,12 +18,15 @@ struct wish {
 };
 
 /* The members compete for the places of max_inflight. In turn or at random, a
- * member that is stuck in one job would collect them all. */
+ * member that is stuck in one job would collect them all. The same holds for
+ * the places of a key. */
 static enum share_strategy strategy_of(const struct group *g)
 {
     bool blind = g->policy.strategy == SHARE_ROUND_ROBIN ||
                  g->policy.strategy == SHARE_RANDOM;
-    if (blind && g->durable && g->policy.max_inflight != 0) {
+    bool scarce = g->policy.max_inflight != 0 || g->policy.ordered ||
+                  g->policy.max_inflight_per_key != 0;
+    if (blind && g->durable && scarce) {
         return SHARE_LEAST_INFLIGHT;
     }
     return (enum share_strategy)g->policy.strategy;
@@ -31,20 +34,29 @@ static enum share_strategy strategy_of(const struct group *g)
 
 /* ---- keys */
 
-static bool hashes(const struct group *g)
+/* So few members are ranked faster than a cache is read. */
+#define HOMES_MEMBERS_MIN 32u
+
+struct bytes groups_key_text(const struct group *g, const struct message *msg)
 {
-    return strategy_of(g) == SHARE_HASH_CLIENTID ||
-           strategy_of(g) == SHARE_HASH_TOPIC;
+    return g->policy.strategy == SHARE_HASH_CLIENTID
+               ? (struct bytes){0}
+               : share_key_text(g->policy.key, message_topic(msg),
+                                message_properties(msg));
 }
 
 uint64_t groups_key_of(const struct group *g, const struct message *msg,
                        uint32_t publisher)
 {
-    if (strategy_of(g) == SHARE_HASH_CLIENTID) {
-        return share_key_of_publisher(publisher);
-    }
-    return share_key_of_message(g->policy.key, message_topic(msg),
-                                message_properties(msg));
+    uint64_t hash = g->policy.strategy == SHARE_HASH_CLIENTID
+                        ? hash_u64(publisher)
+                        : share_key_hash(groups_key_text(g, msg));
+    return group_has_exact_keys(g) ? hash : share_key(hash);
+}
+
+uint64_t groups_bucket(const struct group *g, uint64_t key)
+{
+    return group_has_exact_keys(g) ? share_key(key) : key;
 }
 
 static uint64_t rank(uint64_t key, const struct group_member *m)
@@ -58,6 +70,27 @@ bool groups_prefers(uint64_t key, const struct group_member *a,
     uint64_t x = rank(key, a);
     uint64_t y = rank(key, b);
     return x != y ? x < y : a->row.key < b->row.key;
+}
+
+struct group_member *groups_home(struct group *g, uint64_t bucket)
+{
+    struct group_member *best = u64map_get(&g->homes, bucket);
+    if (best != NULL || !group_hashes(g)) {
+        return best;
+    }
+    uint64_t lowest = 0;
+    LIST_FOREACH_LINK (it, &g->members) {
+        struct group_member *m = container_of(it, struct group_member, link);
+        uint64_t r = rank(bucket, m);
+        if ((best == NULL || r < lowest) && groups_member_serves(m)) {
+            best = m;
+            lowest = r;
+        }
+    }
+    if (best != NULL && g->member_count >= HOMES_MEMBERS_MIN) {
+        (void)u64map_put(&g->homes, bucket, best);
+    }
+    return best;
 }
 
 /* ---- who was served last */
@@ -183,6 +216,74 @@ static struct group_member *go_round(const struct group *g,
     return NULL;
 }
 
+/* ---- those with room, by load: the same choice as scan() */
+
+struct load {
+    uint32_t assigned;
+    uint64_t id;
+};
+
+static bool load_before(const void *element, const void *key)
+{
+    const struct group_member *m = element;
+    const struct load *load = key;
+    return m->listed_load != load->assigned ? m->listed_load < load->assigned
+                                            : m->row.key < load->id;
+}
+
+static struct ordered_pos seek_load(const struct group *g, uint32_t assigned,
+                                    uint64_t id)
+{
+    return ordered_seek(&g->by_load, load_before, &(struct load){assigned, id});
+}
+
+void groups_load_review(struct group_member *m)
+{
+    struct group *g = m->group;
+    bool listed = m->has_room && strategy_of(g) == SHARE_LEAST_INFLIGHT;
+    if (m->load_is_listed && (!listed || m->listed_load != m->assigned)) {
+        ordered_remove(&g->by_load, seek_load(g, m->listed_load, m->row.key));
+        m->load_is_listed = false;
+    }
+    if (listed && !m->load_is_listed) {
+        m->listed_load = m->assigned;
+        m->load_is_listed = true;
+        ordered_insert(&g->by_load, seek_load(g, m->assigned, m->row.key), m);
+    }
+}
+
+bool groups_prefers_idle(const struct group *g)
+{
+    const struct group_member *m = ordered_at(&g->by_load, ordered_first());
+    return m != NULL && m->assigned == 0;
+}
+
+static struct group_member *first_fit(const struct group *g,
+                                      const struct wish *w,
+                                      struct ordered_pos pos, uint32_t max)
+{
+    struct group_member *m = NULL;
+    while ((m = ordered_at(&g->by_load, pos)) != NULL && m->assigned <= max) {
+        if (may_have_now(m, w)) {
+            return m;
+        }
+        pos = ordered_next(&g->by_load, pos);
+    }
+    return NULL;
+}
+
+static struct group_member *least_loaded(const struct group *g,
+                                         const struct wish *w)
+{
+    struct group_member *m = first_fit(g, w, ordered_first(), UINT32_MAX);
+    if (m == NULL || m->row.key > g->rotor) {
+        return m;
+    }
+    struct group_member *next =
+        first_fit(g, w, seek_load(g, m->assigned, g->rotor + 1), m->assigned);
+    return next != NULL ? next : m;
+}
+
 /* ---- the two that ask */
 
 /* The one that is there for longest, room or not: it is waited for. One that is
@@ -205,6 +306,9 @@ static struct group_member *choose_with_room(const struct group *g,
 {
     bool turns =
         strategy_of(g) == SHARE_ROUND_ROBIN || strategy_of(g) == SHARE_RANDOM;
+    if (strategy_of(g) == SHARE_LEAST_INFLIGHT) {
+        return least_loaded(g, w);
+    }
     return turns ? go_round(g, w) : scan(g, w, true);
 }
 
@@ -222,8 +326,9 @@ struct group_member *groups_choose(const struct group *g,
         struct group_member *m = eldest(g, &w);
         return m != NULL && m->has_room && may_have_now(m, &w) ? m : NULL;
     }
-    if (hashes(g)) {
-        w.key = groups_key_of(g, e->body->message, e->publisher);
+    if (group_hashes(g)) {
+        w.key =
+            groups_bucket(g, groups_key_of(g, e->body->message, e->publisher));
     } else if (g->free_count > 0 && g->free_count < g->ready.count) {
         w.free_only = true;
         struct group_member *m = choose_with_room(g, &w);
@@ -241,15 +346,14 @@ struct group_member *groups_pick(struct groups *gs, struct group *g,
                                  uint64_t live, uint64_t draw)
 {
     struct wish w = {.draw = draw, .node = origin->node, .live = live};
-    if (hashes(g)) {
-        w.key = groups_key_of(g, msg, origin->publisher);
+    if (group_hashes(g)) {
+        w.key = groups_bucket(g, groups_key_of(g, msg, origin->publisher));
     }
-    bool turns =
-        strategy_of(g) == SHARE_ROUND_ROBIN || strategy_of(g) == SHARE_RANDOM;
-    struct group_member *m = turns ? go_round(g, &w)
-                             : strategy_of(g) == SHARE_STICKY
-                                 ? NULL
-                                 : scan(g, &w, true);
+    struct group_member *m =
+        group_has_exact_keys(g) ? groups_home(g, w.key) : NULL;
+    if (m == NULL || !may_have(m, &w)) {
+        m = strategy_of(g) == SHARE_STICKY ? NULL : choose_with_room(g, &w);
+    }
     if (m == NULL) {
         m = scan(g, &w, false); /* nobody has room */
     }

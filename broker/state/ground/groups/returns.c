@@ -252,12 +252,15 @@ void groups_refuse(struct groups *gs, struct group_entry *e, uint64_t session)
 {
     rows_touch(gs->rows, &e->row);
     groups_refusal_note(gs, e, session);
-    bool ordered = e->key != NULL; /* then its messages are for one only */
+    bool buries = e->key != NULL && !group_has_exact_keys(e->group);
     struct group_member *m = take_from(gs, e, session);
     if (m == NULL) {
+        if (e->key != NULL) {
+            groups_key_settle(e);
+        }
         return; /* it was taken back before */
     }
-    if (ordered) {
+    if (buries) {
         uncount_delivery(e);
         groups_entry_bury(gs, e, LETTER_DENIED, session);
     } else {

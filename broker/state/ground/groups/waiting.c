@@ -69,11 +69,7 @@ bool groups_is_unwanted(const struct group_entry *e)
 
 uint64_t group_backoff_count(const struct group *g)
 {
-    uint64_t count = g->deferred.count;
-    for (const struct lane *l = g->sides; l != NULL; l = l->side->next) {
-        count += l->side->has_key ? 0 : l->count;
-    }
-    return count;
+    return g->deferred.count + lane_sides_sums(g->sides).backoffs;
 }
 
 /* ---- what an operator does */
@@ -221,6 +217,67 @@ uint64_t groups_message_key(const struct group *g, const struct message *msg,
     return groups_key_of(g, msg, publisher);
 }
 
+/* ---- waking lanes */
+
+void group_wake_sides(const struct group *g)
+{
+    if (!group_has_exact_keys(g)) {
+        lane_sides_wake_all(g->sides);
+        return;
+    }
+    for (size_t i = 0; i < g->sides->retries.count; i++) {
+        lane_wake(lane_sides_retry(g->sides, i));
+    }
+    if (g->policy.overflow == SHARE_DROP_OLDEST) {
+        lane_wake(lane_sides_by_age(g->sides, NULL));
+    }
+}
+
+void groups_supply_add(struct group *g, struct lane_queue *queue, uint64_t jobs,
+                       uint64_t bytes)
+{
+    queue->jobs += jobs;
+    queue->bytes += bytes;
+    g->supplied += jobs;
+    g->supplied_bytes += bytes;
+}
+
+void groups_supply_remove(struct group *g, struct lane_queue *queue,
+                          uint64_t jobs, uint64_t bytes)
+{
+    assert(queue->jobs >= jobs && queue->bytes >= bytes);
+    queue->jobs -= jobs;
+    queue->bytes -= bytes;
+    g->supplied -= jobs;
+    g->supplied_bytes -= bytes;
+    lane_queue_wake_first(queue);
+}
+
+void groups_note_refilled(struct group_entry *e)
+{
+    struct group *g = e->group;
+    assert(e->member == NULL && !e->refilled);
+    e->refilled = !e->deferred;
+    if (e->refilled && e->key != NULL) {
+        groups_key_refilled(e);
+    } else if (e->refilled) {
+        groups_supply_add(g, &g->refills, 1, message_size(e->body->message));
+    }
+}
+
+void groups_lanes_unwait(struct group_entry *e)
+{
+    struct group *g = e->group;
+    if (e->refilled && e->key == NULL) {
+        groups_supply_remove(g, &g->refills, 1, message_size(e->body->message));
+    }
+    if (e->awaited) {
+        lane_sides_wake_after(g->sides, e->row.key);
+    }
+    e->refilled = false;
+    e->awaited = false;
+}
+
 /* ---- limits */
 
 static uint64_t beyond(uint64_t value, uint64_t max)
@@ -237,12 +294,9 @@ struct group_excess group_excess(const struct group *g)
 
 const struct lane *group_oldest_side(const struct group *g)
 {
-    const struct lane *oldest = g->sides;
+    const struct lane *oldest = lane_sides_by_age(g->sides, NULL);
     if (oldest == NULL) {
         return NULL;
-    }
-    for (const struct lane *l = g->sides; l != NULL; l = l->side->next) {
-        oldest = l->side->after_id < oldest->side->after_id ? l : oldest;
     }
     const struct group_entry *e = groups_oldest(g);
     return e == NULL || e->row.key > oldest->side->after_id ? oldest : NULL;
@@ -250,7 +304,11 @@ const struct lane *group_oldest_side(const struct group *g)
 
 uint64_t group_oldest_with_sides(const struct group *g, uint64_t ms)
 {
-    for (const struct lane *l = g->sides; l != NULL; l = l->side->next) {
+    /* Job ids follow the publishing times, except within a retry lane. */
+    const struct lane *l = NULL;
+    for (size_t n = 0;
+         n < GROUP_PASSED_MAX && (l = lane_sides_by_age(g->sides, l)) != NULL;
+         n++) {
         ms = ms == 0 || l->side->oldest_ms < ms ? l->side->oldest_ms : ms;
     }
     return ms;

@@ -45,17 +45,46 @@ struct group_entry *groups_unshelve(struct groups *gs, struct group *g,
                                     uint64_t id, const struct body *body,
                                     struct bytes history);
 
-/* The key of a message in an ordered group. */
+/* A key lane has returned this waiting entry. It counts towards the lane's
+ * queue until it is assigned or blocked. Nothing of this is replicated. */
+void groups_note_refilled(struct group_entry *e);
+/* The queue of the member, or of all members, that a key lane's jobs would go
+ * to. NULL while its key is at max_inflight_per_key. The lane is woken when the
+ * answer changes. */
+struct lane_queue *groups_refill_queue(struct group *g,
+                                       const struct lane *lane);
+
+/* ---- keys */
+
+/* The key of a message: an exact hash, or below level 4 its bucket. */
 uint64_t groups_message_key(const struct group *g, const struct message *msg,
                             uint32_t publisher);
+/* Its text. Empty with hash_clientid, for which only a hash is stored. */
+struct bytes groups_key_text(const struct group *g, const struct message *msg);
+/* The bucket of a key; see broker/mqtt/share_key.h. */
+uint64_t groups_bucket(const struct group *g, uint64_t key);
+/* The serving member that a hash strategy prefers for a bucket, or NULL. */
+struct group_member *groups_home(struct group *g, uint64_t bucket);
+/* The group has keys, and none of them is free for any member to take. */
+bool groups_keys_are_blocked(const struct group *g);
+/* These two need a waiting entry with a `key`. The key's waiting entry before
+ * it, or NULL. */
+struct group_entry *groups_key_previous(const struct group_entry *e);
+/* May it go to its key's lane, once the later ones have? */
+bool groups_key_may_move(const struct group_entry *e);
 /* The jobs of one key that are in memory. */
 struct key_load {
     uint64_t key;
     uint64_t count, bytes; /* the waiting ones, and their message_size() */
     uint64_t inflight;
-    struct group_entry *last; /* the newest waiting one; NULL: none */
+    uint64_t supplied; /* see groups_note_refilled(); not replicated */
+    bool is_at_limit;  /* of max_inflight_per_key */
+    const struct group_member *member; /* that they wait for; NULL: any */
+    struct group_entry *first, *last;  /* of the waiting ones; NULL: none */
 };
-/* These two need an ordered group. All zeros for a key without jobs. */
+/* These three need a group with `keys`. */
+size_t groups_key_count(const struct group *g);
+/* All zeros for a key without jobs. */
 struct key_load groups_key_load(const struct group *g, uint64_t key);
 /* Visits the keys in no order: start with *cursor = 0. False at the end. */
 bool groups_key_load_next(const struct group *g, size_t *cursor,
@@ -66,12 +95,21 @@ struct group_excess {
     uint64_t count, bytes;
 };
 struct group_excess group_excess(const struct group *g);
+/* The waiting entry that would be dropped first; NULL if there is none. */
+struct group_entry *groups_oldest(const struct group *g);
 /* The side lane that has older jobs than the head and all other side lanes, or
  * NULL. overflow=drop_oldest drops from there first. */
 const struct lane *group_oldest_side(const struct group *g);
 
 /* ---- private to this folder */
 
+/* These two count the entries of groups_note_refilled(). */
+void groups_supply_add(struct group *g, struct lane_queue *queue, uint64_t jobs,
+                       uint64_t bytes);
+void groups_supply_remove(struct group *g, struct lane_queue *queue,
+                          uint64_t jobs, uint64_t bytes);
+/* An entry with `refilled` or `awaited` has stopped waiting. */
+void groups_lanes_unwait(struct group_entry *e);
 /* Continues groups_retry_all() for at most `max` entries; returns how many. */
 size_t groups_retry_slice(struct groups *gs, struct group *g, size_t max);
 /* The earlier of `ms` and the publishing time of the side lanes' oldest job; 0

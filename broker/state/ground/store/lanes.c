@@ -27,7 +27,9 @@ struct lanes *lanes_create(struct rows *rs)
 static void lane_free(struct lane *lane)
 {
     buf_close(&lane->name);
-    mem_free(lane->side);
+    if (lane->side != NULL) {
+        lane_side_destroy(lane);
+    }
     mem_free(lane->requests);
     mem_free(lane->buffer.values);
     mem_free(lane);
@@ -187,11 +189,14 @@ struct lane *lanes_open_named(struct lanes *ls, struct bytes name)
 }
 
 struct lane *lanes_open_side(struct lanes *ls, uint64_t owner,
-                             struct lane **list)
+                             struct lane_sides **slot, const uint64_t *key)
 {
     struct lane *lane = open_lane(ls, LANE_SIDE, (struct bytes){0});
     lane->owner = owner;
-    lane_side_link(lane, list);
+    lane->side->has_key = key != NULL;
+    lane->side->key = key != NULL ? *key : 0;
+    bool linked = lane_side_link(lane, slot);
+    assert(linked);
     lane_side_advance(lane);
     return lane;
 }
@@ -357,6 +362,9 @@ static void put(struct lane *lane, uint32_t position,
     ls->totals.queued += lane_is_queue(lane);
     ls->totals.disk_bytes += disk_bytes_of(value.len);
     lane->timed += record->time_ms != 0;
+    if (lane->kind == LANE_SIDE) {
+        lane_side_recount(lane);
+    }
     if (record->time_ms != 0 && !lane->timer_runs && !lane->trim_due) {
         lane_trim_at(lane, record->time_ms);
     }
@@ -460,6 +468,9 @@ void lane_remove(struct lane *lane, const struct lane_receipt *receipt)
     lane->crc_sum -= receipt->crc;
     ls->totals.queued -= lane_is_queue(lane);
     release_disk(ls, disk_bytes_of(receipt->length));
+    if (lane->kind == LANE_SIDE) {
+        lane_side_recount(lane);
+    }
 }
 
 void lanes_set_shelf(struct lanes *ls, const struct shelf_receipt *shelf)
@@ -597,7 +608,13 @@ struct list *lanes_awake(struct lanes *ls, uint64_t now_ms)
         lane->trim_due = true;
         lane_wake(lane);
     }
+    ls->round++;
     return &ls->awake;
+}
+
+uint64_t lanes_round(const struct lanes *ls)
+{
+    return ls->round;
 }
 
 void lane_trim_at(struct lane *lane, uint64_t due_ms)

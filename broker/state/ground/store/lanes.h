@@ -19,6 +19,7 @@
 
 #include "base/wheel.h"
 #include "broker/mqtt/message.h"
+#include "broker/state/ground/store/lane_side.h"
 #include "broker/state/ground/store/rows.h"
 
 /* Messages in one lane. Positions are 32 bits wide and wrap. */
@@ -51,30 +52,6 @@ struct lane_request {
     bool replay;
     uint64_t id;     /* a search: the job or message id; 0 once it is found */
     uint64_t ticket; /* not replicated; see broker/state/model/tickets.h */
-};
-
-/* Job ids from `min` to `max`; none if `max` is 0. */
-struct lane_ids {
-    uint64_t min, max;
-};
-
-/* What only a side lane has; see broker/state/model/side_lanes.h. */
-struct lane_side {
-    struct lane *next; /* of the same group, in order of number */
-    bool has_key;      /* else it is a retry lane */
-    uint64_t key;
-    uint64_t after_id;    /* the newest job that it last left in the head */
-    uint64_t last_due_ms; /* the latest due time of any of its jobs */
-    uint64_t released_ms; /* an operator has ended the back-offs up to this */
-    uint64_t oldest_ms;   /* about when its first job was published */
-    /* Of the jobs that a consumer may have had: `older` covers the positions
-     * before `older_end`, and `newer` the rest. See lanes_side_may_hold(). */
-    struct lane_ids older, newer;
-    uint32_t older_end;
-    struct list all; /* in the list of all side lanes */
-    /* Not replicated: what the leader knows about a retry lane. */
-    uint64_t front_due_ms; /* its first job is not due before this */
-    bool draining;         /* the last read found only jobs that were due */
 };
 
 /* A lane's last records while they wait to be written; see lane_buffer.h. */
@@ -182,19 +159,6 @@ struct lane *lanes_named_at(const struct lanes *ls, size_t index);
 struct lane *lanes_open(struct lanes *ls, enum lane_kind kind, uint64_t owner,
                         struct lane **slot);
 struct lane *lanes_open_named(struct lanes *ls, struct bytes name);
-/* The same for a side lane, which joins this list of its group. */
-struct lane *lanes_open_side(struct lanes *ls, uint64_t owner,
-                             struct lane **list);
-/* Adds a side lane that was loaded to that list. */
-void lane_side_link(struct lane *lane, struct lane **list);
-/* Call before changing a replicated member of lane->side, which it returns. */
-struct lane_side *lane_side_change(struct lane *lane);
-/* Call when a job that a consumer may have had is prepended or appended. */
-void lane_side_note_job(struct lane *lane, uint64_t id, bool prepended);
-/* False if no side lane holds such a job with this id. True is a guess from
- * ranges of ids. Linear in lanes_side_count(). */
-bool lanes_side_may_hold(const struct lanes *ls, uint64_t id);
-size_t lanes_side_count(const struct lanes *ls);
 /* Detaches the lane from its owner or name. */
 void lane_orphan(struct lane *lane);
 
@@ -272,6 +236,8 @@ uint64_t lane_disk_bytes(const struct lane *lane);
 void lane_wake(struct lane *lane);
 /* That list, of struct lane.work. Lanes whose timer is due join it. */
 struct list *lanes_awake(struct lanes *ls, uint64_t now_ms);
+/* Counts the calls of lanes_awake(), and so the leader's rounds. */
+uint64_t lanes_round(const struct lanes *ls);
 /* Sets trim_due and wakes the lane no later than this cluster time. */
 void lane_trim_at(struct lane *lane, uint64_t due_ms);
 /* Bytes of records that may wait in write buffers (lane_buffer.h), and how far

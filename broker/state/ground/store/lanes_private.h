@@ -28,6 +28,7 @@ struct lanes {
      * ROW_SHELF_REFS, or this struct while there is only one inline copy. */
     struct u64map stored;
     struct list awake;
+    uint64_t round;
     struct list sides; /* struct lane_side.all, in no order */
     size_t side_count;
     struct wheel *timers;
@@ -44,7 +45,11 @@ void lanes_decode_totals(struct lanes *ls, struct reader *r);
 void lane_side_create(struct lane *lane);
 /* Call when the front of a side lane has moved forward, or is new. */
 void lane_side_advance(struct lane *lane);
-/* Takes a side lane out of its group's list, and frees lane->side. */
+/* Call when a side lane's counters have changed. */
+void lane_side_recount(struct lane *lane);
+/* Frees lane->side at lanes_destroy(), and touches no group. */
+void lane_side_destroy(struct lane *lane);
+/* Takes a side lane out of its group's index, and frees lane->side. */
 void lane_side_unlink(struct lane *lane);
 void lane_side_encode(const struct lane_side *side, struct buf *out);
 void lane_side_decode(struct lane_side *side, struct reader *r);

@@ -238,6 +238,7 @@ Test(command, the_small_ones_round_trip)
          .jobs = {bytes_str("$queue/t"), COMMAND_JOBS_DELETE, UINT64_MAX}},
         {.type = COMMAND_SHELVE_BLOCKED,
          .shelve_blocked = {bytes_str("$queue/t"), UINT64_MAX}},
+        {.type = COMMAND_SET_ASIDE, .set_aside = bytes_str("items")},
         {.type = COMMAND_SINK_HOLD,
          .sink_hold = {bytes_str("retries"), bytes_str("blockers")}},
         {.type = COMMAND_SEEK, .seek = {bytes_str("$queue/t"), UINT64_MAX}},
