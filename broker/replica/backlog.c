@@ -15,6 +15,13 @@
 /* Bytes of changed rows that no checkpoint has begun to write. */
 #define DIRTY_CHECKPOINT (16u << 20)
 #define DIRTY_BEHIND     (32u << 20)
+/* Bytes of the stored pages that those rows are on. LMDB keeps the memory of
+ * its largest transaction, so the limit follows the memory bound of the
+ * backlogs. A checkpoint begins before the node counts as busy. */
+#define PAGES_BEHIND_MIN      (16u << 20)
+#define PAGES_BEHIND_MAX      (80u << 20)
+#define PAGES_MEMORY_DIVISOR  3u
+#define PAGES_LOAD_CHECKPOINT 40u
 /* Bytes of lane rows in memory, written or not. */
 #define CACHED_BEHIND (128u << 20)
 /* Bytes in write buffers beyond their limit. */
@@ -77,15 +84,30 @@ static void ask_measure(struct replica *r)
     }
 }
 
+/* In percent of the limit. */
+static uint64_t page_load(const struct replica *r)
+{
+    struct backlog_status status;
+    backlog_status(r->machine, &status);
+    uint64_t max = status.memory_max / PAGES_MEMORY_DIVISOR;
+    max = max > PAGES_BEHIND_MIN ? max : PAGES_BEHIND_MIN;
+    max = max < PAGES_BEHIND_MAX ? max : PAGES_BEHIND_MAX;
+    return rows_dirty_page_bytes(machine_rows(r->machine)) * 100 / max;
+}
+
 void replica_backlog_step(struct replica *r)
 {
+    if (page_load(r) >= PAGES_LOAD_CHECKPOINT) {
+        checkpoint_ask(r->checkpoint);
+    }
     ask_measure(r);
     replica_history_step(r);
 }
 
 bool replica_backlog_needs_checkpoint(struct replica *r)
 {
-    return rows_dirty_bytes(machine_rows(r->machine)) >= DIRTY_CHECKPOINT;
+    return rows_dirty_bytes(machine_rows(r->machine)) >= DIRTY_CHECKPOINT ||
+           page_load(r) >= PAGES_LOAD_CHECKPOINT;
 }
 
 /* Two generations are in memory at a time, one of them in three copies. */
@@ -106,7 +128,7 @@ unsigned replica_backlog_load(struct replica *r)
                           : 0;
     const uint64_t loads[] = {
         rows_dirty_bytes(machine_rows(r->machine)) * 100 / dirty_max(r),
-        lanes_buffer_excess(lanes) * 100 / BUFFERED_BEHIND,
+        page_load(r), lanes_buffer_excess(lanes) * 100 / BUFFERED_BEHIND,
         cached * 100 / CACHED_BEHIND};
     uint64_t load = 0;
     for (size_t i = 0; i < sizeof loads / sizeof *loads; i++) {

@@ -141,6 +141,7 @@ static int load_row(void *ctx, uint64_t key, struct bytes value)
 {
     struct loading *l = ctx;
     l->key = key;
+    rows_note_loaded(l->m->rows, l->loader->table, key, value.len);
     return l->loader->load(l->m, key, value);
 }
 

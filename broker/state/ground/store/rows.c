@@ -1,5 +1,6 @@
 #include "broker/state/ground/store/rows.h"
 
+#include "base/hash.h"
 #include "base/mem.h"
 #include "base/planted.h"
 
@@ -8,6 +9,7 @@
 
 #define ROW_COST    16u /* of a key, in estimates */
 #define ROW_GUESS   64u /* of a value that was never encoded */
+#define PAGE_KEYS   16u /* consecutive keys on a page, in estimates */
 #define CHUNK_BYTES (1u << 20)
 
 _Static_assert(sizeof(struct row) == 32, "rows are what memory is made of");
@@ -39,6 +41,19 @@ struct frozen {
     bool ordered; /* tombstones are merged in, writes are sorted */
 };
 
+/* Keys rise, so rows fill a table's pages in the order in which they are first
+ * stored. Page numbers wrap around, which makes large estimates too low. */
+struct page_estimate {
+    struct last_page {
+        uint16_t number;
+        size_t free_bytes;
+        uint64_t loaded_key;
+    } last[ROW_TABLES];
+    uint16_t numbered;
+    uint64_t dirty[(UINT16_MAX + 1) / 64]; /* one bit for each number */
+    uint64_t dirty_count;
+};
+
 struct rows {
     struct encoder {
         rows_encode_fn *fn;
@@ -52,6 +67,7 @@ struct rows {
     uint64_t bytes;
     struct buf scratch;
     struct frozen frozen;
+    struct page_estimate pages;
 };
 
 struct rows *rows_create(void)
@@ -91,6 +107,50 @@ void rows_set_encoder(struct rows *rs, enum row_table table, rows_encode_fn *fn,
 {
     assert(table < ROW_TABLES && rs->encoders[table].fn == NULL);
     rs->encoders[table] = (struct encoder){.fn = fn, .ctx = ctx};
+}
+
+/* ---- pages */
+
+/* Returns the page of a row that is appended to its table. */
+static uint16_t page_append(struct page_estimate *p, unsigned table,
+                            size_t bytes)
+{
+    struct last_page *last = &p->last[table];
+    /* A large value has pages of its own, which are freed without a copy. */
+    size_t size = ROW_COST + (bytes < ROWS_PAGE_BYTES / 2 ? bytes : ROW_COST);
+    if (size > last->free_bytes) {
+        last->number = ++p->numbered;
+        last->free_bytes = ROWS_PAGE_BYTES;
+    }
+    last->free_bytes -= size;
+    return last->number;
+}
+
+/* For a row that did not stay in memory: only close keys share a page. */
+static uint16_t page_guess(unsigned table, uint64_t key)
+{
+    return (uint16_t)hash_u64(key / PAGE_KEYS * ROW_TABLES + table);
+}
+
+static void page_dirty(struct page_estimate *p, unsigned table, uint16_t page)
+{
+    uint64_t bit = UINT64_C(1) << page % 64;
+    if (table != ROW_RECORD && (p->dirty[page / 64] & bit) == 0) {
+        p->dirty[page / 64] |= bit;
+        p->dirty_count++;
+    }
+}
+
+void rows_note_loaded(struct rows *rs, enum row_table table, uint64_t key,
+                      size_t bytes)
+{
+    (void)page_append(&rs->pages, table, bytes);
+    rs->pages.last[table].loaded_key = key;
+}
+
+uint64_t rows_dirty_page_bytes(const struct rows *rs)
+{
+    return rs->pages.dirty_count * ROWS_PAGE_BYTES;
 }
 
 /* ---- the current generation */
@@ -155,9 +215,10 @@ void rows_persist(struct rows *rs, struct row *r)
 void rows_adopt(struct rows *rs, struct row *r, enum row_table table,
                 uint64_t key)
 {
-    (void)rs;
+    const struct last_page *last = &rs->pages.last[table];
     row_init(r, table, key);
     r->stored = true;
+    r->page = key == last->loaded_key ? last->number : page_guess(table, key);
 }
 
 void rows_resize(struct rows *rs, struct row *r, size_t bytes)
@@ -221,6 +282,9 @@ static void encode_frozen(struct rows *rs, struct row *r)
     buf_clear(&rs->scratch);
     rows_encode(rs, r, &rs->scratch);
     r->size = (uint32_t)rs->scratch.len;
+    if (!r->stored) {
+        r->page = page_append(&rs->pages, r->table, r->size);
+    }
     r->listed = false;
     r->stored = true;
     list_remove(&r->link);
@@ -237,6 +301,7 @@ void rows_touch(struct rows *rs, struct row *r)
     if (is_frozen(rs, r)) {
         encode_frozen(rs, r);
     }
+    page_dirty(&rs->pages, r->table, r->page);
     enlist(rs, r);
 }
 
@@ -252,7 +317,8 @@ void rows_remove(struct rows *rs, struct row *r)
         return;
     }
     r->stored = false;
-    rows_delete(rs, (enum row_table)r->table, r->key);
+    page_dirty(&rs->pages, r->table, r->page);
+    rows_delete_adjacent(rs, (enum row_table)r->table, r->key);
 }
 
 /* A generation may delete millions of records, each lane's in order of key. */
@@ -270,6 +336,12 @@ static bool extend_last(struct tombstones *t, enum row_table table,
 }
 
 void rows_delete(struct rows *rs, enum row_table table, uint64_t key)
+{
+    page_dirty(&rs->pages, table, page_guess(table, key));
+    rows_delete_adjacent(rs, table, key);
+}
+
+void rows_delete_adjacent(struct rows *rs, enum row_table table, uint64_t key)
 {
     struct tombstones *t = &rs->gone;
     t->keys++;
@@ -317,6 +389,8 @@ bool rows_freeze(struct rows *rs)
     rs->gone = (struct tombstones){0};
     rs->count = 0;
     rs->bytes = 0;
+    rs->pages.dirty_count = 0;
+    memset(rs->pages.dirty, 0, sizeof rs->pages.dirty);
     rs->odd = !rs->odd;
     rs->generation++;
     return true;

@@ -37,11 +37,14 @@ enum row_table {
     ROW_SHELF_REFS,
     ROW_FANOUT, /* this and further tables need machine level 3 */
     ROW_DEDUP,
+    ROW_DELAYED_GONE, /* needs machine level 4 */
     ROW_TABLES
 };
 #define ROW_LANE_TABLES_END (ROW_SHELF_REFS + 1)
 _Static_assert(ROW_LANE_TABLES_END == TABLE_BASE, "the tables of level 2");
 _Static_assert(ROW_TABLES <= TABLE_MAX, "the store has no further table");
+
+#define ROWS_PAGE_BYTES 4096u
 
 /* 32 bytes. Set up by rows_add*() and rows_adopt(), which need no
  * initialisation; read-only for others. */
@@ -56,6 +59,7 @@ struct row {
     bool odd : 1;          /* parity of the generation that lists it */
     bool volatile_row : 1; /* never stored (cluster of one, transient
                               clients) */
+    uint16_t page; /* if stored: the same for rows that likely share a page */
 };
 
 struct rows;
@@ -84,12 +88,17 @@ void rows_persist(struct rows *rs, struct row *r);
 /* As rows_add, for an object that was loaded from the disk (clean). */
 void rows_adopt(struct rows *rs, struct row *r, enum row_table table,
                 uint64_t key);
+/* Announces each row of a load, in order of key, before it may be adopted. */
+void rows_note_loaded(struct rows *rs, enum row_table table, uint64_t key,
+                      size_t bytes);
 /* Before every change of a mutable object. */
 void rows_touch(struct rows *rs, struct row *r);
 /* Before the object is freed. */
 void rows_remove(struct rows *rs, struct row *r);
 /* Deletes a stored row that has no object in memory. */
 void rows_delete(struct rows *rs, enum row_table table, uint64_t key);
+/* The same for a row on a page that this generation has already changed. */
+void rows_delete_adjacent(struct rows *rs, enum row_table table, uint64_t key);
 /* A better estimate of the value's size than the table's usual one; encoding
  * corrects it anyway. */
 void rows_resize(struct rows *rs, struct row *r, size_t bytes);
@@ -103,6 +112,10 @@ void rows_encode(const struct rows *rs, const struct row *r, struct buf *out);
 /* Estimated bytes of the rows on the current list and of its tombstones. */
 uint64_t rows_dirty_bytes(const struct rows *rs);
 uint64_t rows_dirty_count(const struct rows *rs);
+/* Estimated bytes of the stored pages in which this generation changes or
+ * removes a row. The checkpoint holds a copy of each in memory. The estimate
+ * differs between nodes. Lanes charge the pages of their records themselves. */
+uint64_t rows_dirty_page_bytes(const struct rows *rs);
 
 /* Generations are numbered from 1. A row that was touched last in generation n
  * is on the disk as it is in memory once that many are written. */

@@ -332,3 +332,44 @@ Test(rows, each_checkpoint_is_the_state_at_its_freeze)
         mem_free(w);
     }
 }
+
+static void encode_112_bytes(void *ctx, const struct row *row, struct buf *out)
+{
+    static const uint8_t value[112];
+    buf_add(out, value, sizeof value);
+}
+
+static void write_generation(struct rows *rs)
+{
+    cr_assert(rows_freeze(rs));
+    cr_assert_not(rows_encode_slice(rs, SIZE_MAX));
+    rows_frozen_done(rs);
+}
+
+/* 32 rows fit on a page. The first half is loaded, and the second is added. */
+Test(rows, scattered_changes_cost_a_page_each_and_adjacent_ones_share_it)
+{
+    static struct row all[6400];
+    struct rows *rs = rows_create();
+    rows_set_encoder(rs, ROW_SESSION, encode_112_bytes, NULL);
+    for (uint64_t i = 0; i < 3200; i++) {
+        rows_note_loaded(rs, ROW_SESSION, i << 16, 112);
+        rows_adopt(rs, &all[i], ROW_SESSION, i << 16);
+        rows_add(rs, &all[3200 + i], ROW_SESSION, (3200 + i) << 16);
+    }
+    cr_assert_eq(rows_dirty_page_bytes(rs), 0);
+    write_generation(rs);
+    for (size_t i = 3200 - 64; i < 3200 + 64; i++) {
+        rows_touch(rs, &all[i]);
+    }
+    cr_assert_eq(rows_dirty_page_bytes(rs), 4 * ROWS_PAGE_BYTES);
+    write_generation(rs);
+    for (size_t i = 0; i < 6400; i += 100) {
+        rows_touch(rs, &all[i]);
+        rows_remove(rs, &all[i + 50]);
+    }
+    cr_assert_eq(rows_dirty_page_bytes(rs), 128 * ROWS_PAGE_BYTES);
+    write_generation(rs);
+    cr_assert_eq(rows_dirty_page_bytes(rs), 0);
+    rows_destroy(rs);
+}
