@@ -25,6 +25,9 @@ struct consumer *consumer_get(struct session *s)
     list_init(&c->revoked);
     list_init(&c->tick_link);
     list_init(&c->refuser_link);
+    /* Libraries acknowledge the jobs of a lost connection on the next one. If
+     * packet ids restarted at 1, that would complete other jobs. */
+    s->next_id = (uint16_t)(1 + rand_below(&s->host->rand, UINT16_MAX));
     r->consumer = c;
     return c;
 }

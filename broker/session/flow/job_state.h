@@ -87,6 +87,7 @@ struct consumer {
     uint64_t acked_order;        /* the highest that was acknowledged */
     uint64_t acked_ms;           /* when a job last left the window */
     uint64_t progress_ms;        /* see session_info.jobs_silent_ms */
+    uint64_t packets_at_send;    /* session.received_packets at the last job */
     uint64_t due_ms;             /* no job times out earlier */
     uint32_t reserved_count;     /* of all lists */
     uint32_t transient_count;    /* of those, in transient groups */
@@ -145,7 +146,7 @@ static inline uint32_t job_list_window(const struct job_list *l)
     const struct consumer *c = l->consumer;
     uint32_t max = c->session->receiver->total_max;
     if (l->prefetch == 0) {
-        return job_list_cap(l, c->window.control.window);
+        return job_list_cap(l, job_window_size(&c->window));
     }
     return l->prefetch < max ? l->prefetch : max;
 }

@@ -151,7 +151,10 @@ static void tick_consumer(struct consumer *c)
     if (s->state != SESSION_CONNECTED) {
         return;
     }
-    if (c->adaptive && consumer_in_flight(c) > 0) {
+    /* A handler that has thrown can leave its connection open but dead. */
+    bool may_grow =
+        !c->window.fragile || s->received_packets != c->packets_at_send;
+    if (c->adaptive && may_grow && consumer_in_flight(c) > 0) {
         (void)job_window_tick(&c->window, s->host->now_ms,
                               consumer_in_flight(c));
     }

@@ -29,7 +29,9 @@ void job_window_init(struct job_window *w, uint16_t prefetch,
                      uint16_t receive_max)
 {
     assert(receive_max >= 1);
-    *w = (struct job_window){.shortest_ms = UINT32_MAX, .fixed = prefetch != 0};
+    *w = (struct job_window){.shortest_ms = UINT32_MAX,
+                             .fragile_window = JOB_WINDOW_SERIAL,
+                             .fixed = prefetch != 0};
     uint16_t floor = w->fixed ? prefetch : JOB_WINDOW_SERIAL;
     uint16_t max = w->fixed ? prefetch : WINDOW_ADAPTIVE_MAX;
     window_control_init(&w->control, (uint16_t)lesser(floor, receive_max),
@@ -79,6 +81,9 @@ void job_window_acked(struct job_window *w, uint64_t now_ms, uint16_t id,
     if (w->fixed) {
         return;
     }
+    if (!in_order && w->fragile_window < JOB_WINDOW_CONCURRENT) {
+        w->fragile_window++;
+    }
     bool is_close = job_ms <= w->mean_us / 1000 / CLOSE_DIVISOR;
     w->close_run = is_close ? (uint8_t)lesser(w->close_run + 1U, CLOSE_RUN) : 0;
     if (!in_order || job_ms <= TOGETHER_MS ||
@@ -111,6 +116,9 @@ bool job_window_tick(struct job_window *w, uint64_t now_ms, uint32_t in_flight)
         return false;
     }
     w->silence_window = (uint16_t)lesser(limit * UINT64_C(2), ceiling);
+    if (w->fragile_window < w->silence_window) {
+        w->fragile_window = w->silence_window;
+    }
     w->silent_ms = (uint32_t)now_ms;
     w->longest_ms *= 2; /* so that one long job does not attract many others */
     return true;

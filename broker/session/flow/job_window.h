@@ -21,6 +21,10 @@
  *   longer. The latter doubles each time. So a consumer that waits for a batch
  *   gets it.
  *
+ * A lost connection turns fragile jobs (share_job.h) into dead letters, so speed
+ * and distance do not raise their window above 2. Only signs that the consumer
+ * needs more do: an acknowledgement out of order, and the silence rule.
+ *
  * Pure: `now_ms` is any monotonic clock. Owner: the caller's thread. */
 #ifndef BROKER_SESSION_FLOW_JOB_WINDOW_H
 #define BROKER_SESSION_FLOW_JOB_WINDOW_H
@@ -37,16 +41,18 @@
 
 /* A job time is the interval between two acknowledgements, less idle time. */
 struct job_window {
-    struct window_control control; /* control.window is the one to report */
+    struct window_control control; /* see job_window_size() */
     uint64_t mean_us;              /* job time, moving average */
     uint32_t shortest_ms;          /* job time; UINT32_MAX: none yet */
     uint32_t longest_ms;           /* job time, decaying */
     uint32_t silent_ms;            /* last send, acknowledgement or doubling */
     uint16_t silence_window;       /* 0: silence has not raised the limit */
+    uint16_t fragile_window;       /* caps the window while `fragile` */
     uint8_t concurrent_acks;       /* until the consumer counts as serial */
     uint8_t close_run;             /* close acknowledgements in a row */
     uint8_t acks;                  /* modulo 256 */
     bool fixed;
+    bool fragile; /* the latest job is; set by the caller, unless `fixed` */
 };
 
 /* `prefetch` fixes the window; 0 lets it adapt. It never exceeds `receive_max`,
@@ -73,11 +79,18 @@ static inline bool job_window_is_serial(const struct job_window *w)
            w->concurrent_acks == 0;
 }
 
+static inline uint32_t job_window_size(const struct job_window *w)
+{
+    return w->fragile && w->fragile_window < w->control.window
+               ? w->fragile_window
+               : w->control.window;
+}
+
 /* How many jobs may be in flight now: the window, adjusted for pairs and
  * silence. At least 1. */
 static inline uint32_t job_window_limit(const struct job_window *w)
 {
-    uint32_t window = w->control.window;
+    uint32_t window = job_window_size(w);
     if (w->silence_window != 0) {
         return w->silence_window;
     }

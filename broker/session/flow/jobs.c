@@ -133,6 +133,7 @@ INLINED void enter_window(struct held_job *job, uint32_t bytes)
     r->unacked_bytes += bytes;
     l->sent_count++;
     host_state(s->host)->shared_unacked++;
+    c->packets_at_send = s->received_packets;
     job_clock_start(job);
     job_window_sent(&c->window, s->host->now_ms, job->packet_id, job->qos,
                     r->jobs_in_flight);
@@ -329,6 +330,8 @@ void jobs_deliver(struct session *s, struct exchange_delivery *x)
         .resent = x->job.resent};
     l->group = x->group;
     l->qos2 = job->qos == 2;
+    struct job_window *window = &l->consumer->window;
+    window->fragile = x->job.fragile && !window->fixed;
     bool was_idle = job_list_use(l);
     job_list_reserve(job);
     window_pump(s);

@@ -41,6 +41,21 @@ static struct group_member *membership(const struct machine *m,
     return gm == NULL || gm->leaving ? NULL : gm;
 }
 
+/* A consumer may still acknowledge jobs of the session that this one replaces.
+ * If both began at the same packet id, that would complete other jobs. */
+static void scatter_packet_ids(struct machine *m, struct session *s,
+                               uint64_t member)
+{
+    if (machine_level(m) < 4 || s->durable == NULL ||
+        s->durable->queue.next != 1) {
+        return;
+    }
+    struct queue *q = &s->durable->queue;
+    session_touch(m, s);
+    q->sent = q->handed = hash_u64(member) % COMMAND_DELIVERY_IDS;
+    q->first = q->next = q->handed + 1;
+}
+
 static uint8_t join(struct machine *m, struct session *s,
                     const struct topic_filter *t,
                     const struct command_filter *c, struct bytes client_id)
@@ -65,6 +80,7 @@ static uint8_t join(struct machine *m, struct session *s,
      * volatile members, which a replay of the log does not see. */
     uint64_t group_id = machine_new_id(m);
     uint64_t id = machine_new_id(m);
+    scatter_packet_ids(m, s, id);
     s->membership_count += membership(m, s, t) == NULL;
     struct group_member *gm =
         groups_join(m->groups, group_id, id, t->group, t->filter, &options);
