@@ -105,6 +105,7 @@
     X(ACCESS_ERRORS, "access.errors")                                          \
     X(WILL_PUBLISHED, "will.published")                                        \
     X(SHARED_REDELIVERED, "shared.redelivered")                                \
+    X(SHARED_QOS0_MISSED, "shared.qos0_missed")                                \
     X(SHARED_NO_MEMBER, "shared.no_member")                                    \
     X(SHARED_DEAD_LETTERS, "shared.dead_letters")                              \
     X(MESH_SENT, "mesh.sent")                                                  \

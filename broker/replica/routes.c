@@ -286,6 +286,7 @@ static struct exchange_route *group_route(struct replica *r, unsigned worker,
     e->durable = g->durable;
     e->sink = g->policy.sink || g->policy.stream;
     e->stream = g->policy.stream;
+    e->declared = g->policy.declared;
     e->strategy = g->policy.strategy;
     e->prefetch = (uint16_t)g->policy.prefetch;
     e->priority = (uint8_t)g->policy.priority;

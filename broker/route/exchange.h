@@ -279,6 +279,7 @@ struct exchange_route {
                          the group is durable now; one that is not is forgotten
                          with its last member, a durable one when told that it is
                          durable no more */
+    bool declared;    /* groups */
     bool sink;        /* groups: a sink's or a stream's */
     bool stream;      /* groups: a stream's */
     uint8_t strategy; /* enum share_strategy */

@@ -124,6 +124,7 @@ void router_group_settings(struct router_group *g,
                            const struct exchange_route *route)
 {
     g->durable = route->durable;
+    g->declared = route->declared;
     g->sink = route->sink;
     g->prefetch = route->prefetch;
     g->priority = route->priority;

@@ -15,7 +15,7 @@ const sinksPage = () => api.mayChange() ? "sinks" : "alarms";
 const age = (seconds) => duration(seconds * 1000);
 
 function causeOf(kind, subject) {
-  if (kind === "group_stalled") return pageOf("groups", subject);
+  if (/^(group_(stalled|ended|full|qos0)|qos2_unconfirmed)$/.test(kind)) return pageOf("groups", subject);
   if (kind === "consumer_silent") return pageOf("clients", subject);
   if (kind === "delayed_full") return "delayed";
   if (kind.startsWith("sink_")) return sinksPage();

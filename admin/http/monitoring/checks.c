@@ -1,6 +1,7 @@
 #include "admin/http/monitoring/checks.h"
 
 #include "admin/http/core/node_names.h"
+#include "admin/http/monitoring/group_alarms.h"
 #include "admin/http/monitoring/node_health.h"
 #include "admin/http/monitoring/silence.h"
 #include "base/budget.h"
@@ -40,6 +41,7 @@ struct checks {
     struct event_watch authentication, memory;
     struct silence silence;
     struct buf stalled; /* the last sample's: subscription, waiting, online */
+    struct buf groups;  /* see group_alarms_sample() */
     struct buf sinks;   /* for each alarm: kind, name, error, count */
     struct buf delayed; /* the alarm's text; empty: the limit is not reached */
     bool sampling;      /* a struct sample is on the cluster thread */
@@ -53,6 +55,7 @@ struct checks *checks_create(void)
 void checks_destroy(struct checks *c)
 {
     buf_close(&c->stalled);
+    buf_close(&c->groups);
     buf_close(&c->sinks);
     buf_close(&c->delayed);
     silence_close(&c->silence);
@@ -247,6 +250,7 @@ static void check_discards(struct alarms *alarms)
         const struct discard_record *r = &records[i];
         /* An operator who purges a queue needs no alarm about it. */
         if (r->reason == COUNTER_DELIVERY_DROPPED_DRAINED ||
+            r->reason == COUNTER_SHARED_QOS0_MISSED || /* see group_alarms.c */
             ++found > DISCARDS_NAMED) {
             continue;
         }
@@ -346,7 +350,7 @@ struct sample {
     struct job job;
     struct checks *checks;
     struct backlog_status backlog;
-    struct buf stalled, sinks, delayed;
+    struct buf stalled, groups, sinks, delayed;
     bool delayed_was_full;
 };
 
@@ -437,6 +441,8 @@ static void sample_run(void *owner, struct job *j)
     backlog_status(replica_machine(owner), &s->backlog);
     sample_groups(&s->stalled, machine_groups(replica_machine(owner)),
                   replica_now_ms(owner));
+    group_alarms_sample(&s->groups, replica_machine(owner),
+                        replica_now_ms(owner));
     sink_each(replica_machine(owner), sample_sink, s);
     sample_delayed(s, replica_machine(owner));
 }
@@ -447,6 +453,8 @@ static void sample_done(struct request *q, struct job *j)
     j->http->backlog = s->backlog;
     buf_close(&s->checks->stalled);
     s->checks->stalled = s->stalled;
+    buf_close(&s->checks->groups);
+    s->checks->groups = s->groups;
     buf_close(&s->checks->sinks);
     s->checks->sinks = s->sinks;
     buf_close(&s->checks->delayed);
@@ -465,6 +473,7 @@ void checks_run(struct checks *c, struct http *h, struct alarms *alarms)
     check_files(alarms);
     check_discards(alarms);
     check_groups(c, alarms);
+    group_alarms_check(buf_bytes(&c->groups), alarms);
     silence_check(&c->silence, h, alarms);
     check_sinks(c, alarms);
     check_delayed(c, alarms);

@@ -279,6 +279,8 @@ static const struct {
      "Dead letters deleted by their age or size limit."},
     {"shared.no_member",
      "Messages of transient groups that no member could receive."},
+    {"shared.qos0_missed",
+     "QoS 0 messages that a declared group missed because it had no consumer."},
     {"shared.redelivered",
      "Messages of shared groups that were delivered again."},
     {"shared.retried",

@@ -387,6 +387,10 @@ static bool give_one(struct session_host *h, struct publication *p,
         discard_note(COUNTER_DELIVERY_DROPPED_TOO_LARGE, p->topic, 1);
     } else if (result == GONE) {
         count_nobody();
+        if (g->declared && !g->sink) {
+            counter_add(COUNTER_SHARED_QOS0_MISSED, 1);
+            discard_note(COUNTER_SHARED_QOS0_MISSED, buf_bytes(&g->full), 1);
+        }
     }
     return result == GIVEN;
 }

@@ -186,6 +186,9 @@ static void route_group(struct routing *r, struct group *g,
         groups_pick(m->groups, g, r->msg, origin, m->live, hash_u64(r->id));
     if (gm == NULL) {
         machine_dropped(m, COUNTER_SHARED_NO_MEMBER, 1);
+        if (g->policy.declared) {
+            machine_group_dropped(m, g, COUNTER_SHARED_QOS0_MISSED, 1);
+        }
         return;
     }
     r->matched = true;

@@ -12,8 +12,8 @@
 enum group_incident_kind {
     GROUP_INCIDENT_ENDED,       /* a job was unfinished when its group ended */
     GROUP_INCIDENT_UNCONFIRMED, /* a QoS 2 job was lost with its consumer */
-    GROUP_INCIDENT_MISSED,      /* the backlog was at a bound */
-    GROUP_INCIDENT_REFUSED,     /* the same, and the publisher was refused */
+    GROUP_INCIDENT_REFUSED,     /* a publisher, at a bound of the backlog */
+    GROUP_INCIDENT_MISSED,      /* a message, likewise; its alarm prevails */
     GROUP_INCIDENT_EVICTED,     /* it ended early: see linger.h */
     GROUP_INCIDENT_KINDS
 };
