@@ -94,6 +94,7 @@ struct sink_flight {
     struct sink_slot **slots;
     size_t cap;
     enum sink_source source;
+    unsigned level; /* whose turn it was, if it has retries */
     uint64_t begin_ms;
     uint64_t serial;  /* of the attempt at its first message */
     bool is_probe;    /* it began during an outage */

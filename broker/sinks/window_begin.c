@@ -238,6 +238,7 @@ static void launch(struct sink_window *w, struct sink_flight *f,
     bool is_fresh = w->source != SINK_RETRIES;
     struct sink_gate *gate = is_fresh ? &w->fresh_gate : &w->retry_gate;
     f->source = w->source;
+    f->level = w->next_level;
     f->begin_ms = now_ms;
     f->serial = w->serial + 1;
     f->is_probe = gate->delay_ms != 0;

@@ -219,7 +219,7 @@ static void finish_retries(struct sink_window *w, const struct sink_flight *f,
      * do not each wait for a slow failure. */
     w->turn_spent_ms += max_u64(now_ms - f->begin_ms, 1);
     if (t->finished < f->count || w->turn_spent_ms >= w->options.retry_max_ms) {
-        w->next_level = level_after(w->next_level);
+        w->next_level = level_after(f->level);
         w->turn_spent_ms = 0;
     }
 }

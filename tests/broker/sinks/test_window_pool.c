@@ -239,6 +239,26 @@ Test(pool, a_topic_that_keeps_hanging_leaves_slots_to_the_others)
     }
 }
 
+static struct response
+fail_topic_0_and_first_attempts(const struct sink_item *item)
+{
+    bool fails = world.topics[item->id] == 0 || item->failures == 0;
+    return (struct response){fails ? SINK_FAILED : SINK_DELIVERED, 10, 0};
+}
+
+Test(pool, retries_that_fail_together_skip_no_level)
+{
+    world.window.options.retry_max_ms = 200;
+    world.respond = fail_topic_0_and_first_attempts;
+    for (int i = 0; i < 40; i++) {
+        add(0, 0);
+    }
+    run_for(10000);
+    add(1, 0);
+    run_for(1000);
+    cr_assert_eq(world.delivered, 1);
+}
+
 Test(pool, an_interval_gathers_messages_but_delays_no_full_batch)
 {
     world.window.options.batch_size = BATCH_MAX;
