@@ -190,6 +190,9 @@
     X(STEPS_MALFORMED, "steps.malformed")                                      \
     X(SHARED_RETRIED, "shared.retried")                                        \
     X(SHARED_DEAD_LETTERS_DROPPED, "shared.dead_letters.dropped")              \
+    X(MESSAGES_DELAYED_EMPTY, "messages.delayed.empty")                        \
+    X(MESSAGES_DELAYED_HELD, "messages.delayed.held")                          \
+    X(MESSAGES_MISADDRESSED, "messages.misaddressed")                          \
     X(MESSAGES_DELAYED_UNMATCHED, "messages.delayed.unmatched")                \
     X(AUTHENTICATION_UNAVAILABLE, "authentication.unavailable")                \
     X(CLIENT_CLOSED_MEMORY, "client.closed.memory")                            \

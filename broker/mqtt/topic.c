@@ -391,3 +391,19 @@ int topic_publish_parse(struct topic_publish *out, struct bytes topic)
     out->topic = rest;
     return 0;
 }
+
+struct bytes topic_intended(struct bytes topic)
+{
+    const struct bytes none = {0};
+    struct bytes rest = topic;
+    while (has_special_form(rest)) {
+        bool has_argument = !first_level_is(rest, "$queue");
+        struct bytes level;
+        if (!split_first(rest, &level, &rest) ||
+            (has_argument && !split_first(rest, &level, &rest))) {
+            return none;
+        }
+    }
+    return rest.len > 0 && rest.len < topic.len && rest.p[0] != '$' ? rest
+                                                                    : none;
+}

@@ -73,6 +73,9 @@ struct topic_publish {
  * digits, too many, a wrong schedule, no topic, nested, wildcard, a reserved
  * target). */
 int topic_publish_parse(struct topic_publish *out, struct bytes topic);
+/* The topic after all prefixes $queue/, $share/NAME/ and $delayed/ANYTHING/.
+ * Empty if there is no such prefix, or no topic, or it begins with '$'. */
+struct bytes topic_intended(struct bytes topic);
 /* $SYS or below it. */
 bool topic_is_system(struct bytes topic);
 /* Is `level` the whole first level of the topic? */

@@ -218,7 +218,10 @@ static void on_fetched(void *ctx, struct lane_read *read)
         cluster_is_leader(r->cluster)) {
         struct buf command = {0};
         uint64_t now_ms = replica_now_ms(r);
-        int rc = backlog_propose(r->machine, read, now_ms, &command);
+        struct machine_judge judge;
+        int rc = backlog_propose(r->machine, read, now_ms,
+                                 replica_judge(r, &judge, REPLICA_QUESTIONS),
+                                 &command);
         if (rc != 0) {
             fatal("replica",
                   "cannot read a backlog in %s: %s; " ERROR_DAMAGE_ADVICE,

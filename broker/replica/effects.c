@@ -539,8 +539,8 @@ static void on_discarded(void *ctx, int counter, struct bytes queue, uint64_t n)
     } else if (replica_now_ms(r) >= r->unmatched_log_ms) {
         r->unmatched_log_ms = replica_now_ms(r) + DISCARD_LOG_INTERVAL_MS;
         log_warning("delayed",
-                    "a delayed message matched no subscriber; such "
-                    "messages are kept for a day and can be replayed");
+                    "a step's result or a delayed message matched no "
+                    "subscriber; it is kept for a week and can be replayed");
     }
 }
 

@@ -34,7 +34,6 @@
 
 #include <event2/event.h>
 
-#define REPLICA_FIRES_IN_FLIGHT   4u
 #define REPLICA_FIRE_MAX          256u
 /* Questions about rights in one turn. */
 #define REPLICA_QUESTIONS 256u
@@ -99,6 +98,7 @@ struct replica {
 
     struct buf claims; /* ranges of COMMAND_ACK_GROUP_CLAIM, of this turn */
     uint32_t claim_count;
+    uint64_t reserve_bytes;    /* of steps that passed the present refusal */
     uint64_t unmatched_log_ms; /* cluster time of the next such log line */
 
     /* backlogs */
@@ -170,6 +170,10 @@ void replica_lead(struct replica *r);
  * anew, with the answer. */
 bool replica_judge_open(struct replica *r, struct bytes command,
                         struct buf *out);
+/* Fills in and returns `judge`; NULL if every message may be published. */
+struct machine_judge *replica_judge(struct replica *r,
+                                    struct machine_judge *judge,
+                                    uint32_t questions);
 
 /* ---- effects.c */
 extern const struct machine_events replica_machine_events;

@@ -40,8 +40,9 @@ static bool allow(void *ctx, const struct machine_late *late)
 
 /* NULL when nobody decides: then a million messages that are due are not a
  * million questions. */
-static struct machine_judge *
-judge_of(struct replica *r, struct machine_judge *judge, uint32_t questions)
+struct machine_judge *replica_judge(struct replica *r,
+                                    struct machine_judge *judge,
+                                    uint32_t questions)
 {
     *judge =
         (struct machine_judge){.allow = allow, .ctx = r, .left = questions};
@@ -54,7 +55,7 @@ bool replica_judge_open(struct replica *r, struct bytes command,
     struct machine_judge judge;
     struct reader reader = reader_of(command);
     struct command c;
-    if (judge_of(r, &judge, 1) == NULL || command_next(&reader, &c) != 1 ||
+    if (replica_judge(r, &judge, 1) == NULL || command_next(&reader, &c) != 1 ||
         c.type != COMMAND_OPEN) {
         return false;
     }
@@ -210,16 +211,20 @@ static void duty(struct replica *r, struct buf *out, unsigned *in_flight)
     buf_clear(out);
 }
 
-/* One that asks knows only what is due next: it waits for the one before. */
 static void fire(struct replica *r, uint64_t now, struct machine_judge *judge,
                  struct buf *out)
 {
-    unsigned max = judge == NULL && !r->alone ? REPLICA_FIRES_IN_FLIGHT : 1;
-    if (r->fires_in_flight < max && !*cluster_paused(r->cluster)) {
+    if (*cluster_paused(r->cluster)) {
+        return;
+    }
+    if (r->fires_in_flight == 0) {
         (void)machine_propose_fire(r->machine, now, REPLICA_FIRE_MAX, judge,
                                    out);
-        duty(r, out, &r->fires_in_flight);
+    } else if (!r->alone) {
+        (void)machine_propose_next_fire(r->machine, now, r->fires_in_flight,
+                                        judge, out);
     }
+    duty(r, out, &r->fires_in_flight);
 }
 
 static void expire(struct replica *r, uint64_t now, struct machine_judge *judge,
@@ -258,9 +263,10 @@ static void arm_timer(struct replica *r, uint64_t now_ms)
     uint64_t expires = machine_next_expire(r->machine);
     uint64_t due_ms = fires < expires ? fires : expires;
     uint64_t wait = due_ms <= now_ms ? 1 : due_ms - now_ms;
-    if (wait > 1000) {
-        wait = 1000;
-    }
+    bool holds =
+        delayed_holds_count(delayed_holds(machine_delayed(r->machine))) > 0;
+    uint64_t wait_max = holds ? MACHINE_HOLD_REVIEW_MS : 1000;
+    wait = wait < wait_max ? wait : wait_max;
     struct timeval tv = {.tv_sec = (time_t)(wait / 1000),
                          .tv_usec = (suseconds_t)(wait % 1000 * 1000)};
     event_add(r->timer, &tv);
@@ -285,11 +291,12 @@ void replica_lead(struct replica *r)
     }
     uint64_t now = replica_now_ms(r);
     struct machine_judge room;
-    struct machine_judge *judge = judge_of(r, &room, REPLICA_QUESTIONS);
+    struct machine_judge *judge = replica_judge(r, &room, REPLICA_QUESTIONS);
     struct buf out = {0};
     replica_clock_propose(r, now, &out);
     duty(r, &out, &r->clock.in_flight);
     fire(r, now, judge, &out);
+    room.left = REPLICA_QUESTIONS; /* a burst of them must not delay wills */
     expire(r, now, judge, &out);
     propose_settings(r);
     work(r, judge, &out);

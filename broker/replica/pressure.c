@@ -1,9 +1,12 @@
 #include "broker/replica/pressure.h"
 
+#include "base/budget.h"
 #include "base/counter.h"
 #include "broker/mqtt/step.h"
 #include "broker/replica/internal.h"
 #include "broker/state/model/clock.h"
+
+#define REMOTE_RESERVE_BYTES (8U << 20)
 
 static bool clears_retained(const struct replica *r,
                             const struct command_publish *publish)
@@ -11,6 +14,37 @@ static bool clears_retained(const struct replica *r,
     const struct message_parts *m = &publish->message;
     return m->retain && m->payload.len == 0 && !publish->delayed &&
            retained_get(machine_retained(r->machine), m->topic) != NULL;
+}
+
+static bool cancels_timeout(const struct command_publish *publish)
+{
+    return publish->delayed_id.len > 0 && publish->message.payload.len == 0;
+}
+
+/* A step that cancels a time-out may use half of the disk reserve, and memory
+ * up to the limit. What is left of another node's reserve is unknown here, so
+ * such steps then get a fixed allowance. */
+static bool draws_on_reserve(struct replica *r,
+                             const struct command_publish *publish)
+{
+    if (publish->step.cancel.len == 0) {
+        return false;
+    }
+    struct cluster_status status;
+    cluster_status(r->cluster, &status);
+    size_t size = message_parts_size(&publish->message);
+    if (status.disk.available < status.disk.reserve / 2 + size ||
+        budget_used() + size > budget_limit()) {
+        return false;
+    }
+    if (status.full ? status.disk.low : budget_is_tight()) {
+        return true;
+    }
+    if (r->reserve_bytes + size > REMOTE_RESERVE_BYTES) {
+        return false;
+    }
+    r->reserve_bytes += size;
+    return true;
 }
 
 bool replica_lacks_level_for_step(const struct replica *r,
@@ -36,13 +70,12 @@ bool replica_answers_duplicate(const struct replica *r,
 static bool is_frozen_out(const struct replica *r,
                           const struct command_publish *p)
 {
-    bool cancels = p->delayed_id.len > 0 && p->message.payload.len == 0 &&
-                   !command_step_is_set(&p->step);
+    bool cancels = cancels_timeout(p) && !command_step_is_set(&p->step);
     return machine_clock(r->machine)->frozen && !cancels &&
            !machine_is_repeat(r->machine, p);
 }
 
-bool replica_refuses_publish(const struct replica *r,
+bool replica_refuses_publish(struct replica *r,
                              const struct command_publish *publish)
 {
     enum cluster_refusal refusal = cluster_refusal(r->cluster);
@@ -57,8 +90,12 @@ bool replica_refuses_publish(const struct replica *r,
     /* A refused repeat of a QoS 2 message would free its packet id for the
      * client but not for the machine, which would drop the next message with
      * that id. */
-    if (refusal == CLUSTER_ACCEPTS || machine_is_repeat(r->machine, publish) ||
-        (clears_retained(r, publish) && !cluster_full(r->cluster))) {
+    if (refusal == CLUSTER_ACCEPTS || machine_is_repeat(r->machine, publish)) {
+        return false;
+    }
+    if (!cluster_full(r->cluster) &&
+        (clears_retained(r, publish) || cancels_timeout(publish) ||
+         draws_on_reserve(r, publish))) {
         return false;
     }
     counter_add(COUNTER_MESSAGES_DROPPED, 1);

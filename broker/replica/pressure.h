@@ -1,7 +1,7 @@
 /* Admission while disk or memory is short (enum cluster_refusal). Only work
  * that adds to the stored state is refused. Whatever shrinks it goes on:
- * consumers connect and acknowledge, and operators delete. Owner: the cluster
- * thread. */
+ * consumers connect and acknowledge, operators delete, and time-outs are
+ * cancelled. Owner: the cluster thread. */
 #ifndef BROKER_REPLICA_PRESSURE_H
 #define BROKER_REPLICA_PRESSURE_H
 
@@ -15,7 +15,7 @@ struct replica;
 bool replica_answers_duplicate(const struct replica *r,
                                const struct command_publish *publish);
 /* Both return true if the command is to be refused with 0x97, and count it. */
-bool replica_refuses_publish(const struct replica *r,
+bool replica_refuses_publish(struct replica *r,
                              const struct command_publish *publish);
 /* Is it a step that an older node could not decode? It is refused too. */
 bool replica_lacks_level_for_step(const struct replica *r,

@@ -72,8 +72,8 @@ static uint8_t step_refusal_of(const struct replica *r,
 
 /* Disk or memory is short: publishers are refused, and not kept waiting. `rest`
  * gets the other commands; returns how many. */
-static uint32_t refuse_publishes(const struct replica *r,
-                                 struct exchange_batch *b, struct buf *rest)
+static uint32_t refuse_publishes(struct replica *r, struct exchange_batch *b,
+                                 struct buf *rest)
 {
     struct reader reader = reader_of(buf_bytes(&b->commands));
     struct command c;
@@ -354,6 +354,13 @@ int replica_apply_volatile(struct replica *r, struct bytes batch,
     return n;
 }
 
+static bool needs_wanted(const struct replica *r,
+                         const struct command_publish *p)
+{
+    return r->alone && command_needs_subscriber(p) &&
+           machine_level(r->machine) >= 4;
+}
+
 void replica_submit(struct replica *r, struct bytes command,
                     replica_done_fn *done, void *ctx)
 {
@@ -381,9 +388,11 @@ void replica_submit(struct replica *r, struct bytes command,
                        &(struct command){.type = COMMAND_SETTING,
                                          .setting.name = c.revoke.setting});
         command = buf_bytes(&changed);
-    } else if (valid && c.type == COMMAND_STEP &&
+    } else if (valid && command_publishes(&c) &&
+               (c.type == COMMAND_STEP || needs_wanted(r, &c.publish)) &&
                machine_is_subscribed(r->machine, &c.publish)) {
         c.publish.step.subscribed = true;
+        c.publish.wanted = needs_wanted(r, &c.publish);
         command_encode(&changed, &c);
         command = buf_bytes(&changed);
     }

@@ -412,6 +412,9 @@ static void pressure_step(struct replica *r)
         replica_send_nodes(r);
     }
     r->paused = paused;
+    if (cluster_refusal(r->cluster) == CLUSTER_ACCEPTS) {
+        r->reserve_bytes = 0;
+    }
 }
 
 /* Behind what the cluster did in this turn. What is proposed here goes out at

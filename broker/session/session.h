@@ -235,6 +235,7 @@ struct session_host {
     bool alone;                             /* cluster of one */
     uint64_t self_node, live;               /* from exchange_nodes */
     uint64_t incarnation; /* the last that opened, EXCHANGE_INCARNATION */
+    uint32_t level;       /* the feature level that this node has applied */
     bool events_reserved; /* no client may publish under $events, $stream */
     bool streams_enabled; /* the cluster has reached STREAM_LEVEL */
     enum session_memory memory;

@@ -47,6 +47,9 @@ static void check_parsers(struct bytes line)
         assert(p.id.len <= SCHEDULE_ID_MAX && p.id.len < line.len);
         assert(p.every_s > 0 || (p.times == 0 && p.until_ms == 0));
     }
+    struct bytes intended = topic_intended(line);
+    assert(!name || intended.len == 0 ||
+           (topic_name_valid(intended) && intended.p[0] != '$'));
     struct step step = {0};
     struct bytes rest = line;
     if (step_parse_topic(&step, &rest) == STEP_OK) {

@@ -210,7 +210,7 @@ static struct command_refill refill_of(struct machine *m, struct cue *c)
     struct lane_read *read = backlog_plan(m, m->at.stamp_ms);
     struct command planned = {0};
     if (read != NULL) {
-        (void)backlog_propose(m, read, m->at.stamp_ms, &c->list);
+        (void)backlog_propose(m, read, m->at.stamp_ms, NULL, &c->list);
         lane_read_end(read);
     }
     struct reader r = reader_of(buf_bytes(&c->list));

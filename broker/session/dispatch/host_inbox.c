@@ -145,6 +145,7 @@ static void take_nodes(struct session_host *h, const struct exchange_nodes *n)
 {
     h->self_node = n->self;
     h->live = n->live;
+    h->level = n->level;
     h->events_reserved = n->level >= PRESENCE_LEVEL;
     h->streams_enabled = n->level >= STREAM_LEVEL;
     router_set_node(h->router, n->self);

@@ -11,6 +11,7 @@
 #include "broker/session/delayed.h"
 #include "broker/session/flow/acks.h"
 #include "broker/session/flow/batch.h"
+#include "broker/session/publish/misaddressed.h"
 #include "broker/session/publish/publishing.h"
 #include "broker/session/publish/step_request.h"
 #include "broker/state/ground/command.h"
@@ -43,12 +44,16 @@ static struct command publish_command(const struct publishing *w)
     if (delayed) {
         delayed_describe(s, &w->topic, &c.publish);
     }
+    if (w->address_error != NULL) {
+        c.publish.address = misaddressed_excerpt(p->topic);
+        c.publish.address_error = bytes_str(w->address_error);
+    }
     return c;
 }
 
 static bool is_put_off(const struct publishing *w)
 {
-    return w->topic.kind == TOPIC_DELAYED &&
+    return w->topic.kind == TOPIC_DELAYED && w->address_error == NULL &&
            !schedule_cancels(&w->topic, w->packet.payload);
 }
 
@@ -110,6 +115,8 @@ int publish_log(struct publishing *w, const struct router_match *match)
     if (w->is_step) {
         step_request_describe(w, match, &c);
     }
+    c.publish.wanted = s->host->alone && command_needs_subscriber(&c.publish) &&
+                       s->host->level >= 4 && has_subscriber(s->host, match);
     if (p->qos == 0 || is_answered_early(w)) {
         pending_add(&w->publisher->pending, topic_hash(w), PENDING_LOG);
         batch_add(s->host, s->conn, &c, BATCH_UNANSWERED, topic_hash(w));

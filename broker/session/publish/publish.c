@@ -1,6 +1,7 @@
 #include "broker/session/publish/publish.h"
 
 #include "base/counter.h"
+#include "base/discard.h"
 #include "broker/mqtt/topic.h"
 #include "broker/session/containers/alias.h"
 #include "broker/session/containers/inflight.h"
@@ -22,6 +23,7 @@
 #include "broker/session/flow/job_clock.h"
 #include "broker/session/flow/publisher.h"
 #include "broker/session/publish/durable.h"
+#include "broker/session/publish/misaddressed.h"
 #include "broker/session/publish/publishing.h"
 #include "broker/session/publish/step_request.h"
 #include "broker/session/publish/transient.h"
@@ -192,7 +194,7 @@ static int decide_topic(struct publishing *w)
         pub->access_generation == w->session->host->access_generation) {
         return (pub->allowed & bit) != 0 ? 0 : REASON_NOT_AUTHORIZED;
     }
-    if (!may_be_published(w)) {
+    if (!may_be_published(w) && !misaddressed_redirect(w)) {
         return REASON_TOPIC_NAME_INVALID;
     }
     if (w->session->host->events_reserved && topic_is_brokers(w->topic.topic)) {
@@ -342,6 +344,12 @@ static bool takes_log(struct publishing *w, const struct router_match *match)
            (p->qos == 2 && w->session->durable) || is_pending(w, PENDING_LOG);
 }
 
+/* MQTT 3.x acknowledges a rejected message, so only an alarm can show it. */
+static bool is_acknowledged_anyway(const struct publishing *w)
+{
+    return w->packet.qos > 0 && !publisher_gets_reason(w);
+}
+
 /* May it be routed? TAKEN if so; else it is dealt with. */
 static int judge(struct publishing *w, bool *routed)
 {
@@ -349,11 +357,21 @@ static int judge(struct publishing *w, bool *routed)
     *routed = false;
     if (size_max != 0 && w->packet.payload.len > size_max) {
         counter_add(COUNTER_DROPPED_MESSAGE_SIZE, 1);
+        if (is_acknowledged_anyway(w)) {
+            discard_note(COUNTER_DROPPED_MESSAGE_SIZE,
+                         session_client_id(w->session), 1);
+        }
         return reject(w, REASON_QUOTA_EXCEEDED);
     }
     int reason = decide_topic(w);
     if (reason == ASKED_LATER) {
         return hold_session(w->session, HOLD_ACCESS, TAKEN_NOT);
+    }
+    /* Bridges and some libraries announce themselves under $SYS. */
+    if (reason == REASON_TOPIC_NAME_INVALID && is_acknowledged_anyway(w) &&
+        !topic_is_system(w->packet.topic)) {
+        counter_add(COUNTER_MESSAGES_MISADDRESSED, 1);
+        discard_note(COUNTER_MESSAGES_MISADDRESSED, w->packet.topic, 1);
     }
     if (reason != 0) {
         return reject(w, (uint8_t)reason);
@@ -382,7 +400,7 @@ static int route(struct publishing *w)
     const struct router_match *match = find_route(w);
     rc = takes_log(w, match) ? publish_log(w, match)
                              : publish_transient(w, match);
-    if (rc >= 0 && rc != TAKEN_NOT &&
+    if (rc >= 0 && rc != TAKEN_NOT && w->address_error == NULL &&
         hooked(w->session, SESSION_HOOK_PUBLISHED)) {
         hooks_published(w->session, &w->packet);
     }
@@ -413,6 +431,7 @@ static int take(struct session *s, const struct packet_header *h,
     w.publisher = publish_state(s);
     w.hash = 0;
     w.is_step = false;
+    w.address_error = NULL;
     int rc = decode(&w, h, body);
     if (rc == 0) {
         rc = check_announced(&w);

@@ -23,3 +23,21 @@ struct bytes filter_properties(const struct publishing *w)
     }
     return buf_bytes(out);
 }
+
+bool has_subscriber(const struct session_host *h,
+                    const struct router_match *match)
+{
+    if (match->receivers || match->workers != 0 ||
+        (match->nodes & h->live) != 0) {
+        return true;
+    }
+    for (size_t i = 0; match->groups && i < match->count; i++) {
+        const struct router_group *g = match->entries[i]->groups;
+        for (; g != NULL; g = g->next) {
+            if (!g->durable && g->member_count > 0) {
+                return true;
+            }
+        }
+    }
+    return false;
+}

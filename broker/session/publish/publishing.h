@@ -22,6 +22,7 @@ struct publishing {
     bool is_step;
     uint32_t hash;    /* of the real topic */
     struct step step; /* only if is_step */
+    const char *address_error; /* NULL unless misaddressed_redirect() set it */
 };
 
 static inline void count_received(const struct publishing *w)
@@ -30,6 +31,11 @@ static inline void count_received(const struct publishing *w)
     st->received[w->packet.qos]++;
     st->payload_received += w->packet.payload.len;
     w->session->publisher->messages++;
+}
+
+static inline bool publisher_gets_reason(const struct publishing *w)
+{
+    return w->session->version == MQTT_5_0 && w->packet.qos > 0;
 }
 
 /* May this node promise anything? */
@@ -59,6 +65,10 @@ static inline bool is_pending(struct publishing *w, enum pending_path path)
     }
     return pending_has(p, topic_hash(w), path);
 }
+
+/* Does a connected subscriber without a durable queue match? */
+bool has_subscriber(const struct session_host *h,
+                    const struct router_match *match);
 
 struct bytes filter_properties(const struct publishing *w);
 

@@ -42,24 +42,6 @@ int step_request_refuse(struct publishing *w, enum step_refusal refusal)
     return TAKEN;
 }
 
-static bool is_subscribed(const struct session_host *h,
-                          const struct router_match *match)
-{
-    if (match->receivers || match->workers != 0 ||
-        (match->nodes & h->live) != 0) {
-        return true;
-    }
-    for (size_t i = 0; match->groups && i < match->count; i++) {
-        const struct router_group *g = match->entries[i]->groups;
-        for (; g != NULL; g = g->next) {
-            if (!g->durable && g->member_count > 0) {
-                return true;
-            }
-        }
-    }
-    return false;
-}
-
 void step_request_describe(const struct publishing *w,
                            const struct router_match *match, struct command *c)
 {
@@ -69,5 +51,5 @@ void step_request_describe(const struct publishing *w,
     c->publish.message.properties = buf_bytes(list);
     step_describe(c, &w->step,
                   (struct delayed_owner){.name = session_username(w->session)});
-    c->publish.step.subscribed = is_subscribed(w->session->host, match);
+    c->publish.step.subscribed = has_subscriber(w->session->host, match);
 }

@@ -268,7 +268,8 @@ struct shelf_use {
 struct building {
     const struct machine *m;
     struct buf runs;
-    struct buf wanted;
+    struct machine_judge *judge;
+    struct buf wanted, allowed; /* see struct letter_answers */
     struct buf copies;
     struct u64map shelves; /* struct shelf_use by id */
     size_t bytes;          /* of the command so far */
@@ -325,6 +326,32 @@ static bool is_not_due(struct building *b, const struct lane_item *item)
     return !lane->side->draining;
 }
 
+/* False if this round may ask for no more authorizations. */
+static bool prepare_replay(struct building *b, const struct lane_item *item)
+{
+    struct letter letter;
+    if (letter_decode(&letter, b->run.lane, item) &&
+        letter.publisher.client_id.len > 0) {
+        const struct machine_late late = {
+            .id = item->record.id,
+            .client_id = letter.publisher.client_id,
+            .username = letter.publisher.username,
+            .listener = letter.publisher.listener,
+            .external_login = letter.publisher.external_login,
+            .message = letter.message};
+        bool allowed = false;
+        if (!machine_judge_ask(b->judge, &late, &allowed)) {
+            return false;
+        }
+        if (allowed) {
+            buf_add_uvarint(&b->allowed, late.id);
+        }
+    }
+    machine_note_wanted(b->m, item->record.id, item->record.message.topic,
+                        &b->wanted);
+    return true;
+}
+
 static bool add_record(void *ctx, const struct lane_item *item)
 {
     struct building *b = ctx;
@@ -353,12 +380,12 @@ static bool add_record(void *ctx, const struct lane_item *item)
     if (b->bytes > 0 && b->bytes + bytes > LANE_READ_BYTES) {
         return false;
     }
+    if (b->run.action == REFILL_REQUEST && b->with_values &&
+        !prepare_replay(b, item)) {
+        return false;
+    }
     if (item->record.shelf != 0) {
         use_shelf(b, item, use);
-    }
-    if (b->run.action == REFILL_REQUEST && b->with_values) {
-        machine_note_wanted(b->m, item->record.id, item->record.message.topic,
-                            &b->wanted);
     }
     refill_put_record(&b->runs, &item->receipt, value);
     b->bytes += bytes;
@@ -444,6 +471,7 @@ static void encode_refill(const struct building *b, uint64_t epoch,
                                          .shelves = buf_bytes(&shelves),
                                          .runs = buf_bytes(&b->runs),
                                          .wanted = buf_bytes(&b->wanted),
+                                         .allowed = buf_bytes(&b->allowed),
                                          .copies = buf_bytes(&b->copies)}};
     if (b->runs.len > 0 || b->copies.len > 0) {
         command_encode(out, &c);
@@ -452,12 +480,13 @@ static void encode_refill(const struct building *b, uint64_t epoch,
 }
 
 int backlog_propose(struct machine *m, const struct lane_read *read,
-                    uint64_t now_ms, struct buf *out)
+                    uint64_t now_ms, struct machine_judge *judge,
+                    struct buf *out)
 {
     if (read->status != 0 || read->epoch != lanes_epoch(m->lanes)) {
         return read->status;
     }
-    struct building b = {.m = m};
+    struct building b = {.m = m, .judge = judge};
     int rc = 0;
     for (size_t i = 0; i < read->count && rc == 0; i++) {
         const struct lane_range *range = &read->ranges[i];
@@ -480,6 +509,7 @@ int backlog_propose(struct machine *m, const struct lane_read *read,
     u64map_close(&b.shelves);
     buf_close(&b.runs);
     buf_close(&b.wanted);
+    buf_close(&b.allowed);
     buf_close(&b.copies);
     return rc;
 }

@@ -88,7 +88,7 @@ struct shelf {
 struct refilling {
     struct machine *m;
     struct u64map shelves; /* struct shelf by id */
-    struct bytes wanted;   /* see machine_is_wanted() */
+    struct letter_answers answers;
 };
 
 static bool read_shelves(struct refilling *f, struct bytes list)
@@ -339,7 +339,7 @@ static enum verdict consume(struct refilling *f, struct lane *lane,
         return RECORD_MALFORMED;
     }
     if (run->action == REFILL_REQUEST) {
-        return of_letter[letters_replay(f->m, lane, &record, &f->wanted)];
+        return of_letter[letters_replay(f->m, lane, &record, &f->answers)];
     }
     if ((run->action == REFILL_OVERFLOW && !overflows(f->m, lane)) ||
         (run->action == REFILL_SEARCH &&
@@ -502,7 +502,7 @@ static bool apply_run(struct refilling *f, struct reader *r)
 void machine_do_refill(struct machine *m, const struct command_refill *c,
                        struct machine_result *result)
 {
-    struct refilling f = {.m = m, .wanted = c->wanted};
+    struct refilling f = {.m = m, .answers = {c->wanted, c->allowed}};
     bool current = c->epoch == lanes_epoch(m->lanes) || PLANTED(stale_refill);
     result->ignored = !current || !read_shelves(&f, c->shelves);
     if (!result->ignored) {

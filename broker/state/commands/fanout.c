@@ -59,11 +59,12 @@ static bool serve(struct routing *r, struct fanout *f, size_t *budget)
 static void finish(struct machine *m, struct fanout *f)
 {
     bool matched = (f->flags & FANOUT_MATCHED) != 0;
+    bool streamed = (f->flags & FANOUT_STREAMED) != 0;
     if (!matched && (f->flags & FANOUT_LETTER) != 0) {
-        letters_keep_unmatched(m, f->body->row.key, f->body->message);
+        letters_keep_unmatched(m, f->body->row.key, f->body->message, streamed);
     }
     if (m->opt.events->fanout_done != NULL) {
-        m->opt.events->fanout_done(m->opt.ctx, f->row.key, matched,
+        m->opt.events->fanout_done(m->opt.ctx, f->row.key, matched || streamed,
                                    (f->flags & FANOUT_MISSED) != 0);
     }
     fanouts_remove(m->fanouts, f);
@@ -89,6 +90,7 @@ void machine_do_fanout(struct machine *m, const uint32_t *command,
         routing_close(&r);
         f->flags |=
             (r.matched ? FANOUT_MATCHED : 0u) | (r.missed ? FANOUT_MISSED : 0u);
+        f->flags |= r.streamed ? FANOUT_STREAMED : 0u;
         if (done) {
             finish(m, f);
             spend(&slice.budget, 1);

@@ -12,6 +12,7 @@
 #include "broker/state/commands/reschedule.h"
 #include "broker/state/commands/revoke.h"
 #include "broker/state/model/history.h"
+#include "broker/state/routing/holds.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/rights.h"
 #include "broker/state/routing/route.h"
@@ -211,6 +212,7 @@ bool machine_publish_later(struct machine *m, const struct command_publish *p,
     /* One whose time has passed must not overtake those that wait for FIRE. */
     later |= machine_level(m) >= 2 && p->delay_absolute &&
              delayed_next(m->delayed) <= due_ms;
+    later |= delayed_holds_count(delayed_holds(m->delayed)) > 0;
     /* Routing could still refuse a step, after the old message was removed. */
     later |= old.id != 0 && command_step_is_set(&p->step);
     if (old.id != 0 && machine_level(m) >= 3 && !revoke_covers(m, &old) &&
@@ -283,6 +285,44 @@ static void go_on(struct machine *m, const struct delayed_view *v, bool expired)
     }
 }
 
+/* At QoS 0, only a time-out is: a message with a name that fires once. */
+static bool is_worth_keeping(const struct machine *m,
+                             const struct delayed_view *v)
+{
+    return v->message.qos > 0 ? machine_level(m) >= 2
+                              : machine_level(m) >= 4 && v->name.len > 0 &&
+                                    !delayed_repeats(v);
+}
+
+/* The permission may return, or its backend may only have been unavailable. */
+static void keep_denied(struct machine *m, const struct delayed_view *v)
+{
+    uint8_t tag[TIMER_TAG_MAX];
+    struct letter letter = {.reason = LETTER_DENIED,
+                            .publisher = {v->client_id, v->username,
+                                          v->listener, v->external_login},
+                            .message = v->message};
+    letter.message.publisher = history_tag(m, tag, v);
+    letters_keep(m, bytes_str(LETTERS_UNMATCHED), &letter);
+}
+
+static void drop_due(struct machine *m, const struct delayed_view *v,
+                     bool expired)
+{
+    struct bytes reason = bytes_str(expired ? "expired" : "denied");
+    history_note_timer(
+        m, v,
+        (struct history_record){.outcome = HISTORY_DROPPED, .reason = reason});
+    machine_discarded(m, bytes_str(LETTERS_UNMATCHED),
+                      expired ? COUNTER_DELIVERY_DROPPED_EXPIRED
+                              : COUNTER_DELIVERY_DROPPED_DENIED,
+                      1);
+    if (!expired && machine_level(m) >= 4 && !delayed_repeats(v) &&
+        is_worth_keeping(m, v)) {
+        keep_denied(m, v);
+    }
+}
+
 static void publish_due(struct machine *m, const struct delayed_view *v,
                         struct message_parts parts, struct bytes *wanted)
 {
@@ -297,11 +337,9 @@ static void publish_due(struct machine *m, const struct delayed_view *v,
         .username = v->username,
         .delayed = true,
         .due_ms = date_of(m, v->due_ms),
-        .keep_unmatched = !machine_is_wanted(wanted, v->id) && msg->qos > 0 &&
-                          !msg->retain && machine_level(m) >= 2};
-    if (!machine_route(m, msg, id, context) && context.keep_unmatched) {
-        letters_keep_unmatched(m, id, msg);
-    }
+        .keep_unmatched = !machine_is_wanted(wanted, v->id) && !msg->retain &&
+                          is_worth_keeping(m, v)};
+    (void)machine_route(m, msg, id, context);
     message_unref(msg);
 }
 
@@ -321,16 +359,25 @@ static void fire_one(struct machine *m, const struct delayed_view *v,
     if (allowed && !expired) {
         publish_due(m, v, parts, wanted);
     } else {
-        struct bytes reason = bytes_str(expired ? "expired" : "denied");
-        history_note_timer(m, v,
-                           (struct history_record){.outcome = HISTORY_DROPPED,
-                                                   .reason = reason});
-        machine_dropped(m,
-                        expired ? COUNTER_DELIVERY_DROPPED_EXPIRED
-                                : COUNTER_DELIVERY_DROPPED_DENIED,
-                        1);
+        drop_due(m, v, expired);
     }
     go_on(m, v, expired);
+}
+
+/* Skips those that have been cancelled or moved, or must still wait. */
+static void fire_released(struct machine *m, struct bytes ids,
+                          struct bytes *wanted)
+{
+    struct reader r = reader_of(ids);
+    for (uint32_t n = 0; n < MACHINE_FIRE_MAX && reader_left(&r) > 0; n++) {
+        uint64_t id = reader_uvarint(&r);
+        enum machine_right right = machine_right_of(m, id);
+        struct delayed_view v;
+        if (right != RIGHT_UNKNOWN && delayed_get(m->delayed, id, &v) &&
+            holds_may_release(m, &v)) {
+            fire_one(m, &v, right == RIGHT_ALLOWED, wanted);
+        }
+    }
 }
 
 void machine_do_fire(struct machine *m, const struct command_fire *f,
@@ -346,6 +393,7 @@ void machine_do_fire(struct machine *m, const struct command_fire *f,
     struct delayed_view v;
     struct bytes wanted = f->wanted;
     machine_rights_begin(m, &f->rights);
+    fire_released(m, f->released, &wanted);
     for (uint32_t n = 0; n < max && bytes < MACHINE_FIRE_BYTES &&
                          delayed_first(m->delayed, until, &v);
          n++) {
@@ -354,7 +402,9 @@ void machine_do_fire(struct machine *m, const struct command_fire *f,
             break;
         }
         bytes += machine_fire_cost(&v);
-        fire_one(m, &v, right == RIGHT_ALLOWED, &wanted);
+        if (!holds_detain(m, &v)) {
+            fire_one(m, &v, right == RIGHT_ALLOWED, &wanted);
+        }
     }
     machine_rights_end(m);
 }

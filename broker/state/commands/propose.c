@@ -1,22 +1,7 @@
 #include "broker/state/commands/propose.h"
 
-#include "broker/state/commands/fire.h"
 #include "broker/state/commands/settle.h"
-#include "broker/state/model/backlog_private.h"
 #include "broker/state/model/machine_internal.h"
-#include "broker/state/routing/route.h"
-
-uint64_t machine_next_fire(struct machine *m)
-{
-    if (machine_clock_holds_timers(&m->clock)) {
-        return MACHINE_NEVER;
-    }
-    /* Late is better than lost. */
-    return backlog_disk_is_full(m) ||
-                   backlog_fanouts_are_full(m, FANOUT_OF_DELAYED)
-               ? MACHINE_NEVER
-               : delayed_next(m->delayed);
-}
 
 uint64_t machine_next_expire(struct machine *m)
 {
@@ -40,20 +25,26 @@ struct asking {
     struct buf list;
     uint32_t count;
     uint32_t found; /* of what was looked at, that much fits the command */
-    uint32_t max;   /* of FIRE: not more */
-    size_t bytes;
 };
+
+bool machine_judge_ask(struct machine_judge *judge,
+                       const struct machine_late *late, bool *allowed)
+{
+    *allowed = judge == NULL || late->client_id.len == 0;
+    if (*allowed || judge->left == 0) {
+        return *allowed;
+    }
+    judge->left--;
+    *allowed = judge->allow(judge->ctx, late);
+    return true;
+}
 
 /* False when no question is left. */
 static bool ask(struct asking *a, const struct machine_late *late)
 {
-    struct command_right right = {.id = late->id, .allowed = true};
-    if (late->client_id.len > 0) {
-        if (a->judge->left == 0) {
-            return false;
-        }
-        a->judge->left--;
-        right.allowed = a->judge->allow(a->judge->ctx, late);
+    struct command_right right = {.id = late->id};
+    if (!machine_judge_ask(a->judge, late, &right.allowed)) {
+        return false;
     }
     command_right_put(&a->list, &right);
     a->count++;
@@ -87,79 +78,6 @@ static struct command_rights rights_of(const struct asking *a)
     return (struct command_rights){.asked = a->judge != NULL,
                                    .list = buf_bytes(&a->list),
                                    .count = a->count};
-}
-
-/* ---- FIRE */
-
-/* Where its publisher is, or was: known while it is the same session. */
-static struct bytes peer_of(const struct machine *m, uint64_t session)
-{
-    const struct session *s = session_by_id(m, session);
-    return s == NULL ? (struct bytes){0} : session_text(s, SESSION_PEER);
-}
-
-static bool ask_delayed(void *ctx, const struct delayed_view *v)
-{
-    struct asking *a = ctx;
-    const struct machine_late late = {
-        .id = v->id,
-        .client_id = v->client_id,
-        .username = v->username,
-        .peer = peer_of(a->m, v->message.origin),
-        .listener = v->listener,
-        .external_login = v->external_login,
-        .message = v->message,
-    };
-    if (a->found == a->max || !ask(a, &late)) {
-        return false;
-    }
-    a->found++;
-    a->bytes += machine_fire_cost(v);
-    return a->bytes < MACHINE_FIRE_BYTES;
-}
-
-struct wanting {
-    const struct machine *m;
-    uint32_t left;
-    struct buf list;
-};
-
-static bool note_wanted(void *ctx, const struct delayed_view *v)
-{
-    struct wanting *w = ctx;
-    machine_note_wanted(w->m, v->id, v->message.topic, &w->list);
-    return --w->left > 0;
-}
-
-bool machine_propose_fire(struct machine *m, uint64_t now_ms, uint32_t max,
-                          struct machine_judge *judge, struct buf *out)
-{
-    if (machine_next_fire(m) > now_ms) {
-        return false;
-    }
-    max = max < MACHINE_FIRE_MAX ? max : MACHINE_FIRE_MAX;
-    struct asking a = {.m = m, .judge = judge, .max = max};
-    if (judge != NULL) {
-        delayed_timeline(m->delayed, (struct pair){0}, now_ms, ask_delayed, &a);
-    }
-    struct wanting w = {.m = m, .left = max};
-    if (m->opt.is_wanted != NULL && machine_level(m) >= 2 && max > 0) {
-        delayed_timeline(m->delayed, (struct pair){0}, now_ms, note_wanted, &w);
-    }
-    bool some = judge == NULL || a.found > 0;
-    if (some) {
-        const struct command c = {
-            .type = COMMAND_FIRE,
-            .fire = {.until_ms = now_ms,
-                     .max = max,
-                     .rights = rights_of(&a),
-                     .wanted = buf_bytes(&w.list)},
-        };
-        command_encode(out, &c);
-    }
-    buf_close(&w.list);
-    buf_close(&a.list);
-    return some;
 }
 
 /* ---- EXPIRE */

@@ -21,20 +21,29 @@ struct machine_judge {
     void *ctx;
     uint32_t left; /* questions that may still be asked; counted down */
 };
+/* False if no question is left. Messages of the API need none. */
+bool machine_judge_ask(struct machine_judge *judge,
+                       const struct machine_late *late, bool *allowed);
 
 /* ---- what the leader must propose, and when */
 /* Cluster time at which FIRE or EXPIRE is due; UINT64_MAX: nothing. */
 uint64_t machine_next_fire(struct machine *m);
 uint64_t machine_next_expire(struct machine *m);
 /* Append the command for what is due at now_ms, at most `max` of it, with what
- * `judge` says; false when nothing is due, or no question is left for it. With
- * a judge, at most one FIRE and one EXPIRE may be on their way: each knows only
- * what is due next. The same holds for FIRE with `is_wanted`. Messages of the
- * API are not asked about. */
+ * `judge` says; false when nothing is due, or no question is left for it. No
+ * command of the same type may be in flight. While delayed messages are held,
+ * call the first at least every MACHINE_HOLD_REVIEW_MS. */
+#define MACHINE_HOLD_REVIEW_MS 20u
 bool machine_propose_fire(struct machine *m, uint64_t now_ms, uint32_t max,
                           struct machine_judge *judge, struct buf *out);
 bool machine_propose_expire(struct machine *m, uint64_t now_ms, uint32_t max,
                             struct machine_judge *judge, struct buf *out);
+/* The same while the last `in_flight` FIRE commands are not applied yet: it
+ * covers what is due after those. Not for a cluster of one, whose `wanted` list
+ * must cover exactly the messages that fire. */
+bool machine_propose_next_fire(struct machine *m, uint64_t now_ms,
+                               unsigned in_flight, struct machine_judge *judge,
+                               struct buf *out);
 /* Appends SETTLE / REPLAY commands for work that is waiting; false if none. */
 bool machine_work(struct machine *m, struct machine_judge *judge,
                   struct buf *out);

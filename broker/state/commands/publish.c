@@ -6,15 +6,51 @@
 #include "broker/state/commands/handlers.h"
 #include "broker/state/commands/machine_read.h"
 #include "broker/state/commands/step.h"
+#include "broker/state/model/backlog_private.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/machine_internal.h"
+#include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/route.h"
+
+static uint8_t keep_misaddressed(struct machine *m,
+                                 const struct command_publish *p)
+{
+    if (machine_level(m) < 4) {
+        return REASON_TOPIC_NAME_INVALID;
+    }
+    /* Deleting the oldest has fallen behind: spare the reserve. */
+    if (backlog_is_full_for_timers(m)) {
+        machine_dropped(m, COUNTER_DROPPED_STORAGE_FULL, 1);
+        return REASON_QUOTA_EXCEEDED;
+    }
+    struct letter letter = {.reason = LETTER_MISADDRESSED,
+                            .error = p->address_error,
+                            .address = p->address,
+                            .publisher = {p->client_id, p->username,
+                                          p->listener, p->external_login},
+                            .message = p->message};
+    letter.message.published_ms = m->at.stamp_ms;
+    machine_counted(m, COUNTER_MESSAGES_MISADDRESSED);
+    letters_keep(m, bytes_str(LETTERS_MISADDRESSED), &letter);
+    return REASON_SUCCESS;
+}
+
+static bool is_kept_if_unmatched(const struct machine *m,
+                                 const struct command_publish *p)
+{
+    return command_needs_subscriber(p) && machine_level(m) >= 4 && !p->wanted &&
+           !p->message.retain && (p->message.qos > 0 || p->delayed_id.len > 0);
+}
 
 /* `whole`: at a limit it goes to nobody. */
 static uint8_t publish(struct machine *m, const struct command_publish *p,
                        bool whole, struct machine_result *result)
 {
     result->id = machine_new_id(m);
+    if (p->address.len > 0) {
+        result->reason = keep_misaddressed(m, p);
+        return result->reason;
+    }
     if (p->delayed && machine_publish_later(m, p, result)) {
         return result->reason;
     }
@@ -33,6 +69,8 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
                                     .step = command_step_is_set(&p->step),
                                     .completes_job = p->step.job != 0};
     context.conditional = command_step_has_condition(&p->step);
+    context.keep_unmatched = is_kept_if_unmatched(m, p);
+    context.settles = p->step.cancel.len > 0 && machine_level(m) >= 4;
     context.needs_no_queue =
         p->step.subscribed && !command_step_has_condition(&p->step);
     if (p->delayed) { /* it is due already */
@@ -51,7 +89,8 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
      * decide whether a packet id is stored. */
     result->reason = r.reason;
     result->fanout_bytes = r.fanout_bytes;
-    result->on_miss = context.step        ? MACHINE_MISS_ACCEPT
+    bool accepts_miss = context.step || context.keep_unmatched;
+    result->on_miss = accepts_miss        ? MACHINE_MISS_ACCEPT
                       : p->packet_id == 0 ? MACHINE_MISS_REFUSE
                       : whole             ? MACHINE_MISS_RELEASE
                                           : MACHINE_MISS_ACCEPT;

@@ -2,6 +2,7 @@
 
 #include "base/error.h"
 #include "broker/state/ground/command_backlog.h"
+#include "broker/state/ground/command_extras.h"
 
 #include <assert.h>
 
@@ -46,6 +47,7 @@ enum {
     PUBLISH_MASK = 0xff,
 
     FIRE_WANTED = 2, /* where the rights begin with 0 or 1 */
+    FIRE_RELEASED,
 };
 
 static unsigned flag(bool on, unsigned bit)
@@ -432,6 +434,7 @@ static void publish_put(struct buf *out, const struct command_publish *p)
     buf_add_blob(out, p->message.topic);
     buf_add_blob(out, p->message.properties);
     buf_add_blob(out, p->message.payload);
+    command_extras_encode(out, p);
 }
 
 static void publish_take(struct reader *r, struct command_publish *p)
@@ -469,6 +472,7 @@ static void publish_take(struct reader *r, struct command_publish *p)
     p->message.properties = reader_blob(r);
     p->message.payload = reader_blob(r);
     p->message.origin = p->session;
+    command_extras_decode(r, p);
 }
 
 static void step_put(struct buf *out, const struct command_publish *p)
@@ -550,10 +554,8 @@ static void fire_put(struct buf *out, const struct command_fire *f)
 {
     buf_add_uvarint(out, f->until_ms);
     buf_add_uvarint(out, f->max);
-    if (f->wanted.len > 0) {
-        buf_add_u8(out, FIRE_WANTED);
-        buf_add_blob(out, f->wanted);
-    }
+    command_section_encode(out, FIRE_WANTED, f->wanted);
+    command_section_encode(out, FIRE_RELEASED, f->released);
     duty_rights_put(out, &f->rights);
 }
 
@@ -561,11 +563,8 @@ static void fire_take(struct reader *r, struct command_fire *f)
 {
     f->until_ms = reader_uvarint(r);
     f->max = take_u32(r);
-    if (reader_left(r) > 0 && *r->p == FIRE_WANTED) {
-        (void)reader_u8(r);
-        f->wanted = reader_blob(r);
-        r->failed |= f->wanted.len == 0;
-    }
+    f->wanted = command_section_decode(r, FIRE_WANTED);
+    f->released = command_section_decode(r, FIRE_RELEASED);
     duty_rights_take(r, &f->rights);
 }
 

@@ -185,7 +185,18 @@ struct command_publish {
     struct bytes client_id, username, listener;
     struct message_parts message; /* origin, times are set by apply */
     struct command_step step;
+    /* The rest needs machine level 4. */
+    bool wanted; /* by a subscriber that is not logged: machine_note_wanted() */
+    /* The invalid topic of a misaddressed message, which is only kept for a
+     * replay. Such a command is `delayed`, so that it names its publisher. */
+    struct bytes address, address_error;
 };
+
+/* A time-out, or the result of a step: it is kept if no subscriber gets it. */
+static inline bool command_needs_subscriber(const struct command_publish *p)
+{
+    return p->delayed || command_step_has_condition(&p->step);
+}
 
 /* A group gave it to a member while it was transient; now that it is durable
  * whoever is next has it from the machine, under a packet id of the machine. */
@@ -248,6 +259,7 @@ struct command_fire {
     uint32_t max;      /* messages */
     struct command_rights rights;
     struct bytes wanted; /* see machine_note_wanted(); level 2 */
+    struct bytes released; /* ids (uvarints) of held messages; level 4 */
 };
 struct command_cancel {
     uint64_t id;
@@ -288,6 +300,7 @@ struct command_refill {
     struct bytes runs;
     struct bytes wanted; /* see machine_note_wanted() */
     struct bytes copies; /* see commands/stream_copy.h; needs machine level 3 */
+    struct bytes allowed; /* see struct letter_answers; needs machine level 4 */
 };
 /* It is ignored unless the group reads a stream. The group's waiting jobs are
  * removed; those that members hold stay. */

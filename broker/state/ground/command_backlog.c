@@ -39,8 +39,11 @@ void command_refill_encode(struct buf *out, const struct command_refill *f)
     buf_add_blob(out, f->shelves);
     buf_add_blob(out, f->runs);
     buf_add_blob(out, f->wanted);
-    if (f->copies.len > 0) {
+    if (f->copies.len > 0 || f->allowed.len > 0) {
         buf_add_blob(out, f->copies);
+    }
+    if (f->allowed.len > 0) {
+        buf_add_blob(out, f->allowed);
     }
 }
 
@@ -52,7 +55,11 @@ void command_refill_decode(struct reader *r, struct command_refill *f)
     f->wanted = reader_blob(r);
     if (!r->failed && reader_left(r) > 0) {
         f->copies = reader_blob(r);
-        r->failed |= f->copies.len == 0;
+        r->failed |= f->copies.len == 0 && reader_left(r) == 0;
+    }
+    if (!r->failed && reader_left(r) > 0) {
+        f->allowed = reader_blob(r);
+        r->failed |= f->allowed.len == 0;
     }
 }
 

@@ -33,7 +33,8 @@ enum fanout_flag {
     FANOUT_DELAYED = 1u << 4,  /* a delayed message; it is accepted too */
     FANOUT_RESULT = 1u << 5,   /* its step has completed a job */
     FANOUT_AWAITED = 1u << 6,  /* see struct routing; from level 4 on */
-    FANOUT_FLAGS = (1u << 7) - 1
+    FANOUT_STREAMED = 1u << 7, /* a stream has it; needs machine level 4 */
+    FANOUT_FLAGS = (1u << 8) - 1
 };
 
 /* Each source has its own share of memory, and waits only for its own fan-outs.

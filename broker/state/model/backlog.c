@@ -25,6 +25,7 @@ static const struct head_size minimal_head = {16, 16u << 10};
 #define SHORT_BACKLOG    1000u
 /* See backlog_blocks_result(). */
 #define DISK_SHARE_RESULTS 110U
+#define DISK_SHARE_TIMERS  105U
 
 #define SCALE_STEP 5u
 
@@ -314,10 +315,24 @@ bool backlog_is_full_for_results(const struct machine *m)
     return disk_is_at(m, DISK_SHARE_RESULTS);
 }
 
+bool backlog_offers_reserve(const struct machine *m)
+{
+    return disk_is_at(m, DISK_SHARE_LONG) && !backlog_is_full_for_results(m);
+}
+
+bool backlog_is_full_for_timers(const struct machine *m)
+{
+    return disk_is_at(m, DISK_SHARE_TIMERS);
+}
+
 bool backlog_blocks_fanouts(const struct machine *m)
 {
-    return fanouts_have_result(m->fanouts) ? backlog_is_full_for_results(m)
-                                           : backlog_disk_is_full(m);
+    if (fanouts_have_result(m->fanouts)) {
+        return backlog_is_full_for_results(m);
+    }
+    bool has_timer = machine_level(m) >= 4 &&
+                     fanouts_bytes(m->fanouts, FANOUT_OF_DELAYED) > 0;
+    return has_timer ? backlog_is_full_for_timers(m) : backlog_disk_is_full(m);
 }
 
 void backlog_status(const struct machine *m, struct backlog_status *out)
@@ -633,6 +648,15 @@ bool backlog_blocks_result(const struct machine *m, const struct group *g)
 {
     return backlog_is_full_for_results(m) ? backlog_blocks_group(m, g)
                                           : needs_reserved_lane(m, g);
+}
+
+bool backlog_blocks_timer(const struct machine *m, const struct group *g)
+{
+    const struct queue_view q = view_group(m, g);
+    /* Offline members may never return, but a group without any ends. */
+    bool awaited = q.reserved || groups_is_served(g) || g->member_count == 0;
+    return (awaited && !g->policy.stream && needs_lane(m, &q)) ||
+           (backlog_is_full_for_timers(m) && backlog_blocks_group(m, g));
 }
 
 static enum backlog_outcome enqueue_group(struct machine *m, struct group *g,

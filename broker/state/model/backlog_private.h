@@ -75,6 +75,13 @@ bool backlog_blocks_group(const struct machine *m, const struct group *g);
 bool backlog_blocks_result(const struct machine *m, const struct group *g);
 /* Is that tenth used up? */
 bool backlog_is_full_for_results(const struct machine *m);
+/* Is the disk short, with some of that tenth left? A step that cancels a
+ * time-out then passes the built-in bounds of its queues. */
+bool backlog_offers_reserve(const struct machine *m);
+/* With a full disk: must a due delayed message wait for this group? Streams,
+ * dead_letter topics and fan-outs may use half of that tenth for them. */
+bool backlog_blocks_timer(const struct machine *m, const struct group *g);
+bool backlog_is_full_for_timers(const struct machine *m);
 /* Must all fan-outs wait for the disk? While a step's result is among them,
  * they use that tenth too: the result may be behind any of the others. */
 bool backlog_blocks_fanouts(const struct machine *m);

@@ -29,6 +29,7 @@
 #include "broker/state/ground/store/lanes.h"
 #include "broker/state/model/clock.h"
 #include "broker/state/model/events.h"
+#include "broker/state/model/fire_cursor.h"
 #include "broker/state/model/presence_sinks.h"
 #include "broker/state/model/queue.h"
 #include "broker/state/model/sessions.h"
@@ -169,6 +170,7 @@ struct machine {
     struct ticket tickets[TICKETS_MAX];
     /* See letters_review_space(). */
     uint64_t letters_scan_ms, letters_threshold, letters_cap;
+    struct fire_cursor fire_cursor;
 
     uint64_t sink_generation; /* not replicated; see sink_generation() */
     struct presence_sinks presence;

@@ -33,6 +33,14 @@ void ticket_count(struct machine *m, uint64_t ticket)
     }
 }
 
+void ticket_count_denied(struct machine *m, uint64_t ticket)
+{
+    size_t i = index_of(m, ticket);
+    if (i < TICKETS_MAX) {
+        m->tickets[i].denied++;
+    }
+}
+
 void ticket_mark_full(struct machine *m, uint64_t ticket)
 {
     size_t i = index_of(m, ticket);
@@ -68,6 +76,7 @@ struct ticket_outcome ticket_outcome(const struct machine *m, struct bytes name,
     if (i < TICKETS_MAX) {
         outcome.known = true;
         outcome.done = m->tickets[i].done;
+        outcome.denied = m->tickets[i].denied;
         outcome.full = m->tickets[i].full;
     }
     return outcome;

@@ -16,6 +16,7 @@ struct machine;
 struct ticket {
     uint64_t id;   /* 0: unused */
     uint64_t done; /* letters that were replayed, or jobs that were found */
+    uint64_t denied; /* letters whose publisher is not authorized */
     bool full;     /* a letter stayed because its queue is at a limit */
 };
 
@@ -23,7 +24,7 @@ struct ticket_outcome {
     bool known;   /* if not, `done` and `full` are 0 */
     bool pending; /* the leader is still at it */
     bool full;
-    uint64_t done;
+    uint64_t done, denied;
 };
 /* `name` is the group's subscription, or LETTERS_UNMATCHED. */
 struct ticket_outcome ticket_outcome(const struct machine *m, struct bytes name,
@@ -33,8 +34,9 @@ struct ticket_outcome ticket_outcome(const struct machine *m, struct bytes name,
 
 /* Needs machine level 3, because it uses up an id. */
 uint64_t ticket_issue(struct machine *m);
-/* Both do nothing if the ticket is 0 or forgotten. */
+/* These do nothing if the ticket is 0 or forgotten. */
 void ticket_count(struct machine *m, uint64_t ticket);
+void ticket_count_denied(struct machine *m, uint64_t ticket);
 void ticket_mark_full(struct machine *m, uint64_t ticket);
 
 #endif

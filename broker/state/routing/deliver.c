@@ -113,6 +113,23 @@ static void route_qos0_to_sink(struct routing *r, struct group *g,
                                         r->admission) == BACKLOG_QUEUED;
 }
 
+/* With more readers, one of them is assumed to read the topic. */
+#define READERS_CHECKED_MAX 16U
+
+static bool is_read(const struct group *stream, struct bytes topic)
+{
+    const struct ordered *readers = &stream->stream.readers;
+    for (size_t i = 0; i < readers->count; i++) {
+        const struct group *reader = ordered_nth(readers, i);
+        struct bytes topics = reader->stream.filter.topics;
+        if (i == READERS_CHECKED_MAX || topics.len == 0 ||
+            topic_matches(topics, topic)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* A full disk drops a QoS 0 message, whose publisher cannot be refused. */
 static void route_to_stream(struct routing *r, struct group *g,
                             const struct group_origin *origin)
@@ -124,7 +141,9 @@ static void route_to_stream(struct routing *r, struct group *g,
     const struct message_parts parts = message_parts_of(r->msg);
     bool fits = parts.qos > 0 || is_accepted(r) || !backlog_disk_is_full(m);
     if (fits && stream_append(m, g, r->id, &parts, origin) != 0) {
-        r->matched = true;
+        /* A stream only records. Its readers are the subscribers. */
+        r->streamed = machine_level(m) >= 4;
+        r->matched = r->matched || !r->streamed || is_read(g, parts.topic);
         return;
     }
     r->missed |= parts.qos > 0;
@@ -171,8 +190,10 @@ static void route_group(struct routing *r, struct group *g,
         return; /* for ordinary messages, the group has ended */
     }
     if (r->msg->qos > 0 ? queues : qos0_must_wait(r, g)) {
+        bool promised = g->row.key == r->promised ||
+                        (r->in_reserve && !groups_drops_newest(g, r->msg));
         enum backlog_admission admission =
-            g->row.key == r->promised ? BACKLOG_PROMISED : r->admission;
+            promised ? BACKLOG_PROMISED : r->admission;
         enum backlog_outcome outcome =
             backlog_enqueue_group(m, g, routing_body(r), origin, admission);
         r->matched |= outcome == BACKLOG_QUEUED;
@@ -230,7 +251,8 @@ enum deliver_outlook deliver_session_outlook(struct routing *r, size_t count)
     struct session *s = m->hits[0]->session;
     const struct queue_new n = {.body = routing_body(r)};
     return queue_make_room(m, s, &n) &&
-                   backlog_route_session(m, s, &n) != BACKLOG_DROP
+                   (r->in_reserve ||
+                    backlog_route_session(m, s, &n) != BACKLOG_DROP)
                ? DELIVER_QUEUED
                : DELIVER_NO_ROOM;
 }
@@ -241,6 +263,7 @@ enum deliver_outlook deliver_group_outlook(const struct routing *r,
     if (g == NULL || !deliver_is_durable(r, g)) {
         return DELIVER_NOT_QUEUED;
     }
-    return backlog_group_has_room(r->m, g, r->msg) ? DELIVER_QUEUED
-                                                   : DELIVER_NO_ROOM;
+    bool fits = r->in_reserve ? !groups_drops_newest(g, r->msg)
+                              : backlog_group_has_room(r->m, g, r->msg);
+    return fits ? DELIVER_QUEUED : DELIVER_NO_ROOM;
 }

@@ -14,8 +14,10 @@ struct routing {
     struct body *body;     /* a reference, or NULL */
     struct body *upgraded; /* a QoS 0 message at QoS 1, for sinks; likewise */
     bool matched;          /* a receiver that all replicas know has it */
+    bool streamed;         /* a stream has it; only from machine level 4 on */
     bool missed;           /* a queue was at its bound */
     bool awaited;          /* a time-out, or the result of a conditional step */
+    bool in_reserve;       /* see backlog_offers_reserve() */
     uint8_t reason;
     /* The session or group that gets the message even if it is full by now,
      * because it had room when the message was accepted; 0: none. */

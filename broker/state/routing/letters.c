@@ -25,12 +25,55 @@ const char *letter_reason_name(enum letter_reason reason)
         [LETTER_NO_CONSUMER] = "no_consumer",
         [LETTER_NO_SUBSCRIBER] = "no_subscriber",
         [LETTER_MAX_AGE] = "max_age",
+        [LETTER_MISADDRESSED] = "misaddressed",
     };
     assert(reason < LETTER_REASONS);
     return names[reason];
 }
 
 /* ---- records */
+
+enum {
+    NOTE_STREAMED = 1U << 0,
+    NOTE_PUBLISHER = 1U << 1,
+    NOTE_EXTERNAL_LOGIN = 1U << 2,
+};
+
+static void encode_details(struct buf *note, const struct letter *letter)
+{
+    const struct letter_publisher *p = &letter->publisher;
+    unsigned flags = (letter->streamed ? NOTE_STREAMED : 0U) |
+                     (p->client_id.len > 0 ? NOTE_PUBLISHER : 0U) |
+                     (p->external_login ? NOTE_EXTERNAL_LOGIN : 0U);
+    if (letter->error.len > 0 || flags != 0) {
+        buf_add_blob(note, letter->error);
+    }
+    if (flags != 0) {
+        buf_add_u8(note, (uint8_t)flags);
+    }
+    if ((flags & NOTE_PUBLISHER) != 0) {
+        buf_add_blob(note, p->client_id);
+        buf_add_blob(note, p->username);
+        buf_add_blob(note, p->listener);
+        buf_add_blob(note, letter->address);
+    }
+}
+
+static void decode_details(struct letter *out, struct reader *r)
+{
+    if (reader_left(r) > 0) {
+        out->error = reader_blob(r);
+    }
+    unsigned flags = reader_left(r) > 0 ? reader_u8(r) : 0;
+    out->streamed = (flags & NOTE_STREAMED) != 0;
+    out->publisher.external_login = (flags & NOTE_EXTERNAL_LOGIN) != 0;
+    if ((flags & NOTE_PUBLISHER) != 0) {
+        out->publisher.client_id = reader_blob(r);
+        out->publisher.username = reader_blob(r);
+        out->publisher.listener = reader_blob(r);
+        out->address = reader_blob(r);
+    }
+}
 
 static bool decode(struct letter *out, const struct lane_record *record)
 {
@@ -43,10 +86,8 @@ static bool decode(struct letter *out, const struct lane_record *record)
     out->consumer = reader_blob(&r);
     out->origin.node = reader_u8(&r);
     out->origin.publisher = reader_u32(&r);
-    if (reader_left(&r) > 0) {
-        out->error = reader_blob(&r);
-    }
-    return reader_done(&r) && reason < LETTER_REASONS && out->message.qos > 0 &&
+    decode_details(out, &r);
+    return reader_done(&r) && reason < LETTER_REASONS &&
            topic_name_valid(out->message.topic);
 }
 
@@ -72,33 +113,40 @@ void letters_keep(struct machine *m, struct bytes name,
     buf_add_blob(&m->note, letter->consumer);
     buf_add_u8(&m->note, (uint8_t)letter->origin.node);
     buf_add_u32(&m->note, letter->origin.publisher);
-    if (letter->error.len > 0) {
-        buf_add_blob(&m->note, letter->error);
-    }
+    encode_details(&m->note, letter);
     const struct lane_record record = {.id = machine_new_id(m),
                                        .time_ms = m->at.stamp_ms,
                                        .note = buf_bytes(&m->note),
                                        .message = letter->message};
-    lane_append(lane != NULL ? lane : lanes_open_named(m->lanes, name),
-                &record);
+    lane = lane != NULL ? lane : lanes_open_named(m->lanes, name);
+    lane->letter_ms = m->at.stamp_ms;
+    lane_append(lane, &record);
 }
 
 void letters_keep_unmatched(struct machine *m, uint64_t id,
-                            const struct message *msg)
+                            const struct message *msg, bool streamed)
 {
     history_note_unmatched(m, id, msg, LETTERS_UNMATCHED);
     machine_discarded(m, bytes_str(LETTERS_UNMATCHED),
                       COUNTER_MESSAGES_DELAYED_UNMATCHED, 1);
     letters_keep(m, bytes_str(LETTERS_UNMATCHED),
                  &(struct letter){.reason = LETTER_NO_SUBSCRIBER,
+                                  .streamed = streamed,
                                   .message = message_parts_of(msg)});
 }
 
 /* ---- bounds */
 
-static bool is_unmatched(struct bytes name)
+static uint64_t groupless_max_bytes(const struct machine *m, struct bytes name)
 {
-    return bytes_equal_str(name, LETTERS_UNMATCHED);
+    if (bytes_equal_str(name, LETTERS_UNMATCHED)) {
+        return LETTERS_UNMATCHED_BYTES;
+    }
+    uint64_t share =
+        m->limits.queue_disk_max / 100 * LETTERS_MISADDRESSED_DISK_SHARE;
+    return share != 0 && share < LETTERS_MISADDRESSED_BYTES
+               ? share
+               : LETTERS_MISADDRESSED_BYTES;
 }
 
 /* Its texts point into the settings. */
@@ -107,9 +155,10 @@ static struct share_policy policy_of(const struct machine *m,
 {
     struct share_policy policy = share_policy_default();
     struct topic_filter group;
-    if (is_unmatched(buf_bytes(&lane->name))) {
+    if (letters_are_groupless(buf_bytes(&lane->name))) {
         policy.dead_letter_max_age_s = LETTERS_UNMATCHED_AGE_S;
-        policy.dead_letter_max_bytes = LETTERS_UNMATCHED_BYTES;
+        policy.dead_letter_max_bytes =
+            groupless_max_bytes(m, buf_bytes(&lane->name));
     } else if (topic_filter_parse(&group, buf_bytes(&lane->name)) == 0) {
         settings_policy(m, group.group, group.filter, &policy);
     }
@@ -247,16 +296,22 @@ static bool takes_letters(const struct group *g)
 
 /* False if no queue takes the message. */
 static bool send_again(struct machine *m, struct bytes name,
-                       struct message *msg, const struct group_origin *origin,
+                       struct message *msg, const struct letter *letter,
                        bool wanted)
 {
-    if (is_unmatched(name)) {
-        const struct route_context context = {.delayed = true,
-                                              .keep_unmatched = !wanted};
+    if (letters_are_groupless(name)) {
+        const struct route_context context = {
+            .delayed = true,
+            .replay = true,
+            .streamed = letter->streamed,
+            .keep_unmatched = !wanted,
+            .adds_publisher = true,
+            .publisher = letter->publisher.client_id,
+            .username = letter->publisher.username};
         return machine_route(m, msg, machine_new_id(m), context) || wanted;
     }
     struct group *g = groups_named(m->groups, name);
-    return takes_letters(g) && requeue(m, g, msg, origin);
+    return takes_letters(g) && requeue(m, g, msg, &letter->origin);
 }
 
 static enum backlog_fit fit_of(struct machine *m, struct bytes name,
@@ -265,7 +320,7 @@ static enum backlog_fit fit_of(struct machine *m, struct bytes name,
     if (machine_level(m) < 3) {
         return BACKLOG_FITS;
     }
-    if (is_unmatched(name)) {
+    if (letters_are_groupless(name)) {
         return machine_route_fits(m, msg) ? BACKLOG_FITS : BACKLOG_NO_ROOM;
     }
     const struct group *g = groups_named(m->groups, name);
@@ -275,13 +330,19 @@ static enum backlog_fit fit_of(struct machine *m, struct bytes name,
 
 enum letter_fate letters_replay(struct machine *m, const struct lane *lane,
                                 const struct lane_record *record,
-                                struct bytes *wanted)
+                                struct letter_answers *answers)
 {
     struct bytes name = buf_bytes(&lane->name);
     uint64_t ticket = lane->requests[0].ticket;
     struct letter letter;
-    if (!decode(&letter, record)) {
+    if (!decode(&letter, record) ||
+        (letter.message.qos == 0 && !letters_are_groupless(name))) {
         return LETTER_MALFORMED;
+    }
+    if (letter.publisher.client_id.len > 0 &&
+        !machine_is_wanted(&answers->allowed, record->id)) {
+        ticket_count_denied(m, ticket);
+        return LETTER_STAYS;
     }
     /* The operator wants it delivered, however old it is. */
     struct message_parts parts = letter.message;
@@ -289,15 +350,16 @@ enum letter_fate letters_replay(struct machine *m, const struct lane *lane,
     parts.expires_ms = 0;
     struct message *msg = message_create(&parts);
     bool is_wanted =
-        is_unmatched(name) && machine_is_wanted(wanted, record->id);
+        letters_are_groupless(name) &&
+        (machine_is_wanted(&answers->wanted, record->id) || parts.retain);
     enum backlog_fit fit = fit_of(m, name, msg);
     enum letter_fate fate = LETTER_REPLAYED;
     if (fit != BACKLOG_FITS) {
         ticket_mark_full(m, ticket);
         /* The next unmatched message may be for another group. */
-        bool ends = fit == BACKLOG_NO_ROOM && !is_unmatched(name);
+        bool ends = fit == BACKLOG_NO_ROOM && !letters_are_groupless(name);
         fate = ends ? LETTER_NO_ROOM : LETTER_STAYS;
-    } else if (send_again(m, name, msg, &letter.origin, is_wanted)) {
+    } else if (send_again(m, name, msg, &letter, is_wanted)) {
         ticket_count(m, ticket);
     } else if (machine_level(m) < 3) {
         letters_keep(m, name, &letter);
@@ -310,5 +372,6 @@ enum letter_fate letters_replay(struct machine *m, const struct lane *lane,
 
 bool letters_can_replay(const struct machine *m, struct bytes name)
 {
-    return is_unmatched(name) || takes_letters(groups_named(m->groups, name));
+    return letters_are_groupless(name) ||
+           takes_letters(groups_named(m->groups, name));
 }

@@ -1,7 +1,9 @@
 /* Dead letters: messages that a group accepted and that no consumer
  * acknowledged. Each group's are kept in a lane named after its subscription
  * (`$share/NAME/FILTER` or `$queue/FILTER`), which outlives the group. Delayed
- * messages that matched no subscriber are kept under LETTERS_UNMATCHED.
+ * messages and results of steps that no subscriber got are kept under
+ * LETTERS_UNMATCHED, and messages with an invalid topic under
+ * LETTERS_MISADDRESSED. A replay publishes those again.
  *
  * The group's policy bounds their age and bytes; the oldest go first. So does
  * queue_disk_max: while all lanes together exceed LETTERS_DISK_SHARE percent of
@@ -17,10 +19,27 @@
 #include "broker/state/model/backlog.h"
 
 #define LETTERS_UNMATCHED       "$delayed"
-#define LETTERS_UNMATCHED_AGE_S 86400u
+#define LETTERS_UNMATCHED_AGE_S 604800u /* of both lists */
 #define LETTERS_UNMATCHED_BYTES (UINT64_C(256) << 20)
 #define LETTERS_DISK_SHARE      60u
 #define LETTERS_DISK_FLOOR      10u
+
+#define LETTERS_MISADDRESSED            "$misaddressed"
+#define LETTERS_MISADDRESSED_BYTES      (UINT64_C(64) << 20)
+#define LETTERS_MISADDRESSED_DISK_SHARE 5u /* percent, if that is less */
+
+/* Is it one of the two lists that belong to no group? */
+static inline bool letters_are_groupless(struct bytes name)
+{
+    return bytes_equal_str(name, LETTERS_UNMATCHED) ||
+           bytes_equal_str(name, LETTERS_MISADDRESSED);
+}
+
+/* The client that a replay must authorize; none if client_id is empty. */
+struct letter_publisher {
+    struct bytes client_id, username, listener;
+    bool external_login;
+};
 
 struct letter {
     uint64_t id;      /* for COMMAND_LETTERS */
@@ -31,10 +50,14 @@ struct letter {
     struct bytes error;    /* of a sink's destination; may be empty */
     struct group_origin origin;
     struct message_parts message;
+    /* The rest needs machine level 4. */
+    bool streamed; /* the streams have it, so a replay leaves them out */
+    struct letter_publisher publisher;
+    struct bytes address; /* with a publisher: its invalid topic, or empty */
 };
 
 /* "max_deliveries", "rejected", "unconfirmed", "denied", "no_consumer",
- * "no_subscriber" or "max_age". */
+ * "no_subscriber", "max_age" or "misaddressed". */
 const char *letter_reason_name(enum letter_reason reason);
 /* Decodes a record of the named lane with this number. The views point into
  * the item. False if it is malformed. */

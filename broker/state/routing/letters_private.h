@@ -8,9 +8,9 @@
 /* Stores a dead letter as of now; its id and dead_ms are ignored. */
 void letters_keep(struct machine *m, struct bytes name,
                   const struct letter *letter);
-/* Stores a delayed message that no subscriber got. */
+/* Stores a delayed message or a step's result that no subscriber got. */
 void letters_keep_unmatched(struct machine *m, uint64_t id,
-                            const struct message *msg);
+                            const struct message *msg, bool streamed);
 /* False if the name is a group's that has no place for its letters. */
 bool letters_can_replay(const struct machine *m, struct bytes name);
 enum letter_fate {
@@ -19,13 +19,18 @@ enum letter_fate {
     LETTER_STAYS,    /* no queue takes it; other letters may fare better */
     LETTER_NO_ROOM,  /* it stays, and the replay ends */
 };
+/* What the leader found out about the letters of one REFILL. Both are lists of
+ * record ids, which machine_is_wanted() searches. */
+struct letter_answers {
+    struct bytes wanted;
+    struct bytes allowed; /* their publisher may publish to their topic */
+};
 /* Sends a record of this named lane on its way again, and notes that on the
  * ticket of the lane's oldest request. Below level 3, one that no queue takes
- * is appended to the lane again and counts as replayed. For `wanted`, see
- * machine_is_wanted(). */
+ * is appended to the lane again and counts as replayed. */
 enum letter_fate letters_replay(struct machine *m, const struct lane *lane,
                                 const struct lane_record *record,
-                                struct bytes *wanted);
+                                struct letter_answers *answers);
 
 /* On the leader, before letters_excess_bytes(): shares the disk space for dead
  * letters among their lanes, and wakes those that have too much. Changes no

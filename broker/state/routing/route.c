@@ -7,6 +7,7 @@
 #include "base/planted.h"
 #include "broker/mqtt/timer_tag.h"
 #include "broker/state/routing/deliver.h"
+#include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/receivers.h"
 
 #include <stdlib.h>
@@ -51,7 +52,8 @@ static void route_retained(struct routing *r)
         return;
     }
     if (retained_full(m, r->msg)) {
-        machine_dropped(m, COUNTER_DROPPED_QUOTA, 1);
+        machine_discarded(m, bytes_str("retained messages"),
+                          COUNTER_DROPPED_QUOTA, 1);
         r->reason = REASON_QUOTA_EXCEEDED;
         return;
     }
@@ -85,6 +87,12 @@ static size_t groups_collect(struct machine *m)
         qsort(m->group_ids, n, sizeof *m->group_ids, id_compare);
     }
     return n;
+}
+
+size_t machine_route_match(struct machine *m, struct bytes topic)
+{
+    filter_index_match(m->subs.index, topic, &m->matches);
+    return groups_collect(m);
 }
 
 /* The same in every life of the log: it need not know the publisher's session
@@ -132,9 +140,10 @@ struct plan {
 static struct group *planned_group(const struct machine *m,
                                    const struct plan *plan, size_t i)
 {
-    return m->group_ids[i] != plan->context.skip_group
-               ? groups_get(m->groups, m->group_ids[i])
-               : NULL;
+    struct group *g = groups_get(m->groups, m->group_ids[i]);
+    bool skipped = m->group_ids[i] == plan->context.skip_group ||
+                   (plan->context.streamed && g != NULL && g->policy.stream);
+    return skipped ? NULL : g;
 }
 
 /* Only replicated state counts: transient groups differ on a replay. */
@@ -235,6 +244,11 @@ static struct message *add_publisher(struct routing *r, const struct plan *plan)
     return NULL;
 }
 
+static bool uses_reserve(const struct plan *plan)
+{
+    return plan->context.completes_job || plan->context.settles;
+}
+
 static struct route_result route(struct routing *r, const struct plan *plan)
 {
     struct machine *m = r->m;
@@ -258,7 +272,7 @@ static struct route_result route(struct routing *r, const struct plan *plan)
     bool local = m->opt.events->publish(m->opt.ctx, r->msg, m->at.index);
     struct route_result result = {
         .reason = r->reason, .routed = true, .missed = r->missed};
-    if (r->reason == REASON_SUCCESS && !r->matched && !local) {
+    if (r->reason == REASON_SUCCESS && !r->matched && !r->streamed && !local) {
         result.reason = REASON_NO_MATCHING_SUBSCRIBERS;
     }
     if (plan->deferred) {
@@ -268,7 +282,8 @@ static struct route_result route(struct routing *r, const struct plan *plan)
             (r->admission == BACKLOG_ACCEPTED ? FANOUT_ACCEPTED : 0u) |
             (plan->context.delayed ? FANOUT_DELAYED : 0u) |
             (r->awaited ? FANOUT_AWAITED : 0u) |
-            (plan->context.completes_job ? FANOUT_RESULT : 0u) |
+            (uses_reserve(plan) ? FANOUT_RESULT : 0u) |
+            (plan->context.streamed ? FANOUT_STREAMED : 0u) |
             (plan->context.keep_unmatched && !r->matched ? FANOUT_LETTER : 0u);
         result.fanout_bytes =
             (uint32_t)fanout_bytes(fanouts_add(m->fanouts, &rest));
@@ -276,6 +291,19 @@ static struct route_result route(struct routing *r, const struct plan *plan)
     }
     routing_close(r);
     return result;
+}
+
+/* After route(). A replay that only streams took is kept anew, with that fact.
+ * Returns whether the message was kept. */
+static bool keep_unmatched(const struct routing *r, const struct plan *plan,
+                           const struct message *msg)
+{
+    if (!plan->context.keep_unmatched || r->matched || plan->deferred ||
+        (plan->context.replay && !r->streamed)) {
+        return false;
+    }
+    letters_keep_unmatched(r->m, r->id, msg, r->streamed);
+    return true;
 }
 
 static enum backlog_admission accepted(const struct machine *m)
@@ -291,13 +319,12 @@ bool machine_route(struct machine *m, struct message *msg, uint64_t id,
     struct message *copy = add_publisher(&r, &plan);
     (void)route(&r, &plan);
     message_unref(copy);
-    return r.matched || plan.deferred;
+    return keep_unmatched(&r, &plan, msg) || r.matched || plan.deferred;
 }
 
 bool machine_route_fits(struct machine *m, const struct message *msg)
 {
-    filter_index_match(m->subs.index, message_topic(msg), &m->matches);
-    size_t groups = groups_collect(m);
+    size_t groups = machine_route_match(m, message_topic(msg));
     for (size_t i = 0; i < groups; i++) {
         const struct group *g = groups_get(m->groups, m->group_ids[i]);
         if (g != NULL && g->durable &&
@@ -328,8 +355,7 @@ bool machine_blocks_will(struct machine *m, uint64_t session,
 
 bool machine_route_is_subscribed(struct machine *m, struct bytes topic)
 {
-    filter_index_match(m->subs.index, topic, &m->matches);
-    size_t groups = groups_collect(m);
+    size_t groups = machine_route_match(m, topic);
     for (size_t i = 0; i < groups; i++) {
         const struct group *g = groups_get(m->groups, m->group_ids[i]);
         if (g != NULL && !g->durable && g->online > 0) {
@@ -376,7 +402,8 @@ static bool session_needs_full_disk(const struct routing *r, size_t count)
 static bool needs_full_disk(struct routing *r, const struct plan *plan)
 {
     struct machine *m = r->m;
-    if (!backlog_disk_is_full(m)) {
+    if (!backlog_disk_is_full(m) ||
+        (plan->context.settles && backlog_offers_reserve(m))) {
         return false;
     }
     bool needs = plan->deferred && (!plan->context.completes_job ||
@@ -400,7 +427,7 @@ static bool exceeds_fanout_share(const struct machine *m,
                                  const struct plan *plan)
 {
     return plan->deferred && backlog_fanouts_are_full(m, FANOUT_OF_PUBLISHER) &&
-           !(plan->context.completes_job && backlog_blocks_fanouts(m));
+           !(uses_reserve(plan) && backlog_blocks_fanouts(m));
 }
 
 /* Must the message be refused as a whole? Counted if so. From level 2 on, a
@@ -484,6 +511,7 @@ struct route_result machine_route_new(struct machine *m, struct message *msg,
                                       bool whole)
 {
     struct routing r = {.m = m, .msg = msg, .id = id};
+    r.in_reserve = context.settles && backlog_offers_reserve(m);
     const struct plan plan = plan_of(&r, context);
     struct message *copy = add_publisher(&r, &plan);
     struct route_result result = {.reason = REASON_QUOTA_EXCEEDED};
@@ -493,6 +521,7 @@ struct route_result machine_route_new(struct machine *m, struct message *msg,
         routing_close(&r);
     } else {
         result = route(&r, &plan);
+        (void)keep_unmatched(&r, &plan, msg);
     }
     message_unref(copy);
     return result;

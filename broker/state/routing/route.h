@@ -9,7 +9,9 @@
 struct route_context {
     struct bytes publisher; /* its client id; empty if the command lacks it */
     uint64_t skip_group;    /* does not get the message; 0: none */
-    bool keep_unmatched; /* a fan-out that serves none leaves a dead letter */
+    bool keep_unmatched; /* it is kept for a replay if no subscriber gets it */
+    bool replay;         /* it is kept already */
+    bool streamed;       /* with `replay`: the streams have it already */
     bool delayed;        /* the source of its fan-out is FANOUT_OF_DELAYED */
     uint64_t due_ms;     /* of a delayed message */
     /* Of an atomic step, whose outcome must be known at once. It is refused if
@@ -18,6 +20,7 @@ struct route_context {
     /* With `step`: a connected subscriber may get the message instead. */
     bool needs_no_queue;
     bool completes_job; /* with `step` */
+    bool settles;       /* it cancels a time-out, and may use the reserve */
     bool conditional;   /* with `step`: it has job-ack or delayed-cancel */
     /* A will or a delayed message gets its publisher's names only now, if it
      * reaches a sink. */
@@ -44,9 +47,11 @@ uint8_t machine_route_group(struct machine *m, struct message *msg, uint64_t id,
 /* Routes a message that was accepted earlier (delayed, a will, a dead letter):
  * sets a retained value, queues it for sessions and groups, and emits
  * publish(). Consumes no reference. Returns whether a receiver that all
- * replicas know has it, or a fan-out. */
+ * replicas know has it, or a fan-out, or whether it was kept. */
 bool machine_route(struct machine *m, struct message *msg, uint64_t id,
                    struct route_context context);
+/* Fills m->matches and m->group_ids. Returns the number of groups. */
+size_t machine_route_match(struct machine *m, struct bytes topic);
 /* Has every durable group that matches the message room for it? */
 bool machine_route_fits(struct machine *m, const struct message *msg);
 /* A will cannot be refused, so its CONNECT is. True if the fan-outs of wills

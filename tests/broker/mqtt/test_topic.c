@@ -398,3 +398,16 @@ Test(topic, system_topics_are_known_by_their_first_level)
     cr_assert_not(topic_is_system(bytes_str("$sys/a")));
     cr_assert_not(topic_is_system(bytes_str("a/$SYS")));
 }
+
+Test(topic, the_intended_topic_follows_all_prefixes)
+{
+    static const char *const cases[][2] = {
+        {"$queue/a/b", "a/b"},  {"$share/g/a", "a"},
+        {"$delayed/-1/a", "a"}, {"$delayed//$queue/a", "a"},
+        {"$share/a", ""},       {"$queue/", ""},
+        {"$queue/$SYS/a", ""},  {"a/b", ""}};
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct bytes topic = topic_intended(bytes_str(cases[i][0]));
+        cr_assert(bytes_equal_str(topic, cases[i][1]), "%s", cases[i][0]);
+    }
+}

@@ -34,7 +34,7 @@ static inline bool fixture_round(struct fixture *f, size_t number,
     struct lane_read *read = backlog_plan(m, f->at.stamp_ms);
     if (read != NULL) {
         fixture_fetch(f, number, read);
-        cr_assert_eq(backlog_propose(m, read, f->at.stamp_ms, out), 0);
+        cr_assert_eq(backlog_propose(m, read, f->at.stamp_ms, NULL, out), 0);
         lane_read_end(read);
     }
     backlog_propose_shelve(m, f->at.stamp_ms, out);

@@ -64,6 +64,7 @@ enum letter_reason {
     LETTER_NO_CONSUMER,   /* the group ended while it waited */
     LETTER_NO_SUBSCRIBER, /* a delayed message matched no subscription */
     LETTER_MAX_AGE,       /* it waited for max_age_s; from level 3 on */
+    LETTER_MISADDRESSED,  /* its topic was invalid; from level 4 on */
     LETTER_REASONS
 };
 struct letter_cause {

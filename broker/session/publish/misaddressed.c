@@ -1,0 +1,51 @@
+#include "broker/session/publish/misaddressed.h"
+
+#include "broker/session/core/mount.h"
+
+#define MISADDRESSED_LEVEL 4U
+
+static const char *error_of(const struct publishing *w)
+{
+    const char *refusal = host_state(w->session->host)->refusal;
+    if (refusal != NULL) {
+        return refusal;
+    }
+    return topic_starts_with(w->packet.topic, "$delayed")
+               ? "use $delayed/DELAY[;PARAMETER=VALUE]/TOPIC, with a delay "
+                 "such "
+                 "as 900 or 15m, and a topic without $queue or $share"
+               : "$queue and $share are only for subscribing; publish to the "
+                 "topic without this prefix";
+}
+
+bool misaddressed_redirect(struct publishing *w)
+{
+    struct session *s = w->session;
+    const struct packet_publish *p = &w->packet;
+    /* A replay of a malformed cancellation would act like its time-out. */
+    bool may_cancel =
+        p->payload.len == 0 && topic_starts_with(p->topic, "$delayed");
+    struct topic_publish to = {.kind = TOPIC_DELAYED,
+                               .topic = topic_intended(p->topic)};
+    if (publisher_gets_reason(w) || s->host->level < MISADDRESSED_LEVEL ||
+        may_cancel || to.topic.len == 0 || topic_over_limits(s, to.topic) ||
+        (mount_of(s).len > 0 && !mount_topic(s, &to))) {
+        return false;
+    }
+    w->topic = to;
+    w->address_error = error_of(w);
+    w->is_step = false; /* its key stays free for the corrected message */
+    host_state(s->host)->refusal = NULL;
+    return true;
+}
+
+struct bytes misaddressed_excerpt(struct bytes topic)
+{
+    size_t len = topic.len < MISADDRESSED_EXCERPT_MAX
+                     ? topic.len
+                     : MISADDRESSED_EXCERPT_MAX;
+    while (len < topic.len && (topic.p[len] & 0xC0U) == 0x80) {
+        len--;
+    }
+    return bytes_of(topic.p, len);
+}

@@ -1,0 +1,18 @@
+/* A PUBLISH to $queue/..., $share/... or a malformed $delayed/... whose client
+ * cannot be sent a reason code. It is authorized for the topic after those
+ * prefixes, and kept for a replay to that topic.
+ * Private to broker/session. Owner: the worker. */
+#ifndef BROKER_SESSION_PUBLISH_MISADDRESSED_H
+#define BROKER_SESSION_PUBLISH_MISADDRESSED_H
+
+#include "broker/session/publish/publishing.h"
+
+#define MISADDRESSED_EXCERPT_MAX 256U /* bytes */
+
+/* Call it for an invalid topic. If the message is to be kept, sets w->topic and
+ * w->address_error, and returns true. */
+bool misaddressed_redirect(struct publishing *w);
+/* The part of the invalid topic that is stored: whole characters only. */
+struct bytes misaddressed_excerpt(struct bytes topic);
+
+#endif

@@ -1,0 +1,98 @@
+#include "broker/state/routing/holds.h"
+
+#include "base/counter.h"
+#include "broker/state/model/backlog_private.h"
+#include "broker/state/routing/receivers.h"
+#include "broker/state/routing/route.h"
+
+struct survey {
+    struct delayed_hold hold; /* its receivers */
+    bool blocked;             /* a receiver would need the disk */
+};
+
+static void add_receiver(struct survey *s, uint64_t id)
+{
+    if (s->hold.count < HOLD_RECEIVERS_MAX) {
+        s->hold.receivers[s->hold.count++] = id;
+    }
+}
+
+static void survey_groups(struct survey *s, const struct machine *m,
+                          size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        const struct group *g = groups_get(m->groups, m->group_ids[i]);
+        if (g != NULL && !g->row.volatile_row) {
+            add_receiver(s, g->row.key);
+            s->blocked |= backlog_blocks_timer(m, g);
+        }
+    }
+}
+
+static void survey_sessions(struct survey *s, struct machine *m)
+{
+    struct receivers receivers = receivers_begin(m, 0);
+    while (s->hold.count < HOLD_RECEIVERS_MAX && !receivers_done(&receivers)) {
+        size_t count = receivers_next(&receivers);
+        const struct session *session = m->hits[0]->session;
+        bool queues = false;
+        for (size_t i = 0; i < count; i++) {
+            queues |= m->hits[i]->qos > 0 && !session->ended;
+        }
+        add_receiver(s, session->row.key);
+        s->blocked |= queues && backlog_blocks_session(m, session);
+    }
+}
+
+static struct survey survey_of(struct machine *m, const struct delayed_view *v)
+{
+    const struct message_parts *message = &v->message;
+    struct survey s = {0};
+    survey_groups(&s, m, machine_route_match(m, message->topic));
+    uint64_t receivers = s.hold.count + receivers_count(m);
+    if (message->qos > 0) {
+        survey_sessions(&s, m);
+    }
+    uint64_t publisher =
+        message->origin != 0 ? message->origin : machine_identity(v->client_id);
+    bool fans_out = receivers > MACHINE_RECEIVERS_FREE ||
+                    fanouts_precede(m->fanouts, publisher, message->topic);
+    s.blocked |= fans_out && s.hold.count > 0 && backlog_is_full_for_timers(m);
+    return s;
+}
+
+bool holds_detain(struct machine *m, const struct delayed_view *v)
+{
+    const struct delayed_holds *holds = delayed_holds(m->delayed);
+    bool full = backlog_disk_is_full(m);
+    if (machine_level(m) < 4 || (!full && delayed_holds_count(holds) == 0)) {
+        return false;
+    }
+    struct survey s = survey_of(m, v);
+    bool waits = full && s.blocked;
+    for (uint32_t i = 0; i < s.hold.count && !waits; i++) {
+        waits = delayed_holds_next_turn(holds, s.hold.receivers[i], 0) != 0;
+    }
+    if (waits) {
+        s.hold.turn = machine_new_id(m);
+        machine_counted(m, COUNTER_MESSAGES_DELAYED_HELD);
+        delayed_hold(m->delayed, v->id, &s.hold);
+    }
+    return waits;
+}
+
+bool holds_have_room(struct machine *m, const struct delayed_view *v)
+{
+    return !backlog_disk_is_full(m) || !survey_of(m, v).blocked;
+}
+
+bool holds_may_release(struct machine *m, const struct delayed_view *v)
+{
+    struct delayed_hold hold;
+    bool first = delayed_hold_decode(&hold, v->hold);
+    for (uint32_t i = 0; first && i < hold.count; i++) {
+        first = delayed_holds_next_turn(delayed_holds(m->delayed),
+                                        hold.receivers[i], 0) == hold.turn;
+    }
+    return first && holds_have_room(m, v);
+}

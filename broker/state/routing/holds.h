@@ -1,0 +1,24 @@
+/* Decides which due delayed messages must wait at a full queue_disk_max. A
+ * message waits if one of its queues has no room, or if an earlier message for
+ * one of them waits. So it reaches all its receivers together, and in order.
+ *
+ * This covers its first HOLD_RECEIVERS_MAX receivers, groups first. Further
+ * ones may use the reserve; see backlog_is_full_for_timers().
+ * Needs machine level 4. Private to broker/state. Owner: the machine's thread.
+ */
+#ifndef BROKER_STATE_ROUTING_HOLDS_H
+#define BROKER_STATE_ROUTING_HOLDS_H
+
+#include "broker/state/ground/delayed.h"
+
+struct machine;
+
+/* Holds a message that has become due, if it must wait. Returns true if so; the
+ * view is then no longer valid. */
+bool holds_detain(struct machine *m, const struct delayed_view *v);
+/* Have all receivers of the message room for it? */
+bool holds_have_room(struct machine *m, const struct delayed_view *v);
+/* Is it held, with room for it and no message in front of it? */
+bool holds_may_release(struct machine *m, const struct delayed_view *v);
+
+#endif
