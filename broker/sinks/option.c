@@ -7,6 +7,7 @@
 #include <string.h>
 
 #define DIGITS_MAX 15u
+#define SPACE      " \t\r\n"
 
 static bool is_boolean(const char *key)
 {
@@ -57,7 +58,7 @@ static size_t condition_length(const char *text)
 
 static json_t *parse_conditions(const char *text)
 {
-    if (text[0] == '[') {
+    if (text[strspn(text, SPACE)] == '[') {
         return json_loads(text, 0, NULL);
     }
     json_t *list = json_array();
@@ -77,7 +78,7 @@ static json_t *parse_conditions(const char *text)
 
 static json_t *parse_body(const json_t *options, const char *text)
 {
-    bool is_text = text[strspn(text, " \t\r\n")] != '{' ||
+    bool is_text = text[strspn(text, SPACE)] != '{' ||
                    json_object_get(options, "escaping") != NULL;
     json_t *object =
         is_text ? NULL : json_loads(text, JSON_REJECT_DUPLICATES, NULL);
@@ -95,12 +96,44 @@ static void make_body_text(json_t *options)
     }
 }
 
+/* The length of an item: up to a comma outside placeholders. */
+static size_t item_length(const char *text)
+{
+    const char *p = text;
+    for (; *p != '\0' && *p != ','; p++) {
+        if (strncmp(p, "${", 2) == 0 && strchr(p, '}') != NULL) {
+            p = strchr(p, '}');
+        }
+    }
+    return (size_t)(p - text);
+}
+
+/* Is the text meant as a JSON array? An item can start with a bracket too, as
+ * the template [${payload}] and the address [::1]:9092 do. */
+static bool is_array(const char *text)
+{
+    text += strspn(text, SPACE);
+    if (text[0] != '[') {
+        return false;
+    }
+    int depth = 0;
+    for (size_t i = item_length(text); i-- > 0;) {
+        depth += (text[i] == '[') - (text[i] == ']');
+    }
+    return depth > 0 ||
+           strchr("\"']", text[1 + strspn(text + 1, SPACE "0123456789")]) !=
+               NULL;
+}
+
 static json_t *parse_list(const char *text, json_t *(*parse)(const char *text))
 {
+    if (is_array(text)) {
+        return json_loads(text, 0, NULL);
+    }
     json_t *list = json_array();
     for (;;) {
         text += strspn(text, " ");
-        size_t len = strcspn(text, ",");
+        size_t len = item_length(text);
         char *item = mem_strndup(text, len);
         int rc = json_array_append_new(list, parse(item));
         mem_free(item);
@@ -135,6 +168,12 @@ const char *sink_option_set(json_t *object, const char *key, const char *value)
     const char *dot = strchr(key, '.');
     const char *expected = "must be valid UTF-8";
     json_t *parsed = NULL;
+    if (strcmp(key, "bootstrap_servers") == 0 && is_array(value)) {
+        return "must be HOST:PORT separated by commas, not a JSON array";
+    }
+    if (strcmp(key, "oauth2.scope") == 0 && is_array(value)) {
+        return "must be scopes separated by spaces, not a JSON array";
+    }
     if (dot != NULL) {
         return set_member(object, key, (size_t)(dot - key), value);
     }
@@ -145,9 +184,11 @@ const char *sink_option_set(json_t *object, const char *key, const char *value)
         expected = "must be a whole number without a unit";
         parsed = parse_integer(value);
     } else if (strcmp(key, "parameters") == 0) {
+        expected = "must be templates separated by commas, or a JSON array";
         parsed = parse_list(value, json_string);
     } else if (strcmp(key, "reject_statuses") == 0) {
-        expected = "must be whole numbers, separated by commas";
+        expected =
+            "must be whole numbers, separated by commas or in a JSON array";
         parsed = parse_list(value, parse_integer);
     } else if (strcmp(key, "where") == 0) {
         expected = "must be comparisons separated by commas, or a JSON array";

@@ -5,14 +5,15 @@
  *   paused, ordered, tls                       true or false
  *   concurrency, *_s, *_ms, *_size, *_bytes,
  *   *_messages, *_attempts                     an integer
- *   parameters                                 strings, separated by commas
- *   reject_statuses                            integers, separated by commas
- *   where                                      strings, or a JSON array
+ *   parameters                                 a list of strings
+ *   reject_statuses                            a list of integers
+ *   where                                      a list of strings
  *   body                                       a JSON object, or a string
  *   OBJECT.MEMBER, such as headers.X-Api-Key   a string in that object
  *   any other key                              a string
  *
- * Commas outside "..." and ${...} separate the strings of `where`. `body` is a
+ * A list is a JSON array, or has commas between its items. Those inside ${...}
+ * do not count, nor those inside "..." in `where`. `body` is a
  * string if it is no JSON object, or if `escaping` is set.
  *
  * Pure. */

@@ -44,6 +44,20 @@ Test(option, conditions_may_contain_commas)
     EXPECT_OPTIONS("{\"where\": [\"a, b\"]}", "where", "[\"a, b\"]");
 }
 
+Test(option, a_list_can_be_a_json_array)
+{
+    EXPECT_OPTIONS("{\"parameters\": [\"${topic.2}\", \"a,b\"]}", "parameters",
+                   " [ \"${topic.2}\", \"a,b\"]");
+    EXPECT_OPTIONS("{\"parameters\": [\"${id}\"]}", "parameters",
+                   "[\"${id}\"]");
+    EXPECT_OPTIONS("{\"parameters\": [\"[${id}]\", \"${property.a,b}\"]}",
+                   "parameters", "[${id}],${property.a,b}");
+    EXPECT_OPTIONS("{\"reject_statuses\": [404]}", "reject_statuses", "[404]");
+    EXPECT_OPTIONS("{\"reject_statuses\": []}", "reject_statuses", "[]");
+    EXPECT_OPTIONS("{\"bootstrap_servers\": \"[::1]:1,h:2\"}",
+                   "bootstrap_servers", "[::1]:1,h:2");
+}
+
 Test(option, escaping_makes_the_body_text_in_either_order)
 {
     const char *text = "{\"body\": \"{}\", \"escaping\": \"json\"}";
@@ -63,6 +77,10 @@ Test(option, a_wrong_value_sets_nothing)
     cr_assert_not_null(sink_option_set(o, "reject_statuses", "400,x"));
     cr_assert_not_null(sink_option_set(o, "table", "\xff"));
     cr_assert_not_null(sink_option_set(o, "url.member", "x"));
+    cr_assert_not_null(sink_option_set(o, "parameters", "[${id}, ${topic}]"));
+    cr_assert_not_null(sink_option_set(o, "parameters", "['${id}']"));
+    cr_assert_not_null(sink_option_set(o, "bootstrap_servers", "[\"h:1\"]"));
+    cr_assert_not_null(sink_option_set(o, "oauth2.scope", "[\"a\"]"));
     cr_assert_eq(json_object_size(o), 1);
     json_decref(o);
 }
