@@ -110,8 +110,20 @@ static struct sink_requirement up_to_level_3(const struct sink_record *record,
 /* Returns what version 0.3.0 cannot read, or NULL. */
 static const char *feature_of_level_4(json_t *options)
 {
+    const char *connection =
+        json_string_value(json_object_get(options, "connection"));
     if (json_object_get(options, "batch_interval_ms") != NULL) {
         return "the sink setting batch_interval_ms";
+    }
+    if (json_object_get(options, "reject_text") != NULL) {
+        return "the sink setting reject_text";
+    }
+    if (json_object_get(json_object_get(options, "oauth2"), "resource") !=
+        NULL) {
+        return "the sink setting oauth2.resource";
+    }
+    if (connection != NULL && strstr(connection, "connect_timeout") != NULL) {
+        return "connect_timeout in a sink's connection";
     }
     return NULL;
 }

@@ -2,6 +2,7 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "plugins/libpq/conninfo.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -24,9 +25,11 @@ int postgresql_connection_init(struct postgresql_connection *connection,
     return 0;
 }
 
-static void start_timer(struct postgresql_connection *connection)
+static void start_timer(struct postgresql_connection *connection,
+                        unsigned timeout_ms)
 {
-    connection->deadline_ms = clock_mono_ms() + connection->options.timeout_ms;
+    connection->timeout_ms = timeout_ms;
+    connection->deadline_ms = clock_mono_ms() + timeout_ms;
     connection->timed_out = false;
 }
 
@@ -48,7 +51,7 @@ static int wait_for_socket(struct postgresql_connection *connection,
     if (ready == 0) {
         connection->timed_out = true;
         return error_line(error, "PostgreSQL did not respond within %g s",
-                          connection->options.timeout_ms / 1000.0);
+                          connection->timeout_ms / 1000.0);
     }
     return fds[0].revents != 0
                ? error_line(error, "%s", connection->options.interrupted)
@@ -148,7 +151,9 @@ int postgresql_connect(struct postgresql_connection *connection, char *error)
 {
     postgresql_disconnect(connection);
     connection->pq = start_connecting(connection);
-    start_timer(connection);
+    start_timer(connection,
+                postgresql_connect_timeout_ms(connection->options.conninfo,
+                                              connection->options.timeout_ms));
     if (complete_connecting(connection, error) != 0) {
         connection->first_host += connection->timed_out;
         postgresql_disconnect(connection);
@@ -186,7 +191,7 @@ static void start_pipeline(struct postgresql_connection *connection)
     connection->queued = 0;
     connection->send_failed = false;
     connection->rows_index = SIZE_MAX;
-    start_timer(connection);
+    start_timer(connection, connection->options.timeout_ms);
     connection->deadline_ms += connection->options.grace_ms;
 }
 

@@ -36,6 +36,7 @@ struct postgresql_connection {
     PGconn *pq; /* NULL: not connected */
     int interrupt_fd;
     unsigned first_host; /* index into the list of hosts, modulo its length */
+    unsigned timeout_ms; /* of the current operation */
     uint64_t deadline_ms;
     bool timed_out; /* the last failure was a time-out */
     /* The pipeline that is being sent. */

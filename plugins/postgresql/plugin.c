@@ -98,7 +98,7 @@ static int check_settings(const struct settings *settings, char *error)
         strcmp(settings->salt_encoding, "utf-8") != 0) {
         return error_line(error, "salt_encoding must be base64 or utf-8");
     }
-    return postgresql_check_conninfo(conninfo, "plugin_opt_timeout", error);
+    return postgresql_check_conninfo(conninfo, error);
 }
 
 static int parse_query(struct query *out, const char *option, const char *text,

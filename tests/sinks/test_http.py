@@ -53,6 +53,24 @@ class HttpTest(DestinationCase):
             (large, "image/png; a=b"), (b"", "application/octet-stream"),
             (b"x", "application/octet-stream")])
 
+    def test_a_content_type_header_is_unchanged_or_omitted(self):
+        service = self.serve()
+        sink = self.open(url=service.url, headers={"content-type": "${content_type}"},
+                         concurrency=1)
+        self.expect(sink.deliver([message(1, content_type="application/json; charset=utf-8"),
+                                  message(2), message(3, content_type="a\r\nEvil: 1")]), "DDD")
+        self.assertEqual([r.headers.get_all("Content-Type") for r in service.requests],
+                         [["application/json; charset=utf-8"], None, ["application/octet-stream"]])
+
+    def test_a_text_in_a_successful_response_rejects_its_message(self):
+        service = self.serve(lambda request: (200, {}, request.body))
+        sink = self.open(url=service.url, format="raw", batch_format="lines",
+                         reject_text='"errors":true')
+        for offset in 0, 195, 100000:
+            payloads = ["a", "b", " " * offset + '"errors":true', '"errors":false']
+            self.expect(sink.deliver([message(n, p) for n, p in enumerate(payloads)]), "DDXD")
+        self.assertIn("at most 100", self.try_open(dict(url=service.url, reject_text="x" * 101))[1])
+
     def test_values_are_escaped_in_url_and_headers(self):
         service = self.serve()
         sink = self.open(url=service.url + "/o/${topic.2}?t=${topic}",

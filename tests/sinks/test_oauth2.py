@@ -52,6 +52,12 @@ class OAuth2Test(DestinationCase):
         self.assertEqual(base64.b64decode(request.headers["Authorization"].removeprefix("Basic ")),
                          b"avocet:open%20sesame%3A4711")
 
+    def test_a_resource_and_the_token_type_of_apigee(self):
+        self.tokens.answer = lambda r: (200, {**self.issue(r)[1], "token_type": "BearerToken"})
+        self.assertEqual(self.open(**self.settings(resource="urn:api?a&b")).test(), "")
+        request, = self.tokens.seen
+        self.assertEqual(urllib.parse.parse_qs(request.body.decode())["resource"], ["urn:api?a&b"])
+
     def test_the_credentials_can_be_in_the_body(self):
         self.assertEqual(self.open(**self.settings(client_auth="post")).test(), "")
         request, = self.tokens.seen

@@ -272,6 +272,11 @@ class PostgresqlTest(DestinationCase):
         self.expect(sink.deliver(numbered(1)), "R", "did not respond within 1 s")
         wait_until(lambda: sink.deliver(numbered(1)).outcomes == "D", PATIENCE_S, "second host")
 
+    def test_connect_timeout_shortens_the_wait_for_a_connection(self):
+        silent = self.reserve_port(listen=True).getsockname()[1]
+        sink = self.connect(connection=f"postgresql://sink@127.0.0.1:{silent}/x?connect_timeout=1")
+        self.expect(sink.deliver(numbered(1)), "R", "did not respond within 1 s")
+
     def test_interrupt(self):
         silent = self.reserve_port(listen=True)
         self.expect_interruption(self.connect(connection="host=%s port=%d" % silent.getsockname()),

@@ -144,7 +144,8 @@ static void start_transfer(struct http_sink *sink, struct delivery *delivery,
                                                : "");
     }
     transfer->detail[0] = '\0';
-    transfer->response.size = 0;
+    transfer->response =
+        (struct http_response){.wanted = sink->settings.reject_text};
     CURLMcode code = curl_multi_add_handle(sink->multi, curl);
     if (code != CURLM_OK) {
         http_request_close(request);
@@ -319,7 +320,8 @@ static void record_response(struct http_sink *sink,
     struct delivery *delivery = transfer->delivery;
     long status = 0;
     (void)curl_easy_getinfo(transfer->curl, CURLINFO_RESPONSE_CODE, &status);
-    if (code == CURLE_OK && status / 100 == 2) {
+    bool has_reject_text = status / 100 == 2 && transfer->response.has_wanted;
+    if (code == CURLE_OK && status / 100 == 2 && !has_reject_text) {
         record_success(sink, transfer, status);
         sink->probes = false;
         delivery->failures = 0;
@@ -328,7 +330,8 @@ static void record_response(struct http_sink *sink,
     }
     /* A service may send 413 and close the connection during the upload, so a
      * rejection counts even if the transfer failed. */
-    bool rejects = http_settings_rejects(&sink->settings, status);
+    bool rejects =
+        has_reject_text || http_settings_rejects(&sink->settings, status);
     if (code == CURLE_OK || rejects) {
         http_response_describe(&transfer->response, status, request,
                                &sink->settings, cause);

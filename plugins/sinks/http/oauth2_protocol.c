@@ -40,6 +40,7 @@ int oauth2_settings_read(struct oauth2_settings *out, const json_t *object,
          .secret = true},
         {"scope", .text = &out->scope},
         {"audience", .text = &out->audience},
+        {"resource", .text = &out->resource},
         {"client_auth", .text = &client_auth, .choices = "basic, post"},
         {"cafile", .text = &out->cafile, .path = true},
     };
@@ -97,6 +98,7 @@ void oauth2_request_body(struct buf *out, const struct oauth2_settings *s)
     buf_add_str(out, "grant_type=client_credentials");
     add_parameter(out, "scope", s->scope);
     add_parameter(out, "audience", s->audience);
+    add_parameter(out, "resource", s->resource);
     if (s->credentials_in_body) {
         add_parameter(out, "client_id", s->client_id);
         add_parameter(out, "client_secret", s->client_secret);
@@ -112,7 +114,8 @@ static int report_refusal(long status, const json_t *response, char *error)
     static const char *const codes[] = {
         "invalid_request",        "invalid_client", "invalid_grant",
         "unauthorized_client",    "invalid_scope",  "access_denied",
-        "unsupported_grant_type", "server_error",   "temporarily_unavailable"};
+        "unsupported_grant_type", "server_error",   "temporarily_unavailable",
+        "invalid_target"};
     const char *code = json_string_value(json_object_get(response, "error"));
     for (size_t i = 0; code != NULL && i < sizeof codes / sizeof *codes; i++) {
         if (strcmp(code, codes[i]) == 0) {
@@ -161,7 +164,9 @@ static int read_token(struct oauth2_token *out, const json_t *response,
                           "visible ASCII characters",
                           OAUTH2_TOKEN_MAX);
     }
-    if (type != NULL && strcasecmp(type, "Bearer") != 0) {
+    /* Apigee calls it BearerToken. */
+    if (type != NULL && strcasecmp(type, "Bearer") != 0 &&
+        strcasecmp(type, "BearerToken") != 0) {
         return sink_error(error, "the token server's token_type is not Bearer");
     }
     memcpy(out->text, text.p, text.len);

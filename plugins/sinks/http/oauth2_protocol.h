@@ -16,7 +16,7 @@
 struct oauth2_settings {
     const char *token_url; /* NULL: OAuth 2 is not used */
     const char *client_id, *client_secret;
-    const char *scope, *audience, *cafile; /* each may be NULL */
+    const char *scope, *audience, *resource, *cafile; /* each may be NULL */
     bool credentials_in_body;              /* else in Basic authentication */
 };
 

@@ -75,24 +75,30 @@ static void add_signature(struct http_request *request, struct buf *line,
     add_line(request, line);
 }
 
+/* `template` is the sink's own header, or NULL. */
 static void add_content_type(struct http_request *request, struct buf *line,
-                             const struct http_settings *settings)
+                             const struct http_settings *settings,
+                             const char *template, struct sink_values *values)
 {
-    const char *name;
-    json_t *value;
-    json_object_foreach(settings->headers, name, value)
-    {
-        if (strcasecmp(name, "Content-Type") == 0) {
-            return;
-        }
+    struct buf text = {0};
+    struct bytes type = {0};
+    if (template == NULL) {
+        assert(settings->content_type != NULL || request->only != NULL);
+        type = settings->content_type != NULL
+                   ? bytes_str(settings->content_type)
+                   : content_type_of(request->only->content_type);
+    } else if (sink_template_expand(&text, template, values, SINK_ENCODE_NONE,
+                                    NULL) &&
+               text.len > 0) {
+        type = sink_template_has_placeholder(template)
+                   ? content_type_of(buf_bytes(&text))
+                   : buf_bytes(&text);
     }
-    assert(settings->content_type != NULL || request->only != NULL);
-    struct bytes type = settings->content_type != NULL
-                            ? bytes_str(settings->content_type)
-                            : content_type_of(request->only->content_type);
-    buf_add_str(line, "Content-Type: ");
+    /* Without a value, this also removes libcurl's default, a form's type. */
+    buf_add_str(line, type.len > 0 ? "Content-Type: " : "Content-Type:");
     buf_add(line, type.p, type.len);
     add_line(request, line);
+    buf_close(&text);
 }
 
 /* ---- the target: the URL and the headers that depend on the message */
@@ -102,14 +108,19 @@ static void add_target_headers(struct http_request *request,
                                struct sink_values *values, bool is_test)
 {
     struct buf line = {0};
+    const char *content_type = NULL;
     const char *name;
     json_t *value;
     json_object_foreach(settings->headers, name, value)
     {
-        add_header(request, &line, name, json_string_value(value), values);
+        if (strcasecmp(name, "Content-Type") == 0) {
+            content_type = json_string_value(value);
+        } else {
+            add_header(request, &line, name, json_string_value(value), values);
+        }
     }
-    if (settings->has_body) {
-        add_content_type(request, &line, settings);
+    if (settings->has_body || content_type != NULL) {
+        add_content_type(request, &line, settings, content_type, values);
     }
     if (request->only != NULL) {
         add_header(request, &line, "Avocet-Message-Id", "${id}", values);

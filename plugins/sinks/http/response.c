@@ -15,6 +15,25 @@ struct quote {
     bool hidden[sizeof(struct http_response)]; /* by position in the body */
 };
 
+/* The text may span two calls, so the end of the body so far is kept. */
+static void search(struct http_response *r, const char *data, size_t size)
+{
+    while (size > 0 && !r->has_wanted) {
+        if (r->tail_size == sizeof r->tail) {
+            r->tail_size = HTTP_REJECT_TEXT_MAX;
+            memcpy(r->tail, r->tail + r->tail_size, r->tail_size);
+        }
+        size_t room = sizeof r->tail - r->tail_size;
+        size_t part = size < room ? size : room;
+        memcpy(r->tail + r->tail_size, data, part);
+        r->tail_size += part;
+        r->has_wanted =
+            memmem(r->tail, r->tail_size, r->wanted, strlen(r->wanted)) != NULL;
+        data += part;
+        size -= part;
+    }
+}
+
 size_t http_response_write(char *data, size_t size, size_t count,
                            void *response)
 {
@@ -23,6 +42,9 @@ size_t http_response_write(char *data, size_t size, size_t count,
     size_t kept = size * count < room ? size * count : room;
     memcpy(r->start + r->size, data, kept);
     r->size += kept;
+    if (r->wanted != NULL) {
+        search(r, data, size * count);
+    }
     return size * count;
 }
 

@@ -13,6 +13,12 @@
 struct http_response {
     size_t size;
     char start[HTTP_QUOTE_MAX + 56];
+    /* The caller may set a text of at most HTTP_REJECT_TEXT_MAX bytes, for
+     * which the whole body is searched. */
+    const char *wanted;
+    bool has_wanted;
+    size_t tail_size;
+    char tail[2 * HTTP_REJECT_TEXT_MAX];
 };
 
 /* A CURLOPT_WRITEFUNCTION for a struct http_response. */

@@ -10,7 +10,7 @@
 
 #define CONCURRENCY_DEFAULT   8u
 #define HEADER_NAME_MAX       64u
-#define OWN_FIELDS_MAX        5u
+#define OWN_FIELDS_MAX        6u
 #define REQUEST_BYTES_DEFAULT 1000000u /* nginx accepts 1 MiB by default */
 
 /* Returns the authority (credentials, host and port) of an HTTP(S) URL, or an
@@ -279,11 +279,17 @@ int http_settings_read(struct http_settings *out, const json_t *settings,
         {"format", .text = &format, .choices = "json, raw"},
         {"method", .text = &out->method,
          .choices = "POST, PUT, PATCH, DELETE, GET"},
+        {"reject_text", .text = &out->reject_text},
         SINK_BODY_FIELDS(&out->body),
         {"batch_format", .text = &batch_format, .choices = "array, lines"},
     };
     if (read_fields(out, settings, own, sizeof own / sizeof *own, error) != 0) {
         return -1;
+    }
+    if (out->reject_text != NULL &&
+        strlen(out->reject_text) > HTTP_REJECT_TEXT_MAX) {
+        return sink_error(error, "reject_text must have at most %u bytes",
+                          HTTP_REJECT_TEXT_MAX);
     }
     if (batch_format != NULL) {
         out->batch_format = strcmp(batch_format, "array") == 0

@@ -8,6 +8,7 @@
 #include "plugins/sinks/http/oauth2_protocol.h"
 
 #define HTTP_CONCURRENCY_MAX SINK_CONCURRENCY_MAX
+#define HTTP_REJECT_TEXT_MAX 100U /* bytes */
 
 enum http_batch_format { HTTP_BATCH_NONE, HTTP_BATCH_ARRAY, HTTP_BATCH_LINES };
 
@@ -40,6 +41,7 @@ struct http_settings {
     bool target_varies;       /* the URL or a header has a placeholder */
     json_t *headers;          /* names and templates; may be NULL */
     json_t *reject_statuses;  /* NULL: the default */
+    const char *reject_text;  /* in a 2xx response; may be NULL */
     const char *hmac_secret;  /* may be NULL */
     const char *bearer_token; /* may be NULL */
     struct oauth2_settings oauth2;

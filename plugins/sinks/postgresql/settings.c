@@ -60,8 +60,7 @@ int postgresql_settings_read(struct postgresql_settings *out,
     };
     if (sink_fields_read(fields, sizeof fields / sizeof fields[0], settings,
                          error) != 0 ||
-        postgresql_check_conninfo(out->connection, "the timeout_s field",
-                                  error) != 0) {
+        postgresql_check_conninfo(out->connection, error) != 0) {
         return -1;
     }
     if (out->table != NULL && out->statement != NULL) {

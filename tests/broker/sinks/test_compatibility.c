@@ -36,6 +36,17 @@ Test(level, only_new_settings_need_level_3)
                  "a placeholder in key");
 }
 
+Test(level, what_version_0_3_0_refuses_needs_level_4)
+{
+    expect_level("{\"batch_interval_ms\":1}", 4,
+                 "the sink setting batch_interval_ms");
+    expect_level("{\"reject_text\":\"x\"}", 4, "the sink setting reject_text");
+    expect_level("{\"oauth2\":{\"resource\":\"r\"}}", 4,
+                 "the sink setting oauth2.resource");
+    expect_level("{\"connection\":\"connect_timeout=1\"}", 4,
+                 "connect_timeout in a sink's connection");
+}
+
 static int validate(const json_t *settings, char *error)
 {
     return 7;

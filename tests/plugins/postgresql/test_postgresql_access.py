@@ -70,6 +70,10 @@ class AccessTest(LoginCase):
                     self.assertEqual(self.login(str(n), wrong), BAD_PASSWORD)
                 self.assertEqual(self.login("unknown"), BAD_PASSWORD)
 
+    def test_a_connection_string_with_connect_timeout(self):
+        self.start(self.plugin(connection=self.server.connection + " connect_timeout=10"))
+        self.assertEqual(self.login("alice"), ACCEPTED)
+
     def test_mqtt_3(self):
         self.start()
         for version in (3, 4):
@@ -336,7 +340,7 @@ class AccessTest(LoginCase):
         for options, message in [
                 ({"connection": None}, "plugin_opt_connection is required"),
                 ({"connection": f"postgresql://u:{PASSWORD}@127.0.0.1/d"}, "not a valid libpq"),
-                ({"connection": "connect_timeout=1"}, "use plugin_opt_timeout"),
+                ({"connection": "connect_timeout=soon"}, "whole number of seconds"),
                 ({"auth_query": None}, "plugin_opt_acl_query is required"),
                 ({"acl_query": "SELECT ${topic}"}, "acl_query: unknown placeholder ${topic}"),
                 ({"auth_query": "SELECT '%u'"}, "placeholder of EMQX 4"),

@@ -65,7 +65,7 @@ static const struct {
     {POSTGRESQL, "'connection':'postgres://u:hidden/1@h'", "not a valid"},
     {POSTGRESQL, "'connection':'postgres://u:1@hidden@h'", "not a valid"},
     {POSTGRESQL, "'connection':'postgres://u:1/hidden@h'", "not a valid"},
-    {POSTGRESQL, "'connection':'connect_timeout=3'", "use the timeout_s"},
+    {POSTGRESQL, "'connection':'connect_timeout=3s'", "whole number"},
     {POSTGRESQL, "'connection':'host=h','table':'a;b'", "table must be NAME"},
     {POSTGRESQL, "'connection':'host=h','table':'a.b.c'", "table must be"},
     {POSTGRESQL, "'connection':'host=h','table':'t','statement':'s'", "either"},
