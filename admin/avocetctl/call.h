@@ -32,7 +32,7 @@ struct control {
     const char *password_file;
     /* How the imported password hashes were made. */
     const char *algorithm, *salt_position, *mac, *iterations;
-    bool paused; /* restore */
+    bool paused, frozen; /* restore */
     bool yes, inspect, url_given, help, version;
     char **words; /* of the command, behind its name */
     int count;

@@ -42,6 +42,47 @@ int ctl_nodes(const struct control *c)
     return control_get_rows(c, "/nodes", columns, COUNT(columns));
 }
 
+int ctl_cluster_confirm_time(const struct control *c)
+{
+    return control_change(c, "POST", "/cluster/confirm_time", NULL);
+}
+
+int ctl_cluster_unfreeze(const struct control *c)
+{
+    return control_change(c, "POST", "/cluster/unfreeze", NULL);
+}
+
+static void warn_of_incidents(const json_t *cluster)
+{
+    const json_t *members = json_object_get(cluster, "members");
+    unsigned voters = 0;
+    unsigned live = 0;
+    for (size_t i = 0; i < json_array_size(members); i++) {
+        const json_t *member = json_array_get(members, i);
+        if (json_is_true(json_object_get(member, "voter"))) {
+            voters++;
+            live += json_is_true(json_object_get(member, "live"));
+        }
+    }
+    if (json_is_false(json_object_get(cluster, "lease"))) {
+        (void)control_error(
+            "warning: this node acknowledges no messages, and its view of the "
+            "cluster may be outdated; see 'avocetctl alarms'");
+    } else if (live < voters && live <= voters / 2 + 1) {
+        (void)control_error("warning: only %u of %u voters are live; another "
+                            "failure can stop the cluster",
+                            live, voters);
+    }
+    if (json_is_true(json_object_get(cluster, "frozen"))) {
+        (void)control_error("warning: the cluster is frozen after a restore; "
+                            "see 'avocetctl help cluster unfreeze'");
+    }
+    if (json_integer_value(json_object_get(cluster, "clock_jump_s")) != 0) {
+        (void)control_error("warning: the nodes' clocks are more than 30 days "
+                            "ahead of the cluster; see 'avocetctl alarms'");
+    }
+}
+
 static void print_log_end(const json_t *cluster)
 {
     const json_t *term = json_object_get(cluster, "last_term");
@@ -79,6 +120,7 @@ int ctl_cluster_status(const struct control *c)
         table_print(stdout, json_object_get(o, "members"), columns,
                     COUNT(columns));
         membership_warn(o);
+        warn_of_incidents(o);
         const char *refusal = json_string_value(json_object_get(o, "refusal"));
         if (refusal != NULL) {
             (void)control_error(

@@ -8,5 +8,7 @@
 int ctl_status(const struct control *c);
 int ctl_nodes(const struct control *c);
 int ctl_cluster_status(const struct control *c);
+int ctl_cluster_confirm_time(const struct control *c);
+int ctl_cluster_unfreeze(const struct control *c);
 
 #endif

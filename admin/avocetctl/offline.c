@@ -55,7 +55,9 @@ static int exec_daemon(const struct control *c, const char *order)
                            : c->paused ? "--paused"
                            : c->yes    ? "--yes"
                                        : NULL;
-        execl(path, path, "--config", config, order, flag, (char *)NULL);
+        execl(path, path, "--config", config, order,
+              c->frozen ? "--frozen" : flag, c->frozen ? flag : NULL,
+              (char *)NULL);
         fprintf(stderr, "avocetctl: cannot run %s: %s\n", path,
                 strerror(errno));
         mem_free(path);

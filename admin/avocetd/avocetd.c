@@ -61,10 +61,13 @@ static void usage(FILE *out)
         "                      state from the other nodes when it starts\n"
         "      --recover       form a one-node cluster from this node's data,\n"
         "                      after the majority is permanently lost\n"
-        "      --inspect       with --recover: only show the last log term and\n"
+        "      --inspect       with --recover: only show the last log term "
+        "and\n"
         "                      index, to choose the node to recover\n"
         "      --restore FILE  start a new cluster from a backup (-: stdin)\n"
         "      --paused        with --restore: pause all sinks and bridges\n"
+        "      --frozen        with --restore: hold time-outs, expiry and\n"
+        "                      deliveries until 'avocetctl cluster unfreeze'\n"
         "      --salvage DIR   copy what is intact in damaged data to DIR\n"
         "      --compact       return unused disk space to the file system\n"
         "      --yes           do not ask for confirmation\n"
@@ -89,6 +92,7 @@ static int parse_arguments(int argc, char **argv, struct arguments *out)
         {"inspect", no_argument, NULL, 'i'},
         {"restore", required_argument, NULL, 'b'},
         {"paused", no_argument, NULL, 'P'},
+        {"frozen", no_argument, NULL, 'F'},
         {"salvage", required_argument, NULL, 's'},
         {"compact", no_argument, NULL, 'p'},
         {"yes", no_argument, NULL, 'y'},
@@ -120,6 +124,9 @@ static int parse_arguments(int argc, char **argv, struct arguments *out)
         case 'P':
             out->offline.paused = true;
             break;
+        case 'F':
+            out->offline.frozen = true;
+            break;
         case 's':
             out->offline.task = OFFLINE_SALVAGE;
             out->offline.file = optarg;
@@ -149,8 +156,10 @@ static int parse_arguments(int argc, char **argv, struct arguments *out)
         fputs("avocetd: --salvage requires a directory\n", stderr);
         return 2;
     }
-    if (out->offline.paused && out->offline.task != OFFLINE_RESTORE) {
-        fputs("avocetd: --paused requires --restore\n", stderr);
+    if ((out->offline.paused || out->offline.frozen) &&
+        out->offline.task != OFFLINE_RESTORE) {
+        fprintf(stderr, "avocetd: --%s requires --restore\n",
+                out->offline.paused ? "paused" : "frozen");
         return 2;
     }
     if (out->offline.inspect && out->offline.task != OFFLINE_RECOVER) {

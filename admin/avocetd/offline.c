@@ -1,6 +1,6 @@
 #include "admin/avocetd/offline.h"
 
-#include "admin/avocetd/outbound.h"
+#include "admin/avocetd/restore_review.h"
 #include "admin/avocetd/salvage.h"
 #include "admin/avocetd/user.h"
 #include "base/error.h"
@@ -158,18 +158,19 @@ static int restore(const struct config *cfg, const struct offline_order *order,
                        strerror(errno));
         return ERR_IO;
     }
-    struct outbound outbound = {.pause = order->paused};
-    opt.review = outbound_review;
-    opt.review_ctx = &outbound;
+    struct restore_review review = {.freeze = order->frozen,
+                                    .outbound.pause = order->paused};
+    opt.review = restore_review_state;
+    opt.review_ctx = &review;
     int rc = offline_restore(&opt, next_piece, in, error);
     if (!piped) {
         (void)fclose(in); /* read only */
     }
     if (rc == 0) {
         puts("the backup was restored; start this node to begin a new cluster");
-        outbound_report(&outbound, cfg);
+        restore_review_advise(&review, cfg);
     }
-    outbound_close(&outbound);
+    outbound_close(&review.outbound);
     return rc;
 }
 

@@ -112,7 +112,8 @@ static void list_bridges(struct buf *out, const struct config *cfg)
     }
 }
 
-void outbound_report(const struct outbound *o, const struct config *cfg)
+void outbound_report(const struct outbound *o, const struct config *cfg,
+                     bool frozen)
 {
     struct buf active = {0};
     for (size_t i = 0; i < o->sink_count; i++) {
@@ -141,11 +142,12 @@ void outbound_report(const struct outbound *o, const struct config *cfg)
     (void)fflush(stdout);
     if (active.len > 0) {
         (void)fprintf(stderr,
-                      "avocetd: warning: as soon as this node starts, it calls "
+                      "avocetd: warning: as soon as %s, it calls "
                       "the destinations of:\n%.*s",
+                      frozen ? "you unfreeze this node" : "this node starts",
                       (int)active.len, (const char *)active.data);
     }
-    if (active.len > 0 && !o->pause) {
+    if (active.len > 0 && !o->pause && !frozen) {
         (void)fputs("If this is only a copy, do not start it: empty its data "
                     "directory, and restore with --paused.\n",
                     stderr);

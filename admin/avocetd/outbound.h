@@ -27,7 +27,8 @@ struct outbound {
  * ERR_CORRUPT, or an error of tables_commit(). */
 int outbound_review(void *ctx, struct tables *state);
 /* Prints how to resume what is paused, and warns on stderr of the rest. */
-void outbound_report(const struct outbound *o, const struct config *cfg);
+void outbound_report(const struct outbound *o, const struct config *cfg,
+                     bool frozen);
 void outbound_close(struct outbound *o);
 
 #endif

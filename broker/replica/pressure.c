@@ -72,7 +72,7 @@ static bool is_frozen_out(const struct replica *r,
 {
     bool cancels = cancels_timeout(p) && !command_step_is_set(&p->step);
     return machine_clock(r->machine)->frozen && !cancels &&
-           !machine_is_repeat(r->machine, p);
+           !clears_retained(r, p) && !machine_is_repeat(r->machine, p);
 }
 
 bool replica_refuses_publish(struct replica *r,

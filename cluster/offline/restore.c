@@ -1,6 +1,8 @@
 /* Founds a new cluster from a backup. */
 #include "cluster/offline/offline.h"
 
+#include "base/clock.h"
+#include "base/rand.h"
 #include "cluster/core/entry.h"
 #include "cluster/offline/steps.h"
 #include "storage/dir.h"
@@ -56,6 +58,25 @@ static int begin_log(const struct offline_options *opt, const struct places *p,
     return rc;
 }
 
+/* Ids derive from log indexes, and must differ from those that the original
+ * gave after the backup, and from those of other restores. So the log continues
+ * at an index that grows with the date, faster than any log does over time.
+ * With a clock that is evidently wrong, it skips a random distance instead. */
+static uint64_t unused_index(uint64_t last)
+{
+    const uint64_t epoch_ms = UINT64_C(1577836800000); /* 2020 */
+    const uint64_t per_ms = 32;
+    const uint64_t limit = UINT64_C(1) << 46; /* half of what an id can hold */
+    const uint64_t skip = UINT64_C(1) << 38;
+    uint64_t since_ms = clock_wall_ms() - epoch_ms;
+    if (since_ms < limit / per_ms && since_ms * per_ms > last) {
+        return since_ms * per_ms;
+    }
+    uint64_t random = 0;
+    rand_secret(&random, sizeof random);
+    return last + skip / 16 + random % skip;
+}
+
 /* The state goes on as that of a new cluster with this one member. */
 static int found_cluster(const struct offline_options *opt,
                          const struct places *p, char *error)
@@ -77,6 +98,7 @@ static int found_cluster(const struct offline_options *opt,
     if (rc == 0) {
         only_member(opt, &config);
         at.config = buf_bytes(&config);
+        at.index = unused_index(at.index);
         at.config_index = at.index;
         at.origin = new_origin();
         position_encode(&at, &position);

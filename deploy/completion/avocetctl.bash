@@ -36,7 +36,7 @@ _avocetctl()
     local next=
     if [[ $cur == -* ]]; then
         case "${typed[*]} " in
-        " ") next="--page --limit --topic --client --username --name --reason --from --to --qos --retain --base64 --dedup-id --delayed-cancel --once --timeout --create --delete --scram --nodes --config --yes --inspect --paused --all --force --dry-run --algorithm --salt-position --mac --iterations" ;;
+        " ") next="--page --limit --topic --client --username --name --reason --from --to --qos --retain --base64 --dedup-id --delayed-cancel --once --timeout --create --delete --scram --nodes --config --yes --inspect --paused --frozen --all --force --dry-run --algorithm --salt-position --mac --iterations" ;;
         "top "*) next="--once" ;;
         "alarms "*) next="--page --limit" ;;
         "audit "*) next="--page --limit" ;;
@@ -77,7 +77,7 @@ _avocetctl()
         "passwd "*) next="--create --delete --scram" ;;
         "certs "*) next="--name --nodes" ;;
         "backup "*) next="--force" ;;
-        "restore "*) next="--config --yes --paused" ;;
+        "restore "*) next="--config --yes --paused --frozen" ;;
         "salvage "*) next="--config" ;;
         "compact "*) next="--config" ;;
         "import emqx-users "*) next="--force --dry-run --algorithm --salt-position --mac --iterations" ;;
@@ -91,7 +91,7 @@ _avocetctl()
         case "${typed[*]}" in
         "") next="help status nodes top alarms metrics audit traces bench call cluster evacuation config listeners clients slow subscriptions topics ban publish retained delayed timeouts history groups dead-letters sinks bridges streams logins rules users keys passwd certs backup restore salvage compact import" ;;
         traces) next="list start show stop remove" ;;
-        cluster) next="status join move leave promote demote transfer recover" ;;
+        cluster) next="status join move leave promote demote transfer confirm-time unfreeze recover" ;;
         evacuation) next="start status stop" ;;
         config) next="get set reset" ;;
         listeners) next="list add remove stop start" ;;

@@ -5,7 +5,7 @@ _avocetctl_argument() {
     local typed="${words[1,CURRENT-1]}"
     case $typed in
     traces) _values 'subcommand' list start show stop remove ;;
-    cluster) _values 'subcommand' status join move leave promote demote transfer recover ;;
+    cluster) _values 'subcommand' status join move leave promote demote transfer confirm-time unfreeze recover ;;
     evacuation) _values 'subcommand' start status stop ;;
     config) _values 'subcommand' get set reset ;;
     listeners) _values 'subcommand' list add remove stop start ;;
@@ -67,6 +67,7 @@ _avocetctl() {
         --yes'[Do not ask for confirmation]' \
         --inspect'[Only show the last log term and index]' \
         --paused'[Pause the sinks of the backup and all bridges]' \
+        --frozen'[Hold time-outs, expiry, retention and deliveries until '\''cluster unfreeze'\'']' \
         --all'[Select every dead letter of the group]' \
         --force'[Overwrite what already exists]' \
         --dry-run'[Check the file and report what would be imported]' \
@@ -85,7 +86,7 @@ _avocetctl() {
             traces\:"list, start, show, stop, remove"
             bench\:"Measure throughput and latency with one client pair"
             call\:"Send any request to the HTTP API"
-            cluster\:"status, join, move, leave, promote, demote, transfer, recover"
+            cluster\:"status, join, move, leave, promote, demote, transfer, confirm-time, unfreeze, recover"
             evacuation\:"start, status, stop"
             config\:"get, set, reset"
             listeners\:"list, add, remove, stop, start"

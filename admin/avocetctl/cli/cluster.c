@@ -83,6 +83,24 @@ const struct ctl_command commands_cluster[] = {
                     "avocetctl cluster transfer 2",
     },
     {
+        .name = "cluster confirm-time",
+        .run = ctl_cluster_confirm_time,
+        .summary = "Accept an outage or clock jump of over 30 days",
+        .details =
+            "Ends the alarm clock_jump. Check the date on the nodes first: "
+            "everything that is overdue by their clocks then fires or expires. "
+            "If the clocks are wrong, correct them instead.",
+        .examples = "avocetctl cluster confirm-time",
+    },
+    {
+        .name = "cluster unfreeze",
+        .run = ctl_cluster_unfreeze,
+        .summary = "Resume the cluster after 'restore --frozen'",
+        .details = "Deliveries resume, and everything that is overdue fires or "
+                   "expires. Paused groups, sinks and bridges stay paused.",
+        .examples = "avocetctl cluster unfreeze",
+    },
+    {
         .name = "cluster recover",
         .options = OPTION(CONFIG) | OPTION(YES) | OPTION(INSPECT),
         .run = offline_exec_recover,

@@ -27,13 +27,16 @@ const struct ctl_command commands_data[] = {
     {
         .name = "restore",
         .arguments = "FILE",
-        .options = OPTION(CONFIG) | OPTION(YES) | OPTION(PAUSED),
+        .options =
+            OPTION(CONFIG) | OPTION(YES) | OPTION(PAUSED) | OPTION(FROZEN),
         .raw = true,
         .run = offline_exec_restore,
         .summary = "Start a new cluster from a backup",
         .details = "Restores into the stopped node on this host, whose data "
                    "directory must be empty. If FILE is '-', the backup is "
                    "read from standard input.\n"
+                   "Reports the backup's age, and what would fire or expire. "
+                   "Use --frozen to cancel outdated time-outs first.\n"
                    "When the node starts, its sinks and bridges call the same "
                    "destinations as the original's. Use --paused for a copy, "
                    "and 'sinks resume' and 'bridges resume' to end the pause.\n"

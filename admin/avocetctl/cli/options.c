@@ -93,6 +93,9 @@ const struct option_spec option_specs[OPTION_COUNT] = {
                         "Only show the last log term and index."},
     [OPTION_PAUSED] = {"paused", 0, NULL, AT(paused),
                        "Pause the sinks of the backup and all bridges."},
+    [OPTION_FROZEN] = {"frozen", 0, NULL, AT(frozen),
+                       "Hold time-outs, expiry, retention and deliveries until "
+                       "'cluster unfreeze'."},
     [OPTION_ALL] = {"all", 0, NULL, AT(all),
                     "Select every dead letter of the group."},
     [OPTION_FORCE] = {"force", 0, NULL, AT(force),

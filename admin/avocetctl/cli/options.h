@@ -42,6 +42,7 @@ enum option_id {
     OPTION_YES,
     OPTION_INSPECT,
     OPTION_PAUSED,
+    OPTION_FROZEN,
     OPTION_ALL,
     OPTION_FORCE,
     OPTION_DRY_RUN,

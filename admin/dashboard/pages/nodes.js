@@ -156,6 +156,15 @@ function listenersTable(refresh) {
   return rows;
 }
 
+/** How many more failures the cluster survives. */
+function tolerance({name, members, lease}) {
+  const voters = members.filter((m) => m.voter).length;
+  const live = members.filter((m) => m.voter && m.live).length;
+  const may = Math.max(0, live - Math.floor(voters / 2) - 1);
+  if (!lease) return t("cluster.stopped", {name});
+  return live < voters ? t("cluster.degraded", {name, live, voters, may}) : t("cluster.about", {name, voters, may});
+}
+
 export default {
   group: "watch",
   place: 2,
@@ -185,12 +194,11 @@ export default {
       const [nodes, cluster, here, {evacuations}] =
         await Promise.all(["/nodes", "/cluster", "/listeners", "/load_rebalance/global_status"].map(api.get));
       const newest = Math.max(...nodes.map((n) => n.commit_index ?? 0));
-      const voters = cluster.members.filter((m) => m.voter).length;
       show(title, t("listeners.of", {node: cluster.self}));
       listeners.update(here);
       refusal.update(cluster);
       show(backlog, facts(backlogFacts(nodes.find((n) => n.node_id === cluster.self_id) ?? {})));
-      show(about, t("cluster.about", {name: cluster.name, voters, may: Math.floor((voters - 1) / 2)}));
+      show(about, tolerance(cluster) + (cluster.frozen ? ` ${t("cluster.frozen")}` : ""));
       const now = JSON.stringify([nodes, cluster.members, evacuations]);
       if (now === drawn || cards.contains(document.activeElement)) return;
       drawn = now;

@@ -235,6 +235,9 @@ export default {
   "drop.delivery.dropped.node_lost": "Node failed",
 
   // ---- nodes
+  "cluster.degraded": "Only {live} of the {voters} voting nodes of cluster {name} are live. It tolerates {may} more {may:failure|failures}.",
+  "cluster.stopped": "This node has no quorum in cluster {name}, and acknowledges no messages.",
+  "cluster.frozen": "It is frozen after a restore, until you run: avocetctl cluster unfreeze",
   "cluster.about": "Cluster {name} has {voters} voting {voters:node|nodes} and tolerates {may} {may:failure|failures}.",
   "role.leader": "Leader",
   "role.follower": "Follower",
@@ -349,6 +352,8 @@ export default {
   "alarm.authentication_unavailable": "Authentication unavailable",
   "alarm.high_file_usage": "High file descriptor usage",
   "alarm.messages_dropped": "Messages dropped",
+  "alarm.clock_jump": "Unconfirmed outage or clock jump",
+  "alarm.cluster_frozen": "Frozen after a restore",
   "alarm.clock_off": "Clock skew",
 
   // ---- metrics

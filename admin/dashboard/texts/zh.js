@@ -235,6 +235,9 @@ export default {
   "drop.delivery.dropped.node_lost": "节点故障",
 
   // ---- 节点
+  "cluster.degraded": "集群 {name} 的 {voters} 个投票节点中只有 {live} 个在线，还能容忍 {may} 个节点故障。",
+  "cluster.stopped": "本节点在集群 {name} 中没有法定多数，不会确认任何消息。",
+  "cluster.frozen": "集群在恢复后处于冻结状态，直到运行：avocetctl cluster unfreeze",
   "cluster.about": "集群 {name}：{voters} 个投票节点，最多可停止 {may} 个而不影响服务。",
   "role.leader": "领导者",
   "role.follower": "跟随者",
@@ -349,6 +352,8 @@ export default {
   "alarm.authentication_unavailable": "认证服务不可用",
   "alarm.high_file_usage": "文件描述符不足",
   "alarm.messages_dropped": "消息丢弃",
+  "alarm.clock_jump": "停机时长或时钟跳变待确认",
+  "alarm.cluster_frozen": "恢复后已冻结",
   "alarm.clock_off": "时钟偏差",
 
   // ---- 指标

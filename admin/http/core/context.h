@@ -10,6 +10,7 @@
 #include "base/list.h"
 #include "broker/broker.h"
 #include "broker/state/model/backlog.h"
+#include "broker/state/model/clock.h"
 #include "cluster/cluster.h"
 
 struct evhttp;
@@ -92,6 +93,7 @@ struct http {
     uint64_t stop_at_ms;
 
     struct cluster_status status; /* as of the last refresh */
+    struct machine_clock clock;   /* the same */
     struct node_known {
         char name[HTTP_NODE_NAME_SIZE]; /* "": not known */
         uint64_t asked_ms;              /* 0: never */

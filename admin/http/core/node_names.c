@@ -96,6 +96,7 @@ void status_run(void *owner, struct job *j)
     struct status_job *job = (struct status_job *)j;
     const struct access *access = replica_access(owner);
     replica_status(owner, &job->status);
+    job->clock = *machine_clock(replica_machine(owner));
     job->starting = access != NULL && access_holds_logins(access);
 }
 
@@ -103,6 +104,7 @@ static void refreshed(struct request *q, struct job *j)
 {
     struct http *h = q->http;
     h->status = ((struct status_job *)j)->status;
+    h->clock = ((struct status_job *)j)->clock;
     uint64_t peers = peers_live(h);
     for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
         const struct node_known *known = &h->nodes[id];
@@ -128,6 +130,7 @@ static void sampled(struct request *q, struct job *j)
     struct http *h = j->http;
     uint64_t now = clock_boot_ms();
     h->status = ((struct status_job *)j)->status;
+    h->clock = ((struct status_job *)j)->clock;
     uint64_t peers = peers_live(h);
     for (uint64_t id = 1; id <= CLUSTER_NODES_MAX && !h->stopping; id++) {
         const struct node_known *known = &h->nodes[id];

@@ -4,6 +4,7 @@
 #define ADMIN_HTTP_CORE_NODE_NAMES_H
 
 #include "admin/http/core/context.h"
+#include "broker/state/model/clock.h"
 
 /* "node<ID>" while the name is not known. */
 const char *node_name(struct http *h, uint64_t node, char *scratch);
@@ -27,6 +28,7 @@ const char *cluster_role_name(enum cluster_role role);
 struct status_job {
     struct job job;
     struct cluster_status status;
+    struct machine_clock clock;
     bool starting; /* bridges have not subscribed yet; logins are delayed */
 };
 void status_run(void *owner, struct job *j);

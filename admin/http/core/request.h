@@ -55,7 +55,7 @@ struct request {
     uint64_t token_ms;   /* when the password was set that a token stands for */
     /* Begins anew after this node has caught up; once. */
     void (*again)(struct request *q);
-    uint64_t now_ms; /* cluster time that relative times refer to */
+    uint64_t now_ms; /* the date that relative times refer to */
     uint64_t deadline_ms;
     unsigned jobs;  /* under way */
     unsigned calls; /* of them those that come back in bounded time */

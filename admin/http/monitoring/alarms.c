@@ -36,6 +36,8 @@ const char *alarm_kind_name(enum alarm_kind kind)
         [ALARM_FILES] = "high_file_usage",
         [ALARM_DROPS] = "messages_dropped",
         [ALARM_CLOCK] = "clock_off",
+        [ALARM_CLOCK_JUMP] = "clock_jump",
+        [ALARM_FROZEN] = "cluster_frozen",
         [ALARM_CLUSTER_CONFLICT] = "cluster_conflict",
         [ALARM_MEMORY_FULL] = "memory_full",
         [ALARM_BACKLOG] = "backlog_high",

@@ -48,6 +48,8 @@ enum alarm_kind {
     ALARM_DELAYED_FULL,
     ALARM_CONSUMER_SILENT,
     ALARM_DEDUP_HIGH,
+    ALARM_CLOCK_JUMP,
+    ALARM_FROZEN,
     ALARM_KINDS
 };
 /* "no_quorum" … */

@@ -19,6 +19,7 @@
 
 #define RECENT_MS            60000u /* an event keeps its alarm active so long */
 #define CLOCK_SKEW_MAX_MS    5000
+#define DAY_MS               86400000
 #define DISK_LOW_PERCENT     10u
 #define BACKLOG_HIGH_PERCENT 70u
 #define FILES_HIGH_PERCENT   90u
@@ -122,9 +123,11 @@ static void check_cluster(struct http *h, struct alarms *alarms)
         } else if (!m->live && !self && !m->linked &&
                    !node_health_is_dropped(s, m->id)) {
             alarms_see(alarms, ALARM_NODE_DOWN, name,
-                       "node %s at %s is unreachable; start it, or remove it "
+                       "node %s at %s is unreachable; start it, or %sremove it "
                        "with: avocetctl cluster leave %llu",
-                       name, m->address, (unsigned long long)m->id);
+                       name, m->address,
+                       s->lease ? "" : "once there is a quorum again, ",
+                       (unsigned long long)m->id);
         }
     }
 }
@@ -133,7 +136,25 @@ static void check_clock(const struct http *h, struct alarms *alarms)
 {
     int64_t ahead_ms =
         (int64_t)clock_wall_ms() - (int64_t)replica_date_ms(h->replica);
-    if (h->status.lease && llabs(ahead_ms) > CLOCK_SKEW_MAX_MS) {
+    if (h->clock.frozen) {
+        alarms_see(
+            alarms, ALARM_FROZEN, NULL,
+            "the cluster is frozen after a restore: it refuses messages, and "
+            "nothing fires, expires or is delivered; cancel outdated "
+            "time-outs, then run: avocetctl cluster unfreeze");
+    }
+    if (h->clock.held_ms != 0) {
+        char date[UNITS_TEXT_SIZE];
+        alarms_see(alarms, ALARM_CLOCK_JUMP, NULL,
+                   "%s %lld days, which the cluster has not counted: its date "
+                   "is %s; correct the clocks, or if they are right, run: "
+                   "avocetctl cluster confirm-time",
+                   h->clock.held_outage_at_ms != 0
+                       ? "the nodes' clocks show an outage of"
+                       : "the nodes' clocks have jumped ahead by",
+                   (long long)((h->clock.held_ms + DAY_MS / 2) / DAY_MS),
+                   units_format_time(replica_date_ms(h->replica), date));
+    } else if (h->status.lease && llabs(ahead_ms) > CLOCK_SKEW_MAX_MS) {
         alarms_see(alarms, ALARM_CLOCK, NULL,
                    "this host's clock is %lld s %s the cluster's; check its "
                    "time synchronization (NTP)",

@@ -23,6 +23,7 @@ static void status_told(struct request *q, struct job *j)
     const struct config *cfg = broker_config(q->http->broker);
     bool serves = s->lease && s->incarnation != 0 && !q->http->stopping &&
                   !((struct status_job *)j)->starting;
+    bool frozen = ((struct status_job *)j)->clock.frozen;
     const char *state = serves ? "started" : "no_quorum";
     const char *summary = serves ? "running" : "not running: no quorum";
     if (!serves && node_health_is_dropped(s, s->id)) {
@@ -42,11 +43,11 @@ static void status_told(struct request *q, struct job *j)
         request_reply(
             q, status,
             json_pack(
-                "{s:s,s:s,s:s,s:s,s:b,s:s,s:s,s:s,s:s}", "node_name",
+                "{s:s,s:s,s:s,s:s,s:b,s:b,s:s,s:s,s:s,s:s}", "node_name",
                 cfg->node_name, "storage", s->full ? "full" : "ok", "memory",
                 s->refusal == CLUSTER_REFUSES_MEMORY ? "full" : "ok", "health",
                 cluster_cause_name(s->health.causes[s->id]), "paused",
-                node_health_is_paused(s), "cluster",
+                node_health_is_paused(s), "frozen", frozen, "cluster",
                 cfg->cluster_name == NULL ? "" : cfg->cluster_name,
                 "broker_status", state, "app_status",
                 serves ? "running" : "not_running", "rel_vsn", AVOCET_VERSION));
@@ -56,6 +57,10 @@ static void status_told(struct request *q, struct job *j)
     buf_printf(&text, "Node %s is started\navocet is %s\n", cfg->node_name,
                summary);
     node_health_describe(s, &text);
+    if (frozen) {
+        buf_add_str(&text, "the cluster is frozen after a restore: messages "
+                           "that must be stored are refused\n");
+    }
     if (s->full) {
         buf_add_str(
             &text,

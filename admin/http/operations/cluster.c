@@ -68,6 +68,9 @@ void api_cluster_get(struct request *q)
     set(o, "checkpoint_index", json_uint(s->checkpoint_index));
     set(o, "level", json_uint(s->level));
     set(o, "lease", json_boolean(s->lease));
+    set(o, "time", json_time(replica_date_ms(h->replica)));
+    set(o, "clock_jump_s", json_integer(h->clock.held_ms / 1000));
+    set(o, "frozen", json_boolean(h->clock.frozen));
     set(o, "removed", json_boolean(s->removed));
     static const char *const refusals[] = {[CLUSTER_ACCEPTS] = NULL,
                                            [CLUSTER_REFUSES_DISK] = "disk",

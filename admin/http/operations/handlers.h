@@ -5,6 +5,10 @@
 
 struct request;
 
+/* clock.c */
+void api_cluster_confirm_time(struct request *q);
+void api_cluster_unfreeze(struct request *q);
+
 /* cluster.c */
 void api_cluster_get(struct request *q);
 void api_cluster_state(struct request *q);

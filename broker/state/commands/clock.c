@@ -26,6 +26,18 @@ static void store_setting(struct machine *m, const char *name,
     buf_close(value);
 }
 
+/* The leader would otherwise look at retention only within a minute. */
+static void review_retention(const struct machine *m)
+{
+    size_t cursor = 0;
+    struct lane *lane = NULL;
+    while ((lane = lanes_next(m->lanes, &cursor)) != NULL) {
+        if (lane->timed > 0) {
+            lane_trim_at(lane, m->at.stamp_ms);
+        }
+    }
+}
+
 /* ---- sessions in order of id */
 
 static struct session *logged_session(const struct machine *m,
@@ -209,6 +221,7 @@ static void confirm(struct machine *m)
         c->calendar.outage_ms = (uint64_t)c->sweep.step_ms;
         c->sweep.counts_outage = true;
         c->sweep.next_session = 1;
+        review_retention(m);
     }
 }
 
@@ -231,6 +244,8 @@ static void thaw(struct machine *m)
     struct buf value = {0};
     if (s != NULL) {
         buf_printf(&value, "%" PRIu64, s->row.key);
+    } else {
+        review_retention(m);
     }
     store_setting(m, FROZEN_SETTING, &value);
 }

@@ -18,8 +18,9 @@ void machine_settings_list(const struct machine *m, struct bytes prefix,
 bool setting_row_read(struct bytes row, struct bytes *name,
                       struct bytes *value);
 void setting_row_write(struct buf *out, struct bytes name, struct bytes value);
-/* The machine assigns row keys from 1 on. This one is free for a setting that
- * is added to a stored state. */
+/* The machine assigns row keys from 65,536 on. These are free for settings
+ * that are added to a stored state. */
 #define SETTING_OFFLINE_KEY 0U
+#define SETTING_FROZEN_KEY  1U
 
 #endif

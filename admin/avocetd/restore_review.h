@@ -1,0 +1,20 @@
+/* Reports a backup's age and what is overdue in it, and applies --frozen and
+ * --paused, before the restore installs it. */
+#ifndef ADMIN_AVOCETD_RESTORE_REVIEW_H
+#define ADMIN_AVOCETD_RESTORE_REVIEW_H
+
+#include "admin/avocetd/outbound.h"
+
+struct restore_review {
+    bool freeze;  /* also set if the backup is of a frozen cluster */
+    bool overdue; /* something fires or expires when the node starts */
+    struct outbound outbound;
+};
+
+/* offline_options.review; `ctx` is the struct restore_review. */
+int restore_review_state(void *ctx, struct tables *state);
+/* After the restore: prints what the operator has to do next. */
+void restore_review_advise(const struct restore_review *review,
+                           const struct config *cfg);
+
+#endif

@@ -1,0 +1,115 @@
+"""Yesterday's backup is restored."""
+import os
+import pathlib
+import shutil
+import subprocess
+import unittest
+
+from clock_case import DAY, PATIENCE_S, ClockCase, step, user_properties
+import tier
+from ctl import AVOCETCTL, ctl
+from harness import PASSWORD
+from manual import ROOT, blocks
+
+JOBS = "$queue/jobs/#"
+
+
+class RestoreTest(ClockCase):
+    def back_up(self):
+        self.backup = pathlib.Path(self.cluster.dir, "backup")
+        ctl(self.node, "backup", "--force", str(self.backup))
+
+    def restore(self, later_s, *options):
+        for node in self.cluster.nodes:
+            node.kill()
+            shutil.rmtree(pathlib.Path(node.dir, "data"))
+        self.set_clocks(later_s)
+        report = ctl(None, "restore", "--config", self.node.config, str(self.backup), *options,
+                     env=self.node.env).stdout
+        self.cluster.start()
+        return report
+
+    def shell(self, commands):
+        env = dict(os.environ, AVOCET_URL=f"http://{self.node.host}:{self.node.http}",
+                   AVOCET_ADMIN_PASSWORD=PASSWORD, **self.node.env,
+                   PATH=os.path.dirname(os.path.abspath(AVOCETCTL)) + ":" + os.environ["PATH"])
+        return subprocess.check_output(["bash", "-ec", commands], cwd=self.cluster.dir, env=env,
+                                       text=True, timeout=PATIENCE_S)
+
+    def reconcile(self, count, program=None):
+        self.found(count, program=program)
+        ctl(self.node, "groups", "set", JOBS, "declared=true")
+        ctl(self.node, "streams", "create", "log", "mail/#", "retention=1h")
+        self.leave_session("absent", "mail/#")
+        mailer = self.resume("mailer")
+        mailer.subscribe("mail/#", 1)
+        self.publish("mail/sent")
+        mailer.message(ack=False)
+        mailer.disconnect()
+        self.node.wait_offline("mailer", PATIENCE_S)
+        self.publish("mail/queued", "jobs/waiting")
+        shop = self.connect(username="shop")
+        for order in ("paid", "withdrawn", "open"):
+            step(shop, f"$delayed/900;id={order}/jobs/{order}")
+        self.back_up()
+        for node in self.cluster.nodes:
+            node.program = None
+
+        self.assertRegex(self.restore(DAY, "--frozen"),
+                         r"(?s)1d.* ago.*fire: 3 of 3.*expire: 2 .*retention: 2.*cluster unfreeze")
+        self.restart(DAY)
+        shop = self.connect(username="shop")
+        payment = step(shop, "jobs/ship", dedup_id=1, delayed_cancel="open")
+        self.assertEqual(payment.reason, 0x97)
+        self.assertIn(b"frozen", payment.body)
+        status, _ = self.node.api("/api/v5/publish", "POST", {
+            "topic": "jobs/ship", "payload": "x", "qos": 1, "dedup_id": "1",
+            "delayed_cancel": "open"})
+        self.assertEqual(status, 503)
+        self.assertEqual(step(shop, "$delayed/0;id=withdrawn/jobs/withdrawn", "").reason, 0)
+        mailer, worker = self.resume("mailer"), self.connect()
+        worker.subscribe(JOBS, 1)
+        self.wait(lambda: "cluster_frozen" in self.alarms(), "the alarm")
+        self.assertIn("frozen", self.node.api("/status")[1])
+        self.assertEqual((mailer.message(0.1), worker.message(0.1)), (None, None))
+        self.assertEqual(set(self.pending()), {"jobs/paid", "jobs/open"})
+        self.assertIn("absent", self.sessions())
+        self.assertEqual(self.get("/stream/log")["status"]["messages"], 2)
+
+        pathlib.Path(self.cluster.dir, "closed.txt").write_text("newer\npaid\n")
+        runbook = blocks(ROOT / "docs/operations.md", "bash", heading="Reconcile after a restore")
+        self.assertIn("jobs/open", self.shell("\n".join(commands for commands, _ in runbook)))
+        self.assertEqual([mailer.message().topic for _ in range(2)], ["mail/sent", "mail/queued"])
+        self.assertEqual([worker.message().topic for _ in range(2)], ["jobs/waiting", "jobs/open"])
+        self.wait(lambda: "absent" not in self.sessions(), "expiry")
+        self.wait(lambda: self.get("/stream/log")["status"]["messages"] == 0, "retention")
+        self.publish("jobs/new")
+        self.assertEqual(worker.message().topic, "jobs/new")
+
+    def test_the_runbook_reconciles_a_frozen_node(self):
+        self.reconcile(1)
+
+    @tier.deep_only
+    def test_the_runbook_reconciles_a_cluster_from_a_backup_of_0_3_0(self):
+        old = subprocess.check_output([ROOT / "tests/deploy/released.sh", "0.3.0"], text=True)
+        self.reconcile(3, old.strip())
+
+    def test_no_job_id_is_reused(self):
+        def run_jobs():
+            worker = self.connect()
+            worker.subscribe(JOBS, 1)
+            self.publish(*["jobs/a"] * 100)
+            return {user_properties(worker.message())["job-id"] for _ in range(100)}
+
+        self.found(1)
+        ctl(self.node, "groups", "set", JOBS, "declared=true", "job_properties=true")
+        self.back_up()
+        ids = run_jobs()
+        for later_s in (0, 0, -10000 * DAY, -10000 * DAY):
+            self.restore(later_s)
+            ids |= run_jobs()
+        self.assertEqual(len(ids), 500)
+
+
+if __name__ == "__main__":
+    unittest.main()
