@@ -39,7 +39,7 @@ struct request *request_create(struct http *h)
 {
     struct request *q = mem_zalloc(1, sizeof *q);
     q->http = h;
-    q->now_ms = replica_now_ms(h->replica);
+    q->now_ms = replica_date_ms(h->replica);
     q->deadline_ms = clock_boot_ms() + REQUEST_TIMEOUT_MS;
     insert_by_deadline(h, q);
     h->request_count++;
