@@ -6,6 +6,7 @@
 #include "broker/replica/internal.h"
 #include "broker/replica/reader.h"
 #include "broker/state/commands/backlog_plan.h"
+#include "broker/state/ground/delayed_gone.h"
 #include "broker/state/model/backlog.h"
 #include "cluster/space.h"
 
@@ -97,7 +98,9 @@ static uint64_t page_load(const struct replica *r)
 
 void replica_backlog_step(struct replica *r)
 {
-    if (page_load(r) >= PAGES_LOAD_CHECKPOINT) {
+    if (page_load(r) >= PAGES_LOAD_CHECKPOINT ||
+        delayed_gone_awaits_checkpoint(
+            delayed_gone(machine_delayed(r->machine)))) {
         checkpoint_ask(r->checkpoint);
     }
     ask_measure(r);

@@ -8,6 +8,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "broker/state/ground/delayed.h"
+#include "broker/state/ground/delayed_gone.h"
 #include "broker/state/ground/groups/groups.h"
 #include "broker/state/ground/retained.h"
 #include "broker/state/model/backlog.h"
@@ -74,6 +75,8 @@ static int load(struct state *s, enum row_table table, uint64_t key,
         return retained_load(s->retained, key, value);
     case ROW_DELAYED:
         return delayed_load(s->delayed, key, value);
+    case ROW_DELAYED_GONE:
+        return delayed_gone_load(delayed_gone(s->delayed), key, value);
     case ROW_GROUP:
         return groups_load_group(s->groups, key, value);
     case ROW_GROUP_MEMBER:

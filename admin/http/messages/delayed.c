@@ -139,7 +139,7 @@ static bool look_at(void *ctx, const struct delayed_view *v)
 static void list_run(void *owner, struct job *j)
 {
     struct delayed_job *d = (struct delayed_job *)j;
-    const struct delayed *all = machine_delayed(replica_machine(owner));
+    struct delayed *all = machine_delayed(replica_machine(owner));
     d->total = delayed_count(all);
     d->now_ms = replica_now_ms(owner);
     delayed_walk_on(&d->walk, all);

@@ -4,6 +4,7 @@
 #define ADMIN_HTTP_DELAYED_H
 
 #include "admin/http/core/context.h"
+#include "broker/state/ground/delayed_ids.h"
 
 /* topic=<filter>, clientid, username, delayed_id, due_from, due_to, sort=due,
  * cursor. Views point into the query. */
@@ -26,6 +27,8 @@ json_t *delayed_cursor_json(struct pair after, uint64_t skip);
 /* Time to answer with what there is, and a cursor. */
 bool delayed_late(const struct request *q);
 
+#define DELAYED_WALK_FEW 256u
+
 /* Goes over those that fit in slices: on the cluster thread, as long as `more`
  * says that the end was not reached. */
 struct delayed_walk {
@@ -33,11 +36,18 @@ struct delayed_walk {
     delayed_visit_fn *visit;
     void *ctx;
     struct pair after; /* the last one looked at */
-    unsigned budget;
     bool more;
+    struct delayed_pattern pattern; /* mask 0: the walk has not begun */
+    /* A search by id is much faster than one along the timeline. So a walk by
+     * due time first tries to find all its messages that way, and sorts them.
+     */
+    enum { WALK_BY_ID, WALK_COLLECTING, WALK_FEW, WALK_TIMELINE } mode;
+    uint64_t collected_id;
+    struct pair few[DELAYED_WALK_FEW]; /* due time and id, latest first */
+    size_t few_count;
 };
 void delayed_walk_init(struct delayed_walk *w, const struct delayed_filter *f);
-void delayed_walk_on(struct delayed_walk *w, const struct delayed *all);
+void delayed_walk_on(struct delayed_walk *w, struct delayed *all);
 
 /* A JSON number of seconds, or a duration such as "1h30m", in milliseconds.
  * Returns false after answering 400 with the name of the field. */

@@ -7,7 +7,8 @@
 #include "broker/mqtt/topic.h"
 
 /* Cancelled per round. */
-#define CANCEL_ROUND 1000u
+#define CANCEL_ROUND       1000u
+#define CANCEL_ROUND_BYTES (4u << 20)
 
 /* ---- one */
 
@@ -99,17 +100,23 @@ struct sweep_job {
     struct job job;
     struct delayed_walk walk;
     uint64_t begun_ms;
-    size_t found;
+    size_t found, bytes;
     uint64_t ids[CANCEL_ROUND];
 };
+
+static bool has_room(const struct sweep_job *s)
+{
+    return s->found < CANCEL_ROUND && s->bytes < CANCEL_ROUND_BYTES;
+}
 
 static bool find(void *ctx, const struct delayed_view *v)
 {
     struct sweep_job *s = ctx;
     if (v->message.published_ms <= s->begun_ms) {
         s->ids[s->found++] = v->id;
+        s->bytes += v->message.payload.len;
     }
-    return s->found < CANCEL_ROUND;
+    return has_room(s);
 }
 
 static void find_run(void *owner, struct job *j)
@@ -138,7 +145,7 @@ static void found(struct request *q, struct job *j)
 {
     struct sweep_job *s = (struct sweep_job *)j;
     struct sweep *sweep = q->state;
-    if (s->walk.more && s->found < CANCEL_ROUND && !delayed_late(q)) {
+    if (s->walk.more && has_room(s) && !delayed_late(q)) {
         job_cluster_again(j);
         return;
     }
@@ -158,13 +165,20 @@ static void found(struct request *q, struct job *j)
 static void sweep_end(struct request *q, const struct sweep *sweep)
 {
     if (!sweep->by_path || sweep->walk.more) {
-        json_t *o = json_object();
+        /* Clients of EMQX's route take any 2xx to mean that all are gone. */
+        json_t *o =
+            sweep->by_path
+                ? json_error(
+                      "SERVICE_UNAVAILABLE",
+                      "the search ran out of time, so matching messages may "
+                      "still be pending; repeat the request with this cursor")
+                : json_object();
         json_object_set_new(o, "cancelled", json_uint(sweep->cancelled));
         if (sweep->walk.more) {
             json_object_set_new(o, "cursor",
                                 delayed_cursor_json(sweep->walk.after, 0));
         }
-        request_reply(q, 200, o);
+        request_reply(q, sweep->by_path ? 503 : 200, o);
     } else if (sweep->cancelled == 0) {
         request_error(q, 404, "MESSAGE_NOT_FOUND",
                       "no delayed message matches \"%s\"",

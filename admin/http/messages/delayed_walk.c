@@ -3,6 +3,7 @@
 
 #include "admin/http/core/dates.h"
 #include "admin/http/core/node_names.h"
+#include "admin/http/core/slice.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "broker/mqtt/topic.h"
@@ -109,22 +110,119 @@ static bool fits(const struct delayed_filter *f, const struct delayed_view *v)
            (f->topic.p == NULL || topic_matches(f->topic, v->message.topic));
 }
 
-static bool look_at(void *ctx, const struct delayed_view *v)
+/* The fields that the filter names exactly. */
+static struct delayed_fields exact_fields(const struct delayed_filter *f)
 {
-    struct delayed_walk *w = ctx;
-    if (w->budget == 0) {
-        w->more = true;
+    return (struct delayed_fields){
+        .topic = topic_name_valid(f->topic) ? f->topic : (struct bytes){0},
+        .name = f->name,
+        .client_id = f->client_id,
+        .username = f->username};
+}
+
+/* The steps return false if the slice must end. A message that exists cannot be
+ * read while a snapshot is being installed; the next slice then tries again. */
+
+static bool offer(struct delayed_walk *w, const struct delayed *all,
+                  uint64_t id)
+{
+    struct delayed_view v;
+    if (!delayed_get(all, id, &v)) {
         return false;
     }
-    w->budget--;
-    w->after = (struct pair){.high = v->due_ms, .low = v->id};
-    w->more = fits(&w->filter, v) && !w->visit(w->ctx, v);
-    return !w->more;
+    w->after = (struct pair){.high = v.due_ms, .low = id};
+    return !fits(&w->filter, &v) || w->visit(w->ctx, &v);
+}
+
+static bool step_by_id(struct delayed_walk *w, struct delayed *all)
+{
+    uint64_t id = w->after.low;
+    enum delayed_search result =
+        delayed_ids_search(delayed_ids(all), w->pattern, &id);
+    if (result == DELAYED_SEARCH_FOUND) {
+        return offer(w, all, id);
+    }
+    w->after.low = id;
+    w->more = result == DELAYED_SEARCH_PAUSED;
+    return w->more;
+}
+
+static void collect(struct delayed_walk *w, struct pair found)
+{
+    size_t at = w->few_count++;
+    for (; at > 0 && pair_before(w->few[at - 1], found); at--) {
+        w->few[at] = w->few[at - 1];
+    }
+    w->few[at] = found;
+}
+
+static bool step_collecting(struct delayed_walk *w, struct delayed *all)
+{
+    uint64_t id = w->collected_id;
+    enum delayed_search result =
+        delayed_ids_search(delayed_ids(all), w->pattern, &id);
+    struct delayed_view v;
+    if (result == DELAYED_SEARCH_ENDED) {
+        w->mode = WALK_FEW;
+    } else if (w->few_count == DELAYED_WALK_FEW) {
+        w->mode = WALK_TIMELINE;
+    } else if (result == DELAYED_SEARCH_FOUND) {
+        if (!delayed_get(all, id, &v)) {
+            return false;
+        }
+        collect(w, (struct pair){v.due_ms, id});
+    }
+    w->collected_id = id;
+    return true;
+}
+
+static struct pair next_by_due(struct delayed_walk *w,
+                               const struct delayed *all)
+{
+    if (w->mode == WALK_TIMELINE) {
+        return delayed_timeline_next(all, w->after);
+    }
+    for (; w->few_count > 0; w->few_count--) {
+        struct pair next = w->few[w->few_count - 1];
+        struct pair before = {next.high, next.low - 1};
+        bool unmoved = !pair_before(next, delayed_timeline_next(all, before));
+        if (unmoved && pair_before(w->after, next)) {
+            return next;
+        }
+    }
+    return PAIR_LAST;
+}
+
+static bool step_by_due(struct delayed_walk *w, struct delayed *all)
+{
+    struct pair next = next_by_due(w, all);
+    if (!pair_before(next, PAIR_LAST) || next.high > w->filter.to_ms) {
+        w->more = false;
+        return false;
+    }
+    if (delayed_ids_matches(delayed_ids(all), w->pattern, next.low)) {
+        return offer(w, all, next.low);
+    }
+    w->after = next;
+    return true;
+}
+
+static bool step(struct delayed_walk *w, struct delayed *all)
+{
+    if (w->mode == WALK_BY_ID) {
+        return step_by_id(w, all);
+    }
+    return w->mode == WALK_COLLECTING ? step_collecting(w, all)
+                                      : step_by_due(w, all);
 }
 
 void delayed_walk_init(struct delayed_walk *w, const struct delayed_filter *f)
 {
     *w = (struct delayed_walk){.filter = *f, .more = true};
+    if (f->by_due) {
+        bool selective = f->name.p != NULL || topic_name_valid(f->topic);
+        w->mode = selective ? WALK_COLLECTING : WALK_TIMELINE;
+    }
     if (f->cursor.set) {
         w->after = f->cursor.after;
     } else if (f->from_ms > 0) {
@@ -132,15 +230,14 @@ void delayed_walk_init(struct delayed_walk *w, const struct delayed_filter *f)
     }
 }
 
-void delayed_walk_on(struct delayed_walk *w, const struct delayed *all)
+void delayed_walk_on(struct delayed_walk *w, struct delayed *all)
 {
-    const struct delayed_filter *f = &w->filter;
-    w->budget = HTTP_SLICE;
-    w->more = false;
-    if (f->by_due) {
-        delayed_timeline(all, w->after, f->to_ms, look_at, w);
-    } else {
-        delayed_list(all, w->after.low, look_at, w);
+    if (w->pattern.mask == 0) {
+        const struct delayed_fields fields = exact_fields(&w->filter);
+        w->pattern = delayed_ids_pattern(delayed_ids(all), &fields);
+    }
+    struct time_slice slice = time_slice_begin();
+    while (step(w, all) && !time_slice_is_over(slice)) {
     }
 }
 

@@ -6,6 +6,8 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/wheel.h"
+#include "broker/state/ground/delayed_gone.h"
+#include "broker/state/ground/delayed_value.h"
 
 #include <assert.h>
 
@@ -16,6 +18,8 @@
 #define NEAR_BYTES  (32u << 20)
 /* What one call may forget. */
 #define FORGET 1024u
+/* A larger message is preloaded into the page cache only. */
+#define PRELOAD_BYTES_MAX 2048u
 
 /* A message that is in memory: the row's value as it is stored, whose begin
  * changes. */
@@ -38,12 +42,13 @@ struct delayed {
     struct pair near;
     uint64_t near_bytes;
     /* Of all there are: */
-    struct pairs by_id;   /* id, due */
+    struct delayed_ids ids;
     struct pairs by_due;  /* due, id; without the held ones */
     struct pairs held;    /* due, id */
     struct pairs by_name; /* hash of user and name, id; the named ones */
     struct delayed_owners owners;
     struct delayed_holds holds;
+    struct delayed_gone *gone;
     uint64_t peak;
     /* Of those that are being loaded, to be added all at once. */
     struct loading {
@@ -52,81 +57,6 @@ struct delayed {
     } loading_due, loading_name;
     uint64_t bytes;
 };
-
-/* ---- the value: due time and what is left in fixed places, as they change */
-
-#define LEFT_AT           8u
-#define FLAGS_AT          12u
-#define FLAG_FROM_PUBLISH 0x01u
-#define FLAG_CRON         0x02u /* a schedule follows the message */
-#define FLAG_ANONYMOUS    0x04u
-#define FLAG_EXTERNAL     0x08u
-#define FLAG_TIMES        0x10u /* `times` follows that */
-#define FLAG_HELD         0x40u /* the rest of the value is the hold */
-#define FLAG_CALENDAR     0x80u
-#define FLAGS_KNOWN       0xdfu
-
-static void value_encode(struct buf *out, const struct delayed_view *v)
-{
-    buf_add_u64(out, v->due_ms);
-    buf_add_u32(out, v->left);
-    buf_add_u8(out, (uint8_t)((v->expiry_from_publish ? FLAG_FROM_PUBLISH : 0) |
-                              (v->cron.len > 0 ? FLAG_CRON : 0) |
-                              (v->for_anonymous ? FLAG_ANONYMOUS : 0) |
-                              (v->external_login ? FLAG_EXTERNAL : 0) |
-                              (v->on_calendar ? FLAG_CALENDAR : 0) |
-                              (v->times != 0 ? FLAG_TIMES : 0)));
-    buf_add_u32(out, v->expiry_s);
-    buf_add_uvarint(out, v->every_s);
-    buf_add_uvarint(out, v->until_ms);
-    buf_add_blob(out, v->name);
-    buf_add_blob(out, v->client_id);
-    buf_add_blob(out, v->username);
-    buf_add_blob(out, v->listener);
-    message_parts_encode(out, &v->message);
-    if (v->cron.len > 0) {
-        buf_add_blob(out, v->cron);
-    }
-    if (v->times != 0) {
-        buf_add_u32(out, v->times);
-    }
-}
-
-static int value_decode(struct bytes value, uint64_t id,
-                        struct delayed_view *out)
-{
-    struct reader r = reader_of(value);
-    *out = (struct delayed_view){.id = id};
-    out->due_ms = reader_u64(&r);
-    out->left = reader_u32(&r);
-    uint8_t flags = reader_u8(&r);
-    out->expiry_from_publish = (flags & FLAG_FROM_PUBLISH) != 0;
-    out->for_anonymous = (flags & FLAG_ANONYMOUS) != 0;
-    out->external_login = (flags & FLAG_EXTERNAL) != 0;
-    out->on_calendar = (flags & FLAG_CALENDAR) != 0;
-    out->expiry_s = reader_u32(&r);
-    uint64_t every_s = reader_uvarint(&r);
-    out->every_s = (uint32_t)every_s;
-    out->until_ms = reader_uvarint(&r);
-    out->name = reader_blob(&r);
-    out->client_id = reader_blob(&r);
-    out->username = reader_blob(&r);
-    out->listener = reader_blob(&r);
-    bool valid = message_decode(&out->message, &r) == 0;
-    if ((flags & FLAG_CRON) != 0) {
-        out->cron = reader_blob(&r);
-    }
-    if ((flags & FLAG_TIMES) != 0) {
-        out->times = reader_u32(&r);
-    }
-    if ((flags & FLAG_HELD) != 0) {
-        out->hold = reader_bytes(&r, reader_left(&r));
-        r.failed |= !delayed_hold_decode(&(struct delayed_hold){0}, out->hold);
-    }
-    valid = valid && reader_done(&r) && every_s <= UINT32_MAX &&
-            (flags & ~FLAGS_KNOWN) == 0;
-    return valid ? 0 : ERR_CORRUPT;
-}
 
 static void encode_row(void *ctx, const struct row *row, struct buf *out)
 {
@@ -177,6 +107,7 @@ struct delayed *delayed_create(struct rows *rs,
     d->rows = rs;
     d->opt = *opt;
     d->wheel = wheel_create(0);
+    d->gone = delayed_gone_create(rs, &d->ids);
     list_init(&d->unwritten);
     rows_set_encoder(rs, ROW_DELAYED, encode_row, NULL);
     return d;
@@ -196,7 +127,8 @@ void delayed_destroy(struct delayed *d)
     u64map_close(&d->items);
     mem_free(d->loading_due.pairs);
     mem_free(d->loading_name.pairs);
-    pairs_close(&d->by_id);
+    delayed_gone_destroy(d->gone);
+    delayed_ids_close(&d->ids);
     pairs_close(&d->by_due);
     pairs_close(&d->held);
     delayed_holds_close(&d->holds);
@@ -238,7 +170,7 @@ static bool view_of(const struct delayed *d, uint64_t id,
     if (!value_of(d, id, &value)) {
         return false;
     }
-    int rc = value_decode(value, id, out);
+    int rc = delayed_value_decode(value, id, out);
     assert(rc == 0);
     return true;
 }
@@ -255,6 +187,15 @@ static struct item *item_new(struct bytes value)
     return item;
 }
 
+static struct item *item_adopt(struct delayed *d, uint64_t id,
+                               struct bytes value)
+{
+    struct item *item = item_new(value);
+    rows_adopt(d->rows, &item->row, ROW_DELAYED, id);
+    (void)u64map_put(&d->items, id, item);
+    return item;
+}
+
 /* One that is there comes into memory, if it is not. */
 static struct item *item_of(struct delayed *d, uint64_t id)
 {
@@ -263,9 +204,7 @@ static struct item *item_of(struct delayed *d, uint64_t id)
         struct bytes value;
         bool open = stored_value(d, id, &value);
         assert(open);
-        item = item_new(value);
-        rows_adopt(d->rows, &item->row, ROW_DELAYED, id);
-        (void)u64map_put(&d->items, id, item);
+        item = item_adopt(d, id, value);
     }
     return item;
 }
@@ -371,7 +310,7 @@ bool delayed_first(struct delayed *d, uint64_t until_ms,
 static bool forget(struct delayed *d)
 {
     uint64_t written = rows_written(d->rows);
-    for (size_t n = 0; !list_empty(&d->unwritten); n++) {
+    for (size_t n = 0; !list_empty(&d->unwritten);) {
         struct item *item = container_of(d->unwritten.next, struct item, link);
         if (item->generation > written) {
             return false;
@@ -379,6 +318,7 @@ static bool forget(struct delayed *d)
         if (n == FORGET) {
             return true;
         }
+        n += item->generation != 0; /* preloaded ones must not pile up */
         list_remove(&item->link);
         if (!item->near) {
             item_free(d, item);
@@ -387,37 +327,103 @@ static bool forget(struct delayed *d)
     return false;
 }
 
+static bool has_room_near(const struct delayed *d)
+{
+    return wheel_count(d->wheel) < NEAR_MAX && d->near_bytes < NEAR_BYTES;
+}
+
 bool delayed_step(struct delayed *d, uint64_t now_ms, uint64_t near_ms)
 {
     if (d->opt.read == NULL) {
         return false;
     }
-    bool more = forget(d);
-    if (wheel_count(d->wheel) < NEAR_MAX && d->near_bytes < NEAR_BYTES) {
-        more |= approach(d, now_ms + near_ms);
-    }
+    bool more = has_room_near(d) && approach(d, now_ms + near_ms);
+    more |= forget(d);
+    more |= delayed_gone_step(d->gone, now_ms);
+    more |= delayed_ids_step(&d->ids);
     return more;
+}
+
+/* ---- reading ahead */
+
+bool delayed_any_on_disk(const struct delayed *d)
+{
+    return d->items.count < delayed_count(d);
+}
+
+bool delayed_is_on_disk(const struct delayed *d, uint64_t id)
+{
+    return u64map_get(&d->items, id) == NULL && delayed_ids_has(&d->ids, id);
+}
+
+uint64_t delayed_named_on_disk(const struct delayed *d, struct bytes username,
+                               struct bytes name)
+{
+    const struct delayed_view wanted = {.username = username, .name = name};
+    const struct pair from = name_pair(&wanted);
+    const struct pair *p = pairs_at(&d->by_name, pairs_seek(&d->by_name, from));
+    bool found = p != NULL && p->high == from.high;
+    return found && u64map_get(&d->items, p->low) == NULL ? p->low : 0;
+}
+
+void delayed_approaching(const struct delayed *d, uint64_t until_ms,
+                         struct buf *ids)
+{
+    if (!delayed_any_on_disk(d) || !has_room_near(d)) {
+        return;
+    }
+    uint64_t mean_bytes = d->bytes / delayed_count(d);
+    struct pairs_pos pos = pairs_seek(&d->by_due, d->near);
+    for (size_t n = 0; n < SLICE && n * mean_bytes < SLICE_BYTES; n++) {
+        const struct pair *p = pairs_at(&d->by_due, pos);
+        if (p == NULL || p->high > until_ms) {
+            return;
+        }
+        if (u64map_get(&d->items, p->low) == NULL) {
+            buf_add_u64(ids, p->low);
+        }
+        pos = pairs_next(&d->by_due, pos);
+    }
+}
+
+size_t delayed_preload(struct delayed *d, uint64_t id)
+{
+    struct bytes value = {0};
+    if (u64map_get(&d->items, id) == NULL && stored_value(d, id, &value) &&
+        value.len <= PRELOAD_BYTES_MAX) {
+        list_push_front(&d->unwritten, &item_adopt(d, id, value)->link);
+    }
+    return value.len;
 }
 
 /* ---- changes */
 
 static bool id_rises(const struct delayed *d, uint64_t id)
 {
-    const struct pair *last = pairs_last(&d->by_id);
+    const struct pair *last = pairs_last(&d->ids.all);
     return last == NULL || last->high < id;
+}
+
+static void add_id(struct delayed *d, const struct delayed_view *v)
+{
+    const struct delayed_fields fields = {.topic = v->message.topic,
+                                          .name = v->name,
+                                          .client_id = v->client_id,
+                                          .username = v->username};
+    delayed_ids_add(&d->ids, v->id, &fields);
 }
 
 void delayed_add(struct delayed *d, const struct delayed_view *v)
 {
     assert(id_rises(d, v->id));
     struct buf value = {0};
-    value_encode(&value, v);
+    delayed_value_encode(&value, v);
     struct item *item = item_new(buf_bytes(&value));
     buf_close(&value);
     rows_add(d->rows, &item->row, ROW_DELAYED, v->id);
     rows_resize(d->rows, &item->row, item->len);
     (void)u64map_put(&d->items, v->id, item);
-    pairs_add(&d->by_id, (struct pair){v->id, v->due_ms});
+    add_id(d, v);
     if (v->name.len > 0) {
         pairs_add(&d->by_name, name_pair(v));
     }
@@ -434,7 +440,8 @@ void delayed_add(struct delayed *d, const struct delayed_view *v)
 static struct delayed_view item_unplace(struct delayed *d, struct item *item)
 {
     struct delayed_view v;
-    int rc = value_decode(bytes_of(item->value, item->len), item->row.key, &v);
+    int rc = delayed_value_decode(bytes_of(item->value, item->len),
+                                  item->row.key, &v);
     assert(rc == 0);
     item_far(d, item);
     struct delayed_hold hold;
@@ -482,29 +489,36 @@ void delayed_hold(struct delayed *d, uint64_t id,
     buf_close(&value);
 }
 
+static bool defers_deletion(const struct delayed *d, const struct item *item)
+{
+    return d->opt.read != NULL && d->opt.level != NULL &&
+           *d->opt.level >= DELAYED_GONE_LEVEL && item->row.stored &&
+           !item->row.listed && item->len <= DELAYED_GONE_BYTES_MAX;
+}
+
 void delayed_remove(struct delayed *d, uint64_t id)
 {
     struct item *item = item_of(d, id);
     const struct delayed_view v = item_unplace(d, item);
-    bool there = pairs_remove(&d->by_id, (struct pair){id, v.due_ms}) &&
-                 (v.name.len == 0 || pairs_remove(&d->by_name, name_pair(&v)));
+    bool there = v.name.len == 0 || pairs_remove(&d->by_name, name_pair(&v));
     assert(there);
     delayed_owners_remove(&d->owners, delayed_owner_of(&v), id,
                           delayed_repeats(&v));
     d->bytes -= item->len;
-    rows_remove(d->rows, &item->row);
+    if (defers_deletion(d, item)) {
+        delayed_gone_add(d->gone, id, item->len);
+    } else {
+        delayed_ids_remove(&d->ids, id, false);
+        rows_remove(d->rows, &item->row);
+    }
     item_free(d, item);
 }
 
 static void item_move(struct delayed *d, struct item *item, uint64_t due_ms)
 {
-    uint64_t id = item->row.key;
-    uint64_t old = item_unplace(d, item).due_ms;
-    bool there = pairs_remove(&d->by_id, (struct pair){id, old});
-    assert(there);
+    (void)item_unplace(d, item);
     struct buf due = {.data = item->value, .cap = LEFT_AT};
     buf_add_u64(&due, due_ms);
-    pairs_add(&d->by_id, (struct pair){id, due_ms});
     item_place(d, item);
     item_changed(d, item);
 }
@@ -541,7 +555,7 @@ void delayed_repeat(struct delayed *d, uint64_t id, uint64_t due_ms)
 
 uint64_t delayed_count(const struct delayed *d)
 {
-    return d->by_id.count;
+    return delayed_ids_count(&d->ids);
 }
 
 uint64_t delayed_bytes(const struct delayed *d)
@@ -549,8 +563,7 @@ uint64_t delayed_bytes(const struct delayed *d)
     return d->bytes;
 }
 
-/* The first (due, id) after `after`, held or not. */
-static struct pair timeline_next(const struct delayed *d, struct pair after)
+struct pair delayed_timeline_next(const struct delayed *d, struct pair after)
 {
     struct pair held = pair_after(&d->held, after);
     struct pair upcoming = delayed_upcoming(d, after);
@@ -559,7 +572,7 @@ static struct pair timeline_next(const struct delayed *d, struct pair after)
 
 uint64_t delayed_next(const struct delayed *d)
 {
-    return timeline_next(d, (struct pair){0}).high;
+    return delayed_timeline_next(d, (struct pair){0}).high;
 }
 
 uint64_t delayed_last(const struct delayed *d)
@@ -572,9 +585,7 @@ uint64_t delayed_last(const struct delayed *d)
 
 bool delayed_get(const struct delayed *d, uint64_t id, struct delayed_view *out)
 {
-    const struct pair *p =
-        pairs_at(&d->by_id, pairs_seek(&d->by_id, (struct pair){id, 0}));
-    return p != NULL && p->high == id && view_of(d, id, out);
+    return delayed_ids_has(&d->ids, id) && view_of(d, id, out);
 }
 
 bool delayed_find(const struct delayed *d, struct bytes username,
@@ -623,6 +634,16 @@ const struct delayed_holds *delayed_holds(const struct delayed *d)
     return &d->holds;
 }
 
+struct delayed_ids *delayed_ids(struct delayed *d)
+{
+    return &d->ids;
+}
+
+struct delayed_gone *delayed_gone(struct delayed *d)
+{
+    return d->gone;
+}
+
 uint64_t delayed_reset_peak(struct delayed *d)
 {
     uint64_t peak = delayed_count(d) > d->peak ? delayed_count(d) : d->peak;
@@ -633,24 +654,26 @@ uint64_t delayed_reset_peak(struct delayed *d)
 void delayed_list(const struct delayed *d, uint64_t after, delayed_visit_fn *fn,
                   void *ctx)
 {
-    struct pairs_pos pos =
-        pairs_seek(&d->by_id, (struct pair){after, UINT64_MAX});
+    const struct pairs *all = &d->ids.all;
     const struct pair *p = NULL;
     struct delayed_view v;
-    while ((p = pairs_at(&d->by_id, pos)) != NULL && view_of(d, p->high, &v) &&
-           fn(ctx, &v)) {
-        pos = pairs_next(&d->by_id, pos);
+    for (struct pairs_pos pos = pairs_seek(all, (struct pair){after, 0});
+         (p = pairs_at(all, pos)) != NULL; pos = pairs_next(all, pos)) {
+        if (p->high > after && p->low != DELAYED_GONE &&
+            !(view_of(d, p->high, &v) && fn(ctx, &v))) {
+            return;
+        }
     }
 }
 
 void delayed_timeline(const struct delayed *d, struct pair after,
                       uint64_t until_ms, delayed_visit_fn *fn, void *ctx)
 {
-    struct pair p = timeline_next(d, after);
+    struct pair p = delayed_timeline_next(d, after);
     struct delayed_view v;
     while (pair_before(p, PAIR_LAST) && p.high <= until_ms &&
            view_of(d, p.low, &v) && fn(ctx, &v)) {
-        p = timeline_next(d, p);
+        p = delayed_timeline_next(d, p);
     }
 }
 
@@ -682,14 +705,18 @@ static void loading_end(struct loading *l, struct pairs *to)
 
 bool delayed_decode(struct bytes value, uint64_t id, struct delayed_view *out)
 {
-    return value_decode(value, id, out) == 0;
+    return delayed_value_decode(value, id, out) == 0;
 }
 
 int delayed_load(struct delayed *d, uint64_t id, struct bytes value)
 {
     struct delayed_view v;
-    if (value_decode(value, id, &v) != 0 || !id_rises(d, id)) {
+    if (delayed_value_decode(value, id, &v) != 0 || !id_rises(d, id)) {
         return ERR_CORRUPT;
+    }
+    if (delayed_gone_lists(d->gone, id)) {
+        delayed_ids_add(&d->ids, id, NULL);
+        return 0;
     }
     struct delayed_hold hold;
     if (v.hold.len == 0) {
@@ -701,7 +728,7 @@ int delayed_load(struct delayed *d, uint64_t id, struct bytes value)
     } else {
         return ERR_CORRUPT;
     }
-    pairs_add(&d->by_id, (struct pair){id, v.due_ms});
+    add_id(d, &v);
     if (v.name.len > 0) {
         loading_add(&d->loading_name, name_pair(&v));
     }
@@ -709,15 +736,14 @@ int delayed_load(struct delayed *d, uint64_t id, struct bytes value)
                        delayed_repeats(&v));
     d->bytes += value.len;
     if (d->opt.read == NULL) {
-        struct item *item = item_new(value);
-        rows_adopt(d->rows, &item->row, ROW_DELAYED, id);
-        (void)u64map_put(&d->items, id, item);
+        (void)item_adopt(d, id, value);
     }
     return 0;
 }
 
 void delayed_loaded(struct delayed *d)
 {
+    delayed_gone_loaded(d->gone);
     loading_end(&d->loading_due, &d->by_due);
     loading_end(&d->loading_name, &d->by_name);
 }
@@ -726,17 +752,17 @@ void delayed_rows(const struct delayed *d, rows_visit_fn *fn, void *ctx)
 {
     struct pairs_pos pos = {0};
     const struct pair *p = NULL;
-    while ((p = pairs_at(&d->by_id, pos)) != NULL) {
+    while ((p = pairs_at(&d->ids.all, pos)) != NULL) {
         struct bytes value;
         const struct item *item = u64map_get(&d->items, p->high);
         if (item != NULL) {
             fn(ctx, &item->row);
-        } else if (stored_value(d, p->high, &value)) {
+        } else if (p->low != DELAYED_GONE && stored_value(d, p->high, &value)) {
             struct item *copy = item_new(value);
             rows_adopt(d->rows, &copy->row, ROW_DELAYED, p->high);
             fn(ctx, &copy->row);
             mem_free(copy);
         }
-        pos = pairs_next(&d->by_id, pos);
+        pos = pairs_next(&d->ids.all, pos);
     }
 }

@@ -32,11 +32,11 @@ struct delayed_view {
     uint32_t every_s;         /* 0: fires once, unless: */
     struct bytes
         cron; /* repeats by this schedule instead (broker/calendar/cron.h) */
-    uint32_t left;            /* how often it still fires; 0: no end */
-    uint32_t times;           /* `left` at first; 0 below machine level 3 */
-    uint64_t until_ms;        /* a date, not after it; 0: no end */
-    struct bytes name;        /* among its user's; empty: none */
-    struct bytes client_id;   /* of the publisher, empty for the API */
+    uint32_t left;          /* how often it still fires; 0: no end */
+    uint32_t times;         /* `left` at first; 0 below machine level 3 */
+    uint64_t until_ms;      /* a date, not after it; 0: no end */
+    struct bytes name;      /* among its user's; empty: none */
+    struct bytes client_id; /* of the publisher, empty for the API */
     struct bytes username;
     struct bytes listener; /* name of the publisher's; empty: not known */
     bool for_anonymous;    /* see delayed_owner_of(); needs machine level 3 */
@@ -82,6 +82,8 @@ bool delayed_find_owned(const struct delayed *d, struct delayed_owner owner,
 /* How many messages each owner has, and which of them repeat. */
 const struct delayed_owners *delayed_owners(const struct delayed *d);
 const struct delayed_holds *delayed_holds(const struct delayed *d);
+struct delayed_ids *delayed_ids(struct delayed *d);
+struct delayed_gone *delayed_gone(struct delayed *d);
 /* The highest count since the last call. Not replicated. */
 uint64_t delayed_reset_peak(struct delayed *d);
 /* By id, after `after` (0: from the start). Each costs a microsecond or more:
@@ -92,6 +94,9 @@ void delayed_list(const struct delayed *d, uint64_t after, delayed_visit_fn *fn,
  * up to a due time. Costs as much. */
 void delayed_timeline(const struct delayed *d, struct pair after,
                       uint64_t until_ms, delayed_visit_fn *fn, void *ctx);
+/* The first (due, id) after `after`, held or not; PAIR_LAST if there is none.
+ */
+struct pair delayed_timeline_next(const struct delayed *d, struct pair after);
 /* Counts those that are due within each of `n` spans of `width_ms`, the first
  * beginning at from_ms. Cheap: no message is looked at. */
 void delayed_density(const struct delayed *d, uint64_t from_ms,
@@ -101,6 +106,21 @@ uint64_t delayed_next(const struct delayed *d);
 /* The latest; 0 when empty. */
 uint64_t delayed_last(const struct delayed *d);
 
+/* ---- reading ahead: which messages are only on the disk of this node? */
+
+bool delayed_any_on_disk(const struct delayed *d);
+bool delayed_is_on_disk(const struct delayed *d, uint64_t id);
+/* The one that a lookup of this name would read first, or 0. API callers have
+ * an empty user name. */
+uint64_t delayed_named_on_disk(const struct delayed *d, struct bytes username,
+                               struct bytes name);
+/* Appends the ids (u64) of those that the next delayed_step() would read. */
+void delayed_approaching(const struct delayed *d, uint64_t until_ms,
+                         struct buf *ids);
+/* Reads a pending message, and keeps it until the next delayed_step(). Returns
+ * the number of bytes read. */
+size_t delayed_preload(struct delayed *d, uint64_t id);
+
 /* ---- life; the machine's */
 
 struct delayed_options {
@@ -109,6 +129,7 @@ struct delayed_options {
      * state environment, and nothing is applied). NULL: all stay in memory. */
     int (*read)(void *ctx, uint8_t table, uint64_t key, struct bytes *out);
     void *ctx;
+    const uint32_t *level; /* the machine's; NULL: the lowest */
 };
 struct delayed *delayed_create(struct rows *rs,
                                const struct delayed_options *opt);

@@ -40,7 +40,8 @@ struct machine *machine_create(const struct machine_options *opt)
     backlog_review_limits(m);
     list_init(&m->idle_queues);
     m->retained = retained_create(m->rows, m->bodies);
-    const struct delayed_options delayed = {.read = opt->read, .ctx = opt->ctx};
+    const struct delayed_options delayed = {
+        .read = opt->read, .ctx = opt->ctx, .level = &m->level};
     m->delayed = delayed_create(m->rows, &delayed);
     struct groups_events events = machine_groups_events(m);
     m->groups = groups_create(m->rows, m->bodies, &events);
@@ -209,7 +210,8 @@ static void apply_one(struct machine *m, const struct command *c,
 static size_t prefetch_keys(const struct machine *m, struct reader commands)
 {
     struct pair keys[DEDUP_PREFETCH_MAX];
-    size_t count = command_step_peek_digests(commands, keys, DEDUP_PREFETCH_MAX);
+    size_t count =
+        command_step_peek_digests(commands, keys, DEDUP_PREFETCH_MAX);
     dedup_prefetch(m->dedup, keys, count);
     return count;
 }

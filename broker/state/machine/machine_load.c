@@ -4,6 +4,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/mem.h"
+#include "broker/state/ground/delayed_gone.h"
 #include "broker/state/machine/machine.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/settings_private.h"
@@ -70,6 +71,12 @@ static int load_retained(struct machine *m, uint64_t id, struct bytes value)
     return retained_load(m->retained, id, value);
 }
 
+static int load_delayed_gone(struct machine *m, uint64_t key,
+                             struct bytes value)
+{
+    return delayed_gone_load(delayed_gone(m->delayed), key, value);
+}
+
 static int load_delayed(struct machine *m, uint64_t id, struct bytes value)
 {
     return delayed_load(m->delayed, id, value);
@@ -126,6 +133,7 @@ static const struct loader {
     {ROW_GROUP_ENTRY, "group entry", load_group_entry},
     {ROW_ENTRY, "queue entry", entry_load},
     {ROW_RETAINED, "retained message", load_retained},
+    {ROW_DELAYED_GONE, "page of removed delayed messages", load_delayed_gone},
     {ROW_DELAYED, "delayed message", load_delayed},
     {ROW_FANOUT, "fan-out", load_fanout},
     {ROW_DEDUP, "page of deduplication keys", load_dedup},

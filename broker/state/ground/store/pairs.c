@@ -81,6 +81,17 @@ struct pairs_pos pairs_next(const struct pairs *s, struct pairs_pos pos)
                : (struct pairs_pos){.block = pos.block + 1};
 }
 
+const struct pair *pairs_run(const struct pairs *s, struct pairs_pos *pos,
+                             size_t *count)
+{
+    const struct pair *run = pairs_at(s, *pos);
+    if (run != NULL) {
+        *count = s->blocks[pos->block].len - pos->at;
+        *pos = (struct pairs_pos){.block = pos->block + 1};
+    }
+    return run;
+}
+
 size_t pairs_between(const struct pairs *s, struct pair a, struct pair b)
 {
     struct pairs_pos from = pairs_seek(s, a);
@@ -251,6 +262,13 @@ void pairs_add_all(struct pairs *s, struct pair *pairs, size_t n)
     for (size_t i = 0; i < n; i++) {
         pairs_add(s, pairs[i]);
     }
+}
+
+void pairs_set_low(struct pairs *s, struct pairs_pos pos, uint64_t low)
+{
+    struct pairs_block *b = &s->blocks[pos.block];
+    b->pairs[b->start + pos.at].low = low;
+    b->first = b->pairs[b->start];
 }
 
 bool pairs_remove(struct pairs *s, struct pair p)

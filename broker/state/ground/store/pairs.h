@@ -54,6 +54,12 @@ struct pairs_pos pairs_seek(const struct pairs *s, struct pair p);
 const struct pair *pairs_at(const struct pairs *s, struct pairs_pos pos);
 /* The position behind one that is not the end. */
 struct pairs_pos pairs_next(const struct pairs *s, struct pairs_pos pos);
+/* The `count` adjacent pairs at *pos, which moves past them; NULL at the end.
+ */
+const struct pair *pairs_run(const struct pairs *s, struct pairs_pos *pos,
+                             size_t *count);
+/* Changes a pair that is the only one with its `high`. */
+void pairs_set_low(struct pairs *s, struct pairs_pos pos, uint64_t low);
 /* How many lie from `a` on and before `b`. Looks at the blocks, not at the
  * pairs. */
 size_t pairs_between(const struct pairs *s, struct pair a, struct pair b);

@@ -1,0 +1,65 @@
+#include "broker/state/ground/delayed_value.h"
+
+#include "base/error.h"
+
+void delayed_value_encode(struct buf *out, const struct delayed_view *v)
+{
+    buf_add_u64(out, v->due_ms);
+    buf_add_u32(out, v->left);
+    buf_add_u8(out, (uint8_t)((v->expiry_from_publish ? FLAG_FROM_PUBLISH : 0) |
+                              (v->cron.len > 0 ? FLAG_CRON : 0) |
+                              (v->for_anonymous ? FLAG_ANONYMOUS : 0) |
+                              (v->external_login ? FLAG_EXTERNAL : 0) |
+                              (v->on_calendar ? FLAG_CALENDAR : 0) |
+                              (v->times != 0 ? FLAG_TIMES : 0)));
+    buf_add_u32(out, v->expiry_s);
+    buf_add_uvarint(out, v->every_s);
+    buf_add_uvarint(out, v->until_ms);
+    buf_add_blob(out, v->name);
+    buf_add_blob(out, v->client_id);
+    buf_add_blob(out, v->username);
+    buf_add_blob(out, v->listener);
+    message_parts_encode(out, &v->message);
+    if (v->cron.len > 0) {
+        buf_add_blob(out, v->cron);
+    }
+    if (v->times != 0) {
+        buf_add_u32(out, v->times);
+    }
+}
+
+int delayed_value_decode(struct bytes value, uint64_t id,
+                         struct delayed_view *out)
+{
+    struct reader r = reader_of(value);
+    *out = (struct delayed_view){.id = id};
+    out->due_ms = reader_u64(&r);
+    out->left = reader_u32(&r);
+    uint8_t flags = reader_u8(&r);
+    out->expiry_from_publish = (flags & FLAG_FROM_PUBLISH) != 0;
+    out->for_anonymous = (flags & FLAG_ANONYMOUS) != 0;
+    out->external_login = (flags & FLAG_EXTERNAL) != 0;
+    out->on_calendar = (flags & FLAG_CALENDAR) != 0;
+    out->expiry_s = reader_u32(&r);
+    uint64_t every_s = reader_uvarint(&r);
+    out->every_s = (uint32_t)every_s;
+    out->until_ms = reader_uvarint(&r);
+    out->name = reader_blob(&r);
+    out->client_id = reader_blob(&r);
+    out->username = reader_blob(&r);
+    out->listener = reader_blob(&r);
+    bool valid = message_decode(&out->message, &r) == 0;
+    if ((flags & FLAG_CRON) != 0) {
+        out->cron = reader_blob(&r);
+    }
+    if ((flags & FLAG_TIMES) != 0) {
+        out->times = reader_u32(&r);
+    }
+    if ((flags & FLAG_HELD) != 0) {
+        out->hold = reader_bytes(&r, reader_left(&r));
+        r.failed |= !delayed_hold_decode(&(struct delayed_hold){0}, out->hold);
+    }
+    valid = valid && reader_done(&r) && every_s <= UINT32_MAX &&
+            (flags & ~FLAGS_KNOWN) == 0;
+    return valid ? 0 : ERR_CORRUPT;
+}
