@@ -12,12 +12,12 @@
 
 #include <assert.h>
 
-#define REOPEN_MS   1000 /* after the destination could not be opened */
-#define PRUNE_MS    1000 /* the longest wait while the window has messages */
-#define BLOCKERS_MS 50   /* between two looks for keys that should go to disk */
+#define REOPEN_MS       1000 /* after the destination could not be opened */
+#define PRUNE_MS        1000 /* the longest wait while the window has messages */
+#define BLOCKERS_MS     50 /* between two looks for keys that should go to disk */
 #define REPORT_MS       10 /* results share a report for so long while others run */
 #define REPORT_MESSAGES 500U /* or until they are so many */
-#define NS_PER_S    UINT64_C(1000000000)
+#define NS_PER_S        UINT64_C(1000000000)
 
 /* An item of the runner's inbox. One without messages only wakes the thread. */
 struct feed {
@@ -51,7 +51,7 @@ struct sink_runner {
     atomic_bool stopping, reopening;
     _Atomic uint64_t first_entry, cluster_ms, interval_ns;
     _Atomic uint32_t max_inflight, hold_count, hold_bytes;
-    atomic_bool may_move, has_key_lanes, has_backlog;
+    atomic_bool may_move, moves_keys, has_key_lanes, has_backlog;
 
     /* The thread's own. */
     struct sink_connection connection;
@@ -334,6 +334,7 @@ static void follow_group(struct sink_runner *r)
     r->window.has_backlog = atomic_load(&r->has_backlog);
     r->window.hold_limit = (struct sink_hold_limit){
         .may_move = atomic_load(&r->may_move),
+        .moves_keys = atomic_load(&r->moves_keys),
         .has_key_lanes = atomic_load(&r->has_key_lanes),
         .count = atomic_load(&r->hold_count),
         .bytes = atomic_load(&r->hold_bytes)};
@@ -351,14 +352,20 @@ static void report_window(struct sink_runner *r)
     }
     struct buf blockers = {0};
     if (r->window.held > 0 && clock_mono_ms() >= r->blockers_ms) {
-        sink_window_blockers(&r->window, clock_mono_ms(), &blockers);
+        if (r->window.hold_limit.moves_keys) {
+            r->had_blockers =
+                sink_window_leavers(&r->window, clock_mono_ms(), &blockers);
+        } else {
+            sink_window_blockers(&r->window, clock_mono_ms(), &blockers);
+            r->had_blockers = blockers.len > 0;
+        }
         r->blockers_ms = clock_mono_ms() + BLOCKERS_MS;
-        r->had_blockers = blockers.len > 0;
     }
     if (blockers.len > 0 || r->window.released > 0 ||
         r->window.held != r->reported_held) {
         struct sink_report *report = report_create(r);
         report->blockers = blockers;
+        report->blockers_leave = r->window.hold_limit.moves_keys;
         report_send(r, report);
     }
 }
@@ -468,6 +475,8 @@ void sink_runner_hold_limit(struct sink_runner *r, struct sink_hold_limit limit)
     atomic_store_explicit(&r->hold_count, limit.count, memory_order_release);
     atomic_store_explicit(&r->hold_bytes, limit.bytes, memory_order_release);
     atomic_store_explicit(&r->has_key_lanes, limit.has_key_lanes,
+                          memory_order_release);
+    atomic_store_explicit(&r->moves_keys, limit.moves_keys,
                           memory_order_release);
     atomic_store_explicit(&r->may_move, limit.may_move, memory_order_release);
 }

@@ -22,7 +22,8 @@ struct sink_report {
     struct sink_spill *spills;
     size_t spill_count;
     struct buf blockers;
-    size_t held, held_bytes;         /* the window's, unless `screened` */
+    bool blockers_leave;     /* they are those of sink_window_leavers() */
+    size_t held, held_bytes; /* the window's, unless `screened` */
     size_t released, released_bytes; /* messages that have left the window */
     bool failing; /* it cannot be opened, or messages wait for a retry */
     bool ended;   /* the last report: destroy the runner */

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "broker/replica/replica.h"
 #include "broker/sinks/runner.h"
+#include "broker/state/commands/set_aside.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -34,7 +35,7 @@ struct sink {
     size_t held, held_bytes; /* the part of that which it cannot write now */
     bool reported,
         failing;        /* it has sent a report, and what the last one said */
-    bool moving_keys;   /* a SINK_HOLD with blockers is not yet applied */
+    bool moving_keys;   /* a command with blockers is not yet applied */
     uint64_t deleted;   /* by an operator, when the group was last seen */
     unsigned proposals; /* not yet applied */
     unsigned spills;    /* those of them that move retries to disk */
@@ -157,6 +158,28 @@ static void propose(struct sink *s, const struct command_sink *results)
            on_applied);
 }
 
+static bool moves_keys(const struct sink *s)
+{
+    return machine_level(replica_machine(s->replica)) >= GROUP_KEYS_LEVEL;
+}
+
+/* `retries` is a list of struct sink_retry. */
+static void propose_aside(struct sink *s, struct bytes retries,
+                          bool with_followers)
+{
+    struct command c = {.type = COMMAND_SINK_HOLD,
+                        .sink_hold.retries = retries};
+    struct buf items = {0};
+    if (moves_keys(s)) {
+        set_aside_list_retries(replica_machine(s->replica), retries,
+                               with_followers, &items);
+        c = (struct command){.type = COMMAND_SET_ASIDE,
+                             .set_aside = buf_bytes(&items)};
+    }
+    submit(s, &c, with_followers ? on_keys_moved : on_spilled);
+    buf_close(&items);
+}
+
 static void propose_spills(struct sink *s, const struct sink_report *report)
 {
     struct buf list = {0};
@@ -168,10 +191,7 @@ static void propose_spills(struct sink *s, const struct sink_report *report)
         if (++count == SINK_HOLD_ENTRIES_MAX || bytes >= SINK_HOLD_BYTES_MAX ||
             i + 1 == report->spill_count) {
             s->spills++;
-            submit(s,
-                   &(struct command){.type = COMMAND_SINK_HOLD,
-                                     .sink_hold.retries = buf_bytes(&list)},
-                   on_spilled);
+            propose_aside(s, buf_bytes(&list), false);
             buf_clear(&list);
             count = 0;
             bytes = 0;
@@ -180,11 +200,16 @@ static void propose_spills(struct sink *s, const struct sink_report *report)
     buf_close(&list);
 }
 
-static void propose_blockers(struct sink *s, struct bytes blockers)
+static void propose_blockers(struct sink *s, struct bytes blockers, bool leave)
 {
     const struct group *g = running_group(s);
     struct buf list = {0};
     if (g == NULL || blockers.len == 0 || s->moving_keys) {
+        return;
+    }
+    if (leave) {
+        s->moving_keys = true;
+        propose_aside(s, blockers, true);
         return;
     }
     sink_hold_select(replica_machine(s->replica), g, blockers, &list);
@@ -243,7 +268,7 @@ static void propose_results(struct sink *s, const struct sink_report *report)
     }
     review_rejections(s, report);
     propose_spills(s, report);
-    propose_blockers(s, buf_bytes(&report->blockers));
+    propose_blockers(s, buf_bytes(&report->blockers), report->blockers_leave);
 }
 
 static void note_error(struct sink *s, const struct sink_report *report)
@@ -395,10 +420,12 @@ static bool feed_entry(void *ctx, const struct group_entry *e)
     if (f->count == FEED_MAX) {
         flush(f);
     }
-    f->items[f->count++] = (struct sink_item){.entry = e->row.key,
-                                              .id = e->body->row.key,
-                                              .message = message_ref(m),
-                                              .attempt = e->deliveries};
+    f->items[f->count++] =
+        (struct sink_item){.entry = e->row.key,
+                           .id = e->body->row.key,
+                           .message = message_ref(m),
+                           .keeps_order = e->deliveries != 0 && moves_keys(s),
+                           .attempt = e->deliveries};
     s->fed++;
     s->fed_bytes += message_size(m);
     return true;

@@ -4,26 +4,16 @@
 
 #include <assert.h>
 
-/* A key's followers get a lane if they take this part of the hold limit. */
-#define LARGE_KEY_DIVISOR 128U
-
 _Static_assert(SINK_BATCH_MAX <= 1U << DOUBLINGS_MAX, "a batch can fill");
 _Static_assert(SINK_RETRY_AFTER_MAX_MS <= 1U << (SINK_LEVELS - 2),
                "each back-off has a level");
-
-/* A key of an ordered sink whose oldest message has failed. */
-struct blocked_key {
-    struct sink_slot *blocker;
-    uint64_t since_ms;
-    struct list followers;
-    size_t count, bytes; /* of the followers */
-};
 
 void sink_window_init(struct sink_window *w)
 {
     memset(w, 0, sizeof *w);
     list_init(&w->all);
     list_init(&w->fresh);
+    list_init(&w->leaving);
     for (size_t i = 0; i < SINK_LEVELS; i++) {
         list_init(&w->retries[i]);
     }
@@ -164,12 +154,6 @@ void sink_slot_release(struct sink_window *w, struct sink_slot *s)
     mem_free(s);
 }
 
-static bool is_crowded(const struct sink_window *w)
-{
-    return w->held >= w->hold_limit.count ||
-           w->held_bytes >= w->hold_limit.bytes;
-}
-
 /* A side lane sends no more until its last message has left the head. */
 static bool must_spill(const struct sink_window *w, const struct sink_slot *s)
 {
@@ -232,6 +216,11 @@ void sink_window_add(struct sink_window *w, const struct sink_item *item)
         s->failed_serial = w->delivered_serial - w->healthy;
         s->attempts = (uint16_t)(item->attempt - 1);
         s->item.failures = s->attempts;
+    }
+    if (item->attempt != 0 && s->predecessor == NULL) {
+        if (keeps_order(w, s)) {
+            block_key(w, s, 0);
+        }
         hold(w, s, RETRY, &w->retries[0]);
     }
 }
@@ -254,6 +243,10 @@ void sink_window_prune(struct sink_window *w, uint64_t first_entry,
     LIST_FOREACH_SAFE (it, &w->all) {
         struct sink_slot *s = container_of(it, struct sink_slot, in_window);
         uint64_t expires_ms = s->item.message->expires_ms;
+        if (s->is_leaving) {
+            note_expiry(w, s);
+            continue; /* its followers would be sent before it */
+        }
         if (s->item.entry < first_entry ||
             (expires_ms != 0 && expires_ms <= now_ms)) {
             forget(w, s);
@@ -276,36 +269,9 @@ void sink_window_retain(struct sink_window *w, const uint64_t *entries,
         }
         if (next == count || entries[next] != s->item.entry) {
             forget(w, s);
-        }
-    }
-}
-
-/* A brief failure must not send a backlog to disk, and a small key must not
- * take one of the few lanes. */
-static bool deserves_lane(const struct sink_window *w,
-                          const struct blocked_key *k, uint64_t now_ms)
-{
-    return k->count > 0 &&
-           now_ms >=
-               k->since_ms + min_u64(SINK_PROBE_MS, w->options.retry_max_ms) &&
-           (k->count * LARGE_KEY_DIVISOR >= w->hold_limit.count ||
-            k->bytes * LARGE_KEY_DIVISOR >= w->hold_limit.bytes);
-}
-
-void sink_window_blockers(const struct sink_window *w, uint64_t now_ms,
-                          struct buf *out)
-{
-    /* In an outage there is no use in looking for more messages. */
-    if (!w->hold_limit.may_move || !is_crowded(w) ||
-        (!w->healthy && !list_empty(&w->fresh))) {
-        return;
-    }
-    size_t cursor = 0;
-    uint64_t key = 0;
-    const struct blocked_key *k = NULL;
-    while ((k = u64map_next(&w->blocked, &cursor, &key)) != NULL) {
-        if (deserves_lane(w, k, now_ms)) {
-            buf_add_uvarint(out, k->blocker->item.entry);
+        } else if (s->is_leaving) {
+            s->is_leaving = false;
+            hold(w, s, RETRY, &w->retries[s->level]);
         }
     }
 }

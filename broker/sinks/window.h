@@ -56,8 +56,9 @@ struct sink_item {
     uint64_t entry;          /* id of the group's entry */
     uint64_t id;             /* of the message */
     struct message *message; /* a reference */
-    uint16_t attempt;        /* from a retry lane: see sink_retry; else 0 */
-    uint32_t failures;       /* so far; the window sets it */
+    uint16_t attempt;        /* from a side lane: see sink_retry; else 0 */
+    bool keeps_order;  /* with `attempt`; below level 4 it has lost its place */
+    uint32_t failures; /* so far; the window sets it */
 };
 
 struct sink_window_options {
@@ -120,6 +121,7 @@ struct sink_window {
     size_t spill_cap;
     struct list all; /* in order of entry */
     struct list fresh;
+    struct list leaving;
     struct list retries[SINK_LEVELS]; /* each in order of due time */
     struct u64map blocked;            /* struct blocked_key, if ordered */
     struct u64map newest;             /* each key's last slot, if ordered */
@@ -150,7 +152,7 @@ struct sink_window {
                      delivery */
     uint64_t cluster_ms, next_expiry_ms; /* cluster time */
     struct sink_rate rate;
-    uint32_t max_inflight; /* 0: no limit */
+    uint32_t max_inflight;   /* 0: no limit */
     enum sink_source source; /* of the last batch */
 };
 
@@ -171,8 +173,15 @@ void sink_window_prune(struct sink_window *w, uint64_t first_entry,
 /* Releases all entries but these, which are in ascending order. */
 void sink_window_retain(struct sink_window *w, const uint64_t *entries,
                         size_t count);
-/* Appends the blockers (see sink_hold.h) whose followers should go to disk. The
- * followers stay until sink_window_retain(). Linear in the blocked keys. */
+/* Appends, as struct sink_retry, the failed messages that should go to disk
+ * with their followers. None of them is sent until sink_window_retain(), which
+ * must follow. True if another look is needed soon. Linear in the blocked keys.
+ */
+bool sink_window_leavers(struct sink_window *w, uint64_t now_ms,
+                         struct buf *out);
+/* Below level 4: appends the blockers (see sink_hold.h) whose followers should
+ * go to disk. The followers stay until sink_window_retain(). Linear in the
+ * blocked keys. */
 void sink_window_blockers(const struct sink_window *w, uint64_t now_ms,
                           struct buf *out);
 /* When to call sink_window_begin(); UINT64_MAX if that needs a new message or

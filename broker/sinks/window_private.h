@@ -31,6 +31,15 @@ struct sink_slot {
     uint16_t attempts; /* that count towards max_attempts */
     uint8_t level;     /* of its last back-off; 0: it has had none here */
     bool is_gone;      /* it has left the group while it was sent */
+    bool is_leaving;   /* see sink_window_leavers() */
+};
+
+/* A key of an ordered sink whose oldest message has failed. */
+struct blocked_key {
+    struct sink_slot *blocker;
+    uint64_t since_ms;
+    struct list followers;
+    size_t count, bytes; /* of the followers */
 };
 
 static inline uint64_t min_u64(uint64_t a, uint64_t b)
@@ -48,12 +57,16 @@ static inline struct sink_slot *slot_of(struct list *link)
     return container_of(link, struct sink_slot, link);
 }
 
-/* A message from a retry lane has lost its place while the sink was unordered.
- */
+static inline bool is_crowded(const struct sink_window *w)
+{
+    return w->held >= w->hold_limit.count ||
+           w->held_bytes >= w->hold_limit.bytes;
+}
+
 static inline bool keeps_order(const struct sink_window *w,
                                const struct sink_slot *s)
 {
-    return w->options.ordered && s->item.attempt == 0;
+    return w->options.ordered && (s->item.attempt == 0 || s->item.keeps_order);
 }
 
 static inline uint32_t delay_of(const struct sink_window *w, unsigned level)

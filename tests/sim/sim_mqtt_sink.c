@@ -3,6 +3,7 @@
  * delivered or as a dead letter, whatever happens to the nodes. */
 #include "tests/sim/sim_mqtt.h"
 
+#include "broker/state/commands/set_aside.h"
 #include "broker/state/commands/sink_hold.h"
 
 #define NAME   "k"
@@ -93,8 +94,17 @@ void mq_sink_write(struct mq_node *n, struct rand *random)
                                           .rejected = buf_bytes(&w.rejected),
                                           .error = bytes_str("refused")}});
     }
-    if (w.retries.len + w.blockers.len > 0 &&
-        sink_hold_limit(replica_machine(n->replica), g).may_move) {
+    struct sink_hold_limit limit =
+        sink_hold_limit(replica_machine(n->replica), g);
+    if (w.retries.len > 0 && limit.may_move && limit.moves_keys) {
+        struct buf items = {0};
+        set_aside_list_retries(replica_machine(n->replica),
+                               buf_bytes(&w.retries),
+                               rand_below(random, 2) == 0, &items);
+        mq_submit(n, &(struct command){.type = COMMAND_SET_ASIDE,
+                                       .set_aside = buf_bytes(&items)});
+        buf_close(&items);
+    } else if (w.retries.len + w.blockers.len > 0 && limit.may_move) {
         mq_submit(n, &(struct command){.type = COMMAND_SINK_HOLD,
                                        .sink_hold = {buf_bytes(&w.retries),
                                                      buf_bytes(&w.blockers)}});

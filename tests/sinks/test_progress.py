@@ -61,22 +61,30 @@ class SmallHeadTest(ProgressCase):
         self.call(200, "POST", self.path + "/resume")
         self.service.wait_for(["after 401", "after 502", "after 504"])
 
-    @tier.deep_only
-    def test_blocked_topics_that_fill_the_head(self):
-        topics = [f"t{n}" for n in range(20)]
-        expected = {topic: [f"{topic} {n}" for n in range(10)] for topic in topics}
+    def block_topics(self, count, length):
+        expected = {f"t{t}": [f"t{t} {n}" for n in range(length)] for t in range(count)}
         self.create(ordered=True, retry_min_ms=20, retry_max_ms=40)
-        for topic, payloads in expected.items():
-            self.make_fail(payloads[:1])
-            self.publish(payloads, topic)
+        self.make_fail([payloads[0] for payloads in expected.values()], 404)
+        for n in range(length):
+            self.call(200, "POST", "/publish/bulk", [
+                {"topic": f"{self.topic}/{topic}", "payload": payloads[n], "qos": 1}
+                for topic, payloads in expected.items()])
         self.publish(numbers(0, 100))
         self.service.wait_for(numbers(0, 100))
         self.assertEqual(self.service.payloads(), numbers(0, 100))
         self.service.statuses = {}
         self.wait_for(backlog=0, state="running")
-        for topic, payloads in expected.items():
-            arrived = [p for p in self.service.payloads() if p.startswith(topic + " ")]
-            self.assertEqual(list(dict.fromkeys(arrived)), payloads)
+        arrived = {}
+        for payload in self.service.payloads()[100:]:
+            arrived.setdefault(payload.split()[0], []).append(payload)
+        self.assertEqual(arrived, expected)
+
+    @tier.deep_only
+    def test_blocked_topics_that_fill_the_head(self):
+        self.block_topics(20, 10)
+
+    def test_more_blocked_topics_than_the_head_holds(self):
+        self.block_topics(500, 3)
 
     def test_max_attempts(self):
         self.refused("from 2 to", "PUT", self.path, self.definition(max_attempts=1))

@@ -36,8 +36,9 @@ void aside_item_encode(struct buf *list, const struct aside_item *item);
 
 /* ---- on the leader; nothing here changes replicated state */
 
-/* ASIDE_KEY while there is memory for a lane after so many more. */
-enum aside_lane set_aside_key_lane(const struct machine *m, size_t more);
+/* Appends an item for each struct sink_retry of a list. */
+void set_aside_list_retries(const struct machine *m, struct bytes retries,
+                            bool with_followers, struct buf *items);
 /* Appends a command for a crowded group. False if none of its jobs can move. */
 bool set_aside_propose(const struct machine *m, const struct group *g,
                        uint64_t now_ms, struct buf *out);

@@ -2,6 +2,7 @@
  * retries that hold up no key, the newest jobs of the large keys, and last the
  * first jobs of keys. Nothing here changes replicated state. */
 #include "broker/state/commands/set_aside.h"
+#include "broker/state/commands/sink_hold.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/side_lanes.h"
@@ -32,11 +33,31 @@ static void count(struct choice *c, const struct group_entry *e)
     c->moved.bytes += message_size(e->body->message);
 }
 
-enum aside_lane set_aside_key_lane(const struct machine *m, size_t more)
+/* ASIDE_KEY while there is memory for a lane after so many more. */
+static enum aside_lane key_lane(const struct machine *m, size_t more)
 {
     return lanes_side_count(m->lanes) + more < backlog_key_lanes_max(m)
                ? ASIDE_KEY
                : ASIDE_BUCKET;
+}
+
+_Static_assert(SINK_HOLD_ENTRIES_MAX <= SET_ASIDE_JOBS_MAX &&
+                   SINK_HOLD_BYTES_MAX <= SET_ASIDE_BYTES_MAX,
+               "a sink's list fits into one command");
+
+void set_aside_list_retries(const struct machine *m, struct bytes retries,
+                            bool with_followers, struct buf *items)
+{
+    struct reader r = reader_of(retries);
+    for (size_t n = 0; !r.failed && reader_left(&r) > 0; n++) {
+        const struct sink_retry retry = sink_retry_decode(&r);
+        const struct aside_item item = {.entry = retry.entry,
+                                        .lane = with_followers ? key_lane(m, n)
+                                                               : ASIDE_RETRY,
+                                        .delay_ms = retry.delay_ms,
+                                        .attempt = retry.attempt};
+        aside_item_encode(items, &item);
+    }
 }
 
 static void choose_retries(struct choice *c)
@@ -82,7 +103,7 @@ static void choose_of_key(struct choice *c, struct key_load load,
         count(c, e);
     }
     if (item.entry != 0) {
-        item.lane = set_aside_key_lane(c->m, c->keys++);
+        item.lane = key_lane(c->m, c->keys++);
         aside_item_encode(&c->list, &item);
     }
 }

@@ -44,15 +44,22 @@ void sink_retry_encode(struct buf *list, const struct sink_retry *retry)
     buf_add_u16(list, retry->attempt);
 }
 
+struct sink_retry sink_retry_decode(struct reader *list)
+{
+    struct sink_retry retry = {.entry = reader_uvarint(list)};
+    retry.delay_ms = reader_u32(list);
+    retry.attempt = reader_u16(list);
+    return retry;
+}
+
 /* Returns false if the list is too long. */
 static bool hold_retries(struct machine *m, struct bytes list,
                          struct effort *effort)
 {
     struct reader r = reader_of(list);
     for (size_t n = 0; !r.failed && reader_left(&r) > 0; n++) {
-        struct group_entry *e = find_entry(m, reader_uvarint(&r));
-        uint32_t delay_ms = reader_u32(&r);
-        uint16_t attempt = reader_u16(&r);
+        const struct sink_retry retry = sink_retry_decode(&r);
+        struct group_entry *e = find_entry(m, retry.entry);
         if (n == SINK_HOLD_ENTRIES_MAX || (e != NULL && !spend(effort, e))) {
             return false;
         }
@@ -60,8 +67,8 @@ static bool hold_retries(struct machine *m, struct bytes list,
             continue;
         }
         struct group *g = e->group;
-        if (groups_note_attempt(m->groups, e, attempt)) {
-            side_lane_hold_retry(m, e, m->at.stamp_ms + delay_ms);
+        if (groups_note_attempt(m->groups, e, retry.attempt)) {
+            side_lane_hold_retry(m, e, m->at.stamp_ms + retry.delay_ms);
         }
         group_wake_lanes(g);
     }
@@ -198,6 +205,7 @@ struct sink_hold_limit sink_hold_limit(const struct machine *m,
     struct head_size size = backlog_group_base_size(m, g);
     return (struct sink_hold_limit){
         .may_move = machine_level(m) >= 3 && backlog_group_may_shelve(m, g),
+        .moves_keys = machine_level(m) >= GROUP_KEYS_LEVEL,
         .has_key_lanes = side_lane_count(g, true) > 0,
         .count = (uint32_t)(size.count / HELD_DIVISOR),
         .bytes = (uint32_t)(size.bytes / HELD_DIVISOR)};

@@ -9,7 +9,8 @@
  *             and return when it is finished. A command moves the newest of
  *             them, so the leader repeats it until none is left.
  *
- * It needs machine level 3. Owner: the machine's thread. */
+ * It needs machine level 3, and SET_ASIDE replaces it at level 4. Owner: the
+ * machine's thread. */
 #ifndef BROKER_STATE_COMMANDS_SINK_HOLD_H
 #define BROKER_STATE_COMMANDS_SINK_HOLD_H
 
@@ -25,12 +26,15 @@ struct sink_retry {
     uint16_t attempt; /* the next one; at least 1 */
 };
 void sink_retry_encode(struct buf *list, const struct sink_retry *retry);
+/* Errors fail the reader. */
+struct sink_retry sink_retry_decode(struct reader *list);
 
 /* ---- on the leader; nothing here changes replicated state */
 
 /* What a sink does with the messages that it cannot write now. */
 struct sink_hold_limit {
     bool may_move;      /* false: below level 3, or the disk is full */
+    bool moves_keys;    /* from level 4 on, blockers move too */
     bool has_key_lanes; /* they wait until their blockers leave the head */
     /* So many stay in memory, with so many bytes of message_size(). */
     uint32_t count, bytes;
