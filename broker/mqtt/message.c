@@ -2,7 +2,7 @@
 
 #include "base/error.h"
 #include "base/mem.h"
-#include "broker/mqtt/timer_tag.h"
+#include "broker/mqtt/identity.h"
 #include "broker/mqtt/wire.h"
 
 #include <assert.h>
@@ -14,7 +14,7 @@ struct message *message_create(const struct message_parts *parts)
     assert(parts->properties.len <= PACKET_REMAINING_MAX);
     assert(parts->payload.len <= PACKET_REMAINING_MAX);
     assert(parts->qos <= 2);
-    assert(parts->publisher.len <= TIMER_TAG_MAX + MESSAGE_PUBLISHER_MAX);
+    assert(parts->publisher.len <= IDENTITY_PUBLISHER_MAX);
     struct message *m = mem_alloc(message_parts_size(parts));
     atomic_init(&m->refs, 1);
     m->payload_len = (uint32_t)parts->payload.len;
@@ -50,7 +50,7 @@ void message_publisher_decode(struct bytes publisher, struct bytes *client_id,
                               struct bytes *username)
 {
     struct reader r = reader_of(publisher);
-    (void)reader_bytes(&r, timer_tag_decode(publisher).encoded.len);
+    (void)reader_bytes(&r, identity_all_tags(publisher).len);
     *client_id = reader_bytes(&r, reader_u16(&r));
     *username = reader_bytes(&r, reader_left(&r));
 }
@@ -130,7 +130,7 @@ void message_encode(struct buf *out, const struct message *m)
 struct bytes message_publisher_read(struct reader *r)
 {
     struct bytes publisher = reader_blob(r);
-    size_t names = publisher.len - timer_tag_decode(publisher).encoded.len;
+    size_t names = publisher.len - identity_all_tags(publisher).len;
     r->failed |= publisher.len == 0 || names > MESSAGE_PUBLISHER_MAX;
     return publisher;
 }

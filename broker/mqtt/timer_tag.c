@@ -1,5 +1,7 @@
 #include "broker/mqtt/timer_tag.h"
 
+#include "broker/mqtt/identity.h"
+
 /* No length of a client id begins with this byte. */
 #define MARKER 0xFFU
 
@@ -23,11 +25,13 @@ struct timer_tag timer_tag_decode(struct bytes publisher)
 {
     struct reader r = reader_of(publisher);
     struct timer_tag tag = {0};
+    (void)reader_bytes(&r, identity_tag_size(publisher));
+    const uint8_t *start = r.p;
     if (reader_u8(&r) != MARKER) {
         return tag;
     }
     tag.name = reader_bytes(&r, reader_u8(&r));
     tag.id = reader_u64(&r);
-    tag.encoded = bytes_of(publisher.p, publisher.len - reader_left(&r));
+    tag.encoded = bytes_of(start, (size_t)(r.p - start));
     return !r.failed && fits(tag.name) ? tag : (struct timer_tag){0};
 }

@@ -1,6 +1,7 @@
 #include "broker/sinks/batch.h"
 
 #include "base/mem.h"
+#include "broker/mqtt/identity.h"
 #include "broker/mqtt/property.h"
 
 #include <assert.h>
@@ -13,6 +14,13 @@ static void put_hex(char *out, uint64_t value)
         out[i] = "0123456789abcdef"[value & 0xfu];
     }
     out[HEX_DIGITS] = '\0';
+}
+
+static const char *put_id(char *out, struct message_id id)
+{
+    put_hex(out, id.time_ms);
+    put_hex(out + HEX_DIGITS, id.number);
+    return out;
 }
 
 static void read_properties(struct sink_batch_buffer *b,
@@ -59,16 +67,21 @@ struct sink_batch sink_batch_build(struct sink_batch_buffer *b,
     b->property_count = 0;
     for (size_t i = 0; i < count; i++) {
         const struct message *m = items[i].message;
-        put_hex(b->ids[i], m->published_ms);
-        put_hex(b->ids[i] + HEX_DIGITS, items[i].id);
-        b->messages[i] = (struct sink_message){.id = b->ids[i],
-                                               .topic = message_topic(m),
-                                               .payload = message_payload(m),
-                                               .qos = m->qos,
-                                               .retain = m->retain,
-                                               .published_ms = m->published_ms};
+        const struct message_parts parts = message_parts_of(m);
+        const struct identity identity = identity_of(&parts, items[i].id);
+        const char *id = put_id(b->ids[i][0], identity.id);
+        const char *original_id = identity.original.number != identity.id.number
+                                      ? put_id(b->ids[i][1], identity.original)
+                                      : id;
+        b->messages[i] =
+            (struct sink_message){.id = id,
+                                  .topic = message_topic(m),
+                                  .payload = message_payload(m),
+                                  .qos = m->qos,
+                                  .retain = m->retain,
+                                  .published_ms = identity.date_ms};
         b->attempts[i] =
-            (struct sink_attempt){b->ids[i], items[i].failures + 1};
+            (struct sink_attempt){original_id, items[i].failures + 1};
         read_properties(b, &b->messages[i], message_properties(m));
         message_publisher_decode(message_publisher(m),
                                  &b->publishers[i].client_id,

@@ -4,9 +4,7 @@
 
 #include "broker/sinks/window.h"
 
-/* A message's id is 32 hexadecimal digits: its time of publication, and its
- * number in the cluster. The time keeps ids distinct when the numbers start
- * anew, in a rebuilt or restored cluster. */
+/* A struct message_id in hexadecimal, with a terminator. */
 #define SINK_ID_SIZE 33u
 
 /* Memory that is reused from batch to batch. Zero-initialized is valid. */
@@ -14,7 +12,7 @@ struct sink_batch_buffer {
     struct sink_message *messages;
     struct sink_publisher *publishers;
     struct sink_attempt *attempts;
-    char (*ids)[SINK_ID_SIZE];
+    char (*ids)[2][SINK_ID_SIZE]; /* the id, and the original one */
     size_t cap; /* of those arrays */
     struct sink_property *properties;
     size_t property_count, property_cap;

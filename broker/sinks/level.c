@@ -107,8 +107,25 @@ static struct sink_requirement up_to_level_3(const struct sink_record *record,
     return need;
 }
 
+/* A condition can name a placeholder without its braces. */
+static bool uses_original_id(struct bytes text, const json_t *options)
+{
+    static const char name[] = "original_id";
+    static const char placeholder[] = "${original_id}";
+    const json_t *where = json_object_get(options, "where");
+    bool found = text.len > 0 && memmem(text.p, text.len, placeholder,
+                                        strlen(placeholder)) != NULL;
+    for (size_t i = 0; i < json_array_size(where); i++) {
+        const char *condition = json_string_value(json_array_get(where, i));
+        found |=
+            condition != NULL && strncmp(condition + strspn(condition, " \t"),
+                                         name, strlen(name)) == 0;
+    }
+    return found;
+}
+
 /* Returns what version 0.3.0 cannot read, or NULL. */
-static const char *feature_of_level_4(json_t *options)
+static const char *feature_of_level_4(struct bytes text, const json_t *options)
 {
     const char *connection =
         json_string_value(json_object_get(options, "connection"));
@@ -125,7 +142,8 @@ static const char *feature_of_level_4(json_t *options)
     if (connection != NULL && strstr(connection, "connect_timeout") != NULL) {
         return "connect_timeout in a sink's connection";
     }
-    return NULL;
+    return uses_original_id(text, options) ? "the placeholder original_id"
+                                           : NULL;
 }
 
 struct sink_requirement sink_requirement_of(const struct sink_record *record)
@@ -133,7 +151,7 @@ struct sink_requirement sink_requirement_of(const struct sink_record *record)
     json_t *options = json_loadb((const char *)record->options.p,
                                  record->options.len, 0, NULL);
     struct sink_requirement need = up_to_level_3(record, options);
-    const char *feature = feature_of_level_4(options);
+    const char *feature = feature_of_level_4(record->options, options);
     if (feature != NULL) {
         need.level = 4;
         (void)snprintf(need.feature, sizeof need.feature, "%s", feature);

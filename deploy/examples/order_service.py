@@ -37,10 +37,11 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if SECRET and not self.is_signed(body):
             return 401  # the sink keeps the message and retries
         message = json.loads(body)
-        if "Avocet-Test" not in self.headers and message["id"] not in handled_ids:
+        message_id = message.get("original_id", message["id"])
+        if "Avocet-Test" not in self.headers and message_id not in handled_ids:
             order = int(message["topic"].split("/")[1])
             print(f"closed order {order}: {message['payload']!r}", flush=True)
-            handled_ids.add(message["id"])
+            handled_ids.add(message_id)
         return 204
 
     def is_signed(self, body: bytes) -> bool:

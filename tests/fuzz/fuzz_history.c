@@ -50,6 +50,9 @@ static void check_strings(struct bytes input)
 {
     const struct timer_tag tag = timer_tag_decode(input);
     assert(tag.encoded.len <= TIMER_TAG_MAX && tag.encoded.len <= input.len);
+    assert(identity_all_tags(input).len <= input.len);
+    assert(identity_tag_size(input) > 0 ||
+           identity_tag_decode(input).id.number == 0);
     struct history_record record = {.name = tag.name,
                                     .topic = input,
                                     .error = input,

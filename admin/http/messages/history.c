@@ -57,8 +57,11 @@ static bool satisfies(const struct query_job *s, enum condition condition,
     struct bytes wanted = buf_bytes(&s->wanted[condition]);
     switch (condition) {
     case MSGID:
-        return s->id != 0 && (r->message_id == s->id || r->timer_id == s->id ||
-                              r->replaces == s->id);
+        return s->id != 0 &&
+               (r->message_id == s->id || r->shown_id.number == s->id ||
+                r->original_id.number == s->id ||
+                (wanted.len == HISTORY_ID_DIGITS &&
+                 (r->timer_id == s->id || r->replaces == s->id)));
     case DELAYED_ID:
         return bytes_equal(r->name, wanted);
     case DEDUP_ID:
@@ -167,7 +170,7 @@ static void query_done(struct request *q, struct job *j)
 
 /* ---- the request; these functions return false after answering 400 */
 
-/* A sink's message id ends with the msgid that the API shows elsewhere. */
+/* The second half of a sink's message id is unique in the cluster. */
 static bool parse_msgid(struct request *q, struct bytes text, uint64_t *id)
 {
     bool valid = text.len == HISTORY_ID_DIGITS ||

@@ -2,6 +2,8 @@
 
 #include "admin/http/core/context.h"
 #include "admin/http/core/dates.h"
+#include "base/calendar.h"
+#include "broker/mqtt/identity.h"
 
 #define PAYLOAD_DEFAULT_MAX 16384U
 #define PAYLOAD_MAX         (1U << 20)
@@ -31,7 +33,10 @@ void listed_message_put(struct buf *rows, const struct message_parts *m,
                  rows->len < LISTED_BYTES_MAX;
     buf_add_blob(rows, m->topic);
     buf_add_u8(rows, m->qos);
-    buf_add_u64(rows, m->published_ms);
+    uint64_t date_ms = identity_tag_decode(m->publisher).date_ms;
+    buf_add_u64(rows, date_ms != 0 ? date_ms
+                                   : calendar_event_date(calendar_current(),
+                                                         m->published_ms));
     buf_add_uvarint(rows, m->payload.len);
     buf_add_u8(rows, shown);
     buf_add_blob(rows, shown ? m->payload : (struct bytes){0});
@@ -42,7 +47,7 @@ void listed_message_read(json_t *object, struct reader *rows,
 {
     json_object_set_new(object, "topic", json_bytes(reader_blob(rows)));
     json_object_set_new(object, "qos", json_uint(reader_u8(rows)));
-    json_object_set_new(object, "publish_at", json_event(reader_u64(rows)));
+    json_object_set_new(object, "publish_at", json_time(reader_u64(rows)));
     json_object_set_new(object, "payload_size",
                         json_uint(reader_uvarint(rows)));
     bool shown = reader_u8(rows) != 0;

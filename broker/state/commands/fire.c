@@ -12,6 +12,7 @@
 #include "broker/state/commands/reschedule.h"
 #include "broker/state/commands/revoke.h"
 #include "broker/state/model/history.h"
+#include "broker/state/model/identities.h"
 #include "broker/state/routing/holds.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/rights.h"
@@ -159,13 +160,13 @@ static void note_scheduled(struct machine *m, const struct delayed_view *v,
                                 .client_id = v->client_id});
 }
 
-static struct bytes note_fired(struct machine *m, const struct delayed_view *v,
-                               uint64_t message_id, uint8_t *tag)
+static void note_fired(struct machine *m, const struct delayed_view *v,
+                       uint64_t message_id, struct message_id shown)
 {
     history_note_timer(m, v,
                        (struct history_record){.outcome = HISTORY_FIRED,
-                                               .message_id = message_id});
-    return history_tag(m, tag, v);
+                                               .message_id = message_id,
+                                               .shown_id = shown});
 }
 
 struct bytes machine_fire_at_once(struct machine *m,
@@ -175,7 +176,8 @@ struct bytes machine_fire_at_once(struct machine *m,
     struct delayed_view v = view_of(m, p);
     v.id = id;
     v.due_ms = due_of(m, p);
-    return note_fired(m, &v, id, tag);
+    note_fired(m, &v, id, (struct message_id){0});
+    return history_tag(m, tag, &v);
 }
 
 static bool is_full(const struct machine *m)
@@ -302,7 +304,10 @@ static void keep_denied(struct machine *m, const struct delayed_view *v)
                             .publisher = {v->client_id, v->username,
                                           v->listener, v->external_login},
                             .message = v->message};
+    uint8_t tags[IDENTITY_PUBLISHER_MAX];
     letter.message.publisher = history_tag(m, tag, v);
+    letter.message.published_ms = m->at.stamp_ms;
+    identities_fire(m, &letter.message, v, tags);
     letters_keep(m, bytes_str(LETTERS_UNMATCHED), &letter);
 }
 
@@ -328,7 +333,10 @@ static void publish_due(struct machine *m, const struct delayed_view *v,
 {
     uint8_t tag[TIMER_TAG_MAX];
     uint64_t id = machine_new_id(m);
-    parts.publisher = note_fired(m, v, id, tag);
+    uint8_t tags[IDENTITY_PUBLISHER_MAX];
+    parts.publisher = history_tag(m, tag, v);
+    identities_fire(m, &parts, v, tags);
+    note_fired(m, v, id, identity_tag_decode(parts.publisher).id);
     struct message *msg = message_create(&parts);
     machine_counted(m, COUNTER_MESSAGES_DELAYED_FIRED);
     const struct route_context context = {

@@ -67,6 +67,8 @@ void history_keys_of(struct history_keys *out,
 {
     out->count = 0;
     add_id(out, record->message_id);
+    add_id(out, record->shown_id.number);
+    add_id(out, record->original_id.number);
     add_id(out, record->timer_id);
     add_id(out, record->replaces);
     add_text(out, record->name);

@@ -29,12 +29,12 @@ struct history_index {
 void history_index_follow(struct history_index *index, uint32_t lane,
                           uint32_t front);
 
-/* The key of a message_id, timer_id or replaces, and of a name or dedup_id. It
+/* The key of a message's or a timer's number, and of a name or dedup_id. It
  * is a hash, which differs between processes. */
 uint64_t history_id_key(uint64_t id);
 uint64_t history_text_key(struct bytes text);
 
-#define HISTORY_KEYS_MAX 5U
+#define HISTORY_KEYS_MAX 7U
 struct history_keys {
     uint64_t keys[HISTORY_KEYS_MAX];
     size_t count;

@@ -80,17 +80,26 @@ static void put_id(struct buf *out, struct bytes name, uint64_t id)
     }
 }
 
+static void put_message_id(struct buf *out, struct bytes name,
+                           struct message_id id)
+{
+    if (id.number != 0) {
+        uint8_t *at = open_string(out, name, (size_t)2 * HISTORY_ID_DIGITS);
+        at = write_hex(at, id.time_ms, HISTORY_ID_DIGITS);
+        close_string(out, write_hex(at, id.number, HISTORY_ID_DIGITS));
+    }
+}
+
 /* As sinks send it. */
 static void put_msgid(struct buf *out, const struct history_record *record)
 {
-    if (record->message_id == 0) {
-        return;
+    struct message_id id = record->shown_id;
+    if (id.time_ms == 0) {
+        id.time_ms = record->of_timer ? record->ended_ms : record->published_ms;
     }
-    uint64_t ms = record->of_timer ? record->ended_ms : record->published_ms;
-    uint8_t *at =
-        open_string(out, NAME("msgid"), (size_t)2 * HISTORY_ID_DIGITS);
-    at = write_hex(at, ms, HISTORY_ID_DIGITS);
-    close_string(out, write_hex(at, record->message_id, HISTORY_ID_DIGITS));
+    id.number = id.number != 0 ? id.number : record->message_id;
+    put_message_id(out, NAME("msgid"), id);
+    put_message_id(out, NAME("original_msgid"), record->original_id);
 }
 
 static void put_count(struct buf *out, struct bytes name, uint64_t count)

@@ -9,6 +9,7 @@
 #define BROKER_STATE_GROUND_HISTORY_RECORD_H
 
 #include "base/bytes.h"
+#include "broker/mqtt/identity.h"
 
 /* Encoding cuts longer strings, at the start of a character. */
 #define HISTORY_TEXT_MAX        1024U /* bytes */
@@ -36,7 +37,8 @@ struct history_record {
     bool of_timer;
     enum history_outcome outcome;
     struct bytes reason;
-    uint64_t message_id;
+    uint64_t message_id;                     /* the number of its body */
+    struct message_id shown_id, original_id; /* as in its identity tag */
     uint64_t timer_id, replaces;
     struct bytes name; /* of the timer */
     struct bytes topic;

@@ -7,6 +7,7 @@
 #include "broker/mqtt/property.h"
 #include "broker/state/ground/history_record.h"
 #include "broker/state/model/backlog_private.h"
+#include "broker/state/model/identities.h"
 #include "broker/state/model/side_lanes.h"
 #include "broker/state/model/streams_private.h"
 
@@ -47,6 +48,8 @@ static struct body *make_copy(struct machine *m,
     struct message_parts parts = rendered.message;
     parts.properties = bytes_of(m->note.data, properties_length);
     parts.qos = parts.qos > 0 ? parts.qos : 1;
+    uint8_t tags[IDENTITY_PUBLISHER_MAX];
+    identities_copy(m, &parts, message->id, tags);
     struct message *copy = message_create(&parts);
     struct body *body = body_add(m->bodies, machine_new_id(m), copy);
     message_unref(copy);
@@ -199,6 +202,8 @@ uint64_t stream_append_history(struct machine *m, struct group **stream,
                     .payload = record,
                     .qos = 1,
                     .published_ms = m->at.stamp_ms}};
+    uint8_t dated[IDENTITY_PUBLISHER_MAX];
+    identities_date(m, &stored.message, dated);
     return append(m, *stream, &stored);
 }
 

@@ -4,6 +4,7 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "broker/mqtt/share_defaults.h"
+#include "broker/state/model/identities.h"
 #include "broker/state/model/stream_readers.h"
 
 struct body *routing_body(struct routing *r)
@@ -104,7 +105,9 @@ static void route_qos0_to_sink(struct routing *r, struct group *g,
     }
     if (r->upgraded == NULL) {
         struct message_parts parts = message_parts_of(r->msg);
+        uint8_t tags[IDENTITY_PUBLISHER_MAX];
         parts.qos = 1;
+        identities_copy(m, &parts, r->id, tags);
         struct message *msg = message_create(&parts);
         r->upgraded = body_add(m->bodies, machine_new_id(m), msg);
         message_unref(msg);

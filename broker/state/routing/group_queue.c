@@ -303,6 +303,7 @@ static void keep_letter(struct machine *m, const struct group_entry *e,
             s != NULL ? session_text(s, SESSION_CLIENT_ID) : (struct bytes){0},
         .error = cause->error,
         .origin = {.node = e->node, .publisher = e->publisher},
+        .body = e->body->row.key,
         .message = message_parts_of(e->body->message)};
     struct buf name = {0};
     groups_full(&name, e->group);

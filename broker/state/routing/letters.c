@@ -2,6 +2,7 @@
 #include "base/mem.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/history.h"
+#include "broker/state/model/identities.h"
 #include "broker/state/model/settings_private.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/route.h"
@@ -114,10 +115,14 @@ void letters_keep(struct machine *m, struct bytes name,
     buf_add_u8(&m->note, (uint8_t)letter->origin.node);
     buf_add_u32(&m->note, letter->origin.publisher);
     encode_details(&m->note, letter);
-    const struct lane_record record = {.id = machine_new_id(m),
-                                       .time_ms = m->at.stamp_ms,
-                                       .note = buf_bytes(&m->note),
-                                       .message = letter->message};
+    struct lane_record record = {.id = machine_new_id(m),
+                                 .time_ms = m->at.stamp_ms,
+                                 .note = buf_bytes(&m->note),
+                                 .message = letter->message};
+    uint8_t tags[IDENTITY_PUBLISHER_MAX];
+    if (letter->body != 0) {
+        identities_copy(m, &record.message, letter->body, tags);
+    }
     lane = lane != NULL ? lane : lanes_open_named(m->lanes, name);
     lane->letter_ms = m->at.stamp_ms;
     lane_append(lane, &record);
@@ -132,6 +137,7 @@ void letters_keep_unmatched(struct machine *m, uint64_t id,
     letters_keep(m, bytes_str(LETTERS_UNMATCHED),
                  &(struct letter){.reason = LETTER_NO_SUBSCRIBER,
                                   .streamed = streamed,
+                                  .body = id,
                                   .message = message_parts_of(msg)});
 }
 
@@ -328,6 +334,15 @@ static enum backlog_fit fit_of(struct machine *m, struct bytes name,
                             : BACKLOG_NO_ROOM;
 }
 
+/* See identities_date(). */
+static bool is_dated(const struct machine *m, struct bytes name,
+                     const struct letter *letter)
+{
+    const struct group *g = groups_named(m->groups, name);
+    return letter->streamed ||
+           (g != NULL && (g->policy.sink || g->stream.reads));
+}
+
 enum letter_fate letters_replay(struct machine *m, const struct lane *lane,
                                 const struct lane_record *record,
                                 struct letter_answers *answers)
@@ -346,6 +361,8 @@ enum letter_fate letters_replay(struct machine *m, const struct lane *lane,
     }
     /* The operator wants it delivered, however old it is. */
     struct message_parts parts = letter.message;
+    uint8_t tags[IDENTITY_PUBLISHER_MAX];
+    identities_replay(m, &parts, record->id, is_dated(m, name, &letter), tags);
     parts.published_ms = m->at.stamp_ms;
     parts.expires_ms = 0;
     struct message *msg = message_create(&parts);

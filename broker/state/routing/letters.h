@@ -49,6 +49,7 @@ struct letter {
     struct bytes consumer; /* client id of the last one; may be empty */
     struct bytes error;    /* of a sink's destination; may be empty */
     struct group_origin origin;
+    uint64_t body; /* for letters_keep(): its number, or 0 if it had none */
     struct message_parts message;
     /* The rest needs machine level 4. */
     bool streamed; /* the streams have it, so a replay leaves them out */

@@ -2,6 +2,7 @@
 
 #include "base/counter.h"
 #include "base/utf8.h"
+#include "broker/state/model/identities.h"
 #include "broker/state/model/settings.h"
 #include "broker/state/routing/deliver.h"
 
@@ -167,12 +168,14 @@ static struct message *event_message(const struct machine *m,
     struct bytes publisher = message_publisher_encode(
         names, shortened(session_text(s, SESSION_CLIENT_ID)),
         shortened(session_text(s, SESSION_USERNAME)));
-    return message_create(
-        &(struct message_parts){.topic = bytes_str(topic),
-                                .payload = payload,
-                                .publisher = publisher,
-                                .qos = 1,
-                                .published_ms = m->at.stamp_ms});
+    struct message_parts parts = {.topic = bytes_str(topic),
+                                  .payload = payload,
+                                  .publisher = publisher,
+                                  .qos = 1,
+                                  .published_ms = m->at.stamp_ms};
+    uint8_t dated[IDENTITY_PUBLISHER_MAX];
+    identities_date(m, &parts, dated);
+    return message_create(&parts);
 }
 
 /* Returns false if a sink that wants the event did not get it. */

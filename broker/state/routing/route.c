@@ -5,7 +5,7 @@
 #include "base/counter.h"
 #include "base/mem.h"
 #include "base/planted.h"
-#include "broker/mqtt/timer_tag.h"
+#include "broker/state/model/identities.h"
 #include "broker/state/routing/deliver.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/receivers.h"
@@ -218,30 +218,41 @@ static uint32_t route_groups(struct routing *r, const struct plan *plan,
     return deferred;
 }
 
-/* Replaces the message by a copy that names its publisher, if a sink needs
- * that. Returns the copy, which the caller releases, or NULL. */
+static bool reaches_sink_or_stream(const struct machine *m,
+                                   const struct plan *plan)
+{
+    for (size_t i = 0; i < plan->groups; i++) {
+        const struct group *g = planned_group(m, plan, i);
+        if (g != NULL && (g->policy.sink || g->policy.stream)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Replaces the message by a copy that names its publisher and its date, if a
+ * sink needs that. Returns the copy, which the caller releases, or NULL. */
 static struct message *add_publisher(struct routing *r, const struct plan *plan)
 {
     const struct route_context *context = &plan->context;
-    if (!context->adds_publisher || context->publisher.len == 0 ||
-        machine_level(r->m) < 3) {
+    bool adds_names = context->adds_publisher && context->publisher.len > 0 &&
+                      machine_level(r->m) >= 3;
+    if ((!adds_names && r->m->clock.calendar.skew_ms == 0) ||
+        !reaches_sink_or_stream(r->m, plan)) {
         return NULL;
     }
-    for (size_t i = 0; i < plan->groups; i++) {
-        const struct group *g = planned_group(r->m, plan, i);
-        if (g != NULL && (g->policy.sink || g->policy.stream)) {
-            uint8_t publisher[TIMER_TAG_MAX + MESSAGE_PUBLISHER_MAX];
-            struct message_parts parts = message_parts_of(r->msg);
-            struct bytes tag = timer_tag_decode(parts.publisher).encoded;
-            struct bytes names =
-                message_publisher_encode(bytes_put(publisher, tag),
-                                         context->publisher, context->username);
-            parts.publisher = bytes_of(publisher, tag.len + names.len);
-            r->msg = message_create(&parts);
-            return r->msg;
-        }
+    uint8_t named[IDENTITY_PUBLISHER_MAX];
+    uint8_t dated[IDENTITY_PUBLISHER_MAX];
+    struct message_parts parts = message_parts_of(r->msg);
+    if (adds_names) {
+        struct bytes tags = identity_all_tags(parts.publisher);
+        struct bytes names = message_publisher_encode(
+            bytes_put(named, tags), context->publisher, context->username);
+        parts.publisher = bytes_of(named, tags.len + names.len);
     }
-    return NULL;
+    identities_date(r->m, &parts, dated);
+    r->msg = message_create(&parts);
+    return r->msg;
 }
 
 static bool uses_reserve(const struct plan *plan)

@@ -23,11 +23,15 @@ static void add_text(struct buf *out, const char *prefix, struct bytes text)
     sink_json_quote(out, text);
 }
 
-void sink_envelope_write(struct buf *out, const struct sink_message *message)
+void sink_envelope_write(struct buf *out, const struct sink_message *message,
+                         const char *original_id)
 {
     char time[32];
     assert(message->qos <= 2);
     add_text(out, "{\"id\":", bytes_str(message->id));
+    if (strcmp(original_id, message->id) != 0) {
+        add_text(out, ",\"original_id\":", bytes_str(original_id));
+    }
     add_text(out, ",\"topic\":", message->topic);
     if (sink_is_utf8(message->payload)) {
         add_text(out, ",\"payload_encoding\":\"plain\",\"payload\":",

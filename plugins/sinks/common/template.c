@@ -41,7 +41,7 @@ int sink_template_check(const char *text, const char *field, char *error)
                 "${topic}, ${topic.1} to ${topic.%u}, ${payload}, "
                 "${payload.FIELD}, ${clientid}, ${username}, ${qos}, "
                 "${retain}, ${published_at}, ${published_ms}, "
-                "${published_ns}, "
+                "${published_ns}, ${original_id}, "
                 "${content_type}, ${user_properties} or ${property.NAME}",
                 field, (size_t)(p - text) + 1, SINK_TOPIC_LEVEL_MAX);
         }

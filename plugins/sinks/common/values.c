@@ -25,6 +25,7 @@ static const char *const part_names[] = {
     [SINK_PART_USERNAME] = "username",
     [SINK_PART_PUBLISHED_MS] = "published_ms",
     [SINK_PART_PUBLISHED_NS] = "published_ns",
+    [SINK_PART_ORIGINAL_ID] = "original_id",
 };
 
 static bool remove_prefix(struct bytes *text, const char *prefix)
@@ -121,14 +122,21 @@ static struct sink_value find_property(const struct sink_message *message,
     return missing;
 }
 
-/* The clock counts milliseconds, and a burst shares one. The counter in the id
- * tells its messages apart, and is the same in every retry. */
-static uint64_t published_ns(const struct sink_message *message)
+const char *sink_values_original_id(const struct sink_values *values)
 {
-    size_t size = strlen(message->id);
+    return values->attempt.original_id != NULL ? values->attempt.original_id
+                                               : values->message->id;
+}
+
+/* The clock counts milliseconds, and a burst shares one. The counter in the id
+ * tells its messages apart, and is the same in every retry and replay. */
+static uint64_t published_ns(const struct sink_values *values)
+{
+    const char *id = sink_values_original_id(values);
+    size_t size = strlen(id);
     size_t start = size > COUNTER_DIGITS ? size - COUNTER_DIGITS : 0;
-    return message->published_ms * NS_PER_MS +
-           strtoull(message->id + start, NULL, 16) % NS_PER_MS;
+    return values->message->published_ms * NS_PER_MS +
+           strtoull(id + start, NULL, 16) % NS_PER_MS;
 }
 
 static enum sink_payload_status parse_payload(struct sink_values *values)
@@ -190,6 +198,8 @@ struct sink_value sink_values_get(struct sink_values *values,
     switch (placeholder->part) {
     case SINK_PART_ID:
         return text_value(bytes_str(message->id));
+    case SINK_PART_ORIGINAL_ID:
+        return text_value(bytes_str(sink_values_original_id(values)));
     case SINK_PART_TOPIC:
         return text_value(message->topic);
     case SINK_PART_PAYLOAD:
@@ -207,7 +217,7 @@ struct sink_value sink_values_get(struct sink_values *values,
         buf_printf(scratch, "%" PRIu64, message->published_ms);
         return (struct sink_value){SINK_VALUE_NUMBER, buf_bytes(scratch)};
     case SINK_PART_PUBLISHED_NS:
-        buf_printf(scratch, "%" PRIu64, published_ns(message));
+        buf_printf(scratch, "%" PRIu64, published_ns(values));
         return (struct sink_value){SINK_VALUE_NUMBER, buf_bytes(scratch)};
     case SINK_PART_CONTENT_TYPE:
         return optional_value(message->content_type);

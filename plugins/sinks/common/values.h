@@ -24,6 +24,8 @@ enum sink_part {
     SINK_PART_USERNAME,
     SINK_PART_PUBLISHED_MS,
     SINK_PART_PUBLISHED_NS,
+    /* Nor does version 0.3.0 know this one. */
+    SINK_PART_ORIGINAL_ID,
 };
 
 /* Borrows from the text that it was parsed from. */
@@ -70,6 +72,9 @@ struct sink_values {
 
 void sink_values_init(struct sink_values *values,
                       const struct sink_batch *batch, size_t index);
+
+/* The id that the message had before it was first replayed as a dead letter. */
+const char *sink_values_original_id(const struct sink_values *values);
 
 struct sink_value sink_values_get(struct sink_values *values,
                                   const struct sink_placeholder *placeholder);

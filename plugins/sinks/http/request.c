@@ -124,6 +124,8 @@ static void add_target_headers(struct http_request *request,
     }
     if (request->only != NULL) {
         add_header(request, &line, "Avocet-Message-Id", "${id}", values);
+        add_header(request, &line, "Avocet-Original-Id", "${original_id}",
+                   values);
         add_header(request, &line, "Avocet-Topic", "${topic}", values);
     }
     if (request->only != NULL && values->attempt.number != 0) {
@@ -239,7 +241,7 @@ static int write_message(struct buf *out, const struct http_settings *settings,
         return sink_body_write(out, &settings->body, values, is_test, error);
     }
     if (!settings->raw) {
-        sink_envelope_write(out, message);
+        sink_envelope_write(out, message, sink_values_original_id(values));
         return 0;
     }
     assert(settings->batch_format != HTTP_BATCH_NONE);

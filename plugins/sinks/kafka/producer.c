@@ -134,14 +134,20 @@ static void add_header(rd_kafka_headers_t *headers, struct bytes name,
                               non_null(value), (ssize_t)value.len);
 }
 
-static rd_kafka_headers_t *headers_of(const struct sink_message *message,
+static rd_kafka_headers_t *headers_of(const struct sink_values *values,
                                       struct bytes content_type)
 {
+    const struct sink_message *message = values->message;
+    const char *original_id = sink_values_original_id(values);
     char time[32];
     rd_kafka_headers_t *headers =
         rd_kafka_headers_new(message->user_property_count + 4);
     add_header(headers, bytes_str(HEADER_PREFIX "message-id"),
                bytes_str(message->id));
+    if (strcmp(original_id, message->id) != 0) {
+        add_header(headers, bytes_str(HEADER_PREFIX "original-id"),
+                   bytes_str(original_id));
+    }
     add_header(headers, bytes_str(HEADER_PREFIX "topic"), message->topic);
     add_header(headers, bytes_str(HEADER_PREFIX "published-at"),
                bytes_str(clock_rfc3339(message->published_ms, time)));
@@ -195,7 +201,7 @@ static rd_kafka_resp_err_t produce(struct kafka_producer *producer,
         value = buf_bytes(&producer->body);
         content_type = bytes_str(sink_body_content_type(&settings->body));
     }
-    rd_kafka_headers_t *headers = headers_of(values->message, content_type);
+    rd_kafka_headers_t *headers = headers_of(values, content_type);
     rd_kafka_resp_err_t code = rd_kafka_producev(
         producer->handle, RD_KAFKA_V_RKT(producer->topic),
         RD_KAFKA_V_KEY(has_key ? non_null(buf_bytes(key)) : NULL,

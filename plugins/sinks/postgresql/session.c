@@ -15,8 +15,9 @@ static const char create_table[] =
     " user_properties jsonb NOT NULL)";
 
 static const char *const table_parameters[] = {
-    "${id}",     "${topic}",        "${payload}",      "${qos}",
-    "${retain}", "${published_at}", "${content_type}", "${user_properties}"};
+    "${original_id}",  "${topic}",          "${payload}",
+    "${qos}",          "${retain}",         "${published_at}",
+    "${content_type}", "${user_properties}"};
 
 /* No time-out of the server ends a commit that waits for a synchronous standby
  * or for the disk, and its process outlives the connection. Each further commit

@@ -40,6 +40,10 @@ Test(level, what_version_0_3_0_refuses_needs_level_4)
 {
     expect_level("{\"batch_interval_ms\":1}", 4,
                  "the sink setting batch_interval_ms");
+    expect_level("{\"body\":{\"a\":\"${original_id}\"}}", 4,
+                 "the placeholder original_id");
+    expect_level("{\"where\":[\"original_id != x\"]}", 4,
+                 "the placeholder original_id");
     expect_level("{\"reject_text\":\"x\"}", 4, "the sink setting reject_text");
     expect_level("{\"oauth2\":{\"resource\":\"r\"}}", 4,
                  "the sink setting oauth2.resource");

@@ -102,6 +102,8 @@ static struct history_record draw_record(void)
         .outcome = (enum history_outcome)(draw() % HISTORY_OUTCOMES),
         .reason = draw_text(),
         .message_id = draw_number(),
+        .shown_id = {draw_time(), draw_number()},
+        .original_id = {draw_time(), draw_number()},
         .timer_id = draw_number(),
         .replaces = draw_number(),
         .name = draw_text(),
