@@ -249,6 +249,12 @@ static void print_change(const struct control *c, const json_t *response,
            json_is_true(json_object_get(response, "pending"))
                ? " (continuing in the background)"
                : "");
+    json_int_t denied = json_integer_value(json_object_get(response, "denied"));
+    if (denied > 0) {
+        printf("denied: %" JSON_INTEGER_FORMAT " (their publishers may not "
+               "publish to their topics)\n",
+               denied);
+    }
     if (json_is_true(json_object_get(response, "group_full"))) {
         printf("remaining: %" JSON_INTEGER_FORMAT " (the group is full; replay "
                "again when it has room)\n",
@@ -303,6 +309,9 @@ static char *letters_path(const char *subscription, const char *suffix)
 {
     if (strcmp(subscription, "$delayed") == 0) {
         return mem_printf("/mqtt/delayed/unmatched%s", suffix);
+    }
+    if (strcmp(subscription, "$misaddressed") == 0) {
+        return mem_printf("/mqtt/misaddressed%s", suffix);
     }
     char *after = mem_printf("/dead_letters%s", suffix);
     char *path = control_path(GROUPS "/", subscription, after);
@@ -374,6 +383,11 @@ int dead_letters_list(const struct control *c)
                                             {"NAME", "delayed_id"},
                                             {"ERROR", "error"},
                                             {"PAYLOAD", "payload"}};
+    static const struct column misaddressed[] = {
+        {"ID", "id"},           {"PUBLISHED TO", "published_to"},
+        {"REPLAY TO", "topic"}, {"CLIENT", "clientid"},
+        {"USER", "username"},   {"SINCE", "dead_at"},
+        {"ERROR", "error"},     {"PAYLOAD", "payload"}};
     if (c->count == 0) {
         return has_filter(c)
                    ? control_usage("specify the SUBSCRIPTION to search in")
@@ -383,8 +397,12 @@ int dead_letters_list(const struct control *c)
         mem_printf("page=%s&limit=%s", c->page != NULL ? c->page : "1",
                    c->limit != NULL ? c->limit : "100");
     char *path = search_path(c, paging);
-    int rc = path == NULL ? USAGE
-                          : control_get_rows(c, path, letters, COUNT(letters));
+    int rc = USAGE;
+    if (path != NULL && strcmp(c->words[0], "$misaddressed") == 0) {
+        rc = control_get_rows(c, path, misaddressed, COUNT(misaddressed));
+    } else if (path != NULL) {
+        rc = control_get_rows(c, path, letters, COUNT(letters));
+    }
     mem_free(paging);
     mem_free(path);
     return rc;
@@ -448,6 +466,9 @@ static int change_batch(const struct control *c, struct letters_change *change,
             json_int_t gone = integer_of(total, "remaining") -
                               integer_of(r.body, "remaining");
             done += first ? integer_of(r.body, change->outcome) : MAX(gone, 0);
+            json_t *denied = json_object_get(r.body, "denied");
+            (void)json_integer_set(denied, json_integer_value(denied) +
+                                               integer_of(total, "denied"));
             (void)json_object_update(total, r.body);
             json_object_set_new(total, change->outcome, json_integer(done));
         }

@@ -237,6 +237,11 @@ const struct route http_routes[] = {
     CHANGE(HTTP_POST, UNMATCHED "/replay", ROUTE_FRESH,
            api_dead_letters_change),
     CHANGE(HTTP_DELETE, UNMATCHED, ROUTE_FRESH, api_dead_letters_change),
+    READ("/mqtt/misaddressed", ROUTE_FRESH, api_dead_letters_list),
+    CHANGE(HTTP_POST, "/mqtt/misaddressed/replay", ROUTE_FRESH,
+           api_dead_letters_change),
+    CHANGE(HTTP_DELETE, "/mqtt/misaddressed", ROUTE_FRESH,
+           api_dead_letters_change),
 
     CHANGE(HTTP_GET, "/sinks", ROUTE_MEMBERS, api_sinks_list),
     CHANGE(HTTP_GET, "/sinks/{name}", ROUTE_MEMBERS, api_sinks_get),

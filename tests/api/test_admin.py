@@ -538,7 +538,7 @@ class AdminTest(unittest.TestCase):
                 continue  # test_plugins.py has one
             path = pattern.format(**{name: urllib.parse.quote(value, safe="")
                                      for name, value in values.items()})
-            if pattern.endswith(("}/messages", "dead_letters", "/unmatched")):
+            if pattern.endswith(("}/messages", "dead_letters", "/unmatched", "/misaddressed")):
                 continue  # test_admin_queues.py has data for these
             if pattern.endswith("/density"):
                 path += "?due_from=%2B0&due_to=%2B3600"

@@ -269,7 +269,8 @@ const struct ctl_command commands_messages[] = {
         .summary = "List messages that no consumer acknowledged",
         .details = "Without SUBSCRIPTION, lists the groups that have dead "
                    "letters. The name $delayed stands for delayed messages "
-                   "that matched no subscriber when they were due. Payloads "
+                   "and results of steps that reached no subscriber, and "
+                   "$misaddressed for messages with an invalid topic. Payloads "
                    "above 16 KiB are not shown.",
         .examples = "avocetctl dead-letters list\n"
                     "avocetctl dead-letters list '$share/workers/jobs'\n"
@@ -284,7 +285,8 @@ const struct ctl_command commands_messages[] = {
         .details = "Select them by ID, with filters, or with --all.\n"
                    "The group must have a consumer, or be declared with "
                    "'groups set'. Messages that do not fit into the group stay "
-                   "dead letters. Messages under $delayed are published again.",
+                   "dead letters. Messages under $delayed and $misaddressed "
+                   "are published again, without a delay.",
         .examples =
             "avocetctl dead-letters replay '$share/workers/jobs' --all\n"
             "avocetctl dead-letters replay '$queue/mail' --reason rejected\n"

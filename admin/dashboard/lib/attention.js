@@ -17,14 +17,16 @@ const age = (seconds) => duration(seconds * 1000);
 function causeOf(kind, subject) {
   if (/^(group_(stalled|ended|full|qos0)|qos2_unconfirmed)$/.test(kind)) return pageOf("groups", subject);
   if (kind === "consumer_silent") return pageOf("clients", subject);
-  if (kind === "delayed_full") return "delayed";
+  if (kind === "delayed_full" || kind === "delayed_held") return "delayed";
+  if (kind === "dead_letters_at_risk") return "letters";
   if (kind.startsWith("sink_")) return sinksPage();
   return /^(node_|link_|cluster_|disk_|snapshot_|no_quorum|.*memory)/.test(kind) ? "nodes" : "alarms";
 }
 
-/** Several nodes often raise the same alarm. */
+/** Several nodes often raise the same alarm. Dead letters have items of their own. */
 function alarmItems(alarms) {
-  const distinct = [...new Map(alarms.map((a) => [a.name, a])).values()];
+  const distinct =
+    [...new Map(alarms.map((a) => [a.name, a])).values()].filter((a) => !a.name.startsWith("dead_letters/"));
   const items = distinct.slice(0, ALARMS_SHOWN).map((alarm) => {
     const [kind, ...parts] = alarm.name.split("/");
     const subject = parts.join("/");

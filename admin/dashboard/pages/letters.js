@@ -1,4 +1,4 @@
-// Dead letters of shared groups, and delayed messages that matched no subscriber.
+// Dead letters of shared groups, and unmatched and misaddressed messages.
 import * as api from "../lib/api.js";
 import {h, setText} from "../lib/dom.js";
 import {bytes, number, when} from "../lib/format.js";
@@ -8,10 +8,22 @@ import {
   attempt, button, code, confirm, field, input, link, pagedTable, say, section, select, settled,
 } from "../lib/ui.js";
 
-const UNMATCHED = "$delayed";
+const GROUPLESS = new Map([
+  ["$delayed", {path: "/mqtt/delayed/unmatched", title: () => t("letters.unmatched")}],
+  ["$misaddressed", {path: "/mqtt/misaddressed", title: () => t("letters.misaddressed")}],
+]);
 const PAGE_SIZE = 20;
 const BATCH = 100;  // ids in one request
-const REASONS = ["max_deliveries", "rejected", "unconfirmed", "denied", "no_consumer", "no_subscriber", "max_age"];
+const REASONS = [
+  "max_deliveries",
+  "rejected",
+  "unconfirmed",
+  "denied",
+  "no_consumer",
+  "no_subscriber",
+  "max_age",
+  "misaddressed",
+];
 
 const linkTo = (name, text) => link(`letters/${encodeURIComponent(name)}`, text);
 
@@ -28,7 +40,8 @@ function summaryPage(page) {
     ],
   });
   page.root.append(
-    h("p", {class: "lead"}, t("letters.about"), " ", linkTo(UNMATCHED, t("letters.unmatched"))),
+    h("p", {class: "lead"}, t("letters.about"),
+      [...GROUPLESS].flatMap(([name, {title}], i) => [i === 0 ? " " : ", ", linkTo(name, title())])),
     section("", rows.element));
   page.every(5, rows.refresh);
 }
@@ -79,25 +92,28 @@ async function findIds(path, filters) {
 /** Replays or deletes in batches, and sums up the answers. A request without ids waits for the last one. */
 async function inBatches(ids, outcome, send) {
   let total = {[outcome]: 0};
+  let denied = 0;
   for (let i = 0; i < ids.length && !total.group_full; i += BATCH) {
     // One letter that has expired meanwhile must not stop the others.
     const answer = await send({ids: ids.slice(i, i + BATCH), ignore_missing: ids.length > 1});
     total = {...answer, [outcome]: total[outcome] + answer[outcome]};
+    denied += answer.denied ?? 0;
     while (total.pending) {
       const later = await send({ids: []});
       total = {...later, [outcome]: total[outcome] + Math.max(0, total.remaining - later.remaining || 0)};
     }
   }
-  return total;
+  return {...total, denied};
 }
 
-function reportReplay({replayed: n, remaining, pending, group_full: full}) {
+function reportReplay({replayed: n, remaining, pending, denied, group_full: full}) {
   if (full) say(t("letters.replayed.full", {n, remaining}), "bad");
+  else if (denied) say(t("letters.replayed.denied", {n, denied}), "bad");
   else say(pending ? t("letters.replayed") : t("letters.replayed.all", {n}), "good");
 }
 
 function lettersPage(page, name) {
-  const path = name === UNMATCHED ? "/mqtt/delayed/unmatched" : api.path`/shared_groups/${name}/dead_letters`;
+  const path = GROUPLESS.get(name)?.path ?? api.path`/shared_groups/${name}/dead_letters`;
   const selected = new Set();  // ids on the page that is shown
   let shown = [];
   const form = searchForm(() => rows.restart());
@@ -165,7 +181,8 @@ function lettersPage(page, name) {
     read: (index, limit) => readPage(path, {...form.values(), page: index, limit}),
     updated: (letters) => {
       shown = letters.map((letter) => letter.id);
-      for (const id of selected) if (!shown.includes(id)) selected.delete(id);
+      for (const id of selected)
+        if (!shown.includes(id)) selected.delete(id);
       setText(rows.element.querySelector(".empty"), t(form.isUsed() ? "letters.nomatch" : "letters.none"));
       showSelection();
     },
@@ -176,7 +193,10 @@ function lettersPage(page, name) {
       {
         title: t("letters.reason"),
         show: (letter) =>
-          [textOr(`letter.${letter.reason}`, letter.reason), letter.error && h("small", {}, letter.error)],
+          [textOr(`letter.${letter.reason}`, letter.reason),
+           letter.published_to && h("small", {}, t("letters.published", letter)),
+           letter.error && h("small", {}, letter.error),
+  ],
       },
       {title: t("letters.deliveries"), kind: "number", show: (letter) => number(letter.deliveries)},
       {title: t("letters.consumer"), show: (letter) => letter.last_consumer ?? "–"},
@@ -189,7 +209,7 @@ function lettersPage(page, name) {
       {title: "", kind: "actions", show: actions},
     ],
   });
-  page.title(link("letters", t("menu.letters")), " / ", name === UNMATCHED ? t("letters.unmatched") : name);
+  page.title(link("letters", t("menu.letters")), " / ", GROUPLESS.get(name)?.title() ?? name);
   page.aside(api.mayChange() && [replayMany, removeMany]);
   page.root.append(section("", form.element), section("", rows.element));
   // A search may read every letter, so it is not repeated.

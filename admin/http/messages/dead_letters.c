@@ -1,5 +1,5 @@
-/* Dead letters of shared groups, and delayed messages that matched no
- * subscriber: listing, replaying and deleting them. */
+/* Dead letters of shared groups, unmatched and misaddressed messages:
+ * listing, replaying and deleting them. */
 #include "admin/http/core/context.h"
 #include "admin/http/messages/group_name.h"
 #include "admin/http/messages/handlers.h"
@@ -19,7 +19,8 @@
 static bool find_name(struct request *q, struct bytes *name)
 {
     if (q->parameters.count == 0) {
-        *name = bytes_str(LETTERS_UNMATCHED);
+        bool unmatched = strstr(q->route->pattern, "/unmatched") != NULL;
+        *name = bytes_str(unmatched ? LETTERS_UNMATCHED : LETTERS_MISADDRESSED);
         return true;
     }
     return group_name_parse(q, name);
@@ -119,6 +120,7 @@ struct progress {
     uint64_t ticket;    /* 0: a deletion, or the feature level is below 3 */
     uint64_t changed;   /* without a ticket: the letters that were scheduled */
     uint64_t remaining; /* all letters of this name */
+    uint64_t denied;    /* their publisher is not authorized */
     uint64_t until_ms;  /* boot time */
     bool pending, full;
 };
@@ -131,6 +133,9 @@ static void reply_changed(struct request *q, const struct progress *p)
     if (replay) {
         json_object_set_new(o, "remaining", json_uint(p->remaining));
         json_object_set_new(o, "group_full", json_boolean(p->full));
+    }
+    if (p->denied > 0) {
+        json_object_set_new(o, "denied", json_uint(p->denied));
     }
     request_reply(q, p->pending ? 202 : 200, o);
 }
@@ -149,6 +154,7 @@ static void progress_run(void *owner, struct job *j)
     p->pending = outcome.pending;
     if (outcome.known) {
         p->changed = outcome.done;
+        p->denied = outcome.denied;
         p->full = outcome.full;
     }
 }

@@ -89,6 +89,9 @@ static bool add_record(void *ctx, const struct lane_item *item)
         buf_add_blob(&p->rows, letter.consumer);
         buf_add_blob(&p->rows, letter.error);
         buf_add_blob(&p->rows, timer_tag_decode(letter.message.publisher).name);
+        buf_add_blob(&p->rows, letter.address);
+        buf_add_blob(&p->rows, letter.publisher.client_id);
+        buf_add_blob(&p->rows, letter.publisher.username);
     }
     return true;
 }
@@ -138,7 +141,7 @@ static void start(struct peek *p, struct machine *m)
         add_entries(p, &group->deferred);
     }
     p->found = group != NULL || lane != NULL ||
-               (p->letters && bytes_equal_str(p->name, LETTERS_UNMATCHED));
+               (p->letters && letters_are_groupless(p->name));
     if (lane != NULL) {
         seek(p, lane);
     }
@@ -221,13 +224,13 @@ static json_t *next_row(void *ctx)
         set(o, "reason", json_string(letter_reason_name(reader_u8(in))));
         set(o, "deliveries", json_uint(reader_u32(in)));
         set(o, "dead_at", json_event(reader_u64(in)));
-        struct bytes consumer = reader_blob(in);
-        set(o, "last_consumer",
-            consumer.len == 0 ? json_null() : json_bytes(consumer));
-        struct bytes error = reader_blob(in);
-        set(o, "error", error.len == 0 ? json_null() : json_bytes(error));
-        struct bytes name = reader_blob(in);
-        set(o, "delayed_id", name.len == 0 ? json_null() : json_bytes(name));
+        static const char *const texts[] = {"last_consumer", "error",
+                                            "delayed_id",    "published_to",
+                                            "clientid",      "username"};
+        for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
+            struct bytes text = reader_blob(in);
+            set(o, texts[i], text.len == 0 ? json_null() : json_bytes(text));
+        }
     } else {
         set(o, "retry_at", json_deadline(reader_u64(in)));
     }

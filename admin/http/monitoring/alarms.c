@@ -51,6 +51,9 @@ const char *alarm_kind_name(enum alarm_kind kind)
         [ALARM_SINK_FAILING] = "sink_failing",
         [ALARM_SINK_REJECTING] = "sink_rejecting",
         [ALARM_DELAYED_FULL] = "delayed_full",
+        [ALARM_DELAYED_HELD] = "delayed_held",
+        [ALARM_DEAD_LETTERS] = "dead_letters",
+        [ALARM_LETTERS_AT_RISK] = "dead_letters_at_risk",
         [ALARM_CONSUMER_SILENT] = "consumer_silent",
         [ALARM_DEDUP_HIGH] = "dedup_keys_high",
     };

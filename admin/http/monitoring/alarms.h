@@ -50,6 +50,9 @@ enum alarm_kind {
     ALARM_DEDUP_HIGH,
     ALARM_CLOCK_JUMP,
     ALARM_FROZEN,
+    ALARM_DEAD_LETTERS,
+    ALARM_LETTERS_AT_RISK,
+    ALARM_DELAYED_HELD,
     ALARM_KINDS
 };
 /* "no_quorum" … */

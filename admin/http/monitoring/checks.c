@@ -4,6 +4,7 @@
 #include "admin/http/monitoring/group_alarms.h"
 #include "admin/http/monitoring/node_health.h"
 #include "admin/http/monitoring/silence.h"
+#include "admin/http/monitoring/undelivered.h"
 #include "base/budget.h"
 #include "base/clock.h"
 #include "base/discard.h"
@@ -45,6 +46,7 @@ struct checks {
     struct buf groups;  /* see group_alarms_sample() */
     struct buf sinks;   /* for each alarm: kind, name, error, count */
     struct buf delayed; /* the alarm's text; empty: the limit is not reached */
+    struct buf undelivered;
     bool sampling;      /* a struct sample is on the cluster thread */
 };
 
@@ -58,6 +60,7 @@ void checks_destroy(struct checks *c)
     buf_close(&c->stalled);
     buf_close(&c->groups);
     buf_close(&c->sinks);
+    buf_close(&c->undelivered);
     buf_close(&c->delayed);
     silence_close(&c->silence);
     mem_free(c);
@@ -208,7 +211,7 @@ static void check_disk(struct http *h, struct alarms *alarms)
         backlog->disk_bytes >= backlog->disk_max / 100 * BACKLOG_HIGH_PERCENT) {
         alarms_see(alarms, ALARM_BACKLOG, NULL,
                    "backlogs use %s of max_queue_disk (%s); at the limit, "
-                   "publishers are refused and delayed messages wait; run "
+                   "their publishers are refused and their time-outs wait; run "
                    "avocetctl slow and avocetctl groups to find the consumers "
                    "that are behind",
                    SIZE_TEXT(backlog->disk_bytes),
@@ -261,6 +264,23 @@ static void check_files(struct alarms *alarms)
 
 /* ---- messages and clients */
 
+static const char *discard_remedy(enum counter reason)
+{
+    if (reason == COUNTER_MESSAGES_MISADDRESSED) {
+        return "correct the publisher's topic";
+    }
+    if (reason == COUNTER_MESSAGES_DELAYED_EMPTY) {
+        return "an empty payload cancels a time-out, so give it a payload, or "
+               "cancel with the delay 0";
+    }
+    if (reason == COUNTER_DROPPED_MESSAGE_SIZE) {
+        return "send smaller messages, or raise message_size_limit";
+    }
+    return reason == COUNTER_DROPPED_QUOTA
+               ? "delete retained messages, or raise their limit"
+               : "check these consumers and their backlog limits";
+}
+
 static void check_discards(struct alarms *alarms)
 {
     struct discard_record records[DISCARD_RECORDS_MAX];
@@ -286,9 +306,8 @@ static void check_discards(struct alarms *alarms)
     }
     if (found > 0) {
         alarms_see(alarms, ALARM_DROPS, NULL,
-                   "messages were discarded: %.*s; check these consumers and "
-                   "their backlog limits",
-                   (int)list.len, (const char *)list.data);
+                   "messages were discarded: %.*s; %s", (int)list.len,
+                   (const char *)list.data, discard_remedy(records[0].reason));
     }
     buf_close(&list);
 }
@@ -372,6 +391,7 @@ struct sample {
     struct checks *checks;
     struct backlog_status backlog;
     struct buf stalled, groups, sinks, delayed;
+    struct buf undelivered;
     bool delayed_was_full;
 };
 
@@ -465,6 +485,8 @@ static void sample_run(void *owner, struct job *j)
     group_alarms_sample(&s->groups, replica_machine(owner),
                         replica_now_ms(owner));
     sink_each(replica_machine(owner), sample_sink, s);
+    undelivered_sample(&s->undelivered, replica_machine(owner),
+                       replica_now_ms(owner));
     sample_delayed(s, replica_machine(owner));
 }
 
@@ -478,6 +500,8 @@ static void sample_done(struct request *q, struct job *j)
     s->checks->groups = s->groups;
     buf_close(&s->checks->sinks);
     s->checks->sinks = s->sinks;
+    buf_close(&s->checks->undelivered);
+    s->checks->undelivered = s->undelivered;
     buf_close(&s->checks->delayed);
     s->checks->delayed = s->delayed;
     s->checks->sampling = false;
@@ -497,6 +521,7 @@ void checks_run(struct checks *c, struct http *h, struct alarms *alarms)
     group_alarms_check(buf_bytes(&c->groups), alarms);
     silence_check(&c->silence, h, alarms);
     check_sinks(c, alarms);
+    undelivered_check(buf_bytes(&c->undelivered), alarms);
     check_delayed(c, alarms);
     check_dedup(h, alarms);
     check_authentication(c, alarms);

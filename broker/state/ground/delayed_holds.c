@@ -53,10 +53,10 @@ void delayed_holds_close(struct delayed_holds *h)
     pairs_close(&h->by_turn);
 }
 
-uint64_t delayed_holds_waiting(const struct delayed_holds *h, uint64_t receiver)
+uint64_t delayed_holds_oldest(const struct delayed_holds *h)
 {
-    return pairs_between(&h->lists, (struct pair){receiver, 0},
-                         (struct pair){receiver, UINT64_MAX});
+    const struct pair *p = pairs_first(&h->by_turn);
+    return p != NULL ? p->low : 0;
 }
 
 static const struct pair *first_from(const struct pairs *s, uint64_t high,

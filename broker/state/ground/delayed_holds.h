@@ -37,9 +37,8 @@ static inline uint64_t delayed_holds_count(const struct delayed_holds *h)
 {
     return h->by_turn.count;
 }
-/* The length of one wait list. */
-uint64_t delayed_holds_waiting(const struct delayed_holds *h,
-                               uint64_t receiver);
+/* The id of the message that was held first; 0 if there is none. */
+uint64_t delayed_holds_oldest(const struct delayed_holds *h);
 /* These three return 0 if there is none. Pass 0 as `after` to get the first. */
 uint64_t delayed_holds_next_receiver(const struct delayed_holds *h,
                                      uint64_t after);

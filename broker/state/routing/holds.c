@@ -7,11 +7,12 @@
 
 struct survey {
     struct delayed_hold hold; /* its receivers */
-    bool blocked;             /* a receiver would need the disk */
+    uint64_t blocker;         /* a receiver that would need the disk; 0: none */
 };
 
-static void add_receiver(struct survey *s, uint64_t id)
+static void add_receiver(struct survey *s, uint64_t id, bool blocks)
 {
+    s->blocker = blocks ? id : s->blocker;
     if (s->hold.count < HOLD_RECEIVERS_MAX) {
         s->hold.receivers[s->hold.count++] = id;
     }
@@ -23,8 +24,7 @@ static void survey_groups(struct survey *s, const struct machine *m,
     for (size_t i = 0; i < count; i++) {
         const struct group *g = groups_get(m->groups, m->group_ids[i]);
         if (g != NULL && !g->row.volatile_row) {
-            add_receiver(s, g->row.key);
-            s->blocked |= backlog_blocks_timer(m, g);
+            add_receiver(s, g->row.key, backlog_blocks_timer(m, g));
         }
     }
 }
@@ -39,8 +39,8 @@ static void survey_sessions(struct survey *s, struct machine *m)
         for (size_t i = 0; i < count; i++) {
             queues |= m->hits[i]->qos > 0 && !session->ended;
         }
-        add_receiver(s, session->row.key);
-        s->blocked |= queues && backlog_blocks_session(m, session);
+        add_receiver(s, session->row.key,
+                     queues && backlog_blocks_session(m, session));
     }
 }
 
@@ -57,7 +57,9 @@ static struct survey survey_of(struct machine *m, const struct delayed_view *v)
         message->origin != 0 ? message->origin : machine_identity(v->client_id);
     bool fans_out = receivers > MACHINE_RECEIVERS_FREE ||
                     fanouts_precede(m->fanouts, publisher, message->topic);
-    s.blocked |= fans_out && s.hold.count > 0 && backlog_is_full_for_timers(m);
+    if (s.blocker == 0 && fans_out && backlog_is_full_for_timers(m)) {
+        s.blocker = s.hold.receivers[0];
+    }
     return s;
 }
 
@@ -69,7 +71,7 @@ bool holds_detain(struct machine *m, const struct delayed_view *v)
         return false;
     }
     struct survey s = survey_of(m, v);
-    bool waits = full && s.blocked;
+    bool waits = full && s.blocker != 0;
     for (uint32_t i = 0; i < s.hold.count && !waits; i++) {
         waits = delayed_holds_next_turn(holds, s.hold.receivers[i], 0) != 0;
     }
@@ -83,7 +85,7 @@ bool holds_detain(struct machine *m, const struct delayed_view *v)
 
 bool holds_have_room(struct machine *m, const struct delayed_view *v)
 {
-    return !backlog_disk_is_full(m) || !survey_of(m, v).blocked;
+    return !backlog_disk_is_full(m) || survey_of(m, v).blocker == 0;
 }
 
 bool holds_may_release(struct machine *m, const struct delayed_view *v)
@@ -95,4 +97,24 @@ bool holds_may_release(struct machine *m, const struct delayed_view *v)
                                         hold.receivers[i], 0) == hold.turn;
     }
     return first && holds_have_room(m, v);
+}
+
+bool holds_name_blocker(struct machine *m, struct buf *out)
+{
+    struct delayed_view v;
+    if (!backlog_disk_is_full(m) ||
+        !delayed_get(m->delayed,
+                     delayed_holds_oldest(delayed_holds(m->delayed)), &v)) {
+        return false;
+    }
+    uint64_t blocker = survey_of(m, &v).blocker;
+    const struct group *g = groups_get(m->groups, blocker);
+    if (g != NULL) {
+        groups_full(out, g);
+    } else if (blocker != 0) {
+        struct bytes id =
+            session_text(session_by_id(m, blocker), SESSION_CLIENT_ID);
+        buf_add(out, id.p, id.len);
+    }
+    return blocker != 0;
 }

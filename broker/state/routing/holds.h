@@ -4,7 +4,7 @@
  *
  * This covers its first HOLD_RECEIVERS_MAX receivers, groups first. Further
  * ones may use the reserve; see backlog_is_full_for_timers().
- * Needs machine level 4. Private to broker/state. Owner: the machine's thread.
+ * Needs machine level 4. Owner: the machine's thread.
  */
 #ifndef BROKER_STATE_ROUTING_HOLDS_H
 #define BROKER_STATE_ROUTING_HOLDS_H
@@ -20,5 +20,8 @@ bool holds_detain(struct machine *m, const struct delayed_view *v);
 bool holds_have_room(struct machine *m, const struct delayed_view *v);
 /* Is it held, with room for it and no message in front of it? */
 bool holds_may_release(struct machine *m, const struct delayed_view *v);
+/* Appends the subscription or client id of the full receiver for which the
+ * oldest held message waits. False if there is none. */
+bool holds_name_blocker(struct machine *m, struct buf *out);
 
 #endif

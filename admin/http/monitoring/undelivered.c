@@ -1,0 +1,110 @@
+#include "admin/http/monitoring/undelivered.h"
+
+#include "admin/http/core/context.h"
+#include "base/mem.h"
+#include "broker/state/routing/holds.h"
+#include "broker/state/routing/letters.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#define LETTER_NEW_MS     3600000U /* a group's letter raises its alarm so long */
+#define LETTER_ALARMS_MAX 32U      /* for groups, at one time */
+#define AT_RISK_PERCENT   50U      /* of max_queue_disk */
+
+/* Frees `text`. */
+static void add_alarm(struct buf *out, enum alarm_kind kind,
+                      struct bytes subject, char *text)
+{
+    buf_add_u8(out, (uint8_t)kind);
+    buf_add_blob(out, subject);
+    buf_add_blob(out, bytes_str(text));
+    mem_free(text);
+}
+
+static void add_letters(struct buf *out, const struct lane *lane)
+{
+    struct bytes name = buf_bytes(&lane->name);
+    const char *what = "this group has new dead letters";
+    const char *remedy = "correct the cause";
+    if (bytes_equal_str(name, LETTERS_UNMATCHED)) {
+        what = "time-outs or results of steps reached no subscriber";
+        remedy = "start their consumer";
+    } else if (bytes_equal_str(name, LETTERS_MISADDRESSED)) {
+        what = "misaddressed messages were accepted but not delivered";
+        remedy = "correct the publisher's topic";
+    }
+    /* A client chooses the name, and an operator pastes it into a shell. */
+    const char *quoted = memchr(name.p, '\'', name.len) == NULL
+                             ? BYTES_TEXT(name)
+                             : "SUBSCRIPTION";
+    add_alarm(out, ALARM_DEAD_LETTERS, name,
+              mem_printf("%s (kept: %" PRIu32 "); see why with: avocetctl "
+                         "dead-letters list '%s'; %s, and then run: avocetctl "
+                         "dead-letters replay '%s' --all",
+                         what, lane->count, quoted, remedy, quoted));
+}
+
+static void sample_letters(struct buf *out, struct machine *m, uint64_t now_ms)
+{
+    const struct lanes *lanes = machine_lanes(m);
+    uint64_t bytes = 0;
+    size_t groups = 0;
+    for (size_t i = 0; i < lanes_named_count(lanes); i++) {
+        const struct lane *lane = lanes_named_at(lanes, i);
+        bytes += backlog_page_bytes(m, lane_disk_bytes(lane));
+        if (letters_are_groupless(buf_bytes(&lane->name)) ||
+            (lane->letter_ms + LETTER_NEW_MS > now_ms &&
+             groups++ < LETTER_ALARMS_MAX)) {
+            add_letters(out, lane);
+        }
+    }
+    struct backlog_status status;
+    backlog_status(m, &status);
+    uint64_t percent = status.disk_max / 100;
+    if (percent != 0 && status.disk_bytes >= percent * AT_RISK_PERCENT &&
+        bytes >= percent * LETTERS_DISK_FLOOR / 2) {
+        add_alarm(
+            out, ALARM_LETTERS_AT_RISK, (struct bytes){0},
+            mem_printf("backlogs and dead letters use %" PRIu64 " %% of "
+                       "max_queue_disk, and from %u %% on the oldest dead "
+                       "letters are deleted; replay them (avocetctl "
+                       "dead-letters list), or raise max_queue_disk",
+                       status.disk_bytes / percent, LETTERS_DISK_SHARE));
+    }
+}
+
+static void sample_holds(struct buf *out, struct machine *m)
+{
+    uint64_t count = delayed_holds_count(delayed_holds(machine_delayed(m)));
+    struct buf name = {0};
+    if (holds_name_blocker(m, &name)) {
+        struct bytes blocker = buf_bytes(&name);
+        add_alarm(
+            out, ALARM_DELAYED_HELD, (struct bytes){0},
+            mem_printf("%" PRIu64 " delayed messages are due, but wait "
+                       "because max_queue_disk leaves no room for \"%s\"; "
+                       "start its consumer, purge a backlog, or raise "
+                       "max_queue_disk",
+                       count, BYTES_TEXT(blocker)));
+    }
+    buf_close(&name);
+}
+
+void undelivered_sample(struct buf *out, struct machine *m, uint64_t now_ms)
+{
+    sample_letters(out, m, now_ms);
+    sample_holds(out, m);
+}
+
+void undelivered_check(struct bytes sample, struct alarms *alarms)
+{
+    struct reader in = reader_of(sample);
+    while (reader_left(&in) > 0) {
+        enum alarm_kind kind = (enum alarm_kind)reader_u8(&in);
+        struct bytes subject = reader_blob(&in);
+        struct bytes text = reader_blob(&in);
+        alarms_see(alarms, kind, subject.len > 0 ? BYTES_TEXT(subject) : NULL,
+                   "%.*s", (int)text.len, (const char *)text.p);
+    }
+}

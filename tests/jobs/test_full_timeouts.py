@@ -1,0 +1,76 @@
+"""Time-outs and payments on a cluster that is full."""
+import unittest
+
+from step_case import RETRY_LATER, StepCase, step
+from control_case import PATIENCE_S
+from harness import is_sanitized, wait_until
+
+NAMES = "/mqtt/delayed/names/"
+
+
+class FullCase(StepCase):
+    def pay(self, shop, order, payload="paid"):
+        return step(shop, "paid", payload, delayed_cancel=order, dedup_id=order).reason
+
+    def fill(self, publish, limit=2000):
+        """Returns the number of messages that were accepted."""
+        return next(i for i in range(limit) if publish(i) == RETRY_LATER)
+
+
+class FullBacklogTest(FullCase):
+    node_count = 3
+    options = ("max_queue_disk 8000000", "max_queue_head_messages 16",
+               "shared_group $queue/full declared=true", "shared_group $queue/paid declared=true")
+
+    def test_only_the_time_outs_of_the_full_group_wait(self):
+        shop = self.connect()
+        backlog = self.fill(lambda i: step(shop, "full", bytes(20000)).reason)
+        for i in range(40):
+            step(shop, f"$delayed/1h;id=p{i}/close")
+        self.assertIn(self.fill(lambda i: self.pay(shop, f"p{i}", bytes(100000)), 40),
+                      range(17, 40), "the head and the reserve")
+        closer = self.member()
+        for i in range(300):
+            step(shop, f"$delayed/1ms;id=t{i}/full", str(i))
+        step(shop, "$delayed/1ms/" + self.topic, "on time")
+        self.assertEqual(closer.message().payload, b"on time")
+        self.assertEqual(step(shop, "$delayed/0;id=t0/full", "").reason, 0)
+        wait_until(lambda: any(a["name"] == "delayed_held" and "299 delayed" in a["message"]
+                               and "$queue/full" in a["message"]
+                               for a in self.get("/alarms")["data"]), PATIENCE_S, "the alarm")
+        self.cluster.leader().kill()
+        self.cluster.leader()
+        self.node.wait_serving()
+        worker = self.connect()
+        worker.subscribe("$queue/full", 1)
+        payloads = [worker.message().payload for _ in range(backlog + 299)]
+        self.assertEqual(payloads[backlog:], [b"%d" % i for i in range(1, 300)])
+
+
+class FullDiskTest(FullCase):
+    node_count = 3
+    options = ("storage_map_size 24000000", "shared_group $queue/paid declared=true")
+
+    def test_cancellations_pass_and_payments_have_a_reserve(self):
+        shop, old = self.connect(), self.connect(version=4)
+        for i in range(400):
+            step(shop, f"$delayed/1h;id=o{i}/close")
+        self.node.api("/api/v5" + NAMES + "http", "PUT",
+                      {"topic": "close", "payload": "x", "delay_s": 3600})
+        self.fill(lambda i: step(shop, f"kept/{i}", bytes(100000), retain=True).reason)
+        self.assertGreater(self.fill(lambda i: self.pay(shop, f"o{i}", bytes(100000)), 398), 5)
+        pending = self.get("/mqtt/delayed/messages")["meta"]["count"]
+        self.assertEqual(step(shop, "$delayed/0;id=o398/close", "").reason, 0)
+        old.publish("$delayed/0;id=o399/close", "", 1)
+        self.call(204, "DELETE", NAMES + "http")
+        self.assertEqual(self.get("/mqtt/delayed/messages")["meta"]["count"], pending - 3)
+
+
+@unittest.skipIf(is_sanitized(), "a sanitizer's own memory exceeds the limit")
+class FullMemoryTest(FullDiskTest):
+    node_count = 1
+    options = ("memory_limit 67108864", "shared_group $queue/paid declared=true")
+
+
+if __name__ == "__main__":
+    unittest.main()
