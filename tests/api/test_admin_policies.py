@@ -91,8 +91,8 @@ class PolicyTest(ApiCase):
         self.assertFalse(self.get(path_of(other))["paused"])
 
     def test_only_a_durable_group_can_be_paused(self):
-        self.member("$queue/transient")
-        self.assertIn("declare", self.post("$queue/transient", "pause", 409)["message"])
+        self.member("$share/g/transient")
+        self.assertIn("declare", self.post("$share/g/transient", "pause", 409)["message"])
         for verb in ("pause", "resume"):
             self.post("$queue/none", verb, 404)
             self.post("no/group", verb, 400)

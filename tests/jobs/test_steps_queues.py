@@ -46,6 +46,7 @@ class FullSessionTest(StepCase):
         self.check_abandoned_session(self.topic)
 
     def test_nor_one_for_a_transient_group(self):
+        self.call(200, "PUT", self.path, {"declared": False, "linger_s": 0})
         self.check_abandoned_session(self.group)
 
     def test_a_full_session_is_not_its_own_other_subscriber(self):

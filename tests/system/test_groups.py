@@ -154,8 +154,9 @@ class GroupsTest(unittest.TestCase):
         publish_all(self.ports[0], "rushp", "rush", numbers(100))
         wait_until(lambda: len(last.got) == 100, 10, "it gets everything")
         last.leave()
-        wait_until(lambda: self.group("$share/rush/rush") is None, 10,
-                   "the group is gone")
+        empty = {"member_count": 0, "unfinished": 0, "durable": False}
+        wait_until(lambda: empty.items() <= self.group("$share/rush/rush").items(),
+                   10, "the group only waits for time-outs")
 
     def test_a_slow_member_holds_nobody_back_and_drops_nothing(self):
         """It is alone on its node, and acknowledges once a second: its share
@@ -372,8 +373,12 @@ class GroupsTest(unittest.TestCase):
         queue = self.members("$queue/q/+", 2, "q")
         share = self.members("$share/q/q/+", 2, "sq")
         publish_all(self.ports[0], "qp", "q/1", numbers(10))
-        wait_until(lambda: [len(m.got) for m in queue + share] == [5] * 4, 10,
-                   "each group has every message once")
+        wait_until(lambda: all(sorted(a.got + b.got) == sorted(numbers(10))
+                               for a, b in (queue, share)),
+                   10, "each group has every message once")
+        self.assertEqual([len(m.got) for m in share], [5, 5])
+        # In a durable group, the rest of a burst goes to the first with room.
+        self.assertGreaterEqual(min(len(m.got) for m in queue), 2)
 
     def test_groups_on_overlapping_filters_get_a_message_each(self):
         wide = self.members("$share/o/o/#", 2, "wide")

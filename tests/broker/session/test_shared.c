@@ -307,11 +307,12 @@ Test(shared, a_member_with_a_full_window_is_passed_over)
     }
     cr_assert(atomic_load(&rooms[1]->full));
     cr_assert(atomic_load(&rooms[2]->full));
+    uint16_t ids[4];
     for (int i = 0; i < 4; i++) {
         expect_publish(a, "t", "x", 1);
-        expect_publish(b, "t", "x", 1);
+        ids[i] = expect_publish(b, "t", "x", 1).id;
     }
-    send_ack(b, PACKET_PUBACK, 1, 0);
+    send_ack(b, PACKET_PUBACK, ids[0], 0);
     cr_assert_not(atomic_load(&rooms[2]->full));
     publish(c, "t", "y", 1, 9);
     expect_publish(b, "t", "y", 1);
@@ -327,11 +328,11 @@ Test(shared, what_a_leaving_member_did_not_acknowledge_goes_to_others)
     publish(c, "t", "2", 1, 2);
     publish(c, "t", "3", 1, 3);
     publish(c, "t", "4", 1, 4);
-    expect_publish(a, "t", "1", 1);
+    uint16_t first = expect_publish(a, "t", "1", 1).id;
     expect_publish(b, "t", "2", 1);
     expect_publish(a, "t", "3", 1);
     expect_publish(b, "t", "4", 1);
-    send_ack(a, PACKET_PUBACK, 1, 0);
+    send_ack(a, PACKET_PUBACK, first, 0);
     client_gone(a); /* still a member for the router */
     expect_publish(b, "t", "3", 1);
     expect_nothing(b);

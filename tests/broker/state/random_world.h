@@ -13,6 +13,7 @@
 #define SEQS         4096u
 #define LEVEL_2_SEED 10000u /* from this seed on; with lanes */
 #define LEVEL_3_SEED 20000u /* from this seed on; rises in the middle */
+#define LEVEL_4_SEED 30000u /* the same; durable_queues goes on and off */
 #define KNOWN        512u   /* sessions; the oldest are over */
 #define JOBS_KNOWN   16u    /* the latest assignments and notices */
 
@@ -29,6 +30,7 @@ struct known {
     uint64_t sent; /* the highest that an earlier owner may have sent */
     uint64_t got;  /* the highest with a PUBREC */
     uint64_t packet_id;
+    uint64_t base; /* the machine's numbers are higher by this */
     struct {
         bool handed, received, shared;
         uint8_t qos;
@@ -158,8 +160,24 @@ static void check_opened(size_t at)
     }
 }
 
+/* From level 4 on, the numbers of a member's session start anywhere. */
+static void rebase(struct effect *e)
+{
+    if (e->kind != EFFECT_DELIVER && e->kind != EFFECT_PUBREL) {
+        return;
+    }
+    struct known *k = known_of(e->session);
+    if (k->last == 0 && e->seq - k->base - 1 >= SEQS / 2 && w->f->at.level >= 4) {
+        k->base = e->seq - SEQS / 8; /* lower ones may follow a return */
+    }
+    e->seq -= k->base;
+}
+
 static void check_effects(void)
 {
+    for (size_t i = 0; i < w->f->count; i++) {
+        rebase(&w->f->effects[i]);
+    }
     for (size_t i = 0; i < w->f->count; i++) {
         const struct effect *e = &w->f->effects[i];
         if (e->member != 0) {

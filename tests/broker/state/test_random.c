@@ -109,7 +109,7 @@ static uint64_t leave_unsent(struct known *k)
     for (; k->last > k->sent; k->last--) {
         k->seqs[k->last].handed = false;
     }
-    return unsent_from;
+    return unsent_from == 0 ? 0 : k->base + unsent_from;
 }
 
 static void do_close(struct conn *c)
@@ -254,7 +254,7 @@ static void ack_one(struct conn *c, struct known *k, uint64_t seq)
     bool done = k->seqs[seq].qos == 1 || k->seqs[seq].received || below(8) == 0;
     struct buf list = {0};
     const struct command_ack_range range = {.session = c->session,
-                                            .first = seq,
+                                            .first = k->base + seq,
                                             .count = 1,
                                             .kind = !done ? COMMAND_ACK_RECEIVED
                                                     : below(8) == 0
@@ -686,6 +686,9 @@ static void wind_down(void)
     for (size_t i = 0; i < 4; i++) {
         (void)fixture_setting(f, names[i], "");
     }
+    if (f->at.level >= 4) {
+        fixture_expire(f); /* groups stop lingering */
+    }
     (void)fixture_setting(f, STREAM_SETTING "r", "");
     (void)fixture_refill(f);
     struct machine_counts counts;
@@ -710,7 +713,12 @@ static void run(uint64_t seed, size_t steps, size_t again)
     for (size_t i = 0; i < steps; i++) {
         if (seed >= LEVEL_3_SEED && i == seed % 3 * 200) {
             flush();
-            w->f->at.level = 3;
+            w->f->at.level = seed >= LEVEL_4_SEED ? 4 : 3;
+        }
+        if (w->f->at.level >= 4 && i % 200 == 0) {
+            flush();
+            (void)fixture_setting(w->f, "durable_queues",
+                                  below(4) == 0 ? "false" : "true");
         }
         step();
         if (again != 0 && i % again == 0) {
@@ -767,10 +775,11 @@ Test(random, level_2_streams_leave_replicas_and_loaded_states_equal)
     }
 }
 
-Test(random, level_3_streams_leave_replicas_and_loaded_states_equal)
+Test(random, level_3_and_4_streams_leave_replicas_and_loaded_states_equal)
 {
     for (uint64_t seed = 0; seed < 6; seed++) {
         run_again(LEVEL_3_SEED + seed);
+        run_again(LEVEL_4_SEED + seed);
     }
 }
 
