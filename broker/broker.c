@@ -330,6 +330,7 @@ static int open_replica(struct broker *b, char *error)
         .backlog_bytes_max = cfg->backlog_bytes_max,
         .queue_head_max = cfg->queue_head_max,
         .dedup_max = cfg->dedup_max,
+        .ended_max = cfg->ended_max,
         .no_delayed_history = cfg->no_delayed_history,
         .durable_queues = cfg->durable_queues,
         .dedup_window_s = cfg->dedup_window_s,

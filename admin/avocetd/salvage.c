@@ -4,6 +4,7 @@
 
 #include "base/text.h"
 #include "broker/state/ground/dedup.h"
+#include "broker/state/ground/ended.h"
 #include "broker/state/salvage/salvage.h"
 #include "cluster/offline/salvage.h"
 
@@ -112,13 +113,19 @@ static bool print_losses(const struct salvage_report *state,
                " deduplication keys; their messages can be published again\n",
                state->lost_key_pages * DEDUP_PAGE_KEYS);
     }
+    if (state->lost_name_pages > 0) {
+        printf("lost: how up to %" PRIu64
+               " time-outs have ended; their names can be used again\n",
+               state->lost_name_pages * ENDED_PAGE_NAMES);
+    }
     if (state->refused_messages > 0) {
         printf("lost: up to %" PRIu64
                " later message(s) that the replay of the log refused\n",
                state->refused_messages);
     }
     return state->loss_count > 0 || log->lost_entries > 0 || log->end_lost ||
-           state->refused_messages > 0 || state->lost_key_pages > 0;
+           state->refused_messages > 0 || state->lost_key_pages > 0 ||
+           state->lost_name_pages > 0;
 }
 
 static void print_report(const struct offline_options *opt,

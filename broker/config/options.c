@@ -175,6 +175,8 @@ const struct config_option config_options[] = {
      .max = UINT64_MAX, .setting = "delayed_max"},
     {"max_filters_per_subscribe", CONFIG_U32, CONFIG_CLUSTER | CONFIG_LIMIT,
      OF_CONFIG(limits.packet_filters_max), .max = UINT32_MAX},
+    {"max_ended_names", CONFIG_U64, CONFIG_CLUSTER | CONFIG_RESTART,
+     OF_CONFIG(ended_max), .max = 1000000000, .setting = "ended_max"},
     {"max_inflight_bytes", CONFIG_U64,
      CONFIG_CLUSTER | CONFIG_BYTES | CONFIG_LIMIT,
      OF_CONFIG(limits.inflight_bytes_max), .max = UINT64_MAX},

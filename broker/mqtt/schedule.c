@@ -10,13 +10,14 @@ enum word {
     WORD_EVERY,
     WORD_TIMES,
     WORD_UNTIL,
+    WORD_ONCE,
     WORD_CRON,
     WORD_TIMEZONE,
     WORDS
 };
 
-static const char *const word_names[WORDS] = {"id",    "every", "times",
-                                              "until", "cron",  "timezone"};
+static const char *const word_names[WORDS] = {
+    "id", "every", "times", "until", "once", "cron", "timezone"};
 
 /* WORDS when it is none. */
 static enum word word_of(struct bytes name)
@@ -135,6 +136,13 @@ static bool take_until(struct topic_publish *out, struct bytes value)
     return agrees && ms > 0;
 }
 
+static bool take_once(struct topic_publish *out, struct bytes value)
+{
+    bool agrees = !out->once;
+    out->once = bytes_equal_str(value, "true");
+    return out->once || (agrees && bytes_equal_str(value, "false"));
+}
+
 static bool take_text(struct bytes *out, struct bytes value)
 {
     bool agrees = out->len == 0 || bytes_equal(*out, value);
@@ -154,6 +162,8 @@ static bool take_word(struct topic_publish *out, enum word word,
         return take_u32(&out->times, value, UINT32_MAX);
     case WORD_UNTIL:
         return take_until(out, value);
+    case WORD_ONCE:
+        return take_once(out, value);
     case WORD_CRON:
         return take_text(&out->cron, value);
     case WORD_TIMEZONE:
@@ -167,6 +177,9 @@ static bool take_word(struct topic_publish *out, enum word word,
 /* An end without a repetition is a mistake that its maker should hear of. */
 static bool is_complete(const struct topic_publish *t)
 {
+    if (t->once && t->id.len == 0) {
+        return false;
+    }
     if (t->cron.len > 0) {
         return t->every_s == 0;
     }
@@ -195,10 +208,11 @@ bool schedule_take_words(struct topic_publish *out, struct bytes words)
         struct bytes name;
         struct bytes value;
         more = split_at(words, ';', &one, &words);
-        if (!split_at(one, '=', &name, &value)) {
-            return false;
-        }
+        bool has_value = split_at(one, '=', &name, &value);
         enum word word = word_of(name);
+        if (!has_value && word == WORD_ONCE) {
+            value = bytes_str("true");
+        }
         if (word >= WORD_CRON || (seen >> word & 1u) != 0 ||
             !take_word(out, word, value)) {
             return false;

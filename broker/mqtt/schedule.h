@@ -7,7 +7,7 @@
  * whole numbers from 1: seconds, how often in all, UNIX seconds. The last two
  * need `every` or a cron schedule. That is the user property delayed-cron, with
  * an optional delayed-timezone; it excludes `every`, and the caller compiles
- * it. */
+ * it. `once` or `once=true`, which is delayed-once, needs a name. */
 #ifndef BROKER_MQTT_SCHEDULE_H
 #define BROKER_MQTT_SCHEDULE_H
 

@@ -44,6 +44,9 @@ static const struct {
     [STEP_FROZEN] = {REASON_QUOTA_EXCEEDED,
                      "the cluster is frozen after a restore; retry after "
                      "'avocetctl cluster unfreeze'"},
+    [STEP_ONCE_NEEDS_LEVEL] = {REASON_QUOTA_EXCEEDED,
+                               "once requires feature level 4; upgrade all "
+                               "nodes"},
     [STEP_KEYS_FULL] = {REASON_QUOTA_EXCEEDED,
                         "dedup-id: max_dedup_keys is reached; retry later"},
     [STEP_JOB_ON_DISK] = {REASON_QUOTA_EXCEEDED,
@@ -224,6 +227,18 @@ void step_put_forwarded(struct buf *out, const struct step *step,
     if (step->key.len > 0 && !has_key) {
         property_put_pair(out, bytes_str(STEP_KEY_PROPERTY), step->key);
     }
+}
+
+struct bytes step_key_of(struct bytes list)
+{
+    struct reader r = reader_of(list);
+    struct property p;
+    while (reader_left(&r) > 0 && property_next(&r, &p)) {
+        if (is_named(&p, STEP_KEY_PROPERTY)) {
+            return p.pair;
+        }
+    }
+    return (struct bytes){0};
 }
 
 bool step_put_relayed(struct buf *out, struct bytes list)

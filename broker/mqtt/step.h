@@ -21,6 +21,8 @@
 #define STEP_JOB_PROPERTY     "job-ack"
 #define STEP_CANCEL_PROPERTY  "delayed-cancel"
 #define STEP_RELAYED_PROPERTY "origin-dedup-id"
+/* Of an acknowledgement, with the value "true". */
+#define STEP_DUPLICATE_PROPERTY "duplicate"
 
 enum step_refusal {
     STEP_OK,
@@ -36,6 +38,7 @@ enum step_refusal {
     STEP_SCHEDULE_OVER,
     /* It may succeed later. */
     STEP_NEEDS_LEVEL,
+    STEP_ONCE_NEEDS_LEVEL,
     STEP_KEYS_FULL,
     STEP_JOB_ON_DISK,
     STEP_FROZEN, /* also for a message that is not a step */
@@ -79,6 +82,8 @@ bool step_is_requested(struct bytes topic, struct bytes list);
  * with the key. */
 void step_put_forwarded(struct buf *out, const struct step *step,
                         struct bytes list);
+/* The key in such a list; empty if there is none. */
+struct bytes step_key_of(struct bytes list);
 /* Appends the properties for a bridge or a plugin that publishes a message
  * again. A key is scoped by its first publisher's user, so it is renamed to
  * STEP_RELAYED_PROPERTY. False if there is a condition, which cannot be

@@ -58,6 +58,7 @@ struct topic_publish {
     /* Of a delayed one, all optional: */
     struct bytes id;   /* its name: the next message of the same user with this
                           name takes its place; an empty one cancels it */
+    bool once;         /* no effect if its name has ended */
     uint32_t every_s;  /* published again and again, this long apart */
     uint32_t times;    /* how often in all; 0: no end */
     uint64_t until_ms; /* UNIX time after which it ends; 0: none */

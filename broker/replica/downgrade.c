@@ -37,7 +37,19 @@ static bool downgrade(struct command *c, struct buf *ranges)
     return c->type == COMMAND_ACK && remove_reports(&c->ack, ranges);
 }
 
-void downgrade_to_level_2(struct buf *commands)
+bool downgrade_naming(struct command *c)
+{
+    struct command_publish *p = &c->publish;
+    if (!command_publishes(c) || (!p->naming.has_mount && !p->step.has_owner)) {
+        return false;
+    }
+    p->naming = (struct command_naming){.once = p->naming.once};
+    p->step.has_owner = false;
+    return true;
+}
+
+/* From the next higher level to this one. */
+static void rewrite(struct buf *commands, unsigned level)
 {
     struct reader reader = reader_of(buf_bytes(commands));
     struct buf out = {0};
@@ -46,7 +58,7 @@ void downgrade_to_level_2(struct buf *commands)
     const uint8_t *copied = reader.p;
     for (const uint8_t *start = reader.p; command_next(&reader, &c) == 1;
          start = reader.p) {
-        if (downgrade(&c, &ranges)) {
+        if (level == 3 ? downgrade_naming(&c) : downgrade(&c, &ranges)) {
             buf_add(&out, copied, (size_t)(start - copied));
             command_encode(&out, &c);
             copied = reader.p;
@@ -58,4 +70,14 @@ void downgrade_to_level_2(struct buf *commands)
         buf_close(commands);
         *commands = out;
     }
+}
+
+void downgrade_to_level_3(struct buf *commands)
+{
+    rewrite(commands, 3);
+}
+
+void downgrade_to_level_2(struct buf *commands)
+{
+    rewrite(commands, 2);
 }

@@ -1,10 +1,16 @@
 /* Workers do not know the cluster's feature level. This rewrites their commands
- * for nodes below level 3. Private to broker/replica. Pure. */
+ * for nodes of lower levels. Private to broker/replica. Pure. */
 #ifndef BROKER_REPLICA_DOWNGRADE_H
 #define BROKER_REPLICA_DOWNGRADE_H
 
 #include "base/bytes.h"
+#include "broker/state/ground/command.h"
 
+/* Removes the mount point and the key's owner from a PUBLISH or STEP. False if
+ * the command stays as it is. */
+bool downgrade_naming(struct command *c);
+/* The same for encoded commands. */
+void downgrade_to_level_3(struct buf *commands);
 /* Removes the reports from each ACK, and the fields about jobs from each
  * CLOSED. The number of commands stays the same. */
 void downgrade_to_level_2(struct buf *commands);

@@ -3,6 +3,7 @@
 #include "base/budget.h"
 #include "base/counter.h"
 #include "broker/mqtt/step.h"
+#include "broker/mqtt/timeout_state.h"
 #include "broker/replica/internal.h"
 #include "broker/state/model/clock.h"
 
@@ -79,7 +80,9 @@ bool replica_refuses_publish(struct replica *r,
                              const struct command_publish *publish)
 {
     enum cluster_refusal refusal = cluster_refusal(r->cluster);
-    if (publish->cron.len > 0 && machine_level(r->machine) < 2) {
+    if ((publish->cron.len > 0 && machine_level(r->machine) < 2) ||
+        (publish->naming.once &&
+         machine_level(r->machine) < TIMEOUT_STATE_LEVEL)) {
         counter_add(COUNTER_MESSAGES_DROPPED, 1);
         return true; /* an older node could not decode it */
     }

@@ -2,6 +2,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "broker/mqtt/step.h"
+#include "broker/mqtt/timeout_state.h"
 #include "broker/replica/downgrade.h"
 #include "broker/replica/internal.h"
 #include "broker/replica/pressure.h"
@@ -67,6 +68,9 @@ static uint8_t step_refusal_of(const struct replica *r,
     if (machine_clock(r->machine)->frozen) {
         return STEP_FROZEN;
     }
+    if (p->naming.once && machine_level(r->machine) < TIMEOUT_STATE_LEVEL) {
+        return STEP_ONCE_NEEDS_LEVEL;
+    }
     return replica_lacks_level_for_step(r, p) ? STEP_NEEDS_LEVEL : STEP_OK;
 }
 
@@ -91,8 +95,8 @@ static uint32_t refuse_publishes(struct replica *r, struct exchange_batch *b,
             c.type = COMMAND_PUBLISH;
             c.publish.step = (struct command_step){0};
         }
-        if (c.type == COMMAND_STEP &&
-            replica_answers_duplicate(r, &c.publish)) {
+        if (command_publishes(&c) && replica_answers_duplicate(r, &c.publish)) {
+            b->results[i].duplicate = true;
             b->results[i].unlogged = true;
         } else if (command_publishes(&c) &&
                    replica_refuses_publish(r, &c.publish)) {
@@ -172,6 +176,7 @@ static bool exceeds_level(const struct exchange_batch *b, uint32_t level)
     struct command c;
     while (command_next(&reader, &c) == 1) {
         if ((c.type == COMMAND_STEP && level < STEP_LEVEL) ||
+            (command_publishes(&c) && c.publish.naming.once) ||
             (c.type == COMMAND_PUBLISH && c.publish.cron.len > 0 &&
              level < 2)) {
             return true;
@@ -188,6 +193,9 @@ void replica_take_batch(struct replica *r, struct exchange_batch *b)
         replica_post(r, b->worker, &b->item);
         return;
     }
+    if (machine_level(r->machine) < 4) {
+        downgrade_to_level_3(&b->commands);
+    }
     if (machine_level(r->machine) < 3) {
         downgrade_to_level_2(&b->commands);
     }
@@ -197,7 +205,7 @@ void replica_take_batch(struct replica *r, struct exchange_batch *b)
     uint32_t level = machine_level(r->machine);
     if (cluster_refusal(r->cluster) != CLUSTER_ACCEPTS ||
         machine_clock(r->machine)->frozen ||
-        (level < STEP_LEVEL && exceeds_level(b, level))) {
+        (level < TIMEOUT_STATE_LEVEL && exceeds_level(b, level))) {
         take_batch_when_full(r, b);
         return;
     }
@@ -367,7 +375,7 @@ void replica_submit(struct replica *r, struct bytes command,
     struct reader reader = reader_of(command);
     struct command c;
     bool valid = command_next(&reader, &c) == 1;
-    if (done != NULL && valid && c.type == COMMAND_STEP &&
+    if (done != NULL && valid && command_publishes(&c) &&
         replica_answers_duplicate(r, &c.publish)) {
         done(ctx, 0, &(struct machine_result){.duplicate = true});
         return;
@@ -393,6 +401,11 @@ void replica_submit(struct replica *r, struct bytes command,
                machine_is_subscribed(r->machine, &c.publish)) {
         c.publish.step.subscribed = true;
         c.publish.wanted = needs_wanted(r, &c.publish);
+        command_encode(&changed, &c);
+        command = buf_bytes(&changed);
+    }
+    if (valid && machine_level(r->machine) < 4 && downgrade_naming(&c)) {
+        buf_clear(&changed);
         command_encode(&changed, &c);
         command = buf_bytes(&changed);
     }
@@ -451,6 +464,8 @@ struct exchange_result replica_result_of(const struct machine_result *result)
                                     .missed = result->missed,
                                     .ignored = result->ignored,
                                     .refusal = result->refusal,
+                                    .timeout_state = result->timeout_state,
+                                    .duplicate = result->duplicate,
                                     .fanout_bytes = result->fanout_bytes,
                                     .id = result->id};
 }

@@ -71,7 +71,8 @@ struct exchange_batch {
     struct exchange_result {
         uint8_t reason;
         bool routed, missed, ignored; /* struct machine_result */
-        uint8_t refusal;              /* the same */
+        uint8_t refusal, timeout_state; /* the same */
+        bool duplicate;                 /* the same */
         bool unlogged;                /* answered without being proposed */
         uint32_t fanout_bytes; /* unless 0, an exchange_fanout has the result */
         uint64_t id;

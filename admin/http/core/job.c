@@ -184,6 +184,7 @@ static void submit_applied(void *ctx, int status,
     if (result != NULL) {
         s->reason = result->reason;
         s->refusal = result->refusal;
+        s->timeout_state = result->timeout_state;
         s->ignored = result->ignored;
         s->duplicate = result->duplicate;
         s->id = result->id;

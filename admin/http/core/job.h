@@ -63,6 +63,7 @@ struct submit {
     int status; /* 0, or ERR_UNKNOWN: nobody knows whether it was applied */
     uint8_t reason;
     uint8_t refusal; /* enum step_refusal */
+    uint8_t timeout_state; /* enum timeout_state */
     bool ignored, duplicate;
     uint64_t id;
     uint64_t ticket;

@@ -8,6 +8,7 @@
 #include "admin/http/messages/message_row.h"
 #include "base/mem.h"
 #include "broker/calendar/cron.h"
+#include "broker/state/commands/timeout_names.h"
 
 #include <stdio.h>
 
@@ -106,7 +107,8 @@ struct delayed_job {
     uint64_t id; /* only this one */
     size_t payload_len;
     struct bytes username, name; /* delayed_read_named() */
-    void (*then)(struct request *q, json_t *row);
+    enum timeout_state state;
+    delayed_named_fn *then;
 };
 
 static void delayed_drop(struct job *j)
@@ -244,6 +246,10 @@ static void named_run(void *owner, struct job *j)
     if (machine_find_delayed(replica_machine(owner), &named, &v)) {
         row_put(&d->rows, &v, v.message.payload.len <= NAMED_PAYLOAD_MAX);
         buf_add_u8(&d->rows, v.message.retain);
+    } else {
+        const struct timeout_name name = timeout_name_of(&named);
+        d->state =
+            timeout_name_end(replica_machine(owner), &name, d->now_ms).state;
     }
 }
 
@@ -261,12 +267,11 @@ static void named_done(struct request *q, struct job *j)
             set(o, "payload_encoding", json_string("base64"));
         }
     }
-    d->then(q, o);
+    d->then(q, o, d->state);
 }
 
 void delayed_read_named(struct request *q, struct bytes username,
-                        struct bytes name,
-                        void (*then)(struct request *q, json_t *row))
+                        struct bytes name, delayed_named_fn *then)
 {
     struct delayed_job *d = delayed_job_create();
     d->username = username;

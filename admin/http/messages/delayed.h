@@ -4,6 +4,7 @@
 #define ADMIN_HTTP_DELAYED_H
 
 #include "admin/http/core/context.h"
+#include "broker/mqtt/timeout_state.h"
 #include "broker/state/ground/delayed_ids.h"
 
 /* topic=<filter>, clientid, username, delayed_id, due_from, due_to, sort=due,
@@ -53,11 +54,12 @@ void delayed_walk_on(struct delayed_walk *w, struct delayed *all);
  * Returns false after answering 400 with the name of the field. */
 bool delayed_duration(struct request *q, const char *field, uint64_t *out_ms);
 /* Reads the message with this name, including a payload of up to 1 MiB, and
- * passes its JSON row to `then`, or NULL if there is none. The strings must
- * outlive the request. */
+ * passes its JSON row to `then`, or NULL and how the name has ended. The
+ * strings must outlive the request. */
+typedef void delayed_named_fn(struct request *q, json_t *row,
+                              enum timeout_state state);
 void delayed_read_named(struct request *q, struct bytes username,
-                        struct bytes name,
-                        void (*then)(struct request *q, json_t *row));
+                        struct bytes name, delayed_named_fn *then);
 
 /* Parameters {node}/{msgid}; false when it was answered. */
 bool delayed_take_id(struct request *q, uint64_t *id);

@@ -7,8 +7,10 @@
 #include "admin/http/messages/delayed.h"
 #include "admin/http/messages/handlers.h"
 #include "admin/http/messages/publish.h"
+#include "base/mem.h"
 #include "broker/mqtt/reason.h"
 #include "broker/session/delayed.h"
+#include "broker/session/step.h"
 
 struct target {
     struct bytes username; /* points into the query */
@@ -62,18 +64,24 @@ static const struct target *find_target(struct request *q)
     return t;
 }
 
-static void not_found(struct request *q)
+static void not_found(struct request *q, enum timeout_state state)
 {
-    request_error(q, 404, "NOT_FOUND",
-                  "no delayed message is named \"%s\"; it may already be "
-                  "published, or belong to another user or API key",
-                  PARAMETER_TEXT(q, 0));
+    char *text = mem_printf(
+        "no delayed message is named \"%s\"; its state is %s%s",
+        PARAMETER_TEXT(q, 0), timeout_state_name(state),
+        state == TIMEOUT_UNKNOWN
+            ? ", so it may belong to another user or API key"
+            : "");
+    json_t *answer = json_error("NOT_FOUND", text);
+    api_step_put_state(answer, state);
+    request_reply(q, 404, answer);
+    mem_free(text);
 }
 
-static void reply_row(struct request *q, json_t *row)
+static void reply_row(struct request *q, json_t *row, enum timeout_state state)
 {
     if (row == NULL && q->method == HTTP_GET) {
-        not_found(q);
+        not_found(q, state);
         return;
     }
     if (row == NULL) { /* it was due at once */
@@ -115,7 +123,7 @@ static void cancelled(struct request *q, struct job *j)
     if (s->status != 0 || s->ignored) {
         request_unconfirmed(q);
     } else if (s->reason == REASON_NO_MATCHING_SUBSCRIBERS) {
-        not_found(q);
+        not_found(q, (enum timeout_state)s->timeout_state);
     } else if (s->reason != REASON_SUCCESS) {
         request_error(q, 503, "SERVICE_UNAVAILABLE", "cannot cancel: %s; retry",
                       reason_text(s->reason));
@@ -213,6 +221,14 @@ static void scheduled(struct request *q, struct job *j)
     const struct target *t = q->state;
     if (s->status != 0 || s->ignored) {
         request_unconfirmed(q);
+    } else if (s->duplicate || s->refusal != STEP_OK) {
+        int http = 0;
+        json_t *answer = api_step_answer((enum step_refusal)s->refusal, &http);
+        if (s->duplicate) {
+            json_object_set_new(answer, "name",
+                                json_bytes(request_parameter(q, 0)));
+        }
+        request_reply(q, http, answer);
     } else if (s->reason == REASON_IMPLEMENTATION_SPECIFIC && has(q, "until")) {
         (void)refuse(q, "until is earlier than the first due time");
     } else if (s->reason >= REASON_UNSPECIFIED) {
@@ -230,6 +246,13 @@ static void scheduled(struct request *q, struct job *j)
     }
 }
 
+static struct delayed_owner owner_of(const struct target *t)
+{
+    return delayed_owner_of(&(struct delayed_view){.name = buf_bytes(&t->id),
+                                                   .username = t->username,
+                                                   .for_anonymous = true});
+}
+
 void api_delayed_name_put(struct request *q)
 {
     if (find_target(q) == NULL || !request_wants_object(q)) {
@@ -243,14 +266,18 @@ void api_delayed_name_put(struct request *q)
         request_reply(q, 400, api_message_refusal(m.reason, error));
     } else if (p->delayed) {
         (void)refuse(q, "topic must be the destination, without $delayed/");
-    } else if (!step_is_empty(&m.step.request)) {
-        (void)refuse(q, "dedup-id and delayed-cancel require POST /publish; "
+    } else if (m.step.request.cancel.len > 0) {
+        (void)refuse(q, "delayed-cancel requires POST /publish; "
                         "use the topic $delayed/SECONDS;id=NAME/TOPIC there");
     } else if (p->message.payload.len == 0) {
         (void)refuse(q, "payload must not be empty; to cancel, use DELETE");
     } else if (parse_due_time(q, p) && parse_repetition(q, &m)) {
         api_message_default_to_qos_1(&m, q->body);
         p->expiry_from_publish = q->http->limits.delayed_expiry_from_publish;
+        p->naming.once = json_is_true(json_object_get(q->body, "once"));
+        if (m.step.request.key.len > 0) {
+            step_describe(&m.command, &m.step.request, owner_of(q->state));
+        }
         submit(q, &m.command, scheduled);
     }
     api_message_close(&m);

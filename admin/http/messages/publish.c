@@ -247,6 +247,7 @@ static const char *set_schedule(struct api_message *out,
     p->delayed = true;
     p->delay_absolute = t->absolute;
     p->delay = t->delay;
+    p->naming.once = t->once;
     p->every_s = t->every_s;
     p->times = t->times;
     p->until_ms = t->until_ms;
@@ -442,6 +443,7 @@ static void published(struct request *q, struct job *j)
     if (s->ignored || s->status != 0) {
         api_step_mark_undecided(answer, message_of(q, s->number));
     }
+    api_step_put_state(answer, (enum timeout_state)s->timeout_state);
     settle(q, s->number, http, answer);
 }
 

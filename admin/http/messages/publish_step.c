@@ -97,6 +97,14 @@ json_t *api_step_answer(enum step_refusal refusal, int *http)
     return answer;
 }
 
+void api_step_put_state(json_t *answer, enum timeout_state state)
+{
+    if (state != TIMEOUT_NONE) {
+        json_object_set_new(answer, "timeout_state",
+                            json_string(timeout_state_name(state)));
+    }
+}
+
 static bool cancels(const json_t *message)
 {
     const json_t *pairs = json_object_get(

@@ -5,6 +5,7 @@
 
 #include "broker/mqtt/schedule.h"
 #include "broker/mqtt/step.h"
+#include "broker/mqtt/timeout_state.h"
 
 #include <jansson.h>
 
@@ -27,6 +28,8 @@ const char *api_step_check(const struct api_step *step, struct bytes topic,
 /* The response and its status for a refusal, or with STEP_OK for a duplicate.
  */
 json_t *api_step_answer(enum step_refusal refusal, int *http);
+/* Adds timeout_state to a response, unless it is TIMEOUT_NONE. */
+void api_step_put_state(json_t *answer, enum timeout_state state);
 /* Corrects `answer`, which is failed_to_dispatch, if `body` has a message with
  * delayed_cancel. To such a caller, that answer's reason code would mean that
  * the time-out is over. `body` is a message, an array of them, or NULL. */

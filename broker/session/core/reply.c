@@ -163,15 +163,11 @@ static const enum counter ack_counters[] = {
     [PACKET_PUBCOMP] = COUNTER_PACKETS_PUBCOMP_SENT,
 };
 
-/* A refusal has a sentence, unless it does not fit [MQTT-3.4.2-2]. */
-static __attribute__((noinline)) void
-send_reason(struct session *s, uint8_t type, uint16_t id, uint8_t reason)
+/* The properties are left out if they do not fit [MQTT-3.4.2-2]. */
+static void send_with_list(struct session *s, uint8_t type, uint16_t id,
+                           uint8_t reason, struct bytes list)
 {
     struct buf *out = &host_state(s->host)->scratch;
-    struct bytes list = {0};
-    if (type == PACKET_PUBACK || type == PACKET_PUBREC) {
-        list = buf_bytes(sentence_list(s, type, reason));
-    }
     buf_clear(out);
     packet_ack_encode(out, s->version, type, id, reason, list);
     if (out->len > s->packet_max) {
@@ -181,6 +177,26 @@ send_reason(struct session *s, uint8_t type, uint16_t id, uint8_t reason)
     if (session_send(s, buf_bytes(out))) {
         counter_add(ack_counters[type], 1);
     }
+}
+
+static __attribute__((noinline)) void
+send_reason(struct session *s, uint8_t type, uint16_t id, uint8_t reason)
+{
+    struct bytes list = {0};
+    if (type == PACKET_PUBACK || type == PACKET_PUBREC) {
+        list = buf_bytes(sentence_list(s, type, reason));
+    }
+    send_with_list(s, type, id, reason, list);
+}
+
+void session_send_ack_with(struct session *s, uint8_t type, uint16_t id,
+                           uint8_t reason, const char *name, const char *value)
+{
+    struct buf *list = sentence_list(s, type, reason);
+    if (!s->quiet) { /* [MQTT-3.1.2-29] */
+        property_put_pair(list, bytes_str(name), bytes_str(value));
+    }
+    send_with_list(s, type, id, reason, buf_bytes(list));
 }
 
 void session_send_ack(struct session *s, uint8_t type, uint16_t id,

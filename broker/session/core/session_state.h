@@ -85,7 +85,9 @@ struct ack_slot {
     uint8_t reason;
     uint8_t type : 4; /* PACKET_PUBACK, PACKET_PUBREC */
     uint8_t path : 4; /* enum pending_path; PENDING_PATHS: none */
-    uint32_t refusal; /* enum step_refusal, which explains `reason` */
+    uint16_t refusal; /* enum step_refusal, which explains `reason` */
+    uint8_t timeout_state; /* enum timeout_state */
+    bool duplicate;
 };
 
 /* A publisher waits for a subscriber that lags: see backpressure.h. */

@@ -106,16 +106,39 @@ INLINED void send(struct session *s, uint8_t type, uint16_t id, uint8_t reason)
     session_send_ack(s, type, id, reason);
 }
 
-/* MQTT 3.x has no reason string, so there it becomes the cause of the end. */
-static __attribute__((noinline)) void send_step_refusal(struct session *s,
-                                                        const struct ack_slot *a)
+static bool is_annotated(const struct ack_slot *a)
 {
-    const char *text = step_refusal_text((enum step_refusal)a->refusal);
-    if (s->version != MQTT_5_0) {
-        session_extra(s)->cause = text;
+    return a->duplicate || a->timeout_state != TIMEOUT_NONE;
+}
+
+static void send_annotated(struct session *s, const struct ack_slot *a)
+{
+    const char *state = timeout_state_name((enum timeout_state)a->timeout_state);
+    if (a->type == PACKET_PUBREC) {
+        record_pubrec(s, a->id, a->reason);
     }
-    host_state(s->host)->refusal = text;
-    send(s, a->type, a->id, a->reason);
+    session_send_ack_with(s, a->type, a->id, a->reason,
+                          a->duplicate ? STEP_DUPLICATE_PROPERTY
+                                       : TIMEOUT_STATE_PROPERTY,
+                          a->duplicate ? "true" : state);
+}
+
+/* MQTT 3.x has no reason string, so there it becomes the cause of the end. */
+static __attribute__((noinline)) void send_explained(struct session *s,
+                                                     const struct ack_slot *a)
+{
+    if (a->refusal != STEP_OK) {
+        const char *text = step_refusal_text((enum step_refusal)a->refusal);
+        if (s->version != MQTT_5_0) {
+            session_extra(s)->cause = text;
+        }
+        host_state(s->host)->refusal = text;
+    }
+    if (is_annotated(a) && s->version == MQTT_5_0) {
+        send_annotated(s, a);
+    } else {
+        send(s, a->type, a->id, a->reason);
+    }
     host_state(s->host)->refusal = NULL;
 }
 
@@ -128,8 +151,8 @@ static void send_front(struct session *s)
         struct ack_slot a = *slot_at(p, p->head);
         p->head++;
         p->pubacks -= a.type == PACKET_PUBACK ? 1 : 0;
-        if (a.refusal != STEP_OK) {
-            send_step_refusal(s, slot_at(p, p->head - 1));
+        if (a.refusal != STEP_OK || is_annotated(&a)) {
+            send_explained(s, slot_at(p, p->head - 1));
         } else {
             send(s, a.type, a.id, a.reason);
         }
@@ -167,7 +190,15 @@ void acks_refuse_step(struct session *s, uint8_t type, uint16_t id,
 void acks_explain(struct session *s, uint32_t slot, enum step_refusal refusal)
 {
     assert(slot_exists(s->publisher, slot));
-    slot_at(s->publisher, slot)->refusal = refusal;
+    slot_at(s->publisher, slot)->refusal = (uint16_t)refusal;
+}
+
+void acks_annotate(struct session *s, uint32_t slot, bool duplicate,
+                   enum timeout_state state)
+{
+    assert(slot_exists(s->publisher, slot));
+    slot_at(s->publisher, slot)->duplicate = duplicate;
+    slot_at(s->publisher, slot)->timeout_state = (uint8_t)state;
 }
 
 /* A topic may be free for the log now. */

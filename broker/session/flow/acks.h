@@ -4,6 +4,7 @@
 #define BROKER_SESSION_FLOW_ACKS_H
 
 #include "broker/mqtt/step.h"
+#include "broker/mqtt/timeout_state.h"
 #include "broker/session/containers/pending.h"
 #include "broker/session/core/session_state.h"
 
@@ -22,6 +23,9 @@ void acks_refuse_step(struct session *s, uint8_t type, uint16_t id,
                       enum step_refusal refusal);
 /* Sets the reason string of a slot that is about to be answered. */
 void acks_explain(struct session *s, uint32_t slot, enum step_refusal refusal);
+/* Gives it a user property in MQTT 5.0: `duplicate`, or else `timeout-state`. */
+void acks_annotate(struct session *s, uint32_t slot, bool duplicate,
+                   enum timeout_state state);
 /* One of the answers that a slot waits for. */
 void acks_answer(struct session *s, uint32_t slot, uint8_t reason);
 /* A QoS 0 message, which nobody answers, is there: its topic is free. */

@@ -108,7 +108,7 @@ refuse_step(struct session *s, uint32_t slot, enum step_refusal refusal)
 {
     uint8_t code = step_refusal_code(refusal);
     if (refusal == STEP_NEEDS_LEVEL || refusal == STEP_KEYS_FULL ||
-        refusal == STEP_FROZEN) {
+        refusal == STEP_ONCE_NEEDS_LEVEL || refusal == STEP_FROZEN) {
         audit_refused(s, AUDIT_STEP_REFUSED, bytes_str(""), code,
                       step_refusal_text(refusal));
     }
@@ -133,6 +133,11 @@ static void answer(struct session *s, uint64_t index,
     }
     if (p->log_index < index) {
         p->log_index = index;
+    }
+    if ((r->duplicate || r->timeout_state != TIMEOUT_NONE) &&
+        w->kind == BATCH_PUBLISH) {
+        acks_annotate(s, w->slot, r->duplicate,
+                      (enum timeout_state)r->timeout_state);
     }
     if (r->fanout_bytes != 0) {
         p->fanout_bytes += r->fanout_bytes;

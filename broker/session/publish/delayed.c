@@ -85,6 +85,7 @@ void delayed_describe(const struct session *s, const struct topic_publish *t,
     c->delay = t->delay;
     c->delay_absolute = t->absolute;
     c->delayed_id = t->id;
+    c->naming.once = t->once;
     c->every_s = t->every_s;
     c->times = t->times;
     c->until_ms = t->until_ms;

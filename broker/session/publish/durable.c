@@ -7,6 +7,7 @@
 #include "broker/mqtt/topic.h"
 #include "broker/session/containers/pending.h"
 #include "broker/session/core/hold.h"
+#include "broker/session/core/mount.h"
 #include "broker/session/core/session_state.h"
 #include "broker/session/delayed.h"
 #include "broker/session/flow/acks.h"
@@ -49,6 +50,14 @@ static struct command publish_command(const struct publishing *w)
         c.publish.address_error = bytes_str(w->address_error);
     }
     return c;
+}
+
+static void describe_mount(const struct session *s, struct command_publish *p)
+{
+    size_t len = mount_of(s).len;
+    p->naming.has_mount = true;
+    /* A plugin may have changed the topic. */
+    p->naming.mount_len = (uint16_t)(len <= p->message.topic.len ? len : 0);
 }
 
 static bool is_put_off(const struct publishing *w)
@@ -114,6 +123,9 @@ int publish_log(struct publishing *w, const struct router_match *match)
     }
     if (w->is_step) {
         step_request_describe(w, match, &c);
+    }
+    if (c.publish.delayed_id.len > 0 || c.publish.step.cancel.len > 0) {
+        describe_mount(s, &c.publish);
     }
     c.publish.wanted = s->host->alone && command_needs_subscriber(&c.publish) &&
                        s->host->level >= 4 && has_subscriber(s->host, match);

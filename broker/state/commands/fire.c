@@ -11,6 +11,7 @@
 #include "broker/state/commands/machine_read.h"
 #include "broker/state/commands/reschedule.h"
 #include "broker/state/commands/revoke.h"
+#include "broker/state/commands/timeout_names.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/identities.h"
 #include "broker/state/routing/holds.h"
@@ -81,16 +82,8 @@ bool machine_find_delayed(const struct machine *m,
     if (machine_level(m) < 3) {
         return delayed_find(m->delayed, p->username, p->delayed_id, out);
     }
-    const struct delayed_view v = outline_of(m, p);
-    if (delayed_find_owned(m->delayed, delayed_owner_of(&v), v.name, out)) {
-        return true;
-    }
-    /* Older versions did not store who called POST /publish. Such a message
-     * stays within reach of the API calls that reached it then. */
-    const struct delayed_owner unknown = {.api = true};
-    return v.client_id.len == 0 && v.username.len == 0 &&
-           memchr(v.name.p, '/', v.name.len) == NULL &&
-           delayed_find_owned(m->delayed, unknown, v.name, out);
+    const struct timeout_name name = timeout_name_of(p);
+    return timeout_name_find(m, &name, out);
 }
 
 /* The row of a new message, without its id and due time. */
@@ -108,7 +101,26 @@ static struct delayed_view view_of(const struct machine *m,
     v.message = p->message;
     v.message.origin = p->session;
     v.message.published_ms = m->at.stamp_ms;
+    if (v.name.len > 0 && machine_level(m) >= TIMEOUT_STATE_LEVEL) {
+        v.has_mount = p->naming.has_mount;
+        v.mount_len = p->naming.mount_len;
+        v.schedule = timeout_schedule_fingerprint(p);
+    }
     return v;
+}
+
+/* A name stays in its mount point, and a postponed time-out still recognizes
+ * the request that set it. */
+static void inherit(struct delayed_view *v, const struct delayed_view *old,
+                    const struct command_publish *p)
+{
+    if (!v->has_mount) {
+        v->has_mount = old->has_mount;
+        v->mount_len = old->mount_len;
+    }
+    if (old->schedule != 0 && (v->schedule == 0 || p->step.cancel.len > 0)) {
+        v->schedule = old->schedule;
+    }
 }
 
 /* Only the command of a delayed message carries the client id. */
@@ -122,9 +134,8 @@ static struct bytes client_of(const struct machine *m,
     return s != NULL ? session_text(s, SESSION_CLIENT_ID) : p->client_id;
 }
 
-void machine_cancel_delayed(struct machine *m, const struct delayed_view *v,
-                            const char *reason,
-                            const struct command_publish *by)
+static void cancel(struct machine *m, const struct delayed_view *v,
+                   const char *reason, const struct command_publish *by)
 {
     struct history_record record = {.outcome = HISTORY_CANCELLED,
                                     .reason = bytes_str(reason)};
@@ -136,11 +147,34 @@ void machine_cancel_delayed(struct machine *m, const struct delayed_view *v,
     delayed_remove(m->delayed, v->id);
 }
 
+void machine_cancel_delayed(struct machine *m, const struct delayed_view *v,
+                            const char *reason,
+                            const struct command_publish *by)
+{
+    timeout_name_record_end(m, v, TIMEOUT_CANCELLED, by);
+    cancel(m, v, reason, by);
+}
+
+void machine_settle_delayed(struct machine *m, const struct delayed_view *v,
+                            const struct command_publish *step)
+{
+    timeout_name_record_end(m, v, TIMEOUT_SETTLED, step);
+    cancel(m, v, "step", step);
+}
+
 static void take_back(struct machine *m, const struct delayed_view *old,
                       const struct command_publish *p,
                       struct machine_result *result)
 {
     if (old->id == 0) {
+        const struct timeout_name name = timeout_name_of(p);
+        result->timeout_state = (uint8_t)timeout_name_missed(m, &name, false);
+        /* It was probably meant as a time-out that needs no payload. */
+        if (result->timeout_state == TIMEOUT_UNKNOWN && p->delay != 0 &&
+            machine_level(m) >= TIMEOUT_STATE_LEVEL) {
+            machine_discarded(m, p->message.topic,
+                              COUNTER_MESSAGES_DELAYED_EMPTY, 1);
+        }
         result->reason = REASON_NO_MATCHING_SUBSCRIBERS;
         return;
     }
@@ -180,6 +214,12 @@ struct bytes machine_fire_at_once(struct machine *m,
     return history_tag(m, tag, &v);
 }
 
+void machine_fired_at_once(struct machine *m, const struct command_publish *p)
+{
+    const struct delayed_view v = view_of(m, p);
+    timeout_name_record_end(m, &v, TIMEOUT_FIRED, NULL);
+}
+
 static bool is_full(const struct machine *m)
 {
     return m->limits.delayed_max != 0 &&
@@ -199,6 +239,13 @@ bool machine_publish_later(struct machine *m, const struct command_publish *p,
         take_back(m, &old, p, result);
         return true;
     }
+    if (named && timeout_schedule_is_duplicate(m, p, old.id != 0 ? &old : NULL,
+                                               m->at.stamp_ms)) {
+        machine_counted(m, COUNTER_DEDUP_DUPLICATES);
+        result->duplicate = true;
+        result->id = old.id;
+        return true;
+    }
     struct delayed_view v = view_of(m, p);
     if (revoke_bars(m, &v)) {
         result->reason = REASON_NOT_AUTHORIZED;
@@ -215,8 +262,8 @@ bool machine_publish_later(struct machine *m, const struct command_publish *p,
     later |= machine_level(m) >= 2 && p->delay_absolute &&
              delayed_next(m->delayed) <= due_ms;
     later |= delayed_holds_count(delayed_holds(m->delayed)) > 0;
-    /* Routing could still refuse a step, after the old message was removed. */
-    later |= old.id != 0 && command_step_is_set(&p->step);
+    /* Routing could still refuse it, after the old message was removed. */
+    later |= old.id != 0 && (command_step_is_set(&p->step) || p->naming.once);
     if (old.id != 0 && machine_level(m) >= 3 && !revoke_covers(m, &old) &&
         reschedule_continues(&old, p, m->clock.calendar, due_ms,
                              m->at.stamp_ms)) {
@@ -239,6 +286,10 @@ bool machine_publish_later(struct machine *m, const struct command_publish *p,
         return true;
     }
     if (old.id != 0) {
+        if (!later) { /* this stays if routing refuses the new message */
+            timeout_name_record_end(m, &old, TIMEOUT_CANCELLED, NULL);
+        }
+        inherit(&v, &old, p);
         delayed_remove(m->delayed, old.id);
     }
     v.id = result->id;
@@ -281,6 +332,7 @@ static void go_on(struct machine *m, const struct delayed_view *v, bool expired)
 {
     uint64_t next = v->left == 1 || expired ? 0 : next_time(m, v);
     if (next == 0 || (v->until_ms != 0 && date_of(m, next) > v->until_ms)) {
+        timeout_name_record_end(m, v, TIMEOUT_FIRED, NULL);
         delayed_remove(m->delayed, v->id);
     } else {
         delayed_repeat(m->delayed, v->id, next);

@@ -26,5 +26,10 @@ struct bytes machine_fire_at_once(struct machine *m,
 void machine_cancel_delayed(struct machine *m, const struct delayed_view *v,
                             const char *reason,
                             const struct command_publish *by);
+/* The same for the delayed-cancel of a step. */
+void machine_settle_delayed(struct machine *m, const struct delayed_view *v,
+                            const struct command_publish *step);
+/* For a message that was due when it was published, and has been routed. */
+void machine_fired_at_once(struct machine *m, const struct command_publish *p);
 
 #endif

@@ -29,7 +29,7 @@ bool machine_is_repeat(const struct machine *m,
                        const struct command_publish *p);
 /* For the proposer of a STEP: see command_step.subscribed. */
 bool machine_is_subscribed(struct machine *m, const struct command_publish *p);
-/* Is this a STEP whose key is known, and within its window at that time? */
+/* Would this PUBLISH or STEP be a duplicate at that time? */
 bool machine_is_duplicate(const struct machine *m,
                           const struct command_publish *p, uint64_t now_ms);
 

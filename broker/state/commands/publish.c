@@ -83,6 +83,8 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
     result->routed = r.routed;
     if (p->delayed && !r.routed) {
         history_rewind(m, mark);
+    } else if (p->delayed) {
+        machine_fired_at_once(m, p);
     }
     message_unref(msg);
     /* Whether only full queues matched depends on the node, so it must not

@@ -1,9 +1,7 @@
 #include "broker/state/commands/revoke.h"
 
-#include "base/counter.h"
 #include "broker/state/commands/fire.h"
 #include "broker/state/commands/handlers.h"
-#include "broker/state/model/history.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/settings_private.h"
 
@@ -97,12 +95,7 @@ static void cancel_slice(struct machine *m, struct delayed_owner owner,
                          delayed_get(m->delayed, next_covered(m, owner, t), &v);
          n++) {
         bytes += machine_fire_cost(&v);
-        history_note_timer(
-            m, &v,
-            (struct history_record){.outcome = HISTORY_CANCELLED,
-                                    .reason = bytes_str("revoked")});
-        machine_counted(m, COUNTER_MESSAGES_DELAYED_CANCELLED);
-        delayed_remove(m->delayed, v.id);
+        machine_cancel_delayed(m, &v, "revoked", NULL);
     }
 }
 

@@ -5,14 +5,34 @@
 #include "broker/mqtt/step.h"
 #include "broker/state/commands/fire.h"
 #include "broker/state/commands/machine_read.h"
+#include "broker/state/commands/step_keys.h"
+#include "broker/state/commands/timeout_names.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/routing/route.h"
+
+/* The message that delayed-cancel names: `out`, or NULL. */
+static const struct delayed_view *find_pending(const struct machine *m,
+                                               const struct command_publish *p,
+                                               struct delayed_view *out)
+{
+    if (p->step.cancel.len == 0) {
+        return NULL;
+    }
+    const struct timeout_name name = timeout_name_of_step(p);
+    return timeout_name_find(m, &name, out) ? out : NULL;
+}
 
 bool machine_is_duplicate(const struct machine *m,
                           const struct command_publish *p, uint64_t now_ms)
 {
-    return command_step_has_key(&p->step) &&
-           dedup_is_current(m->dedup, p->step.digest, now_ms);
+    struct delayed_view v;
+    if (step_is_duplicate(m, p, find_pending(m, p, &v), now_ms)) {
+        return true;
+    }
+    return p->delayed_id.len > 0 && p->message.payload.len > 0 &&
+           !command_step_has_condition(&p->step) &&
+           timeout_schedule_is_duplicate(
+               m, p, machine_find_delayed(m, p, &v) ? &v : NULL, now_ms);
 }
 
 bool machine_is_subscribed(struct machine *m, const struct command_publish *p)
@@ -68,21 +88,13 @@ static enum step_refusal check_job(struct machine *m,
     return PLANTED(finished_job_accepted) ? STEP_OK : STEP_JOB_FINISHED;
 }
 
-static enum step_refusal check_cancel(const struct machine *m,
-                                      const struct command_step *step,
-                                      struct step_plan *plan)
+/* A time-out must not fire for lack of keys. The end of its name recognizes a
+ * repeat of the step instead. */
+static bool needs_key_stored(const struct machine *m,
+                             const struct command_publish *p)
 {
-    const struct delayed_owner owner = {step->api, step->owner};
-    /* As in machine_find_delayed(): older versions stored no API caller. */
-    const struct delayed_owner unknown = {.api = true};
-    struct delayed_view v;
-    if (delayed_find_owned(m->delayed, owner, step->cancel, &v) ||
-        (owner.api &&
-         delayed_find_owned(m->delayed, unknown, step->cancel, &v))) {
-        plan->delayed = v.id;
-        return STEP_OK;
-    }
-    return PLANTED(fired_timeout_accepted) ? STEP_OK : STEP_NOT_PENDING;
+    return command_step_has_key(&p->step) &&
+           (machine_level(m) < TIMEOUT_STATE_LEVEL || !step_ends_timeout(p));
 }
 
 static enum step_refusal check(struct machine *m,
@@ -92,14 +104,15 @@ static enum step_refusal check(struct machine *m,
     const struct command_step *step = &p->step;
     enum step_refusal refusal =
         step->job != 0 ? check_job(m, p, plan) : STEP_OK;
-    if (refusal == STEP_OK && step->cancel.len > 0) {
-        refusal = check_cancel(m, step, plan);
+    if (refusal == STEP_OK && step->cancel.len > 0 && plan->delayed == 0 &&
+        !PLANTED(fired_timeout_accepted)) {
+        refusal = STEP_NOT_PENDING;
     }
     if (refusal != STEP_OK) {
         machine_counted(m, COUNTER_STEPS_CONDITION_FAILED);
         return refusal;
     }
-    if (command_step_has_key(step) && keys_are_full(m)) {
+    if (keys_are_full(m) && needs_key_stored(m, p)) {
         machine_dropped(m, COUNTER_DROPPED_QUOTA, 1);
         machine_counted(m, COUNTER_DEDUP_REFUSED);
         return STEP_KEYS_FULL;
@@ -116,9 +129,10 @@ static void refuse(struct machine_result *result, enum step_refusal refusal)
 bool step_begin(struct machine *m, const struct command_publish *p,
                 struct step_plan *plan, struct machine_result *result)
 {
-    *plan = (struct step_plan){0};
-    if (command_step_has_key(&p->step) &&
-        dedup_contains(m->dedup, p->step.digest)) {
+    struct delayed_view v;
+    const struct delayed_view *pending = find_pending(m, p, &v);
+    *plan = (struct step_plan){.delayed = pending != NULL ? pending->id : 0};
+    if (step_is_duplicate(m, p, pending, 0)) {
         machine_counted(m, COUNTER_DEDUP_DUPLICATES);
         result->duplicate = true;
         return false;
@@ -126,6 +140,10 @@ bool step_begin(struct machine *m, const struct command_publish *p,
     enum step_refusal refusal = check(m, p, plan);
     if (refusal != STEP_OK) {
         refuse(result, refusal);
+    }
+    if (refusal == STEP_NOT_PENDING) {
+        const struct timeout_name name = timeout_name_of_step(p);
+        result->timeout_state = (uint8_t)timeout_name_missed(m, &name, true);
     }
     return refusal == STEP_OK;
 }
@@ -135,6 +153,15 @@ bool step_begin(struct machine *m, const struct command_publish *p,
 static void remember(struct machine *m, struct pair digest)
 {
     dedup_add(m->dedup, digest, machine_new_id(m), m->at.stamp_ms);
+}
+
+static void remember_key(struct machine *m, const struct command_publish *p)
+{
+    const struct pair digest = step_key_digest(m, p);
+    if (needs_key_stored(m, p) ||
+        (!keys_are_full(m) && !dedup_contains(m->dedup, digest))) {
+        remember(m, digest);
+    }
 }
 
 /* A step without a key may be repeated after a reconnect, and the ranges of any
@@ -169,7 +196,7 @@ static void cancel(struct machine *m, const struct command_publish *p,
 {
     struct delayed_view v;
     if (id != published_id && delayed_get(m->delayed, id, &v)) {
-        machine_cancel_delayed(m, &v, "step", p);
+        machine_settle_delayed(m, &v, p);
     }
 }
 
@@ -180,7 +207,7 @@ void step_end(struct machine *m, const struct command_publish *p,
     bool accepted = result->routed || result->reason < REASON_UNSPECIFIED;
     if (command_step_has_key(&p->step) &&
         (accepted || PLANTED(key_stored_first))) {
-        remember(m, p->step.digest);
+        remember_key(m, p);
     }
     if (!accepted) {
         if (result->reason == REASON_IMPLEMENTATION_SPECIFIC) {

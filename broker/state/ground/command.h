@@ -161,6 +161,15 @@ struct command_interest {
     uint32_t count;
 };
 
+/* For `delayed_id` and a step's `cancel`. Needs machine level 4. */
+struct command_naming {
+    bool once; /* a schedule is a duplicate if its name has ended */
+    /* The publisher is an MQTT client, and the topic begins with the mount
+     * point of its listener, which may be empty. */
+    bool has_mount;
+    uint16_t mount_len;
+};
+
 struct command_publish {
     uint64_t session;   /* publisher's registry id, 0: none (API) */
     uint64_t conn;      /* 0: none */
@@ -184,6 +193,7 @@ struct command_publish {
      * owner as delayed_owner_of() describes. */
     struct bytes client_id, username, listener;
     struct message_parts message; /* origin, times are set by apply */
+    struct command_naming naming;
     struct command_step step;
     /* The rest needs machine level 4. */
     bool wanted; /* by a subscriber that is not logged: machine_note_wanted() */

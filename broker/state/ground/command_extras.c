@@ -3,11 +3,15 @@
 enum {
     WANTED = 1U << 0,
     MISADDRESSED = 1U << 1,
+    ONCE = 1U << 2,
+    HAS_MOUNT = 1U << 3,
 };
 
 static unsigned flags_of(const struct command_publish *p)
 {
-    return (p->wanted ? WANTED : 0U) | (p->address.len > 0 ? MISADDRESSED : 0U);
+    return (p->wanted ? WANTED : 0U) | (p->address.len > 0 ? MISADDRESSED : 0U) |
+           (p->naming.once ? ONCE : 0U) |
+           (p->naming.has_mount ? HAS_MOUNT : 0U);
 }
 
 void command_extras_encode(struct buf *out, const struct command_publish *p)
@@ -19,6 +23,9 @@ void command_extras_encode(struct buf *out, const struct command_publish *p)
     if ((flags & MISADDRESSED) != 0) {
         buf_add_blob(out, p->address);
         buf_add_blob(out, p->address_error);
+    }
+    if ((flags & HAS_MOUNT) != 0) {
+        buf_add_uvarint(out, p->naming.mount_len);
     }
 }
 
@@ -33,6 +40,11 @@ void command_extras_decode(struct reader *r, struct command_publish *p)
         p->address = reader_blob(r);
         p->address_error = reader_blob(r);
     }
+    p->naming.once = (flags & ONCE) != 0;
+    p->naming.has_mount = (flags & HAS_MOUNT) != 0;
+    uint64_t mount_len = p->naming.has_mount ? reader_uvarint(r) : 0;
+    p->naming.mount_len = (uint16_t)mount_len;
+    r->failed |= mount_len > p->message.topic.len || mount_len > UINT16_MAX;
     r->failed |= flags == 0 || flags != flags_of(p);
 }
 

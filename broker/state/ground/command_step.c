@@ -10,14 +10,17 @@ enum {
     HAS_CANCEL = 1U << 2,
     API_OWNER = 1U << 3,
     SUBSCRIBED = 1U << 4,
+    HAS_OWNER = 1U << 5,
 };
 
 static unsigned flags_of(const struct command_step *step)
 {
     bool cancels = step->cancel.len > 0 && command_step_has_key(step);
+    bool owned = step->has_owner && command_step_has_key(step);
     return (command_step_has_key(step) ? HAS_KEY : 0U) |
            (step->job != 0 ? HAS_JOB : 0U) | (cancels ? HAS_CANCEL : 0U) |
-           (cancels && step->api ? API_OWNER : 0U) |
+           (owned ? HAS_OWNER : 0U) |
+           ((cancels || owned) && step->api ? API_OWNER : 0U) |
            (step->subscribed && command_step_has_key(step) ? SUBSCRIBED : 0U);
 }
 
@@ -35,6 +38,8 @@ void command_step_encode(struct buf *out, const struct command_step *step)
     }
     if ((flags & HAS_CANCEL) != 0) {
         buf_add_blob(out, step->cancel);
+    }
+    if ((flags & (HAS_CANCEL | HAS_OWNER)) != 0) {
         buf_add_blob(out, step->owner);
     }
 }
@@ -51,9 +56,12 @@ void command_step_decode(struct reader *r, struct command_step *step)
     }
     if ((flags & HAS_CANCEL) != 0) {
         step->cancel = reader_blob(r);
+    }
+    if ((flags & (HAS_CANCEL | HAS_OWNER)) != 0) {
         step->owner = reader_blob(r);
         step->api = (flags & API_OWNER) != 0;
     }
+    step->has_owner = (flags & HAS_OWNER) != 0;
     step->subscribed = (flags & SUBSCRIBED) != 0;
     r->failed |= flags == 0 || flags != flags_of(step);
 }

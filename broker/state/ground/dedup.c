@@ -42,9 +42,11 @@ static struct page *page_at(const struct dedup *d, uint32_t number)
     return d->ring[number & (d->capacity - 1)];
 }
 
-/* Keyed, because a client can search for digests that share some bits. */
+/* Keyed, because a client can search for digests that share some bits. It
+ * leaves out the tag, which only the digest of a key can have. */
 static uint64_t hash_of(struct pair digest)
 {
+    digest.low >>= digest.high != 0 ? 32 : 0;
     return hash_bytes(&digest, sizeof digest);
 }
 
@@ -94,6 +96,8 @@ struct search {
     const struct dedup *dedup;
     struct pair digest;
     uint64_t now_ms;
+    dedup_tag_fn *counts; /* NULL: only the digest itself matches */
+    const void *ctx;
 };
 
 static bool is_at(const void *ctx, uint32_t position)
@@ -101,16 +105,26 @@ static bool is_at(const void *ctx, uint32_t position)
     const struct search *search = ctx;
     const struct page *page = page_at(search->dedup, position >> SLOT_BITS);
     struct pair found = page->digests[position & ((1U << SLOT_BITS) - 1)];
-    return found.high == search->digest.high &&
-           found.low == search->digest.low &&
-           search->now_ms <= page->last_ms + search->dedup->window_ms;
+    uint64_t tag = found.low ^ search->digest.low;
+    if (found.high != search->digest.high || tag > UINT32_MAX ||
+        search->now_ms > page->last_ms + search->dedup->window_ms) {
+        return false;
+    }
+    return search->counts != NULL ? search->counts(search->ctx, (uint32_t)tag)
+                                  : tag == 0;
+}
+
+bool dedup_has_tagged(const struct dedup *d, struct pair digest,
+                      uint64_t now_ms, dedup_tag_fn *counts, const void *ctx)
+{
+    const struct search search = {d, digest, now_ms, counts, ctx};
+    return position_index_contains(&d->index, hash_of(digest), is_at, &search);
 }
 
 bool dedup_is_current(const struct dedup *d, struct pair digest,
                       uint64_t now_ms)
 {
-    const struct search search = {d, digest, now_ms};
-    return position_index_contains(&d->index, hash_of(digest), is_at, &search);
+    return dedup_has_tagged(d, digest, now_ms, NULL, NULL);
 }
 
 bool dedup_contains(const struct dedup *d, struct pair digest)

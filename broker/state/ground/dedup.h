@@ -33,6 +33,11 @@ bool dedup_contains(const struct dedup *d, struct pair digest);
 /* The same, but false for a key that only waits for dedup_expire(). */
 bool dedup_is_current(const struct dedup *d, struct pair digest,
                       uint64_t now_ms);
+/* From feature level 4 on, a key's digest may be stored with a tag, which is
+ * XORed into its lowest 32 bits. Is it current with a tag that counts? */
+typedef bool dedup_tag_fn(const void *ctx, uint32_t tag);
+bool dedup_has_tagged(const struct dedup *d, struct pair digest,
+                      uint64_t now_ms, dedup_tag_fn *counts, const void *ctx);
 /* Starts to load the memory that lookups of these digests will need. */
 #define DEDUP_PREFETCH_MAX 16U
 void dedup_prefetch(const struct dedup *d, const struct pair *digests,

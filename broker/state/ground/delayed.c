@@ -66,8 +66,7 @@ static void encode_row(void *ctx, const struct row *row, struct buf *out)
 
 /* ---- names */
 
-/* NAME of CALLER/NAME; any other name as it is. */
-static struct bytes short_name(struct bytes name)
+struct bytes delayed_short_name(struct bytes name)
 {
     size_t at = name.len;
     while (at > 0 && name.p[at - 1] != '/') {
@@ -81,7 +80,7 @@ struct delayed_owner delayed_owner_of(const struct delayed_view *v)
     if (v->client_id.len > 0 || v->username.len > 0) {
         return (struct delayed_owner){.name = v->username};
     }
-    size_t prefix = v->name.len - short_name(v->name).len;
+    size_t prefix = v->name.len - delayed_short_name(v->name).len;
     if (prefix > 0) {
         return (struct delayed_owner){true, bytes_of(v->name.p, prefix - 1)};
     }
@@ -89,13 +88,16 @@ struct delayed_owner delayed_owner_of(const struct delayed_view *v)
                                   v->listener};
 }
 
+/* The user's part of the hash. Equal names are neighbours in the index. */
+#define USER_BITS UINT64_C(0xffffff)
+
 /* Nobody can choose names that meet: the hash is keyed. */
 static struct pair name_pair(const struct delayed_view *v)
 {
     uint64_t user = hash_bytes(v->username.p, v->username.len);
-    struct bytes text = short_name(v->name);
+    struct bytes text = delayed_short_name(v->name);
     uint64_t name = hash_bytes(text.p, text.len);
-    return (struct pair){hash_u64(user) + name, v->id};
+    return (struct pair){(name & ~USER_BITS) | (user & USER_BITS), v->id};
 }
 
 /* ---- life */
@@ -606,7 +608,8 @@ bool delayed_find(const struct delayed *d, struct bytes username,
 }
 
 bool delayed_find_owned(const struct delayed *d, struct delayed_owner owner,
-                        struct bytes name, struct delayed_view *out)
+                        struct bytes name, delayed_accept_fn *accepts,
+                        const void *ctx, struct delayed_view *out)
 {
     const struct delayed_view wanted = {
         .username = owner.api ? (struct bytes){0} : owner.name, .name = name};
@@ -616,12 +619,31 @@ bool delayed_find_owned(const struct delayed *d, struct delayed_owner owner,
     while ((p = pairs_at(&d->by_name, pos)) != NULL && p->high == from.high) {
         if (view_of(d, p->low, out) &&
             delayed_owner_equal(delayed_owner_of(out), owner) &&
-            bytes_equal(short_name(out->name), short_name(name))) {
+            bytes_equal(delayed_short_name(out->name),
+                        delayed_short_name(name)) &&
+            accepts(ctx, out)) {
             return true;
         }
         pos = pairs_next(&d->by_name, pos);
     }
     return false;
+}
+
+bool delayed_find_unique(const struct delayed *d, struct bytes name,
+                         struct delayed_view *out)
+{
+    uint64_t hash =
+        name_pair(&(struct delayed_view){.name = name}).high & ~USER_BITS;
+    struct pairs_pos pos = pairs_seek(&d->by_name, (struct pair){hash, 0});
+    const struct pair *p = pairs_at(&d->by_name, pos);
+    if (p == NULL || (p->high & ~USER_BITS) != hash) {
+        return false;
+    }
+    const struct pair *next =
+        pairs_at(&d->by_name, pairs_next(&d->by_name, pos));
+    return (next == NULL || (next->high & ~USER_BITS) != hash) &&
+           view_of(d, p->low, out) &&
+           bytes_equal(delayed_short_name(out->name), name);
 }
 
 const struct delayed_owners *delayed_owners(const struct delayed *d)

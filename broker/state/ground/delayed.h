@@ -42,6 +42,10 @@ struct delayed_view {
     bool for_anonymous;    /* see delayed_owner_of(); needs machine level 3 */
     bool external_login;   /* see struct command_open */
     struct bytes hold;     /* encoded; empty unless delayed_hold() was called */
+    /* These three are of a named message, and need machine level 4. */
+    bool has_mount;     /* see struct command_naming */
+    uint16_t mount_len; /* at most the topic's length */
+    uint64_t schedule;  /* see timeout_schedule_fingerprint(); 0: none */
     struct message_parts message; /* topic is the real one; published_ms is the
                                      cluster time of acceptance */
 };
@@ -63,6 +67,8 @@ static inline bool delayed_repeats(const struct delayed_view *v)
  *
  * The result points into the view. */
 struct delayed_owner delayed_owner_of(const struct delayed_view *v);
+/* NAME of CALLER/NAME; any other name as it is. */
+struct bytes delayed_short_name(struct bytes name);
 
 /* ---- reading */
 
@@ -76,9 +82,16 @@ bool delayed_get(const struct delayed *d, uint64_t id,
  * one user, and so is the API. This is the rule below machine level 3. */
 bool delayed_find(const struct delayed *d, struct bytes username,
                   struct bytes name, struct delayed_view *out);
-/* The one of this name among the owner's. NAME and CALLER/NAME are the same. */
+/* The owner's oldest one of this name that `accepts` takes. NAME and
+ * CALLER/NAME are the same. */
+typedef bool delayed_accept_fn(const void *ctx, const struct delayed_view *v);
 bool delayed_find_owned(const struct delayed *d, struct delayed_owner owner,
-                        struct bytes name, struct delayed_view *out);
+                        struct bytes name, delayed_accept_fn *accepts,
+                        const void *ctx, struct delayed_view *out);
+/* The only one of this name among all owners. A node may rarely miss it, so the
+ * result must not change the replicated state. */
+bool delayed_find_unique(const struct delayed *d, struct bytes name,
+                         struct delayed_view *out);
 /* How many messages each owner has, and which of them repeat. */
 const struct delayed_owners *delayed_owners(const struct delayed *d);
 const struct delayed_holds *delayed_holds(const struct delayed *d);

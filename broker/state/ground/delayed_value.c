@@ -4,12 +4,14 @@
 
 void delayed_value_encode(struct buf *out, const struct delayed_view *v)
 {
+    bool naming = v->has_mount || v->schedule != 0;
     buf_add_u64(out, v->due_ms);
     buf_add_u32(out, v->left);
     buf_add_u8(out, (uint8_t)((v->expiry_from_publish ? FLAG_FROM_PUBLISH : 0) |
                               (v->cron.len > 0 ? FLAG_CRON : 0) |
                               (v->for_anonymous ? FLAG_ANONYMOUS : 0) |
                               (v->external_login ? FLAG_EXTERNAL : 0) |
+                              (naming ? FLAG_NAMING : 0) |
                               (v->on_calendar ? FLAG_CALENDAR : 0) |
                               (v->times != 0 ? FLAG_TIMES : 0)));
     buf_add_u32(out, v->expiry_s);
@@ -25,6 +27,10 @@ void delayed_value_encode(struct buf *out, const struct delayed_view *v)
     }
     if (v->times != 0) {
         buf_add_u32(out, v->times);
+    }
+    if (naming) {
+        buf_add_uvarint(out, v->has_mount ? v->mount_len + 1U : 0);
+        buf_add_uvarint(out, v->schedule);
     }
 }
 
@@ -55,11 +61,17 @@ int delayed_value_decode(struct bytes value, uint64_t id,
     if ((flags & FLAG_TIMES) != 0) {
         out->times = reader_u32(&r);
     }
+    if ((flags & FLAG_NAMING) != 0) {
+        uint64_t mount = reader_uvarint(&r);
+        out->has_mount = mount != 0;
+        out->mount_len = (uint16_t)(mount - out->has_mount);
+        out->schedule = reader_uvarint(&r);
+        r.failed |= mount > out->message.topic.len + 1;
+    }
     if ((flags & FLAG_HELD) != 0) {
         out->hold = reader_bytes(&r, reader_left(&r));
         r.failed |= !delayed_hold_decode(&(struct delayed_hold){0}, out->hold);
     }
-    valid = valid && reader_done(&r) && every_s <= UINT32_MAX &&
-            (flags & ~FLAGS_KNOWN) == 0;
+    valid = valid && reader_done(&r) && every_s <= UINT32_MAX;
     return valid ? 0 : ERR_CORRUPT;
 }

@@ -13,9 +13,9 @@
 #define FLAG_ANONYMOUS    0x04u
 #define FLAG_EXTERNAL     0x08u
 #define FLAG_TIMES        0x10u /* `times` follows that */
+#define FLAG_NAMING       0x20U /* then the mount point and the schedule */
 #define FLAG_HELD         0x40u /* the rest of the value is the hold */
 #define FLAG_CALENDAR     0x80u
-#define FLAGS_KNOWN       0xdfu
 
 /* Leaves the hold out. */
 void delayed_value_encode(struct buf *out, const struct delayed_view *v);

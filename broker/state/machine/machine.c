@@ -3,12 +3,14 @@
 #include "base/error.h"
 #include "base/mem.h"
 #include "broker/state/commands/handlers.h"
+#include "broker/state/ground/ended.h"
 #include "broker/state/machine/machine_load.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/founding.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/settings_private.h"
 #include "broker/state/model/stream_readers.h"
+#include "broker/state/model/tenants.h"
 #include "broker/state/routing/group_queue.h"
 
 #include <assert.h>
@@ -36,6 +38,8 @@ struct machine *machine_create(const struct machine_options *opt)
     m->lanes = lanes_create(m->rows);
     m->fanouts = fanouts_create(m->rows, m->bodies);
     m->dedup = dedup_create(m->rows);
+    m->ended = ended_create(m->rows);
+    m->tenants = tenants_create();
     m->history = history_recorder_create();
     backlog_review_limits(m);
     list_init(&m->idle_queues);
@@ -65,6 +69,8 @@ void machine_destroy(struct machine *m)
     lanes_destroy(m->lanes);
     fanouts_destroy(m->fanouts);
     dedup_destroy(m->dedup);
+    ended_destroy(m->ended);
+    tenants_destroy(m->tenants);
     history_recorder_destroy(m->history);
     delayed_destroy(m->delayed);
     retained_destroy(m->retained);

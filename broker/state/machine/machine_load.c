@@ -5,6 +5,7 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "broker/state/ground/delayed_gone.h"
+#include "broker/state/ground/ended.h"
 #include "broker/state/machine/machine.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/settings_private.h"
@@ -115,6 +116,12 @@ static int load_dedup(struct machine *m, uint64_t id, struct bytes value)
                                              : ERR_CORRUPT;
 }
 
+static int load_ended(struct machine *m, uint64_t id, struct bytes value)
+{
+    return m->level >= TIMEOUT_STATE_LEVEL ? ended_load(m->ended, id, value)
+                                           : ERR_CORRUPT;
+}
+
 /* In an order in which everything is there before what refers to it. */
 static const struct loader {
     enum row_table table;
@@ -137,6 +144,7 @@ static const struct loader {
     {ROW_DELAYED, "delayed message", load_delayed},
     {ROW_FANOUT, "fan-out", load_fanout},
     {ROW_DEDUP, "page of deduplication keys", load_dedup},
+    {ROW_ENDED, "page of ended names", load_ended},
 };
 
 struct loading {
@@ -347,6 +355,7 @@ uint64_t machine_hash(struct machine *m)
     lanes_rows(m->lanes, hash_row, &h);
     fanouts_rows(m->fanouts, hash_row, &h);
     dedup_rows(m->dedup, hash_row, &h);
+    ended_rows(m->ended, hash_row, &h);
     buf_close(&h.text);
     return h.sum;
 }

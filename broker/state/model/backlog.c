@@ -5,6 +5,7 @@
 #include "base/counter.h"
 #include "base/error.h"
 #include "base/mem.h"
+#include "broker/state/ground/ended.h"
 #include "broker/state/ground/groups/incidents.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/model/history.h"
@@ -338,6 +339,7 @@ bool backlog_blocks_fanouts(const struct machine *m)
 void backlog_status(const struct machine *m, struct backlog_status *out)
 {
     const struct lanes_totals *totals = lanes_totals(m->lanes);
+    const struct ended_usage ended = ended_usage(m->ended, m->at.stamp_ms);
     *out = (struct backlog_status){.memory_bytes = memory_used(m),
                                    .memory_max = memory_max(m),
                                    .disk_bytes = disk_used(m),
@@ -347,6 +349,9 @@ void backlog_status(const struct machine *m, struct backlog_status *out)
                                    .key_lanes = lanes_side_count(m->lanes),
                                    .key_lanes_max = backlog_key_lanes_max(m),
                                    .fanouts = fanouts_count(m->fanouts),
+                                   .ended_names = ended.names,
+                                   .ended_max = ended.limit,
+                                   .ended_horizon_s = ended.horizon_ms / 1000,
                                    .dedup_keys = dedup_count(m->dedup),
                                    .dedup_max = machine_dedup_max(m)};
 }

@@ -48,6 +48,7 @@ struct backlog_status {
     uint64_t key_lanes, key_lanes_max; /* see backlog_key_lanes_max() */
     uint64_t fanouts; /* messages that some receivers still lack */
     uint64_t dedup_keys, dedup_max;
+    uint64_t ended_names, ended_max, ended_horizon_s; /* see ground/ended.h */
 };
 void backlog_status(const struct machine *m, struct backlog_status *out);
 /* From so many side lanes on, further keys share the lanes of their buckets. */

@@ -124,6 +124,8 @@ struct machine {
     struct lanes *lanes;
     struct fanouts *fanouts;
     struct dedup *dedup;
+    struct ended *ended;
+    struct tenants *tenants;
     struct history_recorder *history;
     struct sessions sessions;
     struct subs subs;

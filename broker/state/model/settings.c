@@ -3,6 +3,7 @@
 #include "base/error.h"
 #include "base/mem.h"
 #include "broker/mqtt/share_defaults.h"
+#include "broker/state/ground/ended.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/founding.h"
 #include "broker/state/model/history.h"
@@ -10,6 +11,7 @@
 #include "broker/state/model/settings_private.h"
 #include "broker/state/model/sinks.h"
 #include "broker/state/model/streams_private.h"
+#include "broker/state/model/tenants.h"
 
 struct setting {
     struct row row;           /* key: id */
@@ -109,6 +111,17 @@ static uint64_t dedup_limit(const struct machine *m)
     return max < DEDUP_KEYS_DEFAULT ? max : DEDUP_KEYS_DEFAULT;
 }
 
+/* The same share goes to the ends of names. */
+static uint64_t ended_limit(const struct machine *m)
+{
+    uint64_t max = limit(m, "ended_max");
+    if (max != 0) {
+        return max;
+    }
+    max = limit(m, "queue_memory_auto") / 3 / ENDED_NAME_BYTES;
+    return max < ENDED_NAMES_DEFAULT ? max : ENDED_NAMES_DEFAULT;
+}
+
 static void limits_review(struct machine *m)
 {
     m->limits = (struct machine_limits){
@@ -134,6 +147,7 @@ static void limits_review(struct machine *m)
     m->clock.frozen = settings_has(m, bytes_str(FROZEN_SETTING));
     m->clock.thaw_next = limit(m, FROZEN_SETTING);
     dedup_set_window(m->dedup, limit(m, "dedup_window"));
+    ended_set_limit(m->ended, ended_limit(m));
     backlog_review_limits(m);
 }
 
@@ -235,6 +249,7 @@ void settings_tell(const struct machine *m, struct bytes name,
 
 void settings_store(struct machine *m, const struct command_setting *c)
 {
+    tenants_setting_changed(m->tenants, c->name);
     struct setting *s = setting_find(m, c->name);
     if (s == NULL) {
         s = setting_new(m, c->name, c->value);
@@ -286,6 +301,7 @@ int settings_load(struct machine *m, uint64_t id, struct bytes value)
     }
     struct setting *s = setting_new(m, name, text);
     rows_adopt(m->rows, &s->row, ROW_SETTING, id);
+    tenants_setting_changed(m->tenants, name);
     limits_review(m);
     return 0;
 }

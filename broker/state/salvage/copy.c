@@ -161,8 +161,9 @@ static int copy_damaged(struct copying *c, const struct table_row *row,
     if (row->table == ROW_SHELF_REFS) {
         return 0; /* they are counted again */
     }
-    if (row->table == ROW_DEDUP) {
-        s->report.lost_key_pages++;
+    if (row->table == ROW_DEDUP || row->table == ROW_ENDED) {
+        s->report.lost_key_pages += row->table == ROW_DEDUP;
+        s->report.lost_name_pages += row->table == ROW_ENDED;
         s->inexact = true; /* the replay may publish a duplicate */
         return 0;
     }

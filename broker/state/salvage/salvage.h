@@ -43,6 +43,7 @@ struct salvage_report {
     uint64_t damaged_rows;
     uint64_t repaired_rows;  /* of those: one flipped bit, and no loss */
     uint64_t lost_key_pages; /* of those: each had up to DEDUP_PAGE_KEYS */
+    uint64_t lost_name_pages; /* likewise, with up to ENDED_PAGE_NAMES */
     /* Of an inexact replay: the commands that were skipped, and the messages
      * that were refused, which may have happened the first time too. */
     uint64_t skipped_commands, refused_messages;

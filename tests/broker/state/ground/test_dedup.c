@@ -30,7 +30,7 @@ TestSuite(dedup, .init = set_up, .fini = tear_down);
 /* Many share one half, as a search for collisions would produce. */
 static struct pair digest_of(uint64_t n)
 {
-    return n % 2 == 0 ? (struct pair){1, n} : (struct pair){n, 1};
+    return n % 2 == 0 ? (struct pair){1, n << 32} : (struct pair){n, 1};
 }
 
 static void expire_all(uint64_t now_ms)

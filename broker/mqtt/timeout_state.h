@@ -1,0 +1,25 @@
+/* How the name of a delayed message has ended, as clients are told. Pure. */
+#ifndef BROKER_MQTT_TIMEOUT_STATE_H
+#define BROKER_MQTT_TIMEOUT_STATE_H
+
+/* The lowest feature level for ends, `once` and shared names. */
+#define TIMEOUT_STATE_LEVEL    4U
+#define TIMEOUT_STATE_PROPERTY "timeout-state"
+
+/* The values 1 to 3 are stored. */
+enum timeout_state {
+    TIMEOUT_NONE,    /* nothing to report */
+    TIMEOUT_SETTLED, /* by a step with delayed-cancel */
+    TIMEOUT_CANCELLED,
+    TIMEOUT_FIRED,
+    TIMEOUT_UNKNOWN,
+};
+
+static inline const char *timeout_state_name(enum timeout_state state)
+{
+    static const char *const names[] = {"unknown", "settled", "cancelled",
+                                        "fired", "unknown"};
+    return names[state];
+}
+
+#endif

@@ -1,0 +1,102 @@
+/* A shop may use the order's number as the key of both its time-out and its
+ * payment. So the key of a named schedule is stored with a tag for that name,
+ * and a step that cancels the name overlooks it. All other steps see it. */
+#include "broker/state/commands/step_keys.h"
+
+#include "broker/mqtt/step.h"
+#include "broker/state/commands/timeout_names.h"
+#include "broker/state/ground/digest.h"
+#include "broker/state/model/machine_internal.h"
+#include "broker/state/model/tenants.h"
+
+enum { TAG_EXTENSION = 1, TAG_SCHEDULE = 2 };
+
+static uint32_t tag_of(struct bytes name)
+{
+    name = delayed_short_name(name);
+    return (uint32_t)hash_stable(0, name.p, name.len) << 2 | TAG_SCHEDULE;
+}
+
+static bool schedules(const struct command_publish *p)
+{
+    return p->delayed_id.len > 0 && p->message.payload.len > 0;
+}
+
+static bool extends(const struct command_publish *p)
+{
+    return schedules(p) &&
+           bytes_equal(delayed_short_name(p->delayed_id), p->step.cancel);
+}
+
+/* By delayed-cancel or by an empty message; empty if there is none. */
+static struct bytes cancelled_name(const struct command_publish *p)
+{
+    return p->step.cancel.len > 0 || schedules(p) ? p->step.cancel
+                                                  : p->delayed_id;
+}
+
+bool step_ends_timeout(const struct command_publish *p)
+{
+    return cancelled_name(p).len > 0 && !extends(p);
+}
+
+struct pair step_key_digest(const struct machine *m,
+                            const struct command_publish *p)
+{
+    struct pair digest = p->step.digest;
+    if (schedules(p) && machine_level(m) >= TIMEOUT_STATE_LEVEL) {
+        digest.low ^= tag_of(p->delayed_id) | (extends(p) ? TAG_EXTENSION : 0U);
+    }
+    return digest;
+}
+
+static bool tag_counts(const void *ctx, uint32_t tag)
+{
+    const struct command_publish *p = ctx;
+    struct bytes name = cancelled_name(p);
+    return name.len == 0 ||
+           (extends(p) ? tag : tag & ~(uint32_t)TAG_EXTENSION) != tag_of(name);
+}
+
+/* Each key is stored under its own login, so it stays valid when tenants
+ * change. */
+static bool key_is_known(const struct machine *m,
+                         const struct command_publish *p, uint64_t now_ms)
+{
+    struct delayed_owner peers[TENANT_MEMBERS_MAX];
+    const struct delayed_owner owner = {p->step.api, p->step.owner};
+    size_t count = p->step.has_owner ? tenant_peers(m, owner, peers) : 1;
+    for (size_t i = 0; i < count; i++) {
+        struct pair digest =
+            i == 0 ? p->step.digest
+                   : digest_of(peers[i], p->message.topic,
+                               step_key_of(p->message.properties));
+        if (dedup_has_tagged(m->dedup, digest, now_ms, tag_counts, p)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool step_is_duplicate(const struct machine *m, const struct command_publish *p,
+                       const struct delayed_view *pending, uint64_t now_ms)
+{
+    if (!command_step_has_key(&p->step)) {
+        return false;
+    }
+    if (machine_level(m) < TIMEOUT_STATE_LEVEL) {
+        return dedup_is_current(m->dedup, p->step.digest, now_ms);
+    }
+    bool known = key_is_known(m, p, now_ms);
+    if (p->step.cancel.len == 0 || known == (pending == NULL)) {
+        return known;
+    }
+    uint64_t key = timeout_key_fingerprint(&p->message);
+    if (pending != NULL) { /* a schedule of level 3 left its key untagged */
+        return key == 0 || extends(p) ||
+               key != timeout_key_fingerprint(&pending->message);
+    }
+    const struct timeout_name name = timeout_name_of_step(p);
+    uint64_t at_ms = now_ms != 0 ? now_ms : m->at.stamp_ms;
+    return key != 0 && key == timeout_name_end(m, &name, at_ms).settled_by;
+}

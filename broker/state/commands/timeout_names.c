@@ -1,0 +1,219 @@
+#include "broker/state/commands/timeout_names.h"
+
+#include "broker/mqtt/step.h"
+#include "broker/state/ground/digest.h"
+#include "broker/state/model/machine_internal.h"
+#include "broker/state/model/tenants.h"
+
+static const struct delayed_owner unowned = {.api = true};
+
+static struct timeout_name name_in(const struct command_publish *p,
+                                   struct delayed_owner owner,
+                                   struct bytes name)
+{
+    return (struct timeout_name){
+        .owner = owner,
+        .name = name,
+        .has_mount = p->naming.has_mount,
+        .mount = bytes_of(p->message.topic.p, p->naming.mount_len),
+        .topic = p->message.topic};
+}
+
+struct timeout_name timeout_name_of(const struct command_publish *p)
+{
+    const struct delayed_view v = {.name = p->delayed_id,
+                                   .client_id = p->client_id,
+                                   .username = p->username,
+                                   .listener = p->listener,
+                                   .for_anonymous = p->client_id.len == 0};
+    struct timeout_name n =
+        name_in(p, delayed_owner_of(&v), delayed_short_name(v.name));
+    n.reaches_unowned =
+        v.client_id.len == 0 && v.username.len == 0 && n.name.len == v.name.len;
+    /* GET and DELETE of a name have no topic. */
+    if (v.client_id.len == 0 && v.listener.len == 0 &&
+        p->message.payload.len == 0) {
+        n.topic = (struct bytes){0};
+    }
+    return n;
+}
+
+struct timeout_name timeout_name_of_step(const struct command_publish *p)
+{
+    struct timeout_name n = name_in(
+        p, (struct delayed_owner){p->step.api, p->step.owner}, p->step.cancel);
+    n.reaches_unowned = p->step.api;
+    return n;
+}
+
+/* ---- pending names */
+
+static bool is_under(struct bytes topic, struct bytes mount)
+{
+    return topic.len >= mount.len &&
+           bytes_equal(bytes_of(topic.p, mount.len), mount);
+}
+
+static struct bytes mount_of(const struct delayed_view *v)
+{
+    return bytes_of(v->message.topic.p, v->mount_len);
+}
+
+static bool is_within_reach(const void *ctx, const struct delayed_view *v)
+{
+    const struct timeout_name *n = ctx;
+    if (!n->has_mount) {
+        return n->topic.len == 0 || is_under(n->topic, mount_of(v));
+    }
+    return v->has_mount ? bytes_equal(mount_of(v), n->mount)
+                        : is_under(v->message.topic, n->mount);
+}
+
+bool timeout_name_find(const struct machine *m, const struct timeout_name *n,
+                       struct delayed_view *out)
+{
+    struct delayed_owner peers[TENANT_MEMBERS_MAX + 1];
+    size_t count = tenant_peers(m, n->owner, peers);
+    if (n->reaches_unowned) {
+        peers[count++] = unowned;
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (delayed_find_owned(m->delayed, peers[i], n->name, is_within_reach,
+                               n, out)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- fingerprints */
+
+uint64_t timeout_key_fingerprint(const struct message_parts *message)
+{
+    struct bytes key = step_key_of(message->properties);
+    if (key.len == 0) {
+        return 0;
+    }
+    uint64_t topic = hash_stable(0, message->topic.p, message->topic.len);
+    return (hash_stable(topic, key.p, key.len) & ENDED_KEY_MASK) | 1;
+}
+
+static uint64_t fingerprint_at(const struct message_parts *message,
+                               uint64_t due_ms)
+{
+    uint64_t key = timeout_key_fingerprint(message);
+    return key == 0 ? 0 : (key ^ hash_u64(due_ms)) | 1;
+}
+
+uint64_t timeout_schedule_fingerprint(const struct command_publish *p)
+{
+    return p->delay_absolute ? fingerprint_at(&p->message, p->delay) : 0;
+}
+
+/* ---- ends */
+
+static uint64_t digest_for(const struct timeout_name *n,
+                           struct delayed_owner owner)
+{
+    return digest_of(owner, n->mount, n->name).low;
+}
+
+struct name_end timeout_name_end(const struct machine *m,
+                                 const struct timeout_name *n, uint64_t now_ms)
+{
+    struct delayed_owner peers[TENANT_MEMBERS_MAX];
+    size_t count = tenant_peers(m, n->owner, peers);
+    struct name_end end = {.state = TIMEOUT_UNKNOWN};
+    for (size_t i = 0; i < count && end.state == TIMEOUT_UNKNOWN; i++) {
+        end = ended_get(m->ended, digest_for(n, peers[i]), now_ms);
+    }
+    return end;
+}
+
+/* An earlier end under another member of the tenant is replaced too, because a
+ * lookup may find that one first. */
+static void put_end(struct machine *m, const struct timeout_name *n,
+                    struct name_end end)
+{
+    struct delayed_owner peers[TENANT_MEMBERS_MAX];
+    size_t count = tenant_peers(m, n->owner, peers);
+    for (size_t i = 0; i < count; i++) {
+        uint64_t digest = digest_for(n, peers[i]);
+        if (i == 0 || ended_get(m->ended, digest, m->at.stamp_ms).state !=
+                          TIMEOUT_UNKNOWN) {
+            ended_put(m->ended, peers[i], digest, end, m->at.stamp_ms);
+        }
+    }
+}
+
+void timeout_name_record_end(struct machine *m, const struct delayed_view *v,
+                             enum timeout_state state,
+                             const struct command_publish *by)
+{
+    if (v->name.len == 0 || machine_level(m) < TIMEOUT_STATE_LEVEL) {
+        return;
+    }
+    struct name_end end = {.state = state, .schedule = v->schedule};
+    if (end.schedule == 0 && !v->has_mount) { /* it may be from level 3 */
+        end.schedule = fingerprint_at(&v->message, v->due_ms);
+    }
+    const struct timeout_name stored = {.owner = delayed_owner_of(v),
+                                        .name = delayed_short_name(v->name),
+                                        .mount = mount_of(v)};
+    struct timeout_name caller = stored;
+    if (by != NULL && state == TIMEOUT_SETTLED) {
+        end.settled_by = timeout_key_fingerprint(&by->message);
+        caller = timeout_name_of_step(by);
+    } else if (by != NULL) {
+        caller = timeout_name_of(by);
+    }
+    put_end(m, &stored, end);
+    /* The caller must find the end of a name that it reached elsewhere. */
+    if (!bytes_equal(caller.mount, stored.mount) ||
+        delayed_owner_equal(stored.owner, unowned)) {
+        put_end(m, &caller, end);
+    }
+}
+
+enum timeout_state timeout_name_missed(struct machine *m,
+                                       const struct timeout_name *n,
+                                       bool by_step)
+{
+    enum timeout_state state = timeout_name_end(m, n, m->at.stamp_ms).state;
+    struct delayed_view v;
+    /* Devices choose equal names, and may cancel them just in case. */
+    if (state == TIMEOUT_UNKNOWN && machine_level(m) >= TENANT_LEVEL &&
+        delayed_find_unique(m->delayed, n->name, &v) &&
+        is_within_reach(n, &v) &&
+        !delayed_owner_equal(delayed_owner_of(&v), unowned) &&
+        (by_step || n->owner.api || bytes_equal(n->topic, v.message.topic))) {
+        tenants_note_mismatch(
+            m, (struct tenant_mismatch){n->owner, delayed_owner_of(&v)});
+    }
+    return state;
+}
+
+bool timeout_schedule_is_duplicate(const struct machine *m,
+                                   const struct command_publish *p,
+                                   const struct delayed_view *pending,
+                                   uint64_t now_ms)
+{
+    uint64_t fingerprint = timeout_schedule_fingerprint(p);
+    if (pending != NULL) {
+        /* It must not undo an extension, which has kept the fingerprint. */
+        return fingerprint != 0 && fingerprint == pending->schedule &&
+               fingerprint != fingerprint_at(&pending->message, p->delay);
+    }
+    if (fingerprint == 0 && !p->naming.once) {
+        return false;
+    }
+    const struct timeout_name n = timeout_name_of(p);
+    const struct name_end end = timeout_name_end(m, &n, now_ms);
+    return end.state != TIMEOUT_UNKNOWN &&
+           (p->naming.once || end.schedule == fingerprint);
+}
+
+struct ended_usage timeout_names_usage(const struct machine *m, uint64_t now_ms)
+{
+    return ended_usage(m->ended, now_ms);
+}

@@ -1,0 +1,154 @@
+#include "broker/state/ground/ended.h"
+
+#include "base/error.h"
+#include "base/hash.h"
+
+#include <criterion/criterion.h>
+
+static struct rows *rows;
+static struct ended *ended;
+
+static void set_up(void)
+{
+    hash_init();
+    rows = rows_create();
+    ended = ended_create(rows);
+}
+
+static void tear_down(void)
+{
+    ended_destroy(ended);
+    rows_destroy(rows);
+}
+
+TestSuite(ended, .init = set_up, .fini = tear_down);
+
+static uint64_t name_of(uint32_t owner, uint64_t number)
+{
+    return hash_u64((uint64_t)owner << 32 | number);
+}
+
+static void put_in(struct ended *e, uint32_t owner, uint64_t number,
+                   uint64_t now_ms)
+{
+    ended_put(e, (struct delayed_owner){.name = bytes_of(&owner, sizeof owner)},
+              name_of(owner, number),
+              (struct name_end){TIMEOUT_SETTLED, now_ms, number}, now_ms);
+}
+
+static bool is_known(uint32_t owner, uint64_t number, uint64_t now_ms)
+{
+    return ended_get(ended, name_of(owner, number), now_ms).state !=
+           TIMEOUT_UNKNOWN;
+}
+
+Test(ended, an_end_lasts_seven_days)
+{
+    const uint64_t last_ms = ENDED_SPAN_MS + ENDED_KEEP_MS;
+    put_in(ended, 1, 1, 0);
+    put_in(ended, 1, 2, ENDED_SPAN_MS);
+    cr_assert(is_known(1, 2, last_ms));
+    cr_assert_not(is_known(1, 2, last_ms + 1));
+    put_in(ended, 2, 1, last_ms + 1);
+    cr_assert_eq(ended_usage(ended, last_ms + 1).names, 1);
+}
+
+Test(ended, the_largest_owner_loses_its_oldest_names)
+{
+    ended_set_limit(ended, 2000);
+    for (uint64_t n = 0; n < 500; n++) {
+        put_in(ended, 1, n, 0);
+    }
+    cr_assert_eq(ended_usage(ended, 0).horizon_ms, ENDED_KEEP_MS);
+    for (uint64_t n = 0; n < 10000; n++) {
+        put_in(ended, 2, n, n);
+        cr_assert_leq(ended_usage(ended, n).names, 2000);
+    }
+    uint64_t horizon_ms = ended_usage(ended, 10000).horizon_ms;
+    cr_assert_geq(horizon_ms, 1500 - ENDED_PAGE_NAMES);
+    for (uint64_t n = 0; n < 10000; n++) {
+        cr_assert_eq(is_known(1, n, 10000), n < 500);
+        cr_assert_eq(is_known(2, n, 10000), n >= 10000 - horizon_ms);
+    }
+}
+
+Test(ended, reused_names_displace_no_others)
+{
+    ended_set_limit(ended, 2000);
+    put_in(ended, 1, 9999, 0);
+    for (uint64_t n = 0; n < 50000; n++) {
+        put_in(ended, 1, n % 300, n * 1000);
+    }
+    cr_assert(is_known(1, 9999, 50000000));
+    cr_assert_eq(ended_usage(ended, 0).names, 301);
+}
+
+Test(ended, a_checkpoint_writes_only_new_pages)
+{
+    const uint64_t pages = 100;
+    for (uint64_t n = 0; n < pages * ENDED_PAGE_NAMES; n++) {
+        put_in(ended, 1, n, 0);
+    }
+    cr_assert_eq(rows_dirty_count(rows), pages);
+    cr_assert(rows_freeze(rows));
+    while (rows_encode_slice(rows, 1 << 20)) {
+    }
+    for (uint64_t n = 0; n < pages; n++) { /* one name of each page */
+        put_in(ended, 1, n * ENDED_PAGE_NAMES, 1);
+    }
+    cr_assert_eq(rows_dirty_count(rows), 2);
+}
+
+static void load_row(void *ctx, const struct row *row)
+{
+    struct buf value = {0};
+    rows_encode(rows, row, &value);
+    cr_assert_eq(ended_load(ctx, row->key, buf_bytes(&value)), 0);
+    buf_close(&value);
+}
+
+Test(ended, a_loaded_store_goes_on_like_the_original)
+{
+    enum { OWNERS = 7, NAMES = 150 };
+    uint64_t last_put_ms[OWNERS][NAMES] = {0};
+    uint64_t now_ms = 1;
+    for (uint64_t round = 0; round < 40; round++) {
+        struct rows *other_rows = rows_create();
+        struct ended *other = ended_create(other_rows);
+        ended_rows(ended, load_row, other);
+        ended_set_limit(ended, 1 + hash_u64(round) % 1500);
+        ended_set_limit(other, 1 + hash_u64(round) % 1500);
+        for (unsigned i = 0; i < 400; i++) {
+            uint64_t draw = hash_u64(now_ms);
+            uint32_t owner = (uint32_t)(draw % OWNERS);
+            uint64_t number = (draw >> 8) % NAMES;
+            now_ms += draw % 499 == 0 ? ENDED_KEEP_MS / 2 : 1 + (draw >> 54);
+            put_in(ended, owner, number, now_ms);
+            put_in(other, owner, number, now_ms);
+            last_put_ms[owner][number] = now_ms;
+        }
+        for (uint32_t i = 0; i < OWNERS * NAMES; i++) {
+            uint64_t name = name_of(i / NAMES, i % NAMES);
+            uint64_t put_ms = ended_get(ended, name, now_ms).settled_by;
+            cr_assert_eq(ended_get(other, name, now_ms).settled_by, put_ms);
+            cr_assert(put_ms == 0 ||
+                      put_ms == last_put_ms[i / NAMES][i % NAMES]);
+        }
+        ended_destroy(other);
+        rows_destroy(other_rows);
+    }
+}
+
+Test(ended, malformed_pages_are_refused)
+{
+    cr_assert_eq(ended_load(ended, 1, bytes_of("\1\0\0\1namename", 12)), 0);
+    const struct bytes bad[] = {
+        bytes_of("\1\0\0", 3),                      /* no entry */
+        bytes_of("\1\0\0\0no state", 12),           /* TIMEOUT_NONE */
+        bytes_of("\1\0\0\5no a key", 12),           /* truncated */
+        bytes_of("\1\0\0\1the same\1the same", 21), /* twice in a page */
+        bytes_of("\1\1\0\1namename", 12)};          /* of two owners */
+    for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
+        cr_assert_eq(ended_load(ended, 2 + i, bad[i]), ERR_CORRUPT, "%zu", i);
+    }
+}
