@@ -32,6 +32,8 @@
 struct env {
     MDB_env *mdb;
     char *path;
+    char *file;
+    ino_t inode; /* of that file */
     int lock_fd; /* dir_lock() */
     uint32_t version, version_max, stamp;
     uint64_t ahead; /* env_write_ahead() was here */
@@ -430,10 +432,13 @@ static int open_steps(struct env *e, const struct env_options *opt, char *error)
     (void)unlinkat(e->lock_fd, ENV_COPY_FILE, 0);
     rc = open_mdb(e, opt);
     rc = rc != 0 ? rc : sync_entries(opt);
+    struct stat st = {0};
+    rc = rc != 0 || stat(e->file, &st) == 0 ? rc : dir_error(errno);
     if (rc != 0) {
         env_explain(error, opt, rc, "open the data file");
         return rc;
     }
+    e->inode = st.st_ino;
     return check_stamp(e, opt, error);
 }
 
@@ -444,6 +449,7 @@ int env_open(struct env **out, const struct env_options *opt, char *error)
     struct env *e = mem_zalloc(1, sizeof *e);
     e->lock_fd = -1;
     e->path = mem_strdup(opt->path);
+    e->file = mem_printf("%s/" ENV_DATA_FILE, opt->path);
     e->version = opt->version;
     error[0] = '\0';
     int rc = open_steps(e, opt, error);
@@ -467,12 +473,19 @@ void env_close(struct env *e)
         (void)close(e->lock_fd); /* nothing was written to it */
     }
     mem_free(e->path);
+    mem_free(e->file);
     mem_free(e);
 }
 
 const char *env_path(const struct env *e)
 {
     return e->path;
+}
+
+bool env_is_deleted(const struct env *e)
+{
+    struct stat st;
+    return stat(e->file, &st) == 0 ? st.st_ino != e->inode : errno == ENOENT;
 }
 
 uint32_t env_version(const struct env *e)

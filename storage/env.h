@@ -47,6 +47,9 @@ void env_close(struct env *e);
  * That is 64 GiB with 39-bit addresses. */
 size_t env_fit_map(size_t wanted);
 const char *env_path(const struct env *e);
+/* The data file is no longer at its path, so a restart would not find what is
+ * written to it. One stat(2). Any thread. */
+bool env_is_deleted(const struct env *e);
 /* The version that it was opened with. */
 uint32_t env_version(const struct env *e);
 /* The newest version that it was allowed to open. */

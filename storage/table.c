@@ -1,28 +1,16 @@
 #include "storage/table.h"
 
 #include "base/error.h"
-#include "base/hash.h"
 #include "base/mem.h"
-#include "storage/env_lmdb.h"
 #include "storage/read_ahead.h"
 #include "storage/repair.h"
+#include "storage/table_format.h"
 
 #include <assert.h>
 #include <endian.h>
 #include <stdatomic.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-/* Databases "t00" to "t31": key -> value, crc u32 of table, key and value.
- * Database "meta": "state" -> the meta record. */
-#define ROW_CRC    4u
-#define META_STATE "state"
-
-/* LMDB's layout, in bytes: a page of 4 KiB without its header, and what a row
- * needs there beside its value. Only the page fill depends on these. */
-#define PAGE_PAYLOAD  4080u
-#define NODE_OVERHEAD 18u
 
 /* What a table's greatest key may be at most; a new key above it is appended,
  * which needs no search. */
@@ -38,38 +26,6 @@ struct tables {
     struct table_ends ends;
     _Atomic uint32_t format; /* raised after its tables are open */
 };
-
-static uint32_t row_crc(uint8_t table, uint64_t key, struct bytes value)
-{
-    uint64_t number = htobe64(key);
-    uint32_t crc = hash_crc32c(0, &table, 1);
-    crc = hash_crc32c(crc, &number, sizeof number);
-    return hash_crc32c(crc, value.p, value.len);
-}
-
-static int row_decode(uint8_t table, uint64_t key, MDB_val val,
-                      struct bytes *out)
-{
-    if (val.mv_size < ROW_CRC) {
-        return ERR_CORRUPT;
-    }
-    struct bytes value = bytes_of(val.mv_data, val.mv_size - ROW_CRC);
-    struct reader end = reader_of(bytes_of(value.p + value.len, ROW_CRC));
-    if (reader_u32(&end) != row_crc(table, key, value)) {
-        return ERR_CORRUPT;
-    }
-    *out = value;
-    return 0;
-}
-
-static int key_decode(MDB_val key, uint64_t *out)
-{
-    if (key.mv_size != sizeof *out) {
-        return ERR_CORRUPT;
-    }
-    memcpy(out, key.mv_data, sizeof *out);
-    return 0;
-}
 
 /* ---- opening */
 
@@ -92,8 +48,8 @@ static int read_end(MDB_txn *txn, MDB_dbi db, bool *any, uint64_t *last)
 
 static int open_table(struct tables *t, MDB_txn *txn, unsigned table)
 {
-    char name[8];
-    (void)snprintf(name, sizeof name, "t%02u", table);
+    char name[TABLE_NAME_SIZE];
+    table_name((uint8_t)table, name);
     int rc = env_db(txn, name, MDB_CREATE | MDB_INTEGERKEY, &t->dbs[table]);
     return rc != 0 ? rc
                    : read_end(txn, t->dbs[table], &t->ends.any[table],
@@ -503,6 +459,11 @@ void tables_view_close(struct tables_view *v)
         mdb_txn_abort(v->txn);
     }
     mem_free(v);
+}
+
+MDB_txn *tables_view_txn(struct tables_view *v)
+{
+    return v->txn;
 }
 
 struct bytes tables_view_meta(struct tables_view *v)

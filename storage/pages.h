@@ -1,0 +1,39 @@
+/* Reads the B-trees of an LMDB 0.9 data file without trusting them. LMDB itself
+ * crashes on a damaged page, and its memory map turns a read error into SIGBUS.
+ * The pages must not change meanwhile: hold a read transaction, or the lock.
+ * Private to storage. Any thread. */
+#ifndef STORAGE_PAGES_H
+#define STORAGE_PAGES_H
+
+#include "base/bytes.h"
+
+struct page_file {
+    int fd;
+    size_t page_size;
+    uint64_t page_count;
+};
+
+/* LMDB's record of a database. */
+struct page_tree {
+    uint32_t page_size; /* only in a meta page's first record */
+    uint16_t flags, depth;
+    uint64_t branch_pages, leaf_pages, overflow_pages, rows;
+    uint64_t root; /* UINT64_MAX: the tree is empty */
+};
+
+/* Each callback returns 0 to go on. Any other result ends the walk, which
+ * returns it. */
+struct page_visitor {
+    /* Both are borrowed for the call, and may be damaged. */
+    int (*row)(void *ctx, struct bytes key, struct bytes value);
+    /* A page is malformed or unreadable, so rows may be missing. */
+    int (*damage)(void *ctx, uint64_t page);
+    void *ctx;
+};
+
+/* Visits the rows in order. In a tree with integer keys, it starts at
+ * `from_key`, which is 0 for any other tree. */
+int pages_walk(const struct page_file *file, const struct page_tree *tree,
+               uint64_t from_key, const struct page_visitor *visitor);
+
+#endif

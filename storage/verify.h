@@ -1,0 +1,19 @@
+/* Checks the pages and the row checksums of a state environment, in slices.
+ * Damage and read errors end no process. Any thread. */
+#ifndef STORAGE_VERIFY_H
+#define STORAGE_VERIFY_H
+
+#include "storage/table.h"
+
+/* Where a pass goes on. Zero at its start. */
+struct verify_cursor {
+    uint8_t table;
+    uint64_t key;
+};
+
+/* Checks rows until *bytes have been read, and sets *bytes to the real amount.
+ * Returns 1 if rows are left, 0 at the end of the pass, ERR_CORRUPT, or an
+ * error of tables_view_open(). */
+int tables_verify(struct tables *t, struct verify_cursor *at, uint64_t *bytes);
+
+#endif
