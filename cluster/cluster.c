@@ -66,6 +66,9 @@ static void look_at_members(struct cluster *c, uint64_t now_ms)
     log_writer_level(c->writer, status.level);
     add_listed(c, &status);
     links_members(c->links, status.members, status.member_count);
+    if (links_used_fallback(c->links)) {
+        core_relocate(c->core);
+    }
 }
 
 static bool apply_slices(struct cluster *c)
@@ -155,6 +158,7 @@ static bool end_turn(struct cluster *c)
     links_tick(c->links, now_ms);
     snapshots_tick(c->snapshots, now_ms);
     requests_expire(c->requests, now_ms);
+    cluster_faults_step(c);
     cluster_install_step(c);
     if (clock_boot_ms() >= c->timeout_ms) {
         core_timeout(c->core);
@@ -372,7 +376,9 @@ int cluster_transfer(struct cluster *c, uint64_t id)
 int cluster_export(struct cluster *c, int fd)
 {
     cluster_enter(c);
-    if (core_lease_until(c->core) <= clock_boot_ms()) {
+    bool last_copy = core_fault(c->core) == CLUSTER_DATA_DELETED &&
+                     !core_can_be_repaired(c->core);
+    if (core_lease_until(c->core) <= clock_boot_ms() && !last_copy) {
         (void)close(fd); /* unused */
         return ERR_CLOSED;
     }
@@ -388,7 +394,8 @@ void cluster_request(struct cluster *c, uint64_t node, struct bytes body,
 {
     cluster_enter(c);
     bool self = node == c->self.id;
-    bool sendable = (self || links_up(c->links, node)) &&
+    bool sendable = (self || (links_up(c->links, node) &&
+                              !core_is_foreign(c->core, node))) &&
                     body.len <= CLUSTER_ENTRY_BYTES_MAX;
     uint64_t number = requests_add(c->requests, node, cookie,
                                    clock_mono_ms() + timeout_ms, sendable);
@@ -422,6 +429,7 @@ void cluster_status(const struct cluster *c, struct cluster_status *out)
 {
     core_status(c->core, out);
     cluster_pressure_status(c, out);
+    out->verified_ms = c->verified_ms;
 }
 
 bool cluster_full(const struct cluster *c)

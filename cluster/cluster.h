@@ -43,6 +43,9 @@ struct cluster_options {
     uint32_t level;
     struct tables *state;  /* the state environment: read for snapshots */
     struct bytes position; /* core_position of its last checkpoint, or empty */
+    /* Why that checkpoint could not be loaded, or NULL. Nothing is applied then
+     * until a snapshot replaces it. The only voter fails with this message. */
+    const char *unreadable;
     const struct cluster_events *events;
     void *events_ctx;
 };
@@ -97,6 +100,9 @@ int cluster_transfer(struct cluster *c, uint64_t id);
  * the state may be far behind then. ERR_NOSPACE while a checkpoint waits for
  * disk space. */
 int cluster_export(struct cluster *c, int fd);
+/* The stored state is damaged. Returns whether another voter can take over and
+ * repair it. */
+bool cluster_report_damage(struct cluster *c);
 void cluster_status(const struct cluster *c, struct cluster_status *out);
 /* No proposal can commit: this node cannot write its log for lack of space, and
  * the other nodes do not commit without it. */

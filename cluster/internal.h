@@ -16,6 +16,7 @@
 #include "cluster/net/requests.h"
 #include "cluster/snapshot/snapshots.h"
 #include "cluster/space.h"
+#include "cluster/verifier.h"
 #include "storage/ballast.h"
 
 struct event;
@@ -72,6 +73,8 @@ struct cluster {
     struct links *links;
     struct snapshots *snapshots;
     struct requests *requests;
+    struct verifier *verifier; /* NULL while the state is closed */
+    uint64_t verified_ms;      /* see cluster_status */
 
     unsigned owner; /* thread_self() of the loop, 0 before */
     bool in_turn;
@@ -119,6 +122,15 @@ void cluster_measure_pinned(struct cluster *c);
 /* With each measurement of the disk: before the verdict, and after it. */
 void cluster_measure_store(struct cluster *c);
 void cluster_store_step(struct cluster *c, uint64_t now_ms);
+
+/* ---- faults.c */
+enum cluster_data_fault cluster_stored_fault(const struct cluster *c,
+                                             bool unreadable);
+/* As core_world.store_fault. */
+void cluster_store_fault(void *ctx, enum cluster_data_fault fault);
+/* Verifies this state from now on; NULL: none. */
+void cluster_verify(struct cluster *c, struct tables *state);
+void cluster_faults_step(struct cluster *c);
 
 /* ---- rounds.c */
 /* As core_world.write. */

@@ -94,6 +94,7 @@ static void open_parts(struct cluster *c, const struct cluster_options *opt)
         .ctx = c,
     };
     c->links = links_create(&links);
+    links_fallbacks(c->links, c->listed, c->listed_n);
     struct snapshots_options snapshots = {
         .base = c->base,
         .done = c->inbox,
@@ -136,9 +137,10 @@ static void warn_of_differences(const struct cluster_options *opt,
         } else if (strcmp(known->address, m->address) != 0 &&
                    strcmp(known->address, CLUSTER_NO_ADDRESS) != 0) {
             log_warning("cluster",
-                        "cluster_node %llu %s has no effect: the cluster looks "
-                        "for that node at %s. Correct the line, or stop that "
-                        "node and run: avocetctl cluster move %llu %s",
+                        "cluster_node %llu is %s, but the cluster looks for "
+                        "that node at %s first. If the log does not report "
+                        "that the node is moved, correct the line, or stop "
+                        "that node and run: avocetctl cluster move %llu %s",
                         id, m->address, known->address, id, m->address);
         }
     }
@@ -149,6 +151,16 @@ static void warn_of_differences(const struct cluster_options *opt,
                     "already a voter; run avocetctl cluster demote %llu",
                     (unsigned long long)opt->id);
     }
+}
+
+static bool has_other_voter(const struct cluster_status *status)
+{
+    for (size_t i = 0; i < status->member_count; i++) {
+        if (status->members[i].voter && status->members[i].id != status->id) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static int open_core(struct cluster *c, const struct cluster_options *opt,
@@ -170,6 +182,7 @@ static int open_core(struct cluster *c, const struct cluster_options *opt,
         .records = start->records,
         .n = start->n,
         .state_bytes = c->pressure.usage.state.used,
+        .fault = cluster_stored_fault(c, opt->unreadable != NULL),
         .boot_ms = clock_boot_ms(),
         .wall_ms = clock_wall_ms(),
     };
@@ -180,6 +193,10 @@ static int open_core(struct cluster *c, const struct cluster_options *opt,
     c->timeout_ms = core_next_timeout(c->core);
     struct cluster_status status;
     core_status(c->core, &status);
+    if (opt->unreadable != NULL && !has_other_voter(&status)) {
+        (void)snprintf(error, 256, "%s", opt->unreadable);
+        return ERR_CORRUPT;
+    }
     if (status.member_count > 0) {
         warn_of_differences(opt, &status);
     }
@@ -256,6 +273,7 @@ int cluster_open(struct cluster **out, const struct cluster_options *opt,
         cluster_close(c);
         return rc;
     }
+    cluster_verify(c, opt->state);
     *out = c;
     return 0;
 }
@@ -266,6 +284,7 @@ void cluster_close(struct cluster *c)
         return;
     }
     c->closing = true;
+    cluster_verify(c, NULL);
     gate_close(c->gate);
     if (c->snapshots != NULL) {
         snapshots_stop(c->snapshots);

@@ -35,7 +35,8 @@ static uint64_t world_waiting(void *ctx, uint64_t node)
 static void world_stream_snapshot(void *ctx, uint64_t node, uint64_t at_least)
 {
     struct cluster *c = ctx;
-    if ((core_stores(c->core)->snapshot_paused & CLUSTER_NODE_BIT(node)) != 0) {
+    if ((core_stores(c->core)->snapshot_paused & CLUSTER_NODE_BIT(node)) != 0 ||
+        core_fault(c->core) != CLUSTER_DATA_INTACT) {
         snapshots_skip(c->snapshots, node);
         return;
     }
@@ -68,6 +69,7 @@ struct core_world cluster_world(struct cluster *c)
         .stream_snapshot = world_stream_snapshot,
         .read_log = world_read_log,
         .store_incarnation = world_store_incarnation,
+        .store_fault = cluster_store_fault,
         .ctx = c,
     };
 }
@@ -76,7 +78,10 @@ struct core_world cluster_world(struct cluster *c)
 
 static void on_log_done(struct cluster *c, struct log_done *d)
 {
-    if (!c->closing) {
+    if (!c->closing && d->deleted) {
+        cluster_enter(c);
+        core_report_fault(c->core, CLUSTER_DATA_DELETED);
+    } else if (!c->closing) {
         cluster_enter(c);
         if (d->op != 0) {
             core_written(c->core, d->op);
@@ -103,6 +108,10 @@ static void on_arrived(struct cluster *c, struct gate_arrival *a)
     const struct hello_intro *intro = &a->intro;
     struct bytes rest = buf_bytes(&a->rest);
     cluster_enter(c);
+    if (intro->purpose != HELLO_CONTROL &&
+        core_is_foreign(c->core, intro->from)) {
+        return;
+    }
     switch (intro->purpose) {
     case HELLO_CONTROL:
         links_adopt(c->links, &a->channel, intro->from, rest);
@@ -189,7 +198,7 @@ static bool on_link_frame(void *ctx, uint64_t node, const struct wire_frame *f)
         return true;
     case WIRE_REQUEST:
     case WIRE_ANSWER:
-        return on_question(c, node, f);
+        return core_is_foreign(c->core, node) || on_question(c, node, f);
     default:
         return false;
     }
@@ -242,6 +251,11 @@ static void on_sent(void *ctx, uint64_t node, bool ok)
     core_snapshot_sent(c->core, node, ok);
 }
 
+static void on_damaged(void *ctx)
+{
+    (void)cluster_report_damage(ctx);
+}
+
 static struct bytes meta_position(struct bytes meta)
 {
     struct reader r = reader_of(meta);
@@ -272,6 +286,7 @@ void cluster_install_step(struct cluster *c)
 {
     if (c->install == INSTALL_WAITS && !snapshots_sending(c->snapshots)) {
         c->install = INSTALL_RUNS;
+        cluster_verify(c, NULL);
         c->events->install(c->events_ctx, c->staging,
                            buf_bytes(&c->install_meta));
     }
@@ -288,6 +303,7 @@ void cluster_installed(struct cluster *c, struct tables *state)
     snapshots_unstage(c->snapshots);
     snapshots_state(c->snapshots, state);
     c->state = state;
+    cluster_verify(c, state);
     cluster_measure_state(c, state);
     counter_add(COUNTER_CLUSTER_SNAPSHOTS_INSTALLED, 1);
     log_notice("cluster", "snapshot installed index=%llu",
@@ -298,5 +314,6 @@ void cluster_installed(struct cluster *c, struct tables *state)
 const struct snapshots_events cluster_snapshot_events = {
     .checkpoint_wanted = on_checkpoint_wanted,
     .sent = on_sent,
+    .damaged = on_damaged,
     .staged = on_staged,
 };

@@ -5,11 +5,13 @@
 #include "admin/avocetd/user.h"
 #include "base/error.h"
 #include "base/hash.h"
+#include "base/mem.h"
 #include "broker/config/config.h"
 #include "broker/state/machine/checkpoint.h"
 #include "cluster/offline/offline.h"
 #include "cluster/options.h"
 #include "storage/compact.h"
+#include "storage/dir.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -66,19 +68,19 @@ static int rejoin(const struct config *cfg, const struct offline_order *order,
     }
     if (!confirmed(
             order,
-            "This deletes the data of this node. The other nodes must have a "
-            "quorum without it, so that it can copy the state from them.")) {
+            "This moves the data of this node aside. The other nodes must have "
+            "a quorum without it, so that it can copy the state from them.")) {
         return ERR_DENIED;
     }
-    bool only = false;
-    int rc = offline_forget(&opt, &only, error);
-    if (rc == 0 && only) {
-        printf("this node may have been the only member of its cluster, so its "
-               "data may be the only copy. The data was moved to "
-               "%s/" OFFLINE_ONLY_COPY
-               "; delete it when you no longer need it\n",
-               cfg->data_dir);
+    char *kept = NULL;
+    int rc = offline_forget(&opt, &kept, error);
+    if (kept != NULL && dir_exists(kept)) {
+        printf("the data was moved to %s, in case no other node has it. Delete "
+               "it when the cluster serves with all its data; until then it "
+               "takes up disk space\n",
+               kept);
     }
+    mem_free(kept);
     if (rc == 0) {
         puts("this node is now empty; start it to copy the state from the "
              "other nodes");

@@ -225,7 +225,9 @@ static void on_fetched(void *ctx, struct lane_read *read)
         int rc = backlog_propose(r->machine, read, now_ms,
                                  replica_judge(r, &judge, REPLICA_QUESTIONS),
                                  &command);
-        if (rc != 0) {
+        if (rc == ERR_CORRUPT && cluster_report_damage(r->cluster)) {
+            buf_clear(&command); /* the next leader reads its own copy */
+        } else if (rc != 0) {
             fatal("replica",
                   "cannot read a backlog in %s: %s; " ERROR_DAMAGE_ADVICE,
                   r->state_env.path, error_text(rc));

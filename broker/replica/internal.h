@@ -75,6 +75,7 @@ struct replica {
     uint64_t incarnation; /* 0: closed */
     bool paused;          /* cluster_paused(), in the last turn */
     bool alone, installing;
+    bool unreadable; /* the machine is empty, and must not be stored */
     bool apply_waits; /* for a checkpoint */
     bool omitted;     /* as last passed to can_apply() */
     bool awaits_disk; /* a checkpoint failed, and the disk is low */

@@ -1,7 +1,5 @@
 /* The thread that reads lanes from the disk, so that a slow read never delays
- * the cluster thread. When it has nothing else to do it slowly verifies the
- * checksums of all lanes: a follower would otherwise find damage only after it
- * has become the leader.
+ * the cluster thread.
  *
  * Owner: the cluster thread. The simulator replaces this module. */
 #ifndef BROKER_REPLICA_READER_H

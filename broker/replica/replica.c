@@ -33,7 +33,8 @@ static int read_row(void *ctx, uint8_t table, uint64_t key, struct bytes *out)
         }
     }
     int rc = tables_view_get(r->view, table, key, out);
-    if (rc == ERR_CORRUPT) {
+    if (rc == ERR_CORRUPT && r->cluster != NULL) {
+        (void)cluster_report_damage(r->cluster); /* for the next start */
         fatal("replica",
               "%s is damaged: " ERROR_DAMAGE_ADVICE,
               r->state_env.path);
@@ -276,6 +277,7 @@ static void checkpoint_loaded(void *ctx, struct machine *m, struct tables *t,
     replica_backlog_start(r);
     machine_announce(m);
     r->installing = false;
+    r->unreadable = false;
     log_notice("cluster", "the snapshot is in use");
     cluster_installed(r->cluster, t);
     replica_send_gap(r);
@@ -435,7 +437,7 @@ static bool before_sleep(void *ctx)
     replica_database_step(r);
     answer_applied(r);
     replica_effects_flush(r);
-    if (!r->installing) {
+    if (!r->installing && !r->unreadable) {
         replica_backlog_step(r);
         bool hold = cluster_streaming(r->cluster) &&
                     !replica_backlog_needs_checkpoint(r);
@@ -587,8 +589,16 @@ int replica_open(struct replica **out, const struct replica_options *opt,
         .is_wanted = opt->cluster.listen == NULL ? is_wanted : NULL};
     r->machine = machine_create(&r->machine_options);
     int rc = open_state(r, opt, &position, error);
-    if (rc == 0) {
+    char damage[256];
+    r->unreadable = rc == ERR_CORRUPT && position.len > 0;
+    if (r->unreadable) {
+        memcpy(damage, error, sizeof damage);
+        machine_destroy(r->machine);
+        r->machine = machine_create(&r->machine_options);
+    }
+    if (rc == 0 || r->unreadable) {
         struct cluster_options co = opt->cluster;
+        co.unreadable = r->unreadable ? damage : NULL;
         co.data_dir = opt->data_dir;
         co.state = r->tables;
         co.position = buf_bytes(&position);
@@ -600,6 +610,12 @@ int replica_open(struct replica **out, const struct replica_options *opt,
     if (rc != 0) {
         replica_destroy(r);
         return rc;
+    }
+    if (r->unreadable) {
+        log_error("replica",
+                  "%s is damaged; check the disk. This node votes, but does "
+                  "not serve until the leader has repaired it",
+                  r->state_env.path);
     }
     r->alone = cluster_alone(r->cluster);
     struct event_base *base = cluster_base(r->cluster);
@@ -659,7 +675,7 @@ void replica_stop(struct replica *r, bool graceful)
     inbox_post(r->inbox, &call->item);
     thread_join(r->thread);
     r->thread = NULL;
-    if (graceful && !r->installing) {
+    if (graceful && !r->installing && !r->unreadable) {
         checkpoint_final(r->checkpoint);
     }
 }

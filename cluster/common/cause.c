@@ -27,3 +27,16 @@ const char *cluster_cause_text(enum cluster_cause cause)
     assert(cause < CLUSTER_CAUSES);
     return causes[cause].text;
 }
+
+const char *cluster_data_fault_name(enum cluster_data_fault fault)
+{
+    static const char *const names[CLUSTER_DATA_FAULTS] = {
+        [CLUSTER_DATA_INTACT] = "ok",
+        [CLUSTER_DATA_DAMAGED] = "damaged",
+        [CLUSTER_DATA_UNREADABLE] = "unreadable",
+        [CLUSTER_DATA_STALE] = "stale",
+        [CLUSTER_DATA_DELETED] = "deleted",
+    };
+    assert(fault < CLUSTER_DATA_FAULTS);
+    return names[fault];
+}

@@ -49,6 +49,9 @@ struct core_world {
     /* Durable small write of the next incarnation number, before it is used:
      * answered by core_incarnation_stored(). */
     void (*store_incarnation)(void *ctx, uint64_t incarnation);
+    /* Stores the fault durably with the present state, for core_start.fault.
+     * A snapshot that replaces the state removes it. May be NULL. */
+    void (*store_fault)(void *ctx, enum cluster_data_fault fault);
     void *ctx;
 };
 

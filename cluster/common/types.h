@@ -191,6 +191,20 @@ struct cluster_stores {
     uint64_t snapshot_paused;   /* nodes that accept no snapshot for now */
 };
 
+/* What is wrong with a node's stored data, in rising order of severity. The
+ * numbers are sent between nodes. */
+enum cluster_data_fault {
+    CLUSTER_DATA_INTACT,
+    CLUSTER_DATA_DAMAGED,    /* a part of the stored state */
+    CLUSTER_DATA_UNREADABLE, /* so much that the state could not be loaded */
+    CLUSTER_DATA_STALE,      /* an old copy */
+    CLUSTER_DATA_DELETED,    /* while the node was running */
+    CLUSTER_DATA_FAULTS
+};
+
+/* The fault's name in the API; a static string. Any thread. */
+const char *cluster_data_fault_name(enum cluster_data_fault fault);
+
 /* What a cluster holds, for an operator who must choose between two. */
 struct cluster_holdings {
     unsigned members; /* 0: nothing is known */
@@ -231,13 +245,24 @@ struct cluster_status {
     uint64_t founders_missing;
     /* A linked node that belongs to another cluster of the same name, or 0. */
     uint64_t foreign_node;
+    uint64_t foreign; /* all such nodes, bit per id */
+    uint64_t forked;  /* those with this identity, but a different history */
+    bool halted;      /* this node does not serve because of one of those */
+    /* A linked node that has applied entries which this one lacks, or 0. */
+    uint64_t ahead_node;
+    /* Random, and new after a restore, recovery or salvage. 0 until feature
+     * level 4 is applied. */
+    uint64_t identity;
+    /* enum cluster_data_fault by id, of this node and those linked to it. */
+    uint8_t data_faults[CLUSTER_NODES_MAX + 1];
+    uint64_t verified_ms; /* UNIX time when a verification last passed, or 0 */
     struct cluster_holdings holdings, foreign_holdings;
     struct cluster_member members[CLUSTER_NODES_MAX];
     size_t member_count;
 };
 
 /* The message for a status whose foreign_node is set. Any thread. */
-#define CLUSTER_CONFLICT_TEXT_SIZE 512u
+#define CLUSTER_CONFLICT_TEXT_SIZE 640u
 void cluster_describe_conflict(const struct cluster_status *s, char *out,
                                size_t size);
 

@@ -118,6 +118,7 @@ static void apply_entry(struct core *c, const struct log_entry *raw,
               (unsigned long long)index, error_text(rc));
     }
     time_seen(&c->time, e.stamp_ms);
+    identity_apply(c, &e, raw->term, index, raw->payload);
     struct cluster_entry at = {.index = index,
                                .term = raw->term,
                                .stamp_ms = e.stamp_ms,

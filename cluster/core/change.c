@@ -314,7 +314,7 @@ void core_change_wished(struct core *c, uint64_t node, enum lease_wish wish)
 
 static uint64_t transfer_target(const struct core *c, uint64_t among)
 {
-    among &= consensus_voters(c->raft) & c->linked;
+    among &= repair_intact(c, consensus_voters(c->raft) & c->met);
     uint64_t voters =
         monitor_successors(c, among & ~CLUSTER_NODE_BIT(c->opt.id));
     uint64_t best = 0;

@@ -2,6 +2,7 @@
 
 #include "base/error.h"
 #include "base/mem.h"
+#include "base/planted.h"
 #include "cluster/core/internal.h"
 
 #include <assert.h>
@@ -132,7 +133,7 @@ static int options_check(const struct core_options *opt, char *error)
     return 0;
 }
 
-static void position_restore(struct core *c, const struct position *p)
+void core_position_restore(struct core *c, const struct position *p)
 {
     c->applied = p->index;
     c->applied_term = p->term;
@@ -142,6 +143,7 @@ static void position_restore(struct core *c, const struct position *p)
     buf_clear(&c->config);
     buf_add(&c->config, p->config.p, p->config.len);
     c->roster = p->roster;
+    c->lineage = p->lineage;
     time_seen(&c->time, p->stamp_ms);
     core_origin_set(c, p->origin);
 }
@@ -223,8 +225,9 @@ int core_create(struct core **out, const struct core_options *opt,
     c->state_bytes = start->state_bytes;
     c->stored = start->incarnation;
     c->claimed = start->incarnation;
+    c->repair.fault = PLANTED(forget_stale) ? CLUSTER_DATA_INTACT : start->fault;
     if (at.index > 0) {
-        position_restore(c, &at);
+        core_position_restore(c, &at);
     }
     if (start->origin != 0) {
         c->replaces = start->replaces;
@@ -259,8 +262,7 @@ void core_destroy(struct core *c)
 
 /* ---- a turn */
 
-/* Notices changes of role; after anything that may have caused one. */
-static void role_sync(struct core *c)
+void core_role_sync(struct core *c)
 {
     enum cluster_role role = consensus_role(c->raft);
     uint64_t leader = consensus_leader(c->raft);
@@ -300,7 +302,7 @@ void core_turn(struct core *c, uint64_t boot_ms, uint64_t wall_ms)
         lessor_awake(&c->lessor, c->now);
     }
     c->turned = true;
-    role_sync(c);
+    core_role_sync(c);
 }
 
 static void submit(struct core *c)
@@ -344,7 +346,7 @@ static void checkpoint_ask(struct core *c)
 static bool can_apply(const struct core *c)
 {
     return !c->installing && c->applied < consensus_commit(c->raft) &&
-           !monitor_is_frozen(c) &&
+           !monitor_is_frozen(c) && !repair_suspends(c) &&
            (c->events->can_apply == NULL ||
             c->events->can_apply(c->ctx, monitor_is_omitted(c)));
 }
@@ -354,6 +356,9 @@ bool core_apply(struct core *c, unsigned max)
     for (unsigned i = 0; i < max && can_apply(c); i++) {
         core_apply_one(c);
     }
+    if (c->identity.changed) {
+        core_meet_again(c);
+    }
     monitor_applied(c);
     core_lead_settle(c);
     core_follow_settle(c);
@@ -361,7 +366,7 @@ bool core_apply(struct core *c, unsigned max)
     submit(c);
     core_replicate_step(c);
     checkpoint_ask(c);
-    role_sync(c);
+    core_role_sync(c);
     return can_apply(c);
 }
 
@@ -385,13 +390,14 @@ uint64_t core_next_timeout(const struct core *c)
 void core_timeout(struct core *c)
 {
     consensus_timeout(c->raft);
-    role_sync(c);
+    core_role_sync(c);
     bool due = c->now >= c->next_tick ||
                (!core_is_leader(c) && c->now >= c->lease.next_ask);
     if (!due) {
         return;
     }
     monitor_tick(c);
+    repair_tick(c);
     /* Members that were left behind (offline.h) have yet to be declared down.
      */
     bool quiet =
@@ -402,7 +408,7 @@ void core_timeout(struct core *c)
     if (core_is_leader(c)) {
         core_lead_tick(c);
     }
-    role_sync(c);
+    core_role_sync(c);
 }
 
 /* ---- the world answers */
@@ -412,7 +418,7 @@ void core_written(struct core *c, uint64_t op)
     consensus_written(c->raft, op);
     monitor_written(c);
     core_change_settle(c);
-    role_sync(c);
+    core_role_sync(c);
 }
 
 void core_incarnation_stored(struct core *c, uint64_t incarnation)
@@ -443,13 +449,19 @@ void core_receive(struct core *c, uint64_t node, struct bytes frame)
         in.failed || !frame_ours(c, name, origin, kind)) {
         return;
     }
+    if (kind != CORE_FRAME_MEET &&
+        (!c->formation.peers[node].present || core_is_foreign(c, node))) {
+        return;
+    }
+    struct bytes body = bytes_of(in.p, reader_left(&in));
     switch (kind) {
     case CORE_FRAME_MEET:
         core_meet_receive(c, node, origin, &in);
         break;
     case CORE_FRAME_RAFT:
-        if ((c->met & CLUSTER_NODE_BIT(node)) != 0) {
-            monitor_receive_raft(c, node, bytes_of(in.p, reader_left(&in)));
+        if ((c->met & CLUSTER_NODE_BIT(node)) != 0 &&
+            identity_admits_message(c, body)) {
+            monitor_receive_raft(c, node, body);
             core_change_settle(c);
         }
         break;
@@ -477,7 +489,7 @@ void core_receive(struct core *c, uint64_t node, struct bytes frame)
     default:
         break; /* of a later version */
     }
-    role_sync(c);
+    core_role_sync(c);
     if (node == c->leader) {
         c->contact = c->now;
     }
@@ -522,11 +534,6 @@ void core_log_read(struct core *c, uint64_t node,
     consensus_log_read(c->raft, node, records, n);
 }
 
-void core_snapshot_sent(struct core *c, uint64_t node, bool ok)
-{
-    consensus_snapshot_sent(c->raft, node, ok);
-}
-
 /* ---- commands */
 
 int core_propose(struct core *c, struct bytes payload, uint64_t cookie)
@@ -561,7 +568,8 @@ void core_position(struct core *c, struct buf *out)
                          .config_index = c->config_index,
                          .config = buf_bytes(&c->config),
                          .origin = c->origin,
-                         .roster = c->roster};
+                         .roster = c->roster,
+                         .lineage = c->lineage};
     position_encode(&p, out);
 }
 
@@ -617,42 +625,6 @@ void core_set_log_budget(struct core *c, uint64_t bytes)
     consensus_set_log_budget(c->raft, bytes);
 }
 
-bool core_install(struct core *c, struct bytes position)
-{
-    struct position p;
-    if (c->installing || monitor_is_frozen(c) ||
-        position_decode(position, &p) != 0 || p.index <= c->applied ||
-        p.roster.level > c->opt.level ||
-        (c->origin != 0 && p.origin != c->origin)) {
-        return false;
-    }
-    bool wanted =
-        consensus_install(c->raft, p.index, p.term, p.config, p.config_index);
-    if (wanted) {
-        c->installing = true;
-        c->formation.may_found = false;
-        buf_clear(&c->install);
-        buf_add(&c->install, position.p, position.len);
-        core_close_own(c);
-    }
-    role_sync(c);
-    return wanted;
-}
-
-void core_installed(struct core *c)
-{
-    assert(c->installing);
-    struct position p;
-    int rc = position_decode(buf_bytes(&c->install), &p);
-    assert(rc == 0);
-    (void)rc;
-    position_restore(c, &p);
-    c->checkpoint_asked = false;
-    c->installing = false;
-    consensus_installed(c->raft);
-    core_meet_again(c);
-}
-
 /* ---- disk and memory */
 
 void core_report_resources(struct core *c, const struct resource_report *r)
@@ -698,7 +670,8 @@ uint64_t core_pending(const struct core *c)
 
 uint64_t core_lease_until(const struct core *c)
 {
-    if (c->proposer.incarnation == 0 || c->installing) {
+    if (c->proposer.incarnation == 0 || c->installing || repair_suspends(c) ||
+        identity_halts(c)) {
         return 0;
     }
     uint64_t until = c->lease.until;
@@ -766,6 +739,7 @@ void core_status(const struct core *c, struct cluster_status *out)
     out->behind = c->resources.behind;
     out->stores = c->stores;
     monitor_status(c, out);
+    identity_status(c, out);
     core_grow_status(c, out);
     status_members(c, out);
 }

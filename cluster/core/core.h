@@ -62,6 +62,7 @@ struct core_start {
         *records; /* the log from checkpoint+1 or earlier */
     size_t n;
     uint64_t state_bytes; /* size of the checkpoint, about */
+    enum cluster_data_fault fault;
     uint64_t boot_ms, wall_ms;
 };
 
@@ -176,6 +177,20 @@ int core_member_set_voter(struct core *c, uint64_t id, bool voter);
 /* 0: to whoever is most caught up. Stops taking proposals until it is over. The
  * leader's own id succeeds and does nothing. */
 int core_transfer(struct core *c, uint64_t id);
+
+/* ---- wrong data and wrong addresses */
+/* This node's data has a fault: see repair.h. A lesser one changes nothing. */
+void core_report_fault(struct core *c, enum cluster_data_fault fault);
+/* The whole state was read without finding damage. */
+void core_report_verified(struct core *c);
+enum cluster_data_fault core_fault(const struct core *c);
+/* Whether a voter with intact data is linked. */
+bool core_can_be_repaired(const struct core *c);
+/* Whether this linked node has a different history: see identity.h. */
+bool core_is_foreign(const struct core *c, uint64_t node);
+/* A member was reached at the address in the member list, and not at its stored
+ * one. The leader then adopts the list's addresses. */
+void core_relocate(struct core *c);
 
 /* ---- disk and memory: see resources.h */
 void core_report_resources(struct core *c, const struct resource_report *r);

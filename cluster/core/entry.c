@@ -47,6 +47,9 @@ void position_encode(const struct position *p, struct buf *out)
     buf_add_blob(out, p->config);
     buf_add_u32(out, p->origin);
     roster_encode(&p->roster, out);
+    if (p->lineage.nonce != 0) {
+        lineage_encode(&p->lineage, out);
+    }
     buf_add_u32(out, hash_crc32c(0, out->data + start, out->len - start));
 }
 
@@ -68,5 +71,6 @@ int position_decode(struct bytes in, struct position *p)
     p->config = reader_blob(&r);
     p->origin = reader_u32(&r);
     int rc = roster_decode(&p->roster, &r);
+    lineage_decode(&p->lineage, &r);
     return rc == 0 && reader_done(&r) ? 0 : ERR_CORRUPT;
 }

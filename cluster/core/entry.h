@@ -4,8 +4,10 @@
 #define CLUSTER_ENTRY_H
 
 #include "cluster/common/types.h"
+#include "cluster/core/lineage.h"
 #include "cluster/core/roster.h"
 
+/* identity_stamp() fills fields that the kinds below leave unused. */
 enum entry_kind {
     ENTRY_COMMAND = 1, /* the user's */
     ENTRY_UP = 2,      /* an incarnation goes live */
@@ -40,6 +42,7 @@ struct position {
     struct bytes config; /* encoded; borrowed */
     uint32_t origin;     /* which cluster this is, 0: not known */
     struct roster roster;
+    struct lineage lineage;
 };
 
 void position_encode(const struct position *p, struct buf *out);

@@ -20,7 +20,7 @@ static void incarnation_next(struct core *c)
     }
     if (consensus_leader(c->raft) == 0 || c->installing ||
         c->proposer.incarnation != 0 || c->wanted != 0 || c->storing != 0 ||
-        c->monitor.suspended ||
+        c->monitor.suspended || repair_suspends(c) ||
         (consensus_serving(c->raft) & CLUSTER_NODE_BIT(c->opt.id)) == 0) {
         return;
     }
@@ -32,7 +32,8 @@ static void incarnation_next(struct core *c)
 static bool caught_up(const struct core *c)
 {
     return c->leader_commit_term == consensus_term(c->raft) &&
-           c->applied >= c->leader_commit && !c->installing;
+           c->applied >= c->leader_commit && !c->installing &&
+           !repair_suspends(c);
 }
 
 /* ---- asking the leader */
@@ -89,7 +90,9 @@ static bool has_backlog(const struct core *c, uint64_t leader)
 
 static void ask(struct core *c)
 {
-    uint64_t term = consensus_term(c->raft);
+    /* An isolated node asks like an empty one, and confirms no leader. */
+    bool isolated = repair_isolates(c);
+    uint64_t term = isolated ? 0 : consensus_term(c->raft);
     bool submitted =
         c->submit_term == term && !has_backlog(c, consensus_leader(c->raft));
     /* All barriers wait for a live node: who stands still asks for no lease,
@@ -115,7 +118,7 @@ static void ask(struct core *c)
         .store = c->store_reports[c->opt.id],
     };
     core_meet_claim(c, a.wanted);
-    uint64_t leader = consensus_leader(c->raft);
+    uint64_t leader = isolated ? 0 : consensus_leader(c->raft);
     /* Without a leader: whoever is one answers; so a node that was left out
      * of the configuration learns of it. */
     uint64_t to = leader != 0 ? CLUSTER_NODE_BIT(leader) : c->linked;

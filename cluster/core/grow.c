@@ -51,22 +51,15 @@ void core_grow_found(struct core *c)
 
 /* ---- a node of another cluster */
 
-static bool is_foreign(const struct core *c, uint64_t node)
-{
-    uint32_t origin = c->formation.peers[node].origin;
-    return origin != 0 && c->origin != 0 && origin != c->origin;
-}
-
 void core_grow_status(const struct core *c, struct cluster_status *out)
 {
     const struct formation *f = &c->formation;
     out->origin = c->origin;
     out->holdings = own_holdings(c);
-    for (uint64_t id = CLUSTER_NODES_MAX; id >= 1; id--) {
-        if (is_foreign(c, id)) {
-            out->foreign_node = id;
-            out->foreign_holdings = f->peers[id].said.holdings;
-        }
+    uint64_t foreign = out->forked != 0 ? out->forked : out->foreign;
+    if (foreign != 0) {
+        out->foreign_node = (uint64_t)__builtin_ctzll(foreign);
+        out->foreign_holdings = f->peers[out->foreign_node].said.holdings;
     }
     if (f->may_found && !f->cluster_seen) {
         out->founders_missing = formation_missing(f);
@@ -92,13 +85,27 @@ void cluster_describe_conflict(const struct cluster_status *s, char *out,
     char other[96];
     describe(own, sizeof own, &s->holdings);
     describe(other, sizeof other, &s->foreign_holdings);
+    if ((s->forked & CLUSTER_NODE_BIT(s->foreign_node)) != 0) {
+        (void)snprintf(
+            out, size,
+            "node %llu and this node (%llu) have different histories of the "
+            "same cluster, because a disk was replaced by an old copy. Each "
+            "may have acknowledged messages that the other lacks%s. This node "
+            "has %s. Node %llu has %s. Decide which history to keep, and stop "
+            "the nodes of the other; avocetd --rejoin there moves their data "
+            "aside",
+            (unsigned long long)s->foreign_node, (unsigned long long)s->id,
+            s->halted ? ", so this node does not serve" : "", own,
+            (unsigned long long)s->foreign_node, other);
+        return;
+    }
     (void)snprintf(
         out, size,
         "node %llu belongs to a different cluster with the same name, and no "
         "messages pass between the two. The cluster of this node (%llu) has "
-        "%s. The cluster of node %llu has %s. Back up both and decide which "
-        "one to keep; avocetd --rejoin on each node of the other one erases "
-        "its data",
+        "%s. The cluster of node %llu has %s. Decide which one to keep. On "
+        "each node of the other one, attach the right volume, or run avocetd "
+        "--rejoin, which moves its data aside",
         (unsigned long long)s->foreign_node, (unsigned long long)s->id, own,
         (unsigned long long)s->foreign_node, other);
 }
@@ -108,6 +115,8 @@ void core_grow_log_conflict(const struct core *c, uint64_t node)
     struct cluster_status s = {.id = c->opt.id,
                                .holdings = own_holdings(c),
                                .foreign_node = node,
+                               .forked = c->identity.forked,
+                               .halted = identity_halts(c),
                                .foreign_holdings =
                                    c->formation.peers[node].said.holdings};
     char text[CLUSTER_CONFLICT_TEXT_SIZE];

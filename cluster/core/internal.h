@@ -10,9 +10,11 @@
 #include "cluster/core/core.h"
 #include "cluster/core/entry.h"
 #include "cluster/core/formation.h"
+#include "cluster/core/identity.h"
 #include "cluster/core/lease.h"
 #include "cluster/core/monitor.h"
 #include "cluster/core/proposer.h"
+#include "cluster/core/repair.h"
 #include "cluster/core/roster.h"
 #include "cluster/core/time.h"
 #include "cluster/raft/consensus.h"
@@ -69,6 +71,8 @@ struct core {
     uint32_t origin;
     uint64_t state_bytes; /* of the last checkpoint */
     struct roster roster;
+    struct lineage lineage;
+    struct repair repair;
     bool installing;
     struct buf install; /* position of the snapshot at work */
 
@@ -102,6 +106,8 @@ struct core {
     uint64_t dismissed; /* neither added nor moved again while the link lasts */
     uint64_t volunteers; /* added or moved here at their own request */
     struct formation formation;
+    struct identity identity;
+    bool relocating; /* see core_relocate() */
     uint64_t wait_log_at; /* when an empty node next says why it waits */
     uint32_t replaces;
     struct core_unreached { /* see core_unreachable() */
@@ -150,6 +156,9 @@ struct core {
 struct buf *core_frame_begin(struct core *c, enum core_frame kind);
 void core_frame_send(struct core *c, uint64_t node);
 void core_origin_set(struct core *c, uint32_t origin);
+void core_position_restore(struct core *c, const struct position *p);
+/* Notices changes of role; after anything that may have caused one. */
+void core_role_sync(struct core *c);
 bool core_linked(const struct core *c, uint64_t node);
 bool core_is_leader(const struct core *c);
 /* Ends the own incarnation and tells the user what was lost. */
@@ -191,6 +200,10 @@ void core_grow_status(const struct core *c, struct cluster_status *out);
 bool core_clocks_find_time(struct core *c);
 void core_clocks_tick(struct core *c, bool may_append);
 
+/* ---- relocate.c */
+/* The leader's. Returns the members whose move is still pending. */
+uint64_t core_relocate_members(struct core *c);
+
 /* ---- apply.c */
 void core_apply_one(struct core *c);
 
@@ -226,11 +239,13 @@ void core_lead_tell(struct core *c, uint64_t node, bool gap);
  * again. Both ends of a new link say first what they know of each other, and
  * Raft's frames pass when that agrees. */
 void core_meet_link(struct core *c, uint64_t node, bool up);
-/* This node has a log now, or none any more. */
+/* This node's data has changed: compares it with the peers' again. */
 void core_meet_again(struct core *c);
+/* Without the entries that a snapshot is about to replace. */
+uint64_t core_first_unapplied(const struct core *c);
 /* It asks to go live as this one: others may know of it from now on. */
 void core_meet_claim(struct core *c, uint64_t incarnation);
-/* May end the process with a sentence: this node's disk is too old. */
+/* May find that this node's data is an old copy (repair.h). */
 void core_meet_receive(struct core *c, uint64_t node, uint32_t origin,
                        struct reader *in);
 /* The leader's: gives nodes without a past a new beginning. */

@@ -19,6 +19,7 @@ static bool taking(const struct core *c)
 static bool submit_entry(struct core *c, struct entry *e)
 {
     e->stamp_ms = time_stamp(&c->time, c->now);
+    identity_stamp(c, e);
     struct log_block *block = log_block_create(ENTRY_HEAD_BYTES);
     entry_encode(e, block->data);
     struct bytes payload = bytes_of(block->data, ENTRY_HEAD_BYTES);
@@ -124,8 +125,10 @@ static bool raise_level(struct core *c)
         }
     }
     struct entry e = {.kind = ENTRY_LEVEL, .number = level};
-    if (level > c->roster.level && level > c->level_proposed && taking(c) &&
-        submit_entry(c, &e)) {
+    /* A salvaged state can have the level without the nonce. */
+    bool due = level > c->roster.level ||
+               (level >= LINEAGE_LEVEL && c->lineage.nonce == 0);
+    if (due && level > c->level_proposed && taking(c) && submit_entry(c, &e)) {
         c->level_proposed = level;
     }
     return true;
@@ -147,6 +150,11 @@ static void propose_up(struct core *c, uint64_t node, uint64_t incarnation)
     }
     /* The level goes into the log first, so that the node serves at it. */
     if (!raise_level(c) && is_new_cluster(c)) {
+        return;
+    }
+    /* The entry repeats the nonce, and makes the others read the address. */
+    if ((c->level_proposed >= LINEAGE_LEVEL && c->lineage.nonce == 0) ||
+        (core_relocate_members(c) & CLUSTER_NODE_BIT(node)) != 0) {
         return;
     }
     struct entry e = {
@@ -312,6 +320,7 @@ void core_lead_tick(struct core *c)
         (void)raise_level(c);
         core_meet_tick(c);
         tick_address(c);
+        (void)core_relocate_members(c);
         core_grow_admit(c);
     }
     if (c->transfer_to == 0) {
@@ -393,7 +402,7 @@ static uint64_t grant_for(struct core *c, uint64_t node, uint64_t incarnation)
     bool entitled = c->ready && incarnation != 0 &&
                     incarnation == roster_open(&c->roster, node) &&
                     (consensus_serving(c->raft) & CLUSTER_NODE_BIT(node)) != 0;
-    if (!entitled) {
+    if (!entitled || identity_halts(c) || repair_suspends(c)) {
         return 0;
     }
     uint64_t horizon = lessor_horizon(&c->lessor, voters, c->opt.id, c->now);

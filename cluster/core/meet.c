@@ -1,11 +1,6 @@
 #include "base/log.h"
 #include "cluster/core/internal.h"
 
-/* How a node is told what to do when its disk is not what it was. */
-#define REJOIN                                                                 \
-    "run avocetd --rejoin and start the node, to copy the data from the "      \
-    "other nodes"
-
 #define EMPTY_BUT_KNOWN                                                        \
     "this node's data directory is empty, but the cluster knows it as a "      \
     "member; waiting for a snapshot from the leader"
@@ -16,9 +11,9 @@ struct greeting {
     uint64_t yours; /* the latest of the other's that it has seen */
     uint64_t term;
     uint64_t match; /* as the leader of that term: what the other had durable */
-    uint32_t replaces; /* the cluster that its own was recovered from, or 0 */
-    bool blank;        /* it has neither log nor state */
+    bool blank;     /* it has no log and state that count */
     struct formation_greeting formation;
+    struct data_report data;
 };
 
 static void greeting_encode(const struct greeting *g, struct buf *out)
@@ -27,9 +22,10 @@ static void greeting_encode(const struct greeting *g, struct buf *out)
     buf_add_u64(out, g->yours);
     buf_add_u64(out, g->term);
     buf_add_u64(out, g->match);
-    buf_add_u32(out, g->replaces);
+    buf_add_u32(out, 0); /* 0.3.0 exits if it finds its origin here */
     buf_add_u8(out, g->blank);
     formation_greeting_encode(&g->formation, out);
+    data_report_encode(&g->data, out);
 }
 
 static bool greeting_decode(struct greeting *g, struct reader *in)
@@ -38,10 +34,18 @@ static bool greeting_decode(struct greeting *g, struct reader *in)
     g->yours = reader_u64(in);
     g->term = reader_u64(in);
     g->match = reader_u64(in);
-    g->replaces = reader_u32(in);
+    (void)reader_u32(in);
     g->blank = reader_u8(in) != 0;
     formation_greeting_decode(&g->formation, in);
+    data_report_decode(&g->data, in);
+    g->data.used = g->data.used || g->yours != 0;
     return !in->failed;
+}
+
+uint64_t core_first_unapplied(const struct core *c)
+{
+    bool skips = c->installing && !c->repair.keeps_log;
+    return 1 + (skips ? consensus_last(c->raft) : c->applied);
 }
 
 /* The last start of a node that this one's log tells of, committed or not: who
@@ -49,7 +53,8 @@ static bool greeting_decode(struct greeting *g, struct reader *in)
 static uint64_t known_incarnation(const struct core *c, uint64_t node)
 {
     uint64_t known = c->roster.nodes[node].incarnation;
-    for (uint64_t i = c->applied + 1; i <= consensus_last(c->raft); i++) {
+    for (uint64_t i = core_first_unapplied(c); i <= consensus_last(c->raft);
+         i++) {
         const struct log_entry *held = consensus_entry(c->raft, i);
         struct entry e;
         if (held != NULL && held->type == CONSENSUS_COMMAND &&
@@ -71,7 +76,8 @@ static uint64_t own_incarnation(const struct core *c)
 
 static bool is_blank(const struct core *c)
 {
-    return c->installing || (consensus_last(c->raft) == 0 && c->applied == 0);
+    return (c->installing && !c->repair.keeps_log) || repair_isolates(c) ||
+           (consensus_last(c->raft) == 0 && c->applied == 0);
 }
 
 static void greet(struct core *c, uint64_t node)
@@ -80,9 +86,9 @@ static void greet(struct core *c, uint64_t node)
                          .yours = known_incarnation(c, node),
                          .term = consensus_term(c->raft),
                          .match = consensus_match(c->raft, node),
-                         .replaces = c->replaces,
                          .blank = is_blank(c)};
-    core_grow_greeting(c, g.blank, &g.formation);
+    core_grow_greeting(c, g.blank && !repair_isolates(c), &g.formation);
+    identity_report(c, &g.data);
     greeting_encode(&g, core_frame_begin(c, CORE_FRAME_MEET));
     core_frame_send(c, node);
 }
@@ -110,6 +116,7 @@ void core_meet_link(struct core *c, uint64_t node, bool up)
 {
     part(c, node);
     formation_link_down(&c->formation, node);
+    identity_link_down(c, node);
     c->dismissed &= ~CLUSTER_NODE_BIT(node);
     if (up) {
         greet(c, node);
@@ -118,11 +125,19 @@ void core_meet_link(struct core *c, uint64_t node, bool up)
 
 void core_meet_again(struct core *c)
 {
-    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
-        if (core_linked(c, id)) {
-            greet(c, id);
-            admit(c, id);
+    struct data_report own;
+    identity_report(c, &own);
+    c->identity.changed = false;
+    CLUSTER_FOREACH_NODE (id, c->linked) {
+        identity_compare(c, &own, id);
+        if (core_is_foreign(c, id)) {
+            part(c, id);
+        } else if (repair_isolates(c)) {
+            c->met &= ~CLUSTER_NODE_BIT(id);
+            consensus_link(c->raft, id, false);
         }
+        greet(c, id);
+        admit(c, id);
     }
 }
 
@@ -138,32 +153,6 @@ void core_meet_claim(struct core *c, uint64_t incarnation)
 
 /* ---- what the other knows of this node */
 
-/* Only its configuration file speaks of this node's cluster: nothing was done
- * here yet. */
-static bool is_pristine(const struct core *c)
-{
-    return c->applied <= 1 && c->checkpoint_index <= 1 &&
-           c->roster.nodes[c->opt.id].incarnation == 0;
-}
-
-/* The first members of its file are of a cluster that has long begun. What this
- * node promised in it is lost with its disk, so it must not vote: it waits,
- * without log and configuration, until the leader takes it in again. */
-static void forget(struct core *c)
-{
-    log_notice("cluster", EMPTY_BUT_KNOWN);
-    consensus_forget(c->raft);
-    c->applied = 0;
-    c->applied_term = 0;
-    c->published = 0;
-    c->checkpoint_index = 0;
-    c->config_index = 0;
-    buf_clear(&c->config);
-    c->wanted = 0;
-    core_origin_set(c, 0);
-    core_meet_again(c);
-}
-
 /* The other saw more of this node than this node's disk has: it was put back
  * to an older copy, or lost. A vote or an acknowledgement that it has forgotten
  * could be given twice. */
@@ -172,33 +161,30 @@ static void judge_self(struct core *c, uint64_t node, const struct greeting *g)
     if (is_blank(c)) {
         return;
     }
-    if (g->replaces != 0 && g->replaces == c->origin) {
-        fatal_exit(
-            "cluster",
-            "node %llu was recovered as a new cluster without this node. If "
-            "that was intended, this node's data is obsolete: run avocetd "
-            "--rejoin here, start the node, and add it with avocetctl "
-            "cluster join. If it was a mistake, run avocetd --rejoin on that "
-            "node and start both",
-            (unsigned long long)node);
-    }
     bool behind = g->match > consensus_durable(c->raft) && g->term >= c->term;
     if (g->yours <= own_incarnation(c) && !behind) {
         return;
     }
-    if (is_pristine(c)) {
-        forget(c);
-        return;
+    log_error("cluster",
+              "this node's data is older than node %llu remembers (start count "
+              "%llu of %llu, log entry %llu of %llu): its data directory was "
+              "restored from an old copy; it does not vote or serve until the "
+              "leader has sent it a snapshot",
+              (unsigned long long)node, (unsigned long long)own_incarnation(c),
+              (unsigned long long)g->yours,
+              (unsigned long long)consensus_durable(c->raft),
+              (unsigned long long)g->match);
+    core_report_fault(c, CLUSTER_DATA_STALE);
+}
+
+/* The peer may know an incarnation that no snapshot has. Without this, it would
+ * take this node for an old copy again after the snapshot. */
+static void skip_incarnations(struct core *c, uint64_t known)
+{
+    if (is_blank(c) && known > c->claimed) {
+        c->claimed = known;
+        c->stored = known > c->stored ? known : c->stored;
     }
-    fatal_exit(
-        "cluster",
-        "this node's data is older than node %llu remembers (start count "
-        "%llu of %llu, log entry %llu of %llu): its data directory was "
-        "restored from an old copy; " REJOIN,
-        (unsigned long long)node, (unsigned long long)own_incarnation(c),
-        (unsigned long long)g->yours,
-        (unsigned long long)consensus_durable(c->raft),
-        (unsigned long long)g->match);
 }
 
 void core_meet_receive(struct core *c, uint64_t node, uint32_t origin,
@@ -208,22 +194,32 @@ void core_meet_receive(struct core *c, uint64_t node, uint32_t origin,
     if (!greeting_decode(&g, in)) {
         return;
     }
-    judge_self(c, node, &g);
-    bool repeated = c->formation.peers[node].origin == origin;
     struct formation_peer peer = {
         .said = g.formation, .origin = origin, .knows_us = g.yours != 0};
     if (c->formation.may_found && peer.knows_us) {
         log_notice("cluster", EMPTY_BUT_KNOWN);
     }
     formation_heard(&c->formation, node, &peer);
+    c->identity.peers[node] = g.data;
     core_grow_found(c);
-    bool ours = origin == c->origin || origin == 0 || c->origin == 0;
-    /* One that is older than what is known of it hears so from its own
-     * greeting, and stops. */
-    if (!ours && !repeated) {
-        core_grow_log_conflict(c, node);
+    struct data_report own;
+    identity_report(c, &own);
+    identity_compare(c, &own, node);
+    if (core_is_foreign(c, node)) {
+        part(c, node);
+        return;
     }
-    if (!ours || (!g.blank && g.own < known_incarnation(c, node))) {
+    /* A peer without the nonce knows less than this node, or is an outsider. */
+    if (own.lineage.nonce == 0 || g.data.lineage.nonce != 0) {
+        judge_self(c, node, &g);
+        skip_incarnations(c, g.yours);
+    }
+    if (g.data.moved_to[0] != '\0') {
+        core_relocate(c);
+    }
+    /* An old copy learns of that from this node's greeting. */
+    if (g.data.fault == CLUSTER_DATA_DELETED ||
+        (!g.blank && g.own < known_incarnation(c, node))) {
         part(c, node);
         return;
     }

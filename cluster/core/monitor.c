@@ -123,6 +123,7 @@ static void send_probe(struct core *c, uint64_t node, uint8_t kind,
     struct buf *frame = core_frame_begin(c, CORE_FRAME_PROBE);
     buf_add_u8(frame, kind);
     buf_add_u64(frame, sent_ms);
+    buf_add_u64(frame, c->met);
     core_frame_send(c, node);
 }
 
@@ -150,6 +151,7 @@ void monitor_receive_probe(struct core *c, uint64_t node, struct reader *in)
     if (in->failed) {
         return;
     }
+    c->monitor.reaches[node] = reader_u64(in); /* 0 from version 0.3.0 */
     if (kind == PROBE_REQUEST) {
         send_probe(c, node, PROBE_REPLY, sent_ms);
     } else if (kind == PROBE_REPLY) {
@@ -500,11 +502,51 @@ static void hand_over_if_distant(struct core *c, uint64_t candidates)
                 m->health.nodes[c->transfer_to].report.quorum_ms);
 }
 
+static bool is_majority(uint64_t nodes, uint64_t voters)
+{
+    return 2 * __builtin_popcountll(nodes & voters) >
+           __builtin_popcountll(voters);
+}
+
+/* A voter with a hung disk answers heartbeats. So it keeps a leader in office
+ * that cannot commit, even if another voter reaches a working majority. */
+static void hand_over_if_cut_off(struct core *c)
+{
+    struct monitor *m = &c->monitor;
+    uint64_t voters = consensus_voters(c->raft);
+    uint64_t reached = c->met | self_bit(c);
+    uint64_t hung = 0;
+    uint64_t better = 0;
+    CLUSTER_FOREACH_NODE (id, reached & m->health.reporting) {
+        if (m->health.nodes[id].report.write_ms >= c->opt.lease_ms) {
+            hung |= CLUSTER_NODE_BIT(id);
+        }
+    }
+    CLUSTER_FOREACH_NODE (id, c->met & ~hung) {
+        if (is_majority((m->reaches[id] | CLUSTER_NODE_BIT(id)) & ~hung,
+                        voters)) {
+            better |= CLUSTER_NODE_BIT(id);
+        }
+    }
+    if (hung == 0 || is_majority(reached & ~hung, voters) ||
+        c->now < m->unfit_handover.until_ms ||
+        core_transfer_among(c, better) != 0) {
+        return;
+    }
+    backoff_start(&m->unfit_handover, UNFIT_RETRY_MS, UNFIT_RETRY_MAX_MS,
+                  c->now);
+    log_warning("cluster",
+                "handing leadership to node %llu, because this node reaches no "
+                "majority of voters with working disks",
+                (unsigned long long)c->transfer_to);
+}
+
 void monitor_lead_tick(struct core *c)
 {
     uint64_t candidates = consensus_voters(c->raft) & c->met & ~self_bit(c) &
                           c->monitor.health.serving;
     note_cuts(c);
+    hand_over_if_cut_off(c);
     hand_over_if_unfit(c, candidates);
     hand_over_if_distant(c, candidates);
 }

@@ -42,6 +42,7 @@ struct monitor {
     uint64_t received_at; /* a fragment of a large entry; 0: never */
 
     struct distance distance;
+    uint64_t reaches[CLUSTER_NODES_MAX + 1]; /* each voter's Raft peers */
     uint64_t next_probe;
     uint32_t nearer_ms; /* the successor's time to a majority, if `distant` */
     bool distant;       /* it handed over for that reason, which persists */

@@ -136,6 +136,7 @@ static void report(struct log_writer *w, uint64_t op, uint64_t incarnation)
 {
     struct log_done *d = mem_zalloc(1, sizeof *d);
     d->item.type = CLUSTER_LOG_DONE;
+    d->deleted = env_is_deleted(entry_log_env(w->log));
     d->op = op;
     d->incarnation = incarnation;
     inbox_post(w->done, &d->item);

@@ -24,6 +24,7 @@ struct log_done {
     struct inbox_item item;
     uint64_t op;          /* all writes up to this one are durable; 0: none */
     uint64_t incarnation; /* stored; 0: none */
+    bool deleted;         /* the log is gone, so neither is durable */
 };
 
 struct log_writer;

@@ -34,6 +34,7 @@ struct link {
     uint64_t node;
     bool member;
     char address[sizeof((struct cluster_member *)0)->address];
+    char fallback[CLUSTER_ADDRESS_SIZE]; /* "": none */
     enum link_state state;
     bool broken;       /* while up: to be reset at the next flush */
     unsigned failures; /* whose turn it is, of several addresses */
@@ -57,6 +58,7 @@ struct links {
     struct rand rand;
     struct link *link[CLUSTER_NODES_MAX + 1]; /* by id; NULL: never seen */
     uint8_t *scratch;
+    bool used_fallback;
 };
 
 struct links *links_create(const struct links_options *opt)
@@ -107,6 +109,18 @@ static bool dials_first(const struct link *k)
     return k->links->opt.self->id < k->node;
 }
 
+static unsigned address_count(const struct link *k)
+{
+    bool differs =
+        k->fallback[0] != '\0' && strcmp(k->fallback, k->address) != 0;
+    return differs ? 2 : 1;
+}
+
+static const char *dialed_address(const struct link *k)
+{
+    return k->failures % address_count(k) == 0 ? k->address : k->fallback;
+}
+
 /* Sets when to dial next; with jitter, so that the nodes of a cluster that
  * starts at once do not dial in step. */
 static void link_schedule(struct link *k)
@@ -143,13 +157,14 @@ static bool was_logged(const struct link *k, uint64_t reason)
 static void link_failed(struct link *k, const char *why)
 {
     uint64_t reason = hash_bytes(why, strlen(why));
+    const char *address = dialed_address(k);
     k->failures++;
     if (!was_logged(k, reason)) {
         k->reasons[k->logged++ % ENDPOINTS_MAX] = reason;
         log_warning("cluster",
                     "cannot reach peer_node=%llu address=%s reason=\"%s\"",
                     (unsigned long long)k->node,
-                    LOG_TEXT(k->address, strlen(k->address)), why);
+                    LOG_TEXT(address, strlen(address)), why);
     }
     link_release(k);
     link_schedule(k);
@@ -359,6 +374,7 @@ static void hello_step(struct link *k)
     k->hello = NULL;
     struct buf rest = k->in;
     k->in = (struct buf){0};
+    k->links->used_fallback |= dialed_address(k) == k->fallback;
     link_came_up(k);
     long used = link_frames(k, buf_bytes(&rest));
     if (used < 0) {
@@ -516,13 +532,14 @@ static void link_dial(struct link *k)
     assert(k->state == LINK_IDLE && k->member);
     k->due = clock_mono_ms() + HELLO_TIMEOUT_MS;
     struct endpoint to;
-    if (endpoint_numeric(k->address, &to) == 0) {
+    if (endpoint_numeric(dialed_address(k), &to) == 0) {
         link_connect(k, &to);
         return;
     }
     k->state = LINK_RESOLVING;
-    k->lookup = endpoint_lookup_start(k->links->opt.base, k->address,
-                                      k->failures, on_resolved, k);
+    k->lookup =
+        endpoint_lookup_start(k->links->opt.base, dialed_address(k),
+                              k->failures / address_count(k), on_resolved, k);
     if (k->lookup == NULL) {
         link_failed(k, strerror(errno));
     }
@@ -588,6 +605,21 @@ void links_members(struct links *l, const struct cluster_member *m, size_t n)
             link_forget_member(k);
         }
     }
+}
+
+void links_fallbacks(struct links *l, const struct cluster_member *m, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (m[i].id != l->opt.self->id) {
+            memcpy(link_get(l, m[i].id)->fallback, m[i].address,
+                   CLUSTER_ADDRESS_SIZE);
+        }
+    }
+}
+
+bool links_used_fallback(const struct links *l)
+{
+    return l->used_fallback;
 }
 
 void links_adopt(struct links *l, struct channel *channel, uint64_t node,

@@ -58,6 +58,10 @@ void links_set_tls(struct links *l, struct channel_context *tls);
 
 /* Who is to be dialed, and where (self is skipped). Cheap when unchanged. */
 void links_members(struct links *l, const struct cluster_member *m, size_t n);
+/* Second addresses, which are dialed in turn with those of links_members(). */
+void links_fallbacks(struct links *l, const struct cluster_member *m, size_t n);
+/* Whether a member was ever reached at a differing second address. */
+bool links_used_fallback(const struct links *l);
 /* A connection that passed the gate; takes the channel. */
 void links_adopt(struct links *l, struct channel *channel, uint64_t node,
                  struct bytes rest);

@@ -24,13 +24,12 @@ struct offline_options {
     void *review_ctx;
 };
 
-/* Deletes what the node has. When it starts it is a member without a past: it
- * founds no cluster, and does not vote before the leader has sent it
- * everything. `only` tells that it was the only member of its cluster, or that
- * what it has is too damaged to tell: perhaps nobody else has that data, so it
- * is in OFFLINE_ONLY_COPY of the data directory. */
+/* Empties the node. When it starts it is a member without a past: it founds no
+ * cluster, and does not vote before the leader has sent it everything. Its data
+ * moves to OFFLINE_ONLY_COPY in the data directory, or to a numbered directory
+ * within that. *kept is that path, for mem_free(); NULL if there was no data. */
 #define OFFLINE_ONLY_COPY "only-copy"
-int offline_forget(const struct offline_options *opt, bool *only, char *error);
+int offline_forget(const struct offline_options *opt, char **kept, char *error);
 
 /* Makes the node the only member of a cluster, which begins with everything in
  * its state and log, and which the other members of the old one cannot join

@@ -17,7 +17,6 @@
 /* The directories of a node. */
 struct places {
     char *log, *state, *staging;
-    char *only_copy, *kept_log, *kept_state; /* see set_aside() */
 };
 
 static inline struct places places_of(const struct offline_options *opt)
@@ -25,11 +24,7 @@ static inline struct places places_of(const struct offline_options *opt)
     return (struct places){
         .log = mem_printf("%s/log", opt->data_dir),
         .state = mem_printf("%s/state", opt->data_dir),
-        .staging = mem_printf("%s/staging", opt->data_dir),
-        .only_copy = mem_printf("%s/" OFFLINE_ONLY_COPY, opt->data_dir),
-        .kept_log = mem_printf("%s/" OFFLINE_ONLY_COPY "/log", opt->data_dir),
-        .kept_state =
-            mem_printf("%s/" OFFLINE_ONLY_COPY "/state", opt->data_dir)};
+        .staging = mem_printf("%s/staging", opt->data_dir)};
 }
 
 static inline void places_free(struct places *p)
@@ -37,9 +32,6 @@ static inline void places_free(struct places *p)
     mem_free(p->log);
     mem_free(p->state);
     mem_free(p->staging);
-    mem_free(p->only_copy);
-    mem_free(p->kept_log);
-    mem_free(p->kept_state);
 }
 
 static inline struct env_options env_of(const struct offline_options *opt,

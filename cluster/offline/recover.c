@@ -6,6 +6,7 @@
 #include "cluster/offline/found.h"
 #include "cluster/offline/steps.h"
 #include "storage/dir.h"
+#include "storage/flags.h"
 
 #include <poll.h>
 #include <string.h>
@@ -60,8 +61,7 @@ static bool answers(const char *address)
     return false;
 }
 
-/* A majority that lives would stop when it meets the cluster that replaces it,
- * and would have to give up its data. */
+/* A majority that lives would go on beside the cluster that replaces it. */
 int offline_check_gone(const struct consensus_config *members, uint64_t self,
                        char *error)
 {
@@ -79,8 +79,8 @@ int offline_check_gone(const struct consensus_config *members, uint64_t self,
     return 0;
 }
 
-/* At once: the old members with a new origin would be a cluster that stops the
- * others. */
+/* At once: the old members with a new origin would be a cluster that never
+ * has a quorum. */
 static int write_recovered(const struct offline_options *opt,
                            struct entry_log *log, const struct found *f,
                            const struct offline_report *report)
@@ -156,6 +156,7 @@ static int recover(const struct offline_options *opt, const struct places *p,
     }
     report->others &= ~CLUSTER_NODE_BIT(opt->id);
     rc = write_recovered(opt, log, f, report);
+    rc = rc != 0 ? rc : flag_store(p->state, FLAG_STALE, false);
     return rc == 0 ? 0 : broken(error, p->log, rc);
 }
 

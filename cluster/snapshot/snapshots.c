@@ -348,6 +348,9 @@ static void sending_ended(struct snapshots *s, struct snapshot_stream *stream)
         snapshot_stream_finish(stream);
         return;
     }
+    if (stream->damaged) {
+        s->opt.events->damaged(s->opt.ctx);
+    }
     if (ok) {
         counter_add(COUNTER_CLUSTER_SNAPSHOTS_SENT, 1);
         log_notice(
@@ -429,8 +432,8 @@ static void pause_receiving(struct snapshots *s)
     s->resume_ms = clock_mono_ms() + s->pause_ms;
     log_error("cluster",
               "the leader's snapshot does not fit beside this node's old "
-              "state; free disk space, or stop the node and run avocetd "
-              "--rejoin; retrying in %llu s",
+              "state; free disk space, or stop the node, run avocetd "
+              "--rejoin and delete the data that it moves aside; retrying in %llu s",
               (unsigned long long)(s->pause_ms / 1000));
 }
 

@@ -30,6 +30,8 @@ struct snapshots_events {
     void (*checkpoint_wanted)(void *ctx);
     /* A stream of snapshots_send() ended. */
     void (*sent)(void *ctx, uint64_t node, bool ok);
+    /* A snapshot or backup failed because the state is damaged. */
+    void (*damaged)(void *ctx);
     /* A snapshot lies in the staging directory; snapshots_unstage() gives the
      * directory back. `meta` is borrowed. */
     void (*staged)(void *ctx, struct bytes meta);

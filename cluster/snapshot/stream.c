@@ -1,7 +1,6 @@
 #include "cluster/snapshot/stream.h"
 
 #include "base/error.h"
-#include "base/log.h"
 #include "base/mem.h"
 #include "base/thread.h"
 #include "cluster/common/types.h"
@@ -103,14 +102,9 @@ static uint64_t meta_index(struct bytes meta)
     return r.failed ? 0 : core_position_index(position);
 }
 
-/* What this node has is damaged, and it must not go on serving from it. */
 static int read_failed(struct snapshot_stream *s, int rc)
 {
-    if (rc == ERR_CORRUPT) {
-        fatal("cluster",
-              "%s is damaged: " ERROR_DAMAGE_ADVICE,
-              env_path(tables_env(s->run->opt.state)));
-    }
+    s->damaged = rc == ERR_CORRUPT;
     return fail(s, "cannot read the state", rc);
 }
 

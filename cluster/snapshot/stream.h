@@ -33,6 +33,7 @@ struct snapshot_stream_options {
 struct snapshot_stream {
     struct inbox_item item;
     uint64_t node;
+    bool damaged; /* the state that it read */
     bool ok;        /* the peer has it, durable; the socket took it */
     uint64_t bytes; /* sent */
     uint64_t index; /* of the state sent; 0: did not get that far */

@@ -308,8 +308,8 @@ def damage(c, r):
 
 @fault("N14")
 def put_back(c, r):
-    """A node's disk is put back to an old copy: it says so and stops, and gets
-    the others' data when it is told to."""
+    """A node's disk is put back to an old copy: it loses its vote until the
+    leader has repaired it."""
     node = r.choice(c.followers())
     node.kill()
     node.disk.photograph()
@@ -319,8 +319,7 @@ def put_back(c, r):
     node.kill()
     node.disk.return_to_photograph()
     node.start()
-    node.wait_refusing("was restored from an old copy")
-    node.rejoin()
+    node.wait_serving(60)
 
 
 @fault("N15")

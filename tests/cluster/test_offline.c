@@ -65,9 +65,10 @@ static void forget_only_copy(void)
 {
     struct offline_options opt = options();
     char error[256] = "";
-    bool only = false;
-    cr_assert_eq(offline_forget(&opt, &only, error), 0, "%s", error);
-    cr_assert(only);
+    char *moved = NULL;
+    cr_assert_eq(offline_forget(&opt, &moved, error), 0, "%s", error);
+    cr_assert_str_eq(moved, path_of("only-copy"));
+    mem_free(moved);
     cr_assert(exists("only-copy/state/data.mdb"));
     cr_assert(exists("only-copy/log"));
     cr_assert_not(exists("state"));
@@ -165,22 +166,18 @@ static struct entry_log *open_log(void)
     return log;
 }
 
-/* The node, which made an empty one when it was started, would take what is
- * left for everything. */
-Test(offline, a_log_that_is_gone_stays_so_when_nothing_is_done)
+Test(offline, an_earlier_copy_is_kept_too)
 {
     make_only_member();
-    node_remove_dir(path_of("log"));
-    entry_log_close(open_log());
-    cr_assert_eq(mkdir(path_of("only-copy"), 0700), 0);
-    cr_assert_eq(mkdir(path_of("only-copy/log"), 0700), 0);
+    forget_only_copy();
     struct offline_options opt = options();
     char error[256] = "";
-    bool only = false;
-    cr_assert_eq(offline_forget(&opt, &only, error), ERR_EXISTS);
-    struct entry_log *log = open_log();
-    cr_assert(log_start_blank(log));
-    entry_log_close(log);
+    char *moved = NULL;
+    cr_assert_eq(offline_forget(&opt, &moved, error), 0, "%s", error);
+    cr_assert_str_eq(moved, path_of("only-copy/2"));
+    mem_free(moved);
+    cr_assert(exists("only-copy/state/data.mdb"));
+    cr_assert(exists("only-copy/2/log/data.mdb"));
 }
 
 static int no_backup(void *ctx, struct buf *out)
@@ -286,11 +283,11 @@ Test(offline, the_only_copy_of_an_older_format_is_kept_as_that)
 {
     make_only_member();
     struct offline_options opt = options();
-    bool only = false;
+    char *moved = NULL;
     char error[256] = "";
     opt.state_format = 2;
-    cr_assert_eq(offline_forget(&opt, &only, error), 0, "%s", error);
-    cr_assert(only);
+    cr_assert_eq(offline_forget(&opt, &moved, error), 0, "%s", error);
+    mem_free(moved);
     struct env_options env = {.path = path_of("only-copy/state"),
                               .kind = "state",
                               .version = 1,

@@ -38,6 +38,11 @@ void cluster_close(struct cluster *c)
     mem_free(c);
 }
 
+bool cluster_report_damage(struct cluster *c)
+{
+    return false; /* simulated rows are never damaged, so this is a bug */
+}
+
 struct event_base *cluster_base(struct cluster *c)
 {
     return NULL;

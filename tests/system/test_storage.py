@@ -130,12 +130,9 @@ class PastTest(Storage):
         shutil.rmtree(data(node))
         os.rename(node.dir + "/copy", data(node))
         node.start()
-        self.stops(node, "was restored from an old copy")
-        self.assertEqual(node.process.returncode, 1)
-        self.assertEqual(daemon(node, "--rejoin").returncode, 1)
-        self.succeeds(daemon(node, "--rejoin", "--yes"))
-        node.start()
         self.is_back(node)
+        with open(node.log, errors="replace") as f:
+            self.assertIn("was restored from an old copy", f.read())
 
     def synced(self, node):
         """Its disk holds all that is committed (pages of a transaction that
@@ -170,9 +167,11 @@ class PastTest(Storage):
                 node.kill()
             self.damage(path, written)
             node.start()
-            self.stops(node, "run avocetd --rejoin")
-            self.succeeds(daemon(node, "--rejoin", "--yes"))
-            node.start()
+            if place == "log":  # the leader repairs a state
+                self.stops(node, "run avocetd --rejoin")
+                self.assertEqual(daemon(node, "--rejoin").returncode, 1)
+                self.succeeds(daemon(node, "--rejoin", "--yes"))
+                node.start()
             self.is_back(node)
 
 
@@ -213,8 +212,10 @@ class BackupTest(Storage):
             survivor.wait_serving()
             self.assertEqual(kept(survivor), set(range(20)))
             old.start()
-            self.stops(old, "was recovered as a new cluster")
-            self.assertEqual(old.process.returncode, 1)
+            wait_until(lambda: "different cluster" in old.tail(), 15,
+                       "it reports the conflict")
+            self.assertFalse(old.serving())
+            self.assertEqual(old.terminate(), 0)
             self.succeeds(daemon(old, "--rejoin", "--yes"))
             old.start()
             said, shown = self.at_terminal(survivor, "cluster", "join", "1",

@@ -5,6 +5,7 @@
 #include "admin/http/core/peers.h"
 #include "admin/http/monitoring/handlers.h"
 #include "admin/http/monitoring/metrics.h"
+#include "admin/http/monitoring/data_health.h"
 #include "admin/http/monitoring/node_health.h"
 #include "base/budget.h"
 #include "base/clock.h"
@@ -26,7 +27,13 @@ static void status_told(struct request *q, struct job *j)
     bool frozen = ((struct status_job *)j)->clock.frozen;
     const char *state = serves ? "started" : "no_quorum";
     const char *summary = serves ? "running" : "not running: no quorum";
-    if (!serves && node_health_is_dropped(s, s->id)) {
+    char because[96];
+    if (data_health_obstacle(s) != NULL) {
+        state = s->halted ? "cluster_conflict" : "data_fault";
+        (void)snprintf(because, sizeof because, "not running: %s",
+                       data_health_obstacle(s));
+        summary = because;
+    } else if (!serves && node_health_is_dropped(s, s->id)) {
         state = "dropped";
         summary = "not running: this node has dropped out";
     } else if (serves && node_health_is_stalled(s)) {

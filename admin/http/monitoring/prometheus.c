@@ -120,6 +120,10 @@ static void put_budgets(struct buf *out, const struct http *h)
     put(out, "gauge", "disk_pinned_bytes", disk->pinned,
         "Free pages that a running backup or snapshot keeps from being "
         "reused.");
+    put(out, "gauge", "disk_verified_timestamp_seconds",
+        h->status.verified_ms / 1000,
+        "When a background check last found the whole store intact; 0: not "
+        "since the node started.");
     put(out, "gauge", "disk_reserve_bytes", disk->reserve,
         "Space reserved for acknowledgements and deletions.");
     put(out, "gauge", "backlog_memory_bytes", backlog->memory_bytes,

@@ -12,6 +12,17 @@ static void set(json_t *o, const char *name, json_t *value)
     json_object_set_new(o, name, value);
 }
 
+static json_t *data_json(const struct cluster_status *s,
+                         const struct cluster_member *m)
+{
+    if ((s->foreign & CLUSTER_NODE_BIT(m->id)) != 0) {
+        return json_string("foreign");
+    }
+    return m->linked
+               ? json_string(cluster_data_fault_name(s->data_faults[m->id]))
+               : json_null();
+}
+
 static json_t *member_json(struct http *h, const struct cluster_member *m)
 {
     json_t *o = json_object();
@@ -32,6 +43,7 @@ static json_t *member_json(struct http *h, const struct cluster_member *m)
         json_boolean((h->status.behind & CLUSTER_NODE_BIT(m->id)) != 0));
     set(o, "health",
         json_string(cluster_cause_name(h->status.health.causes[m->id])));
+    set(o, "data", data_json(&h->status, m));
     set(o, "incarnation", json_uint(m->incarnation));
     if (h->status.role == CLUSTER_LEADER) {
         set(o, "match_index", json_uint(m->match_index));
@@ -52,6 +64,10 @@ void api_cluster_get(struct request *q)
         json_array_append_new(members, member_json(h, &s->members[i]));
     }
     set(o, "name", json_bytes(bytes_str(cfg->cluster_name)));
+    set(o, "identity",
+        s->identity == 0
+            ? json_null()
+            : json_sprintf("%016llx", (unsigned long long)s->identity));
     set(o, "description", json_string(""));
     set(o, "nodes", nodes);
     set(o, "self", json_bytes(bytes_str(cfg->node_name)));

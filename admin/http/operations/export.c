@@ -144,6 +144,9 @@ static bool is_up_to_date(struct replica *r, struct export_job *e)
 {
     struct cluster_status status;
     replica_status(r, &status);
+    if (status.data_faults[status.id] == CLUSTER_DATA_DELETED) {
+        return true; /* its open files may be the last copy */
+    }
     if (!status.lease || status.incarnation == 0) {
         return false;
     }

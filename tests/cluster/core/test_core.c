@@ -688,7 +688,7 @@ Test(core, a_start_that_met_nobody_takes_no_number)
     cluster_end();
 }
 
-Test(core, who_has_an_old_copy_of_its_disk_ends, .exit_code = 1)
+Test(core, who_has_an_old_copy_of_its_disk_loses_its_vote)
 {
     cluster_start();
     uint64_t id = follower_id();
@@ -698,7 +698,12 @@ Test(core, who_has_an_old_copy_of_its_disk_ends, .exit_code = 1)
     run(3000);
     cr_assert_eq(nodes[id].open, 2);
     restart(id, &disk);
-    run(100); /* others saw incarnation 2 */
+    run(1000); /* others saw incarnation 2 */
+    cr_assert_eq(core_fault(nodes[id].core), CLUSTER_DATA_STALE);
+    cr_assert_not(is_voter(leader_id(), id));
+    cr_assert_eq(streamed, CLUSTER_NODE_BIT(id));
+    buf_close(&position);
+    cluster_end();
 }
 
 Test(core, a_greeting_that_is_late_keeps_nobody_out)

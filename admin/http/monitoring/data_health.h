@@ -1,0 +1,16 @@
+/* Alarms and status texts for data that is damaged, outdated, deleted or from
+ * another cluster. Owner: the admin thread. */
+#ifndef ADMIN_HTTP_MONITORING_DATA_HEALTH_H
+#define ADMIN_HTTP_MONITORING_DATA_HEALTH_H
+
+#include "cluster/common/types.h"
+
+struct alarms;
+struct http;
+
+/* Why its data keeps this node from serving: a static clause, or NULL. */
+const char *data_health_obstacle(const struct cluster_status *s);
+/* Whether an alarm of this module explains why that node does not serve. */
+bool data_health_explains(const struct cluster_status *s, uint64_t node);
+
+#endif

@@ -1,0 +1,210 @@
+#include "cluster/core/repair.h"
+
+#include "base/log.h"
+#include "cluster/core/internal.h"
+
+#include <assert.h>
+
+/* Between attempts to hand over, and between snapshots for one node. */
+#define RETRY_MS 3000u
+
+static void set_fault(struct core *c, enum cluster_data_fault fault)
+{
+    c->repair.fault = fault;
+    c->next_tick = c->now;
+    if (c->opt.world.store_fault != NULL) {
+        c->opt.world.store_fault(c->opt.world.ctx, fault);
+    }
+    core_meet_again(c);
+}
+
+void core_report_fault(struct core *c, enum cluster_data_fault fault)
+{
+    if (fault > c->repair.fault) {
+        set_fault(c, fault);
+    }
+}
+
+/* The damaged row was deleted or rewritten. A node with peers takes no chance,
+ * and waits for its snapshot. */
+void core_report_verified(struct core *c)
+{
+    if (c->repair.fault == CLUSTER_DATA_DAMAGED &&
+        consensus_voters(c->raft) == CLUSTER_NODE_BIT(c->opt.id)) {
+        set_fault(c, CLUSTER_DATA_INTACT);
+    }
+}
+
+bool core_can_be_repaired(const struct core *c)
+{
+    return repair_intact(c, c->welcome & consensus_voters(c->raft)) != 0;
+}
+
+enum cluster_data_fault core_fault(const struct core *c)
+{
+    return c->repair.fault;
+}
+
+/* A damaged node serves for as long as no leader can repair it. */
+bool repair_suspends(const struct core *c)
+{
+    if (c->repair.fault != CLUSTER_DATA_DAMAGED) {
+        return c->repair.fault != CLUSTER_DATA_INTACT;
+    }
+    const struct data_report *leader = &c->identity.peers[c->leader];
+    return leader->present && leader->fault == CLUSTER_DATA_INTACT;
+}
+
+bool repair_isolates(const struct core *c)
+{
+    return c->repair.fault >= CLUSTER_DATA_STALE;
+}
+
+uint64_t repair_intact(const struct core *c, uint64_t nodes)
+{
+    CLUSTER_FOREACH_NODE (id, nodes) {
+        if (c->identity.peers[id].fault != CLUSTER_DATA_INTACT) {
+            nodes &= ~CLUSTER_NODE_BIT(id);
+        }
+    }
+    return nodes;
+}
+
+/* ---- the leader */
+
+static void hand_over(struct core *c)
+{
+    if (c->now >= c->repair.hand_over_at &&
+        core_transfer_among(c, c->met) == 0) {
+        c->repair.hand_over_at = c->now + RETRY_MS;
+        log_warning("cluster",
+                    "handing leadership to node %llu, because this node's data "
+                    "is damaged",
+                    (unsigned long long)c->transfer_to);
+    }
+}
+
+static void send_snapshots(struct core *c)
+{
+    uint64_t peers = c->met & consensus_members(c->raft);
+    CLUSTER_FOREACH_NODE (id, peers & ~repair_intact(c, peers)) {
+        if (c->now >= c->repair.send_at[id]) {
+            c->repair.send_at[id] = UINT64_MAX; /* until the stream ends */
+            c->opt.world.stream_snapshot(c->opt.world.ctx, id, c->applied);
+        }
+    }
+}
+
+void core_snapshot_sent(struct core *c, uint64_t node, bool ok)
+{
+    c->repair.send_at[node] = c->now + RETRY_MS;
+    consensus_snapshot_sent(c->raft, node, ok);
+}
+
+void repair_tick(struct core *c)
+{
+    if (repair_suspends(c)) {
+        core_close_own(c);
+    }
+    if (core_is_leader(c) && c->repair.fault != CLUSTER_DATA_INTACT) {
+        hand_over(c);
+    } else if (core_is_leader(c) && c->ready) {
+        send_snapshots(c);
+    }
+}
+
+/* ---- installing a snapshot */
+
+static bool lists_as_voter(const struct position *p, uint64_t node)
+{
+    struct consensus_config config;
+    if (consensus_config_decode(p->config, &config) != 0) {
+        return true;
+    }
+    for (size_t i = 0; i < config.n; i++) {
+        if (config.servers[i].id == node) {
+            return config.servers[i].voter;
+        }
+    }
+    return false;
+}
+
+/* Prepares Raft for the snapshot. False if it is of no use. */
+static bool accept_snapshot(struct core *c, const struct position *p)
+{
+    enum cluster_data_fault fault = c->repair.fault;
+    if (p->index < c->applied || fault == CLUSTER_DATA_DELETED ||
+        (fault == CLUSTER_DATA_INTACT && p->index == c->applied)) {
+        return false;
+    }
+    if (fault == CLUSTER_DATA_STALE) {
+        if (lists_as_voter(p, c->opt.id)) {
+            return false;
+        }
+        consensus_forget(c->raft);
+    } else if (fault != CLUSTER_DATA_INTACT && !core_is_leader(c) &&
+               p->index <= consensus_commit(c->raft)) {
+        c->repair.keeps_log = true;
+        return true;
+    }
+    return consensus_install(c->raft, p->index, p->term, p->config,
+                             p->config_index);
+}
+
+bool core_install(struct core *c, struct bytes position)
+{
+    struct position p;
+    if (c->installing || monitor_is_frozen(c) ||
+        position_decode(position, &p) != 0 || p.roster.level > c->opt.level ||
+        !identity_admits_snapshot(c, &p)) {
+        return false;
+    }
+    bool wanted = accept_snapshot(c, &p);
+    if (wanted) {
+        c->installing = true;
+        c->formation.may_found = false;
+        buf_clear(&c->install);
+        buf_add(&c->install, position.p, position.len);
+        core_close_own(c);
+    }
+    core_role_sync(c);
+    return wanted;
+}
+
+/* To Raft, it is as if the node had applied the entries and checkpointed. */
+static void skip_to(struct core *c, const struct position *p)
+{
+    if (p->config_index > c->applied) {
+        consensus_config_applied(c->raft, p->config_index);
+    }
+    consensus_checkpointed(c->raft, p->index, p->term, p->config,
+                           p->config_index, c->state_bytes);
+}
+
+void core_installed(struct core *c)
+{
+    assert(c->installing);
+    struct position p;
+    int rc = position_decode(buf_bytes(&c->install), &p);
+    assert(rc == 0);
+    if (c->repair.keeps_log) {
+        skip_to(c, &p);
+    } else {
+        consensus_installed(c->raft);
+    }
+    core_position_restore(c, &p);
+    c->checkpoint_asked = false;
+    c->installing = false;
+    /* A fault that was found meanwhile may concern more than was replaced. */
+    enum cluster_data_fault fault = c->repair.fault;
+    bool remains = fault == CLUSTER_DATA_DELETED ||
+                   (fault == CLUSTER_DATA_STALE && c->repair.keeps_log);
+    c->repair.fault = CLUSTER_DATA_INTACT;
+    c->repair.keeps_log = false;
+    if (remains) {
+        core_report_fault(c, fault);
+    } else if (fault != CLUSTER_DATA_INTACT) {
+        log_notice("cluster", "this node's data is repaired");
+    }
+    core_meet_again(c);
+}

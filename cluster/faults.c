@@ -1,0 +1,74 @@
+/* Passes the faults of this node's data to the core, and stores them. */
+#include "base/error.h"
+#include "base/log.h"
+#include "base/mem.h"
+#include "cluster/internal.h"
+#include "storage/flags.h"
+
+enum cluster_data_fault cluster_stored_fault(const struct cluster *c,
+                                             bool unreadable)
+{
+    char *state = mem_printf("%s/state", c->data_dir);
+    enum cluster_data_fault fault = CLUSTER_DATA_INTACT;
+    if (flag_is_set(state, FLAG_STALE)) {
+        fault = CLUSTER_DATA_STALE;
+    } else if (unreadable) {
+        fault = CLUSTER_DATA_UNREADABLE;
+    } else if (flag_is_set(state, FLAG_DAMAGED)) {
+        fault = CLUSTER_DATA_DAMAGED;
+    }
+    mem_free(state);
+    return fault;
+}
+
+/* The only write on the cluster thread: the node must not act on the fault
+ * before a restart would remember it. */
+void cluster_store_fault(void *ctx, enum cluster_data_fault fault)
+{
+    const struct cluster *c = ctx;
+    if (fault == CLUSTER_DATA_DELETED) {
+        log_error("cluster",
+                  "the data in %s was deleted or replaced while this node was "
+                  "running; it acknowledges no more messages",
+                  c->data_dir);
+        return;
+    }
+    char *state = mem_printf("%s/state", c->data_dir);
+    if (fault == CLUSTER_DATA_DAMAGED) {
+        log_error("cluster", "%s is damaged; check the disk", state);
+    }
+    const char *flag = fault == CLUSTER_DATA_STALE ? FLAG_STALE : FLAG_DAMAGED;
+    int rc = flag_store(state, flag, fault != CLUSTER_DATA_INTACT);
+    if (rc != 0) {
+        log_error("cluster", "cannot update the file %s/%s: %s", state, flag,
+                  error_text(rc));
+    }
+    mem_free(state);
+}
+
+bool cluster_report_damage(struct cluster *c)
+{
+    cluster_enter(c);
+    core_report_fault(c->core, CLUSTER_DATA_DAMAGED);
+    return core_can_be_repaired(c->core);
+}
+
+void cluster_verify(struct cluster *c, struct tables *state)
+{
+    verifier_stop(c->verifier);
+    c->verifier =
+        state == NULL ? NULL : verifier_start(state, entry_log_env(c->log));
+}
+
+void cluster_faults_step(struct cluster *c)
+{
+    if (c->verifier == NULL) {
+        return;
+    }
+    uint64_t passed_ms = verifier_passed_ms(c->verifier);
+    if (passed_ms != 0 && passed_ms != c->verified_ms) {
+        c->verified_ms = passed_ms;
+        core_report_verified(c->core);
+    }
+    core_report_fault(c->core, verifier_fault(c->verifier));
+}

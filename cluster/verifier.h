@@ -1,0 +1,26 @@
+/* The thread that reads the stored state again and again, so that damage is
+ * found while other nodes can still repair it. It also notices deleted files.
+ * Owner: the cluster thread. */
+#ifndef CLUSTER_VERIFIER_H
+#define CLUSTER_VERIFIER_H
+
+#include "cluster/common/types.h"
+#include "storage/table.h"
+
+#define VERIFIER_BYTES_PER_S (4u << 20)
+/* After a pass it rests for nine times as long, within these limits. */
+#define VERIFIER_REST_MIN_MS 5000u
+#define VERIFIER_REST_MAX_MS 3600000u
+
+struct verifier;
+
+/* Both stay open until the stop. The first pass begins at once. */
+struct verifier *verifier_start(struct tables *state, const struct env *log);
+/* The result of the last pass, or CLUSTER_DATA_DELETED. */
+enum cluster_data_fault verifier_fault(const struct verifier *v);
+/* UNIX time in ms at the end of the last pass without damage, or 0. */
+uint64_t verifier_passed_ms(const struct verifier *v);
+/* Waits for one slice at most. `v` may be NULL. */
+void verifier_stop(struct verifier *v);
+
+#endif
