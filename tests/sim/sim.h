@@ -60,10 +60,13 @@ struct sim_machine {
 };
 
 extern const struct sim_machine sim_append;
+extern const struct sim_machine sim_mistakes;
 extern const struct sim_machine sim_mqtt;
 extern const struct sim_machine sim_progress;
 extern const struct sim_machine sim_jobs;
 extern const struct sim_machine sim_streams;
+
+void sim_mistakes_drive(struct sim *s);
 
 enum { SIM_SCENARIO_SIZE = 64, SIM_PROPERTIES = 7 };
 /* Draws a scenario of sim_progress that has the words of `wish` (may be NULL)
@@ -104,6 +107,7 @@ struct sim_totals {
     uint64_t events, commits, elections, crashes, installs, changes, transfers,
         downs, barriers, lost, acked, resets, truncations, hangs, failures,
         losses;             /* of disks */
+    uint64_t mistakes;      /* wrong or damaged disks */
     uint64_t torn, corrupt; /* records */
     uint64_t replayed;      /* entries read from disk for a peer */
     /* MQTT messages; `past`: answered, and not in the log. */

@@ -214,3 +214,18 @@ const struct sim_machine sim_append = {
     .verdict = append_verdict,
     .forget = append_forget,
 };
+
+const struct sim_machine sim_mistakes = {
+    .name = "mistakes",
+    .entry_bytes_max = 4096,
+    .create = append_create,
+    .load = append_load,
+    .destroy = append_destroy,
+    .events = &append_events,
+    .hash = append_hash,
+    .hash_every = 1,
+    .save = append_save,
+    .step = append_step,
+    .drive = sim_mistakes_drive,
+    .forget = append_forget,
+};

@@ -113,7 +113,7 @@ static bool lease_valid(const struct sim_node *n)
 void sim_check_lease(struct sim_node *n)
 {
     struct sim *s = n->sim;
-    if (!lease_valid(n)) {
+    if (!lease_valid(n) || n->outsider) {
         return;
     }
     if (n->incarnation <= s->closed[n->id]) {
@@ -156,6 +156,7 @@ uint64_t sim_check_barrier_done(struct sim_node *n, uint64_t id, bool ok)
         sim_fail("barrier %llu came back twice", (unsigned long long)id);
         return 0;
     }
+    ok = ok && !n->outsider;
     if (ok && core_applied(n->core) < b->acked) {
         sim_fail("node %llu is past a barrier at %llu, but %llu was "
                  "acknowledged before",

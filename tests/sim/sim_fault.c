@@ -303,6 +303,11 @@ void sim_disk_fault(struct sim *s)
     struct sim_node *n = &s->nodes[1 + rand_below(r, s->opt.nodes)];
     if (s->opt.damage && rand_below(r, 2) == 0) {
         damage(s, n);
+    } else if (s->opt.damage && n->alive && !n->paused && rand_below(r, 3) == 0) {
+        sim_turn_begin(n);
+        core_report_fault(n->core, CLUSTER_DATA_DAMAGED);
+        sim_turn_end(n);
+        sim_totals.mistakes++;
     } else if (rand_below(r, 3) != 0) {
         n->disk_hangs_until = s->now + rand_below(r, 6000 * SIM_MS);
         sim_totals.hangs++;

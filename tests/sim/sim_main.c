@@ -1,5 +1,6 @@
 /* sim [--first N] [--seeds N] [--seconds S] [--nodes 3|5|7]
- *     [--machine append|mqtt|jobs|streams] [--disks] [--damage] [--verbose]
+ *     [--machine append|mqtt|jobs|streams|mistakes] [--disks] [--damage]
+ *     [--verbose]
  * sim --machine progress [--scenario WORDS]     see tests/sim/README.md
  * sim --file FILE     runs what FILE lists, see tests/sim/seeds.txt
  * sim --minutes M     goes on with new seeds until then
@@ -12,8 +13,8 @@
  * every third five nodes, every 13th three voters and four replicas, every
  * fourth has disks that hang and fail, every
  * eighth torn and corrupt records as well. Every tenth is a progress run, every
- * tenth a jobs run, and every 25th a streams run. A run that fails is printed
- * as a line for the file.
+ * tenth a jobs run, about every tenth a mistakes run, and every 25th a streams
+ * run. A run that fails is printed as a line for the file.
  */
 #include "tests/sim/sim.h"
 
@@ -61,6 +62,7 @@ static const struct sim_machine *machine_named(const char *name)
            : strcmp(name, sim_mqtt.name) == 0     ? &sim_mqtt
            : strcmp(name, sim_jobs.name) == 0     ? &sim_jobs
            : strcmp(name, sim_streams.name) == 0  ? &sim_streams
+           : strcmp(name, sim_mistakes.name) == 0 ? &sim_mistakes
            : strcmp(name, sim_progress.name) == 0 ? &sim_progress
                                                   : NULL;
 }
@@ -119,6 +121,7 @@ static void run_seed(const struct wish *w, uint64_t seed)
                       : seed % 10 == 7 ? &sim_progress
                       : seed % 10 == 3 ? &sim_jobs
                       : seed % 25 == 4 ? &sim_streams
+                      : seed % 10 == 9 ? &sim_mistakes
                                        : &sim_append;
     }
     if (opt.nodes == 0) {
@@ -173,6 +176,7 @@ static void totals_print(void)
         {"elections", t->elections},
         {"crashes", t->crashes},
         {"disks lost", t->losses},
+        {"disk mistakes", t->mistakes},
         {"disks hanging", t->hangs},
         {"failed syncs", t->failures},
         {"torn records", t->torn},

@@ -187,6 +187,11 @@ static void world_store(void *ctx, uint64_t incarnation)
     disk_begin(n);
 }
 
+static void world_store_fault(void *ctx, enum cluster_data_fault fault)
+{
+    ((struct sim_node *)ctx)->disk.fault = fault;
+}
+
 /* Reads at once and answers later, now and then after seconds. */
 static void world_read_log(void *ctx, uint64_t peer, uint64_t from, uint64_t to,
                            size_t bytes_max)
@@ -284,6 +289,10 @@ static void world_stream(void *ctx, uint64_t to, uint64_t at_least)
 static void on_apply(void *ctx, const struct cluster_entry *e)
 {
     struct sim_node *n = ctx;
+    if (n->outsider) {
+        n->events->apply(n->events_ctx, e);
+        return;
+    }
     sim_check_applied(n, e);
     if (machine_of(n)->witness != NULL) {
         machine_of(n)->witness(n->machine, e);
@@ -315,7 +324,9 @@ static void on_node_down(void *ctx, const struct cluster_entry *at,
                          uint64_t node, uint64_t incarnation)
 {
     struct sim_node *n = ctx;
-    sim_check_closed(n->sim, node, incarnation);
+    if (!n->outsider) {
+        sim_check_closed(n->sim, node, incarnation);
+    }
     witness_node(n, at, node, incarnation, false);
     n->events->node_down(n->events_ctx, at, node, incarnation);
 }
@@ -359,8 +370,10 @@ static void on_role(void *ctx, enum cluster_role role, uint64_t leader,
     struct sim_node *n = ctx;
     sim_trace(n->sim, "node %d role %d leader %d term %d", (int)n->id,
               (int)role, (int)leader, (int)term);
-    sim_check_role(n, role, term);
-    sim_check_origin(n);
+    if (!n->outsider) {
+        sim_check_role(n, role, term);
+        sim_check_origin(n);
+    }
     n->events->role(n->events_ctx, role, leader, term);
 }
 
@@ -467,6 +480,7 @@ static struct core_options core_options_of(struct sim_node *n)
                                            .stream_snapshot = world_stream,
                                            .read_log = world_read_log,
                                            .store_incarnation = world_store,
+                                           .store_fault = world_store_fault,
                                            .ctx = n}};
 }
 
@@ -497,6 +511,7 @@ void sim_node_start(struct sim_node *n)
                                .position = buf_bytes(&d->position),
                                .records = records,
                                .n = d->n,
+                               .fault = d->fault,
                                .boot_ms = sim_boot_ms(n),
                                .wall_ms = sim_wall_ms(n)};
     /* Entries long before the checkpoint are not loaded. */
@@ -602,7 +617,7 @@ void sim_node_crash(struct sim_node *n, bool silent)
     }
 }
 
-static void disk_close(struct sim_disk *d)
+void sim_disk_close(struct sim_disk *d)
 {
     disk_cut_end(d, 0);
     mem_free(d->records);
@@ -616,7 +631,7 @@ void sim_node_wipe(struct sim_node *n, bool joins)
 {
     assert(!n->alive);
     sim_trace(n->sim, "node %d loses its disk", (int)n->id);
-    disk_close(&n->disk);
+    sim_disk_close(&n->disk);
     n->wiped = joins;
 }
 
@@ -633,7 +648,7 @@ void sim_node_close(struct sim_node *n)
     buf_close(&n->cut_state);
     buf_close(&n->staged_position);
     buf_close(&n->staged_state);
-    disk_close(&n->disk);
+    sim_disk_close(&n->disk);
 }
 
 /* ---- checkpoints and snapshots */
@@ -687,6 +702,7 @@ void sim_node_install(struct sim_node *n)
 {
     n->installing = false;
     sim_totals.installs++;
+    n->disk.fault = CLUSTER_DATA_INTACT;
     buf_swap(&n->disk.position, &n->staged_position);
     buf_swap(&n->disk.state, &n->staged_state);
     uint64_t index = core_position_index(buf_bytes(&n->disk.position));

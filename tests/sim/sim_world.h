@@ -61,6 +61,7 @@ struct sim_disk {
     size_t n, cap;
     uint64_t bytes;             /* of their payloads */
     struct buf position, state; /* the checkpoint */
+    enum cluster_data_fault fault;
 };
 
 /* A write that waits for the disk. */
@@ -92,6 +93,7 @@ struct sim_node {
     uint64_t stopped_until; /* us */
     bool alive, paused, cutting, installing;
     uint32_t level_max; /* that it offers from its next start on; 0: all */
+    bool outsider; /* it has another history, which is not checked */
     bool wiped; /* joins again instead of beginning a cluster */
     uint64_t life;
     struct core *core;
@@ -244,6 +246,7 @@ void sim_node_wipe(struct sim_node *n, bool joins);
 void sim_node_close(struct sim_node *n);
 /* The caller frees the array; the payloads are the disk's. */
 struct core_record *sim_disk_records(const struct sim_disk *d);
+void sim_disk_close(struct sim_disk *d);
 void sim_disk_done(struct sim_node *n);
 void sim_log_read_done(struct sim_node *n, const struct sim_event *e);
 void sim_checkpoint_done(struct sim_node *n);
