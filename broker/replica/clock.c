@@ -24,9 +24,10 @@ struct cluster_calendar replica_clock_calendar(void *ctx, uint64_t now_ms)
         return (struct cluster_calendar){0};
     }
     const struct machine_clock *c = machine_clock(r->machine);
-    return (struct cluster_calendar){.skew_ms = c->calendar.skew_ms,
-                                     .setback_ms =
-                                         machine_clock_setback(c, now_ms)};
+    return (struct cluster_calendar){
+        .skew_ms = c->calendar.skew_ms,
+        .setbacks_ms = {machine_clock_setback(c, now_ms),
+                        machine_clock_last_setback(c, now_ms)}};
 }
 
 void replica_clock_changed(struct bytes name, struct bytes value)

@@ -7,7 +7,8 @@
 
 struct cluster_calendar {
     int64_t skew_ms;    /* calendar - cluster time */
-    int64_t setback_ms; /* how far the clocks were recently set back */
+    /* How far the clocks were recently set back: in all, and the last time. */
+    int64_t setbacks_ms[2];
 };
 
 struct cluster_clocks {

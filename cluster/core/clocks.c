@@ -76,7 +76,7 @@ bool core_clocks_find_time(struct core *c)
         time_adopt(&c->time, best);
     } else if (!awaits_readings(c, &walls) &&
                clocks_suffice(c, voters, &walls)) {
-        time_restart(&c->time, &walls, c->now, calendar_of(c).setback_ms);
+        time_restart(&c->time, &walls, c->now, calendar_of(c));
     }
     return c->time.known;
 }

@@ -91,12 +91,25 @@ bool time_seems_behind(struct time_samples *s)
     return lower_median_us(s) < s->own_ms * 1000;
 }
 
+/* The largest setback that an outage of this length may hide. */
+static int64_t correction_within(int64_t outage, struct cluster_calendar c)
+{
+    int64_t largest = 0;
+    for (size_t i = 0; i < sizeof c.setbacks_ms / sizeof *c.setbacks_ms; i++) {
+        int64_t setback = c.setbacks_ms[i];
+        if (setback > largest && setback <= outage + TIME_APART_MS) {
+            largest = setback;
+        }
+    }
+    return largest;
+}
+
 void time_restart(struct cluster_time *t, struct time_samples *s, uint64_t boot,
-                  int64_t setback)
+                  struct cluster_calendar calendar)
 {
     int64_t last = (int64_t)t->last - (int64_t)boot;
     int64_t outage = lower_median_us(s) / 1000 - last;
-    outage -= outage >= setback ? setback : 0;
+    outage -= correction_within(outage, calendar);
     if (outage > CALENDAR_JUMP_MAX_MS && t->last != 0) {
         t->outage_at = t->last;
         outage = 1; /* new stamps are after it */

@@ -43,11 +43,11 @@ void time_heard(struct cluster_time *t, uint64_t term, uint64_t now,
  * them knew, as an offset to the own boot time. */
 void time_adopt(struct cluster_time *t, int64_t offset_ms);
 /* Nobody knows (all were stopped): the lower median of the wall clocks of a
- * majority, but not before the last stamp. An outage of at least `setback` may
+ * majority, but not before the last stamp. An outage of at least a setback may
  * include the correction of the clocks, and counts that much less. One beyond
  * CALENDAR_JUMP_MAX_MS does not count. */
 void time_restart(struct cluster_time *t, struct time_samples *s, uint64_t boot,
-                  int64_t setback);
+                  struct cluster_calendar calendar);
 /* The largest distance that `majority` of the clocks have from cluster time in
  * one direction; positive if they are ahead. */
 int64_t time_distance(const struct cluster_time *t, struct time_samples *s,

@@ -197,7 +197,8 @@ static void observe(struct machine *m, const struct command_clock *seen)
         return;
     }
     /* The first step corrects what an older version left. No clock was set. */
-    if (c->observed) {
+    if (c->observed && step_ms != 0) {
+        c->last_step_ms = step_ms;
         c->recent_ms = machine_clock_recent(c, m->at.stamp_ms) + step_ms;
     }
     step(m, step_ms);
@@ -216,6 +217,7 @@ static void confirm(struct machine *m)
     uint64_t outage_at_ms = c->held_outage_at_ms;
     step(m, c->held_ms);
     c->recent_ms = 0;
+    c->last_step_ms = 0;
     if (outage_at_ms != 0) {
         c->calendar.outage_at_ms = outage_at_ms;
         c->calendar.outage_ms = (uint64_t)c->sweep.step_ms;

@@ -26,6 +26,13 @@ int64_t machine_clock_setback(const struct machine_clock *c, uint64_t now_ms)
     return recent_ms < 0 ? -recent_ms : 0;
 }
 
+int64_t machine_clock_last_setback(const struct machine_clock *c,
+                                   uint64_t now_ms)
+{
+    bool recent = now_ms < c->stepped_ms + CALENDAR_JUMP_MAX_MS;
+    return recent && c->last_step_ms < 0 ? -c->last_step_ms : 0;
+}
+
 void machine_clock_encode(struct buf *out, const struct machine_clock *c)
 {
     buf_add_u64(out, (uint64_t)c->calendar.skew_ms);
@@ -33,6 +40,7 @@ void machine_clock_encode(struct buf *out, const struct machine_clock *c)
     buf_add_uvarint(out, c->calendar.outage_at_ms);
     buf_add_uvarint(out, c->calendar.outage_ms);
     buf_add_u64(out, (uint64_t)c->recent_ms);
+    buf_add_u64(out, (uint64_t)c->last_step_ms);
     buf_add_uvarint(out, c->stepped_ms);
     buf_add_u64(out, (uint64_t)c->held_ms);
     buf_add_uvarint(out, c->held_outage_at_ms);
@@ -60,6 +68,7 @@ struct machine_clock machine_clock_decode(struct bytes value)
     c.calendar.outage_at_ms = reader_uvarint(&r);
     c.calendar.outage_ms = reader_uvarint(&r);
     c.recent_ms = read_step(&r);
+    c.last_step_ms = read_step(&r);
     c.stepped_ms = reader_uvarint(&r);
     c.held_ms = read_step(&r);
     c.held_outage_at_ms = reader_uvarint(&r);

@@ -29,6 +29,7 @@ struct machine_clock {
     bool observed; /* a leader has compared the calendar with the clocks */
     struct calendar calendar;
     int64_t recent_ms;   /* see machine_clock_recent() */
+    int64_t last_step_ms;
     uint64_t stepped_ms; /* cluster time of the last step */
     int64_t held_ms;     /* a jump forward that awaits confirmation; 0: none */
     uint64_t held_outage_at_ms; /* cluster time; 0: it jumped while running */
@@ -46,6 +47,10 @@ int64_t machine_clock_recent(const struct machine_clock *c, uint64_t now_ms);
 /* How far the clocks were recently set back. A jump forward by that much is
  * their correction, and no elapsed time. */
 int64_t machine_clock_setback(const struct machine_clock *c, uint64_t now_ms);
+
+/* The same of the last step alone, which may not have undone an earlier one. */
+int64_t machine_clock_last_setback(const struct machine_clock *c,
+                                   uint64_t now_ms);
 
 /* Does this step need an operator's confirmation? */
 static inline bool machine_clock_holds_step(const struct machine_clock *c,

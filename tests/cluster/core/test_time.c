@@ -1,3 +1,4 @@
+#include "base/calendar.h"
 #include "cluster/core/time.h"
 
 #include <criterion/criterion.h>
@@ -12,11 +13,11 @@ Test(time, restarts_from_the_lower_median_of_wall_clocks)
     struct cluster_time t;
     time_init(&t, 0);
     struct time_samples s = samples(9000, 1000, 2000);
-    time_restart(&t, &s, 10, 0);
+    time_restart(&t, &s, 10, (struct cluster_calendar){0});
     cr_assert_eq(time_stamp(&t, 10), 2010);
     struct time_samples two = {.wall_offset_ms = {9000, 1000}, .n = 2};
     time_init(&t, 0);
-    time_restart(&t, &two, 10, 0);
+    time_restart(&t, &two, 10, (struct cluster_calendar){0});
     cr_assert_eq(time_stamp(&t, 10), 1010);
 }
 
@@ -25,7 +26,7 @@ Test(time, a_restart_never_goes_behind_the_last_stamp)
     struct cluster_time t;
     time_init(&t, 50000);
     struct time_samples s = samples(1000, 1000, 1000);
-    time_restart(&t, &s, 10, 0);
+    time_restart(&t, &s, 10, (struct cluster_calendar){0});
     cr_assert_eq(time_stamp(&t, 10), 50000);
     cr_assert_eq(time_stamp(&t, 25), 50015, "it goes on from there");
 }
@@ -36,11 +37,11 @@ Test(time, the_own_clock_is_taken_where_it_agrees)
     time_init(&t, 0);
     struct time_samples s = samples(1000, 970, 965);
     s.own_ms = 1000;
-    time_restart(&t, &s, 10, 0);
+    time_restart(&t, &s, 10, (struct cluster_calendar){0});
     cr_assert_eq(time_offset(&t), 1000);
     s = samples(9000, 970, 965);
     s.own_ms = 9000;
-    time_restart(&t, &s, 10, 0);
+    time_restart(&t, &s, 10, (struct cluster_calendar){0});
     cr_assert_eq(time_offset(&t), 970);
 }
 
@@ -111,7 +112,7 @@ Test(time, slews_with_100_ppm_at_most)
     struct cluster_time t;
     time_init(&t, 0);
     struct time_samples s = samples(1000, 1000, 1000);
-    time_restart(&t, &s, 0, 0);
+    time_restart(&t, &s, 0, (struct cluster_calendar){0});
     for (uint64_t now = 100; now <= 100000; now += 100) {
         struct time_samples ahead = samples(5000, 5000, 5000);
         time_slew(&t, &ahead, now);
@@ -129,8 +130,38 @@ Test(time, a_pause_is_not_caught_up_in_one_step)
     struct cluster_time t;
     time_init(&t, 0);
     struct time_samples s = samples(0, 0, 0);
-    time_restart(&t, &s, 0, 0);
+    time_restart(&t, &s, 0, (struct cluster_calendar){0});
     struct time_samples ahead = samples(100000, 100000, 100000);
     time_slew(&t, &ahead, 3600000);
     cr_assert_leq(t.offset_us, 100);
+}
+
+static uint64_t counted(int64_t outage, int64_t setback)
+{
+    struct cluster_time t;
+    struct time_samples s = {.wall_offset_ms = {1000 + outage}, .n = 1};
+    time_init(&t, 1000);
+    time_restart(&t, &s, 0,
+                 (struct cluster_calendar){.setbacks_ms = {setback}});
+    return time_now(&t, 0) - 1000;
+}
+
+Test(time, an_outage_counts_up_to_30_days_and_without_a_correction)
+{
+    cr_assert_eq(counted(CALENDAR_JUMP_MAX_MS, 0), CALENDAR_JUMP_MAX_MS);
+    cr_assert_eq(counted(CALENDAR_JUMP_MAX_MS + 1, 0), 1);
+    cr_assert_eq(counted(65000, 60000), 5000);
+    cr_assert_eq(counted(5000, 60000), 5000);
+}
+
+Test(time, only_a_majority_of_all_voters_moves_the_calendar)
+{
+    const struct cluster_time t = {.known = true};
+    struct time_samples s = {.wall_offset_ms = {-9000, 0}, .n = 2};
+    cr_assert_eq(time_distance(&t, &s, 2), 0);
+    s = (struct time_samples){.wall_offset_ms = {9000, 0}, .n = 2};
+    cr_assert_eq(time_distance(&t, &s, 2), 0);
+    s = (struct time_samples){.wall_offset_ms = {-9000, 0, -7000}, .n = 3};
+    cr_assert_eq(time_distance(&t, &s, 2), -7000);
+    cr_assert_eq(time_distance(&t, &s, 3), 0);
 }

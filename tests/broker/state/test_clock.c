@@ -1,0 +1,104 @@
+#include "broker/state/model/clock.h"
+#include "tests/broker/state/machine_fixture.h"
+
+#define HOUR_MS INT64_C(3600000)
+#define MANY    1500U /* more than one slice */
+
+static struct fixture *f;
+
+static void apply_clock(enum clock_action action, int64_t skew_ms)
+{
+    (void)fixture_apply(f, 1,
+                        &(struct command){.type = COMMAND_CLOCK,
+                                          .clock = {action, skew_ms, 0}});
+}
+
+static void setup(void)
+{
+    f = fixture_open();
+    f->at.level = CLOCK_LEVEL;
+    f->at.stamp_ms = 1000 * HOUR_MS;
+    apply_clock(CLOCK_OBSERVE, 0);
+}
+
+static void teardown(void)
+{
+    fixture_close(f);
+}
+
+TestSuite(clock, .init = setup, .fini = teardown);
+
+static uint64_t schedule(uint64_t date_ms)
+{
+    const struct command c = {.type = COMMAND_PUBLISH,
+                              .publish = {.delayed = true,
+                                          .delay_absolute = true,
+                                          .delay = date_ms,
+                                          .expiry_s = UINT32_MAX,
+                                          .message.topic = bytes_str("t")}};
+    return fixture_apply(f, 1, &c).id;
+}
+
+static uint64_t date_of(uint64_t id)
+{
+    struct delayed_view v;
+    cr_assert(delayed_get(machine_delayed(f->m[0]), id, &v));
+    return calendar_date(machine_clock(f->m[0])->calendar, v.due_ms);
+}
+
+Test(clock, a_jump_is_held_beyond_30_days)
+{
+    apply_clock(CLOCK_OBSERVE, CALENDAR_JUMP_MAX_MS + 1);
+    cr_assert_eq(machine_clock(f->m[0])->calendar.skew_ms, 0);
+    cr_assert_eq(machine_clock(f->m[0])->held_ms, CALENDAR_JUMP_MAX_MS + 1);
+    apply_clock(CLOCK_OBSERVE, CALENDAR_JUMP_MAX_MS);
+    cr_assert_eq(machine_clock(f->m[0])->calendar.skew_ms,
+                 CALENDAR_JUMP_MAX_MS);
+    cr_assert_eq(machine_clock(f->m[0])->held_ms, 0);
+}
+
+Test(clock, dates_stay_exact_through_a_sweep_with_changes_and_a_reload)
+{
+    uint64_t date_ms = f->at.stamp_ms + 10;
+    uint64_t ids[MANY + 1];
+    for (size_t i = 0; i < MANY; i++) {
+        ids[i] = schedule(date_ms);
+    }
+    apply_clock(CLOCK_OBSERVE, -HOUR_MS);
+    f->at.stamp_ms += 20;
+    fixture_fire(f, f->at.stamp_ms);
+    ids[MANY] = schedule(date_ms);
+    (void)fixture_apply(
+        f, 1,
+        &(struct command){.type = COMMAND_MOVE,
+                          .move = {ids[MANY - 1], date_ms, true}});
+    fixture_reload(f, 0);
+    cr_assert(machine_clock_has_work(machine_clock(f->m[0])));
+    apply_clock(CLOCK_CONTINUE, 0);
+    cr_assert_not(machine_clock_has_work(machine_clock(f->m[0])));
+    for (size_t i = 0; i <= MANY; i++) {
+        cr_assert_eq(date_of(ids[i]), date_ms);
+    }
+}
+
+Test(clock, the_end_of_a_freeze_serves_each_session_once)
+{
+    for (uint64_t conn = 1; conn <= MANY / 2; conn++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "c%u", (unsigned)conn);
+        uint64_t s =
+            OPEN(f, .node = 1, .conn = conn, .client = name, .expiry_s = 60);
+        (void)SUBSCRIBE(f, .node = 1, .conn = conn, .session = s, .filter = "t",
+                        .qos = 1);
+    }
+    (void)fixture_setting(f, FROZEN_SETTING, FROZEN_VALUE);
+    (void)PUBLISH(f, .topic = "t", .payload = "x", .qos = 1);
+    cr_assert_eq(effects_of(f, EFFECT_DELIVER), 0);
+    apply_clock(CLOCK_UNFREEZE, 0);
+    size_t delivered = effects_of(f, EFFECT_DELIVER);
+    fixture_reload(f, 0);
+    cr_assert(machine_clock(f->m[0])->frozen);
+    apply_clock(CLOCK_CONTINUE, 0);
+    cr_assert_eq(delivered + effects_of(f, EFFECT_DELIVER), MANY / 2);
+    cr_assert_not(machine_clock(f->m[0])->frozen);
+}
