@@ -1,8 +1,11 @@
 """Yesterday's backup is restored."""
+import http.server
 import os
 import pathlib
+import queue
 import shutil
 import subprocess
+import threading
 import unittest
 
 from clock_case import DAY, PATIENCE_S, ClockCase, step, user_properties
@@ -12,6 +15,17 @@ from harness import PASSWORD
 from manual import ROOT, blocks
 
 JOBS = "$queue/jobs/#"
+
+
+class Destination(http.server.BaseHTTPRequestHandler):
+    def do_POST(self):
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.server.ids.put(self.headers["Avocet-Message-Id"])
+        self.send_response(204)
+        self.end_headers()
+
+    def log_message(self, *_):
+        pass
 
 
 class RestoreTest(ClockCase):
@@ -109,6 +123,28 @@ class RestoreTest(ClockCase):
             self.restore(later_s)
             ids |= run_jobs()
         self.assertEqual(len(ids), 500)
+
+    def test_a_sink_gets_a_repeated_firing_with_the_same_id(self):
+        server = self.enterContext(http.server.HTTPServer(("127.0.0.1", 0), Destination))
+        server.ids = queue.Queue()
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        self.addCleanup(server.shutdown)
+
+        def receive():
+            return {server.ids.get(timeout=PATIENCE_S) for _ in range(3)}
+
+        self.found(1)
+        ctl(self.node, "sinks", "set", "shop", "type=http", "filter=close/#",
+            f"url=http://127.0.0.1:{server.server_port}/")
+        self.publish("$delayed/900/close/delay", f"$delayed/{int(self.now()) + 900}/close/date")
+        self.publish("$delayed/900/close/cron", delayed_cron="@daily")
+        self.back_up()
+        self.step_clocks(100)
+        self.restart(2 * DAY)
+        original = receive()
+        self.assertEqual(len(original), 3)
+        self.assertIn("restore with --frozen", self.restore(3 * DAY))
+        self.assertEqual(receive(), original)
 
 
 if __name__ == "__main__":
