@@ -2,6 +2,7 @@
 
 #include "admin/avocetctl/publish.h"
 #include "admin/avocetctl/values.h"
+#include "admin/json/reply.h"
 #include "admin/json/text.h"
 #include "base/clock.h"
 #include "base/mem.h"
@@ -277,6 +278,9 @@ static json_t *timeout_schedule(const struct control *c)
 
 int timeouts_set(const struct control *c)
 {
+    if (!utf8_valid(bytes_str(c->dedup_id))) {
+        return control_usage("--dedup-id must be UTF-8");
+    }
     json_t *message = NULL;
     json_t *body = timeout_schedule(c);
     int rc = body == NULL ? USAGE
@@ -287,6 +291,13 @@ int timeouts_set(const struct control *c)
     }
     /* Version 0.2.0 of the node defaults to QoS 0. */
     json_object_set_new(body, "qos", json_integer(1));
+    if (c->once) {
+        json_object_set_new(body, "once", json_true());
+    }
+    if (c->dedup_id != NULL) {
+        json_object_set_new(body, "dedup_id",
+                            json_bytes(bytes_str(c->dedup_id)));
+    }
     (void)json_object_update_new(body, message);
     struct api_reply r;
     char *path = timeout_path(c);

@@ -1,5 +1,6 @@
 #include "admin/avocetctl/publish.h"
 
+#include "admin/avocetctl/format.h"
 #include "admin/json/reply.h"
 #include "base/mem.h"
 #include "broker/mqtt/topic.h"
@@ -35,6 +36,19 @@ static void remove_line_breaks(struct buf *text)
     text->len = kept;
 }
 
+static void print_state(const struct control *c, const json_t *refusal)
+{
+    struct buf state = {0};
+    format_field(&state, "timeout_state",
+                 json_object_get(refusal, "timeout_state"));
+    if (c->json) {
+        control_print_json(refusal);
+    } else {
+        printf("timeout_state: %.*s\n", (int)state.len, (char *)state.data);
+    }
+    buf_close(&state);
+}
+
 static int publish(const struct control *c, json_t *message)
 {
     struct api_reply r;
@@ -50,6 +64,7 @@ static int publish(const struct control *c, json_t *message)
         printf("published: %s\n",
                json_string_value(json_object_get(r.body, "id")));
     } else if (rc == FAILED && r.status == 409 && c->delayed_cancel != NULL) {
+        print_state(c, r.body);
         rc = NOT_PENDING;
     }
     api_reply_close(&r);

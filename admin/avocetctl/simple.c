@@ -62,21 +62,26 @@ int keys_list(const struct control *c)
     static const struct column columns[] = {
         {"KEY", "name"},           {"ROLE", "role"},
         {"ENABLED", "enable"},     {"EXPIRES", "expired_at"},
-        {"CREATED", "created_at"}, {"DESCRIPTION", "desc"}};
+        {"CREATED", "created_at"}, {"ROTATING", "rotating"},
+        {"DESCRIPTION", "desc"}};
     return control_get_rows(c, "/api_key", columns, COUNT(columns));
 }
 
-int keys_add(const struct control *c)
+/* The settings after the key's name. NULL after a usage error. */
+static json_t *key_settings(const struct control *c, const char *names)
 {
-    json_t *body =
-        values_object(c->words + 1, c->count - 1, "role desc expired_at");
-    struct api_reply r;
-    if (body == NULL || !values_deadline(body, "expired_at", clock_wall_ms())) {
+    json_t *body = values_object(c->words + 1, c->count - 1, names);
+    if (body != NULL && !values_deadline(body, "expired_at", clock_wall_ms())) {
         json_decref(body);
-        return USAGE;
+        return NULL;
     }
-    json_object_set_new(body, "name", json_string(c->words[0]));
-    int rc = control_call(c, "POST", "/api_key", body, &r);
+    return body;
+}
+
+static int issue_secret(const struct control *c, const char *path, json_t *body)
+{
+    struct api_reply r;
+    int rc = control_call(c, "POST", path, body, &r);
     if (rc == DONE && c->json) {
         control_print_json(r.body);
     } else if (rc == DONE) { /* the secret is told only now */
@@ -84,6 +89,34 @@ int keys_add(const struct control *c)
     }
     api_reply_close(&r);
     return rc;
+}
+
+int keys_add(const struct control *c)
+{
+    json_t *body = key_settings(c, "role desc expired_at tenant");
+    if (body == NULL) {
+        return USAGE;
+    }
+    json_object_set_new(body, "name", json_string(c->words[0]));
+    return issue_secret(c, "/api_key", body);
+}
+
+int keys_rotate(const struct control *c)
+{
+    json_t *body = key_settings(c, "expired_at");
+    if (body == NULL) {
+        return USAGE;
+    }
+    json_object_set_new(body, "force", json_boolean(c->force));
+    char *path = control_path("/api_key/", c->words[0], "/rotate");
+    int rc = issue_secret(c, path, body);
+    mem_free(path);
+    return rc;
+}
+
+int keys_retire(const struct control *c)
+{
+    return control_call_named(c, "POST", "/api_key/", "/retire");
 }
 
 /* ---- any other request */

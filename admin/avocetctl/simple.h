@@ -12,6 +12,8 @@ int metrics_show(const struct control *c);
 
 int keys_list(const struct control *c);
 int keys_add(const struct control *c);
+int keys_rotate(const struct control *c);
+int keys_retire(const struct control *c);
 int keys_remove(const struct control *c);
 
 

@@ -60,6 +60,12 @@ const struct route http_routes[] = {
            api_keys_get),
     CHANGE(HTTP_PUT, "/api_key/{name}", KEYS, api_keys_update),
     CHANGE(HTTP_DELETE, "/api_key/{name}", KEYS, api_keys_delete),
+    CHANGE(HTTP_POST, "/api_key/{name}/rotate", KEYS, api_keys_rotate),
+    CHANGE(HTTP_POST, "/api_key/{name}/retire", KEYS, api_keys_retire),
+    READ("/tenants", ROUTE_FRESH, api_tenants_list),
+    READ("/tenants/{name}", ROUTE_FRESH, api_tenants_get),
+    CHANGE(HTTP_PUT, "/tenants/{name}", ROUTE_LEADER, api_tenants_put),
+    CHANGE(HTTP_DELETE, "/tenants/{name}", ROUTE_LEADER, api_tenants_delete),
 
     CHANGE(HTTP_GET, "/audit", ROUTE_MEMBERS, api_audit_list),
 

@@ -59,7 +59,7 @@ _avocetctl()
         "retained list "*) next="--page --limit" ;;
         "delayed list "*) next="--page --limit --topic --client --username --name --from --to" ;;
         "delayed cancel "*) next="--topic --client --username --name --from --to" ;;
-        "timeouts set "*) next="--username --qos --retain --base64" ;;
+        "timeouts set "*) next="--username --qos --retain --base64 --dedup-id --once" ;;
         "timeouts show "*) next="--username" ;;
         "timeouts cancel "*) next="--username" ;;
         "history "*) next="--limit --topic --name --from --to --dedup-id" ;;
@@ -74,6 +74,7 @@ _avocetctl()
         "streams messages "*) next="--limit" ;;
         "logins list "*) next="--page --limit" ;;
         "rules list "*) next="--page --limit" ;;
+        "keys rotate "*) next="--force" ;;
         "passwd "*) next="--create --delete --scram" ;;
         "certs "*) next="--name --nodes" ;;
         "backup "*) next="--force" ;;
@@ -89,7 +90,7 @@ _avocetctl()
         next+=" --url --cafile --proxy --user --password-file --json --help --version"
     else
         case "${typed[*]}" in
-        "") next="help status nodes top alarms metrics audit traces bench call cluster evacuation config listeners clients slow subscriptions topics ban publish retained delayed timeouts history groups dead-letters sinks bridges streams logins rules users keys passwd certs backup restore salvage compact import" ;;
+        "") next="help status nodes top alarms metrics audit traces bench call cluster evacuation config listeners clients slow subscriptions topics ban publish retained delayed timeouts history groups dead-letters sinks bridges streams logins rules users keys tenants passwd certs backup restore salvage compact import" ;;
         traces) next="list start show stop remove" ;;
         cluster) next="status join move leave promote demote transfer confirm-time unfreeze recover" ;;
         evacuation) next="start status stop" ;;
@@ -110,7 +111,8 @@ _avocetctl()
         logins) next="list add passwd remove" ;;
         rules) next="list set remove" ;;
         users) next="list add passwd remove" ;;
-        keys) next="list add remove" ;;
+        keys) next="list add rotate retire remove" ;;
+        tenants) next="list set show delete" ;;
         import) next="emqx-users emqx-acl emqx4-data dynamic-security mosquitto-db" ;;
         "passwd" | "backup" | "restore" | "import emqx-users" | "import emqx-acl" | "import emqx4-data" | "import dynamic-security" | "import mosquitto-db") _filedir ;;
         "certs" | "salvage") _filedir -d ;;

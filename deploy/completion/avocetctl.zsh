@@ -24,7 +24,8 @@ _avocetctl_argument() {
     logins) _values 'subcommand' list add passwd remove ;;
     rules) _values 'subcommand' list set remove ;;
     users) _values 'subcommand' list add passwd remove ;;
-    keys) _values 'subcommand' list add remove ;;
+    keys) _values 'subcommand' list add rotate retire remove ;;
+    tenants) _values 'subcommand' list set show delete ;;
     import) _values 'subcommand' emqx-users emqx-acl emqx4-data dynamic-security mosquitto-db ;;
     "passwd" | "backup" | "restore" | "import emqx-users" | "import emqx-acl" | "import emqx4-data" | "import dynamic-security" | "import mosquitto-db") _files ;;
     "certs" | "salvage") _files -/ ;;
@@ -108,7 +109,8 @@ _avocetctl() {
             logins\:"list, add, passwd, remove"
             rules\:"list, set, remove"
             users\:"list, add, passwd, remove"
-            keys\:"list, add, remove"
+            keys\:"list, add, rotate, retire, remove"
+            tenants\:"list, set, show, delete"
             passwd\:"Set a user'\''s password in a password_file"
             certs\:"Create a CA and certificates for nodes and a client"
             backup\:"Write a backup of the cluster to a file"

@@ -5,6 +5,7 @@
 #include "admin/avocetctl/passwd.h"
 #include "admin/avocetctl/people.h"
 #include "admin/avocetctl/simple.h"
+#include "admin/avocetctl/tenants/tenants.h"
 
 #include <stdlib.h>
 
@@ -154,13 +155,33 @@ const struct ctl_command commands_access[] = {
     },
     {
         .name = "keys add",
-        .arguments = "NAME [role=ROLE] [expired_at=TIME] [desc=TEXT]",
+        .arguments =
+            "NAME [role=ROLE] [expired_at=TIME] [desc=TEXT] [tenant=NAME]",
         .run = keys_add,
         .summary = "Create an API key",
         .details = "The secret is shown only once. ROLE is administrator (the "
-                   "default), viewer or publisher.\n" HELP_TIME
+                   "default), viewer or publisher. With tenant, the key is a "
+                   "publisher and joins that tenant.\n" HELP_TIME
                    " The default is 'never'.",
         .examples = "avocetctl keys add grafana role=viewer expired_at=+30d",
+    },
+    {
+        .name = "keys rotate",
+        .arguments = "NAME [expired_at=TIME]",
+        .options = OPTION(FORCE),
+        .run = keys_rotate,
+        .summary = "Issue a second secret for an API key",
+        .details = "The first secret works until 'keys retire'. The key keeps "
+                   "its time-outs and schedules. If it already has two "
+                   "secrets, --force replaces the newer one.\n" HELP_TIME,
+        .examples = "avocetctl keys rotate grafana expired_at=+30d",
+    },
+    {
+        .name = "keys retire",
+        .arguments = "NAME",
+        .run = keys_retire,
+        .summary = "Revoke the older secret of a rotated API key",
+        .examples = "avocetctl keys retire grafana",
     },
     {
         .name = "keys remove",
@@ -168,6 +189,40 @@ const struct ctl_command commands_access[] = {
         .run = keys_remove,
         .summary = "Revoke an API key",
         .examples = "avocetctl keys remove grafana",
+    },
+    {
+        .name = "tenants list",
+        .run = ctl_tenants_list,
+        .summary = "List the declared tenants",
+        .examples = "avocetctl tenants list",
+    },
+    {
+        .name = "tenants set",
+        .arguments = "NAME KEYWORD=VALUE...",
+        .run = ctl_tenants_set,
+        .summary = "Declare or change a tenant, which joins several logins",
+        .details =
+            "users (MQTT), keys and api_users each take a list of names, "
+            "separated by commas. anonymous=true adds all MQTT clients without "
+            "a user name. A tenant has at most 16 members. With "
+            "shared_names=true, they have one set of time-out names and "
+            "deduplication keys. Keywords that you leave out keep their value.",
+        .examples = "avocetctl tenants set shop users=orders,payments "
+                    "shared_names=true",
+    },
+    {
+        .name = "tenants show",
+        .arguments = "NAME",
+        .run = ctl_tenants_show,
+        .summary = "Show a tenant",
+        .examples = "avocetctl tenants show shop",
+    },
+    {
+        .name = "tenants delete",
+        .arguments = "NAME",
+        .run = ctl_tenants_delete,
+        .summary = "Delete a tenant; its members keep their own time-outs",
+        .examples = "avocetctl tenants delete shop",
     },
     {
         .name = "passwd",

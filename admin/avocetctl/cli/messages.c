@@ -103,8 +103,8 @@ const struct ctl_command commands_messages[] = {
         .name = "timeouts set",
         .arguments =
             "NAME TOPIC PAYLOAD TIME [every=DURATION] [times=N] [until=TIME]",
-        .options =
-            OPTION(QOS) | OPTION(RETAIN) | OPTION(BASE64) | OPTION(USERNAME),
+        .options = OPTION(QOS) | OPTION(RETAIN) | OPTION(BASE64) |
+                   OPTION(USERNAME) | OPTION(DEDUP_ID) | OPTION(ONCE),
         .run = timeouts_set,
         .summary = "Schedule or replace a named delayed message",
         .details =

@@ -72,7 +72,8 @@ const struct option_spec option_specs[OPTION_COUNT] = {
          "Cancel this time-out and publish, or exit with status 4 if it is no "
          "longer pending. Requires --dedup-id."},
     [OPTION_ONCE] = {"once", 0, NULL, AT(once),
-                     "Return immediately instead of waiting or refreshing."},
+                     "Return immediately instead of waiting or refreshing. "
+                     "For timeouts set: do nothing if the name has ended."},
     [OPTION_TIMEOUT] = {"timeout", 0, "DURATION", AT(timeout),
                         "Stop waiting and fail after this time, such as 30s or "
                         "2h. The change itself is not cancelled."},

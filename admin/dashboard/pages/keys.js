@@ -11,7 +11,7 @@ const pathOf = (key) => api.path`/api_key/${key.name}`;
 
 /** The only time that the secret is told. */
 const showSecret = (key) => dialog({
-  title: t("keys.made"),
+  title: t(key.rotating ? "keys.rotated" : "keys.made"),
   body: [
     h("p", {}, t("keys.once")),
     facts([[t("keys.key"), code(key.api_key)], [t("keys.secret"), code(key.api_secret)]]),
@@ -47,6 +47,22 @@ function newDialog(refresh) {
   });
 }
 
+function rotationButton(key, refresh) {
+  const rotate = () => confirm(
+    t("keys.rotate"), t("keys.rotate.ask", {name: key.name}), t("keys.rotate"),
+    () => attempt(async () => showSecret(await api.post(`${pathOf(key)}/rotate`, {}))).then(refresh));
+  const retire = () => confirm(
+    t("keys.retire"), t("keys.retire.ask", {name: key.name}), t("keys.retire"),
+    () => attempt(() => api.post(`${pathOf(key)}/retire`, {}), t("saved")).then(refresh));
+  return button(t(key.rotating ? "keys.retire" : "keys.rotate"), key.rotating ? retire : rotate, {kind: "quiet"});
+}
+
+async function keysWithTenants() {
+  // A node of an older version has no tenants.
+  const [keys, tenants] = await Promise.all([api.get("/api_key"), api.get("/tenants").catch(() => [])]);
+  return keys.map((key) => ({...key, tenant: tenants.find((one) => one.keys.includes(key.name))?.name ?? ""}));
+}
+
 const stateOf = (key) => key.expired ? badge(t("keys.expired"), "bad") :
   key.enable                         ? badge(t("keys.on"), "good") :
                                        badge(t("keys.off"));
@@ -64,6 +80,7 @@ export default {
       columns: [
         {title: t("name"), kind: "long", show: (k) => [code(k.name), k.desc && h("small", {}, k.desc)]},
         {title: t("role"), show: (k) => t(`role.${k.role}`)},
+        {title: t("keys.tenant"), show: (k) => k.tenant},
         {title: t("state"), show: stateOf},
         {title: t("keys.created"), show: (k) => when(k.created_at)},
         {
@@ -78,6 +95,7 @@ export default {
                t(k.enable ? "keys.disable" : "keys.enable"),
                () => attempt(() => api.change(pathOf(k), {enable: !k.enable}), t("saved")).then(refresh),
                {kind: "quiet"}),
+             rotationButton(k, refresh),
              button(
                t("delete"),
                () => confirm(
@@ -87,7 +105,7 @@ export default {
         },
       ],
     });
-    const refresh = async () => rows.update(await api.get("/api_key"));
+    const refresh = async () => rows.update(await keysWithTenants());
     page.aside(button(t("keys.new"), () => newDialog(refresh), {kind: "primary", icon: "plus"}));
     page.root.append(
       h("p", {class: "lead"}, t("keys.lead"), " ", h("a", {href: "/api-docs"}, t("keys.docs"))),

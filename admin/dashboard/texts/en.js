@@ -351,6 +351,8 @@ export default {
   "alarm.qos2_unconfirmed": "Unconfirmed QoS 2 jobs",
   "alarm.group_stalled": "Shared group stalled",
   "alarm.dedup_keys_high": "Deduplication keys near their limit",
+  "alarm.ended_names_horizon": "Ended time-outs are forgotten within a day",
+  "alarm.timeout_owner_mismatch": "A time-out belongs to another login",
   "alarm.consumer_silent": "Consumer silent",
   "alarm.authentication_unavailable": "Authentication unavailable",
   "alarm.high_file_usage": "High file descriptor usage",
@@ -755,6 +757,12 @@ export default {
   "keys.delete": "Delete key",
   "keys.delete.ask": "Requests that use {name} will be refused.",
   "keys.deleted": "Key deleted",
+  "keys.rotate": "Rotate",
+  "keys.rotate.ask": "{name} gets a second secret. The present one works until you retire it.",
+  "keys.rotated": "New secret",
+  "keys.retire": "Retire old secret",
+  "keys.retire.ask": "Requests that use the older secret of {name} will be refused.",
+  "keys.tenant": "Tenant",
 
   // ---- options
   "menu.settings": "Configuration",

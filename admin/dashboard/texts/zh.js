@@ -351,6 +351,8 @@ export default {
   "alarm.qos2_unconfirmed": "QoS 2 任务未确认",
   "alarm.group_stalled": "共享订阅组停滞",
   "alarm.dedup_keys_high": "去重键接近上限",
+  "alarm.ended_names_horizon": "已结束的超时在一天内即被遗忘",
+  "alarm.timeout_owner_mismatch": "超时属于另一个账号",
   "alarm.consumer_silent": "消费者无响应",
   "alarm.authentication_unavailable": "认证服务不可用",
   "alarm.high_file_usage": "文件描述符不足",
@@ -755,6 +757,12 @@ export default {
   "keys.delete": "删除密钥",
   "keys.delete.ask": "使用 {name} 的程序将立即被拒绝。",
   "keys.deleted": "已删除密钥",
+  "keys.rotate": "轮换",
+  "keys.rotate.ask": "将为 {name} 签发第二个 Secret。当前的 Secret 在停用前仍然有效。",
+  "keys.rotated": "新的 Secret",
+  "keys.retire": "停用旧 Secret",
+  "keys.retire.ask": "使用 {name} 旧 Secret 的请求将被拒绝。",
+  "keys.tenant": "租户",
 
   // ---- options
   "menu.settings": "配置",

@@ -14,6 +14,8 @@ void api_keys_list(struct request *q);
 void api_keys_get(struct request *q);
 void api_keys_create(struct request *q);
 void api_keys_update(struct request *q);
+void api_keys_rotate(struct request *q);
+void api_keys_retire(struct request *q);
 void api_keys_delete(struct request *q);
 
 /* login.c */
@@ -21,6 +23,12 @@ void api_login_post(struct request *q);
 void api_logout_post(struct request *q);
 void api_tokens_use(struct request *q);
 void api_tokens_end(struct request *q);
+
+/* tenants.c */
+void api_tenants_list(struct request *q);
+void api_tenants_get(struct request *q);
+void api_tenants_put(struct request *q);
+void api_tenants_delete(struct request *q);
 
 /* users.c */
 void api_users_list(struct request *q);

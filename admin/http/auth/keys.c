@@ -1,17 +1,22 @@
 /* API keys: records "api_key/<name>", {"hash": SHA-256 of the secret, "role",
- * "created_at" and "expired_at" in UNIX ms (0: never), "enable", "desc"}. */
+ * "created_at" and "expired_at" in UNIX ms (0: never), "enable", "desc"}.
+ * During a rotation, "previous_hash" is that of the older secret. */
 #include "admin/http/auth/keys.h"
 
 #include "admin/http/auth/auth.h"
 #include "admin/http/auth/handlers.h"
+#include "admin/http/auth/tenants.h"
 #include "admin/http/core/caller.h"
 #include "admin/http/core/records.h"
+#include "admin/http/core/wipe.h"
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/rand.h"
 
 #define KEYS_MAX     1000u
 #define KEY_DESC_MAX 256u
+/* An older node would refuse the previous secret. */
+#define ROTATION_LEVEL 4U
 
 /* ---- checking one */
 
@@ -19,6 +24,11 @@ static bool is_expired(const json_t *key)
 {
     json_int_t at = json_integer_value(json_object_get(key, "expired_at"));
     return at != 0 && clock_wall_ms() >= (uint64_t)at;
+}
+
+static bool is_rotating(const json_t *key)
+{
+    return json_object_get(key, "previous_hash") != NULL;
 }
 
 json_t *key_from_file(const struct http *h, struct bytes name)
@@ -36,6 +46,8 @@ bool key_fits(const json_t *key, struct bytes secret)
     hex_encode(&text, bytes_of(hash, sizeof hash));
     bool fits =
         bytes_equal_secret(buf_bytes(&text), json_get_bytes(key, "hash"));
+    fits |= bytes_equal_secret(buf_bytes(&text),
+                               json_get_bytes(key, "previous_hash"));
     buf_close(&text);
     return fits && json_is_true(json_object_get(key, "enable")) &&
            !is_expired(key);
@@ -58,6 +70,7 @@ static json_t *key_json(struct bytes name, const json_t *key)
                         expires == 0 ? json_string("infinity")
                                      : json_time((uint64_t)expires));
     json_object_set_new(o, "expired", json_boolean(is_expired(key)));
+    json_object_set_new(o, "rotating", json_boolean(is_rotating(key)));
     return o;
 }
 
@@ -164,41 +177,63 @@ static const char *take_options(json_t *key, const json_t *body)
     return NULL;
 }
 
-json_t *key_create(struct bytes secret, enum role role)
+static void set_secret(json_t *key, struct bytes secret)
 {
     uint8_t hash[AUTH_HASH_SIZE];
     struct buf hex = {0};
     auth_hash(secret, hash);
     hex_encode(&hex, bytes_of(hash, sizeof hash));
-    json_t *key = json_object();
     json_object_set_new(key, "hash", json_bytes(buf_bytes(&hex)));
+    buf_close(&hex);
+}
+
+json_t *key_create(struct bytes secret, enum role role)
+{
+    json_t *key = json_object();
+    set_secret(key, secret);
     json_object_set_new(key, "role", json_string(role_name(role)));
     json_object_set_new(key, "created_at", json_uint(clock_wall_ms()));
     json_object_set_new(key, "expired_at", json_uint(0));
     json_object_set_new(key, "enable", json_true());
     json_object_set_new(key, "desc", json_string(""));
-    buf_close(&hex);
     return key;
 }
 
-static void create(struct request *q)
+/* Only this answer has the secret. */
+static void store_with_new_secret(struct request *q, struct bytes name,
+                                  json_t *key)
 {
     struct buf secret = {0};
     uint8_t random[32];
     rand_secret(random, sizeof random);
     hex_encode(&secret, bytes_of(random, sizeof random));
-    json_t *key = key_create(buf_bytes(&secret), ROLE_ADMINISTRATOR);
+    set_secret(key, buf_bytes(&secret));
+    json_object_set_new(store(q, name, key), "api_secret",
+                        json_bytes(buf_bytes(&secret)));
+    explicit_bzero(random, sizeof random);
+    buf_wipe(&secret);
+}
+
+/* `j` has the tenants. */
+static void create(struct request *q, struct job *j)
+{
+    struct bytes name = json_get_bytes(q->body, "name");
+    struct bytes tenant = json_get_bytes(q->body, "tenant");
+    json_t *key = key_create(
+        bytes_str(""), tenant.p != NULL ? ROLE_PUBLISHER : ROLE_ADMINISTRATOR);
     const char *wrong = take_options(key, q->body);
+    if (wrong == NULL && tenant.p != NULL &&
+        role_parse(json_get_bytes(key, "role")) != ROLE_PUBLISHER) {
+        wrong = "tenant requires the role publisher, because a tenant does not "
+                "restrict what a key may read or change";
+    }
     if (wrong != NULL) {
         request_error(q, 400, "BAD_REQUEST", "%s", wrong);
-    } else {
-        json_t *answer = store(q, json_get_bytes(q->body, "name"), key);
-        json_object_set_new(answer, "api_secret",
-                            json_bytes(buf_bytes(&secret)));
+    } else if (tenant.p == NULL ||
+               tenants_add_key(q, (struct setting_rows *)j, tenant, name)) {
+        store_with_new_secret(q, name, key);
     }
     json_decref(key);
-    explicit_bzero(secret.data, secret.len);
-    buf_close(&secret);
 }
 
 static void create_read(struct request *q, struct job *j)
@@ -213,7 +248,7 @@ static void create_read(struct request *q, struct job *j)
         request_error(q, 400, "EXCEED_LIMIT", "limit of %u API keys reached",
                       KEYS_MAX);
     } else {
-        create(q);
+        tenants_read(q, create);
     }
 }
 
@@ -253,6 +288,68 @@ void api_keys_update(struct request *q)
     if (request_wants_object(q)) {
         turn_take(q, update_turn);
     }
+}
+
+static void rotate_read(struct request *q, struct job *j)
+{
+    json_t *key = record_only((struct setting_rows *)j);
+    const char *wrong = key == NULL ? NULL : take_options(key, q->body);
+    if (key == NULL) {
+        not_found(q);
+    } else if (wrong != NULL) {
+        request_error(q, 400, "BAD_REQUEST", "%s", wrong);
+    } else if (is_rotating(key) &&
+               !json_is_true(json_object_get(q->body, "force"))) {
+        request_error(q, 409, "CONFLICT",
+                      "API key \"%s\" already has two secrets; retire the older "
+                      "one, or use force to replace the newer one",
+                      PARAMETER_TEXT(q, 0));
+    } else {
+        if (!is_rotating(key)) {
+            json_object_set(key, "previous_hash", json_object_get(key, "hash"));
+        }
+        store_with_new_secret(q, request_parameter(q, 0), key);
+    }
+    json_decref(key);
+}
+
+static void rotate_turn(struct request *q)
+{
+    records_read(q, "api_key", request_parameter(q, 0), rotate_read);
+}
+
+void api_keys_rotate(struct request *q)
+{
+    if (request_has_level(q, ROTATION_LEVEL, "rotating a key")) {
+        turn_take(q, rotate_turn);
+    }
+}
+
+static void retire_read(struct request *q, struct job *j)
+{
+    json_t *key = record_only((struct setting_rows *)j);
+    if (key == NULL) {
+        not_found(q);
+    } else if (!is_rotating(key)) {
+        request_error(q, 409, "CONFLICT",
+                      "API key \"%s\" has only one secret, which stays valid; "
+                      "rotate the key first, or delete it",
+                      PARAMETER_TEXT(q, 0));
+    } else {
+        (void)json_object_del(key, "previous_hash");
+        (void)store(q, request_parameter(q, 0), key);
+    }
+    json_decref(key);
+}
+
+static void retire_turn(struct request *q)
+{
+    records_read(q, "api_key", request_parameter(q, 0), retire_read);
+}
+
+void api_keys_retire(struct request *q)
+{
+    turn_take(q, retire_turn);
 }
 
 static void delete_read(struct request *q, struct job *j)

@@ -13,6 +13,7 @@
  *              "any_query"      the query is not checked
  *   parameter  "x-presentation" not a filter, so other routes may ignore it
  *   object     "x-strict"       undeclared fields, except comments, are refused
+ *              "x-credential"   so are those that may ask for a restriction
  *              "x-opaque"       its own parser checks the fields
  *              "x-aliases"      {alias: declared name}
  *              "x-unsupported"  {name: what to do instead}

@@ -193,6 +193,34 @@ static bool changes_meaning(const char *name)
     return len > 3 && strcmp(name + len - 3, "_re") == 0;
 }
 
+/* Would a sender expect this field to limit what a key or a user may do? An
+ * empty list or `false` may mean "nothing", so only an empty string is safe. */
+static bool restricts(const char *name, const json_t *value)
+{
+    static const char *const parts[] = {
+        "access",   "acl",       "admin",  "allow",    "can_",    "cidr",
+        "client",   "deny",      "disab",  "enab",     "grant",   "group",
+        "host",     "ipaddr",    "ip_",    "limit",    "listener", "max",
+        "mount",    "namespace", "only",   "perm",     "polic",   "prefix",
+        "privileg", "publish",   "quota",  "restrict", "role",    "rule",
+        "scope",    "subscri",   "tenant", "topic",    "ttl",     "until",
+        "whitelist", "write"};
+    if (json_is_string(value) && json_string_length(value) == 0) {
+        return false;
+    }
+    if (strcasestr(name, "enab") != NULL && json_is_true(value)) {
+        return false;
+    }
+    for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
+        if (strcasestr(name, parts[i]) != NULL) {
+            return true;
+        }
+    }
+    return strcasecmp(name, "ns") == 0 || strcasecmp(name, "ip") == 0 ||
+           (json_is_array(value) && strcmp(name, "tags") != 0 &&
+            strcmp(name, "labels") != 0);
+}
+
 /* The declared field, absent from `object`, that `name` misspells, or NULL. */
 static const char *misspelled(const json_t *schema, const json_t *object,
                               const char *name)
@@ -235,6 +263,14 @@ static bool check_undeclared(struct context *c, const json_t *schema,
     if (meant != NULL) {
         return validate_fail(c->out, "unknown field \"%s\"; did you mean %s?",
                              PATH(c), meant);
+    }
+    if (flag(schema, "x-credential") && !is_comment(name) &&
+        restricts(name, value)) {
+        return validate_fail(c->out,
+                             "unsupported field \"%s\": this restriction would "
+                             "not be applied; see /api-docs for the supported "
+                             "fields",
+                             PATH(c));
     }
     if ((flag(schema, "x-strict") && !is_comment(name)) ||
         (changes_meaning(name) && !is_blank(value))) {

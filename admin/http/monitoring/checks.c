@@ -4,6 +4,7 @@
 #include "admin/http/monitoring/group_alarms.h"
 #include "admin/http/monitoring/node_health.h"
 #include "admin/http/monitoring/silence.h"
+#include "admin/http/monitoring/timeout_checks.h"
 #include "admin/http/monitoring/undelivered.h"
 #include "base/budget.h"
 #include "base/clock.h"
@@ -42,6 +43,7 @@ struct event_watch {
 struct checks {
     struct event_watch authentication, memory;
     struct silence silence;
+    struct timeout_checks timeouts;
     struct buf stalled; /* the last sample's: subscription, waiting, online */
     struct buf groups;  /* see group_alarms_sample() */
     struct buf sinks;   /* for each alarm: kind, name, error, count */
@@ -63,6 +65,7 @@ void checks_destroy(struct checks *c)
     buf_close(&c->undelivered);
     buf_close(&c->delayed);
     silence_close(&c->silence);
+    timeout_checks_close(&c->timeouts);
     mem_free(c);
 }
 
@@ -390,6 +393,7 @@ struct sample {
     struct job job;
     struct checks *checks;
     struct backlog_status backlog;
+    struct timeout_checks timeouts;
     struct buf stalled, groups, sinks, delayed;
     struct buf undelivered;
     bool delayed_was_full;
@@ -488,6 +492,8 @@ static void sample_run(void *owner, struct job *j)
     undelivered_sample(&s->undelivered, replica_machine(owner),
                        replica_now_ms(owner));
     sample_delayed(s, replica_machine(owner));
+    timeout_checks_sample(&s->timeouts, replica_machine(owner),
+                          replica_now_ms(owner));
 }
 
 static void sample_done(struct request *q, struct job *j)
@@ -504,6 +510,8 @@ static void sample_done(struct request *q, struct job *j)
     s->checks->undelivered = s->undelivered;
     buf_close(&s->checks->delayed);
     s->checks->delayed = s->delayed;
+    timeout_checks_close(&s->checks->timeouts);
+    s->checks->timeouts = s->timeouts;
     s->checks->sampling = false;
 }
 
@@ -524,6 +532,7 @@ void checks_run(struct checks *c, struct http *h, struct alarms *alarms)
     undelivered_check(buf_bytes(&c->undelivered), alarms);
     check_delayed(c, alarms);
     check_dedup(h, alarms);
+    timeout_checks_report(&c->timeouts, alarms);
     check_authentication(c, alarms);
     if (!c->sampling) {
         struct sample *s = mem_zalloc(1, sizeof *s);

@@ -133,6 +133,9 @@ static void set_budgets(json_t *o, const struct http *h)
     set(o, "backlog_fanouts", json_uint(h->backlog.fanouts));
     set(o, "dedup_keys", json_uint(h->backlog.dedup_keys));
     set(o, "dedup_keys_limit", json_uint(h->backlog.dedup_max));
+    set(o, "ended_names", json_uint(h->backlog.ended_names));
+    set(o, "ended_names_limit", json_uint(h->backlog.ended_max));
+    set(o, "ended_names_horizon_s", json_uint(h->backlog.ended_horizon_s));
 }
 
 static json_t *info_json(struct http *h)

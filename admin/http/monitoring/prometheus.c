@@ -142,6 +142,12 @@ static void put_budgets(struct buf *out, const struct http *h)
         "Deduplication keys that the cluster remembers.");
     put(out, "gauge", "dedup_keys_limit", backlog->dedup_max,
         "Effective max_dedup_keys.");
+    put(out, "gauge", "ended_names", backlog->ended_names,
+        "Names of time-outs whose end the cluster remembers.");
+    put(out, "gauge", "ended_names_limit", backlog->ended_max,
+        "Effective max_ended_names.");
+    put(out, "gauge", "ended_names_horizon_seconds", backlog->ended_horizon_s,
+        "How long the largest owner's ended names are remembered.");
 }
 
 static void put_gauges(struct buf *out, const struct http *h)

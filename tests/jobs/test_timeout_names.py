@@ -1,0 +1,269 @@
+"""A time-out's name remembers how it ended, and belongs to an owner, not to a credential."""
+import json
+import os
+import subprocess
+import time
+import unittest
+
+import system_modules  # noqa: F401
+import mqtt
+from api_case import USERS
+from control_case import PATIENCE_S
+from harness import AVOCETD, PASSWORD, wait_until
+from ports import free_ports
+from step_case import MALFORMED, NOT_PENDING, StepCase, pairs, step
+
+NAMES = "/mqtt/delayed/names/"
+DUPLICATE = pairs(duplicate="true")
+
+
+class NamesCase(StepCase):
+    def setUp(self):
+        super().setUp()
+        self.order = self.id().rsplit(".", 1)[1][-40:]
+        self.declare()
+
+    def control(self, *words, status=0):
+        done = subprocess.run(
+            [os.path.join(os.path.dirname(AVOCETD), "avocetctl"), "-u",
+             f"http://127.0.0.1:{self.node.http}", *words], capture_output=True, text=True,
+            env=dict(os.environ, AVOCET_ADMIN_PASSWORD=PASSWORD), timeout=30)
+        self.assertEqual(done.returncode, status, done.stderr)
+        return done.stdout + done.stderr
+
+    def issue(self, verb, name, *words):
+        return name, json.loads(self.control("--json", "keys", verb, name, *words))["api_secret"]
+
+    def put(self, name, user=("admin", PASSWORD), **fields):
+        body = {"topic": self.topic, "payload": "close", **(fields or {"delay_s": 900})}
+        return self.call(200, "PUT", NAMES + name, body, user=user).body
+
+    def pay(self, status, name, key="card", **options):
+        body = {"topic": self.topic, "payload": "paid", "dedup_id": name + key,
+                "delayed_cancel": name}
+        return self.call(status, "POST", "/publish", body, **options).body
+
+    def state(self, name, **options):
+        return self.call(404, "GET", NAMES + name, **options).body["timeout_state"]
+
+    def timeout(self, delay=900, words=""):
+        return f"$delayed/{delay};id={self.order}{words}/{self.topic}"
+
+    def alarm(self, name):
+        return next((a["message"] for a in self.get("/alarms")["data"] if a["name"] == name), None)
+
+    def assert_done(self, answer):
+        self.assertEqual((answer.reason, DUPLICATE in answer.body), (0, False), answer)
+
+    def assert_duplicate(self, answer):
+        self.assertEqual((answer.reason, DUPLICATE in answer.body), (0, True), answer)
+
+    def assert_ended(self, answer, state, reason=NOT_PENDING):
+        self.assertEqual(answer.reason, reason)
+        self.assertIn(pairs(timeout_state=state), answer.body)
+
+
+class AfterTheWindowTest(NamesCase):
+    options = ("duplicate_window 1",)
+
+    def outlast_keys(self):
+        wait_until(lambda: self.get("/nodes")[0]["dedup_keys"] == 0, PATIENCE_S, "keys expire")
+
+    def test_repeats_have_no_effect_after_a_crash_and_a_restart(self):
+        due = int(time.time()) + 900
+        fixed = {"due_at": due, "dedup_id": "row-1"}
+        self.put("fixed", **fixed)
+        self.put("once", delay_s=900, once=True)
+        for name in ("fixed", "once"):
+            self.assertIn("id", self.pay(200, name))
+        for stop in (self.node.kill, self.node.terminate):
+            stop()
+            self.node.start()
+            self.node.wait_serving()
+            self.outlast_keys()
+            self.assertTrue(self.put("fixed", **fixed)["duplicate"])
+            self.assertIn("duplicate", self.control("timeouts", "set", "once", self.topic, "close",
+                                                    "+15m", "--once", "--dedup-id", stop.__name__))
+            for name in ("fixed", "once"):
+                self.assertEqual(self.pay(200, name), {"duplicate": True})
+                self.assertEqual(self.pay(409, name, "cash")["timeout_state"], "settled")
+        self.wait_for(depth=2)
+
+        self.outlast_keys()
+        self.assertIn("msgid", self.put("fixed", due_at=due + 1, dedup_id="row-1"))
+        self.call(204, "DELETE", NAMES + "fixed")
+        self.assertEqual(self.pay(409, "fixed")["timeout_state"], "cancelled")
+
+    def test_an_extension_neither_settles_nor_is_undone(self):
+        client, first = self.connect(), self.timeout(int(time.time()) + 60)
+        self.assert_done(step(client, first, dedup_id="set"))
+        self.assert_done(step(client, self.timeout(), dedup_id="more", delayed_cancel=self.order))
+        self.outlast_keys()
+        self.assert_duplicate(step(client, first, dedup_id="set"))
+        self.assertGreater(self.get(f"{NAMES}{self.order}?username=")["delayed_remaining"], 800)
+        self.assert_done(step(client, self.topic, dedup_id="pay", delayed_cancel=self.order))
+        self.outlast_keys()
+        self.assert_duplicate(step(client, first, qos=2, dedup_id="set"))
+        self.assert_duplicate(step(client, self.topic, dedup_id="pay", delayed_cancel=self.order))
+
+
+class NamesTest(NamesCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.ports = free_ports(2)
+        cls.options = [line for port, mount in zip(cls.ports, "ab")
+                       for line in (f"listener {port} 127.0.0.1", f"mount_point {mount}/")]
+        super().setUpClass()
+
+    def test_every_end_is_reported(self):
+        self.put("now", delay_s=0)
+        self.put("soon", delay_s="50ms")
+        self.put("deleted")
+        self.call(204, "DELETE", NAMES + "deleted")
+        self.control("delayed", "cancel", self.put("operator")["msgid"])
+        self.wait_for(depth=2)
+        for name, state in {"now": "fired", "soon": "fired", "deleted": "cancelled",
+                            "operator": "cancelled", "never": "unknown"}.items():
+            self.assertEqual(self.call(404, "DELETE", NAMES + name).body["timeout_state"], state)
+            self.assertEqual(self.pay(409, name)["timeout_state"], state)
+            self.assertEqual(self.state(name), state)
+            self.assertEqual("msgid" in self.put(name, delay_s=900, once=True), name == "never")
+        self.assertIn("timeout_state: fired", self.control(
+            "publish", self.topic, "x", "--dedup-id", "k", "--delayed-cancel", "now", status=4))
+
+    def test_once_over_mqtt(self):
+        client = self.connect()
+        self.assert_done(step(client, self.timeout(0, ";once")))
+        self.assert_duplicate(step(client, self.timeout(0, ";once=true")))
+        self.assert_duplicate(step(client, self.timeout(0), delayed_once="true"))
+        self.connect(version=4).publish(self.timeout(0, ";once"), "x", 2)
+        self.assert_ended(step(client, self.timeout(0), ""), "fired", 0x10)
+        self.assert_done(step(client, self.timeout(0, ";once=false")))
+        self.wait_for(depth=2)
+        for topic in ("$delayed/1;once/t", self.timeout(1, ";once=2"), self.timeout(1, ";every")):
+            self.assertEqual(step(client, topic).reason, MALFORMED, topic)
+
+    def test_one_key_and_topic_for_the_whole_order(self):
+        client, cancel = self.connect(), {"delayed_cancel": self.order}
+        for topic, condition in ((self.timeout(), {}), (self.timeout(999), cancel)):
+            self.assert_done(step(client, topic, dedup_id="k", **condition))
+            self.assert_duplicate(step(client, topic, dedup_id="k", **condition))
+        self.assert_duplicate(step(client, self.topic, dedup_id="k"))
+        self.assert_done(step(client, self.timeout(), dedup_id="postponed"))
+        self.assert_done(step(client, self.topic, dedup_id="k", **cancel))
+        self.assert_duplicate(step(client, self.topic, dedup_id="k", **cancel))
+        self.assert_duplicate(step(client, self.timeout(), dedup_id="k"))
+        self.wait_for(depth=1)
+
+    def test_a_late_payment_with_the_key_of_its_time_out(self):
+        client = self.connect()
+        self.assert_done(step(client, self.timeout(0), dedup_id="k"))
+        self.assert_ended(step(client, self.topic, dedup_id="k", delayed_cancel=self.order), "fired")
+
+    def test_an_empty_message_with_the_key_of_its_time_out(self):
+        client = self.connect()
+        for payload in ("x", ""):
+            self.assert_done(step(client, self.timeout(), payload, dedup_id="k"))
+        self.assertEqual(self.state(self.order + "?username="), "cancelled")
+
+    def test_each_mount_point_has_its_own_names(self):
+        clients = [mqtt.Client(port, version=5) for port in (*self.ports, self.node.mqtt)]
+        for client in clients:
+            self.addCleanup(client.close)
+            client.subscribe(self.topic, 1)
+            self.assert_done(step(client, self.timeout()))
+        self.assert_done(step(clients[0], self.topic, "paid", dedup_id="k",
+                              delayed_cancel=self.order))
+        for client in clients:
+            step(client, self.timeout("200ms", ";once"), "close")
+        self.assertEqual([c.message().payload for c in clients], [b"paid", b"close", b"close"])
+        for client, state in zip(clients, ("settled", "fired", "fired")):
+            self.assert_ended(step(client, "t", dedup_id="l", delayed_cancel=self.order), state)
+        self.assert_done(step(clients[1], self.timeout()))
+        self.call(204, "DELETE", f"{NAMES}{self.order}?username=")
+
+    def test_restrictions_that_would_not_apply_are_refused(self):
+        password = {"password": "Password-123"}
+        for path, body in (("/api_key", {"name": "b"}), ("/users", {"username": "b", **password}),
+                           (USERS, {"user_id": "b", **password})):
+            for field, value in (("topics", ["b/#"]), ("namespace", "b"), ("scopes", []),
+                                 ("tenant", "none"), ("readOnly", True), ("streams", ["b"])):
+                self.refused(field, "POST", path, {**body, field: value})
+            self.call(404, "GET", path + "/b")
+            self.call(201 if path == USERS else 200, "POST", path, {**body, "email": "b@b.org"})
+            self.refused("topics", "PUT", path + "/b", {"topics": "b/#"})
+
+    def test_bad_declarations_are_refused(self):
+        full = "users=" + ",".join(f"u{n}" for n in range(16))
+        self.control("tenants", "set", "full", full)
+        for word, text in (("topics=t/#", "topics"), ("max_disk=1GB", "max_disk"),
+                           ("users=dev-*", "prefix"), ("users=u3", 'tenant "full"'),
+                           (full + ",u16", "at most 16"), ("shared_names=maybe", "shared_names"),
+                           ("users=" + "u" * 257, "256"), ("members=a", "members")):
+            self.assertIn(text, self.control("tenants", "set", "other", word, status=1))
+        self.refused("at most 16", "POST", "/api_key", {"name": "k", "tenant": "full"})
+        self.refused("publisher", "POST", "/api_key",
+                     {"name": "k", "tenant": "full", "role": "administrator"})
+        self.call(200, "PUT", "/tenants/full", self.get("/tenants/full"))
+        self.control("tenants", "delete", "full")
+        self.assertEqual(self.get("/tenants"), [])
+
+
+class OwnersTest(NamesCase):
+    node_count = 3
+
+    def test_a_rotated_key_keeps_its_time_outs(self):
+        old = self.issue("add", "till", "role=publisher")
+        self.put(self.order, old)
+        lost = self.issue("rotate", "till")
+        self.assertIn("two secrets", self.control("keys", "rotate", "till", status=1))
+        new = self.issue("rotate", "till", "--force")
+        self.assertTrue(self.get("/api_key/till")["rotating"])
+        self.assertIn("id", self.pay(200, self.order, user=new))
+        self.assertIn("duplicate", self.pay(200, self.order, user=old))
+        self.pay(401, self.order, user=lost)
+        self.control("keys", "retire", "till")
+        self.assertFalse(self.get("/api_key/till")["rotating"])
+        self.pay(401, self.order, user=old)
+        self.assertEqual(self.state(self.order, user=new), "settled")
+
+    def test_the_alarm_names_the_command_that_joins_two_services(self):
+        orders, payments = self.connect(username="orders"), self.issue("add", "payments")
+        self.assert_done(step(orders, self.timeout()))
+        self.assert_done(step(orders, self.topic, dedup_id="before"))
+        self.assertEqual(self.pay(409, self.order, user=payments)["timeout_state"], "unknown")
+        alarm = wait_until(lambda: self.alarm("timeout_owner_mismatch"), PATIENCE_S, "the alarm")
+        self.control(*alarm.split("avocetctl ")[1].split())
+        self.assertIn("id", self.pay(200, self.order, user=payments))
+        self.assert_duplicate(step(orders, self.timeout(words=";once")))
+        repeat = {"topic": self.topic, "payload": "x", "dedup_id": "before"}
+        self.assertIn("duplicate", self.call(200, "POST", "/publish", repeat, user=payments).body)
+        self.assertEqual(self.state(self.order), "unknown")  # to a bystander
+
+        self.put(self.order, payments)
+        successor = self.issue("add", "successor", "tenant=app")
+        self.control("keys", "remove", "payments")
+        self.call(204, "DELETE", NAMES + self.order, user=successor)
+        self.assert_ended(step(orders, self.timeout(0), ""), "cancelled", 0x10)
+        self.call(403, "GET", "/tenants", user=successor)
+        wait_until(lambda: not self.alarm("timeout_owner_mismatch"), PATIENCE_S, "its end")
+
+
+class LimitsTest(NamesCase):
+    options = ("max_ended_names 100", "max_dedup_keys 1")
+
+    def test_neither_limit_refuses_a_payment(self):
+        self.put(self.order, delay_s=900, dedup_id="the only key")
+        self.assertIn("id", self.pay(200, self.order))
+        busy = self.connect(username="busy")
+        for number in range(200):
+            self.assert_done(step(busy, f"$delayed/0;id={number}/{self.topic}"))
+        self.assertEqual(self.pay(200, self.order), {"duplicate": True})
+        self.assertEqual([self.state(f"{n}?username=busy") for n in (0, 199)], ["unknown", "fired"])
+        self.assertIn('"busy"', wait_until(lambda: self.alarm("ended_names_horizon"), PATIENCE_S,
+                                           "the alarm"))
+        self.assertLess(self.get("/nodes")[0]["ended_names_horizon_s"], 600)
+
+
+if __name__ == "__main__":
+    unittest.main()
