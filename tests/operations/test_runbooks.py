@@ -135,13 +135,16 @@ class AlarmTest(ShopCase):
     def test_limits_are_reached(self):
         self.shell("""
             avocetctl config set max_queue_disk=8MB max_queue_head_messages=1 \\
-                max_delayed_messages=1 max_dedup_keys=1
+                max_delayed_messages=1 max_dedup_keys=1 max_ended_names=1
+            avocetctl timeouts set order-2 orders/2/close unpaid +15m
+            avocetctl timeouts cancel order-2
             avocetctl publish '$delayed/900/orders/1/close' unpaid --qos 1
             avocetctl publish payments 1 --dedup-id payment-1""")
         self.publish(["jobs"] * 62, bytes(100_000))
         self.resolve("backlog_high", replace=CONFIRM_PURGE)
         self.resolve("delayed_full")
         self.resolve("dedup_keys_high")
+        self.resolve("ended_names_horizon")
 
 
 @tier.deep_only

@@ -1,0 +1,71 @@
+"""The time-outs and keys of 0.3.0 get ends and mount points once the last node is upgraded."""
+import time
+import unittest
+
+import stored_state
+from stored_state import NEW_LEVEL, harness, level, mqtt
+
+import tier
+
+OLD, OLD_LEVEL = stored_state.release_below(4)
+NAMES = "/api/v5/mqtt/delayed/names/"
+
+
+@tier.deep_only
+@unittest.skipUnless(OLD and OLD_LEVEL == 3, "release 0.3.0 is not available")
+class NamesUpgradeTest(unittest.TestCase):
+    def wait_for_level(self, nodes, wanted):
+        for node in nodes:
+            node.api("/api/v5/cluster", timeout=60)
+            harness.wait_until(lambda n=node: level(n) == wanted, 30, f"level {wanted}")
+
+    def upgrade(self, node):
+        self.assertEqual(node.terminate(60), 0)
+        node.program = None
+        node.start()
+        node.wait_serving(60)
+
+    def post(self, node, topic, **fields):
+        return node.api("/api/v5/publish", "POST", {"topic": topic, "payload": "x", **fields})
+
+    def publish(self, node, topic, payload="x"):
+        client = mqtt.Client(node.mqtt, version=5)
+        self.addCleanup(client.close)
+        return client.publish(topic, payload, 1).reason
+
+    def test_names_across_the_upgrade(self):
+        cluster = harness.Cluster(3, options=["mount_point site/"])
+        first, *others = cluster.nodes
+        for node in cluster.nodes:
+            node.program = OLD
+        self.enterContext(cluster)
+        self.wait_for_level(cluster.nodes, OLD_LEVEL)
+        self.upgrade(first)
+        schedule = f"$delayed/{int(time.time()) + 900};id=order/t"
+        self.assertEqual(self.post(first, schedule, dedup_id="k")[0], 200)
+        self.assertEqual(self.publish(first, "$dedup/k/$delayed/900;id=mounted/t"), 0)
+        self.assertEqual(self.publish(first, "$delayed/900;id=early;once/t"), 0x97)
+        for status, body in (self.post(first, "$delayed/900;id=early;once/t"),
+                             first.api(NAMES + "early", "PUT",
+                                       {"topic": "t", "payload": "x", "delay_s": 9, "once": True})):
+            self.assertEqual(status, 503)
+            self.assertIn("level 4", body["message"])
+        self.assertGreaterEqual(first.api("/api/v5/tenants/shop", "PUT", {})[0], 400)
+        for node in others:
+            self.assertEqual(node.api(NAMES + "order")[0], 200)
+            self.upgrade(node)
+        self.wait_for_level(cluster.nodes, NEW_LEVEL)
+
+        self.assertIn("duplicate", self.post(first, schedule, dedup_id="k")[1])
+        self.assertNotIn("duplicate", self.post(first, "t", dedup_id="k", delayed_cancel="order")[1])
+        self.assertEqual(self.publish(first, "$delayed/0;id=mounted/t", ""), 0)
+        self.assertEqual(self.publish(first, "$delayed/900;id=mounted;once/t"), 0)
+        stored_state.control(first, "config", "set", "duplicate_window=1")
+        harness.wait_until(lambda: first.api("/api/v5/nodes")[1][0]["dedup_keys"] == 0, 30, "expiry")
+        self.assertIn("duplicate", self.post(first, "t", dedup_id="k", delayed_cancel="order")[1])
+        self.assertIn("duplicate", self.post(first, schedule, dedup_id="k")[1])
+        self.assertEqual(first.api("/api/v5/mqtt/delayed")[1]["count"], 0)
+
+
+if __name__ == "__main__":
+    unittest.main()
