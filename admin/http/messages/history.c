@@ -59,9 +59,8 @@ static bool satisfies(const struct query_job *s, enum condition condition,
     case MSGID:
         return s->id != 0 &&
                (r->message_id == s->id || r->shown_id.number == s->id ||
-                r->original_id.number == s->id ||
-                (wanted.len == HISTORY_ID_DIGITS &&
-                 (r->timer_id == s->id || r->replaces == s->id)));
+                r->original_id.number == s->id || r->timer_id == s->id ||
+                r->replaces == s->id);
     case DELAYED_ID:
         return bytes_equal(r->name, wanted);
     case DEDUP_ID:

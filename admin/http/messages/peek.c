@@ -105,6 +105,7 @@ static void add_entries(struct peek *p, const struct ordered *entries)
         const struct message *m = e->body->message;
         const struct message_parts parts = {.topic = message_topic(m),
                                             .payload = message_payload(m),
+                                            .publisher = message_publisher(m),
                                             .qos = e->qos,
                                             .published_ms = m->published_ms};
         add_message(p, e->body->row.key, &parts);

@@ -66,7 +66,8 @@ void identities_fire(const struct machine *m, struct message_parts *message,
                      const struct delayed_view *timer, uint8_t *storage)
 {
     if (has_tags(m)) {
-        const struct message_id once = {timer->message.published_ms, timer->id};
+        const struct message_id once = {timer->message.published_ms,
+                                        timer->id | DERIVED_BIT};
         const struct identity tag = {
             .id = delayed_repeats(timer) ? occurrence_of(m, timer) : once};
         identity_tag_set(message, &tag, storage);
