@@ -13,10 +13,10 @@ static uint64_t or_else(uint64_t value, uint64_t usual)
     return value != 0 ? value : usual;
 }
 
-struct identity identity_of(const struct message_parts *message,
-                            uint64_t number)
+struct message_identity identity_of(const struct message_parts *message,
+                                    uint64_t number)
 {
-    struct identity found = identity_tag_decode(message->publisher);
+    struct message_identity found = identity_tag_decode(message->publisher);
     found.id.time_ms = or_else(found.id.time_ms, message->published_ms);
     found.id.number = or_else(found.id.number, number);
     found.original = found.original.number != 0 ? found.original : found.id;
@@ -35,7 +35,7 @@ size_t identity_tag_size(struct bytes publisher)
     return size <= publisher.len ? size : 0;
 }
 
-struct identity identity_tag_decode(struct bytes publisher)
+struct message_identity identity_tag_decode(struct bytes publisher)
 {
     uint64_t fields[FIELDS] = {0};
     if (identity_tag_size(publisher) > 0) {
@@ -45,7 +45,7 @@ struct identity identity_tag_decode(struct bytes publisher)
             fields[i] = (present >> i & 1U) != 0 ? reader_u64(&r) : 0;
         }
     }
-    return (struct identity){
+    return (struct message_identity){
         {fields[0], fields[1]}, {fields[2], fields[3]}, fields[4]};
 }
 
@@ -55,8 +55,8 @@ struct bytes identity_all_tags(struct bytes publisher)
                                      timer_tag_decode(publisher).encoded.len);
 }
 
-void identity_tag_set(struct message_parts *message, const struct identity *tag,
-                      uint8_t *storage)
+void identity_tag_set(struct message_parts *message,
+                      const struct message_identity *tag, uint8_t *storage)
 {
     const uint64_t fields[FIELDS] = {tag->id.time_ms, tag->id.number,
                                      tag->original.time_ms,
@@ -81,7 +81,7 @@ void identity_tag_set(struct message_parts *message, const struct identity *tag,
 void identity_pin(struct message_parts *message, uint64_t number,
                   uint8_t *storage)
 {
-    struct identity tag = identity_tag_decode(message->publisher);
+    struct message_identity tag = identity_tag_decode(message->publisher);
     tag.id.number = or_else(tag.id.number, number);
     identity_tag_set(message, &tag, storage);
 }

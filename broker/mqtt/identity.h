@@ -24,26 +24,26 @@ struct message_id {
 };
 
 /* In a tag, a field that is 0 has its usual value. */
-struct identity {
+struct message_identity {
     struct message_id id;
     struct message_id original; /* before its first replay as a dead letter */
     uint64_t date_ms;           /* of publishing, by the calendar of that day */
 };
 
 /* `number` is that of the message's body. */
-struct identity identity_of(const struct message_parts *message,
-                            uint64_t number);
+struct message_identity identity_of(const struct message_parts *message,
+                                    uint64_t number);
 
 /* These two accept any input. Without a tag, the result is zero. */
-struct identity identity_tag_decode(struct bytes publisher);
+struct message_identity identity_tag_decode(struct bytes publisher);
 size_t identity_tag_size(struct bytes publisher);
 /* What precedes the names: this tag and the timer's. */
 struct bytes identity_all_tags(struct bytes publisher);
 
 /* These two make message->publisher a view of `storage`, which has
  * IDENTITY_PUBLISHER_MAX bytes and must not hold it already. */
-void identity_tag_set(struct message_parts *message, const struct identity *tag,
-                      uint8_t *storage);
+void identity_tag_set(struct message_parts *message,
+                      const struct message_identity *tag, uint8_t *storage);
 /* Makes the message keep its id in another body. */
 void identity_pin(struct message_parts *message, uint64_t number,
                   uint8_t *storage);

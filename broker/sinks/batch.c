@@ -68,7 +68,8 @@ struct sink_batch sink_batch_build(struct sink_batch_buffer *b,
     for (size_t i = 0; i < count; i++) {
         const struct message *m = items[i].message;
         const struct message_parts parts = message_parts_of(m);
-        const struct identity identity = identity_of(&parts, items[i].id);
+        const struct message_identity identity =
+            identity_of(&parts, items[i].id);
         const char *id = put_id(b->ids[i][0], identity.id);
         const char *original_id = identity.original.number != identity.id.number
                                       ? put_id(b->ids[i][1], identity.original)

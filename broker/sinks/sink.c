@@ -300,10 +300,23 @@ static void note_status(struct sink *s, const struct sink_report *report)
     s->held_bytes = report->held_bytes;
 }
 
+static void note_missing_stream(struct sink *s, struct bytes name)
+{
+    struct sink_report report = {0};
+    (void)snprintf(report.retry_error, sizeof report.retry_error,
+                   "stream %.*s does not exist; create it, or delete this sink",
+                   (int)name.len, (const char *)name.p);
+    note_error(s, &report);
+}
+
 /* Failing messages are in the window, in a proposal or in a side lane. */
 static void review_state(struct sink *s, const struct group *g)
 {
     bool failing = s->failing || s->spills > 0 || g->sides != NULL;
+    if (g->stream.reads && g->stream.source == NULL && !failing) {
+        note_missing_stream(s, g->stream.filter.name);
+        failing = true;
+    }
     if (s->reported) {
         s->status.state = failing ? SINK_RETRYING : SINK_RUNNING;
     }

@@ -98,6 +98,23 @@ class NodeTest(NodeCase):
             client.publish("t/x", '{"c": 1}', 1)
             self.wait_for(filtered=round_number, state=state)
 
+    def test_settings_that_deliver_nothing_or_lose_messages_get_a_warning(self):
+        def warning(*options):
+            return ctl(self.node, "sinks", "set", "s", *options).stderr
+
+        self.start()
+        self.assertIn("does not exist",
+                      warning("type=http", "filter=$stream/late", "url=" + self.service.url))
+        self.wait_for(state="retrying",
+                      last_error="stream late does not exist; create it, or delete this sink")
+        ctl(self.node, "streams", "create", "late", "t/#", "max_bytes=1MiB")
+        self.wait_for(state="running")
+        self.assertEqual(warning("paused=true", "where=qos > 0"), "")
+        self.connect("c").publish("t/x", "1", 1)
+        self.assertIn("backlog (1 messages)", warning("where=qos > 1"))
+        self.assertIn("${published_ns}",
+                      warning("escaping=influxdb", "body=m v=${payload} ${published_ms}"))
+
     def create_naming_sink(self, **settings):
         self.call("PUT", "/sinks/s", {
             "type": "http", "filter": "t/#", "url": self.service.url, "batch_format": "array",

@@ -35,7 +35,7 @@ void group_row_put(struct buf *out, const struct group *g)
     buf_add_u8(out, g->durable);
     buf_add_uvarint(out, g->member_count);
     buf_add_uvarint(out, online);
-    buf_add_uvarint(out, group_waiting(g));
+    buf_add_uvarint(out, group_depth(g));
     buf_add_uvarint(out, group_waiting_bytes(g));
     buf_add_uvarint(out, group_inflight(g));
     buf_add_uvarint(out, group_backoff_count(g));

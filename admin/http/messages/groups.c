@@ -159,7 +159,7 @@ static void get_run(void *owner, struct job *j)
         return;
     }
     g->id = group->row.key;
-    g->left = group_waiting(group);
+    g->left = group_depth(group);
     group_row_put(&g->rows, group);
     LIST_FOREACH_LINK (it, &group->members) {
         member_put(&g->members, m, container_of(it, struct group_member, link));

@@ -59,7 +59,7 @@ static void survey_groups(struct survey *s, const struct groups *groups)
         uint64_t oldest_ms = group_oldest_ms(g);
         if (oldest_ms != 0 && oldest_ms + WAITING_MS <= s->now_ms) {
             s->groups++;
-            rank(&largest, g, group_unfinished(g));
+            rank(&largest, g, group_depth(g) + group_inflight(g));
             rank(&oldest, g, s->now_ms - oldest_ms);
         }
     }

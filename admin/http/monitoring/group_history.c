@@ -140,11 +140,11 @@ static void round_run(void *owner, struct job *j)
         buf_clear(name);
         groups_full(name, g);
         if (name->len <= GROUP_HISTORY_NAME_MAX) {
-            r->readings[r->count++] =
-                (struct reading){.id = g->row.key,
-                                 .received = g->counts.received,
-                                 .dead_letters = g->counts.dead_letters,
-                                 .unfinished = group_unfinished(g)};
+            r->readings[r->count++] = (struct reading){
+                .id = g->row.key,
+                .received = g->counts.received,
+                .dead_letters = g->counts.dead_letters,
+                .unfinished = group_depth(g) + group_inflight(g)};
         }
     }
     mem_free(durable);

@@ -64,11 +64,11 @@ static void add(struct sampled_group *sum, const struct group *g)
     if (oldest != 0 && (sum->oldest_ms == 0 || oldest < sum->oldest_ms)) {
         sum->oldest_ms = oldest;
     }
-    sum->depth += group_waiting(g);
+    sum->depth += group_depth(g);
     sum->bytes += group_waiting_bytes(g);
     sum->consumers += g->online;
     sum->inflight += group_inflight(g);
-    sum->unfinished += group_unfinished(g);
+    sum->unfinished += group_depth(g) + group_inflight(g);
     sum->retrying += group_backoff_count(g);
     sum->paused += g->policy.paused;
     sum->delivered += g->counts.delivered;

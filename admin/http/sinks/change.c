@@ -78,6 +78,36 @@ static bool admits_filter(struct request *q, const struct sink_samples *all,
     return true;
 }
 
+static bool changes_where(const json_t *body, const struct sink_sample *stored)
+{
+    struct bytes text = stored->record.options;
+    json_t *old = json_loadb((const char *)text.p, text.len, 0, NULL);
+    const json_t *where = json_object_get(body, "where");
+    bool changes = json_array_size(where) > 0 &&
+                   !json_equal(where, json_object_get(old, "where"));
+    json_decref(old);
+    return changes;
+}
+
+/* Each can be intended, but loses messages if it is not. */
+static void warn_of_losses(struct request *q, const struct sink_sample *stored)
+{
+    const char *body = json_string_value(json_object_get(q->body, "body"));
+    if (body != NULL && strstr(body, " ${published_ms}") != NULL &&
+        bytes_equal_str(json_get_bytes(q->body, "escaping"), "influxdb")) {
+        request_warn(q, "InfluxDB keeps one point of a series for each "
+                        "timestamp, so ${published_ms} loses messages of the "
+                        "same millisecond; use ${published_ns}");
+    }
+    if (stored != NULL && stored->backlog > 0 &&
+        changes_where(q->body, stored)) {
+        request_warn(q,
+                     "the new where also applies to the backlog (%llu "
+                     "messages); the sink discards those that do not match",
+                     (unsigned long long)stored->backlog);
+    }
+}
+
 static void put(struct request *q, struct job *j)
 {
     const struct sink_sample *stored =
@@ -102,6 +132,7 @@ static void put(struct request *q, struct job *j)
                       stored->name, BYTES_TEXT(stored->record.filter));
     } else if (stored != NULL ||
                admits_filter(q, (struct sink_samples *)j, record.filter)) {
+        warn_of_losses(q, stored);
         store(q, &record);
     }
     buf_close(&value);

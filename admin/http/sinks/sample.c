@@ -12,7 +12,8 @@ static void sample_group(struct sink_sample *s, struct replica *r,
     uint64_t oldest_ms = group_oldest_ms(g);
     uint64_t now_ms = replica_now_ms(r);
     s->group_paused = g->policy.paused;
-    s->backlog = group_waiting(g);
+    s->lacks_stream = g->stream.reads && g->stream.source == NULL;
+    s->backlog = group_depth(g);
     s->backlog_bytes = group_waiting_bytes(g);
     s->oldest_age_s =
         oldest_ms != 0 && oldest_ms < now_ms ? (now_ms - oldest_ms) / 1000 : 0;

@@ -13,6 +13,7 @@ struct sink_sample {
     struct buf value;
     struct sink_status status; /* zeros unless this node is the leader */
     bool group_paused;         /* by the policy of its group */
+    bool lacks_stream;         /* its filter names one that does not exist */
     uint64_t backlog, backlog_bytes, oldest_age_s;
     uint64_t delivered, rejected, filtered; /* since this node started */
     uint64_t dead_letters;                  /* stored now */

@@ -83,6 +83,9 @@ static void listing_run(void *owner, struct job *j)
         advance(l, stream.next);
     }
     bool searches = !l->has_next && l->offset != STREAM_EARLIEST;
+    if (searches) {
+        l->skipped = stream_deleted_since(&stream, l->offset);
+    }
     const struct stream_listing listing = {
         .name = l->name,
         .from_ts = searches ? l->offset : 0,

@@ -433,7 +433,7 @@ static void subscribe_one(struct session *s, struct exchange_subscribe *x,
     s->bound |= shared;
     f->qos = f->reason;
     f->subscription_id = terms.subscription_id;
-    take_options(s, f, p, shared);
+    take_options(s, f, p, parsed.group.len > 0);
     if (shared || !is_raised(s, number, f)) {
         set(s, number, f, is_settled(s, number));
     }

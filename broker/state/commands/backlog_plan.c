@@ -498,6 +498,7 @@ int backlog_propose(struct machine *m, const struct lane_read *read,
         begin_run(&b, m, lane, range, now_ms);
         rc = lane_read_walk(read, range, add_record, &b, &b.run.span);
         complete_run(&b, b.run.span > 0 || range->span == 0);
+        stream_copy_mark(m, read, range, b.run.count, &b.copies);
         end_run(&b, lane, now_ms);
     }
     rc = rc != 0 ? rc : stream_copy_propose(m, read, b.bytes, &b.copies);

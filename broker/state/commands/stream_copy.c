@@ -3,6 +3,7 @@
 #include "base/error.h"
 #include "broker/state/commands/backlog_refill.h"
 #include "broker/state/commands/backlog_side.h"
+#include "broker/state/ground/groups/stream_marks.h"
 #include "broker/state/model/stream_readers.h"
 #include "broker/state/model/streams_private.h"
 
@@ -11,7 +12,8 @@
  * by the CPU, so the readers yield to them. */
 #define FAST_RECORDS_PER_MS 40U
 
-/* One element of command_refill.copies. */
+/* One element of command_refill.copies. If it names a stream's own group, its
+ * records are a list of stream_marks.h. */
 struct copy {
     struct bytes reader; /* named, as for DRAIN */
     uint64_t serial;
@@ -299,7 +301,60 @@ int stream_copy_propose(struct machine *m, const struct lane_read *read,
     return rc;
 }
 
+struct marking {
+    struct stream_info stream;
+    struct stream_mark last;
+    struct buf list;
+    uint32_t left; /* records */
+};
+
+static bool add_mark(void *ctx, const struct lane_item *item)
+{
+    struct marking *k = ctx;
+    struct stream_message message;
+    if (stream_message_decode(&message, &item->record)) {
+        stream_mark_encode(
+            &k->list, &k->last,
+            (struct stream_mark){
+                stream_number(&k->stream, item->receipt.position), message.ts});
+    }
+    return --k->left > 0;
+}
+
+void stream_copy_mark(const struct machine *m, const struct lane_read *read,
+                      const struct lane_range *range, uint32_t count,
+                      struct buf *copies)
+{
+    const struct lane *lane = lanes_get(m->lanes, range->lane);
+    if (lane->kind != LANE_STREAM || count == 0 ||
+        machine_level(m) < STREAM_GAPS_LEVEL) {
+        return;
+    }
+    const struct group *g = groups_get(m->groups, lane->owner);
+    struct marking k = {.left = count};
+    uint32_t covered = 0;
+    stream_describe(g, &k.stream);
+    (void)lane_read_walk(read, range, add_mark, &k, &covered);
+    /* The lane tells this stream from a later one of the same name. */
+    put_copy(copies, g, lane->row.key, buf_bytes(&k.list));
+    buf_close(&k.list);
+}
+
 /* ---- apply */
+
+static void apply_marks(struct machine *m, struct bytes copies)
+{
+    struct reader r = reader_of(copies);
+    struct copy copy;
+    while (reader_left(&r) > 0 && next_copy(&r, &copy)) {
+        struct group *g = groups_named(m->groups, copy.reader);
+        if (g != NULL && g->stream.lane != NULL &&
+            g->stream.lane->row.key == copy.to) {
+            rows_touch(m->rows, &g->row);
+            (void)stream_marks_add(&g->stream.marks, copy.records);
+        }
+    }
+}
 
 static bool decode(struct stream_message *out, struct bytes value)
 {
@@ -377,6 +432,9 @@ static void each_copy(struct machine *m, struct bytes copies,
 /* All readers of a stream use its tail before a new one begins. */
 void stream_copy_apply(struct machine *m, struct bytes copies)
 {
+    if (machine_level(m) >= STREAM_GAPS_LEVEL) {
+        apply_marks(m, copies);
+    }
     each_copy(m, copies, add_messages);
     each_copy(m, copies, release_tail);
     each_copy(m, copies, keep_tail);

@@ -20,6 +20,11 @@ void stream_copy_plan(struct machine *m, uint64_t now_ms, bool contended,
  * the command are taken already. Returns 0 or ERR_CORRUPT. */
 int stream_copy_propose(struct machine *m, const struct lane_read *read,
                         size_t used, struct buf *copies);
+/* If the range is a stream's, adds the marks of its first `count` records,
+ * which the same command trims. */
+void stream_copy_mark(const struct machine *m, const struct lane_read *read,
+                      const struct lane_range *range, uint32_t count,
+                      struct buf *copies);
 
 /* ---- apply */
 

@@ -1,6 +1,7 @@
 #include "broker/state/commands/streams.h"
 
 #include "broker/state/commands/handlers.h"
+#include "broker/state/ground/groups/linger.h"
 #include "broker/state/model/stream_readers.h"
 #include "broker/state/model/streams_private.h"
 
@@ -52,6 +53,9 @@ static void end_stream(struct machine *m, struct group *stream)
 {
     struct group *g = NULL;
     while ((g = ordered_last(&stream->stream.readers)) != NULL) {
+        if (machine_level(m) >= STREAM_GAPS_LEVEL) {
+            stream_reader_skip(m, g, group_unread(g));
+        }
         groups_reader_connect(g, NULL);
         end_subscriptions(m, g);
     }
@@ -122,8 +126,26 @@ static bool has_position(const struct group *g)
            !(g->policy.private_reader && g->leaving > 0);
 }
 
+/* Groups that only wait for a member must not keep a new reader out. */
+static void evict_vacant_reader(struct machine *m)
+{
+    const struct ordered *readers = groups_readers(m->groups);
+    struct group *oldest = NULL;
+    for (size_t i = 0; i < readers->count; i++) {
+        struct group *g = ordered_nth(readers, i);
+        if (group_is_vacant(g) &&
+            (oldest == NULL || g->vacant_ms < oldest->vacant_ms)) {
+            oldest = g;
+        }
+    }
+    if (oldest != NULL) {
+        groups_linger_evict(m->groups, oldest);
+    }
+}
+
 uint8_t stream_prepare_join(struct machine *m, const struct session *s,
-                            const struct topic_filter *t, uint64_t offset)
+                            const struct topic_filter *t,
+                            const struct command_filter *options)
 {
     struct stream_filter wanted;
     struct stream_info stream;
@@ -137,13 +159,22 @@ uint8_t stream_prepare_join(struct machine *m, const struct session *s,
     struct group *g = groups_find(m->groups, t->group, t->filter);
     bool is_member =
         g != NULL && groups_member_find(m->groups, g, s->row.key) != NULL;
-    if (stream_readers_are_full(m, t->group, t->filter) ||
-        (!is_member && readers_of(s) >= STREAM_SESSION_READERS_MAX)) {
+    if (!is_member && readers_of(s) >= STREAM_SESSION_READERS_MAX) {
+        return REASON_QUOTA_EXCEEDED;
+    }
+    if (stream_readers_are_full(m, t->group, t->filter)) {
+        evict_vacant_reader(m);
+    }
+    if (stream_readers_are_full(m, t->group, t->filter)) {
         return REASON_QUOTA_EXCEEDED;
     }
     if (!has_position(g)) {
         g = groups_declare(m->groups, machine_new_id(m), t->group, t->filter);
-        stream_reader_seek(m, g, offset);
+        stream_reader_seek(m, g, options->offset);
+    }
+    if (g->policy.private_reader && machine_level(m) >= STREAM_GAPS_LEVEL) {
+        rows_touch(m->rows, &g->row);
+        g->stream.at.no_local = options->no_local;
     }
     return 0;
 }

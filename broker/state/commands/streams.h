@@ -29,6 +29,7 @@ void stream_name_reader(struct topic_filter *t, const struct session *s,
 /* Call before the session joins that group. Creates the reader at `offset`,
  * unless it exists. Returns 0, or the reason code of a refusal. */
 uint8_t stream_prepare_join(struct machine *m, const struct session *s,
-                            const struct topic_filter *t, uint64_t offset);
+                            const struct topic_filter *t,
+                            const struct command_filter *options);
 
 #endif

@@ -223,7 +223,7 @@ static uint8_t subscribe_one(struct machine *m, struct session *s,
     if (stream_is_subscription(m, &t)) {
         struct stream_reader_name name;
         stream_name_reader(&t, s, &name);
-        uint8_t refusal = stream_prepare_join(m, s, &t, c->offset);
+        uint8_t refusal = stream_prepare_join(m, s, &t, c);
         return refusal != 0 ? refusal : join(m, s, &t, c, client_id);
     }
     if (t.group.len > 0) {

@@ -148,7 +148,7 @@ static void describe(struct history_record *record, uint64_t id,
                      const struct message *msg)
 {
     const struct timer_tag tag = timer_tag_decode(message_publisher(msg));
-    const struct identity identity =
+    const struct message_identity identity =
         identity_tag_decode(message_publisher(msg));
     record->message_id = id;
     record->shown_id = identity.id;

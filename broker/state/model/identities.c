@@ -26,7 +26,7 @@ void identities_date(const struct machine *m, struct message_parts *message,
     if (m->clock.calendar.skew_ms == 0 || !has_tags(m)) {
         return;
     }
-    struct identity tag = identity_tag_decode(message->publisher);
+    struct message_identity tag = identity_tag_decode(message->publisher);
     if (tag.date_ms == 0) {
         tag.date_ms = calendar_date(m->clock.calendar, message->published_ms);
         identity_tag_set(message, &tag, storage);
@@ -39,7 +39,7 @@ void identities_replay(const struct machine *m, struct message_parts *message,
     if (!has_tags(m)) {
         return;
     }
-    struct identity tag = identity_of(message, number);
+    struct message_identity tag = identity_of(message, number);
     tag.id = (struct message_id){0};
     if (!is_dated && identity_tag_decode(message->publisher).date_ms == 0) {
         tag.date_ms = calendar_event_date(m->clock.calendar, tag.date_ms);
@@ -68,7 +68,7 @@ void identities_fire(const struct machine *m, struct message_parts *message,
     if (has_tags(m)) {
         const struct message_id once = {timer->message.published_ms,
                                         timer->id | DERIVED_BIT};
-        const struct identity tag = {
+        const struct message_identity tag = {
             .id = delayed_repeats(timer) ? occurrence_of(m, timer) : once};
         identity_tag_set(message, &tag, storage);
     }

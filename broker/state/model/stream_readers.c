@@ -85,11 +85,19 @@ void stream_reader_add(struct machine *m, struct group *g,
     body_unref(m->bodies, body);
 }
 
+static bool is_own(const struct group *g, const struct stream_message *message)
+{
+    return g->member_count > 0 &&
+           container_of(g->members.next, const struct group_member, link)
+                   ->session == message->message.origin;
+}
+
 bool stream_reader_omits(const struct group *g,
                          const struct stream_message *message)
 {
     struct bytes topics = g->stream.filter.topics;
     return message->ts < g->stream.at.ts ||
+           (g->stream.at.no_local && is_own(g, message)) ||
            (topics.len > 0 && !topic_matches(topics, message->message.topic));
 }
 
@@ -238,6 +246,40 @@ bool stream_reader_needs_tail(const struct machine *m, const struct group *g)
            has_room(m, g);
 }
 
+/* ---- gaps */
+
+/* The reader's next message will tell. */
+static void note_gap(struct machine *m, struct group *g, uint64_t count)
+{
+    struct group_position *at = change_position(m, g);
+    at->skipped += count;
+    at->unreported += count;
+}
+
+void stream_reader_skip(struct machine *m, struct group *g, uint64_t count)
+{
+    note_gap(m, g, count);
+    g->counts.dropped[GROUP_DROP_FULL] += count;
+    machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_OVERTAKEN, count);
+}
+
+void stream_missed(struct machine *m, const struct group *stream,
+                   const struct message_parts *message)
+{
+    const struct stream_message missed = {.ts = UINT64_MAX,
+                                          .message = *message};
+    const struct ordered *readers = &stream->stream.readers;
+    struct group *g = NULL;
+    for (struct ordered_pos at = ordered_first();
+         machine_level(m) >= STREAM_GAPS_LEVEL &&
+         (g = ordered_at(readers, at)) != NULL;
+         at = ordered_next(readers, at)) {
+        if (!stream_reader_omits(g, &missed)) {
+            note_gap(m, g, 1);
+        }
+    }
+}
+
 /* ---- positions */
 
 /* The head's size bounds the work. */
@@ -269,6 +311,7 @@ static void place(struct machine *m, struct group *g, struct group *stream,
     at->serial = machine_new_id(m);
     at->unreported = 0;
     at->seeking = offset > STREAM_EARLIEST && at->next < s.next;
+    stream_reader_skip(m, g, stream_deleted_since(&s, offset));
 }
 
 void stream_reader_seek(struct machine *m, struct group *g, uint64_t offset)
@@ -305,15 +348,11 @@ void stream_trimmed(struct machine *m, struct group *stream)
             continue;
         }
         struct group_position *at = change_position(m, g);
-        /* A reader that is seeking starts at the oldest message anyway. */
-        bool has_started = !at->seeking && !group_is_abandoned(g);
-        uint64_t skipped = has_started ? s.first - at->next : 0;
+        uint64_t passed = group_is_abandoned(g) ? 0 : s.first - at->next;
+        uint64_t wanted =
+            at->seeking ? stream_deleted_since(&s, at->ts) : passed;
         at->next = s.first;
-        at->skipped += skipped;
-        at->unreported += skipped;
-        g->counts.dropped[GROUP_DROP_FULL] += skipped;
-        machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_OVERTAKEN,
-                              skipped);
+        stream_reader_skip(m, g, wanted < passed ? wanted : passed);
     }
 }
 
@@ -326,7 +365,11 @@ void stream_link_readers(struct machine *m, struct group *stream)
         struct group *g = ordered_nth(readers, i);
         if (g->stream.source == NULL &&
             bytes_equal(g->stream.filter.name, s.name)) {
+            uint64_t unreported = g->stream.at.unreported;
             place(m, g, stream, STREAM_LATEST);
+            if (machine_level(m) >= STREAM_GAPS_LEVEL) {
+                g->stream.at.unreported = unreported;
+            }
         }
     }
 }

@@ -43,6 +43,12 @@ void stream_reader_add(struct machine *m, struct group *g,
 bool stream_reader_needs_tail(const struct machine *m, const struct group *g);
 void stream_reader_catch_up(struct machine *m, struct group *g);
 
+/* Reports to the reader and to the operator that so many messages were deleted
+ * before it had them. */
+void stream_reader_skip(struct machine *m, struct group *g, uint64_t count);
+/* Reports to the stream's readers that it could not store this message. */
+void stream_missed(struct machine *m, const struct group *stream,
+                   const struct message_parts *message);
 /* Retention has shortened the stream: moves and reports overtaken readers. */
 void stream_trimmed(struct machine *m, struct group *stream);
 /* The same for all streams, after salvage has removed records. */

@@ -1,3 +1,6 @@
+#include "broker/mqtt/share_defaults.h"
+#include "broker/state/ground/groups/stream_marks.h"
+#include "broker/state/model/founding.h"
 #include "broker/state/model/streams_private.h"
 
 #include "base/error.h"
@@ -264,6 +267,10 @@ void stream_adjust_policy(const struct machine *m, struct bytes group,
         /* Its backlog stays in the stream, and a limit would leave gaps. */
         p->max_messages = 0;
         p->max_bytes = 0;
+        if (founding_switch(m, SHARE_DEFAULTS_SETTING, SHARE_DEFAULTS_LEVEL) &&
+            !sink_reserves_group(m, group)) {
+            share_defaults_apply(p, bytes_str("$queue"));
+        }
     }
 }
 
@@ -284,7 +291,8 @@ void stream_describe(const struct group *stream, struct stream_info *out)
                                 .next = s->at.next,
                                 .last_ts = s->at.ts,
                                 .readers = (uint32_t)s->readers.count,
-                                .lane = s->lane};
+                                .lane = s->lane,
+                                .marks = s->marks};
     if (s->lane != NULL) {
         out->messages = s->lane->count;
         out->bytes = s->lane->bytes;
@@ -307,6 +315,13 @@ bool stream_find(const struct machine *m, struct bytes name,
     out->record = record;
     out->built_in = bytes_equal_str(name, STREAM_HISTORY);
     return true;
+}
+
+uint64_t stream_deleted_since(const struct stream_info *s, uint64_t offset)
+{
+    return offset != STREAM_EARLIEST && offset != STREAM_LATEST
+               ? stream_marks_count(s->marks, offset, s->first)
+               : 0;
 }
 
 struct visit {
@@ -394,6 +409,21 @@ static bool find_by_lane(const struct machine *m, const struct lane *lane,
     return stream_find(m, name_of(groups_get(m->groups, lane->owner)), out);
 }
 
+static uint64_t trim_target(uint64_t max_bytes)
+{
+    return max_bytes - min_u64(max_bytes / TRIM_SLACK_DIVISOR, TRIM_SLACK_MAX);
+}
+
+bool stream_can_hold(const struct machine *m, const struct group *stream,
+                     size_t size)
+{
+    struct stream_record record;
+    return size <= trim_target(STREAM_BYTES_MIN) ||
+           machine_level(m) < STREAM_GAPS_LEVEL ||
+           !find_record(m, name_of(stream), &record) ||
+           size <= trim_target(record.max_bytes);
+}
+
 uint64_t stream_excess_bytes(const struct machine *m, const struct lane *lane)
 {
     struct stream_info s;
@@ -404,9 +434,7 @@ uint64_t stream_excess_bytes(const struct machine *m, const struct lane *lane)
     if (s.messages > MESSAGES_MAX) {
         max = min_u64(max, s.bytes / s.messages * MESSAGES_MAX);
     }
-    return s.bytes > max ? s.bytes - max +
-                               min_u64(max / TRIM_SLACK_DIVISOR, TRIM_SLACK_MAX)
-                         : 0;
+    return s.bytes > max ? s.bytes - trim_target(max) : 0;
 }
 
 uint64_t stream_cutoff_ms(const struct machine *m, const struct lane *lane,

@@ -28,6 +28,9 @@
     "avocet." /* of the names of built-in streams                              \
                */
 
+/* From this machine level on, every gap in a stream is reported. */
+#define STREAM_GAPS_LEVEL 4U
+
 #define STREAMS_MAX                64U   /* without the built-in one */
 #define STREAM_READERS_MAX         1000U /* of all streams together */
 #define STREAM_SESSION_READERS_MAX 32U   /* that one session subscribes to */
@@ -86,11 +89,15 @@ struct stream_info {
     uint64_t last_ts; /* of the newest message that it ever had; 0: none */
     uint32_t readers;
     const struct lane *lane; /* NULL while it is empty */
+    const struct stream_marks *marks;
 };
 /* False if there is no such stream. STREAM_HISTORY always exists from
  * STREAM_LEVEL on. */
 bool stream_find(const struct machine *m, struct bytes name,
                  struct stream_info *out);
+/* The messages from this offset on that retention has deleted; see
+ * stream_marks.h. 0 for STREAM_EARLIEST and STREAM_LATEST. */
+uint64_t stream_deleted_since(const struct stream_info *s, uint64_t offset);
 /* Visits the built-in stream, and then the others in order of name. */
 typedef void stream_visit_fn(void *ctx, const struct stream_info *stream);
 void stream_each(const struct machine *m, stream_visit_fn *fn, void *ctx);

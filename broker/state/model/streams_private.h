@@ -29,6 +29,10 @@ void stream_adjust_policy(const struct machine *m, struct bytes group,
 
 /* Sets what the stream's group holds: all but `record` and `built_in`. */
 void stream_describe(const struct group *stream, struct stream_info *out);
+/* False if retention would delete a message of this message_size() at once, and
+ * all others with it. */
+bool stream_can_hold(const struct machine *m, const struct group *stream,
+                     size_t size);
 /* For the lane of a stream: the bytes that retention wants removed, and the
  * time up to which records are too old (0: none). */
 uint64_t stream_excess_bytes(const struct machine *m, const struct lane *lane);

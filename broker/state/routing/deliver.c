@@ -6,6 +6,8 @@
 #include "broker/mqtt/share_defaults.h"
 #include "broker/state/model/identities.h"
 #include "broker/state/model/stream_readers.h"
+#include "broker/state/model/streams_private.h"
+#include "broker/state/routing/letters_private.h"
 
 struct body *routing_body(struct routing *r)
 {
@@ -133,6 +135,27 @@ static bool is_read(const struct group *stream, struct bytes topic)
     return false;
 }
 
+/* Refusing it would keep it from the other receivers, and an MQTT 3.1.1 client
+ * would repeat it for ever. So it becomes a dead letter of the stream. */
+static void keep_oversized(const struct routing *r, const struct group *stream,
+                           const struct group_origin *origin)
+{
+    struct letter letter = {
+        .reason = LETTER_REJECTED,
+        .error = bytes_str("the message is too large for the stream; raise its "
+                           "max_bytes, and replay this dead letter"),
+        .origin = *origin,
+        .body = r->id,
+        .message = message_parts_of(r->msg)};
+    struct buf name = {0};
+    letter.message.qos = r->msg->qos > 0 ? r->msg->qos : 1;
+    groups_full(&name, stream);
+    letters_keep(r->m, buf_bytes(&name), &letter);
+    buf_close(&name);
+    machine_group_dropped(r->m, stream, COUNTER_DELIVERY_DROPPED_TOO_LARGE, 1);
+    stream_missed(r->m, stream, &letter.message);
+}
+
 /* A full disk drops a QoS 0 message, whose publisher cannot be refused. */
 static void route_to_stream(struct routing *r, struct group *g,
                             const struct group_origin *origin)
@@ -143,12 +166,19 @@ static void route_to_stream(struct routing *r, struct group *g,
     }
     const struct message_parts parts = message_parts_of(r->msg);
     bool fits = parts.qos > 0 || is_accepted(r) || !backlog_disk_is_full(m);
+    if (fits && !stream_can_hold(m, g, message_size(r->msg))) {
+        keep_oversized(r, g, origin);
+        r->streamed = true;
+        r->matched = r->matched || is_read(g, parts.topic);
+        return;
+    }
     if (fits && stream_append(m, g, r->id, &parts, origin) != 0) {
         /* A stream only records. Its readers are the subscribers. */
         r->streamed = machine_level(m) >= 4;
         r->matched = r->matched || !r->streamed || is_read(g, parts.topic);
         return;
     }
+    stream_missed(m, g, &parts);
     r->missed |= parts.qos > 0;
     machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_BACKLOG_FULL, 1);
 }

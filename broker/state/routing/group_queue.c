@@ -146,6 +146,10 @@ static void on_changed(void *ctx, struct group *g, struct group_member *gm,
     if (gm != NULL || joined) {
         return;
     }
+    if (!g->policy.private_reader) {
+        machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_SESSION,
+                              group_unread(g));
+    }
     struct filter *f = filter_find(m, g->filter);
     if (f != NULL) {
         filter_group_remove(m, f, g);

@@ -4,6 +4,8 @@
 #include "broker/state/model/history.h"
 #include "broker/state/model/identities.h"
 #include "broker/state/model/settings_private.h"
+#include "broker/state/model/stream_readers.h"
+#include "broker/state/model/streams_private.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/route.h"
 
@@ -288,6 +290,10 @@ uint64_t letters_cutoff_ms(const struct machine *m, const struct lane *lane,
 static bool requeue(struct machine *m, struct group *g, struct message *msg,
                     const struct group_origin *origin)
 {
+    if (g->policy.stream && machine_level(m) >= STREAM_GAPS_LEVEL) {
+        const struct message_parts parts = message_parts_of(msg);
+        return stream_append(m, g, machine_new_id(m), &parts, origin) != 0;
+    }
     struct body *body = body_add(m->bodies, machine_new_id(m), msg);
     enum backlog_outcome outcome =
         backlog_enqueue_group(m, g, body, origin, BACKLOG_ACCEPTED);
@@ -330,6 +336,11 @@ static enum backlog_fit fit_of(struct machine *m, struct bytes name,
         return machine_route_fits(m, msg) ? BACKLOG_FITS : BACKLOG_NO_ROOM;
     }
     const struct group *g = groups_named(m->groups, name);
+    if (g != NULL && g->policy.stream &&
+        machine_level(m) >= STREAM_GAPS_LEVEL) {
+        return stream_can_hold(m, g, message_size(msg)) ? BACKLOG_FITS
+                                                        : BACKLOG_TOO_LARGE;
+    }
     return takes_letters(g) ? backlog_group_fit(m, g, message_size(msg))
                             : BACKLOG_NO_ROOM;
 }
@@ -340,7 +351,8 @@ static bool is_dated(const struct machine *m, struct bytes name,
 {
     const struct group *g = groups_named(m->groups, name);
     return letter->streamed ||
-           (g != NULL && (g->policy.sink || g->stream.reads));
+           (g != NULL &&
+            (g->policy.sink || g->policy.stream || g->stream.reads));
 }
 
 enum letter_fate letters_replay(struct machine *m, const struct lane *lane,

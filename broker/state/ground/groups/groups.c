@@ -34,6 +34,7 @@ static void group_free(struct group *g)
     ordered_close(&g->deferred);
     ordered_close(&g->suspects);
     ordered_close(&g->stream.readers);
+    mem_free(g->stream.marks);
     mem_free(g->rotors);
     mem_free((void *)(uintptr_t)g->policy.key.p); /* both texts */
     mem_free((void *)(uintptr_t)g->name.p);       /* both texts */

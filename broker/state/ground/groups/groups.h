@@ -321,6 +321,11 @@ static inline bool group_hashes(const struct group *g)
     return g->policy.strategy == SHARE_HASH_CLIENTID ||
            g->policy.strategy == SHARE_HASH_TOPIC;
 }
+/* The backlog that users see. */
+static inline uint64_t group_depth(const struct group *g)
+{
+    return group_waiting(g) + group_unread(g);
+}
 /* Does the strategy keep related jobs at one member? */
 static inline bool group_has_affinity(const struct group *g)
 {

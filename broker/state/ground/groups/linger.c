@@ -61,15 +61,20 @@ static struct group *least_needed(const struct groups *gs)
     return ordered_at(&gs->vacant, ordered_first());
 }
 
+void groups_linger_evict(struct groups *gs, struct group *g)
+{
+    groups_linger_end(gs, g);
+    groups_serve(gs, g);
+    groups_group_review(gs, g);
+}
+
 static void make_room(struct groups *gs)
 {
     while (gs->vacant.count >= GROUP_VACANT_MAX ||
            gs->vacant_bytes >= GROUP_VACANT_NAME_BYTES) {
         struct group *g = least_needed(gs);
         groups_incident_note(g, GROUP_INCIDENT_EVICTED);
-        groups_linger_end(gs, g);
-        groups_serve(gs, g);
-        groups_group_review(gs, g);
+        groups_linger_evict(gs, g);
     }
 }
 

@@ -24,5 +24,7 @@ uint64_t groups_linger_due(const struct group *g);
 /* The group takes no more messages. The caller serves it, which turns its
  * backlog into dead letters. */
 void groups_linger_end(struct groups *gs, struct group *g);
+/* Ends the linger of a vacant group early. May free the group. */
+void groups_linger_evict(struct groups *gs, struct group *g);
 
 #endif

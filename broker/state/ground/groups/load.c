@@ -1,6 +1,7 @@
 #include "base/error.h"
 #include "base/mem.h"
 #include "broker/state/ground/groups/internal.h"
+#include "broker/state/ground/groups/stream_marks.h"
 
 /* ---- rows */
 
@@ -33,6 +34,7 @@
 #define GROUP_TAG_REFUSALS 64u /* in the list of rotors */
 #define GROUP_TAG_POSITION 68u /* the same: group.stream.at */
 #define GROUP_TAG_KEEPS    72u /* the same: group.keeps_backlog; level 4 */
+#define GROUP_TAG_MARKS    76u /* the same: group.stream.marks; level 4 */
 #define GROUP_TAG_LAST_KEY 80u /* the same, from level 4 on */
 #define MEMBER_LEVEL_3     0x08u
 #define ENTRY_LEVEL_3      0x08u /* with its state */
@@ -143,6 +145,10 @@ static void encode_group(void *ctx, const struct row *row, struct buf *out)
         buf_add_u8(out, GROUP_TAG_POSITION);
         groups_position_encode(out, &g->stream.at);
     }
+    if (g->stream.marks != NULL) {
+        buf_add_u8(out, GROUP_TAG_MARKS);
+        stream_marks_encode(out, g->stream.marks);
+    }
     if (g->keeps_backlog) {
         buf_add_u8(out, GROUP_TAG_KEEPS);
     }
@@ -251,6 +257,11 @@ static void rotors_take(struct reader *r, struct group *g)
             g->last_key = reader_u64(r);
             continue;
         }
+        if (node == GROUP_TAG_MARKS) {
+            struct bytes list = reader_blob(r);
+            r->failed |= !stream_marks_add(&g->stream.marks, list);
+            continue;
+        }
         if (node == GROUP_TAG_POSITION) {
             groups_position_decode(r, &g->stream.at);
             continue;
@@ -291,6 +302,7 @@ int groups_load_group(struct groups *gs, uint64_t id, struct bytes value)
         groups_get(gs, id) != NULL ||
         groups_find(gs, key.name, key.filter) != NULL) {
         mem_free(rotors.rotors);
+        mem_free(rotors.stream.marks);
         return ERR_CORRUPT;
     }
     struct group *g = groups_group_new(gs, id, &key);
@@ -305,6 +317,7 @@ int groups_load_group(struct groups *gs, uint64_t id, struct bytes value)
     g->lapses = rotors.lapses;
     g->lapse_ms = rotors.lapse_ms;
     g->stream.at = rotors.stream.at;
+    g->stream.marks = rotors.stream.marks;
     bool reads = g->stream.at.serial != 0;
     return reads && !groups_reader_begin(gs, g) ? ERR_CORRUPT : 0;
 }

@@ -2,6 +2,9 @@
 
 #include <assert.h>
 
+#define POSITION_SEEKING  1U
+#define POSITION_NO_LOCAL 2U
+
 static bool id_before(const void *element, const void *key)
 {
     const struct group *g = element;
@@ -73,7 +76,8 @@ void groups_position_encode(struct buf *out, const struct group_position *at)
     buf_add_uvarint(out, at->serial);
     buf_add_uvarint(out, at->skipped);
     buf_add_uvarint(out, at->unreported);
-    buf_add_u8(out, at->seeking);
+    buf_add_u8(out, (uint8_t)((at->seeking ? POSITION_SEEKING : 0) |
+                              (at->no_local ? POSITION_NO_LOCAL : 0)));
 }
 
 void groups_position_decode(struct reader *r, struct group_position *out)
@@ -83,5 +87,7 @@ void groups_position_decode(struct reader *r, struct group_position *out)
     out->serial = reader_uvarint(r);
     out->skipped = reader_uvarint(r);
     out->unreported = reader_uvarint(r);
-    out->seeking = reader_u8(r) != 0;
+    uint8_t flags = reader_u8(r);
+    out->seeking = (flags & POSITION_SEEKING) != 0;
+    out->no_local = (flags & POSITION_NO_LOCAL) != 0;
 }

@@ -10,6 +10,7 @@
 struct group;
 struct groups;
 struct lane;
+struct stream_marks;
 
 /* Part of the group's row. */
 struct group_position {
@@ -23,10 +24,12 @@ struct group_position {
     uint64_t skipped;    /* messages that retention has taken from it */
     uint64_t unreported; /* of those; its next message will tell */
     bool seeking;        /* the leader has yet to find `ts` */
+    bool no_local;       /* it leaves out its session's messages; level 4 */
 };
 
 struct group_stream {
     struct group_position at;
+    struct stream_marks *marks; /* a stream's; in its row from level 4 on */
 
     /* Derived from the rows. */
     struct lane *lane;      /* a stream's; NULL while it is empty */

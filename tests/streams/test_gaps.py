@@ -1,0 +1,129 @@
+"""Every gap in a stream is reported to its reader and to the operator, with its size."""
+import unittest
+
+from stream_case import PATIENCE_S, StreamCase, group_path, number_in
+import tier
+from ctl import ctl
+from harness import wait_until
+
+
+class GapCase(StreamCase):
+    def expect_alarm(self, text):
+        wait_until(lambda: any(text in alarm["message"] for alarm in self.get("/alarms")["data"]),
+                   PATIENCE_S, f"an alarm about {text}")
+
+    def declare(self):
+        group = "$share/g/" + self.filter
+        self.call(200, "PUT", group_path(group), {"declared": True})
+        return group
+
+
+class GapTest(GapCase):
+    options = ("max_queue_head_messages 16",)
+
+    def test_a_saved_offset_that_retention_has_passed(self):
+        self.create("16KiB")
+        client = self.reader(self.filter)
+        self.publish(range(10))
+        offset = number_in(self.expect(client, range(10))[-1], "ts") + 1
+        client.disconnect()
+        self.publish(range(10, 1000))
+        wait_until(lambda: self.get(self.path)["status"]["bytes"] <= 16384, PATIENCE_S, "retention")
+        self.node.terminate()
+        self.node.start()
+        self.node.wait_serving()
+
+        first = self.reader(self.filter, offset=offset).message()
+        missing = int(first.payload) - 10
+        self.assertGreater(missing, 500)
+        self.assertEqual(number_in(first, "stream-skipped"), missing)
+        self.assertEqual([r["skipped"] for r in self.get(self.path)["readers"]], [missing])
+        self.assertEqual(self.get(f"{self.path}/messages?offset={offset}")["meta"]["skipped"],
+                         missing)
+        self.expect_alarm(self.filter)
+        for complete in "earliest", number_in(first, "ts"):
+            self.assertIsNone(number_in(self.reader(self.filter, offset=complete).message(),
+                                        "stream-skipped"))
+
+    def test_a_purge_counts_what_is_still_in_the_stream(self):
+        self.create()
+        group = self.declare()
+        self.publish(range(500))
+        self.assertEqual(self.get(group_path(group))["depth"], 500)
+        self.assertIn(" 500 ", ctl(self.node, "groups", "purge", group, code=1).stderr)
+        self.assertIn("purged: 500", ctl(self.node, "groups", "purge", group, "--yes").stdout)
+        self.publish([500])
+        self.expect(self.reader(group), [500])
+
+    def test_a_message_above_the_limit_waits_as_a_dead_letter(self):
+        self.create("64KiB")
+        reader, bystander = self.reader(self.filter), self.reader(self.name + "/#")
+        self.publish([0])
+        self.publish([1], padding=70000)
+        self.publish([2])
+        self.expect(bystander, [0, 1, 2])
+        self.assertEqual(number_in(self.expect(reader, [0, 2])[1], "stream-skipped"), 1)
+        group = f"$share/$stream.{self.name}/{self.name}/#"
+        self.expect_alarm("$stream." + self.name)
+        self.node.api(self.prefix + group_path(group) + "/dead_letters/replay", "POST", {})
+        letter, = self.get(group_path(group) + "/dead_letters")["data"]
+        self.assertIn("too large for the stream", letter["error"])
+        ctl(self.node, "streams", "set", self.name, "max_bytes=1MiB")
+        ctl(self.node, "dead-letters", "replay", group, "--all")
+        self.expect(self.reader(self.filter, offset="earliest"), [0, 2, 1])
+
+    def test_deleting_a_stream_reports_what_was_unread(self):
+        self.create()
+        group = self.declare()
+        self.publish(range(100))
+        self.call(204, "DELETE", self.path)
+        copied = self.get(group_path(group))["depth"]
+        self.create()
+        self.publish([100])
+        last = self.expect(self.reader(group), [*range(copied), 100])[-1]
+        self.assertEqual(number_in(last, "stream-skipped"), 100 - copied)
+
+    def test_a_group_that_ends_reports_its_backlog(self):
+        self.create()
+        group = "$share/g/" + self.filter
+        self.call(200, "PUT", group_path(group), {"declared": False, "linger_s": 0})
+        member = self.reader(group)
+        self.publish(range(100))
+        member.close()
+        self.expect_alarm(group)
+
+    def test_no_local_leaves_out_the_readers_own_messages(self):
+        self.create()
+        client = self.connect("both")
+        client.publish(self.name + "/t", "0", 1)
+        self.publish([1])
+        self.assertEqual(client.subscribe(self.filter + ";offset=earliest", qos=1 | 4), [1])
+        self.expect(client, [1])
+        client.publish(self.name + "/t", "2", 1)
+        self.publish([3])
+        self.expect(client, [3])
+
+
+@tier.deep_only
+class ClusterTest(GapCase):
+    node_count = 3
+
+    def test_a_position_outlives_the_only_clean_member(self):
+        self.create()
+        group = "$share/g/" + self.filter
+        first = self.reader(group, "worker", self.nodes[0])
+        self.publish(range(100))
+        self.expect(first, range(10))
+        first.disconnect()
+        self.publish([100])
+        second = self.reader(group, "worker", self.nodes[1])
+        missing = set(range(10, 101))
+        for _ in range(101):
+            missing.discard(int(second.message().payload))
+            if not missing:
+                break
+        self.assertEqual(missing, set())
+
+
+if __name__ == "__main__":
+    unittest.main()
