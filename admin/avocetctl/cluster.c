@@ -63,6 +63,13 @@ static void warn_of_incidents(const json_t *cluster)
             voters++;
             live += json_is_true(json_object_get(member, "live"));
         }
+        const char *data = json_string_value(json_object_get(member, "data"));
+        if (data != NULL && strcmp(data, "ok") != 0) {
+            (void)control_error(
+                "warning: the data of node %lld is %s; see 'avocetctl alarms'",
+                (long long)json_integer_value(json_object_get(member, "id")),
+                data);
+        }
     }
     if (json_is_false(json_object_get(cluster, "lease"))) {
         (void)control_error(

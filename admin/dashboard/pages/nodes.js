@@ -62,13 +62,14 @@ function nodeCard(node, member, lag, leaving, alone, refresh) {
   const role = changing ? badge(t(`member.${member.state}`), "blue") : !runs ? badge(t("stopped"), "bad") :
     leaving          ? badge(t("evacuating"), "blue") :
                        badge(t(`role.${member?.role === "replica" ? "replica" : node.raft_role}`), leads && "rust");
-  const mayLead = runs && !leads && !leaving && member?.voter && api.mayChange();
+  const fault = member?.data && member.data !== "ok" && badge(t(`data.${member.data}`), "bad");
+  const mayLead = runs && !fault && !leads && !leaving && member?.voter && api.mayChange();
   const mayEmpty = runs && !leaving && member && api.mayChange();
   const mayResize = member && !alone && api.mayChange();
   return h(
     "section", {class: "panel", "data-node": node.node, "aria-label": node.node},
     h("header", {}, h("h2", {}, runs ? dot("good", t("running")) : dot("bad", t("stopped")), node.node),
-      role),
+      fault || role),
     runs ? facts([
       [t("uptime"), duration(node.uptime)],
       [t("version"), node.version],

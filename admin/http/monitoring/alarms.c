@@ -39,6 +39,7 @@ const char *alarm_kind_name(enum alarm_kind kind)
         [ALARM_CLOCK_JUMP] = "clock_jump",
         [ALARM_FROZEN] = "cluster_frozen",
         [ALARM_CLUSTER_CONFLICT] = "cluster_conflict",
+        [ALARM_DATA_FAULT] = "data_fault",
         [ALARM_MEMORY_FULL] = "memory_full",
         [ALARM_BACKLOG] = "backlog_high",
         [ALARM_GROUP_STALLED] = "group_stalled",

@@ -55,6 +55,7 @@ enum alarm_kind {
     ALARM_DEAD_LETTERS,
     ALARM_LETTERS_AT_RISK,
     ALARM_DELAYED_HELD,
+    ALARM_DATA_FAULT,
     ALARM_KINDS
 };
 /* "no_quorum" … */

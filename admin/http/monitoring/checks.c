@@ -2,6 +2,7 @@
 
 #include "admin/http/core/node_names.h"
 #include "admin/http/monitoring/group_alarms.h"
+#include "admin/http/monitoring/data_health.h"
 #include "admin/http/monitoring/node_health.h"
 #include "admin/http/monitoring/silence.h"
 #include "admin/http/monitoring/timeout_checks.h"
@@ -84,11 +85,6 @@ static bool rose_recently(struct event_watch *w, uint64_t count)
 static void check_cluster(struct http *h, struct alarms *alarms)
 {
     const struct cluster_status *s = &h->status;
-    if (s->foreign_node != 0) {
-        char text[CLUSTER_CONFLICT_TEXT_SIZE];
-        cluster_describe_conflict(s, text, sizeof text);
-        alarms_see(alarms, ALARM_CLUSTER_CONFLICT, NULL, "%s", text);
-    }
     if (s->founders_missing != 0) {
         alarms_see(alarms, ALARM_NO_QUORUM, NULL,
                    "this node is empty and waits for node %d: a new cluster is "
@@ -102,6 +98,17 @@ static void check_cluster(struct http *h, struct alarms *alarms)
                    "cluster move %llu ADDRESS",
                    (unsigned long long)http_self(h),
                    (unsigned long long)http_self(h));
+    } else if (data_health_obstacle(s) != NULL) {
+        alarms_see(alarms, ALARM_NO_QUORUM, NULL,
+                   "this node acknowledges no messages, because %s; see the "
+                   "alarm %s",
+                   data_health_obstacle(s),
+                   s->halted ? "cluster_conflict" : "data_fault");
+    } else if (!s->lease && s->leader == 0 && s->ahead_node != 0) {
+        alarms_see(alarms, ALARM_NO_QUORUM, NULL,
+                   "there is no leader, and this node lacks data that node "
+                   "%llu has; start the missing voters, and check the network",
+                   (unsigned long long)s->ahead_node);
     } else if (!s->lease && !node_health_is_dropped(s, s->id)) {
         alarms_see(alarms, ALARM_NO_QUORUM, NULL,
                    "this node cannot reach a majority of the cluster and "
@@ -117,9 +124,12 @@ static void check_cluster(struct http *h, struct alarms *alarms)
             (s->stores.snapshot_no_space & CLUSTER_NODE_BIT(m->id)) != 0) {
             alarms_see(alarms, ALARM_SNAPSHOT_SPACE, name,
                        "node %s cannot catch up, because a snapshot does not "
-                       "fit on its disk; free disk space there, or stop it and "
-                       "run: avocetd --rejoin",
+                       "fit on its disk; free disk space there, or stop it, "
+                       "run avocetd --rejoin, and delete the data that this "
+                       "moves aside",
                        name);
+        } else if (data_health_explains(s, m->id)) {
+            continue;
         } else if (!m->live && !self && m->linked && !m->joining &&
                    !node_health_is_dropped(s, m->id)) {
             alarms_see(alarms, ALARM_NODE_DOWN, name,
@@ -519,6 +529,7 @@ void checks_run(struct checks *c, struct http *h, struct alarms *alarms)
 {
     check_cluster(h, alarms);
     node_health_check(h, alarms);
+    data_health_check(h, alarms);
     check_clock(h, alarms);
     expiry_each(check_certificate, alarms);
     check_disk(h, alarms);

@@ -26,3 +26,45 @@ bool data_health_explains(const struct cluster_status *s, uint64_t node)
     return s->data_faults[node] != CLUSTER_DATA_INTACT ||
            (s->foreign & CLUSTER_NODE_BIT(node)) != 0;
 }
+
+static const char *remedy(const struct cluster_status *s, uint8_t fault)
+{
+    bool alone = s->member_count == 1;
+    if (fault == CLUSTER_DATA_STALE) {
+        return "it does not vote or serve until the leader has repaired it, "
+               "which needs a majority of the other voters; start them, or, if "
+               "they are lost, run avocetctl cluster recover on the most "
+               "complete node";
+    }
+    if (fault == CLUSTER_DATA_DELETED) {
+        return alone ? "it acknowledges nothing. Do not stop it yet, because "
+                       "it has the last copy: run avocetctl backup, and then "
+                       "restore that backup"
+                     : "it acknowledges nothing. Restart it, and the other "
+                       "nodes send it their data. If all have lost theirs, "
+                       "first run avocetctl backup on the last leader";
+    }
+    return alone ? "backups fail, and the node stops when it needs that data; "
+                   "check the disk, stop the node and run avocetctl salvage"
+                 : "a leader with intact data repairs it; check the disk. If "
+                   "no node has intact data, run avocetctl salvage";
+}
+
+void data_health_check(struct http *h, struct alarms *alarms)
+{
+    const struct cluster_status *s = &h->status;
+    if (s->foreign_node != 0) {
+        char text[CLUSTER_CONFLICT_TEXT_SIZE];
+        cluster_describe_conflict(s, text, sizeof text);
+        alarms_see(alarms, ALARM_CLUSTER_CONFLICT, NULL, "%s", text);
+    }
+    for (uint64_t id = 1; id <= CLUSTER_NODES_MAX; id++) {
+        uint8_t fault = s->data_faults[id];
+        if (fault != CLUSTER_DATA_INTACT) {
+            char scratch[32];
+            const char *name = node_name(h, id, scratch);
+            alarms_see(alarms, ALARM_DATA_FAULT, name, "node %s: %s; %s", name,
+                       causes[fault], remedy(s, fault));
+        }
+    }
+}

@@ -12,5 +12,6 @@ struct http;
 const char *data_health_obstacle(const struct cluster_status *s);
 /* Whether an alarm of this module explains why that node does not serve. */
 bool data_health_explains(const struct cluster_status *s, uint64_t node);
+void data_health_check(struct http *h, struct alarms *alarms);
 
 #endif

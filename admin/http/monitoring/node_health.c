@@ -12,7 +12,7 @@ bool node_health_is_dropped(const struct cluster_status *s, uint64_t node)
 
 bool node_health_is_stalled(const struct cluster_status *s)
 {
-    return s->stalled_ms >= STALLED_MS && !s->full;
+    return s->stalled_ms >= STALLED_MS;
 }
 
 bool node_health_is_paused(const struct cluster_status *s)

@@ -11,8 +11,7 @@ struct http;
 /* The node responds, but the leader gives it no lease. */
 bool node_health_is_dropped(const struct cluster_status *s, uint64_t node);
 
-/* Log entries have waited on this node for 5 s, and none was applied. False on
- * a full disk, which is reported as such. */
+/* Log entries have waited on this node for 5 s, and none was applied. */
 bool node_health_is_stalled(const struct cluster_status *s);
 
 /* Publishers have been under backpressure for 2 s. */

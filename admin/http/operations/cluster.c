@@ -2,6 +2,7 @@
 #include "admin/http/core/context.h"
 #include "admin/http/core/node_names.h"
 #include "admin/http/operations/handlers.h"
+#include "admin/http/monitoring/data_health.h"
 #include "base/error.h"
 #include "base/mem.h"
 
@@ -37,7 +38,8 @@ static json_t *member_json(struct http *h, const struct cluster_member *m)
                     : m->joining ? "joining"
                                  : "active"));
     /* Without a quorum no node can be declared down. */
-    set(o, "live", json_boolean(m->live && (h->status.lease || m->linked)));
+    bool takes_part = m->linked && !data_health_explains(&h->status, m->id);
+    set(o, "live", json_boolean(m->live && (h->status.lease || takes_part)));
     set(o, "linked", json_boolean(m->linked || self));
     set(o, "behind",
         json_boolean((h->status.behind & CLUSTER_NODE_BIT(m->id)) != 0));
