@@ -26,6 +26,7 @@ struct cluster_calendar replica_clock_calendar(void *ctx, uint64_t now_ms)
     const struct machine_clock *c = machine_clock(r->machine);
     return (struct cluster_calendar){
         .skew_ms = c->calendar.skew_ms,
+        .holds_outage = c->held_outage_at_ms != 0,
         .setbacks_ms = {machine_clock_setback(c, now_ms),
                         machine_clock_last_setback(c, now_ms)}};
 }

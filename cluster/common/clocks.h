@@ -3,12 +3,14 @@
 #ifndef CLUSTER_COMMON_CLOCKS_H
 #define CLUSTER_COMMON_CLOCKS_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct cluster_calendar {
     int64_t skew_ms;    /* calendar - cluster time */
     /* How far the clocks were recently set back: in all, and the last time. */
     int64_t setbacks_ms[2];
+    bool holds_outage; /* an earlier outage awaits confirmation */
 };
 
 struct cluster_clocks {

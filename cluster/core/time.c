@@ -113,6 +113,8 @@ void time_restart(struct cluster_time *t, struct time_samples *s, uint64_t boot,
     if (outage > CALENDAR_JUMP_MAX_MS && t->last != 0) {
         t->outage_at = t->last;
         outage = 1; /* new stamps are after it */
+    } else if (calendar.holds_outage) {
+        outage = 0; /* it includes that one, which newer delays have not seen */
     }
     t->offset_us = (last + (outage > 0 ? outage : 0)) * 1000;
     t->known = true;
