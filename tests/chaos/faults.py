@@ -333,6 +333,31 @@ def clock_jump(c, r):
     node.wrong_clock(0)
 
 
+def set_all_clocks(c, hours):
+    for n in c.nodes:
+        n.wrong_clock(hours * 3600000)
+
+
+@fault("N15")
+def all_clocks_jump(c, r):
+    """All clocks are set wrong, and corrected."""
+    set_all_clocks(c, r.choice((-1, 1)) * r.choice((1, 240, 8640)))
+    yield 1, 3
+    set_all_clocks(c, 0)
+    yield 1, 2
+
+
+@fault("N7 N15")
+def start_with_wrong_clocks(c, r):
+    """All nodes start an hour or a year behind, or a year ahead."""
+    yield from kill_all(c, r)
+    set_all_clocks(c, r.choice((-1, -8640, 8640)))
+    c.start()
+    yield 1, 3
+    set_all_clocks(c, 0)
+    yield 1, 2
+
+
 # ---- rights
 @fault("W9")
 def revoke(c, r):

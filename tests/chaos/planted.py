@@ -43,7 +43,7 @@ UNIT_TESTS = {
 }
 SIMULATION_SEEDS = 200
 # Bugs that break a property of the simulator (tests/sim/README.md).
-# name -> the property, and a progress scenario that violates it, or None for a jobs run
+# name -> the property, and a progress scenario that violates it, or the machine
 SIMULATIONS = {
     "wait_for_small": ("P1", "idle,small-memory,replica"),
     "fan_out_at_once": ("P2", "broadcast,none,all"),
@@ -52,9 +52,10 @@ SIMULATIONS = {
     "no_overtaking": ("P5", "large,100mbit,all"),
     "blame_self": ("P6", "idle,small-memory,voter"),
     "never_return": ("P7", "idle,small-memory,voter"),
-    "leave_at_once": ("J2", None),
-    "bury_bystanders": ("J6", None),
-    "never_recall": ("J7", None),
+    "leave_at_once": ("J2", "jobs"),
+    "bury_bystanders": ("J6", "jobs"),
+    "never_recall": ("J7", "jobs"),
+    "step_moves_delays": ("C1", "clocks"),
 }
 
 
@@ -81,7 +82,7 @@ def run_unit_test(run, name):
 
 def simulate(run, scenario, seed, bug):
     """The violations of one run, as in "P1 P4: what happened"."""
-    machine = ["progress", "--scenario", scenario] if scenario else ["jobs"]
+    machine = ["progress", "--scenario", scenario] if "," in scenario else [scenario]
     done = subprocess.run([built(run, "tests", "sim"), "--machine", *machine,
                            "--first", str(seed)],
                           env=dict(os.environ, PLANTED_BUG=bug),

@@ -1,6 +1,7 @@
 #include "tests/sim/default_node.h"
 
 #include "base/log.h"
+#include "base/mem.h"
 #include "broker/config/config.h"
 
 static void open_workers(struct mq_node *n)
@@ -58,4 +59,36 @@ void default_node_close(struct mq_node *n, struct mq_conn **conns, size_t count)
     sim_run_as(n->node, 0);
     replica_stop(n->replica, false);
     replica_destroy(n->replica);
+}
+
+void *default_node_load(struct sim_node *node, struct bytes saved)
+{
+    struct mq_node *n = mem_zalloc(1, sizeof *n);
+    default_node_open(n, node, saved);
+    return n;
+}
+
+void *default_node_create(struct sim_node *node)
+{
+    return default_node_load(node, (struct bytes){0});
+}
+
+void default_node_save(const void *m, struct buf *out)
+{
+    sim_state_cut(((const struct mq_node *)m)->node->checkpoint, out);
+}
+
+void default_node_install(void *m, struct bytes saved)
+{
+    sim_state_install(((struct mq_node *)m)->node->checkpoint, saved);
+}
+
+uint64_t default_node_hash(const void *m)
+{
+    return machine_hash(replica_machine(((const struct mq_node *)m)->replica));
+}
+
+void default_node_run(void *m, unsigned thread)
+{
+    mq_worker_turn(&((struct mq_node *)m)->workers[thread - 1]);
 }

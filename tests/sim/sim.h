@@ -65,6 +65,7 @@ extern const struct sim_machine sim_mqtt;
 extern const struct sim_machine sim_progress;
 extern const struct sim_machine sim_jobs;
 extern const struct sim_machine sim_streams;
+extern const struct sim_machine sim_clocks;
 
 void sim_mistakes_drive(struct sim *s);
 

@@ -40,6 +40,7 @@ void sim_check_origin(struct sim_node *n)
 
 static struct sim_applied *applied_at(struct sim *s, uint64_t index)
 {
+    index &= UINT32_MAX; /* a restore skips only multiples of 2^32, and a few */
     size_t before = s->applied_cap;
     s->applied = mem_grow(s->applied, &s->applied_cap, (size_t)index + 1,
                           sizeof(*s->applied));

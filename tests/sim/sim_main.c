@@ -1,5 +1,5 @@
 /* sim [--first N] [--seeds N] [--seconds S] [--nodes 3|5|7]
- *     [--machine append|mqtt|jobs|streams|mistakes] [--disks] [--damage]
+ *     [--machine append|mqtt|jobs|streams|clocks|mistakes] [--disks] [--damage]
  *     [--verbose]
  * sim --machine progress [--scenario WORDS]     see tests/sim/README.md
  * sim --file FILE     runs what FILE lists, see tests/sim/seeds.txt
@@ -14,7 +14,8 @@
  * fourth has disks that hang and fail, every
  * eighth torn and corrupt records as well. Every tenth is a progress run, every
  * tenth a jobs run, about every tenth a mistakes run, and every 25th a streams
- * run. A run that fails is printed as a line for the file.
+ * run. Every 20th is a clocks run. A run that fails is printed as a line for
+ * the file.
  */
 #include "tests/sim/sim.h"
 
@@ -62,6 +63,7 @@ static const struct sim_machine *machine_named(const char *name)
            : strcmp(name, sim_mqtt.name) == 0     ? &sim_mqtt
            : strcmp(name, sim_jobs.name) == 0     ? &sim_jobs
            : strcmp(name, sim_streams.name) == 0  ? &sim_streams
+           : strcmp(name, sim_clocks.name) == 0   ? &sim_clocks
            : strcmp(name, sim_mistakes.name) == 0 ? &sim_mistakes
            : strcmp(name, sim_progress.name) == 0 ? &sim_progress
                                                   : NULL;
@@ -120,6 +122,7 @@ static void run_seed(const struct wish *w, uint64_t seed)
         opt.machine = seed % 5 < 2     ? &sim_mqtt
                       : seed % 10 == 7 ? &sim_progress
                       : seed % 10 == 3 ? &sim_jobs
+                      : seed % 20 == 8 ? &sim_clocks
                       : seed % 25 == 4 ? &sim_streams
                       : seed % 10 == 9 ? &sim_mistakes
                                        : &sim_append;

@@ -99,6 +99,14 @@ static void merge(struct bytes old, const struct table_write *writes, size_t n,
     }
 }
 
+void sim_state_put(struct bytes rows, uint8_t table, uint64_t key,
+                   struct bytes value, struct buf *out)
+{
+    const struct table_write write = {
+        .table = table, .key = key, .value = value};
+    merge(rows, &write, 1, out);
+}
+
 /* ---- tables */
 
 static void forget_places(struct tables *t)

@@ -225,6 +225,9 @@ void sim_cluster_begin(struct sim_node *n);
 void sim_cluster_end(struct sim_node *n);
 
 /* ---- sim_state.c */
+/* Appends `rows` with one row added or replaced. */
+void sim_state_put(struct bytes rows, uint8_t table, uint64_t key,
+                   struct bytes value, struct buf *out);
 /* What the next tables_open() finds. */
 void sim_state_found(struct bytes rows);
 /* Appends the rows as they are now: the next checkpoint. */

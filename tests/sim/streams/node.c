@@ -29,43 +29,11 @@ static bool find_stream(const struct mq_node *n, struct stream_info *out)
 
 /* ---- life */
 
-static void *node_load(struct sim_node *node, struct bytes saved)
-{
-    struct mq_node *n = mem_zalloc(1, sizeof *n);
-    default_node_open(n, node, saved);
-    return n;
-}
-
-static void *node_create(struct sim_node *node)
-{
-    return node_load(node, (struct bytes){0});
-}
-
-static void node_save(const void *m, struct buf *out)
-{
-    sim_state_cut(((const struct mq_node *)m)->node->checkpoint, out);
-}
-
-static void node_install(void *m, struct bytes saved)
-{
-    sim_state_install(((struct mq_node *)m)->node->checkpoint, saved);
-}
-
-static uint64_t node_hash(const void *m)
-{
-    return machine_hash(replica_machine(((const struct mq_node *)m)->replica));
-}
-
 static void node_destroy(void *m)
 {
     const struct streams_run *run = run_of(m);
     default_node_close(m, run->conns, run->conn_count);
     mem_free(m);
-}
-
-static void run_worker(void *m, unsigned thread)
-{
-    mq_worker_turn(&((struct mq_node *)m)->workers[thread - 1]);
 }
 
 static void forget(void *run)
@@ -204,15 +172,15 @@ static void verdict(const void *m)
 const struct sim_machine sim_streams = {
     .name = "streams",
     .entry_bytes_max = 2 * (size_t)LANE_READ_BYTES,
-    .create = node_create,
-    .load = node_load,
+    .create = default_node_create,
+    .load = default_node_load,
     .destroy = node_destroy,
     .applied = after_entry,
-    .install = node_install,
-    .hash = node_hash,
+    .install = default_node_install,
+    .hash = default_node_hash,
     .hash_every = HASH_EVERY,
-    .save = node_save,
-    .run = run_worker,
+    .save = default_node_save,
+    .run = default_node_run,
     .step = node_step,
     .rests = node_rests,
     .verdict = verdict,
