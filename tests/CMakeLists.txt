@@ -382,6 +382,8 @@ if(mqttload_sources)
     Threads::Threads)
   add_executable(relay bench/relay.c)
   target_link_libraries(relay PRIVATE flags)
+  add_executable(keyload bench/keyload.c)
+  target_link_libraries(keyload PRIVATE flags OpenSSL::SSL)
 
   # What a message costs, in instructions. Other load makes the batches smaller
   # and the count higher.
