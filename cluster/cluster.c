@@ -438,6 +438,11 @@ bool cluster_full(const struct cluster *c)
     return log_writer_full(c->writer) && (c->sole || stands);
 }
 
+bool cluster_peek(const struct cluster *c, uint64_t index, struct bytes *out)
+{
+    return core_peek(c->core, index, out);
+}
+
 uint64_t cluster_applied(const struct cluster *c)
 {
     return core_applied(c->core);

@@ -122,6 +122,10 @@ void cluster_set_state_full(struct cluster *c, bool full);
 void cluster_set_page_percent(struct cluster *c, uint16_t percent);
 const struct cluster_stores *cluster_stores(const struct cluster *c);
 uint64_t cluster_applied(const struct cluster *c);
+/* The payload of a log entry that is not applied yet, and may never be; empty
+ * if it is not a command. Valid until the next call into the cluster. False if
+ * the entry is not in memory. */
+bool cluster_peek(const struct cluster *c, uint64_t index, struct bytes *out);
 uint64_t cluster_live(const struct cluster *c);
 bool cluster_is_leader(const struct cluster *c);
 /* True for a cluster of one (no listener). */

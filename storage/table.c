@@ -488,6 +488,9 @@ uint64_t tables_view_version(const struct tables_view *v)
     return mdb_txn_id(v->txn);
 }
 
+/* The pages of a larger value are requested together, not fault by fault. */
+#define READ_AHEAD_VALUE_BYTES (32u << 10)
+
 int tables_view_get(struct tables_view *v, uint8_t table, uint64_t key,
                     struct bytes *out)
 {
@@ -498,6 +501,9 @@ int tables_view_get(struct tables_view *v, uint8_t table, uint64_t key,
     MDB_val k = env_val(&key, sizeof key);
     MDB_val val;
     int rc = mdb_get(v->txn, v->t->dbs[table], &k, &val);
+    if (rc == 0 && val.mv_size >= READ_AHEAD_VALUE_BYTES) {
+        read_ahead(&(struct read_ahead){0}, val.mv_data, val.mv_size);
+    }
     return rc != 0 ? env_error(rc) : row_decode(table, key, val, out);
 }
 

@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "broker/replica/history.h"
 #include "broker/replica/internal.h"
+#include "broker/replica/prefetch.h"
 #include "broker/replica/reader.h"
 #include "broker/state/commands/backlog_plan.h"
 #include "broker/state/ground/delayed_gone.h"
@@ -48,6 +49,8 @@
 void replica_backlog_start(struct replica *r)
 {
     r->reader = disk_reader_start(cluster_base(r->cluster), r->tables);
+    r->prefetch =
+        prefetch_start(r->cluster, r->tables, machine_delayed(r->machine));
     replica_backlog_measure(r);
 }
 
@@ -56,6 +59,8 @@ void replica_backlog_stop(struct replica *r)
     struct disk_reader *reader = r->reader;
     r->reader = NULL;
     disk_reader_stop(reader);
+    prefetch_stop(r->prefetch);
+    r->prefetch = NULL;
 }
 
 void replica_backlog_measure(struct replica *r)

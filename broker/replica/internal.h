@@ -104,6 +104,7 @@ struct replica {
 
     /* backlogs */
     struct disk_reader *reader; /* NULL while no state environment is open */
+    struct prefetch *prefetch;  /* likewise */
     unsigned refills_in_flight; /* reads and proposals of the current round */
     unsigned listings;
     uint32_t indexed_lane; /* of a read for the history's index; 0: none */

@@ -9,6 +9,7 @@
 #include "broker/replica/bridges.h"
 #include "broker/replica/internal.h"
 #include "broker/replica/node_name.h"
+#include "broker/replica/prefetch.h"
 #include "broker/replica/requests.h"
 #include "broker/replica/ticket_sync.h"
 #include "broker/state/model/backlog.h"
@@ -99,7 +100,8 @@ static bool can_apply(void *ctx, bool omitted)
     r->omitted = omitted;
     r->apply_waits = replica_backlog_load(r) >= REPLICA_LOAD_STOP &&
                      (omitted || !checkpoint_full(r->checkpoint));
-    return !r->apply_waits;
+    return !r->apply_waits &&
+           (r->prefetch == NULL || prefetch_is_ready(r->prefetch));
 }
 
 static void node_up(void *ctx, const struct cluster_entry *e, uint64_t node,
@@ -444,15 +446,14 @@ static bool before_sleep(void *ctx)
         more |=
             checkpoint_step(r->checkpoint, clock_boot_ms(), r->log_bytes, hold);
         more |= lanes_step(machine_lanes(r->machine));
-        more |= delayed_step(machine_delayed(r->machine), replica_now_ms(r),
-                             DELAYED_NEAR_MS);
+        more |= prefetch_step(r->prefetch, replica_now_ms(r));
     }
+    more |= r->apply_waits && can_apply(r, r->omitted);
     forget_view(r);
     atomic_store_explicit(&r->retained,
                           retained_count(machine_retained(r->machine)),
                           memory_order_relaxed);
     stop_step(r);
-    more |= r->apply_waits && can_apply(r, r->omitted);
     more |= r->proposals.building != NULL;
     return more || !inbox_sleep(r->inbox);
 }

@@ -171,6 +171,17 @@ static void apply_config(struct core *c, const struct log_entry *raw,
     }
 }
 
+bool core_peek(const struct core *c, uint64_t index, struct bytes *out)
+{
+    const struct log_entry *raw = consensus_entry(c->raft, index);
+    struct entry e;
+    bool command = raw != NULL && raw->type == CONSENSUS_COMMAND &&
+                   entry_decode(raw->payload, &e) == 0 &&
+                   e.kind == ENTRY_COMMAND;
+    *out = command ? e.payload : (struct bytes){0};
+    return raw != NULL;
+}
+
 void core_apply_one(struct core *c)
 {
     uint64_t index = c->applied + 1;

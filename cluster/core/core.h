@@ -202,6 +202,8 @@ const struct cluster_stores *core_stores(const struct core *c);
 void core_status(const struct core *c, struct cluster_status *out);
 enum cluster_role core_role(const struct core *c);
 uint64_t core_applied(const struct core *c);
+/* See cluster_peek(). */
+bool core_peek(const struct core *c, uint64_t index, struct bytes *out);
 uint64_t core_commit(const struct core *c);
 /* Leader: a live node has yet to acknowledge a committed entry, and to be told
  * that it is committed. */

@@ -1,0 +1,278 @@
+#include "broker/replica/prefetch.h"
+
+#include "base/clock.h"
+#include "base/inbox.h"
+#include "base/mem.h"
+#include "base/thread.h"
+#include "broker/state/ground/command.h"
+#include "broker/state/ground/delayed.h"
+#include "cluster/cluster.h"
+
+#include <stdatomic.h>
+#include <sys/resource.h>
+
+#define READERS       8u
+#define JOB_IDS       4u
+#define JOBS_AHEAD    1024u /* no later entry is looked at beyond these */
+#define ENTRIES_AHEAD 256u
+#define SLOW_READ_US  30u   /* a slower read may have gone to the disk */
+#define COLD_MS       1000u /* the pool is used for so long after a disk read */
+#define INLINE_BYTES  (1u << 20) /* for one entry; the pool reads the rest */
+
+struct fetch_job {
+    struct inbox_item item;
+    struct list link;
+    uint64_t index; /* of the log entry that waits for it */
+    uint64_t ids[JOB_IDS];
+    size_t count;
+    bool read_disk;
+};
+
+struct pool_reader {
+    struct prefetch *prefetch;
+    struct thread *thread; /* NULL until its first job */
+    struct inbox *jobs;
+    struct inbox_item stop;
+    bool stopped;
+};
+
+struct prefetch {
+    struct cluster *cluster;
+    struct tables *tables;
+    struct delayed *delayed;
+    struct pool_reader readers[READERS];
+    unsigned next_reader;
+    struct inbox *results;
+    _Atomic bool stopping;
+
+    struct list for_entries; /* unfinished jobs, by index */
+    struct list for_step;
+    size_t job_count;
+    struct buf ids;
+    uint64_t scanned; /* log index */
+    uint64_t step_ms; /* cluster time of the step that waits; 0: none */
+    uint64_t cold_until_ms;
+    long disk_reads; /* of the cluster thread, at the last look */
+};
+
+static long own_disk_reads(void)
+{
+    struct rusage usage = {0};
+    (void)getrusage(RUSAGE_THREAD, &usage);
+    return usage.ru_majflt;
+}
+
+/* ---- the pool */
+
+/* Errors are left to apply, which reads the same rows. */
+static void on_job(void *ctx, struct inbox_item *item)
+{
+    struct pool_reader *reader = ctx;
+    if (item == &reader->stop) {
+        reader->stopped = true;
+        return;
+    }
+    struct prefetch *p = reader->prefetch;
+    struct fetch_job *job = container_of(item, struct fetch_job, item);
+    struct tables_view *view = NULL;
+    long before = own_disk_reads();
+    if (!atomic_load(&p->stopping) && tables_view_open(p->tables, &view) == 0) {
+        for (size_t i = 0; i < job->count; i++) {
+            struct bytes value;
+            (void)tables_view_get(view, ROW_DELAYED, job->ids[i], &value);
+        }
+        tables_view_close(view);
+    }
+    job->read_disk = own_disk_reads() != before;
+    inbox_post(p->results, item);
+}
+
+static void run(void *arg)
+{
+    struct pool_reader *reader = arg;
+    while (!reader->stopped) {
+        (void)inbox_wait(reader->jobs, -1);
+    }
+}
+
+static void submit(struct prefetch *p, struct fetch_job *job)
+{
+    struct pool_reader *reader = &p->readers[p->next_reader++ % READERS];
+    if (reader->thread == NULL) {
+        reader->thread = thread_start("prefetch", run, reader);
+    }
+    p->job_count++;
+    inbox_post(reader->jobs, &job->item);
+}
+
+static void on_result(void *ctx, struct inbox_item *item)
+{
+    struct prefetch *p = ctx;
+    struct fetch_job *job = container_of(item, struct fetch_job, item);
+    if (job->read_disk) {
+        p->cold_until_ms = clock_mono_ms() + COLD_MS;
+    }
+    p->job_count--;
+    list_remove(&job->link);
+    mem_free(job);
+}
+
+/* ---- reading */
+
+static bool is_cold(struct prefetch *p)
+{
+    if (p->cold_until_ms != 0 && clock_mono_ms() >= p->cold_until_ms) {
+        p->cold_until_ms = 0;
+    }
+    return p->cold_until_ms != 0;
+}
+
+static size_t read_inline(struct prefetch *p, uint64_t id)
+{
+    uint64_t began_us = clock_mono_us();
+    size_t bytes = delayed_preload(p->delayed, id);
+    if (clock_mono_us() - began_us >= SLOW_READ_US) {
+        long before = p->disk_reads;
+        p->disk_reads = own_disk_reads();
+        if (p->disk_reads != before) {
+            p->cold_until_ms = clock_mono_ms() + COLD_MS;
+        }
+    }
+    return bytes;
+}
+
+/* Reads the messages in p->ids, or appends jobs for them to `jobs`. */
+static void fetch(struct prefetch *p, struct list *jobs, uint64_t index)
+{
+    struct reader ids = reader_of(buf_bytes(&p->ids));
+    size_t bytes = 0;
+    while (reader_left(&ids) > 0 && bytes < INLINE_BYTES && !is_cold(p)) {
+        bytes += read_inline(p, reader_u64(&ids));
+    }
+    while (reader_left(&ids) > 0) {
+        struct fetch_job *job = mem_zalloc(1, sizeof *job);
+        job->index = index;
+        while (job->count < JOB_IDS && reader_left(&ids) > 0) {
+            job->ids[job->count++] = reader_u64(&ids);
+        }
+        list_push_back(jobs, &job->link);
+        submit(p, job);
+    }
+    buf_clear(&p->ids);
+}
+
+/* ---- log entries */
+
+static void want_id(struct prefetch *p, uint64_t id)
+{
+    if (delayed_is_on_disk(p->delayed, id)) {
+        buf_add_u64(&p->ids, id);
+    }
+}
+
+static void want_name(struct prefetch *p, struct bytes username,
+                      struct bytes name)
+{
+    uint64_t id =
+        name.len > 0 ? delayed_named_on_disk(p->delayed, username, name) : 0;
+    if (id != 0) {
+        buf_add_u64(&p->ids, id);
+    }
+}
+
+static void want_for(struct prefetch *p, const struct command *c)
+{
+    if (c->type == COMMAND_PUBLISH || c->type == COMMAND_STEP) {
+        const struct command_step *step = &c->publish.step;
+        want_name(p, c->publish.username, c->publish.delayed_id);
+        want_name(p, step->api ? (struct bytes){0} : step->owner, step->cancel);
+    } else if (c->type == COMMAND_CANCEL) {
+        want_id(p, c->cancel.id);
+    } else if (c->type == COMMAND_MOVE) {
+        want_id(p, c->move.id);
+    }
+}
+
+/* Looks at the entries up to `last` that are in the log, committed or not. */
+static void scan(struct prefetch *p, uint64_t last)
+{
+    uint64_t applied = cluster_applied(p->cluster);
+    struct bytes payload;
+    p->scanned = p->scanned > applied ? p->scanned : applied;
+    while (p->scanned < last && p->job_count < JOBS_AHEAD &&
+           delayed_any_on_disk(p->delayed) &&
+           cluster_peek(p->cluster, p->scanned + 1, &payload)) {
+        struct reader commands = reader_of(payload);
+        struct command c;
+        while (command_next(&commands, &c) == 1) {
+            want_for(p, &c);
+        }
+        fetch(p, &p->for_entries, ++p->scanned);
+    }
+}
+
+/* ---- the interface */
+
+struct prefetch *prefetch_start(struct cluster *cluster, struct tables *tables,
+                                struct delayed *delayed)
+{
+    struct prefetch *p = mem_zalloc(1, sizeof *p);
+    p->cluster = cluster;
+    p->tables = tables;
+    p->delayed = delayed;
+    p->results = inbox_create(cluster_base(cluster), on_result, p);
+    list_init(&p->for_entries);
+    list_init(&p->for_step);
+    for (size_t i = 0; i < READERS; i++) {
+        p->readers[i].prefetch = p;
+        p->readers[i].jobs = inbox_create(NULL, on_job, &p->readers[i]);
+    }
+    return p;
+}
+
+bool prefetch_is_ready(struct prefetch *p)
+{
+    uint64_t next = cluster_applied(p->cluster) + 1;
+    scan(p, next);
+    return list_empty(&p->for_entries) ||
+           container_of(p->for_entries.next, struct fetch_job, link)->index >
+               next;
+}
+
+bool prefetch_step(struct prefetch *p, uint64_t now_ms)
+{
+    if (is_cold(p)) {
+        scan(p, cluster_applied(p->cluster) + ENTRIES_AHEAD);
+    }
+    bool waited = p->step_ms != 0;
+    if (!waited) {
+        p->step_ms = now_ms;
+        delayed_approaching(p->delayed, now_ms + DELAYED_NEAR_MS, &p->ids);
+        fetch(p, &p->for_step, 0);
+    }
+    if (!list_empty(&p->for_step)) {
+        return false;
+    }
+    bool more = delayed_step(p->delayed, p->step_ms, DELAYED_NEAR_MS);
+    p->step_ms = 0;
+    return more || waited;
+}
+
+void prefetch_stop(struct prefetch *p)
+{
+    if (p == NULL) {
+        return;
+    }
+    atomic_store(&p->stopping, true);
+    for (size_t i = 0; i < READERS; i++) {
+        struct pool_reader *reader = &p->readers[i];
+        if (reader->thread != NULL) {
+            inbox_post(reader->jobs, &reader->stop);
+            thread_join(reader->thread);
+        }
+        inbox_destroy(reader->jobs);
+    }
+    inbox_destroy(p->results);
+    buf_close(&p->ids);
+    mem_free(p);
+}
