@@ -1,12 +1,13 @@
 /* ACK: what receivers have finished. */
 #include "broker/state/commands/handlers.h"
 #include "broker/state/model/machine_internal.h"
+#include "broker/state/model/queue_ring.h"
 
 /* The numbers of a range that can be in flight. */
 static void clip(const struct queue *q, const struct command_ack_range *r,
                  uint64_t *from, uint64_t *end)
 {
-    *from = r->first < q->first ? q->first : r->first;
+    *from = ring_seek(q, r->first);
     uint64_t last = 0;
     if (__builtin_add_overflow(r->first, r->count, &last) ||
         last > q->handed + 1) {
@@ -37,7 +38,8 @@ static bool ack_session(struct machine *m, const struct command_ack_range *r)
     uint64_t from = 0;
     uint64_t end = 0;
     clip(&s->durable->queue, r, &from, &end);
-    for (uint64_t seq = from; seq < end; seq++) {
+    for (uint64_t seq = from; seq < end;
+         seq = ring_seek(&s->durable->queue, seq + 1)) {
         if (r->kind == COMMAND_ACK_DONE) {
             (void)queue_finish(m, s, seq);
         } else if (r->kind == COMMAND_ACK_REFUSED) {

@@ -2,6 +2,7 @@
 #include "broker/state/commands/machine_read.h"
 
 #include "broker/state/model/machine_internal.h"
+#include "broker/state/model/queue_ring.h"
 #include "broker/state/model/settings_private.h"
 
 static void session_fill(const struct machine *m, const struct session *s,
@@ -168,9 +169,9 @@ void machine_queue_list(const struct machine *m, uint64_t session,
         return;
     }
     const struct queue *queue = &s->durable->queue;
-    uint64_t seq = after < queue->first ? queue->first : after + 1;
-    for (; seq < queue->next; seq++) {
-        const struct entry *e = queue->ring[seq & (queue->cap - 1)];
+    uint64_t seq = ring_seek(queue, after + 1);
+    for (; seq < queue->next; seq = ring_seek(queue, seq + 1)) {
+        const struct entry *e = entry_at(queue, seq);
         if (e == NULL || (e->flags & ENTRY_TAKEN) != 0) {
             continue;
         }
@@ -195,8 +196,7 @@ const struct group_entry *machine_queued_job(const struct machine *m,
         return NULL;
     }
     const struct queue *q = &s->durable->queue;
-    const struct entry *e =
-        seq >= q->first && seq < q->next ? q->ring[seq & (q->cap - 1)] : NULL;
+    const struct entry *e = entry_at(q, seq);
     return e != NULL ? queue_job(m, e) : NULL;
 }
 

@@ -6,12 +6,10 @@
 #include "base/planted.h"
 #include "broker/state/ground/groups/jobs.h"
 #include "broker/state/model/backlog_private.h"
+#include "broker/state/model/queue_ring.h"
 
 #include <assert.h>
 
-#define RING_MIN      8u
-#define RING_KEEP     32u /* a bigger ring is freed when the queue is empty */
-#define RING_SPARSE   16u /* it shrinks at so many slots for each number */
 #define PREFETCH_STEP UINT64_C(3) /* entries */
 
 void queue_init(struct queue *q)
@@ -20,21 +18,11 @@ void queue_init(struct queue *q)
     list_init(&q->idle);
 }
 
-static struct entry **slot_of(const struct queue *q, uint64_t seq)
-{
-    return &q->ring[seq & (q->cap - 1)];
-}
-
-static struct entry *entry_at(const struct queue *q, uint64_t seq)
-{
-    return seq < q->first || seq >= q->next ? NULL : *slot_of(q, seq);
-}
-
 /* A busy queue is worked through in order, long after its entries have left the
  * cache. Each step loads what the next one needs to find its address. */
 static void prefetch_behind(const struct queue *q, uint64_t seq)
 {
-    if (q->next - seq <= PREFETCH_STEP * 3) {
+    if (q->next - seq <= PREFETCH_STEP * 3 || seq < q->first) {
         return;
     }
     const struct entry *middle = *slot_of(q, seq + PREFETCH_STEP * 2);
@@ -46,54 +34,11 @@ static void prefetch_behind(const struct queue *q, uint64_t seq)
     }
 }
 
-static void ring_resize(struct queue *q, uint64_t need)
-{
-    size_t cap = RING_MIN;
-    while (cap < need) {
-        cap *= 2;
-    }
-    struct entry **ring = mem_zalloc(cap, sizeof(struct entry *));
-    for (uint64_t seq = q->first; seq < q->next && q->cap > 0; seq++) {
-        ring[seq & (cap - 1)] = *slot_of(q, seq);
-    }
-    mem_free(q->ring);
-    q->ring = ring;
-    q->cap = cap;
-}
-
-/* Room for the numbers [first, next]. */
-static void ring_grow(struct queue *q)
-{
-    uint64_t need = q->next - q->first + 1;
-    if (need > q->cap) {
-        ring_resize(q, need);
-    }
-}
-
-/* No memory bound counts the ring, so its size must follow the queue's. */
-static void ring_shrink(struct queue *q)
-{
-    uint64_t span = q->next - q->first;
-    if (q->cap <= RING_KEEP || span > q->cap / RING_SPARSE) {
-        return;
-    }
-    if (span > 0) {
-        ring_resize(q, 2 * span);
-        return;
-    }
-    mem_free(q->ring);
-    q->ring = NULL;
-    q->cap = 0;
-}
-
 void queue_close(struct machine *m, struct queue *q)
 {
-    for (uint64_t seq = q->first; seq < q->next && q->cap > 0; seq++) {
-        mem_free(*slot_of(q, seq));
-    }
     m->entries -= queue_count(q);
     list_remove(&q->idle);
-    mem_free(q->ring);
+    ring_close(q);
     *q = (struct queue){0};
 }
 
@@ -181,11 +126,7 @@ static void entry_remove(struct machine *m, struct entry *e)
     } else {
         waiting_sub(q, e);
     }
-    *slot_of(q, e->seq) = NULL;
-    while (q->first < q->next && *slot_of(q, q->first) == NULL) {
-        q->first++;
-    }
-    ring_shrink(q);
+    ring_remove(q, e);
     if (is_groups(e)) {
         (void)u64map_remove(&m->group_entries, entry_group(e));
     }
@@ -211,9 +152,9 @@ size_t queue_drop(struct machine *m, struct session *s, size_t max)
 {
     struct queue *q = &s->durable->queue;
     size_t n = 0;
-    while (n < max && q->first < q->next) {
-        entry_remove(m,
-                     *slot_of(q, q->first)); /* no group may take it as done */
+    while (n < max && queue_count(q) > 0) {
+        /* No group may take it as done. */
+        entry_remove(m, entry_at(q, ring_seek(q, 0)));
         n++;
     }
     return n;
@@ -300,7 +241,8 @@ uint64_t queue_handed_seq(const struct machine *m, uint64_t group_entry)
 /* The connection is gone: nobody acknowledges them any more. */
 static void taken_drop(struct machine *m, struct queue *q)
 {
-    for (uint64_t seq = q->first; q->taken > 0; seq++) {
+    for (uint64_t seq = ring_seek(q, 0); q->taken > 0;
+         seq = ring_seek(q, seq + 1)) {
         struct entry *e = entry_at(q, seq);
         if (e != NULL && (e->flags & ENTRY_TAKEN) != 0) {
             entry_remove(m, e);
@@ -467,7 +409,8 @@ static void drop_expired(struct machine *m, struct entry *e)
 }
 
 /* Packet ids follow from the numbers, so one that the client never acknowledges
- * stops all others in the end. Only a new connection frees it. */
+ * stops all others in the end, unless it becomes a straggler. Only a new
+ * connection frees it. */
 static void free_packet_ids(struct machine *m, const struct session *s)
 {
     const struct queue *q = &s->durable->queue;
@@ -520,6 +463,7 @@ void queue_return(struct machine *m, struct session *s, uint64_t unsent_from)
     q->allowance = 0;
     uint64_t sent = unsent_from == 0 ? q->handed : unsent_from - 1;
     sent = sent < q->handed ? sent : q->handed;
+    sent = sent > ring_last_straggler(q) ? sent : ring_last_straggler(q);
     q->sent = sent > q->sent ? sent : q->sent;
     for (; q->handed > q->sent; q->handed--) {
         const struct entry *e = entry_at(q, q->handed);
@@ -537,7 +481,8 @@ void queue_resume(struct machine *m, struct session *s, bool same_user)
     if (machine_clock_holds_session(&m->clock, s->row.key)) {
         return;
     }
-    for (uint64_t seq = q->first; seq <= q->handed; seq++) {
+    for (uint64_t seq = ring_seek(q, 0); seq <= q->handed;
+         seq = ring_seek(q, seq + 1)) {
         struct entry *e = entry_at(q, seq);
         if (e == NULL) {
             continue;
@@ -618,11 +563,11 @@ static struct entry *entry_new(struct machine *m, struct session *s,
     return e;
 }
 
-/* Puts it into ring and indexes; its number is in [first, next). */
+/* Puts it into ring and indexes. */
 static void entry_enter(struct machine *m, struct entry *e)
 {
     struct queue *q = &e->session->durable->queue;
-    *slot_of(q, e->seq) = e;
+    ring_insert(q, e);
     if (is_handed(q, e)) {
         inflight_add(q, e);
     } else {
@@ -641,6 +586,10 @@ void queue_add(struct machine *m, struct session *s, const struct queue_new *n)
     struct queue *q = &s->durable->queue;
     session_touch(m, s);
     struct entry *e = entry_new(m, s, n);
+    if (machine_level(m) >= 4 &&
+        (q->stragglers != NULL || q->next - q->first >= QUEUE_SPAN)) {
+        ring_pass_stragglers(q, m->rows);
+    }
     ring_grow(q);
     e->seq = q->next++;
     rows_add(m->rows, &e->row, ROW_ENTRY, machine_new_id(m));
@@ -715,7 +664,8 @@ void queue_remove_shelvable(struct machine *m, struct session *s)
 
 void queue_rows(const struct queue *q, rows_visit_fn *fn, void *ctx)
 {
-    for (uint64_t seq = q->first; seq < q->next; seq++) {
+    for (uint64_t seq = ring_seek(q, 0); seq < q->next;
+         seq = ring_seek(q, seq + 1)) {
         const struct entry *e = entry_at(q, seq);
         if (e != NULL) {
             fn(ctx, &e->row);
@@ -744,21 +694,6 @@ void entry_row_encode(void *ctx, const struct row *row, struct buf *out)
     }
 }
 
-/* A number that is not older than what is known: rows come in the order of
- * their keys, which is the order of the numbers. */
-static int entry_place(struct queue *q, uint64_t seq)
-{
-    if (seq == 0 || seq >= q->next || q->next - seq > UINT32_MAX ||
-        (q->cap > 0 && seq < q->first)) {
-        return ERR_CORRUPT;
-    }
-    if (q->cap == 0) {
-        q->first = seq;
-    }
-    ring_grow(q);
-    return *slot_of(q, seq) == NULL ? 0 : ERR_CORRUPT;
-}
-
 int entry_load(struct machine *m, uint64_t id, struct bytes value)
 {
     struct reader r = reader_of(value);
@@ -785,12 +720,14 @@ int entry_load(struct machine *m, uint64_t id, struct bytes value)
         n.job_member = reader_uvarint(&r);
         n.job_number = reader_uvarint(&r);
     }
-    int status =
-        reader_done(&r) ? entry_place(&s->durable->queue, seq) : ERR_CORRUPT;
+    int status = reader_done(&r)
+                     ? ring_prepare_load(&s->durable->queue, seq,
+                                         (flags & ENTRY_STRAGGLER) != 0)
+                     : ERR_CORRUPT;
     if (status == 0) {
         struct entry *e = entry_new(m, s, &n);
-        e->flags |=
-            flags & (ENTRY_RETAIN | ENTRY_RECEIVED | ENTRY_AGAIN | ENTRY_TAKEN);
+        e->flags |= flags & (ENTRY_RETAIN | ENTRY_RECEIVED | ENTRY_AGAIN |
+                             ENTRY_TAKEN | ENTRY_STRAGGLER);
         e->seq = seq;
         rows_adopt(m->rows, &e->row, ROW_ENTRY, id);
         entry_enter(m, e);

@@ -5,10 +5,10 @@
  *   handed to the owner   | waiting                  | of the next entry
  *
  * Nothing is handed over whose number is 65,535 or more beyond `first`, since
- * the packet id is the number modulo 65,535. Gaps are what was finished,
- * dropped or taken back; what is taken back from a client that is connected
- * keeps its place until the client has acknowledged it or is gone. Private to
- * broker/state/. */
+ * the packet id is the number modulo 65,535 (but see queue_ring.h). Gaps are
+ * what was finished, dropped or taken back; what is taken back from a client
+ * that is connected keeps its place until the client has acknowledged it or is
+ * gone. Private to broker/state/. */
 #ifndef BROKER_STATE_MODEL_QUEUE_H
 #define BROKER_STATE_MODEL_QUEUE_H
 
@@ -37,6 +37,7 @@ enum {
                               client says of it counts */
     ENTRY_JOB = 1u << 5,   /* a numbered assignment. Its member's allowance
                               limits it, and the session's window does not */
+    ENTRY_STRAGGLER = 1u << 6, /* see queue_ring.h */
 };
 
 struct entry {
@@ -55,6 +56,7 @@ struct entry {
 struct queue {
     struct entry **ring; /* cap: power of two */
     size_t cap;
+    struct stragglers *stragglers; /* NULL: none */
     uint64_t first; /* oldest unfinished, or next */
     uint64_t next;
     uint64_t handed;   /* the last number handed over */

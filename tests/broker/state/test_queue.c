@@ -339,6 +339,29 @@ Test(queue, nothing_is_handed_over_65535_beyond_the_oldest_unfinished)
     cr_assert_eq(effect_at(f, EFFECT_DELIVER, 0)->seq, 65536);
 }
 
+Test(queue, at_level_4_later_messages_skip_the_packet_ids_in_use)
+{
+    f->at.level = 4;
+    receiver(1, 65535, 0);
+    (void)send(1);
+    (void)send(1);
+    for (uint64_t seq = 3; seq <= 2 * 65535 + 5; seq++) {
+        seq += seq % 65535 == 1 ? 2 : 0;
+        (void)send(1);
+        if (effects_of(f, EFFECT_DELIVER) != 1 ||
+            fixture_ack(f, 1, COMMAND_ACK_DONE, s, seq, 1).ignored) {
+            cr_assert_fail("message %llu", (unsigned long long)seq);
+        }
+    }
+    cr_assert_eq(session_of(f, "c").inflight, 2);
+    fixture_check(f);
+    (void)fixture_ack(f, 1, COMMAND_ACK_DONE, s, 1, 1);
+    leave();
+    (void)OPEN(f, .node = 1, .conn = 2, .client = "c", .expiry_s = NEVER);
+    cr_assert_eq(effects_of(f, EFFECT_DELIVER), 1);
+    cr_assert_eq(effect_at(f, EFFECT_DELIVER, 0)->seq, 2);
+}
+
 Test(queue, a_big_queue_of_an_ended_session_is_freed_in_slices)
 {
     receiver(1, 10, 0);
