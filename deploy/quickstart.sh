@@ -332,7 +332,7 @@ has_two_workers() {
 has_twenty_jobs() { [ "$(sort -u "$@" | wc -l)" -ge 20 ]; }
 
 demo() {
-    local n tmp sub_a sub_b got job key
+    local n tmp sub_a sub_b got key
     for n in "${nodes[@]}"; do
         healthy "$n" || die "node $n is not ready; run '$0 start' first"
     done
@@ -372,9 +372,7 @@ demo() {
     mosquitto_sub -p "$(mqtt_port 3)" -q 1 -t '$share/workers/jobs' -W 60 >"$tmp/b" 2>/dev/null &
     sub_b=$!
     eventually has_two_workers || die "the consumers did not subscribe"
-    for job in $(seq 1 20); do
-        mosquitto_pub -p "$(mqtt_port 1)" -q 1 -t jobs -m "$job"
-    done
+    seq 1 20 | mosquitto_pub -p "$(mqtt_port 1)" -q 1 -t jobs -l
     eventually has_twenty_jobs "$tmp/a" "$tmp/b" || true
     kill "$sub_a" "$sub_b" 2>/dev/null || true
     wait "$sub_a" "$sub_b" || true

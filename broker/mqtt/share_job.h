@@ -11,6 +11,14 @@
 #define SHARE_JOB_WINDOW    2U
 #define SHARE_JOB_ALLOWANCE 3U
 
+/* In a burst, a member with a full window keeps its turn until it holds so many
+ * jobs, or has held one for so long. Otherwise the member that acknowledges
+ * first would get most of the burst. */
+#define SHARE_BURST_JOBS 100U
+#define SHARE_BURST_MS   200U
+/* A smaller window shows a consumer that takes time over each job. */
+#define SHARE_BURST_WINDOW 20U
+
 /* One assignment of a job to a member, and the group's policy at that time. */
 struct share_job {
     /* Id of the membership, never reused. 0: the delivery is an ordinary
@@ -23,7 +31,10 @@ struct share_job {
     uint64_t number;
     uint32_t epoch;         /* from 1; each applied RETURN raises it */
     uint32_t ack_timeout_s; /* 0: none */
-    uint16_t prefetch;      /* 0: the window adapts */
+    /* While jobs wait for the group's rate: the time between two, at least 1.
+     * Otherwise 0. */
+    uint32_t interval_ms;
+    uint16_t prefetch; /* 0: the window adapts */
     uint8_t priority;
     bool ordered; /* a rejection needs a RETURN directly before it */
     bool gated;   /* the group has a rate or max_inflight */

@@ -262,7 +262,6 @@ struct share_room { /* one per member on this node, reference counted */
     _Atomic uint32_t refs;
     _Atomic bool full;        /* written by the member's worker */
     _Atomic bool busy;        /* the same: a job would have to wait */
-    _Atomic bool affine;      /* see router_group_is_affine() */
     _Atomic bool counted;     /* its group wants to know these: */
     _Atomic uint32_t unacked; /* with the member; written by its worker */
     _Atomic uint32_t coming;  /* on the way from this node's other workers */

@@ -60,8 +60,6 @@ static void count_unacked(const struct router_group *g,
         atomic_store_explicit(&m->room->counted,
                               g->strategy == SHARE_LEAST_INFLIGHT,
                               memory_order_relaxed);
-        atomic_store_explicit(&m->room->affine, router_group_is_affine(g),
-                              memory_order_relaxed);
     }
 }
 

@@ -155,36 +155,24 @@ static const struct router_member *pick_sticky(const struct router_group *g,
     return best;
 }
 
-/* Of the members in `live`, the one with room that this key ranks lowest, else
- * the one without; whether it is the first of all. */
+/* Of the members in `live`, the one that this key ranks lowest, full or not. */
 static const struct router_member *preferred_by(const struct router_group *g,
-                                                uint64_t live, uint64_t key,
-                                                bool *first)
+                                                uint64_t live, uint64_t key)
 {
     const struct router_member *best = NULL;
-    const struct router_member *busy = NULL;
     uint64_t lowest = UINT64_MAX;
-    uint64_t lowest_busy = UINT64_MAX;
     for (size_t i = 0; i < g->member_count; i++) {
         const struct router_member *m = &g->members[i];
         uint64_t rank = share_rank(key, m->identity);
-        if (rank >= lowest || !is_live(m, live)) {
-            continue;
-        }
-        if (has_room(m)) {
+        if (rank < lowest && is_live(m, live)) {
             best = m;
             lowest = rank;
-        } else if (rank < lowest_busy) {
-            busy = m;
-            lowest_busy = rank;
         }
     }
-    *first = lowest < lowest_busy;
-    return best != NULL ? best : busy;
+    return best;
 }
 
-/* The same key again needs no look at all members. Kept is a member that has
- * room: one that stands in for another does so for the moment only. */
+/* The same key again needs no look at all members. */
 static const struct router_member *pick_known(const struct router_group *g,
                                               const struct router_choice *c)
 {
@@ -196,15 +184,11 @@ static const struct router_member *pick_known(const struct router_group *g,
     uint64_t key = sticky ? 0 : c->key;
     size_t i = key % ROUTER_KEYS;
     if (keys->v[i].at != 0 && keys->v[i].key == key) {
-        const struct router_member *m = &g->members[keys->v[i].at - 1];
-        if (sticky || has_room(m)) {
-            return m;
-        }
+        return &g->members[keys->v[i].at - 1];
     }
-    bool first = true;
     const struct router_member *m =
-        sticky ? pick_sticky(g, c) : preferred_by(g, c->live, key, &first);
-    if (m != NULL && first) {
+        sticky ? pick_sticky(g, c) : preferred_by(g, c->live, key);
+    if (m != NULL) {
         keys->v[i].key = key;
         keys->v[i].at = (uint64_t)(m - g->members) + 1;
     }
@@ -215,7 +199,6 @@ const struct router_member *router_group_pick(const struct router_group *g,
                                               uint64_t self,
                                               const struct router_choice *c)
 {
-    bool first;
     if (g->member_count == 0) {
         return NULL;
     }
@@ -232,7 +215,7 @@ const struct router_member *router_group_pick(const struct router_group *g,
         return pick_sticky(g, c);
     case SHARE_HASH_CLIENTID:
     case SHARE_HASH_TOPIC:
-        return preferred_by(g, c->live, c->key + c->tries, &first);
+        return preferred_by(g, c->live, c->key + c->tries);
     case SHARE_LOCAL:
         return pick_local(g, self, c);
     case SHARE_ROUND_ROBIN:
@@ -253,14 +236,8 @@ const struct router_member *router_group_here(const struct router_group *g,
     size_t at = router_group_position(g, preferred) % g->member_count;
     const struct router_member *m = &g->members[at];
     bool there = m->id == preferred && m->node == self;
-    if (there && (g->strategy == SHARE_STICKY || has_room(m))) {
+    if (there && (router_group_is_affine(g) || has_room(m))) {
         return m;
-    }
-    if (there && (g->strategy == SHARE_HASH_CLIENTID ||
-                  g->strategy == SHARE_HASH_TOPIC)) {
-        /* One that is full is always stood in for by the same. */
-        bool first;
-        return preferred_by(g, UINT64_C(1) << self, m->identity, &first);
     }
     return next_from(g, UINT64_C(1) << self, at, false);
 }

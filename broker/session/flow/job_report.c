@@ -114,6 +114,7 @@ void job_report_session_pace(struct session *s)
 void job_report_return(struct job_list *l)
 {
     assert(l->member != 0);
+    l->refused = false;
     if (l->left || l->epoch <= l->returned_epoch) {
         return;
     }

@@ -67,7 +67,9 @@ struct job_list {
     struct job_pace reported;
     bool stalled;
     bool ordered, gated;
-    bool qos2; /* its last job needed a second commit */
+    bool refused;         /* it is ordered, and its last job was refused */
+    uint32_t interval_ms; /* of its last job; see struct share_job */
+    bool qos2;            /* its last job needed a second commit */
     bool left; /* the membership has ended; it is not in consumer.members */
 };
 
@@ -82,13 +84,16 @@ struct consumer {
     struct list sent;      /* in sending order */
     struct list revoked;   /* in the order of revocation */
     struct list tick_link; /* in host_state.consumers while a list is active */
-    struct list refuser_link;    /* in host_state.refusers, or in none */
-    uint64_t sent_order;         /* of the last job that was sent */
-    uint64_t acked_order;        /* the highest that was acknowledged */
-    uint64_t acked_ms;           /* when a job last left the window */
-    uint64_t progress_ms;        /* see session_info.jobs_silent_ms */
-    uint64_t packets_at_send;    /* session.received_packets at the last job */
-    uint64_t due_ms;             /* no job times out earlier */
+    struct list refuser_link; /* in host_state.refusers, or in none */
+    uint64_t sent_order;      /* of the last job that was sent */
+    uint64_t acked_order;     /* the highest that was acknowledged */
+    uint64_t acked_ms;        /* when a job last left the window */
+    uint64_t progress_ms;     /* see session_info.jobs_silent_ms */
+    uint64_t packets_at_send; /* session.received_packets at the last job */
+    uint64_t due_ms;          /* no job times out earlier */
+    /* Until then, a place is kept for a rate-limited group of that priority. */
+    uint64_t paced_until_ms;
+    uint8_t paced_priority;
     uint32_t reserved_count;     /* of all lists */
     uint32_t transient_count;    /* of those, in transient groups */
     uint32_t stalled_count;      /* lists */

@@ -59,6 +59,19 @@ bool jobs_have_room(const struct job_list *l)
     return has_room(l);
 }
 
+/* Call when a job of this list is sent or acknowledged. */
+INLINED void keep_place_for_rate(const struct job_list *l)
+{
+    struct consumer *c = l->consumer;
+    if (l->interval_ms != 0 && l->interval_ms <= JOB_PACED_INTERVAL_MAX_MS &&
+        l->priority > 0) {
+        const struct session_host *h = c->session->host;
+        c->paced_priority = l->priority;
+        c->paced_until_ms = h->now_ms + l->interval_ms + JOB_KEEP_MS +
+                            UINT64_C(2) * host_state(h)->commit_ms;
+    }
+}
+
 /* ---- sending */
 
 static struct delivery delivery_of(const struct held_job *job)
@@ -87,6 +100,7 @@ static void refuse(struct held_job *job)
 static void deny(struct held_job *job)
 {
     struct session *s = job->list->consumer->session;
+    job->list->refused = job->list->ordered;
     if (job->seq != 0) {
         window_deny_durable(s, job->seq, job->qos, job->begun);
         job_report_refused(s);
@@ -193,6 +207,7 @@ static void write_job(struct held_job *job, struct publication *p)
     const struct delivery d = delivery_of(job);
     if (job->id != 0 && !delivery_fits(s, p, &d)) {
         session_extra(s)->dropped_too_large++;
+        job->list->refused = job->list->ordered;
         refuse(job);
     } else {
         write_numbered(job, p, &d);
@@ -209,7 +224,12 @@ static void send_reservation(struct held_job *job)
         drop_expired(job);
     } else if (!rights_may_have(s, &p, job->qos, job->retain)) {
         deny(job);
+    } else if (job->list->refused && !job->resent) {
+        /* It may have the key of a refused job, which another member gets. */
+        job_report_return(job->list);
+        held_job_free(job);
     } else {
+        keep_place_for_rate(job->list);
         write_job(job, &p);
     }
 }
@@ -228,6 +248,17 @@ static uint64_t waiting_since_ms(const struct job_list *l)
     return l->reserved_count > 0 ? first_of(l)->since_ms : l->stalled_ms;
 }
 
+/* A serial consumer would start any job before the rate's next one. */
+static bool yields_to_rate(const struct job_list *l)
+{
+    const struct consumer *c = l->consumer;
+    uint64_t now_ms = c->session->host->now_ms;
+    return l->priority < c->paced_priority && now_ms < c->paced_until_ms &&
+           now_ms < waiting_since_ms(l) + JOB_PACED_WAIT_MAX_MS &&
+           (consumer_in_flight(c) + 1 >= jobs_window(c) ||
+            (c->adaptive && job_window_is_serial(&c->window)));
+}
+
 static struct job_list *next_list(const struct consumer *c)
 {
     bool by_age =
@@ -239,6 +270,9 @@ static struct job_list *next_list(const struct consumer *c)
         }
         struct job_list *l =
             container_of(c->ready[i].next, struct job_list, ready_link);
+        if (yields_to_rate(l)) {
+            continue;
+        }
         if (next == NULL ||
             (by_age && waiting_since_ms(l) <= waiting_since_ms(next))) {
             next = l;
@@ -330,6 +364,7 @@ void jobs_deliver(struct session *s, struct exchange_delivery *x)
         .resent = x->job.resent};
     l->group = x->group;
     l->qos2 = job->qos == 2;
+    l->interval_ms = x->job.interval_ms;
     struct job_window *window = &l->consumer->window;
     window->fragile = x->job.fragile && !window->fixed;
     bool was_idle = job_list_use(l);
@@ -413,6 +448,7 @@ void jobs_acked(struct session *s, struct inflight_entry *e)
                          consumer_in_flight(c), c->sent.next == &job->link);
     }
     job_clock_stop(job, e->revoked);
+    keep_place_for_rate(l);
     inflight_remove(&s->receiver->outgoing, e);
     held_job_free(job);
     c->transient_stalled &= c->transient_count > 0;

@@ -13,6 +13,8 @@
  *
  * The next job comes from the highest priority that has one, and lists of equal
  * priority take turns. Every fifth job is the one that has waited longest.
+ * The jobs of a rate-limited group come one at a time, so lower priorities
+ * leave a place free for its next one.
  *
  * The state machine limits a durable group's reservations to the allowance
  * (job_report.h). Those of a transient group count towards the session's queue
@@ -27,6 +29,10 @@
 #include "broker/session/flow/job_state.h"
 
 #define JOB_OLDEST_INTERVAL 5U
+/* No place is kept for a rate with longer intervals. */
+#define JOB_PACED_INTERVAL_MAX_MS 1000U
+/* A job that has waited so long takes that place. */
+#define JOB_PACED_WAIT_MAX_MS 10000U
 
 /* A message of a transient group that the client is authorized to receive. It
  * is numbered here. */

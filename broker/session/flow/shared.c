@@ -28,6 +28,17 @@
 
 /* ---- rooms: whether a member's window is full, for those who pick */
 
+/* See SHARE_BURST_JOBS. */
+static bool takes_burst(const struct consumer *c, uint32_t jobs)
+{
+    bool is_slow = c->acked_order >= SHARE_BURST_WINDOW &&
+                   jobs_window(c) < SHARE_BURST_WINDOW;
+    return jobs < SHARE_BURST_JOBS && c->prefetch_max == 0 && !is_slow &&
+           !list_empty(&c->sent) &&
+           held_job_of(c->sent.next)->since_ms + SHARE_BURST_MS >
+               c->session->host->now_ms;
+}
+
 INLINED enum room_load load_of(const struct session *s)
 {
     const struct consumer *c = consumer_of(s);
@@ -37,7 +48,7 @@ INLINED enum room_load load_of(const struct session *s)
     }
     uint32_t jobs = consumer_in_flight(c) + c->reserved_count;
     bool busy = jobs >= jobs_window(c);
-    if ((busy && jobs >= JOB_WINDOW_CONCURRENT) ||
+    if ((busy && jobs >= JOB_WINDOW_CONCURRENT && !takes_burst(c, jobs)) ||
         s->unacked + jobs >= s->receiver->total_max) {
         return ROOM_FULL;
     }
@@ -46,9 +57,7 @@ INLINED enum room_load load_of(const struct session *s)
 
 static void tell_load(const struct session *s, struct share_room *room)
 {
-    bool affine = atomic_load_explicit(&room->affine, memory_order_relaxed);
-    atomic_store_explicit(&room->full,
-                          s->room_load >= (affine ? ROOM_FULL : ROOM_STALLED),
+    atomic_store_explicit(&room->full, s->room_load >= ROOM_STALLED,
                           memory_order_relaxed);
     atomic_store_explicit(&room->busy, s->room_load >= ROOM_BUSY,
                           memory_order_relaxed);
@@ -530,14 +539,13 @@ static bool give_free(struct session_host *h, struct publication *p,
 {
     bool full = to->room != NULL &&
                 atomic_load_explicit(&to->room->full, memory_order_relaxed);
-    if (!full || g->strategy == SHARE_STICKY || h->mesh == NULL) {
+    if (!full || router_group_is_affine(g) || h->mesh == NULL) {
         return false;
     }
     const struct way way = {.reach = DETOUR};
     const struct router_choice choice = {
         .live = h->live & ~SESSION_NODE_BIT(h->self_node),
-        .draw = rand_u64(&h->rand),
-        .key = key_of(p, g, NULL)};
+        .draw = rand_u64(&h->rand)};
     const struct router_member *other = router_pick(h->router, g, &choice);
     return other != NULL && give_elsewhere(h, p, g, other, &way) == GIVEN;
 }

@@ -59,7 +59,7 @@ Test(share, what_is_wrong_changes_nothing_and_is_named)
         "dead_letter=a/#",
         "dead_letter=$SYS/a",
         "dead_letter=$delayed/1/a",
-        "ordered=true",
+        "fair=1",
         "=",
     };
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
@@ -129,7 +129,7 @@ Test(share, equal_policies_have_equal_texts)
         {"$share", "", ""},
         {"$share/a", "strategy=sticky strategy=local", NULL},
         {"$share/a/b", "colour=red", NULL},
-        {"$share/a/b", "ordered=true", NULL},
+        {"$share/a/b", "ordered=true", "declared=true ordered=true"},
         {"$share/a",
          "a=1 b=1 c=1 d=1 e=1 f=1 g=1 h=1 i=1 j=1 k=1 l=1 m=1 n=1 "
          "o=1 p=1 q=1 r=1",

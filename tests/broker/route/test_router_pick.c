@@ -152,7 +152,7 @@ Test(router_pick, a_key_moves_only_when_its_member_leaves)
     }
 }
 
-Test(router_pick, a_full_member_is_stood_in_for_by_the_next_best)
+Test(router_pick, a_key_waits_for_its_full_member)
 {
     join_all(SHARE_HASH_CLIENTID);
     uint64_t key = 0;
@@ -160,18 +160,8 @@ Test(router_pick, a_full_member_is_stood_in_for_by_the_next_best)
         key++;
     }
     atomic_store(&rooms[4]->full, true);
-    uint64_t other = pick_key(key);
-    cr_assert_neq(other, 4);
-    cr_assert_eq(pick_key(key), other);
-    /* What came from another node is given to the same one here, each time. */
-    const struct router_group *g = router_group(r, 50);
-    uint64_t here = router_member_arrived(r, g, 4)->id;
-    cr_assert(here == 1 || here == 7);
-    cr_assert_eq(router_member_arrived(r, g, 4)->id, here);
-    atomic_store(&rooms[1]->full, true);
-    atomic_store(&rooms[7]->full, true);
-    cr_assert_eq(
-        pick(&(struct router_choice){.live = 0x2, .key = hash_u64(key)}), 4);
+    cr_assert_eq(pick_key(key), 4);
+    cr_assert_eq(router_member_arrived(r, router_group(r, 50), 4)->id, 4);
 }
 
 Test(router_pick, the_least_loaded_member_of_this_node_gets_it)
@@ -243,7 +233,7 @@ Test(router_pick, every_strategy_finds_the_one_that_is_left)
             struct router_choice choice = {
                 .live = 0x2, .draw = draw, .key = hash_u64(draw)};
             cr_assert_eq(node_of(pick(&choice)), 1);
-            if (s == SHARE_STICKY) {
+            if (router_group_is_affine(router_group(r, 50))) {
                 continue; /* it waits for its one */
             }
             atomic_store(&rooms[1]->full, true);

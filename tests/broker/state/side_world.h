@@ -232,6 +232,29 @@ static inline unsigned job_in(enum place place, unsigned n)
     return 0;
 }
 
+/* The node of consumer i reports that this job has timed out. */
+static inline void time_out_job(size_t i, unsigned job)
+{
+    take_census();
+    const struct consumer *c = &consumers[i];
+    const struct group_entry *e =
+        groups_entry(machine_groups(f->m[0]), census[job].job_id);
+    struct command_report report = {.kind = REPORT_TIMED_OUT,
+                                    .session = c->session,
+                                    .conn = c->conn,
+                                    .member = e->member->row.key,
+                                    .number = e->number,
+                                    .job = e->row.key};
+    struct buf list = {0};
+    command_report_put(&list, &report);
+    note_effects();
+    (void)fixture_apply(
+        f, c->node,
+        &(struct command){.type = COMMAND_ACK, .ack = {buf_bytes(&list), 1}});
+    note_effects();
+    buf_close(&list);
+}
+
 static inline uint64_t dropped_in_all(void)
 {
     uint64_t count = 0;

@@ -338,8 +338,9 @@ static struct group_entry *next_of(const struct groups *gs, struct group *g,
     if (g->keys != NULL) {
         return groups_keys_next(g, to);
     }
-    if (g->ready.count == 0) {
-        return NULL;
+    struct group_entry *dealt = groups_deal(g, to);
+    if (dealt != NULL || g->ready.count == 0) {
+        return dealt;
     }
     struct group_entry *e = g->suspects.count > 0
                                 ? next_in(g, &g->suspects, ordered_first(), to)

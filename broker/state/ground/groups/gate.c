@@ -54,6 +54,13 @@ bool groups_gate_admits(const struct groups *gs, const struct group *g)
            !is_early(gs, g) && g->gate.release_ms == 0;
 }
 
+uint32_t groups_gate_interval_ms(const struct group *g)
+{
+    return has_rate(g) && g->waiting.count > 0
+               ? (uint32_t)((interval_ns(g) + NS_PER_MS - 1) / NS_PER_MS)
+               : 0;
+}
+
 void groups_gate_pass(struct groups *gs, struct group *g)
 {
     if (!has_rate(g)) {

@@ -39,6 +39,8 @@ bool groups_gate_admits(const struct groups *gs, const struct group *g);
 
 /* ---- private to this folder */
 
+/* See share_job.interval_ms. */
+uint32_t groups_gate_interval_ms(const struct group *g);
 /* Uses a slot for an assignment. */
 void groups_gate_pass(struct groups *gs, struct group *g);
 /* Gives back the slot of an assignment that was never sent. */

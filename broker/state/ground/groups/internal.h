@@ -175,6 +175,10 @@ uint64_t groups_key_of(const struct group *g, const struct message *msg,
  */
 struct group_member *groups_choose(const struct group *g,
                                    const struct group_entry *e);
+/* The first waiting entry, if it is new and round robin has a member for it in
+ * strict turn; see SHARE_BURST_JOBS. Else NULL. */
+struct group_entry *groups_deal(const struct group *g,
+                                struct group_member **to);
 /* Is `a` before `b` in the choice for this key? */
 bool groups_prefers(uint64_t key, const struct group_member *a,
                     const struct group_member *b);

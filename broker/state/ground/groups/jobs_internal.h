@@ -16,6 +16,8 @@ enum group_cause {
 /* ---- pace.c */
 /* May the member be assigned another entry, provided that it serves? */
 bool groups_member_window_is_open(const struct group_member *m);
+/* May it be assigned a job of a burst, even beyond its allowance? */
+bool groups_member_takes_burst(const struct group_member *m);
 /* Updates `is_free` and `recallable`, after `has_room`. */
 void groups_pace_review(struct group_member *m);
 /* The entry has become its member's, or is about to be taken from it. */

@@ -119,6 +119,22 @@ bool groups_member_window_is_open(const struct group_member *m)
            !is_at_qos2_limit(m);
 }
 
+bool groups_member_takes_burst(const struct group_member *m)
+{
+    bool is_new = m->returns == 0 && m->last_number < SHARE_BURST_JOBS;
+    bool is_slow =
+        (is_new ? m->receive_max : group_member_window(m)) < SHARE_BURST_WINDOW;
+    if (!groups_member_serves(m) || !is_paced(m) || is_slow ||
+        m->pace.stalled || m->recalled || m->parked > 0 || m->assigned == 0) {
+        return false;
+    }
+    const struct group_entry *oldest =
+        container_of(m->entries.next, const struct group_entry, link);
+    return m->assigned < SHARE_BURST_JOBS &&
+           m->assigned_bytes < m->group->window_bytes &&
+           oldest->assigned_ms + SHARE_BURST_MS > m->group->groups->now_ms;
+}
+
 static void set_counted(bool *flag, size_t *count, bool value)
 {
     *count -= *flag;
@@ -219,6 +235,7 @@ struct share_job groups_job_of(const struct group_entry *e)
                   !p->redeliver_qos2;
     job.id = e->row.key;
     job.number = e->number;
+    job.interval_ms = groups_gate_interval_ms(e->group);
     job.resent = e->number <= e->member->resent_upto;
     return job;
 }
@@ -254,6 +271,10 @@ void groups_pace(struct groups *gs, struct group_member *m,
         m->pace = *pace;
         m->pace.window = higher(pace->window, 1);
         groups_member_review(m);
+        if (gs->level >= GROUP_KEYS_LEVEL && m->recallable &&
+            m->assigned > pace->allowance) {
+            groups_recall(gs, m); /* it is too slow for its part of a burst */
+        }
     }
 }
 

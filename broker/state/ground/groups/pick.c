@@ -216,6 +216,46 @@ static struct group_member *go_round(const struct group *g,
     return NULL;
 }
 
+/* ---- bursts */
+
+/* Members that one job of a burst may pass over. */
+#define DEAL_PASSED_MAX 16u
+
+/* Jobs that a node's failure would bury, and those under a limit, stay in the
+ * backlog. */
+static bool deals_bursts(const struct group *g)
+{
+    const struct share_policy *p = &g->policy;
+    return g->groups->level >= GROUP_KEYS_LEVEL && g->online > 1 &&
+           g->free_count < g->online && strategy_of(g) == SHARE_ROUND_ROBIN &&
+           p->prefetch == 0 && p->rate_messages == 0 && p->max_deliveries != 1;
+}
+
+struct group_entry *groups_deal(const struct group *g, struct group_member **to)
+{
+    struct group_entry *e =
+        deals_bursts(g) ? ordered_at(&g->waiting, ordered_first()) : NULL;
+    if (e == NULL || e->seen != NULL || e->refused != NULL ||
+        e->body->message->published_ms + SHARE_BURST_MS <= g->groups->now_ms) {
+        return NULL;
+    }
+    const struct group_member *last = groups_member(g->groups, g->rotor);
+    const struct list *it =
+        last != NULL && last->group == g ? &last->link : &g->members;
+    for (size_t n = 0; n < g->member_count && n < DEAL_PASSED_MAX; n++) {
+        struct list *next =
+            it->next != &g->members ? it->next : g->members.next;
+        struct group_member *m = container_of(next, struct group_member, link);
+        bool is_qos2 = e->qos == 2 && m->qos == 2;
+        if (m->is_free || (!is_qos2 && groups_member_takes_burst(m))) {
+            *to = m;
+            return e;
+        }
+        it = next;
+    }
+    return NULL;
+}
+
 /* ---- those with room, by load: the same choice as scan() */
 
 struct load {

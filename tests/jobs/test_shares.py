@@ -1,0 +1,85 @@
+"""Members get even shares, and no group, job or member holds up a consumer's other work."""
+import time
+import unittest
+
+import system_modules  # noqa: F401
+import mqtt
+import tier
+from backlog_case import BacklogCase, numbered
+from consumers import publish_all
+from harness import wait_until
+from job_workers import Worker, all_runs
+
+
+class ShareTest(BacklogCase):
+    def member(self, n, subscription, **options):
+        client = mqtt.Client(self.nodes[n % 3].mqtt, f"{self.id()}-{n}", **options)
+        self.addCleanup(client.close)
+        client.subscribe(subscription, 1)
+        return client
+
+    def expect_even_bursts(self, topic):
+        """Six members take turns to read for 20 ms."""
+        members = [self.member(n, "$share/g/" + topic) for n in range(6)]
+        publishers = [mqtt.Client(node.mqtt) for node in self.nodes]
+        counts = [0] * 6
+        for burst in range(1, 9):
+            for publisher in publishers:
+                for payload in numbered(b"job", 100):
+                    publisher.publish(topic, payload, 1, wait=False)
+            for turn in range(1000):
+                end = time.monotonic() + 0.02
+                while sum(counts) < 300 * burst and time.monotonic() < end:
+                    counts[turn % 6] += members[turn % 6].message(0.002) is not None
+            self.assertEqual(sum(counts), 300 * burst)
+            self.assertLessEqual(max(counts), 50 * burst * 1.1, counts)
+            self.assertGreaterEqual(min(counts), 50 * burst * 0.86, counts)
+
+    def test_bursts_in_a_transient_group(self):
+        self.expect_even_bursts("transient")
+
+    def test_bursts_in_a_durable_group(self):
+        self.set_policy("$share/g/durable", declared=True)
+        self.expect_even_bursts("durable")
+
+    def test_a_hash_strategy_waits_for_a_busy_member(self):
+        for topic, declared in (("hash-transient", False), ("hash-durable", True)):
+            self.set_policy("$share/g/" + topic, strategy="hash_topic", declared=declared)
+            members = [self.member(n, "$share/g/" + topic) for n in range(3)]
+            publish_all(self.nodes[0].mqtt, "", topic, numbered(b"job", 300))
+            time.sleep(0.7)  # longer than a stall takes
+            self.assertEqual(sum(m.message(0.1, ack=False) is not None for m in members), 1)
+
+    @tier.deep_only
+    def test_a_rate_is_reached_beside_long_jobs(self):
+        self.set_policy("$queue/sms", rate_messages=20, priority=2, prefetch=1)
+        self.set_policy("$queue/bulk", prefetch=1)
+        publish_all(self.nodes[0].mqtt, "", "bulk", numbered(b"bulk", 200))
+        publish_all(self.nodes[0].mqtt, "", "sms", numbered(b"sms", 400))
+
+        def job_s(job):
+            kind, number = job.payload.split()
+            return 0.3 + int(number) % 8 / 10 if kind == b"bulk" else 0.002
+        workers = [Worker(self.nodes[n % 3].mqtt, f"w{n}", ["$queue/bulk", "$queue/sms"], job_s)
+                   for n in range(4)]
+        for worker in workers:
+            self.addCleanup(worker.stop)
+        time.sleep(8)
+        kinds = [payload.split()[0] for payload in all_runs(workers)]
+        self.assertGreater(kinds.count(b"sms"), 0.85 * 160)
+        self.assertGreater(kinds.count(b"bulk"), 22)
+
+    @tier.deep_only
+    def test_one_open_job_does_not_use_up_the_packet_ids(self):
+        self.set_policy("$queue/ids", prefetch=500)
+        member = self.member(0, "$queue/ids", clean=False)
+        publish_all(self.nodes[0].mqtt, "", "ids", numbered(b"job", 67000), window=100)
+        first = member.message(ack=False)
+        for _ in range(66999):
+            self.assertNotEqual(member.message().id, first.id)
+        member.ack(mqtt.PUBACK, first.id)
+        wait_until(lambda: self.call("$queue/ids")["unfinished"] == 0, 10, "the first job ends")
+
+
+if __name__ == "__main__":
+    unittest.main()
