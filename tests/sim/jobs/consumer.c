@@ -11,6 +11,7 @@
 
 #define POOL_SIZE  6U
 #define BATCH_SIZE 8U
+#define TURN_US    (20 * JOBS_MS) /* of one of the equal consumers */
 
 /* ---- connections */
 
@@ -18,7 +19,7 @@ static void write_connect(const struct job_consumer *c, size_t index)
 {
     char id[16];
     struct buf properties = {0};
-    (void)snprintf(id, sizeof id, "worker-%zu", index);
+    (void)snprintf(id, sizeof id, JOBS_CLIENT, index);
     property_put_u32(&properties, PROPERTY_SESSION_EXPIRY,
                      c->persistent ? UINT32_MAX : 0);
     property_put_u16(&properties, PROPERTY_RECEIVE_MAXIMUM, c->receive_max);
@@ -112,6 +113,11 @@ static bool is_bad(const struct jobs *j, const struct task *t,
     return j->scenario.trouble == trouble && t->job == j->scenario.bad_job;
 }
 
+static bool suffers(const struct jobs *j, enum trouble trouble)
+{
+    return j->scenario.trouble == trouble && !j->healed;
+}
+
 static void write_step(struct job_consumer *c, struct task *t)
 {
     char id[24];
@@ -152,6 +158,11 @@ static bool acknowledge(struct jobs *j, struct job_consumer *c, struct task *t)
 {
     if (is_bad(j, t, TROUBLE_ABANDONED)) {
         return false;
+    }
+    if (suffers(j, TROUBLE_FAILING) && j->jobs[t->job].topic % 4 != 3) {
+        j->jobs[t->job].holders--;
+        mq_write_rejection(c->conn, t->packet_id);
+        return true;
     }
     j->jobs[t->job].acknowledged_by |= 1U << (size_t)(c - j->consumers);
     if (j->scenario.steps && !t->stepped) {
@@ -206,12 +217,20 @@ static void start_tasks(struct jobs *j, struct job_consumer *c)
                                             ? 50 * JOBS_MS
                                             : duration_of(j, t->job));
             t->ends_at += t->late ? (JOBS_TIMEOUT_S + 1) * JOBS_SECOND : 0;
+            if (suffers(j, TROUBLE_SLOW) && c == j->consumers) {
+                t->ends_at += 3 * JOBS_SECOND;
+            }
         }
     }
 }
 
 static void work(struct jobs *j, struct job_consumer *c)
 {
+    size_t turn = j->sim->now / TURN_US % j->consumer_count;
+    if ((suffers(j, TROUBLE_HUNG) && c == j->consumers) ||
+        (j->scenario.equal && c != &j->consumers[turn])) {
+        return;
+    }
     start_tasks(j, c);
     for (size_t i = 0; i < c->task_count; i++) {
         struct task *t = &c->tasks[i];
@@ -248,9 +267,12 @@ static void on_publish(struct jobs *j, struct job_consumer *c,
                                p->attempt == 1,
                        .arrived_at = j->sim->now};
     j->jobs[job].holders++;
+    c->received++;
     c->idle_since = 0;
     if (c->kind == CONSUMER_EARLY) {
         (void)acknowledge(j, c, t);
+    } else if (j->scenario.equal) {
+        work(j, c);
     }
 }
 

@@ -1,10 +1,11 @@
 /* Jobs runs: whole nodes serve one durable group to consumers that take time
- * over their jobs. See tests/sim/README.md for the invariants J1 to J10.
+ * over their jobs. See tests/sim/README.md for the invariants J1 to J12.
  *
  *   run.c       draws a scenario, publishes the jobs and causes the trouble
  *   node.c      a node as a struct sim_machine, and the reference machine
  *   consumer.c  MQTT 5.0 clients that acknowledge as real libraries do
  *   oracle.c    the invariants
+ *   waiting.c   those about waiting jobs, and about the members' shares
  *   history.c   the invariant of the history
  *
  * Times are in simulated microseconds. One thread. */
@@ -15,26 +16,32 @@
 
 #define JOBS_GROUP   "$share/g/j/#"
 #define JOBS_SETTING "shared_group/g/j/#"
+#define JOBS_TOPIC   "j/%u"
+#define JOBS_CLIENT  "worker-%zu"
 #define JOBS_MS      UINT64_C(1000)
 #define JOBS_SECOND  (1000 * JOBS_MS)
 enum {
     JOBS_MAX = 400,
-    JOBS_KEYS = 7,
     JOBS_CONSUMERS_MAX = 5,
     JOBS_REPORTS_MAX = 16,
     JOBS_TIME_MAX_MS = 2000, /* of a timed job; of waiting for a batch */
     JOBS_TIMEOUT_S = 4,
+    JOBS_RETRY_S = 6,
+    JOBS_SIZE_MAX = 4096, /* of a payload */
 };
 
 enum trouble {
     TROUBLE_NONE,
+    TROUBLE_HUNG,         /* the first consumer finishes nothing */
+    TROUBLE_SLOW,         /* it needs 3 s more for each job */
     TROUBLE_UNSUBSCRIBES, /* consumers stop gracefully, and come back */
     TROUBLE_PAUSES,
+    TROUBLE_FAILING,   /* the jobs of most keys are rejected */
     TROUBLE_POISON,    /* one job crashes each consumer that starts it */
     TROUBLE_ABANDONED, /* one job is never acknowledged */
     TROUBLE_HANG_UPS,  /* of consumers */
     TROUBLE_NODES,     /* they crash and restart */
-    TROUBLE_UPGRADE,   /* from feature level 2, node by node */
+    TROUBLE_UPGRADE,   /* from feature level 2 or 3, node by node */
     TROUBLE_MIXED,     /* unsubscribes, pauses, hang-ups and nodes */
     TROUBLES,
 };
@@ -42,7 +49,14 @@ enum trouble {
 struct jobs_scenario {
     enum trouble trouble;
     uint8_t qos;
-    bool ordered;
+    bool ordered, fair;
+    bool skewed; /* half of the jobs have one key */
+    bool mixed_sizes;
+    bool equal; /* the consumers are alike, and take turns to work */
+    uint32_t key_count;
+    uint32_t head_max;  /* queue_head_max; 0: the default */
+    uint32_t old_level; /* of TROUBLE_UPGRADE */
+    uint32_t max_inflight, max_inflight_per_key, rate_messages;
     bool repeats_reports;
     bool steps; /* jobs have keys and are repeated; results have job-ack */
     uint32_t ack_timeout_s, max_deliveries, prefetch, grace_s;
@@ -54,13 +68,16 @@ struct jobs_scenario {
 
 /* A job's payload is its number, from 1. */
 struct job {
-    uint64_t rank;         /* its position in the log; 0: not there */
-    uint64_t id;           /* of its message */
-    uint64_t session;      /* the first that was sent it */
-    uint64_t unsent_since; /* it could have gone to a consumer; 0: no */
-    uint64_t seen_at;      /* last time that it was in the reference */
-    uint32_t written;      /* PUBLISH packets */
-    uint32_t holders;      /* live connections that owe its acknowledgement */
+    uint32_t key; /* the number of the first job with its topic */
+    uint32_t topic;
+    uint64_t rank;          /* its position in the log; 0: not there */
+    uint64_t id;            /* of its message */
+    uint64_t session;       /* the first that was sent it */
+    uint64_t unsent_since;  /* it could have gone to a consumer; 0: no */
+    uint64_t overdue_since; /* it and an idle consumer have waited for 1 s */
+    uint64_t seen_at;       /* last time that it was in the reference */
+    uint32_t written;       /* PUBLISH packets */
+    uint32_t holders;       /* live connections that owe its acknowledgement */
     uint32_t letters;
     uint32_t results;
     uint32_t acknowledged_by; /* a bit for each consumer; steps count too */
@@ -105,6 +122,7 @@ struct job_consumer {
     bool persistent;
     uint16_t receive_max;
     uint16_t last_step_id;
+    uint32_t received; /* jobs */
     enum consumer_state state;
     struct mq_conn *conn;
     uint64_t session;    /* any number that identifies it */
@@ -135,11 +153,14 @@ void jobs_oracle_received(struct jobs *j, const struct job_consumer *c,
                           uint32_t job);
 void jobs_oracle_command(struct jobs *j, uint64_t node, const struct command *c,
                          const struct machine_result *result);
+/* The job with this payload. */
+uint32_t jobs_number_of(struct bytes payload);
 /* Every 100 ms. */
 void jobs_oracle_step(struct jobs *j);
 /* The reference's group; NULL before it is declared. */
 struct group *jobs_group(const struct jobs *j);
 void jobs_oracle_finish(struct jobs *j);
+void jobs_oracle_shares(const struct jobs *j);
 /* After that. */
 void jobs_oracle_history(const struct jobs *j);
 
@@ -155,7 +176,7 @@ struct jobs {
     struct jobs_scenario scenario;
     struct job jobs[JOBS_MAX + 1];
     uint32_t published;
-    uint64_t ranks, first_rank[JOBS_KEYS];
+    uint64_t ranks, first_rank[JOBS_MAX + 1];
     struct job_consumer consumers[JOBS_CONSUMERS_MAX];
     size_t consumer_count;
     struct mq_conn **conns; /* all of the run */
@@ -166,6 +187,7 @@ struct jobs {
     /* A machine that applies the log once, and is never reloaded. */
     struct machine *reference;
     uint64_t reference_index, reference_live[MQ_NODES];
+    uint64_t reference_ms; /* the stamp of its last entry */
     /* The latest reports in the log, to be proposed again. */
     struct logged_report {
         uint64_t node;
@@ -173,6 +195,7 @@ struct jobs {
     } reports[JOBS_REPORTS_MAX];
     size_t report_count;
 
+    bool healed;          /* the trouble has ended */
     uint64_t stable_from; /* the nodes have recovered from the last crash */
     uint64_t keys_known_until; /* jobs are repeated only before this */
     uint64_t paused_at;        /* 0: the operator has not paused the group */
@@ -183,11 +206,6 @@ static inline bool jobs_run_late(const struct jobs_scenario *s)
 {
     return s->steps && s->ack_timeout_s != 0 &&
            (s->trouble == TROUBLE_HANG_UPS || s->trouble == TROUBLE_MIXED);
-}
-
-static inline uint32_t jobs_key_of(uint32_t job)
-{
-    return job % JOBS_KEYS;
 }
 
 /* Proposes a command on this node. False if the node is not serving. */

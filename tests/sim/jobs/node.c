@@ -96,6 +96,7 @@ static void on_entry(void *m, const struct cluster_entry *e)
         return;
     }
     j->reference_index = e->index;
+    j->reference_ms = e->stamp_ms;
     const struct machine_at at = position_of(e);
     /* Every command has at least four bytes. */
     size_t max = e->payload.len / 4 + 1;

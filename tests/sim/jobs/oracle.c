@@ -1,4 +1,4 @@
-/* Invariants J1 to J7 and J9, from the packets on the wire and the reference
+/* Invariants J1 to J6 and J9, from the packets on the wire and the reference
  * machine.
  */
 #include "tests/sim/jobs/jobs.h"
@@ -8,7 +8,6 @@
 
 #include <inttypes.h>
 
-#define UNSENT_MAX_US  (2 * JOBS_SECOND)
 #define PAUSE_TAKES_US JOBS_SECOND
 
 static bool has_node_faults(const struct jobs_scenario *s)
@@ -36,7 +35,7 @@ struct group *jobs_group(const struct jobs *j)
     return groups_named(machine_groups(j->reference), bytes_str(JOBS_GROUP));
 }
 
-static uint32_t number_of(struct bytes payload)
+uint32_t jobs_number_of(struct bytes payload)
 {
     struct reader r = reader_of(payload);
     uint64_t number = reader_u64(&r);
@@ -80,7 +79,7 @@ void jobs_oracle_written(struct jobs *j, uint64_t session,
     if (!s->ordered || s->qos != 1 || job->written > 1) {
         return;
     }
-    uint64_t *first = &j->first_rank[jobs_key_of(number)];
+    uint64_t *first = &j->first_rank[j->jobs[number].key];
     if (job->rank < *first) {
         sim_fail("J4: job %u is first sent after a later one of its key",
                  number);
@@ -97,7 +96,7 @@ static void check_one_holder(const struct jobs *j, const struct job_consumer *c,
             const struct task *t = &other->tasks[k];
             /* A step ends its job at the commit, before the consumer knows. */
             bool holds = !t->acknowledged && j->jobs[t->job].results == 0;
-            if (holds && jobs_key_of(t->job) == jobs_key_of(job)) {
+            if (holds && j->jobs[t->job].key == j->jobs[job].key) {
                 sim_fail("J4: jobs %u and %u of one key have two holders",
                          t->job, job);
             }
@@ -152,7 +151,7 @@ static void note_report(struct jobs *j, uint64_t node, struct bytes encoded)
 static void note_step(struct jobs *j, const struct command_publish *p,
                       const struct machine_result *result)
 {
-    uint32_t number = number_of(p->message.payload);
+    uint32_t number = jobs_number_of(p->message.payload);
     struct job *job = &j->jobs[number];
     if (p->step.job != 0) {
         sim_totals.steps += result->routed;
@@ -180,7 +179,7 @@ void jobs_oracle_command(struct jobs *j, uint64_t node, const struct command *c,
     if (c->type == COMMAND_STEP) {
         note_step(j, &c->publish, result);
     } else if (c->type == COMMAND_PUBLISH) {
-        struct job *job = &j->jobs[number_of(c->publish.message.payload)];
+        struct job *job = &j->jobs[jobs_number_of(c->publish.message.payload)];
         job->rank = ++j->ranks;
         job->id = result->id;
         sim_totals.jobs++;
@@ -194,72 +193,6 @@ void jobs_oracle_command(struct jobs *j, uint64_t node, const struct command *c,
             if (range.kind == COMMAND_ACK_REPORT) {
                 note_report(j, node, range.report);
             }
-        }
-    }
-}
-
-/* ---- the state */
-
-static void note_entry(void *ctx, const struct row *row)
-{
-    struct jobs *j = ctx;
-    if (row->table != ROW_GROUP_ENTRY) {
-        return;
-    }
-    const struct group_entry *e =
-        container_of(row, const struct group_entry, row);
-    uint32_t number = number_of(message_payload(e->body->message));
-    struct job *job = &j->jobs[number];
-    if (job->seen_at == j->sim->now || job->vanished) {
-        sim_fail("J1: job %u is in two places", number);
-    }
-    job->seen_at = j->sim->now;
-    bool eligible = job->holders == 0 && !job->acknowledged && !e->deferred &&
-                    (e->member == NULL || e->member->node != 0);
-    if (!eligible) {
-        job->unsent_since = 0;
-    } else if (job->unsent_since == 0) {
-        job->unsent_since = j->sim->now;
-    }
-}
-
-static bool has_long_idle_consumer(const struct jobs *j)
-{
-    for (size_t i = 0; i < j->consumer_count; i++) {
-        uint64_t since = j->consumers[i].idle_since;
-        if (since != 0 && j->sim->now > since + UNSENT_MAX_US) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Affinity and a member's hold after a time-out keep jobs from idle members. */
-static bool may_wait(const struct jobs *j)
-{
-    const struct group *g = jobs_group(j);
-    return group_has_affinity(g) || g->held > 0 || j->paused_at != 0 ||
-           g->policy.paused || j->sim->now < j->stable_from ||
-           machine_level(j->reference) < 3;
-}
-
-void jobs_oracle_step(struct jobs *j)
-{
-    uint64_t now = j->sim->now;
-    groups_rows(machine_groups(j->reference), note_entry, j);
-    bool waits = may_wait(j);
-    bool idle = has_long_idle_consumer(j);
-    for (uint32_t number = 1; number <= j->published; number++) {
-        struct job *job = &j->jobs[number];
-        if (job->seen_at != now) {
-            job->vanished |= job->rank != 0 && !job->acknowledged;
-        }
-        if (job->seen_at != now || waits) {
-            job->unsent_since = 0;
-        }
-        if (idle && job->unsent_since != 0 &&
-            now > job->unsent_since + UNSENT_MAX_US) {
-            sim_fail("J7: job %u stays unsent beside an idle consumer", number);
         }
     }
 }
@@ -289,7 +222,7 @@ static bool note_letter(void *ctx, const struct lane_item *item)
         sim_fail("a dead letter is malformed");
         return false;
     }
-    uint32_t number = number_of(letter.message.payload);
+    uint32_t number = jobs_number_of(letter.message.payload);
     struct job *job = &walk->jobs->jobs[number];
     /* A failed node cannot report what it has not sent. */
     bool unknown = has_node_faults(s) && (s->max_deliveries == 1 ||

@@ -27,6 +27,35 @@ static uint64_t any_node(const struct jobs *j)
 
 /* ---- the scenario */
 
+static void draw_keys(struct jobs *j)
+{
+    static const uint32_t key_counts[] = {1, 7, 8, 20, 60, 300, 100000};
+    static const uint32_t heads[] = {0, 16, 32, 64};
+    struct jobs_scenario *s = &j->scenario;
+    s->key_count = ONE_OF(j, key_counts);
+    s->head_max = ONE_OF(j, heads);
+    s->skewed = one_in(j, 3);
+    s->mixed_sizes = one_in(j, 3);
+    for (uint32_t number = 1; number <= JOBS_MAX; number++) {
+        struct job *job = &j->jobs[number];
+        bool hot = s->skewed && one_in(j, 2);
+        job->topic = hot ? 0 : (uint32_t)sim_below(j->sim, s->key_count);
+        for (job->key = 1; j->jobs[job->key].topic != job->topic; job->key++) {
+        }
+    }
+}
+
+/* The keywords that the older feature levels lack. */
+static void draw_limits(struct jobs *j)
+{
+    struct jobs_scenario *s = &j->scenario;
+    s->max_inflight = one_in(j, 8) ? 12 : 0;
+    s->rate_messages = one_in(j, 8) ? 40 : 0;
+    s->fair = one_in(j, 4);
+    s->max_inflight_per_key =
+        one_in(j, 5) ? 1 + (uint32_t)sim_below(j->sim, 3) : 0;
+}
+
 static void draw_scenario(struct jobs *j)
 {
     static const char *const strategies[] = {
@@ -38,8 +67,9 @@ static void draw_scenario(struct jobs *j)
     struct jobs_scenario *s = &j->scenario;
     s->trouble = (enum trouble)sim_below(j->sim, TROUBLES);
     s->qos = one_in(j, 4) ? 2 : 1;
-    s->ordered = one_in(j, 4);
-    s->strategy = s->ordered ? "hash_topic" : ONE_OF(j, strategies);
+    s->ordered = one_in(j, 3);
+    bool hashes = s->ordered && (s->trouble == TROUBLE_UPGRADE || one_in(j, 2));
+    s->strategy = hashes ? "hash_topic" : ONE_OF(j, strategies);
     s->repeats_reports = one_in(j, 2);
     s->ack_timeout_s = one_in(j, 2) ? JOBS_TIMEOUT_S : 0;
     s->max_deliveries = (uint32_t)sim_below(j->sim, 4);
@@ -57,12 +87,31 @@ static void draw_scenario(struct jobs *j)
     if (s->trouble == TROUBLE_ABANDONED) {
         s->ack_timeout_s = JOBS_TIMEOUT_S;
     }
+    if (s->trouble == TROUBLE_HUNG || s->trouble == TROUBLE_SLOW) {
+        s->ack_timeout_s = 0;
+    }
+    if (s->trouble == TROUBLE_FAILING) {
+        s->qos = 1;
+        s->max_deliveries = 0;
+    }
     if (s->ack_timeout_s == 0 && s->longest_ms == JOBS_TIME_MAX_MS) {
         /* A reservation behind such a job violates J7 unless it is recalled. */
         s->longest_ms *= 5;
         s->job_count /= 2;
     }
     s->steps = s->qos == 1 && s->trouble != TROUBLE_UPGRADE && one_in(j, 3);
+    draw_keys(j);
+    if (s->trouble == TROUBLE_UPGRADE) {
+        s->old_level = one_in(j, 2) ? 2 : 3;
+    } else {
+        draw_limits(j);
+    }
+    if (s->trouble == TROUBLE_NONE && one_in(j, 2)) {
+        *s = (struct jobs_scenario){.equal = true,
+                                    .qos = 1,
+                                    .strategy = "round_robin",
+                                    .job_count = s->job_count};
+    }
 }
 
 static void draw_consumers(struct jobs *j)
@@ -72,7 +121,9 @@ static void draw_consumers(struct jobs *j)
     for (size_t i = 0; i < j->consumer_count; i++) {
         struct job_consumer *c = &j->consumers[i];
         c->kind = (enum consumer_kind)sim_below(j->sim, CONSUMER_KINDS);
-        if (j->scenario.steps && c->kind == CONSUMER_EARLY) {
+        bool answers =
+            j->scenario.steps || j->scenario.trouble == TROUBLE_FAILING;
+        if (answers && c->kind == CONSUMER_EARLY) {
             c->kind = CONSUMER_SERIAL;
         }
         c->persistent = one_in(j, 2);
@@ -80,6 +131,10 @@ static void draw_consumers(struct jobs *j)
         /* Some join a group that is busy. */
         c->returns_at = j->sim->now;
         c->returns_at += one_in(j, 3) ? sim_below(j->sim, 8 * JOBS_SECOND) : 0;
+        if (j->scenario.equal) {
+            *c = (struct job_consumer){.kind = CONSUMER_POOLED,
+                                       .receive_max = UINT16_MAX};
+        }
         sim_trace(j->sim, "consumer %zu: kind %d, persistent %d, maximum %u", i,
                   (int)c->kind, c->persistent, c->receive_max);
     }
@@ -98,6 +153,14 @@ static bool set_policy(struct jobs *j, uint64_t node)
         buf_printf(&text,
                    " job_properties=true history=true prefetch=%u paused=%s",
                    s->prefetch, j->paused_at != 0 ? "true" : "false");
+        buf_printf(&text, " max_inflight=%u rate_messages=%u", s->max_inflight,
+                   s->rate_messages);
+        buf_printf(&text, " fair=%s max_inflight_per_key=%u",
+                   s->fair ? "true" : "false", s->max_inflight_per_key);
+    }
+    if (s->trouble == TROUBLE_FAILING) {
+        buf_printf(&text, " on_reject=retry retry_min_s=%d retry_max_s=%d",
+                   JOBS_RETRY_S, 2 * JOBS_RETRY_S);
     }
     sim_trace(j->sim, "trouble %d, QoS %u, bad job %u, %.*s", (int)s->trouble,
               s->qos, s->bad_job, (int)text.len, (const char *)text.data);
@@ -110,22 +173,34 @@ static bool set_policy(struct jobs *j, uint64_t node)
     return proposed;
 }
 
+/* A small head makes a few hundred jobs behave like a large backlog. */
+static void set_head(struct jobs *j)
+{
+    char value[16];
+    (void)snprintf(value, sizeof value, "%u", j->scenario.head_max);
+    sim_trace(j->sim, "%u keys, head of %s", j->scenario.key_count, value);
+    (void)jobs_submit(j, 1,
+                      &(struct command){.type = COMMAND_SETTING,
+                                        .setting = {bytes_str("queue_head_max"),
+                                                    bytes_str(value)}});
+}
+
 /* ---- load and trouble, every 100 ms */
 
 static bool publish_job(struct jobs *j, uint64_t node, uint32_t job)
 {
-    char topic[8];
-    uint8_t payload[8];
-    (void)snprintf(topic, sizeof topic, "j/%u", jobs_key_of(job));
+    char topic[16];
+    uint8_t payload[JOBS_SIZE_MAX] = {0};
+    size_t size = j->scenario.mixed_sizes ? JOBS_SIZE_MAX >> job % 10 : 8;
+    (void)snprintf(topic, sizeof topic, JOBS_TOPIC, j->jobs[job].topic);
     (void)bytes_put_u32(bytes_put_u32(payload, 0), job);
-    struct command c = {
-        .type = COMMAND_PUBLISH,
-        .publish = {.expiry_s = UINT32_MAX,
-                    .message = {.topic = bytes_str(topic),
-                                .payload = {payload, sizeof payload},
-                                .qos = j->scenario.qos}}};
+    struct command c = {.type = COMMAND_PUBLISH,
+                        .publish = {.expiry_s = UINT32_MAX,
+                                    .message = {.topic = bytes_str(topic),
+                                                .payload = {payload, size},
+                                                .qos = j->scenario.qos}}};
     if (j->scenario.steps) {
-        step_describe(&c, &(struct step){.key = {payload, sizeof payload}},
+        step_describe(&c, &(struct step){.key = {payload, 8}},
                       (struct delayed_owner){0});
     }
     return jobs_submit(j, node, &c);
@@ -280,11 +355,16 @@ static void start_nodes(struct jobs *j)
     struct sim *s = j->sim;
     sim_begin(s);
     s->calm = true;
+    if (j->scenario.mixed_sizes) {
+        /* The log keeps as many jobs as ever. A node that needs a snapshot
+         * loses its connections, which is a trouble of its own. */
+        s->cache_bytes *= 32;
+    }
     s->disk_max = one_in(j, 3) ? 30 * JOBS_MS : 2 * JOBS_MS;
     s->bootstrap_n = s->opt.nodes == SIM_NODES_MAX ? 3 : s->opt.nodes;
     s->grows = true;
     for (unsigned id = 1; id <= s->opt.nodes; id++) {
-        s->nodes[id].level_max = j->scenario.trouble == TROUBLE_UPGRADE ? 2 : 0;
+        s->nodes[id].level_max = j->scenario.old_level;
     }
     wait_for(j, all_serve, "the cluster to start");
 }
@@ -299,7 +379,11 @@ void jobs_drive(struct sim *s)
     draw_scenario(j);
     start_nodes(j);
     wait_for(j, is_running, "the group");
+    set_head(j);
     draw_consumers(j);
+    for (unsigned n = 0; j->scenario.equal && n < 10; n++) {
+        step(j); /* they all subscribe */
+    }
     j->keys_known_until = s->now + DEDUP_WINDOW_DEFAULT_S * JOBS_SECOND / 2;
     uint64_t end = s->now + s->opt.seconds * JOBS_SECOND / 2;
     while (!s->failed && s->now < end) {
@@ -313,9 +397,11 @@ void jobs_drive(struct sim *s)
         step(j);
     }
     j->paused_at = 0;
+    j->healed = true;
     wait_for(j, all_ended, "the last job to end");
     if (!s->failed) {
         jobs_oracle_finish(j);
+        jobs_oracle_shares(j);
         jobs_oracle_history(j);
     }
 }
