@@ -490,6 +490,7 @@ class AdminTest(unittest.TestCase):
         delayed = self.expect(200, node, "POST", "/publish", {
             "topic": "$delayed/600;id=n;every=60/later", "payload": "x"})
         self.expect(200, node, "POST", "/api_key", {"name": "key"})
+        self.expect(200, node, "PUT", "/tenants/key", {"keys": ["key"]})
         self.expect(200, node, "PUT", "/mqtt/delayed/names/key", {
             "topic": "later", "payload": "x", "delay_s": 600})
         self.expect(200, node, "PUT", "/sinks/key", {

@@ -91,6 +91,9 @@ static struct command_publish publish_of(const struct cue *c)
         .delay = 2000,
         .delayed_id = bytes_str(bit(c, 4) ? "name" : ""),
         .every_s = bit(c, 5),
+        .naming = {.once = (c->which & 2) != 0,
+                   .has_mount = (c->which & 1) != 0,
+                   .mount_len = (c->which & 5) == 5},
         .expiry_s = bit(c, 6) ? 3 : UINT32_MAX,
         .client_id = c->client,
         .message = {.qos = qos_of(c),
@@ -401,7 +404,8 @@ static void command_fill(struct machine *m, struct cue *c, struct command *out)
                                                 PICK(values, c->how)};
         break;
     case COMMAND_MOVE:
-        out->move = (struct command_move){first_delayed(m), c->how * 1000u};
+        out->move = (struct command_move){first_delayed(m), c->how * 1000u,
+                                          (c->which & 1) != 0};
         break;
     case COMMAND_DRAIN:
         out->drain = (struct command_drain){filter, c->how};

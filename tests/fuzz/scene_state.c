@@ -6,6 +6,7 @@
 #include "broker/state/model/backlog.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/streams.h"
+#include "broker/state/model/tenants.h"
 #include "tests/fuzz/damage.h"
 #include "tests/support/silent_events.h"
 
@@ -177,6 +178,32 @@ static void add_stream(struct machine *m, struct machine_at *at)
     assert(found && s.messages > 0 && s.readers == 2);
 }
 
+/* At level 4, a tenant with a pending and an ended name. */
+static void add_tenant(struct machine *m, struct machine_at *at)
+{
+    struct buf value = {0};
+    tenant_encode(&value, &(struct tenant){.shared_names = true,
+                                           .member_count = 2,
+                                           .members[1].name = bytes_str("u")});
+    struct command commands[3] = {
+        {.type = COMMAND_SETTING,
+         .setting = {bytes_str(TENANT_SETTING "t"), buf_bytes(&value)}}};
+    for (size_t i = 0; i < 2; i++) {
+        commands[1 + i] = (struct command){
+            .type = COMMAND_PUBLISH,
+            .publish = {.delayed = true,
+                        .delay = i * 9000,
+                        .delayed_id = bytes_str(i == 0 ? "ended" : "pending"),
+                        .username = bytes_str("u"),
+                        .naming = {.has_mount = true, .mount_len = 2},
+                        .message = {.topic = bytes_str("m/close"),
+                                    .payload = bytes_str("x")}}};
+    }
+    at->level = 4;
+    apply_all(m, at, commands, COUNT(commands));
+    buf_close(&value);
+}
+
 struct machine *scene_create(struct machine_at *at)
 {
     static const struct scene_step past[] = {
@@ -217,6 +244,7 @@ struct machine *scene_create(struct machine_at *at)
     add_jobs(m, at);
     add_side_lane(m, at);
     add_stream(m, at);
+    add_tenant(m, at);
     return m;
 }
 

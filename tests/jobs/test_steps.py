@@ -145,7 +145,7 @@ class StepTest(StepCase):
                              ("job-ack", {"properties": {"user_properties": {"job-ack": "1"}}})):
             self.assertIn(text, self.post(400, **fields)["message"])
         self.refused("POST /publish", "PUT", "/mqtt/delayed/names/a",
-                     {"topic": "$dedup/k/a", "payload": "x", "delay_s": 1})
+                     {"topic": "$dedup/k/a", "payload": "x", "delay_s": 1, "delayed_cancel": "b"})
 
     def test_avocetctl(self):
         self.declare()
