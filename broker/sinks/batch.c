@@ -93,8 +93,8 @@ struct sink_batch sink_batch_build(struct sink_batch_buffer *b,
         b->messages[i].user_properties = b->properties + first;
         first += b->messages[i].user_property_count;
     }
-    return (struct sink_batch){b->messages, count, ordered, b->publishers,
-                               b->attempts};
+    return (struct sink_batch){b->messages,   count,       ordered,
+                               b->publishers, b->attempts, 0};
 }
 
 void sink_batch_buffer_close(struct sink_batch_buffer *b)

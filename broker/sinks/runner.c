@@ -49,7 +49,7 @@ struct sink_runner {
 
     /* Written by the cluster thread. */
     atomic_bool stopping, reopening;
-    _Atomic uint64_t first_entry, cluster_ms, interval_ns;
+    _Atomic uint64_t first_entry, cluster_ms, interval_ns, cluster;
     _Atomic uint32_t max_inflight, hold_count, hold_bytes;
     atomic_bool may_move, moves_keys, has_key_lanes, has_backlog;
 
@@ -283,6 +283,7 @@ static struct write *write_begin(struct sink_runner *r)
     list_remove(&w->link);
     w->batch = sink_batch_build(&w->buffer, w->flight.items, count,
                                 r->window.options.ordered);
+    w->batch.cluster = atomic_load(&r->cluster);
     if (count > w->cap) {
         result->outcomes = mem_grow(result->outcomes, &w->cap, count,
                                     sizeof *result->outcomes);
@@ -458,6 +459,11 @@ void sink_runner_update(struct sink_runner *r, uint64_t first_entry,
 {
     atomic_store_explicit(&r->first_entry, first_entry, memory_order_release);
     atomic_store_explicit(&r->cluster_ms, now_ms, memory_order_release);
+}
+
+void sink_runner_name_cluster(struct sink_runner *r, uint64_t identity)
+{
+    atomic_store(&r->cluster, identity);
 }
 
 void sink_runner_limit(struct sink_runner *r, const struct share_policy *p)

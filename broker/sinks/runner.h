@@ -49,6 +49,8 @@ struct sink_runner *sink_runner_start(const struct sink_runner_options *opt);
  * Call it regularly, and before each sink_runner_feed(). */
 void sink_runner_update(struct sink_runner *r, uint64_t first_entry,
                         uint64_t now_ms);
+/* See sink_batch.cluster. */
+void sink_runner_name_cluster(struct sink_runner *r, uint64_t identity);
 /* Applies the rate and max_inflight of the group's policy, within a second. */
 void sink_runner_limit(struct sink_runner *r, const struct share_policy *p);
 /* Likewise for the messages that it cannot write now. */

@@ -29,6 +29,7 @@ struct sink {
 
     struct sink_runner *runner; /* NULL: none */
     bool stopping;
+    bool knows_cluster;      /* the runner has its identity */
     uint64_t interrupt_ms;   /* while stopping; monotonic */
     uint64_t cursor;         /* the last entry that was fed */
     size_t fed, fed_bytes;   /* what the runner has */
@@ -354,6 +355,7 @@ static void start_runner(struct sink *s)
                                             .on_report = on_report,
                                             .ctx = s};
     s->stopping = false;
+    s->knows_cluster = false;
     s->cursor = 0;
     s->fed = 0;
     s->fed_bytes = 0;
@@ -444,6 +446,17 @@ static bool feed_entry(void *ctx, const struct group_entry *e)
     return true;
 }
 
+/* An upgraded cluster gets its identity while the runner goes on. */
+static void name_cluster(struct sink *s)
+{
+    if (!s->knows_cluster && machine_level(replica_machine(s->replica)) >= 4) {
+        struct cluster_status status;
+        replica_status(s->replica, &status);
+        sink_runner_name_cluster(s->runner, status.identity);
+        s->knows_cluster = true;
+    }
+}
+
 static void feed(struct sink *s, const struct group *g)
 {
     const struct group_entry *first = ordered_at(&g->waiting, ordered_first());
@@ -506,6 +519,7 @@ void sink_step(struct sink *s)
         start_runner(s);
     }
     if (s->runner != NULL && !s->stopping) {
+        name_cluster(s);
         feed(s, g);
         review_state(s, g);
         sink_hold_note(g, s->held, s->held_bytes);

@@ -69,6 +69,7 @@ struct sink_batch {
     bool ordered;
     const struct sink_publisher *publishers; /* one for each message, or NULL */
     const struct sink_attempt *attempts;     /* likewise */
+    uint64_t cluster; /* its random identity; 0: unknown */
 };
 
 enum sink_outcome {

@@ -76,8 +76,8 @@ static json_t *deliver(const json_t *list, bool ordered)
     static struct sink_publisher publishers[SINK_BATCH_MAX];
     enum sink_outcome outcomes[SINK_BATCH_MAX];
     char letters[SINK_BATCH_MAX + 1] = "";
-    const struct sink_batch batch = {messages, json_array_size(list), ordered,
-                                     publishers, NULL};
+    const struct sink_batch batch = {
+        messages, json_array_size(list), ordered, publishers, NULL, 0};
     struct sink_result result = {.outcomes = outcomes};
     assert(batch.count <= SINK_BATCH_MAX);
     for (size_t i = 0; i < batch.count; i++) {

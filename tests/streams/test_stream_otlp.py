@@ -5,7 +5,7 @@ import unittest
 
 from stream_case import PATIENCE_S, StreamCase, user_property
 import tier
-from harness import wait_until
+from harness import Cluster, wait_until
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "sinks"))
 from http_service import Service  # noqa: E402
@@ -57,6 +57,32 @@ class ExportTest(ExportCase):
         self.expect_traces(3)
         self.refused("exports the history", "PUT", "/sinks/other",
                      {"type": "otlp", "url": "http://127.0.0.1", "filter": "close"})
+
+
+@tier.deep_only
+class TraceIdTest(StreamCase):
+    def export(self):
+        """Returns the timers' spans of a new cluster, by trace id."""
+        def spans():
+            return [span for request in collector.requests for span in spans_of(request)
+                    if span["name"].startswith("timer")]
+
+        with Cluster(1) as cluster, Service() as collector:
+            node = cluster.nodes[0]
+            node.api("/api/v5/sinks/traces", "PUT", {"type": "otlp", "url": collector.url})
+            client = self.connect("c", node)
+            client.publish("$delayed/5ms;id=once/t", "x", 1)
+            client.publish("$delayed/5ms;id=tick;every=1;times=2/t", "x", 1)
+            wait_until(lambda: len(spans()) == 5, PATIENCE_S, "the spans")
+        traces = {}
+        for span in spans():
+            traces.setdefault(span["traceId"], []).append(attributes_of(span)["avocet.delayed_id"])
+        return traces
+
+    def test_clusters_and_firings_have_their_own_traces(self):
+        first, second = self.export(), self.export()
+        self.assertCountEqual(first.values(), [["once", "once"], ["tick"], ["tick"], ["tick"]])
+        self.assertEqual(first.keys() & second.keys(), set())
 
 
 @tier.deep_only

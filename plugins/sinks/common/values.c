@@ -180,7 +180,8 @@ void sink_values_init(struct sink_values *values,
                       const struct sink_batch *batch, size_t index)
 {
     assert(index < batch->count);
-    *values = (struct sink_values){.message = &batch->messages[index]};
+    *values = (struct sink_values){.message = &batch->messages[index],
+                                   .cluster = batch->cluster};
     if (batch->publishers != NULL) {
         values->publisher = batch->publishers[index];
     }

@@ -59,6 +59,7 @@ struct sink_values {
     const struct sink_message *message;
     struct sink_publisher publisher;
     struct sink_attempt attempt; /* zero if it is unknown */
+    uint64_t cluster;            /* see sink_batch.cluster */
     /* A field was needed, but the payload cannot be parsed. The field counts as
      * missing, and the caller must reject the message with `error`. */
     bool failed;

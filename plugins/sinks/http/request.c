@@ -235,7 +235,7 @@ static int write_message(struct buf *out, const struct http_settings *settings,
 {
     const struct sink_message *message = values->message;
     if (settings->encoding != NULL) {
-        return settings->encoding->write(out, message, error);
+        return settings->encoding->write(out, message, values->cluster, error);
     }
     if (settings->body.template != NULL) {
         return sink_body_write(out, &settings->body, values, is_test, error);

@@ -18,7 +18,7 @@ struct http_encoding {
     void (*begin)(struct buf *out, const json_t *settings);
     /* Appends one element. Returns 0, or -1 with an error. */
     int (*write)(struct buf *out, const struct sink_message *message,
-                 char *error);
+                 uint64_t cluster, char *error);
     const char *end;
     /* Does the start of a 2xx response say that messages were dropped? */
     bool (*is_partial)(struct bytes response);

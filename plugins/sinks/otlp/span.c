@@ -11,6 +11,7 @@
 
 #define TRACE_ID_DIGITS  32u
 #define SPAN_ID_DIGITS   16u
+#define NUMBER_DIGITS    16U /* of a timer id, and of half a message id */
 #define TRACEPARENT_SIZE 55u /* of version 00 */
 #define NS_PER_MS        UINT64_C(1000000)
 
@@ -92,11 +93,45 @@ static void derive_id(char *out, size_t digits, struct bytes source)
     }
 }
 
+/* Without an identity, the ids are those of the older nodes in the cluster. */
+static void add_cluster(struct buf *out, uint64_t cluster)
+{
+    if (cluster != 0) {
+        buf_add_u64(out, cluster);
+    }
+}
+
+/* A firing's number starts with a digit from 8 on. For a timer that fires once,
+ * its other digits are those of the timer's id. */
+static bool is_of_schedule(struct bytes message_id, struct bytes timer_id)
+{
+    return message_id.len == (size_t)2 * NUMBER_DIGITS &&
+           timer_id.len == NUMBER_DIGITS &&
+           message_id.p[NUMBER_DIGITS] >= '8' &&
+           memcmp(message_id.p + NUMBER_DIGITS + 1, timer_id.p + 1,
+                  NUMBER_DIGITS - 1) != 0;
+}
+
+/* Without a parent, a time-out, its jobs and their replays still share a trace.
+ * Each firing of a schedule has its own. */
+static struct bytes subject_of(const json_t *record)
+{
+    struct bytes timer_id = text_of(record, "timer_id");
+    struct bytes message_id = text_of(record, "original_msgid");
+    message_id = message_id.len > 0 ? message_id : text_of(record, "msgid");
+    return timer_id.len == 0 || is_of_schedule(message_id, timer_id)
+               ? message_id
+               : timer_id;
+}
+
 static struct context context_of(const json_t *record,
-                                 const struct sink_message *message)
+                                 const struct sink_message *message,
+                                 uint64_t cluster)
 {
     struct context context = {.flags = FLAG_SAMPLED | FLAG_HAS_IS_REMOTE};
     struct buf unique = {0};
+    struct buf subject = {0};
+    add_cluster(&unique, cluster);
     for (size_t i = 0; i < message->user_property_count; i++) {
         if (bytes_equal_str(message->user_properties[i].name, "ts")) {
             buf_add_blob(&unique, message->user_properties[i].value);
@@ -104,11 +139,12 @@ static struct context context_of(const json_t *record,
     }
     buf_add_blob(&unique, message->payload);
     derive_id(context.span_id, SPAN_ID_DIGITS, buf_bytes(&unique));
-    /* Without a parent, a time-out and its jobs still share a trace. */
-    struct bytes subject = text_of(record, "timer_id");
-    subject = subject.len > 0 ? subject : text_of(record, "msgid");
+    struct bytes name = subject_of(record);
+    add_cluster(&subject, cluster);
+    buf_add(&subject, name.p, name.len);
     derive_id(context.trace_id, TRACE_ID_DIGITS,
-              subject.len > 0 ? subject : buf_bytes(&unique));
+              buf_bytes(name.len > 0 ? &subject : &unique));
+    buf_close(&subject);
     parse_traceparent(&context, text_of(record, "traceparent"));
     buf_close(&unique);
     return context;
@@ -206,7 +242,7 @@ static void write_span(struct buf *out, json_t *record, uint64_t end_ns,
 }
 
 int otlp_span_write(struct buf *out, const struct sink_message *message,
-                    char *error)
+                    uint64_t cluster, char *error)
 {
     struct bytes text = message->payload;
     json_t *record =
@@ -217,7 +253,7 @@ int otlp_span_write(struct buf *out, const struct sink_message *message,
     bool valid = end_ns != 0 && text_of(record, "kind").len > 0 &&
                  text_of(record, "outcome").len > 0;
     if (valid) {
-        const struct context context = context_of(record, message);
+        const struct context context = context_of(record, message, cluster);
         write_span(out, record, end_ns, &context);
     }
     json_decref(record);

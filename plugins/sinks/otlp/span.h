@@ -16,7 +16,7 @@ void otlp_request_begin(struct buf *out, const char *service_name);
  * property "ts", so a repeated message gives the same span. Returns 0, or -1
  * with an error if the payload is not a history record. */
 int otlp_span_write(struct buf *out, const struct sink_message *message,
-                    char *error);
+                    uint64_t cluster, char *error);
 
 /* Does an ExportTraceServiceResponse count rejected spans? It may be cut off.
  */

@@ -45,7 +45,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const struct sink_message message = {.payload = bytes_of(data, size)};
     struct buf request = {0};
     otlp_request_begin(&request, "\"");
-    if (otlp_span_write(&request, &message, error) == 0) {
+    if (otlp_span_write(&request, &message, 1, error) == 0) {
         buf_add_str(&request, OTLP_REQUEST_END);
         check_request(buf_bytes(&request));
     } else {

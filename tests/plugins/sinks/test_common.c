@@ -110,8 +110,8 @@ static const char *deliver(struct sink_chunks *chunks, const char *payloads,
     static struct sink_message messages[SINK_BATCH_MAX];
     static char letters[SINK_BATCH_MAX + 1];
     enum sink_outcome outcomes[SINK_BATCH_MAX];
-    const struct sink_batch batch = {messages, strlen(payloads), ordered, NULL,
-                                     NULL};
+    const struct sink_batch batch = {
+        .messages = messages, .count = strlen(payloads), .ordered = ordered};
     struct sink_result result = {.outcomes = outcomes};
     for (size_t i = 0; i < batch.count; i++) {
         messages[i].topic = bytes_str(i % 2 == 0 ? "a" : "b");
