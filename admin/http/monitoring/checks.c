@@ -422,7 +422,7 @@ static void sample_groups(struct buf *out, const struct groups *groups,
             buf_clear(&name);
             groups_full(&name, g);
             buf_add_blob(out, buf_bytes(&name));
-            buf_add_u64(out, group_waiting(g));
+            buf_add_u64(out, group_depth(g));
             buf_add_u64(out, g->online);
         }
     }
@@ -440,8 +440,8 @@ static void sample_sink(void *ctx, struct bytes name,
         buf_add_u8(&s->sinks, ALARM_SINK_FAILING);
         buf_add_blob(&s->sinks, name);
         buf_add_blob(&s->sinks, bytes_str(status.error));
-        buf_add_u64(&s->sinks, group_waiting(sink_group(
-                                   replica_machine(h->replica), name)));
+        buf_add_u64(&s->sinks,
+                    group_depth(sink_group(replica_machine(h->replica), name)));
     }
     if (sink_is_rejecting(&status)) {
         buf_add_u8(&s->sinks, ALARM_SINK_REJECTING);
