@@ -407,6 +407,22 @@ struct packet_terms {
     bool has_bad_offset;
 };
 
+/* Other brokers give these prefixes a meaning, or no subscriber gets what is
+ * published under them. */
+static bool is_silent(struct bytes full)
+{
+    static const char *const prefixes[] = {"$exclusive", "$oshare", "$delayed",
+                                           "$events"};
+    struct topic_filter t;
+    bool valid = topic_filter_parse(&t, full) == 0;
+    for (size_t i = 0; valid && i < sizeof prefixes / sizeof *prefixes; i++) {
+        if (topic_starts_with(t.filter, prefixes[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void subscribe_one(struct session *s, struct exchange_subscribe *x,
                           const struct packet_filter *p,
                           struct packet_terms terms, bool denied)
@@ -418,6 +434,11 @@ static void subscribe_one(struct session *s, struct exchange_subscribe *x,
         f->reason = terms.has_bad_offset
                         ? REASON_IMPLEMENTATION_SPECIFIC
                         : stream_refusal(s, &parsed, f->offset);
+    }
+    if (f->reason == 0 && is_silent(p->filter)) {
+        f->reason = REASON_TOPIC_FILTER_INVALID;
+    } else if (f->reason == 0 && p->no_local && parsed.group.len > 0) {
+        f->reason = REASON_IMPLEMENTATION_SPECIFIC;
     }
     f->qos = p->qos < s->qos_max ? p->qos : s->qos_max;
     uint32_t number = f->reason == 0 ? find(s, f->full) : ROUTER_NONE;
@@ -630,10 +651,13 @@ static void take_back(struct session *s, const struct exchange_filter *f)
  * counts. */
 static void replace(struct session *s, struct exchange_filter *f)
 {
-    uint32_t number =
-        s->durable && f->reason < 0x80 ? find(s, f->full) : ROUTER_NONE;
-    if (number != ROUTER_NONE) {
+    uint32_t number = f->reason < 0x80 ? find(s, f->full) : ROUTER_NONE;
+    if (number != ROUTER_NONE && s->durable) {
         set(s, number, f, true);
+    } else if (number != ROUTER_NONE) {
+        struct router_receiver options = *present(s, number);
+        options.settled = true;
+        router_change(s->host->router, &s->subscriptions, number, &options);
     }
 }
 

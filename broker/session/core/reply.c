@@ -71,11 +71,13 @@ static const struct sentence sentences[] = {
     {PACKET_SUBACK, REASON_NOT_AUTHORIZED,
      "not authorized to subscribe to this topic filter"},
     {PACKET_SUBACK, REASON_TOPIC_FILTER_INVALID,
-     "the topic filter is malformed, too long, has too many levels, or names "
-     "an unknown stream"},
+     "the topic filter is malformed, too long, has too many levels, names "
+     "an unknown stream, or is under $exclusive, $oshare, $delayed or $events, "
+     "which cannot be subscribed to"},
     {PACKET_SUBACK, REASON_IMPLEMENTATION_SPECIFIC,
      "streams need cluster feature level 3, and a stream-offset of earliest, "
-     "latest or a UNIX time in microseconds"},
+     "latest or a UNIX time in microseconds; a $queue does not support No "
+     "Local"},
     {PACKET_SUBACK, REASON_PACKET_ID_IN_USE,
      "the packet identifier is in use by an in-flight message"},
     {PACKET_SUBACK, REASON_QUOTA_EXCEEDED,

@@ -368,6 +368,17 @@ static void give(struct session *s, struct publication *p, struct delivery *d)
     }
 }
 
+/* This node may apply a retained message after its publisher has got the PUBACK
+ * from another. So until the SUBACK, it may be older than the subscription. */
+static bool sets_retain(const struct publication *p,
+                        const struct router_receiver *r)
+{
+    return p->retain &&
+           (r->retain_as_published ||
+            (!r->settled && p->logged && r->retain_handling != 2 &&
+             p->payload.len > 0 && p->origin != session_of(r)->id));
+}
+
 static struct delivery delivery_of(const struct publication *p,
                                    const struct router_receiver *r, uint8_t qos)
 {
@@ -375,7 +386,7 @@ static struct delivery delivery_of(const struct publication *p,
         .ids = &r->subscription_id,
         .id_count = r->subscription_id != 0,
         .qos = qos,
-        .retain = p->retain && r->retain_as_published,
+        .retain = sets_retain(p, r),
     };
 }
 
@@ -483,7 +494,7 @@ static void merge(struct host_state *st, const struct publication *p,
             }
             struct fanout_target *t = target_for(st, session_of(r));
             t->qos = qos > t->qos ? qos : t->qos;
-            t->retain |= p->retain && r->retain_as_published;
+            t->retain |= sets_retain(p, r);
             t->id_count += r->subscription_id != 0;
         }
     }

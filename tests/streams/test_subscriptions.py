@@ -1,0 +1,57 @@
+"""Each prefix and option of a subscription takes effect, or is refused."""
+import unittest
+
+from stream_case import StreamCase
+import mqtt
+import tier
+
+NO_LOCAL, RETAIN_AS_PUBLISHED = 4, 8
+
+
+class OptionsTest(StreamCase):
+    def test_what_would_be_silent_is_refused(self):
+        client = self.connect()
+        for topics in "$exclusive/x", "$oshare/g/x", "$delayed/#", "$events/#", "$queue/$events/#":
+            self.assertEqual(client.subscribe(topics, 1), [0x8F], topics)
+        self.assertEqual(client.subscribe("$queue/x", 1, options=NO_LOCAL), [0x83])
+        self.assertEqual(client.subscribe("$exclusively/x", 1), [1])
+
+    def test_options_of_streams_and_groups(self):
+        self.create()
+        topic = self.name + "/t"
+        for number, topics in enumerate([self.filter, "$share/g/" + self.filter,
+                                         "$queue/" + self.filter, "$queue/" + topic,
+                                         "$share/g/" + topic]):
+            client = self.connect()
+            for options in 0, RETAIN_AS_PUBLISHED:
+                client.subscribe(topics, 1, options=options, properties=b"\x0b\x07")
+                self.connect().publish(topic, str(number), 1, retain=True)
+                message, = self.expect(client, [number])
+                self.assertEqual(bool(message.retain), options != 0, topics)
+                self.assertIn(b"\x0b\x07", message.properties, topics)
+
+
+class RetainedTest(StreamCase):
+    node_count = 3
+
+    def test_a_message_that_another_node_has_just_retained(self):
+        late = self.cluster.followers()[0]
+        publisher = self.connect(node=self.cluster.leader())
+        neighbour = self.connect(node=late)
+        for number in range(200 if tier.DEEP else 20):
+            topic = f"state/{number}"
+            client = self.connect(node=late)
+            if number % 2:
+                neighbour.subscribe(topic)  # so the filter is not new to the node
+            late.pause()
+            try:
+                publisher.publish(topic, "on", 1, retain=True)
+                client.subscribe(topic, wait=False)
+            finally:
+                late.resume()
+            self.assertTrue(client.expect(mqtt.PUBLISH).retain, number)
+            client.close()
+
+
+if __name__ == "__main__":
+    unittest.main()
