@@ -154,8 +154,12 @@ Test(queue_defaults, a_full_vacant_queue_refuses_no_publisher)
     cr_assert_eq(group_waiting(find(QUEUE)), 2);
 }
 
-Test(queue_defaults, empty_vacant_groups_give_way_at_the_bound)
+Test(queue_defaults, unused_vacant_groups_give_way_at_the_bound)
 {
+    join(0, 1, false);
+    (void)publish_job(2, "t/a", 1, 500);
+    pass_seconds(1);
+    leave(0);
     visit(QUEUE);
     publish_jobs(1, 1, 1);
     for (unsigned i = 0; i < GROUP_VACANT_MAX; i++) {
@@ -168,5 +172,6 @@ Test(queue_defaults, empty_vacant_groups_give_way_at_the_bound)
     }
     cr_assert_eq(groups_count(machine_groups(f->m[0])), GROUP_VACANT_MAX);
     cr_assert_null(find("$queue/0"));
+    cr_assert_not_null(the_group());
     cr_assert_eq(group_waiting(find(QUEUE)), 1);
 }

@@ -4,7 +4,7 @@
 
 #include <assert.h>
 
-/* So many of the oldest vacant groups are searched for an empty one. */
+/* So many of the first vacant groups are searched for an empty one. */
 #define EVICTION_LOOKS 64U
 
 static bool lingers_by_default(const struct group *g)
@@ -12,12 +12,22 @@ static bool lingers_by_default(const struct group *g)
     return share_is_default(&g->policy, SHARE_LINGER);
 }
 
-/* ---- the vacant groups, by age and id */
+/* ---- the vacant groups, by use, age and id */
+
+/* Groups that never had a job go first, so that a flood of subscriptions does
+ * not end a queue whose consumers restart. It is constant without members. */
+static bool has_served(const struct group *g)
+{
+    return g->rotor != 0;
+}
 
 static bool left_before(const void *element, const void *key)
 {
     const struct group *a = element;
     const struct group *b = key;
+    if (has_served(a) != has_served(b)) {
+        return has_served(b);
+    }
     return a->vacant_ms != b->vacant_ms ? a->vacant_ms < b->vacant_ms
                                         : a->row.key < b->row.key;
 }
