@@ -39,6 +39,9 @@ static bool check_record(void *ctx, const struct lane_item *item)
         sim_fail("J10: a record is malformed");
         return false;
     }
+    if (record.name.len > 0) {
+        return true; /* a time-out of the shop */
+    }
     uint32_t number = job_of(tally->jobs, record.message_id);
     uint32_t consumer = bit_of(record.consumer);
     const struct job *job = &tally->jobs->jobs[number];

@@ -7,12 +7,14 @@
  *   oracle.c    the invariants
  *   waiting.c   those about waiting jobs, and about the members' shares
  *   history.c   the invariant of the history
+ *   shop.c      time-outs and payments, with their invariant
  *
  * Times are in simulated microseconds. One thread. */
 #ifndef TESTS_SIM_JOBS_JOBS_H
 #define TESTS_SIM_JOBS_JOBS_H
 
 #include "tests/sim/default_node.h"
+#include "tests/sim/jobs/shop.h"
 
 #define JOBS_GROUP   "$share/g/j/#"
 #define JOBS_SETTING "shared_group/g/j/#"
@@ -175,6 +177,7 @@ struct jobs {
     struct sim *sim;
     struct jobs_scenario scenario;
     struct job jobs[JOBS_MAX + 1];
+    struct shop shop; /* in runs with steps */
     uint32_t published;
     uint64_t ranks, first_rank[JOBS_MAX + 1];
     struct job_consumer consumers[JOBS_CONSUMERS_MAX];

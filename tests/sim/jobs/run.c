@@ -390,6 +390,9 @@ void jobs_drive(struct sim *s)
         if (one_in(j, 8)) {
             publish_burst(j);
         }
+        if (j->scenario.steps) {
+            shop_step(j);
+        }
         cause_trouble(j);
         step(j);
     }
