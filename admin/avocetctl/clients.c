@@ -1,5 +1,6 @@
 #include "admin/avocetctl/clients.h"
 
+#include "admin/avocetctl/deletion.h"
 #include "base/mem.h"
 
 #include <stdio.h>
@@ -29,9 +30,14 @@ int ctl_clients_kick(const struct control *c)
     return control_call_named(c, "DELETE", "/clients/", "");
 }
 
-int ctl_clients_end(const struct control *c)
+static int end_session(const struct control *c)
 {
     return control_call_named(c, "DELETE", "/clients/", "/session");
+}
+
+int ctl_clients_end(const struct control *c)
+{
+    return deletion_run(c, deletion_count_session, end_session);
 }
 
 int ctl_subscriptions_list(const struct control *c)

@@ -1,5 +1,6 @@
 #include "admin/avocetctl/delayed.h"
 
+#include "admin/avocetctl/deletion.h"
 #include "admin/avocetctl/publish.h"
 #include "admin/avocetctl/values.h"
 #include "admin/json/reply.h"
@@ -165,6 +166,17 @@ static int cancel_all(const struct control *c, const char *path)
     return rc;
 }
 
+/* For these two, the first word is the path with the filters. */
+static int count_selected(const struct control *c, json_int_t *count)
+{
+    return deletion_count_rows(c, c->words[0], count);
+}
+
+static int cancel_selected(const struct control *c)
+{
+    return cancel_all(c, c->words[0]);
+}
+
 static int cancel_filtered(const struct control *c, const struct filters *f)
 {
     struct buf path = {0};
@@ -178,7 +190,9 @@ static int cancel_filtered(const struct control *c, const struct filters *f)
     buf_add_u8(&path, 0);
     int rc = c->name_count > 0 ? check_name_filter(c) : DONE;
     if (rc == DONE) {
-        rc = cancel_all(c, (const char *)path.data);
+        struct control selected = *c;
+        selected.words = (char *[]){(char *)path.data};
+        rc = deletion_run(&selected, count_selected, cancel_selected);
     }
     buf_close(&path);
     return rc;
@@ -194,6 +208,8 @@ int delayed_cancel(const struct control *c)
         rc = control_usage("specify either a MSGID or filters such as --topic");
     } else if (f.count > 0) {
         rc = cancel_filtered(c, &f);
+    } else if (c->dry_run) {
+        rc = control_usage("--dry-run requires filters such as --topic");
     } else {
         char *path = message_path(c, &rc);
         if (path != NULL) {

@@ -1,5 +1,6 @@
 #include "admin/avocetctl/groups.h"
 
+#include "admin/avocetctl/deletion.h"
 #include "admin/avocetctl/values.h"
 #include "admin/json/text.h"
 #include "base/clock.h"
@@ -119,44 +120,38 @@ int groups_resume(const struct control *c)
     return control_call_named(c, "POST", GROUPS "/", "/resume");
 }
 
-int groups_drain(const struct control *c)
+static int drain(const struct control *c)
 {
     return control_call_named(c, "POST", GROUPS "/", "/drain");
 }
 
-static int count_waiting(const struct control *c, json_int_t *count)
+int groups_drain(const struct control *c)
 {
-    struct api_reply r;
-    char *path = control_path(GROUPS "/", c->words[0], "");
-    int rc = control_call(c, "GET", path, NULL, &r);
-    *count = json_integer_value(json_object_get(r.body, "depth"));
-    api_reply_close(&r);
-    mem_free(path);
-    return rc;
+    return deletion_run(c, deletion_count_waiting, drain);
 }
 
 static int confirm_purge(const struct control *c, json_int_t count)
 {
-    char answer[8] = "";
     (void)control_error("this deletes %" JSON_INTEGER_FORMAT " waiting "
                         "message%s of %s, and any that arrive until you confirm",
                         count, count == 1 ? "" : "s", c->words[0]);
     if (isatty(STDIN_FILENO) != 1) {
         return control_error("nothing was deleted; add --yes to confirm");
     }
-    (void)fputs("Continue? Type yes: ", stderr);
-    bool confirmed = fgets(answer, sizeof answer, stdin) != NULL &&
-                     strcmp(answer, "yes\n") == 0;
-    return confirmed ? DONE : control_error("nothing was deleted");
+    return deletion_ask();
 }
 
 int groups_purge(const struct control *c)
 {
+    if (c->dry_run) {
+        return groups_drain(c);
+    }
     json_int_t count = 0;
-    int rc = count_waiting(c, &count);
+    int rc = deletion_count_waiting(c, &count);
     if (rc == DONE && count > 0 && !c->yes) {
         rc = confirm_purge(c, count);
-        rc = rc == DONE ? count_waiting(c, &count) : rc;
+        count = 0;
+        rc = rc == DONE ? deletion_count_waiting(c, &count) : rc;
     }
     if (rc == DONE && count > 0) {
         struct api_reply r;
@@ -531,7 +526,25 @@ int dead_letters_replay(const struct control *c)
     return change_letters(c, "POST", "/replay", "replayed");
 }
 
-int dead_letters_delete(const struct control *c)
+static int count_letters(const struct control *c, json_int_t *count)
+{
+    if (c->count > 1 || c->all == has_filter(c)) {
+        return control_usage("specify either filters or --all");
+    }
+    char *path = search_path(c, "payload=none");
+    int rc = path != NULL ? deletion_count_rows(c, path, count) : USAGE;
+    mem_free(path);
+    return rc;
+}
+
+static int delete_letters(const struct control *c)
 {
     return change_letters(c, "DELETE", "", "deleted");
+}
+
+int dead_letters_delete(const struct control *c)
+{
+    return c->count > 1 && !c->dry_run
+               ? delete_letters(c)
+               : deletion_run(c, count_letters, delete_letters);
 }

@@ -1,5 +1,6 @@
 #include "admin/avocetctl/publish.h"
 
+#include "admin/avocetctl/deletion.h"
 #include "admin/avocetctl/format.h"
 #include "admin/json/reply.h"
 #include "base/mem.h"
@@ -150,7 +151,12 @@ int ctl_retained_show(const struct control *c)
     return control_call_named(c, "GET", "/mqtt/retainer/message/", "");
 }
 
-int ctl_retained_delete(const struct control *c)
+static int delete_retained(const struct control *c)
 {
     return control_call_named(c, "DELETE", "/mqtt/retainer/message/", "");
+}
+
+int ctl_retained_delete(const struct control *c)
+{
+    return deletion_run(c, deletion_count_retained, delete_retained);
 }

@@ -34,7 +34,9 @@ int audit_list(const struct control *c)
                                             {"METHOD", "http_method"},
                                             {"PATH", "http_request.path"},
                                             {"STATUS", "http_status_code"},
-                                            {"NODE", "node"}};
+                                            {"NODE", "node"},
+                                            {"DELETED", "deleted"},
+                                            {"SELECTION", "selection"}};
     return control_list(c, "/audit", columns, COUNT(columns));
 }
 

@@ -49,6 +49,7 @@ _avocetctl()
         "cluster recover "*) next="--config --yes --inspect" ;;
         "evacuation start "*) next="--once" ;;
         "clients list "*) next="--page --limit" ;;
+        "clients end "*) next="--yes --dry-run" ;;
         "clients queue "*) next="--limit" ;;
         "clients subscribe "*) next="--qos" ;;
         "slow "*) next="--page --limit" ;;
@@ -57,8 +58,9 @@ _avocetctl()
         "ban list "*) next="--page --limit" ;;
         "publish "*) next="--qos --retain --base64 --dedup-id --delayed-cancel" ;;
         "retained list "*) next="--page --limit" ;;
+        "retained delete "*) next="--yes --dry-run" ;;
         "delayed list "*) next="--page --limit --topic --client --username --name --from --to" ;;
-        "delayed cancel "*) next="--topic --client --username --name --from --to" ;;
+        "delayed cancel "*) next="--topic --client --username --name --from --to --yes --dry-run" ;;
         "timeouts set "*) next="--username --qos --retain --base64 --dedup-id --once" ;;
         "timeouts show "*) next="--username" ;;
         "timeouts cancel "*) next="--username" ;;
@@ -66,12 +68,14 @@ _avocetctl()
         "groups list "*) next="--page --limit" ;;
         "groups queue "*) next="--page --limit" ;;
         "groups retry "*) next="--all" ;;
-        "groups purge "*) next="--yes" ;;
+        "groups purge "*) next="--yes --dry-run" ;;
+        "groups drain "*) next="--yes --dry-run" ;;
         "dead-letters list "*) next="--page --limit --topic --name --reason --from --to" ;;
         "dead-letters replay "*) next="--topic --name --reason --from --to --all" ;;
-        "dead-letters delete "*) next="--topic --name --reason --from --to --all" ;;
+        "dead-letters delete "*) next="--topic --name --reason --from --to --yes --all --dry-run" ;;
         "sinks list "*) next="--page --limit" ;;
         "streams messages "*) next="--limit" ;;
+        "streams delete "*) next="--yes --dry-run" ;;
         "logins list "*) next="--page --limit" ;;
         "rules list "*) next="--page --limit" ;;
         "keys rotate "*) next="--force" ;;

@@ -71,7 +71,7 @@ _avocetctl() {
         --frozen'[Hold time-outs, expiry, retention and deliveries until '\''cluster unfreeze'\'']' \
         --all'[Select every dead letter of the group]' \
         --force'[Overwrite what already exists]' \
-        --dry-run'[Check the file and report what would be imported]' \
+        --dry-run'[Report what would be imported or deleted]' \
         --algorithm'[Password hash algorithm\: plain, md5, sha, sha256, sha512, pbkdf2 or bcrypt]:NAME:' \
         --salt-position'[Where the salt joins the password\: prefix, suffix or disable]:WHERE:' \
         --mac'[Hash function of PBKDF2 (EMQX'\''s mac_fun), such as sha256]:NAME:' \

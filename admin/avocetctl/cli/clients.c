@@ -36,6 +36,7 @@ const struct ctl_command commands_clients[] = {
     {
         .name = "clients end",
         .arguments = "CLIENTID",
+        .options = OPTIONS_DELETION,
         .run = ctl_clients_end,
         .summary = "Delete a client's session and queued messages",
         .details = "A connected client is disconnected.",

@@ -53,6 +53,7 @@ const struct ctl_command commands_messages[] = {
     {
         .name = "retained delete",
         .arguments = "FILTER",
+        .options = OPTIONS_DELETION,
         .run = ctl_retained_delete,
         .summary = "Delete all retained messages that match a filter",
         .examples = "avocetctl retained delete 'sensors/7/#'",
@@ -77,7 +78,7 @@ const struct ctl_command commands_messages[] = {
     {
         .name = "delayed cancel",
         .arguments = "[MSGID]",
-        .options = DELAYED_FILTERS,
+        .options = DELAYED_FILTERS | OPTIONS_DELETION,
         .run = delayed_cancel,
         .summary = "Cancel delayed messages",
         .details =
@@ -246,7 +247,7 @@ const struct ctl_command commands_messages[] = {
     {
         .name = "groups purge",
         .arguments = "SUBSCRIPTION",
-        .options = OPTION(YES),
+        .options = OPTIONS_DELETION,
         .run = groups_purge,
         .summary = "Delete the waiting messages of a group",
         .details = "Shows their number and asks for confirmation. Without a "
@@ -257,8 +258,9 @@ const struct ctl_command commands_messages[] = {
     {
         .name = "groups drain",
         .arguments = "SUBSCRIPTION",
+        .options = OPTIONS_DELETION,
         .run = groups_drain,
-        .summary = "Older name of 'groups purge'; deletes without asking",
+        .summary = "Older name of 'groups purge'; scripts need no --yes",
         .examples = "avocetctl groups drain '$share/workers/jobs'",
     },
     {
@@ -296,7 +298,7 @@ const struct ctl_command commands_messages[] = {
     {
         .name = "dead-letters delete",
         .arguments = "SUBSCRIPTION [ID]...",
-        .options = OPTION(ALL) | LETTER_FILTERS,
+        .options = OPTION(ALL) | LETTER_FILTERS | OPTIONS_DELETION,
         .run = dead_letters_delete,
         .summary = "Delete dead letters",
         .details = "Select them by ID, with filters, or with --all.",

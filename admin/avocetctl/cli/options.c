@@ -103,7 +103,7 @@ const struct option_spec option_specs[OPTION_COUNT] = {
                       "Overwrite what already exists."},
     [OPTION_DRY_RUN] =
         {"dry-run", 0, NULL, AT(dry_run),
-         "Check the file and report what would be imported. Change nothing."},
+         "Report what would be imported or deleted. Change nothing."},
     [OPTION_ALGORITHM] =
         {"algorithm", 0, "NAME", AT(algorithm),
          "Password hash algorithm: plain, md5, sha, sha256, sha512, pbkdf2 or "

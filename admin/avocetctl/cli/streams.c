@@ -63,6 +63,7 @@ const struct ctl_command commands_streams[] = {
     {
         .name = "streams delete",
         .arguments = "NAME",
+        .options = OPTIONS_DELETION,
         .run = streams_delete,
         .summary = "Delete a stream with its messages and its subscriptions",
         .examples = "avocetctl streams delete orders",

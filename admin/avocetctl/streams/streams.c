@@ -1,5 +1,6 @@
 #include "admin/avocetctl/streams/streams.h"
 
+#include "admin/avocetctl/deletion.h"
 #include "admin/avocetctl/values.h"
 #include "admin/json/reply.h"
 #include "base/mem.h"
@@ -166,7 +167,12 @@ int streams_seek(const struct control *c)
     return rc;
 }
 
-int streams_delete(const struct control *c)
+static int delete_stream(const struct control *c)
 {
     return control_call_named(c, "DELETE", STREAM, "");
+}
+
+int streams_delete(const struct control *c)
+{
+    return deletion_run(c, deletion_count_stream, delete_stream);
 }

@@ -5,8 +5,8 @@ import {t} from "../lib/text.js";
 import {badge, code, pagedTable} from "../lib/ui.js";
 
 /** Method and path, readable; a long path may have been cut within a letter. */
-function deed({http_method: method, http_request: {path}}) {
-  const short = path.replace("/api/v5", "").replace(/%.?$/, "");
+function deed({http_method: method, http_request: {path}, selection}) {
+  const short = path.replace("/api/v5", "").replace(/%.?$/, "") + (selection ? `?${selection}` : "");
   try {
     return `${method} ${decodeURIComponent(short)}`;
   } catch {
@@ -29,6 +29,7 @@ export default {
         {title: t("audit.when"), kind: "whole", show: (c) => when(c.created_at)},
         {title: t("audit.who"), kind: "long", show: (c) => [c.source || "–", h("small", {}, c.source_ip)]},
         {title: t("audit.what"), kind: "long", show: (c) => code(deed(c))},
+        {title: t("audit.deleted"), kind: "number", show: (c) => c.deleted ?? ""},
         {
           title: t("audit.how"),
           show: (c) => badge(c.http_status_code, c.http_status_code < 400 ? "good" : "bad")

@@ -736,6 +736,7 @@ export default {
   "audit.when": "Time",
   "audit.who": "User",
   "audit.what": "Request",
+  "audit.deleted": "Deleted",
   "audit.how": "Status",
 
   // ---- API keys

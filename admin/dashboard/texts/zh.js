@@ -736,6 +736,7 @@ export default {
   "audit.when": "时间",
   "audit.who": "操作者",
   "audit.what": "请求",
+  "audit.deleted": "已删除",
   "audit.how": "状态",
 
   // ---- API 密钥

@@ -138,6 +138,8 @@ static void remove_gone(struct request *q, const struct banned_job *b,
                         job_done_fn *done)
 {
     struct reader r = reader_of(buf_bytes(&b->gone));
+    q->deletes = b->all;
+    q->deleted += b->gone_count;
     while (reader_left(&r) > 0) {
         setting_set(q, reader_blob(&r), (struct bytes){0}, done);
     }

@@ -1,6 +1,7 @@
 /* Who changed what, when and from where: a line in the log, and the last ones
  * of each node for GET /audit. Passwords that were wrong are among them, and
- * cannot push the rest out; what was sent is not. */
+ * cannot push the rest out; what was sent is not, except for the filters and
+ * ids of a bulk deletion. */
 #include "admin/http/auth/audit.h"
 
 #include "admin/http/auth/handlers.h"
@@ -13,6 +14,7 @@
 
 #define KEPT       500u
 #define PATH_SHOWN 256u
+#define SELECTION_SHOWN 4096U
 
 struct ring {
     json_t *rows[KEPT];
@@ -43,6 +45,36 @@ static void ring_add(struct ring *r, json_t *row)
     json_t **slot = &r->rows[r->count++ % KEPT];
     json_decref(*slot);
     *slot = row;
+}
+
+/* The query, and the ids in the body. Empty if it deletes everything. */
+static void describe_selection(struct buf *out, const struct request *q)
+{
+    const json_t *ids = json_object_get(q->body, "ids");
+    buf_add(out, q->query_text.data, q->query_text.len);
+    if (ids != NULL) {
+        buf_add_str(out, out->len > 0 ? "&ids=" : "ids=");
+    }
+    for (size_t i = 0; i < json_array_size(ids); i++) {
+        const char *id = json_string_value(json_array_get(ids, i));
+        buf_printf(out, "%s%s", i > 0 ? "," : "", id != NULL ? id : "");
+    }
+    if (out->len > SELECTION_SHOWN) {
+        out->len = SELECTION_SHOWN;
+        buf_add_str(out, "...");
+    }
+}
+
+static void note_deletion(const struct request *q, struct bytes path,
+                          json_t *row)
+{
+    struct buf selection = {0};
+    describe_selection(&selection, q);
+    json_object_set_new(row, "deleted", json_uint(q->deleted));
+    json_object_set_new(row, "selection", json_bytes(buf_bytes(&selection)));
+    log_info("audit", "%s deleted=%llu selection=\"%s\"", BYTES_TEXT(path),
+             (unsigned long long)q->deleted, BYTES_TEXT(buf_bytes(&selection)));
+    buf_close(&selection);
 }
 
 static json_t *row_json(const struct request *q, int status, struct bytes path)
@@ -94,8 +126,11 @@ void audit_note(struct request *q, int status)
                   q->wrong_password ? "wrong password: " : "", method,
                   BYTES_TEXT(path), status, BYTES_TEXT(who), BYTES_TEXT(from));
     }
-    ring_add(q->wrong_password ? &a->wrong_passwords : &a->changes,
-             row_json(q, status, path));
+    json_t *row = row_json(q, status, path);
+    if (q->deletes) {
+        note_deletion(q, path, row);
+    }
+    ring_add(q->wrong_password ? &a->wrong_passwords : &a->changes, row);
 }
 
 /* ---- storing: for each entry, oldest first, its ring and its JSON text */

@@ -46,6 +46,9 @@ struct request {
     const struct route *route;
     json_t *body;    /* NULL: none */
     bool unenforced; /* see request_warn_unenforced() */
+    /* A bulk deletion has begun, and has deleted so many. For the audit log. */
+    bool deletes;
+    uint64_t deleted;
     /* Who asks: the name of a user or, `by_key`, of an API key. */
     struct buf who;
     enum role role;

@@ -128,6 +128,8 @@ struct progress {
 static void reply_changed(struct request *q, const struct progress *p)
 {
     bool replay = q->method == HTTP_POST;
+    q->deletes = !replay;
+    q->deleted = p->changed;
     json_t *o = json_pack("{s:I,s:b}", replay ? "replayed" : "deleted",
                           (json_int_t)p->changed, "pending", p->pending);
     if (replay) {

@@ -136,6 +136,7 @@ static void swept(struct request *q, struct job *j)
         return;
     }
     sweep->cancelled += !s->ignored;
+    q->deleted = sweep->cancelled;
     if (q->jobs == 0) {
         sweep_on(q);
     }
@@ -209,6 +210,7 @@ static void sweep_begin(struct request *q, const struct delayed_filter *filter,
     struct sweep *sweep = request_state(q, sizeof *sweep, NULL);
     delayed_walk_init(&sweep->walk, filter);
     sweep->by_path = by_path;
+    q->deletes = true;
     sweep->begun_ms = replica_now_ms(q->http->replica);
     sweep_on(q);
 }

@@ -521,7 +521,7 @@ void api_groups_resume(struct request *q)
 
 /* ---- draining: what waits now, in rounds */
 struct drain {
-    uint64_t left;
+    uint64_t found, left;
 };
 
 static void drain_on(struct request *q);
@@ -533,6 +533,9 @@ static void drained(struct request *q, struct job *j)
     if (s->status != 0) {
         request_unconfirmed(q);
         return;
+    }
+    if (!s->ignored && s->id < d->found) { /* the id is how many still wait */
+        q->deleted = d->found - s->id;
     }
     d->left -= d->left < DRAIN_ROUND ? d->left : DRAIN_ROUND;
     d->left = s->ignored || s->id == 0 ? 0 : d->left;
@@ -561,7 +564,9 @@ static void drain_found(struct request *q, struct job *j)
         return;
     }
     struct drain *d = request_state(q, sizeof *d, NULL);
+    d->found = g->left;
     d->left = g->left;
+    q->deletes = true;
     drain_on(q);
 }
 

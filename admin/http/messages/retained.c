@@ -4,6 +4,7 @@
 #include "admin/http/messages/message_row.h"
 
 #include "base/mem.h"
+#include "broker/mqtt/reason.h"
 #include "broker/mqtt/topic.h"
 
 #define PAYLOAD_SHOWN_MAX (1u << 20)
@@ -192,7 +193,10 @@ static void clear_on(struct request *q);
 
 static void cleared(struct request *q, struct job *j)
 {
-    if (((struct submit *)j)->status != 0) {
+    const struct submit *s = (struct submit *)j;
+    bool refused = s->reason == REASON_QUOTA_EXCEEDED;
+    q->deleted += s->status == 0 && !refused;
+    if (s->status != 0) {
         request_unconfirmed(q);
     } else if (q->jobs == 0) {
         clear_on(q);
@@ -243,6 +247,7 @@ static void clear_begin(struct request *q, struct bytes filter)
 {
     struct clearing *c = request_state(q, sizeof *c, NULL);
     c->filter = filter;
+    q->deletes = true;
     clear_on(q);
 }
 

@@ -1,0 +1,76 @@
+"""Each bulk deletion has --dry-run, asks a person but no script, and is audited."""
+import json
+import os
+import pty
+import subprocess
+import unittest
+
+from clock_case import PATIENCE_S, ClockCase
+from ctl import AVOCETCTL, ctl
+from harness import PASSWORD
+
+
+class BulkDeletionTest(ClockCase):
+    def setUp(self):
+        self.found(1)
+
+    def on_terminal(self, answer, *command):
+        master, terminal = pty.openpty()
+        self.addCleanup(os.close, master)
+        self.addCleanup(os.close, terminal)
+        os.write(master, answer)
+        return subprocess.run(
+            ["setsid", "--ctty", "--wait", *command], stdin=terminal, capture_output=True,
+            text=True, timeout=PATIENCE_S,
+            env=dict(os.environ, AVOCET_URL=f"http://{self.node.host}:{self.node.http}",
+                     AVOCET_ADMIN_PASSWORD=PASSWORD))
+
+    def delete_two(self, *words):
+        """Returns the audit entry."""
+        self.assertEqual(ctl(self.node, *words, "--dry-run").stdout, "would delete: 2\n")
+        declined = self.on_terminal(b"no\n", AVOCETCTL, *words)
+        self.assertEqual(declined.returncode, 1)
+        self.assertIn("this deletes 2 ", declined.stderr)
+        self.assertEqual(json.loads(ctl(self.node, *words, "--dry-run", "--json").stdout),
+                         {"would_delete": 2})
+        self.assertEqual(self.on_terminal(b"yes\n", AVOCETCTL, *words).returncode, 0)
+        return self.get("/audit")["data"][0]
+
+    def test_delayed_messages(self):
+        self.publish("$delayed/900/a", "$delayed/900/a", "$delayed/900/b")
+        entry = self.delete_two("delayed", "cancel", "--topic", "a")
+        self.assertEqual((entry["deleted"], entry["selection"]), (2, "topic=a"))
+        self.assertRegex(ctl(self.node, "audit").stdout, "2 +topic=a")
+        ctl(self.node, "delayed", "cancel", "--dry-run", self.pending()["b"]["msgid"], code=2)
+        self.assertEqual(list(self.pending()), ["b"])
+        script = self.on_terminal(b"no\n", "sh", "-c", '"$0" delayed cancel --topic b; :', AVOCETCTL)
+        self.assertEqual((script.stdout, script.stderr), ("cancelled: 1\n", ""))
+
+    def test_retained_messages(self):
+        for topic in ("a/1", "a/2", "b"):
+            self.connect().publish(topic, "x", 1, retain=True)
+        self.assertEqual(self.delete_two("retained", "delete", "a/#")["deleted"], 2)
+
+    def test_backlogs_and_streams(self):
+        ctl(self.node, "streams", "create", "log", "a")
+        self.leave_session("away", "a")
+        for verb in ("purge", "drain"):
+            ctl(self.node, "groups", "set", f"$share/{verb}/a", "declared=true")
+        self.publish("a", "a")
+        for verb in ("purge", "drain"):
+            self.assertEqual(self.delete_two("groups", verb, f"$share/{verb}/a")["deleted"], 2)
+        self.assertIn("log", self.delete_two("streams", "delete", "log")["http_request"]["path"])
+        self.assertIn("away", self.delete_two("clients", "end", "away")["http_request"]["path"])
+
+    def test_dead_letters(self):
+        self.publish(*(f"$delayed/1ms/{topic}" for topic in "aabb"))
+        self.wait(lambda: not self.pending(), "they fire without a subscriber")
+        ids = [row["id"] for row in self.get("/mqtt/delayed/unmatched?topic=a")["data"]]
+        entry = self.delete_two("dead-letters", "delete", "$delayed", "--topic", "a")
+        self.assertEqual((entry["deleted"], entry["selection"]), (2, "ids=" + ",".join(ids)))
+        entry = self.delete_two("dead-letters", "delete", "$delayed", "--all")
+        self.assertEqual((entry["deleted"], entry["selection"]), (2, ""))
+
+
+if __name__ == "__main__":
+    unittest.main()
