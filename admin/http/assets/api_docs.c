@@ -1,4 +1,5 @@
 /* What is served below /api-docs, open to everybody. */
+/* ccache:disable, because it cannot see changes of the embedded files. */
 #include "admin/http/assets/embed.h"
 #include "admin/http/assets/openapi.h"
 
