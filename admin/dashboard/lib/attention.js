@@ -25,8 +25,8 @@ function causeOf(kind, subject) {
 
 /** Several nodes often raise the same alarm. Dead letters have items of their own. */
 function alarmItems(alarms) {
-  const distinct =
-    [...new Map(alarms.map((a) => [a.name, a])).values()].filter((a) => !a.name.startsWith("dead_letters/"));
+  const distinct = [...new Map(alarms.map((a) => [a.name, a])).values()]
+    .filter((a) => !a.name.startsWith("dead_letters/"));
   const items = distinct.slice(0, ALARMS_SHOWN).map((alarm) => {
     const [kind, ...parts] = alarm.name.split("/");
     const subject = parts.join("/");

@@ -15,14 +15,7 @@ const GROUPLESS = new Map([
 const PAGE_SIZE = 20;
 const BATCH = 100;  // ids in one request
 const REASONS = [
-  "max_deliveries",
-  "rejected",
-  "unconfirmed",
-  "denied",
-  "no_consumer",
-  "no_subscriber",
-  "max_age",
-  "misaddressed",
+  "max_deliveries", "rejected", "unconfirmed", "denied", "no_consumer", "no_subscriber", "max_age", "misaddressed",
 ];
 
 const linkTo = (name, text) => link(`letters/${encodeURIComponent(name)}`, text);
@@ -181,8 +174,7 @@ function lettersPage(page, name) {
     read: (index, limit) => readPage(path, {...form.values(), page: index, limit}),
     updated: (letters) => {
       shown = letters.map((letter) => letter.id);
-      for (const id of selected)
-        if (!shown.includes(id)) selected.delete(id);
+      for (const id of selected) if (!shown.includes(id)) selected.delete(id);
       setText(rows.element.querySelector(".empty"), t(form.isUsed() ? "letters.nomatch" : "letters.none"));
       showSelection();
     },
@@ -192,11 +184,11 @@ function lettersPage(page, name) {
       {title: t("name"), kind: "long", show: (letter) => letter.delayed_id ?? "–"},
       {
         title: t("letters.reason"),
-        show: (letter) =>
-          [textOr(`letter.${letter.reason}`, letter.reason),
-           letter.published_to && h("small", {}, t("letters.published", letter)),
-           letter.error && h("small", {}, letter.error),
-  ],
+        show: (letter) => [
+          textOr(`letter.${letter.reason}`, letter.reason),
+          letter.published_to && h("small", {}, t("letters.published", letter)),
+          letter.error && h("small", {}, letter.error),
+        ],
       },
       {title: t("letters.deliveries"), kind: "number", show: (letter) => number(letter.deliveries)},
       {title: t("letters.consumer"), show: (letter) => letter.last_consumer ?? "–"},
