@@ -136,7 +136,8 @@ static void add_released(struct draft *d, uint64_t now_ms)
 {
     struct fire_cursor *c = &d->m->fire_cursor;
     const struct delayed_holds *holds = delayed_holds(d->m->delayed);
-    if (delayed_holds_count(holds) == 0 || now_ms < c->review_ms) {
+    if (delayed_holds_count(holds) == 0 ||
+        (now_ms < c->review_ms && backlog_disk_is_full(d->m))) {
         return;
     }
     struct review r = {.draft = d, .holds = holds};

@@ -175,7 +175,7 @@ void machine_do_pass(struct machine *m, const struct command_pass *c,
     uint64_t id = machine_new_id(m); /* whether the group is there or not */
     struct group *g = groups_named(m->groups, c->group);
     if (g == NULL) {
-        machine_dropped(m, COUNTER_SHARED_NO_MEMBER, 1);
+        machine_discarded(m, c->group, COUNTER_SHARED_NO_MEMBER, 1);
         result->ignored = true;
         return;
     }

@@ -9,7 +9,8 @@ enum {
 
 static unsigned flags_of(const struct command_publish *p)
 {
-    return (p->wanted ? WANTED : 0U) | (p->address.len > 0 ? MISADDRESSED : 0U) |
+    return (p->wanted ? WANTED : 0U) |
+           (p->address.len > 0 ? MISADDRESSED : 0U) |
            (p->naming.once ? ONCE : 0U) |
            (p->naming.has_mount ? HAS_MOUNT : 0U);
 }

@@ -296,6 +296,19 @@ static bool publish_letter(struct machine *m, const struct group_entry *e,
     return true;
 }
 
+/* The report changes no state, so it may use this node's own subscribers. */
+static void route_letter(struct machine *m, const struct machine_letter *letter)
+{
+    const struct group *g = groups_get(m->groups, letter->group);
+    bool is_only_copy = g != NULL && !g->policy.keep_dead_letters;
+    struct bytes topic = message_topic(letter->message);
+    if (!machine_route(m, letter->message, machine_new_id(m),
+                       (struct route_context){.skip_group = letter->group}) &&
+        is_only_copy && !machine_route_is_subscribed(m, topic)) {
+        machine_discarded(m, topic, COUNTER_SHARED_DEAD_LETTERS_DROPPED, 1);
+    }
+}
+
 static void keep_letter(struct machine *m, const struct group_entry *e,
                         const struct letter_cause *cause)
 {
@@ -452,8 +465,7 @@ void machine_groups_finish(struct machine *m)
             continue;
         }
         const struct machine_letter letter = m->letters[letters++];
-        (void)machine_route(m, letter.message, machine_new_id(m),
-                            (struct route_context){.skip_group = letter.group});
+        route_letter(m, &letter);
         message_unref(letter.message);
     }
     m->finished_count = 0;

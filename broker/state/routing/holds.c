@@ -96,7 +96,9 @@ bool holds_may_release(struct machine *m, const struct delayed_view *v)
         first = delayed_holds_next_turn(delayed_holds(m->delayed),
                                         hold.receivers[i], 0) == hold.turn;
     }
-    return first && holds_have_room(m, v);
+    /* The leader has seen room. If publishers could take it away meanwhile, a
+     * steady stream of them would starve the message. */
+    return first && (!backlog_is_full_for_timers(m) || holds_have_room(m, v));
 }
 
 bool holds_name_blocker(struct machine *m, struct buf *out)

@@ -18,7 +18,8 @@ struct machine;
 bool holds_detain(struct machine *m, const struct delayed_view *v);
 /* Have all receivers of the message room for it? */
 bool holds_have_room(struct machine *m, const struct delayed_view *v);
-/* Is it held, with room for it and no message in front of it? */
+/* For a message that the leader releases: is it still held, with no message in
+ * front of it, and with room in its queues or in the reserve? */
 bool holds_may_release(struct machine *m, const struct delayed_view *v);
 /* Appends the subscription or client id of the full receiver for which the
  * oldest held message waits. False if there is none. */

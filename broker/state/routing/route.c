@@ -330,7 +330,8 @@ bool machine_route(struct machine *m, struct message *msg, uint64_t id,
     struct message *copy = add_publisher(&r, &plan);
     (void)route(&r, &plan);
     message_unref(copy);
-    return keep_unmatched(&r, &plan, msg) || r.matched || plan.deferred;
+    return keep_unmatched(&r, &plan, msg) || r.matched || r.streamed ||
+           plan.deferred;
 }
 
 bool machine_route_fits(struct machine *m, const struct message *msg)

@@ -14,6 +14,7 @@
 #define LEVEL_2_SEED 10000u /* from this seed on; with lanes */
 #define LEVEL_3_SEED 20000u /* from this seed on; rises in the middle */
 #define LEVEL_4_SEED 30000u /* the same; durable_queues goes on and off */
+#define FULL_DISK_SEED 90000u /* the same; the disk is often full */
 #define KNOWN        512u   /* sessions; the oldest are over */
 #define JOBS_KNOWN   16u    /* the latest assignments and notices */
 
@@ -197,6 +198,53 @@ static void check_effects(void)
             w->shared[w->shared_count++ % 256].node = e->node;
         }
     }
+}
+
+/* ---- batches and connections */
+
+static void flush(void)
+{
+    if (w->batch_commands == 0) {
+        return;
+    }
+    w->f->at.incarnation = w->incarnation[w->batch_node];
+    (void)fixture_batch(w->f, w->batch_node, buf_bytes(&w->batch));
+    buf_clear(&w->batch);
+    w->batch_commands = 0;
+    check_effects();
+}
+
+static void put(uint64_t node, const struct command *c)
+{
+    if (w->incarnation[node] == 0) {
+        return;
+    }
+    if (node != w->batch_node) {
+        flush();
+    }
+    w->batch_node = node;
+    command_encode(&w->batch, c);
+    w->batch_commands++;
+    if (below(3) == 0) {
+        flush();
+    }
+}
+
+static struct conn *any_open(void)
+{
+    size_t start = below(CONNS);
+    for (size_t i = 0; i < CONNS; i++) {
+        struct conn *c = &w->conns[(start + i) % CONNS];
+        if (c->open && c->incarnation == w->incarnation[c->node]) {
+            return c;
+        }
+    }
+    return NULL;
+}
+
+static uint64_t number_of(const struct conn *c)
+{
+    return (uint64_t)(c - w->conns);
 }
 
 #endif

@@ -120,6 +120,24 @@ Test(holds, a_message_waits_for_all_its_receivers_and_no_others)
     cr_assert_eq(waiting_in("$share/g/+/1/+"), 2);
 }
 
+Test(holds, a_publisher_that_fills_the_disk_again_does_not_undo_a_release)
+{
+    declare_groups();
+    (void)fixture_setting(f, "queue_disk_max", "20000");
+    uint64_t id = schedule("1/0/0", 10);
+    while (PUBLISH(f, .topic = "1/0/0", .payload = "x", .qos = 1).routed) {
+    }
+    (void)fire_all();
+    cr_assert(is_pending(id));
+    (void)fixture_setting(f, "queue_disk_max", "21000");
+    struct buf command = {0};
+    cr_assert(propose(0, &command));
+    while (PUBLISH(f, .topic = "1/0/0", .payload = "x", .qos = 1).routed) {
+    }
+    commit(&command);
+    cr_assert_not(is_pending(id));
+}
+
 Test(holds, a_repeating_message_is_held_once)
 {
     declare_groups();

@@ -6,51 +6,6 @@
 
 /* ---- commands */
 
-static void flush(void)
-{
-    if (w->batch_commands == 0) {
-        return;
-    }
-    w->f->at.incarnation = w->incarnation[w->batch_node];
-    (void)fixture_batch(w->f, w->batch_node, buf_bytes(&w->batch));
-    buf_clear(&w->batch);
-    w->batch_commands = 0;
-    check_effects();
-}
-
-static void put(uint64_t node, const struct command *c)
-{
-    if (w->incarnation[node] == 0) {
-        return;
-    }
-    if (node != w->batch_node) {
-        flush();
-    }
-    w->batch_node = node;
-    command_encode(&w->batch, c);
-    w->batch_commands++;
-    if (below(3) == 0) {
-        flush();
-    }
-}
-
-static struct conn *any_open(void)
-{
-    size_t start = below(CONNS);
-    for (size_t i = 0; i < CONNS; i++) {
-        struct conn *c = &w->conns[(start + i) % CONNS];
-        if (c->open && c->incarnation == w->incarnation[c->node]) {
-            return c;
-        }
-    }
-    return NULL;
-}
-
-static uint64_t number_of(const struct conn *c)
-{
-    return (uint64_t)(c - w->conns);
-}
-
 static bool allow(void *ctx, const struct machine_late *late)
 {
     cr_assert(late->client_id.len > 0 && late->message.topic.len > 0);
@@ -245,6 +200,8 @@ static void do_publish(void)
                                 .retain = below(4) == 0}}};
     if (w->f->at.level >= 3 && cmd.publish.message.qos > 0 && below(3) == 0) {
         make_step(&cmd);
+    } else if (w->f->at.level >= 4 && cmd.publish.delayed && below(8) == 0) {
+        cmd.publish.address = bytes_str("$queue/s/a");
     }
     put(c == NULL ? 1 : c->node, &cmd);
 }
@@ -578,6 +535,15 @@ static void do_node(void)
     }
 }
 
+static void set_disk_full(bool full)
+{
+    const struct command cmd = {
+        .type = COMMAND_SETTING,
+        .setting = {.name = bytes_str("queue_disk_max"),
+                    .value = bytes_str(full ? "100" : "")}};
+    put(1 + below(2), &cmd);
+}
+
 static void step(void)
 {
     if (w->f->at.level >= 2 && below(4) == 0) {
@@ -671,6 +637,17 @@ static void wind_down(void)
         (void)CLOSE(f, .node = 1, .conn = 1, .session = s);
     }
     f->at.stamp_ms += 100000000;
+    (void)fixture_setting(f, "queue_disk_max", "");
+    unsigned rounds = 0;
+    while (delayed_holds_count(delayed_holds(machine_delayed(f->m[0]))) > 0) {
+        struct buf fire = {0};
+        f->at.stamp_ms += 1000;
+        if (machine_propose_fire(f->m[0], f->at.stamp_ms, 1, NULL, &fire)) {
+            (void)fixture_batch(f, 1, buf_bytes(&fire));
+        }
+        buf_close(&fire);
+        cr_assert_lt(++rounds, 1000, "all held messages fire");
+    }
     while (machine_next_fire(f->m[0]) != UINT64_MAX) {
         f->at.stamp_ms += 1000;
         fixture_fire(f, f->at.stamp_ms);
@@ -719,6 +696,9 @@ static void run(uint64_t seed, size_t steps, size_t again)
             flush();
             (void)fixture_setting(w->f, "durable_queues",
                                   below(4) == 0 ? "false" : "true");
+        }
+        if (seed >= FULL_DISK_SEED && i % 100 == 0) {
+            set_disk_full(below(3) != 0);
         }
         step();
         if (again != 0 && i % again == 0) {
@@ -780,6 +760,13 @@ Test(random, level_3_and_4_streams_leave_replicas_and_loaded_states_equal)
     for (uint64_t seed = 0; seed < 6; seed++) {
         run_again(LEVEL_3_SEED + seed);
         run_again(LEVEL_4_SEED + seed);
+    }
+}
+
+Test(random, streams_on_a_full_disk_leave_replicas_and_loaded_states_equal)
+{
+    for (uint64_t seed = 0; seed < 4; seed++) {
+        run_again(FULL_DISK_SEED + seed);
     }
 }
 
