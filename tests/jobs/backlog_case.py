@@ -14,6 +14,21 @@ def numbered(name, count, size=0):
     return [(b"%s %d" % (name, n)).ljust(size) for n in range(count)]
 
 
+def publish_keyed(port, jobs):
+    """Publishes pairs of topic and payload, and waits for their acknowledgements."""
+    client, pending = mqtt.Client(port, timeout=60), 0
+    for topic, payload in jobs:
+        client.publish(topic, payload, 1, wait=False)
+        pending += 1
+        if pending == 100:
+            for _ in range(50):
+                client.expect(mqtt.PUBACK)
+            pending -= 50
+    for _ in range(pending):
+        client.expect(mqtt.PUBACK)
+    client.disconnect()
+
+
 class RejectingConsumer(Consumer):
     """Answers jobs whose payload starts with "bad" with an error code."""
 
