@@ -6,6 +6,7 @@
   sinks.py batching http         the same with one message in each request, and with many
   sinks.py failing [TYPE...]     the same on three nodes whose leader is killed, with 1 % of the
                                  messages failing for ever and without
+  sinks.py slots http            the busy slots, with requests of 10 ms of which 1 % take 5 s
 
 The types are http, postgresql and kafka. AVOCETD names the daemon (default: preset release).
 The exit status is 1 if a message is missing."""
@@ -22,6 +23,7 @@ import time
 import brokers
 import harness
 import sink_destinations as destinations
+from webserver import WebServer
 
 PATH = "/api/v5/sinks/bench"
 CONNECT = b"\x10\x0c\x00\x04MQTT\x04\x02\x00\x00\x00\x00"
@@ -205,6 +207,29 @@ def batching(kind, args):
               f"{max(rounds):,.0f})   ratio {statistics.median(rounds) / single:.2f}", flush=True)
 
 
+def slots(kind, args):
+    assert kind == "http", "only HTTP has concurrency"
+    concurrency, duration_s, chance, spans = 8, 30, random.Random(1), []
+
+    def answer(request):
+        seconds = 5 if chance.random() < 0.01 else 0.01
+        spans.append((time.monotonic(), seconds))
+        time.sleep(seconds)
+        return 204, b""
+
+    service = WebServer(answer)
+    with Cluster(args.nodes) as cluster:
+        call(cluster, "PUT", body={"type": "http", "filter": "bench/#", "url": service.url("/"),
+                                   "concurrency": concurrency, "paused": True})
+        publish(cluster.nodes, 10000, burst=1000)
+        call(cluster, "POST", "/resume")
+        time.sleep(duration_s + 1)
+    service.stop()
+    end = spans[0][0] + duration_s
+    busy_s = sum(min(seconds, end - start) for start, seconds in spans if start < end)
+    print(f"  {busy_s / (concurrency * duration_s):.0%} of {concurrency} slots were busy")
+
+
 def drain_past_failures(kind, args, failed):
     """Returns the seconds until the acceptable messages are delivered."""
     def topic_of(number):
@@ -257,7 +282,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     benchmarks = {"faults": faults, "failing": failing, "throughput": throughput,
-                  "batching": batching}
+                  "batching": batching, "slots": slots}
     kinds = ["http", "postgresql", "kafka"]
     parser.add_argument("benchmark", choices=benchmarks)
     parser.add_argument("types", nargs="*", metavar="TYPE")

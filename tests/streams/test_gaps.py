@@ -84,13 +84,18 @@ class GapTest(GapCase):
         self.assertEqual(number_in(last, "stream-skipped"), 100 - copied)
 
     def test_a_group_that_ends_reports_its_backlog(self):
+        def dropped():
+            return self.get("/metrics?aggregate=true")["delivery.dropped.session_ended"]
+
         self.create()
         group = "$share/g/" + self.filter
         self.call(200, "PUT", group_path(group), {"declared": False, "linger_s": 0})
         member = self.reader(group)
         self.publish(range(100))
+        before = dropped()
         member.close()
         self.expect_alarm(group)
+        self.assertEqual(dropped() - before, 100)
 
     def test_no_local_leaves_out_the_readers_own_messages(self):
         self.create()
@@ -102,6 +107,17 @@ class GapTest(GapCase):
         client.publish(self.name + "/t", "2", 1)
         self.publish([3])
         self.expect(client, [3])
+
+
+@tier.deep_only
+class LimitTest(GapCase):
+    def test_groups_without_members_keep_no_reader_out(self):
+        self.create()
+        for first in range(0, 1020, 30):
+            client = self.connect()
+            self.assertEqual(client.subscribe(
+                [f"$share/g{n}/{self.filter}" for n in range(first, first + 30)], 1), [1] * 30)
+            client.disconnect()
 
 
 @tier.deep_only

@@ -16,6 +16,14 @@ class OptionsTest(StreamCase):
         self.assertEqual(client.subscribe("$queue/x", 1, options=NO_LOCAL), [0x83])
         self.assertEqual(client.subscribe("$exclusively/x", 1), [1])
 
+    def test_a_filter_must_match_some_topic_of_its_stream(self):
+        self.create(topic_filter="a/+/c")
+        client = self.connect()
+        for reason, filters in [(1, ["#", "+/b/+", "a//c", "a/b/c/#"]),
+                                (0x8F, ["b/#", "a/b", "a/b/c/", "+/+/d"])]:
+            for topics in filters:
+                self.assertEqual(client.subscribe(f"{self.filter}/{topics}", 1), [reason], topics)
+
     def test_options_of_streams_and_groups(self):
         self.create()
         topic = self.name + "/t"

@@ -128,6 +128,13 @@ static void committed(struct request *q, struct job *j)
 static bool parse_id(struct request *q, uint64_t *id)
 {
     struct bytes text = request_parameter(q, 1);
+    if (text.len == (size_t)2 * MSGID_DIGITS) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "\"%s\" is a message id of a sink or the history; use "
+                      "the msgid that the list of this group's messages shows",
+                      BYTES_TEXT(text));
+        return false;
+    }
     bool padded = text.len > 0 && text.p[0] == '0';
     if (padded ? text.len == MSGID_DIGITS && text_hex(text, id)
                : text_number(text, id)) {

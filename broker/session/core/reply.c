@@ -72,7 +72,8 @@ static const struct sentence sentences[] = {
      "not authorized to subscribe to this topic filter"},
     {PACKET_SUBACK, REASON_TOPIC_FILTER_INVALID,
      "the topic filter is malformed, too long, has too many levels, names "
-     "an unknown stream, or is under $exclusive, $oshare, $delayed or $events, "
+     "an unknown stream or none of its topics, or is under $exclusive, "
+     "$oshare, $delayed or $events, "
      "which cannot be subscribed to"},
     {PACKET_SUBACK, REASON_IMPLEMENTATION_SPECIFIC,
      "streams need cluster feature level 3, and a stream-offset of earliest, "

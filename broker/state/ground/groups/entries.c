@@ -354,7 +354,11 @@ static void set_aside(struct groups *gs, struct group_entry *e)
     rows_touch(gs->rows, &e->row);
     groups_entry_unwait(gs, e);
     if (group_is_abandoned(e->group) && e->group->stream.reads) {
-        groups_entry_free(gs, e);
+        if (gs->level >= 4 && !e->group->policy.private_reader) {
+            groups_entry_drop(gs, e, GROUP_DROP_MEMBER);
+        } else {
+            groups_entry_free(gs, e);
+        }
     } else if (group_is_abandoned(e->group)) {
         groups_entry_bury(gs, e, LETTER_NO_CONSUMER, 0);
     } else if (groups_is_wanted(e)) {
