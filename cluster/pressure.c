@@ -26,6 +26,8 @@ static void measure_disks(struct cluster *c)
     u->ballast = ballast_size(c->pressure.ballast);
     space_measure_disk(&u->state, c->data_dir);
     space_measure_disk(&u->log, env_path(entry_log_env(c->log)));
+    u->state.allocated = space_measure_file(c->data_dir, "state");
+    u->log.allocated = space_measure_file(c->data_dir, "log");
     entry_log_usage(c->log, &u->log.file, &u->log.used);
 }
 
@@ -115,7 +117,11 @@ void cluster_pressure_step(struct cluster *c, uint64_t now_ms)
     }
     assess_disk(c, now_ms);
     if (measures) {
-        ballast_resize(p->ballast, p->verdict.ballast);
+        if (p->verdict.ballast == 0 && !p->usage.receiving) {
+            ballast_spend(p->ballast);
+        } else {
+            ballast_resize(p->ballast, p->verdict.ballast);
+        }
         cluster_store_step(c, now_ms);
     }
     p->memory_low = budget_is_tight();

@@ -12,9 +12,13 @@
 /* The log may always grow by this much between checkpoints. */
 #define LOG_STEP_MIN ((uint64_t)256 << 10)
 
-/* A smaller state has no ballast: there is little to drain. */
-#define BALLAST_FROM ((uint64_t)8 << 20)
-#define BALLAST_MIN  ((uint64_t)64 << 20)
+/* Less data has no ballast: the log's journal suffices to drain it. */
+#define BALLAST_FROM ((uint64_t)256 << 10)
+#define BALLAST_MIN  ((uint64_t)8 << 20)
+/* Up to this size, it is a multiple of the data, which passes through the log
+ * again when it is consumed. */
+#define BALLAST_AMPLE  ((uint64_t)64 << 20)
+#define BALLAST_FACTOR 8u
 
 /* A staged snapshot needs as much again; the rest is for the log. */
 #define BACKLOG_PERCENT   40u
@@ -45,6 +49,15 @@ void space_measure_disk(struct space_store *s, const char *path)
         s->disk_size = (uint64_t)fs.f_blocks * fs.f_frsize;
         s->disk_free = (uint64_t)fs.f_bavail * fs.f_frsize;
     }
+}
+
+uint64_t space_measure_file(const char *data_dir, const char *store)
+{
+    char *path = mem_printf("%s/%s/" ENV_DATA_FILE, data_dir, store);
+    struct stat file;
+    bool found = stat(path, &file) == 0;
+    mem_free(path);
+    return found ? (uint64_t)file.st_blocks * 512 : 0;
 }
 
 uint64_t space_measure_own(const char *data_dir)
@@ -78,7 +91,8 @@ static uint64_t file_limit(const struct space_store *s,
     uint64_t map_limit = s->file > u->map_size ? s->file : u->map_size;
     return s->disk_size == 0
                ? map_limit
-               : min(map_limit, s->file + s->disk_free + u->ballast);
+               : min(map_limit,
+                     max(s->file, s->allocated) + s->disk_free + u->ballast);
 }
 
 /* It doubles with the state, up to the reserve. It is released in one piece
@@ -92,14 +106,16 @@ static uint64_t ballast_for(const struct space_usage *u, uint64_t reserve)
     if (u->state.disk_free < reserve / 2) {
         return u->contested ? u->ballast : 0;
     }
-    if (u->state.used < BALLAST_FROM || u->state.disk_free < 2 * reserve) {
-        return u->ballast;
-    }
+    uint64_t data = u->state.used + u->pending;
+    uint64_t wanted = max(data, min(BALLAST_FACTOR * data, BALLAST_AMPLE));
     uint64_t size = BALLAST_MIN;
-    while (size < u->state.used && size < reserve) {
+    while (size < wanted && size < reserve) {
         size *= 2;
     }
     size = min(size, reserve);
+    if (data < BALLAST_FROM || u->state.disk_free < reserve + size) {
+        return u->ballast;
+    }
     return size > u->ballast ? size : u->ballast;
 }
 

@@ -19,6 +19,7 @@ struct space_store {
     uint64_t disk_size, disk_free; /* of the file system that holds it */
     uint64_t file;                 /* size of its data file */
     uint64_t used;                 /* pages of the file that hold data */
+    uint64_t allocated;            /* its blocks, also those beyond its end */
 };
 
 struct space_usage {
@@ -49,6 +50,8 @@ struct space_verdict {
 /* Sets disk_size and disk_free for the file system of `path`. Leaves them
  * unchanged on an error. */
 void space_measure_disk(struct space_store *s, const char *path);
+/* The blocks of the data file of "state" or "log"; 0 on an error. */
+uint64_t space_measure_file(const char *data_dir, const char *store);
 /* The data files of the state, the log and a staged snapshot, as far as they
  * are on the file system of `data_dir`. */
 uint64_t space_measure_own(const char *data_dir);

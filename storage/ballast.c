@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/thread.h"
+#include "storage/env.h"
 
 #include <fcntl.h>
 #include <stdatomic.h>
@@ -11,9 +12,11 @@
 #include <unistd.h>
 
 #define RETRY_MS 60000u
+/* Every checkpoint empties the log, so it needs no more. */
+#define LOG_SHARE_MAX ((uint64_t)16 << 20)
 
 struct ballast {
-    char *path;
+    char *directory, *path;
     struct thread *thread; /* of the last resize */
     _Atomic bool resizing;
     _Atomic uint64_t size;
@@ -24,6 +27,7 @@ struct ballast {
 struct ballast *ballast_open(const char *directory)
 {
     struct ballast *b = mem_zalloc(1, sizeof *b);
+    b->directory = mem_strdup(directory);
     b->path = mem_printf("%s/" BALLAST_FILE, directory);
     struct stat st;
     if (stat(b->path, &st) == 0) {
@@ -61,6 +65,30 @@ static void resize(void *arg)
     b->resizing = false;
 }
 
+static void preallocate(const struct ballast *b, const char *store,
+                        uint64_t bytes)
+{
+    char *path = mem_printf("%s/%s/" ENV_DATA_FILE, b->directory, store);
+    int fd = open(path, O_WRONLY | O_CLOEXEC);
+    mem_free(path);
+    if (fd >= 0) {
+        (void)fallocate(fd, FALLOC_FL_KEEP_SIZE, lseek(fd, 0, SEEK_END),
+                        (off_t)bytes);
+        (void)close(fd); /* nothing was written to it */
+    }
+}
+
+static void spend(void *arg)
+{
+    struct ballast *b = arg;
+    uint64_t quarter = b->size / 4;
+    (void)unlink(b->path); /* it may have been deleted */
+    preallocate(b, "state", 2 * quarter);
+    preallocate(b, "log", quarter < LOG_SHARE_MAX ? quarter : LOG_SHARE_MAX);
+    b->size = 0;
+    b->resizing = false;
+}
+
 static void join(struct ballast *b)
 {
     if (b->thread != NULL) {
@@ -81,6 +109,15 @@ void ballast_resize(struct ballast *b, uint64_t bytes)
     b->thread = thread_start("ballast", resize, b);
 }
 
+void ballast_spend(struct ballast *b)
+{
+    if (!b->resizing && b->size > 0) {
+        join(b);
+        b->resizing = true;
+        b->thread = thread_start("ballast", spend, b);
+    }
+}
+
 uint64_t ballast_size(const struct ballast *b)
 {
     return b->size;
@@ -91,6 +128,7 @@ void ballast_close(struct ballast *b)
     if (b != NULL) {
         join(b);
         mem_free(b->path);
+        mem_free(b->directory);
         mem_free(b);
     }
 }

@@ -21,5 +21,8 @@ uint64_t ballast_size(const struct ballast *b);
  * Best effort: after a failure, or on a file system without fallocate(2), there
  * is no file, and growth is not tried again for a minute. */
 void ballast_resize(struct ballast *b, uint64_t bytes);
+/* As a resize to 0, but allocates most of the space to the ends of the state
+ * and the log at once, before the program that fills the disk gets it. */
+void ballast_spend(struct ballast *b);
 
 #endif

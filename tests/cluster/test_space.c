@@ -77,8 +77,10 @@ Test(space, a_log_without_any_room_is_low)
 
 Test(space, the_ballast_grows_with_the_state_and_goes_when_the_disk_is_full)
 {
-    struct space_usage u = disk(1, 1);
+    struct space_usage u = disk(1, 0);
     cr_assert_eq(space_assess(&u, false).ballast, 0);
+    u.pending = MIB(2);
+    cr_assert_eq(space_assess(&u, false).ballast, MIB(16));
     u = disk(100, 100);
     cr_assert_eq(space_assess(&u, false).ballast, MIB(128));
     u = disk(5000, 5000);
