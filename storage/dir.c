@@ -60,6 +60,16 @@ int dir_lock(const char *path, int *fd)
     return rc;
 }
 
+bool dir_is_locked(const char *path)
+{
+    int fd = -1;
+    int rc = dir_lock(path, &fd);
+    if (rc == 0) {
+        (void)close(fd); /* read only */
+    }
+    return rc == ERR_BUSY;
+}
+
 static char *mark_name(const char *path)
 {
     return mem_printf("%s/complete", path);

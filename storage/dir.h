@@ -12,6 +12,7 @@ bool dir_exists(const char *path);
 /* For one process at a time: *fd keeps others out until it is closed. ERR_BUSY:
  * another one has it. */
 int dir_lock(const char *path, int *fd);
+bool dir_is_locked(const char *path);
 /* Removes `path` with the files in it (no directories in it); missing is no
  * error. */
 int dir_remove(const char *path);

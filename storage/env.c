@@ -24,11 +24,6 @@
 #define AHEAD_BYTES (1u << 20)
 #define AHEAD_LEAST (AHEAD_BYTES / 4)
 
-/* The stamp: database "format" with the values "kind" and "version". */
-#define FORMAT_DB      "format"
-#define FORMAT_KIND    "kind"
-#define FORMAT_VERSION "version"
-
 struct env {
     MDB_env *mdb;
     char *path;
@@ -123,9 +118,16 @@ int env_copy_compact(struct env *e, int fd)
     return env_error(mdb_env_copyfd2(e->mdb, fd, MDB_CP_COMPACT));
 }
 
-static uint32_t named_crc(const char *name, struct bytes v)
+static uint32_t named_crc(struct bytes name, struct bytes v)
 {
-    return hash_crc32c(hash_crc32c(0, name, strlen(name)), v.p, v.len);
+    return hash_crc32c(hash_crc32c(0, name.p, name.len), v.p, v.len);
+}
+
+bool env_is_checked(struct bytes name, struct bytes stored)
+{
+    struct reader r = reader_of(stored);
+    struct bytes v = reader_bytes(&r, stored.len < 4 ? 0 : stored.len - 4);
+    return reader_u32(&r) == named_crc(name, v) && !r.failed;
 }
 
 static int get_named(MDB_txn *txn, MDB_dbi db, const char *name,
@@ -137,15 +139,10 @@ static int get_named(MDB_txn *txn, MDB_dbi db, const char *name,
     if (rc != 0) {
         return rc;
     }
-    if (val.mv_size < 4) {
+    if (!env_is_checked(bytes_str(name), bytes_of(val.mv_data, val.mv_size))) {
         return ERR_CORRUPT;
     }
-    struct bytes v = bytes_of(val.mv_data, val.mv_size - 4);
-    struct reader end = reader_of(bytes_of(v.p + v.len, 4));
-    if (reader_u32(&end) != named_crc(name, v)) {
-        return ERR_CORRUPT;
-    }
-    *out = v;
+    *out = bytes_of(val.mv_data, val.mv_size - 4);
     return 0;
 }
 
@@ -179,7 +176,7 @@ int env_put_checked(MDB_txn *txn, MDB_dbi db, const char *name, struct bytes v)
 {
     struct buf b = {0};
     buf_add(&b, v.p, v.len);
-    buf_add_u32(&b, named_crc(name, v));
+    buf_add_u32(&b, named_crc(bytes_str(name), v));
     MDB_val key = env_val(name, strlen(name));
     MDB_val val = env_val(b.data, b.len);
     int rc = env_error(mdb_put(txn, db, &key, &val, 0));

@@ -6,6 +6,11 @@
 
 #include <lmdb.h>
 
+/* The stamp: database "format" with the values "kind" and "version". */
+#define FORMAT_DB      "format"
+#define FORMAT_KIND    "kind"
+#define FORMAT_VERSION "version"
+
 /* The code for what an LMDB function returned; ERR_FULL: the address space, not
  * the disk, has no room. */
 int env_error(int rc);
@@ -41,6 +46,8 @@ void env_write_ahead(struct env *e);
 int env_get_checked(MDB_txn *txn, MDB_dbi db, const char *name,
                     struct bytes *out);
 int env_put_checked(MDB_txn *txn, MDB_dbi db, const char *name, struct bytes v);
+/* Whether these bytes are such a value, with its checksum. */
+bool env_is_checked(struct bytes name, struct bytes stored);
 
 /* LMDB has no checksums on its own structure: what damage there hides would
  * read as never written. ERR_CORRUPT unless ... */

@@ -125,6 +125,7 @@ int entry_log_meta_put(struct entry_log *l, const char *name, struct bytes v);
 struct log_salvage {
     int (*visit)(void *ctx, const struct entry_record *rec);
     void *ctx;
+    const char *rebuilt; /* read this copy of the LMDB file; NULL: none */
     /* Results; 0 at first. */
     uint64_t next;     /* the index after the last entry that is known */
     uint64_t repaired; /* entries and journal frames */

@@ -66,8 +66,8 @@ static uint64_t next_index(MDB_cursor *cursor, MDB_dbi raft)
     return rc == 0 ? index : 1;
 }
 
-static int read_log(struct env *env, MDB_txn *txn, uint64_t checkpoint,
-                    struct log_salvage *s)
+static int read_log(const char *directory, struct env *env, MDB_txn *txn,
+                    uint64_t checkpoint, struct log_salvage *s)
 {
     MDB_dbi entries = 0;
     MDB_dbi raft = 0;
@@ -75,17 +75,17 @@ static int read_log(struct env *env, MDB_txn *txn, uint64_t checkpoint,
     if (env_db(txn, "entries", MDB_INTEGERKEY, &entries) != 0 ||
         env_db(txn, "raft", 0, &raft) != 0 ||
         mdb_cursor_open(txn, entries, &cursor) != 0) {
-        return journal_set_salvage(env_path(env), 0, 0, s);
+        return journal_set_salvage(directory, 0, 0, s);
     }
     s->next = next_index(cursor, raft);
     int rc = read_entries(cursor, checkpoint, s);
     mdb_cursor_close(cursor);
     uint64_t generation = 0;
     int found = read_number(txn, raft, RAFT_JOURNAL, &generation);
-    if (rc != 0 || found == ERR_NOTFOUND) {
+    if (rc != 0 || (found == ERR_NOTFOUND && s->rebuilt == NULL)) {
         return rc;
     }
-    return journal_set_salvage(env_path(env), journal_count(env),
+    return journal_set_salvage(directory, journal_count(env),
                                found == 0 ? generation : 0, s);
 }
 
@@ -96,10 +96,11 @@ int entry_log_salvage(const struct env_options *opt, uint64_t checkpoint,
     struct env *env = NULL;
     MDB_txn *txn = NULL;
     either.stamp_stays = true;
+    either.path = s->rebuilt != NULL ? s->rebuilt : opt->path;
     int rc = dir_exists(opt->path) ? env_open(&env, &either, error) : ERR_IO;
     rc = rc != 0 ? rc : env_begin(env, MDB_RDONLY, &txn);
     if (rc == 0) {
-        rc = read_log(env, txn, checkpoint, s);
+        rc = read_log(opt->path, env, txn, checkpoint, s);
         mdb_txn_abort(txn);
     } else if (rc == ERR_CORRUPT || rc == ERR_IO) {
         error[0] = '\0';

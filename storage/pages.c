@@ -11,12 +11,20 @@ _Static_assert(MDB_VERSION_MAJOR == 0 && MDB_VERSION_MINOR == 9 &&
 
 enum { PAGE_BRANCH = 1, PAGE_LEAF = 2, PAGE_OVERFLOW = 4, PAGE_TYPE = 0x6f };
 enum { NODE_OVERFLOWS = 1, DEPTH_MAX = 32 };
+enum { META_PAGES = 2, PAGE_SIZE_MIN = 4096, PAGE_SIZE_MAX = 32768 };
+#define META_MAGIC 0xbeefc0deu
 
 /* The offsets of the nodes follow it, up to `lower`. The nodes fill the page
  * from `upper` on. All numbers are in host order. */
 struct page_header {
     uint64_t number;
-    uint16_t padding, flags, lower, upper;
+    uint16_t padding, flags;
+    union {
+        struct {
+            uint16_t lower, upper;
+        };
+        uint32_t span; /* the pages of an overflowing value */
+    };
 };
 
 /* The key follows it. In a leaf, so does the value or its first page. */
@@ -220,4 +228,93 @@ int pages_walk(const struct page_file *file, const struct page_tree *tree,
     }
     return walk_page(&w, tree->root, tree->depth,
                      (struct bounds){0, UINT64_MAX});
+}
+
+/* ---- without a tree */
+
+static int skip_damage(void *ctx, uint64_t page)
+{
+    return 0;
+}
+
+int pages_carve(const struct page_file *file, uint64_t page,
+                const struct page_visitor *visitor)
+{
+    const struct page_visitor quiet = {visitor->row, skip_damage, visitor->ctx};
+    const struct walk w = {.file = file, .visitor = &quiet};
+    struct page p = {.number = page, .leaf = true};
+    size_t lowest = load_page(file, &p) ? p.header.upper : sizeof p.header;
+    int rc = 0;
+    for (size_t at = file->page_size;
+         p.bytes != NULL && rc == 0 && at >= lowest; at -= 2) {
+        struct node n;
+        if (parse_node(file, &p, at, &n) && n.key.len > 0 &&
+            n.header.flags <= NODE_OVERFLOWS) {
+            rc = visit_row(&w, &n);
+        }
+    }
+    mem_free(p.bytes);
+    return rc;
+}
+
+int pages_scan(const struct page_file *file, const uint8_t *skipped,
+               const struct page_visitor *visitor)
+{
+    const struct walk w = {.file = file, .visitor = visitor};
+    int rc = 0;
+    for (uint64_t page = META_PAGES; rc == 0 && page < file->page_count;
+         page++) {
+        if ((skipped[page / 8] >> page % 8 & 1) != 0) {
+            continue;
+        }
+        struct page_header h = {0};
+        (void)!pread(file->fd, &h, sizeof h, (off_t)(page * file->page_size));
+        unsigned type = h.number == page ? h.flags & PAGE_TYPE : 0;
+        if (type == PAGE_OVERFLOW && h.span > 0) {
+            page += h.span - 1;
+        } else if (type != PAGE_BRANCH) {
+            rc = walk_page(&w, page, 1, (struct bounds){0});
+        }
+    }
+    return rc;
+}
+
+struct meta_page {
+    struct page_header header;
+    uint32_t magic, version;
+    uint64_t address, map_size;
+    struct page_tree free, main;
+    uint64_t last_page, transaction;
+};
+
+static bool read_meta(int fd, size_t offset, struct meta_page *m)
+{
+    return pread(fd, m, sizeof *m, (off_t)offset) == sizeof *m &&
+           m->magic == META_MAGIC && m->version == 1 &&
+           m->free.page_size >= PAGE_SIZE_MIN &&
+           m->free.page_size <= PAGE_SIZE_MAX && m->last_page < UINT32_MAX &&
+           m->header.number * m->free.page_size == offset;
+}
+
+bool pages_open(int fd, struct page_file *file, struct page_roots *roots)
+{
+    struct meta_page first;
+    struct meta_page second;
+    bool has_first = read_meta(fd, 0, &first);
+    bool has_second = false;
+    for (size_t size = PAGE_SIZE_MIN; !has_second && size <= PAGE_SIZE_MAX;
+         size *= 2) {
+        has_second = read_meta(fd, size, &second);
+    }
+    if (!has_first && !has_second) {
+        return false;
+    }
+    const struct meta_page *m =
+        !has_second || (has_first && first.transaction > second.transaction)
+            ? &first
+            : &second;
+    *file = (struct page_file){fd, m->free.page_size, m->last_page + 1};
+    *roots = (struct page_roots){m->free, m->main, m->transaction,
+                                 has_first != has_second};
+    return true;
 }

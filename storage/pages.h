@@ -21,6 +21,16 @@ struct page_tree {
     uint64_t root; /* UINT64_MAX: the tree is empty */
 };
 
+struct page_roots {
+    struct page_tree free, main;
+    uint64_t commit; /* its number */
+    bool meta_lost;  /* so there may be one more commit */
+};
+
+/* Reads the meta pages of a file that no process writes. False if both are
+ * lost. The descriptor stays the caller's. */
+bool pages_open(int fd, struct page_file *file, struct page_roots *roots);
+
 /* Each callback returns 0 to go on. Any other result ends the walk, which
  * returns it. */
 struct page_visitor {
@@ -35,5 +45,12 @@ struct page_visitor {
  * `from_key`, which is 0 for any other tree. */
 int pages_walk(const struct page_file *file, const struct page_tree *tree,
                uint64_t from_key, const struct page_visitor *visitor);
+/* Visits everything in a damaged leaf that looks like a row, from the end of
+ * the page on; the remains of deleted rows come last. Reports no damage. */
+int pages_carve(const struct page_file *file, uint64_t page,
+                const struct page_visitor *visitor);
+/* Visits all leaves of the file, except the pages in the bitmap `skipped`. */
+int pages_scan(const struct page_file *file, const uint8_t *skipped,
+               const struct page_visitor *visitor);
 
 #endif

@@ -22,6 +22,11 @@ static struct machine_at at_of(const struct cluster_entry *e)
                                .level = e->level};
 }
 
+static void missing(void *ctx, uint8_t table, uint64_t rows)
+{
+    salvage_note_missing(ctx, table, rows);
+}
+
 static int load(void *ctx, struct tables *from, struct tables *to, char *error)
 {
     return salvage_load(ctx, from, to, error);
@@ -181,7 +186,8 @@ int daemon_salvage(const struct offline_options *opt, const char *directory,
                                                  .node_down = node_down,
                                                  .level = level_raised};
     struct salvage *salvage = salvage_create();
-    const struct offline_salvager salvager = {.load = load,
+    const struct offline_salvager salvager = {.missing = missing,
+                                              .load = load,
                                               .events = &events,
                                               .gap = gap,
                                               .finish = finish,

@@ -6,8 +6,6 @@
 #include "storage/ballast.h"
 #include "storage/dir.h"
 
-#include <unistd.h>
-
 static int move(const char *from, const char *to)
 {
     int rc = dir_rename(from, to);
@@ -48,20 +46,10 @@ static int set_aside(const struct offline_options *opt, const struct places *p,
     return rc;
 }
 
-static bool is_in_use(const char *directory)
-{
-    int fd = -1;
-    int rc = dir_lock(directory, &fd);
-    if (rc == 0) {
-        (void)close(fd); /* read only */
-    }
-    return rc == ERR_BUSY;
-}
-
 static int forget(const struct offline_options *opt, const struct places *p,
                   char **kept, char *error)
 {
-    if (is_in_use(p->log)) {
+    if (dir_is_locked(p->log)) {
         (void)snprintf(error, 256, "%.160s is in use: stop the node first",
                        p->log);
         return ERR_BUSY;

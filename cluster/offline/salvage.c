@@ -4,10 +4,18 @@
 #include "cluster/core/entry.h"
 #include "cluster/offline/steps.h"
 #include "storage/dir.h"
+#include "storage/rebuild.h"
 
 #include <sys/stat.h>
 
+/* A temporary copy of a file with damaged pages. */
+struct spare {
+    char *path;
+    struct rebuild_report report;
+};
+
 struct replay {
+    struct spare state, log;
     const struct offline_salvager *user;
     struct offline_salvage_report *report;
     struct position at; /* of the last entry that was applied */
@@ -124,11 +132,13 @@ static int replay_log(const struct offline_options *opt, const char *path,
 {
     const struct env_options env = env_of(opt, path, "log", LOG_VERSION);
     struct log_salvage log = {.visit = on_record, .ctx = r};
+    log.rebuilt = r->log.report.rebuilt ? r->log.path : NULL;
     uint64_t checkpoint = r->at.index;
     int rc = entry_log_salvage(&env, checkpoint, &log, r->error);
     r->report->index = r->at.index;
     r->report->repaired_entries = log.repaired;
-    r->report->end_lost = log.end_lost || log.next <= checkpoint;
+    r->report->end_lost = log.end_lost || log.next <= checkpoint ||
+                          r->log.report.missing[0] > r->report->lost_entries;
     if (rc == 0 && r->at.index == 0) {
         return no_start(r->error);
     }
@@ -154,12 +164,15 @@ static int rebuild(const struct offline_options *opt, const char *log_path,
         struct reader reader = reader_of(buf_bytes(&meta));
         rc = position_decode(reader_blob(&reader), &r->at);
     }
-    if (rc != 0 && rc != ERR_NOTFOUND) {
+    if (rc != 0 && (rc != ERR_NOTFOUND || r->state.report.rows > 0)) {
         (void)snprintf(r->error, 256,
                        "cannot salvage: the position of the checkpoint is "
                        "damaged; restore a backup");
         buf_close(&meta);
         return rc;
+    }
+    for (uint8_t table = 0; table < TABLE_MAX; table++) {
+        r->user->missing(r->user->ctx, table, r->state.report.missing[table]);
     }
     rc = r->user->load(r->user->ctx, from, to, r->error);
     rc = rc != 0 ? rc : replay_log(opt, log_path, r);
@@ -179,16 +192,44 @@ static int rebuild(const struct offline_options *opt, const char *log_path,
     return rc;
 }
 
-static int open_original(const struct offline_options *opt,
-                         const struct places *p, struct tables **out,
-                         char *error)
+static int make_spare(struct spare *s, const char *original,
+                      struct env_options env, char *error)
+{
+    int rc = dir_remove(s->path);
+    rc = rc != 0 ? rc : storage_rebuild(original, &env, &s->report);
+    return rc == 0 ? 0 : broken(error, s->path, rc);
+}
+
+static int check_stopped(const struct offline_options *opt,
+                         const struct places *p, char *error)
 {
     if (!dir_exists(p->state)) {
         (void)snprintf(error, 256, "%.160s holds no data to salvage",
                        opt->data_dir);
         return ERR_NOTFOUND;
     }
-    int rc = open_state(opt, p->state, opt->state_format, out, error);
+    if (dir_is_locked(p->state)) {
+        (void)snprintf(error, 256,
+                       "%.160s is in use: stop the other process first",
+                       p->state);
+        return ERR_BUSY;
+    }
+    return 0;
+}
+
+static int open_original(const struct offline_options *opt,
+                         const struct places *p, struct replay *r,
+                         struct tables **out)
+{
+    char *error = r->error;
+    const struct env_options log = env_of(opt, r->log.path, "log", LOG_VERSION);
+    int rc = make_spare(&r->log, p->log, entry_log_env_options(&log), error);
+    if (rc == 0 || rc == ERR_CORRUPT) { /* the journal may still be readable */
+        rc = make_spare(&r->state, p->state, state_env_of(opt, r->state.path),
+                        error);
+    }
+    const char *path = r->state.report.rebuilt ? r->state.path : p->state;
+    rc = rc != 0 ? rc : open_state(opt, path, opt->state_format, out, error);
     if (rc == ERR_CORRUPT) {
         (void)snprintf(error, 256,
                        "cannot salvage: the structure of %.160s is damaged; "
@@ -245,14 +286,23 @@ int offline_salvage(const struct offline_options *opt, const char *directory,
     struct tables *from = NULL;
     struct tables *to = NULL;
     *report = (struct offline_salvage_report){0};
-    int rc = open_original(opt, &original, &from, error);
+    r.state.path = mem_printf("%s/state.rebuilt", directory);
+    r.log.path = mem_printf("%s/log.rebuilt", directory);
+    int rc = check_stopped(opt, &original, error);
     rc = rc != 0 ? rc : check_outside(directory, &original, error);
     rc = rc != 0 ? rc : offline_check_empty(&target, &p, error);
     rc = rc != 0 ? rc : create_staging(&target, &p, &to, error);
+    rc = rc != 0 ? rc : open_original(opt, &original, &r, &from);
     rc = rc != 0 ? rc : rebuild(opt, original.log, from, to, &r);
     bool staged = to != NULL;
     tables_close(to);
     tables_close(from);
+    if (staged) { /* the next attempt removes them too */
+        (void)dir_remove(r.state.path);
+        (void)dir_remove(r.log.path);
+    }
+    mem_free(r.state.path);
+    mem_free(r.log.path);
     if (rc == 0) {
         rc = dir_mark(p.staging);
         rc = rc != 0 ? broken(error, p.staging, rc)

@@ -10,6 +10,8 @@ struct tables;
 
 /* The state machine's part, in the order of the calls. */
 struct offline_salvager {
+    /* So many rows of this table were in damaged pages. */
+    void (*missing)(void *ctx, uint8_t table, uint64_t rows);
     /* Copies what is usable in the checkpoint to an empty environment. */
     int (*load)(void *ctx, struct tables *from, struct tables *to, char *error);
     /* The rest of the log: apply, node_up, node_down and level. */

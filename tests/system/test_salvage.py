@@ -223,14 +223,16 @@ class FileTest(SalvageCase):
         path(node, STATE).write_bytes(b"")
         self.needs_a_backup(node)
 
-    def test_a_zeroed_page_of_the_state_needs_a_backup(self):
+    def test_a_zeroed_page_of_the_state_costs_its_messages(self):
         node, sent = self.crash()
         data = bytearray(path(node, STATE).read_bytes())
         for at in range(0, len(data), BLOCK):
             if sent[30] in data[at:at + BLOCK]:
                 data[at:at + BLOCK] = bytes(BLOCK)
         path(node, STATE).write_bytes(data)
-        self.needs_a_backup(node)
+        lost = [text for text in sent[:50] if text not in data]
+        self.assert_losses(self.salvage(node), f"{len(lost)} messages of session meter")
+        self.assertEqual(drain(node, "meter", "t"), [text for text in sent if text not in lost])
 
     def test_the_journal_is_read_without_the_rest_of_the_log(self):
         node, sent = self.crash()

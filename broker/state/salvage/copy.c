@@ -140,6 +140,44 @@ static int give_up_message(struct copying *c, const struct table_row *row,
     return 0;
 }
 
+/* Accounts for rows of which nothing is left. */
+static int give_up_rows(struct salvage *s, uint8_t table, uint64_t count)
+{
+    const struct bytes unknown = {0};
+    switch (table) {
+    case ROW_BODY: /* whatever refers to these counts the loss */
+    case ROW_RECORD:
+    case ROW_SHELF:
+    case ROW_SHELF_REFS: /* they are counted again */
+        return 0;
+    case ROW_ENTRY:
+        salvage_add_loss(s, SALVAGE_SESSION, unknown, count);
+        break;
+    case ROW_GROUP_ENTRY:
+        salvage_add_loss(s, SALVAGE_GROUP, unknown, count);
+        break;
+    case ROW_RETAINED:
+        salvage_add_loss(s, SALVAGE_RETAINED, unknown, count);
+        break;
+    case ROW_DELAYED:
+        salvage_add_loss(s, SALVAGE_DELAYED, unknown, count);
+        break;
+    case ROW_DEDUP:
+        s->report.lost_key_pages += count;
+        break;
+    case ROW_ENDED:
+        s->report.lost_name_pages += count;
+        break;
+    default:
+        (void)snprintf(s->error, sizeof s->error,
+                       "a row of table %u is damaged and is not a message",
+                       (unsigned)table);
+        return ERR_CORRUPT;
+    }
+    s->inexact = true;
+    return 0;
+}
+
 static int copy_damaged(struct copying *c, const struct table_row *row,
                         bool repaired)
 {
@@ -158,26 +196,61 @@ static int copy_damaged(struct copying *c, const struct table_row *row,
         s->report.repaired_rows++;
         return write_row(c, row);
     }
-    if (row->table == ROW_SHELF_REFS) {
-        return 0; /* they are counted again */
-    }
-    if (row->table == ROW_DEDUP || row->table == ROW_ENDED) {
-        s->report.lost_key_pages += row->table == ROW_DEDUP;
-        s->report.lost_name_pages += row->table == ROW_ENDED;
-        s->inexact = true; /* the replay may publish a duplicate */
-        return 0;
-    }
     if (row->table == ROW_LANE && row->key >= LANE_JOURNAL_KEY) {
         s->buffers_damaged = true;
         return write_row(c, row);
     }
-    (void)snprintf(s->error, sizeof s->error,
-                   "row %llu of table %u is damaged and is not a message",
-                   (unsigned long long)row->key, (unsigned)row->table);
-    return ERR_CORRUPT;
+    return give_up_rows(s, row->table, 1);
 }
 
 /* ---- blank placeholders */
+
+struct referrers {
+    struct copying *copying;
+    struct tables_view *view;
+    uint8_t table;
+};
+
+static uint64_t body_of(uint8_t table, uint64_t key, struct bytes value)
+{
+    struct reader r = reader_of(value);
+    switch (table) {
+    case ROW_GROUP_ENTRY:
+        return groups_entry_body(value, &(uint8_t){0});
+    case ROW_ENTRY:
+        (void)reader_uvarint(&r); /* the session */
+        (void)reader_uvarint(&r); /* its sequence number */
+        return reader_uvarint(&r);
+    case ROW_RETAINED:
+        return reader_u64(&r);
+    default:
+        return key;
+    }
+}
+
+static int plan_if_missing(void *ctx, uint64_t key, struct bytes value)
+{
+    const struct referrers *r = ctx;
+    const struct table_row body = {.table = ROW_BODY,
+                                   .key = body_of(r->table, key, value)};
+    if (tables_view_get(r->view, ROW_BODY, body.key, &value) == ERR_NOTFOUND) {
+        plan_blank(r->copying, &body, (struct bytes){0});
+    }
+    return 0;
+}
+
+/* Finds the keys of lost bodies in the rows that refer to them. */
+static int plan_missing_bodies(struct copying *c, struct tables_view *view)
+{
+    static const uint8_t tables[] = {ROW_GROUP_ENTRY, ROW_ENTRY, ROW_RETAINED,
+                                     ROW_FANOUT};
+    int rc = 0;
+    for (size_t i = 0; rc == 0 && i < sizeof tables; i++) {
+        struct referrers r = {c, view, tables[i]};
+        rc = tables_view_foreach(view, r.table, plan_if_missing, &r);
+    }
+    return rc;
+}
 
 /* A group's entry is loaded only with a message of its own QoS. */
 static int adopt_qos(void *ctx, uint64_t key, struct bytes value)
@@ -270,11 +343,17 @@ int salvage_copy(struct salvage *s, struct tables *from)
     struct copying c = {.salvage = s};
     struct tables_view *view = NULL;
     int rc = tables_view_open(from, &view);
+    for (uint8_t table = 0; rc == 0 && table < TABLE_MAX; table++) {
+        if (s->missing[table] > 0) {
+            rc = give_up_rows(s, table, s->missing[table]);
+        }
+    }
     rc = rc != 0 ? rc : tables_upgrade(s->tables, tables_view_format(view));
     rc = rc != 0 ? rc : copy_rows(&c, view);
     tables_view_close(view);
     view = NULL;
     rc = rc != 0 ? rc : tables_view_open(s->tables, &view);
+    rc = rc != 0 ? rc : plan_missing_bodies(&c, view);
     if (rc == 0) {
         rc = tables_view_foreach(view, ROW_GROUP_ENTRY, adopt_qos, &c);
     }

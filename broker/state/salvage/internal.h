@@ -19,6 +19,7 @@ struct salvage {
     struct lane_repair lanes;
     bool inexact;
     bool buffers_damaged;
+    uint64_t missing[TABLE_MAX]; /* rows */
     /* Keys of ROW_RECORD that hold a blank placeholder. */
     uint64_t *blank_records;
     size_t blank_count, blank_cap;

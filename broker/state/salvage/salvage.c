@@ -152,6 +152,13 @@ void salvage_destroy(struct salvage *s)
     mem_free(s);
 }
 
+void salvage_note_missing(struct salvage *s, uint8_t table, uint64_t rows)
+{
+    assert(table < TABLE_MAX && s->machine == NULL);
+    s->missing[table] += rows;
+    s->report.damaged_rows += rows;
+}
+
 int salvage_load(struct salvage *s, struct tables *from, struct tables *to,
                  char *error)
 {

@@ -54,6 +54,8 @@ struct salvage;
 struct salvage *salvage_create(void);
 void salvage_destroy(struct salvage *s);
 
+/* The state that will be loaded lacks so many rows, whose keys are unknown. */
+void salvage_note_missing(struct salvage *s, uint8_t table, uint64_t rows);
 /* Copies `from` to `to`, which is empty and stays open until salvage_finish()
  * has returned, or until this call fails. Returns as salvage_finish(). */
 int salvage_load(struct salvage *s, struct tables *from, struct tables *to,

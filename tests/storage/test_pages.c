@@ -1,0 +1,159 @@
+/* Verification and rebuilding, on a state with a random history. */
+#include "storage/rebuild.h"
+#include "storage/verify.h"
+
+#include "base/error.h"
+#include "base/mem.h"
+#include "base/rand.h"
+#include "storage/dir.h"
+
+#include <criterion/criterion.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+enum { TABLES = 3, KEYS = 300, WRITES = 100, SECTOR = 512, PAGE = 4096 };
+enum { ROWS_IN_SECTOR = 24 };
+
+static char directory[] = "/tmp/avocet-pages-XXXXXX";
+static char *original, *copy;
+static struct rand random_source;
+static uint8_t noise[4 * PAGE];
+static struct bytes model[TABLES][KEYS];
+
+static void set_up(void)
+{
+    cr_assert_not_null(mkdtemp(directory));
+    original = mem_printf("%s/original", directory);
+    copy = mem_printf("%s/copy", directory);
+    rand_seed(&random_source, 1);
+    for (size_t i = 0; i < sizeof noise; i++) {
+        noise[i] = (uint8_t)(1 + rand_below(&random_source, 255));
+    }
+}
+
+static void tear_down(void)
+{
+    (void)dir_remove(original);
+    (void)dir_remove(copy);
+    (void)dir_remove(directory);
+    mem_free(original);
+    mem_free(copy);
+}
+
+TestSuite(pages, .init = set_up, .fini = tear_down, .timeout = 120);
+
+static struct env_options options_of(const char *path)
+{
+    return (struct env_options){
+        .path = path, .kind = "state", .version = 1, .map_bytes = 64u << 20};
+}
+
+static struct tables *open_state(const char *path)
+{
+    struct tables *t = NULL;
+    const struct env_options opt = options_of(path);
+    char error[256];
+    cr_assert_eq(tables_open(&t, &opt, error), 0, "%s", error);
+    return t;
+}
+
+static void commit_random(struct tables *t)
+{
+    struct rand *r = &random_source;
+    struct table_write writes[WRITES];
+    for (struct table_write *w = writes; w < writes + WRITES; w++) {
+        *w = (struct table_write){.table = (uint8_t)rand_below(r, TABLES)};
+        w->key = rand_below(r, KEYS);
+        w->remove = rand_below(r, 3) == 0;
+        w->value.p = noise + rand_below(r, PAGE);
+        w->value.len = 1 + rand_below(r, w->key % 64 == 0 ? 2 * PAGE : 100);
+        model[w->table][w->key] = w->remove ? (struct bytes){0} : w->value;
+    }
+    cr_assert_eq(tables_commit(t, writes, WRITES, bytes_str("position")), 0);
+}
+
+static int verify(struct tables *t)
+{
+    struct verify_cursor at = {0};
+    int rc = 1;
+    while (rc == 1) {
+        rc = tables_verify(t, &at, &(uint64_t){PAGE});
+    }
+    return rc;
+}
+
+/* Rows that are missing or have a wrong checksum. No row may be outdated. */
+static uint64_t count_lost(struct tables *t, int cause)
+{
+    struct tables_view *view = NULL;
+    uint64_t lost = 0;
+    cr_assert_eq(tables_view_open(t, &view), 0);
+    for (unsigned row = 0; row < TABLES * KEYS; row++) {
+        struct bytes expected = model[row / KEYS][row % KEYS];
+        struct bytes got;
+        int rc = tables_view_get(view, (uint8_t)(row / KEYS), row % KEYS, &got);
+        if (rc == 0 && !bytes_equal(got, expected)) {
+            cr_assert_fail("row %u is outdated", row);
+        }
+        lost += expected.len > 0 && rc == cause;
+    }
+    tables_view_close(view);
+    return lost;
+}
+
+Test(pages, a_sound_file_passes_while_it_is_written)
+{
+    struct tables *t = open_state(original);
+    struct verify_cursor at = {0};
+    for (int i = 0; i < 200; i++) {
+        cr_assert_eq(verify(t), 0);
+        commit_random(t);
+        int rc = tables_verify(t, &at, &(uint64_t){PAGE});
+        cr_assert_geq(rc, 0);
+        at = rc == 0 ? (struct verify_cursor){0} : at;
+    }
+    tables_close(t);
+}
+
+/* Returns whether the file had to be rebuilt. */
+static bool check_rebuild(off_t at)
+{
+    const struct env_options to = options_of(copy);
+    struct rebuild_report report;
+    cr_assert_eq(storage_rebuild(original, &to, &report), 0, "at %ld", at);
+    uint64_t missing = 0;
+    for (unsigned table = 0; table < TABLES; table++) {
+        missing += report.missing[table];
+    }
+    struct tables *t = open_state(report.rebuilt ? copy : original);
+    uint64_t corrupt = count_lost(t, ERR_CORRUPT);
+    cr_assert_eq(count_lost(t, ERR_NOTFOUND), missing, "at %ld", at);
+    cr_assert_leq(missing + corrupt, ROWS_IN_SECTOR, "at %ld", at);
+    cr_assert_eq(verify(t), corrupt > 0 ? ERR_CORRUPT : 0, "at %ld", at);
+    tables_close(t);
+    cr_assert_eq(dir_remove(copy), 0);
+    return report.rebuilt;
+}
+
+Test(pages, any_zeroed_sector_costs_only_its_rows_and_they_are_counted)
+{
+    static const uint8_t zeros[SECTOR];
+    struct tables *t = open_state(original);
+    for (int i = 0; i < 15; i++) {
+        commit_random(t);
+    }
+    tables_close(t);
+    char *file = mem_printf("%s/" ENV_DATA_FILE, original);
+    int fd = open(file, O_RDWR | O_CLOEXEC);
+    uint8_t saved[SECTOR];
+    unsigned rebuilt = 0;
+    for (off_t at = 0; pread(fd, saved, SECTOR, at) == SECTOR; at += SECTOR) {
+        cr_assert_eq(pwrite(fd, zeros, SECTOR, at), SECTOR);
+        rebuilt += check_rebuild(at);
+        cr_assert_eq(pwrite(fd, saved, SECTOR, at), SECTOR);
+    }
+    cr_assert_gt(rebuilt, 50);
+    (void)close(fd);
+    mem_free(file);
+}
