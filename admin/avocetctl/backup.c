@@ -57,6 +57,20 @@ static bool on_bytes(void *ctx, struct bytes piece)
     return true;
 }
 
+/* The node then decides whether it has the last copy. */
+static bool has_deleted_data(const json_t *cluster)
+{
+    const json_t *members = json_object_get(cluster, "members");
+    for (size_t i = 0; i < json_array_size(members); i++) {
+        const char *data = json_string_value(
+            json_object_get(json_array_get(members, i), "data"));
+        if (data != NULL && strcmp(data, "deleted") == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Version 0.2.0 and older send a backup even without a quorum. Other failures
  * are left to the download, which reports them. */
 static bool lacks_quorum(const struct control *c)
@@ -66,7 +80,8 @@ static bool lacks_quorum(const struct control *c)
     if (api_call(&c->api, "GET", "/cluster", NULL, &r, error) != 0) {
         return false;
     }
-    bool lacks = json_is_false(json_object_get(r.body, "lease"));
+    bool lacks = json_is_false(json_object_get(r.body, "lease")) &&
+                 !has_deleted_data(r.body);
     api_reply_close(&r);
     return lacks;
 }

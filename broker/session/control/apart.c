@@ -112,7 +112,7 @@ static void send_away(struct session_host *h, bool all, bool closed)
 static bool is_fenced(struct session_host *h)
 {
     struct apart *a = &host_state(h)->apart;
-    if (h->alone || host_has_lease(h)) {
+    if ((h->alone && !a->told) || host_has_lease(h)) {
         a->unleased_ms = 0;
         return false;
     }
