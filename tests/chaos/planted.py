@@ -55,6 +55,8 @@ SIMULATIONS = {
     "leave_at_once": ("J2", "jobs"),
     "bury_bystanders": ("J6", "jobs"),
     "never_recall": ("J7", "jobs"),
+    "merge_clusters": ("D1", "mistakes"),
+    "forget_stale": ("D1", "mistakes"),
     "step_moves_delays": ("C1", "clocks"),
 }
 

@@ -10,6 +10,7 @@ import subprocess
 import sys
 import time
 
+import mistakes  # noqa: F401 (it adds to FAULTS)
 from faults import FAULTS
 from history import now
 import mqtt
@@ -24,7 +25,7 @@ LOOK_S = 0.05
 # for all that happens later.
 CALM_S = 12
 # A node may, by itself.
-ENDS = ("damage", "disk_error", "little_memory", "put_back")
+ENDS = ("damage", "disk_error", "little_memory", "swapped_disks")
 
 
 def wait_for(condition, seconds, what, look_s=LOOK_S):

@@ -6,6 +6,8 @@
 #include "cluster/core/entry.h"
 #include "cluster/raft/consensus.h"
 
+#include <stdio.h>
+
 #define DAY_MS INT64_C(86400000)
 
 struct run {
@@ -347,6 +349,11 @@ void sim_mistakes_drive(struct sim *s)
     }
     if (!s->failed) {
         fork_history(&r);
+    }
+    if (s->failed) {
+        char *cause = mem_strdup(s->error);
+        (void)snprintf(s->error, sizeof s->error, "D1: %s", cause);
+        mem_free(cause);
     }
     for (unsigned id = 0; id <= r.count; id++) {
         sim_disk_close(&r.foreign[id]);

@@ -1,0 +1,146 @@
+"""Mistakes of operators and platforms with disks. The conventions are those of faults.py."""
+import os
+import pathlib
+import re
+import shutil
+
+from faults import fault, hit, leader_or_any, some
+from nodes import harness, wait_until
+
+STORES = ("log", "state")
+
+
+def voters(c):
+    return [n for n in c.nodes if not n.replica]
+
+
+def data_of(c, node):
+    """What the leader knows about the node's data."""
+    members = c.leader().api("/api/v5/cluster")[1]["members"]
+    return next(m["data"] for m in members if m["id"] == node.number)
+
+
+def move_stores(source, target):
+    os.makedirs(target, exist_ok=True)
+    for store in STORES:
+        shutil.move(os.path.join(source, store), os.path.join(target, store))
+
+
+@fault("N19")
+def empty_disks(c, r):
+    """A minority restarts without its volumes, and nobody tells the cluster."""
+    for node in some(c, r):
+        node.kill()
+        node.disk.wipe()
+    yield 0, 2
+
+
+@fault("N19")
+def deleted_directory(c, r):
+    node = leader_or_any(c, r)
+    for store in STORES:
+        shutil.rmtree(os.path.join(node.disk.point, store))
+    wait_until(lambda: not node.serving(), 30, "I15: a node without its data stops serving")
+    yield 0, 3
+    node.kill()
+
+
+@fault("N19")
+def swapped_disks(c, r):
+    a, b = hit(c, r.sample(c.nodes, 2))
+
+    def swap():
+        spare = os.path.join(c.disks, "spare")
+        move_stores(a.disk.point, spare)
+        move_stores(b.disk.point, a.disk.point)
+        move_stores(spare, b.disk.point)
+        os.sync()
+
+    for node in (a, b):
+        node.kill()
+    swap()
+    for node in (a, b):
+        node.start()
+        node.wait_refusing("the data directory belongs to node")
+    yield 0, 1
+    swap()
+
+
+@fault("N19")
+def foreign_disk(c, r):
+    """A voter gets the volume of another cluster with the same name, and is then rejoined."""
+    node, = hit(c, [r.choice(voters(c))])
+    with harness.Cluster(len(voters(c))) as other:
+        other.stop()
+        node.kill()
+        node.disk.wipe()
+        move_stores(os.path.join(other.nodes[node.number - 1].dir, "data"), node.disk.point)
+    node.start()
+    wait_until(lambda: data_of(c, node) == "foreign", 60, "I15: the conflict is reported")
+    yield 1, 4
+    assert not node.serving(), "I15: node %d serves with a foreign disk" % node.number
+    node.kill()
+    node.rejoin()
+
+
+@fault("N19")
+def old_copy_restarts(c, r):
+    """An old copy is recognized while a minority is down. Then it restarts, and only that
+    minority runs beside it."""
+    node, *others = hit(c, r.sample(voters(c), len(voters(c))))
+    absent, witnesses = others[:len(others) // 2], others[len(others) // 2:]
+    for n in (*absent, node):
+        n.kill()
+    node.disk.photograph()
+    node.start()
+    node.wait_serving(60)
+    yield 1, 3
+    node.kill()
+    node.disk.return_to_photograph()
+    node.start()
+    wait_until(pathlib.Path(node.disk.point, "state", "stale").exists, 60,
+               "I15: an old copy is recognized")
+    for n in (*witnesses, node):
+        n.kill()
+    for n in (*absent, node):
+        n.start()
+    yield 3, 5
+    assert not node.serving(), "I15: node %d serves with an old copy" % node.number
+
+
+def flip_bits(node):
+    """In the stored topic filters, which are rarely rewritten. Returns whether it found any."""
+    node.pause()
+    node.wait_paused()
+    with open(os.path.join(node.disk.point, "state", "data.mdb"), "r+b", buffering=0) as file:
+        places = [m.start() for m in re.finditer(rb"w\d+/[#+]", file.read())]
+        for at in places:
+            os.pwrite(file.fileno(), b"v", at)
+    node.resume()
+    return bool(places)
+
+
+def damage_and_repair(node):
+    def repairs():
+        return pathlib.Path(node.log).read_bytes().count(b"data is repaired")
+
+    before = repairs()
+    wait_until(lambda: node.back_up().wait(60) == 0 and flip_bits(node), 60, "filters are stored")
+    yield 0, 2
+    wait_until(lambda: repairs() > before, 300, "I15: the damage is repaired")
+
+
+@fault("N19")
+def latent_damage(c, r):
+    yield from damage_and_repair(leader_or_any(c, r))
+
+
+@fault("N19")
+def damage_and_empty_disk(c, r):
+    """The leader has to send a snapshot of damaged data."""
+    node, = hit(c, [r.choice(c.followers())])
+    for lasts in damage_and_repair(leader_or_any(c, r, 1)):
+        node.kill()
+        node.disk.wipe()
+        node.start()
+        yield lasts

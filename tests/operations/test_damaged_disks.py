@@ -1,0 +1,204 @@
+"""A running node's disk is damaged, deleted, hung or full."""
+import contextlib
+import os
+import re
+import shutil
+import struct
+import threading
+import time
+import unittest
+
+import system_modules  # noqa: F401
+import mqtt
+from ctl import ctl
+from harness import Cluster, wait_until
+from incident import (consume, declare, get, jobs, submit, verified_at, volume, wait_alarm,
+                      wait_logged, wait_whole, worker)
+from test_storage import FAULTY_DISK, daemon, small_disk
+from tier import deep_only
+
+
+def checkpoint(node):
+    ctl(node, "backup", "--force", volume(node, "backup"))
+
+
+def flip_bit(node, text):
+    """In every copy of the text in the stored state."""
+    with open(volume(node, "data/state/data.mdb"), "r+b", buffering=0) as file:
+        places = [m.start() for m in re.finditer(re.escape(text), file.read())]
+        assert places
+        for at in places:
+            os.pwrite(file.fileno(), bytes([text[0] ^ 1]), at)
+
+
+class DamageTest(unittest.TestCase):
+    def damage_leader(self, cluster, sent):
+        leader = cluster.leader()
+        declare(leader)
+        submit(leader, sent)
+        checkpoint(leader)
+        flip_bit(leader, sent[len(sent) * 3 // 4])
+        return leader
+
+    def test_a_flipped_bit_is_found_and_repaired(self):
+        sent = jobs("job", 100)
+        with Cluster(3) as cluster:
+            damaged = self.damage_leader(cluster, sent)
+            since = int(time.time())
+            wait_logged(damaged, "data is repaired")
+            self.assertIsNot(cluster.leader(), damaged)
+            wait_whole(cluster)
+            wait_until(lambda: verified_at(damaged) > since, 20, "a pass finds no damage")
+            checkpoint(damaged)
+            self.assertEqual(consume(damaged), sent)
+
+    @deep_only
+    def test_a_follower_loses_its_disk_before_the_damage_is_found(self):
+        sent = jobs("job", 100)
+        with Cluster(3) as cluster:
+            follower = cluster.followers()[0]
+            follower.kill()
+            damaged = self.damage_leader(cluster, sent)
+            shutil.rmtree(volume(follower))
+            follower.start()
+            wait_logged(damaged, "data is repaired")
+            wait_whole(cluster)
+            self.assertEqual(consume(follower), sent)
+
+    @deep_only
+    def test_a_consumer_reaches_the_damage_first(self):
+        sent = jobs("job", 3000, 2000)
+        with Cluster(3) as cluster:
+            follower = cluster.followers()[0]
+            damaged = self.damage_leader(cluster, sent)
+            self.assertEqual(consume(follower), sent)
+            wait_logged(damaged, "data is repaired")
+
+    @deep_only
+    def test_a_node_that_cannot_load_its_state_still_completes_the_majority(self):
+        sent = jobs("job", 100)
+        with Cluster(3) as cluster:
+            lost, intact = cluster.followers()
+            lost.kill()
+            damaged = self.damage_leader(cluster, sent)
+            damaged.kill()
+            damaged.start()
+            wait_logged(damaged, "data is repaired")
+            damaged.wait_serving()
+            intact.wait_serving()
+            self.assertEqual(consume(damaged), sent)
+
+    @deep_only
+    def test_a_single_node_goes_on_with_an_alarm_until_the_row_is_gone(self):
+        sent = jobs("job", 100)
+        with Cluster(1) as cluster:
+            node = self.damage_leader(cluster, sent)
+            self.assertIn("salvage", wait_alarm(node, "data_fault"))
+            ctl(node, "backup", "--force", volume(node, "backup"), code=1)
+            self.assertEqual(consume(node), sent)
+            wait_until(lambda: not volume(node, "data/state/damaged").exists(), 30, "it is intact")
+
+
+class DeletedTest(unittest.TestCase):
+    def test_a_single_node_stops_acknowledging_and_can_be_backed_up(self):
+        sent = jobs("job", 100)
+        with Cluster(1) as cluster:
+            node = cluster.nodes[0]
+            declare(node)
+            submit(node, sent)
+            producer = mqtt.Client(node.mqtt, "late", version=5, timeout=20)
+            shutil.rmtree(volume(node))
+            with contextlib.suppress(mqtt.Closed):
+                producer.publish("jobs", "late", 1, wait=False)
+                self.assertEqual(producer.receive(20).kind, mqtt.DISCONNECT)
+            self.assertFalse(node.serving())
+            self.assertIn("was deleted", get(node, "/status"))
+            self.assertIn("avocetctl backup", wait_alarm(node, "data_fault"))
+            self.assertGreaterEqual(worker(node).connack.reason, 0x80)
+            checkpoint(node)
+            node.terminate()
+            self.assertEqual(daemon(node, "--restore", volume(node, "backup")).returncode, 0)
+            cluster.start()
+            self.assertEqual(consume(node), sent)
+
+    @deep_only
+    def test_a_leader_leaves_the_cluster_to_the_others(self):
+        sent = jobs("job", 20)
+        with Cluster(3) as cluster:
+            leader, other = cluster.leader(), cluster.followers()[0]
+            declare(leader)
+            shutil.rmtree(volume(leader))
+            self.assertIn("was deleted", wait_alarm(other, "data_fault"))
+            self.assertFalse(leader.serving())
+            other.wait_serving()
+            submit(other, sent)
+            ctl(leader, "backup", volume(leader, "backup"), code=1)
+            leader.terminate()
+            leader.start()
+            wait_whole(cluster)
+            self.assertEqual(consume(leader), sent)
+
+
+class HungTest(unittest.TestCase):
+    @deep_only
+    def test_three_healthy_voters_of_five_get_a_leader(self):
+        cluster = Cluster(5, relayed=True)
+        for node in cluster.nodes:
+            volume(node, "disk").write_bytes(bytes(12))
+            node.env = {"LD_PRELOAD": os.path.abspath(FAULTY_DISK),
+                        "FAULTY_DISK": str(volume(node, "disk"))}
+        with cluster:
+            leader = cluster.leader()
+            hung, healthy, *cut_off = cluster.followers()
+            declare(leader)
+            with open(volume(hung, "disk"), "r+b") as disk:
+                disk.write(struct.pack("ii", 0, -1))
+            for node in cut_off:
+                cluster.network.cut(leader.number, node.number)
+            wait_until(healthy.is_leader, 20, "the voter that reaches all others leads")
+            healthy.wait_serving()
+            submit(healthy, [b"job"])
+            self.assertEqual(consume(healthy), [b"job"])
+            hung.kill()
+
+
+@unittest.skipUnless(os.geteuid() == 0, "needs root")
+class FullTest(unittest.TestCase):
+    def drain(self, megabytes, sent):
+        """Another program takes every free byte, again and again."""
+        cluster = Cluster(1)
+        node = cluster.nodes[0]
+        done = threading.Event()
+
+        def fill():
+            with open(volume(node, "data/other"), "wb", buffering=0) as other:
+                while not done.wait(0.5):
+                    with contextlib.suppress(OSError):
+                        while True:
+                            other.write(bytes(1 << 16))
+
+        with small_disk(volume(node), megabytes), cluster:
+            declare(node)
+            submit(node, sent)
+            self.addCleanup(done.set)
+            threading.Thread(target=fill).start()
+            wait_until(lambda: "disk is full" in get(node, "/status"), 20, "it notices")
+            client = worker(node)
+            for payload in sent:
+                self.assertEqual(client.message().payload, payload)
+            client.disconnect()
+
+    def test_consumers_drain_a_small_backlog(self):
+        self.drain(128, jobs("job", 6000, 1000))
+
+    @deep_only
+    def test_consumers_drain_a_tiny_backlog(self):
+        self.drain(64, jobs("job", 5000))
+
+    @deep_only
+    def test_consumers_drain_a_large_backlog(self):
+        self.drain(256, jobs("job", 10000, 4000))
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,190 @@
+"""Nodes start with empty, old or foreign volumes, or at new addresses."""
+import shutil
+import time
+import unittest
+
+import system_modules  # noqa: F401
+import mqtt
+from ctl import ctl
+from harness import Cluster, wait_until
+from incident import (attach, consume, declare, get, jobs, state, submit, volume, wait_alarm,
+                      wait_logged, wait_whole)
+from ports import free_ports
+from test_storage import daemon
+from tier import deep_only
+
+
+def kill(nodes):
+    for node in nodes:
+        node.kill()
+
+
+class IdentityTest(unittest.TestCase):
+    def test_an_old_volume_does_not_merge_with_a_cluster_founded_without_it(self):
+        old, new = jobs("old", 300), jobs("new", 100)
+        with Cluster(3) as cluster:
+            first, _, third = cluster.nodes
+            declare(first)
+            submit(first, old)
+            identity = state(first)["identity"]
+            kill(cluster.nodes)
+            for node in cluster.nodes:
+                volume(node).rename(volume(node, "detached"))
+            cluster.start()
+            self.assertNotEqual(state(first)["identity"], identity)
+            declare(first)
+            submit(first, new)
+
+            third.kill()
+            attach(third, "detached")
+            third.start()
+            for node in cluster.nodes:
+                self.assertIn("different cluster", wait_alarm(node, "cluster_conflict"))
+            self.assertFalse(third.serving())
+            self.assertEqual([m["data"] for m in state(first)["members"]], ["ok", "ok", "foreign"])
+            first.wait_serving()
+            self.assertEqual(consume(first), new)
+
+            first.kill()
+            attach(first, "detached")
+            first.start()
+            third.wait_serving()
+            self.assertEqual(state(third)["identity"], identity)
+            self.assertEqual(consume(third), old)
+
+    @deep_only
+    def test_a_replica_that_was_recovered_by_mistake_stops_no_voter(self):
+        before, after = jobs("before", 20), jobs("after", 20)
+        with Cluster(3, replicas=1) as cluster:
+            *voters, replica = cluster.nodes
+            declare(replica)
+            submit(replica, before)
+            kill(cluster.nodes)  # to the replica, this looks like a cut link
+            self.assertEqual(daemon(replica, "--recover", "--yes").returncode, 0)
+            for node in voters:
+                node.start()
+            voters[0].wait_serving()
+            submit(voters[0], after)
+            replica.start()
+            for node in cluster.nodes:
+                wait_alarm(node, "cluster_conflict")
+                node.wait_serving()
+            self.assertNotEqual(state(replica)["identity"], state(voters[0])["identity"])
+            self.assertEqual(consume(voters[0]), before + after)
+            self.assertEqual(consume(replica), before)
+
+    def test_each_restore_has_a_new_identity(self):
+        with Cluster(1) as cluster:
+            node = cluster.nodes[0]
+            ctl(node, "backup", volume(node, "backup"))
+            identities = {state(node)["identity"]}
+            for _ in range(2):
+                node.kill()
+                shutil.rmtree(volume(node))
+                self.assertEqual(daemon(node, "--restore", volume(node, "backup")).returncode, 0)
+                cluster.start()
+                identities.add(state(node)["identity"])
+            self.assertEqual(len(identities - {None}), 3)
+
+
+class OldCopyTest(unittest.TestCase):
+    sent = jobs("job", 100)
+
+    def roll_back(self, cluster):
+        """Afterwards only the leader has the jobs, and only it runs."""
+        leader = cluster.leader()
+        absent, copied = cluster.followers()
+        declare(leader)
+        absent.kill()
+        copied.pause()
+        shutil.copytree(volume(copied), volume(copied, "snapshot"))
+        copied.resume()
+        wait_until(lambda: not state(leader)["members"][absent.number - 1]["live"], 20, "it is down")
+        submit(leader, self.sent)
+        return leader, absent, copied
+
+    def test_a_restart_does_not_give_an_old_copy_its_vote_back(self):
+        with Cluster(3) as cluster:
+            leader, absent, copied = self.roll_back(cluster)
+            copied.kill()
+            copied.start()
+            copied.wait_serving()
+            copied.kill()
+            attach(copied, "snapshot")
+            copied.start()
+            wait_until(volume(copied, "data/state/stale").exists, 20, "it knows")
+            leader.pause()
+            copied.kill()
+            copied.start()
+            absent.start()
+            self.assertIn("old copy", wait_alarm(absent, "data_fault"))
+            time.sleep(1)
+            self.assertEqual(state(absent)["leader"], 0)
+            self.assertIn("old copy", get(copied, "/status"))
+            leader.resume()
+            wait_whole(cluster)
+            self.assertEqual(consume(copied), self.sent)
+
+    @deep_only
+    def test_a_majority_that_lacks_jobs_stops_when_their_holder_returns(self):
+        with Cluster(3) as cluster:
+            leader, absent, copied = self.roll_back(cluster)
+            ctl(leader, "backup", volume(leader, "backup"))  # takes a checkpoint
+            kill([leader, copied])
+            attach(copied, "snapshot")
+            copied.start()
+            absent.start()
+            absent.wait_serving()  # no running node has any evidence
+            leader.start()
+            for node in cluster.nodes:
+                self.assertIn("different histories", wait_alarm(node, "cluster_conflict"))
+                self.assertIn("different history", get(node, "/status"))
+            leader.kill()
+            absent.wait_serving()
+            kill([absent, copied])
+            self.assertEqual(daemon(leader, "--recover", "--yes").returncode, 0)
+            for node in (absent, copied):
+                self.assertIn("only-copy", daemon(node, "--rejoin", "--yes").stdout)
+            cluster.start()
+            self.assertEqual(consume(absent), self.sent)
+
+
+class AddressTest(unittest.TestCase):
+    def move(self, new_ports):
+        sent = jobs("job", 20)
+        with Cluster(3) as cluster:
+            declare(cluster.nodes[0])
+            submit(cluster.nodes[0], sent)
+            kill(cluster.nodes)
+            ports = new_ports([node.peer for node in cluster.nodes])
+            for node, port in zip(cluster.nodes, ports):
+                node.peer = node.front = port
+            for node in cluster.nodes:
+                node.write_config(cluster.nodes)
+            cluster.start()
+            wait_logged(cluster.leader(), "moving node")
+            self.assertEqual([m["address"] for m in state(cluster.leader())["members"]],
+                             [f"127.0.0.1:{port}" for port in ports])
+            self.assertEqual(consume(cluster.nodes[2]), sent)
+            self.assert_transient_messages_pass(cluster)
+
+    def assert_transient_messages_pass(self, cluster):
+        clients = [mqtt.Client(n.mqtt, f"c{n.number}", timeout=20) for n in cluster.nodes]
+        for client in clients:
+            client.subscribe("news", 0)
+        for client in clients:
+            client.publish("news", "x", 0)
+        for client in clients:
+            self.assertEqual([client.message().payload for _ in clients], [b"x"] * 3)
+            client.disconnect()
+
+    def test_all_nodes_return_at_new_addresses(self):
+        self.move(lambda ports: free_ports(3))
+
+    @deep_only
+    def test_the_nodes_have_swapped_their_addresses(self):
+        self.move(lambda ports: ports[1:] + ports[:1])
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,111 @@
+"""A zeroed sector of a single node's files costs only the jobs in it."""
+import random
+import re
+import shutil
+import struct
+import unittest
+
+import system_modules  # noqa: F401
+import tier
+from harness import Cluster
+from incident import consume, declare, jobs, submit, volume, worker
+from test_storage import offline
+
+PAGE, SECTOR = 4096, 512
+JOBS_IN_SECTOR = 20
+BRANCH = 1
+
+
+def main_page(file):
+    """The offset of the page that lists LMDB's databases."""
+    roots = [struct.unpack_from("QQQ", file, at + 128) for at in (0, PAGE)]
+    return max(roots, key=lambda root: root[2])[0] * PAGE
+
+
+def root_page(file, database):
+    record = file.rindex(database, main_page(file), main_page(file) + PAGE) + len(database)
+    return struct.unpack_from("Q", file, record + 40)[0] * PAGE
+
+
+def first_leaf(file, page):
+    flags, _, _, node = struct.unpack_from("HHHH", file, page + 10)
+    if flags != BRANCH:
+        return page
+    return first_leaf(file, struct.unpack_from("I", file, page + node)[0] * PAGE)
+
+
+class SectorTest(unittest.TestCase):
+    def prepare(self, store, sent):
+        """Returns the file that holds the jobs."""
+        self.cluster = self.enterContext(Cluster(1, options=["max_queue_head_messages 1000"]))
+        self.node, self.store, self.sent = self.cluster.nodes[0], store, sent
+        declare(self.node)
+        submit(self.node, sent)
+        busy = worker(self.node)
+        self.assertIsNotNone(busy.receive(20))  # some jobs are in flight
+        if store == "state":
+            self.node.terminate()
+        else:
+            self.node.kill()
+        busy.close()
+        volume(self.node).rename(volume(self.node, "original"))
+        return volume(self.node, f"original/{store}/data.mdb").read_bytes()
+
+    def salvage(self, offset):
+        """Returns the report, and the number of lost jobs."""
+        node = self.node
+        shutil.copytree(volume(node, "original"), volume(node),
+                        ignore=shutil.ignore_patterns("ballast"))
+        with open(volume(node, f"data/{self.store}/data.mdb"), "r+b") as file:
+            file.seek(offset // SECTOR * SECTOR)
+            file.write(bytes(SECTOR))
+        done = offline(node, "salvage", volume(node, "saved"))
+        self.assertEqual(done.returncode, 0, (offset, done))
+        shutil.rmtree(volume(node))
+        volume(node, "saved").rename(volume(node))
+        self.cluster.start()
+        got = set(consume(node))
+        node.kill()
+        shutil.rmtree(volume(node))
+        self.assertLessEqual(got, set(self.sent))
+        return done.stdout, len(self.sent) - len(got)
+
+    def assert_costs(self, offset, most):
+        report, lost = self.salvage(offset)
+        reported = sum(map(int, re.findall(r"lost: (\d+) message", report)))
+        self.assertTrue(lost <= reported <= most, (offset, lost, report))
+
+    def test_in_the_state(self):
+        file = self.prepare("state", jobs("job", 1000, 100))
+        job = file.rindex(self.sent[500])
+        self.assert_costs(job, JOBS_IN_SECTOR)
+        self.assert_costs(job // PAGE * PAGE, JOBS_IN_SECTOR)
+        self.assert_costs(main_page(file), 0)
+
+    @tier.deep_only
+    def test_in_each_kind_of_page(self):
+        file = self.prepare("state", jobs("job", 3000, 100))
+        self.assert_costs(0, 0)
+        self.assert_costs(PAGE, 0)
+        self.assert_costs(main_page(file) + PAGE - 1, 0)
+        self.assert_costs(root_page(file, b"t07"), 0)  # the header of the groups' page
+        self.assert_costs(root_page(file, b"format") + PAGE - 1, 0)
+        for table in (b"t03", b"t09", b"t13"):  # messages, jobs in memory, and jobs on disk
+            root = root_page(file, table)
+            self.assert_costs(root, 0)
+            self.assert_costs(first_leaf(file, root) + PAGE - 1, JOBS_IN_SECTOR)
+        for job in random.Random(tier.SEED).sample(self.sent, 3):
+            self.assert_costs(file.rindex(job), JOBS_IN_SECTOR)
+
+    @tier.deep_only
+    def test_in_the_log(self):
+        file = self.prepare("log", jobs("job", 1000, 5000))
+        self.assert_costs(root_page(file, b"entries"), 0)
+        self.assert_costs(main_page(file), 0)
+        report, lost = self.salvage(file.rindex(self.sent[100]))
+        self.assertLessEqual(lost, 20)  # one log entry
+        self.assertTrue(lost == 0 or "1 log entry" in report, report)
+
+
+if __name__ == "__main__":
+    unittest.main()
