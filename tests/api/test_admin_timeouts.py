@@ -91,7 +91,8 @@ class TimeoutTest(ApiCase):
         ctl(self.node, "timeouts", "set", "w6", "waits", "x", "now")
         wait_until(lambda: not self.get("/mqtt/delayed/messages?topic=waits")["data"], 10,
                    "all have fired")
-        self.assertEqual(self.get(group)["depth"], 5)
+        waiting = self.get(group + "/messages")["data"]
+        self.assertEqual(sorted(message["qos"] for message in waiting), [0] * 2 + [1] * 5)
 
     def test_an_identical_put_changes_nothing(self):
         yesterday = int(time.time()) - 86400

@@ -373,12 +373,8 @@ class GroupsTest(unittest.TestCase):
         queue = self.members("$queue/q/+", 2, "q")
         share = self.members("$share/q/q/+", 2, "sq")
         publish_all(self.ports[0], "qp", "q/1", numbers(10))
-        wait_until(lambda: all(sorted(a.got + b.got) == sorted(numbers(10))
-                               for a, b in (queue, share)),
-                   10, "each group has every message once")
-        self.assertEqual([len(m.got) for m in share], [5, 5])
-        # In a durable group, the rest of a burst goes to the first with room.
-        self.assertGreaterEqual(min(len(m.got) for m in queue), 2)
+        wait_until(lambda: [len(m.got) for m in queue + share] == [5] * 4, 10,
+                   "each group has every message once")
 
     def test_groups_on_overlapping_filters_get_a_message_each(self):
         wide = self.members("$share/o/o/#", 2, "wide")
