@@ -5,6 +5,7 @@ import urllib.parse
 
 import system_modules  # noqa: F401
 import mqtt
+import tier
 from control_case import PATIENCE_S
 from harness import wait_until
 from step_case import RETRY_LATER, StepCase, step
@@ -138,6 +139,7 @@ class DefaultsTest(QueueCase):
         self.expect_alarm("qos2_unconfirmed", "redeliver_qos2")
         self.assertLessEqual(self.get(self.path)["dead_letters_stored"], 4)
 
+    @tier.deep_only
     def test_a_qos_2_worker_still_gets_its_batch(self):
         worker = self.qos2_worker(8)
         released = 0
@@ -147,6 +149,16 @@ class DefaultsTest(QueueCase):
             if packet.kind == mqtt.PUBLISH:
                 worker.ack(mqtt.PUBREC, packet.id)
         self.wait_for(inflight=8)
+
+    @tier.deep_only
+    def test_a_brief_consumer_at_qos_0_is_reported(self):
+        self.vacate()
+        self.publish(3)
+        worker = self.connect()
+        worker.subscribe(self.group, 0)
+        worker.message()
+        worker.close()
+        self.expect_alarm("group_qos0", "subscribe at QoS 1")
 
     def test_qos_0_on_a_declared_group_is_reported(self):
         self.declare()

@@ -48,20 +48,17 @@ static void sample_incidents(struct buf *out, struct machine *m, unsigned kind,
     }
 }
 
-/* An undeclared $queue may carry only QoS 0 messages, which is harmless. So its
- * members count once they have been sent a stored job. */
+/* An undeclared $queue may carry only QoS 0 messages, which is harmless. */
 static uint64_t count_qos0_members(const struct group *g)
 {
     uint64_t count = 0;
-    if (g->stream.reads || !g->durable ||
-        (!g->policy.declared && !g->policy.queue)) {
+    if (g->stream.reads || !g->policy.declared) {
         return 0;
     }
     LIST_FOREACH_LINK (it, &g->members) {
         const struct group_member *member =
             container_of(it, const struct group_member, link);
-        count += member->qos == 0 && member->online &&
-                 (g->policy.declared || member->delivered > 0);
+        count += member->qos == 0 && member->online;
     }
     return count;
 }
@@ -134,6 +131,12 @@ static void report(struct alarms *alarms, unsigned kind, const char *group,
                    "old ones such as \"%s\" ended early; let consumers reuse "
                    "their groups, and declare those that must stay",
                    GROUP_VACANT_MAX, group);
+        break;
+    case GROUP_INCIDENT_QOS0:
+        alarms_see(alarms, ALARM_GROUP_QOS0, group,
+                   "group \"%s\" has sent jobs (%llu) at QoS 0, which finishes "
+                   "them without an acknowledgement; subscribe at QoS 1",
+                   group, count);
         break;
     default:
         alarms_see(alarms, ALARM_GROUP_QOS0, group,

@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "broker/mqtt/property.h"
 #include "broker/mqtt/timer_tag.h"
+#include "broker/state/ground/groups/incidents.h"
 #include "broker/state/ground/groups/jobs.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/settings_private.h"
@@ -29,6 +30,10 @@ static void on_assign(void *ctx, struct group_entry *e, struct group_member *gm,
             m->opt.events->group_offer(m->opt.ctx, gm, e->row.key);
         }
         return;
+    }
+    if (qos == 0 && e->qos > 0 && !e->group->stream.reads &&
+        (e->group->policy.declared || e->group->policy.queue)) {
+        groups_incident_note(e->group, GROUP_INCIDENT_QOS0);
     }
     if (e->deliveries > 1) {
         machine_counted(m, COUNTER_SHARED_REDELIVERED);
