@@ -1,5 +1,6 @@
 /* ACK: what receivers have finished. */
 #include "broker/state/commands/handlers.h"
+#include "broker/state/ground/store/lane_stubs.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/queue_ring.h"
 
@@ -63,7 +64,8 @@ static bool ack_group(struct machine *m, const struct command_ack_range *r)
     if (s != NULL && by_client) {
         session_heard(m, s);
     }
-    if (groups_entry(m->groups, r->first) == NULL) {
+    if (groups_entry(m->groups, r->first) == NULL &&
+        lane_stub_find(m->lanes, r->first) == NULL) {
         return false;
     }
     if (r->kind == COMMAND_ACK_GROUP) {

@@ -223,6 +223,10 @@ static bool restore_to_group(struct machine *m, struct lane *lane,
     if (job.due_ms != 0 && lane->side->backoffs > 0) {
         lane_side_change(lane)->backoffs--;
     }
+    if (lane->kind == LANE_SIDE &&
+        side_lane_drop_finished(m, lane, body, &job)) {
+        return true;
+    }
     if (claim_search(m, lane, record, false)) {
         g->counts.dropped[GROUP_DROP_DRAINED]++;
         machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_DRAINED, 1);

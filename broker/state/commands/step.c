@@ -7,6 +7,7 @@
 #include "broker/state/commands/machine_read.h"
 #include "broker/state/commands/step_keys.h"
 #include "broker/state/commands/timeout_names.h"
+#include "broker/state/ground/store/lane_stubs.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/routing/route.h"
 
@@ -54,6 +55,13 @@ static struct pair tombstone_of(uint64_t job)
     return (struct pair){.low = job};
 }
 
+/* From level 4 on, lanes seldom hold a job that lacks its stub. */
+static size_t lanes_to_guess(const struct machine *m)
+{
+    return machine_level(m) >= GROUP_KEYS_LEVEL ? lanes_ranged_count(m->lanes)
+                                                : lanes_side_count(m->lanes);
+}
+
 /* Apply cannot read a side lane. If it called a job there finished, the
  * consumer's PUBACK could complete it later, without any result. */
 static bool may_be_on_disk(struct machine *m, uint64_t job)
@@ -61,7 +69,7 @@ static bool may_be_on_disk(struct machine *m, uint64_t job)
     if (dedup_contains(m->dedup, tombstone_of(job))) {
         return false;
     }
-    uint64_t cost = lanes_side_count(m->lanes);
+    uint64_t cost = lanes_to_guess(m);
     if (cost > m->receiver_budget) {
         return true;
     }
@@ -78,6 +86,15 @@ static enum step_refusal check_job(struct machine *m,
         plan->job_is_shared = e->seen != NULL;
         return groups_was_delivered(e, p->session) ? STEP_OK
                                                    : STEP_JOB_NOT_DELIVERED;
+    }
+    const struct lane_stub *stub = lane_stub_find(m->lanes, p->step.job);
+    if (stub != NULL && stub->finished_by != 0) {
+        return STEP_JOB_FINISHED;
+    }
+    if (stub != NULL) {
+        plan->job_is_shared = true;
+        return lane_stub_has_session(stub, p->session) ? STEP_OK
+                                                       : STEP_JOB_NOT_DELIVERED;
     }
     if (p->step.job > m->last_id) {
         return STEP_JOB_NOT_DELIVERED;
@@ -173,7 +190,7 @@ static bool wants_tombstone(const struct machine *m,
     if (is_shared) {
         return !keys_are_full(m);
     }
-    return !command_step_has_key(step) && lanes_side_count(m->lanes) > 0 &&
+    return !command_step_has_key(step) && lanes_to_guess(m) > 0 &&
            dedup_count(m->dedup) < machine_dedup_max(m) / 2;
 }
 

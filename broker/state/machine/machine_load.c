@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "broker/state/ground/delayed_gone.h"
 #include "broker/state/ground/ended.h"
+#include "broker/state/ground/store/lane_stubs.h"
 #include "broker/state/machine/machine.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/settings_private.h"
@@ -105,6 +106,11 @@ static int load_lane(struct machine *m, uint64_t id, struct bytes value)
     return lanes_load(m->lanes, id, value);
 }
 
+static int load_job_stub(struct machine *m, uint64_t id, struct bytes value)
+{
+    return m->level >= 4 ? lane_stub_load(m->lanes, id, value) : ERR_CORRUPT;
+}
+
 static int load_fanout(struct machine *m, uint64_t id, struct bytes value)
 {
     return m->level >= 3 ? fanouts_load(m->fanouts, id, value) : ERR_CORRUPT;
@@ -131,6 +137,7 @@ static const struct loader {
     {ROW_MACHINE, "machine", load_machine},
     {ROW_SETTING, "setting", settings_load},
     {ROW_LANE, "backlog", load_lane},
+    {ROW_JOB_STUB, "stub of a job", load_job_stub},
     {ROW_BODY, "message", load_body},
     {ROW_SESSION, "session", session_load},
     {ROW_SUBSCRIPTION, "subscription", subscription_load},

@@ -1,5 +1,6 @@
 /* Decides whether a message goes to a queue's head, to its lane, or nowhere.
  * Every decision follows from replicated numbers only. */
+#include "broker/state/ground/store/lane_stubs.h"
 #include "broker/state/model/backlog_private.h"
 
 #include "base/counter.h"
@@ -57,7 +58,8 @@ static uint64_t memory_used(const struct machine *m)
 {
     uint64_t lanes =
         machine_level(m) >= GROUP_KEYS_LEVEL ? lanes_side_count(m->lanes) : 0;
-    return bodies_queued_bytes(m->bodies) + lanes * LANE_SIDE_BYTES;
+    return bodies_queued_bytes(m->bodies) + lanes * LANE_SIDE_BYTES +
+           lane_stubs_count(m->lanes) * LANE_STUB_BYTES;
 }
 
 uint64_t backlog_key_lanes_max(const struct machine *m)

@@ -3,7 +3,9 @@
 #include "base/counter.h"
 #include "base/mem.h"
 #include "broker/state/ground/groups/waiting.h"
+#include "broker/state/ground/store/lane_stubs.h"
 #include "broker/state/model/backlog_private.h"
+#include "broker/state/model/history.h"
 #include "broker/state/model/sinks.h"
 
 #include <assert.h>
@@ -124,6 +126,29 @@ void side_lane_append(struct machine *m, struct lane *lane,
     backlog_append(m, lane, &record);
 }
 
+/* Call when the entry's record has been added. There are at most as many stubs
+ * as there can be key lanes. Beyond that, a late answer is not accepted. */
+static void expect_answer(const struct machine *m, const struct group_entry *e,
+                          struct lane *lane)
+{
+    const uint64_t *sessions = NULL;
+    uint32_t count = groups_late_sessions(e, &sessions);
+    bool has_stubs = machine_level(m) >= GROUP_KEYS_LEVEL;
+    bool may_answer = false;
+    for (uint32_t i = 0; i < count; i++) {
+        may_answer |= !has_stubs || session_by_id(m, sessions[i]) != NULL;
+    }
+    if (!may_answer) {
+        return;
+    }
+    if (has_stubs && lane_stubs_count(m->lanes) < backlog_key_lanes_max(m)) {
+        lane_stub_add(lane, lane->side->has_key ? lane->front : lane->back - 1,
+                      e->row.key, sessions, count);
+    } else {
+        lane_side_note_job(lane, e->row.key, lane->side->has_key);
+    }
+}
+
 static void shelve(struct machine *m, struct group_entry *e, struct lane *lane,
                    uint64_t due_ms)
 {
@@ -137,9 +162,7 @@ static void shelve(struct machine *m, struct group_entry *e, struct lane *lane,
     } else {
         lane_append(lane, &record);
     }
-    if (e->seen != NULL) {
-        lane_side_note_job(lane, job.id, lane->side->has_key);
-    }
+    expect_answer(m, e, lane);
     groups_shelve(m->groups, e);
     machine_counted(m, COUNTER_BACKLOG_SHELVED);
 }
@@ -261,6 +284,26 @@ void side_lane_restore(struct machine *m, struct lane *lane, struct body *body,
         lane_queue_set(lane, NULL);
         groups_note_refilled(groups_entry(m->groups, id));
     }
+}
+
+bool side_lane_drop_finished(struct machine *m, const struct lane *lane,
+                             const struct body *body,
+                             const struct lane_job *job)
+{
+    uint64_t consumer = lane_stub_take(m->lanes, job->id);
+    struct group_entry *e =
+        consumer != 0
+            ? groups_unshelve(m->groups, groups_get(m->groups, lane->owner),
+                              job->id, body, job->history)
+            : NULL;
+    if (e != NULL) {
+        history_note_job(
+            m, e, consumer,
+            (struct history_record){.outcome = HISTORY_ACKNOWLEDGED,
+                                    .reason = bytes_str("late")});
+        groups_remove(m->groups, e);
+    }
+    return consumer != 0;
 }
 
 uint64_t side_lanes_release(struct group *g)

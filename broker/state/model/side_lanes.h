@@ -77,6 +77,11 @@ void side_lane_shelve_key(struct machine *m, struct group_entry *e,
  * the one in which it is least late. */
 void side_lane_hold_retry(struct machine *m, struct group_entry *e,
                           uint64_t due_ms);
+/* Call first for a job that leaves this side lane. True if it ends here,
+ * because a consumer has acknowledged it meanwhile. */
+bool side_lane_drop_finished(struct machine *m, const struct lane *lane,
+                             const struct body *body,
+                             const struct lane_job *job);
 /* Adds a job of this side lane to the head, and assigns nothing. `early` ends
  * its back-off. A job whose id or history is unusable starts anew. */
 void side_lane_restore(struct machine *m, struct lane *lane, struct body *body,

@@ -10,6 +10,7 @@
 #include "broker/mqtt/timer_tag.h"
 #include "broker/state/ground/groups/incidents.h"
 #include "broker/state/ground/groups/jobs.h"
+#include "broker/state/ground/store/lane_stubs.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/settings_private.h"
 #include "broker/state/routing/letters_private.h"
@@ -454,6 +455,8 @@ static void finish_one(struct machine *m, const struct machine_finished *f)
             take_from_session(m, e);
         }
         (void)groups_done(m->groups, e->group, f->entry);
+    } else if (f->session == 0) {
+        lane_stub_finish(m->lanes, f->entry, f->consumer);
     }
 }
 

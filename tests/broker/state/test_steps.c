@@ -4,6 +4,7 @@
 
 #include "broker/mqtt/step.h"
 #include "broker/state/commands/fanout.h"
+#include "broker/state/ground/store/lane_stubs.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/salvage/salvage.h"
 #include "tests/storage/scratch.h"
@@ -529,6 +530,67 @@ Test(steps, a_job_in_a_side_lane_is_not_reported_as_finished)
     expect_accepted(STEP(.job = job, .by = c));
     expect_refused(STEP(.job = job, .by = c), 0x80, STEP_JOB_FINISHED);
     cr_assert_eq(results(), 2);
+}
+
+/* Job 100 has timed out at consumer 0, and is in a retry lane. */
+static uint64_t shelve_late_job(void)
+{
+    f->at.level = 4;
+    set_limit("queue_head_max", "8");
+    set_policy("declared=true on_reject=retry retry_min_s=60 ack_timeout_s=5");
+    consumers[0].answer = hold_all;
+    join(0, 1, false);
+    shelve_retries(50, 99);
+    publish_range(100, 100, "t/a", 300);
+    settle();
+    time_out_job(0, 100);
+    shelve_retries(101, 149);
+    fixture_check(f);
+    take_census();
+    cr_assert_eq(census[100].place, IN_RETRY_LANE);
+    cr_assert_eq(lane_stubs_count(f->m[0]->lanes), 1, "none for rejected jobs");
+    return census[100].job_id;
+}
+
+static void expect_late_job_to_end(void)
+{
+    settle();
+    cr_assert_eq(group_waiting(the_group()), 99);
+    cr_assert_eq(dropped_in_all() + lane_stubs_count(f->m[0]->lanes), 0);
+    consumers[0].answer = NULL;
+    pass_seconds(61);
+    cr_assert_eq(group_unfinished(the_group()), 0);
+    cr_assert_eq(jobs[100].deliveries, 1);
+}
+
+Test(steps, at_level_4_a_step_completes_a_job_on_disk)
+{
+    const struct consumer *c = &consumers[0];
+    uint64_t job = shelve_late_job();
+    cr_assert_eq(STEP(.job = job).refusal, STEP_JOB_NOT_DELIVERED);
+    expect_accepted(STEP(.job = job, .by = c));
+    fixture_check(f);
+    expect_refused(STEP(.job = job, .by = c), 0x80, STEP_JOB_FINISHED);
+    expect_late_job_to_end();
+    expect_refused(STEP(.job = job, .by = c), 0x80, STEP_JOB_FINISHED);
+    cr_assert_eq(results(), 1);
+}
+
+Test(steps, so_does_a_late_puback)
+{
+    uint64_t job = shelve_late_job();
+    (void)fixture_ack(f, 1, COMMAND_ACK_GROUP, 0, job, consumers[0].session);
+    expect_late_job_to_end();
+}
+
+Test(steps, a_purged_job_on_disk_is_finished)
+{
+    uint64_t job = shelve_late_job();
+    (void)fixture_apply(f, 1,
+                        &(struct command){.type = COMMAND_DRAIN,
+                                          .drain = {bytes_str(GROUP), 1000}});
+    expect_refused(STEP(.job = job, .by = &consumers[0]), 0x80,
+                   STEP_JOB_FINISHED);
 }
 
 Test(steps, a_repeat_gets_its_answer_although_side_lanes_cover_the_job)

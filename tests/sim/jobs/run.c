@@ -158,6 +158,10 @@ static bool set_policy(struct jobs *j, uint64_t node)
         buf_printf(&text, " fair=%s max_inflight_per_key=%u",
                    s->fair ? "true" : "false", s->max_inflight_per_key);
     }
+    if (jobs_run_late(s)) {
+        buf_add_str(&text,
+                    " retry_min_s=2 retry_max_s=2"); /* some are on disk */
+    }
     if (s->trouble == TROUBLE_FAILING) {
         buf_printf(&text, " on_reject=retry retry_min_s=%d retry_max_s=%d",
                    JOBS_RETRY_S, 2 * JOBS_RETRY_S);

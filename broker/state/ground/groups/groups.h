@@ -196,6 +196,7 @@ struct group_entry {
      * only while the entry is neither waiting nor assigned. */
     uint8_t losses : 2;
     bool parked : 1; /* assigned, but not handed to the connection */
+    bool answered : 1; /* all of `seen` have rejected it; from level 4 on */
     /* Not replicated, and only while it waits. */
     bool refilled : 1; /* see groups_note_refilled() */
     bool awaited : 1;  /* it is the after_id of a key lane that waits for it */

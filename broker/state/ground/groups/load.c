@@ -49,7 +49,8 @@ enum {
 
     JOB_LOSSES_MASK = 0x03,
     JOB_PARKED = 0x04,
-    JOB_MASK = 0x07,
+    JOB_ANSWERED = 0x08, /* from level 4 on */
+    JOB_MASK = 0x0f,
 };
 
 static unsigned member_job_flags(const struct group_member *m)
@@ -121,8 +122,8 @@ static uint32_t entry_generation(const struct group_entry *e)
 
 static bool entry_has_level_3(const struct group_entry *e)
 {
-    return e->losses != 0 || e->parked || e->number != 0 || e->due_ms != 0 ||
-           entry_generation(e) != 0;
+    return e->losses != 0 || e->parked || e->answered || e->number != 0 ||
+           e->due_ms != 0 || entry_generation(e) != 0;
 }
 
 static void encode_group(void *ctx, const struct row *row, struct buf *out)
@@ -218,7 +219,8 @@ static void encode_entry(void *ctx, const struct row *row, struct buf *out)
     buf_add_uvarint(out, e->deliveries);
     buf_add_uvarint(out, e->member != NULL || e->deferred ? e->assigned_ms : 0);
     if (entry_has_level_3(e)) {
-        buf_add_u8(out, (uint8_t)(e->losses | (e->parked ? JOB_PARKED : 0)));
+        buf_add_u8(out, (uint8_t)(e->losses | (e->parked ? JOB_PARKED : 0) |
+                                  (e->answered ? JOB_ANSWERED : 0)));
         buf_add_uvarint(out, e->number);
         buf_add_uvarint(out, e->due_ms);
         buf_add_uvarint(out, entry_generation(e));
@@ -463,6 +465,7 @@ static void entry_fill(struct group_entry *e, const struct entry_value *v)
     e->offered = v->offered;
     e->losses = v->job_flags & 3u;
     e->parked = (v->job_flags & JOB_PARKED) != 0;
+    e->answered = (v->job_flags & JOB_ANSWERED) != 0;
     e->number = v->number;
     e->due_ms = v->due_ms;
     e->deferred = v->member == 0 && v->assigned_ms != 0;

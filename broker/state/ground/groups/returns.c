@@ -186,6 +186,7 @@ static void take_back(struct groups *gs, struct group_entry *e, bool gone,
     }
     groups_entry_ungive(e);
     if (how != GROUP_RETURN_UNSEEN) {
+        e->answered = false;
         report_failure(gs, e, m->session, failure_of(m, gone && !left));
     }
     if (how == GROUP_RETURN_NOT) {
@@ -288,6 +289,7 @@ void groups_nack(struct groups *gs, struct group_entry *e, uint64_t session)
         return;
     }
     report_failure(gs, e, session, GROUP_FAILURE_REJECTED);
+    e->answered |= e->seen == NULL && gs->level >= GROUP_KEYS_LEVEL;
     if (e->group->policy.on_reject == SHARE_ON_REJECT_RETRY) {
         entry_return(gs, e, session, GROUP_CAUSE_FAILED, NULL);
     } else {

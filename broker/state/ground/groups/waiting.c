@@ -170,6 +170,16 @@ void groups_history_encode(const struct groups *gs, const struct group_entry *e,
     buf_close(&row);
 }
 
+uint32_t groups_late_sessions(const struct group_entry *e,
+                              const uint64_t **sessions)
+{
+    if (e->seen == NULL || e->answered) {
+        return 0;
+    }
+    *sessions = e->seen->sessions;
+    return e->seen->count;
+}
+
 void groups_shelve(struct groups *gs, struct group_entry *e)
 {
     struct group *g = e->group;

@@ -181,4 +181,5 @@ void lanes_rows(const struct lanes *ls, rows_visit_fn *fn, void *ctx)
     while ((lane = lanes_next(ls, &cursor)) != NULL) {
         fn(ctx, &lane->row);
     }
+    lane_stubs_rows(ls, fn, ctx);
 }

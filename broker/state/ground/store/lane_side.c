@@ -51,6 +51,16 @@ static void count_as(struct lane_side *side, struct lane_sums now)
     side->counted = now;
 }
 
+static void set_ranged(struct lane *lane, bool ranged)
+{
+    struct list *link = &lane->side->ranged;
+    lane->lanes->ranged_count += (size_t)ranged - !list_empty(link);
+    list_remove(link);
+    if (ranged) {
+        list_push_back(&lane->lanes->sides, link);
+    }
+}
+
 void lane_side_recount(struct lane *lane)
 {
     struct lane_side *side = lane->side;
@@ -59,6 +69,7 @@ void lane_side_recount(struct lane *lane)
     if (side->has_key && lane->count < side->counted.count) {
         side->front_due_ms = 0;
     }
+    set_ranged(lane, side->older.max != 0 || side->newer.max != 0);
     if (side->sides != NULL) {
         count_as(side,
                  (struct lane_sums){lane->count, lane->bytes, lane_span(lane),
@@ -70,7 +81,7 @@ void lane_side_create(struct lane *lane)
 {
     lane->side = mem_zalloc(1, sizeof *lane->side);
     lane->side->lane = lane;
-    list_push_back(&lane->lanes->sides, &lane->side->all);
+    list_init(&lane->side->ranged);
     lane->lanes->side_count++;
 }
 
@@ -140,7 +151,7 @@ void lane_side_unlink(struct lane *lane)
         *sides->slot = NULL;
     }
     lane_queue_set(lane, NULL);
-    list_remove(&lane->side->all);
+    set_ranged(lane, false);
     lane->lanes->side_count--;
     lane_side_destroy(lane);
 }
@@ -280,6 +291,7 @@ void lane_side_note_job(struct lane *lane, uint64_t id, bool prepended)
     struct lane_ids *ids = prepended ? &side->older : &side->newer;
     ids->min = ids->max == 0 || id < ids->min ? id : ids->min;
     ids->max = id > ids->max ? id : ids->max;
+    set_ranged(lane, true);
 }
 
 /* With a single range, a lane that never becomes empty would cover all ids. */
@@ -304,12 +316,17 @@ bool lanes_side_may_hold(const struct lanes *ls, uint64_t id)
 {
     LIST_FOREACH_LINK (it, &ls->sides) {
         const struct lane_side *side =
-            container_of(it, const struct lane_side, all);
+            container_of(it, const struct lane_side, ranged);
         if (covers(side->older, id) || covers(side->newer, id)) {
             return true;
         }
     }
     return false;
+}
+
+size_t lanes_ranged_count(const struct lanes *ls)
+{
+    return ls->ranged_count;
 }
 
 size_t lanes_side_count(const struct lanes *ls)

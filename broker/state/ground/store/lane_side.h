@@ -71,7 +71,7 @@ struct lane_side {
      * before `older_end`, and `newer` the rest. See lanes_side_may_hold(). */
     struct lane_ids older, newer;
     uint32_t older_end;
-    struct list all;          /* in the list of all side lanes */
+    struct list ranged; /* in the list of lanes with such ids, or in none */
     struct lane_sums counted; /* its part of lane_sides.sums */
 
     /* Not replicated: what the leader knows. */
@@ -124,13 +124,15 @@ void lane_queue_wake_first(const struct lane_queue *queue);
 /* Wakes all its lanes, and empties it. */
 void lane_queue_flush(struct lane_queue *queue);
 
-/* ---- jobs that a consumer may have had */
+/* ---- jobs that a consumer may have had, and that have no stub (lane_stubs.h)
+ */
 
 /* Call when such a job is prepended or appended. */
 void lane_side_note_job(struct lane *lane, uint64_t id, bool prepended);
 /* False if no side lane holds such a job with this id. True is a guess from
- * ranges of ids. Linear in lanes_side_count(). */
+ * ranges of ids. Linear in lanes_ranged_count(). */
 bool lanes_side_may_hold(const struct lanes *ls, uint64_t id);
+size_t lanes_ranged_count(const struct lanes *ls);
 size_t lanes_side_count(const struct lanes *ls);
 
 #endif

@@ -21,6 +21,7 @@ struct lanes *lanes_create(struct rows *rs)
     list_init(&ls->sides);
     ls->timers = wheel_create(0);
     rows_set_encoder(rs, ROW_LANE, lanes_encode_row, NULL);
+    lane_stubs_init(ls);
     return ls;
 }
 
@@ -42,6 +43,7 @@ void lanes_destroy(struct lanes *ls)
     while ((lane = lanes_next(ls, &cursor)) != NULL) {
         lane_free(lane);
     }
+    lane_stubs_close(ls);
     row_cache_close(&ls->cache);
     lane_buffers_close(&ls->buffers);
     u64map_close(&ls->by_number);
@@ -207,6 +209,7 @@ void lane_orphan(struct lane *lane)
     touch(lane);
     lane_unpin(lane);
     if (lane->kind == LANE_SIDE) {
+        lane_stubs_remove(lane, 0, UINT32_MAX);
         lane_side_unlink(lane);
     }
     if (lane->slot != NULL) {
@@ -469,6 +472,7 @@ void lane_remove(struct lane *lane, const struct lane_receipt *receipt)
     ls->totals.queued -= lane_is_queue(lane);
     release_disk(ls, disk_bytes_of(receipt->length));
     if (lane->kind == LANE_SIDE) {
+        lane_stubs_remove(lane, position, position);
         lane_side_recount(lane);
     }
 }

@@ -1,9 +1,10 @@
 /* Private to lanes.c, lane_buffer.c, lane_rows.c, lane_read.c,
- * lane_measure.c, lane_repair.c and lane_side.c. */
+ * lane_measure.c, lane_repair.c, lane_side.c and lane_stubs.c. */
 #ifndef BROKER_STATE_GROUND_STORE_LANES_PRIVATE_H
 #define BROKER_STATE_GROUND_STORE_LANES_PRIVATE_H
 
 #include "broker/state/ground/store/lane_buffer.h"
+#include "broker/state/ground/store/lane_stubs.h"
 #include "broker/state/ground/store/lanes.h"
 #include "broker/state/ground/store/ordered.h"
 #include "broker/state/ground/store/row_cache.h"
@@ -29,8 +30,11 @@ struct lanes {
     struct u64map stored;
     struct list awake;
     uint64_t round;
-    struct list sides; /* struct lane_side.all, in no order */
+    struct list sides;   /* struct lane_side.ranged, in no order */
+    size_t ranged_count; /* of those */
     size_t side_count;
+    struct u64map stubs; /* by job id */
+    struct ordered stubs_by_record;
     struct wheel *timers;
     struct buf scratch;
 };

@@ -38,7 +38,8 @@ enum row_table {
     ROW_FANOUT, /* this and further tables need machine level 3 */
     ROW_DEDUP,
     ROW_DELAYED_GONE, /* needs machine level 4 */
-    ROW_ENDED, /* needs machine level 4 */
+    ROW_ENDED,        /* needs machine level 4 */
+    ROW_JOB_STUB,     /* needs machine level 4 */
     ROW_TABLES
 };
 #define ROW_LANE_TABLES_END (ROW_SHELF_REFS + 1)
