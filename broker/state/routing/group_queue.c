@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "broker/mqtt/property.h"
 #include "broker/mqtt/timer_tag.h"
+#include "broker/mqtt/topic.h"
 #include "broker/state/ground/groups/incidents.h"
 #include "broker/state/ground/groups/jobs.h"
 #include "broker/state/ground/store/lane_stubs.h"
@@ -223,6 +224,9 @@ static void note_finished(struct machine *m, const struct group_entry *e,
 #define LETTER_TOPIC      "dead-letter-topic"
 #define LETTER_DELIVERIES "dead-letter-deliveries"
 #define LETTER_REASON     "dead-letter-reason"
+/* From level 4 on: one for each topic before LETTER_TOPIC in a chain. */
+#define LETTER_VIA      "dead-letter-via"
+#define LETTER_HOPS_MAX 16U
 
 static bool is_mark(const struct property *p)
 {
@@ -246,6 +250,55 @@ static bool is_letter(const struct message *msg)
     return false;
 }
 
+/* The topics on which a message has failed before, the oldest first. */
+struct letter_path {
+    struct bytes topics[LETTER_HOPS_MAX];
+    size_t count;
+};
+
+static bool is_named(const struct property *p, const char *name)
+{
+    return p->id == PROPERTY_USER && bytes_equal_str(p->value, name);
+}
+
+/* A message that a client has published to one of them again starts anew. */
+static struct letter_path path_of(const struct message *msg)
+{
+    struct letter_path path = {0};
+    struct reader r = reader_of(message_properties(msg));
+    struct property p;
+    while (path.count < LETTER_HOPS_MAX && reader_left(&r) > 0 &&
+           property_next(&r, &p)) {
+        if (!is_named(&p, LETTER_VIA) && !is_named(&p, LETTER_TOPIC)) {
+            continue;
+        }
+        if (bytes_equal(p.pair, message_topic(msg))) {
+            return (struct letter_path){0};
+        }
+        path.topics[path.count++] = p.pair;
+    }
+    return path;
+}
+
+/* Would the message return to a topic, or has it returned to this group? Below
+ * level 4, every chain counts as a cycle. */
+static bool is_cycle(const struct machine *m, const struct group_entry *e)
+{
+    const struct message *msg = e->body->message;
+    struct bytes topic = e->group->policy.dead_letter;
+    bool cycle = bytes_equal(topic, message_topic(msg));
+    if (machine_level(m) < 4) {
+        return cycle || is_letter(msg);
+    }
+    const struct letter_path path = path_of(msg);
+    for (size_t i = 0; i < path.count; i++) {
+        cycle |= bytes_equal(topic, path.topics[i]) ||
+                 (topic_name_check(path.topics[i]) == 0 &&
+                  topic_matches(e->group->filter, path.topics[i]));
+    }
+    return cycle || path.count == LETTER_HOPS_MAX;
+}
+
 static void mark(struct buf *out, const char *name, struct bytes value)
 {
     property_put_pair(out, bytes_str(name), value);
@@ -253,15 +306,19 @@ static void mark(struct buf *out, const char *name, struct bytes value)
 
 /* The message's own properties, and where it comes from. */
 static void letter_properties(struct buf *out, const struct group_entry *e,
-                              enum letter_reason reason)
+                              enum letter_reason reason, bool chains)
 {
     const struct message *msg = e->body->message;
     struct reader r = reader_of(message_properties(msg));
     struct property p;
     while (reader_left(&r) > 0 && property_next(&r, &p)) {
-        if (!is_mark(&p)) {
+        if (!is_mark(&p) && !(chains && is_named(&p, LETTER_VIA))) {
             buf_add(out, p.raw.p, p.raw.len);
         }
+    }
+    const struct letter_path path = path_of(msg);
+    for (size_t i = 0; chains && i < path.count; i++) {
+        mark(out, LETTER_VIA, path.topics[i]);
     }
     struct buf full = {0};
     groups_full(&full, e->group);
@@ -280,12 +337,11 @@ static bool publish_letter(struct machine *m, const struct group_entry *e,
 {
     const struct message *msg = e->body->message;
     struct bytes topic = e->group->policy.dead_letter;
-    if (topic.len == 0 || bytes_equal(topic, message_topic(msg)) ||
-        is_letter(msg)) {
+    if (topic.len == 0 || is_cycle(m, e)) {
         return false;
     }
     struct buf properties = {0};
-    letter_properties(&properties, e, reason);
+    letter_properties(&properties, e, reason, machine_level(m) >= 4);
     struct bytes tag = timer_tag_decode(message_publisher(msg)).encoded;
     const struct message_parts parts = {.topic = topic,
                                         .publisher = tag,
@@ -339,6 +395,9 @@ static bool on_bury(void *ctx, const struct group_entry *e,
 {
     struct machine *m = ctx;
     bool keeps = machine_level(m) >= 2 && e->group->policy.keep_dead_letters;
+    /* The policy has relied on its topic to keep the message. */
+    keeps |= machine_level(m) >= 4 && e->group->policy.dead_letter.len > 0 &&
+             is_cycle(m, e);
     if (keeps) {
         keep_letter(m, e, cause);
     }
