@@ -3,6 +3,7 @@
 
 #include "base/error.h"
 #include "broker/state/ground/groups/waiting.h"
+#include "broker/state/ground/store/lane_stubs.h"
 #include "broker/state/model/backlog.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/streams.h"
@@ -204,6 +205,16 @@ static void add_tenant(struct machine *m, struct machine_at *at)
     buf_close(&value);
 }
 
+/* At level 4, a job in that lane may get a late answer. */
+static void add_stub(struct machine *m)
+{
+    struct lane *lane = group_next_lane(
+        groups_named(machine_groups(m), bytes_str("$share/k/key")), NULL);
+    const uint64_t session = 1;
+    assert(lane != NULL && lane->request_count == 1);
+    lane_stub_add(lane, lane->back - 1, lane->requests[0].id, &session, 1);
+}
+
 struct machine *scene_create(struct machine_at *at)
 {
     static const struct scene_step past[] = {
@@ -245,6 +256,7 @@ struct machine *scene_create(struct machine_at *at)
     add_side_lane(m, at);
     add_stream(m, at);
     add_tenant(m, at);
+    add_stub(m);
     return m;
 }
 

@@ -168,6 +168,8 @@ static int give_up_rows(struct salvage *s, uint8_t table, uint64_t count)
     case ROW_ENDED:
         s->report.lost_name_pages += count;
         break;
+    case ROW_JOB_STUB:
+        break; /* its job is delivered again */
     default:
         (void)snprintf(s->error, sizeof s->error,
                        "a row of table %u is damaged and is not a message",
