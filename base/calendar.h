@@ -15,6 +15,9 @@
  */
 #define CALENDAR_JUMP_MAX_MS (INT64_C(30) * 24 * 60 * 60 * 1000)
 
+/* Cluster time slews to make up for less. */
+#define CALENDAR_STEP_MIN_MS 2000
+
 struct calendar {
     int64_t skew_ms;  /* calendar - cluster time */
     uint64_t peak_ms; /* the latest date from which it has stepped back, or 0 */

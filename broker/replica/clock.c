@@ -8,8 +8,6 @@
 
 enum {
     LOOK_INTERVAL_MS = 50,
-    /* Cluster time slews to make up for less. */
-    STEP_MIN_MS = 2000,
     /* How long a difference must last. A delayed report looks like a clock that
      * is behind, though by less than DELAY_MAX_MS. */
     STEADY_MS = 100,
@@ -42,7 +40,7 @@ static bool is_steady(struct replica_clock *own, int64_t skew_ms,
                       int64_t change_ms, uint64_t now_ms)
 {
     if (own->differs_since_ms == 0 ||
-        llabs(skew_ms - own->skew_ms) > STEP_MIN_MS ||
+        llabs(skew_ms - own->skew_ms) > CALENDAR_STEP_MIN_MS ||
         now_ms - own->looked_ms > STEADY_IF_DELAYED_MS) {
         own->differs_since_ms = now_ms;
         own->skew_ms = skew_ms;
@@ -65,11 +63,12 @@ static bool observe(struct replica *r, uint64_t now_ms,
         !cluster_clocks(r->cluster, &clocks)) {
         return false;
     }
-    int64_t step_ms = llabs(clocks.step_ms) > STEP_MIN_MS ? clocks.step_ms : 0;
+    int64_t step_ms =
+        llabs(clocks.step_ms) > CALENDAR_STEP_MIN_MS ? clocks.step_ms : 0;
     *out = (struct command_clock){.action = CLOCK_OBSERVE,
                                   .skew_ms = c->calendar.skew_ms + step_ms,
                                   .outage_at_ms = clocks.outage_at_ms};
-    bool differs = llabs(step_ms - c->held_ms) > STEP_MIN_MS &&
+    bool differs = llabs(step_ms - c->held_ms) > CALENDAR_STEP_MIN_MS &&
                    llabs(out->skew_ms) <= CLOCK_SKEW_LIMIT_MS;
     bool due = differs ? is_steady(&r->clock, out->skew_ms,
                                    step_ms - c->held_ms, now_ms)

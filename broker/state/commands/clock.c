@@ -185,6 +185,14 @@ static void step(struct machine *m, int64_t step_ms)
     }
 }
 
+/* A step back that goes beyond the recent steps forward is not their
+ * correction, so all of it may be undone later. */
+static int64_t add_step(int64_t recent_ms, int64_t step_ms)
+{
+    int64_t sum_ms = recent_ms + step_ms;
+    return recent_ms > 0 && sum_ms < -CALENDAR_STEP_MIN_MS ? step_ms : sum_ms;
+}
+
 static void observe(struct machine *m, const struct command_clock *seen)
 {
     struct machine_clock *c = &m->clock;
@@ -199,7 +207,8 @@ static void observe(struct machine *m, const struct command_clock *seen)
     /* The first step corrects what an older version left. No clock was set. */
     if (c->observed && step_ms != 0) {
         c->last_step_ms = step_ms;
-        c->recent_ms = machine_clock_recent(c, m->at.stamp_ms) + step_ms;
+        c->recent_ms =
+            add_step(machine_clock_recent(c, m->at.stamp_ms), step_ms);
     }
     step(m, step_ms);
     /* A cron schedule waits for its next date, but not for months. If the
