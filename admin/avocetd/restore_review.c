@@ -25,6 +25,9 @@ static void print_forecast(const struct forecast *f, uint64_t wall_ms)
     printf("  sessions that would expire: %" PRIu64
            " (queued messages: %" PRIu64 ")\n",
            f->sessions, f->session_messages);
+    printf("  groups with a backlog that would stop waiting for a consumer: "
+           "%" PRIu64 "\n",
+           f->groups);
     printf("  messages that would expire: %" PRIu64 "\n", f->expired);
     printf("  stream messages and dead letters beyond their retention: %" PRIu64
            "\n",
@@ -51,8 +54,9 @@ static void report(struct restore_review *review, struct tables_view *view)
     }
     print_forecast(&f, wall_ms);
     review->freeze |= f.frozen;
-    review->overdue = !f.needs_confirmation &&
-                      f.delayed_due + f.sessions + f.expired + f.trimmed > 0;
+    review->overdue =
+        !f.needs_confirmation &&
+        f.delayed_due + f.sessions + f.groups + f.expired + f.trimmed > 0;
 }
 
 static int freeze(struct tables *state)

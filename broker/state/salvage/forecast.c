@@ -1,6 +1,7 @@
 #include "broker/state/salvage/forecast.h"
 
 #include "base/error.h"
+#include "broker/state/ground/groups/linger.h"
 #include "broker/state/machine/machine.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/streams_private.h"
@@ -40,6 +41,16 @@ static bool count_session(void *ctx, struct wheel_item *item)
         s->out->session_messages += queue_waiting(&d->queue);
     }
     return true;
+}
+
+static void count_groups(const struct survey *s)
+{
+    size_t cursor = 0;
+    const struct group *g = NULL;
+    while ((g = groups_next(s->machine->groups, &cursor)) != NULL) {
+        s->out->groups +=
+            groups_linger_due(g) <= s->now_ms && group_depth(g) > 0;
+    }
 }
 
 static void count_body(void *ctx, const struct row *row)
@@ -85,6 +96,7 @@ static int survey(struct forecast *out, const struct machine *m,
                              .delayed = delayed_count(m->delayed)};
     delayed_density(m->delayed, 0, s.now_ms + 1, &out->delayed_due, 1);
     wheel_foreach(m->timers, count_session, &s);
+    count_groups(&s);
     bodies_rows(m->bodies, count_body, &s);
     return tables_view_foreach(view, ROW_RECORD, count_record, &s);
 }

@@ -11,6 +11,7 @@ struct forecast {
     bool frozen;
     uint64_t delayed, delayed_due;
     uint64_t sessions, session_messages; /* that expire, and their backlogs */
+    uint64_t groups; /* with a backlog, whose wait for a consumer is over */
     /* These two leave out the few records that are in write buffers. */
     uint64_t expired; /* queued and retained messages */
     uint64_t trimmed; /* stream messages and dead letters beyond retention */
