@@ -570,6 +570,7 @@ class DashboardTest(unittest.TestCase):
         victim.kill()
         try:
             self.wait(card, "Down", 15)
+            self.wait(".lead", "tolerates 0 more failures", 15)
             self.go("alarms")
             self.wait("td .badge.bad", "Node down", 15)
             self.go("overview")
