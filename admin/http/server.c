@@ -329,6 +329,7 @@ static void close_base(struct http *h)
     buf_close(&h->own.record);
     password_reset_close(h);
     json_decref(h->file_keys);
+    json_decref(h->used_keys);
     buf_close(&h->description);
     json_decref(h->spec);
 }
@@ -368,6 +369,8 @@ int http_start(struct http **out, const struct http_options *opt, char *error)
     h->alarm_options = alarm_options_of(broker_config_now(opt->broker));
     list_init(&h->turns);
     list_init(&h->checks);
+    list_init(&h->waiting_visits);
+    h->used_keys = json_object();
     h->audit = audit_create();
     h->on_answer = audit_note;
     h->routes = http_routes;

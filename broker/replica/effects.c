@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "broker/replica/internal.h"
 #include "broker/replica/job_properties.h"
+#include "broker/replica/settings_version.h"
 
 #include <assert.h>
 
@@ -576,8 +577,15 @@ static void on_client_lost(void *ctx, const struct machine_lost *lost)
     replica_post(r, EXCHANGE_CONN_WORKER(lost->next_conn), &x->item);
 }
 
+uint64_t replica_settings_version(const struct replica *r)
+{
+    return atomic_load(&r->settings_version);
+}
+
 static void on_setting(void *ctx, struct bytes name, struct bytes value)
 {
+    struct replica *r = ctx;
+    atomic_fetch_add(&r->settings_version, 1);
     replica_bans_changed(ctx, name, value);
     replica_database_changed(ctx, name, value);
     replica_config_changed(ctx, name, value);

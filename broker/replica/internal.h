@@ -131,6 +131,7 @@ struct replica {
     uint64_t log_bytes; /* applied since the last checkpoint was cut */
     uint64_t applying_index;
     _Atomic uint64_t retained;
+    _Atomic uint64_t settings_version;
     struct replica_setting {
         char *name, *value;
     } * settings; /* as this node's file has them */

@@ -12,6 +12,7 @@
 #include <err.h>
 #include <netinet/tcp.h>
 #include <openssl/ssl.h>
+#include <signal.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -359,6 +360,7 @@ int main(int argc, char **argv)
         errx(2, "usage: keyload HELLO REQUEST KEYS CONNECTIONS WINDOW RATE "
                 "TIME_S KEYS_PER_S TLS PORT...");
     }
+    (void)signal(SIGPIPE, SIG_IGN);
     static struct load l;
     l.opt = (struct options){.hello = read_file(argv[1]),
                              .request = read_file(argv[2]),

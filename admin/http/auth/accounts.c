@@ -11,6 +11,7 @@
 #include "base/counter.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "broker/replica/settings_version.h"
 #include "plugins/passwd/record.h"
 
 #define SAME_CHECK_POLL_MS 20u
@@ -22,6 +23,7 @@ struct check {
     struct buf name, secret;
     struct buf user, password, key; /* the records' texts */
     struct buf hash;                /* $argon2id$… to compare with */
+    uint64_t version;               /* of the settings that were read */
     struct account account;
     bool right;
     struct list link; /* in http->checks while it is being hashed */
@@ -61,6 +63,7 @@ static void check_run(void *owner, struct job *j)
 {
     struct check *c = (struct check *)j;
     const struct machine *m = replica_machine(owner);
+    c->version = replica_settings_version(owner);
     read_record(m, "user", buf_bytes(&c->name), &c->user);
     read_record(m, "password", buf_bytes(&c->name), &c->password);
     read_record(m, "api_key", buf_bytes(&c->name), &c->key);
@@ -230,6 +233,31 @@ static void catch_up(struct request *q)
     fresh_wait(q, q->again);
 }
 
+/* A copy of a stored key saves a visit to the cluster thread. It is valid until
+ * any setting changes. These return a new reference, or NULL. */
+static json_t *copy_key(struct http *h, const struct check *c)
+{
+    json_t *key = parse(&c->key);
+    if (h->used_keys_version != c->version) {
+        h->used_keys_version = c->version;
+        (void)json_object_clear(h->used_keys);
+    }
+    if (key != NULL) {
+        (void)json_object_setn(h->used_keys, (const char *)c->name.data,
+                               c->name.len, key);
+    }
+    return key;
+}
+
+static json_t *copied_key(const struct http *h, struct bytes name)
+{
+    if (h->used_keys_version != replica_settings_version(h->replica)) {
+        return NULL;
+    }
+    return json_incref(
+        json_object_getn(h->used_keys, (const char *)name.p, name.len));
+}
+
 /* Consumes `key`, which may be NULL. */
 static bool takes_key(struct request *q, struct check *c, json_t *key)
 {
@@ -258,7 +286,7 @@ static void found(struct request *q, struct job *j)
     }
     /* A secret of 256 random bits cannot be guessed: who has it never waits.
      * A secret from the file was chosen by a person, so it is rate-limited. */
-    if (takes_key(q, c, parse(&c->key)) || must_wait(q, buf_bytes(&c->name)) ||
+    if (takes_key(q, c, copy_key(h, c)) || must_wait(q, buf_bytes(&c->name)) ||
         takes_key(q, c, json_incref(key_from_file(h, buf_bytes(&c->name))))) {
         return;
     }
@@ -287,7 +315,12 @@ void account_check(struct request *q, const struct account_question *what)
     struct check *c = check_create(what->name);
     c->what = *what;
     buf_add(&c->secret, what->secret.p, what->secret.len);
-    job_cluster(q->http, q, &c->job, check_run, found);
+    if (takes_key(q, c, copied_key(q->http, what->name))) {
+        check_drop(&c->job);
+        mem_free(c);
+    } else {
+        job_cluster(q->http, q, &c->job, check_run, found);
+    }
 }
 
 /* ---- a new password */

@@ -31,6 +31,9 @@
 #define ACCEPTS_PER_ITERATION     128u
 #define TLS_RECORD_BYTES          16384u
 #define LOG_INTERVAL_MS           60000u
+/* Longer than common pools and load balancers keep an idle connection, so that
+ * they do not send a request while the node closes it. */
+#define KEPT_IDLE_S 120
 
 enum phase {
     PHASE_ACCEPTED, /* evhttp is still setting it up */
@@ -342,6 +345,11 @@ void connections_authenticate(struct connections *all,
     }
     struct http_connection *c = find(all, connection);
     bool keep = all->counts[PHASE_KEPT] - (c->phase == PHASE_KEPT) < all->limit;
+    if (c->phase != PHASE_KEPT) {
+        (void)bufferevent_set_timeouts(
+            c->stream, &(struct timeval){.tv_sec = KEPT_IDLE_S},
+            &(struct timeval){.tv_sec = CONNECTION_IDLE_S});
+    }
     set_phase(c, keep ? PHASE_KEPT : PHASE_LAST, 0);
     set_keep_alive(request, keep);
     if (!keep) {

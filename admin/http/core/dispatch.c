@@ -191,8 +191,9 @@ void request_route(struct request *q)
             "passwd admin, or POST /api/v5/users/admin/change_pwd");
         return;
     }
-    if (!take_body(q, operation_of(q)) || !translate_body(q) ||
-        !validate(q, operation_of(q))) {
+    const json_t *operation = operation_of(q);
+    if (!take_body(q, operation) || !translate_body(q) ||
+        !validate(q, q->route == route ? operation : operation_of(q))) {
         return;
     }
     route = q->route;

@@ -12,6 +12,7 @@
 /* Commands that wait for a quorum at most. */
 #define SUBMITS_MAX      16384u
 #define SUBMIT_BYTES_MAX (32u << 20)
+#define VISITS_MAX       8u
 
 /* Lives on the cluster thread. */
 struct agent {
@@ -47,13 +48,39 @@ static void mark_out(struct job *j)
     }
 }
 
+static bool may_walk(const struct request *q)
+{
+    return q != NULL && q->role != ROLE_NONE && q->route != NULL &&
+           (q->route->role == ROLE_VIEWER ||
+            q->route->role == ROLE_ADMINISTRATOR);
+}
+
+static void admit_visits(struct http *h)
+{
+    while (h->visits < VISITS_MAX && !list_empty(&h->waiting_visits)) {
+        struct job *j = container_of(h->waiting_visits.next, struct job, link);
+        list_remove(&j->link);
+        h->visits++;
+        /* The job of a request that has timed out comes straight back. */
+        inbox_post(j->request->late ? h->inbox : replica_inbox(h->replica),
+                   &j->call.item);
+    }
+}
+
 /* Without reply_to, whoever runs it sends it back by itself. */
 static void send_to(struct job *j, struct inbox *to, struct inbox *reply_to)
 {
     mark_out(j);
     j->call = (struct exchange_call){
         .item = {.type = EXCHANGE_CALL}, .fn = run_there, .reply_to = reply_to};
-    inbox_post(to, &j->call.item);
+    j->rationed = to == replica_inbox(j->http->replica) && reply_to != NULL &&
+                  may_walk(j->request);
+    if (j->rationed) {
+        list_push_back(&j->http->waiting_visits, &j->link);
+        admit_visits(j->http);
+    } else {
+        inbox_post(to, &j->call.item);
+    }
 }
 
 static void set_up(struct http *h, struct request *q, struct job *j,
@@ -145,6 +172,11 @@ void job_returned(struct inbox_item *item)
         j->hashing = false;
         j->http->hashing--;
     }
+    if (j->rationed) {
+        j->rationed = false;
+        j->http->visits--;
+        admit_visits(j->http);
+    }
     j->out = false;
     if (q == NULL || !q->answered) {
         j->done(q, j);
@@ -159,12 +191,20 @@ void job_returned(struct inbox_item *item)
 
 /* ---- commands */
 
+static void submit_close(struct submit *s)
+{
+    buf_close(&s->command);
+    if (s->read != NULL) {
+        job_free(s->read);
+    }
+}
+
 static void submit_drop(struct job *j)
 {
     struct submit *s = (struct submit *)j;
     j->http->submits--;
     j->http->submit_bytes -= s->command.len;
-    buf_close(&s->command);
+    submit_close(s);
 }
 
 static void agent_review(struct agent *a)
@@ -192,10 +232,13 @@ static void submit_applied(void *ctx, int status,
     }
     if (a->closed) {
         /* The server is gone. */
-        buf_close(&s->command);
+        submit_close(s);
         mem_free(s);
         agent_review(a);
     } else {
+        if (status == 0 && s->read != NULL) {
+            s->read->run(s->replica, s->read);
+        }
         inbox_post(a->inbox, &s->job.call.item);
     }
 }
@@ -203,6 +246,7 @@ static void submit_applied(void *ctx, int status,
 static void submit_run(void *owner, struct job *j)
 {
     struct submit *s = (struct submit *)j;
+    s->replica = owner;
     s->agent->submits++;
     replica_submit(owner, buf_bytes(&s->command), submit_applied, s);
 }
@@ -214,10 +258,11 @@ bool job_may_submit(const struct http *h, size_t n, size_t bytes)
 }
 
 static void submit(struct http *h, struct request *q, const struct command *c,
-                   size_t number, job_done_fn *done)
+                   size_t number, struct job *read, job_done_fn *done)
 {
     struct submit *s = mem_zalloc(1, sizeof *s);
     s->number = number;
+    s->read = read;
     s->agent = h->agent;
     s->job.drop = submit_drop;
     command_encode(&s->command, c);
@@ -231,14 +276,20 @@ static void submit(struct http *h, struct request *q, const struct command *c,
 void job_submit(struct request *q, const struct command *c, size_t number,
                 job_done_fn *done)
 {
-    submit(q->http, q, c, number, done);
+    submit(q->http, q, c, number, NULL, done);
+}
+
+void job_submit_and_read(struct request *q, const struct command *c,
+                         struct job *read, job_done_fn *done)
+{
+    submit(q->http, q, c, 0, read, done);
 }
 
 void job_submit_unattached(struct http *h, const struct command *c,
                            job_done_fn *done)
 {
     assert(!h->stopping);
-    submit(h, NULL, c, 0, done);
+    submit(h, NULL, c, 0, NULL, done);
 }
 
 /* ---- questions to other nodes */

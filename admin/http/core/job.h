@@ -30,8 +30,12 @@ struct job {
     bool out;                    /* under way */
     bool bounded;                /* comes back soon whatever happens */
     bool hashing;                /* on the thread that hashes */
+    bool rationed;               /* counts in http->visits */
+    struct list link;            /* in http->waiting_visits */
 };
 
+/* The routes of viewers and administrators may walk the state. Only a few of
+ * their jobs visit the cluster thread at a time, and the others wait here. */
 void job_cluster(struct http *h, struct request *q, struct job *j,
                  job_run_fn *run, job_done_fn *done);
 void job_worker(struct http *h, struct request *q, unsigned worker,
@@ -68,6 +72,8 @@ struct submit {
     uint64_t id;
     uint64_t ticket;
     size_t number; /* the maker's, to tell several apart */
+    struct job *read; /* see job_submit_and_read() */
+    struct replica *replica;
 };
 /* What waits for a quorum is bounded: false when `n` more of together `bytes`
  * would be too much. */
@@ -75,6 +81,12 @@ bool job_may_submit(const struct http *h, size_t n, size_t bytes);
 /* `done` gets the struct submit as its job. */
 void job_submit(struct request *q, const struct command *c, size_t number,
                 job_done_fn *done);
+
+/* The same, but if the command is applied, read->run is called in the same
+ * visit to the cluster thread. `done` may then call read->done. Takes `read`,
+ * which may be NULL. */
+void job_submit_and_read(struct request *q, const struct command *c,
+                         struct job *read, job_done_fn *done);
 
 /* The same without a request. Not once the server is stopping. */
 void job_submit_unattached(struct http *h, const struct command *c,

@@ -280,9 +280,34 @@ static void send_http(struct request *q, int status, const char *type,
     connections_end_request(q->http->connections, connection);
 }
 
-static int add_text(const char *p, size_t len, void *body)
+struct json_output {
+    struct evbuffer *to;
+    size_t len;
+    char pending[2048];
+};
+
+static int add_text(const char *p, size_t len, void *ctx)
 {
-    return evbuffer_add(body, p, len);
+    struct json_output *o = ctx;
+    if (len <= sizeof o->pending - o->len) {
+        memcpy(o->pending + o->len, p, len);
+        o->len += len;
+        return 0;
+    }
+    int rc = evbuffer_add(o->to, o->pending, o->len);
+    o->len = 0;
+    return rc != 0 ? rc : evbuffer_add(o->to, p, len);
+}
+
+/* Jansson writes token by token, which is slow with an evbuffer. */
+static void add_json(struct evbuffer *out, const json_t *value)
+{
+    struct json_output o;
+    o.to = out;
+    o.len = 0;
+    (void)json_dump_callback(value, add_text, &o,
+                             JSON_COMPACT | JSON_ENCODE_ANY);
+    (void)evbuffer_add(out, o.pending, o.len);
 }
 
 void request_reply(struct request *q, int status, json_t *body)
@@ -302,8 +327,7 @@ void request_reply(struct request *q, int status, json_t *body)
     }
     struct evbuffer *out = evbuffer_new();
     if (body != NULL) {
-        (void)json_dump_callback(body, add_text, out,
-                                 JSON_COMPACT | JSON_ENCODE_ANY);
+        add_json(out, body);
         json_decref(body);
     }
     send_http(q, status, body != NULL ? "application/json" : NULL, out);
@@ -336,13 +360,13 @@ void request_rows(struct request *q, json_t *meta, json_t *(*next)(void *ctx),
     json_t *row;
     while ((row = next(ctx)) != NULL) {
         (void)evbuffer_add(out, before, strlen(before));
-        (void)json_dump_callback(row, add_text, out, JSON_COMPACT);
+        add_json(out, row);
         json_decref(row);
         before = ",";
     }
     (void)evbuffer_add_printf(out,
                               "%s],\"meta\":", before[0] == ',' ? "" : before);
-    (void)json_dump_callback(meta, add_text, out, JSON_COMPACT);
+    add_json(out, meta);
     (void)evbuffer_add(out, "}", 1);
     json_decref(meta);
     send_http(q, 200, "application/json", out);

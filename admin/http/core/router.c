@@ -90,6 +90,17 @@ static bool take_parameter(struct route_parameters *out, struct bytes segment)
     return true;
 }
 
+/* Rules most routes out at their first characters. */
+static bool begins_alike(const char *pattern, struct bytes path)
+{
+    size_t i = 0;
+    while (i < path.len && pattern[i] != '\0' && pattern[i] != '{' &&
+           (uint8_t)pattern[i] == path.p[i]) {
+        i++;
+    }
+    return pattern[i] == '\0' || pattern[i] == '{';
+}
+
 static bool fits(const char *pattern, struct bytes path,
                  struct route_parameters *out)
 {
@@ -122,7 +133,8 @@ const struct route *route_find(const struct route *routes, size_t count,
         path.len--;
     }
     for (size_t i = 0; i < count; i++) {
-        if (!fits(routes[i].pattern, path, out)) {
+        if (!begins_alike(routes[i].pattern, path) ||
+            !fits(routes[i].pattern, path, out)) {
             continue;
         }
         if (routes[i].method == method) {

@@ -106,7 +106,7 @@ struct delayed_job {
     struct buf rows;
     uint64_t id; /* only this one */
     size_t payload_len;
-    struct bytes username, name; /* delayed_read_named() */
+    struct bytes username, name; /* delayed_named_job() */
     enum timeout_state state;
     delayed_named_fn *then;
 };
@@ -270,14 +270,16 @@ static void named_done(struct request *q, struct job *j)
     d->then(q, o, d->state);
 }
 
-void delayed_read_named(struct request *q, struct bytes username,
-                        struct bytes name, delayed_named_fn *then)
+struct job *delayed_named_job(struct bytes username, struct bytes name,
+                              delayed_named_fn *then)
 {
     struct delayed_job *d = delayed_job_create();
     d->username = username;
     d->name = name;
     d->then = then;
-    job_cluster(q->http, q, &d->job, named_run, named_done);
+    d->job.run = named_run;
+    d->job.done = named_done;
+    return &d->job;
 }
 
 /* ---- how many there are, and the limit: a setting of the cluster */

@@ -53,13 +53,13 @@ void delayed_walk_on(struct delayed_walk *w, struct delayed *all);
 /* A JSON number of seconds, or a duration such as "1h30m", in milliseconds.
  * Returns false after answering 400 with the name of the field. */
 bool delayed_duration(struct request *q, const char *field, uint64_t *out_ms);
-/* Reads the message with this name, including a payload of up to 1 MiB, and
- * passes its JSON row to `then`, or NULL and how the name has ended. The
- * strings must outlive the request. */
+/* Creates a job that reads the message with this name, including a payload of
+ * up to 1 MiB, and passes its JSON row to `then`, or NULL and how the name has
+ * ended. The strings must outlive the request. */
 typedef void delayed_named_fn(struct request *q, json_t *row,
                               enum timeout_state state);
-void delayed_read_named(struct request *q, struct bytes username,
-                        struct bytes name, delayed_named_fn *then);
+struct job *delayed_named_job(struct bytes username, struct bytes name,
+                              delayed_named_fn *then);
 
 /* Parameters {node}/{msgid}; false when it was answered. */
 bool delayed_take_id(struct request *q, uint64_t *id);

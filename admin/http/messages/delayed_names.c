@@ -93,11 +93,17 @@ static void reply_row(struct request *q, json_t *row, enum timeout_state state)
     request_reply(q, 200, row);
 }
 
+static struct job *read_job(const struct target *t)
+{
+    return delayed_named_job(t->username, buf_bytes(&t->id), reply_row);
+}
+
 void api_delayed_name_get(struct request *q)
 {
     const struct target *t = find_target(q);
     if (t != NULL) {
-        delayed_read_named(q, t->username, buf_bytes(&t->id), reply_row);
+        struct job *read = read_job(t);
+        job_cluster(q->http, q, read, read->run, read->done);
     }
 }
 
@@ -108,7 +114,8 @@ static void submit(struct request *q, struct command *c, job_done_fn *done)
     c->publish.delayed_id = buf_bytes(&t->id);
     c->publish.username = t->username;
     if (job_may_submit(q->http, 1, c->publish.message.payload.len)) {
-        job_submit(q, c, 0, done);
+        job_submit_and_read(q, c, q->method == HTTP_PUT ? read_job(t) : NULL,
+                            done);
     } else {
         request_error(q, 503, "SERVICE_UNAVAILABLE",
                       "too many changes are waiting for a quorum; retry later");
@@ -218,7 +225,6 @@ static bool parse_repetition(struct request *q, struct api_message *m)
 static void scheduled(struct request *q, struct job *j)
 {
     const struct submit *s = (const struct submit *)j;
-    const struct target *t = q->state;
     if (s->status != 0 || s->ignored) {
         request_unconfirmed(q);
     } else if (s->duplicate || s->refusal != STEP_OK) {
@@ -242,7 +248,7 @@ static void scheduled(struct request *q, struct job *j)
         counter_add(COUNTER_MESSAGES_PUBLISH, 1);
         counter_add(COUNTER_MESSAGES_PERSISTED, 1);
         counter_add(COUNTER_MESSAGES_DELAYED, 1);
-        delayed_read_named(q, t->username, buf_bytes(&t->id), reply_row);
+        s->read->done(q, s->read);
     }
 }
 
