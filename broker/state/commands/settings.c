@@ -48,14 +48,9 @@ static bool scope_split(struct bytes scope, struct group_scope *out)
     return out->name.len > 0 && topic_filter_valid(out->filter);
 }
 
-/* Does the setting say something of this group? */
+/* Does a setting without a filter apply to this group? */
 static bool concerns(struct bytes scope, const struct group *g)
 {
-    struct group_scope one;
-    if (scope_split(scope, &one)) {
-        return bytes_equal(one.name, g->name) &&
-               bytes_equal(one.filter, g->filter);
-    }
     return scope.len == 0 ||
            bytes_equal(bytes_of(scope.p + 1, scope.len - 1), g->name);
 }
@@ -70,6 +65,14 @@ static int id_compare(const void *a, const void *b)
 /* Groups may end meanwhile: by id. */
 static void policies_review(struct machine *m, struct bytes scope)
 {
+    struct group_scope one;
+    if (scope_split(scope, &one)) {
+        struct group *named = groups_find(m->groups, one.name, one.filter);
+        if (named != NULL) {
+            groups_review_policy(m->groups, named);
+        }
+        return;
+    }
     uint64_t *ids = mem_zalloc(groups_count(m->groups) + 1, sizeof *ids);
     size_t n = 0;
     size_t cursor = 0;
