@@ -73,6 +73,25 @@ class PlainTest(unittest.TestCase):
             self.assertEqual(self.put_on_all(pool, prefix), len(pool))
         self.assertEqual(self.pending(), 2 * len(pool))
 
+    def test_a_key_that_is_in_use_ends_with_its_deletion(self):
+        self.start()
+        connection = self.connect()
+
+        def call(method, path, headers, body=None):
+            connection.request(method, "/api/v5" + path, body, headers)
+            reply = connection.getresponse()
+            return reply.status, reply.read()
+
+        def status_with(secret):
+            token = base64.b64encode(f"shop:{secret}".encode()).decode()
+            return call("GET", "/mqtt/delayed", {"Authorization": "Basic " + token})[0]
+
+        key = json.loads(call("POST", "/api_key", HEADERS, '{"name": "shop", "role": "viewer"}')[1])
+        secret = key["api_secret"]
+        self.assertEqual([status_with(s) for s in (secret, secret, "wrong")], [200, 200, 401])
+        self.assertEqual(call("DELETE", "/api_key/shop", HEADERS)[0], 204)
+        self.assertEqual(status_with(secret), 401)
+
     def test_beyond_the_limit_a_connection_is_closed_after_its_response(self):
         self.start("admin_max_connections 10")
         pool = [self.connect() for _ in range(30)]
@@ -84,6 +103,7 @@ class PlainTest(unittest.TestCase):
         pool[0].close()
         wait_until(lambda: self.put_on_all(pool[-1:], "c") == 1, 10, "the place is reused")
 
+    @tier.deep_only
     def test_silent_connections_displace_neither_kept_nor_new_ones(self):
         self.start("admin_max_connections 10")
         kept = [self.connect()]

@@ -48,6 +48,11 @@ class SearchTest(ApiCase):
             self.assertEqual(self.names(query), list(numbers), query)
             self.assertEqual(self.names(query + "&sort=due"), sorted(numbers, key=delay_s), query)
 
+    def test_a_page_is_limited_in_bytes(self):
+        self.schedule(lambda i: "t" * 20000)
+        self.refused("use a smaller limit", "GET", f"{MESSAGES}?limit={COUNT}")
+        self.assertEqual(len(self.get(f"{MESSAGES}?limit=100&page=9")["data"]), 100)
+
     def test_cancellations_by_topic_survive_restarts(self):
         self.schedule(lambda i: f"orders/{i}")
         for i in range(0, COUNT, 6):

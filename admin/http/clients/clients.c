@@ -46,7 +46,7 @@ static bool take(struct clients_job *c, const struct machine_session *s)
 static bool look_at(void *ctx, const struct machine_session *s)
 {
     struct clients_job *c = ctx;
-    if (c->budget == 0) {
+    if (c->budget == 0 || c->rows.len > REQUEST_PAGE_BYTES_MAX) {
         c->more = true;
         return false;
     }
@@ -59,9 +59,11 @@ static void list_run(void *owner, struct job *j)
 {
     struct clients_job *c = (struct clients_job *)j;
     const struct machine *m = replica_machine(owner);
-    struct machine_counts counts;
-    machine_counts(m, &counts);
-    c->total = counts.sessions;
+    if (!c->more) { /* the first slice */
+        struct machine_counts counts;
+        machine_counts(m, &counts);
+        c->total = counts.sessions;
+    }
     c->budget = HTTP_SLICE;
     c->more = false;
     machine_sessions_list(m, c->after, look_at, c);
@@ -77,6 +79,9 @@ static void reply_rows(struct request *q, struct clients_job *c, json_t *meta)
 static void list_done(struct request *q, struct job *j)
 {
     struct clients_job *c = (struct clients_job *)j;
+    if (!request_page_fits(q, c->rows.len)) {
+        return;
+    }
     if (c->more && !c->hasnext) {
         job_cluster_again(j);
         return;
@@ -148,6 +153,9 @@ void api_clients_list(struct request *q)
 static void list_on_done(struct request *q, struct job *j)
 {
     struct clients_job *c = (struct clients_job *)j;
+    if (!request_page_fits(q, c->rows.len)) {
+        return;
+    }
     if (c->more && !c->hasnext) {
         job_cluster_again(j);
         return;

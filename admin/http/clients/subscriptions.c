@@ -22,6 +22,7 @@ struct walk {
     struct sub_filter filter;
     struct sub_window window;
     json_t *rows;
+    size_t bytes; /* of this node's rows, about */
     bool local; /* the workers of this node alone: another node asks */
     bool topics;
     json_t *seen; /* topics: a set */
@@ -64,6 +65,7 @@ static void take_topic(struct request *q, struct walk *w, const struct sub *s)
         } else {
             json_object_set_new(row, "node", node_name_json(q->http, s->node));
         }
+        w->bytes += key.len;
         json_array_append_new(w->rows, row);
     }
     buf_close(&key);
@@ -82,6 +84,7 @@ static void take_rows(struct request *q, const struct sub_scan *scan)
         }
     }
     if (!w->topics) {
+        w->bytes += scan->rows.len;
         w->window = scan->window;
     }
 }
@@ -100,6 +103,9 @@ static void finish(struct request *q)
         json_object_set_new(o, "matched", json_uint(w->window.matched));
         json_object_set_new(o, "hasnext", json_boolean(w->window.hasnext));
         request_reply(q, 200, o);
+        return;
+    }
+    if (!request_page_fits(q, w->bytes)) {
         return;
     }
     if (too_many(w)) {
@@ -134,7 +140,8 @@ static struct sub_window scan_window(const struct walk *w)
 
 static bool is_over(const struct walk *w)
 {
-    return sub_window_over(&w->window) || too_many(w);
+    return sub_window_over(&w->window) || too_many(w) ||
+           (!w->local && w->bytes > REQUEST_PAGE_BYTES_MAX);
 }
 
 static void scanned_worker(struct request *q, struct job *j)

@@ -86,6 +86,7 @@ struct http {
     struct list requests;             /* by deadline */
     struct list late;                 /* timed out, with jobs pending */
     size_t request_count, late_count; /* all; those that timed out */
+    size_t list_count;                /* request_page() */
     struct list turns;                /* turn_take() */
     unsigned calls;               /* pending jobs that finish in bounded time */
     size_t submits, submit_bytes; /* commands in flight */

@@ -96,6 +96,7 @@ void request_destroy(struct request *q)
     list_remove(&q->link);
     q->http->request_count--;
     q->http->late_count -= q->late;
+    q->http->list_count -= q->listing;
     turn_pass(q);
     if (q->state != NULL) {
         if (q->state_free != NULL) {
@@ -512,6 +513,26 @@ bool request_page(struct request *q, struct page *out)
     const char *wrong = page_parse(out, &q->query);
     if (wrong != NULL) {
         request_error(q, 400, "BAD_REQUEST", "%s", wrong);
+        return false;
     }
-    return wrong == NULL;
+    q->http->list_count += !q->listing;
+    q->listing = true;
+    if (q->http->list_count > REQUEST_LISTS_MAX) {
+        request_error(q, 503, "SERVICE_UNAVAILABLE",
+                      "%u lists are already in progress; retry",
+                      REQUEST_LISTS_MAX);
+        return false;
+    }
+    return true;
+}
+
+bool request_page_fits(struct request *q, size_t bytes)
+{
+    if (bytes > REQUEST_PAGE_BYTES_MAX) {
+        request_error(
+            q, 400, "EXCEED_LIMIT",
+            "the rows of this page exceed %u MiB; use a smaller limit",
+            REQUEST_PAGE_BYTES_MAX >> 20);
+    }
+    return bytes <= REQUEST_PAGE_BYTES_MAX;
 }

@@ -18,6 +18,8 @@ struct http;
 #define REQUEST_TIMEOUT_MS 5000u
 #define REQUEST_BODY_MAX   (1u << 20)
 #define LARGE_BODY_MAX     (24u << 20) /* 16 MiB in Base64, and some */
+#define REQUEST_LISTS_MAX      256u
+#define REQUEST_PAGE_BYTES_MAX (16u << 20)
 
 struct request;
 
@@ -62,6 +64,7 @@ struct request {
     uint64_t deadline_ms;
     unsigned jobs;  /* under way */
     unsigned calls; /* of them those that come back in bounded time */
+    bool listing;   /* counts in http->list_count */
     bool answered;
     bool late; /* … because its time was over */
     /* What comes after the present step (nodes_refresh, metrics_refresh). */
@@ -154,7 +157,11 @@ bool request_wants_filter(struct request *q, struct bytes filter,
 /* Answers 409 and returns false if the cluster is below the feature level that
  * `feature` needs. The cluster status must be fresh. */
 bool request_has_level(struct request *q, unsigned level, const char *feature);
-/* Parses page and limit; answers 400 and returns false when they are wrong. */
+/* Parses page and limit. Returns false after answering 400, or 503 if
+ * REQUEST_LISTS_MAX other lists are in progress. */
 bool request_page(struct request *q, struct page *out);
+/* Call it after each slice of a list, with the size of its rows so far. Returns
+ * false after answering 400. */
+bool request_page_fits(struct request *q, size_t bytes);
 
 #endif

@@ -1,6 +1,7 @@
 #include "admin/http/core/settings.h"
 
 #include "admin/http/core/context.h"
+#include "admin/http/walk/slice.h"
 #include "base/mem.h"
 
 static void rows_drop(struct job *j)
@@ -82,17 +83,63 @@ void settings_list(struct http *h, struct request *q, struct bytes begin,
     job_cluster(h, q, &r->job, rows_run, done);
 }
 
+/* A page is read in slices, because all names are counted. */
+struct page_job {
+    struct setting_rows found; /* its name is where the next slice begins */
+    job_done_fn *done;
+    struct time_slice slice;
+    bool more;
+};
+
+static bool add_page_row(void *ctx, struct bytes setting, struct bytes value)
+{
+    struct page_job *p = ctx;
+    p->more = time_slice_is_over(p->slice);
+    if (p->more) {
+        buf_clear(&p->found.name);
+        buf_add(&p->found.name, setting.p, setting.len);
+    }
+    return !p->more && add_row(&p->found, setting, value);
+}
+
+static void page_run(void *owner, struct job *j)
+{
+    struct page_job *p = (struct page_job *)j;
+    struct bytes begin = buf_bytes(&p->found.begin);
+    struct bytes from = p->more ? buf_bytes(&p->found.name) : begin;
+    p->slice = time_slice_begin();
+    p->more = false;
+    machine_settings_list_from(replica_machine(owner), begin, from,
+                               add_page_row, p);
+}
+
+static void page_done(struct request *q, struct job *j)
+{
+    const struct page_job *p = (struct page_job *)j;
+    if (!request_page_fits(q, p->found.rows.len)) {
+        return;
+    }
+    if (p->more) {
+        job_cluster_again(j);
+    } else {
+        p->done(q, j);
+    }
+}
+
 void settings_page(struct request *q, struct bytes begin, const char *like,
                    setting_filter_fn *filter, job_done_fn *done)
 {
     struct page page;
     if (request_page(q, &page)) {
-        struct setting_rows *r = new_rows(begin);
-        r->all = true;
+        struct page_job *p = mem_zalloc(1, sizeof *p);
+        struct setting_rows *r = &p->found;
+        p->done = done;
+        r->job.drop = rows_drop;
+        buf_add(&r->begin, begin.p, begin.len);
         r->page = page;
         r->filter = filter;
         r->like = query_get(&q->query, like);
-        job_cluster(q->http, q, &r->job, rows_run, done);
+        job_cluster(q->http, q, &r->job, page_run, page_done);
     }
 }
 

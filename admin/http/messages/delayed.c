@@ -160,6 +160,9 @@ static json_t *cursor_of(const struct delayed_job *d)
 static void list_done(struct request *q, struct job *j)
 {
     struct delayed_job *d = (struct delayed_job *)j;
+    if (!request_page_fits(q, d->rows.len)) {
+        return;
+    }
     if (d->walk.more && !d->hasnext && !delayed_late(q)) {
         job_cluster_again(j);
         return;

@@ -3,7 +3,7 @@
 
 #include "admin/http/core/dates.h"
 #include "admin/http/core/node_names.h"
-#include "admin/http/core/slice.h"
+#include "admin/http/walk/slice.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "broker/mqtt/topic.h"

@@ -7,6 +7,7 @@
 #include "admin/http/messages/group_row.h"
 #include "admin/http/messages/handlers.h"
 
+#include "admin/http/walk/partial_sort.h"
 #include "base/mem.h"
 #include "broker/mqtt/share_edit.h"
 #include "broker/mqtt/stream_filter.h"
@@ -86,9 +87,10 @@ static void list_run(void *owner, struct job *j)
             all[g->total++] = one;
         }
     }
-    qsort(all, g->total, sizeof *all, group_compare);
+    partial_sort(all, g->total, g->page.skip + g->page.limit, group_compare);
     for (uint64_t i = 0; i < g->page.limit; i++) {
-        if (g->page.skip + i < g->total) {
+        if (g->page.skip + i < g->total &&
+            g->rows.len <= REQUEST_PAGE_BYTES_MAX) {
             group_row_put(&g->rows, all[g->page.skip + i]);
             buf_add_u64(&g->rows, stored_letters(owner, all[g->page.skip + i]));
         }
@@ -100,6 +102,9 @@ static void list_run(void *owner, struct job *j)
 static void list_done(struct request *q, struct job *j)
 {
     const struct groups_job *g = (struct groups_job *)j;
+    if (!request_page_fits(q, g->rows.len)) {
+        return;
+    }
     struct reader r = reader_of(buf_bytes(&g->rows));
     struct group_row row;
     json_t *rows = json_array();

@@ -82,6 +82,9 @@ static void list_run(void *owner, struct job *j)
 static void list_done(struct request *q, struct job *j)
 {
     struct retained_job *r = (struct retained_job *)j;
+    if (!request_page_fits(q, r->rows.len)) {
+        return;
+    }
     if (!r->cursor.done && !r->hasnext) {
         job_cluster_again(j);
         return;

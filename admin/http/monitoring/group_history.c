@@ -4,6 +4,7 @@
 #include "admin/http/monitoring/handlers.h"
 #include "admin/http/monitoring/history.h"
 #include "admin/http/monitoring/monitor.h"
+#include "admin/http/walk/partial_sort.h"
 #include "base/mem.h"
 #include "broker/state/ground/groups/groups.h"
 
@@ -133,7 +134,8 @@ static void round_run(void *owner, struct job *j)
             durable[count++] = g;
         }
     }
-    qsort(durable, count, sizeof(const struct group *), by_precedence);
+    /* Some may be skipped for their long names. */
+    partial_sort(durable, count, 2 * (size_t)GROUP_HISTORY_MAX, by_precedence);
     for (size_t i = 0; i < count && r->count < GROUP_HISTORY_MAX; i++) {
         struct buf *name = &r->names[r->count];
         g = durable[i];

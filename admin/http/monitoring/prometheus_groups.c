@@ -5,6 +5,7 @@
 #include "admin/http/core/context.h"
 #include "admin/http/messages/group_row.h"
 
+#include "admin/http/walk/partial_sort.h"
 #include "base/mem.h"
 #include "base/text.h"
 #include "broker/state/ground/groups/waiting.h"
@@ -123,7 +124,7 @@ static void run(void *owner, struct job *j)
             all[n++] = g;
         }
     }
-    qsort(all, n, sizeof *all, by_precedence);
+    partial_sort(all, n, GROUPS_SHOWN, by_precedence);
     for (size_t i = 0; i < n; i++) {
         if (i < GROUPS_SHOWN) {
             group_row_put(&job->rows, all[i]);

@@ -268,10 +268,12 @@ void api_cluster_hand_over(struct request *q)
 
 /* Rows that are read at once: they stop the cluster thread, for about 0.1 s. */
 #define STATE_ROWS_MAX 200000u
+#define STATE_BYTES_MAX (128u << 20)
 
 struct state_job {
     struct job job;
-    uint64_t rows, applied, hash;
+    uint64_t applied, hash;
+    bool too_large;
 };
 
 static void state_run(void *owner, struct job *j)
@@ -280,20 +282,21 @@ static void state_run(void *owner, struct job *j)
     struct machine *m = replica_machine(owner);
     struct machine_counts n;
     machine_counts(m, &n);
-    s->rows = n.sessions + n.subscriptions + n.routes + n.retained + n.delayed +
-              n.bodies + n.queued;
+    uint64_t rows = n.sessions + n.subscriptions + n.routes + n.retained +
+                    n.delayed + n.bodies + n.queued;
     s->applied = cluster_applied(replica_cluster(owner));
-    s->hash = s->rows <= STATE_ROWS_MAX ? machine_hash(m) : 0;
+    s->too_large = rows > STATE_ROWS_MAX || n.body_bytes > STATE_BYTES_MAX;
+    s->hash = s->too_large ? 0 : machine_hash(m);
 }
 
 static void state_done(struct request *q, struct job *j)
 {
     const struct state_job *s = (struct state_job *)j;
-    if (s->rows > STATE_ROWS_MAX) {
-        request_error(
-            q, 503, "SERVICE_UNAVAILABLE",
-            "the state has more than %u rows; hashing it would stall the node",
-            STATE_ROWS_MAX);
+    if (s->too_large) {
+        request_error(q, 503, "SERVICE_UNAVAILABLE",
+                      "the state has more than %u rows or %u MiB; hashing it "
+                      "would stall the node",
+                      STATE_ROWS_MAX, STATE_BYTES_MAX >> 20);
         return;
     }
     char hash[17];

@@ -63,7 +63,14 @@ void machine_settings_list(const struct machine *m, struct bytes prefix,
                                       struct bytes value),
                            void *ctx)
 {
-    struct ordered_pos pos = ordered_seek(&m->settings, name_before, &prefix);
+    machine_settings_list_from(m, prefix, prefix, fn, ctx);
+}
+
+void machine_settings_list_from(
+    const struct machine *m, struct bytes prefix, struct bytes from,
+    bool (*fn)(void *ctx, struct bytes name, struct bytes value), void *ctx)
+{
+    struct ordered_pos pos = ordered_seek(&m->settings, name_before, &from);
     const struct setting *s = ordered_at(&m->settings, pos);
     while (s != NULL && begins_with(s->name, prefix) &&
            fn(ctx, s->name, s->value)) {
@@ -233,8 +240,10 @@ static void setting_remove(struct machine *m, struct setting *s)
 
 void settings_close(struct machine *m)
 {
-    for (size_t i = 0; i < m->settings.count; i++) {
-        setting_free(ordered_nth(&m->settings, i));
+    for (struct ordered_pos at = ordered_first();
+         ordered_at(&m->settings, at) != NULL;
+         at = ordered_next(&m->settings, at)) {
+        setting_free(ordered_at(&m->settings, at));
     }
     ordered_close(&m->settings);
 }
@@ -308,16 +317,20 @@ int settings_load(struct machine *m, uint64_t id, struct bytes value)
 
 void settings_announce(struct machine *m)
 {
-    for (size_t i = 0; i < m->settings.count; i++) {
-        const struct setting *s = ordered_nth(&m->settings, i);
+    for (struct ordered_pos at = ordered_first();
+         ordered_at(&m->settings, at) != NULL;
+         at = ordered_next(&m->settings, at)) {
+        const struct setting *s = ordered_at(&m->settings, at);
         settings_tell(m, s->name, s->value);
     }
 }
 
 void settings_rows(const struct machine *m, rows_visit_fn *fn, void *ctx)
 {
-    for (size_t i = 0; i < m->settings.count; i++) {
-        const struct setting *s = ordered_nth(&m->settings, i);
+    for (struct ordered_pos at = ordered_first();
+         ordered_at(&m->settings, at) != NULL;
+         at = ordered_next(&m->settings, at)) {
+        const struct setting *s = ordered_at(&m->settings, at);
         fn(ctx, &s->row);
     }
 }

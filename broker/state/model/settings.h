@@ -12,6 +12,10 @@ void machine_settings_list(const struct machine *m, struct bytes prefix,
                            bool (*fn)(void *ctx, struct bytes name,
                                       struct bytes value),
                            void *ctx);
+/* The same from the name `from` on, which begins with `prefix`. */
+void machine_settings_list_from(
+    const struct machine *m, struct bytes prefix, struct bytes from,
+    bool (*fn)(void *ctx, struct bytes name, struct bytes value), void *ctx);
 
 /* The stored form of a setting, a row of ROW_SETTING. The views point into
  * `row`. False if it is malformed. */

@@ -1,7 +1,7 @@
 /* Bounds the time that one visit of a walk takes from the cluster thread. A
  * count of rows cannot, because a row may be large or on a cold disk. */
-#ifndef ADMIN_HTTP_CORE_SLICE_H
-#define ADMIN_HTTP_CORE_SLICE_H
+#ifndef ADMIN_HTTP_WALK_SLICE_H
+#define ADMIN_HTTP_WALK_SLICE_H
 
 #include "base/clock.h"
 
