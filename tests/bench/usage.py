@@ -4,6 +4,7 @@ import ctypes
 import os
 import pathlib
 import re
+import time
 
 TICK_S = 1 / os.sysconf("SC_CLK_TCK")
 SYS_PROCESS_MADVISE, MADV_PAGEOUT, ADVICE_BYTES_MAX = 440, 21, 1 << 30
@@ -22,18 +23,23 @@ def stat(pid, name="stat"):
     return [int(field) for field in read(pid, name).rpartition(")")[2].split()[1:]]
 
 
+def cpu_s(pid):
+    clock = ctypes.c_int()
+    if ctypes.CDLL(None).clock_getcpuclockid(pid, ctypes.byref(clock)) != 0:
+        raise ProcessLookupError(pid)
+    return time.clock_gettime(clock.value)
+
+
 def totals(pids):
     """Counters that only rise; subtract two results. They include children that have ended."""
     ticks = [int(field) for field in pathlib.Path("/proc/stat").read_text().split()[1:9]]
     found = collections.Counter(ticks=sum(ticks), steal_ticks=ticks[7])
     for pid in pids:
-        found["cpu_s"] += TICK_S * sum(stat(pid)[10:14])
+        found["cpu_s"] += cpu_s(pid) + TICK_S * sum(stat(pid)[12:14])
         found["written"] += number(pid, "io", "write_bytes")
         for thread in os.listdir(f"/proc/{pid}/task"):
             if read(pid, f"task/{thread}/comm") == "cluster\n":
                 found["cluster_faults"] += stat(pid, f"task/{thread}/stat")[8]
-                cpu_ns = int(read(pid, f"task/{thread}/schedstat").split()[0])
-                found["cluster_cpu_s"] += cpu_ns / 1e9
     return found
 
 
