@@ -146,6 +146,13 @@ static struct u64map_slot *u64map_find(const struct u64map *m, uint64_t key)
     return &m->slots[i];
 }
 
+void u64map_prefetch(const struct u64map *m, uint64_t key)
+{
+    if (m->cap > 0) {
+        __builtin_prefetch(&m->slots[u64map_home(m, key)], 1);
+    }
+}
+
 void *u64map_get(const struct u64map *m, uint64_t key)
 {
     return m->count == 0 ? NULL : u64map_find(m, key)->value;

@@ -55,6 +55,8 @@ struct u64map {
 };
 
 void *u64map_get(const struct u64map *m, uint64_t key);
+/* Starts to load the slot that a call with this key will need. */
+void u64map_prefetch(const struct u64map *m, uint64_t key);
 /* Sets or replaces; value is not NULL. Returns the value replaced or NULL. */
 void *u64map_put(struct u64map *m, uint64_t key, void *value);
 /* Returns the value removed or NULL. */

@@ -49,8 +49,7 @@
 void replica_backlog_start(struct replica *r)
 {
     r->reader = disk_reader_start(cluster_base(r->cluster), r->tables);
-    r->prefetch =
-        prefetch_start(r->cluster, r->tables, machine_delayed(r->machine));
+    r->prefetch = prefetch_start(r->cluster, r->tables, r->machine);
     replica_backlog_measure(r);
 }
 

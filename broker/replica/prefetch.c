@@ -4,8 +4,11 @@
 #include "base/inbox.h"
 #include "base/mem.h"
 #include "base/thread.h"
+#include "broker/state/commands/timeout_names.h"
 #include "broker/state/ground/command.h"
 #include "broker/state/ground/delayed.h"
+#include "broker/state/machine/machine.h"
+#include "broker/state/model/tenants.h"
 #include "cluster/cluster.h"
 
 #include <stdatomic.h>
@@ -39,6 +42,7 @@ struct pool_reader {
 struct prefetch {
     struct cluster *cluster;
     struct tables *tables;
+    const struct machine *machine;
     struct delayed *delayed;
     struct pool_reader readers[READERS];
     unsigned next_reader;
@@ -170,11 +174,15 @@ static void want_id(struct prefetch *p, uint64_t id)
     }
 }
 
-static void want_name(struct prefetch *p, struct bytes username,
-                      struct bytes name)
+static void want_name(struct prefetch *p, struct timeout_name n)
 {
-    uint64_t id =
-        name.len > 0 ? delayed_named_on_disk(p->delayed, username, name) : 0;
+    struct delayed_owner peers[TENANT_MEMBERS_MAX];
+    size_t count = tenant_peers(p->machine, n.owner, peers);
+    uint64_t id = 0;
+    for (size_t i = 0; i < count && id == 0; i++) {
+        struct bytes user = peers[i].api ? (struct bytes){0} : peers[i].name;
+        id = delayed_named_on_disk(p->delayed, user, n.name);
+    }
     if (id != 0) {
         buf_add_u64(&p->ids, id);
     }
@@ -183,9 +191,12 @@ static void want_name(struct prefetch *p, struct bytes username,
 static void want_for(struct prefetch *p, const struct command *c)
 {
     if (c->type == COMMAND_PUBLISH || c->type == COMMAND_STEP) {
-        const struct command_step *step = &c->publish.step;
-        want_name(p, c->publish.username, c->publish.delayed_id);
-        want_name(p, step->api ? (struct bytes){0} : step->owner, step->cancel);
+        if (c->publish.delayed_id.len > 0) {
+            want_name(p, timeout_name_of(&c->publish));
+        }
+        if (c->publish.step.cancel.len > 0) {
+            want_name(p, timeout_name_of_step(&c->publish));
+        }
     } else if (c->type == COMMAND_CANCEL) {
         want_id(p, c->cancel.id);
     } else if (c->type == COMMAND_MOVE) {
@@ -214,12 +225,13 @@ static void scan(struct prefetch *p, uint64_t last)
 /* ---- the interface */
 
 struct prefetch *prefetch_start(struct cluster *cluster, struct tables *tables,
-                                struct delayed *delayed)
+                                struct machine *machine)
 {
     struct prefetch *p = mem_zalloc(1, sizeof *p);
     p->cluster = cluster;
     p->tables = tables;
-    p->delayed = delayed;
+    p->machine = machine;
+    p->delayed = machine_delayed(machine);
     p->results = inbox_create(cluster_base(cluster), on_result, p);
     list_init(&p->for_entries);
     list_init(&p->for_step);

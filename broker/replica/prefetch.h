@@ -15,12 +15,12 @@
 #include <stdint.h>
 
 struct cluster;
-struct delayed;
+struct machine;
 struct tables;
 
 /* Borrows its arguments until prefetch_stop(). */
 struct prefetch *prefetch_start(struct cluster *cluster, struct tables *tables,
-                                struct delayed *delayed);
+                                struct machine *machine);
 /* May the next log entry be applied? If not, the loop is woken when it may. */
 bool prefetch_is_ready(struct prefetch *p);
 /* Calls delayed_step() when its messages have been read. Returns true if more

@@ -202,10 +202,11 @@ static const struct tables_view *sound_disk(void)
         struct machine_at at;
         struct machine *m = scene_create(&at);
         scene_checkpoint(&disk, m);
-        /* Only a stored delayed message is listed as gone. */
-        struct delayed *delayed = machine_delayed(m);
-        delayed_remove(delayed, delayed_upcoming(delayed, (struct pair){0}).low);
-        scene_checkpoint(&disk, m);
+        /* The scene keeps delayed messages in memory, so it lists none as gone.
+         */
+        scene_write(&disk, &(struct table_write){.table = ROW_DELAYED_GONE,
+                                                 .key = 1,
+                                                 .value = bytes_str("an id...")});
         machine_destroy(m);
         unsigned tables = 0;
         for (size_t i = 0; i < disk.n; i++) {

@@ -2,17 +2,17 @@
  * threads. The simulated page cache is never cold. */
 #include "base/mem.h"
 #include "broker/replica/prefetch.h"
-#include "broker/state/ground/delayed.h"
+#include "broker/state/machine/machine.h"
 
 struct prefetch {
     struct delayed *delayed;
 };
 
 struct prefetch *prefetch_start(struct cluster *cluster, struct tables *tables,
-                                struct delayed *delayed)
+                                struct machine *machine)
 {
     struct prefetch *p = mem_zalloc(1, sizeof *p);
-    p->delayed = delayed;
+    p->delayed = machine_delayed(machine);
     return p;
 }
 

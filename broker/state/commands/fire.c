@@ -135,8 +135,10 @@ static struct bytes client_of(const struct machine *m,
 }
 
 static void cancel(struct machine *m, const struct delayed_view *v,
-                   const char *reason, const struct command_publish *by)
+                   enum timeout_state state, const char *reason,
+                   const struct command_publish *by)
 {
+    const struct timeout_ending ending = timeout_ending_begin(m, v);
     struct history_record record = {.outcome = HISTORY_CANCELLED,
                                     .reason = bytes_str(reason)};
     if (by != NULL) {
@@ -144,6 +146,7 @@ static void cancel(struct machine *m, const struct delayed_view *v,
     }
     history_note_timer(m, v, record);
     machine_counted(m, COUNTER_MESSAGES_DELAYED_CANCELLED);
+    timeout_ending_finish(m, &ending, state, by);
     delayed_remove(m->delayed, v->id);
 }
 
@@ -151,15 +154,13 @@ void machine_cancel_delayed(struct machine *m, const struct delayed_view *v,
                             const char *reason,
                             const struct command_publish *by)
 {
-    timeout_name_record_end(m, v, TIMEOUT_CANCELLED, by);
-    cancel(m, v, reason, by);
+    cancel(m, v, TIMEOUT_CANCELLED, reason, by);
 }
 
 void machine_settle_delayed(struct machine *m, const struct delayed_view *v,
                             const struct command_publish *step)
 {
-    timeout_name_record_end(m, v, TIMEOUT_SETTLED, step);
-    cancel(m, v, "step", step);
+    cancel(m, v, TIMEOUT_SETTLED, "step", step);
 }
 
 static void take_back(struct machine *m, const struct delayed_view *old,
@@ -217,7 +218,7 @@ struct bytes machine_fire_at_once(struct machine *m,
 void machine_fired_at_once(struct machine *m, const struct command_publish *p)
 {
     const struct delayed_view v = view_of(m, p);
-    timeout_name_record_end(m, &v, TIMEOUT_FIRED, NULL);
+    timeout_name_record_end(m, &v, TIMEOUT_FIRED);
 }
 
 static bool is_full(const struct machine *m)
@@ -287,7 +288,7 @@ bool machine_publish_later(struct machine *m, const struct command_publish *p,
     }
     if (old.id != 0) {
         if (!later) { /* this stays if routing refuses the new message */
-            timeout_name_record_end(m, &old, TIMEOUT_CANCELLED, NULL);
+            timeout_name_record_end(m, &old, TIMEOUT_CANCELLED);
         }
         inherit(&v, &old, p);
         delayed_remove(m->delayed, old.id);
@@ -332,7 +333,7 @@ static void go_on(struct machine *m, const struct delayed_view *v, bool expired)
 {
     uint64_t next = v->left == 1 || expired ? 0 : next_time(m, v);
     if (next == 0 || (v->until_ms != 0 && date_of(m, next) > v->until_ms)) {
-        timeout_name_record_end(m, v, TIMEOUT_FIRED, NULL);
+        timeout_name_record_end(m, v, TIMEOUT_FIRED);
         delayed_remove(m->delayed, v->id);
     } else {
         delayed_repeat(m->delayed, v->id, next);

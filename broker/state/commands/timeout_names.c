@@ -133,46 +133,64 @@ struct name_end timeout_name_end(const struct machine *m,
 /* An earlier end under another member of the tenant is replaced too, because a
  * lookup may find that one first. */
 static void put_end(struct machine *m, const struct timeout_name *n,
-                    struct name_end end)
+                    uint64_t own_digest, struct name_end end)
 {
+    ended_put(m->ended, n->owner, own_digest, end, m->at.stamp_ms);
     struct delayed_owner peers[TENANT_MEMBERS_MAX];
     size_t count = tenant_peers(m, n->owner, peers);
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 1; i < count; i++) {
         uint64_t digest = digest_for(n, peers[i]);
-        if (i == 0 || ended_get(m->ended, digest, m->at.stamp_ms).state !=
-                          TIMEOUT_UNKNOWN) {
+        if (ended_get(m->ended, digest, m->at.stamp_ms).state !=
+            TIMEOUT_UNKNOWN) {
             ended_put(m->ended, peers[i], digest, end, m->at.stamp_ms);
         }
     }
 }
 
-void timeout_name_record_end(struct machine *m, const struct delayed_view *v,
-                             enum timeout_state state,
-                             const struct command_publish *by)
+struct timeout_ending timeout_ending_begin(const struct machine *m,
+                                           const struct delayed_view *v)
 {
-    if (v->name.len == 0 || machine_level(m) < TIMEOUT_STATE_LEVEL) {
+    struct timeout_ending e = {0};
+    if (v->name.len > 0 && machine_level(m) >= TIMEOUT_STATE_LEVEL) {
+        e.message = v;
+        e.name.owner = delayed_owner_of(v);
+        e.name.name = delayed_short_name(v->name);
+        e.name.mount = mount_of(v);
+        e.digest = digest_for(&e.name, e.name.owner);
+        ended_prefetch(m->ended, e.digest);
+    }
+    return e;
+}
+
+void timeout_ending_finish(struct machine *m, const struct timeout_ending *e,
+                           enum timeout_state state,
+                           const struct command_publish *by)
+{
+    const struct delayed_view *v = e->message;
+    if (v == NULL) {
         return;
     }
     struct name_end end = {.state = state, .schedule = v->schedule};
     if (end.schedule == 0 && !v->has_mount) { /* it may be from level 3 */
         end.schedule = fingerprint_at(&v->message, v->due_ms);
     }
-    const struct timeout_name stored = {.owner = delayed_owner_of(v),
-                                        .name = delayed_short_name(v->name),
-                                        .mount = mount_of(v)};
-    struct timeout_name caller = stored;
-    if (by != NULL && state == TIMEOUT_SETTLED) {
-        end.settled_by = timeout_key_fingerprint(&by->message);
-        caller = timeout_name_of_step(by);
-    } else if (by != NULL) {
-        caller = timeout_name_of(by);
-    }
-    put_end(m, &stored, end);
+    bool by_step = by != NULL && state == TIMEOUT_SETTLED;
+    end.settled_by = by_step ? timeout_key_fingerprint(&by->message) : 0;
+    put_end(m, &e->name, e->digest, end);
     /* The caller must find the end of a name that it reached elsewhere. */
-    if (!bytes_equal(caller.mount, stored.mount) ||
-        delayed_owner_equal(stored.owner, unowned)) {
-        put_end(m, &caller, end);
+    if (by != NULL && (by->naming.mount_len != v->mount_len ||
+                       delayed_owner_equal(e->name.owner, unowned))) {
+        const struct timeout_name n =
+            by_step ? timeout_name_of_step(by) : timeout_name_of(by);
+        put_end(m, &n, digest_for(&n, n.owner), end);
     }
+}
+
+void timeout_name_record_end(struct machine *m, const struct delayed_view *v,
+                             enum timeout_state state)
+{
+    const struct timeout_ending e = timeout_ending_begin(m, v);
+    timeout_ending_finish(m, &e, state, NULL);
 }
 
 enum timeout_state timeout_name_missed(struct machine *m,

@@ -39,11 +39,21 @@ struct name_end timeout_name_end(const struct machine *m,
 enum timeout_state timeout_name_missed(struct machine *m,
                                        const struct timeout_name *n,
                                        bool by_step);
-/* Call before the message is removed; the view stays valid. `by` is the step
- * that settles it, the PUBLISH that cancels it, or NULL. */
+/* Call before the message is removed; the view stays valid. */
 void timeout_name_record_end(struct machine *m, const struct delayed_view *v,
-                             enum timeout_state state,
-                             const struct command_publish *by);
+                             enum timeout_state state);
+/* The same in two parts, so that other work can overlap a cache miss. `by` is
+ * the step that settles it, the PUBLISH that cancels it, or NULL. */
+struct timeout_ending {
+    const struct delayed_view *message; /* NULL: nothing to record */
+    struct timeout_name name;
+    uint64_t digest;
+};
+struct timeout_ending timeout_ending_begin(const struct machine *m,
+                                           const struct delayed_view *v);
+void timeout_ending_finish(struct machine *m, const struct timeout_ending *e,
+                           enum timeout_state state,
+                           const struct command_publish *by);
 
 /* Fingerprints leave out the owner, so they hold throughout a tenant. They are
  * only compared for one name. 0: the message has no key. */

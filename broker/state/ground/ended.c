@@ -119,6 +119,11 @@ void ended_set_limit(struct ended *e, uint64_t names)
     e->limit = names != 0 ? names : ENDED_NAMES_DEFAULT;
 }
 
+void ended_prefetch(const struct ended *e, uint64_t name)
+{
+    u64map_prefetch(&e->index[name % SHARDS], name ^ e->salt);
+}
+
 /* ---- owners */
 
 static bool holder_matches(const struct hashmap_node *node, const void *key)
@@ -259,6 +264,9 @@ static struct page *page_put(struct ended *e, struct page *page,
  * would reappear at the next start. */
 static void page_remove(struct ended *e, struct page *page)
 {
+    for (uint32_t i = 0; page->visible > 0 && i < page->count; i++) {
+        ended_prefetch(e, page->entries[i].name);
+    }
     for (uint32_t i = 0; page->visible > 0 && i < page->count; i++) {
         uint64_t name = page->entries[i].name;
         struct u64map *shard = &e->index[name % SHARDS];

@@ -38,6 +38,8 @@ void ended_destroy(struct ended *e);
 /* 0 selects the default. A lower limit is reached as further names end. */
 void ended_set_limit(struct ended *e, uint64_t names);
 
+/* Starts to load the memory that a call with this name will need. */
+void ended_prefetch(const struct ended *e, uint64_t name);
 /* `name` is a digest that includes the owner. This never fails. It also removes
  * a few pages that have expired or exceed the limit. */
 void ended_put(struct ended *e, struct delayed_owner owner, uint64_t name,
