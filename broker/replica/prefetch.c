@@ -4,11 +4,11 @@
 #include "base/inbox.h"
 #include "base/mem.h"
 #include "base/thread.h"
-#include "broker/state/commands/timeout_names.h"
 #include "broker/state/ground/command.h"
 #include "broker/state/ground/delayed.h"
 #include "broker/state/machine/machine.h"
 #include "broker/state/model/tenants.h"
+#include "broker/state/model/timeout_names.h"
 #include "cluster/cluster.h"
 
 #include <stdatomic.h>

@@ -3,8 +3,8 @@
 #include "admin/http/core/tenant_json.h"
 #include "base/mem.h"
 #include "base/units.h"
-#include "broker/state/commands/timeout_names.h"
 #include "broker/state/model/settings.h"
+#include "broker/state/model/timeout_names.h"
 
 #include <stdio.h>
 

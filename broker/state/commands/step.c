@@ -5,10 +5,10 @@
 #include "broker/mqtt/step.h"
 #include "broker/state/commands/fire.h"
 #include "broker/state/commands/machine_read.h"
-#include "broker/state/commands/step_keys.h"
-#include "broker/state/commands/timeout_names.h"
 #include "broker/state/ground/store/lane_stubs.h"
 #include "broker/state/model/machine_internal.h"
+#include "broker/state/model/step_keys.h"
+#include "broker/state/model/timeout_names.h"
 #include "broker/state/routing/route.h"
 
 /* The message that delayed-cancel names: `out`, or NULL. */
