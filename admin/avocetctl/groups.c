@@ -220,6 +220,16 @@ static int list_at(const struct control *c, char *path,
     return rc;
 }
 
+int groups_keys(const struct control *c)
+{
+    static const struct column columns[] = {
+        {"KEY", "key"},         {"DEPTH", "depth"},
+        {"BYTES", "bytes"},     {"INFLIGHT", "inflight"},
+        {"BLOCKED", "blocked"}, {"MEMBER", "clientid"}};
+    return list_at(c, control_path(GROUPS "/", c->words[0], "/keys"), columns,
+                   COUNT(columns));
+}
+
 int groups_queue(const struct control *c)
 {
     static const struct column columns[] = {

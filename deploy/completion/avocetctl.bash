@@ -107,7 +107,7 @@ _avocetctl()
         retained) next="list show delete" ;;
         delayed) next="list show cancel move" ;;
         timeouts) next="set show cancel" ;;
-        groups) next="list show queue set pause resume unset retry delete-message purge drain" ;;
+        groups) next="list show queue keys set pause resume unset retry delete-message purge drain" ;;
         dead-letters) next="list replay delete" ;;
         sinks) next="list show set test pause resume delete" ;;
         bridges) next="resume" ;;

@@ -179,6 +179,13 @@ const struct ctl_command commands_messages[] = {
         .examples = "avocetctl groups queue '$share/workers/jobs' --limit 10",
     },
     {
+        .name = "groups keys",
+        .arguments = "SUBSCRIPTION",
+        .run = groups_keys,
+        .summary = "List a group's blocked keys and its largest keys",
+        .examples = "avocetctl groups keys '$share/workers/jobs'",
+    },
+    {
         .name = "groups set",
         .arguments = "SUBSCRIPTION NAME=VALUE...",
         .run = groups_set,
@@ -191,7 +198,7 @@ const struct ctl_command commands_messages[] = {
             "strategy, ordered, max_messages, max_bytes, overflow, max_age_s, "
             "on_max_age, max_deliveries, dead_letter, ack_timeout_s, grace_s, "
             "prefetch, priority, rate_messages, rate_period_s, max_inflight, "
-            "job_properties and history.",
+            "max_inflight_per_key, fair, job_properties and history.",
         .examples = "avocetctl groups set '$share/workers/jobs' "
                     "strategy=least_inflight\n"
                     "avocetctl groups set '$queue/jobs' max_deliveries=5 "

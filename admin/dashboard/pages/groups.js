@@ -12,7 +12,7 @@ const STRATEGIES =
 
 const NUMBERS = [
   "max_messages", "max_age_s", "max_deliveries", "ack_timeout_s", "retry_min_s", "retry_max_s", "grace_s",
-  "linger_s", "prefetch", "priority", "max_inflight", "rate_messages", "rate_period_s"
+  "linger_s", "prefetch", "priority", "max_inflight", "max_inflight_per_key", "rate_messages", "rate_period_s"
 ];
 const RANGES = {
   prefetch: {max: 1024},
@@ -90,8 +90,14 @@ function policyDialog(group, done) {
   const onMaxAge = select(MAX_AGE_ACTIONS.map((a) => [a, t(`on_max_age.${a}`)]), {value: policy.on_max_age});
   const jobProperties = check(t("policy.job_properties"), {checked: policy.job_properties});
   const history = check(t("policy.history"), {checked: policy.history});
+  const ordered = check(t("policy.ordered"), {checked: policy.ordered});
+  const fair = check(t("policy.fair"), {checked: policy.fair});
+  const key = input({value: policy.key, pattern: "[^ ]*"});
   const wanted = () => ({
     history: history.querySelector("input").checked,
+    ordered: ordered.querySelector("input").checked,
+    fair: fair.querySelector("input").checked,
+    key: key.value,
     on_max_age: onMaxAge.value,
     job_properties: jobProperties.querySelector("input").checked,
     strategy: strategy.value,
@@ -109,9 +115,11 @@ function policyDialog(group, done) {
       declared,
       jobProperties,
       history,
+      ordered,
+      fair,
       h("div", {class: "form"}, NUMBERS.map((name) => field(t(`policy.${name}`), numbers[name])),
         field(t("policy.overflow"), overflow), field(t("policy.on_max_age"), onMaxAge),
-        field(t("policy.dead_letter"), deadLetter)),
+        field(t("policy.dead_letter"), deadLetter), field(t("policy.key"), key)),
       h("small", {}, t("policy.zero")),
     ],
     action: t("save"),
@@ -143,6 +151,10 @@ const NEW = {
     prefetch: 0,
     priority: 0,
     max_inflight: 0,
+    max_inflight_per_key: 0,
+    ordered: false,
+    fair: false,
+    key: "",
     rate_messages: 0,
     rate_period_s: 1,
     on_max_age: "drop",
@@ -194,6 +206,35 @@ const groupFacts = (g) => facts([
   [t("groups.dead"), link(`letters/${encodeURIComponent(g.subscription)}`, number(g.dead_letters_stored))],
   [t("history.dropped"), g.durable ? number(Object.values(g.dropped).reduce((a, b) => a + b, 0)) : undefined],
 ]);
+
+/** The blocked and the largest keys. It is hidden while the group has none. */
+function keysPanel(subscription) {
+  const summary = h("p");
+  const rows = table({
+    label: t("groupkeys"),
+    key: (k) => k.hash,
+    columns: [
+      {title: t("groupkeys.key"), kind: "long", show: (k) => code(k.key ?? k.hash)},
+      {title: t("state"), show: (k) => k.blocked ? badge(t(`groupkeys.${k.blocked}`), "bad") : "–"},
+      {title: t("queue.waiting"), kind: "number", show: (k) => number(k.depth)},
+      {title: t("inflight"), kind: "number", show: (k) => number(k.inflight)},
+      {
+        title: t("clientid"),
+        kind: "long",
+        show: (k) => k.clientid ? link(`clients/${encodeURIComponent(k.clientid)}`, k.clientid) : "–"
+      },
+    ],
+  });
+  const element = section(t("groupkeys"), h("div", {}, summary, rows.element));
+  element.hidden = true;
+  const refresh = async () => {
+    const {data, keys, blocked} = await api.get(`${pathOf(subscription)}/keys`);
+    element.hidden = keys === 0;
+    show(summary, t("groupkeys.summary", {keys: number(keys), blocked: number(blocked)}));
+    rows.update(data);
+  };
+  return {element, refresh};
+}
 
 function groupPage(page, subscription) {
   const about = h("div");
@@ -248,6 +289,7 @@ function groupPage(page, subscription) {
   pause.hidden = resume.hidden = retryAll.hidden = true;
   const queuePanel = section(t("groups.queue"), queue.element);
   const charts = groupCharts(subscription);
+  const keys = keysPanel(subscription);
   const refresh = async () => {
     group = await api.get(pathOf(subscription));
     const most = Math.max(1, ...(group.members ?? []).map((m) => m.inflight ?? 0));
@@ -257,7 +299,7 @@ function groupPage(page, subscription) {
     resume.hidden = !group.paused;
     retryAll.hidden = !group.retrying;
     queuePanel.hidden = charts.element.hidden = !group.durable;
-    if (group.durable) await queue.refresh();
+    if (group.durable) await Promise.all([queue.refresh(), keys.refresh()]);
   };
   page.title(link("groups", t("menu.groups")), " / ", subscription);
   page.aside(api.mayChange() && [
@@ -267,7 +309,8 @@ function groupPage(page, subscription) {
     button(t("policy"), () => policyDialog(group, refresh)),
     button(t("drain"), () => drain(group, refresh)),
   ]);
-  page.root.append(section("", about), charts.element, section(t("groups.members"), rows.element), queuePanel);
+  page.root.append(
+    section("", about), charts.element, section(t("groups.members"), rows.element), keys.element, queuePanel);
   page.every(2, refresh);
   if (/^\$(queue|share\/[^/]+)\/./.test(subscription)) page.every(5, charts.refresh);  // not a policy scope
 }

@@ -176,6 +176,8 @@ json_t *group_policy_json(const struct share_policy *p)
     set(o, "rate_messages", json_uint(p->rate_messages));
     set(o, "rate_period_s", json_uint(p->rate_period_s));
     set(o, "max_inflight", json_uint(p->max_inflight));
+    set(o, "max_inflight_per_key", json_uint(p->max_inflight_per_key));
+    set(o, "fair", json_boolean(p->fair));
     set(o, "history", json_boolean(p->history));
     set(o, "job_properties", json_boolean(p->job_properties));
     return o;

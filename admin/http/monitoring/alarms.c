@@ -56,6 +56,7 @@ const char *alarm_kind_name(enum alarm_kind kind)
         [ALARM_DEAD_LETTERS] = "dead_letters",
         [ALARM_LETTERS_AT_RISK] = "dead_letters_at_risk",
         [ALARM_CONSUMER_SILENT] = "consumer_silent",
+        [ALARM_BLOCKED_KEYS] = "blocked_keys_high",
         [ALARM_DEDUP_HIGH] = "dedup_keys_high",
         [ALARM_ENDED_HORIZON] = "ended_names_horizon",
         [ALARM_TIMEOUT_OWNER] = "timeout_owner_mismatch",

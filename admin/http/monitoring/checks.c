@@ -1,8 +1,8 @@
 #include "admin/http/monitoring/checks.h"
 
 #include "admin/http/core/node_names.h"
-#include "admin/http/monitoring/group_alarms.h"
 #include "admin/http/monitoring/data_health.h"
+#include "admin/http/monitoring/group_alarms.h"
 #include "admin/http/monitoring/node_health.h"
 #include "admin/http/monitoring/silence.h"
 #include "admin/http/monitoring/timeout_checks.h"
@@ -50,7 +50,7 @@ struct checks {
     struct buf sinks;   /* for each alarm: kind, name, error, count */
     struct buf delayed; /* the alarm's text; empty: the limit is not reached */
     struct buf undelivered;
-    bool sampling;      /* a struct sample is on the cluster thread */
+    bool sampling; /* a struct sample is on the cluster thread */
 };
 
 struct checks *checks_create(void)
@@ -372,6 +372,18 @@ static void check_delayed(const struct checks *c, struct alarms *alarms)
     }
 }
 
+static void check_blocked_keys(const struct http *h, struct alarms *alarms)
+{
+    const struct backlog_status *b = &h->backlog;
+    if (b->key_lanes > 0 && b->key_lanes >= b->key_lanes_max) {
+        alarms_see(alarms, ALARM_BLOCKED_KEYS, NULL,
+                   "%llu keys of groups and sinks wait on disk, so further "
+                   "ones may hold up unrelated keys; repair their consumers "
+                   "or raise max_queue_memory",
+                   (unsigned long long)b->key_lanes);
+    }
+}
+
 static void check_dedup(const struct http *h, struct alarms *alarms)
 {
     const struct backlog_status *b = &h->backlog;
@@ -542,6 +554,7 @@ void checks_run(struct checks *c, struct http *h, struct alarms *alarms)
     check_sinks(c, alarms);
     undelivered_check(buf_bytes(&c->undelivered), alarms);
     check_delayed(c, alarms);
+    check_blocked_keys(h, alarms);
     check_dedup(h, alarms);
     timeout_checks_report(&c->timeouts, alarms);
     check_authentication(c, alarms);

@@ -138,6 +138,10 @@ static void put_budgets(struct buf *out, const struct http *h)
         "Messages in backlogs on disk.");
     put(out, "gauge", "backlog_fanouts", backlog->fanouts,
         "Stored messages that are still being copied to their receivers.");
+    put(out, "gauge", "backlog_keys", backlog->key_lanes,
+        "Keys, and lengths of back-off, whose messages wait on disk.");
+    put(out, "gauge", "backlog_keys_limit", backlog->key_lanes_max,
+        "From this number on, unrelated keys may wait for each other.");
     put(out, "gauge", "dedup_keys", backlog->dedup_keys,
         "Deduplication keys that the cluster remembers.");
     put(out, "gauge", "dedup_keys_limit", backlog->dedup_max,

@@ -1,0 +1,176 @@
+"""Blocked keys hold up no others, and keys take turns. Three nodes at default settings."""
+import struct
+import tempfile
+import time
+import unittest
+
+import system_modules  # noqa: F401
+import mqtt
+import tier
+from backlog_case import BacklogCase, RejectingConsumer, numbered, publish_keyed
+from consumers import Consumer, publish_all
+from ctl import ctl
+from harness import Cluster, wait_until
+from job_workers import Worker, all_runs
+
+ORDERED = {"strategy": "hash_topic", "ordered": True}
+
+
+def keyed(prefix, payloads, keys):
+    return [(f"{prefix}/{n % keys}", payload) for n, payload in enumerate(payloads)]
+
+
+def reject(client, job):
+    client.send(mqtt.packet(mqtt.PUBACK, 0, struct.pack(">HB", job.id, 0x80)))
+
+
+class KeyCase(BacklogCase):
+    def publish(self, prefix, payloads, keys):
+        publish_keyed(self.nodes[0].mqtt, keyed(prefix, payloads, keys))
+
+    def expect_order(self, payloads, count, keys):
+        numbers = [int(payload.split()[1]) for payload in payloads]
+        self.assertEqual(sorted(numbers, key=lambda n: n % keys),
+                         sorted(range(count), key=lambda n: n % keys))
+
+
+class KeyTest(KeyCase):
+    def fail_keys(self, name, keys):
+        """20 MB of jobs wait behind the first job of each key."""
+        group = f"$queue/{name}/#"
+        self.set_policy(group, on_reject="retry", retry_min_s=600, prefetch=1, **ORDERED)
+        self.publish(name, numbered(b"bad", 1000, 20000), keys)
+        self.publish(name + "/good", numbered(b"good", 100), 100)
+        consumer = RejectingConsumer(self.crowd, self.nodes[1].mqtt, group)
+        self.crowd.wait(100, 120)
+        wait_until(lambda: self.call(group, "/keys")["blocked"] == keys, 30, "all keys fail")
+        self.wait_depth(group, 1000)
+        consumer.leave()
+        return group
+
+    def recover(self, group, keys):
+        self.set_policy(group, **ORDERED)
+        consumer = self.crowd.join_group(self.nodes[2].mqtt, "", group)
+        self.assertEqual(self.call(group, "/retry", "POST")["retried"], keys)
+        self.crowd.wait(1100)
+        self.expect_order(consumer.got, 1000, keys)
+
+    def test_eight_failing_keys(self):
+        group = self.fail_keys("eight", 8)
+        self.assertCountEqual(
+            [(row["key"], row["depth"], row["blocked"]) for row in self.call(group, "/keys")["data"]],
+            [(f"eight/{n}", 125, "retry") for n in range(8)])
+        self.assertRegex(ctl(self.nodes[0], "groups", "keys", group).stdout,
+                         r"eight/3 +125 .* retry")
+        self.call("$queue/absent", "/keys", status=404)
+        self.recover(group, 8)
+
+    @tier.deep_only
+    def test_500_failing_keys_through_a_restart(self):
+        group = self.fail_keys("many", 500)
+        self.restart_all()
+        self.recover(group, 500)
+
+    @tier.deep_only
+    def test_only_the_keys_of_a_hung_member_wait(self):
+        group = "$queue/hung/#"
+        self.set_policy(group, **ORDERED)
+        members = [self.crowd.join_group(node.mqtt, f"m{n}", group)
+                   for n, node in enumerate(self.nodes)]
+        self.publish("hung", numbered(b"first", 300), 300)
+        self.crowd.wait(300)
+        keys = [len(member.got) for member in members]
+        members[0].delay = None
+        self.publish("hung", numbered(b"job", 3000, 30000), 300)
+        wait_until(lambda: [len(m.got) for m in members[1:]] == [11 * n for n in keys[1:]], 60,
+                   "the other members have all their jobs")
+
+    def test_keys_move_to_workers_that_join(self):
+        group = "$queue/join/#"
+        self.set_policy(group, **ORDERED)
+        self.publish("join", numbered(b"job", 800), 16)
+        workers = []
+        for n in range(4):
+            workers.append(Worker(self.nodes[n % 3].mqtt, f"w{n}", group, 0.02))
+            self.addCleanup(workers[-1].stop)
+        before = len(all_runs(workers))
+        wait_until(lambda: all(worker.runs for worker in workers), 10, "all have work")
+        self.assertLess(len(all_runs(workers)) - before, 100)
+
+    def test_a_fair_group_serves_a_new_customer_at_once(self):
+        self.set_policy("$queue/fair", fair=True, key="customer", prefetch=1)
+        publish_all(self.nodes[0].mqtt, "", "fair", numbered(b"large", 500))
+        client = mqtt.Client(self.nodes[0].mqtt, version=5)
+        client.publish("fair", b"small", 1,
+                       properties=b"\x26" + mqtt.text("customer") + mqtt.text("small"))
+        client.subscribe("$queue/fair", 1)
+        self.assertIn(b"small", [client.message().payload for _ in range(2)])
+
+    @tier.deep_only
+    def test_an_extended_job_stays_when_the_next_one_times_out(self):
+        group = "$queue/extended"
+        self.set_policy(group, ack_timeout_s=2, job_properties=True, **ORDERED)
+        holder = mqtt.Client(self.nodes[0].mqtt, version=5)
+        holder.subscribe(group, 1)
+        publish_all(self.nodes[0].mqtt, "", "extended", numbered(b"job", 2))
+        job, _ = holder.message(ack=False), holder.message(ack=False)
+        job_id = job.properties.split(b"job-id")[1]
+        other = self.crowd.join_group(self.nodes[1].mqtt, "", group)
+        for _ in range(15):
+            holder.publish("$job/extend", job_id[2:2 + job_id[1]])
+            time.sleep(0.2)
+        self.wait_depth(group, 1)
+        self.assertEqual((self.call(group)["inflight"], other.got), (1, []))
+
+    @tier.deep_only
+    def test_a_late_puback_completes_a_job_on_disk(self):
+        for name, clean in (("late-clean", True), ("late-persistent", False)):
+            group = "$queue/" + name
+            self.set_policy(group, ack_timeout_s=2, on_reject="retry", retry_min_s=600)
+            client = mqtt.Client(self.nodes[1].mqtt, name, clean, 5, expiry=0 if clean else 60)
+            client.subscribe(group, 1)
+            publish_all(self.nodes[0].mqtt, "", name, [b"late"])
+            late = client.message(ack=False)
+            self.wait_depth(group, 1)
+            for payload in numbered(b"bad", 200, 100000):
+                publish_all(self.nodes[0].mqtt, "", name, [payload])
+                reject(client, client.message(ack=False))
+            self.wait_depth(group, 201)
+            client.ack(mqtt.PUBACK, late.id)
+            self.wait_depth(group, 200)
+
+    def test_dead_letters_follow_a_chain_until_it_closes(self):
+        consumers = []
+        for topic, following in (("mail", "retry"), ("retry", "failed"), ("failed", "mail")):
+            self.set_policy("$queue/" + topic, dead_letter=following, keep_dead_letters=False,
+                            on_reject="dead_letter")
+            consumers.append(RejectingConsumer(self.crowd, self.nodes[1].mqtt, "$queue/" + topic))
+        publish_all(self.nodes[0].mqtt, "", "mail", numbered(b"bad", 10))
+        wait_until(lambda: self.call("$queue/failed")["dead_letters_stored"] == 10, 10,
+                   "the last group keeps them")
+        self.assertEqual([len(consumer.rejected) for consumer in consumers], [10] * 3)
+        self.assertEqual(self.call("$queue/retry")["dead_letters_stored"], 0)
+
+
+class PermissionTest(KeyCase):
+    @classmethod
+    def setUpClass(cls):
+        acl = cls.enterClassContext(tempfile.NamedTemporaryFile("w"))
+        acl.write("topic write #\npattern read %c/#\npattern read reader/%c\n")
+        acl.flush()
+        cls.cluster = cls.enterClassContext(Cluster(1, options=["acl_file " + acl.name]))
+        cls.nodes = cls.cluster.nodes
+
+    def test_jobs_go_to_the_member_that_may_read_them(self):
+        group = "$queue/reader/#"
+        self.set_policy(group, **ORDERED)
+        reader, stranger = (Consumer(self.crowd, self.nodes[0].mqtt, name, group)
+                            for name in ("reader", "stranger"))
+        self.publish("reader", numbered(b"job", 200), 20)
+        self.crowd.wait(200)
+        self.expect_order(reader.got, 200, 20)
+        self.assertEqual((stranger.got, self.call(group)["dead_letters"]), ([], 0))
+
+
+if __name__ == "__main__":
+    unittest.main()
