@@ -17,7 +17,7 @@
  *   pauses and starts again with one message, from either end in turn. That
  *   probes an outage, and finds a bad message without the destination's help.
  * - A topic that the destination throttles waits as a whole, and is probed with
- *   one message. If many topics in a row are throttled, that is an outage.
+ *   one message. If most topics are throttled, that is an outage.
  *
  * Several batches can be in flight. Retries take at most half of them, and an
  * ordered key is in one at a time.
@@ -128,7 +128,7 @@ struct sink_window {
     struct u64map throttles;          /* struct sink_throttle */
     uint64_t throttles_due_ms;        /* no throttle ends before this time */
     uint32_t doubtful;                /* flights */
-    uint32_t throttled_in_row;        /* new topics since the last delivery */
+    uint32_t throttle_excess;         /* new throttles less other responses */
     size_t count, bytes;              /* of all messages */
     size_t sent;                      /* messages in flight */
     size_t sent_fresh, sent_fresh_bytes;

@@ -52,7 +52,7 @@ static struct tally note_outcomes(struct sink_window *w,
         t.failed += outcome == SINK_FAILED;
         t.has_first_attempt |= s->attempts == 0;
         if (outcome != SINK_RETRY) {
-            w->throttled_in_row = 0;
+            w->throttle_excess -= w->throttle_excess > 0;
             sink_throttle_end(w, s->key, f->serial + i);
         } else if (throttle_of(result, i) != 0) {
             t.throttled += sink_throttle_start(w, s->key, f->serial + i,

@@ -29,7 +29,7 @@ bool sink_throttle_start(struct sink_window *w, uint64_t key, uint64_t serial,
         t->key = key;
         list_init(&t->waiting);
         (void)u64map_put(&w->throttles, key, t);
-        w->throttled_in_row += w->throttled_in_row < SINK_FAILURES_MAX;
+        w->throttle_excess += w->throttle_excess < SINK_FAILURES_MAX;
     }
     if (serial > t->serial) {
         if (delay_of(w, t->level) < w->options.retry_max_ms) {
@@ -41,7 +41,7 @@ bool sink_throttle_start(struct sink_window *w, uint64_t key, uint64_t serial,
     t->until_ms = max_u64(t->until_ms, now_ms + pause_ms);
     t->is_open = false;
     w->throttles_due_ms = min_u64(w->throttles_due_ms, t->until_ms);
-    return w->throttled_in_row < SINK_FAILURES_MAX;
+    return w->throttle_excess < SINK_FAILURES_MAX;
 }
 
 bool sink_throttle_admit(struct sink_window *w, struct sink_slot *s,
