@@ -260,10 +260,18 @@ static void print_change(const struct control *c, const json_t *response,
                "publish to their topics)\n",
                denied);
     }
+    json_int_t remaining =
+        json_integer_value(json_object_get(response, "remaining"));
     if (json_is_true(json_object_get(response, "group_full"))) {
         printf("remaining: %" JSON_INTEGER_FORMAT " (the group is full; replay "
                "again when it has room)\n",
-               json_integer_value(json_object_get(response, "remaining")));
+               remaining);
+    } else if (c->all && remaining > denied &&
+               strchr(c->words[0], '/') == NULL && /* it is no group */
+               !json_is_true(json_object_get(response, "pending"))) {
+        printf("remaining: %" JSON_INTEGER_FORMAT " (start a subscriber for "
+               "their topics, and replay again)\n",
+               remaining - denied);
     }
 }
 
