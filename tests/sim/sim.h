@@ -80,6 +80,8 @@ int sim_node_propose(struct sim_node *n, struct bytes payload, uint64_t cookie);
 /* As core_barrier(). */
 void sim_node_barrier(struct sim_node *n, uint64_t index, uint64_t cookie);
 uint64_t sim_node_id(const struct sim_node *n);
+/* It is in another cluster, or on another branch of the history. */
+bool sim_node_is_outsider(const struct sim_node *n);
 uint64_t sim_node_applied(const struct sim_node *n);
 /* What the run remembers for the machine over all lives of all nodes. */
 void **sim_node_shared(struct sim_node *n);

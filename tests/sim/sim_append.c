@@ -67,7 +67,7 @@ static void append_apply(void *m, const struct cluster_entry *e)
     uint64_t known = (uint64_t)(uintptr_t)u64map_get(&a->shared->where, number);
     if (known == 0) {
         (void)u64map_put(&a->shared->where, number, (void *)e->index);
-    } else if (known != e->index) {
+    } else if (known != e->index && !sim_node_is_outsider(a->node)) {
         sim_fail("command %llu was applied at %llu and at %llu",
                  (unsigned long long)number, (unsigned long long)known,
                  (unsigned long long)e->index);

@@ -737,6 +737,11 @@ uint64_t sim_node_id(const struct sim_node *n)
     return n->id;
 }
 
+bool sim_node_is_outsider(const struct sim_node *n)
+{
+    return n->outsider;
+}
+
 uint64_t sim_node_applied(const struct sim_node *n)
 {
     return core_applied(n->core);

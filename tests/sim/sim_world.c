@@ -317,6 +317,7 @@ static void arrived_event(struct sim_node *n, struct sim_event *e)
         return;
     }
     n->installing = true;
+    n->outsider = s->nodes[e->peer].outsider;
     if (n->events->install != NULL) {
         n->events->install(n->events_ctx, "", buf_bytes(&e->data));
     }
