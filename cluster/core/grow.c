@@ -69,7 +69,7 @@ void core_grow_status(const struct core *c, struct cluster_status *out)
 static void describe(char *out, size_t size, const struct cluster_holdings *h)
 {
     if (h->members == 0) {
-        (void)snprintf(out, size, "unknown contents (an older version)");
+        (void)snprintf(out, size, "unknown contents");
         return;
     }
     (void)snprintf(out, size, "%u member%s, %llu log entries, %llu KiB of data",

@@ -1,6 +1,7 @@
 #include "cluster/log/start.h"
 
 #include "base/error.h"
+#include "base/log.h"
 #include "base/mem.h"
 #include "cluster/log/writer.h"
 
@@ -130,6 +131,13 @@ static int on_record(void *ctx, const struct entry_record *rec)
     return 0;
 }
 
+static void drop_records(struct log_start *s)
+{
+    for (; s->n > 0; s->n--) {
+        mem_free((void *)(uintptr_t)s->records[s->n - 1].payload.p); /* ours */
+    }
+}
+
 int log_start_read(struct log_start *out, struct entry_log *log, uint64_t id,
                    uint64_t name_hash, uint64_t checkpoint, char *error)
 {
@@ -160,14 +168,21 @@ int log_start_read(struct log_start *out, struct entry_log *log, uint64_t id,
     if (rc == 0 && first <= last) {
         rc = entry_log_read(log, first, last, on_record, out);
     }
+    /* Only lagging peers need the entries before the checkpoint. */
+    if (rc == ERR_CORRUPT && first < checkpoint && checkpoint <= last) {
+        drop_records(out);
+        rc = entry_log_read(log, checkpoint, last, on_record, out);
+        if (rc == 0) {
+            log_warning("cluster", "an old log entry is damaged, but the state "
+                                   "has its changes; check the disk");
+        }
+    }
     return rc == 0 ? 0 : broken(error, "entries", rc);
 }
 
 void log_start_close(struct log_start *s)
 {
-    for (size_t i = 0; i < s->n; i++) {
-        mem_free((void *)(uintptr_t)s->records[i].payload.p); /* ours */
-    }
+    drop_records(s);
     mem_free(s->records);
     *s = (struct log_start){0};
 }

@@ -7,7 +7,10 @@ import shutil
 from faults import fault, hit, leader_or_any, some
 from nodes import harness, wait_until
 
+import mqtt
+
 STORES = ("log", "state")
+MARK = b"a retained message that rots on the disk"
 
 
 def voters(c):
@@ -109,15 +112,18 @@ def old_copy_restarts(c, r):
 
 
 def flip_bits(node):
-    """In the stored topic filters, which are rarely rewritten. Returns whether it found any."""
+    """In a retained message that it first stores."""
+    client = mqtt.Client(node.mqtt, "rot", timeout=30, host=node.host)
+    client.publish("rot", MARK, 1, retain=True)
+    client.disconnect()
+    assert node.back_up().wait(60) == 0, "I14: a backup failed"  # it takes a checkpoint
     node.pause()
     node.wait_paused()
     with open(os.path.join(node.disk.point, "state", "data.mdb"), "r+b", buffering=0) as file:
-        places = [m.start() for m in re.finditer(rb"w\d+/[#+]", file.read())]
+        places = [m.start() for m in re.finditer(MARK, file.read())]
         for at in places:
-            os.pwrite(file.fileno(), b"v", at)
+            os.pwrite(file.fileno(), b"A", at)
     node.resume()
-    return bool(places)
 
 
 def damage_and_repair(node):
@@ -125,7 +131,7 @@ def damage_and_repair(node):
         return pathlib.Path(node.log).read_bytes().count(b"data is repaired")
 
     before = repairs()
-    wait_until(lambda: node.back_up().wait(60) == 0 and flip_bits(node), 60, "filters are stored")
+    flip_bits(node)
     yield 0, 2
     wait_until(lambda: repairs() > before, 300, "I15: the damage is repaired")
 

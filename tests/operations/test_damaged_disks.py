@@ -22,9 +22,9 @@ def checkpoint(node):
     ctl(node, "backup", "--force", volume(node, "backup"))
 
 
-def flip_bit(node, text):
-    """In every copy of the text in the stored state."""
-    with open(volume(node, "data/state/data.mdb"), "r+b", buffering=0) as file:
+def flip_bit(node, text, store="state"):
+    """In every copy of the text in that store."""
+    with open(volume(node, f"data/{store}/data.mdb"), "r+b", buffering=0) as file:
         places = [m.start() for m in re.finditer(re.escape(text), file.read())]
         assert places
         for at in places:
@@ -87,6 +87,21 @@ class DamageTest(unittest.TestCase):
             damaged.wait_serving()
             intact.wait_serving()
             self.assertEqual(consume(damaged), sent)
+
+    @deep_only
+    def test_damage_in_the_log_before_the_checkpoint_prevents_no_start(self):
+        sent = jobs("job", 2, 600_000)  # too large for the journal
+        with Cluster(3) as cluster:
+            node = cluster.followers()[0]
+            declare(node)
+            submit(node, sent)
+            submit(node, [b"last"])
+            node.terminate()
+            flip_bit(node, sent[0][:20], "log")
+            node.start()
+            node.wait_serving()
+            wait_logged(node, "an old log entry is damaged")
+            self.assertTrue(consume(node) == [*sent, b"last"])
 
     @deep_only
     def test_a_single_node_goes_on_with_an_alarm_until_the_row_is_gone(self):
