@@ -609,9 +609,10 @@ int entry_log_append(struct entry_log *l, const struct entry_log_batch *b)
         return 0;
     }
     /* Writing a large append twice costs more than an LMDB commit, but less
-     * than waiting for a move. */
+     * than waiting for a move, or for LMDB's second sync on a slow disk. */
     bool large = journal_frame_bytes(b->records, b->n) > JOURNAL_SMALL_FRAME;
-    if (l->journals.count == 0 || (large && !l->move.running)) {
+    if (l->journals.count == 0 ||
+        (large && !l->move.running && !b->slow_syncs)) {
         return ERR_FULL;
     }
     assert(b->records[0].index == l->next);

@@ -86,6 +86,7 @@ struct entry_log_batch {
     uint64_t trim_to;
     const char *meta;
     struct bytes meta_value;
+    bool slow_syncs; /* a hint: rather write twice than sync twice */
 };
 int entry_log_commit(struct entry_log *l, const struct entry_log_batch *b);
 

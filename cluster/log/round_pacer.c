@@ -66,6 +66,7 @@ uint64_t round_pacer_step(struct round_pacer *p, uint64_t applied,
     p->overlapped = p->overlapped || !round_pacer_idle(p, applied);
     uint64_t due_us = p->started_us + capped(2 * p->round_us);
     if ((p->busy || p->overlapped) && now_us < due_us &&
+        p->round_us < ROUND_SLOW_US &&
         p->bytes + p->started_bytes < ROUND_BYTES_MAX) {
         return due_us;
     }

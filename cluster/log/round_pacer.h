@@ -19,6 +19,10 @@
 #include <stdint.h>
 
 #define ROUND_SPACING_MAX_US 2000u
+/* Durations are averaged up to that spacing, so at this average every recent
+ * round was longer. Such rounds are not spaced: a slow disk batches them
+ * anyway. */
+#define ROUND_SLOW_US 1990u
 /* Payloads of this size in two successive rounds are worth their cost. Such
  * traffic is often limited by a window, and waiting would slow it down. */
 #define ROUND_BYTES_MAX (4u << 10)

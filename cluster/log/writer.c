@@ -45,6 +45,7 @@ struct log_writer {
     struct log_mover *mover;
     struct inbox_item moved; /* JOB_MOVED; with the mover while `moving` */
     bool moving;
+    uint64_t slow_commits;    /* in a row */
     struct inbox_item *first; /* waiting jobs, oldest first */
     struct inbox_item **last; /* where the next one is linked */
     struct log_batch batch;
@@ -180,11 +181,30 @@ static int commit_batch(struct log_writer *w)
     return entry_log_commit(w->log, c);
 }
 
+/* Syncs count as slow after SLOW_COMMITS commits in a row that each took
+ * SLOW_SYNC_US longer than their bytes explain. */
+#define SLOW_COMMITS       16u
+#define SLOW_SYNC_US       1000u
+#define WRITE_BYTES_PER_US 400u
+
+static int commit_timed(struct log_writer *w)
+{
+    uint64_t slow_at_us =
+        clock_mono_us() + SLOW_SYNC_US + w->batch.bytes / WRITE_BYTES_PER_US;
+    w->batch.commit.slow_syncs = w->slow_commits >= SLOW_COMMITS;
+    int rc = commit_batch(w);
+    if (w->batch.commit.n > 0) {
+        w->slow_commits =
+            clock_mono_us() >= slow_at_us ? w->slow_commits + 1 : 0;
+    }
+    return rc;
+}
+
 /* One attempt to make durable what `batch` holds, or this incarnation. */
 static int commit_once(struct log_writer *w, uint64_t incarnation)
 {
     if (incarnation == 0) {
-        return commit_batch(w);
+        return commit_timed(w);
     }
     await_move(w);
     struct buf v = {0};

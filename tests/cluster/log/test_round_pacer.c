@@ -69,6 +69,12 @@ Test(round_pacer, rounds_over_a_slow_network_still_overlap)
     cr_assert_leq(run(30000, 500, 200).longest_wait_us, ROUND_SPACING_MAX_US);
 }
 
+Test(round_pacer, rounds_longer_than_the_spacing_are_not_spaced)
+{
+    struct outcome o = run(4000, 500, 200);
+    cr_assert_gt(o.rounds, o.entries * 3 / 4);
+}
+
 Test(round_pacer, large_entries_do_not_wait)
 {
     cr_assert_eq(run(600, 100, ROUND_BYTES_MAX).longest_wait_us, 0);
