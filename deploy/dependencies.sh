@@ -173,7 +173,7 @@ test)
 all)
     install_missing "${build_packages[@]}" "${test_packages[@]}" apache2-utils
     install_stopped mosquitto haproxy prometheus postgresql pgbouncer \
-        influxdb clickhouse-server
+        influxdb clickhouse-server redis-server
     ;;
 *) die "usage: $0 build|package|test|all" ;;
 esac

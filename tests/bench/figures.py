@@ -26,6 +26,7 @@ import rabbitmq
 import sinks
 import steps
 import streams
+import usage
 import zones
 
 DEFAULTS = types.SimpleNamespace(workers=0, option=[])
@@ -73,6 +74,11 @@ def machine(options):
            time.strftime("%Y-%m-%d")]
 
 
+def stolen(result):
+    """Pauses of a virtual machine show in every tail."""
+    return " (%.0f %% steal)" % result["steal"]
+
+
 def durable_loads(start, rates, distant, options):
     """Returns {rate: result} from one cluster. It leaves out a rate above the cluster's highest,
     if that is known by then."""
@@ -87,8 +93,10 @@ def durable_loads(start, rates, distant, options):
                 continue
             os.sync()
             load = loads.paced(rate) if rate else loads.DURABLE + loads.FAST
+            before = usage.totals([])
             results[rate] = brokers.load(load + rabbitmq.SAME_QUEUES, nodes, core="",
                                          seconds=LONG_ROUNDS * options.seconds)
+            results[rate]["steal"] = usage.steal_percent(usage.totals([]) - before)
             least_us = 1000 * (zones.ROUND_TRIP_MS + zones.SYNC_MS) * distant
             assert results[rate]["latency_us"]["p50"] > least_us, "the delays have no effect"
     return results
@@ -99,6 +107,7 @@ def durable_cells(result, rate):
         return ["-"] * 4
     # At full speed, latency only shows how many messages the generator keeps in flight.
     latency = [duration(result["latency_us"][key]) if rate else "-" for key in ("p50", "p99")]
+    latency[1] += stolen(result) if rate else ""
     return [rounded(result["delivered_per_s"]), *latency, duration(result["cpu_us_per_delivered"])]
 
 

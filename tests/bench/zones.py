@@ -32,7 +32,8 @@ class Disk:
 
     def __init__(self, file):
         self.file = file
-        self.env = {"LD_PRELOAD": tool("libfaulty_disk.so"), "FAULTY_DISK": file.name}
+        self.env = {"LD_PRELOAD": tool("libfaulty_disk.so"), "FAULTY_DISK": file.name,
+                    "FAULTY_DISK_DSYNC": "1"}
 
     def set_sync_ms(self, sync_ms):
         """In place, because the processes have the file mapped."""

@@ -5,7 +5,10 @@
  * is mapped: the disk changes when it is written.
  *
  * The optional file FAULTY_DISK_LOG_TIME holds a 64-bit counter. It gets the
- * nanoseconds that the real disk takes to write and sync the Raft log. */
+ * nanoseconds that the real disk takes to write and sync the Raft log.
+ *
+ * With FAULTY_DISK_DSYNC, a write to an O_DSYNC file counts as a sync. LMDB
+ * ends each commit with one. */
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -25,6 +28,7 @@ struct disk {
 };
 static const volatile struct disk *disk;
 static _Atomic int64_t *log_time_ns;
+static int delays_dsync;
 
 static void *map_file(const char *path, size_t size)
 {
@@ -42,6 +46,7 @@ static void *map_file(const char *path, size_t size)
 static __attribute__((constructor)) void open_disk(void)
 {
     disk = map_file(getenv("FAULTY_DISK"), sizeof *disk);
+    delays_dsync = getenv("FAULTY_DISK_DSYNC") != NULL;
     const char *path = getenv("FAULTY_DISK_LOG_TIME");
     if (path != NULL) {
         log_time_ns = map_file(path, sizeof *log_time_ns);
@@ -148,6 +153,9 @@ int msync(void *p, size_t len, int flags)
 
 ssize_t pwrite(int fd, const void *p, size_t len, off_t at)
 {
+    if (delays_dsync && (fcntl(fd, F_GETFL) & O_DSYNC) != 0) {
+        wait_for_disk();
+    }
     int64_t start_ns = now_ns();
     ssize_t n = fails(fd) ? -1 : REAL(pwrite)(fd, p, len, at);
     return charge(fd, count_time(fd, start_ns, n));
