@@ -112,6 +112,9 @@ class NodeTest(NodeCase):
         self.assertEqual(warning("paused=true", "where=qos > 0"), "")
         self.connect("c").publish("t/x", "1", 1)
         self.assertIn("backlog (1 messages)", warning("where=qos > 1"))
+        self.assertRegex(ctl(self.node, "groups", "set", "$share/$sink.s/$stream/late",
+                             "max_messages=5", "max_deliveries=3").stderr,
+                         "max_messages has no effect.*\n.*max_deliveries has no effect")
         self.assertIn("${published_ns}",
                       warning("escaping=influxdb", "body=m v=${payload} ${published_ms}"))
 

@@ -1,7 +1,7 @@
 """Each prefix and option of a subscription takes effect, or is refused."""
 import unittest
 
-from stream_case import StreamCase
+from stream_case import StreamCase, user_property
 import mqtt
 import tier
 
@@ -14,6 +14,8 @@ class OptionsTest(StreamCase):
         for topics in "$exclusive/x", "$oshare/g/x", "$delayed/#", "$events/#", "$queue/$events/#":
             self.assertEqual(client.subscribe(topics, 1), [0x8F], topics)
         self.assertEqual(client.subscribe("$queue/x", 1, options=NO_LOCAL), [0x83])
+        self.assertEqual(
+            client.subscribe("x", 1, properties=user_property("stream-offset", "earliest")), [0x83])
         self.assertEqual(client.subscribe("$exclusively/x", 1), [1])
 
     def test_a_filter_must_match_some_topic_of_its_stream(self):

@@ -423,6 +423,13 @@ static void replace(struct request *q, struct bytes words)
     buf_close(&edit);
 }
 
+static bool is_of_sink(struct bytes group)
+{
+    const size_t prefix = sizeof SINK_GROUP_PREFIX - 1;
+    return group.len > prefix &&
+           memcmp(group.p, SINK_GROUP_PREFIX, prefix) == 0;
+}
+
 /* SUBSCRIBE removes a stream's offset from the name, so no client could join a
  * group that has one. Only a sink's group keeps it. Answers 400 if false. */
 static bool is_joinable(struct request *q)
@@ -434,9 +441,7 @@ static bool is_joinable(struct request *q)
         !stream_filter_parse(&stream, t.filter) || stream.option.len == 0) {
         return true;
     }
-    const size_t prefix = sizeof SINK_GROUP_PREFIX - 1;
-    if (t.group.len > prefix &&
-        memcmp(t.group.p, SINK_GROUP_PREFIX, prefix) == 0) {
+    if (is_of_sink(t.group)) {
         return true;
     }
     request_error(q, 400, "BAD_REQUEST",
@@ -444,6 +449,48 @@ static bool is_joinable(struct request *q)
                   "without \"%s\", then seek it to that offset",
                   BYTES_TEXT(stream.option));
     return false;
+}
+
+/* `names` ends with NULL. */
+static void warn_of_fields(struct request *q, const char *const *names,
+                           const char *reason)
+{
+    const struct share_policy policy = share_policy_default();
+    json_t *defaults = group_policy_json(&policy);
+    for (; *names != NULL; names++) {
+        const json_t *value = json_object_get(q->body, *names);
+        if (value != NULL &&
+            !json_equal(value, json_object_get(defaults, *names))) {
+            request_warn(q, "%s has no effect on %s", *names, reason);
+        }
+    }
+    json_decref(defaults);
+}
+
+/* Earlier versions accepted these fields, so they are not refused. */
+static void warn_of_ignored_fields(struct request *q)
+{
+    static const char *const limits[] = {"max_messages", "max_bytes",
+                                         "overflow", NULL};
+    static const char *const for_members[] = {
+        "strategy",       "key",         "ordered",
+        "ack_timeout_s",  "grace_s",     "max_deliveries",
+        "retry_min_s",    "retry_max_s", "on_reject",
+        "redeliver_qos2", "prefetch",    "priority",
+        "job_properties", NULL};
+    struct topic_filter t;
+    if (topic_filter_parse(&t, request_parameter(q, 0)) != 0) {
+        return;
+    }
+    if (stream_is_named_by(t.filter)) {
+        warn_of_fields(q, limits,
+                       "a reader of a stream; limit the stream instead");
+    }
+    if (is_of_sink(t.group)) {
+        warn_of_fields(q, for_members,
+                       "a sink's group; use the sink's own settings, such as "
+                       "ordered and max_attempts");
+    }
 }
 
 void api_groups_configure(struct request *q)
@@ -469,6 +516,7 @@ void api_groups_configure(struct request *q)
                       "the policy is empty; set at least one field, or use "
                       "DELETE to remove it");
     } else if (is_supported(q, buf_bytes(&value))) {
+        warn_of_ignored_fields(q);
         replace(q, buf_bytes(&value));
     }
     buf_close(&words);

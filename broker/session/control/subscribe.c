@@ -405,6 +405,7 @@ struct packet_terms {
     uint32_t subscription_id;
     uint64_t offset;
     bool has_bad_offset;
+    bool needs_stream; /* it has an offset, and only one filter */
 };
 
 /* Other brokers give these prefixes a meaning, or no subscriber gets what is
@@ -434,6 +435,8 @@ static void subscribe_one(struct session *s, struct exchange_subscribe *x,
         f->reason = terms.has_bad_offset
                         ? REASON_IMPLEMENTATION_SPECIFIC
                         : stream_refusal(s, &parsed, f->offset);
+    } else if (f->reason == 0 && terms.needs_stream) {
+        f->reason = REASON_IMPLEMENTATION_SPECIFIC;
     }
     if (f->reason == 0 && is_silent(p->filter)) {
         f->reason = REASON_TOPIC_FILTER_INVALID;
@@ -476,6 +479,7 @@ static int subscribe_all(struct session *s, const struct packet_subscribe *p,
     struct packet_terms terms = {.subscription_id =
                                      p->properties.subscription_id};
     terms.has_bad_offset = !stream_offset_of(&terms.offset, p->properties.raw);
+    terms.needs_stream = terms.offset != STREAM_LATEST && p->count == 1;
     while (packet_subscribe_next(&r, s->version, &f)) {
         bool denied = decided && s->extra->decisions.data[x->count] == 0;
         subscribe_one(s, x, &f, terms, denied);

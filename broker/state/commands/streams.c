@@ -122,7 +122,7 @@ static size_t readers_of(const struct session *s)
  * finishing some messages. */
 static bool has_position(const struct group *g)
 {
-    return g != NULL && g->stream.reads && !group_is_abandoned(g) &&
+    return g->stream.reads && !group_is_abandoned(g) &&
            !(g->policy.private_reader && g->leaving > 0);
 }
 
@@ -207,7 +207,7 @@ uint8_t stream_prepare_join(struct machine *m, const struct session *s,
     if (stream_readers_are_full(m, t->group, t->filter)) {
         return REASON_QUOTA_EXCEEDED;
     }
-    if (!has_position(g)) {
+    if (g == NULL || !has_position(g)) {
         g = groups_declare(m->groups, machine_new_id(m), t->group, t->filter);
         stream_reader_seek(m, g, options->offset);
     }
