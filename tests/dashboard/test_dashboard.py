@@ -243,6 +243,22 @@ class DashboardTest(unittest.TestCase):
         wait_until(lambda: self.node.api("/api/v5/clients/gone")[0] == 404, 10,
                    "its session ends")
 
+    def test_an_api_key_is_rotated(self):
+        self.node.api("/api/v5/tenants/bakery", "PUT", {})
+        self.node.api("/api/v5/api_key", "POST", {"name": "0till", "tenant": "bakery"})
+        self.addCleanup(self.node.api, "/api/v5/api_key/0till", "DELETE")
+        self.go("keys")
+        self.wait("td", "bakery")
+        self.click("td button", "Rotate")
+        self.click("dialog button", "Rotate")
+        self.wait("dialog", "Save the secret now")
+        self.assertTrue(self.node.api("/api/v5/api_key/0till")[1]["rotating"])
+        self.browser.press(Keys.ESCAPE)
+        self.click("td button", "Retire old secret")
+        self.click("dialog button", "Retire old secret")
+        wait_until(lambda: not self.node.api("/api/v5/api_key/0till")[1]["rotating"], 10,
+                   "the old secret is retired")
+
     def test_an_mqtt_user_and_a_rule_are_added(self):
         self.go("logins")
         self.wait(".notice", "are not enforced")

@@ -57,11 +57,13 @@ class NamesUpgradeTest(unittest.TestCase):
         self.wait_for_level(cluster.nodes, NEW_LEVEL)
 
         self.assertIn("duplicate", self.post(first, schedule, dedup_id="k")[1])
-        self.assertNotIn("duplicate", self.post(first, "t", dedup_id="k", delayed_cancel="order")[1])
+        self.assertNotIn("duplicate",
+                         self.post(first, "t", dedup_id="k", delayed_cancel="order")[1])
         self.assertEqual(self.publish(first, "$delayed/0;id=mounted/t", ""), 0)
         self.assertEqual(self.publish(first, "$delayed/900;id=mounted;once/t"), 0)
         stored_state.control(first, "config", "set", "duplicate_window=1")
-        harness.wait_until(lambda: first.api("/api/v5/nodes")[1][0]["dedup_keys"] == 0, 30, "expiry")
+        harness.wait_until(lambda: first.api("/api/v5/nodes")[1][0]["dedup_keys"] == 0, 30,
+                           "the keys expire")
         self.assertIn("duplicate", self.post(first, "t", dedup_id="k", delayed_cancel="order")[1])
         self.assertIn("duplicate", self.post(first, schedule, dedup_id="k")[1])
         self.assertEqual(first.api("/api/v5/mqtt/delayed")[1]["count"], 0)

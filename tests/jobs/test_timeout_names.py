@@ -158,7 +158,8 @@ class NamesTest(NamesCase):
     def test_a_late_payment_with_the_key_of_its_time_out(self):
         client = self.connect()
         self.assert_done(step(client, self.timeout(0), dedup_id="k"))
-        self.assert_ended(step(client, self.topic, dedup_id="k", delayed_cancel=self.order), "fired")
+        self.assert_ended(step(client, self.topic, dedup_id="k", delayed_cancel=self.order),
+                          "fired")
 
     def test_an_empty_message_with_the_key_of_its_time_out(self):
         client = self.connect()

@@ -198,12 +198,12 @@ static bool changes_meaning(const char *name)
 static bool restricts(const char *name, const json_t *value)
 {
     static const char *const parts[] = {
-        "access",   "acl",       "admin",  "allow",    "can_",    "cidr",
-        "client",   "deny",      "disab",  "enab",     "grant",   "group",
-        "host",     "ipaddr",    "ip_",    "limit",    "listener", "max",
-        "mount",    "namespace", "only",   "perm",     "polic",   "prefix",
-        "privileg", "publish",   "quota",  "restrict", "role",    "rule",
-        "scope",    "subscri",   "tenant", "topic",    "ttl",     "until",
+        "access",    "acl",       "admin",  "allow",    "can_",     "cidr",
+        "client",    "deny",      "disab",  "enab",     "grant",    "group",
+        "host",      "ipaddr",    "ip_",    "limit",    "listener", "max",
+        "mount",     "namespace", "only",   "perm",     "polic",    "prefix",
+        "privileg",  "publish",   "quota",  "restrict", "role",     "rule",
+        "scope",     "subscri",   "tenant", "topic",    "ttl",      "until",
         "whitelist", "write"};
     if (json_is_string(value) && json_string_length(value) == 0) {
         return false;

@@ -66,12 +66,12 @@ static const struct target *find_target(struct request *q)
 
 static void not_found(struct request *q, enum timeout_state state)
 {
-    char *text = mem_printf(
-        "no delayed message is named \"%s\"; its state is %s%s",
-        PARAMETER_TEXT(q, 0), timeout_state_name(state),
-        state == TIMEOUT_UNKNOWN
-            ? ", so it may belong to another user or API key"
-            : "");
+    char *text =
+        mem_printf("no delayed message is named \"%s\"; its state is %s%s",
+                   PARAMETER_TEXT(q, 0), timeout_state_name(state),
+                   state == TIMEOUT_UNKNOWN
+                       ? ", so it may belong to another user or API key"
+                       : "");
     json_t *answer = json_error("NOT_FOUND", text);
     api_step_put_state(answer, state);
     request_reply(q, 404, answer);

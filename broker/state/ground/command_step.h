@@ -13,8 +13,8 @@ struct command_step {
     struct bytes cancel; /* the name of a delayed message; needs a key */
     struct bytes owner;  /* of that name: with `api`, a struct delayed_owner */
     bool api;
-    /* `owner` is logged also without `cancel`, for the keys of its tenant. Needs
-     * a key, and machine level 4. */
+    /* `owner` is logged also without `cancel`, for the keys of its tenant.
+     * Needs a key, and machine level 4. */
     bool has_owner;
     /* The proposer knew a connected subscriber of the topic; needs a key. Apply
      * cannot tell, because a cluster of one does not log all of them. */

@@ -169,12 +169,12 @@ struct machine_result {
     bool ignored;   /* not the owner at this log position, unknown …; an OPEN
                        that was refused (0x87, 0x89, 0x97) */
     bool duplicate; /* PUBLISH, STEP: its message had no effect */
-    uint8_t refusal;  /* STEP: enum step_refusal, which explains `reason` */
+    uint8_t refusal; /* STEP: enum step_refusal, which explains `reason` */
     uint8_t timeout_state; /* of a name that could not be cancelled */
-    uint64_t id;      /* PUBLISH: message id; delayed: its id; KICK: the
-                         session; DRAIN: how many messages still wait */
-    uint64_t ticket;  /* LETTERS, JOBS: see model/tickets.h; 0: none */
-    uint8_t *reasons; /* borrowed until the next apply */
+    uint64_t id;           /* PUBLISH: message id; delayed: its id; KICK: the
+                              session; DRAIN: how many messages still wait */
+    uint64_t ticket;       /* LETTERS, JOBS: see model/tickets.h; 0: none */
+    uint8_t *reasons;      /* borrowed until the next apply */
     size_t reason_count;
     /* PUBLISH: unless 0, the message is stored as a fan-out of this size. Its
      * result is provisional until fanout_done(). */

@@ -41,8 +41,8 @@ struct salvage_report {
     struct salvage_loss *losses; /* sorted; one for each place and name */
     size_t loss_count;
     uint64_t damaged_rows;
-    uint64_t repaired_rows;  /* of those: one flipped bit, and no loss */
-    uint64_t lost_key_pages; /* of those: each had up to DEDUP_PAGE_KEYS */
+    uint64_t repaired_rows;   /* of those: one flipped bit, and no loss */
+    uint64_t lost_key_pages;  /* of those: each had up to DEDUP_PAGE_KEYS */
     uint64_t lost_name_pages; /* likewise, with up to ENDED_PAGE_NAMES */
     /* Of an inexact replay: the commands that were skipped, and the messages
      * that were refused, which may have happened the first time too. */
