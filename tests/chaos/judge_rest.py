@@ -160,6 +160,8 @@ class Delayed:
         self.run = run
         self.delays = {}  # message -> us
         self.stops = [f["undone"] for f in run.faults if f["stopped"]]
+        self.uncounted = [f for f in run.faults
+                          if f["kind"] == "start_with_wrong_clocks"]
         self.came = collections.defaultdict(dict)  # receiver -> message -> time
 
     def on_d(self, when, words):
@@ -187,6 +189,9 @@ class Delayed:
                     continue
                 delay = self.delays[message]
                 due = producer.acked[i] + delay
+                # With wrong clocks, the length of an outage is unknown.
+                due += sum(f["undone"] - f["from"] for f in self.uncounted
+                           if producer.sent[i] < f["done"] < when)
                 if due + SLACK_US < latest:
                     self.run.wrong("I7", "%s came to %s after %s, which was due "
                                    "later" % (message, receiver, which))

@@ -2,6 +2,7 @@
  * handed over obeys the rules of a session. */
 #include "tests/broker/state/random_world.h"
 
+#include "base/calendar.h"
 #include "broker/state/model/streams.h"
 
 /* ---- commands */
@@ -354,6 +355,18 @@ static void do_group(void)
     put(1 + below(2), below(2) == 0 ? &jobs : &shelve);
 }
 
+/* Mostly small steps of the calendar; seldom one that is held. */
+static void do_clock(void)
+{
+    int64_t step_ms = below(4) == 0 ? 2 * CALENDAR_JUMP_MAX_MS
+                                    : (int64_t)below(20000) - 10000;
+    put(1, &(struct command){
+               .type = COMMAND_CLOCK,
+               .clock = {.action = (enum clock_action)below(CLOCK_ACTIONS),
+                         .skew_ms = step_ms,
+                         .outage_at_ms = below(2) * w->f->at.stamp_ms}});
+}
+
 /* Moves a reader; or else defines the stream, and seldom deletes it. */
 static void do_stream(void)
 {
@@ -557,6 +570,9 @@ static void step(void)
     }
     if (w->f->at.level >= 3 && below(30) == 0) {
         do_stream();
+    }
+    if (w->f->at.level >= CLOCK_LEVEL && below(50) == 0) {
+        do_clock();
     }
     uint64_t what = below(100);
     if (what < 8) {
