@@ -39,7 +39,20 @@ int ctl_nodes(const struct control *c)
         {"UPTIME", "uptime"},      {"CONNECTIONS", "connections"},
         {"MEMORY", "memory_used"}, {"DISK FREE", "disk_available"},
         {"LOAD1", "load1"}};
-    return control_get_rows(c, "/nodes", columns, COUNT(columns));
+    struct api_reply r;
+    int rc = control_call(c, "GET", "/nodes", NULL, &r);
+    for (size_t i = 0; !c->json && i < json_array_size(r.body); i++) {
+        json_t *node = json_array_get(r.body, i);
+        if (json_is_true(json_object_get(node, "linked"))) {
+            json_object_set_new(node, "node_status",
+                                json_string("not_serving"));
+        }
+    }
+    if (rc == DONE) {
+        control_print_rows(c, r.body, columns, COUNT(columns));
+    }
+    api_reply_close(&r);
+    return rc;
 }
 
 int ctl_cluster_confirm_time(const struct control *c)

@@ -121,6 +121,8 @@ class OldCopyTest(unittest.TestCase):
             time.sleep(1)
             self.assertEqual(state(absent)["leader"], 0)
             self.assertIn("old copy", get(copied, "/status"))
+            self.assertIn("not_serving", ctl(absent, "nodes").stdout)
+            self.assertIn("acknowledges no messages", ctl(absent, "cluster", "status").stderr)
             leader.resume()
             wait_whole(cluster)
             self.assertEqual(consume(copied), self.sent)

@@ -59,7 +59,8 @@ function nodeCard(node, member, lag, leaving, alone, refresh) {
   const runs = node.node_status === "running";
   const leads = node.raft_role === "leader";
   const changing = member?.state && member.state !== "active";
-  const role = changing ? badge(t(`member.${member.state}`), "blue") : !runs ? badge(t("stopped"), "bad") :
+  const absent = member?.linked ? t("notserving") : t("stopped");
+  const role = changing ? badge(t(`member.${member.state}`), "blue") : !runs ? badge(absent, "bad") :
     leaving          ? badge(t("evacuating"), "blue") :
                        badge(t(`role.${member?.role === "replica" ? "replica" : node.raft_role}`), leads && "rust");
   const fault = member?.data && member.data !== "ok" && badge(t(`data.${member.data}`), "bad");
@@ -68,7 +69,7 @@ function nodeCard(node, member, lag, leaving, alone, refresh) {
   const mayResize = member && !alone && api.mayChange();
   return h(
     "section", {class: "panel", "data-node": node.node, "aria-label": node.node},
-    h("header", {}, h("h2", {}, runs ? dot("good", t("running")) : dot("bad", t("stopped")), node.node),
+    h("header", {}, h("h2", {}, runs ? dot("good", t("running")) : dot("bad", absent), node.node),
       fault || role),
     runs ? facts([
       [t("uptime"), duration(node.uptime)],
@@ -82,7 +83,7 @@ function nodeCard(node, member, lag, leaving, alone, refresh) {
       [t("lag"), lag === 0 ? t("lag.none") : t("lag.entries", {n: lag})],
       [t("address"), member && code(member.address)],
     ]) :
-           h("p", {class: "quiet"}, t("stopped.about")),
+           h("p", {class: "quiet"}, member?.linked ? t("notserving.about") : t("stopped.about")),
     leaving && evacuation(node, leaving, refresh),
     (mayLead || mayEmpty || mayResize) &&
       h("p", {class: "after filters"}, mayLead && button(t("handover"), () => handOver(node, refresh)),

@@ -199,6 +199,8 @@ export default {
   "refusal.memory": "The cluster is refusing messages that must be stored, because {node} is near its memory limit. Consumers can still consume their backlogs.",
   "leader": "Leader",
   "running": "Running",
+  "notserving": "Not serving",
+  "notserving.about": "This node is running, but serves no clients. The alarms name the cause.",
   "stopped": "Down",
   "figure.live_connections": "Connections",
   "figure.cluster_sessions": "Sessions",

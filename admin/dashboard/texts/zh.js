@@ -199,6 +199,8 @@ export default {
   "refusal.memory": "{node} 接近内存上限，集群正在拒绝需要存储的消息。消费者仍可继续消费队列。",
   "leader": "领导者",
   "running": "运行中",
+  "notserving": "未提供服务",
+  "notserving.about": "该节点正在运行，但不为客户端提供服务。原因见告警。",
   "stopped": "已停止",
   "figure.live_connections": "连接",
   "figure.cluster_sessions": "会话",

@@ -179,6 +179,11 @@ static json_t *stopped_json(struct http *h, uint64_t node)
     set(o, "node", node_name_json(h, node));
     set(o, "node_id", json_uint(node));
     set(o, "node_status", json_string("stopped"));
+    for (size_t i = 0; i < h->status.member_count; i++) {
+        if (h->status.members[i].id == node) {
+            set(o, "linked", json_boolean(h->status.members[i].linked));
+        }
+    }
     set(o, "role", json_string("core"));
     return o;
 }
