@@ -23,8 +23,9 @@ includes() {
 includes base base
 includes base/tls base
 includes base/sched base
+includes base/time base
 includes storage base
-common="cluster/common|base/tls|base"
+common="cluster/common|base/time|base/tls|base"
 includes cluster/common "$common"
 includes cluster/raft "$common"
 includes cluster/net "base/sched|$common"
@@ -47,7 +48,7 @@ for destination in common http postgresql kafka; do
 done
 includes plugins/sinks/otlp "plugins/sinks(/(common|http))?|base"
 includes plugins/database "plugins/passwd|plugins/kit|plugins/api|base"
-mqtt="broker/mqtt|base"
+mqtt="broker/mqtt|base/time|base"
 includes broker/mqtt base
 includes broker/calendar base
 includes broker/filter "$mqtt"
@@ -85,10 +86,11 @@ includes admin/json base
 includes admin/import "admin/json|$below"
 includes admin/avocetctl "admin/json|$below"
 includes admin/avocetctl/import "admin/(avocetctl|import|json)|$below"
+includes admin/avocetctl/history "admin/(avocetctl|json)|$below"
 includes admin/avocetctl/streams "admin/(avocetctl|json)|$below"
 includes admin/avocetctl/tenants "admin/(avocetctl|json)|$below"
 includes admin/avocetctl/traces "admin/(avocetctl|json)|$below"
-includes admin/avocetctl/cli "admin/avocetctl(/import|/streams|/tenants|/traces)?|admin/json|$below"
+includes admin/avocetctl/cli "admin/avocetctl(/history|/import|/streams|/tenants|/traces)?|admin/json|$below"
 core="admin/http/core|admin/json|$below"
 includes admin/http/core "$core"
 includes admin/http/auth "$core"

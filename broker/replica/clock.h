@@ -4,7 +4,7 @@
 #define BROKER_REPLICA_CLOCK_H
 
 #include "base/bytes.h"
-#include "cluster/common/clocks.h"
+#include "cluster/cluster.h"
 
 struct replica;
 

@@ -70,7 +70,8 @@ struct cluster *replica_cluster(struct replica *r);
 /* cluster_status(), and whether the state finds no space. */
 void replica_status(const struct replica *r, struct cluster_status *out);
 uint64_t replica_now_ms(const struct replica *r); /* cluster time */
-uint64_t replica_date_ms(const struct replica *r); /* see base/calendar.h */
+uint64_t
+replica_date_ms(const struct replica *r); /* see base/time/calendar.h */
 /* Another one decides from now on; a reference is taken. */
 void replica_set_access(struct replica *r, struct access *access);
 struct access *replica_access(const struct replica *r); /* may be NULL */

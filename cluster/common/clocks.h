@@ -1,5 +1,6 @@
 /* The cluster keeps cluster time and reads the voters' clocks. The state
- * machine keeps the calendar (base/calendar.h). This is what they exchange. */
+ * machine keeps the calendar (base/time/calendar.h). This is what they
+ * exchange. */
 #ifndef CLUSTER_COMMON_CLOCKS_H
 #define CLUSTER_COMMON_CLOCKS_H
 

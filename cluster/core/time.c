@@ -1,6 +1,6 @@
 #include "cluster/core/time.h"
 
-#include "base/calendar.h"
+#include "base/time/calendar.h"
 
 #include <assert.h>
 #include <stdlib.h>

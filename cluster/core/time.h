@@ -1,9 +1,9 @@
 /* Cluster time: an offset to the leader's CLOCK_BOOTTIME. Stamps never go back;
  * while a majority is up nothing steps: a new leader goes on from what it heard
  * of the old one, and a clock that is off is approached with 100 ppm.
- * Clocks that are set move the calendar instead (base/calendar.h), so samples
- * come here without its skew.
- * Owner: the cluster thread. Milliseconds, unless the name says otherwise. */
+ * Clocks that are set move the calendar instead (base/time/calendar.h), so
+ * samples come here without its skew. Owner: the cluster thread. Milliseconds,
+ * unless the name says otherwise. */
 #ifndef CLUSTER_TIME_H
 #define CLUSTER_TIME_H
 

@@ -3,7 +3,7 @@
 
 #include "admin/avocetctl/delayed.h"
 #include "admin/avocetctl/groups.h"
-#include "admin/avocetctl/history.h"
+#include "admin/avocetctl/history/history.h"
 #include "admin/avocetctl/publish.h"
 
 #define DELAYED_FILTERS                                                        \

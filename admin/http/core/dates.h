@@ -1,10 +1,10 @@
 /* The API shows and accepts dates, while the state holds cluster time. See
- * base/calendar.h. Any thread. */
+ * base/time/calendar.h. Any thread. */
 #ifndef ADMIN_HTTP_CORE_DATES_H
 #define ADMIN_HTTP_CORE_DATES_H
 
 #include "admin/json/reply.h"
-#include "base/calendar.h"
+#include "base/time/calendar.h"
 
 static inline uint64_t date_of_event(uint64_t cluster_ms)
 {

@@ -1,6 +1,6 @@
 #include "admin/http/core/stream_offset.h"
 
-#include "base/calendar.h"
+#include "base/time/calendar.h"
 #include "broker/mqtt/stream_filter.h"
 
 /* A shorter number is a UNIX time in seconds or milliseconds. */

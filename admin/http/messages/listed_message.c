@@ -2,7 +2,7 @@
 
 #include "admin/http/core/context.h"
 #include "admin/http/core/dates.h"
-#include "base/calendar.h"
+#include "base/time/calendar.h"
 #include "broker/mqtt/identity.h"
 
 #define PAYLOAD_DEFAULT_MAX 16384U

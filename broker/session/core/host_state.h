@@ -3,8 +3,8 @@
 #ifndef BROKER_SESSION_CORE_HOST_STATE_H
 #define BROKER_SESSION_CORE_HOST_STATE_H
 
-#include "base/calendar.h"
 #include "base/list.h"
+#include "base/time/calendar.h"
 #include "broker/mqtt/message.h"
 #include "broker/session/containers/rate.h"
 #include "broker/session/containers/recent.h"

@@ -4,7 +4,7 @@
 #ifndef BROKER_STATE_COMMANDS_RESCHEDULE_H
 #define BROKER_STATE_COMMANDS_RESCHEDULE_H
 
-#include "base/calendar.h"
+#include "base/time/calendar.h"
 #include "broker/state/ground/command.h"
 #include "broker/state/ground/delayed.h"
 

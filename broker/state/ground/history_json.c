@@ -1,7 +1,7 @@
 #include "broker/state/ground/history_json.h"
 
-#include "base/calendar.h"
 #include "base/clock.h"
+#include "base/time/calendar.h"
 #include "base/utf8.h"
 #include "broker/mqtt/decimal.h"
 

@@ -48,7 +48,8 @@ struct history_record {
     uint64_t attempt;
     uint64_t count; /* of the jobs that a summary stands for */
     uint64_t published_ms, due_ms, started_ms, ended_ms;
-    int64_t skew_ms; /* turns these times into dates; see base/calendar.h */
+    int64_t
+        skew_ms; /* turns these times into dates; see base/time/calendar.h */
 };
 
 /* Sets dedup_id and traceparent to views into a message's property list. */

@@ -1,10 +1,10 @@
-/* The replicated calendar (base/calendar.h), and the freeze of a restored
+/* The replicated calendar (base/time/calendar.h), and the freeze of a restored
  * state. Both are stored as settings. Owner: the machine's thread. */
 #ifndef BROKER_STATE_MODEL_CLOCK_H
 #define BROKER_STATE_MODEL_CLOCK_H
 
 #include "base/bytes.h"
-#include "base/calendar.h"
+#include "base/time/calendar.h"
 
 #include <stdbool.h>
 

@@ -1,7 +1,7 @@
 #include "broker/state/model/identities.h"
 
-#include "base/calendar.h"
 #include "base/hash.h"
+#include "base/time/calendar.h"
 #include "broker/state/model/machine_internal.h"
 
 /* No stored body and no timer has a number with this bit. */

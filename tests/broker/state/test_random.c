@@ -2,7 +2,7 @@
  * handed over obeys the rules of a session. */
 #include "tests/broker/state/random_world.h"
 
-#include "base/calendar.h"
+#include "base/time/calendar.h"
 #include "broker/state/model/streams.h"
 
 /* ---- commands */

@@ -6,8 +6,8 @@
  *                 give and see only this one.
  *
  * They are equal until those clocks are set. */
-#ifndef BASE_CALENDAR_H
-#define BASE_CALENDAR_H
+#ifndef BASE_TIME_CALENDAR_H
+#define BASE_TIME_CALENDAR_H
 
 #include <stdint.h>
 

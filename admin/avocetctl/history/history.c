@@ -1,4 +1,4 @@
-#include "admin/avocetctl/history.h"
+#include "admin/avocetctl/history/history.h"
 
 #include "admin/avocetctl/values.h"
 #include "admin/json/reply.h"
