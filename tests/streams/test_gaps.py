@@ -9,7 +9,8 @@ from harness import wait_until
 
 class GapCase(StreamCase):
     def expect_alarm(self, text):
-        wait_until(lambda: any(text in alarm["message"] for alarm in self.get("/alarms")["data"]),
+        wait_until(lambda: any(text in alarm["message"] for alarm in self.get("/alarms")["data"]
+                               if alarm["name"] == "messages_dropped"),
                    PATIENCE_S, f"an alarm about {text}")
 
     def declare(self):
@@ -40,7 +41,7 @@ class GapTest(GapCase):
         self.assertEqual([r["skipped"] for r in self.get(self.path)["readers"]], [missing])
         self.assertEqual(self.get(f"{self.path}/messages?offset={offset}")["meta"]["skipped"],
                          missing)
-        self.expect_alarm(self.filter)
+        self.expect_alarm(f'{missing} for "$share/$reader.')
         for complete in "earliest", number_in(first, "ts"):
             self.assertIsNone(number_in(self.reader(self.filter, offset=complete).message(),
                                         "stream-skipped"))
