@@ -6,6 +6,7 @@ import shutil
 
 from faults import fault, hit, leader_or_any, some
 from nodes import harness, wait_until
+from world import command
 
 import mqtt
 
@@ -150,3 +151,28 @@ def damage_and_empty_disk(c, r):
         node.disk.wipe()
         node.start()
         yield lasts
+
+
+def silence_mqtt(c, verb):
+    """Adds or deletes a rule that drops what the nodes send to their clients."""
+    for n in c.nodes:
+        command("ip", "-n", "n%d" % n.number, "rule", verb, "ipproto", "tcp",
+                "sport", str(n.mqtt), "blackhole")
+
+
+@fault("N18")
+def restore_cluster(c, r):
+    """All disks are lost, and a backup is restored. No client has heard from a node since the
+    backup began, so every promise still holds."""
+    silence_mqtt(c, "add")
+    assert leader_or_any(c, r).back_up().wait(60) == 0, "I14: a backup failed"
+    for n in c.nodes:
+        n.kill()
+    for n in c.nodes:
+        n.disk.wipe()
+        n.write_config(c.nodes)
+        # The kernel would still send what the dead process had written.
+        command("ss", "-N", "n%d" % n.number, "--kill", "--tcp", "sport", "=", ":%d" % n.mqtt)
+    silence_mqtt(c, "del")
+    command(*r.choice(voters(c)).command(), "--restore", os.path.join(c.disks, "backup"))
+    yield 0, 1

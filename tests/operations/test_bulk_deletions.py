@@ -43,7 +43,8 @@ class BulkDeletionTest(ClockCase):
         self.assertRegex(ctl(self.node, "audit").stdout, "2 +topic=a")
         ctl(self.node, "delayed", "cancel", "--dry-run", self.pending()["b"]["msgid"], code=2)
         self.assertEqual(list(self.pending()), ["b"])
-        script = self.on_terminal(b"no\n", "sh", "-c", '"$0" delayed cancel --topic b; :', AVOCETCTL)
+        script = self.on_terminal(b"no\n", "sh", "-c",
+                                  '"$0" delayed cancel --topic b; :', AVOCETCTL)
         self.assertEqual((script.stdout, script.stderr), ("cancelled: 1\n", ""))
 
     def test_retained_messages(self):
