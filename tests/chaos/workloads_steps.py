@@ -10,7 +10,8 @@ from history import now
 from workloads import Restless
 from workloads_jobs import CleanSession, Worker
 
-STAGE = {"job_properties": True, "ack_timeout_s": 1, "prefetch": 4}
+STAGE = {"job_properties": True, "ack_timeout_s": 1, "prefetch": 4, "retry_min_s": 0,
+         "max_deliveries": 0}
 # Subscription -> policy. The short queues refuse steps, and retries move to side lanes.
 GROUPS = {
     "W13": {"$queue/w13/1": dict(STAGE, max_messages=10),
@@ -23,6 +24,7 @@ JOB_FINISHED, NOT_PENDING, NOT_DELIVERED, RETRY_LATER = 0x80, 0x83, 0x87, 0x97
 RETRY_US = 50000
 REPEATED_SHARE = 0.1
 TIME_OUT_MS = 1000
+LATE_REPEAT_US = 2000000  # after the key window of the profile `repeats`
 USER_PROPERTY = 0x26
 
 
@@ -106,6 +108,10 @@ class Stepper:
     def owed(self):
         return super().owed() + len(self.timers)
 
+    def on_repeated(self, when, message, reason):
+        if reason != 0:
+            self.unexpected(when, message, reason)
+
     def unexpected(self, when, message, reason):
         self.write("%d ! %s got 0x%02x for %s" % (when, self.name, reason, message))
 
@@ -168,10 +174,6 @@ class Feeder(Source):
         if self.load.random.random() < REPEATED_SHARE:
             self.step("$dedup/%s/w13/1" % self.key_of(message), message, {}, self.on_repeated)
 
-    def on_repeated(self, when, message, reason):
-        if reason != 0:
-            self.unexpected(when, message, reason)
-
 
 class Stage(Stepper, Member):
     """Passes each job on to the next queue."""
@@ -232,6 +234,10 @@ async def pipeline(load, rate=40):
 
 # ---- W14
 
+def time_out_of(order, key):
+    return "$delayed/%dms;id=%s;once/w14/closed" % (TIME_OUT_MS, key), order, {"dedup-id": key}
+
+
 class Payer(Stepper, Restless):
     """Adapts its delay, so that about half of the payments are in time on any machine."""
     delay_ms = TIME_OUT_MS * 0.8
@@ -250,6 +256,9 @@ class Payer(Stepper, Restless):
             self.write("%d p %s %s" % (when, order, "closed" if reason else "paid"))
             if self.load.random.random() < REPEATED_SHARE:
                 self.step("w14/paid", order, properties, on_answer)
+            elif self.load.random.random() < REPEATED_SHARE and not self.load.stopping:
+                self.step_at(when + LATE_REPEAT_US, *time_out_of(order, key), self.on_repeated)
+                self.step_at(when + LATE_REPEAT_US, "w14/paid", order, properties, on_answer)
         delay_ms = self.delay_ms + self.load.random.uniform(-50, 50)
         self.step_at(when + int(delay_ms * 1000), "w14/paid", order, properties, on_answer)
 
@@ -262,9 +271,7 @@ class Shop(Source):
         self.payer = payer
 
     def produce(self, order):
-        key = self.key_of(order)
-        self.step("$delayed/%dms;id=%s/w14/closed" % (TIME_OUT_MS, key), order,
-                  {"dedup-id": key}, self.on_accepted)
+        self.step(*time_out_of(order, self.key_of(order)), self.on_accepted)
 
     def on_accepted(self, when, order, reason):
         if reason != 0:
