@@ -4,15 +4,19 @@
     orders/new         starts a time-out, which publishes orders/closed
     payments/received  publishes orders/paid in time, and else payments/refund
 
-Each payload is an order's id. Run any number of copies under one MQTT user. The
-program exits when it loses its connection, so let a supervisor restart it.
-See exactly-once.md.
+The payload of an order is its id. That of a payment is "ORDER PAYMENT", with the
+provider's id of the payment. Both can be repeated for a week. Run any number of
+copies under one MQTT user. The program exits when it loses its connection, so let
+a supervisor restart it. See exactly-once.md.
 
     avocetctl groups set '$queue/orders/new' job_properties=true
-    avocetctl groups set '$queue/payments/received' job_properties=true
+    avocetctl groups set '$queue/payments/received' job_properties=true on_reject=retry
     checkout.py 127.0.0.1:1883 900          (python3-paho-mqtt 1.6)"""
+import hashlib
 import os
 import queue
+import re
+import struct
 import sys
 import time
 from typing import Any
@@ -23,57 +27,68 @@ from paho.mqtt.properties import Properties  # type: ignore[import]
 
 FILTERS = ["$queue/orders/new", "$queue/payments/received"]
 JOB_FINISHED, NOT_PENDING, RETRY_LATER = 0x80, 0x83, 0x97
+SUCCESS, UNSPECIFIED_ERROR = 0x00, 0x80
 
 
 class Client(mqtt.Client):  # type: ignore[misc]
-    """Adds what Paho 1.6 lacks: manual acknowledgement, and the code of a PUBACK."""
+    """Adds what Paho 1.6 lacks: manual acknowledgement, and the content of a PUBACK."""
 
     def __init__(self) -> None:
         super().__init__(protocol=mqtt.MQTTv5)
-        self.reason_codes: queue.Queue[int] = queue.Queue()
+        self.answers: queue.Queue[tuple[int, dict[str, str]]] = queue.Queue()
 
-    def acknowledge(self, message: Any) -> None:
-        super()._send_puback(message.mid)
+    def acknowledge(self, message: Any, code: int) -> None:
+        packet = struct.pack("!BBHB", mqtt.PUBACK, 3, message.mid, code)
+        self._packet_queue(mqtt.PUBACK, packet, message.mid, 1)
 
     def _send_puback(self, mid: int) -> int:
         return 0
 
     def _handle_pubackcomp(self, command: str) -> Any:
         body = self._in_packet["packet"]
-        self.reason_codes.put(body[2] if len(body) > 2 else 0)
+        properties = Properties(PacketTypes.PUBACK)
+        properties.unpack(body[3:] or b"\0")
+        self.answers.put((body[2] if len(body) > 2 else SUCCESS, user_properties(properties)))
         return super()._handle_pubackcomp(command)
 
 
-def step(client: Client, topic: str, payload: str, conditions: dict[str, str]) -> bool:
-    """Returns False if the time-out to cancel is over. True means that the job is finished,
-    by this step or by another consumer's."""
+def user_properties(properties: Any) -> dict[str, str]:
+    return dict(getattr(properties, "UserProperty", []))
+
+
+def step(client: Client, topic: str, payload: str, conditions: dict[str, str]) -> str:
+    """Returns "done" if this step or an earlier one has the job's result. Otherwise the time-out
+    to cancel is not pending, and its state is returned."""
     properties = Properties(PacketTypes.PUBLISH)
     properties.UserProperty = list(conditions.items())
     while True:
         client.publish(topic, payload, qos=1, properties=properties)
-        code = client.reason_codes.get()
-        if code <= JOB_FINISHED or code == NOT_PENDING:
-            return code != NOT_PENDING
+        code, details = client.answers.get()
+        if code <= JOB_FINISHED:
+            return "done"
+        if code == NOT_PENDING:
+            return details.get("timeout-state", "unknown")
         if code != RETRY_LATER:
             raise RuntimeError(f"publishing to {topic} failed with 0x{code:02x}")
         time.sleep(0.5)
 
 
-def handle(client: Client, message: Any, timeout_s: int) -> None:
-    order = message.payload.decode(errors="replace")
-    if message.qos == 0:  # Not a job. If it has a job-id, that is its publisher's.
-        print(f"ignored a QoS 0 message on {message.topic}", file=sys.stderr)
-        return
-    job = dict(message.properties.UserProperty)["job-id"]
-    if not (order.isascii() and order.isalnum() and len(order) <= 32):
-        step(client, "orders/invalid", order, {"job-ack": job})
-    elif message.topic == "orders/new":
-        step(client, f"$delayed/{timeout_s};id=order-{order}/orders/closed", order,
-             {"job-ack": job})
-    elif not step(client, "orders/paid", order,
-                  {"job-ack": job, "dedup-id": job, "delayed-cancel": f"order-{order}"}):
-        step(client, "payments/refund", order, {"job-ack": job})
-    client.acknowledge(message)
+def handle(client: Client, topic: str, text: str, job: dict[str, str], timeout_s: int) -> bool:
+    """Returns False if the job must be tried again."""
+    order, key = text.partition(" ")[0], text.replace(" ", ":")
+    if not re.fullmatch(r"[\w-]{1,40}( [\w-]{1,80})?", text, re.ASCII):
+        step(client, "orders/invalid", text, job)
+    elif topic == "orders/new":
+        step(client, f"$delayed/{timeout_s};id=order-{order};once/orders/closed", order, job)
+    else:
+        state = step(client, "orders/paid", text,
+                     job | {"dedup-id": key, "delayed-cancel": f"order-{order}"})
+        if state == "unknown":  # The payment may have overtaken its order.
+            return False
+        if state != "done":  # The name makes it one refund, however often the payment comes.
+            name = hashlib.sha256(key.encode()).hexdigest()
+            step(client, f"$delayed/0;id={name};once/payments/refund", text, job)
+    return True
 
 
 def main() -> None:
@@ -87,7 +102,14 @@ def main() -> None:
     client.connect(host, int(port))
     client.loop_start()
     while True:
-        handle(client, jobs.get(), int(timeout_s))
+        message = jobs.get()
+        if message.qos == 0:  # Not a job. If it has a job-id, that is its publisher's.
+            print(f"ignored a QoS 0 message on {message.topic}", file=sys.stderr)
+            continue
+        job_id = user_properties(message.properties).get("job-id")
+        done = handle(client, message.topic, message.payload.decode(errors="replace"),
+                      {"job-ack": job_id} if job_id else {}, int(timeout_s))
+        client.acknowledge(message, SUCCESS if done else UNSPECIFIED_ERROR)
 
 
 if __name__ == "__main__":

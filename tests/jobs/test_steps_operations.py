@@ -237,8 +237,9 @@ class BridgeTest(StepCase):
 class ExampleTest(StepCase):
     ORDERS = 150
 
-    def start_service(self):
-        service = subprocess.Popen([sys.executable, CHECKOUT, f"127.0.0.1:{self.node.mqtt}", "1"])
+    def start_service(self, timeout_s=1):
+        service = subprocess.Popen(
+            [sys.executable, CHECKOUT, f"127.0.0.1:{self.node.mqtt}", str(timeout_s)])
         self.addCleanup(service.wait)
         self.addCleanup(service.kill)
         return service
@@ -250,7 +251,9 @@ class ExampleTest(StepCase):
         path = self.group_path("payments/received")
         self.call(200, "PUT", path, {"job_properties": True})
         books, client = self.connect(), self.connect()
-        books.subscribe("payments/refund", 1)
+        books.subscribe("orders/paid", 1)
+        for order in ("plain", "forged", "real"):
+            step(client, f"$delayed/900;id=order-{order}/orders/closed", order)
         service = self.start_service()
         wait_until(lambda: self.get(path)["member_count"] == 1, PATIENCE_S, "the service runs")
         client.publish("payments/received", "plain", 0)
@@ -259,6 +262,26 @@ class ExampleTest(StepCase):
         self.assertEqual(books.message().payload, b"real")
         wait_until(lambda: self.get(path)["unfinished"] == 0, PATIENCE_S, "the job is done")
         self.assertIsNone(service.poll())
+
+    def test_early_and_repeated_payments(self):
+        payments = self.group_path("payments/received")
+        self.call(200, "PUT", payments, {"job_properties": True, "on_reject": "retry"})
+        self.call(200, "PUT", self.group_path("orders/new"), {"job_properties": True})
+        books, client = self.connect(), self.connect()
+        books.subscribe(["orders/paid", "orders/closed", "payments/refund"], 1)
+        self.start_service(900)
+        step(client, "payments/received", "early card")
+        wait_until(lambda: self.get(payments)["retrying"] == 1, PATIENCE_S, "it waits")
+        step(client, "orders/new", "early")
+        self.assertEqual(books.message().topic, "orders/paid")
+        for _ in range(2):
+            step(client, "orders/new", "early")
+            step(client, "payments/received", "early card")
+            step(client, "payments/received", "early cash")
+        refund = books.message()
+        self.assertEqual((refund.topic, refund.payload), ("payments/refund", b"early cash"))
+        wait_until(lambda: self.get(payments)["unfinished"] == 0, PATIENCE_S, "all are handled")
+        self.assertIsNone(books.message(0.5))
 
     def test_every_order_has_one_outcome_although_services_are_killed(self):
         inputs = ("orders/new", "payments/received")
