@@ -9,6 +9,7 @@
 #include "broker/log_topic.h"
 #include "broker/net/worker.h"
 #include "broker/session/system.h"
+#include "broker/state/ground/groups/totals.h"
 
 #include <inttypes.h>
 #include <math.h>
@@ -355,13 +356,7 @@ static void count_machine(void *owner, struct exchange_call *call)
 {
     struct sys *s = container_of(call, struct sys_call, call)->sys;
     machine_counts(replica_machine(owner), &s->counts);
-    s->shared = 0;
-    size_t cursor = 0;
-    const struct group *g = NULL;
-    const struct groups *groups = machine_groups(replica_machine(owner));
-    while ((g = groups_next(groups, &cursor)) != NULL) {
-        s->shared += g->member_count;
-    }
+    s->shared = groups_totals(machine_groups(replica_machine(owner))).members;
 }
 
 static void give_worker(void *owner, struct exchange_call *call)

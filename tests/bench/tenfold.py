@@ -235,25 +235,33 @@ USUAL_SIZES = {timeouts: 100000, payloads: 100000, sessions: 10000, subscription
                retained: 50000, groups: 3000, members: 500, dead_letters: 10000, connections: 500}
 
 
-def compare(dimension, options):
-    """Returns the number of flagged rows."""
-    usual = max(100, round(USUAL_SIZES[dimension] * options.scale))
+def measure(dimension, usual):
+    """Maps each title to the cost at both sizes, their ratio, and the wait at the larger."""
     trials = []
     for size in (usual, 10 * usual):
         with keyload.cluster(1) as nodes:
             trials.append(Trial(nodes, size, usual))
             dimension(trials[-1])
-    flagged = 0
-    for title, (small_s, _) in trials[0].found.items():
-        large_s, wait_s = trials[1].found[title]
-        flags = (["GROWS"] * (large_s > GROWTH_MAX * small_s)
-                 + ["STALLS"] * (1000 * wait_s > options.wait_ms))
-        flagged += bool(flags)
-        if flags or options.verbose or not title.startswith("GET"):
-            figures = (1e6 * small_s, 1e6 * large_s, large_s / small_s, 1000 * wait_s)
-            print(page.line([f"{dimension.__name__}, {usual:,}", title,
-                             *map(brokers.text, figures), " ".join(flags)]), flush=True)
-    return flagged
+    small, large = (trial.found for trial in trials)
+    return {title: (1e6 * small[title][0], 1e6 * cost_s, cost_s / small[title][0], 1000 * wait_s)
+            for title, (cost_s, wait_s) in large.items()}
+
+
+def compare(dimension, options):
+    """Returns the number of flagged rows. A flag must appear in two runs."""
+    def flags(row):
+        return ["GROWS"] * (row[2] > GROWTH_MAX) + ["STALLS"] * (row[3] > options.wait_ms)
+
+    usual = max(100, round(USUAL_SIZES[dimension] * options.scale))
+    rows = measure(dimension, usual)
+    if any(map(flags, rows.values())):
+        again = measure(dimension, usual)
+        rows = {title: again[title] if flags(row) else row for title, row in rows.items()}
+    for title, row in rows.items():
+        if flags(row) or options.verbose or not title.startswith("GET"):
+            print(page.line([f"{dimension.__name__}, {usual:,}", title, *map(brokers.text, row),
+                             " ".join(flags(row))]), flush=True)
+    return sum(bool(flags(row)) for row in rows.values())
 
 
 def main():

@@ -59,11 +59,9 @@ static void list_run(void *owner, struct job *j)
 {
     struct clients_job *c = (struct clients_job *)j;
     const struct machine *m = replica_machine(owner);
-    if (!c->more) { /* the first slice */
-        struct machine_counts counts;
-        machine_counts(m, &counts);
-        c->total = counts.sessions;
-    }
+    struct machine_counts counts;
+    machine_counts(m, &counts);
+    c->total = counts.sessions;
     c->budget = HTTP_SLICE;
     c->more = false;
     machine_sessions_list(m, c->after, look_at, c);

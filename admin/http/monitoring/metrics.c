@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "broker/net/worker.h"
 #include "broker/state/ground/groups/groups.h"
+#include "broker/state/ground/groups/totals.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -50,15 +51,10 @@ static void counts_run(void *owner, struct job *j)
 {
     struct counts_job *c = (struct counts_job *)j;
     struct machine *m = replica_machine(owner);
-    const struct groups *groups = machine_groups(m);
-    size_t cursor = 0;
-    const struct group *g = NULL;
     machine_counts(m, &c->counts);
     backlog_status(m, &c->backlog);
     replica_status(owner, &c->status);
-    while ((g = groups_next(groups, &cursor)) != NULL) {
-        c->shared += g->member_count;
-    }
+    c->shared = groups_totals(machine_groups(m)).members;
 }
 
 /* Plain subscriptions of transient clients are in their workers only. */

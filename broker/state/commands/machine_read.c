@@ -1,6 +1,7 @@
 /* Reading the machine: for the API, and to tell what there is. */
 #include "broker/state/commands/machine_read.h"
 
+#include "broker/state/ground/groups/totals.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/queue_ring.h"
 #include "broker/state/model/settings_private.h"
@@ -217,12 +218,8 @@ struct groups *machine_groups(struct machine *m)
 
 void machine_counts(const struct machine *m, struct machine_counts *out)
 {
-    uint64_t memberships = 0;
-    size_t cursor = 0;
-    const struct group *g = NULL;
-    while ((g = groups_next(m->groups, &cursor)) != NULL) {
-        memberships += g->member_count - g->leaving;
-    }
+    struct groups_totals totals = groups_totals(m->groups);
+    uint64_t memberships = totals.members - totals.leaving;
     *out = (struct machine_counts){
         .sessions = m->sessions.count,
         .online = m->sessions.online,

@@ -3,6 +3,7 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "broker/mqtt/topic.h"
+#include "broker/state/ground/groups/totals.h"
 
 #include <assert.h>
 
@@ -168,6 +169,11 @@ struct group *groups_named(const struct groups *gs, struct bytes full)
 struct group *groups_get(const struct groups *gs, uint64_t id)
 {
     return u64map_get(&gs->by_id, id);
+}
+
+struct groups_totals groups_totals(const struct groups *gs)
+{
+    return (struct groups_totals){gs->members.count, gs->leaving};
 }
 
 size_t groups_count(const struct groups *gs)
@@ -534,6 +540,7 @@ void groups_member_link(struct groups *gs, struct group *g,
     gs->held += m->held;
     g->held += m->held;
     g->leaving += m->leaving;
+    gs->leaving += m->leaving;
     struct member_key key = {.session = m->session, .group = g};
     hashmap_add(&gs->by_session, &m->node_of, member_hash(&key));
     void *before = u64map_put(&gs->members, m->row.key, m);
@@ -571,7 +578,7 @@ struct group_member *groups_join(struct groups *gs, uint64_t group_id,
     if (m != NULL) {
         rows_touch(gs->rows, &m->row);
         groups_member_set(m, options);
-        groups_leaving_end(m);
+        groups_leaving_end(gs, m);
         groups_member_serves_changed(m);
     } else {
         m = member_new(gs, g, id, options);
@@ -616,7 +623,7 @@ void groups_leave(struct groups *gs, struct group_member *m)
     groups_member_hold(gs, m, true); /* nothing more for it */
     groups_notify(gs, m, GROUP_NOTICE_LEFT);
     rows_touch(gs->rows, &m->row);
-    groups_leaving_end(m);
+    groups_leaving_end(gs, m);
     groups_pace_reset(m);
     groups_member_review(m);
     take_back(gs, m, true);

@@ -39,6 +39,7 @@ struct groups {
     struct hashmap by_session; /* members by (group, session) */
     struct u64map by_id;
     struct u64map members;
+    uint64_t leaving; /* of those */
     struct id_index entries;
     struct wheel *members_due;
     struct wheel *groups_due;

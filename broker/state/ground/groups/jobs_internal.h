@@ -79,7 +79,7 @@ void groups_refusals_lapse(struct groups *gs, struct group *g);
 /* When the member has to leave; GROUP_NEVER if it need not. */
 uint64_t groups_leave_deadline(const struct group_member *m);
 /* Ends the state of leaving, if the member is in it. Its row is touched. */
-void groups_leaving_end(struct group_member *m);
+void groups_leaving_end(struct groups *gs, struct group_member *m);
 
 /* ---- returns.c */
 /* As groups_entry_take_back(), with an explicit cause. */

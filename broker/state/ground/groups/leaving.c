@@ -20,6 +20,7 @@ void groups_unsubscribe(struct groups *gs, struct group_member *m)
     m->leaving = true;
     m->unsubscribed_ms = gs->now_ms;
     g->leaving++;
+    gs->leaving++;
     groups_member_serves_changed(m);
     groups_recall(gs, m);
     groups_member_arm(gs, m);
@@ -36,9 +37,10 @@ uint64_t groups_leave_deadline(const struct group_member *m)
                : GROUP_NEVER;
 }
 
-void groups_leaving_end(struct group_member *m)
+void groups_leaving_end(struct groups *gs, struct group_member *m)
 {
     m->group->leaving -= m->leaving;
+    gs->leaving -= m->leaving;
     m->leaving = false;
     m->unsubscribed_ms = 0;
 }
