@@ -278,7 +278,7 @@ if(TARGET avocetd AND PYTHON3)
       ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>;AVOCET_BUILD=${CMAKE_BINARY_DIR}")
   endforeach()
 
-  deep_only(deploy_kubernetes)
+  deep_only(deploy_kubernetes deploy_keys_upgrade)
   set_tests_properties(deploy_chart PROPERTIES TIMEOUT 800)
   set_tests_properties(deploy_upgrade PROPERTIES PROCESSORS 3)
   # These start from 0.2.0, which the first tier does not build.

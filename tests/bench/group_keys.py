@@ -4,6 +4,7 @@
     group_keys.py blocked [--count 10000]    CPU time of a healthy job beside failing keys
     group_keys.py scale [--count 640]        jobs of 50 ms on 64 keys, with one and eight members
     group_keys.py fair [--count 1000000]     the wait of a new key beside another key's backlog
+    group_keys.py drain [--count 500000]     consuming a backlog of 100 jobs for each key, by policy
     group_keys.py members [--count 5000]     CPU time of a job by strategy and number of members
 """
 import argparse
@@ -109,6 +110,21 @@ def fair(count=1000000):
         worker.stop()
 
 
+def drain(count=500000):
+    for policy in ({"declared": True}, {"ordered": True}, {"strategy": "hash_topic"},
+                   {"fair": True}):
+        with Cluster(1, options=SMALL_NODES) as cluster:
+            leader, crowd = declare(cluster, **policy), Crowd()
+            publish_keyed(leader.mqtt, ((f"j/{n % (count // 100)}", b"job".ljust(500))
+                                        for n in range(count)))
+            start, before = time.monotonic(), cpu_us(leader)
+            group = [crowd.join_group(leader.mqtt, f"m{n}", GROUP) for n in range(4)]
+            wait_until(lambda: sum(len(m.got) for m in group) >= count, 600, "the backlog")
+            print(f"{policy}: {count / (time.monotonic() - start):.0f} jobs a second, "
+                  f"{(cpu_us(leader) - before) / count:.1f} us each")
+            crowd.close()
+
+
 def members(count=5000):
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     for size in (10, count):
@@ -123,7 +139,7 @@ def members(count=5000):
 
 
 def main():
-    loads = {load.__name__: load for load in (blocked, scale, fair, members)}
+    loads = {load.__name__: load for load in (blocked, scale, fair, drain, members)}
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("load", choices=loads)

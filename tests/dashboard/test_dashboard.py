@@ -392,6 +392,20 @@ class DashboardTest(unittest.TestCase):
         replayed = consumer.message()
         self.assertEqual(replayed.payload, b"second")
 
+    def test_a_fair_group_shows_its_keys(self):
+        group = "/api/v5/shared_groups/%24queue%2Fturns%2F%23"
+        self.node.api(group, "PUT", {"declared": True})
+        self.addCleanup(self.node.api, group, "DELETE")
+        self.addCleanup(self.node.api, group + "/drain", "POST", {})
+        for topic in ("turns/a", "turns/a", "turns/b"):
+            self.node.api("/api/v5/publish", "POST", {"topic": topic, "payload": "x", "qos": 1})
+        self.go("groups/%24queue%2Fturns%2F%23")
+        self.wait(".pager", "of 3")
+        self.click("button", "Edit policy")
+        self.click("dialog label", "Fair: keys take turns")
+        self.click("dialog button", "Save")
+        self.wait("p", "Keys with waiting messages: 2. Blocked: 0.")
+
     def test_jobs_are_paused_retried_and_deleted(self):
         group = "/api/v5/shared_groups/%24queue%2Fcontrol"
         self.node.api(group, "PUT", {"on_reject": "retry", "retry_min_s": 600})

@@ -57,8 +57,9 @@ class KeyTest(KeyCase):
 
     def test_eight_failing_keys(self):
         group = self.fail_keys("eight", 8)
+        rows = self.call(group, "/keys")["data"]
         self.assertCountEqual(
-            [(row["key"], row["depth"], row["blocked"]) for row in self.call(group, "/keys")["data"]],
+            [(row["key"], row["depth"], row["blocked"]) for row in rows],
             [(f"eight/{n}", 125, "retry") for n in range(8)])
         self.assertRegex(ctl(self.nodes[0], "groups", "keys", group).stdout,
                          r"eight/3 +125 .* retry")
@@ -84,6 +85,9 @@ class KeyTest(KeyCase):
         self.publish("hung", numbered(b"job", 3000, 30000), 300)
         wait_until(lambda: [len(m.got) for m in members[1:]] == [11 * n for n in keys[1:]], 60,
                    "the other members have all their jobs")
+        wait_until(lambda: self.call(group, "/keys")["blocked"] == keys[0], 10, "its keys")
+        self.assertEqual({(row["blocked"], row["clientid"])
+                          for row in self.call(group, "/keys")["data"]}, {("member", "m0")})
 
     def test_keys_move_to_workers_that_join(self):
         group = "$queue/join/#"
@@ -170,6 +174,29 @@ class PermissionTest(KeyCase):
         self.crowd.wait(200)
         self.expect_order(reader.got, 200, 20)
         self.assertEqual((stranger.got, self.call(group)["dead_letters"]), ([], 0))
+
+
+@tier.deep_only
+class SmallMemoryTest(KeyCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = cls.enterClassContext(Cluster(1, options=["max_queue_memory 1MiB"]))
+        cls.nodes = cls.cluster.nodes
+
+    def has_alarm(self):
+        alarms = self.nodes[0].api("/api/v5/alarms")[1]["data"]
+        return "blocked_keys_high" in [alarm["name"] for alarm in alarms]
+
+    def test_more_keys_than_lanes_raise_an_alarm(self):
+        group = "$queue/small/#"
+        self.set_policy(group, on_reject="retry", retry_min_s=600, **ORDERED)
+        RejectingConsumer(self.crowd, self.nodes[0].mqtt, group)
+        self.publish("small", numbered(b"bad", 3000, 1000), 3000)
+        self.publish("small/good", numbered(b"good", 100), 100)
+        self.crowd.wait(85)  # one bucket in 25 has a lane
+        wait_until(self.has_alarm, 30, "the alarm")
+        self.call(group, "/drain", "POST", {})
+        wait_until(lambda: not self.has_alarm(), 30, "the end of the alarm")
 
 
 if __name__ == "__main__":

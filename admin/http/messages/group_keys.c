@@ -10,6 +10,8 @@
 
 /* So many blocked keys are listed, and as many others. */
 #define KEYS_LISTED 20U
+/* With more members, only the listed keys on disk are matched to theirs. */
+#define RANKED_MEMBERS_MAX 64U
 
 struct key_row {
     struct key_load load; /* with the jobs of its lane */
@@ -71,6 +73,13 @@ static void rank(struct ranking rankings[2], struct key_row row)
     r->rows[at] = row;
 }
 
+static const struct group_member *home_of(struct group *g,
+                                          const struct lane *lane)
+{
+    uint64_t key = lane->side->key;
+    return groups_home(g, lane->side->is_exact ? groups_bucket(g, key) : key);
+}
+
 static void rank_keys(struct group *g, struct ranking rankings[2])
 {
     size_t cursor = 0;
@@ -86,7 +95,10 @@ static void rank_keys(struct group *g, struct ranking rankings[2])
     while (g->sides != NULL &&
            (lane = u64map_next(&g->sides->by_key, &cursor, &key)) != NULL) {
         if (g->keys == NULL || groups_key_load(g, key).key != key) {
-            rank(rankings, (struct key_row){.load.key = key, .lane = lane});
+            load = (struct key_load){.key = key};
+            load.member =
+                g->member_count <= RANKED_MEMBERS_MAX ? home_of(g, lane) : NULL;
+            rank(rankings, (struct key_row){.load = load, .lane = lane});
         }
     }
 }
@@ -101,12 +113,9 @@ static json_t *row_json(const struct machine *m, struct group *g,
     } else if (row->lane != NULL && row->lane->side->label != NULL) {
         text = bytes_str(row->lane->side->label);
     }
-    bool is_bucket = row->lane != NULL && !row->lane->side->is_exact;
     const struct group_member *member =
-        load->member != NULL
-            ? load->member
-            : groups_home(g,
-                          is_bucket ? load->key : groups_bucket(g, load->key));
+        load->member == NULL && row->lane != NULL ? home_of(g, row->lane)
+                                                  : load->member;
     struct machine_session s;
     bool found =
         member != NULL && machine_session_by_id(m, member->session, &s);

@@ -10,7 +10,8 @@
 
 #include "broker/state/model/events.h"
 
-/* The limits of one command. One message may exceed the bytes. */
+/* The limits of one command. One message may exceed the bytes. Sinks rely on
+ * them being at least those of SINK_HOLD. */
 #define SET_ASIDE_JOBS_MAX  1000U
 #define SET_ASIDE_BYTES_MAX (4U << 20) /* of message_size() */
 

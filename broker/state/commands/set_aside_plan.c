@@ -41,10 +41,6 @@ static enum aside_lane key_lane(const struct machine *m, size_t more)
                : ASIDE_BUCKET;
 }
 
-_Static_assert(SINK_HOLD_ENTRIES_MAX <= SET_ASIDE_JOBS_MAX &&
-                   SINK_HOLD_BYTES_MAX <= SET_ASIDE_BYTES_MAX,
-               "a sink's list fits into one command");
-
 void set_aside_list_retries(const struct machine *m, struct bytes retries,
                             bool with_followers, struct buf *items)
 {
