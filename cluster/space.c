@@ -89,10 +89,9 @@ static uint64_t file_limit(const struct space_store *s,
                            const struct space_usage *u)
 {
     uint64_t map_limit = s->file > u->map_size ? s->file : u->map_size;
-    return s->disk_size == 0
-               ? map_limit
-               : min(map_limit,
-                     max(s->file, s->allocated) + s->disk_free + u->ballast);
+    return s->disk_size == 0 ? map_limit
+                             : min(map_limit, max(s->file, s->allocated) +
+                                                  s->disk_free + u->ballast);
 }
 
 /* It doubles with the state, up to the reserve. It is released in one piece

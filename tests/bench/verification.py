@@ -7,8 +7,8 @@ import sys
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).parents[1] / "operations"))
-import incident
-from harness import Cluster, wait_until
+import incident  # noqa: E402
+from harness import Cluster, wait_until  # noqa: E402
 
 
 def verifier_seconds(node):

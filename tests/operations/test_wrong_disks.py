@@ -1,5 +1,7 @@
 """Nodes start with empty, old or foreign volumes, or at new addresses."""
+import pathlib
 import shutil
+import subprocess
 import time
 import unittest
 
@@ -87,6 +89,50 @@ class IdentityTest(unittest.TestCase):
             self.assertEqual(len(identities - {None}), 3)
 
 
+@deep_only
+class ReleasedVolumeTest(unittest.TestCase):
+    """Volumes of version 0.3.0 have no identity."""
+    sent = jobs("job", 20)
+
+    def stopped_cluster(self):
+        script = pathlib.Path(__file__).parents[1] / "deploy" / "released.sh"
+        program = subprocess.check_output([script, "0.3.0"], text=True).strip()
+        cluster = Cluster(3)
+        for node in cluster.nodes:
+            node.program = program
+        self.enterContext(cluster)
+        declare(cluster.nodes[0])
+        submit(cluster.nodes[0], self.sent)
+        kill(cluster.nodes)
+        for node in cluster.nodes:
+            node.program = None
+        shutil.copytree(volume(cluster.nodes[0]), volume(cluster.nodes[0], "old"))
+        return cluster
+
+    def return_old_volume(self, cluster):
+        node = cluster.nodes[0]
+        cluster.start()
+        wait_until(lambda: state(node)["identity"], 20, "the cluster has an identity")
+        node.kill()
+        attach(node, "old")
+        node.start()
+        return node
+
+    def test_the_upgraded_cluster_knows_it(self):
+        cluster = self.stopped_cluster()
+        node = self.return_old_volume(cluster)
+        wait_whole(cluster)
+        self.assertEqual(consume(node), self.sent)
+
+    def test_a_newly_founded_cluster_does_not(self):
+        cluster = self.stopped_cluster()
+        for node in cluster.nodes:
+            shutil.rmtree(volume(node))
+        node = self.return_old_volume(cluster)
+        self.assertIn("different cluster", wait_alarm(node, "cluster_conflict"))
+        cluster.nodes[1].wait_serving()
+
+
 class OldCopyTest(unittest.TestCase):
     sent = jobs("job", 100)
 
@@ -99,7 +145,7 @@ class OldCopyTest(unittest.TestCase):
         copied.pause()
         shutil.copytree(volume(copied), volume(copied, "snapshot"))
         copied.resume()
-        wait_until(lambda: not state(leader)["members"][absent.number - 1]["live"], 20, "it is down")
+        wait_until(lambda: not state(leader)["members"][absent.number - 1]["live"], 20, "down")
         submit(leader, self.sent)
         return leader, absent, copied
 

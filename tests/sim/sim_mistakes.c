@@ -336,7 +336,7 @@ void sim_mistakes_drive(struct sim *s)
     s->replicas = 0;
     s->faults = 0;
     s->lossy = s->reorder = false; /* a real link loses no greeting */
-    s->disk_max = s->storm ? 30 * SIM_MS : s->disk_max;
+    s->disk_max = s->storm ? (uint64_t)30 * SIM_MS : s->disk_max;
     s->cache_bytes = 128u << 10; /* the load outruns snapshots with far less */
     shuffle(&r);
     found_twice(&r);
