@@ -117,6 +117,7 @@ static void take_tls(struct http *h, struct tls_item *t)
 {
     http_tls_close(h->tls);
     h->tls = t->tls;
+    connections_enable_tls(h->connections);
     mem_free(t);
 }
 
@@ -388,6 +389,9 @@ int http_start(struct http **out, const struct http_options *opt, char *error)
     }
     h->connections = connections_create(h->listener);
     connections_set_limit(h->connections, cfg->admin_max_connections);
+    if (h->tls != NULL) {
+        connections_enable_tls(h->connections);
+    }
     h->auth = auth_create();
     h->own.one_time = opt->one_time;
     if (!opt->one_time) {

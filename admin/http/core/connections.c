@@ -61,7 +61,7 @@ struct http_connection {
 
 struct connections {
     struct evconnlistener *listener;
-    struct handshaker *handshaker; /* NULL before the first handshake */
+    struct handshaker *handshaker; /* NULL: no TLS, or stopped */
     struct event *adopt;
     struct u64map by_stream;
     struct list phases[PHASES]; /* each oldest first */
@@ -257,10 +257,6 @@ static void adopt(struct http_connection *c)
     set_phase(c, PHASE_WAITING, 0);
     struct ssl_st *ssl = bufferevent_openssl_get_ssl(c->stream);
     if (ssl != NULL) {
-        if (c->all->handshaker == NULL) {
-            c->all->handshaker =
-                handshaker_start(bufferevent_get_base(c->stream), on_handshake);
-        }
         char *address = NULL;
         ev_uint16_t port = 0;
         evhttp_connection_get_peer(connection, &address, &port);
@@ -391,6 +387,14 @@ struct connections *connections_create(struct evconnlistener *listener)
         list_init(&all->phases[i]);
     }
     return all;
+}
+
+void connections_enable_tls(struct connections *all)
+{
+    if (all->handshaker == NULL && !all->stopped) {
+        all->handshaker = handshaker_start(
+            evconnlistener_get_base(all->listener), on_handshake);
+    }
 }
 
 void connections_set_limit(struct connections *all, size_t limit)

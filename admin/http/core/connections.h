@@ -24,6 +24,8 @@ struct evhttp_request;
 
 /* Pauses and resumes `listener` from now on. */
 struct connections *connections_create(struct evconnlistener *listener);
+/* Must precede the first stream that uses TLS. May be repeated. */
+void connections_enable_tls(struct connections *all);
 /* Sets admin_max_connections. At most half of the process's file descriptors
  * are used, whatever it says. */
 void connections_set_limit(struct connections *all, size_t limit);

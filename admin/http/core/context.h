@@ -68,8 +68,8 @@ struct http {
     struct own_account own;
     json_t *used_keys;          /* copies of stored API keys, by name */
     uint64_t used_keys_version; /* replica_settings_version() of them */
-    json_t *file_keys;      /* key_file_load() */
-    bool anonymous_metrics; /* admin_prometheus_anonymous */
+    json_t *file_keys;          /* key_file_load() */
+    bool anonymous_metrics;     /* admin_prometheus_anonymous */
     struct alarm_options alarm_options;
     struct audit *audit;
     /* Called before each request is answered; records it in the audit log. */
@@ -90,7 +90,7 @@ struct http {
     struct list turns;                /* turn_take() */
     unsigned calls;               /* pending jobs that finish in bounded time */
     size_t submits, submit_bytes; /* commands in flight */
-    unsigned visits;              /* see job_cluster() */
+    size_t visits;                /* see job_cluster() */
     struct list waiting_visits;
     bool evacuated; /* from the start of an evacuation until it is stopped */
     bool stopping;  /* only finishes pending requests */
