@@ -385,6 +385,16 @@ if(mqttload_sources)
   add_executable(keyload bench/keyload.c)
   target_link_libraries(keyload PRIVATE flags OpenSSL::SSL)
 
+  if(TARGET avocetd AND PYTHON3 AND NOT SANITIZE)
+    # The bystander's limit allows for a busy machine.
+    add_test(NAME bench_tenfold
+      COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/bench/tenfold.py --wait-ms 500)
+    set_tests_properties(bench_tenfold PROPERTIES TIMEOUT 1800 LABELS bench
+      RUN_SERIAL TRUE ENVIRONMENT
+      "AVOCETD=$<TARGET_FILE:avocetd>;MQTTLOAD=$<TARGET_FILE:mqttload>")
+    deep_only(bench_tenfold)
+  endif()
+
   # What a message costs, in instructions. Other load makes the batches smaller
   # and the count higher.
   find_program(VALGRIND valgrind)

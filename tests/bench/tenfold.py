@@ -9,12 +9,12 @@ with a cold page cache, and runs the dimension's operations in random order. Cos
 It exits with 1 if a cost more than doubles, or if a bystander's request waits too long."""
 import argparse
 import contextlib
-import os
 import random
 import sys
 import threading
 import time
 import urllib.parse
+import warnings
 
 import brokers
 import keyload
@@ -73,8 +73,10 @@ class Trial:
 
     @contextlib.contextmanager
     def watched(self):
-        if os.geteuid() == 0:
+        try:
             usage.evict_state(self.node.process.pid)
+        except PermissionError:
+            warnings.warn("without CAP_SYS_NICE, the page cache stays warm")
         bystander = Bystander(self.node)
         bystander.start()
         try:
@@ -275,8 +277,6 @@ def main():
     options = parser.parse_args()
     if not set(options.dimensions) <= set(known):
         parser.error("the dimensions are " + ", ".join(known))
-    if os.geteuid() != 0:
-        print("Without root, the page cache stays warm.")
     print(page.line(["Dimension", "Operation", "CPU µs", "At ten times", "Ratio", "Wait ms", ""]))
     before = usage.totals([])
     flagged = sum(compare(known[name], options) for name in options.dimensions)
