@@ -195,7 +195,7 @@ class SmallMemoryTest(KeyCase):
         self.publish("small/good", numbered(b"good", 100), 100)
         self.crowd.wait(85)  # one bucket in 25 has a lane
         wait_until(self.has_alarm, 30, "the alarm")
-        self.call(group, "/drain", "POST", {})
+        self.call(group, "/drain", "POST", {}, status=204)
         wait_until(lambda: not self.has_alarm(), 30, "the end of the alarm")
 
 
