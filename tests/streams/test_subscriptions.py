@@ -1,4 +1,5 @@
-"""Each prefix and option of a subscription takes effect, or is refused."""
+"""Each prefix and option of a subscription takes effect, or is refused or reported."""
+import pathlib
 import unittest
 
 from stream_case import StreamCase, user_property
@@ -13,10 +14,19 @@ class OptionsTest(StreamCase):
         client = self.connect()
         for topics in "$exclusive/x", "$oshare/g/x", "$delayed/#", "$events/#", "$queue/$events/#":
             self.assertEqual(client.subscribe(topics, 1), [0x8F], topics)
-        self.assertEqual(client.subscribe("$queue/x", 1, options=NO_LOCAL), [0x83])
-        self.assertEqual(
-            client.subscribe("x", 1, properties=user_property("stream-offset", "earliest")), [0x83])
         self.assertEqual(client.subscribe("$exclusively/x", 1), [1])
+
+    def test_an_option_without_effect_still_delivers_and_is_logged(self):
+        client = self.connect()
+        self.assertEqual(client.subscribe("$queue/0", 1, options=NO_LOCAL), [1])
+        self.assertEqual(
+            client.subscribe("1", 1, properties=user_property("stream-offset", "earliest")), [1])
+        for number in 0, 1:
+            self.connect().publish(str(number), str(number), 1)
+            self.expect(client, [number])
+        log = pathlib.Path(self.node.log).read_text()
+        self.assertIn("No Local has no effect", log)
+        self.assertIn("stream-offset has no effect", log)
 
     def test_a_filter_must_match_some_topic_of_its_stream(self):
         self.create(topic_filter="a/+/c")
@@ -39,6 +49,16 @@ class OptionsTest(StreamCase):
                 message, = self.expect(client, [number])
                 self.assertEqual(bool(message.retain), options != 0, topics)
                 self.assertIn(b"\x0b\x07", message.properties, topics)
+
+
+class MountTest(StreamCase):
+    options = ("mount_point a/",)
+
+    def test_events_is_an_ordinary_level_under_a_mount_point(self):
+        client = self.connect()
+        self.assertEqual(client.subscribe("$events/#"), [0])
+        client.publish("$events/x", "1")
+        self.assertEqual(client.message().payload, b"1")
 
 
 class RetainedTest(StreamCase):

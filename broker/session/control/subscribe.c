@@ -6,6 +6,7 @@
 #include "broker/mqtt/stream_filter.h"
 #include "broker/mqtt/topic.h"
 #include "broker/session/containers/pending.h"
+#include "broker/session/control/futile.h"
 #include "broker/session/control/stream.h"
 #include "broker/session/control/system_internal.h"
 #include "broker/session/core/audit.h"
@@ -408,22 +409,6 @@ struct packet_terms {
     bool needs_stream; /* it has an offset, and only one filter */
 };
 
-/* Other brokers give these prefixes a meaning, or no subscriber gets what is
- * published under them. */
-static bool is_silent(struct bytes full)
-{
-    static const char *const prefixes[] = {"$exclusive", "$oshare", "$delayed",
-                                           "$events"};
-    struct topic_filter t;
-    bool valid = topic_filter_parse(&t, full) == 0;
-    for (size_t i = 0; valid && i < sizeof prefixes / sizeof *prefixes; i++) {
-        if (topic_starts_with(t.filter, prefixes[i])) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static void subscribe_one(struct session *s, struct exchange_subscribe *x,
                           const struct packet_filter *p,
                           struct packet_terms terms, bool denied)
@@ -435,13 +420,8 @@ static void subscribe_one(struct session *s, struct exchange_subscribe *x,
         f->reason = terms.has_bad_offset
                         ? REASON_IMPLEMENTATION_SPECIFIC
                         : stream_refusal(s, &parsed, f->offset);
-    } else if (f->reason == 0 && terms.needs_stream) {
-        f->reason = REASON_IMPLEMENTATION_SPECIFIC;
-    }
-    if (f->reason == 0 && is_silent(p->filter)) {
+    } else if (f->reason == 0 && futile_filter(s, p->filter)) {
         f->reason = REASON_TOPIC_FILTER_INVALID;
-    } else if (f->reason == 0 && p->no_local && parsed.group.len > 0) {
-        f->reason = REASON_IMPLEMENTATION_SPECIFIC;
     }
     f->qos = p->qos < s->qos_max ? p->qos : s->qos_max;
     uint32_t number = f->reason == 0 ? find(s, f->full) : ROUTER_NONE;
@@ -453,6 +433,7 @@ static void subscribe_one(struct session *s, struct exchange_subscribe *x,
         counter_add(COUNTER_PACKETS_SUBSCRIBE_ERROR, 1);
         return;
     }
+    futile_options_log(s, &parsed, p->no_local, terms.needs_stream);
     bool shared = topic_filter_joins(&parsed);
     s->bound |= shared;
     f->qos = f->reason;
