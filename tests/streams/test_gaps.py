@@ -56,6 +56,15 @@ class GapTest(GapCase):
         self.publish([500])
         self.expect(self.reader(group), [500])
 
+    def test_a_purge_says_when_its_count_is_an_upper_bound(self):
+        self.create()
+        whole = self.declare()
+        filtered = f"{whole}/+/t"
+        self.call(200, "PUT", group_path(filtered), {"declared": True})
+        self.publish(range(100))
+        self.assertIn("upper bound", ctl(self.node, "groups", "purge", filtered, code=1).stderr)
+        self.assertNotIn("upper bound", ctl(self.node, "groups", "purge", whole, code=1).stderr)
+
     def test_a_message_above_the_limit_waits_as_a_dead_letter(self):
         self.create("64KiB")
         reader, bystander = self.reader(self.filter), self.reader(self.name + "/#")

@@ -30,6 +30,7 @@ struct groups_job {
     struct bytes wanted; /* one subscription; points into the request */
     struct buf setting;  /* its name; then its value */
     uint64_t id, left;   /* of the group; what waits in it */
+    uint64_t unfiltered; /* of those: a reader may yet leave them out */
 };
 
 static void groups_drop(struct job *j)
@@ -165,6 +166,9 @@ static void get_run(void *owner, struct job *j)
     }
     g->id = group->row.key;
     g->left = group_depth(group);
+    if (group->stream.filter.topics.len > 0 || group->stream.at.no_local) {
+        g->unfiltered = group_unread(group);
+    }
     group_row_put(&g->rows, group);
     LIST_FOREACH_LINK (it, &group->members) {
         member_put(&g->members, m, container_of(it, struct group_member, link));
@@ -311,6 +315,13 @@ static void get_done(struct request *q, struct job *j)
     if (!there) {
         show_done(q);
         return;
+    }
+    if (g->unfiltered > 0) {
+        request_warn(q,
+                     "the count is an upper bound: it includes %llu unread "
+                     "messages of the stream, which may not match this "
+                     "reader's filter",
+                     (unsigned long long)g->unfiltered);
     }
     s->members = json_array();
     set(s->group, "members", s->members);

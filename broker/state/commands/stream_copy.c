@@ -20,7 +20,9 @@ struct copy {
     /* The reader's position before and after. For a reader that is seeking,
      * `to` is what the search has found, and there are no records. */
     uint64_t from, to;
-    struct bytes records; /* a blob of lane_record_encode() each */
+    /* A blob of lane_record_encode() each. From level 4 on, an empty blob
+     * stands for a message that salvage has removed. */
+    struct bytes records;
 };
 
 static void put_copy(struct buf *out, const struct group *g, uint64_t to,
@@ -183,16 +185,34 @@ struct copying {
     size_t used;           /* bytes of the command, without `records` */
     struct buf records;
     struct buf json, note, value; /* scratch */
+    uint32_t position;            /* after the last record or hole */
+    bool reports_holes;
     bool is_malformed;
 };
+
+static void add_holes(struct copying *c, uint32_t end)
+{
+    for (; c->reports_holes && c->position != end; c->position++) {
+        buf_add_blob(&c->records, (struct bytes){0});
+    }
+}
 
 static bool add_record(void *ctx, const struct lane_item *item)
 {
     struct copying *c = ctx;
     struct stream_message message;
     c->is_malformed = !stream_message_decode(&message, &item->record);
-    if (c->is_malformed || stream_reader_omits(c->reader, &message)) {
-        return !c->is_malformed;
+    if (c->is_malformed) {
+        return false;
+    }
+    if (message.ts >
+        c->reader->stream.at.ts) { /* else they precede its start */
+        add_holes(c, item->receipt.position);
+    }
+    c->position = item->receipt.position;
+    if (stream_reader_omits(c->reader, &message)) {
+        c->position++;
+        return true;
     }
     /* The limits count the message that the reader gets. */
     buf_clear(&c->json);
@@ -213,6 +233,7 @@ static bool add_record(void *ctx, const struct lane_item *item)
         value = buf_bytes(&c->value);
     }
     buf_add_blob(&c->records, value);
+    c->position++;
     c->room.count--;
     c->room.bytes -= min_u64(c->room.bytes, size);
     return true;
@@ -246,7 +267,9 @@ static int propose_records(struct copying *c, const struct lane_read *read,
 {
     uint32_t covered = 0;
     buf_clear(&c->records);
+    c->position = range->from;
     int rc = lane_read_walk(read, range, add_record, c, &covered);
+    add_holes(c, range->from + covered);
     *moved = covered > 0;
     if (*moved) {
         put_copy(copies, c->reader, c->reader->stream.at.next + covered,
@@ -271,7 +294,7 @@ static struct group *reader_of_range(const struct machine *m,
 int stream_copy_propose(struct machine *m, const struct lane_read *read,
                         size_t used, struct buf *copies)
 {
-    struct copying c = {0};
+    struct copying c = {.reports_holes = machine_level(m) >= STREAM_GAPS_LEVEL};
     bool all_moved = true;
     bool any_moved = false;
     int rc = 0;
@@ -390,8 +413,16 @@ static void add_messages(struct machine *m, struct group *g,
     at->next = copy->to;
     struct reader r = reader_of(copy->records);
     struct stream_message message;
-    while (reader_left(&r) > 0 && decode(&message, reader_blob(&r))) {
-        stream_reader_add(m, g, &message);
+    while (reader_left(&r) > 0) {
+        struct bytes value = reader_blob(&r);
+        if (decode(&message, value)) {
+            stream_reader_add(m, g, &message);
+        } else if (value.len == 0 && !r.failed &&
+                   machine_level(m) >= STREAM_GAPS_LEVEL) {
+            stream_reader_skip(m, g, 1);
+        } else {
+            break;
+        }
     }
     stream_reader_catch_up(m, g);
     groups_settle(m->groups, g);

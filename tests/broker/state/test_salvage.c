@@ -273,6 +273,9 @@ static void check_stream(const struct salvage_report *report, bool has_gap)
     const struct group *g = groups_named(f->m[0]->groups, bytes_str(READER));
     unsigned next = 0;
     unsigned missing = w.published;
+    uint64_t skipped = g->stream.at.skipped;
+    struct stream_info stream;
+    f->at.level = 3 + below(2);
     (void)fixture_setting(f, "queue_head_max", "");
     (void)fixture_apply(f, 1,
                         &(struct command){.type = COMMAND_SEEK,
@@ -292,6 +295,10 @@ static void check_stream(const struct salvage_report *report, bool has_gap)
     }
     cr_assert_leq(missing, reported(report, SALVAGE_GROUP, 0) +
                                reported(report, SALVAGE_FANOUT, 0) + has_gap);
+    cr_assert(stream_find(f->m[0], bytes_str("s"), &stream));
+    uint64_t holes = stream.next - stream.first - stream.messages;
+    cr_assert_eq(g->stream.at.skipped - skipped,
+                 f->at.level >= STREAM_GAPS_LEVEL ? holes : 0);
     set_stream(NULL);
     (void)fixture_refill(f);
 }
