@@ -120,6 +120,12 @@ static bool is_array(const char *text)
     for (size_t i = item_length(text); i-- > 0;) {
         depth += (text[i] == '[') - (text[i] == ']');
     }
+    if (depth == 0 && text[item_length(text)] == ',') {
+        json_t *whole = json_loads(text, 0, NULL);
+        bool is_json = whole != NULL;
+        json_decref(whole);
+        return is_json;
+    }
     return depth > 0 ||
            strchr("\"']", text[1 + strspn(text + 1, SPACE "0123456789")]) !=
                NULL;

@@ -67,6 +67,14 @@ Test(option, escaping_makes_the_body_text_in_either_order)
     EXPECT_OPTIONS("{\"body\": \"[]\"}", "body", "[]");
 }
 
+Test(option, the_first_of_several_templates_can_be_an_array)
+{
+    EXPECT_OPTIONS("{\"parameters\": [\"[\\\"${id}\\\"]\", \"${qos}\"]}",
+                   "parameters", "[\"${id}\"],${qos}");
+    EXPECT_OPTIONS("{\"parameters\": [\"a]\", \"b\"]}", "parameters",
+                   "[\"a]\", \"b\"]");
+}
+
 Test(option, a_wrong_value_sets_nothing)
 {
     json_t *o = json_pack("{s:s}", "url", "x");
