@@ -282,7 +282,8 @@ if(TARGET avocetd AND PYTHON3)
   set_tests_properties(deploy_chart PROPERTIES TIMEOUT 800)
   set_tests_properties(deploy_upgrade PROPERTIES PROCESSORS 3)
   # These start from 0.2.0, which the first tier does not build.
-  deep_only(deploy_owners_upgrade deploy_steps_upgrade deploy_streams_upgrade)
+  deep_only(deploy_owners_upgrade deploy_steps_upgrade deploy_streams_upgrade
+            deploy_sinks_upgrade)
   function(upgrade_from release)
     foreach(name ${ARGN})
       add_test(NAME deploy_${name}_${release}

@@ -24,6 +24,11 @@ struct message_identity identity_of(const struct message_parts *message,
     return found;
 }
 
+uint64_t identity_number(struct bytes publisher, uint64_t number)
+{
+    return or_else(identity_tag_decode(publisher).id.number, number);
+}
+
 size_t identity_tag_size(struct bytes publisher)
 {
     if (publisher.len < 2 || publisher.p[0] != MARKER ||

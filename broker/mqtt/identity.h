@@ -17,6 +17,10 @@
 #define IDENTITY_PUBLISHER_MAX                                                 \
     (IDENTITY_TAG_MAX + TIMER_TAG_MAX + MESSAGE_PUBLISHER_MAX)
 
+/* Set in the number of a timer's firing, and in that of no stored body. Its
+ * first hexadecimal digit is a letter, so it cannot pass for a job-id. */
+#define IDENTITY_DERIVED_BITS (UINT64_C(3) << 62)
+
 /* Shown as 32 hexadecimal digits. The time keeps ids distinct when the numbers
  * start anew, in another cluster. */
 struct message_id {
@@ -33,6 +37,8 @@ struct message_identity {
 /* `number` is that of the message's body. */
 struct message_identity identity_of(const struct message_parts *message,
                                     uint64_t number);
+/* The second half of its id, which is its msgid in a group. */
+uint64_t identity_number(struct bytes publisher, uint64_t number);
 
 /* These two accept any input. Without a tag, the result is zero. */
 struct message_identity identity_tag_decode(struct bytes publisher);

@@ -13,6 +13,7 @@ from driver import PATIENCE_S
 from ctl import ctl
 from harness import wait_until
 from http_service import Service
+from kafka import MockKafka
 from postgres import PASSWORD, Postgres
 from test_templates import NodeCase, example
 import tier
@@ -127,6 +128,28 @@ class PathsTest(IdentityCase):
             [("fired", first["id"], None), ("dead_letter", first["id"], None),
              ("dead_letter", second["id"], first["id"])])
 
+    def test_the_end_of_an_id_names_the_job_in_a_queue(self):
+        self.create_stream()
+        self.create("s")
+        queue, reader = ("/shared_groups/" + urllib.parse.quote(group, safe="")
+                         for group in ("$queue/sensors/#", "$queue/$stream/all"))
+        for group in queue, reader:
+            self.call("PUT", group, {"declared": True})
+        client = self.connect("c")
+        client.publish("sensors/a", "plain", 1)
+        for number in range(20):  # the later ones wait on disk
+            client.publish("$delayed/5ms/sensors/a", "x" * 50 * (number + 1), 1)
+        self.expect("s", delivered=21)
+        ends = {item["id"][16:].upper() for item in self.received()}
+        for group in queue, reader:
+            listed = [job["msgid"] for job in self.call("GET", group + "/messages")["data"]]
+            self.assertLessEqual(set(listed), ends)
+            for msgid in {*listed[:2], listed[-1]}:
+                self.assertEqual(self.call("DELETE", f"{group}/messages/{msgid}")["deleted"], 1)
+                self.call("DELETE", f"{group}/messages/{msgid}", status=404)
+            whole, = {item["id"] for item in self.received() if item["id"][16:].upper() == listed[2]}
+            self.assertEqual(self.call("DELETE", f"{group}/messages/{whole}")["deleted"], 1)
+
     @tier.deep_only
     def test_a_firing_has_the_same_id_after_a_restore(self):
         def firings(count):
@@ -186,6 +209,26 @@ class DatabaseTest(IdentityCase):
         expected, found = ([(row["time"], row["celsius"])
                             for row in server.query("SELECT * FROM " + name)] for name in names)
         self.assertEqual((found, len(found)), (expected, 50))
+
+    def test_kafka(self):
+        kafka = self.enterContext(MockKafka())
+        names = "undisturbed", "repaired"
+        for name in names:
+            kafka.create_topic(name)
+        self.disturb({name: {"type": "kafka", "bootstrap_servers": kafka.servers, "topic": name}
+                      for name in names})
+
+        def identities(topic, id_header):
+            records = [dict(header.split("=") for header in line.split(","))
+                       for line in kafka.consume(topic, "-f", "%h\n").decode().splitlines()]
+            return {(record[id_header], record["avocet-published-at"])
+                    for record in records if id_header in record}
+
+        expected = identities("undisturbed", "avocet-message-id")
+        self.assertEqual(len(expected), 50)
+        self.assertEqual(identities("undisturbed", "avocet-original-id"), set())
+        self.assertEqual(identities("repaired", "avocet-original-id"), expected)
+        self.assertLess(expected, identities("repaired", "avocet-message-id"))
 
     def test_postgresql(self):
         server = self.enterContext(Postgres("fsync=off"))

@@ -123,21 +123,19 @@ static void committed(struct request *q, struct job *j)
     }
 }
 
-/* A msgid is hexadecimal and padded with zeros. A job-id is decimal and not
- * padded, so neither can be mistaken for the other. False after answering. */
+/* A job-id is decimal and not padded. A msgid is hexadecimal, and starts with a
+ * zero or has a letter. It is also the second half of the id that sinks and the
+ * history show. False after answering. */
 static bool parse_id(struct request *q, uint64_t *id)
 {
     struct bytes text = request_parameter(q, 1);
-    if (text.len == (size_t)2 * MSGID_DIGITS) {
-        request_error(q, 400, "BAD_REQUEST",
-                      "\"%s\" is a message id of a sink or the history; use "
-                      "the msgid that the list of this group's messages shows",
-                      BYTES_TEXT(text));
-        return false;
+    if (text.len == (size_t)2 * MSGID_DIGITS &&
+        text_hex(bytes_of(text.p, MSGID_DIGITS), id) &&
+        text_hex(bytes_of(text.p + MSGID_DIGITS, MSGID_DIGITS), id)) {
+        return true;
     }
-    bool padded = text.len > 0 && text.p[0] == '0';
-    if (padded ? text.len == MSGID_DIGITS && text_hex(text, id)
-               : text_number(text, id)) {
+    if ((text.len > 0 && text.p[0] != '0' && text_number(text, id)) ||
+        (text.len == MSGID_DIGITS && text_hex(text, id))) {
         return true;
     }
     request_error(q, 400, "BAD_REQUEST",

@@ -6,7 +6,7 @@
 #include "admin/http/messages/listed_message.h"
 #include "base/clock.h"
 #include "base/mem.h"
-#include "broker/mqtt/timer_tag.h"
+#include "broker/mqtt/identity.h"
 #include "broker/replica/backlog.h"
 #include "broker/state/ground/groups/groups.h"
 #include "broker/state/ground/groups/waiting.h"
@@ -49,7 +49,7 @@ static void peek_drop(struct job *j)
 static void add_message(struct peek *p, uint64_t id,
                         const struct message_parts *m)
 {
-    buf_add_u64(&p->rows, id);
+    buf_add_u64(&p->rows, p->letters ? id : identity_number(m->publisher, id));
     listed_message_put(&p->rows, m, &p->payload);
     p->count++;
 }

@@ -4,6 +4,7 @@
 #include "base/counter.h"
 #include "base/mem.h"
 #include "base/planted.h"
+#include "broker/mqtt/identity.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/commands/stream_copy.h"
 #include "broker/state/ground/groups/waiting.h"
@@ -163,7 +164,8 @@ bool refill_is_sought(const struct lane *lane, const struct lane_record *record,
                       const struct lane_request *search)
 {
     struct lane_job job;
-    return search->id != 0 && (search->id == record->id ||
+    uint64_t msgid = identity_number(record->message.publisher, record->id);
+    return search->id != 0 && (search->id == msgid ||
                                (lane_job_decode(&job, lane, record->note) &&
                                 search->id == job.id));
 }

@@ -1,5 +1,6 @@
 /* JOBS: an operator retries or deletes waiting jobs. A job that is not in
  * memory becomes a request on the group's lanes, which the leader searches. */
+#include "broker/mqtt/identity.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/model/machine_internal.h"
@@ -56,7 +57,9 @@ static void change_job(struct machine *m, struct group *g,
                        struct machine_result *result)
 {
     struct group_entry *e = groups_find_job(m->groups, g, c->id);
-    if (c->id == 0 || c->id > m->last_id) {
+    bool is_firing =
+        c->id >= IDENTITY_DERIVED_BITS && machine_level(m) >= IDENTITY_LEVEL;
+    if (c->id == 0 || (c->id > m->last_id && !is_firing)) {
         result->reason = COMMAND_JOBS_NOT_FOUND;
     } else if (e == NULL) {
         request_search(m, g, c, result);

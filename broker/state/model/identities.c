@@ -4,9 +4,6 @@
 #include "base/time/calendar.h"
 #include "broker/state/model/machine_internal.h"
 
-/* No stored body and no timer has a number with this bit. */
-#define DERIVED_BIT (UINT64_C(1) << 63)
-
 static bool has_tags(const struct machine *m)
 {
     return machine_level(m) >= IDENTITY_LEVEL;
@@ -58,8 +55,8 @@ static struct message_id occurrence_of(const struct machine *m,
                            : timer->due_ms;
     uint64_t schedule =
         hash_u64(hash_u64(timer->id) ^ timer->message.published_ms);
-    return (struct message_id){time_ms,
-                               hash_u64(schedule ^ time_ms) | DERIVED_BIT};
+    return (struct message_id){time_ms, hash_u64(schedule ^ time_ms) |
+                                            IDENTITY_DERIVED_BITS};
 }
 
 void identities_fire(const struct machine *m, struct message_parts *message,
@@ -67,7 +64,7 @@ void identities_fire(const struct machine *m, struct message_parts *message,
 {
     if (has_tags(m)) {
         const struct message_id once = {timer->message.published_ms,
-                                        timer->id | DERIVED_BIT};
+                                        timer->id | IDENTITY_DERIVED_BITS};
         const struct message_identity tag = {
             .id = delayed_repeats(timer) ? occurrence_of(m, timer) : once};
         identity_tag_set(message, &tag, storage);

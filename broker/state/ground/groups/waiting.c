@@ -1,32 +1,38 @@
 #include "broker/state/ground/groups/waiting.h"
 
 #include "base/mem.h"
+#include "broker/mqtt/identity.h"
 #include "broker/state/ground/groups/internal.h"
 
 #include <assert.h>
 
 /* ---- finding jobs */
 
+static bool has_msgid(const struct group_entry *e, uint64_t id)
+{
+    return id == identity_number(message_publisher(e->body->message),
+                                 e->body->row.key);
+}
+
 static struct group_entry *find_waiting(const struct ordered *entries,
-                                        const struct body *body)
+                                        uint64_t id)
 {
     struct ordered_pos pos = ordered_first();
     struct group_entry *e = NULL;
-    while ((e = ordered_at(entries, pos)) != NULL && e->body != body) {
+    while ((e = ordered_at(entries, pos)) != NULL && !has_msgid(e, id)) {
         pos = ordered_next(entries, pos);
     }
     return e;
 }
 
-static struct group_entry *find_held(const struct group *g,
-                                     const struct body *body)
+static struct group_entry *find_held(const struct group *g, uint64_t id)
 {
     LIST_FOREACH_LINK (member, &g->members) {
         const struct group_member *m =
             container_of(member, struct group_member, link);
         LIST_FOREACH_LINK (it, &m->entries) {
             struct group_entry *e = container_of(it, struct group_entry, link);
-            if (e->body == body) {
+            if (has_msgid(e, id)) {
                 return e;
             }
         }
@@ -38,13 +44,12 @@ struct group_entry *groups_find_job(const struct groups *gs,
                                     const struct group *g, uint64_t id)
 {
     struct group_entry *e = groups_entry(gs, id);
-    const struct body *body = bodies_get(gs->bodies, id);
-    if (e != NULL || body == NULL) {
-        return e != NULL && e->group == g ? e : NULL;
+    if (e != NULL) {
+        return e->group == g ? e : NULL;
     }
-    e = find_waiting(&g->deferred, body);
-    e = e != NULL ? e : find_waiting(&g->waiting, body);
-    return e != NULL ? e : find_held(g, body);
+    e = find_waiting(&g->deferred, id);
+    e = e != NULL ? e : find_waiting(&g->waiting, id);
+    return e != NULL ? e : find_held(g, id);
 }
 
 bool groups_is_in_backoff(const struct group_entry *e)
