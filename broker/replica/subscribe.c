@@ -143,19 +143,6 @@ static void take_quiet(struct replica *r, struct exchange_subscribe *x)
     replica_post(r, x->worker, &x->item);
 }
 
-/* A follower may not have applied a retained message that another node has
- * acknowledged. It has once an entry of its own is applied. */
-static uint32_t encode_catch_up(const struct replica *r,
-                                const struct exchange_subscribe *x,
-                                struct buf *out)
-{
-    if (r->alone || !x->send_retained || cluster_is_leader(r->cluster)) {
-        return 0;
-    }
-    command_encode(out, &(struct command){.type = COMMAND_INTEREST});
-    return 1;
-}
-
 /* `out` has n commands on the interest. */
 static void propose(struct replica *r, struct subscribing *s, struct buf *out,
                     uint32_t n)
@@ -164,7 +151,6 @@ static void propose(struct replica *r, struct subscribing *s, struct buf *out,
     list_push_back(&r->subscriptions.waiting, &s->link);
     bool needs_log = s->x->durable;
     n += encode_logged(r, s, out, &needs_log);
-    n = n > 0 ? n : encode_catch_up(r, s->x, out);
     if (r->alone && !needs_log) {
         struct machine_result results[2];
         int applied =

@@ -82,6 +82,18 @@ class RetainedTest(StreamCase):
             self.assertTrue(client.expect(mqtt.PUBLISH).retain, number)
             client.close()
 
+    def test_a_filter_that_the_node_has_costs_no_log_entry(self):
+        node = self.cluster.followers()[0]
+
+        def proposed():
+            return node.api("/api/v5/metrics?aggregate=true")[1]["cluster.proposed"]
+
+        client = self.connect(node=node)
+        before = proposed()
+        for _ in range(50):
+            client.subscribe("known")
+        self.assertLess(proposed() - before, 25)
+
 
 if __name__ == "__main__":
     unittest.main()
