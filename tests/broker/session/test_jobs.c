@@ -3,6 +3,7 @@
 
 #include "broker/session/flow/job_report.h"
 #include "broker/session/flow/job_tick.h"
+#include "broker/session/flow/jobs.h"
 
 TestSuite(jobs, .init = job_rig_setup, .fini = rig_teardown);
 
@@ -348,6 +349,44 @@ Test(jobs, a_recalled_group_of_low_priority_gets_the_fifth_place)
     assign(&low, 11, 11);
     puback(high.client, expect_job(high.client, 11));
     expect_job(high.client, 5);
+}
+
+Test(jobs, a_place_stays_free_for_the_next_job_of_a_rate)
+{
+    struct membership paced = clean_member();
+    struct membership bulk = membership_of(paced.client);
+    paced.job.prefetch = bulk.job.prefetch = 1;
+    paced.job.priority = 2;
+    paced.job.interval_ms = 100;
+    assign(&paced, 1, 1);
+    assign(&bulk, 1000, 1001);
+    for (uint64_t id = 1; id <= JOB_PACED_WAIT_MAX_MS / 100; id++) {
+        puback(paced.client, expect_job(paced.client, id));
+        expect_nothing(paced.client);
+        pass_ms(90);
+        assign(&paced, id + 1, id + 1);
+        pass_ms(10);
+    }
+    puback(paced.client, receive_job(paced.client).packet_id);
+    expect_job(paced.client, 1000); /* it does not starve */
+}
+
+Test(jobs, no_job_passes_an_ordered_one_that_was_refused)
+{
+    rig.deliver_decided = true;
+    rig.denied_topic = "job";
+    struct membership m = clean_member();
+    m.job.ordered = true;
+    assign(&m, 1, 2);
+    cr_assert_eq(count_reports(REPORT_RETURN), 0);
+    rig.denied_topic = "other";
+    rig.host.access_generation++;
+    assign(&m, 3, 3);
+    expect_nothing(m.client);
+    cr_assert_eq(last_report(REPORT_RETURN, m.job.member).number, 0);
+    m.job.epoch++;
+    assign(&m, 4, 4);
+    expect_job(m.client, 4);
 }
 
 Test(jobs, a_recall_returns_the_reservations_once_per_epoch)

@@ -185,7 +185,7 @@ Test(transient_jobs, a_job_stays_if_the_other_member_may_not_have_it)
     cr_assert_eq(jobs_of(busy), 5);
 }
 
-Test(transient_jobs, a_hash_strategy_keeps_twenty_jobs_of_a_key_together)
+Test(transient_jobs, a_hash_strategy_keeps_all_jobs_of_a_key_together)
 {
     policy.strategy = SHARE_HASH_TOPIC;
     policy.prefetch = 1;
@@ -194,8 +194,8 @@ Test(transient_jobs, a_hash_strategy_keeps_twenty_jobs_of_a_key_together)
     publish_jobs(20);
     pass_ms(2000);
     cr_assert_eq(jobs_of(a) * jobs_of(b), 0);
-    publish_jobs(1);
-    cr_assert_eq(jobs_of(a) * jobs_of(b), 20);
+    publish_jobs(100);
+    cr_assert(jobs_of(a) == 120 || jobs_of(b) == 120);
 }
 
 Test(transient_jobs, a_sticky_member_passes_nothing_on)

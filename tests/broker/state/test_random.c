@@ -1,5 +1,6 @@
 /* Random command streams: replicas stay equal, loaded ones too, and what is
  * handed over obeys the rules of a session. */
+#include "tests/broker/state/random_groups.h"
 #include "tests/broker/state/random_world.h"
 
 #include "base/time/calendar.h"
@@ -307,22 +308,9 @@ static void do_setting(void)
     static const char *const names[] = {"shared_group", "shared_group/g",
                                         "shared_group/h/s/a",
                                         "shared_group/$queue/s/+"};
-    static const char *const texts[] = {
-        "",
-        "strategy=hash_topic ordered=true ack_timeout_s=3",
-        "strategy=sticky grace_s=5",
-        "strategy=local max_messages=4 overflow=drop_oldest",
-        "strategy=hash_clientid declared=true max_age_s=20",
-        "strategy=least_inflight max_deliveries=2 dead_letter=p/a",
-        "max_deliveries=1 ack_timeout_s=1 dead_letter=s/a",
-        ("on_reject=retry retry_min_s=4 rate_messages=1 max_inflight=5 "
-         "history=true"),
-        "max_age_s=9 on_max_age=dead_letter paused=true history=true"};
-    size_t count = w->f->at.level >= 3 ? 9 : 7;
-    const struct command cmd = {
-        .type = COMMAND_SETTING,
-        .setting = {.name = bytes_str(names[below(4)]),
-                    .value = bytes_str(texts[below(count)])}};
+    const struct command cmd = {.type = COMMAND_SETTING,
+                                .setting = {.name = bytes_str(names[below(4)]),
+                                            .value = random_policy()}};
     put(1 + below(2), &cmd);
 }
 
@@ -353,6 +341,7 @@ static void do_group(void)
         .type = COMMAND_SHELVE_BLOCKED,
         .shelve_blocked.group = bytes_str(names[below(3)])};
     put(1 + below(2), below(2) == 0 ? &jobs : &shelve);
+    random_set_aside(bytes_str(names[below(3)]));
 }
 
 /* Mostly small steps of the calendar; seldom one that is held. */

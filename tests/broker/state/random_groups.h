@@ -1,0 +1,45 @@
+/* Random policies, and moves of jobs that no leader would choose. */
+#ifndef TESTS_BROKER_STATE_RANDOM_GROUPS_H
+#define TESTS_BROKER_STATE_RANDOM_GROUPS_H
+
+#include "broker/state/commands/set_aside.h"
+#include "tests/broker/state/random_world.h"
+
+static inline struct bytes random_policy(void)
+{
+    static const char *const texts[] = {
+        "",
+        "strategy=hash_topic ordered=true ack_timeout_s=3",
+        "strategy=sticky grace_s=5",
+        "strategy=local max_messages=4 overflow=drop_oldest",
+        "strategy=hash_clientid declared=true max_age_s=20",
+        "strategy=least_inflight max_deliveries=2 dead_letter=p/a",
+        "max_deliveries=1 ack_timeout_s=1 dead_letter=s/a",
+        ("on_reject=retry retry_min_s=4 rate_messages=1 max_inflight=5 "
+         "history=true"),
+        "max_age_s=9 on_max_age=dead_letter paused=true history=true",
+        "declared=true fair=true max_inflight_per_key=1 ack_timeout_s=2",
+        "declared=true ordered=true ack_timeout_s=1 retry_min_s=3"};
+    static const size_t counts[] = {7, 7, 7, 9, 11}; /* by level */
+    return bytes_str(texts[below(counts[w->f->at.level])]);
+}
+
+static inline void random_set_aside(struct bytes group)
+{
+    const struct group *g = groups_named(machine_groups(w->f->m[0]), group);
+    if (w->f->at.level < 4 || g == NULL || group_head_count(g) == 0) {
+        return;
+    }
+    const struct ordered *set =
+        g->deferred.count > 0 ? &g->deferred : &g->waiting;
+    const struct group_entry *e = ordered_nth(set, below(set->count));
+    const struct aside_item item = {
+        .entry = e->row.key, .lane = (enum aside_lane)below(ASIDE_LANES)};
+    struct buf list = {0};
+    aside_item_encode(&list, &item);
+    put(1, &(struct command){.type = COMMAND_SET_ASIDE,
+                             .set_aside = buf_bytes(&list)});
+    buf_close(&list);
+}
+
+#endif
