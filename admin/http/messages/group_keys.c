@@ -1,8 +1,10 @@
 /* Lists the keys of a shared group that have the most waiting jobs. The cluster
- * thread visits the keys in the head and the key lanes, and reads no record. */
+ * thread visits the keys in the head and the key lanes in slices, and reads no
+ * record. So the totals are approximate while a large group changes. */
 #include "admin/http/core/context.h"
 #include "admin/http/messages/group_name.h"
 #include "admin/http/messages/handlers.h"
+#include "admin/http/walk/slice.h"
 #include "base/mem.h"
 #include "broker/state/ground/groups/waiting.h"
 
@@ -10,8 +12,8 @@
 
 /* So many blocked keys are listed, and as many others. */
 #define KEYS_LISTED 20U
-/* With more members, only the listed keys on disk are matched to theirs. */
-#define RANKED_MEMBERS_MAX 64U
+/* Keys between two looks at the clock. */
+#define SLICE_STEP 64U
 
 struct key_row {
     struct key_load load; /* with the jobs of its lane */
@@ -21,15 +23,21 @@ struct key_row {
 
 /* The largest first. */
 struct ranking {
-    struct key_row rows[KEYS_LISTED];
+    struct ranked_key {
+        uint64_t key, jobs;
+    } keys[KEYS_LISTED];
     size_t listed;
     uint64_t count;
 };
 
 struct key_listing {
     struct job job;
-    struct bytes name; /* points into the request */
-    json_t *answer;    /* NULL: no such group */
+    struct bytes name;          /* points into the request */
+    struct ranking rankings[2]; /* of the blocked keys, and of the others */
+    size_t head_cursor;
+    uint64_t last_lane; /* its number; 0 while the head is visited */
+    bool more;
+    json_t *answer; /* NULL at the end: no such group */
 };
 
 static const char *cause_of(const struct key_row *row)
@@ -50,60 +58,75 @@ static const char *cause_of(const struct key_row *row)
                                                                      : NULL;
 }
 
-/* `rankings` are those of the blocked keys and of the others. */
-static void rank(struct ranking rankings[2], struct key_row row)
+static struct key_row row_of(struct group *g, uint64_t key)
 {
-    row.blocked = cause_of(&row);
-    row.load.count += row.lane != NULL ? row.lane->count : 0;
-    row.load.bytes += row.lane != NULL ? row.lane->bytes : 0;
-    if (row.load.count == 0) {
-        return;
+    struct key_row row = {.lane = lane_sides_find(g->sides, key)};
+    if (g->keys != NULL) {
+        row.load = groups_key_load(g, key);
     }
-    struct ranking *r = &rankings[row.blocked == NULL];
-    r->count++;
-    if (r->listed < KEYS_LISTED) {
-        r->listed++;
-    } else if (row.load.count <= r->rows[KEYS_LISTED - 1].load.count) {
-        return;
-    }
-    size_t at = r->listed - 1;
-    for (; at > 0 && r->rows[at - 1].load.count < row.load.count; at--) {
-        r->rows[at] = r->rows[at - 1];
-    }
-    r->rows[at] = row;
-}
-
-static const struct group_member *home_of(struct group *g,
-                                          const struct lane *lane)
-{
-    uint64_t key = lane->side->key;
-    return groups_home(g, lane->side->is_exact ? groups_bucket(g, key) : key);
-}
-
-static void rank_keys(struct group *g, struct ranking rankings[2])
-{
-    size_t cursor = 0;
-    struct key_load load;
-    while (g->keys != NULL && groups_key_load_next(g, &cursor, &load)) {
-        rank(rankings,
-             (struct key_row){.load = load,
-                              .lane = lane_sides_find(g->sides, load.key)});
-    }
-    cursor = 0;
-    uint64_t key = 0;
-    const struct lane *lane = NULL;
-    while (g->sides != NULL &&
-           (lane = u64map_next(&g->sides->by_key, &cursor, &key)) != NULL) {
-        if (g->keys == NULL || groups_key_load(g, key).key != key) {
-            load = (struct key_load){.key = key};
-            load.member =
-                g->member_count <= RANKED_MEMBERS_MAX ? home_of(g, lane) : NULL;
-            rank(rankings, (struct key_row){.load = load, .lane = lane});
+    if (row.lane != NULL) {
+        bool is_exact = row.lane->side->is_exact;
+        row.load.key = key;
+        row.load.count += row.lane->count;
+        row.load.bytes += row.lane->bytes;
+        if (row.load.member == NULL) {
+            row.load.member =
+                groups_home(g, is_exact ? groups_bucket(g, key) : key);
         }
     }
+    row.blocked = cause_of(&row);
+    return row;
 }
 
-static json_t *row_json(const struct machine *m, struct group *g,
+static void rank(struct key_listing *l, struct group *g, uint64_t key)
+{
+    const struct key_row row = row_of(g, key);
+    struct ranking *r = &l->rankings[row.blocked == NULL];
+    uint64_t jobs = row.load.count;
+    r->count += jobs > 0;
+    if (jobs <= r->keys[KEYS_LISTED - 1].jobs) {
+        return;
+    }
+    for (size_t i = 0; i < KEYS_LISTED; i++) {
+        if (l->rankings[0].keys[i].key == key ||
+            l->rankings[1].keys[i].key == key) {
+            return; /* it has moved between two slices */
+        }
+    }
+    r->listed += r->listed < KEYS_LISTED;
+    size_t at = r->listed - 1;
+    for (; at > 0 && r->keys[at - 1].jobs < jobs; at--) {
+        r->keys[at] = r->keys[at - 1];
+    }
+    r->keys[at] = (struct ranked_key){key, jobs};
+}
+
+/* Returns false at the end. */
+static bool rank_some(struct key_listing *l, struct group *g)
+{
+    struct key_load load;
+    const struct lane *lane = lane_sides_after(g->sides, l->last_lane);
+    for (size_t n = 0; n < SLICE_STEP; n++) {
+        if (l->last_lane == 0 && g->keys != NULL &&
+            groups_key_load_next(g, &l->head_cursor, &load)) {
+            if (lane_sides_find(g->sides, load.key) == NULL) {
+                rank(l, g, load.key);
+            }
+            continue;
+        }
+        if (lane == NULL) {
+            return false;
+        }
+        if (lane->side->has_key) {
+            rank(l, g, lane->side->key);
+        }
+        l->last_lane = lane->row.key;
+        lane = lane_sides_next(g->sides, lane);
+    }
+    return true;
+}
+
+static json_t *row_json(const struct machine *m, const struct group *g,
                         const struct key_row *row)
 {
     const struct key_load *load = &row->load;
@@ -113,9 +136,7 @@ static json_t *row_json(const struct machine *m, struct group *g,
     } else if (row->lane != NULL && row->lane->side->label != NULL) {
         text = bytes_str(row->lane->side->label);
     }
-    const struct group_member *member =
-        load->member == NULL && row->lane != NULL ? home_of(g, row->lane)
-                                                  : load->member;
+    const struct group_member *member = load->member;
     struct machine_session s;
     bool found =
         member != NULL && machine_session_by_id(m, member->session, &s);
@@ -133,15 +154,21 @@ static void list_run(void *owner, struct job *j)
     struct key_listing *l = (struct key_listing *)j;
     struct machine *m = replica_machine(owner);
     struct group *g = groups_named(machine_groups(m), l->name);
-    if (g == NULL) {
+    const struct time_slice slice = time_slice_begin();
+    do {
+        l->more = g != NULL && rank_some(l, g);
+    } while (l->more && !time_slice_is_over(slice));
+    if (g == NULL || l->more) {
         return;
     }
-    struct ranking rankings[2] = {0};
+    const struct ranking *rankings = l->rankings;
     json_t *data = json_array();
-    rank_keys(g, rankings);
     for (size_t i = 0; i < 2; i++) {
         for (size_t n = 0; n < rankings[i].listed; n++) {
-            json_array_append_new(data, row_json(m, g, &rankings[i].rows[n]));
+            const struct key_row row = row_of(g, rankings[i].keys[n].key);
+            if (row.load.count > 0) {
+                json_array_append_new(data, row_json(m, g, &row));
+            }
         }
     }
     l->answer = json_pack("{s:o,s:o,s:o,s:o}", "data", data, "keys",
@@ -153,7 +180,9 @@ static void list_run(void *owner, struct job *j)
 static void list_done(struct request *q, struct job *j)
 {
     const struct key_listing *l = (const struct key_listing *)j;
-    if (l->answer == NULL) {
+    if (l->more) {
+        job_cluster(q->http, q, j, list_run, list_done);
+    } else if (l->answer == NULL) {
         request_error(q, 404, "NOT_FOUND", "shared group \"%s\" not found",
                       PARAMETER_TEXT(q, 0));
     } else {

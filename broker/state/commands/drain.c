@@ -5,6 +5,31 @@
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/stream_readers.h"
 
+/* Whole lanes go, because REFILL would otherwise feed the head meanwhile. Below
+ * level 4, a group has fewer lanes than one command takes. */
+static void drop_lanes(struct machine *m, struct group *g)
+{
+    struct lane *lanes[MACHINE_SLICE_MAX + 1];
+    size_t count = 0;
+    uint64_t jobs = 0;
+    for (struct lane *l = NULL;
+         count < MACHINE_SLICE_MAX && (l = group_next_lane(g, l)) != g->lane;) {
+        lanes[count++] = l;
+    }
+    lanes[count] = g->lane;
+    count += g->lane != NULL;
+    for (size_t i = 0; i < count; i++) {
+        jobs += lanes[i]->count;
+    }
+    history_note_summary(m, g, jobs, GROUP_DROP_DRAINED);
+    g->counts.dropped[GROUP_DROP_DRAINED] += jobs;
+    for (size_t i = 0; i < count; i++) {
+        machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_DRAINED,
+                              lanes[i]->count);
+        lane_orphan(lanes[i]);
+    }
+}
+
 void machine_do_drain(struct machine *m, const struct command_drain *c,
                       struct machine_result *result)
 {
@@ -20,16 +45,7 @@ void machine_do_drain(struct machine *m, const struct command_drain *c,
         history_note_summary(m, g, count, GROUP_DROP_DRAINED);
         stream_reader_seek(m, g, STREAM_LATEST);
     }
-    history_note_summary(m, g, group_waiting(g) - group_head_count(g),
-                         GROUP_DROP_DRAINED);
-    struct lane *lane = NULL;
-    while ((lane = group_next_lane(g, NULL)) != NULL) {
-        /* All of it goes: REFILL would otherwise feed the head meanwhile. */
-        g->counts.dropped[GROUP_DROP_DRAINED] += lane->count;
-        machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_DRAINED,
-                              lane->count);
-        lane_orphan(lane);
-    }
+    drop_lanes(m, g);
     uint64_t waiting = group_waiting(g);
     size_t max = c->max < MACHINE_SLICE_MAX ? c->max : MACHINE_SLICE_MAX;
     result->id = waiting - groups_drain(m->groups, g, max);

@@ -68,8 +68,14 @@ struct ticket_outcome ticket_outcome(const struct machine *m, struct bytes name,
     struct ticket_outcome outcome = {
         .pending = has_request(lanes_find(m->lanes, name), ticket)};
     const struct group *g = groups_named(m->groups, name);
+    /* Lanes can be many, and the last ones are searched last. */
+    if (g != NULL) {
+        outcome.pending |= has_request(g->lane, ticket) ||
+                           (g->sides != NULL &&
+                            has_request(ordered_last(&g->sides->all), ticket));
+    }
     for (const struct lane *lane = g != NULL ? group_next_lane(g, NULL) : NULL;
-         lane != NULL; lane = group_next_lane(g, lane)) {
+         lane != NULL && !outcome.pending; lane = group_next_lane(g, lane)) {
         outcome.pending |= has_request(lane, ticket);
     }
     size_t i = index_of(m, ticket);

@@ -167,6 +167,20 @@ Test(key_lanes, drop_oldest_drops_from_many_lanes_in_one_round)
     cr_assert_eq(group_waiting(the_group()), 500);
 }
 
+Test(key_lanes, a_purge_takes_the_lanes_in_slices)
+{
+    set_policy(HASHED RETRIES);
+    publish_keys(0, 1500, 1500);
+    start(0, reject_all);
+    settle();
+    const struct command drain = {.type = COMMAND_DRAIN,
+                                  .drain = {bytes_str(GROUP), 1000}};
+    cr_assert_gt(fixture_apply(f, 1, &drain).id, 0);
+    cr_assert_eq(fixture_apply(f, 1, &drain).id, 0);
+    cr_assert_eq(dropped_in_all(), 1500);
+    expect_all_to_finish();
+}
+
 Test(key_lanes, a_key_does_not_wait_for_another_of_its_bucket)
 {
     unsigned twin = 1;

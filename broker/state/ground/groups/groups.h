@@ -275,8 +275,7 @@ static inline struct lane *group_next_lane(const struct group *g,
     if (lane != NULL && lane == g->lane) {
         return NULL;
     }
-    struct lane *side =
-        lane_sides_after(g->sides, lane != NULL ? lane->row.key : 0);
+    struct lane *side = lane_sides_next(g->sides, lane);
     return side != NULL ? side : g->lane;
 }
 void group_wake_sides(const struct group *g);

@@ -95,9 +95,13 @@ bool lane_side_link(struct lane *lane, struct lane_sides **slot)
     if (*slot == NULL) {
         *slot = mem_zalloc(1, sizeof **slot);
         (*slot)->slot = slot;
+        list_init(&(*slot)->in_order);
     }
     struct lane_sides *sides = *slot;
     side->sides = sides;
+    const struct lane *next = lane_sides_after(sides, lane->row.key);
+    list_push_back(next != NULL ? &next->side->link : &sides->in_order,
+                   &side->link);
     ordered_insert(&sides->all, seek_number(&sides->all, lane->row.key), lane);
     ordered_insert(&sides->by_age, seek_age(lane), lane);
     if (side->has_key) {
@@ -116,6 +120,7 @@ static void unindex(struct lane *lane)
     struct lane_side *side = lane->side;
     struct lane_sides *sides = side->sides;
     count_as(side, (struct lane_sums){0});
+    list_remove(&side->link);
     ordered_remove(&sides->all, seek_number(&sides->all, lane->row.key));
     ordered_remove(&sides->by_age, seek_age(lane));
     if (side->has_key) {
@@ -182,6 +187,19 @@ struct lane *lane_sides_after(const struct lane_sides *sides, uint64_t number)
 {
     return sides != NULL
                ? ordered_at(&sides->all, seek_number(&sides->all, number + 1))
+               : NULL;
+}
+
+struct lane *lane_sides_next(const struct lane_sides *sides,
+                             const struct lane *lane)
+{
+    if (sides == NULL) {
+        return NULL;
+    }
+    struct list *next =
+        lane != NULL ? lane->side->link.next : sides->in_order.next;
+    return next != &sides->in_order
+               ? container_of(next, struct lane_side, link)->lane
                : NULL;
 }
 

@@ -31,6 +31,7 @@ struct lane_sums {
 struct lane_sides {
     struct lane_sides **slot; /* the group's pointer to it */
     struct ordered all;       /* by number */
+    struct list in_order;     /* the same, of struct lane_side.link */
     struct ordered retries;   /* the lanes without a key, by number */
     struct ordered by_age;    /* all lanes, by after_id and number */
     struct u64map by_key;
@@ -57,7 +58,8 @@ struct lane_queue {
 struct lane_side {
     struct lane *lane;
     struct lane_sides *sides; /* NULL until it is linked */
-    bool has_key;             /* else it is a retry lane */
+    struct list link;
+    bool has_key;      /* else it is a retry lane */
     bool is_exact;     /* from level 4 on: `key` is a hash, not a bucket */
     uint32_t backoffs; /* from level 4 on, of a key lane: see lane_sums */
     uint64_t key;
@@ -98,6 +100,9 @@ void lane_side_set_after(struct lane *lane, uint64_t id);
 struct lane *lane_sides_find(const struct lane_sides *sides, uint64_t key);
 /* The lane with the lowest number above this one. */
 struct lane *lane_sides_after(const struct lane_sides *sides, uint64_t number);
+/* The same, after a side lane, in constant time; start with NULL. */
+struct lane *lane_sides_next(const struct lane_sides *sides,
+                             const struct lane *lane);
 struct lane *lane_sides_retry(const struct lane_sides *sides, size_t index);
 /* The lane after this one in `by_age`; start with NULL. */
 struct lane *lane_sides_by_age(const struct lane_sides *sides,
