@@ -3,6 +3,7 @@
 #include "broker/config/parser.h"
 
 #include "base/mem.h"
+#include "broker/config/plugin_lists.h"
 
 #include <string.h>
 
@@ -275,6 +276,7 @@ void config_take_plugin_option(struct config_parser *p, char **words, size_t n)
             p->option);
     } else {
         config_plugin_add_option(&p->plugin->spec, key, words[0]);
+        config_check_plugin_option(p, &p->plugin->spec);
     }
 }
 

@@ -29,6 +29,8 @@ static bool take_word(struct topic *t, struct bytes word)
         size_t size = strlen(words[i].name);
         if (word.len == size + 1 && memcmp(word.p, words[i].name, size) == 0) {
             unsigned value = (unsigned)word.p[size] - '0';
+            unsigned mask = (words[i].max | 1U) << words[i].shift;
+            t->options &= (uint8_t)~mask; /* the last value counts */
             t->options |= (uint8_t)(value << words[i].shift);
             return value <= words[i].max;
         }
@@ -39,11 +41,11 @@ static bool take_word(struct topic *t, struct bytes word)
 static bool take_line(struct topic *t, const char *line)
 {
     t->filter = line;
-    t->size = strcspn(line, " ");
+    t->size = strcspn(line, " \t");
     const char *c = line + t->size;
     bool good = t->size > 0;
-    for (c += strspn(c, " "); good && *c != '\0'; c += strspn(c, " ")) {
-        struct bytes word = bytes_of(c, strcspn(c, " "));
+    for (c += strspn(c, " \t"); good && *c != '\0'; c += strspn(c, " \t")) {
+        struct bytes word = bytes_of(c, strcspn(c, " \t"));
         good = take_word(t, word);
         c += word.len;
     }
