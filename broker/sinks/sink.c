@@ -6,6 +6,7 @@
 #include "broker/replica/replica.h"
 #include "broker/sinks/runner.h"
 #include "broker/state/commands/set_aside.h"
+#include "broker/state/model/stream_match.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -301,23 +302,22 @@ static void note_status(struct sink *s, const struct sink_report *report)
     s->held_bytes = report->held_bytes;
 }
 
-static void note_missing_stream(struct sink *s, struct bytes name)
+/* True if the sink can get no message from its stream. */
+static bool note_mismatch(struct sink *s, const struct group *g)
 {
     struct sink_report report = {0};
-    (void)snprintf(report.retry_error, sizeof report.retry_error,
-                   "stream %.*s does not exist; create it, or delete this sink",
-                   (int)name.len, (const char *)name.p);
+    _Static_assert(sizeof report.retry_error >= STREAM_MISMATCH_SIZE,
+                   "a report has room for the cause");
+    bool found = stream_mismatch(g, report.retry_error);
     note_error(s, &report);
+    return found;
 }
 
 /* Failing messages are in the window, in a proposal or in a side lane. */
 static void review_state(struct sink *s, const struct group *g)
 {
-    bool failing = s->failing || s->spills > 0 || g->sides != NULL;
-    if (g->stream.reads && g->stream.source == NULL && !failing) {
-        note_missing_stream(s, g->stream.filter.name);
-        failing = true;
-    }
+    bool failing =
+        s->failing || s->spills > 0 || g->sides != NULL || note_mismatch(s, g);
     if (s->reported) {
         s->status.state = failing ? SINK_RETRYING : SINK_RUNNING;
     }

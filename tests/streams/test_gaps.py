@@ -107,6 +107,91 @@ class GapTest(GapCase):
         self.expect_alarm(group)
         self.assertEqual(dropped() - before, 100)
 
+    def overtake(self):
+        """Publishes 0 to 99. A reader takes 16, which retention deletes. Returns the offsets."""
+        self.publish(range(100), padding=100)
+        offsets = [int(m["ts"]) for m in self.stored()]
+        ctl(self.node, "streams", "set", self.name, "max_bytes=4KiB")
+        wait_until(lambda: self.get(self.path)["status"]["bytes"] <= 4096, PATIENCE_S, "retention")
+        return offsets
+
+    def stored(self):
+        return self.get(self.path + "/messages?offset=earliest&limit=100")["data"]
+
+    def expect_gap(self, group, before):
+        first = 100 - len(self.stored())
+        messages = self.expect(self.reader(group), [*before, *range(first, 100)])
+        self.assertEqual(number_in(messages[len(before)], "stream-skipped"), first - 16)
+
+    def test_a_rewind_keeps_what_the_stream_has_deleted(self):
+        self.create()
+        group = self.declare()
+        self.overtake()
+        self.seek(group, "earliest")
+        self.expect_gap(group, range(16))
+
+    def test_a_seek_keeps_deleted_messages_from_its_offset_on(self):
+        self.create()
+        group = self.declare()
+        self.seek(group, self.overtake()[10])
+        self.expect_gap(group, range(10, 16))
+
+    def test_a_rewind_keeps_deleted_messages_that_wait_on_disk(self):
+        self.create()
+        group = "$share/g/" + self.filter
+        self.call(200, "PUT", group_path(group), {
+            "declared": True, "max_age_s": 1, "on_max_age": "dead_letter"})
+        self.publish(range(50))
+        wait_until(lambda: self.get(group_path(group))["dead_letters_stored"] == 50, PATIENCE_S,
+                   "dead letters")
+        self.declare()
+        ctl(self.node, "dead-letters", "replay", group, "--all")
+        ctl(self.node, "streams", "set", self.name, "retention=1s")
+        self.wait_status(messages=0)
+        self.seek(group, "earliest")
+        self.expect(self.reader(group), range(50))
+
+    def test_a_rewind_keeps_the_messages_of_an_earlier_stream(self):
+        self.create()
+        group = self.declare()
+        self.publish(range(3))
+        self.call(204, "DELETE", self.path)
+        self.create()
+        self.publish(range(3, 6))
+        self.seek(group, "earliest")
+        self.publish([6])
+        self.expect(self.reader(group), range(7))
+
+    def test_a_reader_that_ends_leaves_deleted_messages_as_dead_letters(self):
+        self.create()
+        group = self.call(200, "PUT", "/sinks/s", {
+            "type": "http", "filter": self.filter, "paused": True,
+            "url": f"http://127.0.0.1:{self.node.http}/"}).body["group"]
+        self.overtake()
+        self.call(204, "DELETE", "/sinks/s")
+        self.assertEqual(self.get(group_path(group))["dead_letters_stored"], 16)
+
+    def test_readers_that_can_get_no_message_are_reported(self):
+        def expect_alarms(text, count):
+            wait_until(lambda: count == sum(text in alarm["message"] for alarm in
+                                            self.get("/alarms")["data"]), PATIENCE_S, text)
+
+        missing, disjoint = "stream late does not exist", "none of the topics of stream late"
+        group = "groups", "set", "$share/g/$stream/late/b/+", "declared=true"
+        sink = ("sinks", "set", "late", "type=http", "filter=$stream/late/b/+",
+                f"url=http://127.0.0.1:{self.node.http}/")
+        self.assertIn(missing, ctl(self.node, *group).stderr)
+        expect_alarms(missing, 1)
+        ctl(self.node, "streams", "create", "late", "a/#", "max_bytes=1MiB")
+        for command in group, sink:
+            self.assertIn(disjoint, ctl(self.node, *command).stderr)
+        expect_alarms(disjoint, 2)
+        self.call(204, "DELETE", "/stream/late")
+        ctl(self.node, "streams", "create", "late", "+/c", "max_bytes=1MiB")
+        for command in group, sink:
+            self.assertEqual(ctl(self.node, *command).stderr, "")
+        expect_alarms("stream late", 0)
+
     def test_no_local_leaves_out_the_readers_own_messages(self):
         self.create()
         client = self.connect("both")

@@ -355,6 +355,7 @@ export default {
   "alarm.group_ended": "Group ended with unfinished jobs",
   "alarm.group_full": "Shared group full",
   "alarm.group_limit": "Too many groups without consumers",
+  "alarm.group_no_stream": "Group without a matching stream",
   "alarm.group_qos0": "QoS 0 on a queue",
   "alarm.qos2_unconfirmed": "Unconfirmed QoS 2 jobs",
   "alarm.group_stalled": "Shared group stalled",

@@ -355,6 +355,7 @@ export default {
   "alarm.group_ended": "共享订阅组结束时仍有未完成任务",
   "alarm.group_full": "共享订阅组已满",
   "alarm.group_limit": "无消费者的共享订阅组过多",
+  "alarm.group_no_stream": "共享组没有匹配的消息流",
   "alarm.group_qos0": "队列使用了 QoS 0",
   "alarm.qos2_unconfirmed": "QoS 2 任务未确认",
   "alarm.group_stalled": "共享订阅组停滞",

@@ -14,6 +14,7 @@
 #include "broker/mqtt/topic.h"
 #include "broker/net/worker.h"
 #include "broker/state/model/sinks.h"
+#include "broker/state/model/stream_match.h"
 
 #include <stdlib.h>
 
@@ -31,6 +32,7 @@ struct groups_job {
     struct buf setting;  /* its name; then its value */
     uint64_t id, left;   /* of the group; what waits in it */
     uint64_t unfiltered; /* of those: a reader may yet leave them out */
+    char mismatch[STREAM_MISMATCH_SIZE]; /* with its stream; empty: none */
 };
 
 static void groups_drop(struct job *j)
@@ -165,6 +167,7 @@ static void get_run(void *owner, struct job *j)
         return;
     }
     g->id = group->row.key;
+    (void)stream_mismatch(group, g->mismatch);
     g->left = group_depth(group);
     if (group->stream.filter.topics.len > 0 || group->stream.at.no_local) {
         g->unfiltered = group_unread(group);
@@ -304,6 +307,9 @@ static void get_done(struct request *q, struct job *j)
     if (!there && g->setting.len == 0 && g->letters == 0 && !resumed) {
         group_not_found(q);
         return;
+    }
+    if (g->mismatch[0] != '\0') {
+        request_warn(q, "the group gets no messages: %s", g->mismatch);
     }
     struct show *s = request_state(q, sizeof *s, show_close);
     s->group = there ? group_row_json(&row, g->now_ms) : json_object();

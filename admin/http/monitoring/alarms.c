@@ -46,6 +46,7 @@ const char *alarm_kind_name(enum alarm_kind kind)
         [ALARM_GROUP_ENDED] = "group_ended",
         [ALARM_GROUP_FULL] = "group_full",
         [ALARM_GROUP_LIMIT] = "group_limit",
+        [ALARM_GROUP_NO_STREAM] = "group_no_stream",
         [ALARM_GROUP_QOS0] = "group_qos0",
         [ALARM_QOS2_UNCONFIRMED] = "qos2_unconfirmed",
         [ALARM_AUTHENTICATION] = "authentication_unavailable",

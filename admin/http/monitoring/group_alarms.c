@@ -5,10 +5,13 @@
 #include "base/discard.h"
 #include "broker/state/ground/groups/incidents.h"
 #include "broker/state/ground/groups/linger.h"
+#include "broker/state/model/stream_match.h"
 
 #define RECENT_MS 60000U /* an event keeps its alarm active so long */
 /* In a sample, beside the kinds of incident. */
 #define QOS0_MEMBERS GROUP_INCIDENT_KINDS
+/* The same. A blob with the cause follows this finding. */
+#define NO_STREAM (QOS0_MEMBERS + 1)
 
 /* ---- the cluster thread */
 
@@ -82,12 +85,34 @@ static void sample_qos0_members(struct buf *out, const struct groups *groups)
     buf_close(&name);
 }
 
+/* A sink has its own alarm. */
+static void sample_readers(struct buf *out, const struct groups *groups)
+{
+    const struct ordered *readers = groups_readers(groups);
+    struct buf name = {0};
+    char cause[STREAM_MISMATCH_SIZE];
+    size_t found = 0;
+    for (size_t i = 0; i < readers->count && found < GROUP_INCIDENTS_MAX; i++) {
+        const struct group *g = ordered_nth(readers, i);
+        if (g->policy.declared && !g->policy.sink &&
+            stream_mismatch(g, cause)) {
+            buf_clear(&name);
+            groups_full(&name, g);
+            add_finding(out, NO_STREAM, buf_bytes(&name), 0);
+            buf_add_blob(out, bytes_str(cause));
+            found++;
+        }
+    }
+    buf_close(&name);
+}
+
 void group_alarms_sample(struct buf *out, struct machine *m, uint64_t now_ms)
 {
     for (unsigned kind = 0; kind < GROUP_INCIDENT_KINDS; kind++) {
         sample_incidents(out, m, kind, now_ms);
     }
     sample_qos0_members(out, machine_groups(m));
+    sample_readers(out, machine_groups(m));
 }
 
 /* ---- the admin thread */
@@ -173,7 +198,15 @@ void group_alarms_check(struct bytes sample, struct alarms *alarms)
     while (reader_left(&in) > 0) {
         unsigned kind = reader_u8(&in);
         struct bytes group = reader_blob(&in);
-        report(alarms, kind, BYTES_TEXT(group), reader_u64(&in));
+        uint64_t count = reader_u64(&in);
+        if (kind == NO_STREAM) {
+            struct bytes cause = reader_blob(&in);
+            alarms_see(alarms, ALARM_GROUP_NO_STREAM, BYTES_TEXT(group),
+                       "group \"%s\" gets no messages: %.*s", BYTES_TEXT(group),
+                       (int)cause.len, (const char *)cause.p);
+        } else {
+            report(alarms, kind, BYTES_TEXT(group), count);
+        }
     }
     check_qos0_drops(alarms);
 }

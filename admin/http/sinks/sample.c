@@ -12,7 +12,7 @@ static void sample_group(struct sink_sample *s, struct replica *r,
     uint64_t oldest_ms = group_oldest_ms(g);
     uint64_t now_ms = replica_now_ms(r);
     s->group_paused = g->policy.paused;
-    s->lacks_stream = g->stream.reads && g->stream.source == NULL;
+    (void)stream_mismatch(g, s->mismatch);
     s->backlog = group_depth(g);
     s->backlog_bytes = group_waiting_bytes(g);
     s->oldest_age_s =

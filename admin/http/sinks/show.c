@@ -83,11 +83,8 @@ void api_sinks_list(struct request *q)
 static void reply_one(struct request *q, struct job *j)
 {
     const struct sink_sample *s = sink_samples_require(q, j);
-    if (s != NULL && s->lacks_stream) {
-        request_warn(q,
-                     "the stream in \"%s\" does not exist; the sink gets no "
-                     "messages until you create it",
-                     BYTES_TEXT(s->record.filter));
+    if (s != NULL && s->mismatch[0] != '\0') {
+        request_warn(q, "the sink gets no messages: %s", s->mismatch);
     }
     if (s != NULL) {
         request_reply(q, 200, sink_json(q->http, s));

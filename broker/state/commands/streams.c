@@ -2,6 +2,7 @@
 
 #include "broker/state/commands/handlers.h"
 #include "broker/state/ground/groups/linger.h"
+#include "broker/state/model/stream_match.h"
 #include "broker/state/model/stream_readers.h"
 #include "broker/state/model/streams_private.h"
 
@@ -126,44 +127,6 @@ static bool has_position(const struct group *g)
            !(g->policy.private_reader && g->leaving > 0);
 }
 
-/* Removes the first level of a filter. After the last one, `filter` is NULL. */
-static struct bytes next_level(struct bytes *filter)
-{
-    const uint8_t *slash = memchr(filter->p, '/', filter->len);
-    struct bytes level = bytes_of(
-        filter->p, slash != NULL ? (size_t)(slash - filter->p) : filter->len);
-    *filter = slash != NULL ? bytes_of(slash + 1, filter->len - level.len - 1)
-                            : (struct bytes){0};
-    return level;
-}
-
-/* False if no topic matches both filters. */
-static bool may_overlap(struct bytes a, struct bytes b)
-{
-    while (!bytes_equal_str(a, "#") && !bytes_equal_str(b, "#")) {
-        if (a.p == NULL || b.p == NULL) {
-            return a.p == b.p;
-        }
-        struct bytes x = next_level(&a);
-        struct bytes y = next_level(&b);
-        if (!bytes_equal(x, y) && !bytes_equal_str(x, "+") &&
-            !bytes_equal_str(y, "+")) {
-            return false;
-        }
-    }
-    return true;
-}
-
-/* Would the reader's own filter leave out every message? */
-static bool selects_nothing(const struct machine *m,
-                            const struct stream_info *s, struct bytes topics)
-{
-    struct bytes stored = s->built_in ? bytes_str(STREAM_HISTORY_FILTER "/+/+")
-                                      : s->record.filter;
-    return machine_level(m) >= STREAM_GAPS_LEVEL && topics.len > 0 &&
-           !may_overlap(stored, topics);
-}
-
 /* Groups that only wait for a member must not keep a new reader out. */
 static void evict_vacant_reader(struct machine *m)
 {
@@ -192,7 +155,8 @@ uint8_t stream_prepare_join(struct machine *m, const struct session *s,
     }
     if (!stream_filter_parse(&wanted, t->filter) || wanted.option.len > 0 ||
         !stream_find(m, wanted.name, &stream) ||
-        selects_nothing(m, &stream, wanted.topics)) {
+        (machine_level(m) >= STREAM_GAPS_LEVEL &&
+         !stream_may_match(&wanted, stream.record.filter))) {
         return REASON_TOPIC_FILTER_INVALID;
     }
     struct group *g = groups_find(m->groups, t->group, t->filter);
@@ -228,6 +192,6 @@ void machine_do_seek(struct machine *m, const struct command_seek *command,
         result->ignored = true;
         return;
     }
-    stream_reader_seek(m, g, command->offset);
+    stream_reader_move(m, g, command->offset);
     groups_settle(m->groups, g);
 }

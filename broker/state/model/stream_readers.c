@@ -5,6 +5,7 @@
 #include "base/planted.h"
 #include "broker/mqtt/decimal.h"
 #include "broker/mqtt/property.h"
+#include "broker/state/ground/groups/stream_job.h"
 #include "broker/state/ground/history_record.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/identities.h"
@@ -282,22 +283,28 @@ void stream_missed(struct machine *m, const struct group *stream,
 
 /* ---- positions */
 
-/* The head's size bounds the work. */
-static void remove_waiting(struct machine *m, struct group *g)
+static void remove_lanes(struct group *g)
 {
     struct lane *lane = NULL;
-    struct group_entry *e = NULL;
     while ((lane = group_next_lane(g, NULL)) != NULL) {
         lane_orphan(lane);
     }
+}
+
+/* The head's size bounds the work. */
+static void remove_waiting(struct machine *m, struct group *g)
+{
+    struct group_entry *e = NULL;
+    remove_lanes(g);
     while ((e = ordered_last(&g->waiting)) != NULL ||
            (e = ordered_last(&g->deferred)) != NULL) {
         groups_remove(m->groups, e);
     }
 }
 
-static void place(struct machine *m, struct group *g, struct group *stream,
-                  uint64_t offset)
+/* Returns how many messages from `offset` on the stream has deleted. */
+static uint64_t place(struct machine *m, struct group *g, struct group *stream,
+                      uint64_t offset)
 {
     struct stream_info s = {0};
     groups_reader_connect(g, stream);
@@ -311,7 +318,7 @@ static void place(struct machine *m, struct group *g, struct group *stream,
     at->serial = machine_new_id(m);
     at->unreported = 0;
     at->seeking = offset > STREAM_EARLIEST && at->next < s.next;
-    stream_reader_skip(m, g, stream_deleted_since(&s, offset));
+    return stream_deleted_since(&s, offset);
 }
 
 void stream_reader_seek(struct machine *m, struct group *g, uint64_t offset)
@@ -321,7 +328,60 @@ void stream_reader_seek(struct machine *m, struct group *g, uint64_t offset)
     } else if (!groups_reader_begin(m->groups, g)) {
         return;
     }
-    place(m, g, stream_declare(m, g->stream.filter.name), offset);
+    struct group *stream = stream_declare(m, g->stream.filter.name);
+    stream_reader_skip(m, g, place(m, g, stream, offset));
+}
+
+struct sifting {
+    uint64_t offset;
+    bool keeps_all;       /* from `offset` on, even if the stream has them */
+    uint64_t last_copies; /* that were kept */
+    uint64_t unreported;  /* gaps that the removed jobs would have reported */
+};
+
+static void sift(struct machine *m, const struct ordered *jobs,
+                 struct sifting *s)
+{
+    for (size_t i = jobs->count; i > 0; i--) {
+        struct group_entry *e = ordered_nth(jobs, i - 1);
+        bool is_last = stream_job_is_last_copy(e);
+        if ((is_last || s->keeps_all) &&
+            stream_job_number(e, STREAM_PROPERTY_TS) >= s->offset) {
+            s->last_copies += is_last;
+        } else {
+            s->unreported += stream_job_number(e, STREAM_PROPERTY_SKIPPED);
+            groups_remove(m->groups, e);
+        }
+    }
+}
+
+void stream_reader_move(struct machine *m, struct group *g, uint64_t offset)
+{
+    if (machine_level(m) < STREAM_GAPS_LEVEL || offset == STREAM_LATEST) {
+        stream_reader_seek(m, g, offset);
+        return;
+    }
+    struct stream_info stream;
+    stream_describe(g->stream.source, &stream);
+    struct sifting s = {.offset = offset,
+                        .unreported = g->stream.at.unreported};
+    uint64_t deleted = place(m, g, g->stream.source, offset);
+    /* Apply cannot read the jobs on disk. If they may be last copies they stay,
+     * and so do those in memory, which keeps each key in order. */
+    bool has_outlived =
+        stream.first > 0 || g->row.key < g->stream.source->row.key;
+    s.keeps_all = group_next_lane(g, NULL) != NULL &&
+                  (offset == STREAM_EARLIEST ? has_outlived : deleted > 0);
+    if (!s.keeps_all) {
+        remove_lanes(g);
+    }
+    sift(m, &g->waiting, &s);
+    sift(m, &g->deferred, &s);
+    if (offset == STREAM_EARLIEST && s.last_copies > 0) {
+        change_position(m, g)->unreported = s.unreported;
+    } else if (deleted > s.last_copies) {
+        stream_reader_skip(m, g, deleted - s.last_copies);
+    }
 }
 
 void stream_reader_adopt(struct machine *m, struct group *g)
@@ -366,7 +426,7 @@ void stream_link_readers(struct machine *m, struct group *stream)
         if (g->stream.source == NULL &&
             bytes_equal(g->stream.filter.name, s.name)) {
             uint64_t unreported = g->stream.at.unreported;
-            place(m, g, stream, STREAM_LATEST);
+            (void)place(m, g, stream, STREAM_LATEST);
             if (machine_level(m) >= STREAM_GAPS_LEVEL) {
                 g->stream.at.unreported = unreported;
             }

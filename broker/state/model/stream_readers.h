@@ -25,6 +25,9 @@ uint64_t stream_append_history(struct machine *m, struct group **stream,
 /* Makes a durable group a reader, at this offset. If it is one already, its
  * waiting jobs are removed. Its stream need not exist. Assigns nothing. */
 void stream_reader_seek(struct machine *m, struct group *g, uint64_t offset);
+/* The same for a reader whose stream exists. It keeps the jobs from `offset` on
+ * that it could not read again. */
+void stream_reader_move(struct machine *m, struct group *g, uint64_t offset);
 /* Makes a declared group a reader at the offset in its filter, if that names a
  * stream and the group has no position yet. */
 void stream_reader_adopt(struct machine *m, struct group *g);

@@ -2,6 +2,7 @@
 #include "base/error.h"
 #include "base/mem.h"
 #include "broker/state/ground/groups/internal.h"
+#include "broker/state/ground/groups/stream_job.h"
 
 #include <assert.h>
 
@@ -354,10 +355,12 @@ static void set_aside(struct groups *gs, struct group_entry *e)
     rows_touch(gs->rows, &e->row);
     groups_entry_unwait(gs, e);
     if (group_is_abandoned(e->group) && e->group->stream.reads) {
-        if (gs->level >= 4 && !e->group->policy.private_reader) {
-            groups_entry_drop(gs, e, GROUP_DROP_MEMBER);
-        } else {
+        if (gs->level < 4 || e->group->policy.private_reader) {
             groups_entry_free(gs, e);
+        } else if (stream_job_is_last_copy(e)) {
+            groups_entry_bury(gs, e, LETTER_NO_CONSUMER, 0);
+        } else {
+            groups_entry_drop(gs, e, GROUP_DROP_MEMBER);
         }
     } else if (group_is_abandoned(e->group)) {
         groups_entry_bury(gs, e, LETTER_NO_CONSUMER, 0);

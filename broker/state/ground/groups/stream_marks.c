@@ -87,3 +87,13 @@ uint64_t stream_marks_count(const struct stream_marks *marks, uint64_t ts,
     }
     return 0;
 }
+
+uint64_t stream_marks_last_ts(const struct stream_marks *marks, uint64_t end)
+{
+    for (size_t i = marks != NULL ? marks->count : 0; i > 0; i--) {
+        if (marks->v[i - 1].number < end) {
+            return marks->v[i - 1].ts;
+        }
+    }
+    return 0;
+}
