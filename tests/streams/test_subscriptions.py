@@ -79,7 +79,9 @@ class RetainedTest(StreamCase):
                 client.subscribe(topic, wait=False)
             finally:
                 late.resume()
-            self.assertTrue(client.expect(mqtt.PUBLISH).retain, number)
+            first = client.receive()  # the message may come before or after the SUBACK
+            message = client.expect(mqtt.PUBLISH) if first.kind == mqtt.SUBACK else first
+            self.assertTrue(message.retain, number)
             client.close()
 
     def test_a_filter_that_the_node_has_costs_no_log_entry(self):
