@@ -117,6 +117,28 @@ class AlarmTest(UndeliveredCase):
         self.kept(UNMATCHED, 1)
 
 
+class FullDiskTest(UndeliveredCase):
+    options = ("max_queue_disk 2000000", "max_queue_head_messages 16")
+
+    def test_observers_do_not_tie_other_time_outs_to_a_full_group(self):
+        self.declare()
+        shop, worker = self.connect(), self.connect()
+        worker.subscribe("$queue/close", 1)
+        self.node.api("/api/v5/streams", "POST", {"name": "audit", "topic_filter": "+"})
+        self.assertTrue(any(shop.publish(self.topic, bytes(10000), 1).reason for _ in range(400)))
+        observers = [self.connect(version=4, client_id="audit", clean=False), self.connect()]
+        for observer, topics in zip(observers, ("#", "$share/audit/#")):
+            observer.subscribe(topics, 1)
+        for payload in "first", "second":
+            shop.publish("$delayed/1ms/" + self.topic, payload, 1)
+        shop.publish("$delayed/20ms/close", "other", 1)
+        for client in worker, *observers:
+            self.assertEqual(client.message().payload, b"other")
+        self.call(200, "PUT", "/configs", {"max_queue_disk": 100_000_000})
+        for client in observers:
+            self.assertEqual([client.message().payload for _ in range(2)], [b"first", b"second"])
+
+
 class MountTest(UndeliveredCase):
     options = ("mount_point shop/",)
 

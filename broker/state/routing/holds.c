@@ -6,16 +6,26 @@
 #include "broker/state/routing/route.h"
 
 struct survey {
-    struct delayed_hold hold; /* its receivers */
-    uint64_t blocker;         /* a receiver that would need the disk; 0: none */
+    struct delayed_hold hold;      /* the receivers whose order it keeps */
+    struct delayed_hold observers; /* the others */
+    uint64_t receivers;
+    uint64_t blocker; /* a receiver that would need the disk; 0: none */
 };
 
-static void add_receiver(struct survey *s, uint64_t id, bool blocks)
+static void add_receiver(struct survey *s, uint64_t id, bool observes,
+                         bool blocks)
 {
+    struct delayed_hold *list = observes ? &s->observers : &s->hold;
+    s->receivers++;
     s->blocker = blocks ? id : s->blocker;
-    if (s->hold.count < HOLD_RECEIVERS_MAX) {
-        s->hold.receivers[s->hold.count++] = id;
+    if (list->count < HOLD_RECEIVERS_MAX) {
+        list->receivers[list->count++] = id;
     }
+}
+
+static bool matches_everything(struct bytes filter)
+{
+    return bytes_equal_str(filter, "#");
 }
 
 static void survey_groups(struct survey *s, const struct machine *m,
@@ -24,7 +34,10 @@ static void survey_groups(struct survey *s, const struct machine *m,
     for (size_t i = 0; i < count; i++) {
         const struct group *g = groups_get(m->groups, m->group_ids[i]);
         if (g != NULL && !g->row.volatile_row) {
-            add_receiver(s, g->row.key, backlog_blocks_timer(m, g));
+            bool observes =
+                g->policy.stream ||
+                (matches_everything(g->filter) && !g->policy.ordered);
+            add_receiver(s, g->row.key, observes, backlog_blocks_timer(m, g));
         }
     }
 }
@@ -32,14 +45,19 @@ static void survey_groups(struct survey *s, const struct machine *m,
 static void survey_sessions(struct survey *s, struct machine *m)
 {
     struct receivers receivers = receivers_begin(m, 0);
-    while (s->hold.count < HOLD_RECEIVERS_MAX && !receivers_done(&receivers)) {
+    while (s->receivers < HOLD_RECEIVERS_MAX && !receivers_done(&receivers)) {
         size_t count = receivers_next(&receivers);
         const struct session *session = m->hits[0]->session;
         bool queues = false;
+        bool observes = true;
         for (size_t i = 0; i < count; i++) {
-            queues |= m->hits[i]->qos > 0 && !session->ended;
+            const struct subscription *sub = m->hits[i];
+            if (sub->qos > 0 && !session->ended) {
+                queues = true;
+                observes &= matches_everything(filter_text(sub->filter));
+            }
         }
-        add_receiver(s, session->row.key,
+        add_receiver(s, session->row.key, observes,
                      queues && backlog_blocks_session(m, session));
     }
 }
@@ -49,9 +67,12 @@ static struct survey survey_of(struct machine *m, const struct delayed_view *v)
     const struct message_parts *message = &v->message;
     struct survey s = {0};
     survey_groups(&s, m, machine_route_match(m, message->topic));
-    uint64_t receivers = s.hold.count + receivers_count(m);
+    uint64_t receivers = s.receivers + receivers_count(m);
     if (message->qos > 0) {
         survey_sessions(&s, m);
+    }
+    if (s.hold.count == 0) {
+        s.hold = s.observers;
     }
     uint64_t publisher =
         message->origin != 0 ? message->origin : machine_identity(v->client_id);

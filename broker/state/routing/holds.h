@@ -2,6 +2,11 @@
  * message waits if one of its queues has no room, or if an earlier message for
  * one of them waits. So it reaches all its receivers together, and in order.
  *
+ * An observer is a stream, or a subscriber of `#` that is not an ordered group.
+ * Its wait list would tie all topics to one full receiver, so it has one only
+ * for messages without other receivers. Each of its topics still stays in
+ * order.
+ *
  * This covers its first HOLD_RECEIVERS_MAX receivers, groups first. Further
  * ones may use the reserve; see backlog_is_full_for_timers().
  * Needs machine level 4. Owner: the machine's thread.
