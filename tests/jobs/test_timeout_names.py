@@ -94,6 +94,14 @@ class AfterTheWindowTest(NamesCase):
         self.call(204, "DELETE", NAMES + "fixed")
         self.assertEqual(self.pay(409, "fixed")["timeout_state"], "cancelled")
 
+    def test_an_extension_with_the_same_key_is_not_undone(self):
+        client, first = self.connect(), self.timeout(int(time.time()) + 60)
+        self.assert_done(step(client, first, dedup_id="order"))
+        self.assert_done(step(client, self.timeout(), dedup_id="order", delayed_cancel=self.order))
+        self.outlast_keys()
+        self.assert_duplicate(step(client, first, dedup_id="order"))
+        self.assertGreater(self.get(f"{NAMES}{self.order}?username=")["delayed_remaining"], 800)
+
     def test_an_extension_neither_settles_nor_is_undone(self):
         client, first = self.connect(), self.timeout(int(time.time()) + 60)
         self.assert_done(step(client, first, dedup_id="set"))

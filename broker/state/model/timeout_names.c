@@ -219,8 +219,12 @@ bool timeout_schedule_is_duplicate(const struct machine *m,
     uint64_t fingerprint = timeout_schedule_fingerprint(p);
     if (pending != NULL) {
         /* It must not undo an extension, which has kept the fingerprint. */
+        uint64_t date_ms =
+            delayed_repeats(pending)
+                ? p->delay
+                : calendar_date(m->clock.calendar, pending->due_ms);
         return fingerprint != 0 && fingerprint == pending->schedule &&
-               fingerprint != fingerprint_at(&pending->message, p->delay);
+               fingerprint != fingerprint_at(&pending->message, date_ms);
     }
     if (fingerprint == 0 && !p->naming.once) {
         return false;
