@@ -6,6 +6,7 @@ import {attempt, badge, button, choice, code, dialog, field, input, search, sele
 const pathOf = (option) => api.path`/configs_reset/${option.name}`;
 const isSwitch = (option) => typeof option.value === "boolean";
 const shown = (value) => value === null ? "–" : String(value);
+const valueOf = ({value, effective = value}) => effective === value ? shown(value) : `${value} (${effective})`;
 
 function changeDialog(option, refresh) {
   const value = isSwitch(option) ?
@@ -47,7 +48,7 @@ export default {
       key: (o) => o.name,
       columns: [
         {title: t("name"), kind: "long", show: (o) => [code(o.name), h("small", {}, o.description)]},
-        {title: t("settings.value"), kind: "long", show: (o) => shown(o.value)},
+        {title: t("settings.value"), kind: "long", show: (o) => valueOf(o)},
         {title: t("settings.source"), show: sourceOf},
         {
           title: "",

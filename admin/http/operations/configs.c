@@ -8,12 +8,14 @@
 #include "base/mem.h"
 #include "broker/config/config.h"
 #include "broker/mqtt/share_defaults.h"
+#include "broker/state/model/founding.h"
 
 /* ---- showing: the nodes' file, and above it what the cluster says */
 struct configs_job {
     struct job job;
     struct buf items;  /* config_items() */
     struct buf values; /* one blob for each, of the machine */
+    bool durable_queues;
 };
 
 static void configs_drop(struct job *j)
@@ -35,6 +37,8 @@ static void configs_run(void *owner, struct job *j)
                 : machine_setting(replica_machine(owner), item.setting);
         buf_add_blob(&c->values, value);
     }
+    c->durable_queues = founding_switch(
+        replica_machine(owner), SHARE_DEFAULTS_SETTING, SHARE_DEFAULTS_LEVEL);
 }
 
 static json_t *value_json(const struct config_item *item, struct bytes value)
@@ -55,7 +59,8 @@ static json_t *value_json(const struct config_item *item, struct bytes value)
     return *end == '\0' ? json_integer(number) : json_bytes(value);
 }
 
-static json_t *item_json(const struct config_item *item, struct bytes shared)
+static json_t *item_json(const struct configs_job *c,
+                         const struct config_item *item, struct bytes shared)
 {
     static const char *const changes[] = {[CONFIG_CHANGE_CLUSTER] = "cluster",
                                           [CONFIG_CHANGE_RELOAD] = "reload",
@@ -66,6 +71,9 @@ static json_t *item_json(const struct config_item *item, struct bytes shared)
     json_t *o = json_object();
     json_object_set_new(o, "name", json_bytes(item->name));
     json_object_set_new(o, "value", value_json(item, is_shared ? shared : own));
+    if (bytes_equal_str(item->name, SHARE_DEFAULTS_SETTING)) {
+        json_object_set_new(o, "effective", json_boolean(c->durable_queues));
+    }
     json_object_set_new(o, "source",
                         json_string(is_shared ? "cluster"
                                     : is_said ? "file"
@@ -99,7 +107,7 @@ static void configs_done(struct request *q, struct job *j)
     while (config_item_next(&items, &item)) {
         struct bytes shared = reader_blob(&values);
         if (is_wanted(q, item.name)) {
-            json_array_append_new(rows, item_json(&item, shared));
+            json_array_append_new(rows, item_json(c, &item, shared));
         }
     }
     if (q->parameters.count == 0) {
