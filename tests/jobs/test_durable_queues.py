@@ -122,6 +122,19 @@ class DefaultsTest(QueueCase):
                 new.unsubscribe(self.group)
             self.assertGreaterEqual(ignored, 3)  # random ids overlap once in 9,000 times
 
+    def test_a_persistent_session_continues_the_packet_ids_of_the_one_it_replaces(self):
+        self.declare(prefetch=4, retry_min_s=0, max_deliveries=0)
+        self.publisher.publish("settings", "x", 1, retain=True)
+        self.publish(4)
+        ids = set()
+        for _ in range(3):
+            worker = self.connect(client_id="configured", expiry=600)
+            worker.subscribe("settings", 1)
+            worker.message()
+            worker.subscribe(self.group, 1)
+            ids |= {worker.message(ack=False).id for _ in range(4)}
+        self.assertEqual(len(ids), 12)
+
     def qos2_worker(self, jobs):
         self.declare(max_deliveries=5)
         self.call(200, "POST", "/publish/bulk",
@@ -188,6 +201,9 @@ class OptionTest(QueueCase):
         self.call(200, "POST", self.path + "/dead_letters/replay")
         self.assertEqual(worker.message().payload, b"x")
         wait_until(lambda: not self.find_alarm("group_ended"), PATIENCE_S, "the alarm ends")
+        self.assertIs(self.get("/configs/durable_queues")["effective"], False)
+        option, = self.call(200, "PUT", "/configs", {"durable_queues": "auto"}).body
+        self.assertEqual((option["value"], option["effective"]), ("auto", True))
 
 
 if __name__ == "__main__":

@@ -120,10 +120,28 @@ static void tell(struct machine *m, struct session *s, bool present,
 
 /* ---- the new owner gets it */
 
-static void session_begin(struct machine *m, const struct opening *o)
+/* A consumer may still acknowledge jobs of a session that it has replaced, so
+ * the new session's packet ids follow those. */
+static uint64_t packet_ids_to_skip(const struct machine *m,
+                                   const struct session *old)
+{
+    if (machine_level(m) < 4 || old->durable == NULL ||
+        list_empty(&old->memberships)) {
+        return 0;
+    }
+    return command_delivery_id(old->durable->queue.next);
+}
+
+static void session_begin(struct machine *m, const struct opening *o,
+                          uint64_t skipped_ids)
 {
     struct session *s = session_register(
         m, o->session_id, o->open->expiry_s > 0, o->open->client_id);
+    if (s->durable != NULL) {
+        struct queue *q = &s->durable->queue;
+        q->sent = q->handed = skipped_ids;
+        q->first = q->next = skipped_ids + 1;
+    }
     session_set(m, s, o->open);
     session_attach(m, s, &o->owner);
     will_set(m, s, &o->open->will, o->will_id);
@@ -168,9 +186,10 @@ static void session_give(struct machine *m, struct session *s,
                          const struct opening *o)
 {
     if (s == NULL) {
-        session_begin(m, o);
+        session_begin(m, o, 0);
         return;
     }
+    uint64_t skipped_ids = packet_ids_to_skip(m, s);
     if (s->node != 0) {
         session_detach(m, s);
     }
@@ -179,7 +198,7 @@ static void session_give(struct machine *m, struct session *s,
             machine_counted(m, COUNTER_SESSION_DISCARDED);
         }
         session_unregister(m, s); /* its will is due [MQTT-3.1.2-8] */
-        session_begin(m, o);
+        session_begin(m, o, skipped_ids);
         return;
     }
     /* A new connection within the delay: no will [MQTT-3.1.3-9]. */
