@@ -120,7 +120,8 @@ static bool print_losses(const struct salvage_report *state,
     }
     if (state->lost_name_pages > 0) {
         printf("lost: how up to %" PRIu64
-               " time-outs have ended; their names can be used again\n",
+               " time-outs have ended; their names can be used again, "
+               "and a reused name can report its earlier end\n",
                state->lost_name_pages * ENDED_PAGE_NAMES);
     }
     if (state->refused_messages > 0) {

@@ -6,6 +6,7 @@
 #include "broker/state/model/history.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/streams.h"
+#include "broker/state/model/timeout_names.h"
 #include "broker/state/salvage/salvage.h"
 #include "tests/storage/scratch.h"
 
@@ -435,4 +436,58 @@ Test(salvage, a_damaged_history_record_gives_no_job_another_id)
     salvage_destroy(s);
     fixture_close(f);
     scratch_remove();
+}
+
+/* ---- the ends of names */
+
+/* Returns the state that the answer reports. */
+static enum timeout_state cancel_timer(const char *name)
+{
+    const struct command c = {.type = COMMAND_PUBLISH,
+                              .publish = {.delayed = true,
+                                          .delayed_id = bytes_str(name),
+                                          .username = bytes_str("ann"),
+                                          .client_id = bytes_str("c"),
+                                          .message.topic = bytes_str("t")}};
+    return (enum timeout_state)fixture_apply(f, 1, &c).timeout_state;
+}
+
+static void damage_ends(void)
+{
+    damage_row(ROW_ENDED);
+}
+
+Test(salvage, only_the_reported_ends_of_names_are_lost)
+{
+    static const char *const names[] = {"a", "b", "c"};
+    uint64_t lost = 0;
+    uint64_t repaired = 0;
+    scratch_make();
+    for (uint64_t seed = 1; seed <= 8; seed++) {
+        rand_seed(&generator, seed);
+        w = (struct world){0};
+        f = fixture_open();
+        f->at.level = 4;
+        for (size_t i = 0; i < 3; i++) {
+            record_timer(names[i]);
+            cr_assert_eq(cancel_timer(names[i]), TIMEOUT_NONE);
+            f->at.stamp_ms += ENDED_SPAN_MS + 1; /* a page for each */
+        }
+        record_timer("pending");
+        fixture_forget(f);
+        struct salvage *s = run_salvage(damage_ends, SIZE_MAX);
+        uint64_t known = 0;
+        for (size_t i = 0; i < 3; i++) {
+            known += cancel_timer(names[i]) == TIMEOUT_CANCELLED;
+        }
+        cr_assert_eq(known + salvage_report(s)->lost_name_pages, 3);
+        cr_assert_eq(cancel_timer("pending"), TIMEOUT_NONE);
+        cr_assert_eq(cancel_timer("pending"), TIMEOUT_CANCELLED);
+        lost += salvage_report(s)->lost_name_pages;
+        repaired += salvage_report(s)->repaired_rows;
+        salvage_destroy(s);
+        fixture_close(f);
+    }
+    scratch_remove();
+    cr_assert(lost > 0 && repaired > 0 && lost + repaired == 8);
 }
