@@ -376,8 +376,8 @@ struct session_info {
     /* Jobs of shared groups, which `inflight` includes: sent and neither
      * acknowledged nor timed out; reserved but unsent; and their window. */
     uint32_t jobs_held, jobs_reserved, jobs_window;
-    /* While it holds jobs: for how long it has held any since it last
-     * acknowledged or extended one. Otherwise 0. */
+    /* For how long it has held jobs, or let them time out, since it last
+     * acknowledged or extended one; at least job_clock_skipped_ms(). */
     uint64_t jobs_silent_ms;
     uint32_t subscriptions;
     uint64_t received_bytes, received_packets, received_messages;

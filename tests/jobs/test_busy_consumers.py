@@ -82,7 +82,7 @@ class BusyConsumerTest(ControlCase):
     @tier.deep_only
     def test_a_consumer_whose_jobs_all_time_out_raises_the_alarm(self):
         """It has acknowledged out of order, so the broker does not disconnect it."""
-        self.declare(ack_timeout_s=1, retry_min_s=0, max_deliveries=0)
+        self.declare(ack_timeout_s=1)
         client = self.member("deadlocked")
         self.publish(2)
         for job in reversed([client.message(ack=False) for _ in range(2)]):
@@ -91,6 +91,9 @@ class BusyConsumerTest(ControlCase):
         wait_until(lambda: any(alarm["name"] == "consumer_silent/deadlocked"
                                for alarm in self.get("/alarms")["data"]),
                    PATIENCE_S, "the alarm")
+        wait_until(lambda: any("lets its jobs time out" in alarm["message"]
+                               for alarm in self.get("/alarms")["data"]),
+                   PATIENCE_S, "the alarm lasts during a back-off")
 
 
 if __name__ == "__main__":

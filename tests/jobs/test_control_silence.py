@@ -35,6 +35,21 @@ class SilenceTest(ControlCase):
             worker.ack(mqtt.PUBACK, job.id)
         self.wait_for(unfinished=0, oldest_age=0)
 
+    def test_a_skipped_job_raises_the_alarm_while_later_ones_are_acknowledged(self):
+        ctl(self.node, "config", "set", "consumer_silence_alarm=2")
+        worker = self.member("skipping")
+        self.publish(1)
+        skipped = worker.message(ack=False)
+
+        def works_with_alarm():
+            self.publish(1)
+            worker.message()
+            return "skipping" in self.silent_alarms()
+
+        wait_until(works_with_alarm, PATIENCE_S, "the alarm")
+        worker.ack(mqtt.PUBACK, skipped.id)
+        wait_until(lambda: not works_with_alarm(), PATIENCE_S, "the alarm ends")
+
     def test_only_silent_holders_are_listed_and_raise_the_alarm(self):
         ctl(self.node, "config", "set", "consumer_silence_alarm=2", "sys_interval=10")
         monitor = mqtt.Client(self.node.mqtt, keepalive=0, timeout=PATIENCE_S)

@@ -70,9 +70,17 @@ static void report(const struct silence *s, struct alarms *alarms)
         const char *text = BYTES_TEXT(id);
         unsigned long long held = reader_u64(&in);
         unsigned long long silent_s = reader_u64(&in) / 1000;
+        if (held == 0) {
+            alarms_see(alarms, ALARM_CONSUMER_SILENT, text,
+                       "client \"%s\" lets its jobs time out, and has not "
+                       "acknowledged or extended one for %llu s; restart it, "
+                       "or raise ack_timeout_s",
+                       text, silent_s);
+            continue;
+        }
         alarms_see(alarms, ALARM_CONSUMER_SILENT, text,
                    "client \"%s\" holds jobs of a shared group (%llu) and has "
-                   "not acknowledged or extended one for %llu s; restart it, "
+                   "left one unacknowledged for %llu s; restart it, "
                    "and set ack_timeout_s; if jobs take this long, publish to "
                    "$job/extend or raise consumer_silence_alarm",
                    text, held, silent_s);

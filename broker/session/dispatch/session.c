@@ -18,6 +18,7 @@
 #include "broker/session/flow/acks.h"
 #include "broker/session/flow/backpressure.h"
 #include "broker/session/flow/handback.h"
+#include "broker/session/flow/job_clock.h"
 #include "broker/session/flow/jobs.h"
 #include "broker/session/flow/publisher.h"
 #include "broker/session/flow/replay.h"
@@ -457,10 +458,17 @@ void session_destroy(struct session *s)
 
 /* ---- reading */
 
+static bool owes_ack(const struct consumer *c)
+{
+    return consumer_in_flight(c) > 0 || consumer_awaits_retry(c);
+}
+
 static uint64_t silent_ms(const struct consumer *c)
 {
-    return consumer_in_flight(c) > 0 ? c->session->host->now_ms - c->progress_ms
-                                     : 0;
+    uint64_t idle_ms =
+        owes_ack(c) ? c->session->host->now_ms - c->progress_ms : 0;
+    uint64_t skipped_ms = job_clock_skipped_ms(c);
+    return idle_ms > skipped_ms ? idle_ms : skipped_ms;
 }
 
 static void add_job_info(const struct consumer *c, struct session_info *out)
@@ -525,7 +533,7 @@ void session_host_each_silent(const struct session_host *h, uint64_t min_ms,
 {
     LIST_FOREACH_LINK (it, &host_state(h)->consumers) {
         const struct consumer *c = container_of(it, struct consumer, tick_link);
-        if (consumer_in_flight(c) > 0 && silent_ms(c) >= min_ms) {
+        if (owes_ack(c) && silent_ms(c) >= min_ms) {
             struct session_info info;
             session_info(c->session, &info);
             fn(ctx, &info);

@@ -46,7 +46,7 @@ static const struct held_job *oldest_of(const struct consumer *c)
 void job_clock_start(struct held_job *job)
 {
     struct consumer *c = job->list->consumer;
-    if (list_empty(&c->sent)) {
+    if (list_empty(&c->sent) && !consumer_awaits_retry(c)) {
         /* Silence does not count while the consumer holds nothing. It goes on
          * if its last job timed out, and is 0 if that was acknowledged. */
         c->progress_ms += now_of(c) - c->acked_ms;
@@ -111,6 +111,23 @@ struct held_job *job_clock_next_overdue(struct consumer *c, struct list *from)
         note_deadline(c, due_ms);
     }
     return NULL;
+}
+
+uint64_t job_clock_skipped_ms(const struct consumer *c)
+{
+    uint64_t oldest_ms = now_of(c);
+    uint64_t restart_ms = 0;
+    for (const struct list *it = c->sent.next;
+         it != &c->sent && held_job_of(it)->order < c->acked_order;
+         it = it->next) {
+        const struct held_job *job = held_job_of(it);
+        restart_ms = later(restart_ms, job->restart_ms);
+        uint64_t since_ms = later(job->since_ms, restart_ms);
+        if (job->list->ack_timeout_s == 0 && since_ms < oldest_ms) {
+            oldest_ms = since_ms;
+        }
+    }
+    return now_of(c) - oldest_ms;
 }
 
 /* ---- who is to blame */

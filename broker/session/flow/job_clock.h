@@ -26,6 +26,9 @@ void job_clock_start(struct held_job *job);
 void job_clock_stop(struct held_job *job, bool revoked);
 /* Moves a job from consumer.sent to consumer.revoked. */
 void job_clock_revoke(struct held_job *job);
+/* The longest clock of the jobs that cannot time out, and were sent before an
+ * acknowledged one. Their handlers may have failed. 0 if there is none. */
+uint64_t job_clock_skipped_ms(const struct consumer *c);
 /* The first job of consumer.sent, from `from` on, that has timed out; NULL if
  * there is none. Pass NULL to begin, and then the link that followed the last
  * result, after revoking it. */

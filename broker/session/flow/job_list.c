@@ -195,7 +195,7 @@ void consumer_review(struct consumer *c)
     LIST_FOREACH_LINK (it, &c->active) {
         count_window(c, container_of(it, struct job_list, active_link));
     }
-    if (list_empty(&c->active)) {
+    if (list_empty(&c->active) && !consumer_awaits_retry(c)) {
         list_remove(&c->tick_link);
     }
 }

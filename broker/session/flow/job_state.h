@@ -83,7 +83,8 @@ struct consumer {
     struct list active;    /* lists that were used in the last second */
     struct list sent;      /* in sending order */
     struct list revoked;   /* in the order of revocation */
-    struct list tick_link; /* in host_state.consumers while a list is active */
+    struct list tick_link; /* in host_state.consumers while a list is active, or
+                              it awaits a retry */
     struct list refuser_link; /* in host_state.refusers, or in none */
     uint64_t sent_order;      /* of the last job that was sent */
     uint64_t acked_order;     /* the highest that was acknowledged */
@@ -117,6 +118,18 @@ static inline struct consumer *consumer_of(const struct session *s)
 static inline uint32_t consumer_in_flight(const struct consumer *c)
 {
     return c->session->receiver->jobs_in_flight;
+}
+
+#define CONSUMER_RETRY_PAUSE_MAX_MS 600000U
+
+/* For a consumer without jobs in flight: did its last job time out so recently
+ * that it may be in a back-off? Those double, so the limit follows the silence.
+ */
+static inline bool consumer_awaits_retry(const struct consumer *c)
+{
+    uint64_t pause_ms = c->session->host->now_ms - c->acked_ms;
+    return !list_empty(&c->revoked) && pause_ms < CONSUMER_RETRY_PAUSE_MAX_MS &&
+           c->progress_ms + pause_ms / 2 < c->acked_ms;
 }
 
 static inline struct held_job *held_job_of(const struct list *link)
