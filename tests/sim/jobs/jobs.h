@@ -14,6 +14,7 @@
 #define TESTS_SIM_JOBS_JOBS_H
 
 #include "tests/sim/default_node.h"
+#include "tests/sim/jobs/full.h"
 #include "tests/sim/jobs/shop.h"
 
 #define JOBS_GROUP   "$share/g/j/#"
@@ -177,6 +178,7 @@ struct jobs {
     struct sim *sim;
     struct jobs_scenario scenario;
     struct job jobs[JOBS_MAX + 1];
+    struct full_disk full;
     struct shop shop; /* in runs with steps */
     uint32_t published;
     uint64_t ranks, first_rank[JOBS_MAX + 1];

@@ -107,7 +107,8 @@ static void on_entry(void *m, const struct cluster_entry *e)
     struct reader r = reader_of(e->payload);
     struct command c;
     for (size_t i = 0; command_next(&r, &c) == 1; i++) {
-        if (!shop_check(&j->shop, &c, &results[i])) {
+        if (!shop_check(&j->shop, &c, &results[i]) &&
+            !full_disk_note(&j->full, &c, &results[i])) {
             jobs_oracle_command(j, e->node, &c, &results[i]);
         }
     }

@@ -301,7 +301,8 @@ static void step(struct jobs *j)
     if (j->scenario.repeats_reports && j->report_count > 0 && one_in(j, 3)) {
         repeat_report(j);
     }
-    if (jobs_group(j) != NULL) {
+    /* The oracle takes every queued message for a job. */
+    if (jobs_group(j) != NULL && j->full.fillers == 0) {
         jobs_oracle_step(j);
     }
 }
@@ -373,6 +374,16 @@ static void start_nodes(struct jobs *j)
     wait_for(j, all_serve, "the cluster to start");
 }
 
+static void run_full_disk(struct jobs *j)
+{
+    wait_for(j, full_disk_fill, "a backlog on disk");
+    restart_node(j, &j->sim->nodes[any_node(j)]);
+    wait_for(j, full_disk_hold, "time-outs to pass the full group");
+    restart_node(j, &j->sim->nodes[any_node(j)]);
+    wait_for(j, full_disk_release, "the held time-outs");
+    wait_for(j, all_serve, "the nodes to agree");
+}
+
 void jobs_drive(struct sim *s)
 {
     struct jobs *j = mem_zalloc(1, sizeof *j);
@@ -410,6 +421,9 @@ void jobs_drive(struct sim *s)
         jobs_oracle_finish(j);
         jobs_oracle_shares(j);
         jobs_oracle_history(j);
+    }
+    if (!s->failed && j->scenario.trouble == TROUBLE_NODES) {
+        run_full_disk(j);
     }
 }
 
