@@ -2,6 +2,7 @@
 #include "tests/broker/broker_fixture.h"
 
 #include "base/rand.h"
+#include "broker/config/switch.h"
 #include "broker/replica/internal.h"
 
 #include <stdatomic.h>
@@ -61,6 +62,7 @@ Test(replica_routes, nothing_is_left_of_sessions_that_came_and_went)
     struct rand rng;
     rand_seed(&rng, 7);
     config.worker_threads = 2;
+    config.durable_queues = CONFIG_SWITCH_OFF; /* or groups stay for an hour */
     broker_up();
     broker_await();
     for (unsigned i = 0; i < 120; i++) {

@@ -171,8 +171,8 @@ Test(command, a_step_round_trips_and_is_never_empty)
                              UINT64_MAX,
                              bytes_str("name"),
                              bytes_str("key:k"),
-                             true,
-                             true}}};
+                             .api = true,
+                             .subscribed = true}}};
     const struct command_step s = again(&c).publish.step;
     cr_assert(s.digest.high == 1 && s.digest.low == UINT64_MAX && s.api &&
               s.job == UINT64_MAX && bytes_equal_str(s.cancel, "name") &&
