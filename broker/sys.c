@@ -9,7 +9,6 @@
 #include "broker/log_topic.h"
 #include "broker/net/worker.h"
 #include "broker/session/system.h"
-#include "broker/state/ground/groups/totals.h"
 
 #include <inttypes.h>
 #include <math.h>
@@ -356,7 +355,7 @@ static void count_machine(void *owner, struct exchange_call *call)
 {
     struct sys *s = container_of(call, struct sys_call, call)->sys;
     machine_counts(replica_machine(owner), &s->counts);
-    s->shared = groups_totals(machine_groups(replica_machine(owner))).members;
+    s->shared = s->counts.members;
 }
 
 static void give_worker(void *owner, struct exchange_call *call)

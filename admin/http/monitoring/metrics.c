@@ -8,7 +8,6 @@
 #include "base/mem.h"
 #include "broker/net/worker.h"
 #include "broker/state/ground/groups/groups.h"
-#include "broker/state/ground/groups/totals.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -54,7 +53,7 @@ static void counts_run(void *owner, struct job *j)
     machine_counts(m, &c->counts);
     backlog_status(m, &c->backlog);
     replica_status(owner, &c->status);
-    c->shared = groups_totals(machine_groups(m)).members;
+    c->shared = c->counts.members;
 }
 
 /* Plain subscriptions of transient clients are in their workers only. */

@@ -226,6 +226,7 @@ void machine_counts(const struct machine *m, struct machine_counts *out)
         .durable_sessions = m->sessions.durable,
         .subscriptions = m->subs.subscriptions + memberships,
         .routes = m->subs.routes,
+        .members = totals.members,
         .retained = retained_count(m->retained),
         .delayed = delayed_count(m->delayed),
         .bodies = bodies_count(m->bodies) + delayed_count(m->delayed),

@@ -81,7 +81,7 @@ struct delayed *machine_delayed(struct machine *m);
 struct groups *machine_groups(struct machine *m);
 struct machine_counts {
     uint64_t sessions, online, durable_sessions, subscriptions, routes;
-    uint64_t retained, delayed, bodies, body_bytes, queued, groups;
+    uint64_t retained, delayed, bodies, body_bytes, queued, groups, members;
 };
 void machine_counts(const struct machine *m, struct machine_counts *out);
 
