@@ -208,11 +208,21 @@ class GapTest(GapCase):
 class LimitTest(GapCase):
     def test_groups_without_members_keep_no_reader_out(self):
         self.create()
+        worker = self.reader("$share/workers/" + self.filter)
+        self.publish([0])
+        self.expect(worker, [0])
+        worker.disconnect()
+        self.publish([1])
         for first in range(0, 1020, 30):
             client = self.connect()
             self.assertEqual(client.subscribe(
                 [f"$share/g{n}/{self.filter}" for n in range(first, first + 30)], 1), [1] * 30)
             client.disconnect()
+        worker = self.reader("$share/workers/" + self.filter)
+        self.publish([2])
+        self.expect(worker, [1, 2])  # the oldest group stays, because it is in use
+        wait_until(lambda: "group_limit" in [a["name"] for a in self.get("/alarms")["data"]],
+                   PATIENCE_S, "the alarm")
 
 
 @tier.deep_only

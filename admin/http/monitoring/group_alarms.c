@@ -6,6 +6,7 @@
 #include "broker/state/ground/groups/incidents.h"
 #include "broker/state/ground/groups/linger.h"
 #include "broker/state/model/stream_match.h"
+#include "broker/state/model/streams.h"
 
 #define RECENT_MS 60000U /* an event keeps its alarm active so long */
 /* In a sample, beside the kinds of incident. */
@@ -152,10 +153,11 @@ static void report(struct alarms *alarms, unsigned kind, const char *group,
         break;
     case GROUP_INCIDENT_EVICTED:
         alarms_see(alarms, ALARM_GROUP_LIMIT, NULL,
-                   "too many groups wait for a consumer (the limit is %u), so "
+                   "too many groups wait for a consumer (the limit is %u, or "
+                   "%u readers of streams), so "
                    "old ones such as \"%s\" ended early; let consumers reuse "
                    "their groups, and declare those that must stay",
-                   GROUP_VACANT_MAX, group);
+                   GROUP_VACANT_MAX, STREAM_READERS_MAX, group);
         break;
     case GROUP_INCIDENT_QOS0:
         alarms_see(alarms, ALARM_GROUP_QOS0, group,

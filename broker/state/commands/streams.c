@@ -127,23 +127,6 @@ static bool has_position(const struct group *g)
            !(g->policy.private_reader && g->leaving > 0);
 }
 
-/* Groups that only wait for a member must not keep a new reader out. */
-static void evict_vacant_reader(struct machine *m)
-{
-    const struct ordered *readers = groups_readers(m->groups);
-    struct group *oldest = NULL;
-    for (size_t i = 0; i < readers->count; i++) {
-        struct group *g = ordered_nth(readers, i);
-        if (group_is_vacant(g) &&
-            (oldest == NULL || g->vacant_ms < oldest->vacant_ms)) {
-            oldest = g;
-        }
-    }
-    if (oldest != NULL) {
-        groups_linger_evict(m->groups, oldest);
-    }
-}
-
 uint8_t stream_prepare_join(struct machine *m, const struct session *s,
                             const struct topic_filter *t,
                             const struct command_filter *options)
@@ -166,7 +149,7 @@ uint8_t stream_prepare_join(struct machine *m, const struct session *s,
         return REASON_QUOTA_EXCEEDED;
     }
     if (stream_readers_are_full(m, t->group, t->filter)) {
-        evict_vacant_reader(m);
+        groups_linger_evict_reader(m->groups);
     }
     if (stream_readers_are_full(m, t->group, t->filter)) {
         return REASON_QUOTA_EXCEEDED;

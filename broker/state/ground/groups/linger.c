@@ -71,8 +71,9 @@ static struct group *least_needed(const struct groups *gs)
     return ordered_at(&gs->vacant, ordered_first());
 }
 
-void groups_linger_evict(struct groups *gs, struct group *g)
+static void evict(struct groups *gs, struct group *g)
 {
+    groups_incident_note(g, GROUP_INCIDENT_EVICTED);
     groups_linger_end(gs, g);
     groups_serve(gs, g);
     groups_group_review(gs, g);
@@ -82,9 +83,32 @@ static void make_room(struct groups *gs)
 {
     while (gs->vacant.count >= GROUP_VACANT_MAX ||
            gs->vacant_bytes >= GROUP_VACANT_NAME_BYTES) {
-        struct group *g = least_needed(gs);
-        groups_incident_note(g, GROUP_INCIDENT_EVICTED);
-        groups_linger_evict(gs, g);
+        evict(gs, least_needed(gs));
+    }
+}
+
+/* Of two that are alike in use, the one without a backlog goes first. */
+static bool reader_goes_before(const struct group *a, const struct group *b)
+{
+    bool is_empty = group_depth(a) == 0;
+    return has_served(a) == has_served(b) && is_empty != (group_depth(b) == 0)
+               ? is_empty
+               : left_before(a, b);
+}
+
+void groups_linger_evict_reader(struct groups *gs)
+{
+    const struct ordered *readers = groups_readers(gs);
+    struct group *first = NULL;
+    for (size_t i = 0; i < readers->count; i++) {
+        struct group *g = ordered_nth(readers, i);
+        if (group_is_vacant(g) &&
+            (first == NULL || reader_goes_before(g, first))) {
+            first = g;
+        }
+    }
+    if (first != NULL) {
+        evict(gs, first);
     }
 }
 

@@ -24,7 +24,8 @@ uint64_t groups_linger_due(const struct group *g);
 /* The group takes no more messages. The caller serves it, which turns its
  * backlog into dead letters. */
 void groups_linger_end(struct groups *gs, struct group *g);
-/* Ends the linger of a vacant group early. May free the group. */
-void groups_linger_evict(struct groups *gs, struct group *g);
+/* Ends the least needed vacant group that reads a stream, if there is one, so
+ * that it does not keep a new reader out. */
+void groups_linger_evict_reader(struct groups *gs);
 
 #endif
