@@ -162,7 +162,7 @@ class WorkerTest(unittest.TestCase):
             order.append(job.payload.split()[0])
 
             def has_reservation():
-                group = self.api(group_path(high))
+                group = self.cluster.nodes[0].api(group_path(high))[1]
                 return (group["inflight"] > (order[-1] == b"high")
                         and group["inflight"] + group["depth"] == unfinished)
             wait_until(has_reservation, 10, "the next urgent job is at the worker's node")
