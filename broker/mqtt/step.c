@@ -4,6 +4,7 @@
 #include "broker/mqtt/reason.h"
 #include "broker/mqtt/schedule.h"
 #include "broker/mqtt/topic.h"
+#include "broker/mqtt/typos.h"
 
 #include <assert.h>
 #include <string.h>
@@ -29,6 +30,9 @@ static const struct {
     [STEP_CONFLICT] = {REASON_TOPIC_NAME_INVALID,
                        "dedup-id, job-ack or delayed-cancel has two different "
                        "values"},
+    [STEP_MISSPELT] = {REASON_TOPIC_NAME_INVALID,
+                       "the user properties must be named exactly dedup-id and "
+                       "delayed-cancel"},
     [STEP_NEEDS_KEY] = {REASON_TOPIC_NAME_INVALID,
                         "delayed-cancel requires dedup-id"},
     [STEP_NEEDS_QOS] = {REASON_TOPIC_NAME_INVALID,
@@ -179,6 +183,10 @@ enum step_refusal step_parse_properties(struct step *step, struct bytes list)
             refusal = set_job(step, p.pair);
         } else if (is_named(&p, STEP_CANCEL_PROPERTY)) {
             refusal = step_set_cancel(step, p.pair);
+        } else if (p.id == PROPERTY_USER) {
+            step->misspelt_key |= typo_matches(p.value, STEP_KEY_PROPERTY);
+            step->misspelt_cancel |=
+                typo_matches(p.value, STEP_CANCEL_PROPERTY);
         }
     }
     return refusal;
@@ -187,6 +195,12 @@ enum step_refusal step_parse_properties(struct step *step, struct bytes list)
 enum step_refusal step_check(const struct step *step, struct bytes topic,
                              uint8_t qos)
 {
+    /* The payment would be published, and its time-out would fire too. Either
+     * name alone may be an application's own data. */
+    if (step->misspelt_cancel && step->cancel.len == 0 &&
+        (step->misspelt_key || step->key.len > 0)) {
+        return STEP_MISSPELT;
+    }
     if (step_is_empty(step)) {
         return STEP_OK;
     }

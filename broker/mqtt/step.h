@@ -32,6 +32,7 @@ enum step_refusal {
     STEP_BAD_NAME,
     STEP_BAD_TOPIC,
     STEP_CONFLICT,
+    STEP_MISSPELT,
     STEP_NEEDS_KEY,
     STEP_NEEDS_QOS,
     STEP_IN_WILL,
@@ -57,6 +58,7 @@ struct step {
     struct bytes key;
     struct bytes cancel;
     uint64_t job;
+    bool misspelt_key, misspelt_cancel; /* such as dedup_id, delayedCancel */
 };
 static inline bool step_is_empty(const struct step *step)
 {

@@ -7,6 +7,7 @@
 #include "broker/mqtt/schedule.h"
 #include "broker/mqtt/step.h"
 #include "broker/mqtt/stream_filter.h"
+#include "broker/mqtt/typos.h"
 
 #include <assert.h>
 
@@ -50,6 +51,10 @@ static void check_parsers(struct bytes line)
     struct bytes intended = topic_intended(line);
     assert(!name || intended.len == 0 ||
            (topic_name_valid(intended) && intended.p[0] != '$'));
+    const struct topic_publish meant = typo_read_schedule(line);
+    assert(meant.absolute || meant.delay <= TOPIC_DELAY_MAX_MS);
+    assert(meant.id.len == 0 || schedule_id_valid(meant.id));
+    assert(typo_resembles_delayed(line) || meant.delay == 0);
     struct step step = {0};
     struct bytes rest = line;
     if (step_parse_topic(&step, &rest) == STEP_OK) {

@@ -1,5 +1,8 @@
 #include "broker/session/publish/misaddressed.h"
 
+#include "base/counter.h"
+#include "base/discard.h"
+#include "broker/mqtt/typos.h"
 #include "broker/session/core/mount.h"
 
 #define MISADDRESSED_LEVEL 4U
@@ -12,8 +15,7 @@ static const char *error_of(const struct publishing *w)
     }
     return topic_starts_with(w->packet.topic, "$delayed")
                ? "use $delayed/DELAY[;PARAMETER=VALUE]/TOPIC, with a delay "
-                 "such "
-                 "as 900 or 15m, and a topic without $queue or $share"
+                 "such as 900 or 15m, and a topic without $queue or $share"
                : "$queue and $share are only for subscribing; publish to the "
                  "topic without this prefix";
 }
@@ -27,9 +29,15 @@ bool misaddressed_redirect(struct publishing *w)
         p->payload.len == 0 && topic_starts_with(p->topic, "$delayed");
     struct topic_publish to = {.kind = TOPIC_DELAYED,
                                .topic = topic_intended(p->topic)};
-    if (publisher_gets_reason(w) || s->host->level < MISADDRESSED_LEVEL ||
-        may_cancel || to.topic.len == 0 || topic_over_limits(s, to.topic) ||
+    if (to.topic.len == 0 || topic_over_limits(s, to.topic) ||
         (mount_of(s).len > 0 && !mount_topic(s, &to))) {
+        return false;
+    }
+    if (publisher_gets_reason(w)) {
+        host_state(s->host)->refusal = error_of(w);
+        return false;
+    }
+    if (s->host->level < MISADDRESSED_LEVEL || may_cancel) {
         return false;
     }
     w->topic = to;
@@ -37,6 +45,14 @@ bool misaddressed_redirect(struct publishing *w)
     w->is_step = false; /* its key stays free for the corrected message */
     host_state(s->host)->refusal = NULL;
     return true;
+}
+
+void misaddressed_check_unmatched(struct bytes topic)
+{
+    if (typo_resembles_delayed(topic)) {
+        counter_add(COUNTER_MESSAGES_MISADDRESSED, 1);
+        discard_note(COUNTER_MESSAGES_MISADDRESSED, topic, 1);
+    }
 }
 
 struct bytes misaddressed_excerpt(struct bytes topic)

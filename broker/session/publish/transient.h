@@ -18,6 +18,7 @@
 #include "broker/session/flow/publisher.h"
 #include "broker/session/flow/shared.h"
 #include "broker/session/flow/ticket.h"
+#include "broker/session/publish/misaddressed.h"
 #include "broker/session/publish/publishing.h"
 #include "broker/session/session.h"
 
@@ -130,6 +131,7 @@ static inline int publish_transient(struct publishing *w,
     host_state(h)->publishing = 0;
     if (!found) {
         count_unmatched();
+        misaddressed_check_unmatched(p->topic);
     }
     uint8_t reason = found ? REASON_SUCCESS : REASON_NO_MATCHING_SUBSCRIBERS;
     if (waits) {
