@@ -33,8 +33,8 @@ class UndeliveredCase(StepCase):
 
 class SingleNodeTest(UndeliveredCase):
     def test_misaddressed_messages_survive_a_crash_and_are_replayed(self):
-        prefixes = ("$queue/", "$share/g/", "$delayed/-1/", "$delayed/5/$queue/",
-                    "$delayed/63072000/", "$delayed/5;name=a/")
+        prefixes = ("$queue/", "$share/g/", "$delayed/-1/", "$delayed/5ms/$queue/",
+                    "$delayed/63072000/", "$delayed/5ms;name=a/")
         old = self.connect(version=4, client_id="old", clean=False)
         for i, prefix in enumerate(prefixes):
             old.publish(prefix + self.topic, str(i), i % 3)

@@ -291,11 +291,13 @@ const struct ctl_command commands_messages[] = {
         .options = OPTION(ALL) | LETTER_FILTERS,
         .run = dead_letters_replay,
         .summary = "Return dead letters to their group",
-        .details = "Select them by ID, with filters, or with --all.\n"
-                   "The group must have a consumer, or be declared with "
-                   "'groups set'. Messages that do not fit into the group stay "
-                   "dead letters. Messages under $delayed and $misaddressed "
-                   "are published again, without a delay.",
+        .details =
+            "Select them by ID, with filters, or with --all.\n"
+            "The group must have a consumer, or be declared with "
+            "'groups set'. Messages that do not fit into the group stay "
+            "dead letters. Messages under $delayed and $misaddressed "
+            "are published again. A misaddressed time-out keeps its name and "
+            "due time, and has no effect if that name is pending or has ended.",
         .examples =
             "avocetctl dead-letters replay '$share/workers/jobs' --all\n"
             "avocetctl dead-letters replay '$queue/mail' --reason rejected\n"

@@ -124,7 +124,8 @@ int publish_log(struct publishing *w, const struct router_match *match)
     if (w->is_step) {
         step_request_describe(w, match, &c);
     }
-    if (c.publish.delayed_id.len > 0 || c.publish.step.cancel.len > 0) {
+    if (c.publish.delayed_id.len > 0 || c.publish.step.cancel.len > 0 ||
+        w->address_error != NULL) {
         describe_mount(s, &c.publish);
     }
     c.publish.wanted = s->host->alone && command_needs_subscriber(&c.publish) &&

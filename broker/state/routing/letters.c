@@ -6,6 +6,7 @@
 #include "broker/state/model/settings_private.h"
 #include "broker/state/model/stream_readers.h"
 #include "broker/state/model/streams_private.h"
+#include "broker/state/routing/letter_timers.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/route.h"
 
@@ -40,6 +41,7 @@ enum {
     NOTE_STREAMED = 1U << 0,
     NOTE_PUBLISHER = 1U << 1,
     NOTE_EXTERNAL_LOGIN = 1U << 2,
+    NOTE_MOUNT = 1U << 3,
 };
 
 static void encode_details(struct buf *note, const struct letter *letter)
@@ -47,7 +49,8 @@ static void encode_details(struct buf *note, const struct letter *letter)
     const struct letter_publisher *p = &letter->publisher;
     unsigned flags = (letter->streamed ? NOTE_STREAMED : 0U) |
                      (p->client_id.len > 0 ? NOTE_PUBLISHER : 0U) |
-                     (p->external_login ? NOTE_EXTERNAL_LOGIN : 0U);
+                     (p->external_login ? NOTE_EXTERNAL_LOGIN : 0U) |
+                     (letter->mount_len > 0 ? NOTE_MOUNT : 0U);
     if (letter->error.len > 0 || flags != 0) {
         buf_add_blob(note, letter->error);
     }
@@ -59,6 +62,9 @@ static void encode_details(struct buf *note, const struct letter *letter)
         buf_add_blob(note, p->username);
         buf_add_blob(note, p->listener);
         buf_add_blob(note, letter->address);
+    }
+    if ((flags & NOTE_MOUNT) != 0) {
+        buf_add_u16(note, letter->mount_len);
     }
 }
 
@@ -76,6 +82,7 @@ static void decode_details(struct letter *out, struct reader *r)
         out->publisher.listener = reader_blob(r);
         out->address = reader_blob(r);
     }
+    out->mount_len = (flags & NOTE_MOUNT) != 0 ? reader_u16(r) : 0;
 }
 
 static bool decode(struct letter *out, const struct lane_record *record)
@@ -91,6 +98,7 @@ static bool decode(struct letter *out, const struct lane_record *record)
     out->origin.publisher = reader_u32(&r);
     decode_details(out, &r);
     return reader_done(&r) && reason < LETTER_REASONS &&
+           out->mount_len <= out->message.topic.len &&
            topic_name_valid(out->message.topic);
 }
 
@@ -370,6 +378,16 @@ enum letter_fate letters_replay(struct machine *m, const struct lane *lane,
         !machine_is_wanted(&answers->allowed, record->id)) {
         ticket_count_denied(m, ticket);
         return LETTER_STAYS;
+    }
+    switch (letter_timer_set(m, &letter)) {
+    case LETTER_TIMER_DONE:
+        ticket_count(m, ticket);
+        return LETTER_REPLAYED;
+    case LETTER_TIMER_FULL:
+        ticket_mark_full(m, ticket);
+        return LETTER_STAYS;
+    case LETTER_TIMER_NONE:
+        break;
     }
     /* The operator wants it delivered, however old it is. */
     struct message_parts parts = letter.message;

@@ -55,6 +55,7 @@ struct letter {
     bool streamed; /* the streams have it, so a replay leaves them out */
     struct letter_publisher publisher;
     struct bytes address; /* with a publisher: its invalid topic, or empty */
+    uint16_t mount_len;   /* with an address: the mount point in its topic */
 };
 
 /* "max_deliveries", "rejected", "unconfirmed", "denied", "no_consumer",

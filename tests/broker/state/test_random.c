@@ -203,7 +203,9 @@ static void do_publish(void)
     if (w->f->at.level >= 3 && cmd.publish.message.qos > 0 && below(3) == 0) {
         make_step(&cmd);
     } else if (w->f->at.level >= 4 && cmd.publish.delayed && below(8) == 0) {
-        cmd.publish.address = bytes_str("$queue/s/a");
+        static const char *const addresses[] = {
+            "$queue/s/a", "$delayed/5/$queue/s/a", "$delayed/soon;id=a/s/a"};
+        cmd.publish.address = bytes_str(addresses[below(3)]);
     }
     put(c == NULL ? 1 : c->node, &cmd);
 }

@@ -1,0 +1,88 @@
+"""A typo in a time-out or a payment must not give an order two outcomes, or none."""
+import re
+import time
+import unittest
+
+from step_case import MALFORMED, step
+import mqtt
+from test_undelivered import MISADDRESSED, UndeliveredCase
+
+
+class ReplayTest(UndeliveredCase):
+    node_count = 3
+
+    def pay(self, name):
+        answer = step(self.connect(), "paid", dedup_id=name, delayed_cancel=name)
+        if answer.reason < 0x80:
+            return "paid"
+        return re.search(rb"(?s)timeout-state..([a-z]+)", answer.body)[1].decode()
+
+    def closer(self):
+        client = self.connect()
+        client.subscribe(self.topic, 1)
+        return client
+
+    def test_a_replay_does_not_close_an_order_that_was_scheduled_again(self):
+        closer, shop = self.closer(), self.connect(version=4)
+        for name in "settled", "pending":
+            for prefix in "15m;id={};once/$queue", "15min;id={}", "0;onec;id={}", "15m;id={}":
+                shop.publish(f"$delayed/{prefix.format(name)}/{self.topic}", name, 1)
+        self.assertEqual(self.pay("settled"), "paid")
+        self.assertEqual(self.replay(MISADDRESSED)["remaining"], 0)
+        shop.publish("$delayed/50ms/" + self.topic, "marker", 1)
+        self.assertEqual(closer.message().payload, b"marker")
+        self.assertEqual(self.pay("pending"), "paid")
+
+    def test_a_replayed_time_out_has_its_name_and_due_time(self):
+        closer, shop = self.closer(), self.connect(version=4)
+        for level in ("15m;id=early", f"{int(time.time()) + 900};id=dated", "15m",
+                      "1ms;id=late", "1ms;id=late", "soon;id=unreadable"):
+            shop.publish(f"$delayed/{level}/$queue/{self.topic}", level, 1)
+        self.assertEqual(self.pay("early"), "unknown")
+        self.assertEqual(self.replay(MISADDRESSED)["replayed"], 6)
+        shop.publish("$delayed/50ms/" + self.topic, "marker", 1)
+        self.assertEqual([closer.message().payload for _ in range(3)],
+                         [b"1ms;id=late", b"soon;id=unreadable", b"marker"])
+        self.assertEqual([self.pay(name) for name in ("early", "dated", "late", "unreadable")],
+                         ["paid", "paid", "fired", "fired"])
+        (unnamed,) = self.get("/mqtt/delayed/messages")["data"]
+        self.assertAlmostEqual(unnamed["delayed_remaining"], 900, delta=60)
+
+
+class MountedReplayTest(ReplayTest):
+    node_count = 1
+    options = ("mount_point shop/",)
+
+
+class TypoTest(UndeliveredCase):
+    def test_a_misspelt_condition_is_refused(self):
+        shop = self.connect()
+
+        def pay(*names):
+            listed = b"".join(b"\x26" + mqtt.text(name) + mqtt.text("1") for name in names)
+            return shop.publish("paid", "x", 1, properties=listed).reason
+
+        step(shop, "$delayed/15m;id=1/close")
+        for names in (("dedup-id", "delayed_cancel"), ("dedup_id", "delayed_cancel"),
+                      ("delayedCancel", "dedupId"), ("dedup-id", "Delayed-Cancel")):
+            self.assertEqual(pay(*names), MALFORMED, names)
+        for names in (("dedup_id",), ("delayed_cancel",), ("dedup_id", "delayed_cancelled"),
+                      ("dedup-id", "delayed_cancel", "delayed-cancel")):
+            self.assertLess(pay(*names), 0x80, names)
+
+    def test_a_misspelt_prefix_raises_an_alarm(self):
+        shop = self.connect(version=4)
+        typos = "$delay/900/close", "$Delayed/900/close", "/15m;id=1;once/close"
+        for topic in *typos, "$aws/things/1", "delayed/flights/7", "cars/red;id=1/speed":
+            shop.publish(topic, "x", 1)
+        self.assertEqual(self.get("/metrics?aggregate=true")["messages.misaddressed"], len(typos))
+        self.assertIn(typos[0], self.alarm("messages_dropped"))
+
+    def test_a_refusal_names_the_correct_form(self):
+        shop = self.connect()
+        self.assertIn("only for subscribing", str(step(shop, "$queue/jobs").body))
+        self.assertIn("900 or 15m", str(step(shop, "$delayed/15min/jobs").body))
+
+
+if __name__ == "__main__":
+    unittest.main()
