@@ -515,6 +515,15 @@ class AdminTest(unittest.TestCase):
                       "id": authenticator, "user_id": "key", "kind": "users",
                       "option": "node_name", "listener": "tcp:default"}
 
+    def populate_keys(self, node):
+        """Returns the path of a list with one key."""
+        group = "/shared_groups/%24queue%2Fturns"
+        self.expect(200, node, "PUT", group, {"fair": True, "linger_s": 0})
+        self.addCleanup(self.expect, 204, node, "DELETE", group)
+        self.addCleanup(self.expect, 204, node, "POST", group + "/drain", {})
+        self.expect(200, node, "POST", "/publish", {"topic": "turns", "payload": "x", "qos": 1})
+        return group + "/keys"
+
     @staticmethod
     def close_objects(part):
         """A property that is not described is an error."""
@@ -543,6 +552,8 @@ class AdminTest(unittest.TestCase):
                 continue  # test_admin_queues.py has data for these
             if pattern.endswith("/density"):
                 path += "?due_from=%2B0&due_to=%2B3600"
+            if pattern == "/shared_groups/{subscription}/keys":
+                path = self.populate_keys(node)
             answer = self.expect(200, node, "GET", path)
             content = operations["get"]["responses"]["200"]["content"]
             with self.subTest(pattern):
