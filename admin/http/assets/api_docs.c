@@ -1,5 +1,4 @@
 /* What is served below /api-docs, open to everybody. */
-/* ccache:disable, because it cannot see changes of the embedded files. */
 #include "admin/http/assets/embed.h"
 #include "admin/http/assets/openapi.h"
 

@@ -1,4 +1,3 @@
-/* ccache:disable, because it cannot see changes of the embedded files. */
 #include "admin/http/operations/config_text.h"
 
 #include "admin/http/assets/embed.h"
