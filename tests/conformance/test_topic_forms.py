@@ -49,8 +49,10 @@ class SharedTest(Case):
                                            clean=clean) for v in VERSIONS]
                     p = self.connect("p")
                     sent = self.publish_many(p, topic, 12, qos)
-                    shares = self.shares(p, members)
-                    self.assertEqual([len(s) for s in shares], [4, 4, 4],
+                    # A durable QoS 2 job waits for a commit of its own.
+                    shares = [[c.message().payload for _ in range(4)]
+                              for c in members]
+                    self.assertEqual(self.shares(p, members), [[], [], []],
                                      (form, clean, qos))
                     self.assertEqual(sorted(sum(shares, [])), sorted(sent))
                     for c in members:
@@ -554,7 +556,7 @@ class ReservedTest(Watched):
 
     def test_names_that_only_begin_alike_are_topics_like_others(self):
         for name in ("$SYSx/t", "$SYSTEM", "$shared/t", "$queues/t",
-                     "$delayeds/t", "$sys/t", "$Share/g/t", "$exclusive/t"):
+                     "$delayeds/t", "$sys/t", "$Share/g/t", "$exclusives/t"):
             s = self.connect("s")
             s.subscribe(name, 1)
             p = self.connect("p", version=5)

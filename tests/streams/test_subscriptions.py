@@ -12,7 +12,7 @@ NO_LOCAL, RETAIN_AS_PUBLISHED = 4, 8
 class OptionsTest(StreamCase):
     def test_what_would_be_silent_is_refused(self):
         client = self.connect()
-        for topics in "$exclusive/x", "$oshare/g/x", "$delayed/#", "$events/#", "$queue/$events/#":
+        for topics in "$exclusive/x", "$oshare/g/x", "$events/#", "$queue/$events/#":
             self.assertEqual(client.subscribe(topics, 1), [0x8F], topics)
         self.assertEqual(client.subscribe("$exclusively/x", 1), [1])
 
@@ -24,7 +24,9 @@ class OptionsTest(StreamCase):
         for number in 0, 1:
             self.connect().publish(str(number), str(number), 1)
             self.expect(client, [number])
+        self.assertEqual(client.subscribe("$delayed/#", 1), [1])
         log = pathlib.Path(self.node.log).read_text()
+        self.assertIn("under $delayed gets no message", log)
         self.assertIn("No Local has no effect", log)
         self.assertIn("stream-offset has no effect", log)
 

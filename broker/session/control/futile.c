@@ -17,8 +17,7 @@ bool futile_filter(const struct session *s, struct bytes full)
         return s->host->events_reserved && mount_of(s).len == 0;
     }
     return topic_starts_with(t.filter, "$exclusive") ||
-           topic_starts_with(t.filter, "$oshare") ||
-           topic_starts_with(t.filter, "$delayed");
+           topic_starts_with(t.filter, "$oshare");
 }
 
 static void log_once(atomic_flag *logged, const struct session *s,
@@ -39,6 +38,12 @@ void futile_options_log(const struct session *s, const struct topic_filter *t,
 {
     static atomic_flag no_local_logged = ATOMIC_FLAG_INIT;
     static atomic_flag offset_logged = ATOMIC_FLAG_INIT;
+    static atomic_flag delayed_logged = ATOMIC_FLAG_INIT;
+    if (topic_starts_with(t->filter, "$delayed")) {
+        log_once(&delayed_logged, s, t->full,
+                 "a filter under $delayed gets no message: subscribe to the "
+                 "destination topic");
+    }
     if (no_local && t->group.len > 0) {
         log_once(&no_local_logged, s, t->full,
                  "No Local has no effect on a shared group");

@@ -11,8 +11,8 @@ struct session;
  * whose messages no subscriber gets? */
 bool futile_filter(const struct session *s, struct bytes full);
 
-/* Warns of the options that a granted subscription ignores. They are not
- * refused, because it delivers. Each is logged once in a process. */
+/* Warns of what has no effect in a subscription that is granted, because
+ * working clients send it. Each case is logged once in a process. */
 void futile_options_log(const struct session *s, const struct topic_filter *t,
                         bool no_local, bool has_offset);
 
