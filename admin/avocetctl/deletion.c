@@ -3,15 +3,41 @@
 #include "base/mem.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-/* A script that was started on a terminal inherits it, and must not be asked.
- * Only an interactive shell makes each command the leader of its own job. */
+/* The parent of this process if it is sudo, or else 0. */
+static pid_t parent_of_sudo(pid_t process)
+{
+    static const char name[] = " (sudo) ";
+    char line[64] = "";
+    char *path = mem_printf("/proc/%d/stat", (int)process);
+    FILE *file = fopen(path, "re");
+    mem_free(path);
+    if (file == NULL) {
+        return 0;
+    }
+    (void)!fread(line, 1, sizeof line - 2, file);
+    (void)fclose(file); /* read only */
+    const char *found = strstr(line, name);
+    /* One letter for the state precedes the parent. */
+    return found == NULL ? 0 : (pid_t)strtol(found + sizeof name, NULL, 10);
+}
+
+/* A script must not be asked, even if it has a terminal. Only an interactive
+ * shell makes a command the leader of a job but not of the session, which it is
+ * under ssh -t and docker exec -t. sudo always imitates such a shell, so its
+ * own place counts. */
 static bool is_typed(void)
 {
-    pid_t job = tcgetpgrp(STDIN_FILENO);
-    return isatty(STDIN_FILENO) == 1 && (job <= 0 || job == getpid());
+    pid_t command = getpid();
+    pid_t parent = getppid();
+    for (pid_t next = 0; (next = parent_of_sudo(parent)) != 0; parent = next) {
+        command = parent;
+    }
+    return tcgetpgrp(STDIN_FILENO) == getpgrp() &&
+           getpgid(command) == command && getsid(command) != command;
 }
 
 int deletion_ask(void)

@@ -2,6 +2,7 @@
 import json
 import os
 import pty
+import shutil
 import subprocess
 import unittest
 
@@ -25,15 +26,19 @@ class BulkDeletionTest(ClockCase):
             env=dict(os.environ, AVOCET_URL=f"http://{self.node.host}:{self.node.http}",
                      AVOCET_ADMIN_PASSWORD=PASSWORD))
 
+    def type_in(self, answer, *command):
+        """With job control, as in an interactive shell."""
+        return self.on_terminal(answer, "sh", "-mc", '"$@"; exit $?', "sh", *command)
+
     def delete_two(self, *words):
         """Returns the audit entry."""
         self.assertEqual(ctl(self.node, *words, "--dry-run").stdout, "would delete: 2\n")
-        declined = self.on_terminal(b"no\n", AVOCETCTL, *words)
+        declined = self.type_in(b"no\n", AVOCETCTL, *words)
         self.assertEqual(declined.returncode, 1)
         self.assertIn("this deletes 2 ", declined.stderr)
         self.assertEqual(json.loads(ctl(self.node, *words, "--dry-run", "--json").stdout),
                          {"would_delete": 2})
-        self.assertEqual(self.on_terminal(b"yes\n", AVOCETCTL, *words).returncode, 0)
+        self.assertEqual(self.type_in(b"yes\n", AVOCETCTL, *words).returncode, 0)
         return self.get("/audit")["data"][0]
 
     def test_delayed_messages(self):
@@ -46,6 +51,17 @@ class BulkDeletionTest(ClockCase):
         script = self.on_terminal(b"no\n", "sh", "-c",
                                   '"$0" delayed cancel --topic b; :', AVOCETCTL)
         self.assertEqual((script.stdout, script.stderr), ("cancelled: 1\n", ""))
+
+    def test_a_script_that_provides_a_terminal_is_not_asked(self):
+        cancel = (AVOCETCTL, "delayed", "cancel", "--topic", "a")
+        # Like sudo with use_pty, this starts a monitor that runs the command as a job.
+        shell = shutil.copy("/bin/sh", f"{self.node.dir}/sudo")
+        sudo = (shell, "-c", '"$@"; :', "sudo", shell, "-mc", '"$@"; :', "sudo")
+        for wrapper in ((), ("sh", "-c", '"$@"; :', "sh", *sudo)):  # the first is like ssh -t
+            self.publish("$delayed/900/a")
+            self.assertIn("Continue?", self.type_in(b"no\n", *sudo, *cancel).stderr)
+            script = self.on_terminal(b"no\n", *wrapper, *cancel)
+            self.assertEqual((script.stdout, script.stderr), ("cancelled: 1\n", ""))
 
     def test_retained_messages(self):
         for topic in ("a/1", "a/2", "b"):
