@@ -99,6 +99,9 @@ static void on_log_read(struct cluster *c, struct log_read *read)
     if (!c->closing) {
         cluster_enter(c);
         core_log_read(c->core, read->node, read->records, read->n);
+        if (read->damaged) {
+            core_bypass_log(c->core, read->node);
+        }
     }
     log_read_free(read);
 }

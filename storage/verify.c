@@ -57,7 +57,8 @@ static struct page_file file_of(struct tables *t, MDB_txn *txn)
     return file;
 }
 
-int tables_verify(struct tables *t, struct verify_cursor *at, uint64_t *bytes)
+static int verify_until(struct tables *t, struct verify_cursor *at,
+                        unsigned end_table, uint64_t *bytes)
 {
     struct tables_view *view = NULL;
     int rc = tables_view_open(t, &view);
@@ -68,7 +69,8 @@ int tables_verify(struct tables *t, struct verify_cursor *at, uint64_t *bytes)
     const struct page_file file = file_of(t, txn);
     struct slice s = {.at = at, .bytes_max = *bytes};
     const struct page_visitor visitor = {check_row, on_damage, &s};
-    while (rc == 0 && at->table < table_count(tables_view_format(view))) {
+    while (rc == 0 && at->table < end_table &&
+           at->table < table_count(tables_view_format(view))) {
         struct page_tree tree;
         rc = find_tree(txn, at->table, &tree);
         rc = rc != 0 ? rc : pages_walk(&file, &tree, at->key, &visitor);
@@ -80,4 +82,17 @@ int tables_verify(struct tables *t, struct verify_cursor *at, uint64_t *bytes)
     tables_view_close(view);
     *bytes = s.bytes;
     return rc;
+}
+
+int tables_verify(struct tables *t, struct verify_cursor *at, uint64_t *bytes)
+{
+    return verify_until(t, at, TABLE_MAX, bytes);
+}
+
+int tables_verify_except(struct tables *t, uint8_t first, uint8_t end)
+{
+    struct verify_cursor at = {0};
+    int rc = verify_until(t, &at, first, &(uint64_t){UINT64_MAX});
+    at.table = end;
+    return rc != 0 ? rc : tables_verify(t, &at, &(uint64_t){UINT64_MAX});
 }

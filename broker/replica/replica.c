@@ -14,6 +14,7 @@
 #include "broker/replica/ticket_sync.h"
 #include "broker/state/model/backlog.h"
 #include "storage/snapshot.h"
+#include "storage/verify.h"
 
 #include <assert.h>
 
@@ -511,8 +512,10 @@ static int load_state(struct replica *r, struct tables_view *view,
         return rc;
     }
     buf_add(position, blob.p, blob.len);
-    char why[512] = {0};
-    rc = machine_load(r->machine, view, why);
+    char why[512] = "the state has a corrupt page or row";
+    /* LMDB crashes on some damaged pages. The backlogs are not loaded. */
+    rc = tables_verify_except(r->tables, ROW_RECORD, ROW_LANE_TABLES_END);
+    rc = rc == ERR_CORRUPT ? rc : machine_load(r->machine, view, why);
     if (rc == ERR_VERSION) {
         snprintf(error, 256,
                  "%.60s: %.100s; install the newer version that wrote it",

@@ -186,6 +186,8 @@ void core_report_verified(struct core *c);
 enum cluster_data_fault core_fault(const struct core *c);
 /* Whether a voter with intact data is linked. */
 bool core_can_be_repaired(const struct core *c);
+/* A lagging peer needs a log entry that is damaged on this node's disk. */
+void core_bypass_log(struct core *c, uint64_t node);
 /* Whether this linked node has a different history: see identity.h. */
 bool core_is_foreign(const struct core *c, uint64_t node);
 /* A member was reached at the address in the member list, and not at its stored

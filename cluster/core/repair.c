@@ -84,14 +84,32 @@ static void hand_over(struct core *c)
     }
 }
 
+static bool send_snapshot(struct core *c, uint64_t node)
+{
+    bool due = c->now >= c->repair.send_at[node];
+    if (due) {
+        c->repair.send_at[node] = UINT64_MAX; /* until the stream ends */
+        c->opt.world.stream_snapshot(c->opt.world.ctx, node, c->applied);
+    }
+    return due;
+}
+
 static void send_snapshots(struct core *c)
 {
     uint64_t peers = c->met & consensus_members(c->raft);
     CLUSTER_FOREACH_NODE (id, peers & ~repair_intact(c, peers)) {
-        if (c->now >= c->repair.send_at[id]) {
-            c->repair.send_at[id] = UINT64_MAX; /* until the stream ends */
-            c->opt.world.stream_snapshot(c->opt.world.ctx, id, c->applied);
-        }
+        (void)send_snapshot(c, id);
+    }
+}
+
+void core_bypass_log(struct core *c, uint64_t node)
+{
+    if (core_is_leader(c) && (c->met & CLUSTER_NODE_BIT(node)) != 0 &&
+        send_snapshot(c, node)) {
+        log_warning("cluster",
+                    "an old log entry is damaged, so node %llu gets a "
+                    "snapshot; check the disk",
+                    (unsigned long long)node);
     }
 }
 

@@ -34,7 +34,8 @@ static void perform(struct entry_log *log, struct log_read *read)
 {
     (void)buf_reserve(&read->payloads, 1);
     int rc = entry_log_scan(log, read->from, read->to, copy_record, read);
-    if (rc < 0 && rc != ERR_NOTFOUND && rc != ERR_BUSY) {
+    read->damaged = rc == ERR_CORRUPT;
+    if (rc < 0 && !read->damaged && rc != ERR_NOTFOUND && rc != ERR_BUSY) {
         fatal("cluster", "cannot read the log in %s: %s; " ERROR_DAMAGE_ADVICE,
               env_path(entry_log_env(log)), error_text(rc));
     }

@@ -16,11 +16,12 @@ struct log_read {
     struct core_record *records; /* n is 0 if they cannot be read now */
     size_t n, cap;
     struct buf payloads;
+    bool damaged; /* the entry after these records is */
 };
 
 struct log_reader;
 
-/* `done` gets the results and outlives the reader. A damaged entry stops the
+/* `done` gets the results and outlives the reader. An I/O error stops the
  * process. */
 struct log_reader *log_reader_start(struct entry_log *log, struct inbox *done);
 /* As core_world.read_log. */

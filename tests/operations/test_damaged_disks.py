@@ -31,6 +31,12 @@ def flip_bit(node, text, store="state"):
             os.pwrite(file.fileno(), bytes([text[0] ^ 1]), at)
 
 
+def zero_page_header(node, text):
+    with open(volume(node, "data/state/data.mdb"), "r+b", buffering=0) as file:
+        for found in re.finditer(re.escape(text), file.read()):
+            os.pwrite(file.fileno(), bytes(512), found.start() // 4096 * 4096)
+
+
 class DamageTest(unittest.TestCase):
     def damage_leader(self, cluster, sent):
         leader = cluster.leader()
@@ -102,6 +108,52 @@ class DamageTest(unittest.TestCase):
             node.wait_serving()
             wait_logged(node, "an old log entry is damaged")
             self.assertTrue(consume(node) == [*sent, b"last"])
+
+    @deep_only
+    def test_a_lagging_follower_needs_a_damaged_log_entry(self):
+        sent = jobs("job", 140, 600_000)  # more than the log's cache
+        with Cluster(3) as cluster:
+            leader, (lagging, lost) = cluster.leader(), cluster.followers()
+            declare(leader)
+            lagging.terminate()
+            submit(leader, sent)
+            checkpoint(leader)
+            flip_bit(leader, sent[1][:20], "log")
+            lost.kill()
+            lagging.start()
+            wait_logged(leader, "an old log entry is damaged")
+            lagging.wait_serving()
+            self.assertTrue(consume(lagging) == sent)
+
+    @deep_only
+    def test_a_node_starts_with_a_page_on_which_lmdb_would_crash(self):
+        sent = jobs("job", 100, 100)
+        with Cluster(3) as cluster:
+            node = cluster.followers()[0]
+            declare(node)
+            submit(node, sent)
+            node.terminate()
+            zero_page_header(node, sent[50])
+            node.start()
+            wait_logged(node, "data is repaired")
+            node.wait_serving()
+            self.assertEqual(consume(node), sent)
+
+    @deep_only
+    def test_a_leader_remembers_the_page_that_stopped_it(self):
+        sent = jobs("job", 1000, 100)
+        with Cluster(3, options=["max_queue_head_messages 200"]) as cluster:
+            leader, follower = cluster.leader(), cluster.followers()[0]
+            declare(leader)
+            submit(leader, sent)
+            checkpoint(leader)
+            zero_page_header(leader, sent[750])
+            self.assertEqual(consume(follower), sent)
+            if not leader.alive():  # else the verification was faster
+                self.assertTrue(volume(leader, "data/state/damaged").exists())
+                leader.kill()
+                leader.start()
+            wait_logged(leader, "data is repaired")
 
     @deep_only
     def test_a_single_node_goes_on_with_an_alarm_until_the_row_is_gone(self):

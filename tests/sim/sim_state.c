@@ -8,6 +8,7 @@
 #include "broker/state/ground/store/lanes.h"
 #include "broker/state/machine/checkpoint.h"
 #include "storage/snapshot.h"
+#include "storage/verify.h"
 #include "tests/sim/hardware/hardware.h"
 
 #include <assert.h>
@@ -163,6 +164,12 @@ void tables_close(struct tables *t)
     forget_places(t);
     (void)hardware_memory_account(account);
     mem_free(t);
+}
+
+/* The simulated store has no pages; its damage is a reported fault. */
+int tables_verify_except(struct tables *t, uint8_t first, uint8_t end)
+{
+    return 0;
 }
 
 int tables_view_open(struct tables *t, struct tables_view **out)

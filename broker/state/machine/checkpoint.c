@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/thread.h"
+#include "storage/flags.h"
 #include "storage/snapshot.h"
 
 #include <assert.h>
@@ -138,6 +139,12 @@ static int write_rows(struct rows *rows, struct tables *tables,
     rc = rc != 0 ? rc : tables_commit(tables, writes, n, meta);
     if (rc == ERR_NOSPACE) {
         return rc;
+    }
+    if (rc == ERR_CORRUPT) {
+        /* After a restart, the node then waits for a snapshot. */
+        const char *path = env_path(tables_env(tables));
+        (void)flag_store(path, FLAG_DAMAGED, true);
+        fatal(MODULE, "cannot write the state: %s is damaged", path);
     }
     if (rc != 0) {
         fatal(MODULE, "cannot write the state: %s", error_text(rc));
