@@ -6,8 +6,10 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/mem.h"
+#include "base/rand.h"
 #include "broker/config/config.h"
 #include "broker/state/machine/checkpoint.h"
+#include "broker/state/model/id_skip.h"
 #include "cluster/offline/offline.h"
 #include "cluster/options.h"
 #include "storage/compact.h"
@@ -131,7 +133,13 @@ static int recover(const struct config *cfg, const struct offline_order *order,
             "node only, and make sure that the other nodes are stopped.")) {
         return ERR_DENIED;
     }
+    struct buf command = {0};
+    uint64_t random = 0;
+    rand_secret(&random, sizeof random);
+    id_skip_propose(&command, random);
+    opt.first_command = buf_bytes(&command);
     rc = offline_recover(&opt, &report, error);
+    buf_close(&command);
     if (rc == 0) {
         print_recovered(cfg, &report);
     }

@@ -140,6 +140,10 @@ static void apply_entry(struct core *c, const struct log_entry *raw,
         apply_level(c, &e, &at);
         break;
     case ENTRY_TIME:
+        if (entry_has_first_command(&e, at.level)) {
+            at.payload = e.payload;
+            c->events->apply(c->ctx, &at);
+        }
         break;
     }
 }

@@ -33,6 +33,15 @@ void entry_encode(const struct entry *e, uint8_t *out);
 /* 0, ERR_CORRUPT, or ERR_VERSION for a kind that this program does not know. */
 int entry_decode(struct bytes in, struct entry *e);
 
+/* Whether this is the ENTRY_TIME in which a recovery has left a command. Older
+ * versions ignore its payload, and so do lower feature levels. */
+static inline bool entry_has_first_command(const struct entry *e,
+                                           uint32_t level)
+{
+    return e->kind == ENTRY_TIME && e->payload.len > 0 &&
+           level >= LINEAGE_LEVEL;
+}
+
 /* The place of a checkpoint: everything that the cluster room needs to go on
  * from it. */
 struct position {

@@ -22,6 +22,9 @@ struct offline_options {
      * about to install. It may change rows. An error cancels the restore. */
     int (*review)(void *ctx, struct tables *state);
     void *review_ctx;
+    /* offline_recover() appends this command to the log, unless it is empty.
+     * It is applied only from feature level 4 on. */
+    struct bytes first_command;
 };
 
 /* Empties the node. When it starts it is a member without a past: it founds no

@@ -79,6 +79,32 @@ int offline_check_gone(const struct consensus_config *members, uint64_t self,
     return 0;
 }
 
+static uint64_t last_stamp(const struct found *f)
+{
+    uint64_t stamp_ms = f->at.stamp_ms;
+    for (size_t i = 0; i < f->log.n; i++) {
+        struct entry e;
+        if (f->log.records[i].type == CONSENSUS_COMMAND &&
+            entry_decode(f->log.records[i].payload, &e) == 0 &&
+            e.stamp_ms > stamp_ms) {
+            stamp_ms = e.stamp_ms;
+        }
+    }
+    return stamp_ms;
+}
+
+static void encode_first_command(const struct offline_options *opt,
+                                 const struct found *f, struct buf *out)
+{
+    const struct entry e = {.kind = ENTRY_TIME,
+                            .node = opt->id,
+                            .stamp_ms = last_stamp(f),
+                            .payload = opt->first_command};
+    size_t size = ENTRY_HEAD_BYTES + e.payload.len;
+    entry_encode(&e, buf_reserve(out, size));
+    out->len += size;
+}
+
 /* At once: the old members with a new origin would be a cluster that never
  * has a quorum. */
 static int write_recovered(const struct offline_options *opt,
@@ -88,24 +114,31 @@ static int write_recovered(const struct offline_options *opt,
     uint64_t term = f->at.term > f->log.term ? f->at.term : f->log.term;
     struct buf config = {0};
     struct buf origin = {0};
+    struct buf command = {0};
     only_member(opt, &config);
-    struct entry_record record = {.index = report->index + 1,
-                                  .term = term,
-                                  .type = CONSENSUS_CHANGE,
-                                  .payload = buf_bytes(&config)};
+    encode_first_command(opt, f, &command);
+    struct entry_record records[] = {{.index = report->index + 1,
+                                      .term = term,
+                                      .type = CONSENSUS_CHANGE,
+                                      .payload = buf_bytes(&config)},
+                                     {.index = report->index + 2,
+                                      .term = term,
+                                      .type = CONSENSUS_COMMAND,
+                                      .payload = buf_bytes(&command)}};
     struct entry_log_batch b = {.vote_set = true,
                                 .term = term,
                                 .voted_for = opt->id,
                                 .wipe = !log_counts(f),
                                 .wipe_next = report->index + 1,
-                                .records = &record,
-                                .n = 1};
+                                .records = records,
+                                .n = opt->first_command.len > 0 ? 2 : 1};
     if (!keeps_origin(f, report->others == 0)) {
         log_start_recovered(&b, &origin, new_origin(), old_origin(f));
     }
     int rc = entry_log_commit(log, &b);
     buf_close(&config);
     buf_close(&origin);
+    buf_close(&command);
     return rc;
 }
 

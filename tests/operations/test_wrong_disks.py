@@ -7,10 +7,11 @@ import unittest
 
 import system_modules  # noqa: F401
 import mqtt
+from clock_case import user_properties
 from ctl import ctl
 from harness import Cluster, wait_until
-from incident import (attach, consume, declare, get, jobs, state, submit, volume, wait_alarm,
-                      wait_logged, wait_whole)
+from incident import (QUEUE, attach, consume, declare, get, jobs, state, submit, volume,
+                      wait_alarm, wait_logged, wait_whole, worker)
 from ports import free_ports
 from test_storage import daemon
 from tier import deep_only
@@ -74,6 +75,33 @@ class IdentityTest(unittest.TestCase):
             self.assertNotEqual(state(replica)["identity"], state(voters[0])["identity"])
             self.assertEqual(consume(voters[0]), before + after)
             self.assertEqual(consume(replica), before)
+
+    def test_a_recovery_reuses_no_job_id(self):
+        def run_jobs(node):
+            client = worker(node)
+            client.subscribe(QUEUE, 1)
+            ids = set()
+            for job in jobs("job", 20):
+                submit(node, [job])
+                ids.add(user_properties(client.message())["job-id"])
+            client.disconnect()
+            return ids
+
+        with Cluster(1) as cluster:
+            node = cluster.nodes[0]
+            ctl(node, "groups", "set", QUEUE, "declared=true", "job_properties=true")
+            ids = set()
+            for _ in range(2):
+                node.terminate()
+                shutil.copytree(volume(node), volume(node, "lagging"))
+                cluster.start()
+                ids |= run_jobs(node)
+                node.kill()
+                attach(node, "lagging")
+                self.assertEqual(daemon(node, "--recover", "--yes").returncode, 0)
+                cluster.start()
+                ids |= run_jobs(node)
+            self.assertEqual(len(ids), 80)
 
     def test_each_restore_has_a_new_identity(self):
         with Cluster(1) as cluster:

@@ -51,7 +51,7 @@ uint64_t machine_new_id(struct machine *m)
     if (m->volatile_apply) {
         return volatile_id(m);
     }
-    uint64_t first = m->at.index << 16;
+    uint64_t first = (m->at.index + m->id_skip) << 16;
     rows_touch(m->rows, &m->row);
     m->last_id = m->last_id < first ? first : m->last_id + 1;
     return m->last_id;

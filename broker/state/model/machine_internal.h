@@ -105,7 +105,9 @@ enum machine_right { RIGHT_UNKNOWN, RIGHT_REFUSED, RIGHT_ALLOWED };
 struct machine {
     struct row row;        /* ROW_MACHINE: level, last ids, live nodes */
     uint32_t level;        /* see machine_level() */
+    bool lacks_rows;       /* it is loaded by a salvage that has lost some */
     uint64_t last_id;      /* highest id given to an object */
+    uint64_t id_skip;      /* see id_skip.h */
     uint64_t last_attach;  /* numbers the attachments of sessions to nodes */
     uint64_t volatile_ids; /* given in this life (not stored) */
     uint64_t live;         /* nodes that are up, bit per id */

@@ -7,6 +7,7 @@
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/founding.h"
 #include "broker/state/model/history.h"
+#include "broker/state/model/id_skip.h"
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/settings_private.h"
 #include "broker/state/model/sinks.h"
@@ -153,6 +154,7 @@ static void limits_review(struct machine *m)
         machine_clock_decode(machine_setting(m, bytes_str(CLOCK_SETTING)));
     m->clock.frozen = settings_has(m, bytes_str(FROZEN_SETTING));
     m->clock.thaw_next = limit(m, FROZEN_SETTING);
+    m->id_skip = id_skip_total(m);
     dedup_set_window(m->dedup, limit(m, "dedup_window"));
     ended_set_limit(m->ended, ended_limit(m));
     backlog_review_limits(m);
