@@ -32,6 +32,12 @@ static int load(void *ctx, struct tables *from, struct tables *to, char *error)
     return salvage_load(ctx, from, to, error);
 }
 
+static void resume(void *ctx, const struct cluster_entry *checkpoint)
+{
+    const struct machine_at at = at_of(checkpoint);
+    salvage_resume(ctx, &at);
+}
+
 static void apply(void *ctx, const struct cluster_entry *e)
 {
     const struct machine_at at = at_of(e);
@@ -84,14 +90,47 @@ static void print_loss(const struct salvage_loss *loss)
         [SALVAGE_DELAYED] = "delayed for topic",
         [SALVAGE_FANOUT] = "on the way to the subscribers of topic",
         [SALVAGE_WILL] = "as the will of client",
+        [SALVAGE_MOVED_TO_SESSION] = "of a lost session to the client id",
+        [SALVAGE_MOVED_TO_GROUP] = "of a lost queue or stream to the group",
     };
     struct buf name = {0};
     text_escape(&name, loss->name.len > 0 ? buf_bytes(&loss->name)
                                           : bytes_str("(unreadable)"));
-    printf("lost: %" PRIu64 " message%s %s %.*s\n", loss->count,
-           loss->count == 1 ? "" : "s", places[loss->place], (int)name.len,
-           (const char *)name.data);
+    bool moved = loss->place >= SALVAGE_MOVED_TO_SESSION;
+    printf("%s: %" PRIu64 " message%s %s %.*s\n", moved ? "moved" : "lost",
+           loss->count, loss->count == 1 ? "" : "s", places[loss->place],
+           (int)name.len, (const char *)name.data);
     buf_close(&name);
+}
+
+/* Returns whether there are any. */
+static bool print_lost_rows(const struct salvage_report *state)
+{
+    static const char *const texts[TABLE_MAX] = {
+        [ROW_SESSION] = "session(s); their clients start new ones",
+        [ROW_SUBSCRIPTION] =
+            "subscription(s), and their messages since the "
+            "last checkpoint; make all clients subscribe again",
+        [ROW_GROUP] = "group(s), and unless declared, their messages since the "
+                      "last checkpoint; make all consumers subscribe again",
+        [ROW_GROUP_MEMBER] =
+            "member(s) of groups; make all consumers subscribe again",
+        [ROW_SETTING] = "setting(s); before clients connect, check users, "
+                        "permissions, bans, API keys, tenants, options such as "
+                        "durable_queues, group policies, sinks and streams",
+        [ROW_LANE] = "header(s) or write buffer(s) of backlogs",
+        [ROW_DELAYED_GONE] = "list(s) of fired and cancelled delayed messages, "
+                             "which may fire again",
+    };
+    bool any = false;
+    for (size_t table = 0; table < TABLE_MAX; table++) {
+        if (state->lost_rows[table] > 0 && texts[table] != NULL) {
+            printf("lost: %" PRIu64 " %s\n", state->lost_rows[table],
+                   texts[table]);
+            any = true;
+        }
+    }
+    return any;
 }
 
 /* Returns whether anything may be lost. */
@@ -145,7 +184,8 @@ static void print_report(const struct offline_options *opt,
                " row(s) and %" PRIu64 " log write(s)\n",
                state->repaired_rows, log->repaired_entries);
     }
-    bool lossy = print_losses(state, log);
+    bool lossy = print_lost_rows(state);
+    lossy = print_losses(state, log) || lossy;
     if (state->skipped_commands > 0) {
         puts("warning: recent acknowledgements could not be replayed, so "
              "consumers and sinks may receive messages again, also at QoS 2");
@@ -189,6 +229,7 @@ int daemon_salvage(const struct offline_options *opt, const char *directory,
     struct salvage *salvage = salvage_create();
     const struct offline_salvager salvager = {.missing = missing,
                                               .load = load,
+                                              .resume = resume,
                                               .events = &events,
                                               .gap = gap,
                                               .finish = finish,

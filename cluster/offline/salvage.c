@@ -74,8 +74,9 @@ static int apply_entry(struct replay *r, const struct entry_record *rec)
     if (e.kind == ENTRY_COMMAND && r->report->lost_entries > 0) {
         bridge_gap(r, &at);
     }
-    if (e.kind == ENTRY_COMMAND &&
-        roster_take(roster, e.node, e.incarnation, e.number)) {
+    if (e.kind == ENTRY_COMMAND
+            ? roster_take(roster, e.node, e.incarnation, e.number)
+            : entry_has_first_command(&e, roster->level)) {
         user->events->apply(user->ctx, &at);
     } else if (e.kind == ENTRY_UP) {
         node_up(r, &at);
@@ -154,6 +155,19 @@ static int replay_log(const struct offline_options *opt, const char *path,
     return rc;
 }
 
+/* The state may have lost its own record of the live nodes. */
+static void resume(const struct replay *r)
+{
+    const struct offline_salvager *user = r->user;
+    const struct cluster_entry at = {
+        .index = r->at.index, .term = r->at.term, .stamp_ms = r->at.stamp_ms};
+    CLUSTER_FOREACH_NODE (id, r->at.roster.live) {
+        user->events->node_up(user->ctx, &at, id,
+                              r->at.roster.nodes[id].incarnation);
+    }
+    user->resume(user->ctx, &at);
+}
+
 /* Writes the new state to `to`. */
 static int rebuild(const struct offline_options *opt, const char *log_path,
                    struct tables *from, struct tables *to, struct replay *r)
@@ -175,7 +189,10 @@ static int rebuild(const struct offline_options *opt, const char *log_path,
         r->user->missing(r->user->ctx, table, r->state.report.missing[table]);
     }
     rc = r->user->load(r->user->ctx, from, to, r->error);
-    rc = rc != 0 ? rc : replay_log(opt, log_path, r);
+    if (rc == 0) {
+        resume(r);
+        rc = replay_log(opt, log_path, r);
+    }
     if (rc == 0) {
         const struct cluster_entry last = {.index = r->at.index,
                                            .term = r->at.term,

@@ -21,6 +21,8 @@ struct offline_salvager {
     /* Writes a checkpoint at `position`, which is that of the entry `last`. */
     int (*finish)(void *ctx, const struct cluster_entry *last,
                   struct bytes position, char *error);
+    /* After `load`, with the entry of the checkpoint. */
+    void (*resume)(void *ctx, const struct cluster_entry *checkpoint);
     void *ctx;
     uint32_t level_max; /* the highest feature level that it supports */
 };

@@ -1,4 +1,5 @@
 """A zeroed sector of a single node's files costs only the jobs in it."""
+import collections
 import random
 import re
 import shutil
@@ -6,9 +7,11 @@ import struct
 import unittest
 
 import system_modules  # noqa: F401
+import mqtt
 import tier
-from harness import Cluster
-from incident import consume, declare, jobs, submit, volume, worker
+from ctl import ctl
+from harness import Cluster, wait_until
+from incident import QUEUE, consume, declare, jobs, submit, volume, worker
 from test_storage import offline
 
 PAGE, SECTOR = 4096, 512
@@ -51,8 +54,8 @@ class SectorTest(unittest.TestCase):
         volume(self.node).rename(volume(self.node, "original"))
         return volume(self.node, f"original/{store}/data.mdb").read_bytes()
 
-    def salvage(self, offset):
-        """Returns the report, and the number of lost jobs."""
+    def start_salvaged(self, offset):
+        """Returns the report."""
         node = self.node
         shutil.copytree(volume(node, "original"), volume(node),
                         ignore=shutil.ignore_patterns("ballast"))
@@ -64,11 +67,17 @@ class SectorTest(unittest.TestCase):
         shutil.rmtree(volume(node))
         volume(node, "saved").rename(volume(node))
         self.cluster.start()
+        return done.stdout
+
+    def salvage(self, offset):
+        """Returns the report, and the number of lost jobs."""
+        node = self.node
+        report = self.start_salvaged(offset)
         got = set(consume(node))
         node.kill()
         shutil.rmtree(volume(node))
         self.assertLessEqual(got, set(self.sent))
-        return done.stdout, len(self.sent) - len(got)
+        return report, len(self.sent) - len(got)
 
     def assert_costs(self, offset, most):
         report, lost = self.salvage(offset)
@@ -96,6 +105,68 @@ class SectorTest(unittest.TestCase):
             self.assert_costs(first_leaf(file, root) + PAGE - 1, JOBS_IN_SECTOR)
         for job in random.Random(tier.SEED).sample(self.sent, 3):
             self.assert_costs(file.rindex(job), JOBS_IN_SECTOR)
+
+    def prepare_queues(self):
+        """A group, a session and a stream, with some more messages in the log."""
+        self.cluster = self.enterContext(Cluster(1, options=["max_queue_head_messages 40"]))
+        node = self.node = self.cluster.nodes[0]
+        self.store, self.sent = "state", jobs("job", 100)
+        ctl(node, "groups", "set", QUEUE, "declared=true")
+        ctl(node, "streams", "create", "all", "jobs")
+        ctl(node, "groups", "set", "$share/reader/$stream/all", "declared=true")
+        declare(node)
+        clients = [worker(node), self.resume("device")]
+        clients[1].subscribe("jobs", 1)
+        submit(node, self.sent)
+        node.terminate()
+        for client in clients:
+            client.close()
+        file = volume(node, "data/state/data.mdb").read_bytes()
+        self.cluster.start()
+        submit(node, [b"late"])
+        node.kill()
+        volume(node, "data/state/data.mdb").write_bytes(file)
+        volume(node).rename(volume(node, "original"))
+        return file
+
+    def resume(self, name):
+        return mqtt.Client(self.node.mqtt, name, version=5, clean=False, expiry=3600, timeout=20)
+
+    def assert_messages_survive(self, offset):
+        report = self.start_salvaged(offset)
+        self.assertNotRegex(report, r"lost: \d+ message|in the state: 0")
+        clients = [self.resume(name) for name in
+                   ("worker", "device", *re.findall(r"client id (\S+)", report))]
+        for group in (QUEUE, *re.findall(r"to the group (\S+)", report)):
+            clients.append(self.resume(f"operator{len(clients)}"))
+            clients[-1].subscribe(group, 1)
+        moved_stream = not re.search(r"all .* 101 ", ctl(self.node, "streams", "list").stdout)
+        missing = collections.Counter(self.sent * (3 if moved_stream else 2) + [b"late"])
+
+        def has_all():
+            for client in clients:
+                while (packet := client.message(0.02)) is not None:
+                    missing[packet.payload] -= 1
+            return not +missing
+
+        wait_until(has_all, 20, f"all messages arrive: {report}")
+        ctl(self.node, "backup", "--force", volume(self.node, "backup"))
+        self.node.kill()
+        for client in clients:
+            client.close()
+        shutil.rmtree(volume(self.node))
+
+    def test_in_sessions_groups_and_lanes(self):
+        file = self.prepare_queues()
+        for table in (b"t01", b"t07", b"t12"):
+            self.assert_messages_survive(first_leaf(file, root_page(file, table)) + PAGE - 1)
+
+    @tier.deep_only
+    def test_in_the_machine_subscriptions_members_and_settings(self):
+        file = self.prepare_queues()
+        for table in (b"t00", b"t02", b"t08", b"t11"):
+            self.assert_messages_survive(first_leaf(file, root_page(file, table)) + PAGE - 1)
+        self.assert_messages_survive(file.index(b"\nstream/all", root_page(file, b"t11")))
 
     @tier.deep_only
     def test_in_the_log(self):

@@ -171,16 +171,15 @@ class StateTest(SalvageCase):
         self.assert_no_backlog(node)
 
     @deep_only
-    def test_a_session_survives_a_flipped_bit_but_more_needs_a_backup(self):
+    def test_a_session_survives_a_flipped_bit_and_its_messages_survive_more(self):
         node = self.start()
         subscribe(node, "an-unusual-name", "t")
         publish(node, "t", [b"kept"])
         self.assertIn("stop", offline(node, "salvage", f"{node.dir}/busy", code=1))
         self.assertEqual(node.terminate(), 0)
         damage(node, STATE, b"unusual-name", ONE_BYTE, offset=-1)
-        target = pathlib.Path(node.dir, "failed")
-        self.assertIn("restore a backup", offline(node, "salvage", target, code=1))
-        self.assertEqual(list(target.iterdir()), [])
+        self.assertIn("moved: 1 message of a lost session",
+                      offline(node, "salvage", f"{node.dir}/moved", code=0))
         damage(node, STATE, b"unusual-name", ONE_BYTE ^ ONE_BIT, offset=-1)
         report = self.salvage(node)
         self.assert_losses(report)

@@ -1,4 +1,4 @@
-/* The row of the machine itself. Private to this folder. */
+/* The row of the machine itself. Private to this folder and to salvage. */
 #ifndef BROKER_STATE_MACHINE_MACHINE_LOAD_H
 #define BROKER_STATE_MACHINE_MACHINE_LOAD_H
 

@@ -7,6 +7,7 @@
 #include "base/planted.h"
 #include "broker/state/ground/groups/jobs.h"
 #include "broker/state/model/backlog_private.h"
+#include "broker/state/model/session_row.h"
 
 #include <assert.h>
 #include <string.h>
@@ -688,6 +689,37 @@ static void owner_take(struct reader *r, struct session *s)
     s->conn = reader_uvarint(r);
     r->failed = r->failed || node == 0 || node >= MACHINE_NODES;
     s->node = (uint8_t)node;
+}
+
+struct session_links session_row_peek(struct bytes row)
+{
+    struct reader r = reader_of(row);
+    struct session s = {0};
+    unsigned flags = reader_u8(&r);
+    s.version = reader_u8(&r);
+    for (unsigned i = 0; i < SESSION_TEXTS; i++) {
+        (void)reader_blob(&r);
+    }
+    numbers_take(&r, &s);
+    if ((flags & SESSION_ATTACHED) != 0) {
+        owner_take(&r, &s);
+    }
+    uint64_t will = (flags & SESSION_WILL) != 0 ? reader_uvarint(&r) : 0;
+    return (struct session_links){s.attached, will};
+}
+
+void session_substitute_row(struct buf *out, struct bytes client_id,
+                            uint64_t entries)
+{
+    struct durable d = {.queue.next = entries + 1, .end_ms = MACHINE_NEVER};
+    struct session s = {.durable = &d,
+                        .named = true,
+                        .version = 5,
+                        .expiry_s = MACHINE_EXPIRY_NEVER,
+                        .receive_max = 1};
+    texts_set(&s, (struct bytes[SESSION_TEXTS]){client_id});
+    session_row_encode(NULL, &s.row, out);
+    mem_free(s.text);
 }
 
 /* What follows from a loaded row; the list of the node's sessions is made when

@@ -456,6 +456,13 @@ int streams_link(struct machine *m)
         }
         struct stream_info s;
         stream_describe(stream, &s);
+        if (m->lacks_rows && g->stream.at.next < s.first) {
+            struct group_position *at = change_position(m, g);
+            at->skipped += s.first - at->next;
+            at->unreported += s.first - at->next;
+            at->next = s.first;
+            at->seeking = at->seeking && at->next < s.next;
+        }
         if (g->stream.at.next < s.first || g->stream.at.next > s.next) {
             return ERR_CORRUPT;
         }

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "broker/state/ground/delayed.h"
 #include "broker/state/ground/store/lane_buffer.h"
+#include "broker/state/model/session_row.h"
 #include "broker/state/model/streams.h"
 #include "broker/state/salvage/internal.h"
 
@@ -141,7 +142,7 @@ static int give_up_message(struct copying *c, const struct table_row *row,
 }
 
 /* Accounts for rows of which nothing is left. */
-static int give_up_rows(struct salvage *s, uint8_t table, uint64_t count)
+static void give_up_rows(struct salvage *s, uint8_t table, uint64_t count)
 {
     const struct bytes unknown = {0};
     switch (table) {
@@ -149,7 +150,7 @@ static int give_up_rows(struct salvage *s, uint8_t table, uint64_t count)
     case ROW_RECORD:
     case ROW_SHELF:
     case ROW_SHELF_REFS: /* they are counted again */
-        return 0;
+        return;
     case ROW_ENTRY:
         salvage_add_loss(s, SALVAGE_SESSION, unknown, count);
         break;
@@ -170,14 +171,14 @@ static int give_up_rows(struct salvage *s, uint8_t table, uint64_t count)
         break;
     case ROW_JOB_STUB:
         break; /* its job is delivered again */
+    case ROW_FANOUT:
+        salvage_add_loss(s, SALVAGE_FANOUT, unknown, count);
+        break;
     default:
-        (void)snprintf(s->error, sizeof s->error,
-                       "a row of table %u is damaged and is not a message",
-                       (unsigned)table);
-        return ERR_CORRUPT;
+        s->report.lost_rows[table] += count;
+        s->lacks_rows = true;
     }
     s->inexact = true;
-    return 0;
 }
 
 static int copy_damaged(struct copying *c, const struct table_row *row,
@@ -199,10 +200,11 @@ static int copy_damaged(struct copying *c, const struct table_row *row,
         return write_row(c, row);
     }
     if (row->table == ROW_LANE && row->key >= LANE_JOURNAL_KEY) {
-        s->buffers_damaged = true;
+        (void)u64map_put(&s->damaged_buffers, row->key, s);
         return write_row(c, row);
     }
-    return give_up_rows(s, row->table, 1);
+    give_up_rows(s, row->table, 1);
+    return 0;
 }
 
 /* ---- blank placeholders */
@@ -223,6 +225,8 @@ static uint64_t body_of(uint8_t table, uint64_t key, struct bytes value)
         (void)reader_uvarint(&r); /* the session */
         (void)reader_uvarint(&r); /* its sequence number */
         return reader_uvarint(&r);
+    case ROW_SESSION:
+        return session_row_peek(value).will;
     case ROW_RETAINED:
         return reader_u64(&r);
     default:
@@ -235,7 +239,8 @@ static int plan_if_missing(void *ctx, uint64_t key, struct bytes value)
     const struct referrers *r = ctx;
     const struct table_row body = {.table = ROW_BODY,
                                    .key = body_of(r->table, key, value)};
-    if (tables_view_get(r->view, ROW_BODY, body.key, &value) == ERR_NOTFOUND) {
+    if (body.key != 0 &&
+        tables_view_get(r->view, ROW_BODY, body.key, &value) == ERR_NOTFOUND) {
         plan_blank(r->copying, &body, (struct bytes){0});
     }
     return 0;
@@ -245,7 +250,7 @@ static int plan_if_missing(void *ctx, uint64_t key, struct bytes value)
 static int plan_missing_bodies(struct copying *c, struct tables_view *view)
 {
     static const uint8_t tables[] = {ROW_GROUP_ENTRY, ROW_ENTRY, ROW_RETAINED,
-                                     ROW_FANOUT};
+                                     ROW_FANOUT, ROW_SESSION};
     int rc = 0;
     for (size_t i = 0; rc == 0 && i < sizeof tables; i++) {
         struct referrers r = {c, view, tables[i]};
@@ -347,7 +352,7 @@ int salvage_copy(struct salvage *s, struct tables *from)
     int rc = tables_view_open(from, &view);
     for (uint8_t table = 0; rc == 0 && table < TABLE_MAX; table++) {
         if (s->missing[table] > 0) {
-            rc = give_up_rows(s, table, s->missing[table]);
+            give_up_rows(s, table, s->missing[table]);
         }
     }
     rc = rc != 0 ? rc : tables_upgrade(s->tables, tables_view_format(view));

@@ -18,8 +18,9 @@ struct salvage {
     struct machine *machine;
     struct lane_repair lanes;
     bool inexact;
-    bool buffers_damaged;
-    uint64_t missing[TABLE_MAX]; /* rows */
+    bool lacks_rows;               /* to which others may refer; see mend.h */
+    struct u64map damaged_buffers; /* a set of keys of ROW_LANE */
+    uint64_t missing[TABLE_MAX];   /* rows */
     /* Keys of ROW_RECORD that hold a blank placeholder. */
     uint64_t *blank_records;
     size_t blank_count, blank_cap;
@@ -44,6 +45,9 @@ void salvage_merge_losses(struct salvage *s);
 
 /* ---- copy.c. ERR_CORRUPT comes with a message in s->error. */
 int salvage_copy(struct salvage *s, struct tables *from);
+
+/* ---- mend.c */
+int salvage_mend(struct salvage *s);
 
 /* ---- prune.c */
 /* Removes the placeholders that are still to be routed: wills and fan-outs. */

@@ -7,6 +7,7 @@
 #include "broker/mqtt/reason.h"
 #include "broker/state/machine/checkpoint.h"
 #include "broker/state/model/backlog.h"
+#include "broker/state/model/machine_internal.h"
 #include "broker/state/model/stream_readers.h"
 #include "broker/state/salvage/internal.h"
 
@@ -84,6 +85,7 @@ static int load_machine(struct salvage *s)
         .self = NO_NODE, .events = &events, .ctx = s, .read = read_row};
     machine_destroy(s->machine);
     s->machine = machine_create(&options);
+    s->machine->lacks_rows = s->lacks_rows;
     close_view(s);
     int rc = tables_view_open(s->tables, &s->view);
     if (rc == 0 && tables_view_get(s->view, ROW_MACHINE, 1,
@@ -92,6 +94,20 @@ static int load_machine(struct salvage *s)
     }
     close_view(s);
     return rc;
+}
+
+/* Damage to a write buffer or a pinned tail shows only in an attempt. */
+static int load_copy(struct salvage *s)
+{
+    int rc = s->lacks_rows ? ERR_CORRUPT : load_machine(s);
+    if (rc != ERR_CORRUPT || s->report.damaged_rows == 0) {
+        return rc;
+    }
+    s->lacks_rows = true;
+    s->inexact = true;
+    s->error[0] = '\0';
+    rc = salvage_mend(s);
+    return rc != 0 ? rc : load_machine(s);
 }
 
 /* Without a position, the rows are not a checkpoint yet. */
@@ -148,6 +164,7 @@ void salvage_destroy(struct salvage *s)
         buf_close(&s->report.losses[i].name);
     }
     mem_free(s->report.losses);
+    u64map_close(&s->damaged_buffers);
     mem_free(s->blank_records);
     mem_free(s);
 }
@@ -165,12 +182,12 @@ int salvage_load(struct salvage *s, struct tables *from, struct tables *to,
     s->tables = to;
     salvage_init_lanes(s);
     s->status = salvage_copy(s, from);
-    s->status = s->status != 0 ? s->status : load_machine(s);
+    s->status = s->status != 0 ? s->status : load_copy(s);
     if (s->status != 0) {
         return explain(s, error);
     }
     const struct lanes *lanes = machine_lanes(s->machine);
-    if (s->buffers_damaged) {
+    if (s->damaged_buffers.count > 0) {
         lane_repair_suspect_buffers(&s->lanes, lanes);
     }
     /* Of all records, apply reads only those of a pinned tail. */
@@ -286,6 +303,7 @@ static int finish(struct salvage *s, const struct machine_at *at,
     rc = rc != 0 ? rc : store(s, &position);
     salvage_merge_losses(s);
     s->inexact = false; /* the check below loses nothing */
+    s->lacks_rows = false;
     return rc != 0 ? rc : load_machine(s);
 }
 

@@ -1,6 +1,7 @@
 /* Builds a sound state from a damaged one, offline:
  *
  *   copy.c     copies every table; a placeholder replaces a damaged message
+ *   mend.c     replaces lost sessions, groups and lanes by substitutes
  *   salvage.c  loads the copy, and replays the log on it
  *   prune.c    removes the placeholders, wherever the log has taken them
  *
@@ -28,6 +29,9 @@ enum salvage_place {
     SALVAGE_DELAYED,      /* the same */
     SALVAGE_FANOUT,       /* the same; for the receivers that still lacked it */
     SALVAGE_WILL,         /* name: the client id */
+    /* These have lost only their queue. name: its substitute */
+    SALVAGE_MOVED_TO_SESSION,
+    SALVAGE_MOVED_TO_GROUP,
     SALVAGE_PLACES
 };
 
@@ -44,6 +48,7 @@ struct salvage_report {
     uint64_t repaired_rows;   /* of those: one flipped bit, and no loss */
     uint64_t lost_key_pages;  /* of those: each had up to DEDUP_PAGE_KEYS */
     uint64_t lost_name_pages; /* likewise, with up to ENDED_PAGE_NAMES */
+    uint64_t lost_rows[TABLE_MAX]; /* of those: no messages; by table */
     /* Of an inexact replay: the commands that were skipped, and the messages
      * that were refused, which may have happened the first time too. */
     uint64_t skipped_commands, refused_messages;
@@ -60,6 +65,9 @@ void salvage_note_missing(struct salvage *s, uint8_t table, uint64_t rows);
  * has returned, or until this call fails. Returns as salvage_finish(). */
 int salvage_load(struct salvage *s, struct tables *from, struct tables *to,
                  char *error);
+/* Call before the replay, with the entry of the checkpoint. Restores the last
+ * id, and the lost groups that a setting declares. */
+void salvage_resume(struct salvage *s, const struct machine_at *at);
 /* For the log's events other than commands. */
 struct machine *salvage_machine(struct salvage *s);
 void salvage_apply(struct salvage *s, const struct machine_at *at,

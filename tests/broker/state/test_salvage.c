@@ -32,6 +32,7 @@ static struct world {
     } log[STEPS];
     size_t log_count;
     bool records;
+    struct machine_at checkpoint;
 } w;
 
 static unsigned below(size_t n)
@@ -130,6 +131,7 @@ static void live(void)
         if (i == STEPS) {
             fixture_forget(f);
             w.records = true;
+            w.checkpoint = f->at;
         }
         step();
     }
@@ -199,6 +201,7 @@ static struct salvage *run_salvage(void (*damage)(void), size_t gap)
     f->tables[1] = fixture_tables(directory);
     cr_assert_eq(salvage_load(s, from, f->tables[1], error_line), 0, "%s",
                  error_line);
+    salvage_resume(s, &w.checkpoint);
     for (size_t i = 0; i < w.log_count; i++) {
         if (i == gap) {
             salvage_gap(s);
@@ -350,6 +353,63 @@ Test(salvage, only_the_reported_messages_are_lost)
     }
     scratch_remove();
     cr_assert_gt(losses, last, "the damage has hit something");
+}
+
+/* ---- rows to which others refer */
+
+static void damage_structure(void)
+{
+    static const enum row_table tables[] = {ROW_SESSION, ROW_GROUP, ROW_SETTING,
+                                            ROW_LANE};
+    for (unsigned n = below(6) + 1; n > 0; n--) {
+        damage_row(tables[below(sizeof tables / sizeof *tables)]);
+    }
+}
+
+static uint64_t messages_of_sessions(void)
+{
+    uint64_t count = 0;
+    while (fixture_backlog(f).fanouts > 0) {
+        (void)fixture_apply(
+            f, 1, &(struct command){.type = COMMAND_FANOUT, .fanout_max = 100});
+    }
+    LIST_FOREACH_LINK (it, &f->m[0]->sessions.all) {
+        const struct queue *q =
+            &container_of(it, struct session, all)->durable->queue;
+        count += q->waiting + q->inflight;
+        count += q->lane != NULL ? q->lane->count : 0;
+    }
+    return count;
+}
+
+Test(salvage, messages_outlive_their_sessions_and_lanes)
+{
+    const char *seeds = getenv("SEEDS");
+    uint64_t last = seeds != NULL ? strtoull(seeds, NULL, 10) : 40;
+    uint64_t all_moved = 0;
+    scratch_make();
+    for (uint64_t seed = 1; seed <= last; seed++) {
+        rand_seed(&generator, seed);
+        w = (struct world){0};
+        f = fixture_open();
+        live();
+        struct salvage *s = run_salvage(damage_structure, SIZE_MAX);
+        const struct salvage_report *report = salvage_report(s);
+        uint64_t moved = reported(report, SALVAGE_MOVED_TO_GROUP, 0);
+        uint64_t lost = 0;
+        for (unsigned i = 0; i < SESSIONS; i++) {
+            lost += reported(report, SALVAGE_SESSION, i);
+        }
+        cr_assert_geq(messages_of_sessions() + moved + lost,
+                      SESSIONS * w.published - w.acknowledged, "seed %u",
+                      (unsigned)seed);
+        (void)fixture_refill(f);
+        all_moved += moved;
+        salvage_destroy(s);
+        fixture_close(f);
+    }
+    scratch_remove();
+    cr_assert_gt(all_moved, 0, "the damage has hit something");
 }
 
 /* ---- the history, whose readers get a topic that follows from the payload */

@@ -2,6 +2,7 @@
 #include "base/mem.h"
 #include "broker/state/ground/groups/internal.h"
 #include "broker/state/ground/groups/stream_marks.h"
+#include "broker/state/ground/groups/substitute.h"
 
 /* ---- rows */
 
@@ -452,6 +453,37 @@ uint64_t groups_entry_body(struct bytes value, uint8_t *qos)
     (void)reader_uvarint(&r); /* the member */
     *qos = reader_u8(&r);
     return body;
+}
+
+void groups_substitute_row(struct buf *out, struct bytes name,
+                           struct bytes filter)
+{
+    const struct group g = {.name = name, .filter = filter, .durable = true};
+    encode_group(NULL, &g.row, out);
+}
+
+static uint64_t read_entry_member(struct reader *r)
+{
+    (void)reader_uvarint(r); /* the group */
+    (void)reader_uvarint(r); /* the body */
+    return reader_uvarint(r);
+}
+
+uint64_t groups_entry_row_member(struct bytes row)
+{
+    struct reader r = reader_of(row);
+    return read_entry_member(&r);
+}
+
+void groups_requeued_row(struct buf *out, struct bytes row)
+{
+    struct reader r = reader_of(row);
+    (void)read_entry_member(&r);
+    (void)reader_u8(&r); /* the QoS */
+    buf_add(out, row.p, row.len - reader_left(&r));
+    unsigned state = reader_u8(&r) & ~(3u << ENTRY_HANDED_SHIFT);
+    buf_add_u8(out, (uint8_t)(state | ENTRY_VOLATILE));
+    buf_add(out, r.p, reader_left(&r));
 }
 
 static void entry_fill(struct group_entry *e, const struct entry_value *v)

@@ -95,6 +95,17 @@ static bool is_consistent(const struct lane *lane)
                               lane->back - lane->pin <= LANE_TAIL_COUNT_MAX));
 }
 
+void lane_decode_counters(struct lane *lane, struct reader *r)
+{
+    lane->owner = reader_uvarint(r);
+    lane->front = reader_u32(r);
+    lane->back = reader_u32(r);
+    lane->count = reader_u32(r);
+    lane->timed = reader_u32(r);
+    lane->bytes = reader_uvarint(r);
+    lane->crc_sum = reader_uvarint(r);
+}
+
 int lanes_load(struct lanes *ls, uint64_t key, struct bytes value)
 {
     struct reader r = reader_of(value);
@@ -115,13 +126,7 @@ int lanes_load(struct lanes *ls, uint64_t key, struct bytes value)
     struct lane *lane =
         lanes_insert(ls, (uint32_t)key, (enum lane_kind)kind, name);
     rows_adopt(ls->rows, &lane->row, ROW_LANE, key);
-    lane->owner = reader_uvarint(&r);
-    lane->front = reader_u32(&r);
-    lane->back = reader_u32(&r);
-    lane->count = reader_u32(&r);
-    lane->timed = reader_u32(&r);
-    lane->bytes = reader_uvarint(&r);
-    lane->crc_sum = reader_uvarint(&r);
+    lane_decode_counters(lane, &r);
     lane->pinned = reader_u8(&r) != 0;
     lane->pin = reader_u32(&r);
     if (lane->kind == LANE_SIDE) {

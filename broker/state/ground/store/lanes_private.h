@@ -59,5 +59,7 @@ void lane_side_encode(const struct lane_side *side, struct buf *out);
 void lane_side_decode(struct lane_side *side, struct reader *r);
 /* What a record or a shelf of `length` bytes adds to totals.disk_bytes. */
 uint64_t lanes_disk_charge(uint64_t length, bool shelf);
+/* The part of a lane's row between its name and `pinned`. */
+void lane_decode_counters(struct lane *lane, struct reader *r);
 
 #endif
