@@ -8,6 +8,8 @@
 
 /* Sessions of a worker per turn. */
 #define WORKER_SLICE 500u
+/* A slice also ends when its rows have this size. */
+#define SLICE_BYTES (1u << 20)
 
 /* ---- one row */
 
@@ -183,6 +185,9 @@ struct slice {
 
 static bool spent(struct slice *slice)
 {
+    if (slice->scan->rows.len >= SLICE_BYTES) {
+        slice->budget = 0;
+    }
     if (slice->budget == 0 || sub_window_over(&slice->scan->window)) {
         return true;
     }
@@ -248,7 +253,7 @@ static bool collect(void *ctx, const struct machine_subscription *sub)
     struct slice *slice = ctx;
     struct sub s = of_machine(slice->session, sub);
     sub_put(&slice->scan->rows, &s);
-    return true;
+    return slice->scan->rows.len <= REQUEST_PAGE_BYTES_MAX;
 }
 
 void sub_collect(const struct machine *m, const struct machine_session *s,
@@ -270,6 +275,9 @@ static void look_at_plain(void *ctx, const struct exchange_filter *f)
 {
     const struct plain *p = ctx;
     struct topic_filter t;
+    if (p->scan->rows.len > REQUEST_PAGE_BYTES_MAX) {
+        return; /* the request is refused */
+    }
     if (topic_filter_parse(&t, f->full) != 0 || topic_filter_joins(&t)) {
         return; /* members of groups and readers of streams are in the machine */
     }
@@ -298,7 +306,8 @@ static void worker_run(void *owner, struct job *j)
     struct sub_scan *scan = (struct sub_scan *)j;
     const struct session_host *host = worker_sessions(owner);
     unsigned budget = WORKER_SLICE;
-    while (budget-- > 0 && !sub_window_over(&scan->window)) {
+    while (budget-- > 0 && scan->rows.len < SLICE_BYTES &&
+           !sub_window_over(&scan->window)) {
         struct session_info info;
         uint64_t conn;
         const struct session *s =
@@ -309,6 +318,9 @@ static void worker_run(void *owner, struct job *j)
         }
         session_info(s, &info);
         struct plain p = {.scan = scan, .client_id = info.client_id};
+        if (scan->window.topics_only) {
+            p.client_id.len = 0;
+        }
         if (info.connected && !info.durable) {
             session_subscriptions(s, look_at_plain, &p);
         }

@@ -48,6 +48,7 @@ struct sub_window {
     bool count_all;            /* goes on behind the window, to count */
     bool hasnext;              /* more than skip + limit matched */
     uint64_t bytes, bytes_max; /* of texts; 0: no limit, else it ends there */
+    bool topics_only; /* a worker's rows need no client id */
 };
 /* Counts one; true when it lies within. */
 bool sub_window_offer(struct sub_window *w);
@@ -81,7 +82,8 @@ void sub_scan_worker(struct request *q, unsigned worker,
 /* The next slice. */
 void sub_scan_again(struct sub_scan *s);
 
-/* Subscriptions of one session in the machine, into rows. */
+/* Subscriptions of one session in the machine, into rows. Both functions stop
+ * once the rows exceed REQUEST_PAGE_BYTES_MAX. */
 void sub_collect(const struct machine *m, const struct machine_session *s,
                  struct buf *rows);
 /* Plain ones of a session on this worker, into rows. */

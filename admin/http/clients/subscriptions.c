@@ -15,17 +15,20 @@
  * bytes of one. */
 #define LOCAL_BYTES_MAX (2u << 20)
 /* /topics keeps the topics seen in memory. */
-#define TOPICS_MAX 200000u
+#define TOPICS_MAX       200000u
+#define TOPICS_BYTES_MAX (64u << 20)
 
 /* ---- the walk over all places */
 struct walk {
     struct sub_filter filter;
     struct sub_window window;
     json_t *rows;
-    size_t bytes; /* of this node's rows, about */
+    size_t bytes; /* of those, about */
     bool local; /* the workers of this node alone: another node asks */
     bool topics;
     json_t *seen; /* topics: a set */
+    size_t seen_bytes;
+    bool overflowed; /* a worker's slice could not hold all its rows */
     struct page page;
     unsigned worker;
     uint64_t peers; /* still to be asked, bits */
@@ -55,9 +58,10 @@ static void take_topic(struct request *q, struct walk *w, const struct sub *s)
     buf_add(&key, s->topic.p, s->topic.len);
     buf_add_u8(&key, 0);
     const char *text = (const char *)key.data;
-    if (json_object_get(w->seen, text) == NULL &&
-        json_object_set_new(w->seen, text, json_true()) == 0 &&
-        sub_window_offer(&w->window)) {
+    bool is_new = json_object_get(w->seen, text) == NULL &&
+                  json_object_set_new(w->seen, text, json_true()) == 0;
+    w->seen_bytes += is_new ? key.len : 0;
+    if (is_new && sub_window_offer(&w->window)) {
         json_t *row = json_object();
         json_object_set_new(row, "topic", json_bytes(s->topic));
         if (s->node == 0) {
@@ -83,6 +87,7 @@ static void take_rows(struct request *q, const struct sub_scan *scan)
             json_array_append_new(w->rows, sub_json(q->http, &s));
         }
     }
+    w->overflowed |= scan->rows.len > REQUEST_PAGE_BYTES_MAX;
     if (!w->topics) {
         w->bytes += scan->rows.len;
         w->window = scan->window;
@@ -91,7 +96,8 @@ static void take_rows(struct request *q, const struct sub_scan *scan)
 
 static bool too_many(const struct walk *w)
 {
-    return w->topics && json_object_size(w->seen) > TOPICS_MAX;
+    return w->topics && (json_object_size(w->seen) > TOPICS_MAX ||
+                         w->seen_bytes > TOPICS_BYTES_MAX || w->overflowed);
 }
 
 static void finish(struct request *q)
@@ -109,10 +115,12 @@ static void finish(struct request *q)
         return;
     }
     if (too_many(w)) {
-        request_error(
-            q, 400, "EXCEED_LIMIT",
-            "more than %u topics match; narrow the list with ?topic= or ?node=",
-            TOPICS_MAX);
+        request_error(q, 400, "EXCEED_LIMIT",
+                      "more than %u topics match, or they exceed %u MiB (%u "
+                      "MiB of one client); narrow the list with ?topic= or "
+                      "?node=",
+                      TOPICS_MAX, TOPICS_BYTES_MAX >> 20,
+                      REQUEST_PAGE_BYTES_MAX >> 20);
         return;
     }
     if (w->topics && q->parameters.count > 0) {
@@ -134,7 +142,7 @@ static void finish(struct request *q)
 /* Topics are windowed here, when those seen before are known. */
 static struct sub_window scan_window(const struct walk *w)
 {
-    struct sub_window all = {.limit = UINT64_MAX};
+    struct sub_window all = {.limit = UINT64_MAX, .topics_only = true};
     return w->topics ? all : w->window;
 }
 
@@ -244,10 +252,11 @@ static bool take_answer(struct request *q, struct walk *w, const json_t *body)
     json_array_foreach(rows, i, row)
     {
         struct sub s;
+        sub_of_json(q->http, row, &s);
         if (w->topics) {
-            sub_of_json(q->http, row, &s);
             take_topic(q, w, &s);
         } else {
+            w->bytes += s.client_id.len + s.topic.len;
             json_array_append(w->rows, row);
         }
     }
@@ -469,11 +478,22 @@ static void ask_plain(struct request *q, const struct client_subs *done,
                plain_run, client_subs_done);
 }
 
+static void refuse_too_large(struct request *q)
+{
+    request_error(q, 400, "EXCEED_LIMIT",
+                  "the subscriptions of this client exceed %u MiB; page "
+                  "through GET /subscriptions without clientid",
+                  REQUEST_PAGE_BYTES_MAX >> 20);
+}
+
 static void elsewhere_told(struct request *q, struct job *j)
 {
     struct ask *a = (struct ask *)j;
     if (a->ok && a->status == 200 && json_is_array(a->body)) {
         reply_rows(q, json_incref(a->body));
+    } else if (a->ok && bytes_equal_str(json_get_bytes(a->body, "code"),
+                                        "EXCEED_LIMIT")) {
+        refuse_too_large(q);
     } else {
         request_error(q, 503, "SERVICE_UNAVAILABLE",
                       "the client's node did not respond; retry");
@@ -505,7 +525,9 @@ static void client_subs_done(struct request *q, struct job *j)
         return;
     }
     bool elsewhere = s.online && s.node != http_self(q->http);
-    if (!s.durable && !c->plain && client_is_here(q->http, &s)) {
+    if (c->rows.len > REQUEST_PAGE_BYTES_MAX) {
+        refuse_too_large(q);
+    } else if (!s.durable && !c->plain && client_is_here(q->http, &s)) {
         ask_plain(q, c, &s);
     } else if (!s.durable && elsewhere && q->client != NULL) {
         ask_elsewhere(q, &s);
