@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "broker/mqtt/reason.h"
+#include "broker/state/ground/store/lanes_named.h"
 #include "broker/state/model/tickets.h"
 #include "broker/state/routing/letters.h"
 
@@ -61,9 +62,16 @@ static void summary_run(void *owner, struct job *j)
     struct summary *s = (struct summary *)j;
     const struct lanes *lanes = machine_lanes(replica_machine(owner));
     s->total = lanes_named_count(lanes);
+    if (s->page.skip >= s->total) {
+        return;
+    }
+    const struct lane *first = lanes_named_at(lanes, (size_t)s->page.skip);
+    struct ordered_pos pos = lanes_named_seek(lanes, buf_bytes(&first->name));
     for (uint64_t i = s->page.skip;
-         i < s->total && i < s->page.skip + s->page.limit; i++) {
-        const struct lane *lane = lanes_named_at(lanes, (size_t)i);
+         i < s->total && i < s->page.skip + s->page.limit &&
+         s->rows.len <= REQUEST_PAGE_BYTES_MAX;
+         i++) {
+        const struct lane *lane = lanes_named_next(lanes, &pos);
         buf_add_blob(&s->rows, buf_bytes(&lane->name));
         buf_add_u64(&s->rows, lane->count);
         buf_add_u64(&s->rows, lane->bytes);
@@ -85,6 +93,9 @@ static json_t *next_summary(void *in)
 static void summary_done(struct request *q, struct job *j)
 {
     const struct summary *s = (const struct summary *)j;
+    if (!request_page_fits(q, s->rows.len)) {
+        return;
+    }
     struct reader in = reader_of(buf_bytes(&s->rows));
     bool hasnext = s->page.skip + s->page.limit < s->total;
     request_rows(q, page_meta(&s->page, s->total, hasnext), next_summary, &in);

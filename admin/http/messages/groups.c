@@ -5,9 +5,9 @@
 #include "admin/http/core/node_names.h"
 #include "admin/http/messages/group_name.h"
 #include "admin/http/messages/group_row.h"
+#include "admin/http/messages/group_walk.h"
 #include "admin/http/messages/handlers.h"
 
-#include "admin/http/walk/partial_sort.h"
 #include "base/mem.h"
 #include "broker/mqtt/share_edit.h"
 #include "broker/mqtt/stream_filter.h"
@@ -20,14 +20,16 @@
 
 /* Dropped per command of a drain. */
 #define DRAIN_ROUND 1000u
+/* Of a member in a response, besides its client id. */
+#define MEMBER_JSON_BYTES 150u
 
 struct groups_job {
     struct job job;
-    struct page page;
-    uint64_t total, now_ms;
+    uint64_t now_ms;
     struct buf rows;     /* group_row_put() */
     uint64_t letters;    /* stored dead letters of one group */
     struct buf members;  /* of one group */
+    uint64_t omitted;    /* members that the response has no room for */
     struct bytes wanted; /* one subscription; points into the request */
     struct buf setting;  /* its name; then its value */
     uint64_t id, left;   /* of the group; what waits in it */
@@ -52,59 +54,44 @@ static struct groups_job *groups_job_create(void)
 
 /* ---- listing */
 
-static int text_compare(struct bytes a, struct bytes b)
+struct list_job {
+    struct group_walk walk;
+    struct page page;
+    uint64_t total;
+    struct buf rows; /* group_row_put(), stored dead letters */
+};
+
+static void list_drop(struct job *j)
 {
-    size_t len = a.len < b.len ? a.len : b.len;
-    int order = len == 0 ? 0 : memcmp(a.p, b.p, len);
-    return order != 0 ? order : (a.len > b.len) - (a.len < b.len);
+    buf_close(&((struct list_job *)j)->rows);
 }
 
-static int group_compare(const void *a, const void *b)
-{
-    const struct group *x = *(const struct group *const *)a;
-    const struct group *y = *(const struct group *const *)b;
-    int order = text_compare(x->name, y->name);
-    return order != 0 ? order : text_compare(x->filter, y->filter);
-}
-
-static uint64_t stored_letters(struct replica *r, const struct group *g)
+static uint64_t stored_letters(struct machine *m, const struct group *g)
 {
     struct buf name = {0};
     groups_full(&name, g);
-    const struct lane *lane =
-        lanes_find(machine_lanes(replica_machine(r)), buf_bytes(&name));
+    const struct lane *lane = lanes_find(machine_lanes(m), buf_bytes(&name));
     buf_close(&name);
     return lane == NULL ? 0 : lane->count;
 }
 
-static void list_run(void *owner, struct job *j)
+static void list_visit(struct group_walk *w, struct group *g)
 {
-    struct groups_job *g = (struct groups_job *)j;
-    const struct groups *groups = machine_groups(replica_machine(owner));
-    const struct group **all =
-        mem_alloc((groups_count(groups) + 1) * sizeof *all);
-    const struct group *one = NULL;
-    size_t cursor = 0;
-    while ((one = groups_next(groups, &cursor)) != NULL) {
-        if (!one->policy.stream) { /* /streams lists those */
-            all[g->total++] = one;
-        }
+    struct list_job *l = (struct list_job *)w;
+    if (g->policy.stream) {
+        return; /* /streams lists those */
     }
-    partial_sort(all, g->total, g->page.skip + g->page.limit, group_compare);
-    for (uint64_t i = 0; i < g->page.limit; i++) {
-        if (g->page.skip + i < g->total &&
-            g->rows.len <= REQUEST_PAGE_BYTES_MAX) {
-            group_row_put(&g->rows, all[g->page.skip + i]);
-            buf_add_u64(&g->rows, stored_letters(owner, all[g->page.skip + i]));
-        }
+    if (l->total >= l->page.skip && l->total - l->page.skip < l->page.limit &&
+        l->rows.len <= REQUEST_PAGE_BYTES_MAX) {
+        group_row_put(&l->rows, g);
+        buf_add_u64(&l->rows, stored_letters(w->machine, g));
     }
-    mem_free(all);
-    g->now_ms = replica_now_ms(owner);
+    l->total++;
 }
 
 static void list_done(struct request *q, struct job *j)
 {
-    const struct groups_job *g = (struct groups_job *)j;
+    const struct list_job *g = (struct list_job *)j;
     if (!request_page_fits(q, g->rows.len)) {
         return;
     }
@@ -112,7 +99,7 @@ static void list_done(struct request *q, struct job *j)
     struct group_row row;
     json_t *rows = json_array();
     while (group_row_next(&r, &row)) {
-        json_t *o = group_row_json(&row, g->now_ms);
+        json_t *o = group_row_json(&row, g->walk.now_ms);
         json_object_set_new(o, "dead_letters_stored",
                             json_uint(reader_u64(&r)));
         json_array_append_new(rows, o);
@@ -123,11 +110,13 @@ static void list_done(struct request *q, struct job *j)
 
 void api_groups_list(struct request *q)
 {
+    static const struct group_walk_steps steps = {
+        .visit = list_visit, .done = list_done, .drop = list_drop};
     struct page page;
     if (request_page(q, &page)) {
-        struct groups_job *g = groups_job_create();
-        g->page = page;
-        job_cluster(q->http, q, &g->job, list_run, list_done);
+        struct list_job *l = mem_zalloc(1, sizeof *l);
+        l->page = page;
+        group_walk_start(q->http, q, &l->walk, &steps);
     }
 }
 
@@ -173,8 +162,15 @@ static void get_run(void *owner, struct job *j)
         g->unfiltered = group_unread(group);
     }
     group_row_put(&g->rows, group);
+    size_t listed = 0;
     LIST_FOREACH_LINK (it, &group->members) {
+        if (g->members.len + listed * MEMBER_JSON_BYTES >
+            REQUEST_PAGE_BYTES_MAX) {
+            g->omitted = group->member_count - listed;
+            break;
+        }
         member_put(&g->members, m, container_of(it, struct group_member, link));
+        listed++;
     }
 }
 
@@ -328,6 +324,14 @@ static void get_done(struct request *q, struct job *j)
                      "messages of the stream, which may not match this "
                      "reader's filter",
                      (unsigned long long)g->unfiltered);
+    }
+    if (g->omitted > 0) {
+        set(s->group, "members_omitted", json_uint(g->omitted));
+        request_warn(q,
+                     "%llu members are omitted, because the list exceeds %u "
+                     "MiB; use GET /subscriptions?share_group=NAME",
+                     (unsigned long long)g->omitted,
+                     REQUEST_PAGE_BYTES_MAX >> 20);
     }
     s->members = json_array();
     set(s->group, "members", s->members);

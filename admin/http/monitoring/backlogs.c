@@ -1,40 +1,18 @@
 /* GET /backlogs: the work that waits longest, however many groups there are. */
 #include "admin/http/core/context.h"
 #include "admin/http/messages/group_row.h"
+#include "admin/http/messages/group_walk.h"
 #include "admin/http/monitoring/handlers.h"
+#include "admin/http/walk/ranking.h"
 #include "base/mem.h"
 
 #define LISTED     5U
 #define WAITING_MS 10000U /* a younger backlog is ordinary traffic */
 #define LATE_MS    5000U  /* after a delayed message's due time */
 
-/* The items with the highest scores, in falling order. */
-struct ranking {
-    struct {
-        uint64_t score;
-        const void *item;
-    } v[LISTED];
-    size_t count;
-};
-
-static void rank(struct ranking *r, const void *item, uint64_t score)
-{
-    size_t at = r->count;
-    r->count += r->count < LISTED;
-    for (; at > 0 && r->v[at - 1].score < score; at--) {
-        if (at < LISTED) {
-            r->v[at] = r->v[at - 1];
-        }
-    }
-    if (at < LISTED) {
-        r->v[at].score = score;
-        r->v[at].item = item;
-    }
-}
-
 struct survey {
-    struct job job;
-    uint64_t now_ms;
+    struct group_walk walk;
+    struct ranking by_size, by_age, by_letters;
     struct buf largest, oldest; /* group_row_put() */
     struct buf letters;         /* subscription, count, bytes */
     uint64_t groups, letter_groups;
@@ -49,36 +27,34 @@ static void survey_drop(struct job *j)
     buf_close(&s->letters);
 }
 
-static void survey_groups(struct survey *s, const struct groups *groups)
+static void survey_group(struct group_walk *w, struct group *g)
 {
-    struct ranking largest = {0};
-    struct ranking oldest = {0};
-    const struct group *g = NULL;
-    size_t cursor = 0;
-    while ((g = groups_next(groups, &cursor)) != NULL) {
-        uint64_t oldest_ms = group_oldest_ms(g);
-        if (oldest_ms != 0 && oldest_ms + WAITING_MS <= s->now_ms) {
-            s->groups++;
-            rank(&largest, g, group_depth(g) + group_inflight(g));
-            rank(&oldest, g, s->now_ms - oldest_ms);
-        }
-    }
-    for (size_t i = 0; i < largest.count; i++) {
-        group_row_put(&s->largest, largest.v[i].item);
-        group_row_put(&s->oldest, oldest.v[i].item);
+    struct survey *s = (struct survey *)w;
+    uint64_t oldest_ms = group_oldest_ms(g);
+    if (oldest_ms != 0 && oldest_ms + WAITING_MS <= w->now_ms) {
+        s->groups++;
+        (void)ranking_add(&s->by_size, LISTED, g->row.key,
+                          group_depth(g) + group_inflight(g));
+        (void)ranking_add(&s->by_age, LISTED, g->row.key,
+                          UINT64_MAX - oldest_ms);
     }
 }
 
-static void survey_letters(struct survey *s, const struct lanes *lanes)
+static void survey_letters(struct group_walk *w, const struct lane *lane)
 {
-    struct ranking most = {0};
-    s->letter_groups = lanes_named_count(lanes);
-    for (size_t i = 0; i < s->letter_groups; i++) {
-        const struct lane *lane = lanes_named_at(lanes, i);
-        rank(&most, lane, lane->count);
-    }
-    for (size_t i = 0; i < most.count; i++) {
-        const struct lane *lane = most.v[i].item;
+    struct survey *s = (struct survey *)w;
+    s->letter_groups++;
+    (void)ranking_add(&s->by_letters, LISTED, lane->row.key, lane->count);
+}
+
+static void put_letters(struct survey *s, const struct lanes *lanes)
+{
+    for (size_t i = 0; i < s->by_letters.count; i++) {
+        const struct lane *lane =
+            lanes_get(lanes, (uint32_t)s->by_letters.v[i].id);
+        if (lane == NULL || lane->name.len == 0) {
+            continue; /* it has ended meanwhile */
+        }
         buf_add_blob(&s->letters, buf_bytes(&lane->name));
         buf_add_u64(&s->letters, lane->count);
         buf_add_u64(&s->letters, lane->bytes);
@@ -88,19 +64,19 @@ static void survey_letters(struct survey *s, const struct lanes *lanes)
 static void survey_delayed(struct survey *s, const struct delayed *delayed)
 {
     uint64_t next_ms = delayed_next(delayed);
-    if (next_ms < s->now_ms && s->now_ms - next_ms > LATE_MS) {
-        s->late_ms = s->now_ms - next_ms;
+    if (next_ms < s->walk.now_ms && s->walk.now_ms - next_ms > LATE_MS) {
+        s->late_ms = s->walk.now_ms - next_ms;
         delayed_density(delayed, next_ms, s->late_ms - LATE_MS, &s->late, 1);
     }
 }
 
-static void survey_run(void *owner, struct job *j)
+static void survey_finish(void *owner, struct job *j)
 {
     struct survey *s = (struct survey *)j;
     struct machine *m = replica_machine(owner);
-    s->now_ms = replica_now_ms(owner);
-    survey_groups(s, machine_groups(m));
-    survey_letters(s, machine_lanes(m));
+    group_walk_put_rows(&s->walk, &s->by_size, &s->largest);
+    group_walk_put_rows(&s->walk, &s->by_age, &s->oldest);
+    put_letters(s, machine_lanes(m));
     survey_delayed(s, machine_delayed(m));
 }
 
@@ -134,8 +110,8 @@ static void survey_done(struct request *q, struct job *j)
     const struct survey *s = (const struct survey *)j;
     json_t *o = json_object();
     json_object_set_new(o, "groups", json_uint(s->groups));
-    json_object_set_new(o, "largest", groups_json(&s->largest, s->now_ms));
-    json_object_set_new(o, "oldest", groups_json(&s->oldest, s->now_ms));
+    json_object_set_new(o, "largest", groups_json(&s->largest, s->walk.now_ms));
+    json_object_set_new(o, "oldest", groups_json(&s->oldest, s->walk.now_ms));
     json_object_set_new(o, "dead_letter_groups", json_uint(s->letter_groups));
     json_object_set_new(o, "dead_letters", letters_json(&s->letters));
     json_object_set_new(o, "delayed_late", json_uint(s->late));
@@ -145,7 +121,12 @@ static void survey_done(struct request *q, struct job *j)
 
 void api_backlogs_get(struct request *q)
 {
+    static const struct group_walk_steps steps = {.visit = survey_group,
+                                                  .visit_letters =
+                                                      survey_letters,
+                                                  .finish = survey_finish,
+                                                  .done = survey_done,
+                                                  .drop = survey_drop};
     struct survey *s = mem_zalloc(1, sizeof *s);
-    s->job.drop = survey_drop;
-    job_cluster(q->http, q, &s->job, survey_run, survey_done);
+    group_walk_start(q->http, q, &s->walk, &steps);
 }

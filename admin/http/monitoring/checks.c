@@ -1,6 +1,7 @@
 #include "admin/http/monitoring/checks.h"
 
 #include "admin/http/core/node_names.h"
+#include "admin/http/messages/group_walk.h"
 #include "admin/http/monitoring/data_health.h"
 #include "admin/http/monitoring/group_alarms.h"
 #include "admin/http/monitoring/node_health.h"
@@ -412,40 +413,44 @@ static void check_authentication(struct checks *c, struct alarms *alarms)
 /* ---- figures of the state machine, which the next run uses */
 
 struct sample {
-    struct job job;
+    struct group_walk walk;
+    size_t stalled_count, group_findings;
+    struct buf members; /* see group_alarms_sample_group() */
     struct checks *checks;
     struct backlog_status backlog;
     struct timeout_checks timeouts;
     struct buf stalled, groups, sinks, delayed;
-    struct buf undelivered;
+    struct undelivered undelivered;
     bool delayed_was_full;
 };
 
-static void sample_groups(struct buf *out, const struct groups *groups,
-                          uint64_t now_ms)
+static void sample_group(struct group_walk *w, struct group *g)
 {
-    struct buf name = {0};
-    struct group *g;
-    size_t cursor = 0;
-    size_t count = 0;
+    struct sample *s = (struct sample *)w;
     /* group_is_stalled() tracks progress, so it must see every group. */
-    while ((g = groups_next(groups, &cursor)) != NULL) {
-        if (group_is_stalled(g, now_ms) && count++ < STALLED_GROUPS_MAX) {
-            buf_clear(&name);
-            groups_full(&name, g);
-            buf_add_blob(out, buf_bytes(&name));
-            buf_add_u64(out, group_depth(g));
-            buf_add_u64(out, g->online);
-        }
+    if (group_is_stalled(g, w->now_ms) &&
+        s->stalled_count++ < STALLED_GROUPS_MAX) {
+        struct buf name = {0};
+        groups_full(&name, g);
+        buf_add_blob(&s->stalled, buf_bytes(&name));
+        buf_add_u64(&s->stalled, group_depth(g));
+        buf_add_u64(&s->stalled, g->online);
+        buf_close(&name);
     }
-    buf_close(&name);
+    group_alarms_sample_group(&s->members, g, &s->group_findings);
+}
+
+static void sample_letters(struct group_walk *w, const struct lane *lane)
+{
+    struct sample *s = (struct sample *)w;
+    undelivered_sample_letters(&s->undelivered, w->machine, lane, w->now_ms);
 }
 
 static void sample_sink(void *ctx, struct bytes name,
                         const struct sink_record *record)
 {
     struct sample *s = ctx;
-    const struct http *h = s->job.http;
+    const struct http *h = s->walk.job.http;
     const struct sink_status status =
         sinks_status(broker_sinks(h->broker), name);
     if (status.state == SINK_RETRYING) {
@@ -506,13 +511,12 @@ static void sample_run(void *owner, struct job *j)
 {
     struct sample *s = (struct sample *)j;
     backlog_status(replica_machine(owner), &s->backlog);
-    sample_groups(&s->stalled, machine_groups(replica_machine(owner)),
-                  replica_now_ms(owner));
     group_alarms_sample(&s->groups, replica_machine(owner),
                         replica_now_ms(owner));
+    buf_add(&s->groups, s->members.data, s->members.len);
+    buf_close(&s->members);
     sink_each(replica_machine(owner), sample_sink, s);
-    undelivered_sample(&s->undelivered, replica_machine(owner),
-                       replica_now_ms(owner));
+    undelivered_sample(&s->undelivered, replica_machine(owner));
     sample_delayed(s, replica_machine(owner));
     timeout_checks_sample(&s->timeouts, replica_machine(owner),
                           replica_now_ms(owner));
@@ -529,13 +533,20 @@ static void sample_done(struct request *q, struct job *j)
     buf_close(&s->checks->sinks);
     s->checks->sinks = s->sinks;
     buf_close(&s->checks->undelivered);
-    s->checks->undelivered = s->undelivered;
+    s->checks->undelivered = s->undelivered.alarms;
     buf_close(&s->checks->delayed);
     s->checks->delayed = s->delayed;
     timeout_checks_close(&s->checks->timeouts);
     s->checks->timeouts = s->timeouts;
     s->checks->sampling = false;
 }
+
+static const struct group_walk_steps sample_steps = {
+    .visit = sample_group,
+    .visit_letters = sample_letters,
+    .finish = sample_run,
+    .done = sample_done,
+};
 
 void checks_run(struct checks *c, struct http *h, struct alarms *alarms)
 {
@@ -563,6 +574,6 @@ void checks_run(struct checks *c, struct http *h, struct alarms *alarms)
         s->checks = c;
         s->delayed_was_full = c->delayed.len > 0;
         c->sampling = true;
-        job_cluster(h, NULL, &s->job, sample_run, sample_done);
+        group_walk_start(h, NULL, &s->walk, &sample_steps);
     }
 }

@@ -67,23 +67,17 @@ static uint64_t count_qos0_members(const struct group *g)
     return count;
 }
 
-static void sample_qos0_members(struct buf *out, const struct groups *groups)
+void group_alarms_sample_group(struct buf *out, const struct group *g,
+                               size_t *found)
 {
-    struct buf name = {0};
-    const struct group *g = NULL;
-    size_t cursor = 0;
-    size_t found = 0;
-    while (found < GROUP_INCIDENTS_MAX &&
-           (g = groups_next(groups, &cursor)) != NULL) {
-        uint64_t count = count_qos0_members(g);
-        if (count > 0) {
-            buf_clear(&name);
-            groups_full(&name, g);
-            add_finding(out, QOS0_MEMBERS, buf_bytes(&name), count);
-            found++;
-        }
+    uint64_t count = *found < GROUP_INCIDENTS_MAX ? count_qos0_members(g) : 0;
+    if (count > 0) {
+        struct buf name = {0};
+        groups_full(&name, g);
+        add_finding(out, QOS0_MEMBERS, buf_bytes(&name), count);
+        buf_close(&name);
+        (*found)++;
     }
-    buf_close(&name);
 }
 
 /* A sink has its own alarm. */
@@ -112,7 +106,6 @@ void group_alarms_sample(struct buf *out, struct machine *m, uint64_t now_ms)
     for (unsigned kind = 0; kind < GROUP_INCIDENT_KINDS; kind++) {
         sample_incidents(out, m, kind, now_ms);
     }
-    sample_qos0_members(out, machine_groups(m));
     sample_readers(out, machine_groups(m));
 }
 

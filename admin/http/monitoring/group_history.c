@@ -1,14 +1,14 @@
 #include "admin/http/monitoring/group_history.h"
 
 #include "admin/http/messages/group_name.h"
+#include "admin/http/messages/group_walk.h"
 #include "admin/http/monitoring/handlers.h"
 #include "admin/http/monitoring/history.h"
 #include "admin/http/monitoring/monitor.h"
-#include "admin/http/walk/partial_sort.h"
 #include "base/mem.h"
 #include "broker/state/ground/groups/groups.h"
 
-#include <stdlib.h>
+_Static_assert(GROUP_HISTORY_MAX <= RANKING_MAX, "a ranking chooses them");
 
 enum { RECEIVED, FINISHED, DEAD_LETTERS, UNFINISHED, VALUES };
 
@@ -95,7 +95,9 @@ static struct series *add(struct group_history *all, struct bytes name)
 /* ---- sampling */
 
 struct round {
-    struct job job;
+    struct group_walk walk;
+    struct ranking chosen;
+    struct buf scratch;
     uint64_t slot;
     size_t count;
     struct buf names[GROUP_HISTORY_MAX];
@@ -105,43 +107,34 @@ struct round {
 static void round_drop(struct job *j)
 {
     struct round *r = (struct round *)j;
+    buf_close(&r->scratch);
     for (size_t i = 0; i < GROUP_HISTORY_MAX; i++) {
         buf_close(&r->names[i]);
     }
 }
 
-static int by_precedence(const void *a, const void *b)
+static void round_visit(struct group_walk *w, struct group *g)
 {
-    const struct group *x = *(const struct group *const *)a;
-    const struct group *y = *(const struct group *const *)b;
-    if (x->policy.declared != y->policy.declared) {
-        return x->policy.declared ? -1 : 1;
+    struct round *r = (struct round *)w;
+    if (!g->durable || g->policy.stream) {
+        return;
     }
-    return (x->row.key > y->row.key) - (x->row.key < y->row.key);
+    buf_clear(&r->scratch);
+    groups_full(&r->scratch, g);
+    if (r->scratch.len <= GROUP_HISTORY_NAME_MAX) {
+        (void)ranking_add(&r->chosen, GROUP_HISTORY_MAX, g->row.key,
+                          group_precedence(g));
+    }
 }
 
-static void round_run(void *owner, struct job *j)
+static void round_finish(void *owner, struct job *j)
 {
     struct round *r = (struct round *)j;
-    const struct groups *groups = machine_groups(replica_machine(owner));
-    const struct group **durable =
-        mem_zalloc(groups_count(groups) + 1, sizeof(const struct group *));
-    const struct group *g = NULL;
-    size_t cursor = 0;
-    size_t count = 0;
-    while ((g = groups_next(groups, &cursor)) != NULL) {
-        if (g->durable && !g->policy.stream) {
-            durable[count++] = g;
-        }
-    }
-    /* Some may be skipped for their long names. */
-    partial_sort(durable, count, 2 * (size_t)GROUP_HISTORY_MAX, by_precedence);
-    for (size_t i = 0; i < count && r->count < GROUP_HISTORY_MAX; i++) {
-        struct buf *name = &r->names[r->count];
-        g = durable[i];
-        buf_clear(name);
-        groups_full(name, g);
-        if (name->len <= GROUP_HISTORY_NAME_MAX) {
+    const struct groups *groups = machine_groups(r->walk.machine);
+    for (size_t i = 0; i < r->chosen.count; i++) {
+        const struct group *g = groups_get(groups, r->chosen.v[i].id);
+        if (g != NULL) {
+            groups_full(&r->names[r->count], g);
             r->readings[r->count++] = (struct reading){
                 .id = g->row.key,
                 .received = g->counts.received,
@@ -149,7 +142,6 @@ static void round_run(void *owner, struct job *j)
                 .unfinished = group_depth(g) + group_inflight(g)};
         }
     }
-    mem_free(durable);
 }
 
 static uint64_t excess(uint64_t a, uint64_t b)
@@ -196,17 +188,20 @@ static void round_done(struct request *q, struct job *j)
 
 void group_history_tick(struct http *h)
 {
+    static const struct group_walk_steps steps = {.visit = round_visit,
+                                                  .finish = round_finish,
+                                                  .done = round_done,
+                                                  .drop = round_drop};
     struct group_history *all = h->group_history;
     uint64_t slot = replica_now_ms(h->replica) / 1000 / MONITOR_FINE_S;
     if (!h->status.lease) {
         all->serving_slot = 0;
     } else if (slot != all->slot && !all->sampling) {
         struct round *r = mem_zalloc(1, sizeof *r);
-        r->job.drop = round_drop;
         r->slot = slot;
         all->slot = slot;
         all->sampling = true;
-        job_cluster(h, NULL, &r->job, round_run, round_done);
+        group_walk_start(h, NULL, &r->walk, &steps);
     }
 }
 

@@ -4,18 +4,19 @@
 #include "admin/http/monitoring/prometheus_groups.h"
 #include "admin/http/core/context.h"
 #include "admin/http/messages/group_row.h"
+#include "admin/http/messages/group_walk.h"
 
-#include "admin/http/walk/partial_sort.h"
 #include "base/mem.h"
 #include "base/text.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/model/sinks.h"
 
 #include <assert.h>
-#include <stdlib.h>
 
 #define GROUPS_SHOWN 100u
 #define SAMPLES_MAX  (SINKS_MAX + GROUPS_SHOWN + 1) /* with "other" */
+
+_Static_assert(SINKS_MAX <= RANKING_MAX, "every sink has its own label");
 
 struct sampled_group {
     struct bytes subscription;
@@ -25,12 +26,13 @@ struct sampled_group {
 };
 
 struct groups_job {
-    struct job job;
-    uint64_t now_ms;
+    struct group_walk walk;
+    struct ranking sinks, shown;
     struct buf rows;
     struct sampled_group others;
     bool more;          /* than GROUPS_SHOWN */
     struct buf letters; /* subscription, count */
+    uint64_t letter_lists, other_letters;
 };
 
 static void groups_drop(struct job *j)
@@ -81,61 +83,42 @@ static void add(struct sampled_group *sum, const struct group *g)
     }
 }
 
-static int by_precedence(const void *a, const void *b)
+static void visit_letters(struct group_walk *w, const struct lane *lane)
 {
-    const struct group *x = *(const struct group *const *)a;
-    const struct group *y = *(const struct group *const *)b;
-    if (x->policy.declared != y->policy.declared) {
-        return x->policy.declared ? -1 : 1;
+    struct groups_job *job = (struct groups_job *)w;
+    if (job->letter_lists++ < GROUPS_SHOWN) {
+        buf_add_blob(&job->letters, buf_bytes(&lane->name));
+        buf_add_u64(&job->letters, lane->count);
+    } else {
+        job->other_letters += lane->count;
     }
-    return (x->row.key > y->row.key) - (x->row.key < y->row.key);
 }
 
-static void sample_letters(struct buf *out, const struct lanes *lanes)
+static void visit(struct group_walk *w, struct group *g)
 {
-    uint64_t others = 0;
-    for (size_t i = 0; i < lanes_named_count(lanes); i++) {
-        const struct lane *lane = lanes_named_at(lanes, i);
-        if (i < GROUPS_SHOWN) {
-            buf_add_blob(out, buf_bytes(&lane->name));
-            buf_add_u64(out, lane->count);
-        } else {
-            others += lane->count;
-        }
+    struct groups_job *job = (struct groups_job *)w;
+    uint64_t id = g->row.key;
+    uint64_t other = 0;
+    if (g->durable && sink_owns_group(w->machine, g->name, g->filter)) {
+        other = ranking_add(&job->sinks, SINKS_MAX, id, 0);
+    } else if (g->durable && !g->policy.stream) {
+        other = ranking_add(&job->shown, GROUPS_SHOWN, id, group_precedence(g));
     }
-    buf_add_blob(out, bytes_str("other"));
-    buf_add_u64(out, others);
+    const struct group *unlabelled =
+        other == 0 ? NULL : groups_get(machine_groups(w->machine), other);
+    if (unlabelled != NULL) {
+        add(&job->others, unlabelled);
+        job->more = true;
+    }
 }
 
-static void run(void *owner, struct job *j)
+static void finish(void *owner, struct job *j)
 {
     struct groups_job *job = (struct groups_job *)j;
-    struct machine *m = replica_machine(owner);
-    const struct groups *groups = machine_groups(m);
-    const struct group **all =
-        mem_alloc((groups_count(groups) + 1) * sizeof *all);
-    const struct group *g = NULL;
-    size_t cursor = 0;
-    size_t n = 0;
-    while ((g = groups_next(groups, &cursor)) != NULL) {
-        if (g->durable && sink_owns_group(m, g->name, g->filter)) {
-            group_row_put(&job->rows, g);
-        } else if (g->durable && !g->policy.stream) {
-            all[n++] = g;
-        }
-    }
-    partial_sort(all, n, GROUPS_SHOWN, by_precedence);
-    for (size_t i = 0; i < n; i++) {
-        if (i < GROUPS_SHOWN) {
-            group_row_put(&job->rows, all[i]);
-        } else {
-            add(&job->others, all[i]);
-        }
-    }
-    job->more = n > GROUPS_SHOWN;
-    sample_letters(&job->letters, machine_lanes(m));
-    mem_free(all);
-    job->now_ms = replica_now_ms(owner);
+    group_walk_put_rows(&job->walk, &job->sinks, &job->rows);
+    group_walk_put_rows(&job->walk, &job->shown, &job->rows);
+    buf_add_blob(&job->letters, bytes_str("other"));
+    buf_add_u64(&job->letters, job->other_letters);
 }
 
 /* ---- as text */
@@ -259,7 +242,7 @@ static void done(struct request *q, struct job *j)
         v[n++].subscription = bytes_str("other");
     }
     for (size_t i = 0; i < n; i++) {
-        age(&v[i], job->now_ms);
+        age(&v[i], job->walk.now_ms);
     }
     struct buf *out = q->state;
     put_all(out, v, n);
@@ -270,8 +253,13 @@ static void done(struct request *q, struct job *j)
 
 void prometheus_groups(struct request *q, void (*then)(struct request *q))
 {
+    static const struct group_walk_steps steps = {
+        .visit = visit,
+        .visit_letters = visit_letters,
+        .finish = finish,
+        .done = done,
+        .drop = groups_drop};
     struct groups_job *job = mem_zalloc(1, sizeof *job);
-    job->job.drop = groups_drop;
     q->next = then;
-    job_cluster(q->http, q, &job->job, run, done);
+    group_walk_start(q->http, q, &job->walk, &steps);
 }

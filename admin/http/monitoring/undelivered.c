@@ -46,20 +46,19 @@ static void add_letters(struct buf *out, const struct lane *lane)
                          what, lane->count, quoted, remedy, quoted));
 }
 
-static void sample_letters(struct buf *out, struct machine *m, uint64_t now_ms)
+void undelivered_sample_letters(struct undelivered *u, struct machine *m,
+                                const struct lane *lane, uint64_t now_ms)
 {
-    const struct lanes *lanes = machine_lanes(m);
-    uint64_t bytes = 0;
-    size_t groups = 0;
-    for (size_t i = 0; i < lanes_named_count(lanes); i++) {
-        const struct lane *lane = lanes_named_at(lanes, i);
-        bytes += backlog_page_bytes(m, lane_disk_bytes(lane));
-        if (letters_are_groupless(buf_bytes(&lane->name)) ||
-            (lane->letter_ms + LETTER_NEW_MS > now_ms &&
-             groups++ < LETTER_ALARMS_MAX)) {
-            add_letters(out, lane);
-        }
+    u->letter_bytes += backlog_page_bytes(m, lane_disk_bytes(lane));
+    if (letters_are_groupless(buf_bytes(&lane->name)) ||
+        (lane->letter_ms + LETTER_NEW_MS > now_ms &&
+         u->groups++ < LETTER_ALARMS_MAX)) {
+        add_letters(&u->alarms, lane);
     }
+}
+
+static void sample_risk(struct buf *out, struct machine *m, uint64_t bytes)
+{
     struct backlog_status status;
     backlog_status(m, &status);
     uint64_t percent = status.disk_max / 100;
@@ -92,10 +91,10 @@ static void sample_holds(struct buf *out, struct machine *m)
     buf_close(&name);
 }
 
-void undelivered_sample(struct buf *out, struct machine *m, uint64_t now_ms)
+void undelivered_sample(struct undelivered *u, struct machine *m)
 {
-    sample_letters(out, m, now_ms);
-    sample_holds(out, m);
+    sample_risk(&u->alarms, m, u->letter_bytes);
+    sample_holds(&u->alarms, m);
 }
 
 void undelivered_check(struct bytes sample, struct alarms *alarms)

@@ -5,10 +5,21 @@
 
 #include "admin/http/monitoring/alarms.h"
 
+struct lane;
 struct machine;
 
-/* On the cluster thread: appends the alarms. `now_ms` is cluster time. */
-void undelivered_sample(struct buf *out, struct machine *m, uint64_t now_ms);
+/* Zero-initialised is valid. The caller closes `alarms`. */
+struct undelivered {
+    struct buf alarms;
+    uint64_t letter_bytes;
+    size_t groups; /* with new dead letters */
+};
+
+/* On the cluster thread: call the first for each list of dead letters, and then
+ * the second. `now_ms` is cluster time. */
+void undelivered_sample_letters(struct undelivered *u, struct machine *m,
+                                const struct lane *lane, uint64_t now_ms);
+void undelivered_sample(struct undelivered *u, struct machine *m);
 /* On the admin thread: calls alarms_see() for each alarm of a sample. */
 void undelivered_check(struct bytes sample, struct alarms *alarms);
 

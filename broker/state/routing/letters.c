@@ -1,5 +1,6 @@
 #include "base/counter.h"
 #include "base/mem.h"
+#include "broker/state/ground/store/lanes_named.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/identities.h"
@@ -245,16 +246,19 @@ void letters_review_space(struct machine *m, uint64_t now_ms)
     m->letters_scan_ms = now_ms + SPACE_SCAN_MS + count / SPACE_LANES_PER_MS;
     uint64_t *sizes = mem_zalloc(count, sizeof *sizes);
     uint64_t total = 0;
+    struct ordered_pos pos = ordered_first();
     for (size_t i = 0; i < count; i++) {
-        sizes[i] = pages_of(m, lanes_named_at(m->lanes, i));
+        sizes[i] = pages_of(m, lanes_named_next(m->lanes, &pos));
         total += sizes[i];
     }
     uint64_t least = m->limits.queue_disk_max / 100 * LETTERS_DISK_FLOOR;
     uint64_t allowed = total > least + excess ? total - excess : least;
     m->letters_cap = fair_cap(sizes, count, allowed);
+    pos = ordered_first();
     for (size_t i = 0; i < count; i++) {
+        struct lane *lane = lanes_named_next(m->lanes, &pos);
         if (sizes[i] > m->letters_cap) {
-            lane_wake(lanes_named_at(m->lanes, i));
+            lane_wake(lane);
         }
     }
     mem_free(sizes);

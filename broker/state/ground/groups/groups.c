@@ -2,6 +2,7 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
+#include "broker/state/ground/groups/by_name.h"
 #include "broker/mqtt/topic.h"
 #include "broker/state/ground/groups/totals.h"
 
@@ -68,6 +69,7 @@ void groups_destroy(struct groups *gs)
     hashmap_close(&gs->by_name);
     hashmap_close(&gs->by_session);
     u64map_close(&gs->by_id);
+    ordered_close(&gs->sorted);
     u64map_close(&gs->members);
     u64map_close(&gs->suspects);
     ordered_close(&gs->readers);
@@ -270,6 +272,7 @@ struct group *groups_group_new(struct groups *gs, uint64_t id,
     list_init(&g->members);
     lane_queue_init(&g->refills);
     hashmap_add(&gs->by_name, &g->node, name_hash(key));
+    groups_sorted_add(gs, g);
     void *before = u64map_put(&gs->by_id, id, g);
     assert(before == NULL);
     return g;
@@ -288,6 +291,7 @@ void groups_group_review(struct groups *gs, struct group *g)
     gs->events.changed(gs->events.ctx, g, NULL, false);
     groups_stream_end(gs, g);
     hashmap_remove(&gs->by_name, &g->node);
+    groups_sorted_remove(gs, g);
     (void)u64map_remove(&gs->by_id, g->row.key);
     groups_group_disarm(gs, g);
     rows_remove(gs->rows, &g->row);

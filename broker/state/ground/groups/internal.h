@@ -38,6 +38,7 @@ struct groups {
     struct hashmap by_name;
     struct hashmap by_session; /* members by (group, session) */
     struct u64map by_id;
+    struct ordered sorted; /* see by_name.h */
     struct u64map members;
     uint64_t leaving; /* of those */
     struct id_index entries;

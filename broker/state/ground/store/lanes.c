@@ -2,6 +2,7 @@
 
 #include "base/hash.h"
 #include "base/mem.h"
+#include "broker/state/ground/store/lanes_named.h"
 
 #include <assert.h>
 
@@ -122,6 +123,20 @@ struct lane *lanes_find(const struct lanes *ls, struct bytes name)
         &ls->by_name, ordered_seek(&ls->by_name, name_before, &name));
     return lane != NULL && bytes_equal(buf_bytes(&lane->name), name) ? lane
                                                                      : NULL;
+}
+
+struct ordered_pos lanes_named_seek(const struct lanes *ls, struct bytes name)
+{
+    return ordered_seek(&ls->by_name, name_before, &name);
+}
+
+struct lane *lanes_named_next(const struct lanes *ls, struct ordered_pos *pos)
+{
+    struct lane *lane = ordered_at(&ls->by_name, *pos);
+    if (lane != NULL) {
+        *pos = ordered_next(&ls->by_name, *pos);
+    }
+    return lane;
 }
 
 size_t lanes_named_count(const struct lanes *ls)

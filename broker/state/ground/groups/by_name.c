@@ -1,0 +1,50 @@
+#include "broker/state/ground/groups/by_name.h"
+
+#include "broker/state/ground/groups/internal.h"
+
+#include <assert.h>
+
+static int text_compare(struct bytes a, struct bytes b)
+{
+    size_t len = a.len < b.len ? a.len : b.len;
+    int order = len == 0 ? 0 : memcmp(a.p, b.p, len);
+    return order != 0 ? order : (a.len > b.len) - (a.len < b.len);
+}
+
+static bool is_before(const void *element, const void *key)
+{
+    const struct group *g = element;
+    const struct group_name *wanted = key;
+    int order = text_compare(g->name, wanted->name);
+    return (order != 0 ? order : text_compare(g->filter, wanted->filter)) < 0;
+}
+
+static struct ordered_pos seek(const struct groups *gs, struct bytes name,
+                               struct bytes filter)
+{
+    const struct group_name key = {.name = name, .filter = filter};
+    return ordered_seek(&gs->sorted, is_before, &key);
+}
+
+void groups_list_from(const struct groups *gs, struct bytes name,
+                      struct bytes filter,
+                      bool (*fn)(void *ctx, struct group *g), void *ctx)
+{
+    struct ordered_pos pos = seek(gs, name, filter);
+    struct group *g = NULL;
+    while ((g = ordered_at(&gs->sorted, pos)) != NULL && fn(ctx, g)) {
+        pos = ordered_next(&gs->sorted, pos);
+    }
+}
+
+void groups_sorted_add(struct groups *gs, struct group *g)
+{
+    ordered_insert(&gs->sorted, seek(gs, g->name, g->filter), g);
+}
+
+void groups_sorted_remove(struct groups *gs, const struct group *g)
+{
+    struct ordered_pos pos = seek(gs, g->name, g->filter);
+    assert(ordered_at(&gs->sorted, pos) == g);
+    ordered_remove(&gs->sorted, pos);
+}

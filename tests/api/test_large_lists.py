@@ -1,0 +1,80 @@
+"""Lists that take many slices, or that exceed the size of a response."""
+import re
+import unittest
+
+import system_modules  # noqa: F401
+import mqtt
+from api_case import ApiCase
+from harness import wait_until
+
+LONG = "x" * 60000
+
+
+class ManyGroupsTest(ApiCase):
+    options = ("shared_group $share linger_s=1",)
+
+    def total(self, metric):
+        text = self.get("/prometheus/stats")
+        values = re.findall(rf"^avocet_{metric}\{{.*\}} (\d+)$", text, re.MULTILINE)
+        self.assertEqual(len(values), 101)
+        return sum(map(int, values))
+
+    def test_each_group_and_list_of_dead_letters_counts_once(self):
+        count = 9000
+        names = [f"$queue/jobs/{i * 7919 % count}" for i in range(count)]
+        worker = mqtt.Client(self.node.mqtt, "worker", timeout=60)
+        for i in range(0, count, 100):
+            self.assertEqual(set(worker.subscribe(names[i:i + 100], qos=1)), {1})
+        for page in (1, 5, 9):
+            listed = self.get(f"/shared_groups?limit=1000&page={page}")
+            self.assertEqual(listed["meta"]["count"], count)
+            self.assertEqual([row["subscription"] for row in listed["data"]],
+                             sorted(names)[(page - 1) * 1000:page * 1000])
+        self.assertEqual(self.total("shared_group_consumers"), count)
+
+        shop = mqtt.Client(self.node.mqtt, "shop", timeout=60)
+        for i in [*range(count), 77]:
+            shop.publish(f"jobs/{i}", b"x", qos=1, wait=False)
+        for _ in range(count + 1):
+            shop.expect(mqtt.PUBACK)
+        worker.close()
+        wait_until(lambda: self.get("/shared_groups")["meta"]["count"] == 0, 60, "the groups end")
+        self.assertEqual(self.total("dead_letters_stored"), count + 1)
+        backlogs = self.get("/backlogs")
+        self.assertEqual(backlogs["dead_letter_groups"], count)
+        self.assertEqual(backlogs["dead_letters"][0]["subscription"], "$queue/jobs/77")
+        listed = self.get("/dead_letters?limit=500&page=3")["data"]
+        self.assertEqual([row["subscription"] for row in listed], sorted(names)[1000:1500])
+
+
+class LongNamesTest(ApiCase):
+    node_count = 2
+
+    def test_a_client_id_is_not_copied_without_bound(self):
+        client_id = LONG[:15000]  # it must fit into a URL
+        other = self.cluster.leader()
+        for node, clean in ((self.node, True), (other, True), (self.node, False)):
+            with self.subTest(here=node is self.node, clean=clean):
+                client = mqtt.Client(node.mqtt, client_id, clean=clean)
+                for i in range(12):
+                    client.subscribe([f"t/{i}/{k}" for k in range(100)])
+                self.refused("without clientid", "GET", f"/clients/{client_id}/subscriptions")
+                self.refused("use a smaller limit", "GET", "/subscriptions?limit=2000")
+                rows = self.get("/subscriptions?limit=200&page=6")["data"]
+                self.assertEqual(len({row["topic"] for row in rows}), 200)
+                self.assertEqual(self.get("/topics")["meta"]["count"], 1200)
+
+    def test_a_group_says_how_many_members_it_omits(self):
+        members = [mqtt.Client(self.node.mqtt, f"{i}{LONG}") for i in range(290)]
+        for member in members:
+            member.subscribe("$share/g/t", wait=False)
+        for member in members:
+            member.suback()
+        response = self.call(200, "GET", "/shared_groups/%24share%2Fg%2Ft")
+        self.assertLess(len(response.body["members"]), 290)
+        self.assertEqual(len(response.body["members"]) + response.body["members_omitted"], 290)
+        self.assertIn("members are omitted", response.warnings[0])
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2, warnings="ignore")
