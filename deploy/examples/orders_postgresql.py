@@ -54,7 +54,7 @@ def relay_batch(db: Database) -> int:
                                  SELECT order_id FROM outbox LIMIT 100 FOR UPDATE SKIP LOCKED)
                              RETURNING order_id, due_at""").fetchall()
         for order, due_at in rows:
-            schedule(order, due_at=due_at.isoformat(), once=True)
+            schedule(order, due_at=due_at.isoformat(), dedup_id=f"outbox-{order}")
     return len(rows)
 
 

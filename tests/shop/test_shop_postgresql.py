@@ -73,6 +73,15 @@ class RecipeTest(ShopCase):
         self.assertRaises(OSError, recipe.place, self.db, 4, 1)
         self.assertNotIn(4, self.states())
 
+    def test_the_outbox_closes_an_order_that_was_rolled_back_before(self):
+        with self.db.transaction(force_rollback=True):
+            recipe.place(self.db, 1, 0)
+        self.wait_for_time_outs(left=0)
+        recipe.enqueue(self.db, 1, 0)
+        recipe.relay_batch(self.db)
+        self.wait_for_time_outs(left=0)
+        self.assertEqual(self.states(), {1: "closed"})
+
     def test_an_outbox_relay(self):
         enqueue, relay = RELAY.splitlines()
         self.shell(enqueue)
