@@ -561,6 +561,7 @@ class DashboardTest(unittest.TestCase):
         office = mqtt.Client(self.node.mqtt, "assistant")
         office.publish("$delayed/1800/" + topic, "x", 1)
         self.go("delayed")
+        self.wait(".help", "remembered for 7")
         self.browser.find("input[type=search]").send_keys(topic)
         pin = self.wait(".pin", topic)
         wait_until(lambda: len(self.browser.texts(".pin")) == 1, 10, "one pin")

@@ -147,6 +147,7 @@ export default {
   icon: "delayed",
   open(page) {
     const said = h("p", {class: "lead"});
+    const horizon = h("p", {class: "help"});
     const topic = search(t("delayed.filter"), () => attempt(refresh));
     const rows = messageList(() => refresh());
     const counted = h("h2", {});
@@ -178,7 +179,7 @@ export default {
         line.element, h("p", {class: "help", id: "timeline-help"}, t("timeline.help"))),
       h("section", {class: "panel"},
         h("header", {}, counted, h("div", {class: "filters"}, topic, api.mayChange() && sweep)),
-        rows.element));
+        rows.element, horizon));
 
 
     /** What is asked for: the part of time that is to be seen, and the topic. */
@@ -238,7 +239,16 @@ export default {
                 .then(refresh));
     }
 
+    async function showHorizon() {
+      const node = (await api.get("/nodes")).find((n) => n.ended_names_horizon_s !== undefined);
+      setText(
+        horizon,
+        node ? t("delayed.horizon", {time: duration(node.ended_names_horizon_s * 1000), names: number(node.ended_names)}) :
+               "");
+    }
+
     page.every(2, refresh);
+    page.every(10, showHorizon);
     const clock = setInterval(line.draw, 250);
     page.signal.addEventListener("abort", () => clearInterval(clock));
   },

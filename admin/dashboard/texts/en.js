@@ -664,6 +664,7 @@ export default {
   // ---- delayed messages
   "delayed.no": "No messages are scheduled.",
   "delayed.waiting": "{n:message is scheduled.|messages are scheduled.}",
+  "delayed.horizon": "The end of a named time-out is remembered for {time}. Names remembered: {names}.",
   "delayed.next": "The next one is due in {time}.",
   "delayed.none": "No messages are due in this time range.",
   "delayed.seen": "{n} due in this time range",

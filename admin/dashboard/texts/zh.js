@@ -664,6 +664,7 @@ export default {
   // ---- 延迟消息
   "delayed.no": "没有等待发送的延迟消息。",
   "delayed.waiting": "条消息等待到期。",
+  "delayed.horizon": "具名超时的结束状态保留 {time}。已保留名称：{names}。",
   "delayed.next": "下一条将在 {time}后发出。",
   "delayed.none": "此时间段内没有到期的消息。",
   "delayed.seen": "此时间段内有 {n} 条",
