@@ -293,11 +293,20 @@ void api_keys_update(struct request *q)
 static void rotate_read(struct request *q, struct job *j)
 {
     json_t *key = record_only((struct setting_rows *)j);
+    bool was_expired = key != NULL && is_expired(key);
     const char *wrong = key == NULL ? NULL : take_options(key, q->body);
     if (key == NULL) {
         not_found(q);
     } else if (wrong != NULL) {
         request_error(q, 400, "BAD_REQUEST", "%s", wrong);
+    } else if (is_expired(key)) {
+        request_error(q, 400, "BAD_REQUEST",
+                      "the new secret of API key \"%s\" would be expired; set "
+                      "expired_at to a future time",
+                      PARAMETER_TEXT(q, 0));
+    } else if (was_expired) { /* the new expiry must not revive old secrets */
+        (void)json_object_del(key, "previous_hash");
+        store_with_new_secret(q, request_parameter(q, 0), key);
     } else if (is_rotating(key) &&
                !json_is_true(json_object_get(q->body, "force"))) {
         request_error(q, 409, "CONFLICT",
