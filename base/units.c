@@ -259,6 +259,11 @@ static int read_duration(struct reader *r, struct bytes text, uint64_t bare_ms,
     return 0;
 }
 
+uint64_t units_duration_factor(struct bytes name)
+{
+    return find_factor(duration_units, COUNT(duration_units), name);
+}
+
 int units_parse_duration(struct bytes text, uint64_t bare_ms, uint64_t *out_ms,
                          char error[UNITS_ERROR_SIZE])
 {

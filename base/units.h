@@ -26,6 +26,9 @@
 int units_parse_size(struct bytes text, uint64_t *out_bytes,
                      char error[UNITS_ERROR_SIZE]);
 
+/* The milliseconds in a unit such as "min"; 0 if there is no such unit. */
+uint64_t units_duration_factor(struct bytes name);
+
 /* "90s", "1h30m", "1.5 hours", with an optional "+" in front. The units are ms,
  * s, m (minutes), h, d, w and y (365 days), also spelled out, largest first. A
  * number alone counts in units of `bare_ms`; if that is 0, only "0" is valid.

@@ -1,5 +1,7 @@
 #include "broker/mqtt/schedule.h"
 
+#include "base/units.h"
+
 #include <string.h>
 
 #define DIGITS_MAX      10u
@@ -55,22 +57,6 @@ static uint64_t parse_number(struct bytes s, uint64_t max)
     return n <= max ? n : 0;
 }
 
-/* Milliseconds; 0 for an unknown unit. */
-static uint64_t unit_ms(struct bytes name)
-{
-    static const struct {
-        const char *name;
-        uint32_t ms;
-    } units[] = {{"ms", 1},      {"s", 1000},     {"m", 60000},
-                 {"h", 3600000}, {"d", 86400000}, {"w", 604800000}};
-    for (size_t i = 0; i < sizeof units / sizeof *units; i++) {
-        if (bytes_equal_str(name, units[i].name)) {
-            return units[i].ms;
-        }
-    }
-    return 0;
-}
-
 static struct bytes read_range(struct reader *r, uint8_t first, uint8_t last)
 {
     size_t len = 0;
@@ -83,17 +69,18 @@ static struct bytes read_range(struct reader *r, uint8_t first, uint8_t last)
 bool schedule_parse_duration(struct bytes text, uint64_t *out_ms)
 {
     struct reader r = reader_of(text);
-    uint64_t previous = UINT64_MAX;
+    uint64_t previous = 7 * UNITS_DAY_MS + 1;
     *out_ms = 0;
     while (reader_left(&r) > 0) {
         struct bytes digits = read_range(&r, '0', '9');
-        uint64_t unit =
-            digits.len == text.len ? 1000 : unit_ms(read_range(&r, 'a', 'z'));
+        uint64_t unit = digits.len == text.len
+                            ? 1000
+                            : units_duration_factor(read_range(&r, 'a', 'z'));
         if (digits.len == 0 || digits.len > DIGITS_MAX || unit == 0 ||
             unit >= previous) {
             return false;
         }
-        /* Ten digits of every unit add up to less than 2^63. */
+        /* Ten digits of every unit up to weeks add up to less than 2^63. */
         *out_ms += parse_number(digits, UINT64_MAX) * unit;
         previous = unit;
     }

@@ -44,8 +44,9 @@ const char *schedule_check_time(const struct topic_publish *t,
 void schedule_strip_properties(struct buf *list);
 
 /* Parses seconds ("900"), or numbers with the units w, d, h, m, s and ms,
- * largest first ("1h30m"). A number has 1 to 10 digits. It is stricter than
- * units_parse_duration(): a topic has no spaces, fractions or capitals here. */
+ * also spelled out, largest first ("1h30m", "15min"). A number has 1 to 10
+ * digits. It is stricter than units_parse_duration(): a topic has no spaces,
+ * fractions or capitals here. */
 bool schedule_parse_duration(struct bytes text, uint64_t *out_ms);
 
 #endif

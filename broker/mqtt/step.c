@@ -64,6 +64,9 @@ static const struct {
     [STEP_NOT_PENDING] = {REASON_IMPLEMENTATION_SPECIFIC,
                           "delayed-cancel: no delayed message of this name is "
                           "pending"},
+    [STEP_READDRESSED] = {REASON_IMPLEMENTATION_SPECIFIC,
+                          "delayed-cancel: this key and payload were already "
+                          "accepted for another topic"},
 };
 
 uint8_t step_refusal_code(enum step_refusal refusal)

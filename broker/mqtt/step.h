@@ -47,6 +47,7 @@ enum step_refusal {
     STEP_JOB_FINISHED,
     STEP_JOB_NOT_DELIVERED,
     STEP_NOT_PENDING,
+    STEP_READDRESSED,
     STEP_REFUSALS
 };
 /* The MQTT reason code and the reason string. Not for STEP_OK. */

@@ -321,7 +321,7 @@ static_assert(9999999999u <= TOPIC_DELAY_MAX_MS,
               "the largest number of milliseconds is within the limit");
 
 /* A duration or a UNIX time, and after a ';' the schedule's parameters. */
-bool topic_parse_delay(struct bytes s, struct topic_publish *out)
+static bool parse_delay(struct bytes s, struct topic_publish *out)
 {
     const uint8_t *end = s.len > 0 ? memchr(s.p, ';', s.len) : NULL;
     size_t len = end != NULL ? (size_t)(end - s.p) : s.len;
@@ -380,7 +380,7 @@ int topic_publish_parse(struct topic_publish *out, struct bytes topic)
     struct bytes word = {0};
     struct bytes rest = {0};
     if (!split_first(topic, &word, &rest) || !split_first(rest, &word, &rest) ||
-        !topic_parse_delay(word, out)) {
+        !parse_delay(word, out)) {
         return -REASON_TOPIC_NAME_INVALID;
     }
     if (!topic_name_valid(rest) || is_reserved(rest) ||

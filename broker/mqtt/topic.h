@@ -74,8 +74,6 @@ struct topic_publish {
  * digits, too many, a wrong schedule, no topic, nested, wildcard, a reserved
  * target). */
 int topic_publish_parse(struct topic_publish *out, struct bytes topic);
-/* Parses the level after $delayed into a zeroed `out`. False if malformed. */
-bool topic_parse_delay(struct bytes s, struct topic_publish *out);
 /* The topic after all prefixes $queue/, $share/NAME/ and $delayed/ANYTHING/.
  * Empty if there is no such prefix, or no topic, or it begins with '$'. */
 struct bytes topic_intended(struct bytes topic);

@@ -26,6 +26,7 @@ class FixturesTest(stored_state.Checks):
                     self.assertEqual(node.terminate(), 0)
                     cluster.start()
                     self.assert_state(node, level)
+                    self.assertFalse(node.api("/api/v5/configs/durable_queues")[1]["effective"])
 
     def test_data_directory(self):
         def unpack(file, node):

@@ -1,6 +1,7 @@
 """A time-out's name remembers how it ended, and belongs to an owner, not to a credential."""
 import json
 import os
+import shutil
 import subprocess
 import time
 import unittest
@@ -163,6 +164,31 @@ class NamesTest(NamesCase):
         self.assert_duplicate(step(client, self.timeout(), dedup_id="k"))
         self.wait_for(depth=1)
 
+    def test_a_payment_with_a_corrected_topic_is_not_refunded(self):
+        client, payment = self.connect(), {"dedup_id": "k", "delayed_cancel": self.order}
+        self.assert_done(step(client, self.timeout()))
+        step(client, "piad", "paid", **payment)
+        answer = step(client, self.topic, "paid", **payment)
+        self.assert_ended(answer, "unknown")
+        self.assertIn(b"another topic", answer.body)
+        self.assert_ended(step(client, self.topic, "withdrawn", **payment), "settled")
+        self.put(self.order)
+        self.pay(200, self.order)
+        self.topic += "/corrected"
+        self.assertEqual(self.pay(409, self.order)["timeout_state"], "unknown")
+
+    def test_a_rotation_does_not_revive_expired_secrets(self):
+        old = [self.issue("add", "expired"), self.issue("rotate", "expired")]
+        for _ in range(2):  # with two secrets, then with one
+            self.call(200, "PUT", "/api_key/expired", {"expired_at": "2020-01-01T00:00:00Z"})
+            new = self.issue("rotate", "expired", "expired_at=+1d", "--force")
+            self.call(200, "GET", "/nodes", user=new)
+            for secret in old:
+                self.call(401, "GET", "/nodes", user=secret)
+            old = [new]
+        self.call(200, "PUT", "/api_key/expired", {"expired_at": "2020-01-01T00:00:00Z"})
+        self.assertIn("expired_at", self.control("keys", "rotate", "expired", status=1))
+
     def test_a_late_payment_with_the_key_of_its_time_out(self):
         client = self.connect()
         self.assert_done(step(client, self.timeout(0), dedup_id="k"))
@@ -256,6 +282,30 @@ class OwnersTest(NamesCase):
         self.assert_ended(step(orders, self.timeout(0), ""), "cancelled", 0x10)
         self.call(403, "GET", "/tenants", user=successor)
         wait_until(lambda: not self.alarm("timeout_owner_mismatch"), PATIENCE_S, "its end")
+
+
+class RestoreTest(NamesCase):
+    node_count = 3
+
+    def test_a_backup_has_ends_tenants_and_the_defaults_of_queues(self):
+        self.control("tenants", "set", "shop", "users=orders", "shared_names=true")
+        till, orders = self.issue("add", "till", "tenant=shop"), self.connect(username="orders")
+        for level in "900;id=paid", "900;id=open", "0;id=late":
+            self.assert_done(step(orders, f"$delayed/{level}/{self.topic}"))
+        self.pay(200, "paid", user=till)
+        backup = os.path.join(self.cluster.dir, "backup")
+        self.control("backup", backup)
+        for node in self.nodes:
+            node.kill()
+            shutil.rmtree(os.path.join(node.dir, "data"))
+        subprocess.run(self.node.command() + ["--restore", backup], check=True, timeout=60,
+                       env=os.environ | self.node.env, capture_output=True)
+        self.cluster.start()
+        self.assertEqual(self.pay(200, "paid", user=till), {"duplicate": True})
+        self.assertTrue(self.put("paid", till, delay_s=1, once=True)["duplicate"])
+        self.assertEqual(self.pay(409, "late", user=till)["timeout_state"], "fired")
+        self.assertIn("id", self.pay(200, "open", user=till))
+        self.assertTrue(self.get("/configs/durable_queues")["effective"])
 
 
 class LimitsTest(NamesCase):

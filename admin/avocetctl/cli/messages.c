@@ -297,7 +297,8 @@ const struct ctl_command commands_messages[] = {
             "'groups set'. Messages that do not fit into the group stay "
             "dead letters. Messages under $delayed and $misaddressed "
             "are published again. A misaddressed time-out keeps its name and "
-            "due time, and has no effect if that name is pending or has ended.",
+            "due time, and has no effect if that name has ended. It stays if "
+            "its delay is unreadable.",
         .examples =
             "avocetctl dead-letters replay '$share/workers/jobs' --all\n"
             "avocetctl dead-letters replay '$queue/mail' --reason rejected\n"

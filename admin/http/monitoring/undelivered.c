@@ -32,8 +32,8 @@ static void add_letters(struct buf *out, const struct lane *lane)
         remedy = "start their consumer";
     } else if (bytes_equal_str(name, LETTERS_MISADDRESSED)) {
         what = "misaddressed messages were accepted but not delivered";
-        remedy = "correct the publisher's topic, delete the time-outs that "
-                 "must no longer fire";
+        remedy = "correct the publisher's topic, schedule any time-out with "
+                 "an unreadable delay again";
     }
     /* A client chooses the name, and an operator pastes it into a shell. */
     const char *quoted = memchr(name.p, '\'', name.len) == NULL

@@ -24,9 +24,6 @@ bool misaddressed_redirect(struct publishing *w)
 {
     struct session *s = w->session;
     const struct packet_publish *p = &w->packet;
-    /* A replay of a malformed cancellation would act like its time-out. */
-    bool may_cancel =
-        p->payload.len == 0 && topic_starts_with(p->topic, "$delayed");
     struct topic_publish to = {.kind = TOPIC_DELAYED,
                                .topic = topic_intended(p->topic)};
     if (to.topic.len == 0 || topic_over_limits(s, to.topic) ||
@@ -37,11 +34,23 @@ bool misaddressed_redirect(struct publishing *w)
         host_state(s->host)->refusal = error_of(w);
         return false;
     }
-    if (s->host->level < MISADDRESSED_LEVEL || may_cancel) {
+    const struct typo_schedule meant = typo_read_schedule(p->topic);
+    bool cancels = p->payload.len == 0 && meant.id.len > 0;
+    /* A replay of an unreadable cancellation would act like its time-out. */
+    bool may_cancel =
+        p->payload.len == 0 && topic_starts_with(p->topic, "$delayed");
+    if (s->host->level < MISADDRESSED_LEVEL || (may_cancel && !cancels)) {
         return false;
     }
     w->topic = to;
-    w->address_error = error_of(w);
+    if (cancels) {
+        /* That only takes a name. Any delay but 0 raises an alarm if the name
+         * is unknown. */
+        w->topic.id = meant.id;
+        w->topic.delay = meant.unreadable || meant.delay > 0 ? 1 : 0;
+    } else {
+        w->address_error = error_of(w);
+    }
     w->is_step = false; /* its key stays free for the corrected message */
     host_state(s->host)->refusal = NULL;
     return true;

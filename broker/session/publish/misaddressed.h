@@ -10,8 +10,8 @@
 #define MISADDRESSED_EXCERPT_MAX 256U /* bytes */
 
 /* Call it for an invalid topic. If the message is to be kept, sets w->topic and
- * w->address_error, and returns true. Otherwise it may set the reason string.
- */
+ * w->address_error, and returns true. For a cancellation with a readable name,
+ * it sets only w->topic. Otherwise it may set the reason string. */
 bool misaddressed_redirect(struct publishing *w);
 /* Call it for a valid topic without a subscriber. Raises an alarm if the topic
  * looks like a misspelt $delayed. */

@@ -123,7 +123,10 @@ static enum step_refusal check(struct machine *m,
         step->job != 0 ? check_job(m, p, plan) : STEP_OK;
     if (refusal == STEP_OK && step->cancel.len > 0 && plan->delayed == 0 &&
         !PLANTED(fired_timeout_accepted)) {
-        refusal = STEP_NOT_PENDING;
+        refusal =
+            timeout_settlement(m, p, m->at.stamp_ms) == SETTLEMENT_READDRESSED
+                ? STEP_READDRESSED
+                : STEP_NOT_PENDING;
     }
     if (refusal != STEP_OK) {
         machine_counted(m, COUNTER_STEPS_CONDITION_FAILED);
@@ -161,6 +164,10 @@ bool step_begin(struct machine *m, const struct command_publish *p,
     if (refusal == STEP_NOT_PENDING) {
         const struct timeout_name name = timeout_name_of_step(p);
         result->timeout_state = (uint8_t)timeout_name_missed(m, &name, true);
+    } else if (refusal == STEP_READDRESSED) {
+        /* "settled" would have the payment refunded. It is no duplicate either:
+         * the topic may be all that tells a payment from a withdrawal. */
+        result->timeout_state = TIMEOUT_UNKNOWN;
     }
     return refusal == STEP_OK;
 }

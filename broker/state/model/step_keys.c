@@ -96,7 +96,6 @@ bool step_is_duplicate(const struct machine *m, const struct command_publish *p,
         return key == 0 || extends(p) ||
                key != timeout_key_fingerprint(&pending->message);
     }
-    const struct timeout_name name = timeout_name_of_step(p);
     uint64_t at_ms = now_ms != 0 ? now_ms : m->at.stamp_ms;
-    return key != 0 && key == timeout_name_end(m, &name, at_ms).settled_by;
+    return timeout_settlement(m, p, at_ms) == SETTLEMENT_SAME;
 }

@@ -5,6 +5,10 @@
 #include "broker/state/model/machine_internal.h"
 #include "broker/state/model/tenants.h"
 
+/* The bits of `settled_by` that stand for the key and the topic. The other 22
+ * stand for the key and the payload; a collision there only hides the state. */
+#define SETTLED_TOPIC_MASK ((UINT64_C(1) << 40) - 1)
+
 static const struct delayed_owner unowned = {.api = true};
 
 static struct timeout_name name_in(const struct command_publish *p,
@@ -110,6 +114,18 @@ uint64_t timeout_schedule_fingerprint(const struct command_publish *p)
     return p->delay_absolute ? fingerprint_at(&p->message, p->delay) : 0;
 }
 
+static uint64_t settlement_fingerprint(const struct message_parts *message)
+{
+    struct bytes key = step_key_of(message->properties);
+    if (key.len == 0) {
+        return 0;
+    }
+    uint64_t content = hash_stable(hash_stable(0, key.p, key.len),
+                                   message->payload.p, message->payload.len);
+    return (timeout_key_fingerprint(message) & SETTLED_TOPIC_MASK) |
+           (content & ENDED_KEY_MASK & ~SETTLED_TOPIC_MASK);
+}
+
 /* ---- ends */
 
 static uint64_t digest_for(const struct timeout_name *n,
@@ -128,6 +144,47 @@ struct name_end timeout_name_end(const struct machine *m,
         end = ended_get(m->ended, digest_for(n, peers[i]), now_ms);
     }
     return end;
+}
+
+enum settlement timeout_settlement(const struct machine *m,
+                                   const struct command_publish *p,
+                                   uint64_t now_ms)
+{
+    const struct timeout_name n = timeout_name_of_step(p);
+    uint64_t stored = timeout_name_end(m, &n, now_ms).settled_by;
+    if (stored == 0) {
+        return SETTLEMENT_OTHER;
+    }
+    uint64_t difference = stored ^ settlement_fingerprint(&p->message);
+    if ((difference & SETTLED_TOPIC_MASK) == 0) {
+        return SETTLEMENT_SAME;
+    }
+    return (difference & ~SETTLED_TOPIC_MASK) == 0 ? SETTLEMENT_READDRESSED
+                                                   : SETTLEMENT_OTHER;
+}
+
+/* It is stored as an end under the inverted digest, with an id in `schedule`.
+ */
+void timeout_name_withdraw(struct machine *m, const struct timeout_name *n)
+{
+    const struct name_end end = {.state = TIMEOUT_CANCELLED,
+                                 .schedule = m->last_id};
+    ended_put(m->ended, n->owner, ~digest_for(n, n->owner), end,
+              m->at.stamp_ms);
+}
+
+bool timeout_name_is_withdrawn(const struct machine *m,
+                               const struct timeout_name *n, uint64_t id)
+{
+    struct delayed_owner peers[TENANT_MEMBERS_MAX];
+    size_t count = tenant_peers(m, n->owner, peers);
+    for (size_t i = 0; i < count; i++) {
+        uint64_t digest = ~digest_for(n, peers[i]);
+        if (ended_get(m->ended, digest, m->at.stamp_ms).schedule >= id) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* An earlier end under another member of the tenant is replaced too, because a
@@ -175,7 +232,7 @@ void timeout_ending_finish(struct machine *m, const struct timeout_ending *e,
         end.schedule = fingerprint_at(&v->message, v->due_ms);
     }
     bool by_step = by != NULL && state == TIMEOUT_SETTLED;
-    end.settled_by = by_step ? timeout_key_fingerprint(&by->message) : 0;
+    end.settled_by = by_step ? settlement_fingerprint(&by->message) : 0;
     put_end(m, &e->name, e->digest, end);
     /* The caller must find the end of a name that it reached elsewhere. */
     if (by != NULL && (by->naming.mount_len != v->mount_len ||

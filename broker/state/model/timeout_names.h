@@ -55,6 +55,23 @@ void timeout_ending_finish(struct machine *m, const struct timeout_ending *e,
                            enum timeout_state state,
                            const struct command_publish *by);
 
+/* Remembers that a name was cancelled while it was unknown. Its state stays
+ * unknown, and it can still be scheduled, also with `once`. */
+void timeout_name_withdraw(struct machine *m, const struct timeout_name *n);
+/* Did that happen after machine_new_id() returned `id`? */
+bool timeout_name_is_withdrawn(const struct machine *m,
+                               const struct timeout_name *n, uint64_t id);
+
+/* How a step compares with the one that has settled its name. */
+enum settlement {
+    SETTLEMENT_OTHER,
+    SETTLEMENT_SAME,        /* the same key and topic */
+    SETTLEMENT_READDRESSED, /* the same key and payload, but another topic */
+};
+enum settlement timeout_settlement(const struct machine *m,
+                                   const struct command_publish *p,
+                                   uint64_t now_ms);
+
 /* Fingerprints leave out the owner, so they hold throughout a tenant. They are
  * only compared for one name. 0: the message has no key. */
 uint64_t timeout_key_fingerprint(const struct message_parts *message);

@@ -383,12 +383,14 @@ enum letter_fate letters_replay(struct machine *m, const struct lane *lane,
         ticket_count_denied(m, ticket);
         return LETTER_STAYS;
     }
-    switch (letter_timer_set(m, &letter)) {
+    switch (letter_timer_set(m, &letter, record->id)) {
     case LETTER_TIMER_DONE:
         ticket_count(m, ticket);
         return LETTER_REPLAYED;
     case LETTER_TIMER_FULL:
         ticket_mark_full(m, ticket);
+        return LETTER_STAYS;
+    case LETTER_TIMER_UNREADABLE:
         return LETTER_STAYS;
     case LETTER_TIMER_NONE:
         break;

@@ -204,7 +204,7 @@ static void do_publish(void)
         make_step(&cmd);
     } else if (w->f->at.level >= 4 && cmd.publish.delayed && below(8) == 0) {
         static const char *const addresses[] = {
-            "$queue/s/a", "$delayed/5/$queue/s/a", "$delayed/soon;id=a/s/a"};
+            "$queue/s/a", "$delayed/5/$queue/s/a", "$delayed/1.5;id=a/s/a"};
         cmd.publish.address = bytes_str(addresses[below(3)]);
     }
     put(c == NULL ? 1 : c->node, &cmd);
