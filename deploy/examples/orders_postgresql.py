@@ -20,6 +20,7 @@ from typing import Any
 import psycopg
 
 Database = psycopg.Connection[Any]
+SECONDS_MAX = 3650 * 86400
 
 
 def schedule(order: int, **when: object) -> None:
@@ -41,6 +42,8 @@ def place(db: Database, order: int, seconds: int) -> None:
 
 
 def enqueue(db: Database, order: int, seconds: int) -> None:
+    if not 0 <= seconds <= SECONDS_MAX:  # A row that Avocet refuses would block the relay.
+        raise ValueError(f"the time-out must be 0 to {SECONDS_MAX} seconds, not {seconds}")
     with db.transaction():
         db.execute("INSERT INTO orders (id) VALUES (%s)", [order])
         db.execute("INSERT INTO outbox VALUES (%s, now() + %s)",

@@ -85,6 +85,7 @@ class RecipeTest(ShopCase):
     def test_an_outbox_relay(self):
         enqueue, relay = RELAY.splitlines()
         self.shell(enqueue)
+        self.assertRaises(ValueError, recipe.enqueue, self.db, 44, 1_800_000_000)
         orders = range(100, 250)
         for order in orders:
             recipe.enqueue(self.db, order, 1)
