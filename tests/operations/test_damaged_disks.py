@@ -4,6 +4,7 @@ import os
 import re
 import shutil
 import struct
+import subprocess
 import threading
 import time
 import unittest
@@ -154,6 +155,29 @@ class DamageTest(unittest.TestCase):
                 leader.kill()
                 leader.start()
             wait_logged(leader, "data is repaired")
+
+    @deep_only
+    def test_the_advice_works_under_a_leader_that_repairs_nothing(self):
+        script = os.path.join(os.path.dirname(__file__), "../deploy/released.sh")
+        program = subprocess.check_output([script, "0.3.0"], text=True).strip()
+        sent = jobs("job", 100, 100)
+        cluster = Cluster(3)
+        for node in cluster.nodes:
+            node.program = program
+        with cluster:
+            node = cluster.followers()[0]
+            declare(node)
+            submit(node, sent)
+            node.terminate()
+            zero_page_header(node, sent[50])
+            node.program = None
+            node.start()
+            self.assertIn("avocetd --rejoin", wait_alarm(node, "data_fault"))
+            node.terminate()
+            self.assertEqual(daemon(node, "--rejoin", "--yes").returncode, 0)
+            node.start()
+            node.wait_serving()
+            self.assertEqual(consume(node), sent)
 
     @deep_only
     def test_a_single_node_goes_on_with_an_alarm_until_the_row_is_gone(self):

@@ -44,6 +44,10 @@ static const char *remedy(const struct cluster_status *s, uint8_t fault)
                        "nodes send it their data. If all have lost theirs, "
                        "first run avocetctl backup on the last leader";
     }
+    if (!alone && s->identity == 0) { /* not all members are upgraded */
+        return "a leader of version 0.4.0 or later repairs it; check the disk. "
+               "Under an older one, stop the node and run avocetd --rejoin";
+    }
     return alone ? "backups fail, and the node stops when it needs that data; "
                    "check the disk, stop the node and run avocetctl salvage"
                  : "a leader with intact data repairs it; check the disk. If "
