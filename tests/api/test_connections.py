@@ -11,8 +11,9 @@ import tempfile
 import unittest
 
 import system_modules  # noqa: F401
+import mqtt
 import tier
-from harness import Cluster, PASSWORD, wait_until
+from harness import Cluster, PASSWORD, is_sanitized, wait_until
 
 HEADERS = {"Authorization": "Basic " + base64.b64encode(b"admin:" + PASSWORD.encode()).decode(),
            "Content-Type": "application/json"}
@@ -102,6 +103,37 @@ class PlainTest(unittest.TestCase):
         self.assertIn("raise admin_max_connections", self.node.tail())
         pool[0].close()
         wait_until(lambda: self.put_on_all(pool[-1:], "c") == 1, 10, "the place is reused")
+
+    @unittest.skipIf(is_sanitized(), "the sanitizer's memory exceeds the limit")
+    def test_incomplete_requests_do_not_fill_the_memory(self):
+        self.start("memory_limit 128MB")
+        pool = [self.connect() for _ in range(21)]
+        self.put_on_all(pool, "a")
+        for connection in pool[1:]:
+            connection.request("POST", "/api/v5/publish", b" " * 8000000,
+                               {**HEADERS, "Content-Length": "8000002"})
+        self.assertRaises(ConnectionError, pool[1].getresponse)
+        self.assertIn("incomplete HTTP requests exceed 48 MiB", self.node.tail())
+        self.assertEqual(self.put_on_all(pool[:1], "b"), 1)
+        pool[-1].send(b"{}")
+        self.assertEqual(pool[-1].getresponse().status, 400)
+
+    @tier.deep_only
+    @unittest.skipIf(is_sanitized(), "the sanitizer's memory exceeds the limit")
+    def test_unread_pages_do_not_fill_the_memory(self):
+        self.start("memory_limit 256MB")
+        client = mqtt.Client(self.node.mqtt, "x" * 60000, clean=False)
+        client.subscribe([f"t/{i}" for i in range(250)])
+        path = "/api/v5/subscriptions?limit="
+        replies = []
+        for connection in [self.connect() for _ in range(12)]:
+            connection.request("GET", path + "250", headers=HEADERS)
+            replies.append(connection.getresponse())
+        self.assertEqual((replies[0].status, replies[-1].status), (200, 503))
+        self.assertEqual(self.get(path + "1")[0], 200)
+        for reply in replies:
+            reply.read()
+        self.assertEqual(self.get(path + "250")[0], 200)
 
     @tier.deep_only
     def test_silent_connections_displace_neither_kept_nor_new_ones(self):

@@ -1,6 +1,7 @@
 #include "admin/http/core/connections.h"
 
 #include "admin/http/core/handshaker.h"
+#include "base/budget.h"
 #include "base/clock.h"
 #include "base/counter.h"
 #include "base/hashmap.h"
@@ -34,6 +35,9 @@
 /* Longer than common pools and load balancers keep an idle connection, so that
  * they do not send a request while the node closes it. */
 #define KEPT_IDLE_S 120
+/* The incomplete requests of kept connections may take this part of the memory
+ * limit, and their unsent responses as much again. */
+#define KEPT_MEMORY_DIVISOR 8u
 
 enum phase {
     PHASE_ACCEPTED, /* evhttp is still setting it up */
@@ -45,18 +49,25 @@ enum phase {
     PHASES
 };
 
+struct uploads {
+    struct list incomplete; /* connections that may be dropped, oldest first */
+    size_t bytes;
+};
+
 struct http_connection {
-    struct list link;   /* in the list of its phase */
-    struct list upload; /* in all->uploads */
+    struct list link;     /* in the list of its phase */
+    struct list upload;   /* in its uploads_of() */
+    struct list download; /* in all->downloads */
     struct connections *all;
     struct bufferevent *stream;
     struct handshake *handshake; /* NULL: none is running */
     void (*on_close)(void *ctx);
     void *on_close_ctx;
     uint64_t since_ms; /* start of the phase */
-    size_t bytes;      /* buffered while it is unauthenticated */
+    size_t bytes;      /* that count in its uploads_of() */
     enum phase phase;
     bool loopback;
+    bool processing; /* from a complete request until its response */
 };
 
 struct connections {
@@ -66,10 +77,10 @@ struct connections {
     struct u64map by_stream;
     struct list phases[PHASES]; /* each oldest first */
     size_t counts[PHASES], total;
-    struct list uploads; /* waiting connections with bytes, oldest first */
-    size_t bytes;
+    struct uploads unauthenticated, kept;
+    struct list downloads; /* connections that may have a large response left */
     size_t limit, capacity;
-    uint64_t next_log_ms;
+    uint64_t next_log_ms, next_upload_log_ms;
     bool accepting, stopped;
 };
 
@@ -84,19 +95,32 @@ static struct http_connection *find(const struct connections *all,
     return c;
 }
 
+static struct uploads *uploads_of(const struct http_connection *c)
+{
+    return c->phase == PHASE_KEPT ? &c->all->kept : &c->all->unauthenticated;
+}
+
+static bool awaits_request(const struct http_connection *c)
+{
+    return c->phase == PHASE_WAITING ||
+           (c->phase == PHASE_KEPT && !c->processing);
+}
+
 static void set_bytes(struct http_connection *c, size_t bytes)
 {
-    c->all->bytes = c->all->bytes - c->bytes + bytes;
+    struct uploads *uploads = uploads_of(c);
+    uploads->bytes = uploads->bytes - c->bytes + bytes;
     c->bytes = bytes;
-    if (bytes == 0 || c->phase != PHASE_WAITING) {
+    if (bytes == 0 || !awaits_request(c)) {
         list_remove(&c->upload);
     } else if (list_empty(&c->upload)) {
-        list_push_back(&c->all->uploads, &c->upload);
+        list_push_back(&uploads->incomplete, &c->upload);
     }
 }
 
 static void set_phase(struct http_connection *c, enum phase phase, size_t bytes)
 {
+    set_bytes(c, 0);
     c->all->counts[c->phase]--;
     c->all->counts[phase]++;
     c->phase = phase;
@@ -123,6 +147,7 @@ static void forget(struct http_connection *c)
     assert(c->handshake == NULL);
     set_bytes(c, 0);
     list_remove(&c->link);
+    list_remove(&c->download);
     (void)u64map_remove(&all->by_stream, (uintptr_t)c->stream);
     all->counts[c->phase]--;
     all->total--;
@@ -156,25 +181,64 @@ static void log_limit(struct connections *all)
 /* evhttp or the handshake then reads the end of the stream. */
 static void drop(struct http_connection *c)
 {
-    assert(c->phase == PHASE_WAITING);
+    assert(awaits_request(c));
     counter_add(COUNTER_ADMIN_REFUSED_CONNECTIONS, 1);
     (void)shutdown(bufferevent_getfd(c->stream), SHUT_RDWR);
     set_phase(c, PHASE_DROPPED, 0);
+}
+
+static size_t kept_bytes_max(void)
+{
+    size_t part = (size_t)(budget_limit() / KEPT_MEMORY_DIVISOR);
+    return part > UNAUTHENTICATED_BYTES_MAX ? part : UNAUTHENTICATED_BYTES_MAX;
+}
+
+static void log_uploads(struct connections *all, size_t max)
+{
+    uint64_t now_ms = clock_boot_ms();
+    if (now_ms >= all->next_upload_log_ms) {
+        all->next_upload_log_ms = now_ms + LOG_INTERVAL_MS;
+        log_warning("admin",
+                    "incomplete HTTP requests exceed %zu MiB, so the oldest "
+                    "are closed; send fewer large requests at a time",
+                    max >> 20);
+    }
 }
 
 static void on_input(struct evbuffer *input,
                      const struct evbuffer_cb_info *info, void *arg)
 {
     struct http_connection *c = arg;
-    struct connections *all = c->all;
-    if (c->phase != PHASE_WAITING) {
+    if (!awaits_request(c)) {
         return;
     }
+    struct uploads *uploads = uploads_of(c);
+    size_t max =
+        c->phase == PHASE_KEPT ? kept_bytes_max() : UNAUTHENTICATED_BYTES_MAX;
     set_bytes(c, c->bytes + info->n_added);
-    while (all->bytes > UNAUTHENTICATED_BYTES_MAX &&
-           !list_empty(&all->uploads)) {
-        drop(container_of(all->uploads.next, struct http_connection, upload));
+    while (uploads->bytes > max && !list_empty(&uploads->incomplete)) {
+        log_uploads(c->all, max);
+        drop(container_of(uploads->incomplete.next, struct http_connection,
+                          upload));
     }
+}
+
+bool connections_can_send(struct connections *all, size_t bytes)
+{
+    if (bytes <= CONNECTION_SMALL_RESPONSE_BYTES) {
+        return true;
+    }
+    size_t unsent = 0;
+    LIST_FOREACH_SAFE (it, &all->downloads) {
+        struct http_connection *c =
+            container_of(it, struct http_connection, download);
+        size_t left = evbuffer_get_length(bufferevent_get_output(c->stream));
+        unsent += left;
+        if (left == 0) {
+            list_remove(&c->download);
+        }
+    }
+    return unsent + bytes <= kept_bytes_max();
 }
 
 static bool is_overdue(const struct http_connection *c, uint64_t now_ms)
@@ -285,6 +349,7 @@ void connections_add(struct connections *all, struct bufferevent *stream)
     c->stream = stream;
     bufferevent_incref(stream);
     list_init(&c->upload);
+    list_init(&c->download);
     list_push_back(&all->phases[PHASE_ACCEPTED], &c->link);
     (void)u64map_put(&all->by_stream, (uintptr_t)stream, c);
     all->counts[PHASE_ACCEPTED]++;
@@ -321,7 +386,11 @@ bool connections_begin_request(struct connections *all,
     if (c->phase == PHASE_WAITING) {
         set_phase(c, PHASE_SERVING, c->bytes);
         set_keep_alive(request, !is_crowded(all));
+    } else if (c->phase == PHASE_KEPT) {
+        set_bytes(c, 0);
     }
+    c->processing = true;
+    list_remove(&c->download);
     return c->phase != PHASE_DROPPED;
 }
 
@@ -361,12 +430,17 @@ void connections_end_request(struct connections *all,
         return;
     }
     struct http_connection *c = find(all, connection);
+    c->processing = false;
     if (c->phase == PHASE_SERVING) {
         set_phase(c, PHASE_WAITING,
                   evbuffer_get_length(bufferevent_get_input(c->stream)));
     }
-    /* libevent would send the header and the body as two TLS records. */
     struct evbuffer *output = bufferevent_get_output(c->stream);
+    if (c->phase != PHASE_WAITING && list_empty(&c->download) &&
+        evbuffer_get_length(output) > CONNECTION_SMALL_RESPONSE_BYTES) {
+        list_push_back(&all->downloads, &c->download);
+    }
+    /* libevent would send the header and the body as two TLS records. */
     if (bufferevent_openssl_get_ssl(c->stream) != NULL &&
         evbuffer_get_length(output) <= TLS_RECORD_BYTES) {
         (void)evbuffer_pullup(output, -1);
@@ -382,7 +456,9 @@ struct connections *connections_create(struct evconnlistener *listener)
     all->listener = listener;
     all->accepting = true;
     all->adopt = event_new(base, -1, 0, on_accepted, all);
-    list_init(&all->uploads);
+    list_init(&all->unauthenticated.incomplete);
+    list_init(&all->kept.incomplete);
+    list_init(&all->downloads);
     for (size_t i = 0; i < PHASES; i++) {
         list_init(&all->phases[i]);
     }

@@ -4,7 +4,9 @@
  * - Authenticated connections are kept alive, up to a limit. Beyond it, a
  *   request is answered with "Connection: close".
  * - If there are many unauthenticated connections, those that do not send a
- *   request in time are closed. The bytes of their requests are limited too.
+ *   request in time are closed.
+ * - The bytes of incomplete requests are limited, apart for these two kinds.
+ *   Beyond that, the connections with the oldest ones are closed.
  * - When all connections together exceed the limit by a margin, new ones wait
  *   in the listen backlog.
  *
@@ -15,7 +17,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#define CONNECTION_IDLE_S 30
+#define CONNECTION_IDLE_S               30
+#define CONNECTION_SMALL_RESPONSE_BYTES (64u << 10)
 
 struct bufferevent;
 struct evconnlistener;
@@ -46,6 +49,9 @@ bool connections_is_loopback(const struct connections *all,
 /* The request has valid credentials. */
 void connections_authenticate(struct connections *all,
                               struct evhttp_request *request);
+/* Is there room for a response beside those that clients have not read yet?
+ * There always is for a small one. */
+bool connections_can_send(struct connections *all, size_t bytes);
 /* The response has been passed to evhttp. Accepts a NULL connection. */
 void connections_end_request(struct connections *all,
                              struct evhttp_connection *connection);

@@ -533,6 +533,14 @@ bool request_page_fits(struct request *q, size_t bytes)
             q, 400, "EXCEED_LIMIT",
             "the rows of this page exceed %u MiB; use a smaller limit",
             REQUEST_PAGE_BYTES_MAX >> 20);
+        return false;
     }
-    return bytes <= REQUEST_PAGE_BYTES_MAX;
+    if (q->client != NULL &&
+        !connections_can_send(q->http->connections, bytes)) {
+        request_error(q, 503, "SERVICE_UNAVAILABLE",
+                      "too many large responses wait for their clients to "
+                      "read them; retry, or use a smaller limit");
+        return false;
+    }
+    return true;
 }

@@ -161,7 +161,7 @@ bool request_has_level(struct request *q, unsigned level, const char *feature);
  * REQUEST_LISTS_MAX other lists are in progress. */
 bool request_page(struct request *q, struct page *out);
 /* Call it after each slice of a list, with the size of its rows so far. Returns
- * false after answering 400. */
+ * false after answering 400, or 503 (see connections_can_send()). */
 bool request_page_fits(struct request *q, size_t bytes);
 
 #endif

@@ -115,6 +115,8 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
         struct evhttp_request *client = x->client;
         connections_on_close(x->http->connections,
                              evhttp_request_get_connection(client), NULL, NULL);
+        connections_end_request(x->http->connections,
+                                evhttp_request_get_connection(client));
         export_free(x);
         evhttp_send_reply_end(client);
     }
