@@ -152,7 +152,8 @@ Test(step, the_codes_of_the_two_final_outcomes_are_unique)
     for (enum step_refusal r = STEP_OK + 1; r < STEP_REFUSALS; r++) {
         cr_assert_geq(step_refusal_code(r), 0x80);
         cr_assert_eq(step_refusal_code(r) == 0x80, r == STEP_JOB_FINISHED);
-        cr_assert_eq(step_refusal_code(r) == 0x83, r == STEP_NOT_PENDING);
+        cr_assert_eq(step_refusal_code(r) == 0x83,
+                     r == STEP_NOT_PENDING || r == STEP_READDRESSED);
         cr_assert_not_null(step_refusal_text(r));
     }
 }
