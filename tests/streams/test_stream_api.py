@@ -130,7 +130,7 @@ class StreamApiTest(StreamCase):
         self.assertRegex(streams("messages", "ctl", cursor), r"PAYLOAD\n.* ctl/t +1 +12\n$")
         group = "$share/g/$stream/ctl"
         self.call(200, "PUT", group_path(group), {"declared": True})
-        streams("seek", "--", group, "-1h")
+        streams("seek", group, "-1h")
         self.wait_status(max_lag=3)
         self.assertRegex(streams("show", "ctl"), r"- +0 +3 +0 +\w+ +\$share/g/\$stream/ctl")
         streams("delete", "ctl")

@@ -9,6 +9,9 @@
 
 #define AT(member) offsetof(struct control, member)
 #define LONG_ONLY  256 /* getopt_long() returns this plus the option's ID */
+/* Arguments are returned in order, as code 1. The digits are listed so that a
+ * negative number, such as -2h, is an argument too. */
+#define LETTERS "-:u:hcD0::1::2::3::4::5::6::7::8::9::"
 
 const struct option_spec option_specs[OPTION_COUNT] = {
     [OPTION_URL] =
@@ -210,8 +213,16 @@ int options_parse(struct control *c, int argc, char **argv, uint64_t *given)
                 .user = from_environment("AVOCET_USER", "admin"),
                 .password = from_environment("AVOCET_ADMIN_PASSWORD", NULL)}};
     *given = 0;
+    c->words = argv + 1;
     int code;
-    while ((code = getopt_long(argc, argv, ":u:hcD", options, NULL)) != -1) {
+    while ((code = getopt_long(argc, argv, LETTERS, options, NULL)) != -1) {
+        if (code == 1 || (code >= '0' && code <= '9')) {
+            if (code != 1 && argv[optind - 1][1] != code) {
+                return control_usage("unknown option '-%c'", code);
+            }
+            c->words[c->count++] = argv[optind - 1];
+            continue;
+        }
         enum option_id id = id_of(code);
         if (id == OPTION_COUNT) {
             return reject(code, argv[optind - 1]);
@@ -222,7 +233,9 @@ int options_parse(struct control *c, int argc, char **argv, uint64_t *given)
         *given |= OPTION_BIT(id);
     }
     c->url_given = (*given & OPTION(URL)) != 0;
-    c->words = argv + optind;
-    c->count = argc - optind;
+    while (optind < argc) {
+        c->words[c->count++] = argv[optind++];
+    }
+    c->words[c->count] = NULL;
     return DONE;
 }

@@ -58,7 +58,7 @@ const struct ctl_command commands_streams[] = {
         .details = "READER is a name that 'streams show' lists. " HELP_OFFSET,
         .examples =
             "avocetctl streams seek '$share/billing/$stream/orders' earliest\n"
-            "avocetctl streams seek -- '$share/billing/$stream/orders' -2h",
+            "avocetctl streams seek '$share/billing/$stream/orders' -2h",
     },
     {
         .name = "streams delete",
