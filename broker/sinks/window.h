@@ -129,6 +129,7 @@ struct sink_window {
     uint64_t throttles_due_ms;        /* no throttle ends before this time */
     uint32_t doubtful;                /* flights */
     uint32_t throttle_excess;         /* new throttles less other responses */
+    uint32_t pause_streak;            /* new timed throttles in a row */
     size_t count, bytes;              /* of all messages */
     size_t sent;                      /* messages in flight */
     size_t sent_fresh, sent_fresh_bytes;

@@ -53,6 +53,7 @@ static struct tally note_outcomes(struct sink_window *w,
         t.has_first_attempt |= s->attempts == 0;
         if (outcome != SINK_RETRY) {
             w->throttle_excess -= w->throttle_excess > 0;
+            w->pause_streak = 0;
             sink_throttle_end(w, s->key, f->serial + i);
         } else if (throttle_of(result, i) != 0) {
             t.throttled += sink_throttle_start(w, s->key, f->serial + i,

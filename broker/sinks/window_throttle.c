@@ -17,11 +17,30 @@ struct sink_throttle {
     bool is_open;    /* one message may pass */
 };
 
+/* If one new topic after another is told how long to wait, the limit is the
+ * account's, and the whole sink waits. The next such pause needs new evidence,
+ * so that topics which stay throttled cannot keep the others waiting. */
+static void count_new_throttle(struct sink_window *w, uint32_t pause_ms,
+                               uint64_t now_ms)
+{
+    if (now_ms < w->pause_end_ms) {
+        return; /* it was in flight when the pause began */
+    }
+    w->throttle_excess += w->throttle_excess < SINK_FAILURES_MAX;
+    if (pause_ms > SINK_THROTTLE_UNTIMED &&
+        ++w->pause_streak == SINK_FAILURES_MAX) {
+        w->pause_end_ms = now_ms + pause_ms;
+        w->pause_streak = 0;
+        w->throttle_excess = 0;
+    }
+}
+
 bool sink_throttle_start(struct sink_window *w, uint64_t key, uint64_t serial,
                          uint32_t pause_ms, uint64_t now_ms)
 {
     struct sink_throttle *t = u64map_get(&w->throttles, key);
     if (t == NULL) {
+        count_new_throttle(w, pause_ms, now_ms);
         if (w->throttles.count == SINK_THROTTLES_MAX) {
             return false;
         }
@@ -29,7 +48,6 @@ bool sink_throttle_start(struct sink_window *w, uint64_t key, uint64_t serial,
         t->key = key;
         list_init(&t->waiting);
         (void)u64map_put(&w->throttles, key, t);
-        w->throttle_excess += w->throttle_excess < SINK_FAILURES_MAX;
     }
     if (serial > t->serial) {
         if (delay_of(w, t->level) < w->options.retry_max_ms) {

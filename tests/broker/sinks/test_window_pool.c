@@ -220,6 +220,43 @@ Test(pool, an_outage_gets_few_requests)
     }
 }
 
+static struct response throttle_account(const struct sink_item *item)
+{
+    return world.now_ms < 60000 ? (struct response){SINK_RETRY, 10, 60000}
+                                : (struct response){SINK_DELIVERED, 10, 0};
+}
+
+Test(pool, a_pause_that_every_topic_gets_stops_the_sink)
+{
+    world.respond = throttle_account;
+    add_backlog(1000);
+    run_for(100);
+    size_t requests = world.request_count;
+    run_for(59000);
+    cr_assert_eq(world.request_count, requests);
+    run_for(5000);
+    cr_assert_eq(world.delivered, world.count);
+}
+
+static struct response throttle_20_topics(const struct sink_item *item)
+{
+    return world.topics[item->id] < 20
+               ? (struct response){SINK_RETRY, 10, 60000}
+               : (struct response){SINK_DELIVERED, 10, 0};
+}
+
+Test(pool, topics_that_stay_throttled_stop_the_sink_only_once)
+{
+    world.respond = throttle_20_topics;
+    add_backlog(20);
+    run_for(61000);
+    for (size_t i = 1; i < 200; i++) {
+        add(20, 0);
+        run_for(1000);
+        CHECK(world.delivered == i);
+    }
+}
+
 static struct response hang_topic_0(const struct sink_item *item)
 {
     return world.topics[item->id] == 0
