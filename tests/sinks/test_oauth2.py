@@ -106,6 +106,23 @@ class OAuth2Test(DestinationCase):
         self.assertEqual(set(self.used), {"1"})
         self.assertLessEqual(len(self.tokens.seen), 3)
 
+    def test_a_renewal_does_not_wait_for_a_slow_request(self):
+        renewed = threading.Event()
+
+        def answer(request):
+            if json.loads(request.body)["id"] == "slow":
+                return 200 if renewed.wait(8) else 400, b""
+            if request.headers["Authorization"].endswith("-1"):
+                time.sleep(1.1)
+            else:
+                renewed.set()
+            return 200, b""
+
+        self.lifetime_s = 1
+        self.service.answer = answer
+        driver = self.open(**self.settings(), concurrency=2)
+        self.expect(driver.deliver([message("slow"), *numbered(2)]), "DDD")
+
     def test_a_refusal_is_an_outage_and_shows_no_secret(self):
         for answer, cause in (
                 ((401, {"error": "invalid_client", "error_description": SECRET}), "invalid_client"),

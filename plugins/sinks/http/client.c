@@ -27,6 +27,7 @@ struct delivery {
 struct transfer {
     CURL *curl;
     struct delivery *delivery; /* NULL: it is not active */
+    uint64_t token_serial;
     struct http_request request;
     struct http_response response;
     char detail[CURL_ERROR_SIZE];
@@ -56,9 +57,9 @@ void http_client_close(void *instance)
         http_schedule_destroy(sink->deliveries[i].schedule);
         curl_easy_cleanup(sink->transfers[i].curl);
     }
+    oauth2_destroy(sink->oauth2);
     (void)curl_multi_cleanup(sink->multi);
     sockets_close(&sink->sockets);
-    oauth2_destroy(sink->oauth2);
     json_decref(sink->json);
     mem_free(sink);
 }
@@ -95,8 +96,8 @@ static bool create_handles(struct http_sink *sink)
     if (sink->settings.oauth2.token_url == NULL) {
         return true;
     }
-    sink->oauth2 =
-        oauth2_create(&sink->settings.oauth2, &sink->settings.endpoint);
+    sink->oauth2 = oauth2_create(&sink->settings.oauth2,
+                                 &sink->settings.endpoint, sink->multi);
     return sink->oauth2 != NULL;
 }
 
@@ -157,27 +158,30 @@ static void start_transfer(struct http_sink *sink, struct delivery *delivery,
     delivery->active++;
 }
 
-/* A token is renewed only while no request is in flight. So none waits for the
- * token server, and a 401 always concerns the current token. */
-static bool awaits_token(const struct http_sink *sink)
+/* New requests wait for a token that is due. Those in flight continue. */
+static bool awaits_token(struct http_sink *sink,
+                         const struct delivery *delivery)
 {
-    return sink->oauth2 != NULL && sink->active > 0 &&
-           oauth2_is_due(sink->oauth2);
+    return sink->oauth2 != NULL && http_schedule_has_next(delivery->schedule) &&
+           oauth2_renew(sink->oauth2);
 }
 
 /* Without a token, it ends the batch and closes the request. */
 static bool authorize(struct http_sink *sink, struct delivery *delivery,
-                      struct http_request *request)
+                      struct transfer *transfer)
 {
-    char error[SINK_ERROR_SIZE];
-    if (sink->oauth2 != NULL && sink->active == 0 &&
-        oauth2_renew(sink->oauth2, error) != 0) {
-        http_request_close(request);
-        fail_batch(delivery, error);
-        return false;
+    struct http_request *request = &transfer->request;
+    const char *token = sink->settings.bearer_token;
+    if (sink->oauth2 != NULL) {
+        char error[SINK_ERROR_SIZE];
+        token = oauth2_token(sink->oauth2, error);
+        if (token == NULL) {
+            http_request_close(request);
+            fail_batch(delivery, error);
+            return false;
+        }
+        transfer->token_serial = oauth2_serial(sink->oauth2);
     }
-    const char *token = sink->oauth2 != NULL ? oauth2_token(sink->oauth2)
-                                             : sink->settings.bearer_token;
     if (token != NULL) {
         http_request_authorize(request, token);
     }
@@ -191,13 +195,14 @@ static void start_requests(struct http_sink *sink, struct delivery *delivery,
     struct transfer *transfer = sink->transfers;
     while (delivery->result != NULL && !delivery->unavailable &&
            delivery->active < limit &&
-           sink->active < sink->settings.concurrency && !awaits_token(sink)) {
+           sink->active < sink->settings.concurrency &&
+           !awaits_token(sink, delivery)) {
         while (transfer->delivery != NULL) {
             transfer++;
         }
         if (!http_schedule_next(delivery->schedule, &transfer->request,
                                 sink->probes, clock_wall_ms() / 1000) ||
-            !authorize(sink, delivery, &transfer->request)) {
+            !authorize(sink, delivery, transfer)) {
             return;
         }
         start_transfer(sink, delivery, transfer);
@@ -344,7 +349,7 @@ static void record_response(struct http_sink *sink,
     if (!rejects &&
         (record_overload(sink, transfer, status) ||
          (status == 401 && sink->oauth2 != NULL &&
-          oauth2_discard(sink->oauth2)) ||
+          oauth2_discard(sink->oauth2, transfer->token_serial)) ||
          (code != CURLE_OK && !was_sent(transfer->curl)) ||
          (request->count > 1 && is_too_slow_to_split(sink, delivery, code)))) {
         fail_batch(delivery, cause);
@@ -362,10 +367,14 @@ static void record_response(struct http_sink *sink,
 static CURLMcode advance(struct http_sink *sink, int timeout_ms)
 {
     int count;
-    unsigned active = sink->active;
+    bool has_ended = false;
     CURLMcode code = curl_multi_perform(sink->multi, &count);
     for (CURLMsg *done;
          (done = curl_multi_info_read(sink->multi, &count)) != NULL;) {
+        has_ended = true;
+        if (sink->oauth2 != NULL && oauth2_finish(sink->oauth2, done)) {
+            continue;
+        }
         char *transfer = NULL;
         (void)curl_easy_getinfo(done->easy_handle, CURLINFO_PRIVATE, &transfer);
         assert(done->msg == CURLMSG_DONE && transfer != NULL);
@@ -376,7 +385,7 @@ static CURLMcode advance(struct http_sink *sink, int timeout_ms)
         record_response(sink, (void *)transfer, done->data.result);
         end_transfer(sink, (void *)transfer);
     }
-    if (code != CURLM_OK || sink->active < active) {
+    if (code != CURLM_OK || has_ended) {
         return code;
     }
     return curl_multi_poll(sink->multi, NULL, 0, timeout_ms, NULL);
@@ -397,6 +406,7 @@ static void abandon_batches(struct http_sink *sink, const char *cause)
 static size_t collect_ended(struct http_sink *sink, struct sink_result **ended)
 {
     size_t count = 0;
+    bool is_idle = true;
     for (size_t i = 0; i < sink->settings.concurrency; i++) {
         struct delivery *delivery = &sink->deliveries[i];
         if (delivery->result != NULL && delivery->active == 0 &&
@@ -405,6 +415,10 @@ static size_t collect_ended(struct http_sink *sink, struct sink_result **ended)
             ended[count++] = delivery->result;
             delivery->result = NULL;
         }
+        is_idle &= delivery->result == NULL;
+    }
+    if (is_idle && sink->oauth2 != NULL) {
+        oauth2_cancel(sink->oauth2); /* nothing drives it without a batch */
     }
     return count;
 }
@@ -508,9 +522,6 @@ void http_client_interrupt(void *instance)
     struct http_sink *sink = instance;
     atomic_store(&sink->interrupted, true);
     (void)curl_multi_wakeup(sink->multi);
-    if (sink->oauth2 != NULL) {
-        oauth2_interrupt(sink->oauth2);
-    }
 }
 
 const char *const http_address_fields[] = {

@@ -4,21 +4,20 @@
 #include "base/mem.h"
 #include "plugins/sinks/common/result.h"
 
-#include <curl/curl.h>
-#include <stdatomic.h>
-
 #define REQUEST_INTERVAL_MS 1000U
 #define DISCARD_INTERVAL_MS 5000U
 
 struct oauth2 {
-    CURLM *multi;
+    CURLM *multi; /* the sink's */
     CURL *curl;
     struct curl_slist *headers;
-    atomic_bool interrupted;
+    bool in_flight;
     struct buf response;
     char detail[CURL_ERROR_SIZE];
 
     struct oauth2_token token;
+    uint64_t serial;
+    bool is_usable; /* as of the last oauth2_renew() */
     /* Boot times. The first is 0 if there is no token to use. */
     uint64_t expires_ms, renew_ms, next_request_ms, next_discard_ms;
     char cause[SINK_ERROR_SIZE]; /* why the token is missing */
@@ -60,13 +59,14 @@ static void set_request(CURL *curl, const struct oauth2_settings *settings)
 }
 
 struct oauth2 *oauth2_create(const struct oauth2_settings *settings,
-                             const struct endpoint_options *endpoint)
+                             const struct endpoint_options *endpoint,
+                             CURLM *multi)
 {
     struct oauth2 *o = mem_zalloc(1, sizeof *o);
-    o->multi = curl_multi_init();
+    o->multi = multi;
     o->curl = curl_easy_init();
     o->headers = curl_slist_append(NULL, "Accept: application/json");
-    if (o->multi == NULL || o->curl == NULL || o->headers == NULL) {
+    if (o->curl == NULL || o->headers == NULL) {
         oauth2_destroy(o);
         return NULL;
     }
@@ -78,6 +78,7 @@ struct oauth2 *oauth2_create(const struct oauth2_settings *settings,
     curl_easy_setopt(o->curl, CURLOPT_USERAGENT, "Avocet/" AVOCET_VERSION);
     curl_easy_setopt(o->curl, CURLOPT_FOLLOWLOCATION, 0L);
     /* Requests are rare, and an idle connection may have gone silent. */
+    curl_easy_setopt(o->curl, CURLOPT_FRESH_CONNECT, 1L);
     curl_easy_setopt(o->curl, CURLOPT_FORBID_REUSE, 1L);
     curl_easy_setopt(o->curl, CURLOPT_WRITEFUNCTION, collect);
     curl_easy_setopt(o->curl, CURLOPT_WRITEDATA, o);
@@ -90,8 +91,8 @@ void oauth2_destroy(struct oauth2 *o)
     if (o == NULL) {
         return;
     }
+    oauth2_cancel(o);
     curl_easy_cleanup(o->curl);
-    (void)curl_multi_cleanup(o->multi);
     curl_slist_free_all(o->headers);
     buf_close(&o->response);
     explicit_bzero(&o->token, sizeof o->token);
@@ -111,52 +112,25 @@ static const char *transfer_problem(const struct oauth2 *o, CURLcode code)
     return o->detail[0] != '\0' ? o->detail : curl_easy_strerror(code);
 }
 
-/* Returns NULL if there is a response, or what went wrong. */
-static const char *await_response(struct oauth2 *o)
+/* `problem` is NULL if there is a response. */
+static int read_token(struct oauth2 *o, const char *problem)
 {
-    CURLMcode code = CURLM_OK;
-    while (code == CURLM_OK && !atomic_load(&o->interrupted)) {
-        int count = 0;
-        code = curl_multi_perform(o->multi, &count);
-        const CURLMsg *done = curl_multi_info_read(o->multi, &count);
-        if (done != NULL) {
-            return transfer_problem(o, done->data.result);
-        }
-        if (code == CURLM_OK) {
-            code = curl_multi_poll(o->multi, NULL, 0, 1000, NULL);
-        }
-    }
-    return code != CURLM_OK ? curl_multi_strerror(code) : SINK_INTERRUPTED;
-}
-
-static int request_token(struct oauth2 *o)
-{
-    long status = 0;
-    o->detail[0] = '\0';
-    buf_clear(&o->response);
-    CURLMcode code = curl_multi_add_handle(o->multi, o->curl);
-    const char *problem =
-        code == CURLM_OK ? await_response(o) : curl_multi_strerror(code);
-    (void)curl_easy_getinfo(o->curl, CURLINFO_RESPONSE_CODE, &status);
-    (void)curl_multi_remove_handle(o->multi, o->curl);
-    if (atomic_load(&o->interrupted)) {
-        return sink_error(o->cause, SINK_INTERRUPTED);
-    }
     if (problem != NULL) {
         return sink_error(o->cause, "no token from the token server: %s",
                           problem);
     }
+    long status = 0;
+    (void)curl_easy_getinfo(o->curl, CURLINFO_RESPONSE_CODE, &status);
     return oauth2_response_parse(&o->token, status, buf_bytes(&o->response),
                                  o->cause);
 }
 
-static void renew(struct oauth2 *o)
+static void record_result(struct oauth2 *o, const char *problem)
 {
-    uint64_t begun_ms = clock_boot_ms();
-    int rc = request_token(o);
     uint64_t now_ms = clock_boot_ms();
-    o->next_request_ms = begun_ms + REQUEST_INTERVAL_MS;
-    if (rc == 0) {
+    o->next_request_ms = now_ms + REQUEST_INTERVAL_MS;
+    if (read_token(o, problem) == 0) {
+        o->serial++;
         uint64_t lifetime_ms = o->token.lifetime_s * UINT64_C(1000);
         o->expires_ms = now_ms + lifetime_ms;
         o->renew_ms = now_ms + lifetime_ms / 4 * 3;
@@ -165,32 +139,60 @@ static void renew(struct oauth2 *o)
     }
 }
 
-bool oauth2_is_due(const struct oauth2 *o)
+bool oauth2_renew(struct oauth2 *o)
 {
     uint64_t now_ms = clock_boot_ms();
-    return now_ms >= o->expires_ms ||
-           (now_ms >= o->renew_ms && now_ms >= o->next_request_ms);
+    if (!o->in_flight && now_ms >= o->next_request_ms &&
+        (now_ms >= o->renew_ms || now_ms >= o->expires_ms)) {
+        o->detail[0] = '\0';
+        buf_clear(&o->response);
+        CURLMcode code = curl_multi_add_handle(o->multi, o->curl);
+        o->in_flight = code == CURLM_OK;
+        if (!o->in_flight) {
+            record_result(o, curl_multi_strerror(code));
+        }
+    }
+    o->is_usable = now_ms < o->expires_ms;
+    return o->in_flight;
 }
 
-int oauth2_renew(struct oauth2 *o, char *error)
+bool oauth2_finish(struct oauth2 *o, const CURLMsg *done)
 {
-    if (!oauth2_is_due(o)) {
-        return 0;
+    if (done->easy_handle != o->curl) {
+        return false;
     }
-    if (clock_boot_ms() >= o->next_request_ms) {
-        renew(o);
-    }
-    return clock_boot_ms() < o->expires_ms ? 0
-                                           : sink_error(error, "%s", o->cause);
+    record_result(o, transfer_problem(o, done->data.result));
+    oauth2_cancel(o);
+    return true;
 }
 
-const char *oauth2_token(const struct oauth2 *o)
+void oauth2_cancel(struct oauth2 *o)
 {
+    if (o->in_flight) {
+        (void)curl_multi_remove_handle(o->multi, o->curl);
+        o->in_flight = false;
+    }
+}
+
+const char *oauth2_token(const struct oauth2 *o, char *error)
+{
+    if (!o->is_usable) {
+        (void)sink_error(error, "%s", o->cause);
+        return NULL;
+    }
     return o->token.text;
 }
 
-bool oauth2_discard(struct oauth2 *o)
+uint64_t oauth2_serial(const struct oauth2 *o)
 {
+    return o->serial;
+}
+
+bool oauth2_discard(struct oauth2 *o, uint64_t serial)
+{
+    if (serial != o->serial) {
+        return true;
+    }
     uint64_t now_ms = clock_boot_ms();
     if (now_ms >= o->next_discard_ms) {
         o->next_discard_ms = now_ms + DISCARD_INTERVAL_MS;
@@ -198,10 +200,4 @@ bool oauth2_discard(struct oauth2 *o)
         o->next_request_ms = 0;
     }
     return now_ms >= o->expires_ms;
-}
-
-void oauth2_interrupt(struct oauth2 *o)
-{
-    atomic_store(&o->interrupted, true);
-    (void)curl_multi_wakeup(o->multi);
 }
