@@ -63,6 +63,17 @@ class PoolTest(SinkCase):
         service.answer = lambda request: 200
         self.wait_for(delivered=201, backlog=0, state="running")
 
+    def expect_dead_letters_at_once(self, **fields):
+        self.expect_one_topic_to_wait(retry_max_ms=600000, **fields)
+        self.call(204, "DELETE", self.path)
+        wait_until(lambda: self.get(self.group)["dead_letters_stored"] == 200, 15, "dead letters")
+
+    def test_deleting_ends_every_back_off(self):
+        self.expect_dead_letters_at_once()
+
+    def test_deleting_ends_every_ordered_back_off(self):
+        self.expect_dead_letters_at_once(ordered=True)
+
     def test_a_header_counts_the_attempts(self):
         statuses = [500, 503, 429, 200]
         service = self.serve(lambda body: statuses.pop(0), retry_min_ms=1)

@@ -1,8 +1,10 @@
 #include "broker/state/commands/sinks.h"
 
 #include "broker/state/commands/handlers.h"
+#include "broker/state/ground/groups/waiting.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/machine_internal.h"
+#include "broker/state/model/side_lanes.h"
 #include "broker/state/model/sinks.h"
 #include "broker/state/model/stream_readers.h"
 
@@ -54,6 +56,11 @@ static void end_group(struct machine *m, struct bytes group)
         g = groups_next(m->groups, &cursor);
     }
     if (g != NULL) {
+        /* Its backlog becomes dead letters now, not as the back-offs end. */
+        if (machine_level(m) >= GROUP_KEYS_LEVEL) {
+            (void)side_lanes_release(g);
+            (void)groups_retry_all(m->groups, g, MACHINE_SLICE_MAX);
+        }
         groups_undeclare(m->groups, g);
     }
 }
