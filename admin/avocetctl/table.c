@@ -55,6 +55,21 @@ static const json_t *member(const json_t *row, const char *name)
                              dot + 1);
 }
 
+/* The API has the field NAME_bound beside a count that is not exact. */
+static const char *bound_sign(const json_t *row, const char *name)
+{
+    char field[64];
+    (void)snprintf(field, sizeof field, "%s_bound", name);
+    const char *bound = json_string_value(member(row, field));
+    if (bound == NULL) {
+        return "";
+    }
+    if (strcmp(bound, "at_most") == 0) {
+        return "<=";
+    }
+    return strcmp(bound, "at_least") == 0 ? ">=" : "?";
+}
+
 /* Renders a cell (`row` NULL: the title) and returns its width. */
 static size_t render(struct buf *cell, const json_t *row,
                      const struct column *column, bool last)
@@ -63,6 +78,7 @@ static size_t render(struct buf *cell, const json_t *row,
     if (row == NULL) {
         buf_add_str(cell, column->title);
     } else {
+        buf_add_str(cell, bound_sign(row, column->name));
         format_field(cell, column->name, member(row, column->name));
     }
     bool unlimited = last && strcmp(column->name, "payload") != 0;

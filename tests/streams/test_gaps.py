@@ -1,7 +1,7 @@
 """Every gap in a stream is reported to its reader and to the operator, with its size."""
 import unittest
 
-from stream_case import PATIENCE_S, StreamCase, group_path, number_in
+from stream_case import PATIENCE_S, StreamCase, group_path, number_in, user_property
 import tier
 from ctl import ctl
 from harness import wait_until
@@ -46,6 +46,29 @@ class GapTest(GapCase):
             self.assertIsNone(number_in(self.reader(self.filter, offset=complete).message(),
                                         "stream-skipped"))
 
+    def test_a_saved_offset_of_an_earlier_stream(self):
+        self.create()
+        self.publish(range(3))
+        behind, _, current = (int(m["ts"]) + 1 for m in self.stored())
+        self.call(204, "DELETE", self.path)
+        self.create()
+        self.publish([3])
+        first = self.reader(self.filter, offset=behind).message()
+        self.assertEqual(number_in(first, "stream-skipped"), 1)
+        self.assertIn(user_property("stream-skipped-bound", "at_least"), first.properties)
+        self.assertEqual(self.get(self.path)["status"]["skipped_bound"], "at_least")
+        self.assertEqual(self.get(f"{self.path}/messages?offset={behind}")["meta"]["skipped_bound"],
+                         "at_least")
+        self.assertNotIn(b"skipped", self.reader(self.filter, offset=current).message().properties)
+
+    def test_a_rewind_keeps_the_report_of_a_gap(self):
+        self.create("64KiB")
+        group = self.declare()
+        self.publish([0], padding=70000)
+        self.publish([1])
+        self.seek(group, "earliest")
+        self.assertEqual(number_in(self.reader(group).message(), "stream-skipped"), 1)
+
     def test_a_purge_counts_what_is_still_in_the_stream(self):
         self.create()
         group = self.declare()
@@ -63,6 +86,10 @@ class GapTest(GapCase):
         self.call(200, "PUT", group_path(filtered), {"declared": True})
         self.publish(range(100))
         self.assertIn("upper bound", ctl(self.node, "groups", "purge", filtered, code=1).stderr)
+        self.assertEqual([r.get("lag_bound") for r in self.get(self.path)["readers"]],
+                         [None, "at_most"])
+        for command in ("groups", "list"), ("streams", "show", self.name):
+            self.assertEqual(ctl(self.node, *command).stdout.count("<=100"), 1)
         self.assertNotIn("upper bound", ctl(self.node, "groups", "purge", whole, code=1).stderr)
 
     def test_a_message_above_the_limit_waits_as_a_dead_letter(self):
@@ -170,6 +197,16 @@ class GapTest(GapCase):
         self.overtake()
         self.call(204, "DELETE", "/sinks/s")
         self.assertEqual(self.get(group_path(group))["dead_letters_stored"], 16)
+
+    def test_a_sink_that_outlives_its_stream_leaves_dead_letters(self):
+        self.create()
+        group = self.call(200, "PUT", "/sinks/s", {
+            "type": "http", "filter": self.filter, "paused": True,
+            "url": f"http://127.0.0.1:{self.node.http}/"}).body["group"]
+        self.publish(range(5))
+        self.call(204, "DELETE", self.path)
+        self.call(204, "DELETE", "/sinks/s")
+        self.assertEqual(self.get(group_path(group))["dead_letters_stored"], 5)
 
     def test_readers_that_can_get_no_message_are_reported(self):
         def expect_alarms(text, count):

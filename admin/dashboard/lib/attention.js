@@ -1,7 +1,7 @@
 // The overview's list of what needs attention. Each row links to the page that shows the cause.
 import * as api from "./api.js";
 import {h} from "./dom.js";
-import {duration, number} from "./format.js";
+import {bounded, duration, number} from "./format.js";
 import {t, textOr} from "./text.js";
 import {badge, code, link, section, table} from "./ui.js";
 
@@ -52,7 +52,7 @@ const sinkItems = (sinks) => sinks.filter((sink) => sink.status.state === "pause
   what: t("attention.sink"),
   to: "sinks",
   subject: sink.name,
-  detail: t("attention.sink.paused", {n: number(sink.status.backlog)}),
+  detail: t("attention.sink.paused", {n: bounded(sink.status, "backlog")}),
 }));
 
 function consumersOf(group) {
@@ -69,7 +69,7 @@ function backlogItems({groups, largest, oldest}) {
     what: t("sinks.backlog"),
     to: pageOf("groups", group.subscription),
     subject: group.subscription,
-    detail: [t("attention.backlog", {n: number(group.unfinished), age: age(group.oldest_age)}), " ", consumersOf(group)],
+    detail: [t("attention.backlog", {n: bounded(group, "unfinished"), age: age(group.oldest_age)}), " ", consumersOf(group)],
   }));
   return [...items, ...more("groups", "rust", groups - items.length)];
 }

@@ -18,6 +18,9 @@ const thisYear = new Intl.DateTimeFormat(locale, {month: "short", day: "numeric"
 const full = new Intl.DateTimeFormat(locale, {year: "numeric", month: "short", day: "numeric", ...TIME});
 
 export const number = (n) => (n === null || n === undefined ? "–" : whole.format(n));
+const BOUND_SIGNS = {at_least: "≥ ", at_most: "≤ ", unknown: "? "};
+/** A count of the API, with a sign if it is not exact. */
+export const bounded = (row, name) => (BOUND_SIGNS[row[`${name}_bound`]] ?? "") + number(row[name]);
 /** 12,345 as it is, 1.2M from a hundred thousand on. */
 export const compact = (n) => (Math.abs(n) < 100000 ? number(n) : short.format(n));
 /** Per second: small rates keep a digit. */

@@ -1,7 +1,7 @@
 import * as api from "../lib/api.js";
 import {meter} from "../lib/chart.js";
 import {h, show} from "../lib/dom.js";
-import {bytes, duration, number, when} from "../lib/format.js";
+import {bounded, bytes, duration, number, when} from "../lib/format.js";
 import {groupCharts} from "../lib/history.js";
 import {sizeColumn, topicColumn} from "../lib/messages.js";
 import {t, textOr} from "../lib/text.js";
@@ -47,7 +47,7 @@ function listPage(page) {
       },
       {title: t("strategy"), show: (g) => strategyName(g.strategy)},
       {title: t("groups.members"), kind: "number", show: members},
-      {title: t("queue.waiting"), kind: "number", show: (g) => g.durable ? number(g.depth) : "–"},
+      {title: t("queue.waiting"), kind: "number", show: (g) => g.durable ? bounded(g, "depth") : "–"},
       {title: t("inflight"), kind: "number", show: (g) => g.durable ? number(g.inflight) : "–"},
       {
         title: t("groups.oldest"),
@@ -164,7 +164,7 @@ const NEW = {
 };
 
 const drain = (group, done) => confirm(
-  t("drain"), t("drain.ask", {n: group.depth}), t("drain"),
+  t("drain"), t("drain.ask", {n: group.depth_bound ? bounded(group, "depth") : group.depth}), t("drain"),
   () => attempt(() => api.post(`${pathOf(group.subscription)}/drain`, {}), t("drain.done")).then(done));
 
 /** Sends a retry or a deletion, and reports how many messages it has reached. */
@@ -196,7 +196,7 @@ const groupFacts = (g) => facts([
   [t("groups.members"), members(g)],
   [
     t("queue.waiting"),
-    g.durable ? t("traffic", {n: number(g.depth), bytes: bytes(g.bytes)}) : t("groups.transient")
+    g.durable ? t("traffic", {n: bounded(g, "depth"), bytes: bytes(g.bytes)}) : t("groups.transient")
   ],
   [t("groups.retrying"), g.retrying > 0 ? number(g.retrying) : undefined],
   [t("groups.oldest"), g.unfinished > 0 ? duration(g.oldest_age * 1000) : undefined],

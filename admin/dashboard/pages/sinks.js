@@ -1,7 +1,7 @@
 // Sinks: their state, and the controls to create, pause, test and delete them.
 import * as api from "../lib/api.js";
 import {h, show} from "../lib/dom.js";
-import {duration, number, rate, when} from "../lib/format.js";
+import {bounded, duration, number, rate, when} from "../lib/format.js";
 import {t, textOr} from "../lib/text.js";
 import {
   attempt, badge, button, check, code, confirm, dialog, field, input, link, pagedTable, say, section, select,
@@ -189,7 +189,7 @@ function actions(sink, refresh) {
     button(t(`sinks.${verb}`), () => run(() => api.post(`${pathOf(sink.name)}/${verb}`)), {kind: "quiet"}),
     button(t("sinks.test"), () => test(sink.name), {kind: "quiet"}),
     button(t("delete"), () => confirm(
-      t("sinks.delete"), t("sinks.delete.ask", {name: sink.name, n: number(sink.status.backlog)}), t("delete"),
+      t("sinks.delete"), t("sinks.delete.ask", {name: sink.name, n: bounded(sink.status, "backlog")}), t("delete"),
       () => run(() => api.remove(pathOf(sink.name)), t("sinks.deleted"))), {kind: "quiet"}),
   ];
 }
@@ -214,7 +214,7 @@ const columns = [
     title: t("sinks.backlog"),
     kind: "number",
     show: ({group, status}) =>
-      [link(`groups/${encodeURIComponent(group)}`, number(status.backlog)),
+      [link(`groups/${encodeURIComponent(group)}`, bounded(status, "backlog")),
        status.backlog > 0 && h("small", {}, duration(status.oldest_age_s * 1000))],
   },
   {title: t("sinks.rate"), kind: "number", show: rateOf},

@@ -1,7 +1,7 @@
 // Streams: their size and retention, the lag of each reader, and their messages.
 import * as api from "../lib/api.js";
 import {h, show} from "../lib/dom.js";
-import {bytes, duration, number, when} from "../lib/format.js";
+import {bounded, bytes, duration, number, when} from "../lib/format.js";
 import {sizeColumn, topicColumn} from "../lib/messages.js";
 import {t} from "../lib/text.js";
 import {
@@ -13,7 +13,7 @@ const PAGE_SIZE = 20;
 const pathOf = (name) => api.path`/stream/${name}`;
 const sizeOf = ({status, limits}) =>
   t("streams.size", {used: bytes(status.bytes), limit: bytes(limits.max_shard_message_bytes)});
-const skippedOf = (n) => (n > 0 ? badge(number(n), "bad") : "0");
+const skippedOf = (row) => (row.skipped > 0 ? badge(bounded(row, "skipped"), "bad") : "0");
 
 // Creates a stream, or changes `stream`. A field that is left empty is not sent.
 function editDialog(stream, refresh) {
@@ -68,8 +68,8 @@ function listPage(page) {
       {title: t("size"), kind: "number", show: sizeOf},
       {title: t("streams.retention"), kind: "number", show: (stream) => duration(stream.data_retention_period)},
       {title: t("streams.readers"), kind: "number", show: ({status}) => number(status.readers)},
-      {title: t("streams.lag.max"), kind: "number", show: ({status}) => number(status.max_lag)},
-      {title: t("streams.skipped"), kind: "number", show: ({status}) => skippedOf(status.skipped)},
+      {title: t("streams.lag.max"), kind: "number", show: ({status}) => bounded(status, "max_lag")},
+      {title: t("streams.skipped"), kind: "number", show: ({status}) => skippedOf(status)},
       {title: "", kind: "actions", show: (stream) => actions(stream, rows.restart)},
     ],
   });
@@ -107,8 +107,8 @@ const readersTable = () => table({
       ],
     },
     {title: t("streams.consumers"), kind: "number", show: (reader) => number(reader.consumers)},
-    {title: t("streams.lag"), kind: "number", show: (reader) => number(reader.lag)},
-    {title: t("streams.skipped"), kind: "number", show: (reader) => skippedOf(reader.skipped)},
+    {title: t("streams.lag"), kind: "number", show: (reader) => bounded(reader, "lag")},
+    {title: t("streams.skipped"), kind: "number", show: (reader) => skippedOf(reader)},
     {
       title: "",
       kind: "actions",

@@ -1,6 +1,7 @@
 #include "admin/http/messages/group_row.h"
 
 #include "broker/state/ground/groups/waiting.h"
+#include "broker/state/model/stream_gaps.h"
 
 #include <string.h>
 
@@ -33,6 +34,7 @@ void group_row_put(struct buf *out, const struct group *g)
     buf_add_blob(out, g->name);
     buf_add_blob(out, g->filter);
     buf_add_u8(out, g->durable);
+    buf_add_u8(out, (uint8_t)group_depth_bound(g));
     buf_add_uvarint(out, g->member_count);
     buf_add_uvarint(out, online);
     buf_add_uvarint(out, group_depth(g));
@@ -72,6 +74,7 @@ bool group_row_next(struct reader *r, struct group_row *out)
     out->name = reader_blob(r);
     out->filter = reader_blob(r);
     out->durable = reader_u8(r) != 0;
+    out->bound = reader_u8(r);
     out->members = reader_uvarint(r);
     out->online = reader_uvarint(r);
     out->waiting = reader_uvarint(r);
@@ -99,6 +102,13 @@ static void set(json_t *o, const char *name, json_t *value)
     json_object_set_new(o, name, value);
 }
 
+void count_bound_set(json_t *o, const char *name, enum count_bound bound)
+{
+    if (bound != BOUND_EXACT) {
+        set(o, name, json_string(count_bound_name(bound)));
+    }
+}
+
 json_t *group_row_json(const struct group_row *row, uint64_t now_ms)
 {
     struct buf subscription = {0};
@@ -119,10 +129,12 @@ json_t *group_row_json(const struct group_row *row, uint64_t now_ms)
     set(o, "member_count", json_uint(row->members));
     set(o, "online", json_uint(row->online));
     set(o, "depth", json_uint(row->waiting));
+    count_bound_set(o, "depth_bound", row->bound);
     set(o, "bytes", json_uint(row->bytes));
     set(o, "oldest_age", json_uint(age_ms / 1000));
     set(o, "inflight", json_uint(row->inflight));
     set(o, "unfinished", json_uint(row->waiting + row->inflight));
+    count_bound_set(o, "unfinished_bound", row->bound);
     set(o, "retrying", json_uint(row->retrying));
     set(o, "paused", json_boolean(row->durable && row->policy.paused));
     set(o, "delivered", json_uint(row->counts.delivered));

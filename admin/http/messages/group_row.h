@@ -10,6 +10,7 @@
 struct group_row {
     struct bytes name, filter;
     bool durable;
+    enum count_bound bound; /* of `waiting` */
     struct share_policy policy;
     uint64_t members, online;
     uint64_t waiting, bytes, inflight;
@@ -26,6 +27,9 @@ bool group_row_next(struct reader *r, struct group_row *out);
 /* "$share/name/filter" or "$queue/filter". */
 void group_row_subscription(struct buf *out, const struct group_row *row);
 json_t *group_row_json(const struct group_row *row, uint64_t now_ms);
+
+/* Sets the field that says how to read a count, unless that is exact. */
+void count_bound_set(json_t *o, const char *name, enum count_bound bound);
 
 /* The words of share.h as an object, numbers and booleans as such; and back:
  * NULL, or the name of a member that is neither text, number nor boolean, or

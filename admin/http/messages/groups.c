@@ -14,7 +14,7 @@
 #include "broker/mqtt/topic.h"
 #include "broker/net/worker.h"
 #include "broker/state/model/sinks.h"
-#include "broker/state/model/stream_match.h"
+#include "broker/state/model/stream_gaps.h"
 
 #include <stdlib.h>
 

@@ -17,6 +17,7 @@
 #include "broker/sinks/sinks.h"
 #include "broker/state/ground/groups/groups.h"
 #include "broker/state/model/sinks.h"
+#include "broker/state/model/stream_gaps.h"
 
 #include <stdlib.h>
 #include <sys/resource.h>
@@ -46,7 +47,7 @@ struct checks {
     struct event_watch authentication, memory;
     struct silence silence;
     struct timeout_checks timeouts;
-    struct buf stalled; /* the last sample's: subscription, waiting, online */
+    struct buf stalled; /* last sample: subscription, waiting, online, bound */
     struct buf groups;  /* see group_alarms_sample() */
     struct buf sinks;   /* for each alarm: kind, name, error, count */
     struct buf delayed; /* the alarm's text; empty: the limit is not reached */
@@ -287,6 +288,10 @@ static const char *discard_remedy(enum counter reason)
         return "an empty payload cancels a time-out, so give it a payload, or "
                "cancel with the delay 0";
     }
+    if (reason == COUNTER_DELIVERY_DROPPED_OVERTAKEN) {
+        return "raise the stream's retention, or add consumers; 'avocetctl "
+               "streams show' marks a count that is only a bound";
+    }
     if (reason == COUNTER_DROPPED_MESSAGE_SIZE) {
         return "send smaller messages, or raise message_size_limit";
     }
@@ -326,6 +331,11 @@ static void check_discards(struct alarms *alarms)
     buf_close(&list);
 }
 
+static const char *read_depth_bound(struct reader *in)
+{
+    return reader_u8(in) == BOUND_AT_MOST ? "at most " : "";
+}
+
 static void check_groups(const struct checks *c, struct alarms *alarms)
 {
     struct reader in = reader_of(buf_bytes(&c->stalled));
@@ -335,10 +345,10 @@ static void check_groups(const struct checks *c, struct alarms *alarms)
         unsigned long long waiting = reader_u64(&in);
         unsigned long long online = reader_u64(&in);
         alarms_see(alarms, ALARM_GROUP_STALLED, text,
-                   "group \"%s\" makes no progress (waiting: %llu, consumers "
+                   "group \"%s\" makes no progress (waiting: %s%llu, consumers "
                    "online: %llu); check that the consumers acknowledge, and "
                    "set ack_timeout_s and max_deliveries",
-                   text, waiting, online);
+                   text, read_depth_bound(&in), waiting, online);
     }
 }
 
@@ -359,8 +369,9 @@ static void check_sinks(const struct checks *c, struct alarms *alarms)
         } else {
             alarms_see(alarms, ALARM_SINK_FAILING, text,
                        "sink \"%s\" cannot deliver and keeps retrying "
-                       "(backlog: %llu); check its destination: %.*s",
-                       text, count, (int)error.len, (const char *)error.p);
+                       "(backlog: %s%llu); check its destination: %.*s",
+                       text, read_depth_bound(&in), count, (int)error.len,
+                       (const char *)error.p);
         }
     }
 }
@@ -435,6 +446,7 @@ static void sample_group(struct group_walk *w, struct group *g)
         buf_add_blob(&s->stalled, buf_bytes(&name));
         buf_add_u64(&s->stalled, group_depth(g));
         buf_add_u64(&s->stalled, g->online);
+        buf_add_u8(&s->stalled, (uint8_t)group_depth_bound(g));
         buf_close(&name);
     }
     group_alarms_sample_group(&s->members, g, &s->group_findings);
@@ -457,8 +469,9 @@ static void sample_sink(void *ctx, struct bytes name,
         buf_add_u8(&s->sinks, ALARM_SINK_FAILING);
         buf_add_blob(&s->sinks, name);
         buf_add_blob(&s->sinks, bytes_str(status.error));
-        buf_add_u64(&s->sinks,
-                    group_depth(sink_group(replica_machine(h->replica), name)));
+        const struct group *g = sink_group(replica_machine(h->replica), name);
+        buf_add_u64(&s->sinks, group_depth(g));
+        buf_add_u8(&s->sinks, (uint8_t)group_depth_bound(g));
     }
     if (sink_is_rejecting(&status)) {
         buf_add_u8(&s->sinks, ALARM_SINK_REJECTING);

@@ -5,7 +5,7 @@
 #include "base/discard.h"
 #include "broker/state/ground/groups/incidents.h"
 #include "broker/state/ground/groups/linger.h"
-#include "broker/state/model/stream_match.h"
+#include "broker/state/model/stream_gaps.h"
 #include "broker/state/model/streams.h"
 
 #define RECENT_MS 60000U /* an event keeps its alarm active so long */

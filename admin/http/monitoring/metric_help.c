@@ -157,7 +157,8 @@ static const struct {
     {"delivery.dropped.node_lost",
      "Messages discarded because the subscriber's node failed."},
     {"delivery.dropped.overtaken",
-     "Messages that a stream's retention deleted before a reader had them."},
+     "Messages that a stream's retention deleted before a reader had them; a "
+     "bound if the reader shows skipped_bound."},
     {"delivery.dropped.qos0_msg",
      "QoS 0 messages discarded because the subscriber was too slow."},
     {"delivery.dropped.queue_full",

@@ -146,7 +146,8 @@ static const struct series {
     const char *help;
 } all_series[] = {
     {"shared_group_depth", "gauge", offsetof(struct sampled_group, depth),
-     "Messages waiting for a consumer."},
+     "Messages waiting for a consumer; an upper bound if the group filters a "
+     "stream."},
     {"shared_group_bytes", "gauge", offsetof(struct sampled_group, bytes),
      "Size of the messages waiting for a consumer."},
     {"shared_group_oldest_age_seconds", "gauge",
@@ -158,7 +159,8 @@ static const struct series {
      "Messages assigned to a member and not yet acknowledged."},
     {"shared_group_unfinished", "gauge",
      offsetof(struct sampled_group, unfinished),
-     "Messages that wait or that a member holds."},
+     "Messages that wait or that a member holds; an upper bound if the group "
+     "filters a stream."},
     {"shared_group_retrying", "gauge", offsetof(struct sampled_group, retrying),
      "Waiting messages that are in a back-off."},
     {"shared_group_paused", "gauge", offsetof(struct sampled_group, paused),
@@ -253,12 +255,12 @@ static void done(struct request *q, struct job *j)
 
 void prometheus_groups(struct request *q, void (*then)(struct request *q))
 {
-    static const struct group_walk_steps steps = {
-        .visit = visit,
-        .visit_letters = visit_letters,
-        .finish = finish,
-        .done = done,
-        .drop = groups_drop};
+    static const struct group_walk_steps steps = {.visit = visit,
+                                                  .visit_letters =
+                                                      visit_letters,
+                                                  .finish = finish,
+                                                  .done = done,
+                                                  .drop = groups_drop};
     struct groups_job *job = mem_zalloc(1, sizeof *job);
     q->next = then;
     group_walk_start(q->http, q, &job->walk, &steps);

@@ -20,7 +20,8 @@ static const struct {
     const char *type, *name, *help;
 } metrics[] = {
     [BACKLOG] = {"gauge", "sink_backlog",
-                 "Messages that the destination has not confirmed."},
+                 "Messages that the destination has not confirmed; an upper "
+                 "bound if the sink filters a stream."},
     [BYTES] = {"gauge", "sink_backlog_bytes", "Size of those messages."},
     [AGE] = {"gauge", "sink_oldest_age_seconds",
              "Age of the oldest of those messages."},

@@ -19,9 +19,11 @@ static const struct {
     [READERS] = {"gauge", "stream_readers",
                  "Subscriptions, groups and sinks that have a position."},
     [LAG] = {"gauge", "stream_reader_lag",
-             "Messages that the reader has not finished."},
+             "Messages that the reader has not finished; an upper bound if it "
+             "has a filter."},
     [SKIPPED] = {"counter", "stream_reader_skipped",
-                 "Messages that retention deleted before the reader got them."},
+                 "Messages that retention deleted before the reader got them; "
+                 "a bound if the API shows skipped_bound."},
 };
 
 static void put_stream(struct buf *out, const struct stream_sample *s,

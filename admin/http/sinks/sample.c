@@ -14,6 +14,7 @@ static void sample_group(struct sink_sample *s, struct replica *r,
     s->group_paused = g->policy.paused;
     (void)stream_mismatch(g, s->mismatch);
     s->backlog = group_depth(g);
+    s->backlog_bound = group_depth_bound(g);
     s->backlog_bytes = group_waiting_bytes(g);
     s->oldest_age_s =
         oldest_ms != 0 && oldest_ms < now_ms ? (now_ms - oldest_ms) / 1000 : 0;

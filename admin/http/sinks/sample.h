@@ -6,7 +6,7 @@
 #include "admin/http/core/context.h"
 #include "broker/sinks/sinks.h"
 #include "broker/state/model/sinks.h"
-#include "broker/state/model/stream_match.h"
+#include "broker/state/model/stream_gaps.h"
 
 struct sink_sample {
     char name[SINK_NAME_MAX + 1];
@@ -15,6 +15,7 @@ struct sink_sample {
     struct sink_status status; /* zeros unless this node is the leader */
     bool group_paused;         /* by the policy of its group */
     char mismatch[STREAM_MISMATCH_SIZE]; /* with its stream; empty: none */
+    enum count_bound backlog_bound;
     uint64_t backlog, backlog_bytes, oldest_age_s;
     uint64_t delivered, rejected, filtered; /* since this node started */
     uint64_t dead_letters;                  /* stored now */

@@ -32,6 +32,10 @@ static json_t *status_json(struct http *h, const struct sink_sample *s)
     set(o, "state", json_string(state_name(s)));
     set(o, "node", node_name_json(h, http_self(h)));
     set(o, "backlog", json_uint(s->backlog));
+    if (s->backlog_bound != BOUND_EXACT) {
+        set(o, "backlog_bound",
+            json_string(count_bound_name(s->backlog_bound)));
+    }
     set(o, "backlog_bytes", json_uint(s->backlog_bytes));
     set(o, "oldest_age_s", json_uint(s->oldest_age_s));
     set(o, "rate", json_real(round(status->rate * 2) / 2));

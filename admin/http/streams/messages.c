@@ -1,11 +1,13 @@
 /* GET /stream/{name}/messages. It needs no reader, and moves no position. */
 #include "admin/http/core/context.h"
 #include "admin/http/core/stream_offset.h"
+#include "admin/http/messages/group_row.h"
 #include "admin/http/messages/listed_message.h"
 #include "admin/http/streams/handlers.h"
 #include "base/error.h"
 #include "base/mem.h"
 #include "broker/replica/stream_list.h"
+#include "broker/state/model/stream_gaps.h"
 
 #define BUSY_RETRY_MS 20u
 
@@ -19,9 +21,10 @@ struct listing {
     bool has_next;
     uint64_t next; /* the number of the next message */
     bool more;
-    int status;       /* of the last read */
-    uint64_t total;   /* messages in the stream */
-    uint64_t skipped; /* deleted before they were listed */
+    int status;                /* of the last read */
+    uint64_t total;            /* messages in the stream */
+    struct stream_gap skipped; /* deleted before they were listed */
+    uint64_t unmarked;         /* the oldest message, if stream_lacks_marks() */
     uint64_t count;
     struct buf rows;
 };
@@ -42,7 +45,11 @@ static bool is_full(const struct listing *l)
 
 static void advance(struct listing *l, uint64_t number)
 {
-    l->skipped += l->has_next && number > l->next ? number - l->next : 0;
+    if (!l->has_next && l->skipped.count == 0 && l->unmarked != 0 &&
+        number == l->unmarked) {
+        l->skipped = STREAM_GAP_UNKNOWN;
+    }
+    l->skipped.count += l->has_next && number > l->next ? number - l->next : 0;
     l->has_next = true;
     l->next = number;
 }
@@ -84,7 +91,11 @@ static void listing_run(void *owner, struct job *j)
     }
     bool searches = !l->has_next && l->offset != STREAM_EARLIEST;
     if (searches) {
-        l->skipped = stream_deleted_since(&stream, l->offset);
+        l->skipped =
+            stream_gap_since(replica_machine(owner), &stream, l->offset);
+        l->unmarked = l->offset <= stream.last_ts && stream_lacks_marks(&stream)
+                          ? stream.first
+                          : 0;
     }
     const struct stream_listing listing = {
         .name = l->name,
@@ -123,7 +134,8 @@ static void reply(struct request *q, const struct listing *l)
     json_t *meta = page_meta(&l->page, l->total, l->more);
     (void)json_object_del(meta, "page");
     json_object_set_new(meta, "cursor", json_id(l->next));
-    json_object_set_new(meta, "skipped", json_uint(l->skipped));
+    json_object_set_new(meta, "skipped", json_uint(l->skipped.count));
+    count_bound_set(meta, "skipped_bound", l->skipped.bound);
     request_rows(q, meta, next_row, &rows);
 }
 

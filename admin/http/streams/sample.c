@@ -18,6 +18,8 @@ static void add_reader(void *ctx, const struct stream_reader_info *info)
                                        .lag = info->lag,
                                        .unread = info->unread,
                                        .skipped = info->skipped};
+    r->lag_bound = group_depth_bound(info->group);
+    r->skipped_bound = info->group->stream.at.skipped_bound;
     groups_full(&r->subscription, info->group);
     buf_add(&r->client_id, info->client_id.p, info->client_id.len);
 }

@@ -4,7 +4,7 @@
 #define ADMIN_HTTP_STREAMS_SAMPLE_H
 
 #include "admin/http/core/context.h"
-#include "broker/state/model/streams.h"
+#include "broker/state/model/stream_gaps.h"
 
 struct stream_reader_sample {
     struct buf subscription;
@@ -12,6 +12,7 @@ struct stream_reader_sample {
     bool is_private, paused, seeking;
     uint64_t consumers; /* that are online */
     uint64_t lag, unread, skipped;
+    enum count_bound lag_bound, skipped_bound;
 };
 
 struct stream_sample {

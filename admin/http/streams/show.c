@@ -1,4 +1,5 @@
 /* GET /streams and GET /stream/{name}. */
+#include "admin/http/messages/group_row.h"
 #include "admin/http/streams/handlers.h"
 #include "admin/http/streams/sample.h"
 
@@ -11,8 +12,14 @@ static json_t *status_json(const struct stream_sample *s)
 {
     uint64_t max_lag = 0;
     uint64_t skipped = 0;
+    enum count_bound lag_bound = BOUND_EXACT;
+    enum count_bound skipped_bound = BOUND_EXACT;
     for (size_t i = 0; i < s->reader_count; i++) {
-        max_lag = s->readers[i].lag > max_lag ? s->readers[i].lag : max_lag;
+        if (s->readers[i].lag > max_lag) {
+            max_lag = s->readers[i].lag;
+            lag_bound = s->readers[i].lag_bound;
+        }
+        skipped_bound |= s->readers[i].skipped_bound;
         skipped += s->readers[i].skipped;
     }
     json_t *o = json_object();
@@ -23,7 +30,9 @@ static json_t *status_json(const struct stream_sample *s)
     set(o, "last_at", json_time(s->last_ts / 1000));
     set(o, "readers", json_uint(s->reader_count));
     set(o, "max_lag", json_uint(max_lag));
+    count_bound_set(o, "max_lag_bound", lag_bound);
     set(o, "skipped", json_uint(skipped));
+    count_bound_set(o, "skipped_bound", skipped_bound);
     return o;
 }
 
@@ -50,8 +59,10 @@ static json_t *reader_json(const struct stream_reader_sample *r)
         r->is_private ? json_bytes(buf_bytes(&r->client_id)) : json_null());
     set(o, "consumers", json_uint(r->consumers));
     set(o, "lag", json_uint(r->lag));
+    count_bound_set(o, "lag_bound", r->lag_bound);
     set(o, "unread", json_uint(r->unread));
     set(o, "skipped", json_uint(r->skipped));
+    count_bound_set(o, "skipped_bound", r->skipped_bound);
     set(o, "paused", json_boolean(r->paused));
     set(o, "seeking", json_boolean(r->seeking));
     return o;

@@ -387,8 +387,15 @@ static bool decode(struct stream_message *out, struct bytes value)
            topic_name_valid(out->message.topic);
 }
 
-static void end_search(struct group_position *at, uint64_t found)
+static void end_search(struct machine *m, struct group *g, uint64_t found)
 {
+    struct group_position *at = &g->stream.at;
+    struct stream_info s;
+    stream_describe(g->stream.source, &s);
+    if (machine_level(m) >= STREAM_GAPS_LEVEL && found <= s.first &&
+        stream_lacks_marks(&s)) {
+        stream_reader_skip(m, g, STREAM_GAP_UNKNOWN);
+    }
     at->next = found > at->next ? found : at->next;
     at->seeking = false;
 }
@@ -403,7 +410,7 @@ static void add_messages(struct machine *m, struct group *g,
     struct group_position *at = &g->stream.at;
     if (at->seeking) {
         rows_touch(m->rows, &g->row);
-        end_search(at, copy->to);
+        end_search(m, g, copy->to);
         return;
     }
     if (at->next != copy->from || copy->to < copy->from || g->lane != NULL) {
@@ -419,7 +426,7 @@ static void add_messages(struct machine *m, struct group *g,
             stream_reader_add(m, g, &message);
         } else if (value.len == 0 && !r.failed &&
                    machine_level(m) >= STREAM_GAPS_LEVEL) {
-            stream_reader_skip(m, g, 1);
+            stream_reader_skip(m, g, (struct stream_gap){.count = 1});
         } else {
             break;
         }

@@ -2,7 +2,7 @@
 
 #include "broker/state/commands/handlers.h"
 #include "broker/state/ground/groups/linger.h"
-#include "broker/state/model/stream_match.h"
+#include "broker/state/model/stream_gaps.h"
 #include "broker/state/model/stream_readers.h"
 #include "broker/state/model/streams_private.h"
 
@@ -55,7 +55,9 @@ static void end_stream(struct machine *m, struct group *stream)
     struct group *g = NULL;
     while ((g = ordered_last(&stream->stream.readers)) != NULL) {
         if (machine_level(m) >= STREAM_GAPS_LEVEL) {
-            stream_reader_skip(m, g, group_unread(g));
+            stream_reader_skip(
+                m, g,
+                (struct stream_gap){group_unread(g), group_depth_bound(g)});
         }
         groups_reader_connect(g, NULL);
         end_subscriptions(m, g);
@@ -63,6 +65,7 @@ static void end_stream(struct machine *m, struct group *stream)
     if (stream->stream.lane != NULL) {
         lane_orphan(stream->stream.lane);
     }
+    stream_remember_end(m, stream);
     groups_undeclare(m->groups, stream);
 }
 

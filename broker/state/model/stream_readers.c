@@ -16,32 +16,39 @@
 
 /* ---- a reader's copy of a message */
 
-static bool is_stream_property(const struct property *p)
+static bool is_stream_property(const struct machine *m,
+                               const struct property *p)
 {
     return p->id == PROPERTY_USER &&
            (bytes_equal_str(p->value, STREAM_PROPERTY_TS) ||
-            bytes_equal_str(p->value, STREAM_PROPERTY_SKIPPED));
+            bytes_equal_str(p->value, STREAM_PROPERTY_SKIPPED) ||
+            (machine_level(m) >= STREAM_GAPS_LEVEL &&
+             bytes_equal_str(p->value, STREAM_PROPERTY_BOUND)));
 }
 
 /* Returns a reference. A group holds no message at QoS 0. */
 static struct body *make_copy(struct machine *m,
                               const struct stream_message *message,
-                              uint64_t skipped)
+                              struct stream_gap skipped)
 {
     struct reader r = reader_of(message->message.properties);
     struct property p;
     struct decimal decimal;
     buf_clear(&m->note);
     while (reader_left(&r) > 0 && property_next(&r, &p)) {
-        if (!is_stream_property(&p)) {
+        if (!is_stream_property(m, &p)) {
             buf_add(&m->note, p.raw.p, p.raw.len);
         }
     }
     property_put_pair(&m->note, bytes_str(STREAM_PROPERTY_TS),
                       decimal_format(&decimal, message->ts));
-    if (skipped != 0) {
+    if (skipped.count != 0) {
         property_put_pair(&m->note, bytes_str(STREAM_PROPERTY_SKIPPED),
-                          decimal_format(&decimal, skipped));
+                          decimal_format(&decimal, skipped.count));
+    }
+    if (skipped.count != 0 && skipped.bound != BOUND_EXACT) {
+        property_put_pair(&m->note, bytes_str(STREAM_PROPERTY_BOUND),
+                          bytes_str(count_bound_name(skipped.bound)));
     }
     size_t properties_length = m->note.len;
     struct stream_message rendered = *message;
@@ -77,11 +84,25 @@ static struct group_position *change_position(struct machine *m,
     return &g->stream.at;
 }
 
+static struct stream_gap unreported_gap(const struct group *g)
+{
+    return (struct stream_gap){g->stream.at.unreported,
+                               g->stream.at.unreported_bound};
+}
+
+static void set_unreported(struct machine *m, struct group *g,
+                           struct stream_gap gap)
+{
+    struct group_position *at = change_position(m, g);
+    at->unreported = gap.count;
+    at->unreported_bound = (uint8_t)gap.bound;
+}
+
 void stream_reader_add(struct machine *m, struct group *g,
                        const struct stream_message *message)
 {
-    struct body *body = make_copy(m, message, g->stream.at.unreported);
-    change_position(m, g)->unreported = 0;
+    struct body *body = make_copy(m, message, unreported_gap(g));
+    set_unreported(m, g, (struct stream_gap){0});
     add_job(m, g, body, &message->origin);
     body_unref(m->bodies, body);
 }
@@ -135,7 +156,9 @@ static void offer(struct machine *m, struct group *g,
     if (g->stream.at.unreported != 0) {
         stream_reader_add(m, g, message);
     } else {
-        *shared = *shared != NULL ? *shared : make_copy(m, message, 0);
+        *shared = *shared != NULL
+                      ? *shared
+                      : make_copy(m, message, (struct stream_gap){0});
         add_job(m, g, *shared, &message->origin);
     }
     groups_settle(m->groups, g); /* it is not abandoned, so it stays */
@@ -250,18 +273,26 @@ bool stream_reader_needs_tail(const struct machine *m, const struct group *g)
 /* ---- gaps */
 
 /* The reader's next message will tell. */
-static void note_gap(struct machine *m, struct group *g, uint64_t count)
+static void note_gap(struct machine *m, struct group *g, struct stream_gap gap)
 {
     struct group_position *at = change_position(m, g);
-    at->skipped += count;
-    at->unreported += count;
+    at->skipped += gap.count;
+    at->unreported += gap.count;
+    if (gap.count > 0 && machine_level(m) >= STREAM_GAPS_LEVEL) {
+        at->skipped_bound |= (uint8_t)gap.bound;
+        at->unreported_bound |= (uint8_t)gap.bound;
+    }
 }
 
-void stream_reader_skip(struct machine *m, struct group *g, uint64_t count)
+void stream_reader_skip(struct machine *m, struct group *g,
+                        struct stream_gap gap)
 {
-    note_gap(m, g, count);
-    g->counts.dropped[GROUP_DROP_FULL] += count;
-    machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_OVERTAKEN, count);
+    if (stream_reader_filters(g)) {
+        gap.bound |= BOUND_AT_MOST;
+    }
+    note_gap(m, g, gap);
+    g->counts.dropped[GROUP_DROP_FULL] += gap.count;
+    machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_OVERTAKEN, gap.count);
 }
 
 void stream_missed(struct machine *m, const struct group *stream,
@@ -276,7 +307,7 @@ void stream_missed(struct machine *m, const struct group *stream,
          (g = ordered_at(readers, at)) != NULL;
          at = ordered_next(readers, at)) {
         if (!stream_reader_omits(g, &missed)) {
-            note_gap(m, g, 1);
+            note_gap(m, g, (struct stream_gap){.count = 1});
         }
     }
 }
@@ -303,8 +334,8 @@ static void remove_waiting(struct machine *m, struct group *g)
 }
 
 /* Returns how many messages from `offset` on the stream has deleted. */
-static uint64_t place(struct machine *m, struct group *g, struct group *stream,
-                      uint64_t offset)
+static struct stream_gap place(struct machine *m, struct group *g,
+                               struct group *stream, uint64_t offset)
 {
     struct stream_info s = {0};
     groups_reader_connect(g, stream);
@@ -316,9 +347,9 @@ static uint64_t place(struct machine *m, struct group *g, struct group *stream,
     at->next = at_end ? s.next : s.first;
     at->ts = offset;
     at->serial = machine_new_id(m);
-    at->unreported = 0;
+    set_unreported(m, g, (struct stream_gap){0});
     at->seeking = offset > STREAM_EARLIEST && at->next < s.next;
-    return stream_deleted_since(&s, offset);
+    return stream_gap_since(m, &s, offset);
 }
 
 void stream_reader_seek(struct machine *m, struct group *g, uint64_t offset)
@@ -336,7 +367,7 @@ struct sifting {
     uint64_t offset;
     bool keeps_all;       /* from `offset` on, even if the stream has them */
     uint64_t last_copies; /* that were kept */
-    uint64_t unreported;  /* gaps that the removed jobs would have reported */
+    struct stream_gap unreported; /* with those of the removed jobs */
 };
 
 static void sift(struct machine *m, const struct ordered *jobs,
@@ -349,7 +380,8 @@ static void sift(struct machine *m, const struct ordered *jobs,
             stream_job_number(e, STREAM_PROPERTY_TS) >= s->offset) {
             s->last_copies += is_last;
         } else {
-            s->unreported += stream_job_number(e, STREAM_PROPERTY_SKIPPED);
+            s->unreported.count +=
+                stream_job_number(e, STREAM_PROPERTY_SKIPPED);
             groups_remove(m->groups, e);
         }
     }
@@ -363,24 +395,34 @@ void stream_reader_move(struct machine *m, struct group *g, uint64_t offset)
     }
     struct stream_info stream;
     stream_describe(g->stream.source, &stream);
-    struct sifting s = {.offset = offset,
-                        .unreported = g->stream.at.unreported};
-    uint64_t deleted = place(m, g, g->stream.source, offset);
+    struct sifting s = {.offset = offset, .unreported = unreported_gap(g)};
+    struct stream_gap gap = place(m, g, g->stream.source, offset);
     /* Apply cannot read the jobs on disk. If they may be last copies they stay,
      * and so do those in memory, which keeps each key in order. */
     bool has_outlived =
         stream.first > 0 || g->row.key < g->stream.source->row.key;
     s.keeps_all = group_next_lane(g, NULL) != NULL &&
-                  (offset == STREAM_EARLIEST ? has_outlived : deleted > 0);
+                  (offset == STREAM_EARLIEST
+                       ? has_outlived
+                       : gap.count > 0 || stream_lacks_marks(&stream));
     if (!s.keeps_all) {
         remove_lanes(g);
     }
     sift(m, &g->waiting, &s);
     sift(m, &g->deferred, &s);
-    if (offset == STREAM_EARLIEST && s.last_copies > 0) {
-        change_position(m, g)->unreported = s.unreported;
-    } else if (deleted > s.last_copies) {
-        stream_reader_skip(m, g, deleted - s.last_copies);
+    if (offset == STREAM_EARLIEST) {
+        if (s.unreported.count > 0) {
+            s.unreported.bound |= g->stream.at.skipped_bound;
+        }
+        set_unreported(m, g, s.unreported);
+    } else if (gap.count > s.last_copies) {
+        gap.count -= s.last_copies;
+        if (s.keeps_all || group_inflight(g) > 0) {
+            gap.bound |= BOUND_AT_MOST; /* it may have more of them */
+        }
+        stream_reader_skip(m, g, gap);
+    } else if (gap.bound != BOUND_EXACT) {
+        stream_reader_skip(m, g, STREAM_GAP_UNKNOWN);
     }
 }
 
@@ -412,7 +454,11 @@ void stream_trimmed(struct machine *m, struct group *stream)
         uint64_t wanted =
             at->seeking ? stream_deleted_since(&s, at->ts) : passed;
         at->next = s.first;
-        stream_reader_skip(m, g, wanted < passed ? wanted : passed);
+        struct stream_gap gap = {.count = wanted < passed ? wanted : passed};
+        if (at->seeking) {
+            gap.bound = stream_gap_since(m, &s, at->ts).bound;
+        }
+        stream_reader_skip(m, g, gap);
     }
 }
 
@@ -425,10 +471,10 @@ void stream_link_readers(struct machine *m, struct group *stream)
         struct group *g = ordered_nth(readers, i);
         if (g->stream.source == NULL &&
             bytes_equal(g->stream.filter.name, s.name)) {
-            uint64_t unreported = g->stream.at.unreported;
+            struct stream_gap unreported = unreported_gap(g);
             (void)place(m, g, stream, STREAM_LATEST);
             if (machine_level(m) >= STREAM_GAPS_LEVEL) {
-                g->stream.at.unreported = unreported;
+                set_unreported(m, g, unreported);
             }
         }
     }

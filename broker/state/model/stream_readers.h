@@ -3,6 +3,7 @@
 #ifndef BROKER_STATE_MODEL_STREAM_READERS_H
 #define BROKER_STATE_MODEL_STREAM_READERS_H
 
+#include "broker/state/model/stream_gaps.h"
 #include "broker/state/model/streams.h"
 
 /* Readers that the appends of one log entry may visit. The others fall behind,
@@ -48,7 +49,8 @@ void stream_reader_catch_up(struct machine *m, struct group *g);
 
 /* Reports to the reader and to the operator that so many messages were deleted
  * before it had them. */
-void stream_reader_skip(struct machine *m, struct group *g, uint64_t count);
+void stream_reader_skip(struct machine *m, struct group *g,
+                        struct stream_gap gap);
 /* Reports to the stream's readers that it could not store this message. */
 void stream_missed(struct machine *m, const struct group *stream,
                    const struct message_parts *message);

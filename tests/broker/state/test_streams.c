@@ -312,6 +312,43 @@ Test(streams, a_shared_reader_retries_without_holding_up_the_rest)
     expect_acknowledged(0, 199);
 }
 
+/* Level 3 deletes 0 to 49, and leaves 50 to 59. Returns the offset of 9. */
+static uint64_t trim_and_upgrade(void)
+{
+    cr_assert(define(10000, 1U << 20));
+    publish_jobs(0, 9, 1);
+    uint64_t offset = info().last_ts;
+    publish_jobs(10, 49, 1);
+    pass_seconds(5);
+    publish_jobs(50, 59, 1);
+    pass_seconds(6);
+    cr_assert_eq(info().first, 50);
+    f->at.level = 4;
+    return offset;
+}
+
+Test(streams, an_upgrade_hides_no_gap)
+{
+    read_as(0, true, STREAM, trim_and_upgrade());
+    expect_received(50, 59);
+    fixture_reload(f, 1);
+    cr_assert_eq(last_reader().skipped, 1);
+    cr_assert_eq(last_reader().group->stream.at.skipped_bound, BOUND_UNKNOWN);
+    read_as(1, true, STREAM, info().last_ts);
+    settle();
+    cr_assert_eq(last_reader().skipped, 0);
+}
+
+Test(streams, an_upgrade_and_a_rewind_keep_the_last_copies)
+{
+    (void)fixture_setting(f, "shared_group/g/" STREAM, "declared=true");
+    (void)trim_and_upgrade();
+    cr_assert(seek(SHARED, STREAM_EARLIEST));
+    read_as(0, true, SHARED, STREAM_LATEST);
+    settle();
+    cr_assert_eq(received_count, 16 + 10);
+}
+
 Test(streams, retention_by_age_reports_an_overtaken_reader)
 {
     cr_assert(define(10000, 1U << 20));

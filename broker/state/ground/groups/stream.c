@@ -4,6 +4,9 @@
 
 #define POSITION_SEEKING  1U
 #define POSITION_NO_LOCAL 2U
+/* The two bounds have two bits each. */
+#define POSITION_SKIPPED_SHIFT    2U
+#define POSITION_UNREPORTED_SHIFT 4U
 
 static bool id_before(const void *element, const void *key)
 {
@@ -76,8 +79,12 @@ void groups_position_encode(struct buf *out, const struct group_position *at)
     buf_add_uvarint(out, at->serial);
     buf_add_uvarint(out, at->skipped);
     buf_add_uvarint(out, at->unreported);
-    buf_add_u8(out, (uint8_t)((at->seeking ? POSITION_SEEKING : 0) |
-                              (at->no_local ? POSITION_NO_LOCAL : 0)));
+    buf_add_u8(
+        out,
+        (uint8_t)((at->seeking ? POSITION_SEEKING : 0) |
+                  (at->no_local ? POSITION_NO_LOCAL : 0) |
+                  (unsigned)at->skipped_bound << POSITION_SKIPPED_SHIFT |
+                  (unsigned)at->unreported_bound << POSITION_UNREPORTED_SHIFT));
 }
 
 void groups_position_decode(struct reader *r, struct group_position *out)
@@ -90,4 +97,7 @@ void groups_position_decode(struct reader *r, struct group_position *out)
     uint8_t flags = reader_u8(r);
     out->seeking = (flags & POSITION_SEEKING) != 0;
     out->no_local = (flags & POSITION_NO_LOCAL) != 0;
+    out->skipped_bound = (flags >> POSITION_SKIPPED_SHIFT) & BOUND_UNKNOWN;
+    out->unreported_bound =
+        (flags >> POSITION_UNREPORTED_SHIFT) & BOUND_UNKNOWN;
 }

@@ -12,6 +12,14 @@ struct groups;
 struct lane;
 struct stream_marks;
 
+/* How the true number relates to a count. For a sum, combine them with `|`. */
+enum count_bound {
+    BOUND_EXACT = 0,
+    BOUND_AT_LEAST = 1,
+    BOUND_AT_MOST = 2,
+    BOUND_UNKNOWN = BOUND_AT_LEAST | BOUND_AT_MOST,
+};
+
 /* Part of the group's row. */
 struct group_position {
     /* The number of the next message that a stream stores, or a reader takes.
@@ -25,6 +33,7 @@ struct group_position {
     uint64_t unreported; /* of those; its next message will tell */
     bool seeking;        /* the leader has yet to find `ts` */
     bool no_local;       /* it leaves out its session's messages; level 4 */
+    uint8_t skipped_bound, unreported_bound; /* enum count_bound; level 4 */
 };
 
 struct group_stream {

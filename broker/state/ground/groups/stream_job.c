@@ -24,11 +24,17 @@ bool stream_job_is_last_copy(const struct group_entry *e)
 {
     const struct group *source = e->group->stream.source;
     if (source == NULL) {
-        return false;
+        return true;
     }
     const struct group_stream *s = &source->stream;
     /* Ids rise with the log, so an older body is from an earlier stream. */
-    return s->lane == NULL || e->body->row.key < source->row.key ||
-           stream_job_number(e, STREAM_PROPERTY_TS) <=
-               stream_marks_last_ts(s->marks, s->at.next - lane_span(s->lane));
+    if (s->lane == NULL || e->body->row.key < source->row.key) {
+        return true;
+    }
+    uint64_t first = s->at.next - lane_span(s->lane);
+    uint64_t deleted_ts = stream_marks_last_ts(s->marks, first);
+    /* Deletions below level 4 have left no marks. */
+    return deleted_ts == 0
+               ? first > 0
+               : stream_job_number(e, STREAM_PROPERTY_TS) <= deleted_ts;
 }

@@ -7,7 +7,7 @@
 
 /* The value of STREAM_PROPERTY_TS or STREAM_PROPERTY_SKIPPED; 0: absent. */
 uint64_t stream_job_number(const struct group_entry *e, const char *property);
-/* True if the reader's stream exists, but no longer has this message. Needs
+/* False if the reader's stream is known to have this message still. Needs
  * machine level 4. */
 bool stream_job_is_last_copy(const struct group_entry *e);
 

@@ -88,6 +88,18 @@ uint64_t stream_marks_count(const struct stream_marks *marks, uint64_t ts,
     return 0;
 }
 
+bool stream_marks_are_exact(const struct stream_marks *marks, uint64_t ts)
+{
+    uint64_t next = 0;
+    for (size_t i = 0; marks != NULL && i < marks->count; i++) {
+        if (marks->v[i].ts >= ts) {
+            return marks->v[i].ts == ts || marks->v[i].number == next;
+        }
+        next = marks->v[i].number + 1;
+    }
+    return true;
+}
+
 uint64_t stream_marks_last_ts(const struct stream_marks *marks, uint64_t end)
 {
     for (size_t i = marks != NULL ? marks->count : 0; i > 0; i--) {

@@ -32,6 +32,8 @@ void stream_marks_encode(struct buf *out, const struct stream_marks *marks);
 /* How many messages with a number below `end` had at least this `ts`. */
 uint64_t stream_marks_count(const struct stream_marks *marks, uint64_t ts,
                             uint64_t end);
+/* False if that count may be too low. */
+bool stream_marks_are_exact(const struct stream_marks *marks, uint64_t ts);
 /* The `ts` of the newest mark with a number below `end`; 0: there is none. */
 uint64_t stream_marks_last_ts(const struct stream_marks *marks, uint64_t end);
 
