@@ -54,7 +54,7 @@ class HelpTest(unittest.TestCase):
                 ("client list", "unknown command 'client'"),
                 ("delayed", "list, show, cancel, move"),
                 ("clients list --topic x", "'clients list' does not accept --topic"),
-                ("retained delete '#' --dry-run", "does not accept --dry-run"),
+                ("nodes --dry-run", "does not accept --dry-run"),
                 ("nodes --bogus=secret", "unknown option '--bogus'\n"),
                 ("nodes extra", "unexpected argument 'extra'"),
                 ("delayed move 1", "missing TIME"),
