@@ -177,6 +177,9 @@ if(TARGET avocetd AND PYTHON3)
   # It copies much memory, and fails if a node stalls for most of a lease.
   set_tests_properties(system_large_messages PROPERTIES RUN_SERIAL TRUE)
 
+  # Its members are equally fast only while they get the CPU in time.
+  set_tests_properties(system_shares PROPERTIES RUN_SERIAL TRUE)
+
   # The destinations of sinks, against real servers.
   add_executable(sink_driver sinks/driver.c)
   target_link_libraries(sink_driver PRIVATE base PkgConfig::JANSSON ${CMAKE_DL_LIBS})
