@@ -5,7 +5,7 @@ import unittest
 import system_modules  # noqa: F401
 import mqtt
 import tier
-from backlog_case import BacklogCase, numbered
+from backlog_case import BacklogCase, numbered, publish_keyed
 from consumers import publish_all
 from harness import wait_until
 from job_workers import Worker, all_runs
@@ -49,6 +49,29 @@ class ShareTest(BacklogCase):
             publish_all(self.nodes[0].mqtt, "", topic, numbered(b"job", 300))
             time.sleep(0.7)  # longer than a stall takes
             self.assertEqual(sum(m.message(0.1, ack=False) is not None for m in members), 1)
+
+    def expect_substitute(self, node, jobs, least):
+        """One of the two members of a transient hash group never acknowledges."""
+        topic = f"hung-{node}-{len(jobs)}"
+        subscription = f"$share/g/{topic}/#"
+        self.set_policy(subscription, strategy="hash_topic", declared=False)
+        hung = self.member(node, subscription)
+        healthy = self.crowd.join_group(self.nodes[2].mqtt, topic, subscription)
+        for start in range(0, len(jobs), 50):
+            publish_keyed(self.nodes[0].mqtt,
+                          ((f"{topic}/{n}", jobs[n]) for n in range(start, start + 50)))
+            time.sleep(0.05)
+        wait_until(lambda: len(healthy.got) >= least, 25, "the other member takes over")
+        hung.close()
+        wait_until(lambda: len(healthy.got) == len(jobs), 10, "every job")
+
+    def test_keys_leave_a_member_whose_queue_fills(self):
+        for node in (0, 1):  # the publisher's node, and another
+            self.expect_substitute(node, numbered(b"job", 1500, 16000), 1100)
+
+    @tier.deep_only
+    def test_keys_leave_a_silent_member(self):
+        self.expect_substitute(1, numbered(b"job", 600), 500)
 
     @tier.deep_only
     def test_a_rate_is_reached_beside_long_jobs(self):

@@ -15,6 +15,7 @@
 #include "broker/session/core/rights.h"
 #include "broker/session/core/session_state.h"
 #include "broker/session/flow/acks.h"
+#include "broker/session/flow/backpressure.h"
 #include "broker/session/flow/batch.h"
 #include "broker/session/flow/delivery.h"
 #include "broker/session/flow/forward.h"
@@ -25,6 +26,11 @@
 #include "broker/session/flow/window.h"
 #include "broker/session/session.h"
 #include "broker/state/ground/command.h"
+
+/* A full member that acknowledges nothing for so long counts as hung. */
+#define HUNG_MS 10000U
+/* Members that are drawn in search of a substitute for one key. */
+#define SUBSTITUTE_DRAWS 16U
 
 /* ---- rooms: whether a member's window is full, for those who pick */
 
@@ -343,6 +349,60 @@ static uint64_t key_of(const struct publication *p,
     return share_key_of_publisher((uint32_t)share_identity(id));
 }
 
+static bool hashes(const struct router_group *g)
+{
+    return g->strategy == SHARE_HASH_TOPIC ||
+           g->strategy == SHARE_HASH_CLIENTID;
+}
+
+static bool is_full(const struct router_member *m)
+{
+    return m->room != NULL &&
+           atomic_load_explicit(&m->room->full, memory_order_relaxed);
+}
+
+static bool is_hung(const struct session *s)
+{
+    const struct consumer *c = consumer_of(s);
+    return c != NULL && s->room_load == ROOM_FULL && !list_empty(&c->sent) &&
+           s->host->now_ms >= c->progress_ms + HUNG_MS;
+}
+
+/* Only the member's own worker can tell. */
+static bool is_overloaded(const struct session_host *h,
+                          const struct router_member *m)
+{
+    if (!is_full(m) || m->node != h->self_node ||
+        EXCHANGE_CONN_WORKER(m->conn) != h->worker) {
+        return false;
+    }
+    struct session *s = session_connected(h, m->conn, m->session);
+    return s != NULL &&
+           (is_hung(s) || (s->lagging && !backpressure_is_catching_up(s)));
+}
+
+/* A key waits for a busy member. But a transient group has no time-out and no
+ * backlog, so the key moves before that member's queue overflows. True if
+ * another member has the message now. */
+static bool give_substitute(struct session_host *h, struct publication *p,
+                            const struct router_group *g,
+                            const struct router_member *home, struct way way)
+{
+    if (!hashes(g) || way.reach != ANYWHERE || !is_overloaded(h, home)) {
+        return false;
+    }
+    way.reach = DETOUR;
+    struct router_choice choice = {.live = h->live,
+                                   .key = key_of(p, g, way.from)};
+    for (choice.tries = 1; choice.tries <= SUBSTITUTE_DRAWS; choice.tries++) {
+        const struct router_member *to = router_pick(h->router, g, &choice);
+        if (to != NULL && !is_full(to)) {
+            return give_to(h, p, g, to, &way) == GIVEN;
+        }
+    }
+    return false;
+}
+
 /* What a durable group distributes comes from the machine: a client may keep a
  * packet id beyond its connection, and only the machine knows of it then. True:
  * it has this message now, which was on its way since the group was transient.
@@ -378,6 +438,9 @@ static bool give_one(struct session_host *h, struct publication *p,
         const struct router_member *to = router_pick(h->router, g, &choice);
         if (to == NULL) {
             break;
+        }
+        if (give_substitute(h, p, g, to, *way)) {
+            return true;
         }
         enum given given = give_to(h, p, g, to, way);
         if (given == GIVEN) {
@@ -502,7 +565,7 @@ size_t shared_takers(struct session *s, uint64_t group,
 {
     const struct router_group *g = router_group(s->host->router, group);
     if (g == NULL || g->durable || g->member_count == 0 ||
-        router_group_is_affine(g)) {
+        (router_group_is_affine(g) && !(hashes(g) && is_hung(s)))) {
         return 0;
     }
     size_t start = rand_u64(&s->host->rand) % g->member_count;
@@ -537,9 +600,10 @@ static bool give_free(struct session_host *h, struct publication *p,
                       const struct router_group *g,
                       const struct router_member *to)
 {
-    bool full = to->room != NULL &&
-                atomic_load_explicit(&to->room->full, memory_order_relaxed);
-    if (!full || router_group_is_affine(g) || h->mesh == NULL) {
+    if (router_group_is_affine(g)) {
+        return give_substitute(h, p, g, to, (struct way){.reach = ANYWHERE});
+    }
+    if (!is_full(to) || h->mesh == NULL) {
         return false;
     }
     const struct way way = {.reach = DETOUR};
