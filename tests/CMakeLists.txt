@@ -219,7 +219,10 @@ if(TARGET avocetd AND PYTHON3)
   target_compile_definitions(delay_line PRIVATE _GNU_SOURCE)
   add_test(NAME chaos_checker COMMAND ${PYTHON3}
     ${CMAKE_CURRENT_SOURCE_DIR}/chaos/test_judge_progress.py)
-  set_tests_properties(chaos_checker PROPERTIES TIMEOUT 60 LABELS unit)
+  add_test(NAME chaos_order_checker COMMAND ${PYTHON3}
+    ${CMAKE_CURRENT_SOURCE_DIR}/chaos/test_judge_ordered.py)
+  set_tests_properties(chaos_checker chaos_order_checker
+    PROPERTIES TIMEOUT 60 LABELS unit)
   foreach(profile short ci episodes repeats)
     add_test(NAME chaos_${profile} COMMAND ${PYTHON3}
       ${CMAKE_CURRENT_SOURCE_DIR}/chaos/run --profile ${profile})

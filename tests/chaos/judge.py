@@ -14,6 +14,7 @@ from judge_delivery import Delivery
 from judge_failover import Failover
 from judge_jobs import Jobs
 from judge_latency import Latency
+from judge_ordered import Ordered
 from judge_progress import Progress
 from judge_rest import Delayed, Minority, Passing, Registers, Rights, Sessions
 from judge_steps import Steps
@@ -27,7 +28,8 @@ LEAST = {
     "w7": 3, "w7 void": 1, "w8 void": 1, "w9": 10, "w10": 1,
     "w11": 6000, "w12": 100, "w12 dead letters": 1,
     "w13": 100, "w13 late steps": 1, "w13 refusals": 1,
-    "w14 paid": 10, "w14 closed": 10, "w15": 100, "w15 readers": 5}
+    "w14 paid": 10, "w14 closed": 10, "w15": 100, "w15 readers": 5,
+    "w16": 100, "w16 retries": 1}
 
 
 class Run:
@@ -115,7 +117,7 @@ def judge(directory):
     run = Run(directory)
     judges = [run.delivery] + [J(run) for J in (
         Sessions, Passing, Minority, Rights, Delayed, Registers, Failover,
-        Latency, Jobs, Steps, Streams, Clients)]
+        Latency, Jobs, Ordered, Steps, Streams, Clients)]
     table = collections.defaultdict(list)
     for j in judges:
         for name in dir(j):

@@ -19,6 +19,7 @@ import workloads
 import workloads_backlog
 import workloads_jobs
 import workloads_late
+import workloads_ordered
 import workloads_steps
 import workloads_streams
 from history import History, now
@@ -39,6 +40,7 @@ WORKLOADS = {
     "W13": workloads_steps.pipeline,
     "W14": workloads_steps.payments,
     "W15": workloads_streams.readers,
+    "W16": workloads_ordered.ordered,
 }
 PATIENCE = 800  # looks, of 10 ms and more, at something that does not move
 

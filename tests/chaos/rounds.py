@@ -16,6 +16,7 @@ from history import now
 import mqtt
 from probes import Probes
 import workloads_jobs
+import workloads_ordered
 import workloads_steps
 import workloads_streams
 
@@ -57,8 +58,10 @@ class Round:
                          "workloads": list(workloads), "setup": cluster.setup}
         self.descriptors = [n.descriptors() for n in cluster.nodes]
         self.faults = open(os.path.join(directory, "faults"), "w")
-        self.step_groups = workloads_steps.groups_of(workloads)
-        for group, policy in self.step_groups.items():
+        self.groups = workloads_steps.groups_of(workloads)
+        if "W16" in workloads:
+            self.groups.update(workloads_ordered.GROUPS)
+        for group, policy in self.groups.items():
             wait_for(lambda: workloads_steps.declare(cluster.leader(), group,
                                                      policy),
                      20, "run: %s is declared" % group)
@@ -92,7 +95,7 @@ class Round:
             assert self.probes.stop(), "load: the probes' process failed"
             if "W12" in self.observed["workloads"]:
                 self.collect_dead_letters()
-            for group in self.step_groups:
+            for group in self.groups:
                 wait_for(lambda: workloads_jobs.is_idle(self.cluster.leader(),
                                                         group),
                          60, "I16: %s finishes its jobs" % group)
