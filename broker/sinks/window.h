@@ -13,6 +13,8 @@
  * - Failures that take time change the order of the fresh messages. Those of a
  *   topic that keeps failing count as retries, and if none succeeds, the newest
  *   ones go first.
+ * - Messages that have given way like this also get the sink's idle time until
+ *   their first attempt, as long as each failure is quick.
  * - If the destination names no message as the cause of a failure, the window
  *   pauses and starts again with one message, from either end in turn. That
  *   probes an outage, and finds a bad message without the destination's help.
@@ -99,6 +101,7 @@ struct sink_flight {
     uint64_t begin_ms;
     uint64_t serial;  /* of the attempt at its first message */
     bool is_probe;    /* it began during an outage */
+    bool is_extra;    /* retries in idle time, beyond their share */
     bool is_doubtful; /* it has retries, or a topic that keeps failing */
 };
 
@@ -145,6 +148,9 @@ struct sink_window {
     uint64_t turn_spent_ms; /* on retries since a level last lost its turn */
     bool retry_succeeded;   /* the last batch of retries has */
     bool newest_first;
+    uint64_t untried;        /* messages that have given way, here or on disk */
+    uint64_t extra_failures; /* that idle time may still be spent on */
+    uint64_t extra_due_ms;   /* no extra batch before this time */
     uint64_t newest_until_ms;
     uint64_t stuck_ms; /* spent on fresh batches since one has made progress */
     /* Attempts are numbered in the order in which they begin. */

@@ -60,15 +60,26 @@ static uint64_t retry_due(const struct sink_window *w)
     return max_u64(due_ms, max_u64(w->retry_gate.due_ms, w->retry_turn_ms));
 }
 
+/* Level 0 has the messages that gave way, and all that return from disk. */
+static uint64_t extra_due(const struct sink_window *w)
+{
+    if (w->extra_failures == 0 || list_empty(&w->retries[0]) ||
+        !list_empty(&w->fresh) || w->has_backlog || !permits_doubtful(w)) {
+        return UINT64_MAX;
+    }
+    return max_u64(slot_of(w->retries[0].next)->due_ms,
+                   max_u64(w->retry_gate.due_ms, w->extra_due_ms));
+}
+
 uint64_t sink_window_due(const struct sink_window *w)
 {
     if (w->flights >= w->options.concurrency ||
         (w->max_inflight != 0 && w->sent >= w->max_inflight)) {
         return UINT64_MAX;
     }
-    return max_u64(
-        min_u64(min_u64(fresh_due(w), retry_due(w)), w->throttles_due_ms),
-        max_u64(sink_rate_due(&w->rate), w->pause_end_ms));
+    return max_u64(min_u64(min_u64(fresh_due(w), retry_due(w)),
+                           min_u64(extra_due(w), w->throttles_due_ms)),
+                   max_u64(sink_rate_due(&w->rate), w->pause_end_ms));
 }
 
 /* ---- which messages */
@@ -135,6 +146,31 @@ static void collect_retries(struct sink_window *w, struct draft *d)
     w->retry_turn_ms = d->now_ms + w->spill_count - spills;
 }
 
+static void collect_extra(struct sink_window *w, struct draft *d)
+{
+    const size_t spills = w->spill_count;
+    while (!list_empty(&w->retries[0]) &&
+           w->spill_count - spills < RETURNS_MAX) {
+        struct sink_slot *s = slot_of(w->retries[0].next);
+        if (s->due_ms > d->now_ms || !has_room(d, s)) {
+            break;
+        }
+        (void)include(w, d, s);
+    }
+    spend_extra(w, w->spill_count - spills);
+    w->extra_due_ms = d->now_ms + w->spill_count - spills;
+}
+
+static void give_way(struct sink_window *w, struct sink_slot *s,
+                     uint64_t now_ms)
+{
+    if (s->attempts == 0) {
+        w->untried++;
+        w->extra_failures += EXTRA_FAILURES;
+    }
+    sink_slot_defer(w, s, now_ms);
+}
+
 static void collect_ordered(struct sink_window *w, struct draft *d)
 {
     while (!list_empty(&w->fresh)) {
@@ -142,7 +178,7 @@ static void collect_ordered(struct sink_window *w, struct draft *d)
         if (s->predecessor != NULL && s->predecessor->flight != d->flight) {
             sink_slot_follow(w, s);
         } else if (is_suspect(w, s)) {
-            sink_slot_defer(w, s, d->now_ms);
+            give_way(w, s, d->now_ms);
         } else if (!has_room(d, s)) {
             return;
         } else if (include(w, d, s) && s->successor != NULL &&
@@ -189,7 +225,7 @@ static void collect_unordered(struct sink_window *w, struct draft *d)
     while (!list_empty(&w->fresh)) {
         struct sink_slot *s = slot_of(step(w, &w->fresh));
         if (gives_way && is_suspect(w, s)) {
-            sink_slot_defer(w, s, d->now_ms);
+            give_way(w, s, d->now_ms);
         } else if (has_room(d, s)) {
             (void)include(w, d, s);
         } else {
@@ -206,7 +242,9 @@ static void collect(struct sink_window *w, struct sink_flight *f,
                                            sink_rate_permits(&w->rate, now_ms)),
                       .now_ms = now_ms};
     w->source = source;
-    if (source == SINK_RETRIES) {
+    if (f->is_extra) {
+        collect_extra(w, &d);
+    } else if (source == SINK_RETRIES) {
         collect_retries(w, &d);
     } else if (!w->options.ordered) {
         collect_unordered(w, &d);
@@ -229,6 +267,7 @@ static void reset(struct sink_flight *f, size_t cap)
         f->cap = cap;
     }
     f->count = 0;
+    f->is_extra = false;
     f->is_doubtful = false;
 }
 
@@ -265,7 +304,9 @@ size_t sink_window_begin(struct sink_window *w, struct sink_flight *f,
     if (fresh_due(w) <= now_ms && (!retries_due || w->source == SINK_RETRIES)) {
         collect(w, f, fresh_source(w), now_ms);
     }
-    if (f->count == 0 && retries_due) {
+    f->is_extra =
+        f->count == 0 && extra_due(w) <= now_ms && retry_due(w) > now_ms;
+    if (f->count == 0 && (retries_due || f->is_extra)) {
         collect(w, f, SINK_RETRIES, now_ms);
     }
     if (f->count > 0) {

@@ -116,6 +116,17 @@ static void raise_level(const struct sink_window *w, struct sink_slot *s)
     assert(s->level > 0 && s->level < SINK_LEVELS);
 }
 
+/* A held message has had its first attempt. */
+static void note_tried(struct sink_window *w)
+{
+    if (w->untried == 0) {
+        /* It gave way in an earlier window, and more may follow from disk. */
+        w->extra_failures = EXTRA_FAILURES;
+    } else if (--w->untried == 0) {
+        w->extra_failures = 0;
+    }
+}
+
 /* For how long failures have kept the whole sink from fresh messages. */
 static uint64_t stuck_ms(const struct sink_window *w)
 {
@@ -142,6 +153,10 @@ static void sort_out(struct sink_window *w, struct sink_flight *f,
                        (i == 0 && blames_first)) &&
                       s->predecessor == NULL && !s->is_gone;
         note_topic(w, s, outcome, is_slow);
+        if (s->place == RETRY && s->attempts == 0 &&
+            (failed || outcome != SINK_RETRY)) {
+            note_tried(w);
+        }
         if (outcome == SINK_DELIVERED) {
             w->delivered_serial = max_u64(w->delivered_serial, f->serial + i);
         }
@@ -212,7 +227,17 @@ static void finish_retries(struct sink_window *w, const struct sink_flight *f,
                            const struct tally *t, uint64_t now_ms)
 {
     review_gate(w, &w->retry_gate, f, t, now_ms);
-    charge_retries(w, f, t, now_ms);
+    bool is_cheap = now_ms - f->begin_ms < SINK_SLOW_MS && t->throttled == 0 &&
+                    !t->unexplained;
+    if (!f->is_extra || !is_cheap) {
+        charge_retries(w, f, t, now_ms);
+    }
+    if (!is_cheap) {
+        w->extra_due_ms = w->retry_turn_ms;
+    }
+    if (f->is_extra) {
+        return; /* it was no level's turn */
+    }
     if (t->unexplained && t->finished == 0 && f->count > 1) {
         return; /* its first message is tried alone next */
     }
@@ -254,6 +279,9 @@ void sink_window_finish(struct sink_window *w, struct sink_flight *f,
         (t.delivered > 0 || (t.has_first_attempt && t.finished == 0))) {
         w->healthy = t.delivered > 0;
         w->health_serial = f->serial;
+    }
+    if (f->is_extra) {
+        spend_extra(w, t.failed);
     }
     sort_out(w, f, result, &t, now_ms);
     uint8_t *doublings = &w->doublings[f->source];

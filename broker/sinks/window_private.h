@@ -7,6 +7,10 @@
 #define DOUBLINGS_MAX 12U
 /* So many first attempts in a row have failed for a topic that is suspect. */
 #define SUSPECT_FAILURES 2U
+/* A message that gives way permits so many failures in idle time. On disk it
+ * shares lanes with retries, which must be sent to reach it. The limit bounds
+ * the load on the destination, also if the message never returns. */
+#define EXTRA_FAILURES 16U
 
 enum place {
     FRESH,
@@ -75,6 +79,14 @@ static inline uint32_t delay_of(const struct sink_window *w, unsigned level)
                       : (uint32_t)min_u64((uint64_t)w->options.retry_min_ms
                                               << (level - 1),
                                           w->options.retry_max_ms);
+}
+
+static inline void spend_extra(struct sink_window *w, size_t failures)
+{
+    w->extra_failures -= min_u64(w->extra_failures, failures);
+    if (w->extra_failures == 0) {
+        w->untried = 0; /* they may have expired or been deleted */
+    }
 }
 
 /* Turns go downwards, so that they do not follow a failing message up. */

@@ -1,6 +1,7 @@
 """A sink delivers what its destination accepts, however many other messages fail."""
 import json
 import threading
+import time
 import unittest
 
 from driver import PATIENCE_S  # which also makes tests/system importable
@@ -49,6 +50,20 @@ class SmallHeadTest(ProgressCase):
         self.wait_for(backlog=0, state="running", dead_letters=0)
         self.assertCountEqual(self.service.payloads(), bad(200) + numbers(0, 50))
         self.assertEqual({len(ids) for ids in self.service.ids.values()}, {1})
+
+    def test_a_topic_recovers_after_a_long_run_of_failures(self):
+        """The failures take so long that the rest of the topic goes to disk untried."""
+        answer = self.service.server.answer
+
+        def answer_slowly(request):
+            time.sleep(0.01)
+            return answer(request)
+        self.service.server.answer = answer_slowly
+        self.create(concurrency=1, retry_max_ms=30000, paused=True)
+        self.publish(self.make_fail(bad(200)) + numbers(0, 100))
+        self.call(200, "POST", self.path + "/resume")
+        self.service.wait_for(numbers(0, 100))
+        self.wait_for(backlog=200, state="retrying", dead_letters=0)
 
     @tier.deep_only
     def test_devices_that_get_401_or_a_gateway_error(self):

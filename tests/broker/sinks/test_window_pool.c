@@ -276,6 +276,52 @@ Test(pool, a_topic_that_keeps_hanging_leaves_slots_to_the_others)
     }
 }
 
+#define RUN 200U /* messages that fail, followed by 50 that succeed */
+
+static struct response fail_run(const struct sink_item *item)
+{
+    return (struct response){item->id < RUN ? SINK_FAILED : SINK_DELIVERED, 20,
+                             0};
+}
+
+/* Topic 0 fails while a backlog waits, so most of it is held untried. */
+static void give_way(uint64_t duration_ms)
+{
+    world.window.options.concurrency = 1;
+    world.window.has_backlog = true;
+    for (unsigned i = 0; i < RUN + 50; i++) {
+        add(0, 0);
+        run_for(i == RUN - 1 ? duration_ms : 0);
+    }
+    run_for(duration_ms);
+    cr_assert_geq(world.window.held, RUN + 49);
+    world.window.has_backlog = false;
+}
+
+Test(pool, messages_that_gave_way_are_sent_in_idle_time)
+{
+    world.respond = fail_run;
+    give_way(1000);
+    run_for(100);
+    add(1, 0);
+    run_for(61);
+    cr_assert_eq(world.delivered, 1, "another topic still goes first");
+    run_for(world.count * 20);
+    cr_assert_eq(world.delivered, 51);
+    world.busy_ms = 0;
+    run_for(64000);
+    cr_assert_leq(world.busy_ms, 2020, "retries keep to their share");
+}
+
+Test(pool, messages_that_gave_way_and_hang_get_no_idle_time)
+{
+    world.respond = hang_topic_0;
+    give_way(60000);
+    world.busy_ms = 0;
+    run_for(400000);
+    cr_assert_leq(world.busy_ms, 100000, "one after each retry_max_ms");
+}
+
 static struct response
 fail_topic_0_and_first_attempts(const struct sink_item *item)
 {
