@@ -1,5 +1,8 @@
 #include "broker/mqtt/share_defaults.h"
 
+/* A job that is never given up runs again within this time of a repair. */
+#define ENDLESS_RETRY_MAX_S 60U
+
 /* Giving up on a job must neither lose it nor let later ones of its key pass.
  */
 static bool may_give_up(const struct share_policy *p)
@@ -7,23 +10,34 @@ static bool may_give_up(const struct share_policy *p)
     return p->keep_dead_letters && !p->ordered;
 }
 
+/* The oldest job goes first, so without a back-off a few jobs that keep failing
+ * fill every window. */
+static bool needs_backoff(const struct share_policy *p)
+{
+    return p->queue || (p->ordered && p->on_reject == SHARE_ON_REJECT_RETRY);
+}
+
 void share_defaults_apply(struct share_policy *p, struct bytes group)
 {
-    unsigned retries = SHARE_MAX_DELIVERIES | SHARE_RETRY_MIN;
-    unsigned offered = SHARE_LINGER | (may_give_up(p) ? retries : 0U);
-    p->defaults = (uint8_t)(offered & ~(unsigned)p->named);
     p->has_defaults = true;
     p->queue = bytes_equal_str(group, "$queue");
-    if (!p->queue) {
-        return;
+    unsigned offered = SHARE_LINGER;
+    if (may_give_up(p)) {
+        offered |= SHARE_MAX_DELIVERIES | SHARE_RETRY_MIN;
+    } else if (needs_backoff(p)) {
+        offered |= SHARE_RETRY_MIN;
     }
-    if (share_is_default(p, SHARE_LINGER)) {
+    p->defaults = (uint8_t)(offered & ~(unsigned)p->named);
+    if (p->queue && share_is_default(p, SHARE_LINGER)) {
         p->linger_s = SHARE_DEFAULT_LINGER_S;
     }
-    if (share_is_default(p, SHARE_MAX_DELIVERIES)) {
+    if (p->queue && share_is_default(p, SHARE_MAX_DELIVERIES)) {
         p->max_deliveries = SHARE_DEFAULT_DELIVERIES;
     }
-    if (share_is_default(p, SHARE_RETRY_MIN)) {
+    if (needs_backoff(p) && share_is_default(p, SHARE_RETRY_MIN)) {
         p->retry_min_s = SHARE_DEFAULT_RETRY_MIN_S;
+        if (!may_give_up(p) && p->retry_max_s == 0) {
+            p->retry_max_s = ENDLESS_RETRY_MAX_S;
+        }
     }
 }

@@ -83,6 +83,10 @@ Test(queue_defaults, a_policy_wins_keyword_by_keyword)
     cr_assert_eq(find(QUEUE)->policy.retry_min_s, 1);
     (void)fixture_setting(f, "shared_group", "keep_dead_letters=false");
     cr_assert_eq(find(QUEUE)->policy.max_deliveries, 0);
+    cr_assert_eq(find(QUEUE)->policy.retry_min_s, 1);
+    cr_assert_eq(find(QUEUE)->policy.retry_max_s, 60);
+    (void)fixture_setting(f, "shared_group", "ordered=true retry_min_s=0");
+    cr_assert_eq(find(QUEUE)->policy.retry_min_s, 0);
     (void)fixture_setting(f, "shared_group", "linger_s=0");
     visit(QUEUE);
     visit(GROUP);
