@@ -8,7 +8,7 @@
  * only that member may take it, or else the group's pool. So a member without
  * room holds up only its own keys. All of this follows from the rows.
  *
- * Private to those two files. Owner: the machine's thread. */
+ * Private to those two files and probe.c. Owner: the machine's thread. */
 #ifndef BROKER_STATE_GROUND_GROUPS_KEY_H
 #define BROKER_STATE_GROUND_GROUPS_KEY_H
 
@@ -56,5 +56,9 @@ static inline struct group_entry *key_first(const struct group_key *k)
 
 /* The position of the first key with at least this rank. */
 struct ordered_pos key_seek(const struct ordered *set, uint64_t rank);
+
+/* In a fair group: the next job in turn that no member has seen and that `m`
+ * may take. NULL if GROUP_PASSED_MAX keys have none. */
+struct group_entry *key_next_probe(const struct group_member *m);
 
 #endif

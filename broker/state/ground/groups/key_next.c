@@ -164,6 +164,38 @@ struct group_entry *groups_keys_next(struct group *g, struct group_member **to)
     return owned;
 }
 
+static struct group_entry *
+probe_in(struct tour tour, const struct group_member *m, size_t *passed)
+{
+    const struct group_key *k = NULL;
+    for (; *passed < GROUP_PASSED_MAX && (k = tour_next(&tour)) != NULL;
+         ++*passed) {
+        struct group_entry *e = key_first(k);
+        if (e->seen == NULL && groups_key_is_free(e) &&
+            !groups_refused_by(e, m->session) && !groups_suspect_bars(e, m)) {
+            return e;
+        }
+    }
+    return NULL;
+}
+
+struct group_entry *key_next_probe(const struct group_member *m)
+{
+    const struct group *g = m->group;
+    size_t passed = 0;
+    struct group_entry *e =
+        probe_in(tour_of_keys(g, &g->keys->pool, g->last_key), m, &passed);
+    LIST_FOREACH_LINK (it, &g->members) {
+        if (e != NULL || !group_hashes(g)) {
+            break;
+        }
+        const struct group_member *home =
+            container_of(it, struct group_member, link);
+        e = probe_in(tour_of_keys(g, &home->keys, home->last_key), m, &passed);
+    }
+    return e;
+}
+
 bool groups_keys_are_blocked(const struct group *g)
 {
     return g->keys != NULL && g->keys->pool.count == 0;

@@ -2,7 +2,7 @@
  * may also have failed on that one message only, so it gets probes: one message
  * right away, and another whenever it has none left. Its first acknowledgement
  * ends the hold. A member that hangs thus delays one message at a time. */
-#include "broker/state/ground/groups/internal.h"
+#include "broker/state/ground/groups/key.h"
 
 static bool wants_probe(const struct group_member *m)
 {
@@ -25,8 +25,14 @@ static bool has_serving_member(const struct group *g)
 static struct group_entry *probe_for(const struct group *g,
                                      const struct group_member *m, bool others)
 {
+    /* In a fair group, the oldest jobs all belong to the largest key. Taking
+     * them would make that key wait for every probe. */
+    bool in_turn = g->policy.fair && g->keys != NULL && group_has_exact_keys(g);
+    struct group_entry *e = in_turn ? key_next_probe(m) : NULL;
+    if (e != NULL) {
+        return e;
+    }
     struct group_entry *fallback = NULL;
-    struct group_entry *e = NULL;
     struct ordered_pos pos = ordered_first();
     for (size_t n = 0;
          n < GROUP_PASSED_MAX && (e = ordered_at(&g->waiting, pos)) != NULL;
