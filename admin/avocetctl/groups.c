@@ -220,14 +220,37 @@ static int list_at(const struct control *c, char *path,
     return rc;
 }
 
+static void print_omitted_keys(const json_t *body)
+{
+    size_t shown = json_array_size(json_object_get(body, "data"));
+    long long keys = json_integer_value(json_object_get(body, "keys"));
+    long long blocked = json_integer_value(json_object_get(body, "blocked"));
+    if ((long long)shown < keys) {
+        printf("(%zu of %lld keys shown; %lld are blocked; see --limit)\n",
+               shown, keys, blocked);
+    }
+}
+
 int groups_keys(const struct control *c)
 {
     static const struct column columns[] = {
         {"KEY", "key"},         {"DEPTH", "depth"},
         {"BYTES", "bytes"},     {"INFLIGHT", "inflight"},
         {"BLOCKED", "blocked"}, {"MEMBER", "clientid"}};
-    return list_at(c, control_path(GROUPS "/", c->words[0], "/keys"), columns,
-                   COUNT(columns));
+    char *list = control_path(GROUPS "/", c->words[0], "/keys?limit=");
+    char *path = control_path(list, c->limit != NULL ? c->limit : "100", "");
+    struct api_reply r;
+    int rc = control_call(c, "GET", path, NULL, &r);
+    if (rc == DONE) {
+        control_print_rows(c, r.body, columns, COUNT(columns));
+    }
+    if (rc == DONE && !c->json) {
+        print_omitted_keys(r.body);
+    }
+    api_reply_close(&r);
+    mem_free(path);
+    mem_free(list);
+    return rc;
 }
 
 int groups_queue(const struct control *c)

@@ -67,6 +67,7 @@ _avocetctl()
         "history "*) next="--limit --topic --name --from --to --dedup-id" ;;
         "groups list "*) next="--page --limit" ;;
         "groups queue "*) next="--page --limit" ;;
+        "groups keys "*) next="--limit" ;;
         "groups retry "*) next="--all" ;;
         "groups purge "*) next="--yes --dry-run" ;;
         "groups drain "*) next="--yes --dry-run" ;;

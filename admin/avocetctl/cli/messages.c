@@ -181,6 +181,7 @@ const struct ctl_command commands_messages[] = {
     {
         .name = "groups keys",
         .arguments = "SUBSCRIPTION",
+        .options = OPTION(LIMIT),
         .run = groups_keys,
         .summary = "List a group's blocked keys and its largest keys",
         .examples = "avocetctl groups keys '$share/workers/jobs'",

@@ -5,13 +5,16 @@
 #include "admin/http/messages/group_name.h"
 #include "admin/http/messages/handlers.h"
 #include "admin/http/walk/slice.h"
+#include "admin/json/text.h"
 #include "base/mem.h"
 #include "broker/state/ground/groups/waiting.h"
 
 #include <inttypes.h>
+#include <sys/param.h>
 
 /* So many blocked keys are listed, and as many others. */
-#define KEYS_LISTED 20U
+#define KEYS_LISTED_DEFAULT 20U
+#define KEYS_LISTED_MAX     1000U
 /* Keys between two looks at the clock. */
 #define SLICE_STEP 64U
 
@@ -25,7 +28,7 @@ struct key_row {
 struct ranking {
     struct ranked_key {
         uint64_t key, jobs;
-    } keys[KEYS_LISTED];
+    } keys[KEYS_LISTED_MAX];
     size_t listed;
     uint64_t count;
 };
@@ -34,6 +37,7 @@ struct key_listing {
     struct job job;
     struct bytes name;          /* points into the request */
     struct ranking rankings[2]; /* of the blocked keys, and of the others */
+    uint64_t limit;             /* of each ranking */
     size_t head_cursor;
     uint64_t last_lane; /* its number; 0 while the head is visited */
     bool more;
@@ -84,16 +88,16 @@ static void rank(struct key_listing *l, struct group *g, uint64_t key)
     struct ranking *r = &l->rankings[row.blocked == NULL];
     uint64_t jobs = row.load.count;
     r->count += jobs > 0;
-    if (jobs <= r->keys[KEYS_LISTED - 1].jobs) {
+    if (jobs <= r->keys[l->limit - 1].jobs) {
         return;
     }
-    for (size_t i = 0; i < KEYS_LISTED; i++) {
+    for (size_t i = 0; i < l->limit; i++) {
         if (l->rankings[0].keys[i].key == key ||
             l->rankings[1].keys[i].key == key) {
             return; /* it has moved between two slices */
         }
     }
-    r->listed += r->listed < KEYS_LISTED;
+    r->listed += r->listed < l->limit;
     size_t at = r->listed - 1;
     for (; at > 0 && r->keys[at - 1].jobs < jobs; at--) {
         r->keys[at] = r->keys[at - 1];
@@ -201,6 +205,10 @@ void api_groups_keys(struct request *q)
     if (group_name_parse(q, &name)) {
         struct key_listing *l = mem_zalloc(1, sizeof *l);
         l->name = name;
+        if (!text_number(query_get(&q->query, "limit"), &l->limit)) {
+            l->limit = KEYS_LISTED_DEFAULT;
+        }
+        l->limit = MAX(1, MIN(l->limit, KEYS_LISTED_MAX));
         l->job.drop = list_drop;
         job_cluster(q->http, q, &l->job, list_run, list_done);
     }
