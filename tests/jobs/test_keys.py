@@ -89,6 +89,40 @@ class KeyTest(KeyCase):
         self.assertEqual({(row["blocked"], row["clientid"])
                           for row in self.call(group, "/keys")["data"]}, {("member", "m0")})
 
+    def test_failing_keys_back_off_by_default(self):
+        for prefix, name in (("$queue", "spin"), ("$share/g", "loop")):
+            with self.subTest(prefix):
+                group = f"{prefix}/{name}/#"
+                self.set_policy(group, ordered=True, on_reject="retry", prefetch=1)
+                self.publish(name, numbered(b"bad", 20), 20)
+                self.publish(name + "/good", numbered(b"good", 10), 10)
+                consumer = RejectingConsumer(self.crowd, self.nodes[1].mqtt, group)
+                wait_until(lambda: len(consumer.got) == 10, 10, "the healthy keys are served")
+                consumer.leave()
+
+    def test_avocetctl_lists_every_blocked_key(self):
+        group = "$queue/listed/#"
+        self.set_policy(group, ordered=True, on_reject="retry", retry_min_s=600)
+        self.publish("listed", numbered(b"bad", 30), 30)
+        RejectingConsumer(self.crowd, self.nodes[1].mqtt, group)
+        wait_until(lambda: self.call(group, "/keys")["blocked"] == 30, 30, "all keys fail")
+        listing = ctl(self.nodes[0], "groups", "keys", group)
+        self.assertEqual((listing.stdout.count(" retry "), listing.stderr), (30, ""))
+        listing = ctl(self.nodes[0], "groups", "keys", group, "--limit", "5")
+        self.assertIn("5 of 30 keys shown; 30 are blocked", listing.stdout)
+        for limit, status in ((0, 400), (1000, 200), (1001, 400)):
+            self.call(group, f"/keys?limit={limit}", status=status)
+
+    def test_a_probe_does_not_single_out_the_oldest_key_of_a_fair_group(self):
+        group = "$queue/probe/#"
+        self.set_policy(group, ordered=True, fair=True, prefetch=1, ack_timeout_s=1)
+        self.publish("probe/oldest", numbered(b"large", 10), 1)  # its hash gives it a late turn
+        self.publish("probe", numbered(b"small", 50), 50)
+        hung = mqtt.Client(self.nodes[0].mqtt, version=5)
+        self.addCleanup(hung.close)
+        hung.subscribe(group, 1)
+        self.assertEqual([hung.message(ack=False).payload[:5] for _ in range(2)], [b"small"] * 2)
+
     def test_keys_move_to_workers_that_join(self):
         group = "$queue/join/#"
         self.set_policy(group, **ORDERED)
