@@ -113,6 +113,17 @@ class KeyTest(KeyCase):
         for limit, status in ((0, 400), (1000, 200), (1001, 400)):
             self.call(group, f"/keys?limit={limit}", status=status)
 
+    def test_a_key_is_listed_while_a_member_holds_all_its_jobs(self):
+        group = "$queue/held/#"
+        self.set_policy(group, ordered=True)
+        hung = mqtt.Client(self.nodes[0].mqtt, "holder")
+        self.addCleanup(hung.close)
+        hung.subscribe(group, 1)
+        self.publish("held", numbered(b"job", 2), 2)
+        self.assertCountEqual([(row["key"], row["depth"], row["inflight"], row["clientid"])
+                               for row in self.call(group, "/keys")["data"]],
+                              [(f"held/{n}", 0, 1, "holder") for n in range(2)])
+
     def test_a_probe_does_not_single_out_the_oldest_key_of_a_fair_group(self):
         group = "$queue/probe/#"
         self.set_policy(group, ordered=True, fair=True, prefetch=1, ack_timeout_s=1)

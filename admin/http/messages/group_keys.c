@@ -82,11 +82,18 @@ static struct key_row row_of(struct group *g, uint64_t key)
     return row;
 }
 
+/* A key of an ordered group counts also if its holder has all of its jobs. */
+static uint64_t jobs_of(const struct group *g, const struct key_load *load)
+{
+    bool is_held = g->policy.ordered && load->member != NULL;
+    return load->count + (is_held ? load->inflight : 0);
+}
+
 static void rank(struct key_listing *l, struct group *g, uint64_t key)
 {
     const struct key_row row = row_of(g, key);
     struct ranking *r = &l->rankings[row.blocked == NULL];
-    uint64_t jobs = row.load.count;
+    uint64_t jobs = jobs_of(g, &row.load);
     r->count += jobs > 0;
     if (jobs <= r->keys[l->limit - 1].jobs) {
         return;
@@ -130,6 +137,20 @@ static bool rank_some(struct key_listing *l, struct group *g)
     return true;
 }
 
+static struct bytes held_key_text(const struct group *g,
+                                  const struct key_load *load)
+{
+    LIST_FOREACH_LINK (it, &load->member->entries) {
+        const struct group_entry *e =
+            container_of(it, struct group_entry, link);
+        const struct message *msg = e->body->message;
+        if (groups_message_key(g, msg, e->publisher) == load->key) {
+            return groups_key_text(g, msg);
+        }
+    }
+    return (struct bytes){0};
+}
+
 static json_t *row_json(const struct machine *m, const struct group *g,
                         const struct key_row *row)
 {
@@ -139,6 +160,8 @@ static json_t *row_json(const struct machine *m, const struct group *g,
         text = groups_key_text(g, load->first->body->message);
     } else if (row->lane != NULL && row->lane->side->label != NULL) {
         text = bytes_str(row->lane->side->label);
+    } else if (load->member != NULL && load->inflight > 0) {
+        text = held_key_text(g, load);
     }
     const struct group_member *member = load->member;
     struct machine_session s;
@@ -170,7 +193,7 @@ static void list_run(void *owner, struct job *j)
     for (size_t i = 0; i < 2; i++) {
         for (size_t n = 0; n < rankings[i].listed; n++) {
             const struct key_row row = row_of(g, rankings[i].keys[n].key);
-            if (row.load.count > 0) {
+            if (jobs_of(g, &row.load) > 0) {
                 json_array_append_new(data, row_json(m, g, &row));
             }
         }
