@@ -76,5 +76,24 @@ class LongNamesTest(ApiCase):
         self.assertIn("members are omitted", response.warnings[0])
 
 
+class OtherNodeTest(ApiCase):
+    node_count = 2
+
+    def test_a_client_id_is_not_transferred_with_each_row(self):
+        other = self.cluster.leader()
+        clients = {name: mqtt.Client(other.mqtt, name + LONG) for name in "abc"}
+        for name, client in clients.items():
+            for i in range(20):
+                client.subscribe([f"{name}/{i}/{k}" for k in range(100)])
+        # With a client id in each row, the other node would send 360 MB.
+        self.assertEqual(self.get("/topics")["meta"]["count"], 6000)
+        # This page spans two clients, and two responses of the other node.
+        rows = self.get("/subscriptions?limit=45&page=45")["data"]
+        self.assertEqual(len({row["topic"] for row in rows}), 45)
+        self.assertEqual(len({row["clientid"] for row in rows}), 2)
+        for row in rows:
+            self.assertEqual(row["clientid"], row["topic"][0] + LONG)
+
+
 if __name__ == "__main__":
     unittest.main(verbosity=2, warnings="ignore")

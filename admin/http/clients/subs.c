@@ -208,6 +208,9 @@ static bool look_at_subscription(void *ctx,
     }
     scan->inside++;
     struct sub s = of_machine(slice->session, sub);
+    if (scan->window.topics_only && s.node != 0) {
+        s.client_id.len = 0; /* only offline sessions are listed by name */
+    }
     if (sub_filter_fits(&scan->filter, &s) && sub_window_offer(&scan->window)) {
         sub_put(&scan->rows, &s);
     }

@@ -48,7 +48,7 @@ struct sub_window {
     bool count_all;            /* goes on behind the window, to count */
     bool hasnext;              /* more than skip + limit matched */
     uint64_t bytes, bytes_max; /* of texts; 0: no limit, else it ends there */
-    bool topics_only; /* a worker's rows need no client id */
+    bool topics_only; /* rows of online clients need no client id */
 };
 /* Counts one; true when it lies within. */
 bool sub_window_offer(struct sub_window *w);

@@ -25,6 +25,9 @@ struct walk {
     json_t *rows;
     size_t bytes; /* of those, about */
     bool local; /* the workers of this node alone: another node asks */
+    /* Local: a row omits its client id if the previous row has the same. */
+    bool ids_once;
+    struct bytes last_id; /* points into rows */
     bool topics;
     json_t *seen; /* topics: a set */
     size_t seen_bytes;
@@ -75,6 +78,22 @@ static void take_topic(struct request *q, struct walk *w, const struct sub *s)
     buf_close(&key);
 }
 
+static void add_row(struct request *q, struct walk *w, struct sub s)
+{
+    bool repeated = w->ids_once && json_array_size(w->rows) > 0 &&
+                    bytes_equal(s.client_id, w->last_id);
+    if (repeated) {
+        s.client_id.len = 0;
+    }
+    json_t *row = sub_json(q->http, &s);
+    if (repeated) {
+        json_object_del(row, "clientid");
+    } else {
+        w->last_id = json_get_bytes(row, "clientid");
+    }
+    json_array_append_new(w->rows, row);
+}
+
 static void take_rows(struct request *q, const struct sub_scan *scan)
 {
     struct walk *w = q->state;
@@ -84,7 +103,7 @@ static void take_rows(struct request *q, const struct sub_scan *scan)
         if (w->topics) {
             take_topic(q, w, &s);
         } else {
-            json_array_append_new(w->rows, sub_json(q->http, &s));
+            add_row(q, w, s);
         }
     }
     w->overflowed |= scan->rows.len > REQUEST_PAGE_BYTES_MAX;
@@ -230,6 +249,8 @@ static void ask_path(struct request *q, const struct walk *w, struct buf *path)
     if (w->window.count_all && !w->asked_on && !w->topics) {
         buf_add_str(path, "&all=true");
     }
+    /* Nodes up to 0.3.0 ignore this and send the client id in every row. */
+    buf_add_str(path, w->topics ? "&ids=none" : "&ids=once");
     static const char *const names[] = {"qos", "durable", "topic",
                                         "match_topic", "share_group"};
     for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
@@ -244,6 +265,7 @@ static bool take_answer(struct request *q, struct walk *w, const json_t *body)
     bool more = json_is_true(json_object_get(body, "hasnext"));
     size_t i;
     json_t *row;
+    json_t *client_id = NULL;
     uint64_t matched =
         (uint64_t)json_integer_value(json_object_get(body, "matched"));
     if (matched > w->asked_total) {
@@ -252,6 +274,10 @@ static bool take_answer(struct request *q, struct walk *w, const json_t *body)
     json_array_foreach(rows, i, row)
     {
         struct sub s;
+        if (json_object_get(row, "clientid") == NULL) {
+            json_object_set(row, "clientid", client_id); /* see ids_once */
+        }
+        client_id = json_object_get(row, "clientid");
         sub_of_json(q->http, row, &s);
         if (w->topics) {
             take_topic(q, w, &s);
@@ -380,7 +406,10 @@ void api_subscriptions_local(struct request *q)
     if (w == NULL) {
         return;
     }
+    struct bytes ids = query_get(&q->query, "ids");
     w->local = true;
+    w->ids_once = bytes_equal_str(ids, "once");
+    w->window.topics_only = bytes_equal_str(ids, "none");
     w->window.bytes_max = LOCAL_BYTES_MAX;
     w->window.count_all = bytes_equal_str(query_get(&q->query, "all"), "true");
     if (!text_number(query_get(&q->query, "skip"), &w->window.skip) ||
