@@ -65,12 +65,17 @@ bool mount_strip(const struct session *s, struct bytes *topic)
     return true;
 }
 
-bool topic_over_limits(const struct session *s, struct bytes topic)
+bool topic_within_limits(const struct session *s, struct bytes topic)
 {
     const struct session_limits *l = &s->host->limits;
-    if ((l->topic_length_max == 0 || topic.len <= l->topic_length_max) &&
-        (l->topic_levels_max == 0 ||
-         topic_levels(topic) <= l->topic_levels_max)) {
+    return (l->topic_length_max == 0 || topic.len <= l->topic_length_max) &&
+           (l->topic_levels_max == 0 ||
+            topic_levels(topic) <= l->topic_levels_max);
+}
+
+bool topic_over_limits(const struct session *s, struct bytes topic)
+{
+    if (topic_within_limits(s, topic)) {
         return false;
     }
     counter_add(COUNTER_TOPIC_OVER_LIMITS, 1);

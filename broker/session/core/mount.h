@@ -22,7 +22,9 @@ bool mount_filter(const struct session *s, struct topic_filter *f,
                   struct buf *out);
 /* A topic's part that the client sees; false: none. */
 bool mount_strip(const struct session *s, struct bytes *topic);
-/* Deeper or longer than the limits allow? */
+/* False if the topic is deeper or longer than the limits allow. */
+bool topic_within_limits(const struct session *s, struct bytes topic);
+/* The opposite. It counts the refusal, so call it once for each topic. */
 bool topic_over_limits(const struct session *s, struct bytes topic);
 
 #endif

@@ -26,7 +26,7 @@ bool misaddressed_redirect(struct publishing *w)
     const struct packet_publish *p = &w->packet;
     struct topic_publish to = {.kind = TOPIC_DELAYED,
                                .topic = topic_intended(p->topic)};
-    if (to.topic.len == 0 || topic_over_limits(s, to.topic) ||
+    if (to.topic.len == 0 || !topic_within_limits(s, to.topic) ||
         (mount_of(s).len > 0 && !mount_topic(s, &to))) {
         return false;
     }
