@@ -271,6 +271,21 @@ static uint64_t reported(const struct salvage_report *report,
     return count;
 }
 
+/* The reader outlives its stream, so from level 4 on its `waiting` jobs become
+ * dead letters. Deletes those too. */
+static void delete_stream_and_reader(unsigned waiting)
+{
+    set_stream(NULL);
+    (void)fixture_refill(f);
+    const struct lane *letters = lanes_find(f->m[0]->lanes, bytes_str(READER));
+    cr_assert_eq(letters != NULL ? letters->count : 0,
+                 f->at.level >= STREAM_GAPS_LEVEL ? waiting : 0);
+    const struct command delete_all = {
+        .type = COMMAND_LETTERS, .letters = {bytes_str(READER), .all = true}};
+    (void)fixture_apply(f, 1, &delete_all);
+    (void)fixture_refill(f);
+}
+
 /* A reader gets what is left of the stream, in order. Then both are deleted. */
 static void check_stream(const struct salvage_report *report, bool has_gap)
 {
@@ -303,8 +318,7 @@ static void check_stream(const struct salvage_report *report, bool has_gap)
     uint64_t holes = stream.next - stream.first - stream.messages;
     cr_assert_eq(g->stream.at.skipped - skipped,
                  f->at.level >= STREAM_GAPS_LEVEL ? holes : 0);
-    set_stream(NULL);
-    (void)fixture_refill(f);
+    delete_stream_and_reader(w.published - missing);
 }
 
 static void check(const struct salvage_report *report, bool has_gap)
