@@ -153,7 +153,7 @@ void u64map_prefetch(const struct u64map *m, uint64_t key)
     }
 }
 
-void *u64map_get(const struct u64map *m, uint64_t key)
+__attribute__((flatten)) void *u64map_get(const struct u64map *m, uint64_t key)
 {
     return m->count == 0 ? NULL : u64map_find(m, key)->value;
 }

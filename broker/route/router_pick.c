@@ -69,16 +69,16 @@ next_from(const struct router_group *g, uint64_t live, size_t start, bool turns)
     return busy;
 }
 
-static const struct router_member *pick_turn(const struct router_group *g,
-                                             uint64_t self,
-                                             const struct router_choice *c)
+static __attribute__((flatten)) const struct router_member *
+pick_turn(const struct router_group *g, uint64_t self,
+          const struct router_choice *c)
 {
     return g->rotor == NULL
                ? next_from(g, c->live, c->draw % g->member_count, false)
                : next_from(g, c->live, turn_take(g, self), true);
 }
 
-/* ---- the others */
+/* ---- the others: not inlined, so that round robin saves no registers */
 
 /* Of this node, from `start` on, so that equal ones take turns. One without
  * anything to do ends the search. */
@@ -107,9 +107,9 @@ static const struct router_member *least_here(const struct router_group *g,
 
 /* What others have under way is not known here: each node gets as many turns as
  * it has members, and gives them to the least loaded. */
-static const struct router_member *pick_least(const struct router_group *g,
-                                              uint64_t self,
-                                              const struct router_choice *c)
+static __attribute__((noinline)) const struct router_member *
+pick_least(const struct router_group *g, uint64_t self,
+           const struct router_choice *c)
 {
     const struct router_member *m = pick_turn(g, self, c);
     if (m == NULL || m->node != self || c->tries > 0) {
@@ -118,9 +118,9 @@ static const struct router_member *pick_least(const struct router_group *g,
     return least_here(g, self, (size_t)(m - g->members));
 }
 
-static const struct router_member *pick_local(const struct router_group *g,
-                                              uint64_t self,
-                                              const struct router_choice *c)
+static __attribute__((noinline)) const struct router_member *
+pick_local(const struct router_group *g, uint64_t self,
+           const struct router_choice *c)
 {
     uint64_t here = self < 64 ? c->live & UINT64_C(1) << self : 0;
     struct router_choice local = *c;
@@ -131,8 +131,8 @@ static const struct router_member *pick_local(const struct router_group *g,
 }
 
 /* Who is online for longest; full or not, it is the only one. */
-static const struct router_member *pick_sticky(const struct router_group *g,
-                                               const struct router_choice *c)
+static __attribute__((noinline)) const struct router_member *
+pick_sticky(const struct router_group *g, const struct router_choice *c)
 {
     const struct router_member *best = NULL;
     uint64_t after = 0; /* those before it were tried */
@@ -173,8 +173,8 @@ static const struct router_member *preferred_by(const struct router_group *g,
 }
 
 /* The same key again needs no look at all members. */
-static const struct router_member *pick_known(const struct router_group *g,
-                                              const struct router_choice *c)
+static __attribute__((noinline)) const struct router_member *
+pick_known(const struct router_group *g, const struct router_choice *c)
 {
     bool sticky = g->strategy == SHARE_STICKY;
     struct router_keys *keys = g->keys;

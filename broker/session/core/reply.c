@@ -201,13 +201,8 @@ void session_send_ack_with(struct session *s, uint8_t type, uint16_t id,
     send_with_list(s, type, id, reason, buf_bytes(list));
 }
 
-void session_send_ack(struct session *s, uint8_t type, uint16_t id,
-                      uint8_t reason)
+INLINED void send_plain(struct session *s, uint8_t type, uint16_t id)
 {
-    if (reason != 0 && s->version == MQTT_5_0) {
-        send_reason(s, type, id, reason);
-        return;
-    }
     if (s->packet_max < 4) {
         return; /* [MQTT-3.1.2-24] */
     }
@@ -222,6 +217,18 @@ void session_send_ack(struct session *s, uint8_t type, uint16_t id,
     } else {
         counter_add(ack_counters[type], 1);
         counter_add(COUNTER_PACKETS_SENT, 1);
+    }
+}
+
+void session_send_ack(struct session *s, uint8_t type, uint16_t id,
+                      uint8_t reason)
+{
+    if (reason != 0 && s->version == MQTT_5_0) {
+        send_reason(s, type, id, reason);
+    } else if (type == PACKET_PUBACK) {
+        send_plain(s, PACKET_PUBACK, id); /* specialized for the constant */
+    } else {
+        send_plain(s, type, id);
     }
 }
 

@@ -113,7 +113,8 @@ static bool is_annotated(const struct ack_slot *a)
 
 static void send_annotated(struct session *s, const struct ack_slot *a)
 {
-    const char *state = timeout_state_name((enum timeout_state)a->timeout_state);
+    const char *state =
+        timeout_state_name((enum timeout_state)a->timeout_state);
     if (a->type == PACKET_PUBREC) {
         record_pubrec(s, a->id, a->reason);
     }
@@ -167,7 +168,8 @@ static void send_front(struct session *s)
     }
 }
 
-void acks_ready(struct session *s, uint8_t type, uint16_t id, uint8_t reason)
+static __attribute__((noinline)) void
+send_or_queue(struct session *s, uint8_t type, uint16_t id, uint8_t reason)
 {
     struct publisher *p = s->publisher;
     if (p->head == p->tail) {
@@ -176,6 +178,17 @@ void acks_ready(struct session *s, uint8_t type, uint16_t id, uint8_t reason)
     }
     uint32_t slot = acks_reserve(s, type, id, 0, PENDING_PATHS, 0);
     slot_at(p, slot)->reason = reason;
+}
+
+void acks_ready(struct session *s, uint8_t type, uint16_t id, uint8_t reason)
+{
+    const struct publisher *p = s->publisher;
+    /* The common case compiles to a tail call without a stack frame. */
+    if (type == PACKET_PUBACK && reason < 0x80 && p->head == p->tail) {
+        send(s, type, id, reason);
+    } else {
+        send_or_queue(s, type, id, reason);
+    }
 }
 
 void acks_refuse_step(struct session *s, uint8_t type, uint16_t id,

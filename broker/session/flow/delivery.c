@@ -370,8 +370,8 @@ static void give(struct session *s, struct publication *p, struct delivery *d)
 
 /* This node may apply a retained message after its publisher has got the PUBACK
  * from another. So until the SUBACK, it may be older than the subscription. */
-static bool sets_retain(const struct publication *p,
-                        const struct router_receiver *r)
+INLINED bool sets_retain(const struct publication *p,
+                         const struct router_receiver *r)
 {
     return p->retain &&
            (r->retain_as_published ||
@@ -379,8 +379,9 @@ static bool sets_retain(const struct publication *p,
              p->payload.len > 0 && p->origin != session_of(r)->id));
 }
 
-static struct delivery delivery_of(const struct publication *p,
-                                   const struct router_receiver *r, uint8_t qos)
+INLINED struct delivery delivery_of(const struct publication *p,
+                                    const struct router_receiver *r,
+                                    uint8_t qos)
 {
     return (struct delivery){
         .ids = &r->subscription_id,
