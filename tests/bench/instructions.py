@@ -6,8 +6,9 @@ messages. Free of the machine's noise, unlike time.
     tests/bench/instructions.py           prints a table
     tests/bench/instructions.py --check   fails when a row is above its bound
 
-Several threads count together; how many messages travel in one turn changes the
-result by some percent, so bounds are generous."""
+All threads count together. Periodic work grows with the duration of a load, not
+with its messages, so it is subtracted. The number of messages in one event-loop
+iteration still changes the result a little, so bounds are generous."""
 import collections
 import subprocess
 import sys
@@ -18,6 +19,11 @@ import loads
 
 # Where instructions stand. Libraries without symbols have no file, "???".
 Place = collections.namedtuple("Place", "program file function")
+
+# The memory sampler of base/budget.c. It runs by the clock, but an idle period
+# cannot cancel it: a busy node samples more often, and one sample in five
+# seconds costs as much as 600 messages.
+SAMPLER = "sample_locked"
 
 
 def costs(path):
@@ -45,7 +51,14 @@ def costs(path):
 
 
 def total(path):
-    return {"all": sum(n for _, _, n, callee in costs(path) if callee is None)}
+    """All instructions except those of the sampler and of its callees."""
+    count = 0
+    for place, _, n, callee in costs(path):
+        if callee is None:
+            count += n
+        if place.function == SAMPLER:
+            count -= n
+    return {"all": count}
 
 
 class Counted(brokers.Broker):
@@ -54,6 +67,8 @@ class Counted(brokers.Broker):
     def __init__(self, **kind):
         super().__init__("counted", core="", **kind)
         self.dumps = 0
+        self.dumped_at = time.monotonic()
+        self.seconds = 0  # the period that the last dump covers
 
     def config(self):
         path = super().config()
@@ -90,6 +105,8 @@ class Counted(brokers.Broker):
         subprocess.run(["callgrind_control", "-d", str(self.process.pid)],
                        check=True, capture_output=True)
         self.dumps += 1
+        now = time.monotonic()
+        self.seconds, self.dumped_at = now - self.dumped_at, now
         return "%s/callgrind.%d" % (self.dir, self.dumps)
 
     def run(self, arguments, count, read):
@@ -98,12 +115,21 @@ class Counted(brokers.Broker):
         assert not r["violations"], r["violations"]
         return read(self.dump())
 
+    def idle(self, seconds, read):
+        """What the node's timers cost in `seconds`, which may be negative."""
+        time.sleep(abs(seconds))
+        found = read(self.dump())
+        return {key: n * seconds / self.seconds for key, n in found.items()}
+
     def each(self, arguments, few, receivers=1, read=total):
         """{what read() tells apart: how much of it a delivery costs}. The last
         argument of the load wants to know how many messages."""
         less = self.run(arguments, few, read)
+        less_seconds = self.seconds
         more = self.run(arguments, 3 * few, read)
-        return {key: (n - less.get(key, 0)) / (2 * few * receivers)
+        idle = self.idle(self.seconds - less_seconds, read)
+        deliveries = 2 * few * receivers
+        return {key: (n - less.get(key, 0) - idle.get(key, 0)) / deliveries
                 for key, n in more.items()}
 
 
