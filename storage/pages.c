@@ -148,9 +148,9 @@ static bool is_well_formed(const struct walk *w, const struct page *p,
     return end == w->file->page_size;
 }
 
-static int report(const struct walk *w, uint64_t page)
+static int report(const struct walk *w, uint64_t page, bool is_leaf)
 {
-    return w->visitor->damage(w->visitor->ctx, page);
+    return w->visitor->damage(w->visitor->ctx, page, is_leaf);
 }
 
 static int visit_row(const struct walk *w, const struct node *n)
@@ -163,11 +163,11 @@ static int visit_row(const struct walk *w, const struct node *n)
     uint64_t page = number_of(n->data);
     uint8_t *bytes = read_pages(w->file, page, sizeof h + n->header.size);
     if (bytes == NULL) {
-        return report(w, page);
+        return report(w, page, false);
     }
     memcpy(&h, bytes, sizeof h);
     bool sound = h.number == page && (h.flags & PAGE_TYPE) == PAGE_OVERFLOW;
-    int rc = sound ? 0 : report(w, page);
+    int rc = sound ? 0 : report(w, page, false);
     if (rc == 0) {
         rc = v->row(v->ctx, n->key, bytes_of(bytes + sizeof h, n->header.size));
     }
@@ -194,7 +194,7 @@ static int walk_page(const struct walk *w, uint64_t number, unsigned depth,
 {
     struct page p = {.number = number, .leaf = depth == 1};
     bool sound = load_page(w->file, &p) && is_well_formed(w, &p, bounds);
-    int rc = sound ? 0 : report(w, number);
+    int rc = sound ? 0 : report(w, number, p.leaf);
     struct node n;
     for (size_t i = 0; sound && rc == 0 && i < p.count && node_at(w, &p, i, &n);
          i++) {
@@ -224,7 +224,7 @@ int pages_walk(const struct page_file *file, const struct page_tree *tree,
         return 0;
     }
     if (tree->depth == 0 || tree->depth > DEPTH_MAX) {
-        return report(&w, tree->root);
+        return report(&w, tree->root, false);
     }
     return walk_page(&w, tree->root, tree->depth,
                      (struct bounds){0, UINT64_MAX});
@@ -232,7 +232,7 @@ int pages_walk(const struct page_file *file, const struct page_tree *tree,
 
 /* ---- without a tree */
 
-static int skip_damage(void *ctx, uint64_t page)
+static int skip_damage(void *ctx, uint64_t page, bool is_leaf)
 {
     return 0;
 }

@@ -36,8 +36,9 @@ bool pages_open(int fd, struct page_file *file, struct page_roots *roots);
 struct page_visitor {
     /* Both are borrowed for the call, and may be damaged. */
     int (*row)(void *ctx, struct bytes key, struct bytes value);
-    /* A page is malformed or unreadable, so rows may be missing. */
-    int (*damage)(void *ctx, uint64_t page);
+    /* A page is malformed or unreadable, so rows may be missing. `is_leaf`: a
+     * leaf was expected there. */
+    int (*damage)(void *ctx, uint64_t page, bool is_leaf);
     void *ctx;
 };
 

@@ -78,13 +78,20 @@ static bool lacks_rows(const struct rebuild *r, unsigned db)
 
 /* ---- visitors */
 
-static int note_damage(void *ctx, uint64_t page)
+static int note_damage(void *ctx, uint64_t page, bool is_leaf)
 {
     struct rebuild *r = ctx;
     r->damaged = mem_grow(r->damaged, &r->damaged_cap, r->damaged_count + 1,
                           sizeof *r->damaged);
     r->damaged[r->damaged_count++] = page;
     return 0;
+}
+
+/* The unused space of any other page may hold outdated rows with valid
+ * checksums, because LMDB reuses its page buffers. */
+static int note_damaged_leaf(void *ctx, uint64_t page, bool is_leaf)
+{
+    return is_leaf ? note_damage(ctx, page, true) : 0;
 }
 
 static int skip_row(void *ctx, struct bytes key, struct bytes value)
@@ -101,10 +108,10 @@ static int note_database(void *ctx, struct bytes name, struct bytes value)
             memcpy(&d->tree, value.p, sizeof d->tree);
             d->listed = true;
             /* Pages 0 and 1 are the meta pages. */
-            return d->tree.root > 1 ? 0 : note_damage(r, 0);
+            return d->tree.root > 1 ? 0 : note_damage(r, 0, false);
         }
     }
-    return note_damage(r, 0);
+    return note_damage(r, 0, false);
 }
 
 /* The value is a count, and then so many page numbers. */
@@ -221,7 +228,7 @@ static bool read_free_pages(struct rebuild *r, const struct page_tree *tree)
     return walk(r, tree, note_free_pages) == 0 && r->damaged_count == 0;
 }
 
-static int stop_walk(void *ctx, uint64_t page)
+static int stop_walk(void *ctx, uint64_t page, bool is_leaf)
 {
     return ERR_CORRUPT;
 }
@@ -296,11 +303,13 @@ static bool is_damaged(struct rebuild *r)
 
 static int copy_tree(struct rebuild *r, unsigned db)
 {
+    const struct page_visitor copier = {copy_row, note_damaged_leaf, r};
     const struct page_visitor carver = {.row = copy_if_missing, .ctx = r};
     r->current = db;
     r->damaged_count = 0;
     int rc = open_target(r, db);
-    rc = rc != 0 ? rc : walk(r, &r->databases[db].tree, copy_row);
+    rc =
+        rc != 0 ? rc : pages_walk(&r->file, &r->databases[db].tree, 0, &copier);
     for (size_t i = 0; rc == 0 && i < r->damaged_count; i++) {
         rc = pages_carve(&r->file, r->damaged[i], &carver);
     }

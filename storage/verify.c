@@ -24,7 +24,7 @@ static int check_row(void *ctx, struct bytes key, struct bytes value)
                       &value);
 }
 
-static int on_damage(void *ctx, uint64_t page)
+static int on_damage(void *ctx, uint64_t page, bool is_leaf)
 {
     return ERR_CORRUPT;
 }

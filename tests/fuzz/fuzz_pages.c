@@ -22,7 +22,7 @@ static int read_row(void *ctx, struct bytes key, struct bytes value)
     return 0;
 }
 
-static int go_on(void *ctx, uint64_t page)
+static int go_on(void *ctx, uint64_t page, bool is_leaf)
 {
     return 0;
 }

@@ -21,15 +21,20 @@ static struct rand random_source;
 static uint8_t noise[4 * PAGE];
 static struct bytes model[TABLES][KEYS];
 
+static void use_seed(uint64_t seed)
+{
+    rand_seed(&random_source, seed);
+    for (size_t i = 0; i < sizeof noise; i++) {
+        noise[i] = (uint8_t)(1 + rand_below(&random_source, 255));
+    }
+}
+
 static void set_up(void)
 {
     cr_assert_not_null(mkdtemp(directory));
     original = mem_printf("%s/original", directory);
     copy = mem_printf("%s/copy", directory);
-    rand_seed(&random_source, 1);
-    for (size_t i = 0; i < sizeof noise; i++) {
-        noise[i] = (uint8_t)(1 + rand_below(&random_source, 255));
-    }
+    use_seed(1);
 }
 
 static void tear_down(void)
@@ -136,7 +141,7 @@ static bool check_rebuild(off_t at)
     return report.rebuilt;
 }
 
-Test(pages, any_zeroed_sector_costs_only_its_rows_and_they_are_counted)
+static void zero_each_sector(void)
 {
     static const uint8_t zeros[SECTOR];
     struct tables *t = open_state(original);
@@ -156,4 +161,16 @@ Test(pages, any_zeroed_sector_costs_only_its_rows_and_they_are_counted)
     cr_assert_gt(rebuilt, 50);
     (void)close(fd);
     mem_free(file);
+}
+
+Test(pages, any_zeroed_sector_costs_only_its_rows_and_they_are_counted)
+{
+    zero_each_sector();
+}
+
+/* This history leaves outdated rows in the unused space of such a page. */
+Test(pages, no_row_is_taken_from_a_page_that_is_not_a_leaf)
+{
+    use_seed(1001);
+    zero_each_sector();
 }
