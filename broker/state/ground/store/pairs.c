@@ -14,42 +14,62 @@
 _Static_assert(BLOCK_MAX * sizeof(struct pair) == PAGES_BLOCK,
                "a large block has pages of its own");
 
+_Static_assert(offsetof(struct pairs_block, first) == 0,
+               "rank_of() reads a block as its first pair");
+
 /* ---- positions */
+
+/* pair_before() without a branch, which hashes would mispredict. */
+static inline size_t is_before(const void *item, struct pair p)
+{
+    const struct pair *a = item;
+    return (size_t)((a->high < p.high) |
+                    ((a->high == p.high) & (a->low < p.low)));
+}
+
+/* The number of pairs before p, among n sorted ones that are `stride` bytes
+ * apart. Each round reads three, so that their cache misses overlap. */
+static inline size_t rank_of(const void *items, size_t stride, size_t n,
+                             struct pair p)
+{
+    const char *at = items;
+    while (n >= 4) {
+        size_t step = n / 4 * stride;
+        at += step * (is_before(at + step, p) + is_before(at + 2 * step, p) +
+                      is_before(at + 3 * step, p));
+        n -= n / 4 * 3;
+    }
+    size_t rank = (size_t)(at - (const char *)items) / stride;
+    for (size_t i = 0; i < n; i++) {
+        rank += is_before(at + i * stride, p);
+    }
+    return rank;
+}
 
 /* How many blocks begin at or before p. */
 static size_t blocks_upto(const struct pairs *s, struct pair p)
 {
-    size_t low = 0;
-    size_t high = s->block_count;
-    if (high > 0 && !pair_before(p, s->blocks[high - 1].first)) {
-        return high; /* mostly they are added in order */
+    size_t count = s->block_count;
+    if (count == 0 || !pair_before(p, s->blocks[count - 1].first)) {
+        return count; /* mostly they are added in order */
     }
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (pair_before(p, s->blocks[middle].first)) {
-            high = middle;
-        } else {
-            low = middle + 1;
-        }
-    }
-    return low;
+    size_t rank = pair_before(s->blocks[0].first, p)
+                      ? rank_of(s->blocks, sizeof *s->blocks, count, p)
+                      : 0;
+    return rank + !pair_before(p, s->blocks[rank].first);
 }
 
 /* How many pairs of a block are before p. */
 static uint32_t block_before(const struct pairs_block *b, struct pair p)
 {
     const struct pair *pairs = b->pairs + b->start;
-    uint32_t low = 0;
-    uint32_t high = b->len;
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        if (pair_before(pairs[middle], p)) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
+    if (b->len == 0 || !pair_before(b->first, p)) {
+        return 0;
     }
-    return low;
+    if (pair_before(pairs[b->len - 1], p)) {
+        return b->len;
+    }
+    return (uint32_t)rank_of(pairs, sizeof *pairs, b->len, p);
 }
 
 struct pairs_pos pairs_seek(const struct pairs *s, struct pair p)
@@ -187,9 +207,13 @@ static struct pairs_pos split(struct pairs *s, struct pairs_pos pos)
     struct pairs_block *front = &s->blocks[pos.block];
     front->len = BLOCK_MAX / 2;
     back->len = BLOCK_MAX - BLOCK_MAX / 2;
-    memcpy(back->pairs, front->pairs + front->start + front->len,
+    /* Both halves get room at each end, so that a change moves few pairs. */
+    front->start = back->start = BLOCK_MAX / 4;
+    memcpy(back->pairs + back->start, front->pairs + front->len,
            back->len * sizeof *back->pairs);
-    back->first = back->pairs[0];
+    memmove(front->pairs + front->start, front->pairs,
+            front->len * sizeof *front->pairs);
+    back->first = back->pairs[back->start];
     if (pos.at > front->len) {
         pos.block++;
         pos.at -= front->len;
@@ -231,13 +255,18 @@ void pairs_add(struct pairs *s, struct pair p)
         pos = split(s, pos);
     }
     struct pairs_block *b = &s->blocks[pos.block];
-    if (b->start + b->len == b->cap) {
-        block_reserve(s, b, b->len + 1);
+    assert(pos.at == b->len || pair_before(p, b->pairs[b->start + pos.at]));
+    if (b->start > 0 && pos.at < b->len / 2) {
+        struct pair *front = b->pairs + --b->start;
+        memmove(front, front + 1, pos.at * sizeof *front);
+    } else {
+        if (b->start + b->len == b->cap) {
+            block_reserve(s, b, b->len + 1);
+        }
+        struct pair *to = b->pairs + b->start + pos.at;
+        memmove(to + 1, to, (b->len - pos.at) * sizeof *to);
     }
-    struct pair *to = b->pairs + b->start + pos.at;
-    assert(pos.at == b->len || pair_before(p, *to));
-    memmove(to + 1, to, (b->len - pos.at) * sizeof *to);
-    *to = p;
+    b->pairs[b->start + pos.at] = p;
     b->len++;
     b->first = b->pairs[b->start];
     s->count++;
@@ -285,8 +314,9 @@ bool pairs_remove(struct pairs *s, struct pair p)
         block_remove(s, pos.block);
         return true;
     }
-    if (pos.at == 0) {
-        b->start++;
+    if (pos.at <= b->len / 2) {
+        struct pair *front = b->pairs + b->start++;
+        memmove(front + 1, front, pos.at * sizeof *front);
     } else {
         struct pair *at = b->pairs + b->start + pos.at;
         memmove(at, at + 1, (b->len - pos.at) * sizeof *at);
