@@ -34,7 +34,8 @@ static enum word word_of(struct bytes name)
 bool schedule_id_valid(struct bytes id)
 {
     for (size_t i = 0; i < id.len && i < SCHEDULE_ID_MAX; i++) {
-        if (id.p[i] == '\0' || strchr("/;+#", id.p[i]) != NULL) {
+        uint8_t c = id.p[i];
+        if (c == '\0' || c == '/' || c == ';' || c == '+' || c == '#') {
             return false;
         }
     }

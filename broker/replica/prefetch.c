@@ -21,6 +21,8 @@
 #define SLOW_READ_US  30u   /* a slower read may have gone to the disk */
 #define COLD_MS       1000u /* the pool is used for so long after a disk read */
 #define INLINE_BYTES  (1u << 20) /* for one entry; the pool reads the rest */
+/* If so many rows of an entry were cached, apply reads the others itself. */
+#define SAMPLE_IDS 16u
 
 struct fetch_job {
     struct inbox_item item;
@@ -56,6 +58,7 @@ struct prefetch {
     uint64_t scanned; /* log index */
     uint64_t step_ms; /* cluster time of the step that waits; 0: none */
     uint64_t cold_until_ms;
+    bool sampled;    /* apply may have read the disk since the last look */
     long disk_reads; /* of the cluster thread, at the last look */
 };
 
@@ -131,16 +134,21 @@ static bool is_cold(struct prefetch *p)
     return p->cold_until_ms != 0;
 }
 
+static void notice_disk_reads(struct prefetch *p)
+{
+    long before = p->disk_reads;
+    p->disk_reads = own_disk_reads();
+    if (p->disk_reads != before) {
+        p->cold_until_ms = clock_mono_ms() + COLD_MS;
+    }
+}
+
 static size_t read_inline(struct prefetch *p, uint64_t id)
 {
     uint64_t began_us = clock_mono_us();
     size_t bytes = delayed_preload(p->delayed, id);
     if (clock_mono_us() - began_us >= SLOW_READ_US) {
-        long before = p->disk_reads;
-        p->disk_reads = own_disk_reads();
-        if (p->disk_reads != before) {
-            p->cold_until_ms = clock_mono_ms() + COLD_MS;
-        }
+        notice_disk_reads(p);
     }
     return bytes;
 }
@@ -204,6 +212,30 @@ static void want_for(struct prefetch *p, const struct command *c)
     }
 }
 
+static void fetch_for(struct prefetch *p, struct reader *commands,
+                      size_t ids_max, uint64_t index)
+{
+    struct command c;
+    while (p->ids.len / sizeof(uint64_t) < ids_max &&
+           command_next(commands, &c) == 1) {
+        want_for(p, &c);
+    }
+    fetch(p, &p->for_entries, index);
+}
+
+static void scan_entry(struct prefetch *p, struct bytes payload, uint64_t index)
+{
+    struct reader commands = reader_of(payload);
+    if (p->sampled) {
+        notice_disk_reads(p);
+    }
+    fetch_for(p, &commands, SAMPLE_IDS, index);
+    if (is_cold(p) || p->job_count > 0) {
+        fetch_for(p, &commands, SIZE_MAX, index);
+    }
+    p->sampled = reader_left(&commands) > 0;
+}
+
 /* Looks at the entries up to `last` that are in the log, committed or not. */
 static void scan(struct prefetch *p, uint64_t last)
 {
@@ -213,12 +245,7 @@ static void scan(struct prefetch *p, uint64_t last)
     while (p->scanned < last && p->job_count < JOBS_AHEAD &&
            delayed_any_on_disk(p->delayed) &&
            cluster_peek(p->cluster, p->scanned + 1, &payload)) {
-        struct reader commands = reader_of(payload);
-        struct command c;
-        while (command_next(&commands, &c) == 1) {
-            want_for(p, &c);
-        }
-        fetch(p, &p->for_entries, ++p->scanned);
+        scan_entry(p, payload, ++p->scanned);
     }
 }
 

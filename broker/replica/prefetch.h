@@ -1,10 +1,10 @@
 /* Keeps disk reads of delayed messages out of apply.
  *
  * Before a log entry is applied, the messages that it names are read. While the
- * page cache has them, the cluster thread does that itself. Once a read has
- * gone to the disk, a pool of threads takes over for a while, and also reads
- * for the entries that follow. Apply waits for them, but the event loop does
- * not. The same holds for messages that are nearly due.
+ * page cache has them, the cluster thread reads only the first few, as a
+ * sample. Once a read has gone to the disk, a pool of threads takes over for a
+ * while, and also reads for the entries that follow. Apply waits for them, but
+ * the event loop does not. The same holds for messages that are nearly due.
  *
  * This only affects timing: a message that was missed is read by apply.
  * Owner: the cluster thread. The simulator replaces this module. */

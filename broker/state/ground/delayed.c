@@ -16,6 +16,8 @@
 #define SLICE_BYTES (1u << 20)
 #define NEAR_MAX    32768u
 #define NEAR_BYTES  (32u << 20)
+/* Most rows are encoded without growing a buffer of this size. */
+#define USUAL_VALUE_BYTES 512u
 /* What one call may forget. */
 #define FORGET 1024u
 /* A larger message is preloaded into the page cache only. */
@@ -419,6 +421,7 @@ void delayed_add(struct delayed *d, const struct delayed_view *v)
 {
     assert(id_rises(d, v->id));
     struct buf value = {0};
+    (void)buf_reserve(&value, USUAL_VALUE_BYTES);
     delayed_value_encode(&value, v);
     struct item *item = item_new(buf_bytes(&value));
     buf_close(&value);
