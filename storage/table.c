@@ -416,6 +416,12 @@ struct tables_view {
     MDB_txn *txn;
     struct bytes meta;
     uint32_t format;
+    /* The last row of tables_view_get(): callers look first, and then act. */
+    struct {
+        uint8_t table;
+        uint64_t key;
+        struct bytes value; /* NULL: none yet */
+    } last;
 };
 
 /* A transaction can use only the tables that were open when it began. If the
@@ -498,13 +504,24 @@ int tables_view_get(struct tables_view *v, uint8_t table, uint64_t key,
     if (table >= table_count(v->format)) {
         return ERR_NOTFOUND;
     }
+    if (v->last.value.p != NULL && v->last.table == table &&
+        v->last.key == key) {
+        *out = v->last.value;
+        return 0;
+    }
     MDB_val k = env_val(&key, sizeof key);
     MDB_val val;
     int rc = mdb_get(v->txn, v->t->dbs[table], &k, &val);
     if (rc == 0 && val.mv_size >= READ_AHEAD_VALUE_BYTES) {
         read_ahead(&(struct read_ahead){0}, val.mv_data, val.mv_size);
     }
-    return rc != 0 ? env_error(rc) : row_decode(table, key, val, out);
+    rc = rc != 0 ? env_error(rc) : row_decode(table, key, val, out);
+    if (rc == 0) {
+        v->last.table = table;
+        v->last.key = key;
+        v->last.value = *out;
+    }
+    return rc;
 }
 
 /* ---- cursors */
