@@ -14,62 +14,70 @@
 _Static_assert(BLOCK_MAX * sizeof(struct pair) == PAGES_BLOCK,
                "a large block has pages of its own");
 
-_Static_assert(offsetof(struct pairs_block, first) == 0,
-               "rank_of() reads a block as its first pair");
-
 /* ---- positions */
-
-/* pair_before() without a branch, which hashes would mispredict. */
-static inline size_t is_before(const void *item, struct pair p)
-{
-    const struct pair *a = item;
-    return (size_t)((a->high < p.high) |
-                    ((a->high == p.high) & (a->low < p.low)));
-}
-
-/* The number of pairs before p, among n sorted ones that are `stride` bytes
- * apart. Each round reads three, so that their cache misses overlap. */
-static inline size_t rank_of(const void *items, size_t stride, size_t n,
-                             struct pair p)
-{
-    const char *at = items;
-    while (n >= 4) {
-        size_t step = n / 4 * stride;
-        at += step * (is_before(at + step, p) + is_before(at + 2 * step, p) +
-                      is_before(at + 3 * step, p));
-        n -= n / 4 * 3;
-    }
-    size_t rank = (size_t)(at - (const char *)items) / stride;
-    for (size_t i = 0; i < n; i++) {
-        rank += is_before(at + i * stride, p);
-    }
-    return rank;
-}
 
 /* How many blocks begin at or before p. */
 static size_t blocks_upto(const struct pairs *s, struct pair p)
 {
-    size_t count = s->block_count;
-    if (count == 0 || !pair_before(p, s->blocks[count - 1].first)) {
-        return count; /* mostly they are added in order */
+    size_t low = 0;
+    size_t high = s->block_count;
+    if (high > 0 && !pair_before(p, s->blocks[high - 1].first)) {
+        return high; /* mostly they are added in order */
     }
-    size_t rank = pair_before(s->blocks[0].first, p)
-                      ? rank_of(s->blocks, sizeof *s->blocks, count, p)
-                      : 0;
-    return rank + !pair_before(p, s->blocks[rank].first);
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (pair_before(p, s->blocks[middle].first)) {
+            high = middle;
+        } else {
+            low = middle + 1;
+        }
+    }
+    return low;
 }
 
-/* How many pairs of a block are before p. */
-static uint32_t block_before(const struct pairs_block *b, struct pair p)
+/* Where p would be in a block whose pairs are spread evenly, as hashes and ids
+ * are. p is after the block's first pair. */
+static uint32_t block_guess(const struct pairs *s, size_t block, struct pair p)
 {
-    const struct pair *pairs = b->pairs + b->start;
+    const struct pairs_block *b = &s->blocks[block];
+    uint64_t end =
+        block + 1 < s->block_count ? b[1].first.high : pairs_last(s)->high;
+    if (p.high >= end) {
+        return b->len - 1;
+    }
+    double part =
+        (double)(p.high - b->first.high) / (double)(end - b->first.high);
+    return (uint32_t)(part * (b->len - 1));
+}
+
+/* How many pairs of a block are before p. The search spreads out from a guess,
+ * because a block is rarely in the CPU's cache. */
+static uint32_t block_before(const struct pairs *s, size_t block, struct pair p)
+{
+    const struct pairs_block *b = &s->blocks[block];
     if (b->len == 0 || !pair_before(b->first, p)) {
         return 0;
     }
-    if (pair_before(pairs[b->len - 1], p)) {
-        return b->len;
+    const struct pair *pairs = b->pairs + b->start;
+    uint32_t low = 0;
+    uint32_t high = b->len;
+    uint32_t at = block_guess(s, block, p);
+    for (uint32_t i = at > 12 ? at - 12 : 0; i <= at + 12 && i < high; i += 4) {
+        __builtin_prefetch(&pairs[i]); /* the guess is seldom further off */
     }
-    return (uint32_t)rank_of(pairs, sizeof *pairs, b->len, p);
+    for (uint32_t step = 8; low < high; step *= 2) {
+        if (pair_before(pairs[at], p)) {
+            low = at + 1;
+            at += step;
+        } else {
+            high = at;
+            at = at > step ? at - step : high;
+        }
+        if (at < low || at >= high) {
+            at = low + (high - low) / 2;
+        }
+    }
+    return low;
 }
 
 struct pairs_pos pairs_seek(const struct pairs *s, struct pair p)
@@ -79,7 +87,7 @@ struct pairs_pos pairs_seek(const struct pairs *s, struct pair p)
         return (struct pairs_pos){0};
     }
     const struct pairs_block *b = &s->blocks[upto - 1];
-    uint32_t at = block_before(b, p);
+    uint32_t at = block_before(s, upto - 1, p);
     return at < b->len ? (struct pairs_pos){.block = upto - 1, .at = at}
                        : (struct pairs_pos){.block = upto};
 }
@@ -250,7 +258,7 @@ void pairs_add(struct pairs *s, struct pair p)
     }
     size_t upto = blocks_upto(s, p);
     struct pairs_pos pos = {.block = upto == 0 ? 0 : upto - 1};
-    pos.at = block_before(&s->blocks[pos.block], p);
+    pos.at = block_before(s, pos.block, p);
     if (s->blocks[pos.block].len == BLOCK_MAX) {
         pos = split(s, pos);
     }
