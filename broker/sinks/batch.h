@@ -13,7 +13,7 @@ struct sink_batch_buffer {
     struct sink_publisher *publishers;
     struct sink_attempt *attempts;
     char (*ids)[2][SINK_ID_SIZE]; /* the id, and the original one */
-    size_t cap; /* of those arrays */
+    size_t cap;                   /* of those arrays */
     struct sink_property *properties;
     size_t property_count, property_cap;
 };

@@ -23,7 +23,7 @@ struct sink_definition {
     json_t *secret_files; /* see secrets.h; owned; may be NULL */
     bool ordered;
     uint32_t batch_size, retry_min_ms, retry_max_ms;
-    uint32_t max_attempts; /* 0: no limit */
+    uint32_t max_attempts;      /* 0: no limit */
     uint32_t batch_interval_ms; /* 0: a batch never waits to fill */
 };
 

@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 struct cluster_calendar {
-    int64_t skew_ms;    /* calendar - cluster time */
+    int64_t skew_ms; /* calendar - cluster time */
     /* How far the clocks were recently set back: in all, and the last time. */
     int64_t setbacks_ms[2];
     bool holds_outage; /* an earlier outage awaits confirmation */

@@ -21,10 +21,9 @@ struct places {
 
 static inline struct places places_of(const struct offline_options *opt)
 {
-    return (struct places){
-        .log = mem_printf("%s/log", opt->data_dir),
-        .state = mem_printf("%s/state", opt->data_dir),
-        .staging = mem_printf("%s/staging", opt->data_dir)};
+    return (struct places){.log = mem_printf("%s/log", opt->data_dir),
+                           .state = mem_printf("%s/state", opt->data_dir),
+                           .staging = mem_printf("%s/staging", opt->data_dir)};
 }
 
 static inline void places_free(struct places *p)

@@ -147,7 +147,8 @@ class PathsTest(IdentityCase):
             for msgid in {*listed[:2], listed[-1]}:
                 self.assertEqual(self.call("DELETE", f"{group}/messages/{msgid}")["deleted"], 1)
                 self.call("DELETE", f"{group}/messages/{msgid}", status=404)
-            whole, = {item["id"] for item in self.received() if item["id"][16:].upper() == listed[2]}
+            whole, = {item["id"] for item in self.received()
+                      if item["id"][16:].upper() == listed[2]}
             self.assertEqual(self.call("DELETE", f"{group}/messages/{whole}")["deleted"], 1)
 
     @tier.deep_only

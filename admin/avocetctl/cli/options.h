@@ -54,11 +54,11 @@ enum option_id {
 };
 
 /* A set of options is a uint64_t with one bit for each. */
-#define OPTION_BIT(id) (UINT64_C(1) << (id))
-#define OPTION(name)   OPTION_BIT(OPTION_##name)
-#define OPTIONS_GLOBAL (OPTION(PAGE) - 1)
+#define OPTION_BIT(id)   (UINT64_C(1) << (id))
+#define OPTION(name)     OPTION_BIT(OPTION_##name)
+#define OPTIONS_GLOBAL   (OPTION(PAGE) - 1)
 #define OPTIONS_DELETION (OPTION(DRY_RUN) | OPTION(YES))
-#define OPTIONS_PAGING (OPTION(PAGE) | OPTION(LIMIT))
+#define OPTIONS_PAGING   (OPTION(PAGE) | OPTION(LIMIT))
 
 struct option_spec {
     const char *name;

@@ -21,9 +21,10 @@
  *   longer. The latter doubles each time. So a consumer that waits for a batch
  *   gets it.
  *
- * A lost connection turns fragile jobs (share_job.h) into dead letters, so speed
- * and distance do not raise their window above 2. Only signs that the consumer
- * needs more do: an acknowledgement out of order, and the silence rule.
+ * A lost connection turns fragile jobs (share_job.h) into dead letters, so
+ * speed and distance do not raise their window above 2. Only signs that the
+ * consumer needs more do: an acknowledgement out of order, and the silence
+ * rule.
  *
  * Pure: `now_ms` is any monotonic clock. Owner: the caller's thread. */
 #ifndef BROKER_SESSION_FLOW_JOB_WINDOW_H

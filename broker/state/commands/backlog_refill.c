@@ -165,9 +165,9 @@ bool refill_is_sought(const struct lane *lane, const struct lane_record *record,
 {
     struct lane_job job;
     uint64_t msgid = identity_number(record->message.publisher, record->id);
-    return search->id != 0 && (search->id == msgid ||
-                               (lane_job_decode(&job, lane, record->note) &&
-                                search->id == job.id));
+    return search->id != 0 &&
+           (search->id == msgid || (lane_job_decode(&job, lane, record->note) &&
+                                    search->id == job.id));
 }
 
 /* Ends a search on all lanes of its group. */

@@ -28,7 +28,7 @@ struct clock_sweep {
 struct machine_clock {
     bool observed; /* a leader has compared the calendar with the clocks */
     struct calendar calendar;
-    int64_t recent_ms;   /* see machine_clock_recent() */
+    int64_t recent_ms; /* see machine_clock_recent() */
     int64_t last_step_ms;
     uint64_t stepped_ms; /* cluster time of the last step */
     int64_t held_ms;     /* a jump forward that awaits confirmation; 0: none */

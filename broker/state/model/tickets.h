@@ -14,10 +14,10 @@
 struct machine;
 
 struct ticket {
-    uint64_t id;   /* 0: unused */
-    uint64_t done; /* letters that were replayed, or jobs that were found */
+    uint64_t id;     /* 0: unused */
+    uint64_t done;   /* letters that were replayed, or jobs that were found */
     uint64_t denied; /* letters whose publisher is not authorized */
-    bool full;     /* a letter stayed because its queue is at a limit */
+    bool full;       /* a letter stayed because its queue is at a limit */
 };
 
 struct ticket_outcome {

@@ -17,7 +17,7 @@ struct oauth2_settings {
     const char *token_url; /* NULL: OAuth 2 is not used */
     const char *client_id, *client_secret;
     const char *scope, *audience, *resource, *cafile; /* each may be NULL */
-    bool credentials_in_body;              /* else in Basic authentication */
+    bool credentials_in_body; /* else in Basic authentication */
 };
 
 struct oauth2_token {

@@ -22,7 +22,7 @@ struct http_encoding {
     const char *end;
     /* Does the start of a 2xx response say that messages were dropped? */
     bool (*is_partial)(struct bytes response);
-    const char *default_path; /* for a URL without a path */
+    const char *default_path;        /* for a URL without a path */
     bool gateway_errors_are_outages; /* 502 and 504, like 503 */
 };
 

@@ -8,15 +8,15 @@
 
 #include "base/rand.h"
 
-#define CLIENTS      6u
-#define CONNS        400u
-#define SEQS         4096u
-#define LEVEL_2_SEED 10000u /* from this seed on; with lanes */
-#define LEVEL_3_SEED 20000u /* from this seed on; rises in the middle */
-#define LEVEL_4_SEED 30000u /* the same; durable_queues goes on and off */
+#define CLIENTS        6u
+#define CONNS          400u
+#define SEQS           4096u
+#define LEVEL_2_SEED   10000u /* from this seed on; with lanes */
+#define LEVEL_3_SEED   20000u /* from this seed on; rises in the middle */
+#define LEVEL_4_SEED   30000u /* the same; durable_queues goes on and off */
 #define FULL_DISK_SEED 90000u /* the same; the disk is often full */
-#define KNOWN        512u   /* sessions; the oldest are over */
-#define JOBS_KNOWN   16u    /* the latest assignments and notices */
+#define KNOWN          512u   /* sessions; the oldest are over */
+#define JOBS_KNOWN     16u    /* the latest assignments and notices */
 
 struct conn {
     bool used, open, closing;
@@ -168,7 +168,8 @@ static void rebase(struct effect *e)
         return;
     }
     struct known *k = known_of(e->session);
-    if (k->last == 0 && e->seq - k->base - 1 >= SEQS / 2 && w->f->at.level >= 4) {
+    if (k->last == 0 && e->seq - k->base - 1 >= SEQS / 2 &&
+        w->f->at.level >= 4) {
         k->base = e->seq - SEQS / 8; /* lower ones may follow a return */
     }
     e->seq -= k->base;

@@ -35,7 +35,7 @@ struct sim_reader {
 
 struct streams_run {
     bool trims; /* the stream's limit is so low that readers are overtaken */
-    uint64_t index; /* of the last entry that any node has applied */
+    uint64_t index;  /* of the last entry that any node has applied */
     int64_t skew_ms; /* of the calendar, at that entry */
     uint64_t published;
     struct logged_message log[STREAMS_MESSAGES_MAX];
