@@ -242,3 +242,25 @@ Test(schedule, a_repeating_schedule_may_begin_long_ago)
     cr_assert_not(schedule_is_too_old(UINT64_C(1700000000000), true, NOW_MS));
     cr_assert(schedule_is_too_old(UINT64_C(63072000000), true, NOW_MS));
 }
+
+Test(schedule, once_is_a_boolean_that_needs_a_name)
+{
+    struct topic_publish p;
+    cr_assert_eq(parse(&p, "$delayed/5;id=a;once/t"), 0);
+    cr_assert(p.once);
+    cr_assert_eq(parse(&p, "$delayed/5;once=false/t"), 0);
+    cr_assert_not(p.once);
+    cr_assert(takes(&p, "$delayed/5;id=a/t", PAIRS("delayed-once", "true")));
+    cr_assert(p.once);
+    cr_assert_eq(parse(&p, "$delayed/5;once/t"), -REASON_TOPIC_NAME_INVALID);
+    cr_assert_not(takes(&p, "$delayed/5;id=a/t", PAIRS("delayed-once", "1")));
+    cr_assert_not(
+        takes(&p, "$delayed/5;id=a;once/t", PAIRS("delayed-once", "false")));
+}
+
+Test(schedule, without_user_properties_the_topic_decides)
+{
+    struct topic_publish p;
+    cr_assert(takes(&p, "$delayed/5;id=a;every=60/t", PAIRS(NULL)));
+    expect(&p, "a", 60, 0, 0);
+}

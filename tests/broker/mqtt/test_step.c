@@ -157,3 +157,26 @@ Test(step, the_codes_of_the_two_final_outcomes_are_unique)
         cr_assert_not_null(step_refusal_text(r));
     }
 }
+
+Test(step, a_misspelt_cancellation_is_refused_only_with_a_key)
+{
+    const struct bytes topic = bytes_str("a");
+    cr_assert_eq(parse(LIST("delayed_cancel", "n")), STEP_OK);
+    cr_assert_eq(step_check(&step, topic, 1), STEP_OK);
+    cr_assert_eq(step_set_key(&step, bytes_str("k")), STEP_OK);
+    cr_assert_eq(step_check(&step, topic, 1), STEP_MISSPELT);
+    cr_assert_eq(step_set_cancel(&step, bytes_str("n")), STEP_OK);
+    cr_assert_eq(step_check(&step, topic, 1), STEP_OK);
+    cr_assert_eq(parse(LIST("dedupId", "k")), STEP_OK);
+    cr_assert_eq(step_check(&step, topic, 1), STEP_OK);
+    cr_assert_eq(parse(LIST("dedupId", "k", "delayedCancel", "n")), STEP_OK);
+    cr_assert_eq(step_check(&step, topic, 1), STEP_MISSPELT);
+}
+
+Test(step, the_key_is_found_by_its_exact_name)
+{
+    struct bytes key = step_key_of(LIST("a", "b", "dedup-id", "k"));
+    cr_assert(bytes_equal_str(key, "k"));
+    key = step_key_of(LIST("dedup_id", "k", "origin-dedup-id", "k"));
+    cr_assert_eq(key.len, 0);
+}
