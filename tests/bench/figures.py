@@ -22,6 +22,7 @@ import durable
 import history_cost
 import loads
 import mosquitto
+import queue_cost
 import rabbitmq
 import sinks
 import steps
@@ -288,6 +289,9 @@ def sink_rate(kind, per_s, options):
 def features(options):
     yield ["Feature", "Result"]
     seconds = 2 * options.seconds  # so that keys expire, too
+    yield with_and_without(
+        "[`durable_queues`](shared-subscriptions.md) for clean-session consumers, three nodes",
+        lambda is_on: queue_cost.measure(3, is_on, seconds), options)
     yield with_and_without(
         "A [deduplication key](exactly-once.md) on every message, three nodes",
         lambda is_on: steps.measure(3, "avocet", ["--dedup"] * is_on, seconds), options)
