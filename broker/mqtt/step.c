@@ -67,6 +67,32 @@ static const struct {
     [STEP_READDRESSED] = {REASON_IMPLEMENTATION_SPECIFIC,
                           "delayed-cancel: this key and payload were already "
                           "accepted for another topic"},
+    [STEP_BAD_REQUIRED] = {REASON_TOPIC_NAME_INVALID,
+                           "job-required must be true, requires dedup-id, and "
+                           "cannot be used with $delayed"},
+    [STEP_NO_GROUP] = {REASON_TOPIC_NAME_INVALID,
+                       "job-required: no group stores this topic; start a "
+                       "consumer or declare the group"},
+    [STEP_JOBS_NEED_LEVEL] = {REASON_QUOTA_EXCEEDED,
+                              "$job/retry, $job/fail and job-required require "
+                              "feature level 4; upgrade all nodes"},
+    [STEP_BAD_JOB_TOPIC] = {REASON_TOPIC_NAME_INVALID,
+                            "use $job/retry/JOB-ID or $job/fail/JOB-ID, with "
+                            "the job-id of a delivery"},
+    [STEP_BAD_ATTEMPT] = {REASON_TOPIC_NAME_INVALID,
+                          "job-attempt must be given once, as in the delivery"},
+    [STEP_BAD_DELAY] =
+        {REASON_TOPIC_NAME_INVALID,
+         "only $job/retry takes a delay: one job-delay-ms from 0 to 86400000"},
+    [STEP_JOB_NOT_HELD] = {REASON_NOT_AUTHORIZED,
+                           "this connection does not hold the job; retry or "
+                           "fail a job before you acknowledge it"},
+    [STEP_JOB_AMBIGUOUS] =
+        {REASON_TOPIC_NAME_INVALID,
+         "this may repeat the request for an earlier attempt; add job-attempt"},
+    [STEP_JOB_QOS2] = {REASON_TOPIC_NAME_INVALID,
+                       "retrying a QoS 2 job requires redeliver_qos2; set it, "
+                       "or use $job/fail"},
 };
 
 uint8_t step_refusal_code(enum step_refusal refusal)

@@ -60,6 +60,7 @@ static void collect_logged(struct subscribing *s, struct buf *list)
             .retain_handling = f->retain_handling,
             .subscription_id = f->subscription_id,
             .offset = f->offset,
+            .jobs = f->jobs,
         };
         command_filter_put(list, &cf);
     }

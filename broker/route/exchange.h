@@ -128,10 +128,12 @@ struct exchange_filter {
                      others must know */
     uint32_t subscription_id;
     uint64_t offset; /* of a stream; see broker/mqtt/stream_filter.h */
+    struct job_options jobs;
     uint8_t reason; /* in: >= 0x80: refused by the worker already, skip */
 };
 struct exchange_subscribe {
     struct inbox_item item;
+    const char *refusal; /* a constant reason string for SUBACK, or NULL */
     unsigned worker;
     uint64_t conn, session;
     bool durable;

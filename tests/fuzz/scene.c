@@ -160,6 +160,11 @@ static struct command_ack report_of(const struct machine *m, struct cue *c)
         report.job = e->row.key;
         report.number = e->number - (c->how >> 6);
     }
+    if (report.kind == REPORT_TIMED_OUT && c->which >= 128) {
+        report.kind = REPORT_FAILED;
+        report.failure = (struct job_failure){(enum job_action)(c->which % 3),
+                                              c->which & 12u, bytes_str("why")};
+    }
     command_report_put(&c->list, &report);
     return (struct command_ack){.ranges = buf_bytes(&c->list), .count = 1};
 }

@@ -179,6 +179,19 @@ void returns_post_now(struct session *s)
     }
 }
 
+void returns_post_awaited(struct session *s, uint32_t slot)
+{
+    struct host_state *st = host_state(s->host);
+    struct buf reports = st->ranges;
+    const struct command c = {.type = COMMAND_ACK,
+                              .ack = {buf_bytes(&reports), st->range_count}};
+    st->ranges = (struct buf){0};
+    st->range_count = 0;
+    batch_add(s->host, s->conn, &c, BATCH_PUBLISH, slot);
+    batch_post(s->host); /* later acknowledgements must not overtake it */
+    buf_close(&reports);
+}
+
 /* The estimate rises faster than it falls: too small an allowance leaves the
  * consumer idle, while too large a one costs little. */
 static void note_commit_time(struct host_state *st, uint64_t elapsed_ms)
@@ -245,6 +258,12 @@ static __attribute__((noinline)) void
 report_job(struct session *s, const struct inflight_entry *e, bool rejected)
 {
     const struct held_job *job = e->job;
+    if (job->failed) {
+        if (job->seq != 0) {
+            returns_add(s, job->seq, COMMAND_ACK_REFUSED); /* frees it */
+        }
+        return;
+    }
     if (rejected && job->list->ordered && !e->revoked) {
         job_report_return(job->list); /* later jobs may have the same key */
     }

@@ -3,6 +3,7 @@
 #include "broker/state/commands/subscribe.h"
 
 #include "base/mem.h"
+#include "broker/mqtt/job_request.h"
 #include "broker/state/commands/handlers.h"
 #include "broker/state/commands/streams.h"
 #include "broker/state/ground/groups/jobs.h"
@@ -74,6 +75,9 @@ static uint8_t join(struct machine *m, struct session *s,
     if ((s->row.key & MACHINE_VOLATILE_BIT) != 0) {
         /* A replay of the log knows nothing of its OPEN. */
         options.receive_max = UINT16_MAX;
+    }
+    if (machine_level(m) >= JOB_REQUEST_LEVEL) {
+        options.jobs = c->jobs;
     }
     options.row.volatile_row = session_volatile(s) || m->volatile_apply;
     /* Both are taken always: which ids follow must not depend on groups of

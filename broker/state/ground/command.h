@@ -141,6 +141,7 @@ struct command_filter {
     uint8_t retain_handling;
     uint32_t subscription_id; /* 0: none */
     uint64_t offset; /* of a stream; needs machine level 3 unless it is 0 */
+    struct job_options jobs; /* need machine level 4 */
 };
 struct command_subscribe {
     uint64_t session;

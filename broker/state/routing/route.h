@@ -19,6 +19,7 @@ struct route_context {
     bool step;
     /* With `step`: a connected subscriber may get the message instead. */
     bool needs_no_queue;
+    bool needs_group;   /* with `step`: that queue must be a durable group */
     bool completes_job; /* with `step` */
     bool settles;       /* it cancels a time-out, and may use the reserve */
     bool conditional;   /* with `step`: it has job-ack or delayed-cancel */
@@ -32,6 +33,7 @@ struct route_result {
     uint8_t reason;        /* for the publisher */
     bool routed;           /* false: refused as a whole */
     bool missed;           /* a queue was at its bound */
+    bool lacks_group;      /* refused because of `needs_group` */
     uint32_t fanout_bytes; /* see struct machine_result */
 };
 

@@ -125,16 +125,19 @@ static void do_subscribe(void)
         return;
     }
     struct buf list = {0};
-    const struct command_filter filter = {.full = any_filter(),
-                                          .qos = (uint8_t)below(3),
-                                          .no_local = below(4) == 0,
-                                          .retain_as_published = below(2) == 0,
-                                          .retain_handling = (uint8_t)below(3),
-                                          .subscription_id =
-                                              (uint32_t)below(3),
-                                          .offset = w->f->at.level >= 3
-                                                        ? any_offset()
-                                                        : 0};
+    struct job_options jobs = {0};
+    if (w->f->at.level >= 4 && below(4) == 0) {
+        jobs = (struct job_options){(uint16_t)below(4), true};
+    }
+    const struct command_filter filter = {
+        .full = any_filter(),
+        .jobs = jobs,
+        .qos = (uint8_t)below(3),
+        .no_local = below(4) == 0,
+        .retain_as_published = below(2) == 0,
+        .retain_handling = (uint8_t)below(3),
+        .subscription_id = (uint32_t)below(3),
+        .offset = w->f->at.level >= 3 ? any_offset() : 0};
     command_filter_put(&list, &filter);
     struct buf names = {0};
     buf_add_blob(&names, any_filter());
@@ -285,7 +288,9 @@ static void do_report(void)
     uint32_t count = 1 + (uint32_t)below(3);
     for (uint32_t i = 0; i < count; i++) {
         const struct command_report report = {
-            .kind = (enum report_kind)below(REPORT_RIGHTS + 1),
+            .kind = (enum report_kind)below(REPORT_FAILED + 1),
+            .failure = {(enum job_action)below(JOB_FAIL + 1),
+                        (uint32_t)below(4) * 700, bytes_of("why", below(4))},
             .session = job->session,
             .conn = job->conn,
             .member = below(10) == 0 ? 0 : job->member,

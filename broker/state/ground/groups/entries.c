@@ -96,6 +96,7 @@ void groups_entry_free(struct groups *gs, struct group_entry *e)
     body_unref_queued(gs->bodies, e->body);
     mem_free(e->seen);
     mem_free(e->refused);
+    mem_free(e->error);
     mem_free(e);
 }
 

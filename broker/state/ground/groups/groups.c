@@ -58,6 +58,7 @@ void groups_destroy(struct groups *gs)
     struct group_entry *e = NULL;
     while ((e = id_index_next(&gs->entries, &cursor)) != NULL) {
         mem_free(e->seen);
+        mem_free(e->error);
         mem_free(e->refused);
         mem_free(e);
     }
@@ -522,6 +523,7 @@ void groups_member_set(struct group_member *m, const struct group_member *o)
     m->subscription_id = o->subscription_id;
     m->receive_max = o->receive_max;
     m->identity = o->identity;
+    m->jobs = o->jobs;
 }
 
 void groups_member_link(struct groups *gs, struct group *g,
@@ -590,7 +592,7 @@ struct group_member *groups_join(struct groups *gs, uint64_t group_id,
     if (stored) {
         rows_persist(gs->rows, &m->row);
     }
-    if (m->durable || g->policy.linger_s != 0) {
+    if (m->durable || g->policy.linger_s != 0 || job_options_are_set(m->jobs)) {
         durable_set(gs, g);
     }
     groups_linger_cancel(gs, g);

@@ -17,6 +17,7 @@
 
 #include "base/wheel.h"
 #include "broker/mqtt/share.h"
+#include "broker/mqtt/share_job.h"
 #include "broker/state/ground/groups/gate.h"
 #include "broker/state/ground/groups/stream.h"
 #include "broker/state/ground/store/bodies.h"
@@ -70,7 +71,7 @@ enum letter_reason {
 struct letter_cause {
     enum letter_reason reason;
     uint64_t session;   /* had the entry last; 0: none */
-    struct bytes error; /* of a sink's destination; may be empty */
+    struct bytes error; /* of a consumer or a destination; may be empty */
 };
 
 /* Of this node's life: in no row, so that replicas may differ. */
@@ -121,6 +122,7 @@ struct group_member {
     uint64_t assigned_bytes;         /* message_size() of `assigned` */
     uint32_t subscription_id;
     uint32_t receive_max;
+    struct job_options jobs;
     uint32_t assigned; /* unacknowledged messages of a durable group */
     uint32_t offers;   /* of those, the ones that its node has not claimed */
     uint8_t qos;       /* granted */
@@ -179,6 +181,7 @@ struct group_entry {
     struct group_key *key;       /* see key.h; not once it is stuck */
     struct group_seen *seen;     /* who may have had it; NULL: nobody */
     struct group_seen *refused;  /* who has no right to it; NULL: nobody */
+    char *error;                 /* see groups_last_error(); may be NULL */
     uint64_t assigned_ms;        /* to `member`; if deferred, until when */
     uint64_t number;             /* see share_job; 0: the groups time it */
     uint64_t due_ms;             /* see struct group_origin */
@@ -375,6 +378,7 @@ enum group_notice {
 enum group_failure {
     GROUP_FAILURE_TIMED_OUT,
     GROUP_FAILURE_REJECTED,
+    GROUP_FAILURE_REPORTED,  /* with groups_last_error() */
     GROUP_FAILURE_LOST,      /* with its connection */
     GROUP_FAILURE_WITHDRAWN, /* for any other reason */
 };

@@ -1,5 +1,8 @@
 /* What comes back from members unacknowledged: it is retried, or it ends as a
  * dead letter. */
+#include "base/mem.h"
+#include "broker/mqtt/job_request.h"
+#include "broker/state/ground/groups/failures.h"
 #include "broker/state/ground/groups/internal.h"
 
 static void bury(struct groups *gs, struct group_entry *e,
@@ -41,7 +44,7 @@ void groups_entry_bury(struct groups *gs, struct group_entry *e,
     } else if (reason == LETTER_UNCONFIRMED) {
         groups_incident_note(e->group, GROUP_INCIDENT_UNCONFIRMED);
     }
-    bury(gs, e, &(struct letter_cause){.reason = reason, .session = session});
+    bury(gs, e, &(struct letter_cause){reason, session, groups_last_error(e)});
 }
 
 void groups_entry_defer(struct groups *gs, struct group_entry *e,
@@ -296,6 +299,65 @@ void groups_nack(struct groups *gs, struct group_entry *e, uint64_t session)
         groups_entry_bury(gs, e, LETTER_REJECTED, session);
     }
     go_on(gs, m);
+}
+
+/* Each length of delay may need a retry lane, and a group has few. The jobs
+ * that wait when its first one opens move in order, so their delays can be
+ * exact. */
+static uint64_t fit_delay_ms(const struct group *g, uint32_t delay_ms)
+{
+    static const uint32_t steps_s[] = {
+        1, 2, 5, 10, 30, 60, 120, 300, 600, 1800, 3600, 10800, 21600, 43200};
+    if (g->sides == NULL || g->sides->retries.count == 0) {
+        return delay_ms;
+    }
+    for (size_t i = 0; i < sizeof steps_s / sizeof *steps_s; i++) {
+        if (delay_ms <= steps_s[i] * 1000) {
+            return steps_s[i] * UINT64_C(1000);
+        }
+    }
+    return JOB_DELAY_MAX_MS;
+}
+
+static void retry_after(struct groups *gs, struct group_entry *e,
+                        uint64_t session, uint32_t delay_ms)
+{
+    groups_seen_add(e, session);
+    if (delay_ms == 0) {
+        groups_entry_wait(gs, e);
+        return;
+    }
+    e->group->counts.retried++;
+    groups_entry_defer(gs, e, fit_delay_ms(e->group, delay_ms));
+}
+
+void groups_fail(struct groups *gs, struct group_entry *e,
+                 const struct job_failure *failure)
+{
+    struct group_member *m = e->member;
+    struct bytes error = failure->error;
+    uint32_t max = groups_max_deliveries(e->group);
+    rows_touch(gs->rows, &e->row);
+    mem_free(e->error);
+    e->error =
+        error.len > 0 ? mem_strndup((const char *)error.p, error.len) : NULL;
+    bool is_qos2 = may_return(gs, e, GROUP_CAUSE_FAILED) == GROUP_RETURN_NOT;
+    if (is_qos2) {
+        gs->events.detach(gs->events.ctx, e);
+    }
+    groups_entry_ungive(e);
+    report_failure(gs, e, m->session, GROUP_FAILURE_REPORTED);
+    e->answered |= e->seen == NULL;
+    if (failure->action == JOB_FAIL ||
+        (is_qos2 && !e->group->policy.redeliver_qos2)) {
+        groups_entry_bury(gs, e, LETTER_REJECTED, m->session);
+    } else if (failure->action == JOB_RETRY_AFTER &&
+               (max == 0 || e->deliveries < max)) {
+        retry_after(gs, e, m->session, failure->delay_ms);
+    } else {
+        entry_return(gs, e, m->session, GROUP_CAUSE_FAILED, NULL);
+    }
+    groups_member_review(m);
 }
 
 void groups_unsent(struct groups *gs, struct group_entry *e, uint64_t session)
