@@ -51,22 +51,12 @@ static void note(struct machine *m, struct history_record *record)
     memcpy(out->data + start, &header, sizeof header);
 }
 
-/* An API caller's names are stored as CALLER/NAME. */
-static struct bytes name_of(const struct delayed_view *timer)
-{
-    size_t at = timer->name.len;
-    while (at > 0 && timer->name.p[at - 1] != '/') {
-        at--;
-    }
-    return at == 0 ? timer->name
-                   : bytes_of(timer->name.p + at, timer->name.len - at);
-}
-
 struct bytes history_tag(const struct machine *m, uint8_t *out,
                          const struct delayed_view *timer)
 {
     return machine_level(m) >= HISTORY_LEVEL
-               ? timer_tag_encode(out, name_of(timer), timer->id)
+               ? timer_tag_encode(out, delayed_short_name(timer->name),
+                                  timer->id)
                : (struct bytes){0};
 }
 
@@ -79,7 +69,7 @@ void history_note_timer(struct machine *m, const struct delayed_view *timer,
     }
     record.of_timer = true;
     record.timer_id = timer->id;
-    record.name = name_of(timer);
+    record.name = delayed_short_name(timer->name);
     record.topic = timer->message.topic;
     history_record_set_properties(&record, timer->message.properties);
     record.owner = delayed_owner_of(timer).name;

@@ -11,6 +11,11 @@
 #define BLOCK_MAX 512u
 #define BLOCK_MIN 4u /* a small set is small */
 
+/* For the search within a block, in pairs. */
+#define GUESS_ERROR      12u /* block_guess() is seldom further off */
+#define CACHE_LINE_PAIRS 4u
+#define FIRST_STEP       8u /* away from the guess; each further one doubles */
+
 _Static_assert(BLOCK_MAX * sizeof(struct pair) == PAGES_BLOCK,
                "a large block has pages of its own");
 
@@ -62,10 +67,11 @@ static uint32_t block_before(const struct pairs *s, size_t block, struct pair p)
     uint32_t low = 0;
     uint32_t high = b->len;
     uint32_t at = block_guess(s, block, p);
-    for (uint32_t i = at > 12 ? at - 12 : 0; i <= at + 12 && i < high; i += 4) {
-        __builtin_prefetch(&pairs[i]); /* the guess is seldom further off */
+    for (uint32_t i = at > GUESS_ERROR ? at - GUESS_ERROR : 0;
+         i <= at + GUESS_ERROR && i < high; i += CACHE_LINE_PAIRS) {
+        __builtin_prefetch(&pairs[i]);
     }
-    for (uint32_t step = 8; low < high; step *= 2) {
+    for (uint32_t step = FIRST_STEP; low < high; step *= 2) {
         if (pair_before(pairs[at], p)) {
             low = at + 1;
             at += step;
