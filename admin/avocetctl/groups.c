@@ -283,18 +283,27 @@ static void print_change(const struct control *c, const json_t *response,
                "publish to their topics)\n",
                denied);
     }
+    json_int_t ambiguous =
+        json_integer_value(json_object_get(response, "ambiguous"));
+    if (ambiguous > 0) {
+        printf(
+            "ambiguous: %" JSON_INTEGER_FORMAT
+            " (a replay leaves messages with $delayed or $dedup; publish them "
+            "again if they are still needed, and delete them from the list)\n",
+            ambiguous);
+    }
     json_int_t remaining =
         json_integer_value(json_object_get(response, "remaining"));
     if (json_is_true(json_object_get(response, "group_full"))) {
         printf("remaining: %" JSON_INTEGER_FORMAT " (the group is full; replay "
                "again when it has room)\n",
                remaining);
-    } else if (c->all && remaining > denied &&
+    } else if (c->all && remaining > denied + ambiguous &&
                strchr(c->words[0], '/') == NULL && /* it is no group */
                !json_is_true(json_object_get(response, "pending"))) {
         printf("remaining: %" JSON_INTEGER_FORMAT " (start a subscriber for "
                "their topics, and replay again)\n",
-               remaining - denied);
+               remaining - denied - ambiguous);
     }
 }
 
@@ -481,6 +490,14 @@ static json_int_t integer_of(const json_t *object, const char *name)
     return json_integer_value(json_object_get(object, name));
 }
 
+/* Adds the count of earlier batches to a response that has this field. */
+static void carry_count(json_t *response, const json_t *total, const char *name)
+{
+    (void)json_integer_set(json_object_get(response, name),
+                           integer_of(response, name) +
+                               integer_of(total, name));
+}
+
 /* Takes the ids, and waits until the leader has dealt with them. A request
  * without ids reports whether it has, and how many letters remain. A letter may
  * have expired since the search. */
@@ -502,9 +519,8 @@ static int change_batch(const struct control *c, struct letters_change *change,
             json_int_t gone = integer_of(total, "remaining") -
                               integer_of(r.body, "remaining");
             done += first ? integer_of(r.body, change->outcome) : MAX(gone, 0);
-            json_t *denied = json_object_get(r.body, "denied");
-            (void)json_integer_set(denied, json_integer_value(denied) +
-                                               integer_of(total, "denied"));
+            carry_count(r.body, total, "denied");
+            carry_count(r.body, total, "ambiguous");
             (void)json_object_update(total, r.body);
             json_object_set_new(total, change->outcome, json_integer(done));
         }

@@ -1,13 +1,9 @@
 #include "broker/mqtt/typos.h"
 
-#include "base/units.h"
 #include "broker/mqtt/schedule.h"
 
 #include <ctype.h>
 #include <string.h>
-
-/* A larger UNIX time has more than ten digits, and counts milliseconds. */
-#define UNIX_SECONDS_MAX UINT64_C(9999999999)
 
 bool typo_matches(struct bytes text, const char *name)
 {
@@ -39,49 +35,6 @@ static struct bytes next_field(struct bytes *rest, char separator)
     return field;
 }
 
-/* Also reads "15 min", "900.0", "-5" and UNIX times in milliseconds. */
-static struct typo_schedule read_delay(struct bytes text)
-{
-    bool negative = text.len > 0 && text.p[0] == '-';
-    text = negative ? bytes_of(text.p + 1, text.len - 1) : text;
-    char error[UNITS_ERROR_SIZE];
-    uint64_t ms = 0;
-    if (text.len == 0 || units_parse_duration(text, 1000, &ms, error) != 0) {
-        return (struct typo_schedule){.unreadable = true};
-    }
-    ms = negative ? 0 : ms;
-    bool absolute =
-        isdigit(text.p[text.len - 1]) && ms >= TOPIC_DELAY_ABSOLUTE_FROM * 1000;
-    if (absolute && ms / 1000 > UNIX_SECONDS_MAX) {
-        ms /= 1000;
-    }
-    if (ms > (absolute ? UNIX_SECONDS_MAX * 1000 : TOPIC_DELAY_MAX_MS)) {
-        return (struct typo_schedule){.unreadable = true};
-    }
-    return (struct typo_schedule){.delay = ms, .absolute = absolute};
-}
-
-static struct typo_schedule read_first_level(struct bytes topic)
-{
-    struct bytes level = next_field(&topic, '/');
-    if (topic.len == 0) { /* the level may be truncated */
-        return (struct typo_schedule){.unreadable = true};
-    }
-    struct bytes fields = level;
-    struct typo_schedule out = read_delay(next_field(&fields, ';'));
-    while (level.len > 0) {
-        struct bytes value = next_field(&level, ';');
-        struct bytes name = next_field(&value, '=');
-        if (typo_matches(name, "cron")) {
-            out = (struct typo_schedule){.unreadable = true, .id = out.id};
-        } else if (out.id.len == 0 && typo_matches(name, "id") &&
-                   schedule_id_valid(value)) {
-            out.id = value;
-        }
-    }
-    return out;
-}
-
 bool typo_resembles_delayed(struct bytes topic)
 {
     struct bytes prefix = next_field(&topic, '/');
@@ -92,22 +45,10 @@ bool typo_resembles_delayed(struct bytes topic)
     if (topic.len == 0 || memchr(topic.p, ';', topic.len) == NULL) {
         return false;
     }
-    const struct typo_schedule schedule = read_first_level(topic);
-    return schedule.delay > 0 && schedule.id.len > 0;
-}
-
-struct typo_schedule typo_read_schedule(struct bytes topic)
-{
-    while (topic.len > 0) {
-        struct bytes prefix = next_field(&topic, '/');
-        if (bytes_equal_str(prefix, "$delayed")) {
-            return read_first_level(topic);
-        }
-        if (bytes_equal_str(prefix, "$share")) {
-            (void)next_field(&topic, '/');
-        } else if (!bytes_equal_str(prefix, "$queue")) {
-            break;
-        }
-    }
-    return (struct typo_schedule){0};
+    struct bytes level = next_field(&topic, '/');
+    struct bytes delay = next_field(&level, ';');
+    struct topic_publish parsed = {0};
+    return topic.len > 0 && level.len > 0 &&
+           schedule_parse_duration(delay, &parsed.delay) && parsed.delay > 0 &&
+           schedule_take_words(&parsed, level) && parsed.id.len > 0;
 }

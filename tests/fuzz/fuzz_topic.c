@@ -51,10 +51,6 @@ static void check_parsers(struct bytes line)
     struct bytes intended = topic_intended(line);
     assert(!name || intended.len == 0 ||
            (topic_name_valid(intended) && intended.p[0] != '$'));
-    const struct typo_schedule meant = typo_read_schedule(line);
-    assert(meant.absolute || meant.delay <= TOPIC_DELAY_MAX_MS);
-    assert(meant.id.len == 0 || schedule_id_valid(meant.id));
-    assert(!meant.unreadable || meant.delay == 0);
     assert(typo_resembles_delayed(line) ||
            !topic_starts_with(line, "$delayed"));
     struct step step = {0};

@@ -5,11 +5,18 @@ import unittest
 
 from step_case import MALFORMED, step
 import mqtt
+from ctl import ctl
 from test_undelivered import MISADDRESSED, UndeliveredCase
 
 
-class ReplayTest(UndeliveredCase):
-    node_count = 3
+class OrderCase(UndeliveredCase):
+    def setUp(self):
+        super().setUp()
+        self.shop = self.connect(version=4)
+
+    def schedule(self, *levels, payload="close"):
+        for level in levels:
+            self.shop.publish(f"$delayed/{level}/{self.topic}", payload, 1)
 
     def pay(self, name):
         answer = step(self.connect(), "paid", dedup_id=name, delayed_cancel=name)
@@ -21,74 +28,89 @@ class ReplayTest(UndeliveredCase):
         return [m for m in self.get("/mqtt/delayed/messages")["data"]
                 if m["topic"].endswith(self.topic)]
 
-    def closer(self):
-        client = self.connect()
-        client.subscribe(self.topic, 1)
-        return client
 
-    def test_a_replay_does_not_close_an_order_that_was_scheduled_again(self):
-        closer, shop = self.closer(), self.connect(version=4)
-        for name in "settled", "pending":
-            for prefix in "15m;id={};once/$queue", "soon;id={}", "0;onec;id={}", "15m;id={}":
-                shop.publish(f"$delayed/{prefix.format(name)}/{self.topic}", name, 1)
-        self.assertEqual(self.pay("settled"), "paid")
-        self.assertEqual(self.replay(MISADDRESSED)["remaining"], 0)
-        shop.publish("$delayed/50ms/" + self.topic, "marker", 1)
+class ReplayTest(OrderCase):
+    node_count = 3
+
+    def assert_replay_leaves(self, count):
+        """The list and the pending time-outs stay as they are, and nothing is delivered."""
+        closer = self.connect()
+        closer.subscribe(self.topic, 1)
+        kept, pending = self.kept(MISADDRESSED, count), [m["msgid"] for m in self.pending()]
+        answer = self.replay(MISADDRESSED)
+        self.assertEqual((answer["replayed"], answer["ambiguous"], answer["remaining"]),
+                         (0, count, count))
+        self.assertEqual([m["id"] for m in self.kept(MISADDRESSED, count)], [m["id"] for m in kept])
+        self.assertEqual([m["msgid"] for m in self.pending()], pending)
+        self.schedule("50ms", payload="marker")
         self.assertEqual(closer.message().payload, b"marker")
-        self.assertEqual(self.pay("pending"), "paid")
 
-    def test_a_replayed_time_out_has_its_name_and_due_time(self):
-        closer, shop = self.closer(), self.connect(version=4)
-        for level in ("15m;id=early", f"{int(time.time()) + 900};id=dated", "15m",
-                      "1ms;id=late", "1ms;id=late", "-5;id=overdue"):
-            shop.publish(f"$delayed/{level}/$queue/{self.topic}", level, 1)
-        self.assertEqual(self.pay("early"), "unknown")
-        self.assertEqual(self.replay(MISADDRESSED)["replayed"], 6)
-        shop.publish("$delayed/50ms/" + self.topic, "marker", 1)
-        self.assertEqual([closer.message().payload for _ in range(3)],
-                         [b"1ms;id=late", b"-5;id=overdue", b"marker"])
-        self.assertEqual([self.pay(name) for name in ("early", "dated", "late", "overdue")],
-                         ["paid", "paid", "fired", "fired"])
-        (unnamed,) = self.pending()
-        self.assertAlmostEqual(unnamed["delayed_remaining"], 900, delta=60)
+    def test_a_replay_does_not_close_a_paid_order(self):
+        self.schedule("1ms;name=n;once", "1ms;id=n;once/$queue", "0;onec;id=n", "15m;id=n;once")
+        self.assertEqual(self.pay("n"), "paid")
+        self.assert_replay_leaves(3)
 
     def test_a_replay_fires_nothing_early(self):
-        self.closer()
-        shop, due = self.connect(version=4), time.time() + 900
-        valid = "15min", "900seconds", "0hours15mins"
-        readable = "15 min", "900.0", "0.25H", f"{due:.3f}", f"{due * 1000:.0f}"
-        unreadable = "NaN", "soon;id=unreadable", "99y", "0;cron=daily"
-        for level in valid + readable + unreadable + ("1.5m;id=moved", "15.0m;id=moved"):
-            shop.publish(f"$delayed/{level}/{self.topic}", level, 1)
-        for prefix in "$queue", "$share/g":
-            shop.publish(f"{prefix}/$delayed/15m/{self.topic}", "x", 1)
-        self.replay(MISADDRESSED)
-        self.assertEqual([round(m["delayed_remaining"] / 100) for m in self.pending()], [9] * 11)
-        self.assertCountEqual([m["payload"] for m in self.kept(MISADDRESSED, 4)], unreadable)
+        due = time.time() + 900
+        self.schedule("15min", "900seconds", "0hours15mins")
+        self.assertEqual([m["delayed_interval"] for m in self.pending()], [900] * 3)
+        malformed = ("86400000", "86400000;id=ms;once", "15 min", "900.0", f"{due:.3f}",
+                     f"{due * 1000:.0f}", "-5", "NaN", "99y", "0;cron=daily", "15m/$queue")
+        self.schedule(*malformed)
+        # The list has only the first 256 bytes of a topic.
+        prefixes = "$queue", "$share", *("$share/" + "g" * n for n in (1, 244, 248, 300))
+        for prefix in prefixes:
+            self.shop.publish(f"{prefix}/$delayed/15m/{self.topic}", "close", 1)
+        self.assert_replay_leaves(len(malformed) + len(prefixes))
 
-    def test_a_replay_does_not_revive_a_cancelled_time_out(self):
-        shop = self.connect(version=4)
-        right, wrong = "$delayed/15m;id={};once/t", "$delayed/15m;id={};once/$queue/t"
-        for name, topics in {"a": (wrong, wrong), "b": (wrong, right), "c": (right, wrong),
-                             "d": (wrong, wrong, wrong), "e": (wrong, wrong, right)}.items():
-            for topic, payload in zip(topics, ("close", "", "close")):
-                shop.publish(topic.format(name), payload, 1)
-        self.assertEqual(self.replay(MISADDRESSED)["remaining"], 0)
-        self.assertEqual([self.pay(name) for name in "abcde"],
-                         ["unknown", "unknown", "cancelled", "paid", "paid"])
+    def test_a_postponement_stays(self):
+        self.schedule("15m;id=moved", "PT1H;id=moved", "1.5h;id=moved")
+        self.assert_replay_leaves(2)
+
+    def test_a_time_out_that_reuses_an_ended_name_stays(self):
+        self.schedule("15m;id=reused")
+        self.schedule("0;id=reused", payload="")
+        self.schedule("15m;id=reused/$queue")
+        self.assert_replay_leaves(1)
+
+    def test_a_cancelled_time_out_is_not_revived(self):
+        self.schedule("1ms;id=gone/$queue")
+        self.schedule("0;id=gone", payload="")
+        self.assert_replay_leaves(1)
+
+    def test_a_cancellation_stays(self):
+        self.schedule("15m;id=open")
+        self.schedule("0;id=open/$queue", "0;name=open", payload="")
+        self.assert_replay_leaves(2)
+        self.assertEqual(self.pay("open"), "paid")
+
+    def test_a_job_with_a_key_does_not_run_twice(self):
+        wrong = "$dedup/k/$queue/" + self.topic
+        for topic in wrong, "$dedup/k/" + self.topic:
+            self.shop.publish(topic, "job", 1)
+        self.assert_replay_leaves(1)
+        self.assertEqual(self.kept(MISADDRESSED, 1)[0]["published_to"], wrong)
 
 
-class LimitTest(UndeliveredCase):
-    options = ("max_delayed_messages 2",)
+class RemedyTest(OrderCase):
+    options = ("max_ended_names 100",)
 
-    def test_time_outs_that_do_not_fit_stay(self):
-        shop = self.connect(version=4)
-        for name in "abc":
-            shop.publish(f"$delayed/15m;id={name}/$queue/t", name, 1)
-        self.assertEqual(self.replay(MISADDRESSED)["replayed"], 2)
-        self.assertEqual(self.kept(MISADDRESSED, 1)[0]["payload"], "c")
-        shop.publish("$delayed/0;id=a/t", "", 1)
-        self.assertEqual(self.replay(MISADDRESSED)["replayed"], 1)
+    def test_cancelling_unknown_names_evicts_no_end(self):
+        self.schedule("15m;id=p;once", "soon")
+        self.assertEqual(self.pay("p"), "paid")
+        self.schedule(*(f"0;id=unknown{i}" for i in range(200)), payload="")
+        self.schedule("15m;id=p;once")
+        self.assertEqual(self.pending(), [])
+
+    def test_the_alarm_and_the_answer_name_the_remedy(self):
+        worker = self.member()
+        self.schedule(*["soon"] * 120)  # more than one batch of avocetctl
+        self.assertIn("publish those again", self.alarm("dead_letters/$misaddressed"))
+        for selection in ("--all",), ("--topic", self.topic):
+            self.shop.publish("$queue/" + self.topic, "job", 1)
+            output = ctl(self.node, "dead-letters", "replay", "$misaddressed", *selection).stdout
+            self.assertRegex(output, r"^replayed: 1\nambiguous: 120 .*publish them again.*$")
+            self.assertEqual(worker.message().payload, b"job")
 
 
 class MountedReplayTest(ReplayTest):

@@ -48,8 +48,9 @@ class SingleNodeTest(UndeliveredCase):
             [(prefix + self.topic, self.topic, "misaddressed", "old") for prefix in prefixes])
         self.assertEqual(self.replay(MISADDRESSED)["remaining"], 6)
         worker = self.member()
-        self.assertEqual(self.replay(MISADDRESSED)["replayed"], 6)
-        self.assertCountEqual([int(worker.message().payload) for _ in prefixes], range(6))
+        answer = self.replay(MISADDRESSED)
+        self.assertEqual((answer["replayed"], answer["ambiguous"], answer["remaining"]), (2, 4, 4))
+        self.assertCountEqual([worker.message().payload for _ in range(2)], [b"0", b"1"])
 
     def test_results_and_overdue_time_outs_are_kept_unless_a_subscriber_gets_them(self):
         self.declare(job_properties=True)

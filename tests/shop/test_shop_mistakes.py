@@ -148,6 +148,9 @@ class MistakeTest(ShopCase):
         shop.publish("$delayed/-1/orders/3/close", "not paid")
         self.wait_for_alarm("$misaddressed")
         ctl(self.node, "dead-letters", "replay", "$misaddressed", "--all")
+        (left,) = call(self.node, "GET", "mqtt/misaddressed")["data"]
+        self.assertEqual(left["published_to"], "$delayed/-1/orders/3/close")
+        shop.publish("$delayed/0/" + left["topic"], "not paid")
         self.assert_events("2 paid", "3 close")
 
 

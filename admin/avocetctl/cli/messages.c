@@ -297,9 +297,9 @@ const struct ctl_command commands_messages[] = {
             "The group must have a consumer, or be declared with "
             "'groups set'. Messages that do not fit into the group stay "
             "dead letters. Messages under $delayed and $misaddressed "
-            "are published again. A misaddressed time-out keeps its name and "
-            "due time, and has no effect if that name has ended. It stays if "
-            "its delay is unreadable.",
+            "are published again. A misaddressed message with $delayed or "
+            "$dedup in its topic stays: publish it again if it is still "
+            "needed, and delete it.",
         .examples =
             "avocetctl dead-letters replay '$share/workers/jobs' --all\n"
             "avocetctl dead-letters replay '$queue/mail' --reason rejected\n"

@@ -86,22 +86,25 @@ async function findIds(path, filters) {
 async function inBatches(ids, outcome, send) {
   let total = {[outcome]: 0};
   let denied = 0;
+  let ambiguous = 0;
   for (let i = 0; i < ids.length && !total.group_full; i += BATCH) {
     // One letter that has expired meanwhile must not stop the others.
     const answer = await send({ids: ids.slice(i, i + BATCH), ignore_missing: ids.length > 1});
     total = {...answer, [outcome]: total[outcome] + answer[outcome]};
     denied += answer.denied ?? 0;
+    ambiguous += answer.ambiguous ?? 0;
     while (total.pending) {
       const later = await send({ids: []});
       total = {...later, [outcome]: total[outcome] + Math.max(0, total.remaining - later.remaining || 0)};
     }
   }
-  return {...total, denied};
+  return {...total, denied, ambiguous};
 }
 
-function reportReplay({replayed: n, remaining, pending, denied, group_full: full}) {
+function reportReplay({replayed: n, remaining, pending, denied, ambiguous, group_full: full}) {
   if (full) say(t("letters.replayed.full", {n, remaining}), "bad");
   else if (denied) say(t("letters.replayed.denied", {n, denied}), "bad");
+  else if (ambiguous) say(t("letters.replayed.ambiguous", {n, ambiguous}), "bad");
   else say(pending ? t("letters.replayed") : t("letters.replayed.all", {n}), "good");
 }
 

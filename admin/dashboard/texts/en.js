@@ -624,6 +624,8 @@ export default {
   "letters.misaddressed": "Misaddressed messages",
   "letters.published": "{clientid} published to {published_to}",
   "letters.replayed.denied": "Replayed: {n}. Not authorized for their topics: {denied}.",
+  "letters.replayed.ambiguous":
+    "Replayed: {n}. Left because of $delayed or $dedup: {ambiguous}. Publish them again if needed, and delete them.",
   "letters.none": "There are no dead letters.",
   "letters.nomatch": "No dead letter matches the search.",
   "letters.any": "Any",

@@ -624,6 +624,8 @@ export default {
   "letters.misaddressed": "地址错误的消息",
   "letters.published": "{clientid} 发布到 {published_to}",
   "letters.replayed.denied": "已重放：{n}。无权发布到其主题：{denied}。",
+  "letters.replayed.ambiguous":
+    "已重放：{n}。因含 $delayed 或 $dedup 而保留：{ambiguous}。如仍需要，请重新发布，然后将其删除。",
   "letters.none": "没有死信。",
   "letters.nomatch": "没有符合搜索条件的死信。",
   "letters.any": "全部",

@@ -132,6 +132,7 @@ struct progress {
     uint64_t changed;   /* without a ticket: the letters that were scheduled */
     uint64_t remaining; /* all letters of this name */
     uint64_t denied;    /* their publisher is not authorized */
+    uint64_t ambiguous; /* their invalid topic has a delay or a key */
     uint64_t until_ms;  /* boot time */
     bool pending, full;
 };
@@ -149,6 +150,9 @@ static void reply_changed(struct request *q, const struct progress *p)
     }
     if (p->denied > 0) {
         json_object_set_new(o, "denied", json_uint(p->denied));
+    }
+    if (p->ambiguous > 0) {
+        json_object_set_new(o, "ambiguous", json_uint(p->ambiguous));
     }
     request_reply(q, p->pending ? 202 : 200, o);
 }
@@ -168,6 +172,7 @@ static void progress_run(void *owner, struct job *j)
     if (outcome.known) {
         p->changed = outcome.done;
         p->denied = outcome.denied;
+        p->ambiguous = outcome.ambiguous;
         p->full = outcome.full;
     }
 }

@@ -32,8 +32,10 @@ static void add_letters(struct buf *out, const struct lane *lane)
         remedy = "start their consumer";
     } else if (bytes_equal_str(name, LETTERS_MISADDRESSED)) {
         what = "misaddressed messages were accepted but not delivered";
-        remedy = "correct the publisher's topic, schedule any time-out with "
-                 "an unreadable delay again";
+        remedy = "correct the publisher's topic; a replay leaves messages with "
+                 "$delayed or $dedup, so publish those again if they are still "
+                 "needed, and delete them from the list; start a consumer for "
+                 "the others";
     }
     /* A client chooses the name, and an operator pastes it into a shell. */
     const char *quoted = memchr(name.p, '\'', name.len) == NULL

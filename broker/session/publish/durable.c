@@ -46,7 +46,7 @@ static struct command publish_command(const struct publishing *w)
         delayed_describe(s, &w->topic, &c.publish);
     }
     if (w->address_error != NULL) {
-        c.publish.address = misaddressed_excerpt(p->topic);
+        c.publish.address = misaddressed_excerpt(w->address);
         c.publish.address_error = bytes_str(w->address_error);
     }
     return c;
@@ -124,8 +124,7 @@ int publish_log(struct publishing *w, const struct router_match *match)
     if (w->is_step) {
         step_request_describe(w, match, &c);
     }
-    if (c.publish.delayed_id.len > 0 || c.publish.step.cancel.len > 0 ||
-        w->address_error != NULL) {
+    if (c.publish.delayed_id.len > 0 || c.publish.step.cancel.len > 0) {
         describe_mount(s, &c.publish);
     }
     c.publish.wanted = s->host->alone && command_needs_subscriber(&c.publish) &&

@@ -34,22 +34,13 @@ bool misaddressed_redirect(struct publishing *w)
         host_state(s->host)->refusal = error_of(w);
         return false;
     }
-    const struct typo_schedule meant = typo_read_schedule(p->topic);
-    bool cancels = p->payload.len == 0 && meant.id.len > 0;
-    /* A replay of an unreadable cancellation would act like its time-out. */
-    bool may_cancel =
-        p->payload.len == 0 && topic_starts_with(p->topic, "$delayed");
-    if (s->host->level < MISADDRESSED_LEVEL || (may_cancel && !cancels)) {
+    if (s->host->level < MISADDRESSED_LEVEL) {
         return false;
     }
     w->topic = to;
-    if (cancels) {
-        /* That only takes a name. Any delay but 0 raises an alarm if the name
-         * is unknown. */
-        w->topic.id = meant.id;
-        w->topic.delay = meant.unreadable || meant.delay > 0 ? 1 : 0;
-    } else {
-        w->address_error = error_of(w);
+    w->address_error = error_of(w);
+    if (!w->is_step) {
+        w->address = p->topic;
     }
     w->is_step = false; /* its key stays free for the corrected message */
     host_state(s->host)->refusal = NULL;

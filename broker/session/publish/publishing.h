@@ -22,6 +22,7 @@ struct publishing {
     bool is_step;
     uint32_t hash;             /* of the real topic */
     struct step step;          /* only if is_step */
+    struct bytes address; /* of a step or a misaddressed message, as sent */
     const char *address_error; /* NULL unless misaddressed_redirect() set it */
 };
 

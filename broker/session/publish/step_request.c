@@ -10,6 +10,7 @@ enum step_refusal step_request_read(struct publishing *w)
     struct packet_publish *p = &w->packet;
     if (!w->is_step) {
         w->step = (struct step){0};
+        w->address = p->topic;
     }
     size_t topic_len = p->topic.len;
     enum step_refusal refusal = step_parse_topic(&w->step, &p->topic);

@@ -15,7 +15,6 @@
 #include "broker/state/model/identities.h"
 #include "broker/state/model/timeout_names.h"
 #include "broker/state/routing/holds.h"
-#include "broker/state/routing/letter_timers.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/rights.h"
 #include "broker/state/routing/route.h"
@@ -171,9 +170,6 @@ static void take_back(struct machine *m, const struct delayed_view *old,
     if (old->id == 0) {
         const struct timeout_name name = timeout_name_of(p);
         result->timeout_state = (uint8_t)timeout_name_missed(m, &name, false);
-        if (result->timeout_state == TIMEOUT_UNKNOWN) {
-            letter_timer_cancel(m, &name);
-        }
         /* It was probably meant as a time-out that needs no payload. */
         if (result->timeout_state == TIMEOUT_UNKNOWN && p->delay != 0 &&
             machine_level(m) >= TIMEOUT_STATE_LEVEL) {

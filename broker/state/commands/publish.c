@@ -26,7 +26,6 @@ static uint8_t keep_misaddressed(struct machine *m,
     struct letter letter = {.reason = LETTER_MISADDRESSED,
                             .error = p->address_error,
                             .address = p->address,
-                            .mount_len = p->naming.mount_len,
                             .publisher = {p->client_id, p->username,
                                           p->listener, p->external_login},
                             .message = p->message};

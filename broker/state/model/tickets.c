@@ -41,6 +41,14 @@ void ticket_count_denied(struct machine *m, uint64_t ticket)
     }
 }
 
+void ticket_count_ambiguous(struct machine *m, uint64_t ticket)
+{
+    size_t i = index_of(m, ticket);
+    if (i < TICKETS_MAX) {
+        m->tickets[i].ambiguous++;
+    }
+}
+
 void ticket_mark_full(struct machine *m, uint64_t ticket)
 {
     size_t i = index_of(m, ticket);
@@ -83,6 +91,7 @@ struct ticket_outcome ticket_outcome(const struct machine *m, struct bytes name,
         outcome.known = true;
         outcome.done = m->tickets[i].done;
         outcome.denied = m->tickets[i].denied;
+        outcome.ambiguous = m->tickets[i].ambiguous;
         outcome.full = m->tickets[i].full;
     }
     return outcome;

@@ -17,14 +17,15 @@ struct ticket {
     uint64_t id;     /* 0: unused */
     uint64_t done;   /* letters that were replayed, or jobs that were found */
     uint64_t denied; /* letters whose publisher is not authorized */
-    bool full;       /* a letter stayed because its queue is at a limit */
+    uint64_t ambiguous; /* letters whose invalid topic has a delay or a key */
+    bool full;          /* a letter stayed because its queue is at a limit */
 };
 
 struct ticket_outcome {
     bool known;   /* if not, `done` and `full` are 0 */
     bool pending; /* the leader is still at it */
     bool full;
-    uint64_t done, denied;
+    uint64_t done, denied, ambiguous;
 };
 /* `name` is the group's subscription, or LETTERS_UNMATCHED. */
 struct ticket_outcome ticket_outcome(const struct machine *m, struct bytes name,
@@ -37,6 +38,7 @@ uint64_t ticket_issue(struct machine *m);
 /* These do nothing if the ticket is 0 or forgotten. */
 void ticket_count(struct machine *m, uint64_t ticket);
 void ticket_count_denied(struct machine *m, uint64_t ticket);
+void ticket_count_ambiguous(struct machine *m, uint64_t ticket);
 void ticket_mark_full(struct machine *m, uint64_t ticket);
 
 #endif

@@ -163,30 +163,6 @@ enum settlement timeout_settlement(const struct machine *m,
                                                    : SETTLEMENT_OTHER;
 }
 
-/* It is stored as an end under the inverted digest, with an id in `schedule`.
- */
-void timeout_name_withdraw(struct machine *m, const struct timeout_name *n)
-{
-    const struct name_end end = {.state = TIMEOUT_CANCELLED,
-                                 .schedule = m->last_id};
-    ended_put(m->ended, n->owner, ~digest_for(n, n->owner), end,
-              m->at.stamp_ms);
-}
-
-bool timeout_name_is_withdrawn(const struct machine *m,
-                               const struct timeout_name *n, uint64_t id)
-{
-    struct delayed_owner peers[TENANT_MEMBERS_MAX];
-    size_t count = tenant_peers(m, n->owner, peers);
-    for (size_t i = 0; i < count; i++) {
-        uint64_t digest = ~digest_for(n, peers[i]);
-        if (ended_get(m->ended, digest, m->at.stamp_ms).schedule >= id) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* An earlier end under another member of the tenant is replaced too, because a
  * lookup may find that one first. */
 static void put_end(struct machine *m, const struct timeout_name *n,

@@ -55,13 +55,6 @@ void timeout_ending_finish(struct machine *m, const struct timeout_ending *e,
                            enum timeout_state state,
                            const struct command_publish *by);
 
-/* Remembers that a name was cancelled while it was unknown. Its state stays
- * unknown, and it can still be scheduled, also with `once`. */
-void timeout_name_withdraw(struct machine *m, const struct timeout_name *n);
-/* Did that happen after machine_new_id() returned `id`? */
-bool timeout_name_is_withdrawn(const struct machine *m,
-                               const struct timeout_name *n, uint64_t id);
-
 /* How a step compares with the one that has settled its name. */
 enum settlement {
     SETTLEMENT_OTHER,

@@ -7,7 +7,6 @@
 #include "broker/state/model/settings_private.h"
 #include "broker/state/model/stream_readers.h"
 #include "broker/state/model/streams_private.h"
-#include "broker/state/routing/letter_timers.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/route.h"
 
@@ -42,7 +41,6 @@ enum {
     NOTE_STREAMED = 1U << 0,
     NOTE_PUBLISHER = 1U << 1,
     NOTE_EXTERNAL_LOGIN = 1U << 2,
-    NOTE_MOUNT = 1U << 3,
 };
 
 static void encode_details(struct buf *note, const struct letter *letter)
@@ -50,8 +48,7 @@ static void encode_details(struct buf *note, const struct letter *letter)
     const struct letter_publisher *p = &letter->publisher;
     unsigned flags = (letter->streamed ? NOTE_STREAMED : 0U) |
                      (p->client_id.len > 0 ? NOTE_PUBLISHER : 0U) |
-                     (p->external_login ? NOTE_EXTERNAL_LOGIN : 0U) |
-                     (letter->mount_len > 0 ? NOTE_MOUNT : 0U);
+                     (p->external_login ? NOTE_EXTERNAL_LOGIN : 0U);
     if (letter->error.len > 0 || flags != 0) {
         buf_add_blob(note, letter->error);
     }
@@ -63,9 +60,6 @@ static void encode_details(struct buf *note, const struct letter *letter)
         buf_add_blob(note, p->username);
         buf_add_blob(note, p->listener);
         buf_add_blob(note, letter->address);
-    }
-    if ((flags & NOTE_MOUNT) != 0) {
-        buf_add_u16(note, letter->mount_len);
     }
 }
 
@@ -83,7 +77,6 @@ static void decode_details(struct letter *out, struct reader *r)
         out->publisher.listener = reader_blob(r);
         out->address = reader_blob(r);
     }
-    out->mount_len = (flags & NOTE_MOUNT) != 0 ? reader_u16(r) : 0;
 }
 
 static bool decode(struct letter *out, const struct lane_record *record)
@@ -99,7 +92,6 @@ static bool decode(struct letter *out, const struct lane_record *record)
     out->origin.publisher = reader_u32(&r);
     decode_details(out, &r);
     return reader_done(&r) && reason < LETTER_REASONS &&
-           out->mount_len <= out->message.topic.len &&
            topic_name_valid(out->message.topic);
 }
 
@@ -367,6 +359,17 @@ static bool is_dated(const struct machine *m, struct bytes name,
             (g->policy.sink || g->policy.stream || g->stream.reads));
 }
 
+/* Is it just $queue/TOPIC or $share/NAME/TOPIC? Any other invalid topic has a
+ * delay or a key. Only its publisher knows whether, and when, that message is
+ * still wanted. The address may be truncated, even within "$delayed". */
+static bool is_group_address(struct bytes address)
+{
+    struct topic_filter parsed;
+    return topic_filter_parse(&parsed, address) == 0 && parsed.group.len > 0 &&
+           !bytes_equal_str(parsed.group, "$delayed") &&
+           parsed.filter.p[0] != '$';
+}
+
 enum letter_fate letters_replay(struct machine *m, const struct lane *lane,
                                 const struct lane_record *record,
                                 struct letter_answers *answers)
@@ -378,22 +381,14 @@ enum letter_fate letters_replay(struct machine *m, const struct lane *lane,
         (letter.message.qos == 0 && !letters_are_groupless(name))) {
         return LETTER_MALFORMED;
     }
+    if (letter.address.len > 0 && !is_group_address(letter.address)) {
+        ticket_count_ambiguous(m, ticket);
+        return LETTER_STAYS;
+    }
     if (letter.publisher.client_id.len > 0 &&
         !machine_is_wanted(&answers->allowed, record->id)) {
         ticket_count_denied(m, ticket);
         return LETTER_STAYS;
-    }
-    switch (letter_timer_set(m, &letter, record->id)) {
-    case LETTER_TIMER_DONE:
-        ticket_count(m, ticket);
-        return LETTER_REPLAYED;
-    case LETTER_TIMER_FULL:
-        ticket_mark_full(m, ticket);
-        return LETTER_STAYS;
-    case LETTER_TIMER_UNREADABLE:
-        return LETTER_STAYS;
-    case LETTER_TIMER_NONE:
-        break;
     }
     /* The operator wants it delivered, however old it is. */
     struct message_parts parts = letter.message;

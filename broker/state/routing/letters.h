@@ -3,7 +3,8 @@
  * (`$share/NAME/FILTER` or `$queue/FILTER`), which outlives the group. Delayed
  * messages and results of steps that no subscriber got are kept under
  * LETTERS_UNMATCHED, and messages with an invalid topic under
- * LETTERS_MISADDRESSED. A replay publishes those again.
+ * LETTERS_MISADDRESSED. A replay publishes those again, unless it would have to
+ * guess what an invalid topic meant.
  *
  * The group's policy bounds their age and bytes; the oldest go first. So does
  * queue_disk_max: while all lanes together exceed LETTERS_DISK_SHARE percent of
@@ -55,7 +56,6 @@ struct letter {
     bool streamed; /* the streams have it, so a replay leaves them out */
     struct letter_publisher publisher;
     struct bytes address; /* with a publisher: its invalid topic, or empty */
-    uint16_t mount_len;   /* with an address: the mount point in its topic */
 };
 
 /* "max_deliveries", "rejected", "unconfirmed", "denied", "no_consumer",
