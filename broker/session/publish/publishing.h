@@ -20,8 +20,8 @@ struct publishing {
     struct topic_publish topic;
     bool same_topic; /* as the one before */
     bool is_step;
-    uint32_t hash;             /* of the real topic */
-    struct step step;          /* only if is_step */
+    uint32_t hash;        /* of the real topic */
+    struct step step;     /* only if is_step */
     struct bytes address; /* of a step or a misaddressed message, as sent */
     const char *address_error; /* NULL unless misaddressed_redirect() set it */
 };
