@@ -96,6 +96,7 @@ static void propose(struct publishing *w, const struct held_job *job,
     failure.error = job_error_clean(error, p->payload);
     if (p->qos == 0) {
         job_report_failed(job, &failure);
+        returns_post_now(s); /* in one command, its PUBACK would apply first */
         return;
     }
     begin_qos2(w);
