@@ -8,6 +8,7 @@ listeners:
   ws: {enabled: true, config: websockets_path /mqtt}
   wss: {enabled: true, port: 443}
 tlsSecret: public
+sinkSecret: sinks
 service:
   type: LoadBalancer
   listeners: [mqtts, wss]

@@ -11,8 +11,14 @@ nodes: 3
 # Number of additional pods that hold all data and serve clients, but do not vote.
 replicas: 0
 
+# Installs a ValidatingAdmissionPolicy that delays restarts while a pod is not ready, and refuses
+# "kubectl scale". It needs Kubernetes 1.30, and the permission to create that cluster-wide object.
+quorumGuard: true
+
 # Name of the Secret that make-secret.sh creates. Nodes reload it when it changes.
 secret: avocet
+# Name of another Secret, whose keys the secret_files of sinks can name.
+sinkSecret: ""
 
 # Size and storage class of each pod's volume. An empty class is the cluster's default.
 # Kubernetes does not allow an upgrade to change either.

@@ -33,6 +33,9 @@ spec:
             {{- include "avocet.controlEnvironment" . | nindent 12 }}
             - {name: AVOCET_VOTERS, value: "{{ .Values.nodes }}"}
             - {name: AVOCET_PODS, value: "{{ $pods }}"}
+            - {name: AVOCET_REVISION, value: {{ include "avocet.revision" . | quote }}}
+            - {name: AVOCET_GUARDED, value: {{ include "avocet.guarded" . | quote }}}
+            - {name: AVOCET_MAINTENANCE, value: {{ uniq .Values.maintenance | join " " | quote }}}
             - {name: AVOCET_SECRET_KEYS, value: {{ join " " $keys | quote }}}
           resources: {{ toJson .Values.auxiliaryResources }}
           volumeMounts:
