@@ -285,7 +285,8 @@ if(TARGET avocetd AND PYTHON3)
   endforeach()
 
   deep_only(deploy_kubernetes deploy_keys_upgrade)
-  set_tests_properties(deploy_chart PROPERTIES TIMEOUT 800)
+  deep_only(deploy_install)
+  set_tests_properties(deploy_chart deploy_install deploy_kubernetes PROPERTIES TIMEOUT 800)
   set_tests_properties(deploy_upgrade PROPERTIES PROCESSORS 3)
   # These start from 0.2.0, which the first tier does not build.
   deep_only(deploy_owners_upgrade deploy_steps_upgrade deploy_streams_upgrade

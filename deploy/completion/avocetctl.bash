@@ -40,6 +40,8 @@ _avocetctl()
         "top "*) next="--once" ;;
         "alarms "*) next="--page --limit" ;;
         "audit "*) next="--page --limit" ;;
+        "cluster init "*) next="--name" ;;
+        "cluster install "*) next="--timeout --force" ;;
         "cluster join "*) next="--once --timeout" ;;
         "cluster move "*) next="--once --timeout" ;;
         "cluster leave "*) next="--once --timeout" ;;
@@ -97,7 +99,7 @@ _avocetctl()
         case "${typed[*]}" in
         "") next="help status nodes top alarms metrics audit traces bench call cluster evacuation config listeners clients slow subscriptions topics ban publish retained delayed timeouts history groups dead-letters sinks bridges streams logins rules users keys tenants passwd certs backup restore salvage compact import" ;;
         traces) next="list start show stop remove" ;;
-        cluster) next="status join move leave promote demote transfer confirm-time unfreeze recover" ;;
+        cluster) next="status init install join move leave promote demote transfer confirm-time unfreeze recover" ;;
         evacuation) next="start status stop" ;;
         config) next="get set reset" ;;
         listeners) next="list add remove stop start" ;;

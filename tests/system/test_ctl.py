@@ -35,7 +35,7 @@ class HelpTest(unittest.TestCase):
     def test_examples_are_accepted(self):
         """Each gets as far as the request, which fails on the invalid URL."""
         for command in self.commands:
-            on_files = re.match("FILE|DIRECTORY", command["arguments"] or "")
+            on_files = re.match("FILE|DIRECTORY|BUNDLE|HOST", command["arguments"] or "")
             if on_files or "config" in command["options"] or command["name"] == "bench":
                 continue
             for example in command["examples"].splitlines():

@@ -17,7 +17,8 @@ const struct option_spec option_specs[OPTION_COUNT] = {
     [OPTION_URL] =
         {"url", 'u', "URL", AT(api.url),
          "HTTP API of any node. Default: AVOCET_URL, or " OPTIONS_URL_DEFAULT
-         "."},
+         ". After 'cluster install', the default uses HTTPS with this host's "
+         "CA and, for root, its password."},
     [OPTION_CAFILE] = {"cafile", 0, "FILE", AT(api.cafile),
                        "CA certificates (PEM) that verify the node. Default: "
                        "AVOCET_CAFILE, or the system trust store."},
@@ -48,7 +49,8 @@ const struct option_spec option_specs[OPTION_COUNT] = {
                          "Select the messages of this MQTT user."},
     [OPTION_NAME] = {"name", 0, "NAME", AT(names),
                      "For delayed, dead-letters and history: only this "
-                     "name. For certs: a host name or IP address of the nodes; "
+                     "name. For certs and cluster init: a host name or IP "
+                     "address of the nodes; "
                      "may be repeated."},
     [OPTION_REASON] = {"reason", 0, "REASON", AT(reason),
                        "Only dead letters with this reason, such as rejected "
