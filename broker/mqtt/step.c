@@ -197,7 +197,9 @@ static inline bool is_named(const struct property *p, const char *name)
 
 static bool is_condition(const struct property *p)
 {
-    return is_named(p, STEP_JOB_PROPERTY) || is_named(p, STEP_CANCEL_PROPERTY);
+    return is_named(p, STEP_JOB_PROPERTY) ||
+           is_named(p, STEP_CANCEL_PROPERTY) ||
+           is_named(p, STEP_REQUIRED_PROPERTY);
 }
 
 enum step_refusal step_parse_properties(struct step *step, struct bytes list)
@@ -212,6 +214,10 @@ enum step_refusal step_parse_properties(struct step *step, struct bytes list)
             refusal = set_job(step, p.pair);
         } else if (is_named(&p, STEP_CANCEL_PROPERTY)) {
             refusal = step_set_cancel(step, p.pair);
+        } else if (is_named(&p, STEP_REQUIRED_PROPERTY)) {
+            step->needs_group = true;
+            refusal =
+                bytes_equal_str(p.pair, "true") ? STEP_OK : STEP_BAD_REQUIRED;
         } else if (p.id == PROPERTY_USER) {
             step->misspelt_key |= typo_matches(p.value, STEP_KEY_PROPERTY);
             step->misspelt_cancel |=
@@ -236,6 +242,10 @@ enum step_refusal step_check(const struct step *step, struct bytes topic,
     if (qos == 0) {
         return STEP_NEEDS_QOS;
     }
+    if (step->needs_group &&
+        (step->key.len == 0 || topic_starts_with(topic, "$delayed"))) {
+        return STEP_BAD_REQUIRED;
+    }
     if (step->cancel.len > 0 && step->key.len == 0) {
         return STEP_NEEDS_KEY;
     }
@@ -254,7 +264,8 @@ void step_put_forwarded(struct buf *out, const struct step *step,
                         struct bytes list)
 {
     bool key_is_listed = (uintptr_t)step->key.p - (uintptr_t)list.p < list.len;
-    if (key_is_listed && step->job == 0 && step->cancel.len == 0) {
+    if (key_is_listed && step->job == 0 && step->cancel.len == 0 &&
+        !step->needs_group) {
         buf_add(out, list.p, list.len);
         return;
     }

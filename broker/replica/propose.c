@@ -71,7 +71,10 @@ static uint8_t step_refusal_of(const struct replica *r,
     if (p->naming.once && machine_level(r->machine) < TIMEOUT_STATE_LEVEL) {
         return STEP_ONCE_NEEDS_LEVEL;
     }
-    return replica_lacks_level_for_step(r, p) ? STEP_NEEDS_LEVEL : STEP_OK;
+    if (!replica_lacks_level_for_step(r, p)) {
+        return STEP_OK;
+    }
+    return p->step.needs_group ? STEP_JOBS_NEED_LEVEL : STEP_NEEDS_LEVEL;
 }
 
 /* Disk or memory is short: publishers are refused, and not kept waiting. `rest`
@@ -176,6 +179,7 @@ static bool exceeds_level(const struct exchange_batch *b, uint32_t level)
     struct command c;
     while (command_next(&reader, &c) == 1) {
         if ((c.type == COMMAND_STEP && level < STEP_LEVEL) ||
+            (c.type == COMMAND_STEP && c.publish.step.needs_group) ||
             (command_publishes(&c) && c.publish.naming.once) ||
             (c.type == COMMAND_PUBLISH && c.publish.cron.len > 0 &&
              level < 2)) {

@@ -1,6 +1,7 @@
 /* PUBLISH, STEP, PASS and RELEASE. */
 #include "base/counter.h"
 #include "base/planted.h"
+#include "broker/mqtt/job_request.h"
 #include "broker/mqtt/timer_tag.h"
 #include "broker/state/commands/fire.h"
 #include "broker/state/commands/handlers.h"
@@ -71,6 +72,8 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
     context.conditional = command_step_has_condition(&p->step);
     context.keep_unmatched = is_kept_if_unmatched(m, p);
     context.settles = p->step.cancel.len > 0 && machine_level(m) >= 4;
+    context.needs_group =
+        p->step.needs_group && machine_level(m) >= JOB_REQUEST_LEVEL;
     context.needs_no_queue =
         p->step.subscribed && !command_step_has_condition(&p->step);
     if (p->delayed) { /* it is due already */
@@ -90,6 +93,10 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
     /* Whether only full queues matched depends on the node, so it must not
      * decide whether a packet id is stored. */
     result->reason = r.reason;
+    if (r.lacks_group) {
+        result->refusal = STEP_NO_GROUP;
+        result->reason = step_refusal_code(STEP_NO_GROUP);
+    }
     result->fanout_bytes = r.fanout_bytes;
     bool accepts_miss = context.step || context.keep_unmatched;
     result->on_miss = accepts_miss        ? MACHINE_MISS_ACCEPT

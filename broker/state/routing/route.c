@@ -518,6 +518,30 @@ static bool promise_queue(struct routing *r, const struct plan *plan)
     return true;
 }
 
+/* The same for job-required, for which sessions do not count. */
+static bool promise_group(struct routing *r, const struct plan *plan,
+                          struct route_result *refusal)
+{
+    refusal->lacks_group = true;
+    for (size_t i = 0; i < plan->groups; i++) {
+        const struct group *g = planned_group(r->m, plan, i);
+        enum deliver_outlook outlook = deliver_group_outlook(r, g);
+        if (outlook == DELIVER_NOT_QUEUED ||
+            (g->policy.stream && g->stream.readers.count == 0)) {
+            continue;
+        }
+        refusal->lacks_group = false;
+        if (outlook == DELIVER_QUEUED) {
+            r->promised = g->row.key;
+            return true;
+        }
+    }
+    if (!refusal->lacks_group) {
+        machine_dropped(r->m, COUNTER_DROPPED_QUOTA, 1);
+    }
+    return false;
+}
+
 struct route_result machine_route_new(struct machine *m, struct message *msg,
                                       uint64_t id, struct route_context context,
                                       bool whole)
@@ -528,6 +552,7 @@ struct route_result machine_route_new(struct machine *m, struct message *msg,
     struct message *copy = add_publisher(&r, &plan);
     struct route_result result = {.reason = REASON_QUOTA_EXCEEDED};
     if (meets_limit(&r, &plan, whole) ||
+        (context.needs_group && !promise_group(&r, &plan, &result)) ||
         (context.step && !promise_queue(&r, &plan))) {
         charge(m, &plan, 0);
         routing_close(&r);
