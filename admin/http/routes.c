@@ -234,6 +234,8 @@ const struct route http_routes[] = {
     CHANGE(HTTP_POST, JOB "/retry", ROUTE_FRESH, api_jobs_retry),
     CHANGE(HTTP_DELETE, JOB, ROUTE_FRESH, api_jobs_delete),
     READ("/shared_groups/{subscription}/keys", ROUTE_FRESH, api_groups_keys),
+    READ("/shared_groups/{subscription}/inflight", ROUTE_FRESH,
+         api_groups_inflight),
     READ("/shared_groups/{subscription}/monitor", 0, api_group_history_get),
     READ("/backlogs", 0, api_backlogs_get),
     READ("/dead_letters", ROUTE_FRESH, api_dead_letters_summary),

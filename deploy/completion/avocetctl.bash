@@ -69,6 +69,7 @@ _avocetctl()
         "history "*) next="--limit --topic --name --from --to --dedup-id" ;;
         "groups list "*) next="--page --limit" ;;
         "groups queue "*) next="--page --limit" ;;
+        "groups inflight "*) next="--page --limit" ;;
         "groups keys "*) next="--limit" ;;
         "groups retry "*) next="--all" ;;
         "groups purge "*) next="--yes --dry-run" ;;
@@ -110,7 +111,7 @@ _avocetctl()
         retained) next="list show delete" ;;
         delayed) next="list show cancel move" ;;
         timeouts) next="set show cancel" ;;
-        groups) next="list show queue keys set pause resume unset retry delete-message purge drain" ;;
+        groups) next="list show queue inflight keys set pause resume unset retry delete-message purge drain" ;;
         dead-letters) next="list replay delete" ;;
         sinks) next="list show set test pause resume delete" ;;
         bridges) next="resume" ;;

@@ -16,7 +16,7 @@ _avocetctl_argument() {
     retained) _values 'subcommand' list show delete ;;
     delayed) _values 'subcommand' list show cancel move ;;
     timeouts) _values 'subcommand' set show cancel ;;
-    groups) _values 'subcommand' list show queue keys set pause resume unset retry delete-message purge drain ;;
+    groups) _values 'subcommand' list show queue inflight keys set pause resume unset retry delete-message purge drain ;;
     dead-letters) _values 'subcommand' list replay delete ;;
     sinks) _values 'subcommand' list show set test pause resume delete ;;
     bridges) _values 'subcommand' resume ;;
@@ -101,7 +101,7 @@ _avocetctl() {
             delayed\:"list, show, cancel, move"
             timeouts\:"set, show, cancel"
             history\:"Show what happened to time-outs and jobs, oldest first"
-            groups\:"list, show, queue, keys, set, pause, resume, unset, retry, delete-message, purge, drain"
+            groups\:"list, show, queue, inflight, keys, set, pause, resume, unset, retry, delete-message, purge, drain"
             dead-letters\:"list, replay, delete"
             sinks\:"list, show, set, test, pause, resume, delete"
             bridges\:"resume"

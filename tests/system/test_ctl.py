@@ -185,6 +185,15 @@ class NodeTest(unittest.TestCase):
         self.out("timeouts", "cancel", "t1")
         self.out("timeouts", "show", "t1", code=1)
 
+    def test_a_group_lists_the_jobs_that_members_hold(self):
+        member = mqtt.Client(self.node.mqtt, "holder")
+        self.addCleanup(member.disconnect)
+        member.subscribe("$queue/held", 1)
+        self.out("publish", "held", "slow", "--qos", "1")
+        self.addCleanup(member.ack, mqtt.PUBACK, member.message(ack=False).id)
+        self.assertRegex(self.out("groups", "inflight", "$queue/held"),
+                         r"\d+ +held +holder +sent +\d+ ?s +1 .*slow\n")
+
     def test_dead_letters_are_listed_replayed_and_deleted(self):
         group = "$share/g/letters"
         self.out("groups", "set", group, "max_deliveries=1", "ack_timeout_s=1s")

@@ -179,6 +179,14 @@ const struct ctl_command commands_messages[] = {
         .examples = "avocetctl groups queue '$share/workers/jobs' --limit 10",
     },
     {
+        .name = "groups inflight",
+        .arguments = "SUBSCRIPTION",
+        .options = OPTIONS_PAGING,
+        .run = groups_inflight,
+        .summary = "List the jobs that a group's members hold",
+        .examples = "avocetctl groups inflight '$share/workers/jobs'",
+    },
+    {
         .name = "groups keys",
         .arguments = "SUBSCRIPTION",
         .options = OPTION(LIMIT),
