@@ -309,6 +309,13 @@ static void write_close(struct write *w)
     mem_free(w->result.throttle_ms);
 }
 
+static bool pool_is_busy(const struct sink_runner *r)
+{
+    const struct sink_pool *pool = r->connection.destination->pool;
+    return r->window.flights > 0 || (pool != NULL && pool->is_busy != NULL &&
+                                     pool->is_busy(r->connection.instance));
+}
+
 static int wait_ms(const struct sink_runner *r)
 {
     uint64_t due_ms = sink_window_due(&r->window);
@@ -317,7 +324,7 @@ static int wait_ms(const struct sink_runner *r)
     if (r->results != NULL && r->results_due_ms < due_ms) {
         due_ms = r->results_due_ms;
     }
-    if (due_ms == UINT64_MAX && r->window.flights == 0) {
+    if (due_ms == UINT64_MAX && !pool_is_busy(r)) {
         return r->secrets.count > 0 ? (int)SECRET_POLL_MS : -1;
     }
     if (due_ms <= now_ms) {
@@ -404,7 +411,7 @@ static void serve(struct sink_runner *r)
            !sink_secrets_changed(&r->secrets)) {
         write_next(r);
         report_window(r);
-        if (r->window.flights > 0) {
+        if (pool_is_busy(r)) {
             await_pool(r, wait_ms(r));
         } else {
             (void)inbox_wait(r->inbox, wait_ms(r));

@@ -19,7 +19,8 @@
  *   pauses and starts again with one message, from either end in turn. That
  *   probes an outage, and finds a bad message without the destination's help.
  * - A topic that the destination throttles waits as a whole, and is probed with
- *   one message. If most topics are throttled, that is an outage.
+ *   one message. Many such topics in a row are an outage, which is probed with
+ *   other topics. The pause that they were given never applies to those.
  *
  * Several batches can be in flight. Retries take at most half of them, and an
  * ordered key is in one at a time.
@@ -40,6 +41,8 @@
 #define SINK_BATCH_BYTES (4u << 20) /* one message may exceed it */
 /* The longest pause during an outage, unless retry_min_ms is longer. */
 #define SINK_PROBE_MS 1000U
+/* The same while throttled topics may keep others out of the window. */
+#define SINK_BACKLOG_PROBE_MS 100U
 /* Failures are slow once they have held up fresh messages for so long. */
 #define SINK_SLOW_MS 500U
 /* Time that is spent on failures is followed by so many times as much for other
@@ -49,7 +52,9 @@
 #define SINK_LEVELS 24U
 /* Topics whose failures it remembers. A collision makes it forget one. */
 #define SINK_SUSPECTS 4096U
-/* Throttled topics. A further one counts as an outage. */
+/* Likewise, topics whose last delivery it remembers. */
+#define SINK_ACCEPTED 4096U
+/* Throttled topics. The messages of a further one back off one by one. */
 #define SINK_THROTTLES_MAX 16384U
 /* Beside a batch in flight, one that is not full gathers messages so long. */
 #define SINK_GATHER_MS 100U
@@ -131,14 +136,16 @@ struct sink_window {
     struct u64map throttles;          /* struct sink_throttle */
     uint64_t throttles_due_ms;        /* no throttle ends before this time */
     uint32_t doubtful;                /* flights */
-    uint32_t throttle_excess;         /* new throttles less other responses */
-    uint32_t pause_streak;            /* new timed throttles in a row */
+    uint32_t throttle_streak;         /* new throttles in a row */
     size_t count, bytes;              /* of all messages */
     size_t sent;                      /* messages in flight */
     size_t sent_fresh, sent_fresh_bytes;
     struct sink_suspect {
         uint32_t key, failures;
     } suspects[SINK_SUSPECTS];
+    struct sink_accepted {
+        uint64_t key, serial;
+    } accepted[SINK_ACCEPTED];
     struct sink_gate fresh_gate, retry_gate;
     uint64_t pause_end_ms;   /* that the destination has asked for */
     uint64_t retry_turn_ms;  /* until then, retries have had their share */

@@ -242,6 +242,10 @@ static void collect(struct sink_window *w, struct sink_flight *f,
                                            sink_rate_permits(&w->rate, now_ms)),
                       .now_ms = now_ms};
     w->source = source;
+    if (source == SINK_OLDEST && w->fresh_gate.delay_ms != 0 &&
+        sink_throttle_is_outage(w)) {
+        sink_throttle_prefer_accepted(w);
+    }
     if (f->is_extra) {
         collect_extra(w, &d);
     } else if (source == SINK_RETRIES) {

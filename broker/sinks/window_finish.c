@@ -7,7 +7,8 @@ struct tally {
     size_t delivered;
     size_t finished; /* delivered or rejected */
     size_t failed;
-    size_t throttled; /* as a topic, and not in an outage */
+    size_t throttled;  /* as a topic, and not in an outage */
+    bool has_throttle; /* also in an outage */
     bool has_first_attempt;
     bool unexplained; /* some must be retried, and none is named as the cause */
 };
@@ -52,10 +53,10 @@ static struct tally note_outcomes(struct sink_window *w,
         t.failed += outcome == SINK_FAILED;
         t.has_first_attempt |= s->attempts == 0;
         if (outcome != SINK_RETRY) {
-            w->throttle_excess -= w->throttle_excess > 0;
-            w->pause_streak = 0;
+            w->throttle_streak = 0;
             sink_throttle_end(w, s->key, f->serial + i);
         } else if (throttle_of(result, i) != 0) {
+            t.has_throttle = true;
             t.throttled += sink_throttle_start(w, s->key, f->serial + i,
                                                throttle_of(result, i), now_ms);
         }
@@ -159,6 +160,7 @@ static void sort_out(struct sink_window *w, struct sink_flight *f,
         }
         if (outcome == SINK_DELIVERED) {
             w->delivered_serial = max_u64(w->delivered_serial, f->serial + i);
+            sink_throttle_note_delivery(w, s->key, f->serial + i);
         }
         if (failed) {
             count_attempt(w, s, outcome, f->serial + i,
@@ -188,7 +190,11 @@ static void review_gate(const struct sink_window *w, struct sink_gate *gate,
     if (!t->unexplained || t->finished > 0) {
         gate->delay_ms = 0;
     } else if (f->is_probe || gate->delay_ms == 0) {
-        uint64_t max_ms = min_u64(SINK_PROBE_MS, w->options.retry_max_ms);
+        bool hides_topics =
+            w->has_backlog && f->source != SINK_RETRIES && t->has_throttle;
+        uint64_t max_ms =
+            min_u64(hides_topics ? SINK_BACKLOG_PROBE_MS : SINK_PROBE_MS,
+                    w->options.retry_max_ms);
         gate->delay_ms =
             (uint32_t)max_u64(w->options.retry_min_ms,
                               min_u64(gate->delay_ms * UINT64_C(2), max_ms));

@@ -17,22 +17,50 @@ struct sink_throttle {
     bool is_open;    /* one message may pass */
 };
 
-/* If one new topic after another is told how long to wait, the limit is the
- * account's, and the whole sink waits. The next such pause needs new evidence,
- * so that topics which stay throttled cannot keep the others waiting. */
-static void count_new_throttle(struct sink_window *w, uint32_t pause_ms,
-                               uint64_t now_ms)
+/* ---- the choice of a probe */
+
+void sink_throttle_note_delivery(struct sink_window *w, uint64_t key,
+                                 uint64_t serial)
 {
-    if (now_ms < w->pause_end_ms) {
-        return; /* it was in flight when the pause began */
+    w->accepted[key % SINK_ACCEPTED] = (struct sink_accepted){key, serial};
+}
+
+/* The topic's last delivery; 0 if none is known, or if it is throttled. */
+static uint64_t accepted_serial(const struct sink_window *w, uint64_t key)
+{
+    const struct sink_accepted *a = &w->accepted[key % SINK_ACCEPTED];
+    return a->key == key && u64map_get(&w->throttles, key) == NULL ? a->serial
+                                                                   : 0;
+}
+
+/* Moves the topics with a delivery since `serial` to the front, in their order.
+ * Returns the last of those deliveries, or `serial`. */
+static uint64_t promote(struct sink_window *w, uint64_t serial)
+{
+    uint64_t last = serial;
+    struct list *position = &w->fresh;
+    LIST_FOREACH_SAFE (it, &w->fresh) {
+        uint64_t accepted = accepted_serial(w, slot_of(it)->key);
+        if (accepted >= serial) {
+            sink_slot_refresh(w, slot_of(it), position);
+            position = it;
+            last = max_u64(last, accepted);
+        }
     }
-    w->throttle_excess += w->throttle_excess < SINK_FAILURES_MAX;
-    if (pause_ms > SINK_THROTTLE_UNTIMED &&
-        ++w->pause_streak == SINK_FAILURES_MAX) {
-        w->pause_end_ms = now_ms + pause_ms;
-        w->pause_streak = 0;
-        w->throttle_excess = 0;
-    }
+    return last;
+}
+
+void sink_throttle_prefer_accepted(struct sink_window *w)
+{
+    uint64_t last = promote(w, 1);
+    (void)promote(w, last);
+}
+
+/* ---- throttles */
+
+bool sink_throttle_is_outage(const struct sink_window *w)
+{
+    return w->throttle_streak == SINK_FAILURES_MAX;
 }
 
 bool sink_throttle_start(struct sink_window *w, uint64_t key, uint64_t serial,
@@ -40,9 +68,9 @@ bool sink_throttle_start(struct sink_window *w, uint64_t key, uint64_t serial,
 {
     struct sink_throttle *t = u64map_get(&w->throttles, key);
     if (t == NULL) {
-        count_new_throttle(w, pause_ms, now_ms);
+        w->throttle_streak += !sink_throttle_is_outage(w);
         if (w->throttles.count == SINK_THROTTLES_MAX) {
-            return false;
+            return !sink_throttle_is_outage(w);
         }
         t = mem_zalloc(1, sizeof *t);
         t->key = key;
@@ -59,7 +87,7 @@ bool sink_throttle_start(struct sink_window *w, uint64_t key, uint64_t serial,
     t->until_ms = max_u64(t->until_ms, now_ms + pause_ms);
     t->is_open = false;
     w->throttles_due_ms = min_u64(w->throttles_due_ms, t->until_ms);
-    return w->throttle_excess < SINK_FAILURES_MAX;
+    return !sink_throttle_is_outage(w);
 }
 
 bool sink_throttle_admit(struct sink_window *w, struct sink_slot *s,

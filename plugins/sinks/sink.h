@@ -123,6 +123,8 @@ struct sink_pool {
     size_t (*wait)(void *instance, int timeout_ms, struct sink_result **ended);
     /* Any thread. The running or the next wait() returns promptly. */
     void (*wake)(void *instance);
+    /* May be NULL. True if wait() has work even without a batch. */
+    bool (*is_busy)(void *instance);
 };
 
 /* `settings` is a JSON object with the destination's own fields only: the

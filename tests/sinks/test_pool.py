@@ -55,6 +55,47 @@ class PoolTest(SinkCase):
     def test_429_pauses_only_its_ordered_topic(self):
         self.expect_one_topic_to_wait(ordered=True)
 
+    def expect_to_pass_throttled_topics(self, **fields):
+        self.serve(lambda body: (429, {"Retry-After": "3600"}) if "/noisy" in json.dumps(body)
+                   else 200, paused=True, **fields)
+        self.call(200, "POST", "/publish/bulk", [
+            {"topic": f"{self.topic}/noisy{n}", "payload": "x", "qos": 1} for n in range(40)])
+        self.publish(numbers(0, 10), "quiet")
+        self.call(200, "POST", self.path + "/resume")
+        self.wait_for(delivered=10, backlog=40)
+
+    def test_many_throttled_topics_pause_no_other(self):
+        self.expect_to_pass_throttled_topics()
+
+    def test_429_for_a_request_with_several_topics_pauses_no_other(self):
+        self.expect_to_pass_throttled_topics(batch_format="array")
+
+    @tier.deep_only
+    def test_a_hanging_renewal_delays_no_request(self):
+        released = threading.Event()
+
+        def issue(request):
+            number = len(tokens.requests)
+            if number > 1:
+                released.wait(PATIENCE_S)
+            return 200, {}, json.dumps({"access_token": f"t{number}", "token_type": "Bearer",
+                                        "expires_in": 20}).encode()
+        tokens = self.enterContext(Service(issue))
+        self.addCleanup(released.set)
+        service = self.serve(lambda body: 200, timeout_s=300, oauth2={
+            "token_url": tokens.url, "client_id": "avocet", "client_secret": "open sesame"})
+        self.publish(["first"])
+        self.wait_for(delivered=1)
+        time.sleep(15)
+        self.publish(["during the renewal"])
+        self.wait_for(delivered=2)
+        released.set()
+        time.sleep(1)  # the idle sink completes the renewal
+        self.publish(["after it"])
+        self.wait_for(delivered=3)
+        self.assertEqual([r.headers["Authorization"] for r in service.requests],
+                         ["Bearer t1", "Bearer t1", "Bearer t2"])
+
     def test_a_throttled_topic_returns_from_disk(self):
         service = self.serve(lambda body: 429 if body["topic"].endswith("/noisy") else 200)
         self.publish(numbers(0, 200), "noisy")

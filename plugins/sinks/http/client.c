@@ -158,7 +158,7 @@ static void start_transfer(struct http_sink *sink, struct delivery *delivery,
     delivery->active++;
 }
 
-/* New requests wait for a token that is due. Those in flight continue. */
+/* New requests wait if the token has run out. Those in flight continue. */
 static bool awaits_token(struct http_sink *sink,
                          const struct delivery *delivery)
 {
@@ -242,7 +242,8 @@ static uint32_t retry_after_ms(CURL *curl)
 }
 
 /* Does the service ask for a pause? The message is then not the cause. A status
- * below 500 concerns the request, so only the request's topic pauses. */
+ * below 500 concerns the request, so only the request's topic pauses. If it has
+ * several, the window finds that topic with smaller batches. */
 static bool record_overload(const struct http_sink *sink,
                             const struct transfer *transfer, long status)
 {
@@ -253,11 +254,12 @@ static bool record_overload(const struct http_sink *sink,
         return (status == 502 || status == 504) && encoding != NULL &&
                encoding->gateway_errors_are_outages;
     }
-    if (status < 500 && encoding == NULL && result->throttle_ms != NULL &&
-        http_schedule_has_one_topic(transfer->delivery->schedule,
-                                    &transfer->request)) {
-        result->throttle_ms[transfer->request.first] =
-            pause_ms != 0 ? pause_ms : SINK_THROTTLE_UNTIMED;
+    if (status < 500 && encoding == NULL && result->throttle_ms != NULL) {
+        if (http_schedule_has_one_topic(transfer->delivery->schedule,
+                                        &transfer->request)) {
+            result->throttle_ms[transfer->request.first] =
+                pause_ms != 0 ? pause_ms : SINK_THROTTLE_UNTIMED;
+        }
     } else if (pause_ms > result->retry_after_ms) {
         result->retry_after_ms = pause_ms;
     }
@@ -401,12 +403,14 @@ static void abandon_batches(struct http_sink *sink, const char *cause)
             fail_batch(&sink->deliveries[i], cause);
         }
     }
+    if (sink->oauth2 != NULL) {
+        oauth2_cancel(sink->oauth2);
+    }
 }
 
 static size_t collect_ended(struct http_sink *sink, struct sink_result **ended)
 {
     size_t count = 0;
-    bool is_idle = true;
     for (size_t i = 0; i < sink->settings.concurrency; i++) {
         struct delivery *delivery = &sink->deliveries[i];
         if (delivery->result != NULL && delivery->active == 0 &&
@@ -415,10 +419,6 @@ static size_t collect_ended(struct http_sink *sink, struct sink_result **ended)
             ended[count++] = delivery->result;
             delivery->result = NULL;
         }
-        is_idle &= delivery->result == NULL;
-    }
-    if (is_idle && sink->oauth2 != NULL) {
-        oauth2_cancel(sink->oauth2); /* nothing drives it without a batch */
     }
     return count;
 }
@@ -478,10 +478,17 @@ static void pool_wake(void *instance)
     (void)curl_multi_wakeup(sink->multi);
 }
 
+static bool pool_is_busy(void *instance)
+{
+    const struct http_sink *sink = instance;
+    return sink->oauth2 != NULL && oauth2_is_renewing(sink->oauth2);
+}
+
 const struct sink_pool http_client_pool = {.limits = pool_limits,
                                            .start = pool_start,
                                            .wait = pool_wait,
-                                           .wake = pool_wake};
+                                           .wake = pool_wake,
+                                           .is_busy = pool_is_busy};
 
 /* ---- one batch at a time */
 

@@ -6,6 +6,8 @@
 
 #define REQUEST_INTERVAL_MS 1000U
 #define DISCARD_INTERVAL_MS 5000U
+/* A token with less time left may expire on its way to the service. */
+#define EXPIRY_MARGIN_MS 1000U
 
 struct oauth2 {
     CURLM *multi; /* the sink's */
@@ -153,6 +155,11 @@ bool oauth2_renew(struct oauth2 *o)
         }
     }
     o->is_usable = now_ms < o->expires_ms;
+    return o->in_flight && now_ms + EXPIRY_MARGIN_MS >= o->expires_ms;
+}
+
+bool oauth2_is_renewing(const struct oauth2 *o)
+{
     return o->in_flight;
 }
 

@@ -1,6 +1,6 @@
 /* Gets and renews the access token of an HTTP sink. It makes one token request
  * at a time, and repeats a failed one at most once a second. A token is renewed
- * after three quarters of its lifetime; if that fails, it is used until it
+ * after three quarters of its lifetime, and is used until it is replaced or
  * expires.
  * Owner: the sink's thread. */
 #ifndef PLUGINS_SINKS_HTTP_OAUTH2_H
@@ -20,8 +20,10 @@ struct oauth2;
 struct oauth2 *oauth2_create(const struct oauth2_settings *settings,
                              const struct endpoint_options *endpoint,
                              CURLM *multi);
-/* Starts a token request if one is due. True while one is in flight. */
+/* Starts a token request if one is due. True if requests must wait for it,
+ * because there is no token or it is about to expire. */
 bool oauth2_renew(struct oauth2 *o);
+bool oauth2_is_renewing(const struct oauth2 *o);
 /* Handles the end of a transfer. False if it is not the token request. */
 bool oauth2_finish(struct oauth2 *o, const CURLMsg *done);
 /* Ends the token request without a result, if one is in flight. */

@@ -2,6 +2,7 @@
  * AVOCET_TEST_SEED selects other seeds. */
 #include "base/rand.h"
 #include "broker/sinks/window.h"
+#include "tests/broker/sinks/seed_check.h"
 
 #include <criterion/criterion.h>
 #include <stdlib.h>
@@ -32,18 +33,10 @@ static struct world {
     size_t count, delivered, request_count;
     unsigned topics[MESSAGES_MAX];
     bool done[MESSAGES_MAX];
-    size_t attempts[TOPICS];
-    uint64_t last_delivered[TOPICS]; /* entry */
-    uint64_t pause_end_ms[TOPICS];
+    size_t attempts[MESSAGES_MAX];
+    uint64_t last_delivered[MESSAGES_MAX]; /* entry */
+    uint64_t pause_end_ms[MESSAGES_MAX];
 } world;
-
-#define CHECK(condition)                                                       \
-    do {                                                                       \
-        if (!(condition)) {                                                    \
-            cr_assert_fail("seed %llu: %s", (unsigned long long)world.seed,    \
-                           #condition);                                        \
-        }                                                                      \
-    } while (0)
 
 static void setup(void)
 {
@@ -226,35 +219,66 @@ static struct response throttle_account(const struct sink_item *item)
                                 : (struct response){SINK_DELIVERED, 10, 0};
 }
 
-Test(pool, a_pause_that_every_topic_gets_stops_the_sink)
+Test(pool, a_service_that_throttles_every_topic_is_probed_slowly)
 {
     world.respond = throttle_account;
-    add_backlog(1000);
-    run_for(100);
-    size_t requests = world.request_count;
-    run_for(59000);
-    cr_assert_eq(world.request_count, requests);
-    run_for(5000);
+    for (unsigned topic = 0; topic < 1000; topic++) {
+        add(topic, 0);
+    }
+    run_for(60000);
+    cr_assert_leq(world.request_count, 30 + 60);
+    size_t refused = world.request_count;
+    run_for(3000);
+    cr_assert_geq(world.delivered, world.count - refused);
+    run_for(60000);
     cr_assert_eq(world.delivered, world.count);
 }
 
-static struct response throttle_20_topics(const struct sink_item *item)
+static struct response accept_only_topic_0(const struct sink_item *item)
 {
-    return world.topics[item->id] < 20
-               ? (struct response){SINK_RETRY, 10, 60000}
+    return world.topics[item->id] != 0
+               ? (struct response){SINK_RETRY, 10, 3600000}
                : (struct response){SINK_DELIVERED, 10, 0};
 }
 
-Test(pool, topics_that_stay_throttled_stop_the_sink_only_once)
+static void add_new_topics(unsigned count)
 {
-    world.respond = throttle_20_topics;
-    add_backlog(20);
-    run_for(61000);
-    for (size_t i = 1; i < 200; i++) {
-        add(20, 0);
-        run_for(1000);
-        CHECK(world.delivered == i);
+    for (unsigned i = 0; i < count; i++) {
+        add((unsigned)world.count + 1, 0);
     }
+}
+
+Test(pool, a_topic_passes_any_number_of_throttled_ones)
+{
+    static const unsigned counts[] = {15, 16, 17, 100, 3000};
+    for (size_t i = 0; i < 2 * sizeof counts / sizeof *counts; i++) {
+        teardown();
+        setup();
+        world.window.options.ordered = i % 2;
+        world.respond = accept_only_topic_0;
+        add_new_topics(counts[i / 2]);
+        run_for(5000);
+        add(0, 0);
+        run_for(2100);
+        cr_assert_eq(world.delivered, 1, "case %zu", i);
+        for (size_t round = 1; round <= 10; round++) {
+            for (int n = 0; n < 3; n++) {
+                add(0, 0);
+                add_new_topics(100);
+            }
+            run_for(3000);
+            cr_assert_eq(world.delivered, 1 + 3 * round, "case %zu", i);
+        }
+    }
+}
+
+Test(pool, throttled_topics_make_room_for_a_backlog)
+{
+    world.respond = accept_only_topic_0;
+    world.window.has_backlog = true;
+    add_new_topics(1000);
+    run_for(10000);
+    cr_assert(world.request_count >= 100 && world.request_count <= 130);
 }
 
 static struct response hang_topic_0(const struct sink_item *item)

@@ -12,6 +12,7 @@
 #include "base/mem.h"
 #include "base/rand.h"
 #include "plugins/sinks/common/result.h"
+#include "tests/broker/sinks/seed_check.h"
 
 #include <criterion/criterion.h>
 #include <stdio.h>
@@ -60,14 +61,6 @@ static struct world {
     uint64_t outage_ms, outage_end_ms;
     enum sink_outcome outage_outcome;
 } world;
-
-#define CHECK(condition)                                                       \
-    do {                                                                       \
-        if (!(condition)) {                                                    \
-            cr_assert_fail("seed %llu: %s", (unsigned long long)world.seed,    \
-                           #condition);                                        \
-        }                                                                      \
-    } while (0)
 
 static unsigned below(uint64_t bound)
 {
