@@ -2,6 +2,7 @@
 import unittest
 
 from stream_case import PATIENCE_S, StreamCase, group_path, number_in, user_property
+import mqtt
 import tier
 from ctl import ctl
 from harness import wait_until
@@ -30,9 +31,7 @@ class GapTest(GapCase):
         client.disconnect()
         self.publish(range(10, 1000))
         wait_until(lambda: self.get(self.path)["status"]["bytes"] <= 16384, PATIENCE_S, "retention")
-        self.node.terminate()
-        self.node.start()
-        self.node.wait_serving()
+        self.restart()
 
         first = self.reader(self.filter, offset=offset).message()
         missing = int(first.payload) - 10
@@ -68,6 +67,76 @@ class GapTest(GapCase):
         self.publish([1])
         self.seek(group, "earliest")
         self.assertEqual(number_in(self.reader(group).message(), "stream-skipped"), 1)
+
+    def restart(self):
+        self.node.terminate()
+        self.node.start()
+        self.node.wait_serving()
+
+    def expect_skipped(self, group, numbers, count):
+        messages = self.expect(self.reader(group), numbers)
+        self.assertEqual(sum(number_in(m, "stream-skipped") or 0 for m in messages), count)
+        self.assertEqual(self.get(self.path)["status"]["skipped"], count)
+
+    def test_a_seek_to_an_offset_keeps_the_report_of_a_gap(self):
+        self.create("64KiB")
+        group = self.declare()
+        self.publish([0])
+        self.publish([1], padding=70000)
+        self.publish([2])
+        self.seek(group, self.stored()[0]["ts"])
+        self.restart()
+        self.seek(group, self.stored()[0]["ts"])
+        self.expect_skipped(group, [0, 2], 1)
+
+    def test_a_seek_adds_up_both_kinds_of_gap_once(self):
+        self.create("64KiB")
+        group = self.declare()
+        offset = self.overtake()[0]
+        self.publish([100], padding=70000)
+        self.seek(group, offset)
+        self.seek(group, offset)
+        first = 100 - len(self.stored())
+        self.expect_skipped(group, [*range(16), *range(first, 100)], first - 16 + 1)
+
+    def recreate(self, count):
+        """Publishes `count` messages, and one more to a new stream. Returns the old offsets."""
+        self.publish(range(count))
+        offsets = [int(m["ts"]) for m in self.stored()]
+        self.call(204, "DELETE", self.path)
+        self.create()
+        self.publish([count])
+        return offsets
+
+    def test_copies_of_an_earlier_stream_are_no_gap(self):
+        self.create()
+        group = self.declare()
+        for offset in "-1h", *self.recreate(3):
+            self.seek(group, offset)
+        self.expect_skipped(group, [2, 3], 0)
+
+    def test_unread_messages_of_an_earlier_stream_stay_a_gap(self):
+        self.create()
+        group = self.declare()
+        self.seek(group, self.recreate(50)[0])
+        self.expect_skipped(group, [*range(16), 50], 50 - 16)
+
+    def test_an_offline_reader_learns_of_the_deletion_once(self):
+        def resume():
+            return self.connect("away", clean=False, expiry=3600)
+
+        self.create()
+        client = resume()
+        self.assertEqual(client.subscribe([self.filter, self.name + "/t"], qos=1), [1, 1])
+        client.disconnect()
+        wait_until(lambda: not self.get("/clients/away")["connected"], PATIENCE_S, "offline")
+        self.publish([0])
+        self.call(204, "DELETE", self.path)
+        self.restart()
+        self.assertEqual(resume().expect(mqtt.DISCONNECT).reason, 0x98)
+        client = resume()
+        self.expect(client, [0])
+        self.assertEqual(client.subscribe(self.filter), [0x8F])
 
     def test_a_purge_counts_what_is_still_in_the_stream(self):
         self.create()

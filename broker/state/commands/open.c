@@ -108,6 +108,13 @@ static void tell(struct machine *m, struct session *s, bool present,
         struct telling t = {.m = m, .session = s};
         machine_subscriptions_list(m, s->row.key, tell_subscription, &t);
     }
+    if (s->lost_stream) {
+        /* MQTT has no other way to report the end of a subscription. */
+        const struct machine_owner owner = owner_of(s);
+        session_touch(m, s);
+        s->lost_stream = false;
+        close_connection(m, &owner, s->row.key, REASON_ADMINISTRATIVE_ACTION);
+    }
     if (PLANTED(new_before_resent)) {
         queue_hand_over(m, s);
     }

@@ -31,7 +31,8 @@ struct group *stream_setting_begin(const struct machine *m,
 }
 
 /* The members were authorized for this stream, not for a later one of the same
- * name. A client learns of the end by its disconnection. May free the group. */
+ * name. A client learns of the end by its disconnection, now or when it resumes
+ * its session. May free the group. */
 static void end_subscriptions(struct machine *m, struct group *g)
 {
     for (size_t left = g->member_count; left > 0; left--) {
@@ -43,6 +44,11 @@ static void end_subscriptions(struct machine *m, struct group *g)
             m->opt.events->close_connection(m->opt.ctx, s->node, s->conn,
                                             s->row.key,
                                             REASON_ADMINISTRATIVE_ACTION);
+        }
+        if (!member->leaving && !session_online(m, s) && s->durable != NULL &&
+            machine_level(m) >= STREAM_GAPS_LEVEL) {
+            session_touch(m, s);
+            s->lost_stream = true;
         }
         s->membership_count -= !member->leaving;
         groups_leave(m->groups, member);

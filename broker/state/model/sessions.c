@@ -15,6 +15,8 @@
 /* A row's flags are full, so this one shares the byte of the MQTT version. Only
  * machine level 3 sets it. */
 #define VERSION_ANNOUNCED 0x80u
+/* Likewise, from feature level 4 on. */
+#define VERSION_LOST_STREAM 0x40U
 
 void sessions_init(struct sessions *ss)
 {
@@ -565,7 +567,8 @@ void session_row_encode(void *ctx, const struct row *row, struct buf *out)
 {
     const struct session *s = container_of(row, const struct session, row);
     buf_add_u8(out, (uint8_t)row_flags(s));
-    buf_add_u8(out, s->version | (s->announced ? VERSION_ANNOUNCED : 0));
+    buf_add_u8(out, s->version | (s->announced ? VERSION_ANNOUNCED : 0) |
+                        (s->lost_stream ? VERSION_LOST_STREAM : 0));
     for (unsigned i = 0; i < SESSION_TEXTS; i++) {
         buf_add_blob(out, session_text(s, (enum session_text)i));
     }
@@ -760,7 +763,8 @@ int session_load(struct machine *m, uint64_t id, struct bytes value)
     s->external_login = (flags & SESSION_EXTERNAL_LOGIN) != 0;
     s->version = reader_u8(&r);
     s->announced = (s->version & VERSION_ANNOUNCED) != 0;
-    s->version &= (uint8_t)~VERSION_ANNOUNCED;
+    s->lost_stream = (s->version & VERSION_LOST_STREAM) != 0;
+    s->version &= (uint8_t)~(VERSION_ANNOUNCED | VERSION_LOST_STREAM);
     texts_take(&r, s);
     numbers_take(&r, s);
     if ((flags & SESSION_ATTACHED) != 0) {

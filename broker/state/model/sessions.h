@@ -84,6 +84,7 @@ struct session {
     bool external_login; /* see struct command_open */
     bool excused; /* from CLOSED until session_detach(): see command_closed */
     bool announced; /* no sink missed this connection's connected event */
+    bool lost_stream; /* one that it read was deleted while it was offline */
     uint32_t text_len[SESSION_TEXTS];
     uint8_t *text; /* one after the other */
 };

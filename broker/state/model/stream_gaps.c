@@ -6,7 +6,7 @@
 
 #include <stdio.h>
 
-/* The name and the last `ts` of each deleted stream, the newest first. */
+/* The name and the stream_end of each deleted stream, the newest first. */
 #define ENDS_SETTING "stream_ends"
 
 void stream_remember_end(struct machine *m, const struct group *stream)
@@ -19,14 +19,17 @@ void stream_remember_end(struct machine *m, const struct group *stream)
     struct buf ends = {0};
     buf_add_blob(&ends, s.name);
     buf_add_uvarint(&ends, s.last_ts);
+    buf_add_uvarint(&ends, s.next + stream_earlier_end(m, s.name).count);
     struct reader r = reader_of(machine_setting(m, bytes_str(ENDS_SETTING)));
     for (size_t n = 1;
          n < STREAM_ENDS_MAX && !r.failed && reader_left(&r) > 0;) {
         struct bytes name = reader_blob(&r);
         uint64_t ts = reader_uvarint(&r);
+        uint64_t count = reader_uvarint(&r);
         if (!bytes_equal(name, s.name)) {
             buf_add_blob(&ends, name);
             buf_add_uvarint(&ends, ts);
+            buf_add_uvarint(&ends, count);
             n++;
         }
     }
@@ -35,18 +38,19 @@ void stream_remember_end(struct machine *m, const struct group *stream)
     buf_close(&ends);
 }
 
-/* 0 if no deleted stream of this name is known. */
-static uint64_t earlier_end(const struct machine *m, struct bytes wanted)
+struct stream_end stream_earlier_end(const struct machine *m,
+                                     struct bytes wanted)
 {
     struct reader r = reader_of(machine_setting(m, bytes_str(ENDS_SETTING)));
     while (!r.failed && reader_left(&r) > 0) {
         struct bytes name = reader_blob(&r);
         uint64_t ts = reader_uvarint(&r);
+        uint64_t count = reader_uvarint(&r);
         if (bytes_equal(name, wanted)) {
-            return ts;
+            return (struct stream_end){ts, count};
         }
     }
-    return 0;
+    return (struct stream_end){0};
 }
 
 bool stream_lacks_marks(const struct stream_info *s)
@@ -61,14 +65,36 @@ struct stream_gap stream_gap_since(const struct machine *m,
         offset == STREAM_LATEST) {
         return (struct stream_gap){0};
     }
+    if (offset <= stream_earlier_end(m, s->name).ts) {
+        /* Its last message is known to be missing. */
+        return (struct stream_gap){stream_deleted_since(s, offset) + 1,
+                                   BOUND_AT_LEAST};
+    }
+    return stream_trimmed_since(s, offset);
+}
+
+struct stream_gap stream_trimmed_since(const struct stream_info *s,
+                                       uint64_t offset)
+{
     uint64_t count = stream_deleted_since(s, offset);
-    /* In both cases, a last message is known to be missing. */
-    if (offset <= earlier_end(m, s->name) ||
-        (count == 0 && s->first == s->next && offset <= s->last_ts)) {
-        return (struct stream_gap){count + 1, BOUND_AT_LEAST};
+    if (count == 0 && s->first == s->next && offset <= s->last_ts) {
+        return (struct stream_gap){1, BOUND_AT_LEAST};
     }
     bool is_exact = count == 0 || stream_marks_are_exact(s->marks, offset);
     return (struct stream_gap){count, is_exact ? BOUND_EXACT : BOUND_AT_LEAST};
+}
+
+struct stream_gap stream_missed_since(const struct group_position *at,
+                                      uint64_t offset)
+{
+    if (offset > at->last_missed_ts) {
+        return (struct stream_gap){0};
+    }
+    if (offset <= at->first_missed_ts) {
+        return (struct stream_gap){at->missed, BOUND_EXACT};
+    }
+    return (struct stream_gap){1,
+                               at->missed > 2 ? BOUND_AT_LEAST : BOUND_EXACT};
 }
 
 /* ---- a reader's filter */

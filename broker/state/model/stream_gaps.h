@@ -15,11 +15,23 @@ struct stream_gap {
     enum count_bound bound;
 };
 
+/* The deleted streams of one name. */
+struct stream_end {
+    uint64_t ts;    /* of their last message */
+    uint64_t count; /* of all that they ever stored */
+};
+
 /* Includes earlier streams of the same name. Empty for STREAM_EARLIEST and
  * STREAM_LATEST, and below STREAM_GAPS_LEVEL. */
 struct stream_gap stream_gap_since(const struct machine *m,
                                    const struct stream_info *s,
                                    uint64_t offset);
+/* The part of that gap which retention has deleted from this stream. */
+struct stream_gap stream_trimmed_since(const struct stream_info *s,
+                                       uint64_t offset);
+/* A reader's messages from `offset` on that its stream could not store. */
+struct stream_gap stream_missed_since(const struct group_position *at,
+                                      uint64_t offset);
 /* True if it has deleted messages, but only below STREAM_GAPS_LEVEL, so that
  * their offsets are unknown. A search that ends at its oldest message has then
  * found STREAM_GAP_UNKNOWN. */
@@ -27,6 +39,9 @@ bool stream_lacks_marks(const struct stream_info *s);
 #define STREAM_GAP_UNKNOWN ((struct stream_gap){1, BOUND_UNKNOWN})
 /* Remembers the last offset of a stream that is being deleted. */
 void stream_remember_end(struct machine *m, const struct group *stream);
+/* Zero if no deleted stream of this name is known. */
+struct stream_end stream_earlier_end(const struct machine *m,
+                                     struct bytes wanted);
 
 #define STREAM_MISMATCH_SIZE 256U /* bytes, with the terminator */
 

@@ -182,6 +182,12 @@ static void offer_to_readers(struct machine *m, const struct group *stream,
     }
 }
 
+static uint64_t next_ts(const struct machine *m, const struct group *stream)
+{
+    uint64_t now_us = machine_date(m) * 1000;
+    return now_us > stream->stream.at.ts ? now_us : stream->stream.at.ts + 1;
+}
+
 /* Sets message->ts. */
 static uint64_t append(struct machine *m, struct group *stream,
                        struct stream_message *message)
@@ -192,8 +198,7 @@ static uint64_t append(struct machine *m, struct group *stream,
         return 0;
     }
     struct group_position *at = change_position(m, stream);
-    uint64_t now_us = machine_date(m) * 1000;
-    at->ts = now_us > at->ts ? now_us : at->ts + 1;
+    at->ts = next_ts(m, stream);
     at->next++;
     message->ts = at->ts;
     struct lane_record record = stream_message_record(message, &m->note);
@@ -295,6 +300,16 @@ void stream_reader_skip(struct machine *m, struct group *g,
     machine_group_dropped(m, g, COUNTER_DELIVERY_DROPPED_OVERTAKEN, gap.count);
 }
 
+static void note_missed(struct machine *m, struct group *g, uint64_t ts)
+{
+    struct group_position *at = change_position(m, g);
+    if (at->missed++ == 0) {
+        at->first_missed_ts = ts;
+    }
+    at->last_missed_ts = ts > at->last_missed_ts ? ts : at->last_missed_ts;
+    note_gap(m, g, (struct stream_gap){.count = 1});
+}
+
 void stream_missed(struct machine *m, const struct group *stream,
                    const struct message_parts *message)
 {
@@ -307,7 +322,7 @@ void stream_missed(struct machine *m, const struct group *stream,
          (g = ordered_at(readers, at)) != NULL;
          at = ordered_next(readers, at)) {
         if (!stream_reader_omits(g, &missed)) {
-            note_gap(m, g, (struct stream_gap){.count = 1});
+            note_missed(m, g, next_ts(m, stream));
         }
     }
 }
@@ -367,7 +382,13 @@ struct sifting {
     uint64_t offset;
     bool keeps_all;       /* from `offset` on, even if the stream has them */
     uint64_t last_copies; /* that were kept */
+    uint64_t carried;     /* gaps after `offset` that the kept jobs report */
     struct stream_gap unreported; /* with those of the removed jobs */
+    /* The jobs from deleted streams of the same name. */
+    struct stream_end end;
+    uint64_t earlier, earlier_kept;
+    bool has_start; /* one that is not in a back-off is at or before `offset` */
+    bool has_end;
 };
 
 static void sift(struct machine *m, const struct ordered *jobs,
@@ -376,15 +397,79 @@ static void sift(struct machine *m, const struct ordered *jobs,
     for (size_t i = jobs->count; i > 0; i--) {
         struct group_entry *e = ordered_nth(jobs, i - 1);
         bool is_last = stream_job_is_last_copy(e);
-        if ((is_last || s->keeps_all) &&
-            stream_job_number(e, STREAM_PROPERTY_TS) >= s->offset) {
+        uint64_t ts = stream_job_number(e, STREAM_PROPERTY_TS);
+        uint64_t skipped =
+            ts > s->offset ? stream_job_number(e, STREAM_PROPERTY_SKIPPED) : 0;
+        if (is_last && ts <= s->end.ts) {
+            s->earlier++;
+            s->earlier_kept += ts >= s->offset;
+            s->has_start |= ts <= s->offset && jobs == &e->group->waiting;
+            s->has_end |= ts == s->end.ts;
+        }
+        if ((is_last || s->keeps_all) && ts >= s->offset) {
             s->last_copies += is_last;
+            s->carried += skipped;
         } else {
-            s->unreported.count +=
-                stream_job_number(e, STREAM_PROPERTY_SKIPPED);
+            s->unreported.count += skipped;
             groups_remove(m->groups, e);
         }
     }
+}
+
+static uint64_t excess(uint64_t count, uint64_t part)
+{
+    return count > part ? count - part : 0;
+}
+
+/* What the reader lacks of the deleted streams, from the offset on. */
+static struct stream_gap earlier_gap(const struct sifting *s)
+{
+    if (s->offset > s->end.ts ||
+        (s->has_end && (s->has_start || s->earlier == s->end.count))) {
+        return (struct stream_gap){0};
+    }
+    return s->has_end ? STREAM_GAP_UNKNOWN
+                      : (struct stream_gap){1, BOUND_AT_LEAST};
+}
+
+/* The deleted messages from the offset on of which the reader has no copy. */
+static struct stream_gap deleted_gap(const struct group *g,
+                                     const struct stream_info *stream,
+                                     const struct sifting *s)
+{
+    struct stream_gap gap = stream_trimmed_since(stream, s->offset);
+    gap.count = excess(gap.count, s->last_copies - s->earlier_kept);
+    if (gap.count == 0 && gap.bound != BOUND_EXACT) {
+        gap = STREAM_GAP_UNKNOWN;
+    }
+    struct stream_gap earlier = earlier_gap(s);
+    gap.count += earlier.count;
+    gap.bound |= earlier.bound;
+    if (gap.count > 0 &&
+        (s->keeps_all || group_inflight(g) > 0 || stream_reader_filters(g))) {
+        gap.bound |=
+            BOUND_AT_MOST; /* it may have more of them, or want fewer */
+    }
+    return gap;
+}
+
+/* Replaces the pending report with the gap from the offset on. The operator's
+ * counters include the pending one already. */
+static void report_gap(struct machine *m, struct group *g,
+                       struct stream_gap deleted, const struct sifting *s)
+{
+    struct stream_gap gap = stream_missed_since(&g->stream.at, s->offset);
+    gap.count = excess(gap.count + deleted.count, s->carried);
+    gap.bound |= deleted.bound;
+    if ((gap.bound & BOUND_AT_LEAST) != 0 && s->unreported.count > gap.count) {
+        gap.count = s->unreported.count;
+        /* Unless a kept job precedes it, a part may be before the offset. */
+        gap.bound |= s->last_copies > 0 ? s->unreported.bound : BOUND_AT_MOST;
+    }
+    uint64_t added = excess(gap.count, s->unreported.count);
+    deleted.count = added < deleted.count ? added : deleted.count;
+    stream_reader_skip(m, g, deleted);
+    set_unreported(m, g, gap.count > 0 ? gap : (struct stream_gap){0});
 }
 
 void stream_reader_move(struct machine *m, struct group *g, uint64_t offset)
@@ -395,7 +480,9 @@ void stream_reader_move(struct machine *m, struct group *g, uint64_t offset)
     }
     struct stream_info stream;
     stream_describe(g->stream.source, &stream);
-    struct sifting s = {.offset = offset, .unreported = unreported_gap(g)};
+    struct sifting s = {.offset = offset,
+                        .unreported = unreported_gap(g),
+                        .end = stream_earlier_end(m, stream.name)};
     struct stream_gap gap = place(m, g, g->stream.source, offset);
     /* Apply cannot read the jobs on disk. If they may be last copies they stay,
      * and so do those in memory, which keeps each key in order. */
@@ -410,19 +497,13 @@ void stream_reader_move(struct machine *m, struct group *g, uint64_t offset)
     }
     sift(m, &g->waiting, &s);
     sift(m, &g->deferred, &s);
+    if (s.unreported.count > 0) {
+        s.unreported.bound |= g->stream.at.skipped_bound;
+    }
     if (offset == STREAM_EARLIEST) {
-        if (s.unreported.count > 0) {
-            s.unreported.bound |= g->stream.at.skipped_bound;
-        }
         set_unreported(m, g, s.unreported);
-    } else if (gap.count > s.last_copies) {
-        gap.count -= s.last_copies;
-        if (s.keeps_all || group_inflight(g) > 0) {
-            gap.bound |= BOUND_AT_MOST; /* it may have more of them */
-        }
-        stream_reader_skip(m, g, gap);
-    } else if (gap.bound != BOUND_EXACT) {
-        stream_reader_skip(m, g, STREAM_GAP_UNKNOWN);
+    } else {
+        report_gap(m, g, deleted_gap(g, &stream, &s), &s);
     }
 }
 

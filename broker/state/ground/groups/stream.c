@@ -4,6 +4,7 @@
 
 #define POSITION_SEEKING  1U
 #define POSITION_NO_LOCAL 2U
+#define POSITION_MISSED   64U
 /* The two bounds have two bits each. */
 #define POSITION_SKIPPED_SHIFT    2U
 #define POSITION_UNREPORTED_SHIFT 4U
@@ -83,8 +84,14 @@ void groups_position_encode(struct buf *out, const struct group_position *at)
         out,
         (uint8_t)((at->seeking ? POSITION_SEEKING : 0) |
                   (at->no_local ? POSITION_NO_LOCAL : 0) |
+                  (at->missed != 0 ? POSITION_MISSED : 0) |
                   (unsigned)at->skipped_bound << POSITION_SKIPPED_SHIFT |
                   (unsigned)at->unreported_bound << POSITION_UNREPORTED_SHIFT));
+    if (at->missed != 0) {
+        buf_add_uvarint(out, at->missed);
+        buf_add_uvarint(out, at->first_missed_ts);
+        buf_add_uvarint(out, at->last_missed_ts);
+    }
 }
 
 void groups_position_decode(struct reader *r, struct group_position *out)
@@ -100,4 +107,9 @@ void groups_position_decode(struct reader *r, struct group_position *out)
     out->skipped_bound = (flags >> POSITION_SKIPPED_SHIFT) & BOUND_UNKNOWN;
     out->unreported_bound =
         (flags >> POSITION_UNREPORTED_SHIFT) & BOUND_UNKNOWN;
+    if ((flags & POSITION_MISSED) != 0) {
+        out->missed = reader_uvarint(r);
+        out->first_missed_ts = reader_uvarint(r);
+        out->last_missed_ts = reader_uvarint(r);
+    }
 }

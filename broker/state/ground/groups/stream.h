@@ -34,6 +34,9 @@ struct group_position {
     bool seeking;        /* the leader has yet to find `ts` */
     bool no_local;       /* it leaves out its session's messages; level 4 */
     uint8_t skipped_bound, unreported_bound; /* enum count_bound; level 4 */
+    /* Messages for it that the stream could not store, and the offsets that the
+     * first and the last one would have had. Level 4. */
+    uint64_t missed, first_missed_ts, last_missed_ts;
 };
 
 struct group_stream {
