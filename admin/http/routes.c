@@ -116,8 +116,7 @@ const struct route http_routes[] = {
     CHANGE(HTTP_GET, "/trace/{name}/download", ROUTE_MEMBERS,
            api_trace_download),
 
-    CHANGE(HTTP_POST, "/data/export", ROUTE_FRESH | ROUTE_USER_ONLY,
-           api_data_export),
+    {HTTP_POST, "/data/export", ROLE_BACKUP, ROUTE_FRESH, api_data_export},
     CHANGE(HTTP_POST, "/data/import", ROUTE_FRESH | ROUTE_UPLOAD,
            api_data_import),
 

@@ -766,6 +766,7 @@ export default {
 
   // ---- API keys
   "role.administrator": "Administrator",
+  "role.backup": "Backup",
   "role.viewer": "Viewer",
   "role.publisher": "Publisher",
   "keys.lead": "Programs authenticate to the HTTP API with a key as the user name and its secret as the password.",

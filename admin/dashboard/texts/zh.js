@@ -766,6 +766,7 @@ export default {
 
   // ---- API 密钥
   "role.administrator": "管理员",
+  "role.backup": "备份",
   "role.viewer": "只读",
   "role.publisher": "仅发布",
   "keys.lead": "程序通过 API 密钥认证：API Key 作为用户名，Secret Key 作为密码。",

@@ -147,6 +147,8 @@ static const char *who_may(const struct route *r)
         return "Viewers and administrators";
     case ROLE_PUBLISHER:
         return "Publishers and administrators";
+    case ROLE_BACKUP:
+        return "API keys with the role backup, and administrator users";
     case ROLE_ANY:
         return "Any authenticated user";
     case ROLE_ADMINISTRATOR:

@@ -151,7 +151,7 @@ static const char *take_options(json_t *key, const json_t *body)
         return "role and desc must be strings";
     }
     if (role.p != NULL && role_parse(role) == ROLE_NONE) {
-        return "role must be administrator, viewer or publisher";
+        return "role must be administrator, viewer, publisher or backup";
     }
     if (desc.len > KEY_DESC_MAX) {
         return "desc must be at most 256 bytes long";

@@ -103,7 +103,8 @@ static const char *take_options(json_t *user, struct bytes name,
     if (!json_are_texts(body, texts, 3)) {
         return "role, description and password must be strings";
     }
-    if (role.p != NULL && role_parse(role) == ROLE_NONE) {
+    if (role.p != NULL &&
+        (role_parse(role) == ROLE_NONE || role_parse(role) == ROLE_BACKUP)) {
         return "role must be administrator, viewer or publisher";
     }
     if (role.p != NULL && is_admin(name) &&

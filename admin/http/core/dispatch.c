@@ -178,6 +178,12 @@ void request_route(struct request *q)
                       role_name(q->role));
         return;
     }
+    if (q->by_key && route->role == ROLE_BACKUP && q->role != ROLE_BACKUP) {
+        request_error(q, 401, "API_KEY_NOT_ALLOW",
+                      "a backup contains all secrets, so an API key needs the "
+                      "role backup; use such a key, or authenticate as a user");
+        return;
+    }
     if (q->by_key && (route->flags & ROUTE_USER_ONLY) != 0) {
         request_error(
             q, 401, "API_KEY_NOT_ALLOW",

@@ -24,6 +24,7 @@ enum role {
     ROLE_NONE,          /* open to everybody */
     ROLE_VIEWER,        /* reads */
     ROLE_PUBLISHER,     /* publishes, nothing else */
+    ROLE_BACKUP,        /* makes backups, nothing else; API keys only */
     ROLE_ADMINISTRATOR, /* everything */
     ROLE_ANY,           /* of a route: whoever has an account */
     ROLE_PEER,          /* routes between nodes only */
