@@ -21,6 +21,16 @@ import tier  # noqa: E402
 BUILD = pathlib.Path(os.environ.get("AVOCET_BUILD", chart.ROOT / "build/dev"))
 LOGIN = '-V 5 -p 8883 --cafile /etc/avocet/api-ca.crt -u app -P "$(cat /etc/avocet/mqtt-password)"'
 MAIN_PID = "systemctl show avocet --property MainPID --value"
+BALANCER = """
+listen mqtt
+    bind 127.0.0.1:8884
+    option httpchk GET /status
+    server node %s.test:8883 check port 18083 check-ssl ca-file /etc/avocet/api-ca.crt
+listen stats
+    bind 127.0.0.1:8404
+    mode http
+    stats uri /
+"""
 
 # Publishes 1 to 40 through whichever node answers, and kills the local node half-way.
 PUBLISH_THROUGH_A_CRASH = f"""
@@ -84,6 +94,9 @@ class InstallTest(unittest.TestCase):
             self.assertIn("not authorised", host.run(f"mosquitto_pub {listener} -t a -n", status=5))
         curl = f"curl -fsS --cacert /etc/avocet/api-ca.crt https://{host.name}.test:18083"
         other.run(curl + "/status")
+        other.run("cat >/tmp/lb; haproxy -D -f /tmp/lb", (BALANCER % host.name).encode())
+        wait_until(lambda: "L7OK" in other.run("curl -s 'http://127.0.0.1:8404/;csv'"),
+                   "HAProxy's health check passes")
         self.assertIn("401", other.run(curl + "/api/v5/clients", status=22))
 
     def test_deploy_survive_a_crash_and_replace_the_node(self):
@@ -94,6 +107,7 @@ class InstallTest(unittest.TestCase):
         self.assertEqual(c.run(re.search("mosquitto_pub .*", self.install(c))[0]), "")
         self.assert_voters(a, "a.test", "b.test", "c.test")
         self.assert_is_secure(a, b)
+        a.run("avocetctl backup /tmp/backup")
 
         worker = f"mosquitto_sub {LOGIN} -q 1 -t '$queue/jobs/#' -W 60"
         b.run(worker + " -h a.test -E")

@@ -194,6 +194,21 @@ class ServiceTest(unittest.TestCase):
         self.assertTrue(is_used_after(["--retain"], signal.SIGKILL))
         self.assertTrue(is_used_after([], signal.SIGTERM))
 
+    def test_a_backup_over_https_ends(self):
+        def control(*words):
+            return subprocess.run(
+                [pathlib.Path(AVOCETD).resolve().with_name("avocetctl"), "--cafile=ca.crt",
+                 "--url=https://127.0.0.1:%d" % self.http, *words], cwd=self.dir, timeout=30,
+                env=dict(os.environ, AVOCET_ADMIN_PASSWORD="a secret"), capture_output=True)
+        control("certs", ".")
+        (self.dir / "conf.d/api.conf").write_text(
+            f"admin_certfile {self.dir}/node.crt\nadmin_keyfile {self.dir}/node.key\n")
+        self.start("a secret")
+        wait_until(lambda: self.hear() == "READY=1", 30, "ready")
+        wait_until(lambda: control("status").returncode == 0, 30, "serving")
+        done = control("backup", "backup")
+        self.assertEqual(done.returncode, 0, done.stderr)
+
     def test_dashboard_and_alerts_ask_for_what_there_is(self):
         password = "test-password-1"
         tls = ["listener %d 127.0.0.1" % free_ports(1)[0]]
