@@ -7,6 +7,7 @@
 #include "broker/state/commands/backlog_refill.h"
 #include "broker/state/commands/backlog_side.h"
 #include "broker/state/commands/stream_copy.h"
+#include "broker/state/ground/store/lane_sweeps.h"
 #include "broker/state/model/side_lanes.h"
 #include "broker/state/model/streams_private.h"
 #include "broker/state/routing/letters_private.h"
@@ -223,6 +224,11 @@ static struct lane_read *plan_lanes(struct machine *m, uint64_t now_ms)
             (read != NULL && read->count == ROUND_LANES)) {
             break;
         }
+        if (lane_discarded_by(lane) != NULL) {
+            it = it->prev;
+            list_remove(&lane->work); /* it wakes as an orphan */
+            continue;
+        }
         if (waits_for_fanouts(m, lane)) {
             continue;
         }
@@ -240,9 +246,11 @@ static struct lane_read *plan_lanes(struct machine *m, uint64_t now_ms)
         read = read != NULL ? read : lane_read_begin(m->lanes);
         lane_read_add(read, &range);
     }
-    /* An empty read makes the caller come back for the rest of the list. */
-    return read == NULL && looks > ROUND_LOOKS ? lane_read_begin(m->lanes)
-                                               : read;
+    /* An empty read brings the caller back, for the other lanes or a sweep. */
+    if (read == NULL && (looks > ROUND_LOOKS || side_lanes_can_sweep(m))) {
+        read = lane_read_begin(m->lanes);
+    }
+    return read;
 }
 
 struct lane_read *backlog_plan(struct machine *m, uint64_t now_ms)
@@ -473,7 +481,7 @@ static void encode_refill(const struct building *b, uint64_t epoch,
                                          .wanted = buf_bytes(&b->wanted),
                                          .allowed = buf_bytes(&b->allowed),
                                          .copies = buf_bytes(&b->copies)}};
-    if (b->runs.len > 0 || b->copies.len > 0) {
+    if (b->runs.len > 0 || b->copies.len > 0 || side_lanes_can_sweep(b->m)) {
         command_encode(out, &c);
     }
     buf_close(&shelves);

@@ -1,6 +1,7 @@
 /* Decides whether a message goes to a queue's head, to its lane, or nowhere.
  * Every decision follows from replicated numbers only. */
 #include "broker/state/ground/store/lane_stubs.h"
+#include "broker/state/ground/store/lane_sweeps.h"
 #include "broker/state/model/backlog_private.h"
 
 #include "base/counter.h"
@@ -768,8 +769,9 @@ int backlog_link(struct machine *m)
         }
         if (lane->kind == LANE_SIDE) {
             struct group *g = groups_get(m->groups, lane->owner);
-            if (g == NULL || machine_level(m) < 3 ||
-                !lane_side_link(lane, &g->sides)) {
+            struct lane_sweep *s = lane_discarded_by(lane);
+            if ((g == NULL && s == NULL) || machine_level(m) < 3 ||
+                !lane_side_link(lane, s != NULL ? &s->discarded : &g->sides)) {
                 return ERR_CORRUPT;
             }
             continue;

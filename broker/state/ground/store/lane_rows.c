@@ -11,6 +11,7 @@ static void encode_totals(const struct lanes *ls, struct buf *out)
     buf_add_uvarint(out, ls->last_shelf);
     buf_add_uvarint(out, ls->shelf_crc_sum);
     buf_add_uvarint(out, ls->totals.disk_bytes);
+    lane_sweeps_encode(ls, out);
 }
 
 static void encode_lane(const struct lane *lane, struct buf *out)
@@ -63,6 +64,7 @@ void lanes_decode_totals(struct lanes *ls, struct reader *r)
 static int load_totals(struct lanes *ls, struct reader *r)
 {
     lanes_decode_totals(ls, r);
+    lane_sweeps_decode(ls, r);
     rows_adopt(ls->rows, &ls->row, ROW_LANE, 0);
     return reader_done(r) && ls->enabled_ms != 0 ? 0 : ERR_CORRUPT;
 }

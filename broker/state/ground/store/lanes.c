@@ -45,6 +45,7 @@ void lanes_destroy(struct lanes *ls)
         lane_free(lane);
     }
     lane_stubs_close(ls);
+    lane_sweeps_close(ls);
     row_cache_close(&ls->cache);
     lane_buffers_close(&ls->buffers);
     u64map_close(&ls->by_number);
