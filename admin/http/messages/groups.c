@@ -10,6 +10,7 @@
 
 #include "base/mem.h"
 #include "broker/mqtt/share_edit.h"
+#include "broker/mqtt/share_order.h"
 #include "broker/mqtt/stream_filter.h"
 #include "broker/mqtt/topic.h"
 #include "broker/net/worker.h"
@@ -293,6 +294,18 @@ static void group_not_found(struct request *q)
                   PARAMETER_TEXT(q, 0));
 }
 
+/* `row` is NULL if the policy is for several groups. */
+static void warn_of_order(struct request *q, const struct group_row *row,
+                          struct bytes words)
+{
+    char error[256];
+    struct share_policy policy = share_policy_default();
+    (void)share_policy_apply(&policy, words, error);
+    if (share_order_is_loose(row != NULL ? &row->policy : &policy)) {
+        request_warn(q, SHARE_ORDER_WARNING);
+    }
+}
+
 static void get_done(struct request *q, struct job *j)
 {
     const struct groups_job *g = (struct groups_job *)j;
@@ -303,6 +316,9 @@ static void get_done(struct request *q, struct job *j)
     if (!there && g->setting.len == 0 && g->letters == 0 && !resumed) {
         group_not_found(q);
         return;
+    }
+    if (q->method == HTTP_PUT) {
+        warn_of_order(q, there ? &row : NULL, buf_bytes(&g->setting));
     }
     if (g->mismatch[0] != '\0') {
         request_warn(q, "the group gets no messages: %s", g->mismatch);

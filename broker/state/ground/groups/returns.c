@@ -4,6 +4,7 @@
 #include "broker/mqtt/job_request.h"
 #include "broker/state/ground/groups/failures.h"
 #include "broker/state/ground/groups/internal.h"
+#include "broker/state/ground/groups/yield.h"
 
 static void bury(struct groups *gs, struct group_entry *e,
                  const struct letter_cause *cause)
@@ -98,6 +99,9 @@ static void entry_return(struct groups *gs, struct group_entry *e,
     } else if (groups_retry_min_s(e->group) != 0) {
         e->group->counts.retried++;
         groups_entry_defer(gs, e, backoff_ms(e));
+    } else if (cause == GROUP_CAUSE_FAILED && groups_yield_ms(e) != 0) {
+        e->group->counts.retried++;
+        groups_entry_defer(gs, e, groups_yield_ms(e));
     } else {
         groups_entry_wait(gs, e);
     }
