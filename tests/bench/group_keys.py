@@ -45,10 +45,10 @@ def cpu_us(node):
     return total / 1000
 
 
-def healthy_job_us(leader, crowd, keys=100):
+def healthy_job_us(leader, crowd):
     """The leader's CPU time for one job."""
     had, before = len(crowd.messages()), cpu_us(leader)
-    publish_keyed(leader.mqtt, ((f"j/good{n % keys}", b"good") for n in range(HEALTHY_JOBS)))
+    publish_keyed(leader.mqtt, ((f"j/good{n % 100}", b"good") for n in range(HEALTHY_JOBS)))
     wait_until(lambda: len(crowd.messages()) >= had + HEALTHY_JOBS, 120, "the jobs")
     return (cpu_us(leader) - before) / HEALTHY_JOBS
 
@@ -128,6 +128,15 @@ def drain(count=500000):
             crowd.close()
 
 
+def keyed_job_us(leader, crowd, keys=5000, burst=1000):
+    """One job for each key, in bursts, because a transient group drops its excess."""
+    had, before = len(crowd.messages()), cpu_us(leader)
+    for first in range(0, keys, burst):
+        publish_keyed(leader.mqtt, ((f"j/{first + n}", b"job") for n in range(burst)))
+        wait_until(lambda: len(crowd.messages()) >= had + first + burst, 20, "the jobs")
+    return (cpu_us(leader) - before) / keys
+
+
 def member_costs(size):
     """The first run with many keys finds no key's member in a cache. The second does."""
     costs = {}
@@ -140,8 +149,7 @@ def member_costs(size):
                 declare(cluster, strategy=strategy, declared=kind != "transient",
                         ordered=kind == "ordered")
                 for keys in ("new", "known") if strategy == "hash_topic" else ("new",):
-                    costs[f"{kind}, {strategy}, {keys} keys"] = healthy_job_us(
-                        leader, crowd, HEALTHY_JOBS)
+                    costs[f"{kind}, {strategy}, {keys} keys"] = keyed_job_us(leader, crowd)
         crowd.close()
     return costs
 

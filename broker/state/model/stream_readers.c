@@ -331,9 +331,9 @@ void stream_missed(struct machine *m, const struct group *stream,
 
 static void remove_lanes(struct group *g)
 {
-    struct lane *lane = NULL;
-    while ((lane = group_next_lane(g, NULL)) != NULL) {
-        lane_orphan(lane);
+    side_lanes_discard(g);
+    if (g->lane != NULL) {
+        lane_orphan(g->lane);
     }
 }
 
