@@ -37,7 +37,7 @@ static void watch_others(struct cluster *c, uint64_t now_ms)
     struct cluster_pressure *p = &c->pressure;
     struct space_usage *u = &p->usage;
     uint64_t ours_or_free =
-        u->state.disk_free + u->state.file + u->log.file + u->ballast;
+        u->state.disk_free + u->state.allocated + u->log.allocated + u->ballast;
     if (ours_or_free + CONTESTED_BYTES < p->ours_or_free) {
         p->contested_ms = now_ms + CONTESTED_MS;
     }
@@ -66,6 +66,7 @@ static void assess_disk(struct cluster *c, uint64_t now_ms)
     struct cluster_pressure *p = &c->pressure;
     bool was_low = p->verdict.low;
     p->usage.pending = core_bytes_since_checkpoint(c->core);
+    p->usage.state_full = p->state_full;
     p->verdict = space_assess(&p->usage, was_low);
     pressure_steer_log(c->core, &p->verdict, &p->reclaim_ms, now_ms);
     if (p->verdict.low != was_low) {
@@ -117,11 +118,11 @@ void cluster_pressure_step(struct cluster *c, uint64_t now_ms)
     }
     assess_disk(c, now_ms);
     if (measures) {
-        if (p->verdict.ballast == 0 && !p->usage.receiving) {
-            ballast_spend(p->ballast);
-        } else {
-            ballast_resize(p->ballast, p->verdict.ballast);
-        }
+        const struct ballast_plan plan = {
+            .file = p->verdict.ballast,
+            .log_headroom = p->verdict.log_headroom,
+            .state_headroom = p->verdict.state_headroom};
+        ballast_resize(p->ballast, plan);
         cluster_store_step(c, now_ms);
     }
     p->memory_low = budget_is_tight();

@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "storage/env.h"
+#include "storage/journal_set.h"
 
 #include <sys/stat.h>
 #include <sys/statvfs.h>
@@ -53,11 +54,16 @@ void space_measure_disk(struct space_store *s, const char *path)
 
 uint64_t space_measure_file(const char *data_dir, const char *store)
 {
-    char *path = mem_printf("%s/%s/" ENV_DATA_FILE, data_dir, store);
-    struct stat file;
-    bool found = stat(path, &file) == 0;
-    mem_free(path);
-    return found ? (uint64_t)file.st_blocks * 512 : 0;
+    static const char *const names[] = {ENV_DATA_FILE, JOURNAL_FILE,
+                                        JOURNAL_SECOND_FILE};
+    uint64_t bytes = 0;
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        char *path = mem_printf("%s/%s/%s", data_dir, store, names[i]);
+        struct stat file;
+        bytes += stat(path, &file) == 0 ? (uint64_t)file.st_blocks * 512 : 0;
+        mem_free(path);
+    }
+    return bytes;
 }
 
 uint64_t space_measure_own(const char *data_dir)
@@ -94,9 +100,20 @@ static uint64_t file_limit(const struct space_store *s,
                                                   s->disk_free + u->ballast);
 }
 
-/* It doubles with the state, up to the reserve. It is released in one piece
- * when the disk is nearly full, or earlier for a snapshot that is being staged,
- * and returns only when there is ample space. */
+/* The space to set aside. It doubles with the data, up to the reserve. */
+static uint64_t emergency_bytes(const struct space_usage *u, uint64_t reserve)
+{
+    uint64_t data = u->state.used + u->pending;
+    uint64_t wanted = max(data, min(BALLAST_FACTOR * data, BALLAST_AMPLE));
+    uint64_t size = BALLAST_MIN;
+    while (size < wanted && size < reserve) {
+        size *= 2;
+    }
+    return data < BALLAST_FROM ? 0 : min(size, reserve);
+}
+
+/* The file is released in one piece when the disk is nearly full, or earlier
+ * for a snapshot that is being staged, and returns only with ample space. */
 static uint64_t ballast_for(const struct space_usage *u, uint64_t reserve)
 {
     if (u->receiving && u->state.disk_free < 2 * reserve) {
@@ -105,17 +122,38 @@ static uint64_t ballast_for(const struct space_usage *u, uint64_t reserve)
     if (u->state.disk_free < reserve / 2) {
         return u->contested ? u->ballast : 0;
     }
-    uint64_t data = u->state.used + u->pending;
-    uint64_t wanted = max(data, min(BALLAST_FACTOR * data, BALLAST_AMPLE));
-    uint64_t size = BALLAST_MIN;
-    while (size < wanted && size < reserve) {
-        size *= 2;
+    uint64_t size = emergency_bytes(u, reserve);
+    return u->state.disk_free < reserve + size ? u->ballast
+                                               : max(size, u->ballast);
+}
+
+static uint64_t missing_headroom(const struct space_store *s, uint64_t wanted)
+{
+    return beyond(wanted, beyond(s->allocated, s->file));
+}
+
+/* Headroom is allocated while there is space, because whatever fills the disk
+ * may also be the first to get what the ballast file frees. */
+static void plan_headroom(const struct space_usage *u, struct space_verdict *v)
+{
+    uint64_t size = emergency_bytes(u, v->reserve);
+    uint64_t log = min(size / 4, LOG_RESERVE_MAX);
+    uint64_t state = size / 2;
+    uint64_t missing =
+        missing_headroom(&u->log, log) + missing_headroom(&u->state, state);
+    bool fits = u->state.disk_free >= v->reserve / 2 + missing;
+    if (!u->receiving && (fits || beyond(u->ballast, v->ballast) > missing)) {
+        v->log_headroom = log;
+        v->state_headroom = state;
     }
-    size = min(size, reserve);
-    if (data < BALLAST_FROM || u->state.disk_free < reserve + size) {
-        return u->ballast;
-    }
-    return size > u->ballast ? size : u->ballast;
+}
+
+/* A failed checkpoint gains nothing from the blocks that the log already has,
+ * so consumers may use them up, except for what trimming the log needs. */
+static bool log_runs_alone(const struct space_usage *u)
+{
+    uint64_t own = min(u->log.allocated, u->map_size);
+    return u->state_full && beyond(own, u->log.used) > JOURNAL_BYTES;
 }
 
 /* Pinned pages are given up before they make the node refuse messages. A few
@@ -133,6 +171,7 @@ struct space_verdict space_assess(const struct space_usage *u, bool was_low)
                                          : min(u->state.disk_size, u->map_size);
     v.reserve = reserve_of(v.capacity);
     v.ballast = ballast_for(u, v.reserve);
+    plan_headroom(u, &v);
     uint64_t unpinned_room = beyond(file_limit(&u->state, u), u->state.used);
     v.room = beyond(unpinned_room, u->pinned);
     v.unpin = must_unpin(u, v.room, v.reserve);
@@ -150,7 +189,8 @@ struct space_verdict space_assess(const struct space_usage *u, bool was_low)
 
     /* Pending entries may all become rows. Only a checkpoint tells. */
     uint64_t slack = beyond(v.room, v.reserve) + v.reserve / 4;
-    v.hold = u->pending > LOG_STEP_MIN && u->pending > log_room / 4;
+    v.hold = u->pending > LOG_STEP_MIN && u->pending > log_room / 4 &&
+             !log_runs_alone(u);
     v.checkpoint = u->pending > min(slack / 2, log_room / 8);
     v.wait = !v.low && v.checkpoint &&
              (v.hold || u->pending > slack || log_room < log_reserve);

@@ -4,7 +4,7 @@
  * is its own free pages plus what the file system has left, within
  * storage_map_size. The last part of that room is a reserve: new messages are
  * refused there, so that acknowledgements and deletions can still be written.
- * A ballast file (storage/ballast.h) defends it against other programs.
+ * Headroom and a ballast file (storage/ballast.h) defend it against others.
  * Pure, except for space_measure_*(). All sizes are in bytes. */
 #ifndef CLUSTER_SPACE_H
 #define CLUSTER_SPACE_H
@@ -31,6 +31,7 @@ struct space_usage {
     uint64_t pinned; /* free pages that a backup or snapshot keeps from reuse */
     uint64_t own;    /* what this node's files take on the state's disk */
     bool receiving;  /* a snapshot is being staged beside the state */
+    bool state_full; /* the checkpoint has failed for lack of space */
 };
 
 struct space_verdict {
@@ -45,12 +46,13 @@ struct space_verdict {
     bool checkpoint;     /* cut a checkpoint now, to free or to measure space */
     bool wait;           /* publishers wait for that checkpoint */
     bool hold; /* so does the log, or it would take the space for it */
+    uint64_t log_headroom, state_headroom; /* see struct ballast_plan */
 };
 
 /* Sets disk_size and disk_free for the file system of `path`. Leaves them
  * unchanged on an error. */
 void space_measure_disk(struct space_store *s, const char *path);
-/* The blocks of the data file of "state" or "log"; 0 on an error. */
+/* The blocks of the files of "state" or "log"; 0 on an error. */
 uint64_t space_measure_file(const char *data_dir, const char *store);
 /* The data files of the state, the log and a staged snapshot, as far as they
  * are on the file system of `data_dir`. */

@@ -11,23 +11,30 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define RETRY_MS 60000u
-/* Every checkpoint empties the log, so it needs no more. */
-#define LOG_SHARE_MAX ((uint64_t)16 << 20)
+#define RETRY_MS 10000u
+
+struct headroom {
+    char *path;
+    ino_t inode;  /* a snapshot replaces the file */
+    uint64_t end; /* blocks are allocated up to this offset */
+};
 
 struct ballast {
-    char *directory, *path;
+    char *path;
     struct thread *thread; /* of the last resize */
     _Atomic bool resizing;
     _Atomic uint64_t size;
     /* The helper thread's while `resizing`. */
-    uint64_t wanted, retry_ms;
+    struct ballast_plan plan;
+    struct headroom log, state;
+    uint64_t retry_ms;
 };
 
 struct ballast *ballast_open(const char *directory)
 {
     struct ballast *b = mem_zalloc(1, sizeof *b);
-    b->directory = mem_strdup(directory);
+    b->log.path = mem_printf("%s/log/" ENV_DATA_FILE, directory);
+    b->state.path = mem_printf("%s/state/" ENV_DATA_FILE, directory);
     b->path = mem_printf("%s/" BALLAST_FILE, directory);
     struct stat st;
     if (stat(b->path, &st) == 0) {
@@ -51,41 +58,51 @@ static bool allocate(const char *path, uint64_t bytes)
     return ok;
 }
 
+static bool is_short(const struct headroom *h, uint64_t bytes)
+{
+    struct stat st;
+    return bytes > 0 && stat(h->path, &st) == 0 &&
+           (st.st_ino != h->inode ||
+            h->end < (uint64_t)st.st_size + bytes / 4 * 3);
+}
+
+static bool renew(struct headroom *h, uint64_t bytes)
+{
+    if (!is_short(h, bytes)) {
+        return true;
+    }
+    int fd = open(h->path, O_WRONLY | O_CLOEXEC);
+    if (fd < 0) {
+        return false;
+    }
+    struct stat st;
+    bool ok = fstat(fd, &st) == 0 &&
+              fallocate(fd, FALLOC_FL_KEEP_SIZE, st.st_size, (off_t)bytes) == 0;
+    (void)close(fd); /* nothing was written to it */
+    if (ok) {
+        h->inode = st.st_ino;
+        h->end = (uint64_t)st.st_size + bytes;
+    }
+    return ok;
+}
+
+/* In the order of need: without the log, no consumer can acknowledge. */
 static void resize(void *arg)
 {
     struct ballast *b = arg;
-    if (b->wanted > 0 && !allocate(b->path, b->wanted)) {
-        b->retry_ms = clock_mono_ms() + RETRY_MS;
-        b->wanted = 0;
-    }
-    if (b->wanted == 0) {
+    uint64_t size = b->plan.file;
+    if (size == 0) {
         (void)unlink(b->path); /* it may not exist */
     }
-    b->size = b->wanted;
-    b->resizing = false;
-}
-
-static void preallocate(const struct ballast *b, const char *store,
-                        uint64_t bytes)
-{
-    char *path = mem_printf("%s/%s/" ENV_DATA_FILE, b->directory, store);
-    int fd = open(path, O_WRONLY | O_CLOEXEC);
-    mem_free(path);
-    if (fd >= 0) {
-        (void)fallocate(fd, FALLOC_FL_KEEP_SIZE, lseek(fd, 0, SEEK_END),
-                        (off_t)bytes);
-        (void)close(fd); /* nothing was written to it */
+    bool ok = renew(&b->log, b->plan.log_headroom);
+    ok &= renew(&b->state, b->plan.state_headroom);
+    if (size > 0 && size != b->size && !allocate(b->path, size)) {
+        (void)unlink(b->path);
+        size = 0;
+        ok = false;
     }
-}
-
-static void spend(void *arg)
-{
-    struct ballast *b = arg;
-    uint64_t quarter = b->size / 4;
-    (void)unlink(b->path); /* it may have been deleted */
-    preallocate(b, "state", 2 * quarter);
-    preallocate(b, "log", quarter < LOG_SHARE_MAX ? quarter : LOG_SHARE_MAX);
-    b->size = 0;
+    b->retry_ms = ok ? 0 : clock_mono_ms() + RETRY_MS;
+    b->size = size;
     b->resizing = false;
 }
 
@@ -97,25 +114,25 @@ static void join(struct ballast *b)
     }
 }
 
-void ballast_resize(struct ballast *b, uint64_t bytes)
+static bool has_work(const struct ballast *b, struct ballast_plan plan)
 {
-    if (b->resizing || bytes == b->size ||
-        (bytes > 0 && clock_mono_ms() < b->retry_ms)) {
+    if (plan.file < b->size) {
+        return true;
+    }
+    return clock_mono_ms() >= b->retry_ms &&
+           (plan.file > b->size || is_short(&b->log, plan.log_headroom) ||
+            is_short(&b->state, plan.state_headroom));
+}
+
+void ballast_resize(struct ballast *b, struct ballast_plan plan)
+{
+    if (b->resizing || !has_work(b, plan)) {
         return;
     }
     join(b);
-    b->wanted = bytes;
+    b->plan = plan;
     b->resizing = true;
     b->thread = thread_start("ballast", resize, b);
-}
-
-void ballast_spend(struct ballast *b)
-{
-    if (!b->resizing && b->size > 0) {
-        join(b);
-        b->resizing = true;
-        b->thread = thread_start("ballast", spend, b);
-    }
 }
 
 uint64_t ballast_size(const struct ballast *b)
@@ -128,7 +145,8 @@ void ballast_close(struct ballast *b)
     if (b != NULL) {
         join(b);
         mem_free(b->path);
-        mem_free(b->directory);
+        mem_free(b->log.path);
+        mem_free(b->state.path);
         mem_free(b);
     }
 }

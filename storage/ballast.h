@@ -1,5 +1,7 @@
-/* A file that holds disk space for an emergency. When another program fills the
- * disk, shrinking it frees the space that deleting from LMDB needs.
+/* Disk space that is held for an emergency, because consuming messages and
+ * deleting from LMDB need some too. The log and the state each get headroom:
+ * blocks beyond the end of the data file, which no other file can take. The
+ * ballast file holds more, which can be returned to the file system.
  * Owner: one thread. The file system is changed on a helper thread. */
 #ifndef STORAGE_BALLAST_H
 #define STORAGE_BALLAST_H
@@ -11,18 +13,21 @@
 
 struct ballast;
 
+struct ballast_plan {
+    uint64_t file; /* bytes; 0 removes it */
+    /* Bytes to allocate. Headroom never shrinks, so 0 leaves it as it is. */
+    uint64_t log_headroom, state_headroom;
+};
+
 /* Adopts an existing file, and creates none. */
 struct ballast *ballast_open(const char *directory);
 /* Waits for a resize, and keeps the file. NULL is allowed. */
 void ballast_close(struct ballast *b);
 /* Bytes that the file held after the last resize. */
 uint64_t ballast_size(const struct ballast *b);
-/* Starts to resize the file; 0 removes it. Does nothing while a resize runs.
- * Best effort: after a failure, or on a file system without fallocate(2), there
- * is no file, and growth is not tried again for a minute. */
-void ballast_resize(struct ballast *b, uint64_t bytes);
-/* As a resize to 0, but allocates most of the space to the ends of the state
- * and the log at once, before the program that fills the disk gets it. */
-void ballast_spend(struct ballast *b);
+/* Starts to carry out the plan, unless an earlier one still runs. Headroom is
+ * renewed when a quarter of it is used. Best effort: after a failure, or on a
+ * file system without fallocate(2), growth is not tried again for a while. */
+void ballast_resize(struct ballast *b, struct ballast_plan plan);
 
 #endif

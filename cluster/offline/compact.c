@@ -24,7 +24,7 @@ int offline_compact(const struct offline_options *opt,
     }
     if (rc == 0) { /* the node creates it again */
         struct ballast *ballast = ballast_open(opt->data_dir);
-        ballast_resize(ballast, 0);
+        ballast_resize(ballast, (struct ballast_plan){0});
         ballast_close(ballast);
     }
     rc = rc != 0 ? rc : storage_compact(&log, report, error);

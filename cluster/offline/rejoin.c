@@ -56,7 +56,7 @@ static int forget(const struct offline_options *opt, const struct places *p,
     }
     /* The disk may be full. The node creates the ballast again. */
     struct ballast *ballast = ballast_open(opt->data_dir);
-    ballast_resize(ballast, 0);
+    ballast_resize(ballast, (struct ballast_plan){0});
     ballast_close(ballast);
     int rc = dir_create(opt->data_dir);
     rc = rc != 0 ? rc : snapshot_recover(p->staging, p->state);

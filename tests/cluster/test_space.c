@@ -107,6 +107,32 @@ Test(space, the_log_leaves_the_last_free_space_to_the_checkpoint)
     cr_assert(space_assess(&u, true).hold);
 }
 
+Test(space, a_failed_checkpoint_leaves_the_log_its_own_blocks)
+{
+    struct space_usage u = disk(9900, 9900);
+    u.log.allocated = u.log.file;
+    u.pending = MIB(30);
+    cr_assert(space_assess(&u, true).hold);
+    u.state_full = true;
+    cr_assert_not(space_assess(&u, true).hold);
+    u.log.used = MIB(99);
+    cr_assert(space_assess(&u, true).hold);
+}
+
+Test(space, headroom_comes_early_and_never_takes_the_last_free_space)
+{
+    struct space_usage u = disk(5000, 5000);
+    struct space_verdict v = space_assess(&u, false);
+    cr_assert(v.log_headroom == MIB(16) && v.state_headroom == MIB(128));
+    u.state.disk_free = MIB(100);
+    v = space_assess(&u, false);
+    cr_assert(v.log_headroom == 0 && v.state_headroom == 0);
+    u.ballast = SPACE_RESERVE_MAX;
+    cr_assert_eq(space_assess(&u, false).log_headroom, MIB(16));
+    u.receiving = true;
+    cr_assert_eq(space_assess(&u, false).state_headroom, 0);
+}
+
 Test(space, pinned_pages_are_not_free_and_are_given_up_before_the_reserve)
 {
     struct space_usage u = disk(9900, 5000);

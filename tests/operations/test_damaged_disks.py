@@ -255,29 +255,47 @@ class HungTest(unittest.TestCase):
 
 @unittest.skipUnless(os.geteuid() == 0, "needs root")
 class FullTest(unittest.TestCase):
-    def drain(self, megabytes, sent):
+    def drain(self, megabytes, sent, loses_ballast=False):
         """Another program takes every free byte, again and again."""
         cluster = Cluster(1)
         node = cluster.nodes[0]
         done = threading.Event()
 
         def fill():
-            with open(volume(node, "data/other"), "wb", buffering=0) as other:
-                while not done.wait(0.5):
-                    with contextlib.suppress(OSError):
-                        while True:
-                            other.write(bytes(1 << 16))
+            with open(volume(node, "data/other"), "ab", buffering=0) as other, \
+                    contextlib.suppress(OSError):
+                for _ in range(megabytes * 16):
+                    other.write(bytes(1 << 16))
 
-        with small_disk(volume(node), megabytes), cluster:
+        def keep_full():
+            while not done.wait(0.05):
+                fill()
+
+        with small_disk(volume(node), megabytes), cluster, contextlib.ExitStack() as stack:
             declare(node)
             submit(node, sent)
-            self.addCleanup(done.set)
-            threading.Thread(target=fill).start()
+            ballast = volume(node, "data/ballast")
+            wanted = min(4 * sum(map(len, sent)), megabytes << 18)
+            wait_until(lambda: ballast.exists() and ballast.stat().st_blocks * 512 >= wanted, 20,
+                       "space is set aside")
+            if loses_ballast:  # as if the other program were the first to get that space
+                ballast.rename(volume(node, "data/taken"))
+            filler = threading.Thread(target=keep_full)
+            filler.start()
+            stack.callback(filler.join)
+            stack.callback(done.set)
             wait_until(lambda: "disk is full" in get(node, "/status"), 20, "it notices")
             client = worker(node)
             for payload in sent:
                 self.assertEqual(client.message().payload, payload)
             client.disconnect()
+
+    def test_the_other_program_gets_all_that_the_ballast_frees(self):
+        self.drain(128, jobs("job", 6000, 1000), loses_ballast=True)
+
+    @deep_only
+    def test_the_other_program_gets_the_ballast_of_a_large_backlog(self):
+        self.drain(256, jobs("job", 10000, 4000), loses_ballast=True)
 
     def test_consumers_drain_a_small_backlog(self):
         self.drain(128, jobs("job", 6000, 1000))
