@@ -13,6 +13,7 @@
 #include "broker/cluster_secrets.h"
 #include "broker/limits/admission.h"
 #include "broker/net/worker.h"
+#include "broker/replica/repair.h"
 #include "broker/sinks/file.h"
 #include "broker/sinks/secret_file.h"
 #include "broker/sinks/sinks.h"
@@ -342,7 +343,7 @@ static int open_replica(struct broker *b, char *error)
         .on_config = on_config,
         .on_config_ctx = b,
     };
-    rc = replica_open(&b->replica, &opt, error);
+    rc = replica_open_or_rejoin(&b->replica, &opt, error);
     explicit_bzero(&opt.cluster.secrets, sizeof opt.cluster.secrets);
     return rc;
 }
