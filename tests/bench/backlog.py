@@ -46,8 +46,10 @@ class Node(brokers.Node):
         return (["prlimit", "--data=%d" % limit] if limit else []) + super().command()
 
     def disk_bytes(self):
-        return sum(os.stat(os.path.join(folder, name)).st_blocks * 512
-                   for folder, _, names in os.walk(self.dir + "/data") for name in names)
+        """Without the headroom beyond the ends of the files."""
+        files = [os.stat(os.path.join(folder, name))
+                 for folder, _, names in os.walk(self.dir + "/data") for name in names]
+        return sum(min(file.st_blocks * 512, file.st_size) for file in files)
 
     def cpu_s(self):
         """User and system time of the running process."""

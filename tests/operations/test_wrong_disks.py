@@ -1,4 +1,5 @@
 """Nodes start with empty, old or foreign volumes, or at new addresses."""
+import os
 import pathlib
 import shutil
 import subprocess
@@ -20,6 +21,12 @@ from tier import deep_only
 def kill(nodes):
     for node in nodes:
         node.kill()
+
+
+def pause(node):
+    """A process runs on until each of its threads has taken the signal."""
+    node.pause()
+    os.waitid(os.P_PID, node.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
 
 class IdentityTest(unittest.TestCase):
@@ -170,7 +177,7 @@ class OldCopyTest(unittest.TestCase):
         absent, copied = cluster.followers()
         declare(leader)
         absent.kill()
-        copied.pause()
+        pause(copied)
         shutil.copytree(volume(copied), volume(copied, "snapshot"))
         copied.resume()
         wait_until(lambda: not state(leader)["members"][absent.number - 1]["live"], 20, "down")
@@ -187,7 +194,7 @@ class OldCopyTest(unittest.TestCase):
             attach(copied, "snapshot")
             copied.start()
             wait_until(volume(copied, "data/state/stale").exists, 20, "it knows")
-            leader.pause()
+            pause(leader)
             copied.kill()
             copied.start()
             absent.start()
@@ -238,9 +245,11 @@ class AddressTest(unittest.TestCase):
             for node in cluster.nodes:
                 node.write_config(cluster.nodes)
             cluster.start()
-            wait_logged(cluster.leader(), "moving node")
-            self.assertEqual([m["address"] for m in state(cluster.leader())["members"]],
-                             [f"127.0.0.1:{port}" for port in ports])
+            addresses = [f"127.0.0.1:{port}" for port in ports]
+            wait_until(lambda: addresses == [m["address"] for m in state(node)["members"]], 20,
+                       "the members have moved")
+            self.assertIn("moving node",
+                          "".join(pathlib.Path(n.log).read_text() for n in cluster.nodes))
             self.assertEqual(consume(cluster.nodes[2]), sent)
             self.assert_transient_messages_pass(cluster)
 
