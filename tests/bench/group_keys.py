@@ -12,17 +12,19 @@ import argparse
 import glob
 import os
 import resource
+import selectors
 import sys
 import threading
 import time
 import urllib.parse
+from concurrent.futures import ThreadPoolExecutor
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "jobs"))
 from backlog_case import RejectingConsumer, publish_keyed  # noqa: E402
 from consumers import Crowd  # noqa: E402
 from harness import Cluster, wait_until  # noqa: E402
 from job_workers import Worker, all_runs  # noqa: E402
-from mqtt import Client  # noqa: E402
+from mqtt import PUBACK, Client  # noqa: E402
 
 GROUP = "$share/g/j/#"
 PATH = "/api/v5/shared_groups/" + urllib.parse.quote(GROUP, safe="")
@@ -128,12 +130,30 @@ def drain(count=500000):
             crowd.close()
 
 
-def keyed_job_us(leader, crowd, keys=5000, burst=1000):
-    """One job for each key, in bursts, because a transient group drops its excess."""
-    had, before = len(crowd.messages()), cpu_us(leader)
+def join(leader, client_id):
+    client = Client(leader.mqtt, client_id, timeout=60)
+    client.subscribe(GROUP, 1)
+    return client
+
+
+def consume(selector, count):
+    while count > 0:
+        ready = selector.select(60)
+        assert ready, f"{count} jobs did not arrive"
+        for key, _ in ready:
+            job = key.data.receive()
+            while job is not None:
+                key.data.ack(PUBACK, job.id)
+                count -= 1
+                job = key.data.take()
+
+
+def keyed_job_us(leader, selector, keys=10000, burst=1000):
+    """One job for each key, in bursts, because a transient group has a short queue."""
+    before = cpu_us(leader)
     for first in range(0, keys, burst):
         publish_keyed(leader.mqtt, ((f"j/{first + n}", b"job") for n in range(burst)))
-        wait_until(lambda: len(crowd.messages()) >= had + first + burst, 20, "the jobs")
+        consume(selector, burst)
     return (cpu_us(leader) - before) / keys
 
 
@@ -141,16 +161,16 @@ def member_costs(size):
     """The first run with many keys finds no key's member in a cache. The second does."""
     costs = {}
     with Cluster(1) as cluster:
-        leader, crowd = cluster.leader(), Crowd()
-        for n in range(size):
-            crowd.join_group(leader.mqtt, f"m{n}", GROUP)
+        leader, selector = cluster.leader(), selectors.DefaultSelector()
+        with ThreadPoolExecutor(50) as pool:
+            for client in pool.map(lambda n: join(leader, f"m{n}"), range(size)):
+                selector.register(client.sock, selectors.EVENT_READ, client)
         for kind in ("transient", "durable", "ordered"):
             for strategy in ("least_inflight", "hash_topic"):
                 declare(cluster, strategy=strategy, declared=kind != "transient",
                         ordered=kind == "ordered")
                 for keys in ("new", "known") if strategy == "hash_topic" else ("new",):
-                    costs[f"{kind}, {strategy}, {keys} keys"] = keyed_job_us(leader, crowd)
-        crowd.close()
+                    costs[f"{kind}, {strategy}, {keys} keys"] = keyed_job_us(leader, selector)
     return costs
 
 
