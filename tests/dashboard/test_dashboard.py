@@ -144,7 +144,7 @@ class DashboardTest(unittest.TestCase):
         texts = {}
         for language in ("en", "zh"):
             texts[language] = dict(re.findall(
-                r'^  "([^"]+)": "(.*)",$', source("texts/%s.js" % language),
+                r'^  "([^"]+)":\s+"(.*)",$', source("texts/%s.js" % language),
                 re.M))
         self.assertEqual(texts["en"].keys(), texts["zh"].keys())
         for key, text in texts["en"].items():
