@@ -195,7 +195,18 @@ class RequiredTest(FailureCase):
 
 
 class RestartTest(FailureCase):
-    options = ("max_queue_head_messages 16",)
+    options = ("max_queue_head_messages 16", "durable_queues false")
+
+    def test_a_worker_gives_its_group_the_defaults_of_a_queue(self):
+        self.worker().disconnect()
+        self.wait_for(member_count=0)
+        self.assertEqual(self.node.terminate(60), 0)
+        self.node.start()
+        self.node.wait_serving()
+        self.publish(1)
+        self.wait_for(depth=1)
+        policy = self.get(self.path)["policy"]
+        self.assertEqual((policy["max_deliveries"], policy["retry_min_s"]), (10, 1))
 
     def test_errors_and_any_number_of_delays_move_to_disk(self):
         """Without rounding, each of these falling delays would need its own lane."""

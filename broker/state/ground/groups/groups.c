@@ -337,6 +337,9 @@ void groups_take_policy(struct groups *gs, struct group *g)
     if (gs->events.policy != NULL) {
         gs->events.policy(gs->events.ctx, g->name, g->filter, &p);
     }
+    if (g->is_job_queue && !p.sink && !p.stream && !p.private_reader) {
+        share_defaults_apply(&p, bytes_str("$queue"));
+    }
     void *old = (void *)(uintptr_t)g->policy.key.p;
     bool rekey = keys_differ(&g->policy, &p);
     if (rekey && g->keys != NULL) {
@@ -580,6 +583,11 @@ struct group_member *groups_join(struct groups *gs, uint64_t group_id,
     bool stored = !options->row.volatile_row;
     struct group_name key = {.name = name, .filter = filter};
     struct group *g = group_make(gs, group_id, &key, stored);
+    if (job_options_are_set(options->jobs) && !g->is_job_queue) {
+        rows_touch(gs->rows, &g->row);
+        g->is_job_queue = true;
+        groups_take_policy(gs, g);
+    }
     struct group_member *m = groups_member_find(gs, g, options->session);
     if (m != NULL) {
         rows_touch(gs->rows, &m->row);

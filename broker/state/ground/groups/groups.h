@@ -263,6 +263,8 @@ struct group {
     /* From level 4 on: see linger.c. */
     uint64_t vacant_ms; /* its key among the vacant groups; 0: it is none */
     bool keeps_backlog; /* after the default linger, until that is consumed */
+    /* A member has had job options, so it has the defaults of a $queue. */
+    bool is_job_queue;
 
     struct group_stream stream;
 };

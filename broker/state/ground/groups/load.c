@@ -40,6 +40,7 @@
 #define GROUP_TAG_KEEPS    72u /* the same: group.keeps_backlog; level 4 */
 #define GROUP_TAG_MARKS    76u /* the same: group.stream.marks; level 4 */
 #define GROUP_TAG_LAST_KEY 80u /* the same, from level 4 on */
+#define GROUP_TAG_JOBS     96u /* the same: group.is_job_queue; level 4 */
 #define MEMBER_LEVEL_3     0x08u
 #define ENTRY_LEVEL_3      0x08u /* with its state */
 enum {
@@ -161,6 +162,9 @@ static void encode_group(void *ctx, const struct row *row, struct buf *out)
         buf_add_u8(out, GROUP_TAG_MARKS);
         stream_marks_encode(out, g->stream.marks);
     }
+    if (g->is_job_queue) {
+        buf_add_u8(out, GROUP_TAG_JOBS);
+    }
     if (g->keeps_backlog) {
         buf_add_u8(out, GROUP_TAG_KEEPS);
     }
@@ -266,6 +270,10 @@ static void rotors_take(struct reader *r, struct group *g)
             g->lapse_ms = reader_uvarint(r);
             continue;
         }
+        if (node == GROUP_TAG_JOBS) {
+            g->is_job_queue = true;
+            continue;
+        }
         if (node == GROUP_TAG_KEEPS) {
             g->keeps_backlog = true;
             continue;
@@ -331,6 +339,7 @@ int groups_load_group(struct groups *gs, uint64_t id, struct bytes value)
     g->last_key = rotors.last_key;
     g->left_ms = gs->level >= 2 ? rotors.left_ms : 0;
     g->keeps_backlog = rotors.keeps_backlog;
+    g->is_job_queue = rotors.is_job_queue;
     g->lapses = rotors.lapses;
     g->lapse_ms = rotors.lapse_ms;
     g->stream.at = rotors.stream.at;
