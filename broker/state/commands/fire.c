@@ -329,11 +329,12 @@ static uint64_t next_time(const struct machine *m, const struct delayed_view *v)
 }
 
 /* It stays for its next time, or goes. */
-static void go_on(struct machine *m, const struct delayed_view *v, bool expired)
+static void go_on(struct machine *m, const struct delayed_view *v,
+                  const struct timeout_ending *ending, bool expired)
 {
     uint64_t next = v->left == 1 || expired ? 0 : next_time(m, v);
     if (next == 0 || (v->until_ms != 0 && date_of(m, next) > v->until_ms)) {
-        timeout_name_record_end(m, v, TIMEOUT_FIRED);
+        timeout_ending_finish(m, ending, TIMEOUT_FIRED, NULL);
         delayed_remove(m->delayed, v->id);
     } else {
         delayed_repeat(m->delayed, v->id, next);
@@ -412,6 +413,7 @@ static void fire_one(struct machine *m, const struct delayed_view *v,
         machine_cancel_delayed(m, v, "revoked", NULL);
         return;
     }
+    const struct timeout_ending ending = timeout_ending_begin(m, v);
     struct message_parts parts = v->message;
     parts.published_ms = m->at.stamp_ms;
     parts.expires_ms = expires_of(m, v);
@@ -422,7 +424,7 @@ static void fire_one(struct machine *m, const struct delayed_view *v,
     } else {
         drop_due(m, v, expired);
     }
-    go_on(m, v, expired);
+    go_on(m, v, &ending, expired);
 }
 
 /* Skips those that have been cancelled or moved, or must still wait. */

@@ -301,13 +301,22 @@ struct pair delayed_upcoming(const struct delayed *d, struct pair after)
 bool delayed_first(struct delayed *d, uint64_t until_ms,
                    struct delayed_view *out)
 {
-    const struct wheel_item *timer = wheel_first(d->wheel, until_ms);
+    struct wheel_item *timer = wheel_first(d->wheel, until_ms);
     if (timer == NULL &&
         delayed_upcoming(d, (struct pair){0}).high <= until_ms) {
         (void)approach(d, until_ms);
         timer = wheel_first(d->wheel, until_ms);
     }
-    return timer != NULL && view_of(d, timer->order, out);
+    if (timer == NULL) {
+        return false;
+    }
+    /* Removing the message will need its slot, which is seldom cached. */
+    u64map_prefetch(&d->items, timer->order);
+    const struct item *item = container_of(timer, struct item, timer);
+    int rc = delayed_value_decode(bytes_of(item->value, item->len),
+                                  timer->order, out);
+    assert(rc == 0);
+    return true;
 }
 
 /* Those that a checkpoint has, unless they are near; true when more wait. */
