@@ -27,6 +27,7 @@
 #define TIME_MARKER  "TTTTTTTTTT"
 #define ID_MARKER    "~~"
 #define MARKED_BYTES 1024U /* markers lie within these of a template */
+#define LOGINS_MAX   500u  /* at a time; a node bounds its pending logins */
 #define WINDOW_MAX   100U
 #define INPUT_BYTES  8192U
 #define OUTPUT_BYTES 65536U
@@ -284,13 +285,16 @@ static void open_all(struct load *l, char **ports, size_t port_count)
         struct connection *c = &l->connections[i];
         open_stream(l, c, tls, ports[i % port_count]);
         if (l->opt.hello.len > 0) {
+            if (i >= LOGINS_MAX) {
+                await_connack(c - LOGINS_MAX);
+            }
             send_connect(l, c, i);
         } else {
             fill_window(l, c);
         }
     }
     for (uint64_t i = 0; i < l->opt.connections; i++) {
-        if (l->opt.hello.len > 0) {
+        if (l->opt.hello.len > 0 && i + LOGINS_MAX >= l->opt.connections) {
             await_connack(&l->connections[i]);
         }
         while (l->connections[i].answered < l->connections[i].sent) {
