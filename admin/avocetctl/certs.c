@@ -365,7 +365,17 @@ static int open_authority(const char *dir, struct pair *ca)
                              : finish(dir, ca, issue_authority(ca));
 }
 
-/* A cluster node has its certificate, and the CA's key is kept elsewhere. */
+/* Such a node has a certificate for both sides, but not the CA's key. */
+static bool is_cluster_node(const char *dir)
+{
+    struct pair node = {.name = "node"};
+    bool is = has_file(dir, "ca.crt") && !has_file(dir, "ca.key") &&
+              load(dir, &node) &&
+              (X509_get_extended_key_usage(node.cert) & XKU_SSL_CLIENT) != 0;
+    pair_close(&node);
+    return is;
+}
+
 static int check_installed(const struct certs *c)
 {
     struct pair node = {.name = "node"};
@@ -423,8 +433,7 @@ int certs_make(const struct certs *c)
     if (names == NULL) {
         return USAGE;
     }
-    if (c->nodes == 0 && has_file(c->dir, "ca.crt") &&
-        has_file(c->dir, "node.crt") && !has_file(c->dir, "ca.key")) {
+    if (c->nodes == 0 && is_cluster_node(c->dir)) {
         mem_free(names);
         return check_installed(c);
     }

@@ -102,6 +102,9 @@ class BundleTest(unittest.TestCase):
     def test_certs_checks_the_names_of_an_existing_certificate(self):
         self.control("certs", ".", "--name", "a.test")
         self.assertIn("not valid for b.test", self.control("certs", ".", "--name", "b.test"))
+        self.control("certs", ".", "--name", "a.test", "--nodes", "1")
+        for kind in ("crt", "key"):
+            (self.dir / f"node1.{kind}").replace(self.dir / f"node.{kind}")
         (self.dir / "ca.key").unlink()  # as on a node of a cluster
         self.assertIn("listeners can use", self.control("certs", ".", "--name", "a.test"))
         self.assertRegex(self.control("certs", ".", "--name", "b.test", status=1),
