@@ -117,6 +117,14 @@ class Workers:
         self.wait_for_group(unfinished=0, member_count=0)
 
     @tier.deep_only
+    def test_close_finishes_a_job_that_arrived_with_the_suback(self):
+        self.group(declared=True)
+        client = self.connect()
+        self.enqueue(client, [["close"]])
+        client.call("work", self.topic)
+        self.wait_for_group(unfinished=0, member_count=0)
+
+    @tier.deep_only
     def test_messages_of_other_clients(self):
         client, sender = self.worker(), mqtt.Client(self.node.mqtt, version=5)
         properties = b"\x26" + mqtt.text("job-attempt") + mqtt.text("\ufeff")

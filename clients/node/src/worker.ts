@@ -209,6 +209,8 @@ export class Worker {
     this.#qos0Bytes += qos0Bytes;
     this.#jobs.add(job);
     try {
+      // Until the SUBACK is handled, close() would drop the connection under a running job.
+      if (!this.#link.current) await this.#link.connection(job.signal);
       // Creating a signal is slow, and only a job that waits needs one.
       await this.#slots.acquire(this.#jobs.size > this.#concurrency ? job.signal : undefined);
       await this.#run(job);

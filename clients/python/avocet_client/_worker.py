@@ -207,6 +207,8 @@ class Worker:
     async def _process(self, connection: Connection, job: Job, packet_id: int) -> None:
         try:
             async with self._slots:
+                # Until the SUBACK is handled, close() would drop the connection under the job.
+                await self.link.connection()
                 self._waiting.remove(job)
                 await job._finish(await self._run(job))
             if packet_id:
