@@ -12,7 +12,7 @@ from clock_case import user_properties
 from ctl import ctl
 from harness import Cluster, wait_until
 from incident import (QUEUE, attach, consume, declare, get, jobs, state, submit, volume,
-                      wait_alarm, wait_logged, wait_whole, worker)
+                      wait_alarm, wait_whole, worker)
 from ports import free_ports
 from test_storage import daemon
 from tier import deep_only
