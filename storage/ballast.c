@@ -1,6 +1,7 @@
 #include "storage/ballast.h"
 
 #include "base/clock.h"
+#include "base/inbox.h"
 #include "base/mem.h"
 #include "base/thread.h"
 #include "storage/env.h"
@@ -21,7 +22,11 @@ struct headroom {
 
 struct ballast {
     char *path;
-    struct thread *thread; /* of the last resize */
+    /* Started at once: later, there may be no memory for a thread. */
+    struct thread *thread;
+    struct inbox *jobs;
+    struct inbox_item resize, stop;
+    bool stopping; /* the thread's */
     _Atomic bool resizing;
     _Atomic uint64_t size;
     /* The helper thread's while `resizing`. */
@@ -29,22 +34,6 @@ struct ballast {
     struct headroom log, state;
     uint64_t retry_ms;
 };
-
-struct ballast *ballast_open(const char *directory)
-{
-    struct ballast *b = mem_zalloc(1, sizeof *b);
-    b->log.path = mem_printf("%s/log/" ENV_DATA_FILE, directory);
-    b->state.path = mem_printf("%s/state/" ENV_DATA_FILE, directory);
-    b->path = mem_printf("%s/" BALLAST_FILE, directory);
-    struct stat st;
-    if (stat(b->path, &st) == 0) {
-        /* A copy of the directory may have made it sparse. */
-        uint64_t allocated = (uint64_t)st.st_blocks * 512;
-        uint64_t size = (uint64_t)st.st_size;
-        b->size = allocated < size ? allocated : size;
-    }
-    return b;
-}
 
 static bool allocate(const char *path, uint64_t bytes)
 {
@@ -87,9 +76,8 @@ static bool renew(struct headroom *h, uint64_t bytes)
 }
 
 /* In the order of need: without the log, no consumer can acknowledge. */
-static void resize(void *arg)
+static void resize(struct ballast *b)
 {
-    struct ballast *b = arg;
     uint64_t size = b->plan.file;
     if (size == 0) {
         (void)unlink(b->path); /* it may not exist */
@@ -106,12 +94,40 @@ static void resize(void *arg)
     b->resizing = false;
 }
 
-static void join(struct ballast *b)
+static void on_job(void *ctx, struct inbox_item *item)
 {
-    if (b->thread != NULL) {
-        thread_join(b->thread);
-        b->thread = NULL;
+    struct ballast *b = ctx;
+    if (item == &b->stop) {
+        b->stopping = true;
+    } else {
+        resize(b);
     }
+}
+
+static void run(void *arg)
+{
+    struct ballast *b = arg;
+    while (!b->stopping) {
+        (void)inbox_wait(b->jobs, -1);
+    }
+}
+
+struct ballast *ballast_open(const char *directory)
+{
+    struct ballast *b = mem_zalloc(1, sizeof *b);
+    b->log.path = mem_printf("%s/log/" ENV_DATA_FILE, directory);
+    b->state.path = mem_printf("%s/state/" ENV_DATA_FILE, directory);
+    b->path = mem_printf("%s/" BALLAST_FILE, directory);
+    struct stat st;
+    if (stat(b->path, &st) == 0) {
+        /* A copy of the directory may have made it sparse. */
+        uint64_t allocated = (uint64_t)st.st_blocks * 512;
+        uint64_t size = (uint64_t)st.st_size;
+        b->size = allocated < size ? allocated : size;
+    }
+    b->jobs = inbox_create(NULL, on_job, b);
+    b->thread = thread_start("ballast", run, b);
+    return b;
 }
 
 static bool has_work(const struct ballast *b, struct ballast_plan plan)
@@ -129,10 +145,9 @@ void ballast_resize(struct ballast *b, struct ballast_plan plan)
     if (b->resizing || !has_work(b, plan)) {
         return;
     }
-    join(b);
     b->plan = plan;
     b->resizing = true;
-    b->thread = thread_start("ballast", resize, b);
+    inbox_post(b->jobs, &b->resize);
 }
 
 uint64_t ballast_size(const struct ballast *b)
@@ -143,7 +158,9 @@ uint64_t ballast_size(const struct ballast *b)
 void ballast_close(struct ballast *b)
 {
     if (b != NULL) {
-        join(b);
+        inbox_post(b->jobs, &b->stop);
+        thread_join(b->thread);
+        inbox_destroy(b->jobs);
         mem_free(b->path);
         mem_free(b->log.path);
         mem_free(b->state.path);
