@@ -113,6 +113,8 @@ static int read_members(const struct offline_options *opt,
     return rc;
 }
 
+/* The checkpoint may date from a time when a listed voter was a standby. So the
+ * list counts too, as long as some other voter of the checkpoint runs. */
 static bool majority_runs(const struct offline_options *opt,
                           const struct places *p,
                           const struct cluster_member *listed, size_t listed_n)
@@ -126,7 +128,11 @@ static bool majority_runs(const struct offline_options *opt,
         voters += s->voter;
         running += s->voter && s->id != opt->id && offline_answers(s->address);
     }
-    for (size_t i = 0; rc == ERR_NOTFOUND && i < listed_n; i++) {
+    if (running > voters / 2 || (running == 0 && rc != ERR_NOTFOUND)) {
+        return running > 0;
+    }
+    voters = running = 0;
+    for (size_t i = 0; i < listed_n; i++) {
         const struct cluster_member *m = &listed[i];
         voters += m->voter;
         running += m->voter && m->id != opt->id && offline_answers(m->address);
