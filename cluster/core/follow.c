@@ -28,12 +28,13 @@ static void incarnation_next(struct core *c)
     c->opt.world.store_incarnation(c->opt.world.ctx, c->storing);
 }
 
-/* Going live far behind would make everybody's barriers wait. */
+/* Going live far behind, or while the routers are still being filled, would
+ * make everybody's barriers wait. */
 static bool caught_up(const struct core *c)
 {
     return c->leader_commit_term == consensus_term(c->raft) &&
-           c->applied >= c->leader_commit && !c->installing &&
-           !repair_suspends(c);
+           c->applied >= c->leader_commit && c->published >= c->leader_commit &&
+           !c->installing && !repair_suspends(c);
 }
 
 /* ---- asking the leader */
