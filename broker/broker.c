@@ -332,6 +332,7 @@ static int open_replica(struct broker *b, char *error)
         .queue_head_max = cfg->queue_head_max,
         .dedup_max = cfg->dedup_max,
         .ended_max = cfg->ended_max,
+        .tenant_share = cfg->tenant_share,
         .no_delayed_history = cfg->no_delayed_history,
         .durable_queues = cfg->durable_queues,
         .dedup_window_s = cfg->dedup_window_s,

@@ -57,7 +57,7 @@ includes broker/state/ground/store "storage|$mqtt"
 includes broker/state/ground/groups "broker/state/ground/store|$mqtt"
 # The layers of the state machine, from the bottom.
 lower="broker/state/ground/(groups|store)|broker/(calendar|filter)|storage|$mqtt"
-for layer in ground model routing commands machine salvage; do
+for layer in ground quota model routing commands machine salvage; do
     includes "broker/state/$layer" "$lower"
     lower="broker/state/$layer|$lower"
 done
@@ -102,7 +102,8 @@ includes admin/http/assets "admin/http/auth|$core"
 includes admin/http/clients "admin/http/messages|$core"
 includes admin/http/sinks "$core"
 includes admin/http/streams "admin/http/messages|$core"
-includes admin/http/monitoring "admin/http/(messages|sinks|streams)|$core"
+includes admin/http/tenants "$core"
+includes admin/http/monitoring "admin/http/(messages|sinks|streams|tenants)|$core"
 includes admin/http/archive "admin/http/(auth|monitoring)|$core"
 includes admin/http/operations "admin/http/(assets|monitoring)|$core"
 includes admin/http/v4 "admin/http/access|$core"

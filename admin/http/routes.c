@@ -12,6 +12,7 @@
 #include "admin/http/operations/import.h"
 #include "admin/http/sinks/handlers.h"
 #include "admin/http/streams/handlers.h"
+#include "admin/http/tenants/usage.h"
 
 #define READ(pattern, flags, handler)                                          \
     {                                                                          \
@@ -62,6 +63,7 @@ const struct route http_routes[] = {
     CHANGE(HTTP_DELETE, "/api_key/{name}", KEYS, api_keys_delete),
     CHANGE(HTTP_POST, "/api_key/{name}/rotate", KEYS, api_keys_rotate),
     CHANGE(HTTP_POST, "/api_key/{name}/retire", KEYS, api_keys_retire),
+    READ("/tenant_usage", ROUTE_FRESH, api_tenant_usage),
     READ("/tenants", ROUTE_FRESH, api_tenants_list),
     READ("/tenants/{name}", ROUTE_FRESH, api_tenants_get),
     CHANGE(HTTP_PUT, "/tenants/{name}", ROUTE_LEADER, api_tenants_put),

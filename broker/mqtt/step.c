@@ -53,6 +53,7 @@ static const struct {
                                "nodes"},
     [STEP_KEYS_FULL] = {REASON_QUOTA_EXCEEDED,
                         "dedup-id: max_dedup_keys is reached; retry later"},
+    [STEP_TENANT_FULL] = {REASON_QUOTA_EXCEEDED, "a tenant is at its bound"},
     [STEP_JOB_ON_DISK] = {REASON_QUOTA_EXCEEDED,
                           "job-ack: the job may be waiting on disk for another "
                           "attempt; retry later"},

@@ -46,7 +46,8 @@ enum step_refusal {
     STEP_JOBS_NEED_LEVEL,
     STEP_KEYS_FULL,
     STEP_JOB_ON_DISK,
-    STEP_FROZEN, /* also for a message that is not a step */
+    STEP_FROZEN,      /* also for a message that is not a step */
+    STEP_TENANT_FULL, /* likewise */
     /* A condition does not hold. */
     STEP_JOB_FINISHED,
     STEP_JOB_NOT_DELIVERED,

@@ -31,6 +31,7 @@
 #include "broker/replica/routes.h"
 #include "broker/replica/subscribe.h"
 #include "broker/state/machine/checkpoint.h"
+#include "broker/state/quota/quota.h"
 
 #include <event2/event.h>
 
@@ -100,6 +101,12 @@ struct replica {
     struct buf claims; /* ranges of COMMAND_ACK_GROUP_CLAIM, of this turn */
     uint32_t claim_count;
     uint64_t reserve_bytes;    /* of steps that passed the present refusal */
+    struct {                   /* see tenants.h */
+        struct quota_node node;
+        bool measured; /* in this turn */
+        bool several;  /* logins were seen, and the log may not say so */
+        uint64_t due_ms;
+    } tenants;
     uint64_t unmatched_log_ms; /* cluster time of the next such log line */
 
     /* backlogs */

@@ -101,6 +101,7 @@ void replica_settings_init(struct replica *r, const struct replica_options *opt)
     keep_limit(r, "dedup_max", opt->dedup_max);
     keep_limit(r, "dedup_window", opt->dedup_window_s);
     keep_limit(r, "ended_max", opt->ended_max);
+    keep_limit(r, QUOTA_SHARE_SETTING, opt->tenant_share);
     keep_setting(r, HISTORY_SETTING,
                  mem_strdup(opt->no_delayed_history ? "false" : ""));
     if (opt->durable_queues != CONFIG_SWITCH_AUTO) {

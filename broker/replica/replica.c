@@ -11,6 +11,7 @@
 #include "broker/replica/node_name.h"
 #include "broker/replica/prefetch.h"
 #include "broker/replica/requests.h"
+#include "broker/replica/tenants.h"
 #include "broker/replica/ticket_sync.h"
 #include "broker/state/model/backlog.h"
 #include "storage/snapshot.h"
@@ -428,6 +429,7 @@ static bool before_sleep(void *ctx)
 {
     struct replica *r = ctx;
     pressure_step(r);
+    replica_tenants_step(r);
     replica_lead(r);
     if (r->on_turn != NULL) {
         r->on_turn(r->on_turn_ctx);

@@ -83,6 +83,7 @@ _avocetctl()
         "logins list "*) next="--page --limit" ;;
         "rules list "*) next="--page --limit" ;;
         "keys rotate "*) next="--force" ;;
+        "tenants list "*) next="--limit" ;;
         "passwd "*) next="--create --delete --scram" ;;
         "certs "*) next="--name --nodes" ;;
         "backup "*) next="--force" ;;

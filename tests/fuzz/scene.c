@@ -283,8 +283,8 @@ static struct command_publish step_of(struct machine *m, const struct cue *c)
 static void stream_step(const struct machine *m, struct cue *c,
                         struct command *out)
 {
-    const struct stream_record record = {bytes_str("t/#"),
-                                         STREAM_RETENTION_MIN_MS, 1024};
+    const struct stream_record record = {
+        bytes_str("t/#"), STREAM_RETENTION_MIN_MS, 1024, {0}};
     out->seek = (struct command_seek){PICK(filters, c->which), offset_of(m, c)};
     if (bit(c, 0)) {
         stream_propose_record(&c->list, bytes_str("s"),

@@ -192,8 +192,9 @@ const struct ctl_command commands_access[] = {
     },
     {
         .name = "tenants list",
+        .options = OPTION(LIMIT),
         .run = ctl_tenants_list,
-        .summary = "List the declared tenants",
+        .summary = "List what each tenant uses, the fullest first",
         .examples = "avocetctl tenants list",
     },
     {
@@ -203,10 +204,12 @@ const struct ctl_command commands_access[] = {
         .summary = "Declare or change a tenant, which joins several logins",
         .details =
             "users (MQTT), keys and api_users each take a list of names, "
-            "separated by commas. anonymous=true adds all MQTT clients without "
-            "a user name. A tenant has at most 16 members. With "
-            "shared_names=true, they have one set of time-out names and "
-            "deduplication keys. Keywords that you leave out keep their value.",
+            "separated by commas; NAME* is a prefix. anonymous=true adds all "
+            "MQTT clients without a user name. topics takes a list of topic "
+            "filters. max_sessions, max_memory and max_disk lower the tenant's "
+            "bounds; 0 removes a limit. With shared_names=true, up to 16 "
+            "members have one set of time-out names and deduplication keys. "
+            "Keywords that you leave out keep their value.",
         .examples = "avocetctl tenants set shop users=orders,payments "
                     "shared_names=true",
     },

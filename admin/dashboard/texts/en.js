@@ -360,6 +360,8 @@ export default {
   "alarm.qos2_unconfirmed": "Unconfirmed QoS 2 jobs",
   "alarm.group_stalled": "Shared group stalled",
   "alarm.blocked_keys_high": "Too many blocked keys",
+  "alarm.tenant_full": "Tenant at its bound",
+  "alarm.history_flooded": "History flooded by a tenant",
   "alarm.dedup_keys_high": "Deduplication keys near their limit",
   "alarm.ended_names_horizon": "Ended time-outs are forgotten within a day",
   "alarm.timeout_owner_mismatch": "A time-out belongs to another login",

@@ -360,6 +360,8 @@ export default {
   "alarm.qos2_unconfirmed": "QoS 2 任务未确认",
   "alarm.group_stalled": "共享订阅组停滞",
   "alarm.blocked_keys_high": "受阻的键过多",
+  "alarm.tenant_full": "租户已达上限",
+  "alarm.history_flooded": "某租户占满了历史记录",
   "alarm.dedup_keys_high": "去重键接近上限",
   "alarm.ended_names_horizon": "已结束的超时在一天内即被遗忘",
   "alarm.timeout_owner_mismatch": "超时属于另一个账号",

@@ -10,6 +10,7 @@
 #include "admin/http/monitoring/prometheus_names.h"
 #include "admin/http/monitoring/prometheus_sinks.h"
 #include "admin/http/monitoring/prometheus_streams.h"
+#include "admin/http/monitoring/tenants.h"
 #include "admin/http/monitoring/watch.h"
 #include "base/budget.h"
 #include "base/clock.h"
@@ -234,9 +235,14 @@ static void reply(struct request *q)
     buf_close(&text);
 }
 
+static void add_tenants(struct request *q)
+{
+    prometheus_tenants(q, reply);
+}
+
 static void add_streams(struct request *q)
 {
-    prometheus_streams(q, reply);
+    prometheus_streams(q, add_tenants);
 }
 
 static void add_sinks(struct request *q)

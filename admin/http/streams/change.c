@@ -6,13 +6,14 @@
 #include "admin/http/streams/draft.h"
 #include "admin/http/streams/handlers.h"
 #include "base/mem.h"
+#include "broker/mqtt/tenant_name.h"
 
 /* The request's state. The body is freed while a command is pending, so this
  * has copies of its strings. */
 struct change {
     struct buf name;
-    struct buf filter;
-    bool has_filter;
+    struct buf filter, tenant;
+    bool has_filter, has_tenant;
     uint64_t retention_ms, max_bytes; /* 0: not given */
 };
 
@@ -31,6 +32,7 @@ static void change_close(void *state)
     struct change *c = state;
     buf_close(&c->name);
     buf_close(&c->filter);
+    buf_close(&c->tenant);
 }
 
 static void plan_drop(struct job *j)
@@ -52,6 +54,7 @@ static void plan_run(void *owner, struct job *j)
         record = stored.record;
     }
     record.filter = c->has_filter ? buf_bytes(&c->filter) : record.filter;
+    record.tenant = c->has_tenant ? buf_bytes(&c->tenant) : record.tenant;
     record.retention_ms =
         c->retention_ms != 0 ? c->retention_ms : record.retention_ms;
     record.max_bytes = c->max_bytes != 0 ? c->max_bytes : record.max_bytes;
@@ -108,6 +111,8 @@ static void begin(struct request *q, struct bytes name,
                   const struct stream_record *draft)
 {
     if (!request_has_level(q, STREAM_LEVEL, "a stream") ||
+        (draft->tenant.len > 0 &&
+         !request_has_level(q, TENANT_LEVEL, "tenant")) ||
         !request_is_on_leader(q)) {
         return;
     }
@@ -115,6 +120,8 @@ static void begin(struct request *q, struct bytes name,
     buf_add(&c->name, name.p, name.len);
     buf_add(&c->filter, draft->filter.p, draft->filter.len);
     c->has_filter = draft->filter.p != NULL;
+    buf_add(&c->tenant, draft->tenant.p, draft->tenant.len);
+    c->has_tenant = draft->tenant.p != NULL;
     c->retention_ms = draft->retention_ms;
     c->max_bytes = draft->max_bytes;
     turn_take(q, plan);

@@ -40,6 +40,7 @@ static void add_stream(void *ctx, const struct stream_info *info)
                                 .appended = info->next,
                                 .last_ts = info->last_ts};
     memcpy(s->name, info->name.p, info->name.len);
+    (void)bytes_put((uint8_t *)s->tenant, info->record.tenant);
     buf_add(&s->filter, info->record.filter.p, info->record.filter.len);
     stream_each_reader(replica_machine(all->job.http->replica), info->name,
                        add_reader, s);

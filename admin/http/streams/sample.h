@@ -4,6 +4,7 @@
 #define ADMIN_HTTP_STREAMS_SAMPLE_H
 
 #include "admin/http/core/context.h"
+#include "broker/mqtt/tenant_name.h"
 #include "broker/state/model/stream_gaps.h"
 
 struct stream_reader_sample {
@@ -17,6 +18,7 @@ struct stream_reader_sample {
 
 struct stream_sample {
     char name[STREAM_NAME_MAX + 1];
+    char tenant[TENANT_NAME_MAX + 1];
     struct buf filter;
     uint64_t retention_ms, max_bytes;
     bool built_in;

@@ -252,7 +252,7 @@ static void send_reasons(struct session *s, const struct exchange_subscribe *x)
         }
         buf_add_u8(reasons, reason);
     }
-    host_state(s->host)->refusal = x->refusal;
+    host_state(s->host)->refusal = x->refusal != NULL ? x->refusal : x->cause;
     reply_reasons(s, x->remove ? PACKET_UNSUBACK : PACKET_SUBACK, x->packet_id,
                   buf_bytes(reasons));
     host_state(s->host)->refusal = NULL;

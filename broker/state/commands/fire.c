@@ -227,6 +227,20 @@ static bool is_full(const struct machine *m)
            delayed_count(m->delayed) >= m->limits.delayed_max;
 }
 
+/* `old` is the message that this one replaces; its id is 0 without one. */
+static bool has_room(const struct machine *m, const struct command_publish *p,
+                     const struct delayed_view *old)
+{
+    if (old->id == 0 && is_full(m)) {
+        return false;
+    }
+    return !quota_applies(m->quotas) || !command_stores_message(p) ||
+           !quota_refuses_message(
+               m->quotas, machine_publisher_of(m, p), QUOTA_DELAYED,
+               message_parts_size(&p->message),
+               old->id != 0 ? message_parts_size(&old->message) : 0, NULL);
+}
+
 bool machine_publish_later(struct machine *m, const struct command_publish *p,
                            struct machine_result *result)
 {
@@ -281,7 +295,7 @@ bool machine_publish_later(struct machine *m, const struct command_publish *p,
         result->reason = REASON_IMPLEMENTATION_SPECIFIC;
         return true;
     }
-    if (later && old.id == 0 && is_full(m)) {
+    if (later && !has_room(m, p, &old)) {
         machine_dropped(m, COUNTER_DROPPED_QUOTA, 1);
         result->reason = REASON_QUOTA_EXCEEDED;
         return true;
@@ -397,6 +411,7 @@ static void publish_due(struct machine *m, const struct delayed_view *v,
         .publisher = v->client_id,
         .adds_publisher = true,
         .username = v->username,
+        .login = delayed_owner_id(delayed_owner_of(v)),
         .delayed = true,
         .due_ms = date_of(m, v->due_ms),
         .keep_unmatched = !machine_is_wanted(wanted, v->id) && !msg->retain &&

@@ -13,6 +13,17 @@
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/route.h"
 
+struct holder_id machine_publisher_of(const struct machine *m,
+                                      const struct command_publish *p)
+{
+    const struct delayed_view v = {.name = p->delayed_id,
+                                   .client_id = p->client_id,
+                                   .username = p->username,
+                                   .listener = p->listener,
+                                   .for_anonymous = machine_level(m) >= 3};
+    return p->delayed ? delayed_owner_id(delayed_owner_of(&v)) : p->retainer;
+}
+
 static uint8_t keep_misaddressed(struct machine *m,
                                  const struct command_publish *p)
 {
@@ -69,6 +80,9 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
     struct route_context context = {.publisher = p->client_id,
                                     .step = command_step_is_set(&p->step),
                                     .completes_job = p->step.job != 0};
+    if (parts.retain) {
+        context.login = machine_publisher_of(m, p);
+    }
     context.conditional = command_step_has_condition(&p->step);
     context.keep_unmatched = is_kept_if_unmatched(m, p);
     context.settles = p->step.cancel.len > 0 && machine_level(m) >= 4;

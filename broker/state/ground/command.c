@@ -372,6 +372,7 @@ static void subscribe_put(struct buf *out, const struct command_subscribe *s)
     buf_add_uvarint(out, s->session);
     buf_add_uvarint(out, s->conn);
     buf_add_blob(out, s->client_id);
+    command_section_encode(out, 0, s->username);
     list_put(out, s->filters, s->count);
 }
 
@@ -380,6 +381,9 @@ static void subscribe_take(struct reader *r, struct command_subscribe *s)
     s->session = reader_uvarint(r);
     s->conn = reader_uvarint(r);
     s->client_id = reader_blob(r);
+    if (reader_left(r) > 1) { /* the tag alone is an empty list */
+        s->username = command_section_decode(r, 0);
+    }
     s->filters = list_take(r, &s->count);
     r->failed = r->failed || !filters_valid(s->filters, s->count);
 }

@@ -173,6 +173,7 @@ static struct lane *open_retry_lane(struct machine *m, struct group *g,
 {
     struct lane *lane = lanes_open_side(m->lanes, g->row.key, &g->sides, NULL);
     lane->side->front_due_ms = due_ms;
+    lane_set_holder(lane, g->charge.holder);
     return lane;
 }
 
@@ -194,6 +195,7 @@ static struct lane *open_key_lane(struct machine *m,
     const struct message *msg = e->body->message;
     uint64_t key = move->exact ? move->key : groups_bucket(g, move->key);
     struct lane *lane = lanes_open_side(m->lanes, g->row.key, &g->sides, &key);
+    lane_set_holder(lane, g->charge.holder);
     lane->side->is_exact = move->exact;
     if (move->exact) {
         lane->side->label = label_of(g->policy.sink ? message_topic(msg)

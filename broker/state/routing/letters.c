@@ -7,6 +7,7 @@
 #include "broker/state/model/settings_private.h"
 #include "broker/state/model/stream_readers.h"
 #include "broker/state/model/streams_private.h"
+#include "broker/state/quota/disk.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/route.h"
 
@@ -128,6 +129,10 @@ void letters_keep(struct machine *m, struct bytes name,
     }
     lane = lane != NULL ? lane : lanes_open_named(m->lanes, name);
     lane->letter_ms = m->at.stamp_ms;
+    const struct group *g = groups_named(m->groups, name);
+    if (g != NULL) {
+        lane_set_holder(lane, g->charge.holder);
+    }
     lane_append(lane, &record);
 }
 
@@ -201,9 +206,12 @@ static uint64_t disk_excess(const struct machine *m)
     return used > m->letters_threshold ? used - m->letters_threshold : 0;
 }
 
+/* Those that may be trimmed to make space. */
 static uint64_t pages_of(const struct machine *m, const struct lane *lane)
 {
-    return backlog_page_bytes(m, lane_disk_bytes(lane));
+    return quota_disk_spares(m->quotas, lane->meter.holder, LETTERS_DISK_SHARE)
+               ? 0
+               : backlog_page_bytes(m, lane_disk_bytes(lane));
 }
 
 /* The highest cap on each size at which their sum is within `allowed`. It is

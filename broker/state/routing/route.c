@@ -6,11 +6,15 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "broker/state/model/identities.h"
+#include "broker/state/quota/disk.h"
 #include "broker/state/routing/deliver.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/receivers.h"
 
 #include <stdlib.h>
+
+/* Sessions of a fan-out that are checked against their tenant's bound. */
+#define FANOUT_SESSIONS_CHECKED 64U
 
 struct message *machine_restamp(const struct machine *m,
                                 const struct message *msg, uint32_t expiry_s)
@@ -40,7 +44,30 @@ static bool retained_full(const struct machine *m, const struct message *msg)
                l->retained_bytes_max;
 }
 
-static void route_retained(struct routing *r)
+uint64_t machine_retained_size(const struct machine *m, struct bytes topic,
+                               struct holder_id login)
+{
+    const struct retained_item *old = retained_get(m->retained, topic);
+    bool is_own = old != NULL &&
+                  (old->holder == NULL ||
+                   holder_id_equal(holder_id_of(holder_tenant(old->holder)),
+                                   m->quotas->tenant_of(m, login)));
+    return is_own ? message_size(old->body->message) : 0;
+}
+
+static bool may_retain(const struct machine *m, const struct message *msg,
+                       const struct route_context *context)
+{
+    return !retained_full(m, msg) &&
+           (!quota_applies(m->quotas) || context->settles ||
+            !quota_refuses_message(
+                m->quotas, context->login, QUOTA_RETAINED, message_size(msg),
+                machine_retained_size(m, message_topic(msg), context->login),
+                NULL));
+}
+
+static void route_retained(struct routing *r,
+                           const struct route_context *context)
 {
     struct machine *m = r->m;
     if (!r->msg->retain) {
@@ -51,13 +78,14 @@ static void route_retained(struct routing *r)
         (void)retained_clear(m->retained, topic); /* [MQTT-3.3.1-6] */
         return;
     }
-    if (retained_full(m, r->msg)) {
+    if (!may_retain(m, r->msg, context)) {
         machine_discarded(m, bytes_str("retained messages"),
                           COUNTER_DROPPED_QUOTA, 1);
         r->reason = REASON_QUOTA_EXCEEDED;
         return;
     }
-    retained_set(m->retained, r->id, routing_body(r), m->at.index);
+    retained_set(m->retained, r->id, routing_body(r), m->at.index,
+                 context->login);
 }
 
 /* ---- groups */
@@ -266,7 +294,7 @@ static struct route_result route(struct routing *r, const struct plan *plan)
     uint64_t on_disk = lanes_totals(m->lanes)->queued;
     struct fanout rest = {.publisher = plan->publisher,
                           .promised = r->promised};
-    route_retained(r);
+    route_retained(r, &plan->context);
     uint64_t interested = interested_nodes(m);
     m->concerned |= r->msg->retain ? UINT64_MAX : interested;
     r->matched = interested != 0;
@@ -402,33 +430,47 @@ bool machine_is_wanted(struct bytes *wanted, uint64_t id)
 
 /* ---- a message whose publisher waits for the result */
 
-static bool session_needs_full_disk(const struct routing *r, size_t count)
+static bool session_needs_full_disk(const struct routing *r,
+                                    const struct plan *plan, size_t count)
 {
+    const struct session *s = r->m->hits[0]->session;
     return deliver_queues(r, count) &&
-           backlog_blocks_session(r->m, r->m->hits[0]->session);
+           !(plan->context.settles && backlog_session_has_reserve(r->m, s)) &&
+           backlog_blocks_session(r->m, s);
 }
 
-/* Is the disk full, and would a queue that may use all of it need a lane? For a
- * fan-out that is assumed, because looking is unbounded work. A step that
- * completes a job frees the disk, so it has a higher bound for its fan-out. */
+static bool group_needs_full_disk(const struct machine *m,
+                                  const struct plan *plan,
+                                  const struct group *g)
+{
+    if (plan->context.settles) {
+        return backlog_blocks_payment(m, g);
+    }
+    return plan->context.completes_job ? backlog_blocks_result(m, g)
+                                       : backlog_blocks_group(m, g);
+}
+
+/* Would a queue need a lane although the disk, or its share, is full? For a
+ * fan-out on a full disk that is assumed, because looking is unbounded work. A
+ * step that completes a job frees the disk, so it has a higher bound. */
 static bool needs_full_disk(struct routing *r, const struct plan *plan)
 {
     struct machine *m = r->m;
-    if (!backlog_disk_is_full(m) ||
-        (plan->context.settles && backlog_offers_reserve(m))) {
+    if (!quota_disk_is_tight(m->quotas)) {
         return false;
     }
-    bool needs = plan->deferred && (!plan->context.completes_job ||
-                                    backlog_is_full_for_results(m));
+    bool is_full = backlog_disk_is_full(m);
+    bool needs = plan->deferred && is_full &&
+                 (!uses_reserve(plan) || backlog_is_full_for_results(m));
+    uint64_t looks = is_full ? 0 : FANOUT_SESSIONS_CHECKED;
     struct receivers receivers = receivers_begin(m, 0);
-    while (!needs && !plan->deferred && !receivers_done(&receivers)) {
-        needs = session_needs_full_disk(r, receivers_next(&receivers));
+    while (!needs && !receivers_done(&receivers) &&
+           (!plan->deferred || looks-- > 0)) {
+        needs = session_needs_full_disk(r, plan, receivers_next(&receivers));
     }
     for (size_t i = 0; i < plan->groups && !needs; i++) {
         const struct group *g = planned_group(m, plan, i);
-        needs = g != NULL &&
-                (plan->context.completes_job ? backlog_blocks_result(m, g)
-                                             : backlog_blocks_group(m, g));
+        needs = g != NULL && group_needs_full_disk(m, plan, g);
     }
     return needs;
 }
@@ -459,8 +501,8 @@ static bool meets_limit(struct routing *r, const struct plan *plan, bool whole)
         machine_counted(m, COUNTER_FANOUTS_REFUSED);
         return true;
     }
-    bool met =
-        whole && msg->retain && msg->payload_len > 0 && retained_full(m, msg);
+    bool met = whole && msg->retain && msg->payload_len > 0 &&
+               !may_retain(m, msg, &plan->context);
     size_t n = whole || queued ? plan->groups : 0;
     for (size_t i = 0; i < n && !met; i++) {
         struct group *g = groups_get(m->groups, m->group_ids[i]);

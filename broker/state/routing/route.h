@@ -27,6 +27,7 @@ struct route_context {
      * reaches a sink. */
     bool adds_publisher;
     struct bytes username;
+    struct holder_id login; /* is charged if the message is retained */
 };
 
 struct route_result {
@@ -52,6 +53,10 @@ uint8_t machine_route_group(struct machine *m, struct message *msg, uint64_t id,
  * replicas know has it, or a fan-out, or whether it was kept. */
 bool machine_route(struct machine *m, struct message *msg, uint64_t id,
                    struct route_context context);
+/* The size of the topic's retained message, if the login's tenant holds it or
+ * its publisher is unknown; else 0. */
+uint64_t machine_retained_size(const struct machine *m, struct bytes topic,
+                               struct holder_id login);
 /* Fills m->matches and m->group_ids. Returns the number of groups. */
 size_t machine_route_match(struct machine *m, struct bytes topic);
 /* Has every durable group that matches the message room for it? */

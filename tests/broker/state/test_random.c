@@ -1,6 +1,7 @@
 /* Random command streams: replicas stay equal, loaded ones too, and what is
  * handed over obeys the rules of a session. */
 #include "tests/broker/state/random_groups.h"
+#include "tests/broker/state/random_tenants.h"
 #include "tests/broker/state/random_world.h"
 
 #include "base/time/calendar.h"
@@ -366,8 +367,8 @@ static void do_clock(void)
 /* Moves a reader; or else defines the stream, and seldom deletes it. */
 static void do_stream(void)
 {
-    const struct stream_record record = {bytes_str("s/#"), 1000 + below(30000),
-                                         1024 + below(2000)};
+    const struct stream_record record = {
+        bytes_str("s/#"), 1000 + below(30000), 1024 + below(2000), {0}};
     struct buf encoded = {0};
     struct command c = {.type = COMMAND_SEEK,
                         .seek = {bytes_str(filters[8]), any_offset()}};
@@ -708,6 +709,7 @@ static void run(uint64_t seed, size_t steps, size_t again)
             flush();
             (void)fixture_setting(w->f, "durable_queues",
                                   below(4) == 0 ? "false" : "true");
+            vary_tenants(w->f, seed + i / 200);
         }
         if (seed >= FULL_DISK_SEED && i % 100 == 0) {
             set_disk_full(below(3) != 0);

@@ -38,6 +38,7 @@ static void group_free(struct group *g)
     ordered_close(&g->stream.readers);
     mem_free(g->stream.marks);
     mem_free(g->rotors);
+    mem_free((void *)(uintptr_t)g->policy.tenant.p);
     mem_free((void *)(uintptr_t)g->policy.key.p); /* both texts */
     mem_free((void *)(uintptr_t)g->name.p);       /* both texts */
     mem_free(g);
@@ -296,6 +297,7 @@ void groups_group_review(struct groups *gs, struct group *g)
     (void)u64map_remove(&gs->by_id, g->row.key);
     groups_group_disarm(gs, g);
     rows_remove(gs->rows, &g->row);
+    group_charge_close(g);
     group_free(g);
 }
 
@@ -346,8 +348,11 @@ void groups_take_policy(struct groups *gs, struct group *g)
         groups_keys_close(g);
     }
     texts_copy(&p.key, &p.dead_letter);
+    texts_copy(&p.tenant, &(struct bytes){0});
+    mem_free((void *)(uintptr_t)g->policy.tenant.p);
     g->policy = p;
     mem_free(old);
+    group_charge_review(g);
     u64map_close(&g->homes);
     if (needs_keys(g) && g->keys == NULL) {
         groups_keys_open(g);

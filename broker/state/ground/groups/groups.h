@@ -18,6 +18,7 @@
 #include "base/wheel.h"
 #include "broker/mqtt/share.h"
 #include "broker/mqtt/share_job.h"
+#include "broker/state/ground/groups/charge.h"
 #include "broker/state/ground/groups/gate.h"
 #include "broker/state/ground/groups/stream.h"
 #include "broker/state/ground/store/bodies.h"
@@ -267,6 +268,7 @@ struct group {
     bool is_job_queue;
 
     struct group_stream stream;
+    struct group_charge charge;
 };
 /* Messages in memory that no member has. */
 static inline uint64_t group_head_count(const struct group *g)

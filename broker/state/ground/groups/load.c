@@ -41,6 +41,7 @@
 #define GROUP_TAG_MARKS    76u /* the same: group.stream.marks; level 4 */
 #define GROUP_TAG_LAST_KEY 80u /* the same, from level 4 on */
 #define GROUP_TAG_JOBS     96u /* the same: group.is_job_queue; level 4 */
+#define GROUP_TAG_CREATOR  100u /* the same: group.charge.creator */
 #define MEMBER_LEVEL_3     0x08u
 #define ENTRY_LEVEL_3      0x08u /* with its state */
 enum {
@@ -165,6 +166,10 @@ static void encode_group(void *ctx, const struct row *row, struct buf *out)
     if (g->is_job_queue) {
         buf_add_u8(out, GROUP_TAG_JOBS);
     }
+    if (g->charge.creator != NULL) {
+        buf_add_u8(out, GROUP_TAG_CREATOR);
+        holder_id_encode(out, holder_id_of(g->charge.creator));
+    }
     if (g->keeps_backlog) {
         buf_add_u8(out, GROUP_TAG_KEEPS);
     }
@@ -261,7 +266,8 @@ void groups_set_encoders(struct rows *rs)
 
 /* ---- loading */
 
-static void rotors_take(struct reader *r, struct group *g)
+static void rotors_take(struct reader *r, struct group *g,
+                        struct holder_id *creator)
 {
     while (!r->failed && reader_left(r) > 0) {
         uint8_t node = reader_u8(r);
@@ -272,6 +278,10 @@ static void rotors_take(struct reader *r, struct group *g)
         }
         if (node == GROUP_TAG_JOBS) {
             g->is_job_queue = true;
+            continue;
+        }
+        if (node == GROUP_TAG_CREATOR) {
+            *creator = holder_id_decode(r);
             continue;
         }
         if (node == GROUP_TAG_KEEPS) {
@@ -322,7 +332,8 @@ int groups_load_group(struct groups *gs, uint64_t id, struct bytes value)
     uint8_t durable = reader_u8(&r);
     uint64_t rotor = reader_uvarint(&r);
     struct group rotors = {0};
-    rotors_take(&r, &rotors);
+    struct holder_id creator = {0};
+    rotors_take(&r, &rotors, &creator);
     if (r.failed || key.filter.len == 0 || durable > 1 ||
         groups_get(gs, id) != NULL ||
         groups_find(gs, key.name, key.filter) != NULL) {
@@ -335,6 +346,7 @@ int groups_load_group(struct groups *gs, uint64_t id, struct bytes value)
     g->durable = durable != 0;
     g->rotor = rotor;
     g->rotors = rotors.rotors;
+    g->charge.creator = holdings_acquire(rows_holdings(gs->rows), creator);
     g->gate = rotors.gate;
     g->last_key = rotors.last_key;
     g->left_ms = gs->level >= 2 ? rotors.left_ms : 0;

@@ -23,6 +23,7 @@ struct lanes {
     struct lane_sweep *sweeps; /* the oldest first */
 
     struct rows *rows;
+    struct holdings *holdings;
     struct row_cache cache;
     struct lane_buffers buffers;
     struct u64map by_number;
