@@ -54,6 +54,8 @@
 #define SINK_SUSPECTS 4096U
 /* Likewise, topics whose last delivery it remembers. */
 #define SINK_ACCEPTED 4096U
+/* Likewise, branches of the topic tree that have a throttled topic. */
+#define SINK_BRANCHES 1024U
 /* Throttled topics. The messages of a further one back off one by one. */
 #define SINK_THROTTLES_MAX 16384U
 /* Beside a batch in flight, one that is not full gathers messages so long. */
@@ -146,6 +148,7 @@ struct sink_window {
     struct sink_accepted {
         uint64_t key, serial;
     } accepted[SINK_ACCEPTED];
+    uint32_t branches[SINK_BRANCHES]; /* hashes, from the current streak */
     struct sink_gate fresh_gate, retry_gate;
     uint64_t pause_end_ms;   /* that the destination has asked for */
     uint64_t retry_turn_ms;  /* until then, retries have had their share */
@@ -154,6 +157,7 @@ struct sink_window {
     unsigned next_level;
     uint64_t turn_spent_ms; /* on retries since a level last lost its turn */
     bool retry_succeeded;   /* the last batch of retries has */
+    bool probes_branch;     /* on every second choice of a probe */
     bool newest_first;
     uint64_t untried;        /* messages that have given way, here or on disk */
     uint64_t extra_failures; /* that idle time may still be spent on */

@@ -244,7 +244,7 @@ static void collect(struct sink_window *w, struct sink_flight *f,
     w->source = source;
     if (source == SINK_OLDEST && w->fresh_gate.delay_ms != 0 &&
         sink_throttle_is_outage(w)) {
-        sink_throttle_prefer_accepted(w);
+        sink_throttle_choose_probe(w);
     }
     if (f->is_extra) {
         collect_extra(w, &d);

@@ -57,6 +57,7 @@ static struct tally note_outcomes(struct sink_window *w,
             sink_throttle_end(w, s->key, f->serial + i);
         } else if (throttle_of(result, i) != 0) {
             t.has_throttle = true;
+            sink_throttle_note_branches(w, s);
             t.throttled += sink_throttle_start(w, s->key, f->serial + i,
                                                throttle_of(result, i), now_ms);
         }

@@ -115,9 +115,12 @@ void sink_slot_release(struct sink_window *w, struct sink_slot *s);
 
 void sink_throttle_note_delivery(struct sink_window *w, uint64_t key,
                                  uint64_t serial);
+/* Precedes sink_throttle_start(). */
+void sink_throttle_note_branches(struct sink_window *w,
+                                 const struct sink_slot *s);
 /* Puts the fresh messages first whose topics are the most likely to pass.
  * Linear in the fresh messages. */
-void sink_throttle_prefer_accepted(struct sink_window *w);
+void sink_throttle_choose_probe(struct sink_window *w);
 /* Has one new topic after another been throttled? */
 bool sink_throttle_is_outage(const struct sink_window *w);
 /* The attempt `serial` was throttled. Returns false if that seems to concern

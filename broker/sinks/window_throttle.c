@@ -4,8 +4,12 @@
 #include "plugins/sinks/common/result.h"
 
 #include <assert.h>
+#include <string.h>
 
-#define REVIEW_MS 20U /* at least, between two visits of all throttles */
+#define REVIEW_MS        20U /* at least, between two visits of all throttles */
+#define BRANCH_BYTES_MAX 256U /* of a topic, in which branches are compared */
+#define FNV_BASIS        2166136261U
+#define FNV_PRIME        16777619U
 
 struct sink_throttle {
     struct list link; /* only while it is being removed */
@@ -50,10 +54,73 @@ static uint64_t promote(struct sink_window *w, uint64_t serial)
     return last;
 }
 
-void sink_throttle_prefer_accepted(struct sink_window *w)
+/* Hashes the branches of the message's topic: a/ and a/b/ for a/b/c. Returns
+ * their number. */
+static size_t branches_of(const struct sink_slot *s,
+                          uint32_t out[BRANCH_BYTES_MAX])
+{
+    struct bytes topic = message_topic(s->item.message);
+    uint32_t hash = FNV_BASIS;
+    size_t count = 0;
+    for (size_t i = 0; i < min_u64(topic.len, BRANCH_BYTES_MAX); i++) {
+        hash = (hash ^ topic.p[i]) * FNV_PRIME;
+        if (topic.p[i] == '/') {
+            out[count++] = hash;
+        }
+    }
+    return count;
+}
+
+void sink_throttle_note_branches(struct sink_window *w,
+                                 const struct sink_slot *s)
+{
+    if (w->throttle_streak == 0) {
+        memset(w->branches, 0, sizeof w->branches);
+    }
+    uint32_t hashes[BRANCH_BYTES_MAX];
+    for (size_t i = branches_of(s, hashes); i-- > 0;) {
+        w->branches[hashes[i] % SINK_BRANCHES] = hashes[i];
+    }
+}
+
+/* The leading levels that the message's topic shares with a throttled one. */
+static size_t shared_levels(const struct sink_window *w,
+                            const struct sink_slot *s)
+{
+    uint32_t hashes[BRANCH_BYTES_MAX];
+    size_t n = branches_of(s, hashes);
+    while (n > 0 &&
+           w->branches[hashes[n - 1] % SINK_BRANCHES] != hashes[n - 1]) {
+        n--;
+    }
+    return n;
+}
+
+/* A limit often covers a branch, such as a customer's. Moves the topics that
+ * are the farthest from the throttled ones to the front, in their order. */
+static void promote_distant(struct sink_window *w)
+{
+    uint64_t least = UINT64_MAX;
+    LIST_FOREACH_LINK (it, &w->fresh) {
+        least = min_u64(least, shared_levels(w, slot_of(it)));
+    }
+    struct list *position = &w->fresh;
+    LIST_FOREACH_SAFE (it, &w->fresh) {
+        if (shared_levels(w, slot_of(it)) == least) {
+            sink_slot_refresh(w, slot_of(it), position);
+            position = it;
+        }
+    }
+}
+
+void sink_throttle_choose_probe(struct sink_window *w)
 {
     uint64_t last = promote(w, 1);
     (void)promote(w, last);
+    w->probes_branch = !w->probes_branch;
+    if (w->probes_branch) {
+        promote_distant(w);
+    }
 }
 
 /* ---- throttles */

@@ -5,6 +5,7 @@
 #include "tests/broker/sinks/seed_check.h"
 
 #include <criterion/criterion.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #define SLOTS        8U
@@ -48,9 +49,9 @@ static void setup(void)
                                                         .retry_max_ms = 30000};
 }
 
-static void add(unsigned topic, uint64_t expires_ms)
+static void add_named(unsigned topic, struct bytes name, uint64_t expires_ms)
 {
-    const struct message_parts parts = {.topic = bytes_of(&topic, sizeof topic),
+    const struct message_parts parts = {.topic = name,
                                         .expires_ms = expires_ms};
     world.topics[world.count] = topic;
     sink_window_add(&world.window,
@@ -58,6 +59,11 @@ static void add(unsigned topic, uint64_t expires_ms)
                                         .id = world.count,
                                         .message = message_create(&parts)});
     world.count++;
+}
+
+static void add(unsigned topic, uint64_t expires_ms)
+{
+    add_named(topic, bytes_of(&topic, sizeof topic), expires_ms);
 }
 
 static void finish(struct request *r)
@@ -269,6 +275,27 @@ Test(pool, a_topic_passes_any_number_of_throttled_ones)
             run_for(3000);
             cr_assert_eq(world.delivered, 1 + 3 * round, "case %zu", i);
         }
+    }
+}
+
+Test(pool, a_new_topic_passes_throttled_branches)
+{
+    for (int ordered = 0; ordered < 2; ordered++) {
+        teardown();
+        setup();
+        world.window.options.ordered = ordered;
+        world.respond = accept_only_topic_0;
+        for (unsigned order = 1; order < 1000; order++) {
+            char name[32];
+            (void)snprintf(name, sizeof name, "shop/%u/%u/paid", order % 3,
+                           order);
+            add_named(order, bytes_str(name), 0);
+            if (order == 500) {
+                add_named(0, bytes_str("shop/3/0/paid"), 0);
+            }
+        }
+        run_for(5000);
+        cr_assert_eq(world.delivered, 1, "ordered: %d", ordered);
     }
 }
 
