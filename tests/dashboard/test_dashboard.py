@@ -463,6 +463,8 @@ class DashboardTest(unittest.TestCase):
                       {"topic": "nobody/<i>", "payload": "x", "delay_s": "50ms"})
         self.addCleanup(self.node.api, "/api/v5/mqtt/delayed/unmatched", "DELETE")
         self.go("letters/%24delayed")
+        self.click("td button", "Replay")
+        self.wait(".toast.bad", "Replayed: 0. Without a subscriber: 1.")
         self.click("td a", "<b>order")
         self.wait(".events li.bad", "No subscriber")
         self.assertEqual(self.browser.texts(".events .badge"),

@@ -101,10 +101,17 @@ async function inBatches(ids, outcome, send) {
   return {...total, denied, ambiguous};
 }
 
-function reportReplay({replayed: n, remaining, pending, denied, ambiguous, group_full: full}) {
+/** Names each reason for which letters have stayed. Without ids, the replay was for all letters. */
+function reportReplay(name, ids, {replayed: n, remaining, pending, denied = 0, ambiguous = 0, group_full: full}) {
+  const left = Math.min(remaining, ids ? ids.length - n : Infinity);
+  const unmatched = GROUPLESS.has(name) && !pending ? left - denied - ambiguous : 0;
+  const reasons = [
+    denied > 0 && t("letters.left.denied", {denied}),
+    ambiguous > 0 && t("letters.left.ambiguous", {ambiguous}),
+    unmatched > 0 && t("letters.left.unmatched", {unmatched}),
+  ].filter(Boolean);
   if (full) say(t("letters.replayed.full", {n, remaining}), "bad");
-  else if (denied) say(t("letters.replayed.denied", {n, denied}), "bad");
-  else if (ambiguous) say(t("letters.replayed.ambiguous", {n, ambiguous}), "bad");
+  else if (reasons.length > 0) say([t("letters.replayed.some", {n}), ...reasons].join(" "), "bad");
   else say(pending ? t("letters.replayed") : t("letters.replayed.all", {n}), "good");
 }
 
@@ -116,7 +123,7 @@ function lettersPage(page, name) {
 
   // Without ids, these change all letters.
   const run = (request) => attempt(request).then(rows.restart);
-  const replay = (ids) => run(async () => reportReplay(await (
+  const replay = (ids) => run(async () => reportReplay(name, ids, await (
     ids ? inBatches(ids, "replayed", (body) => api.post(`${path}/replay`, body)) : api.post(`${path}/replay`, {}))));
   const remove = (ids) => run(async () => {
     const {deleted: n} =

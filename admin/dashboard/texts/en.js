@@ -632,9 +632,11 @@ export default {
   "letters.unmatched": "Delayed messages without a subscriber",
   "letters.misaddressed": "Misaddressed messages",
   "letters.published": "{clientid} published to {published_to}",
-  "letters.replayed.denied": "Replayed: {n}. Not authorized for their topics: {denied}.",
-  "letters.replayed.ambiguous":
-    "Replayed: {n}. Left because of $delayed or $dedup: {ambiguous}. Publish them again if needed, and delete them.",
+  "letters.replayed.some": "Replayed: {n}.",
+  "letters.left.unmatched": "Without a subscriber: {unmatched}. Start one for their topics, and replay again.",
+  "letters.left.denied": "Not authorized for their topics: {denied}.",
+  "letters.left.ambiguous":
+    "Left because of $delayed or $dedup: {ambiguous}. Publish them again if needed, and delete them.",
   "letters.none": "There are no dead letters.",
   "letters.nomatch": "No dead letter matches the search.",
   "letters.any": "Any",

@@ -632,9 +632,11 @@ export default {
   "letters.unmatched": "没有订阅者的延迟消息",
   "letters.misaddressed": "地址错误的消息",
   "letters.published": "{clientid} 发布到 {published_to}",
-  "letters.replayed.denied": "已重放：{n}。无权发布到其主题：{denied}。",
-  "letters.replayed.ambiguous":
-    "已重放：{n}。因含 $delayed 或 $dedup 而保留：{ambiguous}。如仍需要，请重新发布，然后将其删除。",
+  "letters.replayed.some": "已重放：{n}。",
+  "letters.left.unmatched": "没有订阅者：{unmatched}。请先订阅其主题，然后再次重放。",
+  "letters.left.denied": "无权发布到其主题：{denied}。",
+  "letters.left.ambiguous":
+    "因含 $delayed 或 $dedup 而保留：{ambiguous}。如仍需要，请重新发布，然后将其删除。",
   "letters.none": "没有死信。",
   "letters.nomatch": "没有符合搜索条件的死信。",
   "letters.any": "全部",
