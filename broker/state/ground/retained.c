@@ -261,9 +261,8 @@ void retained_set(struct retained *r, uint64_t id, struct body *body,
 static void item_remove(struct retained *r, struct retained_item *item)
 {
     struct bytes topic = topic_of(item);
-    struct ordered_pos pos = ordered_seek(&r->topics, before_topic, &topic);
-    assert(ordered_at(&r->topics, pos) == item);
-    ordered_remove(&r->topics, pos);
+    ordered_remove(&r->topics,
+                   ordered_find(&r->topics, before_topic, &topic, item));
     hashmap_remove(&r->by_topic, &item->node);
     rows_remove(r->rows, &item->row);
     item_empty(r, item);
