@@ -285,7 +285,7 @@ if(TARGET avocetd AND PYTHON3)
   endforeach()
 
   deep_only(deploy_kubernetes deploy_keys_upgrade)
-  deep_only(deploy_install)
+  deep_only(deploy_install deploy_job_requests_upgrade)
   set_tests_properties(deploy_chart deploy_install deploy_kubernetes PROPERTIES TIMEOUT 800)
   set_tests_properties(deploy_upgrade PROPERTIES PROCESSORS 3)
   # These start from 0.2.0, which the first tier does not build.

@@ -131,6 +131,8 @@ complain "plugins are called by broker/auth only" \
 
 complain "lmdb.h is for storage/ only" \
     "$(grep -rln '#include <lmdb.h>' --include='*.[ch]' base broker cluster plugins admin)"
+complain "libraft's private fields are for cluster/raft/libraft.h only" \
+    "$(grep -n -e '->raft\.' cluster/raft/*.c)"
 complain "raft.h is for cluster/raft/ only" \
     "$(grep -rln '#include <raft.h>' --include='*.[ch]' base broker storage plugins admin cluster | grep -v '^cluster/raft/')"
 complain "banned calls" \
