@@ -18,11 +18,11 @@
 #define STEP_KEY_MAX 128U /* bytes */
 #define STEP_LEVEL   3U   /* the lowest feature level */
 
-#define STEP_KEY_PROPERTY     "dedup-id"
-#define STEP_JOB_PROPERTY     "job-ack"
-#define STEP_CANCEL_PROPERTY  "delayed-cancel"
+#define STEP_KEY_PROPERTY      "dedup-id"
+#define STEP_JOB_PROPERTY      "job-ack"
+#define STEP_CANCEL_PROPERTY   "delayed-cancel"
 #define STEP_REQUIRED_PROPERTY "job-required"
-#define STEP_RELAYED_PROPERTY "origin-dedup-id"
+#define STEP_RELAYED_PROPERTY  "origin-dedup-id"
 /* Of an acknowledgement, with the value "true". */
 #define STEP_DUPLICATE_PROPERTY "duplicate"
 

@@ -105,12 +105,13 @@ class RuleTest(TeamsCase):
         self.api("/configs", "PUT", {"max_queue_disk": 2 * DISK})
         wait_until(lambda: self.use("b")["delayed"] == 0, PATIENCE_S, "the held one fires")
 
+    @tier.deep_only
     def test_a_flood_of_records_leaves_the_others_their_history(self):
         self.start_teams(*SMALL_DISK)
         self.shop.order()
         before = self.api("/history?delayed_id=o1")["data"]
         self.assertEqual(len(before), 2)
-        for _ in range(600 if tier.DEEP else 100):
+        for _ in range(600):
             self.assertIsNone(self.runaway.postpone())
         self.await_alarm("history_flooded/b", "reserve")
         wait_until(lambda: self.api("/stream/avocet.history")["status"]["messages"] < 9000,
@@ -118,6 +119,27 @@ class RuleTest(TeamsCase):
         self.shop.order()
         self.assertEqual(self.api("/history?delayed_id=o1")["data"], before)
         self.assertEqual(len(self.api("/history?delayed_id=o2")["data"]), 2)
+
+    @tier.deep_only
+    def test_the_dead_letters_of_another_tenant_stay(self):
+        self.start_teams(*SMALL_DISK)
+        self.declare("$queue/old", max_age_s=1, on_max_age="dead_letter")
+        self.shop.store(*["old"] * 70, size=16_000)
+        wait_until(lambda: self.api("/shared_groups/%24queue%2Fold")["depth"] == 0,
+                   PATIENCE_S, "they become dead letters")
+        self.exhaust(lambda: self.runaway.backlogs(20), SHARE + "max_queue_disk")
+        self.await_alarm("backlog_high", '"b"')
+        self.assertGreater(self.use("$queue/old")["backlog_bytes"], 70 * 16_000)
+
+    def test_a_broadcast_is_not_charged_for_each_receiver(self):
+        self.start(*SMALL_DISK)
+        for n in range(8):
+            client = device(self.node, "b", f"d{n}")
+            client.subscribe("all", 1)
+            client.disconnect()
+            self.node.wait_offline(f"d{n}", PATIENCE_S)
+        self.assertIsNone(send(connect(self.node, "a"), ["all"] * 3, 100_000))
+        self.assertAlmostEqual(self.use("b")["backlog_bytes"], 400_000, delta=20_000)
 
     def test_stream_readers(self):
         self.start_teams()
@@ -170,7 +192,8 @@ class DeclaredTest(TeamsCase):
         client = connect(self.node, "b")
         self.declare("$queue/group", tenant="group")
         self.api("/sinks/s", "PUT", {"type": "http", "filter": "sink", "paused": True,
-                                     "url": f"http://127.0.0.1:{self.node.http}/", "tenant": "sink"})
+                                     "url": f"http://127.0.0.1:{self.node.http}/",
+                                     "tenant": "sink"})
         self.api("/streams", "POST", {"name": "s", "topic_filter": "stream",
                                       "limits": {"max_shard_message_bytes": "16MB"}})
         self.assertEqual(self.api("/stream/s", "PUT", {"tenant": "stream"})["tenant"], "stream")

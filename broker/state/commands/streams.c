@@ -143,8 +143,8 @@ static bool admits_reader(struct machine *m, struct holder_id user)
     if (quota_exceeds(q, user, QUOTA_READERS, 1, NULL)) {
         const struct holder *tenant =
             holdings_find(q->holdings, q->tenant_of(m, user));
-        bool has_readers =
-            tenant != NULL && holdings_use(q->holdings, tenant, USE_READERS) > 0;
+        bool has_readers = tenant != NULL &&
+                           holdings_use(q->holdings, tenant, USE_READERS) > 0;
         groups_linger_evict_reader(m->groups, has_readers ? tenant : NULL);
     }
     return !quota_refuses(q, user, QUOTA_READERS, 1, NULL);

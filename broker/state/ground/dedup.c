@@ -239,7 +239,8 @@ void dedup_add(struct dedup *d, struct pair digest, uint64_t id,
     }
     page->last_ms = now_ms > page->last_ms ? now_ms : page->last_ms;
     append_digest(d, digest);
-    if (user.kind != HOLDER_UNKNOWN && holdings_is_stored(rows_holdings(d->rows))) {
+    if (user.kind != HOLDER_UNKNOWN &&
+        holdings_is_stored(rows_holdings(d->rows))) {
         add_user(d, page, user, 1);
     }
 }

@@ -103,10 +103,11 @@ void delayed_value_charge(struct rows *rs, const struct delayed_view *v,
 {
     struct holdings *hs = rows_holdings(rs);
     const struct holder_id id = delayed_owner_id(delayed_owner_of(v));
-    struct holder *h = sign > 0 ? holdings_acquire(hs, id) : holdings_find(hs, id);
+    struct holder *h =
+        sign > 0 ? holdings_acquire(hs, id) : holdings_find(hs, id);
     holdings_add(hs, h, USE_DELAYED, sign);
     holdings_add(hs, h, USE_DELAYED_BYTES,
-               sign * (int64_t)message_parts_size(&v->message));
+                 sign * (int64_t)message_parts_size(&v->message));
     if (sign < 0) {
         holdings_release(hs, h);
     }

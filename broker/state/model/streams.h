@@ -53,7 +53,7 @@
 struct stream_record {
     struct bytes filter;
     uint64_t retention_ms;
-    uint64_t max_bytes; /* of message_size() */
+    uint64_t max_bytes;  /* of message_size() */
     struct bytes tenant; /* empty: none; otherwise it needs machine level 4 */
 };
 

@@ -5,7 +5,7 @@
 #include "broker/state/model/settings.h"
 #include "broker/state/quota/refusals.h"
 
-#define PREFIX_LEN (sizeof TENANT_SETTING - 1)
+#define PREFIX_LEN       (sizeof TENANT_SETTING - 1)
 #define MEMBER_BYTES_MAX (TENANT_LOGIN_MAX + sizeof "user:")
 
 enum field {
@@ -320,7 +320,7 @@ void tenants_open_quotas(struct machine *m)
         .share = 100};
     m->quotas = mem_dup(&quotas, sizeof quotas);
     holdings_configure(quotas.holdings,
-                     &(struct holdings_options){name_of, m, &m->level});
+                       &(struct holdings_options){name_of, m, &m->level});
 }
 
 void tenants_close_quotas(struct machine *m)

@@ -29,7 +29,8 @@ static struct holder *acquire_holder(const struct group *g)
 {
     if (g->policy.tenant.len > 0) {
         return holdings_acquire(
-            holdings_of(g), (struct holder_id){HOLDER_TENANT, g->policy.tenant});
+            holdings_of(g),
+            (struct holder_id){HOLDER_TENANT, g->policy.tenant});
     }
     bool built_in = g->policy.stream && stream_is_named_by(g->filter);
     if (!g->policy.declared || built_in) {

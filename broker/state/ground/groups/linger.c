@@ -62,8 +62,9 @@ static void set_left(struct groups *gs, struct group *g, uint64_t left_ms)
 /* A user who has flooded the vacant groups loses its own first. */
 static bool is_of_flood(const struct groups *gs, const struct group *g)
 {
-    return holdings_use(rows_holdings(gs->rows), holder_tenant(g->charge.holder),
-                      USE_RECEIVERS) > gs->vacant.count / 2;
+    return holdings_use(rows_holdings(gs->rows),
+                        holder_tenant(g->charge.holder),
+                        USE_RECEIVERS) > gs->vacant.count / 2;
 }
 
 static struct group *least_needed(const struct groups *gs)

@@ -71,7 +71,8 @@ void holdings_destroy(struct holdings *hs)
     mem_free(hs);
 }
 
-void holdings_configure(struct holdings *hs, const struct holdings_options *options)
+void holdings_configure(struct holdings *hs,
+                        const struct holdings_options *options)
 {
     hs->options = *options;
 }
@@ -98,7 +99,7 @@ static void count(struct counters *c, unsigned use, int64_t amount)
 }
 
 void holdings_add(struct holdings *hs, struct holder *h, enum holdings_use use,
-                int64_t amount)
+                  int64_t amount)
 {
     count(&hs->total, use, amount);
     count(h != NULL ? &h->counters : &hs->unknown, use, amount);
@@ -108,7 +109,7 @@ void holdings_add(struct holdings *hs, struct holder *h, enum holdings_use use,
 }
 
 uint64_t holdings_use(const struct holdings *hs, const struct holder *h,
-                    enum holdings_use use)
+                      enum holdings_use use)
 {
     return counted(h != NULL ? &h->counters : &hs->unknown, use);
 }

@@ -73,7 +73,8 @@ struct holdings *holdings_create(void);
 void holdings_destroy(struct holdings *hs);
 /* The rows own the holdings of their objects. */
 struct holdings *rows_holdings(const struct rows *rs);
-void holdings_configure(struct holdings *hs, const struct holdings_options *options);
+void holdings_configure(struct holdings *hs,
+                        const struct holdings_options *options);
 /* May new rows name their holder? That needs feature level 4. */
 bool holdings_is_stored(const struct holdings *hs);
 /* Call when a tenant's members have changed. Linear in the holders. */
@@ -85,7 +86,7 @@ struct holder *holder_ref(struct holder *h);
 /* Take the object's charges back first. */
 void holdings_release(struct holdings *hs, struct holder *h);
 void holdings_add(struct holdings *hs, struct holder *h, enum holdings_use use,
-                int64_t amount);
+                  int64_t amount);
 
 /* NULL if it holds nothing. */
 struct holder *holdings_find(const struct holdings *hs, struct holder_id id);
@@ -94,7 +95,7 @@ struct holder_id holder_id_of(const struct holder *h);
 /* Its declared tenant, or else the holder itself. */
 const struct holder *holder_tenant(const struct holder *h);
 uint64_t holdings_use(const struct holdings *hs, const struct holder *h,
-                    enum holdings_use use);
+                      enum holdings_use use);
 uint64_t holdings_total(const struct holdings *hs, enum holdings_use use);
 /* Visits the holders in no order: start with *cursor = 0. After a change, a
  * walk may go on, but can skip or repeat holders. */

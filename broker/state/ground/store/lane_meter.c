@@ -17,7 +17,8 @@ static void charge(struct lane *lane, uint64_t own_bytes, uint64_t shared_bytes)
     holdings_add(hs, meter->holder, USE_LANE_BYTES, (int64_t)own_bytes);
     if (shared_bytes != 0) {
         meter->shared_bytes += shared_bytes;
-        holdings_add(hs, meter->holder, USE_SHARED_BYTES, (int64_t)shared_bytes);
+        holdings_add(hs, meter->holder, USE_SHARED_BYTES,
+                     (int64_t)shared_bytes);
     }
 }
 
