@@ -205,7 +205,6 @@ Test(share, an_error_states_the_allowed_values)
 
 Test(share, a_tenant_needs_a_valid_name_and_level_4)
 {
-    char error[256];
     struct share_policy p = share_policy_default();
     cr_assert_neq(share_policy_apply(&p, bytes_str("tenant=a/b"), error), 0);
     cr_assert_not_null(strstr(error, "letters, digits"));
