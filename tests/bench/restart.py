@@ -2,7 +2,7 @@
 """Restarts a follower of three nodes that hold many subscribed sessions.
 
 It reports the time until that node serves, and the longest wait for a SUBACK on the leader from the
-node's start until three seconds later than that."""
+node's stop until three seconds after its return."""
 import argparse
 import concurrent.futures
 import itertools
@@ -16,7 +16,8 @@ import usage
 AFTERWARDS_S = 3
 
 
-def start(node):
+def restart(node):
+    assert node.terminate(120) == 0
     began = time.monotonic()
     node.start()
     node.wait_serving(300)
@@ -46,8 +47,7 @@ def main():
             leader = nodes.leader()
             follower = next(node for node in nodes.nodes if node is not leader)
             client = leader.client(f"bystander-{size}", clean=False, expiry=3600)
-            assert follower.terminate(120) == 0
-            started = pool.submit(start, follower)
+            started = pool.submit(restart, follower)
             wait_ms = 1000 * longest_suback_s(client, started.done)
             print(page.line([f"{size:,}", *map(brokers.text, (*started.result(), wait_ms))]),
                   flush=True)

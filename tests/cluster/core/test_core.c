@@ -388,6 +388,28 @@ Test(core, a_barrier_waits_until_all_have_published)
     cluster_end();
 }
 
+Test(core, a_barrier_does_not_wait_for_a_returned_lease)
+{
+    cluster_start();
+    uint64_t leader = leader_id();
+    uint64_t other = follower_id();
+    uint64_t id = third_id();
+    core_return_lease(nodes[id].core);
+    deliver();
+    link_set(id, leader, false);
+    link_set(id, other, false);
+    cr_assert_eq(core_lease_until(nodes[id].core), 0);
+    core_barrier(nodes[other].core, core_applied(nodes[other].core), 1);
+    run(100);
+    cr_assert_eq(nodes[other].barriers, 1);
+
+    link_set(id, leader, true);
+    link_set(id, other, true);
+    run(3000);
+    cr_assert_gt(core_lease_until(nodes[id].core), now);
+    cluster_end();
+}
+
 Test(core, a_returning_node_goes_live_once_it_has_published)
 {
     cluster_start();
