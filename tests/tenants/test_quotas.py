@@ -79,7 +79,7 @@ class RuleTest(TeamsCase):
             [os.path.join(os.path.dirname(AVOCETD), "avocetctl"), "-u",
              f"http://127.0.0.1:{self.node.http}", "tenants", "list"], text=True,
             env=dict(os.environ, AVOCET_ADMIN_PASSWORD=PASSWORD), timeout=PATIENCE_S)
-        self.assertRegex(table.splitlines()[1], r"^b +user .*backlog_bytes: \d+ % of")
+        self.assertRegex(table.splitlines()[1], r"^b +user .* backlog_bytes: \d+ % of")
 
     def test_the_largest_backlog_of_one_user_pays_first(self):
         self.start(*SMALL_DISK)

@@ -22,7 +22,7 @@ static void describe_row(json_t *row)
         (void)units_format_size((uint64_t)json_integer_value(bound), amount);
     }
     json_object_set_new(
-        row, "nearest",
+        row, "summary",
         json_sprintf("%s: %lld %% of %s", field,
                      json_integer_value(json_object_get(row, "percent")),
                      amount));
@@ -35,7 +35,7 @@ int ctl_tenants_list(const struct control *c)
         {"SESSIONS", "use.sessions"}, {"MEMORY", "use.memory_bytes"},
         {"DISK", "use.disk_bytes"},   {"DELAYED", "use.delayed"},
         {"RETAINED", "use.retained"}, {"REFUSALS", "refusals"},
-        {"NEAREST BOUND", "nearest"}};
+        {"NEAREST BOUND", "summary"}};
     struct api_reply r;
     char *path = control_path(
         "/tenant_usage?limit=", c->limit != NULL ? c->limit : "100", "");
