@@ -305,7 +305,8 @@ static struct key_load load_of(const struct group_key *k)
         .bytes = k->waiting_bytes,
         .inflight = k->inflight,
         .supplied = k->supplies != NULL ? k->refilled_count : 0,
-        .is_at_limit = k->group->policy.max_inflight_per_key != 0 && is_at_limit(k),
+        .is_at_limit =
+            k->group->policy.max_inflight_per_key != 0 && is_at_limit(k),
         .member = is_held(k) ? k->holder : k->home,
         .first = k->waiting_count > 0 ? key_first(k) : NULL,
         .last = k->waiting_count > 0 ? entry_of(k->waiting.prev) : NULL};
