@@ -26,6 +26,7 @@
 #include "broker/mqtt/topic.h"
 #include "broker/replica/clock.h"
 #include "broker/replica/fanouts.h"
+#include "broker/replica/policy_file.h"
 #include "broker/replica/propose.h"
 #include "broker/replica/replica.h"
 #include "broker/replica/routes.h"
@@ -144,6 +145,7 @@ struct replica {
     } * settings; /* as this node's file has them */
     size_t setting_count, setting_cap;
     bool settings_proposed;
+    struct policy_file policies;
     char *node_name;            /* may be NULL */
     uint64_t named_incarnation; /* see replica_node_name_step() */
     void (*on_config)(void *ctx, struct bytes option, struct bytes value);

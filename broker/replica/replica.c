@@ -133,7 +133,7 @@ static void level(void *ctx, const struct cluster_entry *at, uint32_t n)
         .index = at->index, .stamp_ms = at->stamp_ms, .level = n};
     machine_level_raised(r->machine, &entry);
     log_notice("cluster", "cluster feature level is %u", n);
-    r->settings_proposed = false; /* some policies need this level */
+    r->settings_proposed = false; /* some settings need this level */
     replica_send_nodes(r);
 }
 
