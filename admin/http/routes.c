@@ -7,7 +7,9 @@
 #include "admin/http/core/context.h"
 #include "admin/http/core/fresh.h"
 #include "admin/http/messages/handlers.h"
+#include "admin/http/messages/policies.h"
 #include "admin/http/monitoring/handlers.h"
+#include "admin/http/monitoring/last_backup.h"
 #include "admin/http/operations/handlers.h"
 #include "admin/http/operations/import.h"
 #include "admin/http/sinks/handlers.h"
@@ -119,6 +121,8 @@ const struct route http_routes[] = {
            api_trace_download),
 
     {HTTP_POST, "/data/export", ROLE_BACKUP, ROUTE_FRESH, api_data_export},
+    {HTTP_POST, "/data/export/verified", ROLE_BACKUP, 0,
+     api_last_backup_record},
     CHANGE(HTTP_POST, "/data/import", ROUTE_FRESH | ROUTE_UPLOAD,
            api_data_import),
 
@@ -238,6 +242,7 @@ const struct route http_routes[] = {
     READ("/shared_groups/{subscription}/inflight", ROUTE_FRESH,
          api_groups_inflight),
     READ("/shared_groups/{subscription}/monitor", 0, api_group_history_get),
+    READ("/shared_policies", ROUTE_FRESH, api_policies_list),
     READ("/backlogs", 0, api_backlogs_get),
     READ("/dead_letters", ROUTE_FRESH, api_dead_letters_summary),
     READ(LETTERS, ROUTE_FRESH, api_dead_letters_list),

@@ -1,6 +1,7 @@
 #include "admin/http/auth/tenants.h"
 
 #include "admin/http/auth/handlers.h"
+#include "admin/http/core/definition.h"
 #include "admin/http/core/records.h"
 #include "admin/http/core/tenant_json.h"
 #include "base/mem.h"
@@ -287,7 +288,10 @@ static void put_read(struct request *q, struct job *j)
     json_t *fields = tenant_json(&old);
     (void)json_object_update(fields, q->body);
     struct draft d = {.tenant.name = old.name};
-    if (parse(q, &d, fields) && fits_beside_others(q, all, &d.tenant)) {
+    bool valid = parse(q, &d, fields);
+    if (valid && definition_is_dry_run(q)) {
+        definition_preview(q, tenant_json(&d.tenant), NULL);
+    } else if (valid && fits_beside_others(q, all, &d.tenant)) {
         record_answer(q, tenant_json(&d.tenant));
         store(q, old.name, &d.tenant);
     }

@@ -2,12 +2,14 @@
  * ones, the queue. What members of transient groups have in their hands only
  * their own node knows. Policies are settings of the cluster. */
 #include "admin/http/core/context.h"
+#include "admin/http/core/definition.h"
 #include "admin/http/core/node_names.h"
 #include "admin/http/messages/group_name.h"
 #include "admin/http/messages/group_row.h"
 #include "admin/http/messages/group_walk.h"
 #include "admin/http/messages/handlers.h"
 
+#include "admin/http/messages/policies.h"
 #include "base/mem.h"
 #include "broker/mqtt/share_edit.h"
 #include "broker/mqtt/share_order.h"
@@ -554,7 +556,11 @@ void api_groups_configure(struct request *q)
                       "DELETE to remove it");
     } else if (is_supported(q, buf_bytes(&value))) {
         warn_of_ignored_fields(q);
-        replace(q, buf_bytes(&value));
+        if (definition_is_dry_run(q)) {
+            policies_preview(q, buf_bytes(&value));
+        } else {
+            replace(q, buf_bytes(&value));
+        }
     }
     buf_close(&words);
     buf_close(&value);

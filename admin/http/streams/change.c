@@ -5,6 +5,7 @@
 #include "admin/http/core/routes_barrier.h"
 #include "admin/http/streams/draft.h"
 #include "admin/http/streams/handlers.h"
+#include "admin/http/streams/sample.h"
 #include "base/mem.h"
 #include "broker/mqtt/tenant_name.h"
 
@@ -25,6 +26,7 @@ struct plan {
     enum stream_refusal refusal;
     uint64_t available_bytes;
     struct buf command;
+    struct stream_sample result; /* only the definition */
 };
 
 static void change_close(void *state)
@@ -38,6 +40,14 @@ static void change_close(void *state)
 static void plan_drop(struct job *j)
 {
     buf_close(&((struct plan *)j)->command);
+    buf_close(&((struct plan *)j)->result.filter);
+}
+
+/* True if the definition is valid by itself, whether or not it fits. */
+static bool is_valid(const struct plan *p)
+{
+    return !p->deletes &&
+           (p->refusal == STREAM_ACCEPTED || p->refusal == STREAM_NO_DISK);
 }
 
 static void plan_run(void *owner, struct job *j)
@@ -63,6 +73,9 @@ static void plan_run(void *owner, struct job *j)
     } else if (!p->deletes) {
         p->refusal = stream_check(m, name, &record);
         p->available_bytes = stream_bytes_available(m, name);
+    }
+    if (is_valid(p)) {
+        stream_sample_define(&p->result, name, &record);
     }
     if (p->refusal == STREAM_ACCEPTED && (p->exists || !p->deletes)) {
         stream_propose_record(&p->command, name, p->deletes ? NULL : &record);
@@ -91,6 +104,10 @@ static void plan_done(struct request *q, struct job *j)
                       BYTES_TEXT(name));
     } else if (q->method != HTTP_POST && !p->exists) {
         streams_reply_missing(q, name);
+    } else if (definition_is_dry_run(q) && is_valid(p)) {
+        definition_preview(q, stream_json(&p->result),
+                           json_pack("{s:o}", "available_bytes",
+                                     json_uint(p->available_bytes)));
     } else if (p->refusal != STREAM_ACCEPTED) {
         stream_draft_refuse(q, name, p->refusal, p->available_bytes);
     } else {

@@ -34,6 +34,11 @@ struct stream_samples {
     size_t count;
 };
 
+/* Copies a valid definition into a zeroed sample. The caller closes s->filter.
+ */
+void stream_sample_define(struct stream_sample *s, struct bytes name,
+                          const struct stream_record *record);
+
 /* `done` gets a struct stream_samples with all streams, or with at most one if
  * only.p is not NULL. `only` must live as long as the request. */
 void stream_samples_read(struct request *q, struct bytes only,

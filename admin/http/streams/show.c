@@ -36,7 +36,7 @@ static json_t *status_json(const struct stream_sample *s)
     return o;
 }
 
-static json_t *stream_json(const struct stream_sample *s)
+json_t *stream_json(const struct stream_sample *s)
 {
     json_t *o = json_pack("{s:s}", "name", s->name);
     set(o, "topic_filter", json_bytes(buf_bytes(&s->filter)));
