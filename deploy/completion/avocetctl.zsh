@@ -26,8 +26,9 @@ _avocetctl_argument() {
     users) _values 'subcommand' list add passwd remove ;;
     keys) _values 'subcommand' list add rotate retire remove ;;
     tenants) _values 'subcommand' list set show delete ;;
+    definitions) _values 'subcommand' export diff apply ;;
     import) _values 'subcommand' emqx-users emqx-acl emqx4-data dynamic-security mosquitto-db ;;
-    "passwd" | "backup" | "restore" | "import emqx-users" | "import emqx-acl" | "import emqx4-data" | "import dynamic-security" | "import mosquitto-db") _files ;;
+    "passwd" | "definitions diff" | "definitions apply" | "backup" | "restore" | "import emqx-users" | "import emqx-acl" | "import emqx4-data" | "import dynamic-security" | "import mosquitto-db") _files ;;
     "certs" | "salvage") _files -/ ;;
     *) _message 'argument' ;;
     esac
@@ -76,6 +77,8 @@ _avocetctl() {
         --salt-position'[Where the salt joins the password\: prefix, suffix or disable]:WHERE:' \
         --mac'[Hash function of PBKDF2 (EMQX'\''s mac_fun), such as sha256]:NAME:' \
         --iterations'[Iteration count of PBKDF2]:N:' \
+        --prune'[Also remove the definitions that the file'\''s sections do not list]' \
+        --keep'[FILE is a directory\: add a backup, and keep the newest N]:N:' \
         '1:command:((
             help\:"Show help for a command"
             status\:"Check whether the node is serving clients"
@@ -113,6 +116,7 @@ _avocetctl() {
             tenants\:"list, set, show, delete"
             passwd\:"Set a user'\''s password in a password_file"
             certs\:"Create a CA and certificates for nodes and a client"
+            definitions\:"export, diff, apply"
             backup\:"Write a backup of the cluster to a file"
             restore\:"Start a new cluster from a backup"
             salvage\:"Save what is intact in a node'\''s damaged data"

@@ -159,10 +159,11 @@ const struct ctl_command commands_access[] = {
             "NAME [role=ROLE] [expired_at=TIME] [desc=TEXT] [tenant=NAME]",
         .run = keys_add,
         .summary = "Create an API key",
-        .details = "The secret is shown only once. ROLE is administrator (the "
-                   "default), viewer or publisher. With tenant, the key is a "
-                   "publisher and joins that tenant.\n" HELP_TIME
-                   " The default is 'never'.",
+        .details =
+            "The secret is shown only once. ROLE is administrator (the "
+            "default), viewer, publisher or backup. With tenant, the key is a "
+            "publisher and joins that tenant.\n" HELP_TIME
+            " The default is 'never'.",
         .examples = "avocetctl keys add grafana role=viewer expired_at=+30d",
     },
     {

@@ -121,6 +121,12 @@ const struct option_spec option_specs[OPTION_COUNT] = {
          "Hash function of PBKDF2 (EMQX's mac_fun), such as sha256."},
     [OPTION_ITERATIONS] = {"iterations", 0, "N", AT(iterations),
                            "Iteration count of PBKDF2."},
+    [OPTION_PRUNE] =
+        {"prune", 0, NULL, AT(prune),
+         "Also remove the definitions that the file's sections do not list."},
+    [OPTION_KEEP] =
+        {"keep", 0, "N", AT(keep),
+         "FILE is a directory: add a backup, and keep the newest N."},
 };
 
 static const char *from_environment(const char *name, const char *otherwise)
