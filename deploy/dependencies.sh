@@ -24,7 +24,7 @@ test_packages=("${package_packages[@]}" ninja-build lld libcriterion-dev libjwt-
     python3-paho-mqtt libpaho-mqtt-dev node-mqtt nodejs libmqtt-client-java
     default-jdk-headless golang-go golang-github-eclipse-paho.mqtt.golang-dev
     chromium chromium-driver python3-selenium clang libclang-rt-dev llvm
-    clang-format clang-tidy kcat flake8 mypy eslint)
+    clang-format clang-tidy kcat restic flake8 mypy eslint)
 # Other builds of Node.js include npm, and conflict with Debian's.
 command -v npm >/dev/null || test_packages+=(npm)
 test_services=(mosquitto haproxy prometheus postgresql pgbouncer influxdb)

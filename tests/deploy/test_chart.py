@@ -126,7 +126,7 @@ class RenderTest(unittest.TestCase):
         self.assertCountEqual([mount["name"] for mount in mounts],
                               ["data", "config", "own-secret", "tls", "sinks"])
         self.assertCountEqual([item["key"] for item in self.hook["volumes"][1]["secret"]["items"]],
-                              ["admin-password", "api-keys", "ca.crt", "node5.crt"])
+                              ["admin-password", "api-keys-with-backup", "ca.crt", "node5.crt"])
 
     def test_the_alerts_cover_only_this_release(self):
         spec = self.objects["PrometheusRule", "avocet"]["spec"]

@@ -99,6 +99,17 @@ class InstallTest(unittest.TestCase):
                    "HAProxy's health check passes")
         self.assertIn("401", other.run(curl + "/api/v5/clients", status=22))
 
+    def test_the_backup_timer_as_the_manual_sets_it_up(self):
+        a = self.boot("a")
+        self.init("a.test")
+        self.install(a)
+        manual = (chart.ROOT / "docs/operations.md").read_text()
+        a.run(re.search("## Schedule backups.*?```bash(.*?)```", manual, re.S)[1]
+              .replace("sudo ", ""))
+        a.run("systemctl is-active avocet-backup.timer; echo KEEP=2 >>/etc/avocet/backup.env\n"
+              "systemctl start avocet-backup; systemctl start avocet-backup")
+        self.assertEqual(a.run("stat -c '%U %a' /var/lib/avocet-backup/*"), "avocet 600\n" * 2)
+
     def test_deploy_survive_a_crash_and_replace_the_node(self):
         a, b, c = map(self.boot, "abc")
         self.init("a.test", "b.test", "c.test")

@@ -37,6 +37,23 @@ auxiliaryResources:
 # Additional lines for avocet.conf, for example limits. A change restarts the pods.
 config: ""
 
+# Applied by a hook after each installation, upgrade and rollback; see docs/definitions.md.
+# Write the sections here, or use "--set-file definitions=FILE".
+definitions:
+# Also removes what those sections do not list, including streams with their messages.
+pruneDefinitions: false
+
+# A CronJob keeps the newest backups on the volume RELEASE-backup, which needs room for one more.
+backup:
+  enabled: false
+  schedule: "0 4 * * *"
+  keep: 7
+  storage: 50Gi
+  storageClass: ""
+  resources:
+    requests: {cpu: 100m, memory: 64Mi}
+    limits: {memory: 256Mi}
+
 # "port" is the port of the Services. "config" holds lines of avocet.conf for that listener,
 # for example "enable_proxy_protocol 2".
 listeners:

@@ -26,7 +26,9 @@ admin_listener 0.0.0.0:18083
 admin_password_file /run/secrets/avocet/admin-password
 admin_certfile {{ $node }}.crt
 admin_keyfile {{ $node }}.key
-{{- if .Values.serviceMonitor.enabled }}
+{{- if (.Values.backup).enabled }}
+admin_api_key_file /run/secrets/avocet/api-keys-with-backup
+{{- else if .Values.serviceMonitor.enabled }}
 admin_api_key_file /run/secrets/avocet/api-keys
 {{- end }}
 {{- if .Values.sinkSecret }}

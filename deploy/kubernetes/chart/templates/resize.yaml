@@ -1,6 +1,8 @@
 {{- $pods := include "avocet.pods" . }}
 {{- $keys := list "admin-password" "ca.crt" (printf "node%s.crt" $pods) }}
-{{- if .Values.serviceMonitor.enabled }}
+{{- if (.Values.backup).enabled }}
+{{- $keys = append $keys "api-keys-with-backup" }}
+{{- else if .Values.serviceMonitor.enabled }}
 {{- $keys = append $keys "api-keys" }}
 {{- end -}}
 apiVersion: batch/v1
