@@ -13,7 +13,7 @@
 #include "broker/cluster_secrets.h"
 #include "broker/limits/admission.h"
 #include "broker/net/worker.h"
-#include "broker/replica/policy_file.h"
+#include "broker/replica/policies/policy_file.h"
 #include "broker/replica/repair.h"
 #include "broker/sinks/file.h"
 #include "broker/sinks/secret_file.h"
@@ -580,7 +580,8 @@ static void apply_replica(void *owner, struct exchange_call *call)
     const struct settings *s =
         container_of(call, struct settings_call, call)->settings;
     replica_set_access(owner, s->access);
-    replica_set_policies(owner, s->config->groups, s->config->group_count);
+    policy_file_set(replica_policies(owner), s->config->groups,
+                    s->config->group_count);
     cluster_set_tls(replica_cluster(owner), s->peers);
     cluster_set_secrets(replica_cluster(owner), &s->secrets);
     struct sinks *sinks = container_of(call, struct settings_call, call)->sinks;

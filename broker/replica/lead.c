@@ -108,7 +108,12 @@ void replica_settings_init(struct replica *r, const struct replica_options *opt)
         keep_setting(r, SHARE_DEFAULTS_SETTING,
                      mem_strdup(config_switch_name(opt->durable_queues)));
     }
-    replica_set_policies(r, opt->groups, opt->group_count);
+    policy_file_set(&r->policies, opt->groups, opt->group_count);
+}
+
+struct policy_file *replica_policies(struct replica *r)
+{
+    return &r->policies;
 }
 
 void replica_config_changed(const struct replica *r, struct bytes name,

@@ -5,6 +5,7 @@ import signal
 import unittest
 
 import system_modules  # noqa: F401
+import tier
 from ctl import ctl
 from harness import Cluster, wait_until
 
@@ -52,6 +53,7 @@ class DefinitionsTest(unittest.TestCase):
         self.assertEqual(self.run_file(empty, "apply", "--prune").count("remove "), 11)
         self.assertEqual(export(self.node), empty)
 
+    @tier.deep_only
     def test_an_export_moves_to_another_cluster_without_its_secrets(self):
         self.run_file(self.file, "apply")
         self.file["sinks"]["out"]["bearer_token"] = "hunter3"
@@ -73,6 +75,7 @@ class DefinitionsTest(unittest.TestCase):
                 ("rules", {"x": RULES}, "user:NAME"), ("rules", {"all": [{}]}, "rules 'all'"),
                 ("streams", {"s": stream("300MiB"), "t": stream("300MiB")}, "together"),
                 ("streams", {"s" * 300: stream("64MiB")}, "invalid stream name"),
+                ("streams", {"s": {**stream("64MiB"), "tenant": "t" * 300}}, "tenant"),
                 ("sinks", {f"s{n}": self.sink for n in range(65)}, "the limit is 64"),
                 ("sinks", {"s": {**self.sink, "paused": True}}, "paused"),
                 ("policies", {"jobs": {"grace_s": 1}}, "scope"),

@@ -11,25 +11,25 @@
 /* A list of the API. A section's sources have distinct prefixes. */
 static const struct source {
     enum section_id section;
+    bool paged;
     const char *prefix; /* of the names in the file */
     const char *list;
-    bool paged;
     const char *key; /* the row's field with the name; NULL: there is one row */
     const char *value; /* that with the definition; NULL: the row itself */
     const char *entry; /* the path before a name */
 } sources[] = {
-    {SECTION_OPTIONS, "", "/configs", false, "name", "value",
+    {SECTION_OPTIONS, false, "", "/configs", "name", "value",
      "/configs_reset/"},
-    {SECTION_TENANTS, "", "/tenants", false, "name", NULL, "/tenants/"},
-    {SECTION_RULES, "all", DATABASE "/rules/all", false, NULL, "rules",
+    {SECTION_TENANTS, false, "", "/tenants", "name", NULL, "/tenants/"},
+    {SECTION_RULES, false, "all", DATABASE "/rules/all", NULL, "rules",
      DATABASE "/rules/all"},
-    {SECTION_RULES, "user:", DATABASE "/rules/users", true, "username", "rules",
+    {SECTION_RULES, true, "user:", DATABASE "/rules/users", "username", "rules",
      DATABASE "/rules/users/"},
-    {SECTION_RULES, "client:", DATABASE "/rules/clients", true, "clientid",
+    {SECTION_RULES, true, "client:", DATABASE "/rules/clients", "clientid",
      "rules", DATABASE "/rules/clients/"},
-    {SECTION_STREAMS, "", "/streams", true, "name", NULL, "/stream/"},
-    {SECTION_SINKS, "", "/sinks", true, "name", NULL, "/sinks/"},
-    {SECTION_POLICIES, "", "/shared_policies", true, "subscription", "setting",
+    {SECTION_STREAMS, true, "", "/streams", "name", NULL, "/stream/"},
+    {SECTION_SINKS, true, "", "/sinks", "name", NULL, "/sinks/"},
+    {SECTION_POLICIES, true, "", "/shared_policies", "subscription", "setting",
      "/shared_groups/"},
 };
 
@@ -113,9 +113,11 @@ static int read_source(const struct control *c, struct section *s,
         for (size_t i = 0; i < json_array_size(rows); i++) {
             add_row(s, from, json_array_get(rows, i));
         }
+        /* The rules for all always exist, but an empty list defines nothing. */
+        const json_t *only = json_object_get(r.body, from->value);
         if (from->key == NULL &&
-            (json_array_size(json_object_get(r.body, from->value)) > 0 ||
-             json_object_get(s->file, from->prefix) != NULL)) {
+            (json_array_size(only) > 0 ||
+             json_equal(only, json_object_get(s->file, from->prefix)))) {
             add_row(s, from, r.body);
         }
         more = json_is_true(

@@ -1,17 +1,16 @@
-#include "broker/replica/policy_file.h"
+#include "broker/replica/policies/policy_file.h"
 
 #include "base/log.h"
 #include "broker/config/config.h"
 #include "broker/mqtt/share_edit.h"
-#include "broker/replica/internal.h"
+#include "broker/state/machine/machine.h"
 
 #define APPLIED_PREFIX "file/"
 #define APPLIED_LEVEL  4U
 
-void replica_set_policies(struct replica *r, const struct config_group *lines,
-                          size_t count)
+void policy_file_set(struct policy_file *f, const struct config_group *lines,
+                     size_t count)
 {
-    struct policy_file *f = &r->policies;
     f->level = 0;
     buf_clear(&f->lines);
     for (size_t i = 0; i < count; i++) {

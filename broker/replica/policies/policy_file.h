@@ -6,8 +6,8 @@
  * belongs to the file while it equals that line, or the current one. Below
  * feature level 4, the leader only creates the policies that are missing.
  * Owner: the cluster thread. */
-#ifndef BROKER_REPLICA_POLICY_FILE_H
-#define BROKER_REPLICA_POLICY_FILE_H
+#ifndef BROKER_REPLICA_POLICIES_POLICY_FILE_H
+#define BROKER_REPLICA_POLICIES_POLICY_FILE_H
 
 #include "base/bytes.h"
 
@@ -22,9 +22,11 @@ struct policy_file {
     unsigned in_flight; /* proposals */
 };
 
+struct policy_file *replica_policies(struct replica *r);
+
 /* Copies the lines, at the start and at each reload. */
-void replica_set_policies(struct replica *r, const struct config_group *lines,
-                          size_t count);
+void policy_file_set(struct policy_file *f, const struct config_group *lines,
+                     size_t count);
 /* On the leader. Appends commands once after each change of the lines, the
  * leader or the feature level. */
 void policy_file_propose(struct policy_file *f, const struct machine *m,
