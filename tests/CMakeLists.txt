@@ -284,7 +284,7 @@ if(TARGET avocetd AND PYTHON3)
       ENVIRONMENT "AVOCETD=$<TARGET_FILE:avocetd>;AVOCET_BUILD=${CMAKE_BINARY_DIR}")
   endforeach()
 
-  deep_only(deploy_kubernetes deploy_chart_jobs deploy_keys_upgrade)
+  deep_only(deploy_kubernetes deploy_chart_jobs deploy_policies_upgrade deploy_keys_upgrade)
   deep_only(deploy_install deploy_job_requests_upgrade)
   set_tests_properties(deploy_chart deploy_install deploy_kubernetes PROPERTIES TIMEOUT 800)
   set_tests_properties(deploy_upgrade PROPERTIES PROCESSORS 3)
