@@ -189,6 +189,17 @@ class GapTest(GapCase):
         last = self.expect(self.reader(group), [*range(copied), 100])[-1]
         self.assertEqual(number_in(last, "stream-skipped"), 100 - copied)
 
+    def test_an_undeclared_group_ends_with_its_stream(self):
+        self.create()
+        groups = [f"$share/{name}/{self.filter}" for name in ("vacant", "served")]
+        members = [self.reader(group) for group in groups]
+        members[0].disconnect()
+        self.call(204, "DELETE", self.path)
+        self.create()
+        self.publish(range(5))
+        for group in groups:
+            self.expect(self.reader(f"{group};offset={self.stored()[3]['ts']}"), [3, 4])
+
     def test_a_group_that_ends_reports_its_backlog(self):
         def dropped():
             return self.get("/metrics?aggregate=true")["delivery.dropped.session_ended"]

@@ -67,7 +67,12 @@ static void end_stream(struct machine *m, struct group *stream)
                 (struct stream_gap){group_unread(g), group_depth_bound(g)});
         }
         groups_reader_connect(g, NULL);
+        uint64_t id = g->row.key;
         end_subscriptions(m, g);
+        g = groups_get(m->groups, id);
+        if (g != NULL && group_is_vacant(g)) {
+            groups_linger_end_vacant(m->groups, g);
+        }
     }
     if (stream->stream.lane != NULL) {
         lane_orphan(stream->stream.lane);

@@ -86,12 +86,18 @@ static struct group *least_needed(const struct groups *gs)
     return least;
 }
 
-static void evict(struct groups *gs, struct group *g)
+void groups_linger_end_vacant(struct groups *gs, struct group *g)
 {
-    groups_incident_note(g, GROUP_INCIDENT_EVICTED);
+    assert(group_is_vacant(g));
     groups_linger_end(gs, g);
     groups_serve(gs, g);
     groups_group_review(gs, g);
+}
+
+static void evict(struct groups *gs, struct group *g)
+{
+    groups_incident_note(g, GROUP_INCIDENT_EVICTED);
+    groups_linger_end_vacant(gs, g);
 }
 
 static void make_room(struct groups *gs)

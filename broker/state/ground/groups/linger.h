@@ -25,6 +25,8 @@ uint64_t groups_linger_due(const struct group *g);
 /* The group takes no more messages. The caller serves it, which turns its
  * backlog into dead letters. */
 void groups_linger_end(struct groups *gs, struct group *g);
+/* Ends a vacant group before its time. May free it. */
+void groups_linger_end_vacant(struct groups *gs, struct group *g);
 /* Ends the least needed vacant group that reads a stream, if there is one, so
  * that it does not keep a new reader out. */
 void groups_linger_evict_reader(struct groups *gs,
