@@ -15,7 +15,7 @@ const struct ctl_command commands_data[] = {
         .details = "The sections are options, tenants, rules, streams, sinks "
                    "and policies. A secret appears as ******, which keeps the "
                    "stored secret when the file is applied.",
-        .examples = "avocetctl definitions export >definitions.json",
+        .examples = "avocetctl definitions export",
     },
     {
         .name = "definitions diff",
