@@ -7,6 +7,7 @@
 #include "base/error.h"
 #include "base/mem.h"
 #include "broker/state/ground/ended.h"
+#include "broker/state/ground/groups/failures.h"
 #include "broker/state/ground/groups/incidents.h"
 #include "broker/state/ground/groups/waiting.h"
 #include "broker/state/model/history.h"
@@ -60,7 +61,8 @@ static uint64_t memory_used(const struct machine *m)
     uint64_t lanes =
         machine_level(m) >= GROUP_KEYS_LEVEL ? lanes_side_count(m->lanes) : 0;
     return bodies_queued_bytes(m->bodies) + lanes * LANE_SIDE_BYTES +
-           lane_stubs_count(m->lanes) * LANE_STUB_BYTES;
+           lane_stubs_count(m->lanes) * LANE_STUB_BYTES +
+           groups_error_bytes(m->groups);
 }
 
 uint64_t backlog_key_lanes_max(const struct machine *m)

@@ -16,6 +16,12 @@ static inline struct bytes groups_last_error(const struct group_entry *e)
     return bytes_str(e->error != NULL ? e->error : "");
 }
 
+/* Replaces it with a copy of `error`. The caller touches the row. */
+void groups_set_error(struct groups *gs, struct group_entry *e,
+                      struct bytes error);
+/* Of all entries in memory; the same on every replica. */
+uint64_t groups_error_bytes(const struct groups *gs);
+
 struct group_attempts {
     uint16_t count;
     struct bytes last_error;

@@ -558,9 +558,6 @@ static void entry_fill(struct group_entry *e, const struct entry_value *v)
     e->number = v->number;
     e->due_ms = v->due_ms;
     e->deferred = v->member == 0 && v->assigned_ms != 0;
-    if (v->error.len > 0) {
-        e->error = mem_strndup((const char *)v->error.p, v->error.len);
-    }
     struct reader seen = v->seen;
     while (reader_left(&seen) > 0) {
         uint64_t session = reader_uvarint(&seen);
@@ -589,6 +586,7 @@ int groups_load_entry(struct groups *gs, uint64_t id, struct bytes value)
     struct group_entry *e = groups_entry_new(gs, v.group, id, v.body);
     rows_adopt(gs->rows, &e->row, ROW_GROUP_ENTRY, id);
     entry_fill(e, &v);
+    groups_set_error(gs, e, v.error);
     if (v.member == 0) {
         groups_entry_wait(gs, e);
         e->handed = e->deferred && v.handed == 2 ? 2 : 0; /* in doubt */

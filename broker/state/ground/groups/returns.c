@@ -1,6 +1,5 @@
 /* What comes back from members unacknowledged: it is retried, or it ends as a
  * dead letter. */
-#include "base/mem.h"
 #include "broker/mqtt/job_request.h"
 #include "broker/state/ground/groups/failures.h"
 #include "broker/state/ground/groups/internal.h"
@@ -339,12 +338,9 @@ void groups_fail(struct groups *gs, struct group_entry *e,
                  const struct job_failure *failure)
 {
     struct group_member *m = e->member;
-    struct bytes error = failure->error;
     uint32_t max = groups_max_deliveries(e->group);
     rows_touch(gs->rows, &e->row);
-    mem_free(e->error);
-    e->error =
-        error.len > 0 ? mem_strndup((const char *)error.p, error.len) : NULL;
+    groups_set_error(gs, e, failure->error);
     bool is_qos2 = may_return(gs, e, GROUP_CAUSE_FAILED) == GROUP_RETURN_NOT;
     if (is_qos2) {
         gs->events.detach(gs->events.ctx, e);
