@@ -80,6 +80,39 @@ class WorkerTest(FailureCase):
                     mqtt.packet(mqtt.PUBACK, 0, job.id.to_bytes(2, "big")))
         self.assertEqual(attempt(worker.message()), 2)
 
+    def refused_reports(self, worker):
+        """As from a library that hides the refusal, and sends its PUBACKs late."""
+        self.declare(max_deliveries=2)
+        for options in ({}, {"job_delay_ms": 25 * HOUR_MS}, {"dedup_id": "k"}):
+            self.publish(1)
+            first = worker.message(ack=False)
+            report(worker, "retry", first, job_delay_ms=0)
+            second = worker.message(ack=False)
+            self.assertEqual(report(worker, "retry", second, **options).reason, MALFORMED)
+            worker.ack(mqtt.PUBACK, first.id)
+            worker.ack(mqtt.PUBACK, second.id)
+        self.wait_for(unfinished=0)
+        errors = self.rows("/dead_letters", "error")
+        self.assertEqual(len(errors), 3)
+        self.assertIn("add job-attempt", str(errors))
+
+    def test_the_puback_after_a_refused_report_does_not_complete_the_job(self):
+        self.refused_reports(self.worker())
+
+    def test_refused_reports_in_a_persistent_session(self):
+        self.refused_reports(self.worker(**self.persistent()))
+
+    def test_a_refused_retry_at_qos_2_ends_as_a_dead_letter(self):
+        worker = self.worker(qos=2, **self.persistent())
+        self.call(200, "POST", "/publish", {"topic": self.topic, "payload": "x", "qos": 2})
+        job = worker.message(ack=False)
+        report(worker, "retry", job)
+        worker.ack(mqtt.PUBREC, job.id)
+        worker.expect(mqtt.PUBREL)
+        worker.ack(mqtt.PUBCOMP, job.id)
+        self.wait_for(unfinished=0)
+        self.assertIn("redeliver_qos2", str(self.rows("/dead_letters", "error")))
+
     def test_an_undeclared_share(self):
         self.group = "$share/g/" + self.topic
         self.path = "/shared_groups/" + urllib.parse.quote(self.group, safe="")
@@ -192,6 +225,27 @@ class RequiredTest(FailureCase):
         self.assertEqual(step(producer, self.topic, "stored", **options).reason, 0)
         self.assertNotIn("job-required", user_properties(worker.message()))
         self.assertEqual(bystander.message().payload, b"stored")
+
+
+class LimitTest(FailureCase):
+    def memory(self):
+        return self.get("/nodes")[0]["backlog_memory_bytes"]
+
+    def test_errors_count_as_queue_memory(self):
+        worker = self.worker()
+        self.publish(1)
+        job = worker.message(ack=False)
+        before = self.memory()
+        report(worker, "retry", job, "x" * 500, job_delay_ms=0)
+        self.assertEqual(self.memory(), before + 500)
+        worker.message()
+        self.wait_for(unfinished=0)
+        self.assertEqual(self.memory(), 0)
+
+    def test_too_many_topic_levels_are_named(self):
+        client = self.connect()
+        client.publish("a/" * 200 + "a")
+        self.assertIn(b"200 levels", client.expect(mqtt.DISCONNECT).body)
 
 
 class RestartTest(FailureCase):

@@ -31,6 +31,7 @@ struct held_job {
     uint16_t packet_id;
     uint16_t attempt;
     uint8_t qos;
+    uint8_t refusal; /* enum step_refusal of a report that it has failed */
     bool retain : 1, dup : 1;
     bool begun : 1;  /* see struct machine_delivery */
     bool resent : 1; /* see struct share_job */

@@ -2,6 +2,7 @@
 
 #include "base/counter.h"
 #include "base/list.h"
+#include "broker/mqtt/step.h"
 #include "broker/session/containers/inflight.h"
 #include "broker/session/core/host_state.h"
 #include "broker/session/core/reply.h"
@@ -254,11 +255,25 @@ INLINED void add_weight(struct session *s, const struct inflight_entry *e,
     s->host->acks_weight += weight + e->bytes / WEIGHT_BYTES;
 }
 
+/* Many libraries hide a refusal, so this acknowledgement means no success. */
+static void retry_after_refusal(struct session *s, const struct held_job *job)
+{
+    const struct job_failure failure = {
+        .action = JOB_RETRY,
+        .error = bytes_str(step_refusal_text(job->refusal))};
+    job_report_failed(job, &failure);
+    returns_post_now(s); /* in one command, the next range would apply first */
+}
+
 static __attribute__((noinline)) void
 report_job(struct session *s, const struct inflight_entry *e, bool rejected)
 {
     const struct held_job *job = e->job;
-    if (job->failed) {
+    bool retries = job->refusal != STEP_OK && !job->failed && !rejected;
+    if (retries) {
+        retry_after_refusal(s, job);
+    }
+    if (job->failed || retries) {
         if (job->seq != 0) {
             returns_add(s, job->seq, COMMAND_ACK_REFUSED); /* frees it */
         }

@@ -67,11 +67,35 @@ static int acknowledge(struct publishing *w)
     return TAKEN;
 }
 
+void job_failure_note_refusal(const struct publishing *w,
+                              enum step_refusal refusal)
+{
+    const struct packet_publish *p = &w->packet;
+    const struct consumer *c = consumer_of(w->session);
+    bool is_repeat = refusal == STEP_JOB_AMBIGUOUS && p->dup;
+    struct job_request request;
+    if (c == NULL || is_repeat || w->session->host->level < JOB_REQUEST_LEVEL ||
+        !job_request_is_topic(p->topic) ||
+        job_request_parse(&request, p->topic, p->properties.raw) ==
+            STEP_BAD_JOB_TOPIC) {
+        return;
+    }
+    const struct list *lists[] = {&c->revoked, &c->sent};
+    for (size_t i = 0; i < 2; i++) {
+        LIST_FOREACH_LINK (it, lists[i]) {
+            if (is_named(held_job_of(it), &request)) {
+                held_job_of(it)->refusal = (uint8_t)refusal;
+            }
+        }
+    }
+}
+
 /* A client that gets no reason code would go on to complete its failed job, so
  * it is disconnected. A mere repeat must not cost it its other jobs. */
 static int refuse(struct publishing *w, enum step_refusal refusal)
 {
     struct session *s = w->session;
+    job_failure_note_refusal(w, refusal);
     counter_add(COUNTER_PACKETS_PUBLISH_ERROR, 1);
     audit_refused(s, AUDIT_STEP_REFUSED, w->packet.topic,
                   step_refusal_code(refusal), step_refusal_text(refusal));

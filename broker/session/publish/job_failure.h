@@ -10,5 +10,9 @@
 
 /* Returns TAKEN, or a negated reason code that ends the connection. */
 int job_failure_handle(struct publishing *w);
+/* If this refused PUBLISH names a held job as failed, the job's acknowledgement
+ * will return it instead of completing it. */
+void job_failure_note_refusal(const struct publishing *w,
+                              enum step_refusal refusal);
 
 #endif

@@ -455,6 +455,7 @@ static int take(struct session *s, const struct packet_header *h,
     enum step_refusal refusal =
         step_request_is_possible(&w) ? step_request_read(&w) : STEP_OK;
     if (refusal != STEP_OK) {
+        job_failure_note_refusal(&w, refusal);
         return step_request_refuse(&w, refusal);
     }
     if (!w.same_topic && w.packet.topic.p[0] == '$') {
