@@ -36,6 +36,18 @@ static bool next_user_property(struct reader *r, struct property *p)
     return false;
 }
 
+bool job_requests_are_wanted(struct bytes properties)
+{
+    struct reader r = reader_of(properties);
+    struct property p;
+    while (next_user_property(&r, &p)) {
+        if (bytes_equal_str(p.value, JOB_REQUESTS_PROPERTY)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* ---- $job/retry and $job/fail */
 
 bool job_request_is_topic(struct bytes topic)

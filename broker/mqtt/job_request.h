@@ -1,5 +1,6 @@
 /* The syntax of what a consumer asks of its group:
  *
+ *   CONNECT            job-requests
  *   SUBSCRIBE          job-properties, job-concurrency
  *   $job/retry/JOB-ID  job-attempt, job-delay-ms; the payload is the error
  *   $job/fail/JOB-ID   job-attempt; the payload is the error
@@ -20,6 +21,11 @@ struct job_request {
     uint16_t attempt;           /* 0: not given */
     struct job_failure failure; /* without the error */
 };
+
+/* An older node takes these requests for ordinary messages. So a CONNECT may
+ * have this user property, and from JOB_REQUEST_LEVEL on CONNACK returns it. */
+#define JOB_REQUESTS_PROPERTY "job-requests"
+bool job_requests_are_wanted(struct bytes properties);
 
 /* Is it $job/retry or $job/fail, or below one of them? */
 bool job_request_is_topic(struct bytes topic);

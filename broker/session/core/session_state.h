@@ -161,6 +161,7 @@ struct connecting {
     bool keep_alive_set;
     bool id_assigned;
     bool wants_response_info;
+    bool wants_job_requests;
     bool anonymous;
     bool will_asked;   /* the answer that is awaited is on the will */
     bool abandoned;    /* see session_abandon_login() */

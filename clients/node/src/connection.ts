@@ -71,6 +71,7 @@ export class Connection {
       ...options,
       clientId: `${hostname()}-${process.pid}-${randomUUID().slice(-12)}`,
       protocolVersion: 5,
+      properties: { userProperties: { 'job-requests': 'true' } },
       reconnectPeriod: 0,
       connectTimeout: CONNECT_TIMEOUT_MS,
     });
@@ -186,6 +187,9 @@ export class Connection {
     const answer = answerOf(reasonCode, properties);
     if (TRY_ANOTHER_NODE.includes(answer.code)) return this.drop(new Error(answer.reason));
     if (answer.code >= Code.Failure) return this.drop(refusal('the login', answer));
+    if (!answer.properties['job-requests']) {
+      return this.drop(new Error('it lacks feature level 4; upgrade all nodes to Avocet 0.4.0'));
+    }
     this.#window = new Semaphore(Math.min(properties?.receiveMaximum ?? Infinity, 1024));
     this.#maxPacketSize = properties?.maximumPacketSize ?? Infinity;
     this.#pinger = setInterval(() => this.#ping(), PING_INTERVAL_MS);

@@ -196,11 +196,7 @@ export class Worker {
 
   async #process(connection: Connection, packet: IPublishPacket): Promise<void> {
     const job = new Delivery(connection, packet);
-    if (packet.qos > 0 && !job.id) {
-      this.#link.stop();
-      connection.drop(new Error('a job has no id'));
-      return this.settings.report(new AvocetError('the worker stops: it needs Avocet 0.4.0'));
-    }
+    if (packet.qos > 0 && !job.id) return connection.drop(new Error('a job has no id'));
     if (!job.id && this.#qos0Bytes > QOS0_BYTES_MAX) {
       return this.settings.report(
         new AvocetError(`dropped a QoS 0 message to ${job.topic}: too many wait; use QoS 1`));

@@ -118,7 +118,8 @@ class Connection:
             self._paho.tls_set_context(address.tls)
         self._paho.username_pw_set(address.username, address.password)
         async with asyncio.timeout(CONNECT_TIMEOUT_S):
-            await pool.run(partial(self._paho.connect, address.host, address.port, keep_alive_s))
+            await pool.run(partial(self._paho.connect, address.host, address.port, keep_alive_s,
+                                   properties=_pack(PacketTypes.CONNECT, {"job-requests": "true"})))
             self._socket = self._paho.socket()
             if self._socket is None:
                 raise ConnectionError("the connection was closed")
@@ -248,6 +249,8 @@ class Connection:
             raise ConnectionError(answer.reason)
         if answer.code != 0:
             raise answer.refusal("the login")
+        if "job-requests" not in answer.properties:
+            raise ConnectionError("it lacks feature level 4; upgrade all nodes to Avocet 0.4.0")
         self._window = asyncio.Semaphore(min(properties.get("ReceiveMaximum", 1024), 1024))
         self._max_size: int = properties.get("MaximumPacketSize", 1 << 28)
         self._handshake_over.set()

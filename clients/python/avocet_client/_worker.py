@@ -187,7 +187,7 @@ class Worker:
     def _accept(self, connection: Connection, message: Message) -> None:
         job = Job(connection, message)
         if message.packet_id and not job.id:
-            self._give_up(connection, "it needs Avocet 0.4.0")
+            connection.drop(AvocetError("a job has no id"))
             return
         if not job.id and self._qos0_bytes > QOS0_BYTES_MAX:
             log.error("dropped a QoS 0 message to %s: too many wait; use QoS 1", job.topic)

@@ -29,6 +29,12 @@ static enum step_refusal parse(const char *topic, const char *name,
     return job_request_parse(&request, bytes_str(topic), list_of(name, value));
 }
 
+Test(job_request, a_connect_can_ask_for_support)
+{
+    cr_assert(job_requests_are_wanted(list_of("job-requests", "true")));
+    cr_assert_not(job_requests_are_wanted(list_of("job", "true")));
+}
+
 Test(job_request, the_topic_names_one_job)
 {
     static const char *const bad[] = {"$job/fail", "$job/retry/", "$job/fail/0",
