@@ -37,7 +37,7 @@ random() { head -c 16 /dev/urandom | od -An -tx1 | tr -d ' \n'; }
 [ -e admin-password ] || random >admin-password
 [ -e metrics-user ] || printf prometheus >metrics-user
 [ -e metrics-password ] || random >metrics-password
-[ -e api-keys ] || echo "$(<metrics-user):$(<metrics-password):viewer" >api-keys
+[ -e api-keys ] || echo "$(<metrics-user):$(<metrics-password):monitor" >api-keys
 [ -e backup-password ] || random >backup-password
 # A separate file, because older nodes refuse a key file with the role backup.
 printf '%s\nbackup:%s:backup\n' "$(<api-keys)" "$(<backup-password)" >api-keys-with-backup

@@ -22,7 +22,7 @@ from webserver import WebServer
 SOURCES = os.path.join(os.path.dirname(os.path.abspath(__file__)),
                        "..", "..", "admin", "dashboard")
 GROUP = "groups/%24share%2Fworkers%2Fjobs%2F%23"
-PAGES = ["overview", "nodes", "metrics", "alarms", "slow", "clients",
+PAGES = ["overview", "nodes", "metrics", "alarms", "slow", "tenants", "clients",
          "clients/worker-1", "subscriptions", "topics", "retained", "banned",
          "logins", "groups", GROUP, "delayed", "letters", "letters/%24delayed",
          "history", "history/order-42",

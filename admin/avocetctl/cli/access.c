@@ -128,8 +128,8 @@ const struct ctl_command commands_access[] = {
         .arguments = "NAME [role=ROLE]",
         .run = users_add,
         .summary = "Add an API user",
-        .details = "ROLE is administrator, viewer (read-only, the default) or "
-                   "publisher. " HELP_PASSWORD,
+        .details = "ROLE is administrator, viewer (read-only, the default), "
+                   "monitor or publisher. " HELP_PASSWORD,
         .examples = "avocetctl users add ann role=viewer",
     },
     {
@@ -161,10 +161,11 @@ const struct ctl_command commands_access[] = {
         .summary = "Create an API key",
         .details =
             "The secret is shown only once. ROLE is administrator (the "
-            "default), viewer, publisher or backup. With tenant, the key is a "
-            "publisher and joins that tenant.\n" HELP_TIME
-            " The default is 'never'.",
-        .examples = "avocetctl keys add grafana role=viewer expired_at=+30d",
+            "default), viewer, monitor, publisher or backup. With tenant, the "
+            "key "
+            "joins that tenant, is limited to its topics, and is a publisher "
+            "by default.\n" HELP_TIME " The default is 'never'.",
+        .examples = "avocetctl keys add grafana role=monitor expired_at=+30d",
     },
     {
         .name = "keys rotate",

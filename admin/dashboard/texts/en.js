@@ -17,6 +17,7 @@ export default {
   "menu.delayed": "Delayed",
   "menu.try": "MQTT client",
   "menu.alarms": "Alarms",
+  "menu.tenants": "Tenants",
   "menu.slow": "Slow clients",
   "menu.trace": "Traces",
   "menu.keys": "API keys",
@@ -290,6 +291,15 @@ export default {
   "listener.stop.done": "Listener stopped",
   "listener.stopped": "Stopped",
   "most": "Limit",
+
+  // ---- tenants
+  "tenants.about": "Use and bounds of the declared tenants and the 100 fullest others, as this node sees them.",
+  "tenants.anonymous": "Anonymous clients",
+  "tenants.nearest": "Nearest bound",
+  "tenants.sessions": "Sessions",
+  "tenants.memory": "Memory",
+  "tenants.backlog": "Backlog",
+  "tenants.refusals": "Refusals",
 
   // ---- slow clients
   "slow.about": "The clients with the most queued or unacknowledged messages. Silent consumers that hold jobs come first.",
@@ -771,6 +781,7 @@ export default {
   // ---- API keys
   "role.administrator": "Administrator",
   "role.backup": "Backup",
+  "role.monitor": "Monitor",
   "role.viewer": "Viewer",
   "role.publisher": "Publisher",
   "keys.lead": "Programs authenticate to the HTTP API with a key as the user name and its secret as the password.",

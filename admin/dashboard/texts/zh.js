@@ -17,6 +17,7 @@ export default {
   "menu.delayed": "延迟消息",
   "menu.try": "MQTT 客户端",
   "menu.alarms": "告警",
+  "menu.tenants": "租户",
   "menu.slow": "慢客户端",
   "menu.trace": "追踪",
   "menu.keys": "API 密钥",
@@ -290,6 +291,15 @@ export default {
   "listener.stop.done": "监听器已停止接受新连接",
   "listener.stopped": "已停止",
   "most": "上限",
+
+  // ---- tenants
+  "tenants.about": "本节点所见的已声明租户及其余用量最高的 100 个租户的用量与上限。",
+  "tenants.anonymous": "匿名客户端",
+  "tenants.nearest": "最接近的上限",
+  "tenants.sessions": "会话",
+  "tenants.memory": "内存",
+  "tenants.backlog": "积压",
+  "tenants.refusals": "拒绝次数",
 
   // ---- slow clients
   "slow.about": "积压消息最多或尚未确认消息的客户端。持有任务却无响应的消费者排在最前。",
@@ -771,6 +781,7 @@ export default {
   // ---- API 密钥
   "role.administrator": "管理员",
   "role.backup": "备份",
+  "role.monitor": "监控",
   "role.viewer": "只读",
   "role.publisher": "仅发布",
   "keys.lead": "程序通过 API 密钥认证：API Key 作为用户名，Secret Key 作为密码。",

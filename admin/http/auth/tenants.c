@@ -261,6 +261,12 @@ static void store(struct request *q, struct bytes name, const struct tenant *t)
     buf_close(&value);
 }
 
+bool tenants_has_topics(const struct setting_rows *all, struct bytes tenant)
+{
+    struct tenant t;
+    return find(all, tenant, &t) && t.topic_count > 0;
+}
+
 bool tenants_add_key(struct request *q, const struct setting_rows *all,
                      struct bytes tenant, struct bytes key)
 {

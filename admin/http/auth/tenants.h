@@ -7,6 +7,7 @@
 
 /* `done` gets a struct setting_rows with all tenants. */
 void tenants_read(struct request *q, job_done_fn *done);
+bool tenants_has_topics(const struct setting_rows *all, struct bytes tenant);
 /* Proposes the API key as a member of an existing tenant, with
  * record_changed() as its `done`. Returns false after answering. */
 bool tenants_add_key(struct request *q, const struct setting_rows *all,

@@ -105,7 +105,7 @@ static const char *take_options(json_t *user, struct bytes name,
     }
     if (role.p != NULL &&
         (role_parse(role) == ROLE_NONE || role_parse(role) == ROLE_BACKUP)) {
-        return "role must be administrator, viewer or publisher";
+        return "role must be administrator, viewer, monitor or publisher";
     }
     if (role.p != NULL && is_admin(name) &&
         role_parse(role) != ROLE_ADMINISTRATOR) {
