@@ -14,6 +14,7 @@
 #include "admin/http/operations/import.h"
 #include "admin/http/sinks/handlers.h"
 #include "admin/http/streams/handlers.h"
+#include "admin/http/tenants/purge.h"
 #include "admin/http/tenants/usage.h"
 
 #define READ(pattern, flags, handler)                                          \
@@ -70,6 +71,8 @@ const struct route http_routes[] = {
     READ("/tenants/{name}", ROUTE_FRESH, api_tenants_get),
     CHANGE(HTTP_PUT, "/tenants/{name}", ROUTE_LEADER, api_tenants_put),
     CHANGE(HTTP_DELETE, "/tenants/{name}", ROUTE_LEADER, api_tenants_delete),
+    CHANGE(HTTP_DELETE, "/tenants/{name}/{resource}", ROUTE_FRESH,
+           api_tenant_purge),
 
     CHANGE(HTTP_GET, "/audit", ROUTE_MEMBERS, api_audit_list),
 

@@ -84,6 +84,7 @@ _avocetctl()
         "rules list "*) next="--page --limit" ;;
         "keys rotate "*) next="--force" ;;
         "tenants list "*) next="--limit" ;;
+        "tenants purge "*) next="--yes --dry-run" ;;
         "passwd "*) next="--create --delete --scram" ;;
         "certs "*) next="--name --nodes" ;;
         "definitions diff "*) next="--prune" ;;
@@ -123,7 +124,7 @@ _avocetctl()
         rules) next="list set remove" ;;
         users) next="list add passwd remove" ;;
         keys) next="list add rotate retire remove" ;;
-        tenants) next="list set show delete" ;;
+        tenants) next="list set show purge delete" ;;
         definitions) next="export diff apply" ;;
         import) next="emqx-users emqx-acl emqx4-data dynamic-security mosquitto-db" ;;
         "passwd" | "definitions diff" | "definitions apply" | "backup" | "restore" | "import emqx-users" | "import emqx-acl" | "import emqx4-data" | "import dynamic-security" | "import mosquitto-db") _filedir ;;

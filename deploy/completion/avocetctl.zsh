@@ -25,7 +25,7 @@ _avocetctl_argument() {
     rules) _values 'subcommand' list set remove ;;
     users) _values 'subcommand' list add passwd remove ;;
     keys) _values 'subcommand' list add rotate retire remove ;;
-    tenants) _values 'subcommand' list set show delete ;;
+    tenants) _values 'subcommand' list set show purge delete ;;
     definitions) _values 'subcommand' export diff apply ;;
     import) _values 'subcommand' emqx-users emqx-acl emqx4-data dynamic-security mosquitto-db ;;
     "passwd" | "definitions diff" | "definitions apply" | "backup" | "restore" | "import emqx-users" | "import emqx-acl" | "import emqx4-data" | "import dynamic-security" | "import mosquitto-db") _files ;;
@@ -113,7 +113,7 @@ _avocetctl() {
             rules\:"list, set, remove"
             users\:"list, add, passwd, remove"
             keys\:"list, add, rotate, retire, remove"
-            tenants\:"list, set, show, delete"
+            tenants\:"list, set, show, purge, delete"
             passwd\:"Set a user'\''s password in a password_file"
             certs\:"Create a CA and certificates for nodes and a client"
             definitions\:"export, diff, apply"

@@ -23,8 +23,8 @@ class Scope(TeamsCase):
         for name in "ab":
             self.api("/tenants/" + name, "PUT", {"topics": [name + "/#"]})
             self.declare(f"$queue/{name}/jobs", tenant=name)
-            self.api("/streams", "POST", {"name": name, "topic_filter": name + "/#",
-                                          "tenant": name, "max_bytes": 1 << 24})
+            self.api("/streams", "POST", {"name": name, "topic_filter": name + "/#", "tenant": name,
+                                          "limits": {"max_shard_message_bytes": 4096}})
             self.api("/publish", "POST", message(name + "/jobs", retain=True))
         self.login = self.key("kb", role="administrator", tenant="b")
 
@@ -41,7 +41,8 @@ class Scope(TeamsCase):
                   ("POST", "/publish/bulk"): [message("b/jobs"), message("a/jobs")],
                   ("PUT", NAMED): message("a/jobs", delay_s=600)}
         routes = {(method.upper(), pattern.removeprefix("/api/v5"))
-                  for pattern, item in self.api("/openapi.json")["paths"].items() for method in item}
+                  for pattern, item in self.api("/openapi.json")["paths"].items()
+                  for method in item}
         self.assertGreater(len(routes), 150)
         found = {}
         for method, pattern in sorted(r for r in routes if r[1] not in PUBLIC):
@@ -55,7 +56,8 @@ class Scope(TeamsCase):
         self.api("/mqtt/delayed/names/a", "PUT", message("a/jobs", delay_s=600))
         self.assertEqual(self.open_routes(), {("GET", NAMED): 404, ("DELETE", NAMED): 404})
         self.assertEqual(self.call("/mqtt/delayed/names/a?username=a"), 403)
-        self.assertEqual(self.call("/mqtt/publish", "POST", {"topics": "b/1,a/1", "payload": "x"}, 4), 403)
+        both = {"topics": "b/1,a/1", "payload": "x"}
+        self.assertEqual(self.call("/mqtt/publish", "POST", both, version=4), 403)
 
         self.login = self.key("prometheus", role="monitor")
         found = self.open_routes()
@@ -73,7 +75,8 @@ class Scope(TeamsCase):
                          "/tenant_usage?name={}"):
                 self.assertEqual(self.call(path.format(name)), status, path)
             for prefix in ("", "$delayed/600/", "$dedup/1/", "$dedup/2/$delayed/600/"):
-                self.assertEqual(self.call("/publish", "POST", message(f"{prefix}{name}/jobs")), status)
+                body = message(f"{prefix}{name}/jobs")
+                self.assertEqual(self.call("/publish", "POST", body), status)
         for name, tenant in (("$share/theirs/b/jobs", "a"), ("$share/wide/+/jobs", "b")):
             self.declare(name, tenant=tenant)
             self.assertEqual(self.call(group(name)), 403)

@@ -223,6 +223,17 @@ const struct ctl_command commands_access[] = {
         .examples = "avocetctl tenants show shop",
     },
     {
+        .name = "tenants purge",
+        .arguments = "NAME RESOURCE",
+        .options = OPTIONS_DELETION,
+        .run = ctl_tenants_purge,
+        .summary = "Delete a tenant's sessions or stored messages",
+        .details = "RESOURCE is sessions (also connected ones, with their "
+                   "backlogs), retained or delayed. NAME is a declared tenant, "
+                   "an MQTT user, key:NAME, user:NAME or '(anonymous)'.",
+        .examples = "avocetctl tenants purge fleet sessions --dry-run",
+    },
+    {
         .name = "tenants delete",
         .arguments = "NAME",
         .run = ctl_tenants_delete,

@@ -1,8 +1,10 @@
 #include "admin/avocetctl/tenants/tenants.h"
 
+#include "admin/avocetctl/deletion.h"
 #include "base/mem.h"
 #include "base/units.h"
 
+#include <stdio.h>
 #include <string.h>
 
 static void describe_row(json_t *row)
@@ -112,4 +114,60 @@ int ctl_tenants_set(const struct control *c)
 int ctl_tenants_delete(const struct control *c)
 {
     return control_call_named(c, "DELETE", "/tenants/", "");
+}
+
+/* Follows the cursor, and adds up the counts. */
+static int purge_pages(const struct control *c, bool dry_run, json_int_t *count)
+{
+    char *tenant = control_path("/tenants/", c->words[0], "/");
+    char *base = control_path(tenant, c->words[1], "");
+    char *path = mem_printf("%s%s", base, dry_run ? "?dry_run=true" : "");
+    int rc = DONE;
+    while (path != NULL) {
+        struct api_reply r = {0};
+        rc = control_call(c, "DELETE", path, NULL, &r);
+        mem_free(path);
+        path = NULL;
+        if (rc == DONE) {
+            const char *cursor =
+                json_string_value(json_object_get(r.body, "cursor"));
+            json_int_t page =
+                json_integer_value(json_object_get(r.body, "count"));
+            *count += page;
+            if (cursor != NULL && page == 0 &&
+                strcmp(c->words[1], "retained") == 0) {
+                rc = control_error("the search ran out of time; delete the "
+                                   "remaining retained messages by topic");
+            } else if (cursor != NULL) {
+                path = mem_printf("%s?cursor=%s", base, cursor);
+            }
+        }
+        api_reply_close(&r);
+    }
+    mem_free(base);
+    mem_free(tenant);
+    return rc;
+}
+
+static int purge_count(const struct control *c, json_int_t *count)
+{
+    return purge_pages(c, true, count);
+}
+
+static int purge(const struct control *c)
+{
+    json_int_t count = 0;
+    int rc = purge_pages(c, false, &count);
+    if (rc == DONE) {
+        printf(c->json ? "{\"deleted\": %lld}\n" : "deleted: %lld\n",
+               (long long)count);
+    }
+    return rc;
+}
+
+int ctl_tenants_purge(const struct control *c)
+{
+    bool sessions = strcmp(c->words[1], "sessions") == 0;
+    return deletion_run_of(c, sessions ? "session" : "message", purge_count,
+                           purge);
 }
