@@ -87,12 +87,14 @@ class Scope(TeamsCase):
     def test_members_are_limited_and_keep_their_role(self):
         self.login = self.key("old", role="viewer")
         self.assertEqual(self.call("/clients"), 200)
-        self.api("/tenants/b", "PUT", {"keys": ["old"], "api_users": ["ann", "admin"]})
-        self.api("/users", "POST", {"username": "ann", "password": "Password-123"})
+        self.api("/tenants/b", "PUT", {"keys": ["old"], "api_users": ["admin"]})
+        self.api("/users", "POST", {"username": "ann", "password": "Password-123", "tenant": "b"})
         for self.login in (self.login, ("ann", "Password-123")):
             self.assertEqual(self.call("/clients"), 403)
             self.assertEqual(self.call(group("$queue/b/jobs")), 200)
             self.assertEqual(self.call("/publish", "POST", message("b/jobs")), 403)
+        self.api("/tenants/b", "PUT", {"api_users": []})
+        self.assertEqual(self.call("/clients"), 403)
 
 
 if __name__ == "__main__":

@@ -125,7 +125,7 @@ const struct ctl_command commands_access[] = {
     },
     {
         .name = "users add",
-        .arguments = "NAME [role=ROLE]",
+        .arguments = "NAME [role=ROLE] [tenant=NAME]",
         .run = users_add,
         .summary = "Add an API user",
         .details = "ROLE is administrator, viewer (read-only, the default), "

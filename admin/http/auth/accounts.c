@@ -104,7 +104,8 @@ static void take_user(const struct http *h, struct check *c)
         bool admin = bytes_equal_str(a->name, ACCOUNT_ADMIN);
         a->role = admin ? ROLE_ADMINISTRATOR
                         : role_parse(json_get_bytes(user, "role"));
-        a->scoped = !admin && c->user_scoped;
+        a->scoped = (!admin && c->user_scoped) ||
+                    json_is_true(json_object_get(user, SCOPE_FIELD));
         a->changed_ms = (uint64_t)json_integer_value(
             json_object_get(password, "changed_at"));
     } else {
@@ -248,7 +249,7 @@ static json_t *copy_key(struct http *h, const struct check *c)
         (void)json_object_clear(h->used_keys);
     }
     if (key != NULL && c->key_scoped) {
-        (void)json_object_set_new(key, SCOPE_KEY_FIELD, json_true());
+        (void)json_object_set_new(key, SCOPE_FIELD, json_true());
     }
     if (key != NULL) {
         (void)json_object_setn(h->used_keys, (const char *)c->name.data,
@@ -276,7 +277,7 @@ static bool takes_key(struct request *q, struct check *c, json_t *key)
                             .role = role_parse(json_get_bytes(key, "role")),
                             .by_key = true};
         a.scoped = c->key_scoped ||
-                   json_is_true(json_object_get(key, SCOPE_KEY_FIELD));
+                   json_is_true(json_object_get(key, SCOPE_FIELD));
         if (key == key_from_file(q->http, a.name)) {
             auth_note_right(q->http->auth, request_address(q), a.name);
         }

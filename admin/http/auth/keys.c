@@ -224,7 +224,7 @@ static void create(struct request *q, struct job *j)
         bytes_str(""), tenant.p != NULL ? ROLE_PUBLISHER : ROLE_ADMINISTRATOR);
     const char *wrong = take_options(key, q->body);
     if (tenants_has_topics((struct setting_rows *)j, tenant)) {
-        json_object_set_new(key, SCOPE_KEY_FIELD, json_true());
+        json_object_set_new(key, SCOPE_FIELD, json_true());
     } else if (wrong == NULL && tenant.p != NULL &&
                    role_parse(json_get_bytes(key, "role")) != ROLE_PUBLISHER) {
         wrong = "a tenant without topics does not limit a key, so the role "
@@ -233,7 +233,9 @@ static void create(struct request *q, struct job *j)
     if (wrong != NULL) {
         request_error(q, 400, "BAD_REQUEST", "%s", wrong);
     } else if (tenant.p == NULL ||
-               tenants_add_key(q, (struct setting_rows *)j, tenant, name)) {
+               tenants_add_login(q, (struct setting_rows *)j, tenant,
+                                 (struct tenant_login){true, name},
+                                 record_changed)) {
         store_with_new_secret(q, name, key);
     }
     json_decref(key);

@@ -247,7 +247,8 @@ static bool fits_beside_others(struct request *q,
 }
 
 /* NULL removes it. */
-static void store(struct request *q, struct bytes name, const struct tenant *t)
+static void store(struct request *q, struct bytes name, const struct tenant *t,
+                  job_done_fn *done)
 {
     struct buf setting = {0};
     struct buf value = {0};
@@ -256,7 +257,7 @@ static void store(struct request *q, struct bytes name, const struct tenant *t)
     if (t != NULL) {
         tenant_encode(&value, t);
     }
-    setting_set(q, buf_bytes(&setting), buf_bytes(&value), record_changed);
+    setting_set(q, buf_bytes(&setting), buf_bytes(&value), done);
     buf_close(&setting);
     buf_close(&value);
 }
@@ -267,8 +268,9 @@ bool tenants_has_topics(const struct setting_rows *all, struct bytes tenant)
     return find(all, tenant, &t) && t.topic_count > 0;
 }
 
-bool tenants_add_key(struct request *q, const struct setting_rows *all,
-                     struct bytes tenant, struct bytes key)
+bool tenants_add_login(struct request *q, const struct setting_rows *all,
+                       struct bytes tenant, struct tenant_login login,
+                       job_done_fn *done)
 {
     struct draft d;
     if (!find(all, tenant, &d.tenant)) {
@@ -278,11 +280,11 @@ bool tenants_add_key(struct request *q, const struct setting_rows *all,
                       BYTES_TEXT(tenant));
         return false;
     }
-    if (!add_member(q, &d, "key:", key) ||
+    if (!add_member(q, &d, login.is_key ? "key:" : "user:", login.name) ||
         !fits_beside_others(q, all, &d.tenant)) {
         return false;
     }
-    store(q, tenant, &d.tenant);
+    store(q, tenant, &d.tenant, done);
     return true;
 }
 
@@ -299,7 +301,7 @@ static void put_read(struct request *q, struct job *j)
         definition_preview(q, tenant_json(&d.tenant), NULL);
     } else if (valid && fits_beside_others(q, all, &d.tenant)) {
         record_answer(q, tenant_json(&d.tenant));
-        store(q, old.name, &d.tenant);
+        store(q, old.name, &d.tenant, record_changed);
     }
     json_decref(fields);
 }
@@ -326,7 +328,7 @@ static void delete_read(struct request *q, struct job *j)
 {
     struct tenant t;
     if (find_addressed(q, j, &t)) {
-        store(q, t.name, NULL);
+        store(q, t.name, NULL, record_changed);
     }
 }
 

@@ -5,9 +5,10 @@
 
 #include "admin/http/core/request.h"
 
-/* Set in the record of a key that was created within a tenant's topics. Without
- * such a tenant the key is refused, so it never gains the whole cluster. */
-#define SCOPE_KEY_FIELD "scoped"
+/* Set in the record of a login that was created within a tenant's topics.
+ * Without such a tenant the login is refused, so it never gains the whole
+ * cluster. */
+#define SCOPE_FIELD "scoped"
 
 struct machine;
 struct tenant;
