@@ -1,4 +1,5 @@
 """avocetctl tenants purge deletes what one tenant holds, and nothing else."""
+import itertools
 import json
 import os
 import subprocess
@@ -39,10 +40,11 @@ class Purge(TeamsCase):
     @unittest.skipIf(is_sanitized(), "a sanitizer multiplies the memory")
     def test_a_node_without_free_memory_is_purged(self):
         self.start("memory_limit 128MB")
-        client = connect(self.node, "b")
-        self.exhaust(lambda: send(client, ["$delayed/3600/b"] * 4, 500_000), "")
-        self.assertGreater(self.purge("b", "delayed")["deleted"], 0)
-        self.assertEqual(self.use("b")["delayed"], 0)
+        client, numbers = connect(self.node, "b"), itertools.count()
+        self.exhaust(lambda: send(client, [f"b/{next(numbers)}" for _ in range(20)], 16_000,
+                                  retain=True), "")
+        self.assertGreater(self.purge("b", "retained")["deleted"], 0)
+        self.assertEqual(self.use("b")["retained"], 0)
 
 
 if __name__ == "__main__":
