@@ -470,7 +470,7 @@ export default {
   "jobs.retried": "{n} {n:message|messages} will be retried now",
   "jobs.delete": "Delete queued message",
   "jobs.deleted": "{n} {n:message|messages} deleted",
-  "jobs.pending": "The search for the message continues in the background",
+  "jobs.pending": "The operation continues in the background",
   "strategy": "Strategy",
   "strategy.hint": "Selects the member for each message. Changes apply to all nodes immediately.",
   "strategy.round_robin": "Round robin",

@@ -470,7 +470,7 @@ export default {
   "jobs.retried": "将立即重试 {n} 条消息",
   "jobs.delete": "删除排队的消息",
   "jobs.deleted": "已删除 {n} 条消息",
-  "jobs.pending": "正在后台继续查找该消息",
+  "jobs.pending": "操作正在后台继续进行",
   "strategy": "策略",
   "strategy.hint": "决定每条消息投递给哪个成员，修改后立即在所有节点生效。",
   "strategy.round_robin": "轮询",

@@ -317,6 +317,21 @@ uint64_t side_lanes_release(struct group *g)
     return lane_sides_sums(g->sides).backoffs;
 }
 
+bool side_lanes_release_is_pending(const struct machine *m, struct bytes name)
+{
+    const struct group *g = groups_named(m->groups, name);
+    if (g == NULL) {
+        return false;
+    }
+    for (const struct lane_sweep *s = lane_sweeps_first(m->lanes); s != NULL;
+         s = s->next) {
+        if (s->kind == LANE_SWEEP_RELEASE && s->owner == g->row.key) {
+            return true;
+        }
+    }
+    return g->gate.release_ms != 0;
+}
+
 void side_lanes_discard(struct group *g)
 {
     if (lane_sides_need_sweep(g->sides)) {

@@ -92,6 +92,9 @@ void side_lane_restore(struct machine *m, struct lane *lane, struct body *body,
 /* Ends the back-off of all jobs in the group's side lanes. Returns their
  * number. */
 uint64_t side_lanes_release(struct group *g);
+/* Whether COMMAND_JOBS_RETRY_ALL has slices left in the side lanes or the head
+ * of the group with this subscription. False if there is no such group. */
+bool side_lanes_release_is_pending(const struct machine *m, struct bytes name);
 /* Drops the group's side lanes, and counts nothing. */
 void side_lanes_discard(struct group *g);
 /* Whether side_lanes_sweep(), which is part of REFILL, has a slice to do. */
