@@ -305,6 +305,12 @@ static void warn_of_order(struct request *q, const struct group_row *row,
     (void)share_policy_apply(&policy, words, error);
     if (share_order_is_loose(row != NULL ? &row->policy : &policy)) {
         request_warn(q, SHARE_ORDER_WARNING);
+    } else if (row != NULL && row->policy.sink &&
+               (policy.ordered || policy.fair ||
+                policy.max_inflight_per_key != 0)) {
+        request_warn(q, "ordered, fair and max_inflight_per_key have no effect "
+                        "on a sink's group; for order, set ordered=true on the "
+                        "sink itself");
     }
 }
 
