@@ -80,14 +80,19 @@ bool backlog_wants_shelving(const struct machine *m)
     return machine_level(m) >= 2 && memory_used(m) > memory_max(m) / 8 * 5;
 }
 
-bool backlog_fanouts_are_full(const struct machine *m,
-                              enum fanout_source source)
+uint64_t backlog_fanouts_max(const struct machine *m, enum fanout_source source)
 {
     static const unsigned divisors[FANOUT_SOURCES] = {
         [FANOUT_OF_PUBLISHER] = 8,
         [FANOUT_OF_DELAYED] = 16,
         [FANOUT_OF_WILL_OR_LETTER] = 4};
-    return fanouts_bytes(m->fanouts, source) > memory_max(m) / divisors[source];
+    return memory_max(m) / divisors[source];
+}
+
+bool backlog_fanouts_are_full(const struct machine *m,
+                              enum fanout_source source)
+{
+    return fanouts_bytes(m->fanouts, source) > backlog_fanouts_max(m, source);
 }
 
 bool backlog_holds_group(const struct machine *m, const struct group *g)

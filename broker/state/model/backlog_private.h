@@ -92,7 +92,9 @@ bool backlog_is_full_for_timers(const struct machine *m);
  * they use that tenth too: the result may be behind any of the others. */
 bool backlog_blocks_fanouts(const struct machine *m);
 
-/* Do this source's fan-outs hold its share of the heads' memory bound? */
+/* This source's share of the heads' memory bound, in bytes. */
+uint64_t backlog_fanouts_max(const struct machine *m,
+                             enum fanout_source source);
 bool backlog_fanouts_are_full(const struct machine *m,
                               enum fanout_source source);
 /* Would its dead letters add to fan-outs that are full? It then refuses

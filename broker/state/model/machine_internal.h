@@ -175,7 +175,8 @@ struct machine {
     bool readers_are_starved;
     struct ticket tickets[TICKETS_MAX];
     /* See letters_review_space(). */
-    uint64_t letters_scan_ms, letters_threshold, letters_cap;
+    uint64_t letters_scan_ms, letters_threshold;
+    uint64_t letters_cap, spared_letters_cap;
     struct fire_cursor fire_cursor;
 
     uint64_t sink_generation; /* not replicated; see sink_generation() */

@@ -3,6 +3,7 @@
 #include "base/counter.h"
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/quota/disk.h"
+#include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/receivers.h"
 #include "broker/state/routing/route.h"
 
@@ -38,7 +39,9 @@ static void survey_groups(struct survey *s, const struct machine *m,
             bool observes =
                 g->policy.stream ||
                 (matches_everything(g->filter) && !g->policy.ordered);
-            add_receiver(s, g->row.key, observes, backlog_blocks_timer(m, g));
+            add_receiver(s, g->row.key, observes,
+                         backlog_blocks_timer(m, g) ||
+                             letters_topic_is_full(m, g, true));
         }
     }
 }

@@ -443,11 +443,27 @@ static bool group_needs_full_disk(const struct machine *m,
                                   const struct plan *plan,
                                   const struct group *g)
 {
+    if (letters_topic_is_full(m, g, uses_reserve(plan))) {
+        return true;
+    }
     if (plan->context.settles) {
         return backlog_blocks_payment(m, g);
     }
     return plan->context.completes_job ? backlog_blocks_result(m, g)
                                        : backlog_blocks_group(m, g);
+}
+
+/* Beyond its first sessions, a fan-out looks at those that were found full. */
+static bool reaches_full_session(struct routing *r, const struct plan *plan)
+{
+    const uint64_t *ids = fanouts_full_sessions(r->m->fanouts);
+    bool full = false;
+    for (size_t i = 0; i < FANOUT_FULL_SESSIONS && ids[i] != 0 && !full; i++) {
+        struct receivers receivers = receivers_begin(r->m, ids[i]);
+        full = !receivers_done(&receivers) &&
+               session_needs_full_disk(r, plan, receivers_next(&receivers));
+    }
+    return full;
 }
 
 /* Would a queue need a lane although the disk, or its share, is full? For a
@@ -460,9 +476,11 @@ static bool needs_full_disk(struct routing *r, const struct plan *plan)
         return false;
     }
     bool is_full = backlog_disk_is_full(m);
-    bool needs = plan->deferred && is_full &&
-                 (!uses_reserve(plan) || backlog_is_full_for_results(m));
     uint64_t looks = is_full ? 0 : FANOUT_SESSIONS_CHECKED;
+    bool needs = plan->deferred &&
+                 (is_full
+                      ? !uses_reserve(plan) || backlog_is_full_for_results(m)
+                      : reaches_full_session(r, plan));
     struct receivers receivers = receivers_begin(m, 0);
     while (!needs && !receivers_done(&receivers) &&
            (!plan->deferred || looks-- > 0)) {
@@ -473,6 +491,19 @@ static bool needs_full_disk(struct routing *r, const struct plan *plan)
         needs = g != NULL && group_needs_full_disk(m, plan, g);
     }
     return needs;
+}
+
+/* A shared cluster has half as much again for fan-outs. A publisher or a topic
+ * may hold as much as is left, so a flood leaves that reserve to the others. */
+static bool fits_fanout_reserve(const struct routing *r,
+                                const struct plan *plan)
+{
+    const struct machine *m = r->m;
+    uint64_t max = backlog_fanouts_max(m, FANOUT_OF_PUBLISHER) / 2 * 3;
+    return quota_is_shared(m->quotas) &&
+           fanouts_bytes_ahead(m->fanouts, plan->publisher,
+                               message_topic(r->msg)) <
+               quota_left(max, fanouts_bytes(m->fanouts, FANOUT_OF_PUBLISHER));
 }
 
 /* Fan-outs that wait for the disk never free their share of memory. One result
@@ -496,7 +527,7 @@ static bool meets_limit(struct routing *r, const struct plan *plan, bool whole)
         machine_dropped(m, COUNTER_DROPPED_STORAGE_FULL, 1);
         return true;
     }
-    if (exceeds_fanout_share(m, plan)) {
+    if (exceeds_fanout_share(m, plan) && !fits_fanout_reserve(r, plan)) {
         machine_dropped(m, COUNTER_DROPPED_QUOTA, 1);
         machine_counted(m, COUNTER_FANOUTS_REFUSED);
         return true;
