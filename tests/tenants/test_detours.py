@@ -3,6 +3,7 @@ import unittest
 import urllib.parse
 
 import system_modules  # noqa: F401
+import mqtt
 import tier
 from harness import wait_until
 from teams import PATIENCE_S, TeamsCase, connect, device, send
@@ -61,6 +62,39 @@ class DeadLetterTest(DetourCase):
             return send(self.runaway.client, ["work"] * 25, SIZE)
         self.exhaust(fail, 'tenant "$queue/failed" is at its share')
         self.shop.order()
+
+
+@tier.deep_only
+class SharedListTest(DetourCase):
+    def check(self, path, publish, rounds, nodes):
+        def topics():
+            return [row["topic"] for row in self.api(path + "?limit=1000&payload=none")["data"]]
+
+        self.start_teams(*SMALL_DISK, nodes=nodes)
+        publish("a", [f"a/{n}" for n in range(3)])
+        wait_until(lambda: len(topics()) == 3, PATIENCE_S, "they are kept")
+        for n in range(rounds):
+            publish("b", [f"b/{n}"] * 100)
+            wait_until(lambda n=n: f"b/{n}" in topics(), PATIENCE_S, "the flood is kept")
+        wait_until(lambda: "b/0" not in topics(), PATIENCE_S, "the list is trimmed")
+        self.node.kill()
+        self.node.start()
+        self.node.wait_serving(PATIENCE_S)
+        wait_until(lambda: sorted(t for t in topics() if t[0] == "a") == ["a/0", "a/1", "a/2"],
+                   PATIENCE_S, "the other user's letters are still there")
+
+    def test_a_flood_of_unmatched_timeouts_displaces_only_its_own(self):
+        def publish(user, topics):
+            self.assertIsNone(
+                send(connect(self.node, user), ["$delayed/1/" + t for t in topics], SIZE))
+        self.check("/mqtt/delayed/unmatched", publish, rounds=7, nodes=3)
+
+    def test_a_flood_of_misaddressed_messages_displaces_only_its_own(self):
+        def publish(user, topics):
+            client = mqtt.Client(self.node.mqtt, user, version=4, username=user, timeout=PATIENCE_S)
+            for topic in topics:
+                client.publish("$queue/" + topic, b"x" * SIZE, 1)
+        self.check("/mqtt/misaddressed", publish, rounds=2, nodes=1)
 
 
 @tier.deep_only

@@ -12,6 +12,7 @@
 #include "broker/state/model/history.h"
 #include "broker/state/model/side_lanes.h"
 #include "broker/state/model/stream_readers.h"
+#include "broker/state/routing/letter_flood.h"
 #include "broker/state/routing/letters_private.h"
 
 #include <assert.h>
@@ -313,6 +314,7 @@ static bool run_fits(const struct lane *lane, const struct refill_run *run)
 enum verdict {
     RECORD_MALFORMED,
     RECORD_LEAVES,
+    RECORD_MOVES, /* a trimmed letter with a value; see letter_flood.h */
     RECORD_STAYS,
     RECORD_ENDS_RUN, /* it stays, and so do the rest */
 };
@@ -344,6 +346,10 @@ static enum verdict consume(struct refilling *f, struct lane *lane,
         [LETTER_STAYS] = RECORD_STAYS,
         [LETTER_NO_ROOM] = RECORD_ENDS_RUN};
     struct lane_record record;
+    if (run->action == REFILL_TRIM && value.len > 0 &&
+        decode(f, value, &record) && letter_flood_move(f->m, lane, &record)) {
+        return RECORD_MOVES;
+    }
     if (lane->kind == LANE_ORPHAN || run->action == REFILL_TRIM ||
         (run->action == REFILL_REQUEST && !lane->requests[0].replay)) {
         return RECORD_LEAVES;
@@ -395,7 +401,7 @@ static struct run_outcome remove_records(struct refilling *f, struct lane *lane,
         enum verdict verdict =
             valid ? consume(f, lane, run, value) : RECORD_MALFORMED;
         offset = at + 1;
-        if (verdict != RECORD_LEAVES) {
+        if (verdict != RECORD_LEAVES && verdict != RECORD_MOVES) {
             out.cleared = at < out.cleared ? at : out.cleared;
             out.ended = verdict == RECORD_ENDS_RUN;
             out.malformed = verdict == RECORD_MALFORMED;
@@ -406,7 +412,7 @@ static struct run_outcome remove_records(struct refilling *f, struct lane *lane,
             shelf->used = true;
         }
         lane_remove(lane, &receipt);
-        out.removed++;
+        out.removed += verdict == RECORD_LEAVES;
     }
     return out;
 }

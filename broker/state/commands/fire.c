@@ -15,6 +15,7 @@
 #include "broker/state/model/identities.h"
 #include "broker/state/model/timeout_names.h"
 #include "broker/state/routing/holds.h"
+#include "broker/state/routing/letter_flood.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/rights.h"
 #include "broker/state/routing/route.h"
@@ -376,6 +377,7 @@ static void keep_denied(struct machine *m, const struct delayed_view *v)
     letter.message.publisher = history_tag(m, tag, v);
     letter.message.published_ms = m->at.stamp_ms;
     identities_fire(m, &letter.message, v, tags);
+    letter.tenant = letter_tenant_of(m, delayed_owner_id(delayed_owner_of(v)));
     letters_keep(m, bytes_str(LETTERS_UNMATCHED), &letter);
 }
 

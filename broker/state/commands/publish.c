@@ -10,6 +10,7 @@
 #include "broker/state/model/backlog_private.h"
 #include "broker/state/model/history.h"
 #include "broker/state/model/machine_internal.h"
+#include "broker/state/routing/letter_flood.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/route.h"
 
@@ -42,6 +43,7 @@ static uint8_t keep_misaddressed(struct machine *m,
                                           p->listener, p->external_login},
                             .message = p->message};
     letter.message.published_ms = m->at.stamp_ms;
+    letter.tenant = letter_tenant_of(m, machine_publisher_of(m, p));
     machine_counted(m, COUNTER_MESSAGES_MISADDRESSED);
     letters_keep(m, bytes_str(LETTERS_MISADDRESSED), &letter);
     return REASON_SUCCESS;
@@ -80,8 +82,10 @@ static uint8_t publish(struct machine *m, const struct command_publish *p,
     struct route_context context = {.publisher = p->client_id,
                                     .step = command_step_is_set(&p->step),
                                     .completes_job = p->step.job != 0};
-    if (parts.retain) {
+    if (parts.retain || p->delayed) {
         context.login = machine_publisher_of(m, p);
+    } else if (p->step.has_owner) {
+        context.login = holder_login(p->step.api, p->step.owner);
     }
     context.conditional = command_step_has_condition(&p->step);
     context.keep_unmatched = is_kept_if_unmatched(m, p);

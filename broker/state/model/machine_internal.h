@@ -177,6 +177,10 @@ struct machine {
     /* See letters_review_space(). */
     uint64_t letters_scan_ms, letters_threshold;
     uint64_t letters_cap, spared_letters_cap;
+    struct letter_flood { /* see routing/letter_flood.h */
+        uint32_t tenant;
+        uint64_t lead_bytes;
+    } unmatched_flood, misaddressed_flood;
     struct fire_cursor fire_cursor;
 
     uint64_t sink_generation; /* not replicated; see sink_generation() */

@@ -8,6 +8,7 @@
 #include "broker/state/model/stream_readers.h"
 #include "broker/state/model/streams_private.h"
 #include "broker/state/quota/disk.h"
+#include "broker/state/routing/letter_flood.h"
 #include "broker/state/routing/letters_private.h"
 #include "broker/state/routing/route.h"
 
@@ -42,12 +43,14 @@ enum {
     NOTE_STREAMED = 1U << 0,
     NOTE_PUBLISHER = 1U << 1,
     NOTE_EXTERNAL_LOGIN = 1U << 2,
+    NOTE_TENANT = 1U << 3,
 };
 
 static void encode_details(struct buf *note, const struct letter *letter)
 {
     const struct letter_publisher *p = &letter->publisher;
     unsigned flags = (letter->streamed ? NOTE_STREAMED : 0U) |
+                     (letter->tenant != 0 ? NOTE_TENANT : 0U) |
                      (p->client_id.len > 0 ? NOTE_PUBLISHER : 0U) |
                      (p->external_login ? NOTE_EXTERNAL_LOGIN : 0U);
     if (letter->error.len > 0 || flags != 0) {
@@ -61,6 +64,9 @@ static void encode_details(struct buf *note, const struct letter *letter)
         buf_add_blob(note, p->username);
         buf_add_blob(note, p->listener);
         buf_add_blob(note, letter->address);
+    }
+    if ((flags & NOTE_TENANT) != 0) {
+        buf_add_u32(note, letter->tenant);
     }
 }
 
@@ -78,6 +84,7 @@ static void decode_details(struct letter *out, struct reader *r)
         out->publisher.listener = reader_blob(r);
         out->address = reader_blob(r);
     }
+    out->tenant = (flags & NOTE_TENANT) != 0 ? reader_u32(r) : 0;
 }
 
 static bool decode(struct letter *out, const struct lane_record *record)
@@ -134,10 +141,13 @@ void letters_keep(struct machine *m, struct bytes name,
         lane_set_holder(lane, g->charge.holder);
     }
     lane_append(lane, &record);
+    letter_flood_note(m, lane, letter->tenant,
+                      message_parts_size(&record.message));
 }
 
 void letters_keep_unmatched(struct machine *m, uint64_t id,
-                            const struct message *msg, bool streamed)
+                            const struct message *msg, bool streamed,
+                            struct holder_id login)
 {
     history_note_unmatched(m, id, msg, LETTERS_UNMATCHED);
     machine_discarded(m, bytes_str(LETTERS_UNMATCHED),
@@ -145,6 +155,7 @@ void letters_keep_unmatched(struct machine *m, uint64_t id,
     letters_keep(m, bytes_str(LETTERS_UNMATCHED),
                  &(struct letter){.reason = LETTER_NO_SUBSCRIBER,
                                   .streamed = streamed,
+                                  .tenant = letter_tenant_of(m, login),
                                   .body = id,
                                   .message = message_parts_of(msg)});
 }

@@ -55,7 +55,8 @@ struct letter {
     uint64_t body; /* for letters_keep(): its number, or 0 if it had none */
     struct message_parts message;
     /* The rest needs machine level 4. */
-    bool streamed; /* the streams have it, so a replay leaves them out */
+    bool streamed;   /* the streams have it, so a replay leaves them out */
+    uint32_t tenant; /* without a group: a hash of its tenant; 0: unknown */
     struct letter_publisher publisher;
     struct bytes address; /* with a publisher: its invalid topic, or empty */
 };

@@ -341,7 +341,7 @@ static bool keep_unmatched(const struct routing *r, const struct plan *plan,
         (plan->context.replay && !r->streamed)) {
         return false;
     }
-    letters_keep_unmatched(r->m, r->id, msg, r->streamed);
+    letters_keep_unmatched(r->m, r->id, msg, r->streamed, plan->context.login);
     return true;
 }
 

@@ -27,7 +27,7 @@ struct route_context {
      * reaches a sink. */
     bool adds_publisher;
     struct bytes username;
-    struct holder_id login; /* is charged if the message is retained */
+    struct holder_id login; /* owns it if it is retained or unmatched */
 };
 
 struct route_result {
