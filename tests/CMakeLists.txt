@@ -286,6 +286,7 @@ if(TARGET avocetd AND PYTHON3)
 
   deep_only(deploy_kubernetes deploy_chart_jobs deploy_policies_upgrade deploy_keys_upgrade)
   deep_only(deploy_install deploy_job_requests_upgrade)
+  deep_only(deploy_tenants_upgrade system_detours)
   set_tests_properties(deploy_chart deploy_install deploy_kubernetes PROPERTIES TIMEOUT 800)
   set_tests_properties(deploy_upgrade PROPERTIES PROCESSORS 3)
   # These start from 0.2.0, which the first tier does not build.
