@@ -224,8 +224,12 @@ static uint64_t pages_of(const struct machine *m, const struct lane *lane)
 
 static bool is_spared(const struct machine *m, const struct lane *lane)
 {
-    return quota_is_shared(m->quotas) &&
-           quota_disk_spares(m->quotas, lane->meter.holder, LETTERS_DISK_SHARE);
+    const struct quotas *q = m->quotas;
+    const struct holder *tenant = holder_tenant(lane->meter.holder);
+    return quota_is_shared(q) &&
+           (quota_use(q, tenant, QUOTA_BACKLOG, NULL) <=
+                quota_percent(q->max[QUOTA_BACKLOG], LETTERS_DISK_SPARED) ||
+            quota_disk_spares(q, tenant, LETTERS_DISK_SHARE));
 }
 
 /* The highest cap on each size at which their sum is within `allowed`. It is

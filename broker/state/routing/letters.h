@@ -10,7 +10,7 @@
  * queue_disk_max: while all lanes together exceed LETTERS_DISK_SHARE percent of
  * it, the largest lanes of dead letters are trimmed, but all of them together
  * keep LETTERS_DISK_FLOOR percent. In a shared cluster, the tenants that are
- * well within their share keep LETTERS_DISK_SPARED percent besides.
+ * small, or well within their share, keep LETTERS_DISK_SPARED percent besides.
  * COMMAND_LETTERS records a request to replay or delete some, and the leader
  * carries it out with REFILL commands. From level 3 on, a replay ends at the
  * first letter for which its group has no room. That letter and the rest keep
@@ -25,7 +25,7 @@
 #define LETTERS_UNMATCHED_BYTES (UINT64_C(256) << 20)
 #define LETTERS_DISK_SHARE      60u
 #define LETTERS_DISK_FLOOR      10u
-#define LETTERS_DISK_SPARED     15u
+#define LETTERS_DISK_SPARED     20u
 
 #define LETTERS_MISADDRESSED            "$misaddressed"
 #define LETTERS_MISADDRESSED_BYTES      (UINT64_C(64) << 20)
