@@ -1,4 +1,4 @@
-/* How the log is stored in LMDB. Private to storage. */
+/* How the log is stored in LMDB. Private to log.c and log_salvage.c. */
 #ifndef STORAGE_LOG_FORMAT_H
 #define STORAGE_LOG_FORMAT_H
 

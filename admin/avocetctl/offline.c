@@ -11,7 +11,9 @@
 #include <string.h>
 #include <unistd.h>
 
-char *offline_find_daemon(void)
+/* Beside this program, as it is built, or where it is installed. Not by PATH,
+ * which may lack sbin or lead to another version. The caller frees it. */
+static char *find_daemon(void)
 {
     static const char *const places[] = {"avocetd", INSTALLED_DAEMON};
     char self[PATH_MAX];
@@ -46,7 +48,7 @@ static int exec_daemon(const struct control *c, const char *order)
                 config, strerror(errno));
         return FAILED;
     }
-    char *path = offline_find_daemon();
+    char *path = find_daemon();
     if (path != NULL) {
         /* A confirmation is irrelevant to --inspect and --restore. */
         const char *flag = c->inspect  ? "--inspect"

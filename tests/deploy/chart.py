@@ -12,14 +12,13 @@ import yaml
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 CHART = ROOT / "deploy/kubernetes/chart"
 HEAD = """\
-# A three-node Avocet cluster for the namespace mqtt, generated from ./chart by tests/deploy/chart.py;
+# A three-node Avocet cluster, generated from ./chart by tests/deploy/chart.py;
 # docs/kubernetes.md lists the steps before "kubectl apply -f".
 """
 
 
 def render(*options, release="avocet", **values):
-    run = subprocess.run(["helm", "template", release, CHART, "--values", "-",
-                          "--kube-version=1.30.0", *options],
+    run = subprocess.run(["helm", "template", release, CHART, "--values", "-", *options],
                          input=yaml.safe_dump(values), capture_output=True, text=True, timeout=60)
     if run.returncode != 0:
         raise RuntimeError(run.stderr)
@@ -32,8 +31,7 @@ def objects(text):
 
 
 def plain_manifests():
-    lines = render("--no-hooks", "--namespace=mqtt").splitlines()
-    return HEAD + "".join(line.rstrip() + "\n" for line in lines)
+    return HEAD + "".join(line.rstrip() + "\n" for line in render("--no-hooks").splitlines())
 
 
 if __name__ == "__main__":

@@ -24,7 +24,6 @@ import harness  # noqa: E402
 PROGRAMS = pathlib.Path(harness.AVOCETD).resolve().parent
 PATH = "%s:%s" % (PROGRAMS, os.environ["PATH"])
 MAX_PODS = 5
-SECRETS = ("secret", "tls", "sinks")
 PORTS = (1883, 8883, 8083, 8084, 18083, 7880)
 
 
@@ -35,7 +34,7 @@ def wait_until(condition, what):
 
 def write_atomically(path, data):
     hidden = path.with_name("." + path.name)
-    hidden.touch(0o640)
+    hidden.touch(0o600)
     hidden.write_bytes(data)
     hidden.replace(path)
 
@@ -61,7 +60,7 @@ class Release:
         self.pods = []  # for each, its processes by container name
         self.template = None
         self.maintenance = []
-        for name in SECRETS:
+        for name in ("secret", "tls"):
             (self.dir / name).mkdir()
         self.apply_secret()
 
@@ -98,7 +97,7 @@ class Release:
     # ---- containers
 
     def volume(self, name, pod):
-        return self.dir / (name if name in SECRETS else f"{name}-{pod}")
+        return self.dir / (name if name in ("secret", "tls") else f"{name}-{pod}")
 
     def translate(self, text, pod):
         def address(port, of=pod):
@@ -115,7 +114,6 @@ class Release:
             "127.0.0.1/18083": address(18083).replace(":", "/"),
             "/run/secrets/all": self.volume("secret", pod),
             "/run/secrets/tls": self.volume("tls", pod),
-            "/run/secrets/sinks": self.volume("sinks", pod),
             "/run/secrets/avocet": self.volume("own-secret", pod),
             "/etc/avocet": self.volume("config", pod),
             "/var/lib/avocet": self.volume("data", pod),
@@ -194,7 +192,8 @@ class Release:
 
     def upgrade(self, **values):
         objects = chart.objects(chart.render(**values))
-        self.run_hook(objects["Job", "avocet-resize"])  # also before the first pod, as in Argo CD
+        if self.pods:
+            self.run_hook(objects["Job", "avocet-resize"])
 
         spec = objects["StatefulSet", "avocet"]["spec"]
         for pod in range(spec["replicas"]):

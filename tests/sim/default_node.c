@@ -3,7 +3,6 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "broker/config/config.h"
-#include "tests/sim/recount.h"
 
 static void open_workers(struct mq_node *n)
 {
@@ -86,8 +85,7 @@ void default_node_install(void *m, struct bytes saved)
 
 uint64_t default_node_hash(const void *m)
 {
-    return recount_and_hash(
-        replica_machine(((const struct mq_node *)m)->replica));
+    return machine_hash(replica_machine(((const struct mq_node *)m)->replica));
 }
 
 void default_node_run(void *m, unsigned thread)

@@ -146,7 +146,7 @@ class BackupTest(unittest.TestCase):
 
             def answer(request):
                 request.wfile.write(b"HTTP/1.0 200 OK\r\n\r\n")
-                if request.path.endswith("/data/export"):
+                if request.command == "POST":
                     time.sleep(25)
                     request.wfile.write(good)
                 raise ConnectionAbortedError

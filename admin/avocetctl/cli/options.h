@@ -50,8 +50,6 @@ enum option_id {
     OPTION_SALT_POSITION,
     OPTION_MAC,
     OPTION_ITERATIONS,
-    OPTION_PRUNE,
-    OPTION_KEEP,
     OPTION_COUNT
 };
 

@@ -16,8 +16,6 @@ spec:
       from:
         - podSelector: {matchLabels: {app: {{ .Release.Name }}}}
         - podSelector: {matchLabels: {app: {{ .Release.Name }}-resize}}
-        - podSelector: {matchLabels: {app: {{ .Release.Name }}-definitions}}
-        - podSelector: {matchLabels: {app: {{ .Release.Name }}-backup}}
         {{- range .Values.networkPolicy.adminFrom }}
         - {{ toJson . }}
         {{- end }}
